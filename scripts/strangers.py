@@ -101,6 +101,22 @@ def asked(path: Path, truth: dict[str, Truth]) -> str:
     return f"asked of a human {100 * len(questions) / len(truth):.2f} %: {shares}"
 
 
+def answered(path: Path, truth: dict[str, Truth], found: dict[str, str]) -> str:
+    """How well it stands when a human has answered every question rightly."""
+    joined: dict[str, str] = {}
+
+    def root(cluster: str) -> str:
+        while cluster in joined:
+            cluster = joined[cluster]
+        return cluster
+
+    for question in map(json.loads, path.read_text().splitlines()):
+        one, other = question["records"][0], question["other"][0]
+        if truth[one].person == truth[other].person and root(found[one]) != root(found[other]):
+            joined[root(found[one])] = root(found[other])
+    return f"with the questions answered: {Pairs.of(truth, {record: root(cluster) for record, cluster in found.items()}, truth)}"
+
+
 def check(folder: Path, civilhub: str, options: list[str]) -> None:
     sums: dict[str, Pairs] = {}
     for path in sorted(folder.glob("*.ndjson")):
@@ -109,14 +125,15 @@ def check(folder: Path, civilhub: str, options: list[str]) -> None:
         subprocess.run(command, check=True, stderr=subprocess.DEVNULL)
         truth, found = truth_of(path.with_suffix(".truth.csv")), clusters_of(clusters)
         whole = Pairs.of(truth, found, truth)
-        print(f"{path.stem:18} {whole}", findable(truth, whole), asked(review, truth), sep=f"\n{'':19}", flush=True)
+        lines = findable(truth, whole), asked(review, truth), answered(review, truth, found)
+        print(f"{path.stem:18} {whole}", *lines, sep=f"\n{'':19}", flush=True)
         for group in sorted({group for one in truth.values() for group in one.groups.split()}):
             # A pair counts for a group when one of its records does.
             others = Pairs.of(truth, found, (record for record, one in truth.items() if group not in one.groups.split()))
             part = whole.without(others)
             sums[group] = Pairs(*(one + other for one, other in zip(part, sums.get(group, Pairs(0, 0, 0)), strict=True)))
     for group, part in sums.items():
-        print(f"  {group:16} {part}")
+        print(f"  {group:16} {part if part.true or part.found else 'no two records of one person, and none joined'}")
 
 
 def missed(folder: Path, kind: str, count: int) -> None:

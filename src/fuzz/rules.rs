@@ -85,6 +85,6 @@ pub fn people(bytes: &[u8]) {
         let _ = (day.date(), day.packed(), day.is_vague(), day.lunar(), day.is_lunar_of(day));
     }
     if let Some(phone) = Phone::read(&text) {
-        assert!(phone.is_near(phone), "a phone is not near itself");
+        assert!(phone.numbers().all(|number| (7..=12).contains(&number.to_string().len())), "no telephone has so many digits");
     }
 }

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{
     engine::{Engine, Linked},
@@ -66,7 +66,15 @@ fn order(rules: &Rules, raws: &[Raw], records: &[Record]) -> Vec<usize> {
         *best = (*best).max((*count, *sound));
     }
     // The others wait until everybody else is known: then it shows whether the name is a slip or the number a brother's.
-    let waits = |record: &Record| held(record).is_some_and(|(number, sound)| owner[&number].1 != sound);
+    // A name with a dot does not wait for one without: until it is known, its first part would gather the children of other fathers.
+    let is_whole = |record: &Record| matches!(name.and_then(|name| record.values[name].as_ref()), Some(Value::Name(name)) if name.has_parts());
+    let whole: FxHashSet<(u64, u64)> = records.iter().filter(|record| is_whole(record)).filter_map(held).collect();
+    let waits = |record: &Record| {
+        held(record).is_some_and(|(number, sound)| {
+            let first = owner[&number].1;
+            first != sound && (!is_whole(record) || whole.contains(&(number, first)))
+        })
+    };
     let terms = |record: &Record| record.values.iter().map(|value| value.as_ref().map(Value::term)).collect::<Vec<_>>();
     let rank = |place: &usize| {
         let record = &records[*place];

@@ -332,7 +332,7 @@ impl Engine {
 
     fn decide(&self, best: Option<(PersonNo, Score)>, second: Option<(PersonNo, Score)>) -> Choice {
         if let Some((person, score)) = best {
-            let rival = second.filter(|(_, other)| score.bits - other.bits < self.judge.rules.decide.rival);
+            let rival = second.filter(|(_, other)| self.judge.is_rival(&score, other));
             let verdict = self.verdict(&score);
             if let (Verdict::Link, Some((other, _))) = (verdict, rival)
                 && self.are_two(person, other)

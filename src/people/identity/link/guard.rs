@@ -4,7 +4,7 @@ use super::{
     compare::{Level, compare},
     profile::Holds,
     rules::Speaks,
-    score::{Judge, Score, two_numbers},
+    score::{Judge, Score, proven, two_numbers},
     value::{Kind, Value},
 };
 
@@ -22,8 +22,12 @@ const ONE_CHARACTER: Level = 7;
 const SURNAME: Level = 9;
 /// The level of dates that have nothing in common.
 const FAR: Level = 7;
+/// The level of addresses with one house number.
+const DOOR: Level = 1;
 /// The level of addresses in one street or village.
 const PLACE: Level = 2;
+/// The level of addresses in two counties.
+const ELSEWHERE: Level = 4;
 /// Years between a mother and her child at least.
 const GENERATION: u16 = 14;
 
@@ -36,13 +40,14 @@ impl Judge {
             score.two_numbers = two_numbers(place, one, other);
         }
         self.weigh_home(score);
+        score.alone = score.alone && !self.has_moved(score, one, other);
         let vetoes = |place: usize| score.levels[place].is_some_and(|level| self.rules.fields[place].veto.contains(&level));
         let clashes = |place: usize| score.levels[place].is_some_and(|level| self.rules.fields[place].clash.contains(&level));
         let name = self.rules.of_kind(Kind::Name);
         score.other_veto = name.is_some_and(vetoes) || self.are_two_names(one, other);
         let same_name = name.is_none_or(|name| score.levels[name] == Some(0));
         // A number without a good check digit that contradicts an equal name at one address or telephone is a slip; two good ones are a guard of their own.
-        let unread = number.is_some_and(|level| level <= 1) && self.is_unread(one, other);
+        let unread = number == Some(0) && self.are_proven(one, other) && self.is_unread(one, other);
         let by_number =
             self.number.is_some_and(vetoes) && !(same_name && number == Some(SIBLING) && score.at_home && !score.two_numbers);
         let clash = (0..self.rules.fields.len()).any(clashes);
@@ -51,6 +56,12 @@ impl Judge {
         score.vetoed = by_number || unread || by_name || by_birthday;
         score.idle = self.is_idle(score, one, other);
         self.check_needs(score, one, other);
+    }
+
+    /// Whether another person fits nearly as well as the best. A twin does not, where the name is read in full and is not the twin's.
+    pub(super) fn is_rival(&self, best: &Score, other: &Score) -> bool {
+        let is_named = self.level(best, Kind::Name).is_some_and(|level| level <= 1);
+        best.bits - other.bits < self.rules.decide.rival && !(is_named && other.other_veto && !self.has_number_for_it(other))
     }
 
     /// Whether those who look like this are two as good as always, so that nobody needs to be asked.
@@ -85,7 +96,29 @@ impl Judge {
     }
 
     fn has_number_for_it(&self, score: &Score) -> bool {
-        self.number.is_some_and(|place| score.by_field[place] > 0.0)
+        !score.conflict && self.number.is_some_and(|place| score.by_field[place] > 0.0)
+    }
+
+    fn are_proven(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        self.number.is_some_and(|place| proven(place, one).next().is_some() && proven(place, other).next().is_some())
+    }
+
+    /// Whether name and birthday are the same, and the other home lies in the county where the number was given out: people move, and
+    /// registers keep where they come from. A namesake lives anywhere.
+    fn has_moved(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
+        let is = |kind: Kind, level: Option<Level>| self.level(score, kind) == level;
+        is(Kind::Name, Some(0))
+            && is(Kind::Date, Some(0))
+            && is(Kind::Number, None)
+            && !is(Kind::Category, Some(1))
+            && is(Kind::Address, Some(ELSEWHERE))
+            && (self.comes_from(one, other) || self.comes_from(other, one))
+    }
+
+    fn comes_from(&self, holder: &impl Holds, dweller: &impl Holds) -> bool {
+        let (Some(number), Some(home)) = (self.number, self.rules.of_kind(Kind::Address)) else { return false };
+        let mut pairs = holder.each(number).flat_map(|number| dweller.each(home).map(move |home| (number, home)));
+        pairs.any(|pair| matches!(pair, (Value::Number(number), Value::Address(home)) if home.is_origin_of(number)))
     }
 
     /// Whether the household speaks for it; if not, whether name and birthday stand alone.
@@ -95,7 +128,13 @@ impl Judge {
         for (field, bits) in self.rules.fields.iter().zip(score.by_field).filter(|(field, _)| field.speaks_of != Speaks::Person) {
             // To live in one district is nothing in common.
             score.at_home |= field.speaks_of == Speaks::Household && bits >= least;
-            against -= bits.min(0.0);
+            // People have several telephones: another one does not make a namesake by itself.
+            against -= bits.clamp(if field.kind == Kind::Phone { -least * 0.9 } else { f32::MIN }, 0.0);
+        }
+        // Who lives together does not bear one name, however frequent it is.
+        let is = |kind: Kind, worst: Level| self.level(score, kind).is_some_and(|level| level <= worst);
+        if is(Kind::Name, 0) && (is(Kind::Address, DOOR) || is(Kind::Address, PLACE) && is(Kind::Phone, 0)) {
+            score.person = score.person.max(self.rules.decide.person);
         }
         let is_whole = self.level(score, Kind::Name).is_some_and(|level| level <= LETTERS && level != WILD);
         let has_name = self.rules.of_kind(Kind::Name).is_some();
@@ -107,7 +146,7 @@ impl Judge {
         let is_same = |kind: Kind| self.level(score, kind) == Some(0);
         self.level(score, Kind::Name) == Some(ONE_CHARACTER)
             && [Kind::Date, Kind::Category, Kind::Phone].into_iter().all(is_same)
-            && self.level(score, Kind::Number).is_none_or(|level| level <= 1)
+            && self.level(score, Kind::Number).is_none_or(|level| level <= 2)
     }
 
     /// Whether another name beside the same number is a slip or a new name of the same person, as birthday, sex and home say. What was
@@ -146,20 +185,23 @@ impl Judge {
         self.rules.of_kind(Kind::Date).is_some_and(|place| score.by_field[place] > 0.0)
     }
 
-    /// Whether the two have whole names of one length that are two persons', even if a shortened one is the same: that of
+    /// Whether the two have whole names, of one length or both with a dot, that are two persons', even if a shortened one is the same: that of
     /// brothers may be.
     fn are_two_names(&self, one: &impl Holds, other: &impl Holds) -> bool {
         let Some(place) = self.rules.of_kind(Kind::Name) else { return false };
         let field = &self.rules.fields[place];
-        let longest = |names: &mut dyn Iterator<Item = &Value>| names.map(length).max().unwrap_or(0);
-        let length_of_both = longest(&mut one.each(place));
-        if length_of_both < 2 || longest(&mut other.each(place)) != length_of_both {
-            return false;
-        }
-        let whole = |name: &&Value| length(name) == length_of_both;
-        let mut pairs =
-            one.each(place).filter(whole).flat_map(|left| other.each(place).filter(whole).map(move |right| (left, right)));
-        pairs.all(|(left, right)| compare(field.kind, left, right).is_some_and(|level| field.veto.contains(&level)))
+        let differ = |is_whole: &dyn Fn(&&Value) -> bool| {
+            let mut pairs = one
+                .each(place)
+                .filter(is_whole)
+                .flat_map(|left| other.each(place).filter(is_whole).map(move |right| (left, right)))
+                .peekable();
+            pairs.peek().is_some()
+                && pairs.all(|(left, right)| compare(field.kind, left, right).is_some_and(|level| field.veto.contains(&level)))
+        };
+        let longest = one.each(place).chain(other.each(place)).map(length).max().unwrap_or(0);
+        (longest > 1 && differ(&|name| length(name) == longest))
+            || differ(&|name| matches!(name, Value::Name(name) if name.has_parts()))
     }
 
     /// Whether the names are known in part only, and nothing vouches for the number beside them.

@@ -130,6 +130,7 @@ fn each(part: Part, value: &Value, out: &mut [u64; MOST_PER_PART]) -> usize {
         (Part::Syllables, Value::Name(name)) => {
             name.sounds.iter().filter(|sound| **sound != UNREAD).for_each(|sound| put(u64::from(*sound)));
         }
+        (Part::Whole, Value::Phone(phone)) => phone.numbers().for_each(put),
         (Part::Lunar, Value::Date(day)) if day.day > 0 => {
             [day.packed(), day.lunar()].into_iter().filter(|day| *day != 0).for_each(|day| put(u64::from(day)));
         }

@@ -17,7 +17,7 @@ const PASSES: usize = 6;
 const LONGEST_LIST: usize = 48;
 
 /// Persons near one another, by person.
-type Neighbours = FxHashMap<PersonNo, Vec<(PersonNo, f32)>>;
+type Neighbours<'a> = FxHashMap<PersonNo, Vec<(PersonNo, &'a Score)>>;
 
 impl Engine {
     /// Merges best first whatever evidence and guards allow, until nothing changes, and asks about the rest.
@@ -73,19 +73,19 @@ impl Engine {
     /// Answers the survivors.
     fn merge_best_first(&mut self, known: &FxHashMap<(PersonNo, PersonNo), Score>) -> FxHashSet<PersonNo> {
         let mut neighbours = Neighbours::default();
-        let mut order: Vec<(PersonNo, PersonNo, f32)> = Vec::new();
+        let mut order: Vec<(PersonNo, PersonNo, &Score)> = Vec::new();
         for ((one, other), score) in known.iter().filter(|(_, score)| self.verdict(score) != Verdict::Apart) {
-            neighbours.entry(*one).or_default().push((*other, score.bits));
-            neighbours.entry(*other).or_default().push((*one, score.bits));
+            neighbours.entry(*one).or_default().push((*other, score));
+            neighbours.entry(*other).or_default().push((*one, score));
             if self.verdict(score) == Verdict::Link || self.is_slip(*one, *other, score) {
-                order.push((*one, *other, score.bits));
+                order.push((*one, *other, score));
             }
         }
-        order.sort_unstable_by(|one, other| other.2.total_cmp(&one.2).then((one.0, one.1).cmp(&(other.0, other.1))));
+        order.sort_unstable_by(|one, other| other.2.bits.total_cmp(&one.2.bits).then((one.0, one.1).cmp(&(other.0, other.1))));
         let mut survivors = FxHashSet::default();
-        for (one, other, bits) in order {
+        for (one, other, score) in order {
             let (left, right) = (self.root(one), self.root(other));
-            if left == right || self.is_torn(one, right, bits, &neighbours) || self.is_torn(other, left, bits, &neighbours) {
+            if left == right || self.is_torn(one, right, score, &neighbours) || self.is_torn(other, left, score, &neighbours) {
                 continue;
             }
             let score = self.judge.score(&*self.person(left).profile, &*self.person(right).profile, true);
@@ -124,18 +124,31 @@ impl Engine {
     }
 
     /// Whether `person` fits somebody else nearly as well, who cannot be the same as `chosen`.
-    fn is_torn(&self, person: PersonNo, chosen: PersonNo, bits: f32, neighbours: &Neighbours) -> bool {
-        let rivals =
-            neighbours.get(&person).into_iter().flatten().filter(|(_, other)| bits - other < self.judge.rules.decide.rival);
+    fn is_torn(&self, person: PersonNo, chosen: PersonNo, score: &Score, neighbours: &Neighbours<'_>) -> bool {
+        let rivals = neighbours.get(&person).into_iter().flatten().filter(|(_, other)| self.judge.is_rival(score, other));
         let mut rivals =
             rivals.map(|(rival, _)| self.root(*rival)).filter(|rival| *rival != chosen && *rival != self.root(person));
         rivals.any(|rival| self.are_two(rival, chosen))
+    }
+
+    /// Weighs a doubt again with all that is known of both by now: further records may have shown that they are two.
+    fn is_still_open(&self, question: &mut Question) -> bool {
+        if question.reason == Reason::NumberHeldByOtherName {
+            return true;
+        }
+        let [one, other] = [question.person, question.other].map(|person| &*self.person(self.root(person)).profile);
+        question.score = self.judge.score(one, other, true);
+        match question.reason {
+            Reason::TwoValidNumbers => self.is_doubtful(&question.score),
+            _ => self.verdict(&question.score) != Verdict::Apart,
+        }
     }
 
     /// What evidence leaves open, strongest first.
     fn questions_of(&mut self, known: &FxHashMap<(PersonNo, PersonNo), Score>) {
         let mut asked: FxHashSet<(PersonNo, PersonNo)> = FxHashSet::default();
         let mut questions = std::mem::take(&mut self.questions);
+        questions.retain_mut(|question| self.is_still_open(question));
         for ((one, other), score) in known {
             let reason = match (score.two_numbers, self.verdict(score)) {
                 (true, _) if self.is_doubtful(score) => Reason::TwoValidNumbers,

@@ -7,7 +7,7 @@ use super::{
     model::Weights,
     profile::Holds,
     rules::{Field, MOST_FIELDS, Rules, Speaks},
-    value::{Kind, Value},
+    value::{Day, Kind, Value},
 };
 use crate::identity::number::Class;
 
@@ -145,8 +145,8 @@ impl Judge {
     /// The best pair of values.
     fn field(&self, place: usize, field: &Field, one: &impl Holds, other: &impl Holds) -> Option<(Level, f32)> {
         let mut best: Option<(Level, f32)> = None;
-        for left in one.each(place) {
-            for right in other.each(place) {
+        for left in telling(place, one) {
+            for right in telling(place, other) {
                 let Some(mut level) = compare(field.kind, left, right) else { continue };
                 if let Some(partner) = field.swap_with.filter(|_| level > compare::SWAPPED && field.kind == Kind::Text)
                     && is_swapped(place, partner, one, other)
@@ -154,7 +154,11 @@ impl Judge {
                     level = SWAPPED;
                 }
                 // The first day of computers is a birthday when a number says so.
-                if left == right && field.kind == Kind::Date && self.is_born(left, one, other) {
+                let is_born = || left == right && self.is_born(left, one, other);
+                if field.kind == Kind::Date
+                    && level > 0
+                    && (is_born() || self.knows_better(one, other, right) || self.knows_better(other, one, left))
+                {
                     level = 0;
                 }
                 let level = field.fold[usize::from(level)];
@@ -174,6 +178,13 @@ impl Judge {
             _ => false,
         };
         self.number.is_some_and(|number| one.each(number).any(gives) || other.each(number).any(gives))
+    }
+
+    /// Whether a good number has the birthday that somebody without a number gives, whatever stands beside it: often the lunar day.
+    fn knows_better(&self, holder: &impl Holds, other: &impl Holds, day: &Value) -> bool {
+        let (Some(place), Value::Date(day)) = (self.number, day) else { return false };
+        let gives = |value: &Value| matches!(value, Value::Number(number) if number.class.is_evidence() && number.birth.is_some_and(|born| Some(born) == day.date()));
+        other.each(place).next().is_none() && holder.each(place).any(gives)
     }
 
     fn bits(&self, place: usize, field: &Field, level: Level, left: &Value, right: &Value) -> f32 {
@@ -268,6 +279,15 @@ impl Judge {
 
 /// The level of a name that lacks a part of the other.
 const DROPPED: Level = 6;
+
+/// The values of a field, but for a filling where the real birthday is known: strangers have the same filling, and it would hide that
+/// their birthdays differ.
+fn telling(place: usize, one: &impl Holds) -> impl Iterator<Item = &Value> {
+    let is_filling = move |day: &Day| {
+        day.is_epoch() && one.each(place).any(|other| matches!(other, Value::Date(other) if other.year != day.year))
+    };
+    one.each(place).filter(move |value| !matches!(value, Value::Date(day) if is_filling(day)))
+}
 
 fn is_swapped(place: usize, partner: usize, one: &impl Holds, other: &impl Holds) -> bool {
     let near = |left: usize, right: usize| one.each(left).any(|l| other.each(right).any(|r| compare::is_near(l, r)));

@@ -245,6 +245,10 @@ fn a_child_under_the_mothers_number_is_not_she() {
         let mother = ["王丽华", number, "1988-05-06", "女", HOME, "14005802577"];
         check(&[mother, mother, [child, number, "2017-06-20", "女", HOME, "14005802577"]], &["0", "0", "2"]);
     }
+    for born in ["2017-06", "2017"] {
+        let mother = ["王丽华", number, "1988-05-06", "女", HOME, "14005802577"];
+        check(&[mother, mother, ["王丽华", number, born, "男", HOME, "14005802577"]], &["0", "0", "2"]);
+    }
     // A slip in the year is less than a generation.
     let mother = ["王丽华", number, "1988-05-06", "女", HOME, ""];
     check(&[mother, ["王丽华", number, "1989-05-05", "女", HOME, ""]], &["0", "0"]);
@@ -275,6 +279,29 @@ fn who_has_two_numbers_is_one_rival() {
     let clusters =
         check(&[of("220171197001010053"), of("220171197001010053"), of("220871197001010051"), of("")], &["0", "0", "2", "0"]);
     assert!(clusters.engine.questions.iter().all(|question| question.reason == Reason::TwoValidNumbers));
+}
+
+#[test]
+fn who_moved_is_known_by_the_county_of_the_number() {
+    // 220171 is a zone, which no address counts as its county.
+    let number = ["220802", "700315", "005"].concat();
+    let known = ["张国强", &number, "1970-03-15", "男", HOME, ""];
+    check(&[known, ["张国强", "", "1970-03-15", "男", "白城市洮北区和平路123号", ""]], &["0", "0"]);
+    check(&[known, ["张国强", "", "1970-03-15", "男", "四平市梨树县和平路123号", ""]], &["0", "1"]);
+}
+
+#[test]
+fn a_filling_does_not_hide_another_birthday() {
+    let of = |birth| ["张国强", "", birth, "男", HOME, "14005802577"];
+    let judge = &cluster(&[]).engine.judge;
+    let [one, other] = ["1935-08-02", "1988-06-29"].map(|birth| {
+        let mut profile = super::profile::Profile::default();
+        for birth in [birth, "1970-01-01"] {
+            profile.absorb(&Record::of(&judge.rules, &raw("", of(birth)).texts));
+        }
+        profile
+    });
+    assert!(judge.score(&one, &other, true).vetoed);
 }
 
 /// A few persons' worth of values, so that random records meet.

@@ -90,7 +90,10 @@ fn is_turned(one: &[char], other: &[char]) -> bool {
 
 /// Letters that are no pinyin say nothing of characters: a passport has KIM for 金.
 fn in_two_scripts(letters: &Name, characters: &Name) -> Option<Level> {
-    let is_foreign = letters.sounds.first().is_none_or(|sound| !is_pinyin(*sound));
+    if letters.spells(characters) {
+        return Some(LETTERS);
+    }
+    let is_foreign = letters.sounds.is_empty() || letters.sounds.iter().any(|sound| !is_pinyin(*sound));
     let is_shared = letters.sounds.first() == characters.sounds.first();
     (!is_foreign || is_shared).then(|| by_sounds(letters, characters))
 }
@@ -148,6 +151,8 @@ fn pairs(one: &Name, other: &Name) -> Pairs {
             _ if are_heard && sounds.0 == sounds.1 => &mut pairs.homophones,
             (&WILD, c) if are_heard && has_other_sound(*c, sounds.0) => &mut pairs.homophones,
             (c, &WILD) if are_heard && has_other_sound(*c, sounds.1) => &mut pairs.homophones,
+            // What one system types as a syllable the other cannot write either.
+            (&WILD, &WILD) if is_pinyin(sounds.0) != is_pinyin(sounds.1) => &mut pairs.homophones,
             (&WILD, &WILD) if !are_heard => &mut pairs.wild,
             (&WILD, c) | (c, &WILD) if !are_heard && is_rare(*c) => &mut pairs.homophones,
             (&WILD, _) | (_, &WILD) if !are_heard => &mut pairs.wild,

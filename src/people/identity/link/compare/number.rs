@@ -1,5 +1,7 @@
 //! Identity numbers.
 
+use std::ops::Range;
+
 use super::{Level, text::edits};
 use crate::identity::{
     link::value::number::{HIDDEN, Number},
@@ -19,7 +21,9 @@ const CONFLICT: Level = 4;
 const SIBLING: Level = 5;
 
 /// The birth date.
-const DATE: std::ops::Range<usize> = 6..14;
+const DATE: Range<usize> = 6..14;
+/// What tells twins apart.
+const SEQUENCE: Range<usize> = 14..17;
 /// Division and birth date.
 const GROUP: usize = 14;
 
@@ -67,13 +71,14 @@ fn hidden(left: &[u8], right: &[u8]) -> Option<Level> {
         return None;
     }
     let shown = || left.iter().zip(right).filter(|(one, other)| **one != HIDDEN && **other != HIDDEN);
+    let hides = |part: Range<usize>| left[part.clone()].contains(&HIDDEN) || right[part].contains(&HIDDEN);
     match (shown().count(), shown().filter(|(one, other)| one != other).count()) {
         // Only the birth date is hidden: who was born there with that sequence number and check digit is hardly two.
-        (10.., 0) if left.len() == 18 => Some(ONE_EDIT),
+        (10.., 0) if left.len() == 18 && !hides(SEQUENCE) => Some(ONE_EDIT),
         (8.., 0) => Some(TWO_EDITS),
         (_, 0) => None,
         // Where a program hides the birth date the rest is as good as ever: more than a slip is another number.
-        (10, 2..) if left.len() == 18 && [left, right].iter().any(|number| number[DATE].contains(&HIDDEN)) => Some(CONFLICT),
+        (10, 2..) if left.len() == 18 && hides(DATE) => Some(CONFLICT),
         _ => Some(DIFFERS),
     }
 }

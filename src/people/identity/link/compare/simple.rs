@@ -1,10 +1,11 @@
 //! Dates, addresses, telephone numbers.
 
 use super::Level;
-use crate::identity::link::value::{Address, Day, Phone, date::FAR_DAYS};
+use crate::identity::link::value::{Address, Day, Phone, date::FAR_DAYS, phone::are_near};
 
 /// Levels of dates.
 pub const DATE: [&str; 8] = ["equal", "lunar", "swapped", "one-digit", "vague", "near", "year", "none"];
+const VAGUE: Level = 4;
 const YEAR: Level = 6;
 /// Levels of addresses.
 pub const ADDRESS: [&str; 5] = ["equal", "door", "place", "district", "none"];
@@ -16,24 +17,24 @@ pub const CATEGORY: [&str; 2] = ["equal", "differs"];
 /// Nothing, when they differ and one rather says that nobody knows the day.
 pub(super) fn dates(one: Day, other: Day) -> Option<Level> {
     let level = of_two_days(one, other);
-    let is_filling = level >= YEAR && (one.is_epoch() || other.is_epoch());
+    let is_filling = level >= VAGUE && one.is_epoch() != other.is_epoch();
     (!is_filling).then_some(level)
 }
 
 fn of_two_days(one: Day, other: Day) -> Level {
     if one == other {
         // The same filling for an unknown day proves a year, if that.
-        return if one.day == 0 || one.is_epoch() { 4 } else { 0 };
+        return if one.day == 0 || one.is_epoch() { VAGUE } else { 0 };
     }
     let same_year = one.year == other.year;
     if one.is_lunar_of(other) || other.is_lunar_of(one) {
         1
     } else if same_year && (one.month, one.day) == (other.day, other.month) {
         2
-    } else if differ(one.packed(), other.packed()) {
+    } else if are_near(one.packed().into(), other.packed().into()) {
         3
     } else if same_year && (one.is_vague() || other.is_vague()) {
-        4
+        VAGUE
     } else if is_near(one, other) {
         5
     } else if same_year {
@@ -43,15 +44,10 @@ fn of_two_days(one: Day, other: Day) -> Level {
     }
 }
 
-/// One digit differs, or two neighbours are swapped.
-fn differ(one: u32, other: u32) -> bool {
-    Phone(u64::from(one)).is_near(Phone(u64::from(other)))
-}
-
-/// Days of two calendars that are not exactly each other's, or a birthday in a neighbouring year.
+/// Days of two calendars that are not exactly each other's, or a birthday in a neighbouring year, give or take a leap day.
 fn is_near(one: Day, other: Day) -> bool {
     let close = one.date().zip(other.date()).is_some_and(|(one, other)| (one - other).whole_days().abs() <= FAR_DAYS);
-    close || ((one.month, one.day) == (other.month, other.day) && one.year.abs_diff(other.year) <= 2)
+    close || (one.month == other.month && one.day.abs_diff(other.day) <= 1 && one.year.abs_diff(other.year) <= 2)
 }
 
 pub(super) fn addresses(one: &Address, other: &Address) -> Option<Level> {
@@ -80,10 +76,11 @@ pub(super) fn addresses(one: &Address, other: &Address) -> Option<Level> {
 }
 
 pub(super) fn phones(one: Phone, other: Phone) -> Level {
-    match (one == other, one.is_near(other)) {
-        (true, _) => 0,
-        (false, true) => 1,
-        (false, false) => 2,
+    let any = |are: fn(u64, u64) -> bool| one.numbers().any(|left| other.numbers().any(|right| are(left, right)));
+    match () {
+        () if any(|left, right| left == right) => 0,
+        () if any(are_near) => 1,
+        () => 2,
     }
 }
 

@@ -1,6 +1,7 @@
 //! Chinese addresses: the district, the street or village, the door, the whole.
 
-use super::{characters, half_width, hash, join, place};
+use super::{Number, characters, half_width, hash, join, place};
+use base::domain::division;
 
 /// What of an address is compared: hashes, 0 for a part that is not there. The short ones are never looked up, only compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -61,6 +62,12 @@ impl Address {
         let full = hash(&(district.or(city), whole));
         let [city, district] = [city, district].map(|name| name.map_or(0, |name| short(hash(name))));
         Some(Self { full, city, district, place, door, town, room })
+    }
+
+    /// Whether it lies in the county that gave a resident's number out.
+    pub fn is_origin_of(&self, number: &Number) -> bool {
+        let county = number.text().get(..6).filter(|_| number.form == 0).and_then(division::find);
+        county.is_some_and(|county| self.district == short(hash(place::stem(county.name))))
     }
 }
 

@@ -122,6 +122,7 @@ struct Characters {
     simplified: Vec<u16>,
     sounds: Vec<u16>,
     syllables: FxHashMap<String, u16>,
+    spelt: FxHashMap<u16, String>,
     groups: FxHashMap<char, Vec<u8>>,
 }
 
@@ -150,7 +151,8 @@ fn build() -> Characters {
             groups.entry(c).or_default().push(u8::try_from(group).unwrap_or(u8::MAX));
         }
     }
-    Characters { simplified, sounds, syllables, groups }
+    let spelt = syllables.iter().map(|(letters, sound)| (*sound, letters.clone())).collect();
+    Characters { simplified, sounds, syllables, spelt, groups }
 }
 
 fn number(syllables: &mut FxHashMap<String, u16>, sound: String) -> u16 {
@@ -191,8 +193,14 @@ pub(super) fn sound(c: char, first: bool) -> u16 {
         return table.syllables.get(*sound).copied().unwrap_or(0);
     }
     let code = u32::from(c);
-    let known = if (FIRST..=LAST).contains(&code) { table.sounds[(code - FIRST) as usize] } else { 0 };
+    let beyond = || table.syllables.get(&fold(c.to_pinyin()?.plain())).copied();
+    let known = if (FIRST..=LAST).contains(&code) { table.sounds[(code - FIRST) as usize] } else { beyond().unwrap_or(0) };
     if known != 0 { known } else { unknown(u64::from(code)) }
+}
+
+/// The letters of syllables, without anything between them; none, if one is no pinyin.
+pub(super) fn letters(sounds: &[u16]) -> Option<String> {
+    sounds.iter().map(|sound| table().spelt.get(sound).map(String::as_str)).collect()
 }
 
 /// Whether the character has this sound, too.

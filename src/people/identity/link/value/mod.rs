@@ -89,7 +89,7 @@ impl Value {
             Self::Number(number) => number.term(),
             Self::Date(day) => u64::from(day.packed()),
             Self::Address(address) => address.full,
-            Self::Phone(phone) => phone.0,
+            Self::Phone(phone) => phone.first,
             Self::Text(text) => text.term,
             Self::Category(term) => *term,
         }

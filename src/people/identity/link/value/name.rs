@@ -113,6 +113,20 @@ impl Name {
         self.sounds.contains(&UNREAD)
     }
 
+    /// Whether these letters spell a name, the surname first or last, however they fall into syllables: JINGAI is 京爱 and 金盖.
+    pub fn spells(&self, other: &Self) -> bool {
+        let Some((surname, given)) = other.sounds.split_at_checked(1) else { return false };
+        let [Some(all), Some(surname), Some(given)] = [&self.sounds[..], surname, given].map(characters::letters) else {
+            return false;
+        };
+        all.strip_prefix(&surname) == Some(&given) || all.strip_suffix(&surname) == Some(&given)
+    }
+
+    /// Whether a father's or clan name stands behind a dot.
+    pub fn has_parts(&self) -> bool {
+        self.ends != 0
+    }
+
     /// Whether a part of the name ends after so many characters.
     pub fn ends_after(&self, count: usize) -> bool {
         count > 0 && self.ends & (1 << (count - 1)) != 0

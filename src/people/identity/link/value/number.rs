@@ -154,7 +154,11 @@ impl Number {
     pub fn compare_birth(&mut self, stated: Day) {
         let Some(born) = self.birth.filter(|_| self.class != Class::Bad) else { return };
         let is_filling = stated.is_epoch() || (stated.is_vague() && i32::from(stated.year) == born.year());
-        let far = stated.date().is_some_and(|stated| (born - stated).whole_days().abs() > super::date::FAR_DAYS);
+        let far = match stated.date() {
+            Some(stated) => (born - stated).whole_days().abs() > super::date::FAR_DAYS,
+            // Forms often ask for year and month only; the lunar year may be the one before.
+            None => born.year().abs_diff(stated.year.into()) > 1,
+        };
         if far && !is_filling {
             self.class = Class::Odd;
         }

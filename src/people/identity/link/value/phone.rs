@@ -5,19 +5,27 @@ use super::half_width;
 /// Typed where a form insists on a number. The first was the operator's own for topping up.
 const FILLERS: [&[u8]; 2] = [&[1, 3, 8, 0, 0, 1, 3, 8, 0, 0, 0], &[1, 3, 9, 0, 0, 1, 3, 9, 0, 0, 0]];
 
-/// The digits as one number.
+/// The digits of a number, and of a second one in the same field: the own mobile beside the family's line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Phone(pub u64);
+pub struct Phone {
+    pub first: u64,
+    second: Option<u64>,
+}
 
 impl Phone {
-    /// Reads the digits of the first number, without the country's prefix and leading zeros, which spreadsheets drop. Too
+    /// Reads the digits of the first two numbers, without the country's prefix and leading zeros, which spreadsheets drop. Too
     /// few, all alike, or what only fills a form, is none.
     pub fn read(text: &str) -> Option<Self> {
-        let numbers = text.split(['/', ',', ';', '、', '，', '；', '／', '|']);
-        numbers.into_iter().find_map(Self::of_one)
+        let mut numbers = text.split(['/', ',', ';', '、', '，', '；', '／', '|']).filter_map(Self::digits);
+        let first = numbers.next()?;
+        Some(Self { first, second: numbers.find(|number| *number != first) })
     }
 
-    fn of_one(text: &str) -> Option<Self> {
+    pub fn numbers(self) -> impl Iterator<Item = u64> {
+        std::iter::once(self.first).chain(self.second)
+    }
+
+    fn digits(text: &str) -> Option<u64> {
         let digits = text.chars().map(half_width).filter(char::is_ascii_digit).map(|c| c as u8 - b'0');
         let mut digits: Vec<u8> = digits.skip_while(|digit| *digit == 0).collect();
         if digits.len() > 11 && digits.starts_with(&[8, 6]) {
@@ -27,25 +35,25 @@ impl Phone {
         if !(7..=12).contains(&digits.len()) || alike || is_filler(&digits) {
             return None;
         }
-        Some(Self(digits.iter().fold(0, |sum, digit| sum * 10 + u64::from(*digit))))
+        Some(digits.iter().fold(0, |sum, digit| sum * 10 + u64::from(*digit)))
     }
+}
 
-    /// Whether one digit differs, or two neighbours are swapped.
-    pub fn is_near(self, other: Self) -> bool {
-        let (mut one, mut other, mut differ, mut last) = (self.0, other.0, 0, None);
-        while one > 0 || other > 0 {
-            let pair = (one % 10, other % 10);
-            if pair.0 != pair.1 {
-                // The second half of a swap costs nothing.
-                differ += if last == Some((pair.1, pair.0)) { 0 } else { 1 };
-                last = Some(pair);
-            } else {
-                last = None;
-            }
-            (one, other) = (one / 10, other / 10);
+/// Whether one digit differs, or two neighbours are swapped.
+pub fn are_near(mut one: u64, mut other: u64) -> bool {
+    let (mut differ, mut last) = (0, None);
+    while one > 0 || other > 0 {
+        let pair = (one % 10, other % 10);
+        if pair.0 != pair.1 {
+            // The second half of a swap costs nothing.
+            differ += if last == Some((pair.1, pair.0)) { 0 } else { 1 };
+            last = Some(pair);
+        } else {
+            last = None;
         }
-        differ <= 1
+        (one, other) = (one / 10, other / 10);
     }
+    differ <= 1
 }
 
 /// Whether a number is a known filler, or begins with 1 as mobile ones do and ends in eight digits that are alike or count up
@@ -64,11 +72,11 @@ mod tests {
     fn prefixes_and_slips() {
         let phone = |text| Phone::read(text).unwrap();
         assert_eq!(phone("+86 140-0000-1234"), phone("14000001234"));
-        assert_eq!(phone("0086 14000001234 / 14000005678"), phone("14000001234"));
+        assert_eq!(phone("0086 14000001234 / 14000005678").numbers().collect::<Vec<_>>(), [14_000_001_234, 14_000_005_678]);
         assert_eq!(phone("0431-85800777"), phone("43185800777"));
-        assert!(phone("14000001234").is_near(phone("14000001243")));
-        assert!(phone("14000001234").is_near(phone("14000001534")));
-        assert!(!phone("14000001234").is_near(phone("14000001543")));
+        assert!(are_near(14_000_001_234, 14_000_001_243));
+        assert!(are_near(14_000_001_234, 14_000_001_534));
+        assert!(!are_near(14_000_001_234, 14_000_001_543));
         assert!(Phone::read("11111111111").is_none() && Phone::read("110").is_none() && Phone::read("").is_none());
     }
 
