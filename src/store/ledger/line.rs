@@ -7,6 +7,8 @@ use serde_json::{Value, json};
 use super::{Kind, archive, chain::row_hash};
 use crate::{Error, Row, Store};
 
+const PAGE: &str = "FROM ledger WHERE ($1 = '' OR bookdate = $1) AND (chain, seq) > ($2, $3) ORDER BY chain, seq LIMIT 5000";
+
 /// A row of a chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Line {
@@ -76,10 +78,7 @@ impl Line {
 /// # Errors
 /// The store failed.
 pub async fn page(store: &Store, date: &str, (chain, seq): &(String, i64)) -> Result<Vec<Line>, Error> {
-    let sql = format!(
-        "SELECT {} FROM ledger WHERE ($1 = '' OR bookdate = $1) AND (chain > $2 OR (chain = $2 AND seq > $3)) ORDER BY chain, seq LIMIT 5000",
-        Line::COLUMNS
-    );
+    let sql = format!("SELECT {} {PAGE}", Line::COLUMNS);
     Ok(store.read(&sql, &[date.into(), chain.as_str().into(), (*seq).into()]).await?.iter().map(Line::of).collect())
 }
 
@@ -130,4 +129,21 @@ pub async fn of_persons<S: AsRef<str>>(store: &Store, keys: impl IntoIterator<It
         own.into_iter().map(|(_, key)| (key.clone(), line.clone())).collect::<Vec<_>>()
     };
     Ok(lines.into_iter().flat_map(named).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each page of an export read all rows before it in its chain again.
+    #[tokio::test]
+    async fn a_page_begins_where_the_last_one_ended() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+        store.migrate().await.unwrap();
+        let args = ["".into(), "router.0".into(), 1.into()];
+        let plan = store.read(&format!("EXPLAIN QUERY PLAN SELECT {} {PAGE}", Line::COLUMNS), &args).await.unwrap();
+        let plan: String = plan.iter().map(|row| row.text(3)).collect();
+        assert!(plan.contains("(chain,seq)>(?,?)") && !plan.contains("TEMP B-TREE"), "{plan}");
+    }
 }

@@ -18,6 +18,8 @@ use store::{Arg, Row};
 
 const COLUMNS: &str = "SELECT receipt.delivery_id, receipt.at, receipt.receipt, partner_sent.dataset FROM receipt \
                        LEFT JOIN partner_sent ON partner_sent.delivery_id = receipt.delivery_id";
+const PAGE: &str = "WHERE receipt.subscription = $1 AND (receipt.at, receipt.delivery_id) > ($2, $3) AND receipt.at < $4 \
+                    ORDER BY receipt.at, receipt.delivery_id LIMIT $5";
 
 /// `GET /v1/deliveries`
 pub async fn list(
@@ -29,20 +31,17 @@ pub async fn list(
     if let Some(state) = state {
         return Ok(Json(aside::list(&api, &caller, &state, &page).await?).into_response());
     }
-    let (at, id) = page.after.unwrap_or((i64::MIN, String::new()));
-    let sql = format!(
-        "{COLUMNS} WHERE receipt.subscription = $1 AND (receipt.at > $2 OR receipt.at = $2 AND receipt.delivery_id > $3) \
-         AND receipt.at >= $4 AND receipt.at < $5 ORDER BY receipt.at, receipt.delivery_id LIMIT $6"
-    );
-    let args: [Arg; 6] = [
+    // One lower bound: of two, a database may begin at the earlier one for every page.
+    let first = (page.from.unwrap_or(i64::MIN), String::new());
+    let (at, id) = page.after.filter(|after| *after > first).unwrap_or(first);
+    let args: [Arg; 5] = [
         caller.partner.as_str().into(),
         at.into(),
         id.into(),
-        page.from.unwrap_or(i64::MIN).into(),
         page.to.unwrap_or(i64::MAX).into(),
         (i64::from(page.limit) + 1).into(),
     ];
-    let rows = api.hub.store.read(&sql, &args).await?;
+    let rows = api.hub.store.read(&format!("{COLUMNS} {PAGE}"), &args).await?;
     let (shown, next) = page::cut(&rows, page.limit, |last| page::cursor(last.int(1), &last.text(0)));
     let deliveries: Vec<Value> = shown.iter().map(delivery).collect();
     Ok(Json(json!({ "deliveries": deliveries, "next": next })).into_response())
@@ -103,4 +102,21 @@ pub async fn resend(
     let args = [resend.as_str().into(), caller.partner.as_str().into(), id.as_str().into(), clock::millis().into()];
     api.hub.store.write(sql, &args).await?;
     Ok(asked(&id))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each page read the receipts of all partners and years.
+    #[tokio::test]
+    async fn a_page_begins_where_the_last_one_ended() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = store::Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+        store.migrate().await.unwrap();
+        let args = ["bank".into(), 1.into(), "".into(), 2.into(), 100.into()];
+        let plan = store.read(&format!("EXPLAIN QUERY PLAN {COLUMNS} {PAGE}"), &args).await.unwrap();
+        let plan: String = plan.iter().map(|row| row.text(3)).collect();
+        assert!(plan.contains("(at,delivery_id)>(?,?)") && !plan.contains("TEMP B-TREE"), "{plan}");
+    }
 }
