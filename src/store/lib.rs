@@ -75,6 +75,17 @@ pub enum Arg {
     Null,
 }
 
+impl Arg {
+    /// A batch for `{rows}`, written straight from tuples: as a tree of JSON each text of each row would be copied once more.
+    ///
+    /// # Errors
+    /// A row has no form in JSON.
+    pub fn rows(rows: impl IntoIterator<Item = impl serde::Serialize>) -> Result<Self, Error> {
+        let rows: Vec<_> = rows.into_iter().collect();
+        serde_json::to_string(&rows).map(Self::Text).map_err(|_| Error::Failed("a row has no form in JSON".to_owned()))
+    }
+}
+
 impl From<&str> for Arg {
     fn from(text: &str) -> Self {
         Self::Text(text.to_owned())

@@ -34,7 +34,7 @@ use base::{
 };
 use bus::{Bus, Consumer, Queue, Received, Settle, Tag, gather::Gather};
 use store::{
-    Error, Store, Tx,
+    Arg, Error, Store, Tx,
     control::{Orders, Subject},
     dead::{
         self, Letter, State,
@@ -258,12 +258,11 @@ impl Worker {
     /// Which deliveries the receiver has, and which keys are held for it: one look-up, and a second one for the letters if any
     /// key has some.
     async fn skip_known(&self, items: &mut [Item]) -> Result<(), Error> {
-        let keys: Vec<Value> =
-            items.iter().map(|item| json!([item.delivery.id.as_str(), item.delivery.event.partitionkey.as_str()])).collect();
+        let keys = Arg::rows(items.iter().map(|item| (&item.delivery.id, &item.delivery.event.partitionkey)))?;
         let sql = "SELECT 'r', delivery_id FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) \
                    UNION ALL SELECT DISTINCT 'p', '' FROM dead \
                    WHERE partition_key IN (SELECT value ->> 1 FROM {rows}) AND stage = 'deliver' AND subscription = $2";
-        let rows = self.store.read(sql, &[Value::Array(keys).to_string().into(), self.subscription.as_str().into()]).await?;
+        let rows = self.store.read(sql, &[keys, self.subscription.as_str().into()]).await?;
         let mut known =
             Known { receipts: rows.iter().filter(|row| row.text(0) == "r").map(|row| row.text(1)).collect(), ..Known::default() };
         if rows.iter().any(|row| row.text(0) == "p") {
@@ -396,7 +395,7 @@ impl Worker {
         let mut rows = Vec::new();
         for item in items {
             if let Step::Delivered(receipt) = &item.state {
-                rows.push(json!([item.delivery.id.as_str(), receipt, item.delivery.event.occurrence.as_str()]));
+                rows.push((&item.delivery.id, receipt));
             }
         }
         if rows.is_empty() {
@@ -404,7 +403,7 @@ impl Worker {
         }
         let sql = "INSERT INTO receipt (delivery_id, subscription, at, receipt) SELECT value ->> 0, $2, $3, value ->> 1 FROM {rows} WHERE true \
                    ON CONFLICT DO NOTHING RETURNING delivery_id";
-        let args = [Value::Array(rows).to_string().into(), self.subscription.as_str().into(), clock::millis().into()];
+        let args = [Arg::rows(rows)?, self.subscription.as_str().into(), clock::millis().into()];
         let fresh: FxHashSet<String> = tx.read(sql, &args).await?.iter().map(|row| row.text(0)).collect();
         copies.retain(|copy| copy[0].as_str().is_some_and(|id| fresh.contains(id)));
         copies::keep(self, tx, copies).await?;

@@ -1,7 +1,6 @@
 //! Fence: drops what is older than, or equal to, what the source object already said.
 
 use rustc_hash::{FxHashMap, FxHashSet};
-use serde_json::json;
 
 use super::{BEHIND, Fate, Item};
 use crate::replay::occurrence_again;
@@ -11,7 +10,7 @@ use base::{
     error::Fault,
 };
 use store::{
-    Error, Store,
+    Arg, Error, Store,
     dead::hold::{Held, Letters},
     latest,
 };
@@ -33,15 +32,14 @@ pub(crate) struct Known {
 
 /// One look-up for all of a batch, and a second one for the letters if any of its keys has some.
 pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<Known, Error> {
-    let keys: Vec<_> =
-        items.iter().map(|item| json!([item.event.occurrence.as_str(), item.object, item.event.partitionkey.as_str()])).collect();
+    let keys = Arg::rows(items.iter().map(|item| (&item.event.occurrence, &item.object, &item.event.partitionkey)))?;
     let sql = "SELECT 'o', occurrence, '', CAST(0 AS BIGINT), '' FROM arrival \
                WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND state <> 'early' \
                UNION ALL SELECT CASE WHEN pack = 0 AND said NOT LIKE 'delete:%' THEN 'b' ELSE 'f' END, object_id, said, sequence, state FROM fence WHERE object_id IN (SELECT value ->> 1 FROM {rows}) \
                UNION ALL SELECT DISTINCT 'p', '', '', CAST(0 AS BIGINT), '' FROM dead \
                WHERE partition_key IN (SELECT value ->> 2 FROM {rows}) AND stage = 'route'";
     let (mut known, mut letters) = (Known::default(), false);
-    for row in store.read(sql, &[serde_json::Value::Array(keys).to_string().into()]).await? {
+    for row in store.read(sql, &[keys]).await? {
         match row.text(0).as_str() {
             "o" => drop(known.seen.insert(row.text(1))),
             "f" | "b" => {

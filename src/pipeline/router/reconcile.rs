@@ -19,7 +19,7 @@ pub(crate) async fn reconcile(
     hash: &KeyedHash,
 ) -> Result<(), Error> {
     let mut queries = Vec::new();
-    let mut places: Vec<(usize, PersonSlot, String)> = Vec::new();
+    let mut places: Vec<(usize, &PersonSlot, String)> = Vec::new();
     for (number, item) in items.iter().enumerate().filter(|(_, item)| matches!(item.fate, Fate::Open)) {
         let Some(schema) = registry.get(&item.event.dataschema) else { continue };
         for (slot, pointer, query) in questions(&item.event, schema) {
@@ -33,9 +33,9 @@ pub(crate) async fn reconcile(
     let answers = index.resolve(&queries).await?;
     for ((number, slot, pointer), answer) in places.into_iter().zip(answers) {
         let item = &mut items[number];
-        item.event.data.quality.extend(answer.remarks.into_iter().map(|remark| placed(remark, &slot, &pointer)));
+        item.event.data.quality.extend(answer.remarks.into_iter().map(|remark| placed(remark, slot, &pointer)));
         item.persons.push(answer.key.as_str().to_owned());
-        fill(&mut item.event, &slot, &pointer, &answer.key, hash);
+        fill(&mut item.event, slot, &pointer, &answer.key, hash);
     }
     households(items, index).await
 }
@@ -78,12 +78,12 @@ fn family(event: &Event) -> Option<Family> {
 }
 
 /// One question for each place in the record that says anything about a person.
-fn questions(event: &Event, schema: &DatasetSchema) -> Vec<(PersonSlot, String, PersonQuery)> {
+fn questions<'s>(event: &Event, schema: &'s DatasetSchema) -> Vec<(&'s PersonSlot, String, PersonQuery)> {
     let mut questions = Vec::new();
     for slot in &schema.persons {
         for (pointer, object) in slot.each(&event.data.record) {
             if let Some(query) = question(event, slot, &pointer, object) {
-                questions.push((slot.clone(), pointer, query));
+                questions.push((slot, pointer, query));
             }
         }
     }
@@ -125,9 +125,11 @@ fn placed(remark: Quality, slot: &PersonSlot, pointer: &str) -> Quality {
 
 fn fill(event: &mut Event, slot: &PersonSlot, pointer: &str, key: &PersonKey, hash: &KeyedHash) {
     slot.set_key(&mut event.data.record, pointer, key);
-    let of_person = event.dataset().as_str() == "person" && pointer.is_empty();
+    if !pointer.is_empty() || event.dataset().as_str() != "person" {
+        return;
+    }
     let source = json!([{ "system": event.system().as_str(), "key": event.subject }]);
-    if let (true, Some(record)) = (of_person, event.data.record.as_object_mut()) {
+    if let Some(record) = event.data.record.as_object_mut() {
         if let Some(number) = slot.stated(record).number.map(|number| hash.hex(number)) {
             record.insert("id_number_hash".to_owned(), Value::String(number));
         }

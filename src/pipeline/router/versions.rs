@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{Fate, Item};
 use base::config::keys::Keys;
 use store::{
-    Error, Tx,
+    Arg, Error, Tx,
     latest::{self, Packer},
 };
 
@@ -56,12 +56,12 @@ async fn raise_fence(tx: &mut Tx, keys: &Keys, packer: &mut Packer, raising: &[&
     }
     let kept: Vec<&[u8]> = last.values().filter(|item| latest::keeps(&item.event)).map(|item| item.body.as_ref()).collect();
     let mut places = packer.keep(tx, keys, &kept).await?.into_iter();
-    let rows: Vec<Value> = last
+    let rows: Vec<_> = last
         .into_iter()
         .map(|(object, item)| {
             let event = &item.event;
             let place = if latest::keeps(event) { places.next().unwrap_or_default() } else { latest::NOWHERE };
-            json!([object, event.sequence, event.said(), event.id.as_str(), item.state, place.pack, place.slot])
+            (object, event.sequence, event.said(), &event.id, &item.state, place.pack, place.slot)
         })
         .collect();
     tx.put(
@@ -72,7 +72,7 @@ async fn raise_fence(tx: &mut Tx, keys: &Keys, packer: &mut Packer, raising: &[&
          state = CASE WHEN excluded.state = '' AND excluded.said NOT LIKE 'delete:%' THEN fence.state ELSE excluded.state END, \
          pack = excluded.pack, slot = excluded.slot \
          WHERE excluded.sequence >= fence.sequence",
-        [Value::Array(rows).to_string().into()],
+        [Arg::rows(rows)?],
     )
     .await
 }

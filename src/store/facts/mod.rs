@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 
 pub use field::{FIELDS, fields_of};
 
-use crate::{Error, Tx};
+use crate::{Arg, Error, Tx};
 use base::{
     clock,
     config::keys::Keys,
@@ -139,30 +139,17 @@ pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[Fact]) -> Result<(), Error
         tx.put(sql, [Value::Array(rows).to_string().into(), at.into()]).await?;
     }
     let kept: Vec<&&Fact> = last.values().filter(|fact| !fact.deleted).collect();
-    let rows: Vec<Value> = kept
-        .iter()
-        .map(|fact| {
-            let body = keys.seal(fact.body.to_string().as_bytes());
-            json!([
-                fact.object_id,
-                fact.dataset,
-                fact.system,
-                fact.subject,
-                fact.division,
-                fact.event_id,
-                fact.sequence,
-                body,
-                at
-            ])
-        })
-        .collect();
+    let rows = Arg::rows(kept.iter().map(|fact| {
+        let body = keys.seal(fact.body.to_string().as_bytes());
+        (&fact.object_id, &fact.dataset, &fact.system, &fact.subject, &fact.division, &fact.event_id, fact.sequence, body, at)
+    }))?;
     tx.put(
         "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
          SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, CAST(value ->> 6 AS BIGINT), \
          value ->> 7, CAST(value ->> 8 AS BIGINT), CAST(value ->> 8 AS BIGINT), 0 FROM {rows} WHERE true \
          ON CONFLICT (object_id) DO UPDATE SET event_id = excluded.event_id, sequence = excluded.sequence, body = excluded.body, \
          division = excluded.division, at = excluded.at, due = excluded.due, deleted = 0",
-        [Value::Array(rows).to_string().into()],
+        [rows],
     )
     .await?;
     link(tx, &kept).await
@@ -171,20 +158,20 @@ pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[Fact]) -> Result<(), Error
 /// Stores what holds facts together. A link that an object states no more is kept as gone: whom it named once is still
 /// concerned by it.
 async fn link(tx: &mut Tx, kept: &[&&Fact]) -> Result<(), Error> {
-    let links = kept.iter().flat_map(|fact| fact.links.iter().map(|(kind, value)| json!([fact.object_id, kind, value])));
-    // One line without a link for each object: those that have none any more are looked at too.
-    let rows = links.chain(kept.iter().map(|fact| json!([fact.object_id, "", ""]))).collect::<Value>().to_string();
+    let links = kept.iter().flat_map(|fact| fact.links.iter().map(|(kind, value)| (&fact.object_id, *kind, value.as_str())));
+    // An object that has no link any more gets an empty one, to be looked at too.
+    let rows = Arg::rows(links.chain(kept.iter().filter(|fact| fact.links.is_empty()).map(|fact| (&fact.object_id, "", ""))))?;
     tx.put(
         "UPDATE fact_link SET gone = 1 WHERE gone = 0 AND object_id IN (SELECT value ->> 0 FROM {rows}) \
          AND object_id || '/' || kind || '/' || value NOT IN \
          (SELECT (value ->> 0) || '/' || (value ->> 1) || '/' || (value ->> 2) FROM {rows})",
-        [rows.as_str().into()],
+        [rows.clone()],
     )
     .await?;
     tx.put(
         "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, value ->> 1, value ->> 2, 0 FROM {rows} \
          WHERE value ->> 1 <> '' ON CONFLICT (object_id, kind, value) DO UPDATE SET gone = 0 WHERE fact_link.gone = 1",
-        [rows.into()],
+        [rows],
     )
     .await?;
     let numbers: std::collections::BTreeSet<&(String, String)> = kept.iter().flat_map(|fact| &fact.numbers).collect();

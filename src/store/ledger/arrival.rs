@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::{Error, Tx};
+use crate::{Arg, Error, Tx};
 use base::envelope::Event;
 
 /// Puts rows that begin with an occurrence into the order in which everybody takes them: lanes and router that count the same
@@ -25,10 +25,10 @@ pub async fn add(tx: &mut Tx, changes: &[Change<'_>]) -> Result<(), Error> {
         let sum = sums.entry(event.occurrence.as_str()).or_insert((event, 0, 0));
         (sum.1, sum.2) = (sum.1 + open, sum.2 + parked);
     }
-    let row = |(occurrence, (event, open, parked)): (&str, (&Event, i64, i64))| {
-        json!([occurrence, event.account().as_str(), event.bookdate, open, parked])
-    };
-    let rows: Vec<Value> = sums.into_iter().map(row).collect();
+    let rows: Vec<_> = sums
+        .into_iter()
+        .map(|(occurrence, (event, open, parked))| (occurrence, event.account(), &event.bookdate, open, parked))
+        .collect();
     if rows.is_empty() {
         return Ok(());
     }
@@ -36,7 +36,7 @@ pub async fn add(tx: &mut Tx, changes: &[Change<'_>]) -> Result<(), Error> {
         "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
          SELECT value ->> 0, value ->> 1, value ->> 2, 'early', CAST(value ->> 3 AS BIGINT), CAST(value ->> 4 AS BIGINT) FROM {rows} WHERE true \
          ON CONFLICT (occurrence) DO UPDATE SET open = arrival.open + excluded.open, parked = arrival.parked + excluded.parked",
-        [Value::Array(rows).to_string().into()],
+        [Arg::rows(rows)?],
     )
     .await
 }

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use ed25519_dalek::{Signer, SigningKey};
-use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use super::Entry;
-use crate::{Store, Tx};
+use crate::{Arg, Store, Tx};
 use base::{clock, envelope::unlike_numbers};
 
 /// Rows between two checkpoints of a chain.
@@ -65,13 +64,22 @@ impl Chain {
                 place,
                 [entry.kind.as_str(), &entry.event_id, &entry.system, &entry.bookdate, &entry.dataset, &body],
             );
-            rows.push(json!([seq, entry.kind.as_str(), entry.event_id, entry.system, entry.bookdate, entry.dataset, body, hash]));
+            rows.push((
+                seq,
+                entry.kind.as_str(),
+                &entry.event_id,
+                &entry.system,
+                &entry.bookdate,
+                &entry.dataset,
+                body,
+                hash.clone(),
+            ));
         }
         tx.put(
             "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
              SELECT $2, CAST(value ->> 0 AS BIGINT), $3, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6, value ->> 7 \
              FROM {rows}",
-            [serde_json::Value::Array(rows).to_string().into(), self.name.as_str().into(), at.into()],
+            [Arg::rows(rows)?, self.name.as_str().into(), at.into()],
         )
         .await?;
         self.move_head(tx, old, seq, &hash, at).await?;
