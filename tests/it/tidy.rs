@@ -233,6 +233,21 @@ fn the_reader_of_names_reads() {
     assert_eq!(names(text, "super::super::").into_iter().collect::<Vec<_>>(), ["a", "f", "g", "i", "j", "l"]);
 }
 
+/// The image is built from what `.dockerignore` lets through, and pages that the program carries were not among it.
+#[test]
+fn the_build_of_the_image_gets_what_the_program_carries() {
+    let ignore = fs::read_to_string(root().join(".dockerignore")).unwrap();
+    let given: Vec<PathBuf> =
+        ignore.lines().filter_map(|line| root().join(line.strip_prefix('!')?).canonicalize().ok()).collect();
+    for (path, text) in files("src", ".rs").into_iter().filter(|(path, _)| !is_test(path)) {
+        let text = code(&text);
+        for rest in ["include_str!(\"", "include_bytes!(\""].into_iter().flat_map(|call| text.split(call).skip(1)) {
+            let carried = root().join(&path).with_file_name(rest.split('"').next().unwrap()).canonicalize().unwrap();
+            assert!(given.iter().any(|given| carried.starts_with(given)), "{} needs {}", path.display(), carried.display());
+        }
+    }
+}
+
 #[test]
 fn files_are_short() {
     let long: Vec<String> = ["src", "tests"]
