@@ -96,7 +96,7 @@ impl Judge {
     }
 
     fn has_number_for_it(&self, score: &Score) -> bool {
-        !score.conflict && self.number.is_some_and(|place| score.by_field[place] > 0.0)
+        self.number.is_some_and(|place| score.by_field[place] > 0.0)
     }
 
     fn are_proven(&self, one: &impl Holds, other: &impl Holds) -> bool {

@@ -44,10 +44,10 @@ fn of_two_days(one: Day, other: Day) -> Level {
     }
 }
 
-/// Days of two calendars that are not exactly each other's, or a birthday in a neighbouring year, give or take a leap day.
+/// Days of two calendars that are not exactly each other's, or a birthday in a neighbouring year.
 fn is_near(one: Day, other: Day) -> bool {
     let close = one.date().zip(other.date()).is_some_and(|(one, other)| (one - other).whole_days().abs() <= FAR_DAYS);
-    close || (one.month == other.month && one.day.abs_diff(other.day) <= 1 && one.year.abs_diff(other.year) <= 2)
+    close || ((one.month, one.day) == (other.month, other.day) && one.year.abs_diff(other.year) <= 2)
 }
 
 pub(super) fn addresses(one: &Address, other: &Address) -> Option<Level> {
