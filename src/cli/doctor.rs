@@ -34,13 +34,19 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 /// Columns with which sources last came and which their adapters do not know, and such as are gone; nothing before a hub has run.
 async fn drifts(global: &Global) -> Vec<Finding> {
     let Ok((config, store)) = global.store().await else { return Vec::new() };
+    // Without its tables the store is a finding already.
+    let rows = store.read("SELECT DISTINCT system FROM source_columns", &[]).await.unwrap_or_default();
+    let systems: Vec<String> = rows.iter().map(|row| row.text(0)).collect();
+    if systems.is_empty() {
+        return Vec::new();
+    }
     let read = move || {
-        let adapters: Vec<Arc<AdapterSpec>> = spec::load_all(&config.paths.adapters).0.into_iter().map(Arc::new).collect();
+        let adapters: Vec<Arc<AdapterSpec>> =
+            spec::load_named(&config.paths.adapters, &systems).0.into_iter().map(Arc::new).collect();
         let known: BTreeMap<_, _> = adapters.iter().map(|spec| (spec.slug.to_string(), infer::known(spec))).collect();
         (adapters, known)
     };
     let Ok((adapters, known)) = tokio::task::spawn_blocking(read).await else { return Vec::new() };
-    // Without its tables the store is a finding already.
     let drifts = infer::of_sources(&store, &adapters, &known).await.unwrap_or_default();
     let finding = |(system, (object, drift)): (&String, &(String, Drift))| {
         let how = if drift.found.is_some() { "is new" } else { "is gone" };

@@ -7,19 +7,22 @@ use std::{
 
 use super::Global;
 use base::{clock, config::keys::Keys, error::Faults};
-use hub::{Plans, Secrets};
+use hub::Secrets;
 use pipeline::router::check;
 
 pub(super) fn run(global: &Global) -> anyhow::Result<ExitCode> {
-    let config = global.config()?;
+    let mut config = global.config()?;
+    config.hub.partners.clear();
     let keys = Keys::load(&config.key_file())?;
-    let plans = Plans::load(&config, &keys, Secrets::Optional).map_err(Faults)?;
+    // The hub runs beside an unfinished adapter or partner file, and so must this: a child that cannot start convicts nobody.
+    let registry = hub::registry(&config).map_err(Faults)?;
+    let (agreements, _) = hub::good_agreements(&config, &keys, Secrets::Optional, &registry, None).map_err(Faults)?;
     let mut output = std::io::stdout().lock();
     writeln!(output, "ready")?;
     output.flush()?;
     for line in std::io::stdin().lock().lines() {
         let Ok(body) = hex::decode(line?.trim()) else { continue };
-        check::try_one(body, &plans.registry, &plans.agreements, clock::today());
+        check::try_one(body, &registry, &agreements, clock::today());
         writeln!(output, "survived")?;
         output.flush()?;
     }

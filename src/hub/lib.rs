@@ -31,5 +31,5 @@ mod validity;
 pub mod watch;
 
 pub use digest::{KEYS, plans as digests};
-pub use open::{Hub, Plans, Secrets, agreements, connected, person_index, registry};
+pub use open::{Hub, Plans, Secrets, agreements, connected, good_agreements, person_index, registry};
 pub use parts::depths;

@@ -72,6 +72,13 @@ impl Plans {
         Self::read(config, keys, secrets, secrets == Secrets::Required)
     }
 
+    /// Schemas and partners alone, for commands about receivers: they neither wait for adapters nor fail with them.
+    pub fn of_partners(config: &Config, keys: &Keys) -> Result<Self, Vec<Fault>> {
+        let registry = registry(config)?;
+        let agreements = agreements(config, keys, Secrets::Optional, &registry)?;
+        Ok(Self { registry, agreements, adapters: Vec::new() })
+    }
+
     /// What changed under a running hub: with one fault it goes on with what it has.
     pub fn changed(config: &Config, keys: &Keys) -> Result<Self, Vec<Fault>> {
         Self::read(config, keys, Secrets::Required, false)
@@ -91,7 +98,8 @@ impl Plans {
             });
             read.map_err(|found| faults.extend(found)).ok()
         });
-        let (adapters, found) = spec::load_all(&config.paths.adapters);
+        let systems = if leaves_out { &config.hub.systems[..] } else { &[] };
+        let (adapters, found) = spec::load_named(&config.paths.adapters, systems);
         if leaves_out && !adapters.is_empty() {
             // In a hub that runs an unfinished adapter stops nobody but itself.
             found.iter().for_each(|fault| tracing::error!(reason = %fault, "an adapter is left out"));

@@ -179,6 +179,17 @@ pub fn load_all(dir: &Path) -> (Vec<AdapterSpec>, Vec<Fault>) {
     (specs, faults)
 }
 
+/// As [`load_all`], but only the systems of these names as long as all of them are in order: compiling the programs of the others is
+/// most of a start. Without names, or with one that is wrong, everything is loaded, so that a fault can say what there is.
+pub fn load_named(dir: &Path, systems: &[String]) -> (Vec<AdapterSpec>, Vec<Fault>) {
+    let names: std::collections::BTreeSet<&String> = systems.iter().collect();
+    let named: Result<Vec<_>, _> = names.into_iter().map(|name| AdapterSpec::load(&dir.join(name))).collect();
+    match named {
+        Ok(specs) if !specs.is_empty() => (specs, Vec::new()),
+        _ => load_all(dir),
+    }
+}
+
 fn build(reader: &mut Reader<'_>, dir: &Path) -> Option<AdapterSpec> {
     let root = reader.root()?;
     reader.refuse_unknown(&root, &["system", "source", "schedule", "object", "codes", "ignore"]);

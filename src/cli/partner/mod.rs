@@ -21,7 +21,7 @@ use base::{
     error::{Code, Fault, Faults},
     govern::Agreements,
 };
-use hub::{Plans, Secrets};
+use hub::Plans;
 use store::control::Subject;
 
 /// There is no partner of this name.
@@ -131,7 +131,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 fn plans(config: &Config) -> anyhow::Result<Plans> {
     let file = config.key_file();
     let keys = if file.is_file() { Keys::load(&file)? } else { Keys::dry_run() };
-    Ok(Plans::load(config, &keys, Secrets::Optional).map_err(Faults)?)
+    Ok(Plans::of_partners(config, &keys).map_err(Faults)?)
 }
 
 fn no_such_partner(name: &str, agreements: &Agreements) -> Fault {

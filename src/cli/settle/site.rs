@@ -13,7 +13,7 @@ use base::{
     govern::network::Network,
     signature::algorithm,
 };
-use hub::{Plans, Secrets};
+use hub::Plans;
 use store::Store;
 use web::api::v1::keys;
 
@@ -55,7 +55,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let sites = Sites { store, keys };
     match args.command {
         Command::Connect { institution, partner, network, public } => {
-            let plans = Plans::load(&config, &sites.keys, Secrets::Optional).map_err(Faults)?;
+            let plans = Plans::of_partners(&config, &sites.keys).map_err(Faults)?;
             let takes_part =
                 plans.agreements.partner(&partner).is_some_and(|one| one.may.iter().any(|what| what == "settlement"));
             if !takes_part {

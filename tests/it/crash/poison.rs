@@ -29,6 +29,10 @@ async fn a_fatal_record_is_parked(backends: Backends) {
     let first: Value = serde_json::from_str(String::from_utf8_lossy(&events.stdout).lines().next().unwrap()).unwrap();
     let victim = first["subject"].as_str().unwrap().to_owned();
     hub.set("CIVILHUB_FAULT_ABORT", &format!("{victim}#{}", first["sequence"].as_i64().unwrap()));
+    // Beside an adapter that somebody is still writing, the child that tries suspects did not start.
+    let draft = hub.data().with_file_name("adapters").join("draft");
+    std::fs::create_dir(&draft).unwrap();
+    std::fs::write(draft.join("adapter.toml"), "[system]").unwrap();
     HandIn::new(&province).all(&hub);
     let deaths = start_until_it_stays(&hub).await;
     assert!(deaths > 0, "the fault hook did nothing");
