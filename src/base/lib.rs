@@ -2,6 +2,7 @@
 //! configuration, faults, telemetry. Nothing here reads a source, a bus or a store.
 
 pub mod cases;
+pub mod cipher;
 pub mod clock;
 pub mod config;
 pub mod domain;

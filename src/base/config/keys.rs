@@ -7,16 +7,12 @@ use std::{
     sync::Arc,
 };
 
-use aes_gcm::{
-    Aes256Gcm, KeyInit,
-    aead::{Aead, Payload},
-};
-use base64::{Engine, engine::general_purpose::STANDARD};
 use ed25519_dalek::{SigningKey, VerifyingKey};
-use rand::{RngCore, TryRngCore, rngs::OsRng};
+use rand::{TryRngCore, rngs::OsRng};
 use serde::Deserialize;
 
 use crate::{
+    cipher::Cipher,
     domain::keyed_hash::KeyedHash,
     envelope::Ids,
     error::{Code, Fault},
@@ -101,25 +97,24 @@ impl Keys {
 
     /// AES-256-GCM with a random nonce in front, base64: personal data at rest.
     pub fn seal(&self, plain: &[u8]) -> String {
-        sealed_for(&self.aes, plain, b"")
+        Cipher::new(&self.aes).seal(b"", plain).unwrap_or_default()
     }
 
     /// The plain bytes of [`Self::seal`]; `None` if the text was changed or sealed with another key.
     pub fn open(&self, sealed: &str) -> Option<Vec<u8>> {
-        let bytes = STANDARD.decode(sealed).ok()?;
-        opened(&self.aes, &bytes, b"").or_else(|| opened(&self.before.as_ref()?.aes, &bytes, b""))
+        let with = |key| Cipher::new(key).open(b"", sealed);
+        with(&self.aes).or_else(|| with(&self.before.as_ref()?.aes))
     }
 
     /// Seals anew what the key before has sealed, for whatever purpose it was; none if it is no such text.
     pub fn reseal(&self, sealed: &str, purposes: &[&str]) -> Option<String> {
-        let before = self.before.as_ref()?;
         // Nonce and tag alone are 28 bytes.
-        let bytes = (sealed.len() >= 40).then(|| STANDARD.decode(sealed).ok()).flatten()?;
-        let (purpose, plain) = purposes
-            .iter()
-            .chain([&""])
-            .find_map(|purpose| Some((purpose.as_bytes(), opened(&before.aes, &bytes, purpose.as_bytes())?)))?;
-        Some(sealed_for(&self.aes, &plain, purpose))
+        let before = Cipher::new(&self.before.as_ref().filter(|_| sealed.len() >= 40)?.aes);
+        let mut purposes = purposes.iter().chain([&""]).map(|purpose| purpose.as_bytes());
+        purposes.find_map(|purpose| {
+            let plain = before.open(purpose, sealed)?;
+            Cipher::new(&self.aes).seal(purpose, &plain)
+        })
     }
 
     /// Whose signatures in the ledger are ours.
@@ -208,19 +203,6 @@ impl Keys {
     }
 }
 
-fn sealed_for(key: &[u8; 32], plain: &[u8], purpose: &[u8]) -> String {
-    let mut nonce = [0_u8; 12];
-    rand::rng().fill_bytes(&mut nonce);
-    let payload = Payload { msg: plain, aad: purpose };
-    let sealed = Aes256Gcm::new(&(*key).into()).encrypt(&nonce.into(), payload).unwrap_or_default();
-    STANDARD.encode([nonce.as_slice(), &sealed].concat())
-}
-
-fn opened(key: &[u8; 32], bytes: &[u8], purpose: &[u8]) -> Option<Vec<u8>> {
-    let (nonce, sealed) = bytes.split_first_chunk::<12>()?;
-    Aes256Gcm::new(&(*key).into()).decrypt(&(*nonce).into(), Payload { msg: sealed, aad: purpose }).ok()
-}
-
 /// Written under another name first: the file is never seen half-written. What root writes belongs to the user of the hub, who could
 /// not read it otherwise: to the owner of the file that is there, or of its folder.
 fn write_beside(path: &Path, text: &str) -> std::io::Result<PathBuf> {
@@ -257,6 +239,8 @@ fn fault(path: &Path, message: &str) -> Fault {
 
 #[cfg(test)]
 mod tests {
+    use base64::{Engine, engine::general_purpose::STANDARD};
+
     use super::*;
 
     #[test]

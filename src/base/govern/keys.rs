@@ -5,22 +5,19 @@
 
 use std::{env, fmt};
 
-use aes_gcm::{
-    Aes256Gcm, KeyInit,
-    aead::{Aead, Key, Payload},
-};
 use base64::{Engine, engine::general_purpose::STANDARD};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac, digest::Key};
 use secrecy::{ExposeSecret, SecretBox, SecretString};
 use sha2::Sha256;
 
-use crate::error::{Code, Fault};
+use crate::{
+    cipher::{Cipher, NONCE},
+    error::{Code, Fault},
+    hexed::hexed,
+};
 
 /// The master key of the agreements is missing or not 32 bytes.
 pub const MASTER_KEY: Code = Code::new(5112);
-
-/// Length of the nonce of AES-GCM (NIST SP 800-38D, 96 bits).
-const NONCE: usize = 12;
 
 type Lookup = Box<dyn Fn(&str) -> Option<String> + Send + Sync>;
 
@@ -74,7 +71,7 @@ impl GovernKeys {
         PartnerKeys {
             hash: mac(&self.derive("hash", slug)),
             nonce: mac(&self.derive("nonce", slug)),
-            cipher: Aes256Gcm::new(&self.derive("data", slug).into()),
+            cipher: Cipher::new(&self.derive("data", slug)),
         }
     }
 
@@ -100,7 +97,7 @@ fn mac(key: &[u8; 32]) -> Hmac<Sha256> {
 pub(super) struct PartnerKeys {
     hash: Hmac<Sha256>,
     nonce: Hmac<Sha256>,
-    cipher: Aes256Gcm,
+    cipher: Cipher,
 }
 
 impl fmt::Debug for PartnerKeys {
@@ -114,7 +111,7 @@ impl PartnerKeys {
     pub fn hash(&self, text: &str) -> String {
         let mut mac = self.hash.clone();
         mac.update(text.as_bytes());
-        hex::encode(mac.finalize().into_bytes())
+        hexed(mac.finalize().into_bytes())
     }
 
     /// AES-256-GCM, base64 of nonce, ciphertext and tag; `place` (delivery and field) is authenticated with it.
@@ -128,8 +125,7 @@ impl PartnerKeys {
         mac.update(text.as_bytes());
         let mut nonce = [0; NONCE];
         nonce.copy_from_slice(&mac.finalize().into_bytes()[..NONCE]);
-        let sealed = self.cipher.encrypt(&nonce.into(), Payload { msg: text.as_bytes(), aad: place.as_bytes() }).ok()?;
-        Some(STANDARD.encode([nonce.as_slice(), &sealed].concat()))
+        self.cipher.seal_under(nonce, place.as_bytes(), text.as_bytes())
     }
 }
 
@@ -137,10 +133,5 @@ impl PartnerKeys {
 /// `<delivery id>/<field>`. `None` if anything does not fit.
 pub fn decrypt(key: &SecretString, place: &str, sealed: &str) -> Option<String> {
     let key: [u8; 32] = STANDARD.decode(key.expose_secret()).ok()?.try_into().ok()?;
-    let sealed = STANDARD.decode(sealed).ok()?;
-    let (nonce, sealed) = sealed.split_at_checked(NONCE)?;
-    let nonce: [u8; NONCE] = nonce.try_into().ok()?;
-    let payload = Payload { msg: sealed, aad: place.as_bytes() };
-    let text = Aes256Gcm::new(&key.into()).decrypt(&nonce.into(), payload).ok()?;
-    String::from_utf8(text).ok()
+    String::from_utf8(Cipher::new(&key).open(place.as_bytes(), sealed)?).ok()
 }

@@ -1,26 +1,21 @@
 //! The two secrets of the index: one to look numbers up, one to store them.
 
-use aes_gcm::{
-    Aes256Gcm,
-    aead::{Aead, KeyInit as _, Payload},
-};
-use base64::{Engine as _, engine::general_purpose::STANDARD};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use secrecy::{ExposeSecret, SecretString};
 use sha2::Sha256;
 
 use base::{
+    cipher::Cipher,
     config::keys::Keys,
     domain::text,
     error::{Code, Fault},
+    hexed::hexed,
 };
 
 /// An identity key is not 64 hex digits.
 pub const BAD_KEY: Code = Code::new(5001);
 /// A stored value cannot be opened with the keys in use: they are not those the index was made with.
 pub const WRONG_KEY: Code = Code::new(5002);
-
-const NONCE: usize = 12;
 
 /// HMAC-SHA-256 for look-up, AES-256-GCM for storage.
 ///
@@ -29,9 +24,9 @@ const NONCE: usize = 12;
 #[derive(Clone)]
 pub struct IdentityKeys {
     hmac: Hmac<Sha256>,
-    aes: Aes256Gcm,
+    aes: Cipher,
     /// What was sealed before the keys changed is read with this one.
-    before: Option<Aes256Gcm>,
+    before: Option<Cipher>,
 }
 
 /// For what the index seals: each is authenticated with its text.
@@ -40,12 +35,12 @@ pub const PURPOSES: [&str; 4] = [super::lore::NUMBER, super::lore::SAID, super::
 impl IdentityKeys {
     /// Keys as raw bytes; both must be random and kept for the life of the index.
     pub fn new(hmac: [u8; 32], aes: [u8; 32]) -> Self {
-        Self { hmac: Hmac::new(&block(hmac)), aes: Aes256Gcm::new(&aes.into()), before: None }
+        Self { hmac: Hmac::new(&block(hmac)), aes: Cipher::new(&aes), before: None }
     }
 
     /// The keys of the index, out of those of a hub.
     pub fn of(keys: &Keys) -> Self {
-        let before = keys.before.as_ref().map(|before| Aes256Gcm::new(&before.aes.into()));
+        let before = keys.before.as_ref().map(|before| Cipher::new(&before.aes));
         Self { before, ..Self::new(keys.derive("identity"), keys.aes) }
     }
 
@@ -64,7 +59,7 @@ impl IdentityKeys {
 
     /// Keyed hash of an identity number in standard form, 64 hex digits: joins without the number.
     pub fn number_hash(&self, number: &str) -> String {
-        hex::encode(self.hash(b"number", &[number]))
+        hexed(self.hash(b"number", &[number]))
     }
 
     /// A number as the index keeps it, in plain; none if it was sealed with another key.
@@ -79,12 +74,12 @@ impl IdentityKeys {
 
     /// Keyed hash that stands for (system, reference).
     pub(super) fn reference_id(&self, system: &str, reference: &str) -> String {
-        hex::encode(self.hash(b"reference", &[system, reference]))
+        hexed(self.hash(b"reference", &[system, reference]))
     }
 
     /// The same for a name under a reference that several persons share.
     pub(super) fn named_id(&self, system: &str, reference: &str, name: &str) -> String {
-        hex::encode(self.hash(b"reference", &[system, reference, &text::nfkc(name)]))
+        hexed(self.hash(b"reference", &[system, reference, &text::nfkc(name)]))
     }
 
     /// Keyed hash over a purpose and parts; each part is preceded by its length so that parts cannot run together.
@@ -100,17 +95,12 @@ impl IdentityKeys {
 
     /// Encrypts under a fresh random nonce; `purpose` is authenticated, so that a number cannot pass for a profile.
     pub(super) fn seal(&self, purpose: &str, plain: &str) -> Result<String, store::Error> {
-        let nonce: [u8; NONCE] = rand::random();
-        let payload = Payload { msg: plain.as_bytes(), aad: purpose.as_bytes() };
-        let sealed = self.aes.encrypt(&nonce.into(), payload).map_err(|_| wrong_key("encrypted"))?;
-        Ok(STANDARD.encode([nonce.as_slice(), &sealed].concat()))
+        self.aes.seal(purpose.as_bytes(), plain.as_bytes()).ok_or_else(|| wrong_key("encrypted"))
     }
 
     /// Opens what [`Self::seal`] made.
     pub(super) fn open(&self, purpose: &str, sealed: &str) -> Result<String, store::Error> {
-        let bytes = STANDARD.decode(sealed).map_err(|_| wrong_key("decoded"))?;
-        let (nonce, sealed) = bytes.split_first_chunk::<NONCE>().ok_or_else(|| wrong_key("decoded"))?;
-        let with = |key: &Aes256Gcm| key.decrypt(&(*nonce).into(), Payload { msg: sealed, aad: purpose.as_bytes() }).ok();
+        let with = |key: &Cipher| key.open(purpose.as_bytes(), sealed);
         let plain = with(&self.aes).or_else(|| with(self.before.as_ref()?)).ok_or_else(|| wrong_key("decrypted"))?;
         String::from_utf8(plain).map_err(|_| wrong_key("decoded"))
     }

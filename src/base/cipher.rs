@@ -1,0 +1,76 @@
+//! [`Cipher`]: AES-256-GCM, as everything is sealed that the hub keeps or hands out encrypted.
+
+use std::sync::Arc;
+
+use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use base64::{Engine, engine::general_purpose::STANDARD};
+
+/// 96 bits, as NIST SP 800-38D recommends.
+pub const NONCE: usize = NONCE_LEN;
+
+/// One key, ready for use. What it seals is base64 of nonce, ciphertext and tag.
+#[derive(Clone)]
+pub struct Cipher(Option<Arc<LessSafeKey>>);
+
+impl Cipher {
+    pub fn new(key: &[u8; 32]) -> Self {
+        // It fails for want of memory only; such a key seals and opens nothing.
+        Self(UnboundKey::new(&AES_256_GCM, key).ok().map(|key| Arc::new(LessSafeKey::new(key))))
+    }
+
+    /// Seals under a random nonce. `purpose` is authenticated with the text, so that one kind of value cannot pass for another.
+    /// `None` only if the text is beyond the cipher's 64 GiB.
+    pub fn seal(&self, purpose: &[u8], plain: &[u8]) -> Option<String> {
+        self.seal_under(rand::random(), purpose, plain)
+    }
+
+    /// The same under a nonce that must never meet another text.
+    pub fn seal_under(&self, nonce: [u8; NONCE], purpose: &[u8], plain: &[u8]) -> Option<String> {
+        let mut sealed = Vec::with_capacity(NONCE + plain.len() + AES_256_GCM.tag_len());
+        sealed.extend_from_slice(&nonce);
+        sealed.extend_from_slice(plain);
+        let nonce = Nonce::assume_unique_for_key(nonce);
+        let tag = self.0.as_ref()?.seal_in_place_separate_tag(nonce, Aad::from(purpose), &mut sealed[NONCE..]).ok()?;
+        sealed.extend_from_slice(tag.as_ref());
+        Some(STANDARD.encode(sealed))
+    }
+
+    /// The plain bytes; `None` if the text was changed, or sealed with another key or for another purpose.
+    pub fn open(&self, purpose: &[u8], sealed: &str) -> Option<Vec<u8>> {
+        let mut bytes = STANDARD.decode(sealed).ok()?;
+        let nonce = Nonce::assume_unique_for_key(*bytes.first_chunk()?);
+        let length = self.0.as_ref()?.open_within(nonce, Aad::from(purpose), &mut bytes, NONCE..).ok()?.len();
+        bytes.truncate(length);
+        Some(bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Test case 14 of the specification of GCM (McGrew and Viega): key, nonce and text are zeros.
+    #[test]
+    fn it_is_the_cipher_of_the_standard() {
+        let sealed = Cipher::new(&[0; 32]).seal_under([0; NONCE], b"", &[0; 16]).unwrap();
+        let expected = ["000000000000000000000000", "cea7403d4d606b6e074ec5d3baf39d18", "d0d1c8a799996bf0265b98b5d48ab919"];
+        assert_eq!(hex::encode(STANDARD.decode(sealed).unwrap()), expected.concat());
+    }
+
+    #[test]
+    fn only_the_same_key_and_purpose_open_an_unchanged_text() {
+        let cipher = Cipher::new(&[1; 32]);
+        for plain in ["", "张伟"] {
+            let sealed = cipher.seal(b"name", plain.as_bytes()).unwrap();
+            assert_eq!(cipher.open(b"name", &sealed).unwrap(), plain.as_bytes());
+            assert_ne!(cipher.seal(b"name", plain.as_bytes()).unwrap(), sealed);
+            assert_eq!(cipher.open(b"number", &sealed), None);
+            assert_eq!(Cipher::new(&[2; 32]).open(b"name", &sealed), None);
+            let bytes = STANDARD.decode(&sealed).unwrap();
+            for length in 0..bytes.len() {
+                assert_eq!(cipher.open(b"name", &STANDARD.encode(&bytes[..length])), None);
+            }
+        }
+        assert_eq!(cipher.open(b"", "no base64"), None);
+    }
+}
