@@ -13,7 +13,11 @@ use std::{
     fs,
     hash::{Hash, Hasher},
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicUsize, Ordering},
+    },
+    thread,
     time::Duration,
 };
 
@@ -158,6 +162,9 @@ impl AdapterSpec {
     }
 }
 
+/// That of the main thread: the compiler goes down a program by recursion.
+const STACK: usize = 8 << 20;
+
 /// Loads every folder below `dir` that has an `adapter.toml`, in the order of their names: the good ones, and the faults
 /// of the others.
 pub fn load_all(dir: &Path) -> (Vec<AdapterSpec>, Vec<Fault>) {
@@ -170,13 +177,32 @@ pub fn load_all(dir: &Path) -> (Vec<AdapterSpec>, Vec<Fault>) {
         Err(error) => return (specs, vec![unreadable(dir, &error)]),
     };
     folders.sort();
-    for folder in folders {
-        match AdapterSpec::load(&folder) {
+    for loaded in side_by_side(&folders) {
+        match loaded {
             Ok(spec) => specs.push(spec),
             Err(found) => faults.extend(found),
         }
     }
     (specs, faults)
+}
+
+/// Compiling their programs is most of a start, so all processors do it.
+fn side_by_side(folders: &[PathBuf]) -> Vec<Result<AdapterSpec, Vec<Fault>>> {
+    let (loaded, next): (Vec<OnceLock<_>>, _) = (folders.iter().map(|_| OnceLock::new()).collect(), AtomicUsize::new(0));
+    let work = || {
+        let places = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
+        for place in places.take_while(|place| *place < folders.len()) {
+            loaded[place].get_or_init(|| AdapterSpec::load(&folders[place]));
+        }
+    };
+    thread::scope(|scope| {
+        for _ in 1..thread::available_parallelism().map_or(1, usize::from).min(folders.len()) {
+            // Without another thread this one does it all.
+            let _ = thread::Builder::new().stack_size(STACK).spawn_scoped(scope, work);
+        }
+        work();
+    });
+    loaded.into_iter().filter_map(OnceLock::into_inner).collect()
 }
 
 /// As [`load_all`], but only the systems of these names as long as all of them are in order: compiling the programs of the others is
