@@ -6,6 +6,7 @@ use base::{
     config::keys::Keys,
     domain::{keyed_hash::KeyedHash, resident_id::has_identity_number},
     envelope::{ContentHash, Data, Event, EventId, Ids, Occurrence, PartitionKey, Place, System, event::SpecVersion},
+    hexed::hexed,
 };
 use map::{Mapped, Row};
 
@@ -77,14 +78,14 @@ impl EventMaker {
 
     /// Hash of the record, and of what was said with it: an upsert and a delete of the same record are two events.
     fn hashes(&self, mapped: &Mapped) -> (ContentHash, ContentHash) {
-        let record = mapped.record.to_string();
+        let record = serde_json::to_vec(&mapped.record).unwrap_or_default();
         let said = Sha256::new()
             .chain_update(r#"{"op":""#)
             .chain_update(mapped.op.as_str())
             .chain_update(r#"","record":"#)
             .chain_update(&record)
             .chain_update("}");
-        (ContentHash::new(hex::encode(Sha256::digest(&record))), ContentHash::new(hex::encode(said.finalize())))
+        (ContentHash::new(hexed(Sha256::digest(&record))), ContentHash::new(hexed(said.finalize())))
     }
 
     /// Keyed, because a plain hash of an identity number is found by trying all numbers.

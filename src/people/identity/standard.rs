@@ -7,7 +7,10 @@ use super::{
     keys::IdentityKeys,
     number::{self, Class},
 };
-use base::envelope::{EventId, System};
+use base::{
+    envelope::{EventId, System},
+    hexed::hexed,
+};
 
 /// A number in standard form with its look-up hash.
 #[derive(Clone)]
@@ -75,7 +78,7 @@ impl Said {
         let parts: Vec<String> =
             Self::FIELDS.iter().map(|field| self.get(field).map_or(String::new(), |text| format!("={text}"))).collect();
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-        hex::encode(&keys.hash(b"said", &parts)[..16])
+        hexed(&keys.hash(b"said", &parts)[..16])
     }
 }
 
@@ -150,7 +153,7 @@ fn mention_id(query: &PersonQuery, number: Option<&Number>, said: &Said, keys: &
     let Said { name, birth_date, sex, phone, .. } = said;
     let number = number.map_or("", |number| &number.hash);
     let parts = [query.system.as_str(), query.event.as_str(), number, &text(name), &text(birth_date), &text(sex), &text(phone)];
-    hex::encode(keys.hash(b"mention", &parts))
+    hexed(keys.hash(b"mention", &parts))
 }
 
 /// Fifteen digits in a row: an identity number, old or new, or a bank card.

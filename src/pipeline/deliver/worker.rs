@@ -1,6 +1,7 @@
 //! The loop of one receiver: consume, skip what it has, deliver in order, prove, ack.
 
 use std::{
+    cell::LazyCell,
     ops::Range,
     panic::AssertUnwindSafe,
     sync::Arc,
@@ -279,8 +280,10 @@ impl Worker {
     /// In the order of the batch: what is known, what is set aside already, what waits behind a letter, what is due.
     fn judge(&self, item: &mut Item, known: &mut Known) {
         let event = &item.delivery.event;
-        let (key, own) = (event.partitionkey.as_str(), letter_id(event, "deliver", self.subscription.as_str()));
-        item.letter = known.letters.find(key, |held| held.id == own).cloned();
+        let key = event.partitionkey.as_str();
+        // A hash, and hardly any key has letters.
+        let own = LazyCell::new(|| letter_id(event, "deliver", self.subscription.as_str()));
+        item.letter = known.letters.find(key, |held| held.id == *own).cloned();
         // The same delivery twice in one batch: the second finds the first.
         let received = !known.receipts.insert(item.delivery.id.as_str().to_owned());
         // Set aside before, and the bus did not hear it; or its replay was taken back after the bus had it.
@@ -292,8 +295,8 @@ impl Worker {
         {
             item.state = Step::Parked(behind());
         }
-        if !aside {
-            known.letters.through(key, &own);
+        if let Some(letter) = item.letter.as_ref().filter(|_| !aside) {
+            known.letters.through(key, &letter.id);
         }
         if matches!(item.state, Step::Parked(_)) {
             known.parked.insert(key.to_owned());

@@ -36,12 +36,14 @@ pub fn try_one(body: Vec<u8>, registry: &SchemaRegistry, agreements: &Agreements
 pub fn parse(body: &[u8]) -> Result<Event, Vec<Fault>> {
     let hint = "publish structured-mode CloudEvents 1.0 as docs/partners.md describes them";
     let not_an_event = |reason: &str| Fault::new(NOT_AN_EVENT, format!("not a CloudEvent of the hub: {reason}")).hint(hint);
-    let value = json::strict(body, &Limits::default()).map_err(|faults| {
+    let mut value = json::strict(body, &Limits::default()).map_err(|faults| {
         let mut all = vec![not_an_event("the body is not the JSON that the hub reads")];
         all.extend(faults);
         all
     })?;
-    let event = serde_json::from_value::<Event>(value).map_err(|error| {
+    // Serde would build the record a second time, value by value.
+    let record = value.get_mut("data").and_then(|data| data.get_mut("record")).map(serde_json::Value::take);
+    let mut event = serde_json::from_value::<Event>(value).map_err(|error| {
         // The text of serde_json names attributes and types, and may quote a value: only its first words are safe.
         let reason = error.to_string();
         let known = ["missing field", "invalid type", "invalid length"].iter().any(|start| reason.starts_with(start));
@@ -49,6 +51,9 @@ pub fn parse(body: &[u8]) -> Result<Event, Vec<Fault>> {
             if known { reason.split(':').next().unwrap_or_default() } else { "an attribute has a value that it cannot have" };
         vec![not_an_event(reason)]
     })?;
+    if let Some(record) = record {
+        event.data.record = record;
+    }
     let faults: Vec<Fault> = malformed(&event)
         .into_iter()
         .map(|name| not_an_event("an attribute has a wrong form").at_pointer(format!("/{name}")))

@@ -140,7 +140,7 @@ pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[Fact]) -> Result<(), Error
     }
     let kept: Vec<&&Fact> = last.values().filter(|fact| !fact.deleted).collect();
     let rows = Arg::rows(kept.iter().map(|fact| {
-        let body = keys.seal(fact.body.to_string().as_bytes());
+        let body = keys.seal(&serde_json::to_vec(&fact.body).unwrap_or_default());
         (&fact.object_id, &fact.dataset, &fact.system, &fact.subject, &fact.division, &fact.event_id, fact.sequence, body, at)
     }))?;
     tx.put(

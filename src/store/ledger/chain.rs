@@ -56,7 +56,7 @@ impl Chain {
         let mut rows = Vec::with_capacity(entries.len());
         for entry in entries {
             seq += 1;
-            let body = entry.body.to_string();
+            let body = serde_json::to_string(&entry.body).unwrap_or_default();
             let place = (seq, at);
             hash = row_hash(
                 &hash,
