@@ -39,10 +39,12 @@ pub fn cluster(rules: &Rules, model: &Model, raws: &[Raw]) -> Result<Clusters, F
     for place in order(rules, raws, &records) {
         linked[place] = Some(engine.link(&records[place]));
     }
-    engine.refine();
     let linked: Vec<Linked> = linked.into_iter().flatten().collect();
-    let persons = linked.iter().map(|linked| engine.root(linked.person)).collect();
-    Ok(Clusters { engine, persons, linked })
+    let persons = |engine: &Engine| linked.iter().map(|linked| engine.root(linked.person)).collect::<Vec<_>>();
+    let open = engine.refine();
+    engine.link_by_odds(&records, &persons(&engine), &open);
+    engine.questions_of(&open);
+    Ok(Clusters { persons: persons(&engine), engine, linked })
 }
 
 /// Good numbers first, those that most records have under the same name before others; then what says most. What is

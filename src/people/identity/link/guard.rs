@@ -16,18 +16,22 @@ const SIBLING: Level = 5;
 const WILD: Level = 4;
 /// Up to this level all of a name sounds or looks the same.
 const LETTERS: Level = 5;
+/// The level of a name that lacks a part of the other.
+pub(super) const DROPPED: Level = 6;
 /// The level of a name with one other character.
-const ONE_CHARACTER: Level = 7;
+pub(super) const ONE_CHARACTER: Level = 7;
 /// The level of a name of which the surname only is the same.
-const SURNAME: Level = 9;
+pub(super) const SURNAME: Level = 9;
+/// The worst level at which two dates may be one day that was written down wrongly.
+pub(super) const NEAR: Level = 5;
 /// The level of dates that have nothing in common.
 const FAR: Level = 7;
 /// The level of addresses with one house number.
-const DOOR: Level = 1;
+pub(super) const DOOR: Level = 1;
 /// The level of addresses in one street or village.
-const PLACE: Level = 2;
+pub(super) const PLACE: Level = 2;
 /// The level of addresses in two counties.
-const ELSEWHERE: Level = 4;
+pub(super) const ELSEWHERE: Level = 4;
 /// Years between a mother and her child at least.
 const GENERATION: u16 = 14;
 
@@ -91,7 +95,7 @@ impl Judge {
         score.nameless = score.lacks_need && needed.iter().all(|place| score.levels[*place].is_none() && !is_known(place));
     }
 
-    fn level(&self, score: &Score, kind: Kind) -> Option<Level> {
+    pub(super) fn level(&self, score: &Score, kind: Kind) -> Option<Level> {
         self.rules.of_kind(kind).and_then(|place| score.levels[place])
     }
 
@@ -175,10 +179,18 @@ impl Judge {
     }
 
     /// Whether both are known as the same relative of somebody only.
-    fn are_relatives(&self, one: &impl Holds, other: &impl Holds) -> bool {
+    pub(super) fn are_relatives(&self, one: &impl Holds, other: &impl Holds) -> bool {
         let Some(place) = self.rules.of_kind(Kind::Name) else { return false };
         let is_relative = |value: &Value| matches!(value, Value::Name(name) if !name.kin.is_own());
         one.each(place).next().is_some_and(is_relative) && other.each(place).any(is_relative)
+    }
+
+    /// Whether name, birthday and a telephone or house are the very same: no doubt is worth weighing.
+    pub(super) fn is_plainly(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let is_same = |kind: Kind| {
+            self.rules.of_kind(kind).is_some_and(|place| one.each(place).any(|left| other.each(place).any(|right| left == right)))
+        };
+        is_same(Kind::Name) && is_same(Kind::Date) && (is_same(Kind::Phone) || is_same(Kind::Address))
     }
 
     pub(super) fn have_one_birthday(&self, score: &Score) -> bool {

@@ -168,6 +168,27 @@ impl Holds for Rest<'_> {
     }
 }
 
+/// A record as it would be without its number, and without what was taken from it.
+pub struct Hidden<'a> {
+    pub record: &'a Record,
+    /// The field of identity numbers.
+    pub number: usize,
+}
+
+impl Holds for Hidden<'_> {
+    fn each(&self, field: usize) -> impl Iterator<Item = &Value> + Clone {
+        self.record.stated(field).filter(move |_| field != self.number)
+    }
+
+    fn times(&self, field: usize) -> u32 {
+        u32::from(self.each(field).next().is_some())
+    }
+
+    fn stated(&self, field: usize) -> impl Iterator<Item = &Value> + Clone {
+        self.each(field)
+    }
+}
+
 impl Holds for Record {
     fn each(&self, field: usize) -> impl Iterator<Item = &Value> + Clone {
         self.values.get(field).and_then(Option::as_ref).into_iter()

@@ -6,9 +6,10 @@ use super::{
     engine::{Engine, Question, Reason, Verdict},
     keys,
     people::PersonNo,
+    profile::Holds,
     record::Record,
     score::Score,
-    value::{Kind, Value},
+    value::{Kind, Phone, Value},
 };
 
 /// Passes at most; each joins what the one before made similar.
@@ -16,15 +17,15 @@ const PASSES: usize = 6;
 /// Longer lists under one key are no neighbourhood.
 const LONGEST_LIST: usize = 48;
 
+/// The evidence of pairs that may be one, or would be but for their two numbers.
+pub(super) type Known = FxHashMap<(PersonNo, PersonNo), Score>;
 /// Persons near one another, by person.
 type Neighbours<'a> = FxHashMap<PersonNo, Vec<(PersonNo, &'a Score)>>;
 
 impl Engine {
-    /// Merges best first whatever evidence and guards allow, until nothing changes, and asks about the rest.
-    /// Answers how many were merged.
-    pub fn refine(&mut self) -> u64 {
-        let before = self.counts.merges;
-        let mut known: FxHashMap<(PersonNo, PersonNo), Score> = FxHashMap::default();
+    /// Merges best first whatever evidence and guards allow, until nothing changes. Answers what is left open.
+    pub(super) fn refine(&mut self) -> Known {
+        let mut known = Known::default();
         let mut touched: Option<FxHashSet<PersonNo>> = None;
         for _ in 0..PASSES {
             let pairs = self.neighbours(touched.as_ref());
@@ -44,8 +45,7 @@ impl Engine {
             }
             touched = Some(merged);
         }
-        self.questions_of(&known);
-        self.counts.merges - before
+        known
     }
 
     /// Pairs of persons that share a key; only those with somebody in `touched`, if given.
@@ -71,7 +71,7 @@ impl Engine {
     }
 
     /// Answers the survivors.
-    fn merge_best_first(&mut self, known: &FxHashMap<(PersonNo, PersonNo), Score>) -> FxHashSet<PersonNo> {
+    fn merge_best_first(&mut self, known: &Known) -> FxHashSet<PersonNo> {
         let mut neighbours = Neighbours::default();
         let mut order: Vec<(PersonNo, PersonNo, &Score)> = Vec::new();
         for ((one, other), score) in known.iter().filter(|(_, score)| self.verdict(score) != Verdict::Apart) {
@@ -100,27 +100,26 @@ impl Engine {
     /// Whether the one record of a person has a name of one other character by mistake: all else is that of somebody whom several records
     /// know, and nobody but these two has the telephone. A twin's would be the family's.
     fn is_slip(&self, one: PersonNo, other: PersonNo, score: &Score) -> bool {
-        let (one, other) = (self.person(one), self.person(other));
+        let (left, right) = (self.person(one), self.person(other));
         self.judge.has_slip(score)
-            && one.records.min(other.records) == 1
-            && one.records.max(other.records) > 1
-            && self.judge.rules.of_kind(Kind::Phone).is_some_and(|phone| {
-                let is_theirs = |value: &&Value| other.profile.of(phone).any(|known| known == *value);
-                one.profile.of(phone).filter(is_theirs).any(|value| self.gives_only(phone, value, 2))
-            })
+            && left.records.min(right.records) == 1
+            && left.records.max(right.records) > 1
+            && self.share_a_phone_alone(&*left.profile, &*right.profile, [one, other])
     }
 
-    /// Whether no more persons than that give a value that is a blocking key of its own.
-    fn gives_only(&self, field: usize, value: &Value, most: usize) -> bool {
-        let mut record = Record { id: 0, derived: 0, values: vec![None; self.judge.rules.fields.len()] };
-        record.values[field] = Some(value.clone());
-        let mut found = Vec::new();
-        keys::keys(&self.judge.rules.keys, &record, &mut found);
-        let mut persons: Vec<PersonNo> =
-            found.iter().flat_map(|key| self.blocks.get(*key)).map(|person| self.root(*person)).collect();
-        persons.sort_unstable();
-        persons.dedup();
-        !found.is_empty() && persons.len() <= most
+    /// Whether both give a telephone that nobody gives but their `persons`.
+    pub(super) fn share_a_phone_alone(&self, one: &impl Holds, other: &impl Holds, persons: [PersonNo; 2]) -> bool {
+        let Some(phone) = self.judge.rules.of_kind(Kind::Phone) else { return false };
+        let numbers = |value: &Value| if let Value::Phone(phone) = value { Some(phone.numbers()) } else { None };
+        let is_shared = |number: &u64| other.each(phone).filter_map(numbers).flatten().any(|known| known == *number);
+        one.each(phone).filter_map(numbers).flatten().filter(is_shared).any(|number| {
+            let mut record = Record { id: 0, derived: 0, values: vec![None; self.judge.rules.fields.len()] };
+            record.values[phone] = Some(Value::Phone(Phone::of(number)));
+            let mut found = Vec::new();
+            keys::keys(&self.judge.rules.keys, &record, &mut found);
+            let mut givers = found.iter().flat_map(|key| self.blocks.get(*key));
+            !found.is_empty() && givers.all(|giver| persons.contains(&self.root(*giver)))
+        })
     }
 
     /// Whether `person` fits somebody else nearly as well, who cannot be the same as `chosen`.
@@ -145,7 +144,7 @@ impl Engine {
     }
 
     /// What evidence leaves open, strongest first.
-    fn questions_of(&mut self, known: &FxHashMap<(PersonNo, PersonNo), Score>) {
+    pub(super) fn questions_of(&mut self, known: &Known) {
         let mut asked: FxHashSet<(PersonNo, PersonNo)> = FxHashSet::default();
         let mut questions = std::mem::take(&mut self.questions);
         questions.retain_mut(|question| self.is_still_open(question));

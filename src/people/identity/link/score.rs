@@ -4,6 +4,7 @@ use rustc_hash::FxHashMap;
 
 use super::{
     compare::{self, Level, SWAPPED, compare, levels},
+    guard::DROPPED,
     model::Weights,
     profile::Holds,
     rules::{Field, MOST_FIELDS, Rules, Speaks},
@@ -276,9 +277,6 @@ impl Judge {
         known.map(|(field, level, bits)| (field.name.clone(), levels(field.kind)[usize::from(level)], bits)).collect()
     }
 }
-
-/// The level of a name that lacks a part of the other.
-const DROPPED: Level = 6;
 
 /// The values of a field, but for a filling where the real birthday is known: strangers have the same filling, and it would hide that
 /// their birthdays differ.

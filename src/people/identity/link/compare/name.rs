@@ -190,6 +190,10 @@ fn of_two_lengths(one: &Name, other: &Name) -> Option<Level> {
             _ => ONE_CHARACTER,
         });
     }
+    // The own name in other characters of the same sound, and the father's left out.
+    if long.ends_after(length) && long.sounds.starts_with(&short.sounds) && !short.is_partial() {
+        return Some(DROPPED);
+    }
     if let Some(level) = around_a_gap(short, long) {
         return level;
     }
@@ -290,6 +294,7 @@ mod tests {
     fn long_names_are_guarded_as_short_ones_are() {
         check("艾力·买买提", "艾尼·买买提", Some("one-character"));
         check("艾力·买买提", "艾力", Some("dropped"));
+        check("阿依古莉·热娜", "阿依古丽", Some("dropped"));
         check("艾力·买买提", "买买提", Some("one-character"));
         check("阿依古丽·买买提", "古丽·买买提", Some("one-character"));
         check("斯琴", "斯琴高娃", Some("one-character"));

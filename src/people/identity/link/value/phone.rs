@@ -21,6 +21,11 @@ impl Phone {
         Some(Self { first, second: numbers.find(|number| *number != first) })
     }
 
+    /// One number alone.
+    pub fn of(first: u64) -> Self {
+        Self { first, second: None }
+    }
+
     pub fn numbers(self) -> impl Iterator<Item = u64> {
         std::iter::once(self.first).chain(self.second)
     }

@@ -1,0 +1,88 @@
+//! [`Doubt`]: in what way somebody without a number falls short of a person whom they resemble.
+
+use super::{
+    compare::Level,
+    engine::{Engine, Verdict},
+    guard::{DOOR, DROPPED, ELSEWHERE, NEAR, ONE_CHARACTER, PLACE, SURNAME},
+    people::PersonNo,
+    profile::Holds,
+    score::Score,
+    value::{Kind, Value},
+};
+
+/// The worst level at which a damaged number speaks for two being one.
+const TWO_EDITS: Level = 2;
+
+/// Records that are in doubt in one way are somebody else's about equally often, but for how much else they share.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Doubt {
+    /// The same name and too little beside it, or another home: somebody who moved, or a namesake.
+    Namesake { elsewhere: bool },
+    /// A part of the name is missing, or it is a relative's shorter one.
+    Shortened { elsewhere: bool },
+    /// A name in letters and one in characters that say nothing of one another, with one birthday and one home.
+    TwoScripts,
+    /// Another name with the same birthday: a slip, a new name, or a twin.
+    Twin {
+        level: Level,
+        /// The last character differs, as with most who are born together.
+        at_the_end: bool,
+        /// They share a telephone that no third person gives.
+        own_phone: bool,
+    },
+}
+
+impl Engine {
+    /// How somebody is in doubt beside what is known of a person, and the whole bits of all but the name: how rare a name seems depends on
+    /// how many records its bearer has. Nothing, when the two are linked anyway, or must never be: by a name alone, or against a sex or a
+    /// number. `persons` are the two; they may be one.
+    pub(super) fn doubt_of(&self, one: &impl Holds, known: &impl Holds, persons: [PersonNo; 2]) -> Option<(Doubt, f32)> {
+        let (judge, score) = (&self.judge, self.judge.score(one, known, true));
+        let name = judge.rules.of_kind(Kind::Name)?;
+        let is_worse = |kind: Kind, worst: Level| judge.level(&score, kind).is_some_and(|level| level > worst);
+        let is_barred = is_worse(Kind::Category, 0) || is_worse(Kind::Number, TWO_EDITS) || judge.are_relatives(one, known);
+        if is_barred || one.times(name).min(known.times(name)) == 0 || self.verdict(&score) == Verdict::Link {
+            return None;
+        }
+        let is = |kind: Kind, worst: Level| judge.level(&score, kind).is_some_and(|level| level <= worst);
+        let elsewhere = judge.level(&score, Kind::Address) == Some(ELSEWHERE);
+        let is_alike = !score.other_veto && self.has_more_than_a_name(&score, known.times(name));
+        let doubt = match score.levels[name] {
+            None if is(Kind::Date, 0) && self.is_at_home(&score) => Doubt::TwoScripts,
+            Some(..DROPPED) if is_alike => Doubt::Namesake { elsewhere },
+            Some(DROPPED) if is_alike => Doubt::Shortened { elsewhere },
+            // A slip is in one record.
+            Some(level @ ONE_CHARACTER..=SURNAME) if is(Kind::Date, 0) && one.times(name) == 1 && known.times(name) > 1 => {
+                Doubt::Twin {
+                    level,
+                    at_the_end: one.each(name).any(|one| known.each(name).all(|other| end_differently(one, other))),
+                    own_phone: self.share_a_phone_alone(one, known, persons),
+                }
+            }
+            _ => return None,
+        };
+        Some((doubt, (score.bits - score.by_field[name]).round()))
+    }
+
+    fn is_at_home(&self, score: &Score) -> bool {
+        self.judge.level(score, Kind::Phone) == Some(0)
+            || self.judge.level(score, Kind::Address).is_some_and(|level| level <= PLACE)
+    }
+
+    /// Whether birthday or home speak for it. A day that is only near needs a home too, or a person whom several `records` know;
+    /// against another birthday only the very house or telephone counts.
+    fn has_more_than_a_name(&self, score: &Score, records: u32) -> bool {
+        let is = |kind: Kind, worst: Level| self.judge.level(score, kind).is_some_and(|level| level <= worst);
+        match self.judge.level(score, Kind::Date) {
+            Some(0) => true,
+            Some(..=NEAR) => records > 1 || self.is_at_home(score),
+            Some(_) => is(Kind::Name, 0) && (is(Kind::Address, DOOR) || is(Kind::Phone, 0)),
+            None => self.is_at_home(score),
+        }
+    }
+}
+
+fn end_differently(one: &Value, other: &Value) -> bool {
+    let (Value::Name(one), Value::Name(other)) = (one, other) else { return false };
+    one.sounds.last() != other.sounds.last()
+}

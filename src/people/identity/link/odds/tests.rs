@@ -1,0 +1,123 @@
+//! Registers that differ in one thing only: how often a doubt turns out to be somebody else.
+
+use crate::identity::link::{Model, Raw, Reason, Rules, batch};
+use base::domain::resident_id::ResidentId;
+
+const SURNAMES: &str = "王李张刘陈杨黄赵吴周徐孙马朱胡郭何高林罗";
+const GIVEN: &str = "伟芳娜秀英敏静丽强磊军洋勇艳杰涛明超兰霞";
+
+/// Somebody who is nobody else's relative or namesake.
+#[derive(Clone)]
+struct Somebody {
+    name: [char; 3],
+    born: String,
+    sequence: usize,
+    home: String,
+}
+
+impl Somebody {
+    fn at(place: usize) -> Self {
+        let of = |chars: &str, at: usize| chars.chars().nth(at % 20).unwrap();
+        Self {
+            name: [of(SURNAMES, place), of(GIVEN, place / 20), of(GIVEN, place * 7 + 3)],
+            born: format!("{}{:02}{:02}", 1930 + place % 67, 1 + place % 11, 2 + place % 23),
+            sequence: 2 * place + 1,
+            home: format!("长春市双阳区通阳路{}号", place + 1),
+        }
+    }
+
+    fn called(&self, last: char) -> Self {
+        Self { name: [self.name[0], self.name[1], last], ..self.clone() }
+    }
+
+    fn living(&self, home: &str) -> Self {
+        Self { home: home.to_owned(), ..self.clone() }
+    }
+
+    /// Born on the same day.
+    fn another(&self) -> Self {
+        Self { sequence: self.sequence + 500, ..self.clone() }
+    }
+
+    fn says(&self, with_number: bool) -> Vec<Option<String>> {
+        let digits = format!("220171{}{:03}", self.born, self.sequence);
+        let number = "0123456789X"
+            .chars()
+            .map(|check| format!("{digits}{check}"))
+            .find(|number| with_number && ResidentId::parse(number).is_ok());
+        vec![Some(self.name.iter().collect()), number, Some(self.born.clone()), Some("男".into()), Some(self.home.clone()), None]
+    }
+}
+
+/// So many persons of three records, one of them without a number; each with what `more` adds. Then the first person's `doubtful`
+/// record, without a number. Whether that is linked, and whether a human is asked about it.
+fn is_linked(persons: usize, more: impl Fn(usize, &Somebody) -> Vec<Somebody>, doubtful: &Somebody) -> (bool, bool) {
+    let mut texts = Vec::new();
+    for (place, one) in (0..persons).map(Somebody::at).enumerate() {
+        texts.extend([one.says(true), one.says(true), one.says(false)]);
+        texts.extend(more(place, &one).iter().filter(|_| place > 0).map(|other| other.says(true)));
+    }
+    // Registers have people of whom one record speaks.
+    texts.extend((200..220).map(|place| Somebody::at(place).says(false)));
+    texts.push(doubtful.says(false));
+    let raw = |(id, texts): (usize, _)| Raw { id: id.to_string(), system: "s".to_owned(), texts };
+    let raws: Vec<Raw> = texts.into_iter().enumerate().map(raw).collect();
+    let link = |raws: &[Raw]| batch::cluster(&Rules::built_in().unwrap(), &Model::built_in().unwrap(), raws).unwrap();
+    let (clusters, backwards) = (link(&raws), raws.iter().rev().cloned().collect::<Vec<_>>());
+    assert!(link(&backwards).ids(&backwards).into_iter().rev().eq(clusters.ids(&raws)), "in the other order");
+    let last = *clusters.persons.last().unwrap();
+    let mut questions = clusters.engine.questions.iter().filter(|question| question.reason == Reason::Uncertain);
+    (last == clusters.persons[0], questions.any(|question| question.person == last || question.other == last))
+}
+
+const LINKED: (bool, bool) = (true, false);
+const ASKED: (bool, bool) = (false, true);
+const AWAY: &str = "白城市洮北区和平路123号";
+
+fn slips(place: usize, one: &Somebody) -> Vec<Somebody> {
+    Vec::from_iter(place.is_multiple_of(2).then(|| one.called('山')))
+}
+
+fn moves(place: usize, one: &Somebody) -> Vec<Somebody> {
+    Vec::from_iter(place.is_multiple_of(2).then(|| one.living(&format!("白城市洮北区和平路{}号", 200 + place))))
+}
+
+#[test]
+fn one_other_character_is_a_slip_where_the_numbers_show_no_twins() {
+    let doubtful = Somebody::at(0).called('山');
+    assert_eq!(is_linked(200, slips, &doubtful), LINKED);
+    let twins = |place, one: &Somebody| if place % 8 == 1 { vec![one.another().called('河'); 3] } else { slips(place, one) };
+    assert_eq!(is_linked(200, twins, &doubtful), ASKED);
+}
+
+#[test]
+fn another_home_is_a_move_where_the_numbers_show_no_namesakes() {
+    let doubtful = Somebody::at(0).living(AWAY);
+    assert_eq!(is_linked(200, moves, &doubtful), LINKED);
+    let away = |place: usize, one: &Somebody| one.another().living(&format!("白城市洮北区幸福路{place}号"));
+    let namesakes = |place, one: &Somebody| if place % 8 == 1 { vec![away(place, one); 3] } else { moves(place, one) };
+    assert_eq!(is_linked(200, namesakes, &doubtful), ASKED);
+}
+
+#[test]
+fn a_few_cases_and_those_of_another_kind_decide_nothing() {
+    assert_eq!(is_linked(16, slips, &Somebody::at(0).called('山')), ASKED);
+    assert_eq!(is_linked(200, moves, &Somebody::at(0).called('山')), ASKED);
+    assert_eq!(is_linked(200, slips, &Somebody::at(0).living(AWAY)), ASKED);
+}
+
+#[test]
+fn a_name_alone_is_never_enough() {
+    let bare = |one: &Somebody| Somebody { born: String::new(), ..one.living("") };
+    let texts = |one: &Somebody| [one.says(true), one.says(true), one.says(false)];
+    let mut all: Vec<_> = (0..200).map(Somebody::at).flat_map(|one| texts(&one)).collect();
+    // Each has a record of name and number and nothing else, and no name comes twice.
+    for place in (0..600).step_by(3) {
+        (all[place][2], all[place][4]) = (None, None);
+    }
+    all.push(bare(&Somebody::at(0)).says(false));
+    let raws: Vec<Raw> =
+        all.into_iter().enumerate().map(|(id, texts)| Raw { id: id.to_string(), texts, ..Raw::default() }).collect();
+    let clusters = batch::cluster(&Rules::built_in().unwrap(), &Model::built_in().unwrap(), &raws).unwrap();
+    assert_eq!(clusters.members().len(), 201);
+}
