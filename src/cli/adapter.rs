@@ -98,7 +98,7 @@ pub(super) fn find(dir: &Path, system: &str) -> anyhow::Result<AdapterSpec> {
     if folder.join("adapter.toml").is_file() {
         return Ok(AdapterSpec::load(&folder).map_err(Faults)?);
     }
-    let known: Vec<String> = spec::load_all(dir).0.iter().map(|spec| spec.slug.to_string()).collect();
+    let known: Vec<String> = spec::list_all(dir).0.iter().map(|spec| spec.slug.to_string()).collect();
     let fault =
         Fault::new(NO_SUCH_ADAPTER, format!("there is no adapter `{system}`")).expected(format!("one of {}", known.join(", ")));
     Err(fault.meant(system, &known, "give the folder with paths.adapters").into())

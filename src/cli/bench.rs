@@ -231,6 +231,9 @@ async fn measure(
 pub(super) async fn open(base: &Config, folder: &Path, amqp: Option<&String>, store: &str) -> anyhow::Result<Arc<Hub>> {
     let mut config = base.clone();
     config.hub.data = folder.to_owned();
+    // Those whose rows are made up here; the programs of the others would be compiled for nothing.
+    let is_there = |system: &&str| config.paths.adapters.join(system).is_dir();
+    config.hub.systems = ["fund-payment", "urban-dibao"].into_iter().filter(is_there).map(str::to_owned).collect();
     config.paths.partners = folder.join("partners");
     pipeline::write_partner(&config.paths.partners)?;
     if store != "sqlite" {

@@ -3,19 +3,20 @@
 use std::{
     path::{Path, PathBuf},
     process::ExitCode,
+    sync::Arc,
 };
 
 use serde_json::{Value, json};
 
 use super::{Global, input, output};
-use adapter::sample::INPUT_UNREADABLE;
+use adapter::{sample::INPUT_UNREADABLE, spec};
 use base::{
     config::keys::Keys,
     error::{Code, Fault, Faults},
     json::{self, Limits},
-    schema,
+    schema::{self, SchemaRegistry},
 };
-use hub::{Plans, Secrets};
+use hub::Plans;
 
 /// The new version of a schema refuses what the old one accepted, or takes away what receivers rely on.
 pub const INCOMPATIBLE: Code = Code::new(1010);
@@ -49,18 +50,27 @@ enum Command {
 pub(super) fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     match args.command {
         Command::Diff { old, new, format } => diff(global, &old, &new, format),
-        Command::List(format) => list(&plans(global)?, format),
-        Command::Validate { schema, input } => validate(&plans(global)?, &schema, &input),
+        Command::List(format) => list(&registry(global)?, format),
+        Command::Validate { schema, input } => validate(&registry(global)?, &schema, &input),
     }
 }
 
-fn plans(global: &Global) -> anyhow::Result<Plans> {
-    Ok(Plans::load(&global.config()?, &Keys::dry_run(), Secrets::Optional).map_err(Faults)?)
+fn registry(global: &Global) -> anyhow::Result<SchemaRegistry> {
+    Ok(hub::registry(&global.config()?).map_err(Faults)?)
 }
 
-fn list(plans: &Plans, format: output::Format) -> anyhow::Result<ExitCode> {
-    let rows: Vec<Value> = plans
-        .registry
+/// Which datasets an adapter makes stands in its settings: its programs are not looked into.
+fn plans(global: &Global) -> anyhow::Result<Plans> {
+    let config = global.config()?;
+    let plans = Plans::of_partners(&config, &Keys::dry_run()).map_err(Faults)?;
+    match spec::list_all(&config.paths.adapters) {
+        (adapters, faults) if faults.is_empty() => Ok(Plans { adapters: adapters.into_iter().map(Arc::new).collect(), ..plans }),
+        (_, faults) => Err(Faults(faults).into()),
+    }
+}
+
+fn list(registry: &SchemaRegistry, format: output::Format) -> anyhow::Result<ExitCode> {
+    let rows: Vec<Value> = registry
         .iter()
         .map(|schema| json!({ "schema": schema.id(), "title": schema.title, "fields": schema.fields.len(), "persons": schema.persons.len() }))
         .collect();
@@ -78,8 +88,8 @@ fn unreadable(file: &Path, error: &std::io::Error) -> Fault {
     Fault::new(INPUT_UNREADABLE, format!("the file cannot be read: {}", error.kind())).in_file(file.display().to_string())
 }
 
-fn validate(plans: &Plans, schema: &str, file: &Path) -> anyhow::Result<ExitCode> {
-    let (schema, limits) = (plans.registry.require(schema)?, Limits::default());
+fn validate(registry: &SchemaRegistry, schema: &str, file: &Path) -> anyhow::Result<ExitCode> {
+    let (schema, limits) = (registry.require(schema)?, Limits::default());
     let (mut good, mut bad) = (0_u64, 0_u64);
     let read = input::lines(file, limits.bytes as u64, |row, line| {
         let faults = match json::strict(line, &limits) {

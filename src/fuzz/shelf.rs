@@ -46,7 +46,7 @@ pub struct Form {
     pub format: Arc<dyn Format>,
 }
 
-static ADAPTERS: LazyLock<Vec<AdapterSpec>> = LazyLock::new(|| spec::load_all(&Path::new(ROOT).join("adapters")).0);
+static ADAPTERS: LazyLock<Vec<AdapterSpec>> = LazyLock::new(|| spec::list_all(&Path::new(ROOT).join("adapters")).0);
 
 static REGISTRY: LazyLock<SchemaRegistry> = LazyLock::new(|| {
     let codes = |list: &str, code: &str| {

@@ -13,11 +13,7 @@ use std::{
     fs,
     hash::{Hash, Hasher},
     path::{Path, PathBuf},
-    sync::{
-        Arc, OnceLock,
-        atomic::{AtomicUsize, Ordering},
-    },
-    thread,
+    sync::Arc,
     time::Duration,
 };
 
@@ -27,11 +23,16 @@ use base::{
     envelope::{Dataset, System},
     error::{Code, Fault},
 };
-use map::{MapContext, Mapper};
+use map::MapContext;
 use rustc_hash::FxHasher;
 
+mod folders;
+mod program;
 mod reader;
 
+pub use folders::{list_all, load_all, load_named};
+use program::Compiled;
+pub use program::Program;
 use reader::Reader;
 
 /// An adapter's file or folder could not be read.
@@ -95,8 +96,8 @@ pub struct ObjectSpec {
     pub sequence: Option<String>,
     /// Keys that belong to the kind of source, raw.
     pub options: toml::Table,
-    /// The compiled program.
-    pub mapper: Arc<Mapper>,
+    /// The program itself.
+    pub mapper: Program,
 }
 
 /// One adapter, whole and compiled.
@@ -139,11 +140,15 @@ pub fn print(dir: &Path) -> u64 {
 impl AdapterSpec {
     /// Loads one folder; every fault of its files at once.
     pub fn load(dir: &Path) -> Result<Self, Vec<Fault>> {
+        Self::read(dir, Compiled::AtOnce)
+    }
+
+    fn read(dir: &Path, when: Compiled) -> Result<Self, Vec<Fault>> {
         let file = dir.join("adapter.toml");
         let shown = file.display().to_string();
         let text = read_bounded(&file)?;
         let mut reader = Reader::new(&shown, &text);
-        let spec = build(&mut reader, dir);
+        let spec = build(&mut reader, dir, when);
         let faults = reader.into_faults();
         match spec {
             Some(spec) if faults.is_empty() => Ok(spec),
@@ -156,67 +161,13 @@ impl AdapterSpec {
         self.objects.iter().find(|object| object.name == name)
     }
 
-    /// The compiled program of an object.
-    pub fn mapper(&self, object: &str) -> Option<&Arc<Mapper>> {
+    /// The program of an object.
+    pub fn mapper(&self, object: &str) -> Option<&Program> {
         self.object(object).map(|object| &object.mapper)
     }
 }
 
-/// That of the main thread: the compiler goes down a program by recursion.
-const STACK: usize = 8 << 20;
-
-/// Loads every folder below `dir` that has an `adapter.toml`, in the order of their names: the good ones, and the faults
-/// of the others.
-pub fn load_all(dir: &Path) -> (Vec<AdapterSpec>, Vec<Fault>) {
-    let (mut specs, mut faults) = (Vec::new(), Vec::new());
-    let mut folders: Vec<PathBuf> = match fs::read_dir(dir) {
-        Ok(entries) => entries
-            .filter_map(|entry| entry.ok().map(|entry| entry.path()))
-            .filter(|path| path.join("adapter.toml").exists())
-            .collect(),
-        Err(error) => return (specs, vec![unreadable(dir, &error)]),
-    };
-    folders.sort();
-    for loaded in side_by_side(&folders) {
-        match loaded {
-            Ok(spec) => specs.push(spec),
-            Err(found) => faults.extend(found),
-        }
-    }
-    (specs, faults)
-}
-
-/// Compiling their programs is most of a start, so all processors do it.
-fn side_by_side(folders: &[PathBuf]) -> Vec<Result<AdapterSpec, Vec<Fault>>> {
-    let (loaded, next): (Vec<OnceLock<_>>, _) = (folders.iter().map(|_| OnceLock::new()).collect(), AtomicUsize::new(0));
-    let work = || {
-        let places = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
-        for place in places.take_while(|place| *place < folders.len()) {
-            loaded[place].get_or_init(|| AdapterSpec::load(&folders[place]));
-        }
-    };
-    thread::scope(|scope| {
-        for _ in 1..thread::available_parallelism().map_or(1, usize::from).min(folders.len()) {
-            // Without another thread this one does it all.
-            let _ = thread::Builder::new().stack_size(STACK).spawn_scoped(scope, work);
-        }
-        work();
-    });
-    loaded.into_iter().filter_map(OnceLock::into_inner).collect()
-}
-
-/// As [`load_all`], but only the systems of these names as long as all of them are in order: compiling the programs of the others is
-/// most of a start. Without names, or with one that is wrong, everything is loaded, so that a fault can say what there is.
-pub fn load_named(dir: &Path, systems: &[String]) -> (Vec<AdapterSpec>, Vec<Fault>) {
-    let names: std::collections::BTreeSet<&String> = systems.iter().collect();
-    let named: Result<Vec<_>, _> = names.into_iter().map(|name| AdapterSpec::load(&dir.join(name))).collect();
-    match named {
-        Ok(specs) if !specs.is_empty() => (specs, Vec::new()),
-        _ => load_all(dir),
-    }
-}
-
-fn build(reader: &mut Reader<'_>, dir: &Path) -> Option<AdapterSpec> {
+fn build(reader: &mut Reader<'_>, dir: &Path, when: Compiled) -> Option<AdapterSpec> {
     let root = reader.root()?;
     reader.refuse_unknown(&root, &["system", "source", "schedule", "object", "codes", "ignore"]);
     let system = reader.table(&root, "system")?;
@@ -231,7 +182,7 @@ fn build(reader: &mut Reader<'_>, dir: &Path) -> Option<AdapterSpec> {
     let codes = codes(reader, &root);
     let ignore = reader.texts_of(&root, "ignore");
     let context = MapContext { system: slug.clone(), datasets: vec![], codes };
-    let objects = objects(reader, &root, dir, &context);
+    let objects = objects(reader, &root, dir, &context, when);
     Some(AdapterSpec {
         slug: System::from(slug),
         name: name?,
@@ -328,10 +279,16 @@ fn codes(reader: &mut Reader<'_>, root: &reader::Table<'_>) -> BTreeMap<String, 
     lists.collect()
 }
 
-fn objects(reader: &mut Reader<'_>, root: &reader::Table<'_>, dir: &Path, context: &MapContext) -> Vec<ObjectSpec> {
+fn objects(
+    reader: &mut Reader<'_>,
+    root: &reader::Table<'_>,
+    dir: &Path,
+    context: &MapContext,
+    when: Compiled,
+) -> Vec<ObjectSpec> {
     let mut objects: Vec<ObjectSpec> = Vec::new();
     for table in reader.tables(root, "object") {
-        let Some(object) = object(reader, &table, dir, context) else { continue };
+        let Some(object) = object(reader, &table, dir, context, when) else { continue };
         // Samples and programs are found by the name in lower case.
         if objects.iter().any(|other| other.name.to_lowercase() == object.name.to_lowercase()) {
             reader.fault_at(
@@ -347,7 +304,13 @@ fn objects(reader: &mut Reader<'_>, root: &reader::Table<'_>, dir: &Path, contex
     objects
 }
 
-fn object(reader: &mut Reader<'_>, table: &reader::Table<'_>, dir: &Path, context: &MapContext) -> Option<ObjectSpec> {
+fn object(
+    reader: &mut Reader<'_>,
+    table: &reader::Table<'_>,
+    dir: &Path,
+    context: &MapContext,
+    when: Compiled,
+) -> Option<ObjectSpec> {
     let name = reader.text(table, "name");
     let key = reader.list(table, "key");
     let datasets: Option<Vec<Dataset>> =
@@ -370,11 +333,17 @@ fn object(reader: &mut Reader<'_>, table: &reader::Table<'_>, dir: &Path, contex
     }
     let program = dir.join(&file);
     let mapper =
-        compile(reader, table, &program, &MapContext { datasets: datasets.clone().unwrap_or_default(), ..context.clone() });
+        compile(reader, table, &program, MapContext { datasets: datasets.clone().unwrap_or_default(), ..context.clone() }, when);
     Some(ObjectSpec { name, program, key: key?, datasets: datasets?, sequence, options, mapper: mapper? })
 }
 
-fn compile(reader: &mut Reader<'_>, table: &reader::Table<'_>, program: &Path, context: &MapContext) -> Option<Arc<Mapper>> {
+fn compile(
+    reader: &mut Reader<'_>,
+    table: &reader::Table<'_>,
+    program: &Path,
+    context: MapContext,
+    when: Compiled,
+) -> Option<Program> {
     if !program.exists() {
         let field = if table.contains_key("program") { "program" } else { "name" };
         let shown = program.display();
@@ -387,14 +356,8 @@ fn compile(reader: &mut Reader<'_>, table: &reader::Table<'_>, program: &Path, c
         );
         return None;
     }
-    let compiled = read_bounded(program).and_then(|text| Mapper::compile(&text, &program.display().to_string(), context));
-    match compiled {
-        Ok(mapper) => Some(Arc::new(mapper)),
-        Err(faults) => {
-            reader.add(faults);
-            None
-        }
-    }
+    let compiled = read_bounded(program).and_then(|text| Program::new(text, program.display().to_string(), context, when));
+    compiled.map_err(|faults| reader.add(faults)).ok()
 }
 
 fn read_bounded(path: &Path) -> Result<String, Vec<Fault>> {

@@ -108,6 +108,19 @@ fn syntax_missing_programs_and_odd_values() {
 }
 
 #[test]
+fn a_program_that_was_not_looked_into_tells_its_faults_with_the_first_row() {
+    let (root, _dir) = folder("funeral", TOML, &[("hh.vrl", ". = [")]);
+    let (loaded, faults) = load_all(root.path());
+    assert_eq!((loaded.len(), faults[0].code), (0, PROGRAM_INVALID));
+    let (listed, none) = list_all(root.path());
+    assert_eq!((listed[0].objects[0].datasets[0].as_str(), none.len()), ("funeral-record", 0));
+    let (data, meta) = (serde_json::json!({}).into(), serde_json::json!({}).into());
+    let row = map::Row { object: "HH".to_owned(), origin: "a#1".to_owned(), file: "a".to_owned(), number: 1, data, meta };
+    let mut runtime = map::MapRuntime::new(&base::domain::keyed_hash::KeyedHash::new(b"key"), clock::now());
+    assert_eq!(listed[0].objects[0].mapper.run(&mut runtime, &row).unwrap_err(), faults);
+}
+
+#[test]
 fn all_folders_in_one_run() {
     let (root, _dir) = folder("funeral", TOML, &[("hh.vrl", PROGRAM)]);
     for name in ["tekun", "shelter"] {

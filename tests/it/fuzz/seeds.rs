@@ -4,7 +4,7 @@ use std::{fs, io::Read, path::Path, sync::LazyLock};
 
 use adapter::{
     sample,
-    spec::{AdapterSpec, ObjectSpec, SourceKind, load_all},
+    spec::{AdapterSpec, ObjectSpec, SourceKind, list_all},
 };
 use serde_json::{Value, json};
 
@@ -29,7 +29,7 @@ pub fn of(target: &str) -> Vec<(String, Vec<u8>)> {
 
 fn specs() -> &'static [AdapterSpec] {
     static SPECS: LazyLock<Vec<AdapterSpec>> = LazyLock::new(|| {
-        let (specs, faults) = load_all(&root().join("adapters"));
+        let (specs, faults) = list_all(&root().join("adapters"));
         assert!(faults.is_empty(), "{faults:?}");
         specs
     });

@@ -1,0 +1,75 @@
+//! All adapters of a folder.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+    sync::{
+        OnceLock,
+        atomic::{AtomicUsize, Ordering},
+    },
+    thread,
+};
+
+use super::{AdapterSpec, Compiled, unreadable};
+use base::error::Fault;
+
+/// That of the main thread: the compiler goes down a program by recursion.
+const STACK: usize = 8 << 20;
+
+/// The good ones, and the faults of the others.
+type Loaded = (Vec<AdapterSpec>, Vec<Fault>);
+
+/// Loads every folder below `dir` that has an `adapter.toml`, in the order of their names.
+pub fn load_all(dir: &Path) -> Loaded {
+    all(dir, Compiled::AtOnce)
+}
+
+/// The same without a look into their programs, for who asks what there is.
+pub fn list_all(dir: &Path) -> Loaded {
+    all(dir, Compiled::WhenNeeded)
+}
+
+/// As [`load_all`], but only the systems of these names as long as all of them are in order. Without names, or with one that is
+/// wrong, everything is loaded, so that a fault can say what there is.
+pub fn load_named(dir: &Path, systems: &[String]) -> Loaded {
+    let folders: Vec<PathBuf> = systems.iter().collect::<BTreeSet<_>>().into_iter().map(|name| dir.join(name)).collect();
+    let (specs, faults) = side_by_side(&folders, Compiled::AtOnce);
+    if specs.is_empty() || !faults.is_empty() { load_all(dir) } else { (specs, faults) }
+}
+
+fn all(dir: &Path, when: Compiled) -> Loaded {
+    let entries = match fs::read_dir(dir) {
+        Ok(entries) => entries.flatten().map(|entry| entry.path()),
+        Err(error) => return (Vec::new(), vec![unreadable(dir, &error)]),
+    };
+    let mut folders: Vec<PathBuf> = entries.filter(|path| path.join("adapter.toml").exists()).collect();
+    folders.sort();
+    side_by_side(&folders, when)
+}
+
+/// On all processors.
+fn side_by_side(folders: &[PathBuf], when: Compiled) -> Loaded {
+    let (loaded, next): (Vec<OnceLock<_>>, _) = (folders.iter().map(|_| OnceLock::new()).collect(), AtomicUsize::new(0));
+    let work = || {
+        let places = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
+        for place in places.take_while(|place| *place < folders.len()) {
+            loaded[place].get_or_init(|| AdapterSpec::read(&folders[place], when));
+        }
+    };
+    thread::scope(|scope| {
+        for _ in 1..thread::available_parallelism().map_or(1, usize::from).min(folders.len()) {
+            // Without another thread this one does it all.
+            let _ = thread::Builder::new().stack_size(STACK).spawn_scoped(scope, work);
+        }
+        work();
+    });
+    let (mut specs, mut faults) = (Vec::new(), Vec::new());
+    for one in loaded.into_iter().filter_map(OnceLock::into_inner) {
+        match one {
+            Ok(spec) => specs.push(spec),
+            Err(found) => faults.extend(found),
+        }
+    }
+    (specs, faults)
+}

@@ -1,0 +1,57 @@
+//! [`Program`]: the mapping program of an object. Compiling those of all systems is most of a start, so who only wants to know what
+//! there is does without.
+
+use std::sync::{Arc, OnceLock};
+
+use base::error::Fault;
+use map::{MapContext, MapRuntime, Mapped, Mapper, Row};
+
+/// When the programs of an adapter are compiled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Compiled {
+    /// While it is loaded: a fault of a program is one of the adapter.
+    AtOnce,
+    /// With their first row, which then gets their faults.
+    WhenNeeded,
+}
+
+/// A program, compiled at most once for all its clones.
+#[derive(Debug, Clone)]
+pub struct Program(Arc<Text>);
+
+#[derive(Debug)]
+struct Text {
+    text: String,
+    file: String,
+    context: MapContext,
+    mapper: OnceLock<Result<Mapper, Vec<Fault>>>,
+}
+
+impl Program {
+    /// `file` is its path as users should see it.
+    pub(super) fn new(text: String, file: String, context: MapContext, when: Compiled) -> Result<Self, Vec<Fault>> {
+        let program = Self(Arc::new(Text { text, file, context, mapper: OnceLock::new() }));
+        if when == Compiled::AtOnce {
+            program.mapper()?;
+        }
+        Ok(program)
+    }
+
+    fn mapper(&self) -> Result<&Mapper, Vec<Fault>> {
+        let Text { text, file, context, mapper } = &*self.0;
+        mapper.get_or_init(|| Mapper::compile(text, file, context)).as_ref().map_err(Vec::clone)
+    }
+
+    /// Maps one row.
+    ///
+    /// # Errors
+    /// Every fault of the row, or of the program.
+    pub fn run(&self, runtime: &mut MapRuntime, row: &Row) -> Result<Vec<Mapped>, Vec<Fault>> {
+        self.mapper()?.run(runtime, row)
+    }
+
+    /// What the compiler found suspicious, such as results that nobody uses.
+    pub fn warnings(&self) -> &[Fault] {
+        self.mapper().map_or(&[], Mapper::warnings)
+    }
+}
