@@ -92,9 +92,15 @@ pub fn functions(bytes: &[u8]) {
 }
 
 fn call(mapper: &Mapper, input: &Value) -> Option<Value> {
-    let result = mapper.value_of(&mut runtime(), input);
-    check::same(&result, &mapper.value_of(&mut runtime(), input));
+    let result = value_of(mapper, input);
+    check::same(&result, &value_of(mapper, input));
     result.map_err(|fault| sound(&fault)).ok()
+}
+
+fn value_of(mapper: &Mapper, whole: &Value) -> Result<Value, Fault> {
+    let mut input = map::Input::default();
+    input.put(&[], whole)?;
+    mapper.value_of(&mut runtime(), &input)
 }
 
 fn sound(fault: &Fault) {
@@ -164,7 +170,7 @@ pub fn compile(bytes: &[u8]) {
         }
         Ok(mapper) => {
             let input = json!({ "a": [1, "x", null], "b": { "c": "220171" } });
-            if let Err(fault) = mapper.value_of(&mut runtime(), &input) {
+            if let Err(fault) = value_of(&mapper, &input) {
                 assert!(fault.code != PROGRAM_CRASHED, "{fault}");
             }
         }

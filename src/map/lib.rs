@@ -40,9 +40,11 @@ pub mod convert;
 pub mod data;
 pub mod diagnose;
 pub mod functions;
+mod input;
 pub mod output;
 mod row;
 
+pub use input::Input;
 pub use output::Mapped;
 pub use row::Row;
 
@@ -217,14 +219,10 @@ impl Mapper {
     ///
     /// # Errors
     /// The program failed, did not end, or the value is nested too deeply.
-    pub fn value_of(&self, runtime: &mut MapRuntime, input: &Json) -> Result<Json, Fault> {
-        let deep = || Fault::new(ROW_TOO_DEEP, "the facts are nested too deeply");
-        let mut values = 0;
-        let value = convert::to_vrl(input, &mut values).ok_or_else(deep)?;
-        let metadata = Value::Object(ObjectMap::from([("today".into(), runtime.today.clone())]));
-        let mut target = TargetValue { value, metadata, secrets: Secrets::new() };
-        let result = self.resolve(runtime, &mut target, BASE_STEPS + STEPS_PER_VALUE * values).map_err(|fault| *fault)?;
-        convert::to_json(result).map_err(|_| deep())
+    pub fn value_of(&self, runtime: &mut MapRuntime, input: &Input) -> Result<Json, Fault> {
+        let mut target = input.lent(Value::Object(ObjectMap::from([("today".into(), runtime.today.clone())])));
+        let result = self.resolve(runtime, &mut target, BASE_STEPS + STEPS_PER_VALUE * input.values()).map_err(|fault| *fault)?;
+        convert::to_json(result).map_err(|_| input::too_deep())
     }
 
     fn resolve(&self, runtime: &mut MapRuntime, target: &mut dyn Target, steps: u64) -> Result<Value, Box<Fault>> {

@@ -163,6 +163,7 @@ const MAY: &[(&str, &str)] = &[
     ("map::convert", "data"),
     ("map::diagnose", "functions"),
     ("map::functions", "convert"),
+    ("map::input", "convert"),
     ("map::output", "convert diagnose"),
     ("map::row", "data"),
     ("people::desk", "identity"),

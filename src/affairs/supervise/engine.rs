@@ -16,7 +16,7 @@ use super::{
     rule::Rule,
 };
 use base::{clock, config::keys::Keys, domain::keyed_hash::KeyedHash, error::Fault};
-use map::MapRuntime;
+use map::{Input, MapRuntime};
 use store::{
     Error, Store,
     facts::alert::{self, Alert, id_of},
@@ -229,9 +229,12 @@ fn judge_unit(rules: &[&Rule], batch: &Batch, unit: &Unit, runtime: &mut MapRunt
         .map(|(place, tie)| (&batch.facts[*place], *tie))
         .map(|(fact, tie)| (fact, shown(fact, tie, unit)))
         .collect();
+    let mut by_dataset: BTreeMap<&str, Vec<&Value>> = BTreeMap::new();
+    for (fact, seen) in &facts {
+        by_dataset.entry(&fact.dataset).or_default().push(seen);
+    }
+    let mut input = Input::default();
     for rule in rules {
-        // Made for the first record that is asked about: many persons have none for most rules.
-        let mut input: Option<Value> = None;
         // A condition goes over all facts of the person, who may have thousands: it is asked once for records that are alike to it.
         let mut answers: FxHashMap<String, Option<Value>> = FxHashMap::default();
         for (fact, seen) in facts.iter().filter(|(fact, _)| fact.dataset == rule.form.of && !fact.deleted) {
@@ -240,9 +243,8 @@ fn judge_unit(rules: &[&Rule], batch: &Batch, unit: &Unit, runtime: &mut MapRunt
                 Entry::Occupied(known) => known.into_mut(),
                 Entry::Vacant(free) => {
                     found.asked += 1;
-                    let input = input.get_or_insert_with(|| json!({ "facts": by_dataset(rule, &facts), "person": unit.person }));
-                    input["fact"] = seen.clone();
-                    let hit = rule.hits(runtime, input).unwrap_or_else(|fault| {
+                    let asked = ask(&mut input, rule, &by_dataset, unit, seen);
+                    let hit = asked.and_then(|()| rule.hits(runtime, &input)).unwrap_or_else(|fault| {
                         found.failed.entry(rule.form.id.clone()).or_insert(fault);
                         None
                     });
@@ -257,13 +259,19 @@ fn judge_unit(rules: &[&Rule], batch: &Batch, unit: &Unit, runtime: &mut MapRunt
     }
 }
 
-/// Those of a person's facts that a condition may look at.
-fn by_dataset(rule: &Rule, facts: &[(&Seen, Value)]) -> Value {
-    let mut by_dataset: BTreeMap<&str, Vec<&Value>> = BTreeMap::new();
-    for (fact, seen) in facts.iter().filter(|(fact, _)| rule.looks_at(&fact.dataset)) {
-        by_dataset.entry(&fact.dataset).or_default().push(seen);
+/// Makes the input that of a question about one fact. The facts of a dataset come in when the first condition may look at them: many
+/// persons have nothing to ask for most rules.
+fn ask(input: &mut Input, rule: &Rule, by_dataset: &BTreeMap<&str, Vec<&Value>>, unit: &Unit, fact: &Value) -> Result<(), Fault> {
+    if !input.has(&["person"]) {
+        input.put(&["person"], &json!(unit.person))?;
+        input.put(&["facts"], &json!({}))?;
     }
-    json!(by_dataset)
+    for (dataset, facts) in by_dataset {
+        if rule.looks_at(dataset) && !input.has(&["facts", dataset]) {
+            input.put(&["facts", dataset], &json!(facts))?;
+        }
+    }
+    input.put(&["fact"], fact)
 }
 
 /// A fact as conditions see it.

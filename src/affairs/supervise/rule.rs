@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{BAD_CONDITION, BAD_RULE, CONDITION_FAILED};
 use base::error::Fault;
-use map::{MapContext, MapRuntime, Mapper};
+use map::{Input, MapContext, MapRuntime, Mapper};
 use store::facts::fields_of;
 
 /// The rules as they are delivered; a folder takes their place.
@@ -118,7 +118,7 @@ impl Rule {
     ///
     /// # Errors
     /// The condition failed on these facts.
-    pub fn hits(&self, runtime: &mut MapRuntime, input: &Value) -> Result<Option<Vec<Value>>, Fault> {
+    pub fn hits(&self, runtime: &mut MapRuntime, input: &Input) -> Result<Option<Vec<Value>>, Fault> {
         let failed = |fault: Fault| Fault { code: CONDITION_FAILED, ..fault };
         Ok(match self.program.value_of(runtime, input).map_err(failed)? {
             Value::Bool(true) => Some(Vec::new()),

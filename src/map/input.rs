@@ -1,0 +1,145 @@
+//! [`Input`]: what a condition is asked about. A person may have thousands of facts and many questions are put over them, so they
+//! become values of VRL once, and are copied only for a program that writes into them.
+
+use std::{borrow::Cow, collections::BTreeMap};
+
+use serde_json::Value as Json;
+use vrl::{
+    compiler::{SecretTarget, Target},
+    path::{OwnedSegment, OwnedTargetPath, OwnedValuePath, PathPrefix},
+    value::{ObjectMap, Secrets, Value},
+};
+
+use crate::{ROW_TOO_DEEP, convert};
+use base::error::Fault;
+
+/// An object that is made part by part.
+#[derive(Debug)]
+pub struct Input {
+    value: Value,
+    /// How many values each part has.
+    parts: BTreeMap<Vec<String>, u64>,
+}
+
+impl Default for Input {
+    fn default() -> Self {
+        Self { value: Value::Object(ObjectMap::new()), parts: BTreeMap::new() }
+    }
+}
+
+impl Input {
+    /// Puts a part at a path, in place of what was there; at the empty path it is the whole.
+    ///
+    /// # Errors
+    /// It is nested too deeply.
+    pub fn put(&mut self, path: &[&str], part: &Json) -> Result<(), Fault> {
+        let mut values = 0;
+        let part = convert::to_vrl(part, &mut values).ok_or_else(too_deep)?;
+        let segments = path.iter().map(|name| OwnedSegment::field(name)).collect();
+        self.value.insert(&OwnedValuePath { segments }, part);
+        self.parts.insert(path.iter().map(|name| (*name).to_owned()).collect(), values);
+        Ok(())
+    }
+
+    /// Whether a part was put at this path.
+    pub fn has(&self, path: &[&str]) -> bool {
+        self.parts.keys().any(|known| known == path)
+    }
+
+    pub(super) fn values(&self) -> u64 {
+        self.parts.values().sum()
+    }
+
+    pub(super) fn lent(&self, metadata: Value) -> Lent<'_> {
+        Lent { value: Cow::Borrowed(&self.value), metadata, secrets: Secrets::new() }
+    }
+}
+
+pub(super) fn too_deep() -> Fault {
+    Fault::new(ROW_TOO_DEEP, "the facts are nested too deeply")
+}
+
+/// An input for one run of a program.
+#[derive(Debug)]
+pub(super) struct Lent<'a> {
+    value: Cow<'a, Value>,
+    metadata: Value,
+    secrets: Secrets,
+}
+
+impl Lent<'_> {
+    fn own(&mut self, path: &OwnedTargetPath) -> &mut Value {
+        match path.prefix {
+            PathPrefix::Event => self.value.to_mut(),
+            PathPrefix::Metadata => &mut self.metadata,
+        }
+    }
+}
+
+impl Target for Lent<'_> {
+    fn target_insert(&mut self, path: &OwnedTargetPath, value: Value) -> Result<(), String> {
+        self.own(path).insert(&path.path, value);
+        Ok(())
+    }
+
+    fn target_get(&self, path: &OwnedTargetPath) -> Result<Option<&Value>, String> {
+        Ok(match path.prefix {
+            PathPrefix::Event => self.value.get(&path.path),
+            PathPrefix::Metadata => self.metadata.get(&path.path),
+        })
+    }
+
+    fn target_get_mut(&mut self, path: &OwnedTargetPath) -> Result<Option<&mut Value>, String> {
+        Ok(self.own(path).get_mut(&path.path))
+    }
+
+    fn target_remove(&mut self, path: &OwnedTargetPath, compact: bool) -> Result<Option<Value>, String> {
+        Ok(self.own(path).remove(&path.path, compact))
+    }
+}
+
+impl SecretTarget for Lent<'_> {
+    fn get_secret(&self, key: &str) -> Option<&str> {
+        self.secrets.get_secret(key)
+    }
+
+    fn insert_secret(&mut self, key: &str, value: &str) {
+        self.secrets.insert_secret(key, value);
+    }
+
+    fn remove_secret(&mut self, key: &str) {
+        self.secrets.remove_secret(key);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::{MapContext, MapRuntime, Mapper};
+    use base::{clock, domain::keyed_hash::KeyedHash};
+
+    fn answer(text: &str, input: &Input) -> Json {
+        let mapper = Mapper::compile(text, "rule", &MapContext::default()).unwrap();
+        mapper.value_of(&mut MapRuntime::new(&KeyedHash::new(b"key"), clock::now()), input).unwrap()
+    }
+
+    #[test]
+    fn a_part_takes_the_place_of_the_one_before() {
+        let mut input = Input::default();
+        input.put(&["facts", "a-b"], &json!([1, 2])).unwrap();
+        input.put(&["fact"], &json!({ "old": 1 })).unwrap();
+        input.put(&["fact"], &json!({ "new": 2 })).unwrap();
+        assert_eq!(answer(".", &input), json!({ "facts": { "a-b": [1, 2] }, "fact": { "new": 2 } }));
+        assert_eq!((input.values(), input.has(&["facts", "a-b"]), input.has(&["facts", "a"])), (5, true, false));
+    }
+
+    #[test]
+    fn what_one_program_writes_the_next_does_not_see() {
+        let mut input = Input::default();
+        input.put(&[], &json!({ "a": 1, "b": 2 })).unwrap();
+        assert_eq!(answer(".a = 5\ndel(.b)\n.", &input), json!({ "a": 5 }));
+        assert_eq!(answer(".", &input), json!({ "a": 1, "b": 2 }));
+    }
+}
