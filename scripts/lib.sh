@@ -35,9 +35,16 @@ wait_port() {
   return 1
 }
 
-# A zombie does not count as alive.
+# A zombie does not count as alive. It is asked ten times a second, so without a process of its own where that is possible.
 alive() {
-  case "$(ps -o stat= -p "$1" 2>/dev/null)" in "" | Z*) return 1 ;; esac
+  local stat=
+  if [ -d /proc/self ]; then
+    read -r stat 2>/dev/null <"/proc/${1:-0}/stat" || return 1
+    stat=${stat##*) }
+  else
+    stat=$(ps -o stat= -p "$1" 2>/dev/null)
+  fi
+  case "$stat" in "" | Z*) return 1 ;; esac
 }
 
 # Stops process $1 with signal $2, after $3 seconds with KILL.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use base::clock;
 use serde_json::{Value, json};
 
+use crate::support::http;
 use crate::{
     store::{Db, on_both},
     support::eventually,
@@ -205,7 +206,7 @@ async fn an_answer_that_never_came_is_asked_for(db: Db) {
 
 async fn soap_refuses_by_code_whatever_is_sent(db: Db) {
     let side = Side::start(&db, 1).await;
-    let wsdl = reqwest::get(side.base.join("/soap/medaid?wsdl").unwrap()).await.unwrap().text().await.unwrap();
+    let wsdl = http::get(side.base.join("/soap/medaid?wsdl").unwrap()).await.unwrap().text().await.unwrap();
     assert!(
         wsdl.contains(&format!("location=\"{}soap/medaid\"", side.base))
             && wsdl.contains("soapAction=\"urn:civilhub:medaid/settle\"")

@@ -136,8 +136,13 @@ impl World {
         let signer = Signer { key: key_of.as_ref(), keyid };
         signer.sign(&url, method, body.as_bytes(), clock::now().unix_timestamp(), &mut headers).unwrap();
         let method = reqwest::Method::from_bytes(method.as_bytes()).unwrap();
-        let answer =
-            reqwest::Client::new().request(method.clone(), url).headers(headers).body(body.to_owned()).send().await.unwrap();
+        let answer = crate::support::http::client()
+            .request(method.clone(), url)
+            .headers(headers)
+            .body(body.to_owned())
+            .send()
+            .await
+            .unwrap();
         let (status, value) = (answer.status().as_u16(), answer.json().await.unwrap());
         described::check(method.as_str(), path, body.as_bytes(), status, &value);
         (status, value)

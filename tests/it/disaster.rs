@@ -25,7 +25,7 @@ use tempfile::TempDir;
 use tokio::task::JoinSet;
 
 use crate::support::{
-    eventually,
+    eventually, http,
     hub::Backends,
     program::{Running, command},
 };
@@ -174,13 +174,7 @@ impl Scene {
         command.env("DISASTER_REPORT_SECRET", SECRET);
         let mut hub = Running::start(command, &at("hub.log"));
         let listen = hub.wait_for("listen=", Duration::from_secs(60));
-        Self {
-            url: format!("http://{listen}"),
-            client: reqwest::Client::new(),
-            hub,
-            store: Store::open(&store).await.unwrap(),
-            dir,
-        }
+        Self { url: format!("http://{listen}"), client: http::client(), hub, store: Store::open(&store).await.unwrap(), dir }
     }
 
     fn path(&self, name: &str) -> PathBuf {

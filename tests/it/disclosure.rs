@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use time::Duration;
 
 use crate::support::described;
+use crate::support::http;
 
 fn notice(no: &str, kind: &str, days: (i64, Option<i64>), head: &str) -> Event {
     let day = |days: i64| clock::iso_date(clock::today() + Duration::days(days));
@@ -55,7 +56,7 @@ async fn the_feed_shows_what_stands_today_and_nothing_else() {
     disclosure::note(&mut tx, &hub.keys, notices.iter()).await.unwrap();
     tx.commit().await.unwrap();
     let base = format!("http://{}", running.listen.unwrap());
-    let answer = reqwest::get(format!("{base}/v1/disclosures")).await.unwrap();
+    let answer = http::get(format!("{base}/v1/disclosures")).await.unwrap();
     assert_eq!(answer.headers()["content-type"], "application/feed+json");
     assert_eq!(answer.headers()["cache-control"], "public, no-cache");
     let etag = answer.headers()["etag"].to_str().unwrap().to_owned();
@@ -74,7 +75,7 @@ async fn the_feed_shows_what_stands_today_and_nothing_else() {
     let list = feed["items"].as_array().unwrap().iter().find(|one| one["id"] == notices[3].object_id().as_str()).unwrap();
     assert_eq!(list["_notice"]["items"][0]["head_name"], "***");
     let get = async |path: String, etag: &str| {
-        reqwest::Client::new().get(format!("{base}{path}")).header("if-none-match", etag).send().await.unwrap()
+        http::client().get(format!("{base}{path}")).header("if-none-match", etag).send().await.unwrap()
     };
     assert_eq!(get("/v1/disclosures".to_owned(), &etag).await.status(), 304);
     // Page by page the same.

@@ -96,7 +96,7 @@ struct Call {
 
 impl Call {
     async fn send(self) -> (u16, Value, HeaderMap) {
-        let client = reqwest::Client::new();
+        let client = crate::support::http::client();
         let method = reqwest::Method::from_bytes(self.method.as_bytes()).unwrap();
         let path = self.url.path().to_owned();
         let answer = client.request(method, self.url).headers(self.headers).body(self.body.clone()).send().await.unwrap();

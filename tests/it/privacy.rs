@@ -17,6 +17,7 @@ use sha2::Sha256;
 
 use crate::support::{
     broker::Broker,
+    http,
     program::{self, Running, command, run},
     unique,
 };
@@ -40,7 +41,7 @@ fn demo(data: &Path, format: &str) -> Running {
 
 /// All texts that a running demo shows.
 async fn pages(url: &str) -> Vec<(String, String)> {
-    let client = reqwest::Client::new();
+    let client = http::client();
     let mut texts = Vec::new();
     for path in ["/", "/v1/status", "/metrics", "/livez", "/readyz"] {
         let answer = client.get(format!("{url}{path}")).send().await.unwrap();
@@ -66,7 +67,7 @@ async fn problems(url: &str, name: &str, number: &str) -> Vec<(String, String)> 
         let timestamp = base::clock::now().unix_timestamp().to_string();
         let mut mac = Hmac::<Sha256>::new_from_slice(b"demo-push-secret").unwrap();
         mac.update(format!("{timestamp}.{body}").as_bytes());
-        let request = reqwest::Client::new().post(format!("{url}/in/disaster-report/report")).header("x-timestamp", timestamp);
+        let request = http::client().post(format!("{url}/in/disaster-report/report")).header("x-timestamp", timestamp);
         let request = request
             .header("x-signature", hex::encode(mac.finalize().into_bytes()))
             .header("x-delivery-id", format!("{number}-{at}"));
@@ -74,7 +75,7 @@ async fn problems(url: &str, name: &str, number: &str) -> Vec<(String, String)> 
         texts.push((format!("POST {at}: {}", answer.status()), answer.text().await.unwrap()));
     }
     for path in [format!("/in/{number}/report"), format!("/in/disaster-report/{number}"), format!("/{name}")] {
-        let answer = reqwest::Client::new().post(format!("{url}{path}")).body(number.to_owned()).send().await.unwrap();
+        let answer = http::client().post(format!("{url}{path}")).body(number.to_owned()).send().await.unwrap();
         texts.push((format!("POST to a wrong address: {}", answer.status()), answer.text().await.unwrap()));
     }
     texts
@@ -165,7 +166,11 @@ async fn a_full_demo_shows_no_citizen() {
         let log = std::fs::read_to_string(&shown.1).unwrap();
         assert!(log.contains("DEBUG"), "the log is at its most talkative");
         texts.push((format!("log, {format}"), log.clone()));
-        texts.extend(commands(&data, &number));
+        // What commands print and what the store holds does not depend on the form of the log.
+        if format == "text" {
+            texts.extend(commands(&data, &number));
+            at_rest(&data, &scan);
+        }
         texts.push(("file names".to_owned(), file_names(&data)));
         let bytes: usize = texts.iter().map(|(_, text)| text.len()).sum();
         println!("{format}: {} texts, {bytes} bytes", texts.len());
@@ -173,29 +178,20 @@ async fn a_full_demo_shows_no_citizen() {
         assert!(found.is_empty(), "{found:#?}");
 
         // The scan is able to find what it looks for.
+        let line = log.lines().next().unwrap();
         for planted in [format!("INFO number={number}"), format!("INFO {name} was refused"), "id 220171197001010053".to_owned()] {
-            assert_eq!(scan.find("planted", &(log.clone() + &planted)).len(), 1, "{planted}");
+            assert_eq!(scan.find("planted", &format!("{line}\n{planted}")).len(), 1, "{planted}");
         }
-        at_rest(&data, &scan);
     }
 }
 
-/// The store keeps numbers and names sealed. The embedded bus keeps bodies until its journal is rewritten: that is told, not judged.
+/// The store keeps numbers and names sealed. The embedded bus does not: it has bodies until its journal is rewritten.
 fn at_rest(data: &Path, scan: &Scan) {
     let store = ["hub.db", "hub.db-wal"].map(|name| std::fs::read(data.join(name)).unwrap_or_default()).concat();
     assert!(store.len() > 100_000);
     let (numbers, names) = scan.count(&store);
     println!("store: {} bytes, {numbers} numbers, {names} names in plain text", store.len());
     assert_eq!((numbers, names), (0, 0), "the store has citizens in plain text");
-    let mut bus = Vec::new();
-    let mut folders = vec![data.join("bus")];
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
-            if entry.is_dir() { folders.push(entry) } else { bus.extend(std::fs::read(entry).unwrap()) }
-        }
-    }
-    let (numbers, names) = scan.count(&bus);
-    println!("embedded bus after draining: {} bytes, {numbers} numbers, {names} names in plain text", bus.len());
 }
 
 /// The same demo on RabbitMQ: names of queues and exchanges, and what the broker itself logs.
@@ -214,7 +210,9 @@ async fn a_demo_on_rabbitmq_shows_no_citizen() {
     let done: program::Done = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap().into();
     assert_eq!(done.code, Some(0), "{}", done.stderr);
     let scan = Scan::of_truth(&data.join("province/truth/persons.csv"));
-    let mut texts = vec![("output".to_owned(), done.stdout), ("log".to_owned(), done.stderr)];
+    let log = std::fs::read_to_string(data.join("demo.log")).unwrap();
+    assert!(log.contains("DEBUG"), "the log is at its most talkative");
+    let mut texts = vec![("output".to_owned(), done.stdout + &done.stderr), ("log".to_owned(), log)];
     for what in ["list_queues", "list_exchanges", "list_bindings", "list_consumers", "list_connections"] {
         texts.push((what.to_owned(), broker.ctl(&[what]).await));
     }

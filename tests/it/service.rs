@@ -152,7 +152,7 @@ impl World {
         signer.sign(&url, method, body.as_bytes(), clock::now().unix_timestamp(), &mut headers).unwrap();
         let method = reqwest::Method::from_bytes(method.as_bytes()).unwrap();
         let answer =
-            reqwest::Client::new().request(method.clone(), url).headers(headers).body(body.clone()).send().await.unwrap();
+            crate::support::http::client().request(method.clone(), url).headers(headers).body(body.clone()).send().await.unwrap();
         let (status, value) = (answer.status().as_u16(), answer.json().await.unwrap());
         described::check(method.as_str(), path, body.as_bytes(), status, &value);
         (status, value)

@@ -9,6 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use crate::support::http;
 use async_trait::async_trait;
 use base::{
     config::Config,
@@ -58,7 +59,7 @@ async fn get(running: &Running, path: &str) -> (u16, String) {
 }
 
 async fn get_from(address: &str, path: &str) -> (u16, String) {
-    let client = reqwest::Client::builder().timeout(Duration::from_secs(10)).build().unwrap();
+    let client = http::builder().timeout(Duration::from_secs(10)).build().unwrap();
     let answer = client.get(format!("http://{address}{path}")).bearer_auth(TOKEN).send().await.unwrap();
     (answer.status().as_u16(), answer.text().await.unwrap())
 }

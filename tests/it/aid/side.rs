@@ -101,7 +101,7 @@ impl Side {
         headers.insert("idempotency-key", HeaderValue::from_str(key).unwrap());
         let signer = Signer { key: site.key.as_ref(), keyid: &site.keyid };
         signer.sign(&url, method, &body, clock::now().unix_timestamp(), &mut headers).unwrap();
-        let client = reqwest::Client::builder().timeout(patience).build().unwrap();
+        let client = crate::support::http::builder().timeout(patience).build().unwrap();
         let method = reqwest::Method::from_bytes(method.as_bytes()).unwrap();
         let answer = client.request(method.clone(), url).headers(headers).body(body.clone()).send().await.ok()?;
         let status = answer.status().as_u16();
@@ -135,7 +135,7 @@ impl Side {
     /// Status, kind and bytes of whatever answer.
     pub async fn raw(&self, kind: &str, body: Vec<u8>) -> (u16, String, Vec<u8>) {
         let request =
-            reqwest::Client::new().post(self.base.join("/soap/medaid").unwrap()).header("content-type", kind).body(body);
+            crate::support::http::client().post(self.base.join("/soap/medaid").unwrap()).header("content-type", kind).body(body);
         let answer = request.send().await.unwrap();
         let kind = answer.headers()["content-type"].to_str().unwrap().to_owned();
         (answer.status().as_u16(), kind, answer.bytes().await.unwrap().to_vec())

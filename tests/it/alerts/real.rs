@@ -70,7 +70,7 @@ async fn a_healthy_hub_is_left_alone_and_each_fault_of_data_and_receivers_is_tol
     story.look(&address).await;
     tokio::time::sleep(Duration::from_secs(3)).await;
     story.look(&address).await;
-    assert_eq!(story.fired(), BTreeSet::new());
+    assert_eq!(story.fired_in_a_day(), BTreeSet::new());
     drop(_healthy);
 
     // A source that is away, records that nobody may have, records that no schema allows, a load that shrank, a receiver and a
@@ -114,7 +114,7 @@ async fn a_healthy_hub_is_left_alone_and_each_fault_of_data_and_receivers_is_tol
         "SourceNeverRead",
         "TracesDropped",
     ]);
-    let fired = story.fired();
+    let fired = story.fired_in_a_day();
     assert!(fired.is_superset(&expected), "{fired:?}");
     drop(faulty);
     a_process_that_dies(&dir, &hub, address).await;
@@ -127,16 +127,14 @@ async fn a_leak_and_an_upgrade_that_stopped_half_way_are_told() {
     script("install.sh", &["prometheus"]).await;
     let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     // Another version of the program is this one under another number.
-    let version = env!("CARGO_PKG_VERSION").as_bytes();
-    let next: Vec<u8> = version.iter().map(|byte| if byte.is_ascii_digit() { b'9' } else { *byte }).collect();
-    let mut program = fs::read(crate::support::program::PROGRAM).unwrap();
-    for at in 0..program.len() - version.len() {
-        if program[at..].starts_with(version) {
-            program[at..at + version.len()].copy_from_slice(&next);
-        }
-    }
+    let version = env!("CARGO_PKG_VERSION");
+    let change = format!("s/{}/{}/g", version.replace('.', "[.]"), version.replace(|c: char| c.is_ascii_digit(), "9"));
     let path = other.path().join("civilhub");
-    fs::write(&path, program).unwrap();
+    let mut sed = std::process::Command::new("sed");
+    sed.args([&change, crate::support::program::PROGRAM]).env("LC_ALL", "C").stdout(fs::File::create(&path).unwrap());
+    assert!(sed.status().unwrap().success());
+    // A file that is open for writing cannot be run.
+    drop(sed);
     fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
     let mut leaking = hub(&dir, Backends::Embedded);
     leaking.set("CIVILHUB_FAULT_MEMORY", "400");

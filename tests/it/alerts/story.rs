@@ -1,6 +1,7 @@
 //! What a hub showed, told to Prometheus: a scrape a minute, and from then on as it went between the last two. So a real fault of
 //! some seconds lasts as long as a rule waits.
 
+use crate::support::http;
 use std::{
     collections::BTreeSet,
     fmt::Write as _,
@@ -41,17 +42,29 @@ impl Story {
         Self(self.0.last().cloned().into_iter().collect())
     }
 
-    /// The alerts that fire.
+    /// The alerts that fire within two hours: all but one rule wait no longer.
     pub fn fired(&self) -> BTreeSet<String> {
+        self.fired_at(&LOOKS[..LOOKS.len() - 1])
+    }
+
+    /// All that ever fire.
+    pub fn fired_in_a_day(&self) -> BTreeSet<String> {
+        self.fired_at(&LOOKS)
+    }
+
+    fn fired_at(&self, looks: &[usize]) -> BTreeSet<String> {
         let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("config/alerts/civilhub.rules.yaml");
-        let names = fs::read_to_string(&rules).unwrap();
-        let names = names.lines().filter_map(|line| line.trim().strip_prefix("- alert: "));
+        let text = fs::read_to_string(&rules).unwrap();
+        let names = text.lines().filter_map(|line| line.trim().strip_prefix("- alert: "));
         let mut cases =
             format!("rule_files: [{}]\nevaluation_interval: 1m\ntests:\n  - interval: 1m\n    input_series:\n", rules.display());
         let shown: BTreeSet<&String> = self.0.iter().flat_map(|(_, samples)| samples).map(|(series, _)| series).collect();
         for series in shown {
             let (instance, of_it) = series.split_once(' ').unwrap();
             let (name, labels) = of_it.split_once('{').unwrap_or((of_it, "}"));
+            if !text.contains(name) {
+                continue;
+            }
             let comma = if labels == "}" { "" } else { "," };
             let values = self.values(series);
             let _ = writeln!(
@@ -60,7 +73,7 @@ impl Story {
             );
         }
         cases.push_str("    alert_rule_test:\n");
-        for (name, minute) in names.flat_map(|name| LOOKS.map(|minute| (name, minute))) {
+        for (name, minute) in names.flat_map(|name| looks.iter().map(move |minute| (name, minute))) {
             let _ = writeln!(cases, "      - {{eval_time: {minute}m, alertname: {name}, exp_alerts: []}}");
         }
         let dir = tempfile::tempdir().unwrap();
@@ -106,7 +119,7 @@ impl Story {
 
 /// The samples of a hub's metrics.
 pub async fn scrape(address: &str) -> Samples {
-    let Ok(answer) = reqwest::get(format!("http://{address}/metrics")).await else { return Vec::new() };
+    let Ok(answer) = http::get(format!("http://{address}/metrics")).await else { return Vec::new() };
     let text = answer.text().await.unwrap();
     let lines = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.rsplit_once(' '));
     lines.map(|(series, value)| (series.to_owned(), value.parse().unwrap())).collect()

@@ -12,7 +12,7 @@ use std::{
 use tokio::{task::JoinHandle, time::sleep};
 
 use super::faults::Scene;
-use crate::support::{broker::Broker, cluster::Cluster, eventually, hub::HubFolder, postgres::Postgres};
+use crate::support::{broker::Broker, cluster::Cluster, eventually, http, hub::HubFolder, postgres::Postgres};
 
 /// Longest time until a node has joined again, or a hub is ready again.
 const LIMIT: Duration = Duration::from_secs(90);
@@ -106,7 +106,7 @@ impl Drop for Readiness {
 
 /// Nothing when the hub is ready, else what it says.
 async fn ask(url: &str) -> Result<(), String> {
-    let client = reqwest::Client::builder().timeout(Duration::from_secs(5)).build().unwrap();
+    let client = http::builder().timeout(Duration::from_secs(5)).build().unwrap();
     let answer = client.get(url).send().await.map_err(|error| error.to_string())?;
     if answer.status() == 200 { Ok(()) } else { Err(answer.text().await.unwrap_or_default()) }
 }

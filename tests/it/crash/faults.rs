@@ -64,7 +64,7 @@ impl Scene {
         scene
     }
 
-    /// Hands in one more file and waits until the partner has its records and the lake grows again.
+    /// Hands in one more file and waits until the partner has its records, and the lake as many as the partner had then.
     pub(super) async fn flows(&self, after: &str) {
         let file = self.files.lock().unwrap().pop_front().expect("more files");
         let batch = batch(&file);
@@ -75,8 +75,9 @@ impl Scene {
         let both = async {
             eventually(RECOVERY, &what, async || self.stub.has_subject(&batch)).await;
             let stub = started.elapsed();
-            let before = self.rows().await;
-            eventually(RECOVERY, "the lake grows", async || self.rows().await > before).await;
+            // To wait for more would be to wait for ever when the load has ended and the lake was as quick.
+            let effects = self.stub.seen().effects as u64;
+            eventually(RECOVERY, "the lake has them too", async || self.rows().await >= effects).await;
             (stub, started.elapsed())
         };
         let (stub, lake) =

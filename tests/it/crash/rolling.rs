@@ -21,7 +21,7 @@ use tokio::{process::Child, task::JoinHandle, time::sleep};
 
 use super::{Province, Stub, all_is_well, drain, ends_well, hub, province::HandIn};
 use crate::support::{
-    eventually,
+    eventually, http,
     hub::{Backends, HubFolder, earlier, total},
     signal,
 };
@@ -55,7 +55,7 @@ impl Process {
         own.set("CIVILHUB__HTTP__LISTEN", &address);
         let child = own.start(&["serve", role]);
         let url = format!("http://{address}/readyz");
-        let ready = async || reqwest::get(&url).await.is_ok_and(|answer| answer.status() == 200);
+        let ready = async || http::get(&url).await.is_ok_and(|answer| answer.status() == 200);
         eventually(STARTED, &format!("{role} is ready"), ready).await;
         Self { role, address, child }
     }
@@ -127,7 +127,7 @@ impl Drop for Partner {
 
 /// One page and its acknowledgement: delivery ids, and where to go on.
 async fn fetch(address: &str, cursor: i64) -> Result<(Vec<String>, i64), String> {
-    let client = reqwest::Client::builder().timeout(Duration::from_secs(30)).build().unwrap();
+    let client = http::builder().timeout(Duration::from_secs(30)).build().unwrap();
     let base = format!("http://{address}/v1/mailbox/box");
     let page = client
         .get(format!("{base}/events?after={cursor}&limit=500"))

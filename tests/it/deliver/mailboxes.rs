@@ -16,6 +16,7 @@ use store::{Backend, Store};
 use tokio::net::TcpListener;
 
 use super::{code, delivered, deliveries};
+use crate::support::http;
 
 fn boxes(store: &Store) -> Mailboxes {
     Mailboxes::new(store.clone(), Keys::dry_run())
@@ -186,7 +187,7 @@ async fn a_partner_fetches_and_acknowledges_over_http() {
         let (partner, batch) = fresh(5);
         boxes(&store).append(&partner, &batch, 100).await.unwrap();
         let url = api(&store, &partner).await;
-        let http = reqwest::Client::builder().timeout(Duration::from_secs(10)).build().unwrap();
+        let http = http::builder().timeout(Duration::from_secs(10)).build().unwrap();
         let get = async |path: &str, token: &str| {
             let answer = http.get(format!("{url}/{path}")).bearer_auth(token).send().await.unwrap();
             let kind = answer.headers()["content-type"].to_str().unwrap().to_owned();

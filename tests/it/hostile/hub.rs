@@ -11,7 +11,10 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::{pull::Server, soap::Service};
-use crate::support::program::{self, Running, command};
+use crate::support::{
+    program::{self, Running, command},
+    rest_after,
+};
 
 pub const PUSH_SECRET: &str = "hostile-push-secret-of-thirty-two";
 /// Time for anything to come out at the other end.
@@ -105,6 +108,7 @@ impl Hub {
         let started = Instant::now();
         loop {
             assert!(self.running.is_alive(), "the hub died of {file}: {}", self.running.log());
+            let asked = Instant::now();
             let (faults, now) = (self.faults(system, file), self.delivered(system));
             let missing: Vec<_> = expected.iter().filter(|wanted| !faults.iter().any(|fault| fits(fault, wanted))).collect();
             if missing.is_empty() && faults.len() == expected.len() && now == delivered {
@@ -115,7 +119,7 @@ impl Hub {
                 "{system} {file}: missing {missing:?}, {now} of {delivered} delivered, faults {faults:#?}\n{}",
                 last_lines(&self.running.log())
             );
-            tokio::time::sleep(Duration::from_millis(100)).await;
+            rest_after(asked).await;
         }
     }
 

@@ -14,6 +14,7 @@ use tokio::{
 };
 
 use super::hub::{Hub, PUSH_SECRET};
+use crate::support::http;
 
 const SYSTEM: &str = "disaster-report";
 const PATH: &str = "/in/disaster-report/report";
@@ -37,7 +38,7 @@ fn sign(timestamp: &str, body: &[u8]) -> String {
 /// Status and body of the answer to a well-signed delivery.
 async fn push(hub: &Hub, id: &str, body: Vec<u8>) -> (u16, Value) {
     let timestamp = clock::now().unix_timestamp().to_string();
-    let request = reqwest::Client::new().post(format!("{}{PATH}", hub.url)).timeout(Duration::from_secs(30));
+    let request = http::client().post(format!("{}{PATH}", hub.url)).timeout(Duration::from_secs(30));
     let request =
         request.header("x-signature", sign(&timestamp, &body)).header("x-timestamp", timestamp).header("x-delivery-id", id);
     let answer = request.body(body).send().await.unwrap();
@@ -124,8 +125,7 @@ async fn liars(hub: &Hub) {
         assert!(answer.is_empty() || answer.starts_with(b"HTTP/1.1 4"), "{}", String::from_utf8_lossy(&answer));
     }
     let body = report(1, "").into_bytes();
-    let request =
-        reqwest::Client::new().post(format!("{}{PATH}", hub.url)).header("x-signature", "00").header("x-timestamp", "1");
+    let request = http::client().post(format!("{}{PATH}", hub.url)).header("x-signature", "00").header("x-timestamp", "1");
     assert_eq!(request.body(body).send().await.unwrap().status().as_u16(), 401);
 }
 
@@ -137,7 +137,7 @@ async fn many_at_once(hub: &Hub) {
         let body =
             report(100 + seq, "").replacen("{\"eventNo\"", &format!("{{\"padding\":\"{text}\",\"eventNo\""), 1).into_bytes();
         let timestamp = clock::now().unix_timestamp().to_string();
-        let request = reqwest::Client::new().post(format!("{}{PATH}", hub.url)).timeout(Duration::from_secs(60));
+        let request = http::client().post(format!("{}{PATH}", hub.url)).timeout(Duration::from_secs(60));
         let request = request
             .header("x-signature", sign(&timestamp, &body))
             .header("x-timestamp", timestamp)

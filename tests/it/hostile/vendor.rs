@@ -11,6 +11,7 @@ use serde_json::Value;
 use sha2::Sha256;
 
 use super::hub::{Hub, PUSH_SECRET};
+use crate::support::http;
 
 const SYSTEM: &str = "smart-community";
 
@@ -21,7 +22,7 @@ async fn push(hub: &Hub, vendor: &str, id: &str, body: Vec<u8>) -> (u16, Value) 
     mac.update(format!("{timestamp}.").as_bytes());
     mac.update(&body);
     let signature = hex::encode(mac.finalize().into_bytes());
-    let http = reqwest::Client::builder().timeout(std::time::Duration::from_secs(30)).build().unwrap();
+    let http = http::builder().timeout(std::time::Duration::from_secs(30)).build().unwrap();
     let mut request = http.post(format!("{}/in/{SYSTEM}/{vendor}", hub.url)).body(body);
     for names in [["X-CY-Sign", "X-CY-Time", "X-CY-Id"], ["X-Signature", "X-Timestamp", "X-Delivery-Id"]] {
         request = request.header(names[0], &signature).header(names[1], &timestamp).header(names[2], id);

@@ -3,6 +3,7 @@
 use web::api::v1::openapi::OPERATIONS;
 
 use super::*;
+use crate::support::http;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_answer_for_each_idempotency_key() {
@@ -58,7 +59,7 @@ async fn limits_etags_and_compression() {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_answer_is_described() {
     let side = side(Algorithm::Ed25519, PARTNER).await;
-    let document: Value = reqwest::get(side.base.join("/v1/openapi.json").unwrap()).await.unwrap().json().await.unwrap();
+    let document: Value = http::get(side.base.join("/v1/openapi.json").unwrap()).await.unwrap().json().await.unwrap();
     let mut number = 0;
     for operation in OPERATIONS {
         let path = operation

@@ -1,6 +1,7 @@
 //! What partners come for: their deliveries, an endpoint, answers about assets, and disasters.
 
 use super::*;
+use crate::support::http;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_delivery_is_fetched_acknowledged_disputed_billed_and_sent_again() {
@@ -45,7 +46,7 @@ async fn a_delivery_is_fetched_acknowledged_disputed_billed_and_sent_again() {
     assert_eq!((status, &value["pointer"]), (422, &json!("/delivery_id")));
     let bill = side.get(&format!("/v1/bills/{}", clock::iso_date(clock::today()))).await;
     assert_eq!(bill["deliveries"], 1, "{bill}");
-    let file = reqwest::get(side.base.join(bill["link"].as_str().unwrap()).unwrap()).await.unwrap().bytes().await.unwrap();
+    let file = http::get(side.base.join(bill["link"].as_str().unwrap()).unwrap()).await.unwrap().bytes().await.unwrap();
     assert_eq!(
         (digest::sha256_hex(&file), digest::sm3_hex(&file)),
         (bill["sha256"].as_str().unwrap().to_owned(), bill["sm3"].as_str().unwrap().to_owned())

@@ -6,6 +6,7 @@ use secrecy::SecretString;
 
 use super::*;
 use crate::deliver::receiver::{Mood, Receiver};
+use crate::support::http;
 
 const SEED: &str = "whsk_AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
 
@@ -40,7 +41,7 @@ async fn what_was_refused_is_listed_billed_and_sent_again() {
     let id = refused["id"].as_str().unwrap();
     let bill = side.get(&format!("/v1/bills/{}?open=true", clock::iso_date(clock::today()))).await;
     let link = side.base.join(bill["link"].as_str().unwrap()).unwrap();
-    let text = reqwest::get(link).await.unwrap().text().await.unwrap();
+    let text = http::get(link).await.unwrap().text().await.unwrap();
     assert!(text.contains(&format!("\n{id},")) && text.contains(",refused,CH-6009\n"), "{text}");
     assert_eq!(digest::sha256_hex(text.as_bytes()), bill["sha256"]);
     receiver.set(Mood::Ok);

@@ -17,7 +17,7 @@ use super::{PERSONS, export};
 async fn the_hall_answers_unsteadily_but_loses_nothing() {
     let (dir, summary) = export(71, PERSONS).await;
     let mock = serve(dir.path(), ASSIST_HALL, "127.0.0.1:0".parse().unwrap()).await.unwrap();
-    let client = reqwest::Client::builder().timeout(std::time::Duration::from_secs(5)).no_proxy().build().unwrap();
+    let client = crate::support::http::builder().timeout(std::time::Duration::from_secs(5)).build().unwrap();
     let url = |page: usize| format!("http://{}/api/accept?updatedAfter=&page={page}&size=50", mock.address);
     assert_eq!(client.get(url(1)).send().await.unwrap().status(), 401);
     let (mut rows, mut seen, mut paused, mut page) = (0, BTreeSet::new(), 0, 1);

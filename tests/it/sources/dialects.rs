@@ -9,6 +9,7 @@ use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 
 use super::{http::serve, *};
+use crate::support::http;
 
 #[derive(Default)]
 struct Inbox(Mutex<Vec<(String, Value)>>);
@@ -59,7 +60,7 @@ impl Door {
         let mut mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes()).unwrap();
         mac.update(format!("{timestamp}.").as_bytes());
         mac.update(&body);
-        let http = reqwest::Client::builder().timeout(Duration::from_secs(20)).build().unwrap();
+        let http = http::builder().timeout(Duration::from_secs(20)).build().unwrap();
         let request = http.post(format!("{}/in/sample/{path}", self.base)).header(headers[1], timestamp).header(headers[2], id);
         let response = request.header(headers[0], hex::encode(mac.finalize().into_bytes())).body(body).send().await.unwrap();
         (response.status().as_u16(), serde_json::from_slice(&response.bytes().await.unwrap()).unwrap_or_default())

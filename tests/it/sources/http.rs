@@ -258,7 +258,7 @@ impl Door {
         let push = http_push::open(&System::from("sample"), &source, &[object], &place.context).unwrap();
         let intake = Arc::new(Inbox::default());
         let base = serve(http_push::routes(vec![push], intake.clone())).await;
-        let http = reqwest::Client::builder().timeout(Duration::from_secs(20)).build().unwrap();
+        let http = crate::support::http::builder().timeout(Duration::from_secs(20)).build().unwrap();
         Self { intake, base, http, _place: place }
     }
 

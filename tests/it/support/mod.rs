@@ -4,7 +4,7 @@
 use std::{
     path::PathBuf,
     sync::atomic::{AtomicU32, Ordering},
-    time::Duration,
+    time::{Duration, Instant, UNIX_EPOCH},
 };
 
 use tokio::process::Command;
@@ -15,6 +15,7 @@ pub mod cluster;
 pub mod collector;
 pub mod demo;
 pub mod described;
+pub mod http;
 pub mod hub;
 pub mod mariadb;
 pub mod postgres;
@@ -25,7 +26,9 @@ pub mod sshd;
 /// A name that no other test uses, on this broker or database.
 pub fn unique(what: &str) -> String {
     static NEXT: AtomicU32 = AtomicU32::new(0);
-    format!("{what}{}x{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed))
+    // The number of a process comes again within one run of the suite.
+    let moment = UNIX_EPOCH.elapsed().unwrap().as_secs() % 100_000;
+    format!("{what}{}x{moment}x{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
 /// Shows the program's log on standard error when `RUST_LOG` is set; for a look at a failing test.
@@ -58,9 +61,18 @@ pub async fn signal(signal: &str, process: &str) {
 
 /// Waits until `condition` holds; fails the test after `limit`.
 pub async fn eventually(limit: Duration, what: &str, mut condition: impl AsyncFnMut() -> bool) {
-    let started = std::time::Instant::now();
-    while !condition().await {
+    let started = Instant::now();
+    loop {
+        let asked = Instant::now();
+        if condition().await {
+            return;
+        }
         assert!(started.elapsed() < limit, "not within {limit:?}: {what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        rest_after(asked).await;
     }
+}
+
+/// The pause between two looks. One that starts a program or reads a lake would else take a core from what is waited for.
+pub async fn rest_after(look: Instant) {
+    tokio::time::sleep((2 * look.elapsed()).clamp(Duration::from_millis(50), Duration::from_secs(1))).await;
 }
