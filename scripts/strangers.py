@@ -25,29 +25,30 @@ from strangers_world import REGISTERS, World
 
 
 class Truth(NamedTuple):
-    """Who a record speaks of, the groups of that person, with spaces between, and whether it gives no more than a name."""
+    """Who a record speaks of, the groups of that person, with spaces between, and the records of that person that it hangs
+    together with."""
 
     person: str
     groups: str
-    is_bare: bool
+    part: str
 
 
 def write(folder: Path, seed: int, persons: int) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     for kind in REGISTERS:
         world = World(kind, seed, persons)
-        groups = world.groups()
+        groups, parts = world.groups(), world.parts()
         with open(folder / f"{kind}.ndjson", "w") as records, open(folder / f"{kind}.truth.csv", "w", newline="") as truth:
             rows = csv.writer(truth)
-            rows.writerow(["record_id", "person", "groups", "bare"])
+            rows.writerow(["record_id", "person", "groups", "part"])
             for number, (person, record) in enumerate(world.records):
                 records.write(json.dumps({"record_id": f"r{number}", **record}, ensure_ascii=False) + "\n")
-                rows.writerow([f"r{number}", person, groups[person], int(world.is_bare(person, record))])
+                rows.writerow([f"r{number}", person, groups[person], parts[number]])
 
 
 def truth_of(path: Path) -> dict[str, Truth]:
     with open(path, newline="") as file:
-        return {row["record_id"]: Truth(row["person"], row["groups"], row.get("bare") == "1") for row in csv.DictReader(file)}
+        return {row["record_id"]: Truth(row["person"], row["groups"], row["part"]) for row in csv.DictReader(file)}
 
 
 def clusters_of(path: Path) -> dict[str, str]:
@@ -84,8 +85,8 @@ class Pairs(NamedTuple):
 
 def findable(truth: dict[str, Truth], whole: Pairs) -> str:
     """The best recall that anybody could reach who does not take every name for one person."""
-    known = pairs(one.person for one in truth.values() if not one.is_bare)
-    return f"of all pairs {100 * known / max(whole.true, 1):.2f} % have more in common than a name, sex and county"
+    known = pairs(one.part for one in truth.values())
+    return f"of all pairs {100 * known / max(whole.true, 1):.2f} % hang together by more than a name, sex and county"
 
 
 def asked(path: Path, truth: dict[str, Truth]) -> str:

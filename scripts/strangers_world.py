@@ -121,14 +121,31 @@ class World:
         numbered = {person for person, record in self.records if any(c.isdigit() and c != "0" for c in str(record.get("id_number") or ""))}
         return [person.group + ("" if place in numbered else " numberless") for place, person in enumerate(self.people)]
 
-    def is_bare(self, person: int, record: dict[str, object]) -> bool:
-        """Whether a record says nothing true of its person but a name, a sex and a county."""
-        one = self.people[person]
+    def parts(self) -> list[int]:
+        """By record: the first one of its person that it hangs together with by more than a name, a sex and a county."""
+        first = list(range(len(self.records)))
+
+        def root(place: int) -> int:
+            return place if first[place] == place else root(first[place])
+
+        known: dict[tuple[int, str], int] = {}
+        for place, (person, record) in enumerate(self.records):
+            for what in self.tells(self.people[person], record):
+                one, other = sorted([root(known.setdefault((person, what), place)), root(place)])
+                first[other] = one
+        return [root(place) for place in range(len(first))]
+
+    @staticmethod
+    def tells(one: Person, record: dict[str, object]) -> list[str]:
+        """What a record says of its person, rightly or with a slip."""
         number, birth, address, phone = (str(record.get(name) or "") for name in ("id_number", "birth_date", "address", "phone"))
         dialled = "".join(c for c in phone if c.isdigit())
-        has_phone = any(own.lstrip("0") in dialled for own in (one.phone, one.family))
-        has_number = any(c in "123456789" for c in number)
-        return not (has_phone or has_number) and birth in ("", "0000-00-00", "1900-01-01", "1970-01-01") and address in ("", "不详", one.home.county)
+        has_number = any(c in "123456789" for c in number) and "E+" not in number
+        told = {"number": has_number,
+                "birth": birth not in ("", "0000-00-00", "1900-01-01", "1970-01-01") or (has_number and len(one.number) == 18),
+                "home": one.home.parts[-1] in address, "moved": one.moved is not None and one.moved.parts[-1] in address,
+                "phone": one.phone.lstrip("0") in dialled, "family": one.family.lstrip("0") in dialled}
+        return [what for what, is_told in told.items() if is_told]
 
     def chance(self, share: float) -> bool:
         return self.random.random() < share
