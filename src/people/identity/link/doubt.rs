@@ -44,15 +44,15 @@ impl Engine {
         if is_barred || one.times(name).min(known.times(name)) == 0 || self.verdict(&score) == Verdict::Link {
             return None;
         }
-        let is = |kind: Kind, worst: Level| judge.level(&score, kind).is_some_and(|level| level <= worst);
+        let has_one_birthday = judge.is_within(&score, Kind::Date, 0);
         let elsewhere = judge.level(&score, Kind::Address) == Some(ELSEWHERE);
         let is_alike = !score.other_veto && self.has_more_than_a_name(&score, known.times(name));
         let doubt = match score.levels[name] {
-            None if is(Kind::Date, 0) && self.is_at_home(&score) => Doubt::TwoScripts,
+            None if has_one_birthday && self.is_at_home(&score) => Doubt::TwoScripts,
             Some(..DROPPED) if is_alike => Doubt::Namesake { elsewhere },
             Some(DROPPED) if is_alike => Doubt::Shortened { elsewhere },
             // A slip is in one record.
-            Some(level @ ONE_CHARACTER..=SURNAME) if is(Kind::Date, 0) && one.times(name) == 1 && known.times(name) > 1 => {
+            Some(level @ ONE_CHARACTER..=SURNAME) if has_one_birthday && one.times(name) == 1 && known.times(name) > 1 => {
                 Doubt::Twin {
                     level,
                     at_the_end: one.each(name).any(|one| known.each(name).all(|other| end_differently(one, other))),
@@ -65,14 +65,13 @@ impl Engine {
     }
 
     fn is_at_home(&self, score: &Score) -> bool {
-        self.judge.level(score, Kind::Phone) == Some(0)
-            || self.judge.level(score, Kind::Address).is_some_and(|level| level <= PLACE)
+        self.judge.is_within(score, Kind::Phone, 0) || self.judge.is_within(score, Kind::Address, PLACE)
     }
 
     /// Whether birthday or home speak for it. A day that is only near needs a home too, or a person whom several `records` know;
     /// against another birthday only the very house or telephone counts.
     fn has_more_than_a_name(&self, score: &Score, records: u32) -> bool {
-        let is = |kind: Kind, worst: Level| self.judge.level(score, kind).is_some_and(|level| level <= worst);
+        let is = |kind: Kind, worst: Level| self.judge.is_within(score, kind, worst);
         match self.judge.level(score, Kind::Date) {
             Some(0) => true,
             Some(..=NEAR) => records > 1 || self.is_at_home(score),

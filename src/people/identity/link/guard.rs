@@ -99,6 +99,11 @@ impl Judge {
         self.rules.of_kind(kind).and_then(|place| score.levels[place])
     }
 
+    /// Whether the field of that kind was compared, and is at that level or a better one.
+    pub(super) fn is_within(&self, score: &Score, kind: Kind, worst: Level) -> bool {
+        self.level(score, kind).is_some_and(|level| level <= worst)
+    }
+
     fn has_number_for_it(&self, score: &Score) -> bool {
         self.number.is_some_and(|place| score.by_field[place] > 0.0)
     }
@@ -136,7 +141,7 @@ impl Judge {
             against -= bits.clamp(if field.kind == Kind::Phone { -least * 0.9 } else { f32::MIN }, 0.0);
         }
         // Who lives together does not bear one name, however frequent it is.
-        let is = |kind: Kind, worst: Level| self.level(score, kind).is_some_and(|level| level <= worst);
+        let is = |kind: Kind, worst: Level| self.is_within(score, kind, worst);
         if is(Kind::Name, 0) && (is(Kind::Address, DOOR) || is(Kind::Address, PLACE) && is(Kind::Phone, 0)) {
             score.person = score.person.max(self.rules.decide.person);
         }
@@ -157,7 +162,7 @@ impl Judge {
     /// taken from the number says nothing: a son under his father's has no other. A new name asks for more than one record of the old
     /// or of the new one.
     fn is_vouched(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
-        let is = |kind: Kind, worst: Level| self.level(score, kind).is_some_and(|level| level <= worst);
+        let is = |kind: Kind, worst: Level| self.is_within(score, kind, worst);
         let is_same_sex = self.level(score, Kind::Category).is_none_or(|level| level == 0);
         let is_same = is(Kind::Number, 1) && is_same_sex && (is(Kind::Phone, 0) || is(Kind::Address, PLACE));
         let (Some(name), Some(date)) = (self.rules.of_kind(Kind::Name), self.rules.of_kind(Kind::Date)) else { return false };
