@@ -5,8 +5,8 @@
 //! that message is the culprit and is parked; its neighbours, which only happened to be in flight, go on.
 //!
 //! What kills the process beyond the child's sight is found by handling ever smaller parts of the batch, down to single
-//! messages that are counted while they are in hand. Every part that comes through is settled, so a hub that is killed
-//! from outside, however often, gets on and convicts nobody.
+//! messages that are counted while they are in hand. Every part that comes through is settled and the next may be twice as large, so a
+//! hub that is killed from outside, however often, convicts nobody and is soon at its pace again.
 
 pub mod probe;
 #[cfg(test)]
@@ -29,7 +29,7 @@ pub const CRASHES: Code = Code::new(5302);
 
 /// The attempt that is tried in a child process first.
 const SUSPECT: i64 = 3;
-/// From this attempt on a child has nothing more to say, and parts get smaller: attempts and most messages of a part.
+/// From this attempt on a child has nothing more to say, and parts get smaller: attempts and most messages of the first part.
 const SMALLER: [(i64, usize); 3] = [(6, 64), (9, 8), (12, 1)];
 /// How often a single message may be in hand when the process dies.
 const GIVE_UP: i64 = 10;
@@ -110,24 +110,26 @@ impl<'a> Trial<'a> {
         Ok(())
     }
 
-    /// The parts of a batch of this length that are handled and settled one after the other.
+    /// The parts of a batch of this length that are handled and settled one after the other. A part may have as many doubtful
+    /// messages as came through before it, and one more: each death halves what stands before a culprit, until it is first and alone.
     pub fn parts(&self, length: usize) -> Vec<Range<usize>> {
         let mut parts = Vec::new();
-        let mut start = 0;
+        let (mut start, mut through) = (0, 0);
         while start < length {
-            let mut end = start;
-            let mut most = length;
-            while end < length && end - start < most.min(self.most(end)) {
-                most = most.min(self.most(end));
+            let allowed = |index: usize| self.most(index).max(through + 1);
+            let (mut end, mut most) = (start, length);
+            while end < length && end - start < most.min(allowed(end)) {
+                most = most.min(allowed(end));
                 end += 1;
             }
+            through += (start..end).filter(|index| self.most(*index) < usize::MAX).count();
             parts.push(start..end);
             start = end;
         }
         parts
     }
 
-    /// The largest part that the message at this place may be in.
+    /// The largest part that the message at this place may be in while nothing has come through.
     fn most(&self, index: usize) -> usize {
         let attempts = self.suspects.get(&index).copied().unwrap_or_default();
         SMALLER.iter().rev().find(|(from, _)| attempts >= *from).map_or(usize::MAX, |(_, most)| *most)

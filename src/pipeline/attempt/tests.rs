@@ -152,12 +152,33 @@ async fn parts_get_smaller_with_the_attempts() {
     for (attempts, length, expected) in [
         (&[][..], 0, &[][..]),
         (&[3; 500], 500, &[Range { start: 0, end: 500 }]),
-        (&[6; 130], 130, &[0..64, 64..128, 128..130]),
-        (&[0, 0, 12, 12, 0], 5, &[0..2, 2..3, 3..4, 4..5]),
+        (&[6; 130], 130, &[0..64, 64..129, 129..130]),
+        (&[0, 0, 12, 12, 0], 5, &[0..2, 2..3, 3..5]),
         (&[9; 10], 12, &[0..8, 8..12]),
     ] {
         let suspects = attempts.iter().copied().enumerate().filter(|(_, attempts)| *attempts >= SUSPECT).collect();
         let trial = Trial { watch: &mut watch, culprits: FxHashMap::default(), suspects };
         assert_eq!(trial.parts(length), expected);
+    }
+}
+
+/// After forty kills each of some thousand waiting messages had a transaction and a commit of the lake of its own.
+#[tokio::test]
+async fn what_comes_through_lets_the_parts_grow_and_a_culprit_still_ends_up_alone() {
+    let (store, _dir) = store().await;
+    let mut watch = watch(&store, "deliver", None).await;
+    let mut parts = |length: usize| {
+        let suspects = (0..length).map(|index| (index, 40)).collect();
+        Trial { watch: &mut watch, culprits: FxHashMap::default(), suspects }.parts(length)
+    };
+    assert_eq!(parts(4_095).iter().map(Range::len).collect::<Vec<_>>(), (0..12).map(|power| 1 << power).collect::<Vec<usize>>());
+    for mut before in [1, 2, 100, 2_046, 4_094, 4_095] {
+        let mut deaths = 0;
+        // The parts in front of the deadly one are settled, and the rest comes again.
+        while before > 0 {
+            before -= parts(4_096).iter().find(|part| part.contains(&before)).unwrap().start;
+            deaths += 1;
+        }
+        assert!(deaths <= 12, "{deaths}");
     }
 }
