@@ -1,8 +1,8 @@
 //! What reading a source again would find. Nothing is sent, moved or noted: only the source and the store are read.
 
-use std::sync::Arc;
+use std::{hash::BuildHasher, sync::Arc};
 
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxBuildHasher, FxHashSet};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -101,9 +101,9 @@ async fn through(reader: &mut Reader, object: String, source: &mut dyn Source, m
     }
 }
 
-/// Half of an object's id is enough to count it.
+/// A hash of an object's id is enough to count it. A part of the id is not: neighbours begin alike.
 fn print(object: &str) -> u64 {
-    object.get(..16).and_then(|half| u64::from_str_radix(half, 16).ok()).unwrap_or_default()
+    FxBuildHasher.hash_one(object)
 }
 
 impl Sight {
@@ -121,5 +121,18 @@ impl Sight {
         self.suspects.retain(|one| left.contains(&one.place));
         self.missing -= found as u64;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use base::envelope::objects_of;
+
+    /// All objects whose ids begin with a place were counted as one.
+    #[test]
+    fn objects_are_told_apart_however_their_ids_are_made() {
+        let objects = (0..5_000).flat_map(|key| objects_of("/systems/tekun", "person/v1", &key.to_string()));
+        assert_eq!(objects.map(|object| print(&object)).collect::<FxHashSet<_>>().len(), 10_000);
     }
 }
