@@ -22,8 +22,9 @@
 # make rolling    every role replaced ten times under load
 # make soak       an hour at half of the top speed, on PostgreSQL: memory, descriptors, books
 # make province   all systems of a simulated province through one hub, on PostgreSQL: rate, memory, books
+# make kills      that province killed forty times, on one server: memory, time of the recovery, books
 # make alerts     the alert rules and their cases, with promtool
-.PHONY: advisories demo test check fmt bench bench-identity bench-adapters bench-peers fuzz crash servers-up servers-down chart image-smoke package alerts schemathesis verifications exchange-kills settle browser failover rolling soak province sources backfill lake brokers upgrade
+.PHONY: advisories demo test check fmt bench bench-identity bench-adapters bench-peers fuzz crash servers-up servers-down chart image-smoke package alerts schemathesis verifications exchange-kills settle browser failover rolling soak province kills sources backfill lake brokers upgrade
 
 demo:
 	cargo run -- demo
@@ -91,6 +92,9 @@ soak:
 
 province:
 	scripts/province.sh
+
+kills:
+	scripts/kills.sh
 
 # Helm and the schemas of Kubernetes are fetched once into a folder of the user's cache.
 chart:

@@ -15,7 +15,8 @@ use tokio_util::sync::CancellationToken;
 
 use adapter::{
     again::{audit, options_of, run::Again},
-    hand_over::{Hands, Shared},
+    hand_over::Shared,
+    hands::Hands,
     intake::PushIntake,
     run::Poller,
     source::{self, SourceContext, http_push},

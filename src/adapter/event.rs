@@ -1,12 +1,13 @@
 //! [`EventMaker`]: from a mapped record to a CloudEvent, with ids that are derived and attributes without personal data.
 
-use sha2::{Digest, Sha256};
-
 use base::{
     config::keys::Keys,
     domain::{keyed_hash::KeyedHash, resident_id::has_identity_number},
-    envelope::{ContentHash, Data, Event, EventId, Ids, Occurrence, PartitionKey, Place, System, event::SpecVersion},
+    envelope::{
+        ContentHash, Data, Event, EventId, Ids, Occurrence, PartitionKey, Place, System, event::SpecVersion, id::bytes_of,
+    },
     hexed::hexed,
+    sha::sha256,
 };
 use map::{Mapped, Row};
 
@@ -78,14 +79,9 @@ impl EventMaker {
 
     /// Hash of the record, and of what was said with it: an upsert and a delete of the same record are two events.
     fn hashes(&self, mapped: &Mapped) -> (ContentHash, ContentHash) {
-        let record = serde_json::to_vec(&mapped.record).unwrap_or_default();
-        let said = Sha256::new()
-            .chain_update(r#"{"op":""#)
-            .chain_update(mapped.op.as_str())
-            .chain_update(r#"","record":"#)
-            .chain_update(&record)
-            .chain_update("}");
-        (ContentHash::new(hexed(Sha256::digest(&record))), ContentHash::new(hexed(said.finalize())))
+        let record = bytes_of(&mapped.record);
+        let said = [br#"{"op":""#, mapped.op.as_str().as_bytes(), br#"","record":"#, &record, b"}"].concat();
+        (ContentHash::new(hexed(sha256(&record))), ContentHash::new(hexed(sha256(&said))))
     }
 
     /// Keyed, because a plain hash of an identity number is found by trying all numbers.

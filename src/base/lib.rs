@@ -15,5 +15,6 @@ pub mod lately;
 pub mod private;
 pub mod schema;
 pub mod servers;
+pub mod sha;
 pub mod signature;
 pub mod telemetry;

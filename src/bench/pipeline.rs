@@ -3,7 +3,7 @@
 use std::{
     path::Path,
     sync::{
-        Arc,
+        Arc, LazyLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -15,7 +15,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::meter::{Measure, Meter};
 use adapter::{
-    hand_over::{Hands, Shared},
+    hand_over::Shared,
+    hands::Hands,
     run::Poller,
     source::{self, Batch, Position, Source},
 };
@@ -24,12 +25,12 @@ use base::{
     error::{Code, Fault},
 };
 use hub::Hub;
-use map::Row;
+use map::{Row, data::Facts};
 use pipeline::deliver::{
     lane::{self, Lane},
     worker::Worker,
 };
-use store::control::Orders;
+use store::{control::Orders, ledger::books::books};
 
 /// The benchmark needs the adapter `fund-payment` and a partner.
 pub const NOT_READY: Code = Code::new(1008);
@@ -54,7 +55,7 @@ pub async fn run(hub: &Arc<Hub>, records: u64, persons: u64) -> Result<Measure, 
     let mut meter = Meter::start();
     let road = start(hub, payments(records, persons))?;
     while road.delivered.load(Ordering::Acquire) < records || proven(hub).await < records {
-        tokio::time::sleep(Duration::from_millis(10)).await;
+        tokio::time::sleep(Duration::from_millis(50)).await;
         meter.reached(road.delivered.load(Ordering::Acquire));
         if let Some(fault) = refused(hub).await {
             road.cancel.cancel();
@@ -113,10 +114,9 @@ pub(super) fn start_with(hub: &Arc<Hub>, (adapter, object): (&str, &str), source
     Ok(Road { tasks, cancel, delivered })
 }
 
-/// Receipts in the store: the last step of the pipeline.
+/// Records that the books count as delivered: the last step of the pipeline.
 pub(super) async fn proven(hub: &Hub) -> u64 {
-    let rows = hub.store.read("SELECT COUNT(*) FROM receipt", &[]).await.unwrap_or_default();
-    rows.first().map_or(0, |row| row.int(0).unsigned_abs())
+    books(&hub.store, None, 0).await.unwrap_or_default().iter().map(|line| line.delivered.unsigned_abs()).sum()
 }
 
 /// A row that does not come through would be waited for for ever.
@@ -171,19 +171,25 @@ pub(super) fn row(n: u64, person: u64) -> Row {
     payment(n, person, "张伟")
 }
 
+/// The rows of a file share its header, as the decoder gives them.
+static HEADER: LazyLock<Facts> = LazyLock::new(|| {
+    Arc::new(json!({ "header": {
+        "T": "H", "PCH": "220105UD20170701", "YT": "UD ", "NY": "201707", "ZBS": "00000001", "ZJE": "00000000048000", "RQ": "20170710"
+    } }))
+});
+
 /// A payment to an account under a name.
 pub(super) fn payment(n: u64, account: u64, name: &str) -> Row {
     let data = json!({
         "T": "D", "XH": format!("{:08}", n % 100_000_000), "HM": name, "ZHH": format!("6228650{account:011}0"), "JE": "000000048000", "FHM": "    ", "SJ": "        "
     });
-    let header = json!({ "T": "H", "PCH": "220105UD20170701", "YT": "UD ", "NY": "201707", "ZBS": "00000001", "ZJE": "00000000048000", "RQ": "20170710" });
     Row {
         object: "PAY".to_owned(),
         origin: format!("bench#{n}"),
         file: "PAYbench.txt".to_owned(),
         number: n + 2,
         data: data.into(),
-        meta: json!({ "header": header }).into(),
+        meta: Arc::clone(&HEADER),
     }
 }
 

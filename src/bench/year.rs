@@ -28,6 +28,7 @@ pub struct Month {
     pub archive_bytes: i64,
     /// Rows of the ledger in the store.
     pub ledger_rows: i64,
+    pub receipts: i64,
 }
 
 /// What came of it.
@@ -94,9 +95,9 @@ async fn look(store: &Store, month: u64, records: u64) -> Result<Month, Error> {
     held::note(store, None).await?;
     let held = held::now(store).await?;
     let bytes = |what: &str| held.get(what).map_or(0, |held| held.bytes);
-    let rows = store.read("SELECT COUNT(*) FROM ledger", &[]).await?;
-    let ledger_rows = rows.first().map_or(0, |row| row.int(0));
-    Ok(Month { month, records, store_bytes: bytes("store"), archive_bytes: bytes("archive"), ledger_rows })
+    let rows = store.read("SELECT (SELECT COUNT(*) FROM ledger), (SELECT COUNT(*) FROM receipt)", &[]).await?;
+    let (ledger_rows, receipts) = rows.first().map_or((0, 0), |row| (row.int(0), row.int(1)));
+    Ok(Month { month, records, store_bytes: bytes("store"), archive_bytes: bytes("archive"), ledger_rows, receipts })
 }
 
 /// How much is known of the first record, which is a year old.

@@ -59,7 +59,7 @@ enum Command {
         #[command(flatten)]
         format: output::Format,
     },
-    /// A year of records within minutes, with `retention.ledger` at 90 days. Exit code 1 if books, ledger or archive are not as they should be.
+    /// A year of records within minutes, with `retention.ledger` and `retention.receipts` at 90 days. Exit code 1 if books, ledger or archive are not as they should be.
     Year {
         #[arg(long, default_value_t = 240_000)]
         records: u64,
@@ -129,7 +129,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         }
         Command::Year { records, persons, store, format } => {
             let mut config = global.config()?;
-            config.retention.ledger = Some(KEPT);
+            (config.retention.ledger, config.retention.receipts) = (Some(KEPT), Some(KEPT));
             let hub = open(&config, &temporary(), None, &store).await?;
             let report = year::run(&hub, records, persons).await;
             hub.bus.close().await;
@@ -193,11 +193,18 @@ fn aged(report: &year::Report, format: output::Format) -> anyhow::Result<ExitCod
     let rows = report.months.iter().map(|month| {
         let mib = |bytes: i64| (bytes >> 20).to_string();
         let (store, archive) = (mib(month.store_bytes), mib(month.archive_bytes));
-        [month.month.to_string(), month.records.to_string(), store, archive, month.ledger_rows.to_string()]
+        [
+            month.month.to_string(),
+            month.records.to_string(),
+            store,
+            archive,
+            month.ledger_rows.to_string(),
+            month.receipts.to_string(),
+        ]
     });
     output::say!(
         "{}",
-        output::table(["month", "records", "store, MiB", "archive, MiB", "rows of the ledger in the store"], rows)
+        output::table(["month", "records", "store, MiB", "archive, MiB", "rows of the ledger in the store", "receipts"], rows)
     );
     output::say!(
         "{} rows of the ledger verified, {} faults; {} steps of the first record found; gap {}",

@@ -70,9 +70,10 @@ fn write(file: &Path, content: &[u8]) -> std::io::Result<()> {
 }
 
 /// What a new hub has otherwise than one that exists: that keeps the rights of its accounts, and all that it has stored.
-const NEW: [(&str, &str); 4] = [
+const NEW: [(&str, &str); 5] = [
     ("separate_duties = false", "separate_duties = true"),
     ("ledger = \"\"", "ledger = \"400d\""),
+    ("receipts = \"\"", "receipts = \"400d\""),
     ("dead_letters = \"\"", "dead_letters = \"400d\""),
     ("files = \"\"", "files = \"400d\""),
 ];
@@ -105,7 +106,8 @@ mod tests {
         let config = Config::load(Some(&args.dir.join("civilhub.toml")), None).unwrap();
         assert_eq!((config.bus.partitions, config.console.separate_duties), (2, true));
         let year = Some(std::time::Duration::from_secs(400 * 86_400));
-        assert_eq!([config.retention.ledger, config.retention.dead_letters, config.retention.files], [year; 3]);
+        let kept = config.retention;
+        assert_eq!([kept.ledger, kept.receipts, kept.dead_letters, kept.files], [year; 4]);
         assert!(args.dir.join("config/partners/examples/bank-icbc.toml").is_file());
         assert!(args.dir.join("adapters/funeral/adapter.toml").is_file());
         assert!(run(&args).unwrap_err().to_string().contains("CH-1043"));

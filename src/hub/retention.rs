@@ -10,7 +10,7 @@ use base::{clock, config::Config, error::Fault};
 use lake::LakeTarget;
 use store::{
     Error, Store,
-    ledger::archive::{Files, close},
+    ledger::archive::{Files, close, forget::forget},
 };
 
 const EVERY: Duration = Duration::from_secs(3_600);
@@ -25,7 +25,7 @@ pub fn archive(config: &Config) -> Result<Arc<dyn Files>, Fault> {
     lake::files(&config.archive_url(), &lake::access(|name| config.variable(name))).map_err(|error| error.fault())
 }
 
-/// Every hour: old rows of the ledger go to the archive, letters that are done with are forgotten, and what is held then is noted.
+/// Every hour: old rows of the ledger go to the archive, receipts and letters that are done with are forgotten, and what is held then is noted.
 pub async fn run(hub: Arc<Hub>, lakes: Vec<Arc<LakeTarget>>, cancel: CancellationToken) {
     clock::pause(FIRST, &cancel).await;
     while !cancel.is_cancelled() {
@@ -54,10 +54,14 @@ pub async fn keep(hub: &Hub, cancel: &CancellationToken) -> Result<i64, Error> {
     if let Some(age) = settings.dead_letters {
         forget_letters(&hub.store, before(age)).await?;
     }
-    match settings.ledger {
-        Some(ledger) => close::close(&hub.store, &hub.keys.ledger, before(ledger), cancel).await,
-        None => Ok(0),
+    let archived = match settings.ledger {
+        Some(age) => close::close(&hub.store, &hub.keys.ledger, before(age), cancel).await?,
+        None => 0,
+    };
+    if let Some(age) = settings.receipts {
+        forget(&hub.store, before(age), cancel).await?;
     }
+    Ok(archived)
 }
 
 fn before(age: Duration) -> i64 {

@@ -35,10 +35,25 @@ impl Input {
     pub fn put(&mut self, path: &[&str], part: &Json) -> Result<(), Fault> {
         let mut values = 0;
         let part = convert::to_vrl(part, &mut values).ok_or_else(too_deep)?;
+        self.keep(path, part, values);
+        Ok(())
+    }
+
+    /// The same for a list of parts that lie elsewhere.
+    ///
+    /// # Errors
+    /// As [`Self::put`].
+    pub fn put_all(&mut self, path: &[&str], parts: &[&Json]) -> Result<(), Fault> {
+        let mut values = 1;
+        let list: Option<Vec<Value>> = parts.iter().map(|part| convert::to_vrl(part, &mut values)).collect();
+        self.keep(path, Value::Array(list.ok_or_else(too_deep)?), values);
+        Ok(())
+    }
+
+    fn keep(&mut self, path: &[&str], part: Value, values: u64) {
         let segments = path.iter().map(|name| OwnedSegment::field(name)).collect();
         self.value.insert(&OwnedValuePath { segments }, part);
         self.parts.insert(path.iter().map(|name| (*name).to_owned()).collect(), values);
-        Ok(())
     }
 
     /// Whether a part was put at this path.

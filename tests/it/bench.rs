@@ -49,6 +49,8 @@ fn after_a_year_the_store_has_a_season_and_everything_is_found() {
     let rows: Vec<u64> = year["months"].as_array().unwrap().iter().map(|month| month["ledger_rows"].as_u64().unwrap()).collect();
     assert_eq!(rows[..3], [400, 800, 1200], "nothing is old yet");
     assert!(rows[4..].iter().all(|rows| *rows <= 2000), "{rows:?}");
+    let receipts: Vec<u64> = year["months"].as_array().unwrap().iter().map(|month| month["receipts"].as_u64().unwrap()).collect();
+    assert!(receipts[2] == 600 && receipts[4..].iter().all(|rows| *rows <= 1000), "{receipts:?}");
 }
 
 #[test]

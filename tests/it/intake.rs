@@ -10,7 +10,8 @@ use std::{
 };
 
 use adapter::{
-    hand_over::{Hands, Shared},
+    hand_over::Shared,
+    hands::Hands,
     intake::PushIntake,
     source::{
         Batch,

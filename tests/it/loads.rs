@@ -12,7 +12,8 @@ use std::{
 };
 
 use adapter::{
-    hand_over::{Hands, Shared},
+    hand_over::Shared,
+    hands::Hands,
     load::{LOAD_HELD, held},
     run::Poller,
     source::{self, ObjectOptions, SourceContext},

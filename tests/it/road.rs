@@ -2,6 +2,7 @@
 
 mod ends;
 mod letters;
+mod old;
 mod order;
 mod outcome;
 mod twice;
@@ -16,12 +17,7 @@ use std::{
     time::Duration,
 };
 
-use adapter::{
-    hand_over::{Hands, Shared},
-    run::Poller,
-    source::Source,
-    spec::AdapterSpec,
-};
+use adapter::{hand_over::Shared, hands::Hands, run::Poller, source::Source, spec::AdapterSpec};
 use base::{
     config::keys::Keys,
     domain::keyed_hash::KeyedHash,

@@ -103,7 +103,7 @@ pub(super) async fn judge(
         let Some(form) = form(agreements, to, field.pointer) else { continue };
         let delivery = to.delivery();
         let Some(copy) = copies.get(&delivery) else {
-            pending |= comparable(said, form, to) && !receipts.contains_key(&delivery);
+            pending |= comparable(said, form, to) && !to.is_proven && !receipts.contains_key(&delivery);
             continue;
         };
         match one(said, form, to, copy.op() == Some(Op::Delete), &field.hash(books, copy)) {

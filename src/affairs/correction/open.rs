@@ -150,7 +150,8 @@ async fn received(books: &Books, agreements: &Agreements, who: &Who, version: &V
     };
     let deliveries: Vec<String> = to.iter().map(|to| to.delivery()).collect();
     let receipts = versions::receipts(&books.store, &deliveries).await.map_err(failed)?;
-    if matches!(who, Who::Partner(_)) && receipts.is_empty() || to.is_empty() {
+    let has_it = !receipts.is_empty() || to.iter().any(|to| to.is_proven);
+    if matches!(who, Who::Partner(_)) && !has_it || to.is_empty() {
         return Err(not_received());
     }
     let copies = versions::copies(books, &deliveries).await.map_err(failed)?;

@@ -182,6 +182,22 @@ async fn a_copy_that_is_gone_is_told_apart_and_the_event_can_be_named() {
 }
 
 #[tokio::test]
+async fn a_receipt_that_the_store_has_forgotten_is_proven_by_the_ledger() {
+    let world = World::new().await;
+    world.word("e1", 1, &["p", "m"], &[]).await;
+    let sql = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
+               VALUES ('deliver.p', 1, 2, 'delivered', 'e1', 'tekun', '', 'person', $1, '')";
+    world.books.store.write(sql, &[(&json!({ "delivery": delivery("e1", "p") })).into()]).await.unwrap();
+    let (source, dataschema) = ("/systems/tekun".to_owned(), "person/v1".to_owned());
+    let named = What::Record { source, dataschema, subject: "k1".to_owned(), event: Some("e1".to_owned()) };
+    let claim = Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None };
+    let ask =
+        async |who: &str| open::open(&world.books, &world.agreements, &Who::Partner(who.to_owned()), &named, &claim, 10).await;
+    assert!(ask("p").await.unwrap().fresh);
+    assert_eq!(ask("m").await.unwrap_err().code, NOT_RECEIVED, "it was sent, and has not arrived");
+}
+
+#[tokio::test]
 async fn the_value_is_kept_as_a_hash_of_this_dispute_only() {
     let world = World::new().await;
     world.word("e1", 1, &["p", "h"], &[("p", "张伟"), ("h", "张伟")]).await;

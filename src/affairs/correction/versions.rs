@@ -1,12 +1,15 @@
 //! The words of one source object, who was sent each of them, and the copies that are still kept.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
 use super::Books;
 use base::envelope::{DeliveryId, Event, Occurrence, SubscriptionId};
-use store::{Error, Store, ledger::line};
+use store::{
+    Error, Store,
+    ledger::{Kind, line},
+};
 
 const EVENTS: &str = "SELECT event_id, sequence, said, CAST(1 AS BIGINT) FROM fence WHERE object_id = $1 \
      UNION ALL SELECT event_id, sequence, '', CAST(0 AS BIGINT) FROM object_past WHERE object_id = $1";
@@ -18,6 +21,8 @@ pub(super) struct To {
     pub agreement: String,
     pub purpose: String,
     occurrence: String,
+    /// The ledger proves that it has it, also when the store has forgotten the receipt.
+    pub is_proven: bool,
 }
 
 impl To {
@@ -63,9 +68,13 @@ pub(super) async fn of(store: &Store, object: &str, also: Option<(&str, i64)>) -
     if let Some((event, sequence)) = also {
         add(event.to_owned(), sequence, "", false);
     }
-    for line in line::received(store, found.keys()).await? {
+    let lines = line::of(store, found.keys()).await?;
+    let delivered = lines.iter().filter(|line| line.is(Kind::Delivered));
+    let proven: BTreeSet<String> = delivered.filter_map(|line| Some(line.said()["delivery"].as_str()?.to_owned())).collect();
+    for line in lines.iter().filter(|line| line.is(Kind::Received)) {
         if let Some(version) = found.get_mut(&line.event_id) {
             receive(version, line.at, &line.said());
+            version.to.iter_mut().for_each(|to| to.is_proven = proven.contains(&to.delivery()));
         }
     }
     let mut versions: Vec<Version> = found.into_values().filter(|version| !version.to.is_empty()).collect();
@@ -84,6 +93,7 @@ fn receive(version: &mut Version, at: i64, body: &Value) {
             agreement: text(&to[1]),
             purpose: text(&to[2]),
             occurrence: text(&body["occurrence"]),
+            is_proven: false,
         });
     }
     version.persons = body["persons"].as_array().into_iter().flatten().map(text).collect();

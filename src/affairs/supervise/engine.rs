@@ -268,7 +268,7 @@ fn ask(input: &mut Input, rule: &Rule, by_dataset: &BTreeMap<&str, Vec<&Value>>,
     }
     for (dataset, facts) in by_dataset {
         if rule.looks_at(dataset) && !input.has(&["facts", dataset]) {
-            input.put(&["facts", dataset], &json!(facts))?;
+            input.put_all(&["facts", dataset], facts)?;
         }
     }
     input.put(&["fact"], fact)

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, path::Path};
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{BAD_CONDITION, BAD_RULE, CONDITION_FAILED};
 use base::error::Fault;
@@ -109,7 +109,9 @@ impl Rule {
     /// What the condition sees of a record: those of which this is the same have the same answer.
     pub fn seen_of(&self, fact: &Value) -> String {
         match &self.reads {
-            Some(fields) => json!(fields.iter().map(|field| &fact[field]).collect::<Vec<_>>()).to_string(),
+            Some(fields) => {
+                serde_json::to_string(&fields.iter().map(|field| &fact[field]).collect::<Vec<_>>()).unwrap_or_default()
+            }
             None => fact.to_string(),
         }
     }

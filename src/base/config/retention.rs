@@ -12,6 +12,8 @@ use crate::clock;
 pub struct Retention {
     #[serde(deserialize_with = "duration")]
     pub ledger: Option<Duration>,
+    #[serde(deserialize_with = "duration")]
+    pub receipts: Option<Duration>,
     pub archive: String,
     #[serde(deserialize_with = "duration")]
     pub dead_letters: Option<Duration>,

@@ -2,31 +2,24 @@
 
 use std::fmt;
 
-use hmac::{Hmac, KeyInit, Mac};
-use sha2::Sha256;
-
-use crate::hexed::hexed;
+use crate::{hexed::hexed, sha::Mac};
 
 /// HMAC-SHA-256 under one secret key. Clones share nothing but the key's state.
 #[derive(Clone)]
 pub struct KeyedHash {
-    ready: Hmac<Sha256>,
+    ready: Mac,
     key: Box<[u8]>,
 }
 
 impl KeyedHash {
     /// A keyed hash; any length of key is allowed, 32 random bytes are right.
     pub fn new(key: &[u8]) -> Self {
-        // HMAC takes keys of any length, the error cannot happen; an all-zero state would still be keyed alike.
-        let ready = Hmac::<Sha256>::new_from_slice(key).unwrap_or_else(|_| Hmac::new(&Default::default()));
-        Self { ready, key: key.into() }
+        Self { ready: Mac::new(key), key: key.into() }
     }
 
     /// 64 hex digits.
     pub fn hex(&self, text: &str) -> String {
-        let mut mac = self.ready.clone();
-        mac.update(text.as_bytes());
-        hexed(mac.finalize().into_bytes())
+        hexed(self.ready.of(text.as_bytes()))
     }
 
     /// The key as hex, for the sealed box in which mapping programs carry it.

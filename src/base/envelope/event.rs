@@ -3,7 +3,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::id::{ContentHash, Dataset, DeliveryId, EventId, Occurrence, PartitionKey, SubscriptionId, System, object_of};
+use super::id::{
+    ContentHash, Dataset, DeliveryId, EventId, Occurrence, PartitionKey, SubscriptionId, System, bytes_of, object_of,
+};
 use crate::clock;
 
 /// Media type of one event in structured mode.
@@ -187,8 +189,7 @@ impl Event {
 
     /// The structured-mode JSON bytes.
     pub fn to_bytes(&self) -> Vec<u8> {
-        // Serialising strings, numbers and maps with string keys into memory has no failing case.
-        serde_json::to_vec(self).unwrap_or_default()
+        bytes_of(self)
     }
 }
 

@@ -5,10 +5,12 @@
 use std::{fmt, sync::Arc};
 
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 
 use super::place::{Ids, Place, grouped, place_of};
-use crate::hexed::hexed;
+use crate::{
+    hexed::hexed,
+    sha::{framed, sha256},
+};
 
 macro_rules! text_id {
     ($($(#[$doc:meta])* $name:ident)*) => {$(
@@ -77,12 +79,7 @@ text_id! {
 
 /// SHA-256 over the parts, each preceded by its length so that parts cannot run together.
 pub fn digest<P: AsRef<[u8]>>(parts: impl IntoIterator<Item = P>) -> [u8; 32] {
-    let mut hash = Sha256::new();
-    for part in parts {
-        hash.update((part.as_ref().len() as u64).to_be_bytes());
-        hash.update(part);
-    }
-    hash.finalize().into()
+    sha256(&framed(&[], parts))
 }
 
 /// The first 16 bytes of [`digest`], or as many of them behind a place.
@@ -96,16 +93,11 @@ fn derive_at(place: Option<&str>, parts: &[&[u8]]) -> String {
 ///
 /// Ids stand in logs, lists and queues. There every run of so many digits is blanked or raises an alarm, and rightly.
 pub fn unlike_numbers(digest: &[u8]) -> String {
-    let mut digest = digest.to_vec();
-    loop {
-        let text = hexed(&digest);
-        let longest = text.split(|c: char| !c.is_ascii_digit()).map(str::len).max().unwrap_or(0);
-        if longest < 15 {
-            return text;
-        }
-        let length = digest.len().min(32);
-        digest = Sha256::digest(&digest)[..length].to_vec();
+    let text = hexed(digest);
+    if text.as_bytes().split(|byte| !byte.is_ascii_digit()).all(|run| run.len() < 15) {
+        return text;
     }
+    unlike_numbers(&sha256(digest)[..digest.len().min(32)])
 }
 
 /// A source's own key with its long runs of digits in groups of four, as on a bank card: easier to read, and a search for
@@ -179,8 +171,16 @@ impl Occurrence {
 impl ContentHash {
     /// Hash of canonical JSON. `serde_json` maps are ordered by key here, so serialisation is canonical.
     pub fn of(record: &serde_json::Value) -> Self {
-        Self::new(hexed(Sha256::digest(serde_json::to_vec(record).unwrap_or_default())))
+        Self::new(hexed(sha256(&bytes_of(record))))
     }
+}
+
+/// JSON, written into room that is enough for most events.
+pub fn bytes_of(value: &impl Serialize) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(1_536);
+    // Serialising strings, numbers and maps with string keys into memory has no failing case.
+    let _ = serde_json::to_writer(&mut bytes, value);
+    bytes
 }
 
 /// Identity of a source object by its parts: `/systems/<slug>`, `<dataset>/v<major>` and the source's own key. What was last
@@ -211,7 +211,7 @@ mod tests {
     #[test]
     fn no_id_looks_like_an_identity_number() {
         let looks = |text: &str| text.split(|c: char| !c.is_ascii_digit()).any(|run| run.len() >= 15);
-        let plain = (0..20_000_u32).filter(|n| looks(&hex::encode(&Sha256::digest(n.to_be_bytes())[..16]))).count();
+        let plain = (0..20_000_u32).filter(|n| looks(&hex::encode(&sha256(&n.to_be_bytes())[..16]))).count();
         assert!(plain > 50, "by chance they would: {plain}");
         for n in 0..20_000 {
             let id = derive_at(None, &[b"test", n.to_string().as_bytes()]);

@@ -6,9 +6,10 @@
 //! byte. A row that is read again within another batch (the overlap of a watermark) may carry another trace, under the same
 //! event id.
 
-use sha2::{Digest, Sha256};
-
-use crate::envelope::{DeliveryId, Event};
+use crate::{
+    envelope::{DeliveryId, Event},
+    sha::sha256,
+};
 
 /// Name of the header.
 pub const HEADER: &str = "traceparent";
@@ -54,13 +55,19 @@ impl Context {
         &self.0
     }
 
-    /// The same trace at a delivery: the span id is the first half of the delivery id, by which `civilhub trace` finds it.
+    /// The same trace at a delivery. The span id is a part of the delivery id, so that one leads to the other.
     pub fn at_delivery(&self, delivery: &DeliveryId) -> Self {
-        let own = delivery.as_str().get(..16).filter(|half| id(half, 16));
-        let span = own.map_or_else(|| derive("delivery", delivery.as_str(), 8), str::to_owned);
+        let span = span_in(delivery.as_str()).unwrap_or_else(|| derive("delivery", delivery.as_str(), 8));
         // As the first process decided: the others go on with it.
         Self(format!("{VERSION}-{}-{span}-{}", self.trace_id(), self.0.get(53..).unwrap_or("00")))
     }
+}
+
+/// The first 16 digits of a plain hash; the last 16 of an id with dashes, which begins as its neighbours do.
+fn span_in(delivery: &str) -> Option<String> {
+    let digits = delivery.replace('-', "");
+    let start = if digits.len() == delivery.len() { 0 } else { digits.len().checked_sub(16)? };
+    digits.get(start..start + 16).filter(|part| id(part, 16)).map(str::to_owned)
 }
 
 /// Gives every event of a batch its context.
@@ -81,7 +88,7 @@ pub fn hand_on(copy: &mut Event, delivery: &DeliveryId) {
 
 /// Hashed, so that a receiver of one record does not see the occurrence of another.
 pub(super) fn derive(what: &str, from: &str, bytes: usize) -> String {
-    let hash = Sha256::new().chain_update(what).chain_update("\n").chain_update(from).finalize();
+    let hash = sha256([what, "\n", from].concat().as_bytes());
     crate::envelope::id::unlike_numbers(&hash[..bytes])
 }
 
@@ -130,6 +137,8 @@ mod tests {
         let delivery = DeliveryId::derive(&event.occurrence, &SubscriptionId::from("bank"));
         hand_on(&mut event, &delivery);
         assert_eq!(event.traceparent, Some(format!("00-{trace}-{}-00", &delivery.as_str()[..16])));
+        hand_on(&mut event, &"b1234567-a0ff-c012345678-d9abcdef01".into());
+        assert_eq!(event.traceparent, Some(format!("00-{trace}-345678d9abcdef01-00")));
     }
 
     #[test]

@@ -38,7 +38,8 @@ async fn old(url: &str) -> Result<i64, store::Error> {
 
 fn advice(rows: i64) -> Option<Finding> {
     let message = || format!("{rows} rows of the ledger are older than 400 days: some {} GB of the store", (rows * ROW) >> 30);
-    let hint = "`retention.ledger = \"400d\"` moves them to the archive, where they are still found";
+    let hint =
+        "`retention.ledger = \"400d\"` moves them to the archive, where they are still found; `retention.receipts` frees more";
     (rows >= MANY).then(|| Finding::warn(Database, FILLS, message(), hint))
 }
 

@@ -4,7 +4,7 @@
 //! A function that can fail is called with `!`, or its error is taken: `number, error = resident_id(.SFZH)`.
 //! Error texts name the expected form, never the value.
 
-use std::sync::LazyLock;
+use std::{cell::RefCell, sync::LazyLock};
 
 use vrl::compiler::{prelude::*, state::TypeState};
 
@@ -323,10 +323,16 @@ fn holds(value: &Value, is_it: fn(&str) -> bool) -> bool {
 }
 
 fn keyed(ctx: &Context, text: &str) -> String {
-    let key = ctx.target().get_secret(HMAC_SECRET).and_then(|key| hex::decode(key).ok());
-    // A program never runs without the key: `MapRuntime` cannot be made without one.
-    match key {
-        Some(key) if !text.is_empty() => KeyedHash::new(&key).hex(text),
-        _ => String::new(),
+    thread_local! {
+        /// The key that was used last, as programs carry it and ready for use: that costs more than a hash.
+        static READY: RefCell<Option<(String, KeyedHash)>> = const { RefCell::new(None) };
     }
+    // A program never runs without the key: `MapRuntime` cannot be made without one.
+    let Some(key) = ctx.target().get_secret(HMAC_SECRET).filter(|_| !text.is_empty()) else { return String::new() };
+    READY.with_borrow_mut(|ready| {
+        if ready.as_ref().is_none_or(|(known, _)| known != key) {
+            *ready = hex::decode(key).ok().map(|bytes| (key.to_owned(), KeyedHash::new(&bytes)));
+        }
+        ready.as_ref().map(|(_, hash)| hash.hex(text)).unwrap_or_default()
+    })
 }

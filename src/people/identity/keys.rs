@@ -1,8 +1,6 @@
 //! The two secrets of the index: one to look numbers up, one to store them.
 
-use hmac::{Hmac, KeyInit, Mac};
 use secrecy::{ExposeSecret, SecretString};
-use sha2::Sha256;
 
 use base::{
     cipher::Cipher,
@@ -10,6 +8,7 @@ use base::{
     domain::text,
     error::{Code, Fault},
     hexed::hexed,
+    sha::{Mac, framed},
 };
 
 /// An identity key is not 64 hex digits.
@@ -23,7 +22,7 @@ pub const WRONG_KEY: Code = Code::new(5002);
 /// outside the database, a stolen database tells nothing.
 #[derive(Clone)]
 pub struct IdentityKeys {
-    hmac: Hmac<Sha256>,
+    hmac: Mac,
     aes: Cipher,
     /// What was sealed before the keys changed is read with this one.
     before: Option<Cipher>,
@@ -35,7 +34,7 @@ pub const PURPOSES: [&str; 4] = [super::lore::NUMBER, super::lore::SAID, super::
 impl IdentityKeys {
     /// Keys as raw bytes; both must be random and kept for the life of the index.
     pub fn new(hmac: [u8; 32], aes: [u8; 32]) -> Self {
-        Self { hmac: Hmac::new(&block(hmac)), aes: Cipher::new(&aes), before: None }
+        Self { hmac: Mac::new(&hmac), aes: Cipher::new(&aes), before: None }
     }
 
     /// The keys of the index, out of those of a hub.
@@ -84,13 +83,7 @@ impl IdentityKeys {
 
     /// Keyed hash over a purpose and parts; each part is preceded by its length so that parts cannot run together.
     pub(super) fn hash(&self, purpose: &[u8], parts: &[&str]) -> [u8; 32] {
-        let mut mac = self.hmac.clone();
-        mac.update(purpose);
-        for part in parts {
-            mac.update(&(part.len() as u64).to_be_bytes());
-            mac.update(part.as_bytes());
-        }
-        mac.finalize().into_bytes().into()
+        self.hmac.of(&framed(purpose, parts))
     }
 
     /// Encrypts under a fresh random nonce; `purpose` is authenticated, so that a number cannot pass for a profile.
@@ -106,13 +99,6 @@ impl IdentityKeys {
     }
 }
 
-/// HMAC pads a key to the block of its hash with zeros (RFC 2104, section 2).
-fn block(key: [u8; 32]) -> hmac::digest::Key<Hmac<Sha256>> {
-    let mut block = hmac::digest::Key::<Hmac<Sha256>>::default();
-    block[..key.len()].copy_from_slice(&key);
-    block
-}
-
 fn wrong_key(what: &str) -> store::Error {
     let fault = Fault::new(WRONG_KEY, format!("a value of the person index cannot be {what}"));
     store::Error::Unfit(Box::new(fault.hint("use the key file with which the store was made")))
@@ -120,6 +106,9 @@ fn wrong_key(what: &str) -> store::Error {
 
 #[cfg(test)]
 mod tests {
+    use hmac::{Hmac, KeyInit, Mac as _};
+    use sha2::Sha256;
+
     use super::*;
 
     #[test]

@@ -103,6 +103,14 @@ enum Step {
 }
 
 impl Item {
+    /// The delivery for an offer, until it is put back. The record is not copied: a batch of the lake has thousands.
+    fn lend(&mut self) -> Delivery {
+        let record = self.delivery.event.data.record.take();
+        let mut lent = self.delivery.clone();
+        lent.event.data.record = record;
+        lent
+    }
+
     /// Whether it was a letter on its way again, and the receiver has it now.
     fn has_ended(&self) -> bool {
         self.letter.as_ref().is_some_and(Held::is_underway) && matches!(self.state, Step::Known | Step::Delivered(_))
@@ -320,7 +328,7 @@ impl Worker {
         if due.is_empty() {
             return None;
         }
-        let deliveries: Vec<Delivery> = due.iter().map(|index| items[*index].delivery.clone()).collect();
+        let deliveries: Vec<Delivery> = due.iter().map(|index| items[*index].lend()).collect();
         let step = stage::Step::new(Stage::Deliver)
             .subscription(&self.subscription)
             .records(due.len())
@@ -330,7 +338,8 @@ impl Worker {
         measure::traced(&self.lane, &deliveries, &outcomes, lap.end());
         measure::offered(&self.lane, &outcomes);
         let mut wait = None;
-        for (index, outcome) in due.into_iter().zip(outcomes) {
+        for ((index, lent), outcome) in due.into_iter().zip(deliveries).zip(outcomes) {
+            items[index].delivery = lent;
             match outcome {
                 Outcome::Delivered { receipt } => items[index].state = Step::Delivered(receipt),
                 Outcome::Refused(fault) => items[index].state = Step::Parked(fault),
@@ -368,7 +377,7 @@ impl Worker {
         let copies = copies::of(self, delivered.map(|item| (&item.delivery, item.received.body.as_ref())));
         let entries: Vec<Entry> = items.iter().filter_map(|item| self.entry(item)).collect();
         chain.append(&mut tx, &entries).await?;
-        let mut changes = self.receipts(&mut tx, items, copies).await?;
+        let mut changes = self.receipts(&mut tx, items, copies, chain.written()).await?;
         changes.extend(self.park(&mut tx, items).await?);
         arrival::add(&mut tx, &changes).await?;
         owed::add(&mut tx, &[(self.subscription.as_str(), changes.iter().map(|_| -1).sum())]).await?;
@@ -389,11 +398,13 @@ impl Worker {
         replay::follow(tx, "deliver", self.subscription.as_str(), keys).await
     }
 
+    /// `at` is the time of their rows in the ledger: a bill is the same from either.
     async fn receipts<'a>(
         &self,
         tx: &mut Tx,
         items: &'a [Item],
         mut copies: Vec<Value>,
+        at: i64,
     ) -> Result<Vec<arrival::Change<'a>>, Error> {
         let mut rows = Vec::new();
         for item in items {
@@ -406,7 +417,7 @@ impl Worker {
         }
         let sql = "INSERT INTO receipt (delivery_id, subscription, at, receipt) SELECT value ->> 0, $2, $3, value ->> 1 FROM {rows} WHERE true \
                    ON CONFLICT DO NOTHING RETURNING delivery_id";
-        let args = [Arg::rows(rows)?, self.subscription.as_str().into(), clock::millis().into()];
+        let args = [Arg::rows(rows)?, self.subscription.as_str().into(), at.into()];
         let fresh: FxHashSet<String> = tx.read(sql, &args).await?.iter().map(|row| row.text(0)).collect();
         copies.retain(|copy| copy[0].as_str().is_some_and(|id| fresh.contains(id)));
         copies::keep(self, tx, copies).await?;

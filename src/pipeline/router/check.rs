@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::{Fate, Item};
 use base::{
-    envelope::{Event, NOT_AN_EVENT, Op, event::stand_in},
+    envelope::{Event, NOT_AN_EVENT, Op, event::stand_in, is_derived},
     error::Fault,
     govern::Agreements,
     json::{self, Limits},
@@ -67,8 +67,10 @@ fn malformed(event: &Event) -> Vec<&'static str> {
         (1..=64).contains(&text.len()) && text.bytes().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-')
     };
     let named = |text: &str| slug(text) && text.bytes().filter(u8::is_ascii_digit).count() < 15;
-    let id =
+    let harmless =
         |text: &str| text.len() <= 128 && text.bytes().all(|c| c.is_ascii_hexdigit() || c == b'-') && blank_numbers(text) == text;
+    // No group of an id with a place is long enough for a number.
+    let id = |text: &str| text.contains('-') && is_derived(text) || harmless(text);
     let date = |text: &str| {
         text.len() == 10
             && text.bytes().enumerate().all(|(at, c)| if at == 4 || at == 7 { c == b'-' } else { c.is_ascii_digit() })

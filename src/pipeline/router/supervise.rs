@@ -10,7 +10,8 @@ use store::{
 /// Stores facts and alerts of the records that passed; part of the batch's own transaction.
 pub(super) async fn note(tx: &mut Tx, keys: &Keys, hash: &KeyedHash, decided: &[&Item]) -> Result<(), Error> {
     let passed = || decided.iter().filter(|item| matches!(item.fate, Fate::Dispatched(_)));
-    let kept: Vec<Fact> = passed().filter_map(|item| Fact::of(&item.event, &item.object, &item.persons, hash)).collect();
+    let fact = |item: &&Item| Some(Fact { is_first: !item.renews, ..Fact::of(&item.event, &item.object, &item.persons, hash)? });
+    let kept: Vec<Fact> = passed().filter_map(fact).collect();
     facts::store(tx, keys, &kept).await?;
     let alerts: Vec<alert::Alert> = passed().flat_map(|item| found(item)).collect();
     alert::file(tx, &alerts).await

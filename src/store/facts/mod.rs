@@ -36,6 +36,8 @@ pub struct Fact {
     pub links: Vec<(&'static str, String)>,
     /// Persons with the keyed hash of an identity number that the record states for them.
     pub numbers: Vec<(String, String)>,
+    /// Its object is known to have said nothing before, and so has no links to lose.
+    pub is_first: bool,
 }
 
 impl Fact {
@@ -52,6 +54,8 @@ impl Fact {
                 body.insert((*field).to_owned(), field::slim(field, value));
             }
         }
+        let mut stated = Vec::new();
+        numbers(record, hash, &mut stated);
         Some(Self {
             object_id: object_id.to_owned(),
             dataset: event.dataset().as_str().to_owned(),
@@ -63,7 +67,8 @@ impl Fact {
             deleted: event.op() == Some(Op::Delete),
             body: Value::Object(body),
             links: links(event, persons, hash),
-            numbers: numbers(record, hash),
+            numbers: stated,
+            is_first: false,
         })
     }
 }
@@ -77,21 +82,20 @@ const NUMBERS: [(&str, &str); 5] = [
     ("head_id_number", "head_person_key"),
 ];
 
-/// The persons of a record and of the objects in it for whom a number is stated.
-fn numbers(value: &Value, hash: &KeyedHash) -> Vec<(String, String)> {
-    let text = |field: &str| value.get(field).and_then(Value::as_str);
-    let stated = NUMBERS.iter().filter_map(|(number, key)| {
-        let number = ResidentId::parse(text(number)?).ok()?;
-        Some((text(key)?.to_owned(), hash.hex(number.as_str())))
-    });
-    let mut numbers: Vec<(String, String)> = stated.collect();
-    let within: Vec<&Value> = match value {
-        Value::Object(fields) => fields.values().collect(),
-        Value::Array(items) => items.iter().collect(),
-        _ => Vec::new(),
-    };
-    numbers.extend(within.into_iter().flat_map(|value| self::numbers(value, hash)));
-    numbers
+/// Adds the persons of a record and of the objects in it for whom a number is stated.
+fn numbers(value: &Value, hash: &KeyedHash, found: &mut Vec<(String, String)>) {
+    match value {
+        Value::Object(fields) => {
+            let text = |field: &str| fields.get(field).and_then(Value::as_str);
+            found.extend(NUMBERS.iter().filter_map(|(number, key)| {
+                let number = ResidentId::parse(text(number)?).ok()?;
+                Some((text(key)?.to_owned(), hash.hex(number.as_str())))
+            }));
+            fields.values().for_each(|value| numbers(value, hash, found));
+        }
+        Value::Array(items) => items.iter().for_each(|value| numbers(value, hash, found)),
+        _ => {}
+    }
 }
 
 /// What holds the record to others.
@@ -158,22 +162,16 @@ pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[Fact]) -> Result<(), Error
 /// Stores what holds facts together. A link that an object states no more is kept as gone: whom it named once is still
 /// concerned by it.
 async fn link(tx: &mut Tx, kept: &[&&Fact]) -> Result<(), Error> {
-    let links = kept.iter().flat_map(|fact| fact.links.iter().map(|(kind, value)| (&fact.object_id, *kind, value.as_str())));
-    // An object that has no link any more gets an empty one, to be looked at too.
-    let rows = Arg::rows(links.chain(kept.iter().filter(|fact| fact.links.is_empty()).map(|fact| (&fact.object_id, "", ""))))?;
-    tx.put(
-        "UPDATE fact_link SET gone = 1 WHERE gone = 0 AND object_id IN (SELECT value ->> 0 FROM {rows}) \
-         AND object_id || '/' || kind || '/' || value NOT IN \
-         (SELECT (value ->> 0) || '/' || (value ->> 1) || '/' || (value ->> 2) FROM {rows})",
-        [rows.clone()],
-    )
-    .await?;
-    tx.put(
-        "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, value ->> 1, value ->> 2, 0 FROM {rows} \
-         WHERE value ->> 1 <> '' ON CONFLICT (object_id, kind, value) DO UPDATE SET gone = 0 WHERE fact_link.gone = 1",
-        [rows],
-    )
-    .await?;
+    let changed: Vec<&&Fact> = kept.iter().copied().filter(|fact| !fact.is_first).collect();
+    if !changed.is_empty() {
+        let sql = "UPDATE fact_link SET gone = 1 WHERE gone = 0 AND object_id IN (SELECT value ->> 0 FROM {rows}) \
+                   AND object_id || '/' || kind || '/' || value NOT IN \
+                   (SELECT (value ->> 0) || '/' || (value ->> 1) || '/' || (value ->> 2) FROM {rows})";
+        tx.put(sql, [link_rows(&changed)?]).await?;
+    }
+    let sql = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, value ->> 1, value ->> 2, 0 FROM {rows} \
+               WHERE value ->> 1 <> '' ON CONFLICT (object_id, kind, value) DO UPDATE SET gone = 0 WHERE fact_link.gone = 1";
+    tx.put(sql, [link_rows(kept)?]).await?;
     let numbers: std::collections::BTreeSet<&(String, String)> = kept.iter().flat_map(|fact| &fact.numbers).collect();
     if !numbers.is_empty() {
         let sql = "INSERT INTO fact_person (person_key, number) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE true \
@@ -181,4 +179,10 @@ async fn link(tx: &mut Tx, kept: &[&&Fact]) -> Result<(), Error> {
         tx.put(sql, [json!(numbers).to_string().into()]).await?;
     }
     Ok(())
+}
+
+/// Object, kind and value. An object that has no link any more gets an empty one, to be looked at too.
+fn link_rows(facts: &[&&Fact]) -> Result<Arg, Error> {
+    let links = facts.iter().flat_map(|fact| fact.links.iter().map(|(kind, value)| (&fact.object_id, *kind, value.as_str())));
+    Arg::rows(links.chain(facts.iter().filter(|fact| fact.links.is_empty()).map(|fact| (&fact.object_id, "", ""))))
 }

@@ -135,11 +135,12 @@ fn line<'a>(lines: &'a mut Lines, row: &Row) -> &'a mut Line {
 }
 
 async fn arrivals(store: &Store, lines: &mut Lines) -> Result<(), Error> {
-    let tally = "SELECT bookdate, system, what, CAST(SUM(records) AS BIGINT) FROM tally GROUP BY bookdate, system, what";
+    let tally = "SELECT bookdate, system, what, CAST(SUM(records) AS BIGINT) FROM tally GROUP BY bookdate, system, what \
+                 UNION ALL SELECT bookdate, system, what, records FROM tally_past";
     let rows = match store.read(tally, &[]).await {
-        Ok(rows) => rows,
         // A store that no newer program has opened yet has no such table.
-        Err(_) => store.read(COUNT, &[]).await?,
+        Err(Error::Failed(_)) => store.read(COUNT, &[]).await?,
+        rows => rows?,
     };
     for row in rows {
         let line = line(lines, &row);

@@ -3,11 +3,14 @@
 use std::sync::Arc;
 
 use ed25519_dalek::{Signer, SigningKey};
-use sha2::{Digest, Sha256};
 
 use super::Entry;
 use crate::{Arg, Store, Tx};
-use base::{clock, envelope::unlike_numbers};
+use base::{
+    clock,
+    envelope::unlike_numbers,
+    sha::{framed, sha256},
+};
 
 /// Rows between two checkpoints of a chain.
 const CHECKPOINT_EVERY: i64 = 1000;
@@ -25,11 +28,13 @@ pub struct Chain {
     /// End as appended in a transaction that has not committed yet.
     pending: Option<(i64, String)>,
     checkpointed: i64,
+    written: i64,
 }
 
 impl Chain {
     pub async fn open(store: &Store, name: &str, key: Arc<SigningKey>) -> Result<Self, crate::Error> {
-        let mut chain = Self { name: name.to_owned(), key, seq: 0, hash: GENESIS.to_owned(), pending: None, checkpointed: 0 };
+        let mut chain =
+            Self { name: name.to_owned(), key, seq: 0, hash: GENESIS.to_owned(), pending: None, checkpointed: 0, written: 0 };
         chain.reload(store).await?;
         Ok(chain)
     }
@@ -83,8 +88,13 @@ impl Chain {
         )
         .await?;
         self.move_head(tx, old, seq, &hash, at).await?;
-        self.pending = Some((seq, hash));
+        (self.pending, self.written) = (Some((seq, hash)), at);
         Ok(())
+    }
+
+    /// The time in the rows that were appended last.
+    pub fn written(&self) -> i64 {
+        self.written
     }
 
     async fn move_head(&mut self, tx: &mut Tx, old: i64, seq: i64, hash: &str, at: i64) -> Result<(), crate::Error> {
@@ -131,7 +141,7 @@ pub async fn note(key: &Arc<SigningKey>, tx: &mut Tx, name: &str, entries: &[Ent
     let rows = tx.read(sql, &[name.into(), GENESIS.into()]).await?;
     let (seq, hash) = rows.first().map_or_else(|| (0, GENESIS.to_owned()), |row| (row.int(0), row.text(1)));
     let checkpointed = seq - seq % CHECKPOINT_EVERY;
-    let mut chain = Chain { name: name.to_owned(), key: Arc::clone(key), seq, hash, pending: None, checkpointed };
+    let mut chain = Chain { name: name.to_owned(), key: Arc::clone(key), seq, hash, pending: None, checkpointed, written: 0 };
     chain.append(tx, entries).await
 }
 
@@ -143,13 +153,6 @@ pub fn head_text(chain: &str, seq: i64, hash: &str) -> String {
 /// Hash of a row: SHA-256 over the hash before it and every column, each preceded by its length, written so that no hash
 /// looks like an identity number.
 pub fn row_hash(before: &str, chain: &str, (seq, at): (i64, i64), columns: [&str; 6]) -> String {
-    let mut hash = Sha256::new();
-    hash.update(before);
-    hash.update(seq.to_be_bytes());
-    hash.update(at.to_be_bytes());
-    for text in std::iter::once(chain).chain(columns) {
-        hash.update((text.len() as u64).to_be_bytes());
-        hash.update(text);
-    }
-    unlike_numbers(&hash.finalize())
+    let beginning = [before.as_bytes(), &seq.to_be_bytes(), &at.to_be_bytes()].concat();
+    unlike_numbers(&sha256(&framed(&beginning, std::iter::once(chain).chain(columns))))
 }

@@ -82,6 +82,32 @@ pub async fn page(store: &Store, date: &str, (chain, seq): &(String, i64)) -> Re
     Ok(store.read(&sql, &[date.into(), chain.as_str().into(), (*seq).into()]).await?.iter().map(Line::of).collect())
 }
 
+/// When a row was written, if the store has it.
+pub(super) async fn at(store: &Store, chain: &str, seq: i64) -> Result<Option<i64>, Error> {
+    let rows = store.read("SELECT at FROM ledger WHERE chain = $1 AND seq = $2", &[chain.into(), seq.into()]).await?;
+    Ok(rows.first().map(|row| row.int(0)))
+}
+
+/// The first row of a chain in the store that is not older than a moment; one behind the last where all are. Rows follow one another
+/// in time: it is found by halves, without an index.
+///
+/// # Errors
+/// The store failed.
+pub async fn first_since(store: &Store, chain: &str, moment: i64) -> Result<i64, Error> {
+    // Each by itself: for both at once SQLite reads the whole chain.
+    let sql = "SELECT (SELECT MIN(seq) FROM ledger WHERE chain = $1), (SELECT MAX(seq) FROM ledger WHERE chain = $1)";
+    let ends = store.read(sql, &[chain.into()]).await?;
+    let (mut low, mut high) = ends.first().map_or((1, 1), |row| (row.int(0).max(1), row.int(1) + 1));
+    while low < high {
+        let middle = low.midpoint(high);
+        match at(store, chain, middle).await? {
+            Some(at) if at < moment => low = middle + 1,
+            _ => high = middle,
+        }
+    }
+    Ok(low)
+}
+
 /// All that the ledger says of these events, the oldest first.
 ///
 /// # Errors

@@ -10,6 +10,7 @@ pub mod chain;
 pub mod handed_over;
 pub mod line;
 pub mod owed;
+pub mod receipt;
 pub mod root;
 pub mod told;
 pub mod trace;

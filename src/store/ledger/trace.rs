@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{archive, line};
+use super::{archive, line, receipt};
 use crate::{Error, Store};
-use base::envelope::is_derived;
+use base::envelope::{DeliveryId, is_derived};
 
 /// One step of a record's life.
 #[derive(Debug, Clone, Serialize)]
@@ -79,10 +79,32 @@ async fn event_of(store: &Store, id: &str) -> Result<String, Error> {
     if let Some(event) = by_index(store, id).await? {
         return Ok(event);
     }
-    // A delivery id stands in the body of its row only: a slow look-up, for the rare question.
-    let sql = "SELECT event_id FROM ledger WHERE kind IN ('delivered', 'parked') AND body LIKE '%' || $1 || '%' LIMIT 1";
-    let rows = if is_derived(id) { store.read(sql, &[id.into()]).await? } else { Vec::new() };
-    Ok(rows.first().map_or_else(|| id.to_owned(), |row| row.text(0)))
+    let found = if is_derived(id) { by_delivery(store, id).await? } else { None };
+    Ok(found.unwrap_or_else(|| id.to_owned()))
+}
+
+/// The event behind a delivery id, or behind the occurrence from which such ids are derived. Both stand only in the bodies of rows, and
+/// the chains of routers and lanes are too long to be read for one.
+async fn by_delivery(store: &Store, id: &str) -> Result<Option<String>, Error> {
+    let chains: Vec<String> = store.read("SELECT chain FROM ledger_head", &[]).await?.iter().map(|row| row.text(0)).collect();
+    let derived = |occurrence: &str, to: &str| DeliveryId::derive(&occurrence.into(), &to.into()).to_string();
+    let lanes = chains.iter().filter_map(|chain| chain.strip_prefix("deliver."));
+    let deliveries: Vec<String> = lanes.map(|to| derived(id, to)).chain([id.to_owned()]).collect();
+    if let Some(event) = receipt::event_of(store, &deliveries).await? {
+        return Ok(Some(event));
+    }
+    let letters = store.read("SELECT event_id, occurrence, subscription FROM dead WHERE stage = 'deliver'", &[]).await?;
+    if let Some(letter) = letters.iter().find(|row| derived(&row.text(1), &row.text(2)) == id) {
+        return Ok(Some(letter.text(0)));
+    }
+    let sql =
+        "SELECT event_id FROM ledger WHERE chain = $1 AND kind IN ('delivered', 'parked') AND body LIKE '%' || $2 || '%' LIMIT 1";
+    for chain in chains.iter().filter(|chain| !["router.", "deliver.", "adapter."].iter().any(|road| chain.starts_with(road))) {
+        if let Some(row) = store.read(sql, &[chain.as_str().into(), id.into()]).await?.first() {
+            return Ok(Some(row.text(0)));
+        }
+    }
+    Ok(None)
 }
 
 #[cfg(test)]

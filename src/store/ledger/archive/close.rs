@@ -11,7 +11,7 @@ use crate::{
     Error, Store,
     ledger::{
         chain::{GENESIS, sign},
-        line::Line,
+        line::{Line, at, first_since},
     },
 };
 use base::clock;
@@ -51,36 +51,17 @@ pub async fn close(store: &Store, key: &SigningKey, before: i64, cancel: &Cancel
     Ok(moved)
 }
 
-/// How many rows of the store were written before a moment. Rows follow one another in time: a few of each chain are looked at.
+/// How many rows of the store were written before a moment.
 ///
 /// # Errors
 /// The store failed.
 pub async fn older(store: &Store, before: i64) -> Result<i64, Error> {
     let mut rows = 0;
     for row in store.read(CHAINS, &[]).await? {
-        let sql = "SELECT MIN(seq), MAX(seq) FROM ledger WHERE chain = $1";
         let chain = row.text(0);
-        let Some((first, last)) = store.read(sql, &[chain.as_str().into()]).await?.first().map(|row| (row.int(0), row.int(1)))
-        else {
-            continue;
-        };
-        // The first that is not older; one behind the last where all are.
-        let (mut low, mut high) = (first, last + 1);
-        while low < high {
-            let middle = low.midpoint(high);
-            match at(store, &chain, middle).await? {
-                Some(at) if at < before => low = middle + 1,
-                _ => high = middle,
-            }
-        }
-        rows += low - first;
+        rows += first_since(store, &chain, before).await? - first_since(store, &chain, i64::MIN).await?;
     }
     Ok(rows)
-}
-
-async fn at(store: &Store, chain: &str, seq: i64) -> Result<Option<i64>, Error> {
-    let rows = store.read("SELECT at FROM ledger WHERE chain = $1 AND seq = $2", &[chain.into(), seq.into()]).await?;
-    Ok(rows.first().map(|row| row.int(0)))
 }
 
 /// The first day of the books with a delivery on its way.

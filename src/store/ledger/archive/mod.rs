@@ -6,6 +6,7 @@
 pub mod close;
 mod file;
 mod folder;
+pub mod forget;
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -111,6 +112,13 @@ pub(super) fn text(line: &Line) -> std::io::Result<String> {
 pub async fn parts(store: &Store) -> Result<Vec<Part>, Error> {
     let sql = format!("SELECT {COLUMNS} FROM ledger_part p ORDER BY p.chain, p.first");
     found(store, &sql, &[]).await
+}
+
+/// The parts of a chain that have rows from one moment until before another.
+pub(super) async fn during(store: &Store, chain: &str, from: i64, to: i64) -> Result<Vec<Part>, Error> {
+    let sql =
+        format!("SELECT {COLUMNS} FROM ledger_part p WHERE p.chain = $1 AND p.until >= $2 AND p.since < $3 ORDER BY p.first");
+    found(store, &sql, &[chain.into(), from.into(), to.into()]).await
 }
 
 /// A store that no newer program has opened yet has no such tables.

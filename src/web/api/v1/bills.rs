@@ -16,6 +16,7 @@ use super::{
     problem::{NOT_FOUND, PARAMETER, Problem},
 };
 use base::{clock, signature::digest};
+use store::ledger::receipt;
 
 /// Seconds that a link is good.
 const GOOD: i64 = 300;
@@ -31,16 +32,14 @@ fn day(text: &str) -> Option<Date> {
 async fn bill(api: &Api, partner: &str, day: Date, open: bool) -> Result<(usize, String), Problem> {
     let start = |day: Date| page::moment(&format!("{}T00:00:00+08:00", clock::iso_date(day))).unwrap_or_default();
     let end = day.next_day().map_or(i64::MAX, start);
-    let sql =
-        "SELECT delivery_id, at, receipt FROM receipt WHERE subscription = $1 AND at >= $2 AND at < $3 ORDER BY at, delivery_id";
-    let rows = api.hub.store.read(sql, &[partner.into(), start(day).into(), end.into()]).await?;
+    let rows = receipt::between(&api.hub.store, partner, start(day), end).await?;
     let mut text = "delivery_id,delivered_at,receipt\n".to_owned();
     for row in &rows {
         // Receipts are words of the hub or of the partner's server: a comma or quote in one must not move the columns.
-        let receipt = row.text(2).replace(|one: char| one == '"' || one.is_control(), " ");
+        let receipt = row.word.replace(|one: char| one == '"' || one.is_control(), " ");
         // Nor may one be computed by a program for tables that opens the bill.
         let receipt = receipt.trim_start_matches(['=', '+', '-', '@', ' ']);
-        text.push_str(&format!("{},{},\"{receipt}\"\n", row.text(0), moment(row.int(1)).unwrap_or_default()));
+        text.push_str(&format!("{},{},\"{receipt}\"\n", row.delivery, moment(row.at).unwrap_or_default()));
     }
     if open {
         text.push_str(&aside::section(api, partner, start(day), end).await?);

@@ -127,20 +127,9 @@ impl Chosen {
     }
 }
 
-/// The last row of a chain before a moment. Rows follow one another in time: it is found by halves, without an index.
+/// The last row of a chain before a moment.
 async fn place(store: &Store, chain: &str, at: i64) -> Result<i64, store::Error> {
-    let head = store.read("SELECT seq FROM ledger_head WHERE chain = $1", &[chain.into()]).await?;
-    let (mut low, mut high) = (0, head.first().map_or(0, |row| row.int(0)));
-    while low < high {
-        let middle = low + (high - low + 1) / 2;
-        let rows = store.read("SELECT at FROM ledger WHERE chain = $1 AND seq = $2", &[chain.into(), middle.into()]).await?;
-        if rows.first().is_some_and(|row| row.int(0) < at) {
-            low = middle;
-        } else {
-            high = middle - 1;
-        }
-    }
-    Ok(low)
+    Ok(store::ledger::line::first_since(store, chain, at).await? - 1)
 }
 
 /// Of the newest rows of the chosen log those for one of the two tables: who saw what, or what was decided. Only those of the wanted

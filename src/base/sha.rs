@@ -1,0 +1,65 @@
+//! SHA-256 and its HMAC where every record passes. A record is hashed some twenty times, and on processors without instructions
+//! for it the assembly of AWS-LC is quicker than portable code. A text is put together first and hashed in one call.
+
+use std::sync::Arc;
+
+use aws_lc_rs::{digest, hmac};
+
+/// SHA-256.
+pub fn sha256(bytes: &[u8]) -> [u8; 32] {
+    whole(digest::digest(&digest::SHA256, bytes).as_ref())
+}
+
+/// HMAC-SHA-256 under one key, ready for use.
+#[derive(Clone)]
+pub struct Mac(Arc<hmac::Key>);
+
+impl Mac {
+    /// A key may have any length.
+    pub fn new(key: &[u8]) -> Self {
+        Self(Arc::new(hmac::Key::new(hmac::HMAC_SHA256, key)))
+    }
+
+    pub fn of(&self, bytes: &[u8]) -> [u8; 32] {
+        whole(hmac::sign(&self.0, bytes).as_ref())
+    }
+}
+
+/// A beginning, then parts that are each preceded by their length, so that they cannot run together.
+pub fn framed<P: AsRef<[u8]>>(beginning: &[u8], parts: impl IntoIterator<Item = P>) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(512);
+    bytes.extend_from_slice(beginning);
+    for part in parts {
+        bytes.extend_from_slice(&(part.as_ref().len() as u64).to_be_bytes());
+        bytes.extend_from_slice(part.as_ref());
+    }
+    bytes
+}
+
+fn whole(hash: &[u8]) -> [u8; 32] {
+    let mut bytes = [0; 32];
+    bytes.copy_from_slice(hash);
+    bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use ::hmac::{Hmac, KeyInit, Mac as _};
+    use sha2::{Digest, Sha256};
+
+    use super::*;
+
+    /// Stored ids and hashes were made with these two libraries.
+    #[test]
+    fn another_implementation_agrees_around_the_ends_of_blocks() {
+        let bytes: Vec<u8> = (0..=255).collect();
+        for length in 0..200 {
+            let (text, key) = (&bytes[..length], &bytes[length..length + length % 57 * usize::from(length < 150)]);
+            assert_eq!(sha256(text)[..], Sha256::digest(text)[..], "{length}");
+            for key in [key, text] {
+                let other = Hmac::<Sha256>::new_from_slice(key).unwrap().chain_update(text).finalize().into_bytes();
+                assert_eq!(Mac::new(key).of(text)[..], other[..], "{length}");
+            }
+        }
+    }
+}
