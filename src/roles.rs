@@ -15,8 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use adapter::{
     again::{audit, options_of, run::Again},
-    hand_over::Shared,
-    hands::Hands,
+    hand_over::{Hands, Shared},
     intake::PushIntake,
     run::Poller,
     source::{self, SourceContext, http_push},

@@ -10,11 +10,11 @@ use std::{
 
 use rustc_hash::FxHasher;
 use serde_json::json;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     event::EventMaker,
-    hands::Hands,
     load::book,
     refused,
     seen::Columns,
@@ -59,6 +59,25 @@ pub struct Shared {
     /// What operators ask for while it runs.
     pub orders: Orders,
     pub hands: Hands,
+}
+
+/// How many polled systems map and publish a batch at once. A batch weighs many times its rows then, and thirty systems that are
+/// read for the first time have one each; more than there are processors only wait beside one another.
+#[derive(Clone)]
+pub struct Hands(Arc<Semaphore>);
+
+impl Default for Hands {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(1 + std::thread::available_parallelism().map_or(1, usize::from))))
+    }
+}
+
+impl Hands {
+    /// Waits for its turn, which ends with what is given.
+    pub(super) async fn turn(&self) -> Option<SemaphorePermit<'_>> {
+        // It is never closed.
+        self.0.acquire().await.ok()
+    }
 }
 
 /// Takes rows of one system to the bus and keeps its account.

@@ -10,7 +10,6 @@ mod finish;
 mod glob;
 pub mod golden;
 pub mod hand_over;
-pub mod hands;
 pub mod intake;
 pub mod load;
 mod refused;

@@ -29,6 +29,8 @@ use base::{
 };
 use store::control::Subject;
 
+/// Rows of one read: a full batch for each of two router partitions.
+const BATCH: usize = 2048;
 /// First and longest pause after a source failed.
 const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(15));
 /// Between two turns orders are heard so often.
@@ -140,7 +142,6 @@ async fn drain(
     idle: &AtomicBool,
 ) -> Result<(), String> {
     let text = |error: &dyn std::error::Error| error.to_string();
-    let reader = shared.hands.reader();
     let mut position = known(&shared.store, spec.slug.as_str(), object).await.map_err(|error| text(&error))?;
     let mut hand_over = HandOver::new(Arc::clone(spec), object, shared.clone()).await.map_err(|error| text(&error))?;
     let with_loads = spec.object(object).is_some_and(|object| load::has_options(&object.options));
@@ -150,7 +151,7 @@ async fn drain(
     while !shared.cancel.is_cancelled() && !shared.orders.is_paused(Subject::Adapter, spec.slug.as_str()) {
         let step = Step::new(Stage::Read).system(&spec.slug);
         let reading = Lap::begin();
-        let batch = step.run(source.read(&position, reader.rows())).await.map_err(|error| text(&error))?;
+        let batch = step.run(source.read(&position, BATCH)).await.map_err(|error| text(&error))?;
         hand_over.reading = Some(reading.end());
         let nothing = batch.rows.is_empty() && batch.bad.is_empty();
         if !nothing {

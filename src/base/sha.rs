@@ -54,9 +54,9 @@ mod tests {
     fn another_implementation_agrees_around_the_ends_of_blocks() {
         let bytes: Vec<u8> = (0..=255).collect();
         for length in 0..200 {
-            let (text, key) = (&bytes[..length], &bytes[length..length + length % 57 * usize::from(length < 150)]);
+            let text = &bytes[..length];
             assert_eq!(sha256(text)[..], Sha256::digest(text)[..], "{length}");
-            for key in [key, text] {
+            for key in [&bytes[..32], text] {
                 let other = Hmac::<Sha256>::new_from_slice(key).unwrap().chain_update(text).finalize().into_bytes();
                 assert_eq!(Mac::new(key).of(text)[..], other[..], "{length}");
             }

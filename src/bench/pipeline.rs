@@ -15,8 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::meter::{Measure, Meter};
 use adapter::{
-    hand_over::Shared,
-    hands::Hands,
+    hand_over::{Hands, Shared},
     run::Poller,
     source::{self, Batch, Position, Source},
 };

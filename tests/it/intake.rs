@@ -10,8 +10,7 @@ use std::{
 };
 
 use adapter::{
-    hand_over::Shared,
-    hands::Hands,
+    hand_over::{Hands, Shared},
     intake::PushIntake,
     source::{
         Batch,

@@ -12,8 +12,7 @@ use std::{
 };
 
 use adapter::{
-    hand_over::Shared,
-    hands::Hands,
+    hand_over::{Hands, Shared},
     load::{LOAD_HELD, held},
     run::Poller,
     source::{self, ObjectOptions, SourceContext},

@@ -17,7 +17,12 @@ use std::{
     time::Duration,
 };
 
-use adapter::{hand_over::Shared, hands::Hands, run::Poller, source::Source, spec::AdapterSpec};
+use adapter::{
+    hand_over::{Hands, Shared},
+    run::Poller,
+    source::Source,
+    spec::AdapterSpec,
+};
 use base::{
     config::keys::Keys,
     domain::keyed_hash::KeyedHash,

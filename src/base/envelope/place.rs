@@ -5,6 +5,7 @@
 //! much the store holds. A place says nothing but who stands beside whom, within 4,096 neighbours.
 
 use super::id::digest;
+use crate::hexed::hexed;
 
 /// How the ids of records are made. A hub keeps the way it began with, for its ids are kept for years: its keys say which.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -47,12 +48,7 @@ impl Place {
     fn new(list: &[&str], part: &[u8], number: u64) -> Self {
         let shelf = (number / SHELF).to_be_bytes();
         let shelf = digest(list.iter().map(|name| name.as_bytes()).chain([part, &shelf[..]]));
-        let mut place = String::with_capacity(PLACE);
-        place.push(letter(shelf[31]));
-        place.extend(digits(&shelf).take(7));
-        place.push_str("-a");
-        place.extend(digits(&(number % SHELF).to_be_bytes()[6..]).skip(1));
-        Self(place)
+        Self(format!("{}{}-a{:03x}", letter(shelf[31]), &hexed(&shelf[..4])[..7], number % SHELF))
     }
 
     pub fn as_str(&self) -> &str {
@@ -73,18 +69,8 @@ pub(super) fn place_of(id: &str) -> Option<&str> {
 
 /// A place and a hash. Each group begins with a letter: no run of digits is long enough to be taken for a number of a person.
 pub(super) fn grouped(place: &str, digest: &[u8; 32]) -> String {
-    let (mut id, mut digits) = (String::with_capacity(LENGTH), digits(digest));
-    id.push_str(place);
-    for first in [digest[30], digest[31]] {
-        id.extend(['-', letter(first)]);
-        id.extend(digits.by_ref().take(9));
-    }
-    id
-}
-
-/// Hexadecimal digits.
-fn digits(bytes: &[u8]) -> impl Iterator<Item = char> {
-    bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]).map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)]))
+    let text = hexed(&digest[..9]);
+    format!("{place}-{}{}-{}{}", letter(digest[30]), &text[..9], letter(digest[31]), &text[9..])
 }
 
 fn letter(byte: u8) -> char {
