@@ -41,7 +41,7 @@ use pipeline::{
     replay,
     router::Router,
 };
-use store::{Store, control::Orders};
+use store::{Store, control::Orders, ledger::archive::Folder};
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -69,7 +69,7 @@ impl Road {
         let dir = tempfile::tempdir().unwrap();
         let schemas = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/schemas");
         let mut road = Self {
-            store: db.open().await,
+            store: db.open().await.with_archive(Arc::new(Folder(dir.path().join("archive")))),
             bus: EmbeddedBus::open(&dir.path().join("bus")).unwrap(),
             keys: Keys::dry_run(),
             spec: Arc::new(AdapterSpec::load(&ends::adapter(dir.path())).unwrap()),

@@ -1,13 +1,12 @@
 //! Arrivals and receipts that are old leave the store: books, bills and traces say what they said, and nothing is delivered twice.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use base::clock;
 use store::{
-    Store,
     dead::Filter,
     ledger::{
-        archive::{Folder, close::close, forget::forget},
+        archive::{close::close, forget::forget},
         receipt, trace,
     },
 };
@@ -25,14 +24,10 @@ on_both! {
 
 const DAY: u32 = 86_400;
 
-fn with_archive(road: &Road) -> Store {
-    road.store.clone().with_archive(Arc::new(Folder(road.dir.path().join("archive"))))
-}
-
 /// Lets days pass and keeps 400 of them; how many records were forgotten.
 async fn after(road: &Road, days: u32) -> i64 {
     clock::advance(Duration::from_secs((days * DAY).into()));
-    let (store, before, cancel) = (with_archive(road), clock::millis() - i64::from(400 * DAY) * 1000, CancellationToken::new());
+    let (store, before, cancel) = (road.store.clone(), clock::millis() - i64::from(400 * DAY) * 1000, CancellationToken::new());
     close(&store, &road.keys.ledger, before, &cancel).await.unwrap();
     forget(&store, before, &cancel).await.unwrap()
 }
@@ -50,7 +45,7 @@ async fn what_is_forgotten_is_still_counted_billed_and_traced(db: Db) {
     let (one, older) = (|| said("P000001", 2, "1.00"), said("P000001", 1, "2.00"));
     road.run(&[one(), said("P000002", 1, "1.00"), said("P000003", 1, "1.00"), one(), older]).await;
     road.store.write("INSERT INTO push_counted (occurrence, at) SELECT occurrence, 1 FROM arrival", &[]).await.unwrap();
-    let store = with_archive(&road);
+    let store = road.store.clone();
     let bill = async || receipt::between(&store, "bank", 0, i64::MAX).await.unwrap();
     let (books, billed) = (road.books().await, bill().await);
     assert_eq!((billed.len(), rows(&road).await), (3, [5, 5, 5]));
