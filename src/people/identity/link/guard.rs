@@ -12,6 +12,8 @@ use super::{
 const CONFLICT: Level = 4;
 /// The level of two good numbers of one birthplace and birthday.
 const SIBLING: Level = 5;
+/// The level of a name of the same syllables in another order.
+const SWAPPED: Level = 3;
 /// The level of a name that is known in part only.
 const WILD: Level = 4;
 /// Up to this level all of a name sounds or looks the same.
@@ -57,7 +59,7 @@ impl Judge {
         let clash = (0..self.rules.fields.len()).any(clashes);
         let by_name = (clash || (score.other_veto && number != Some(0))) && !self.is_vouched(score, one, other);
         let by_birthday = number != Some(0) && self.are_two_birthdays(score, one, other);
-        score.vetoed = by_number || unread || by_name || by_birthday;
+        score.vetoed = by_number || unread || by_name || by_birthday || self.may_be_kin(score);
         score.idle = self.is_idle(score, one, other);
         self.check_needs(score, one, other);
     }
@@ -170,8 +172,18 @@ impl Judge {
         is_same && is_known && one.stated(date).any(|left| other.stated(date).any(|right| left == right))
     }
 
+    /// Whether names that are only alike may be those of relatives in one home: with their parts swapped, as a father's and a son's
+    /// are, and no birthday to tell by; or shortened, and of the other sex.
+    fn may_be_kin(&self, score: &Score) -> bool {
+        match self.level(score, Kind::Name) {
+            Some(SWAPPED) => self.level(score, Kind::Date).is_none() && !self.has_number_for_it(score),
+            Some(DROPPED) => self.level(score, Kind::Category) == Some(1) && self.level(score, Kind::Number) != Some(0),
+            _ => false,
+        }
+    }
+
     /// Whether each has a birthday that several records give, and the other's is far from it. A single one may be a slip, unless a
-    /// generation lies between them and both give one number: so newborns stand under their mothers' names and numbers.
+    /// generation lies between them and both give one number, whole or damaged: so newborns stand under their mothers' names and numbers.
     fn are_two_birthdays(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
         let Some(place) = self.rules.of_kind(Kind::Date).filter(|place| score.levels[*place] == Some(FAR)) else { return false };
         let are_far = |left: &Value, right: &Value| match (left, right) {
@@ -179,7 +191,7 @@ impl Judge {
             _ => false,
         };
         (one.times(place) > 1 && other.times(place) > 1)
-            || (self.have_one_number(one, other)
+            || ((self.have_one_number(one, other) || self.has_number_for_it(score))
                 && one.each(place).all(|left| other.each(place).all(|right| are_far(left, right))))
     }
 

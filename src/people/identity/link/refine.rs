@@ -81,7 +81,11 @@ impl Engine {
                 order.push((*one, *other, score));
             }
         }
-        order.sort_unstable_by(|one, other| other.2.bits.total_cmp(&one.2.bits).then((one.0, one.1).cmp(&(other.0, other.1))));
+        // Slips last: a name that another person bears is none, and would join the two.
+        order.sort_unstable_by(|one, other| {
+            let by_evidence = other.2.bits.total_cmp(&one.2.bits).then((one.0, one.1).cmp(&(other.0, other.1)));
+            one.2.vetoed.cmp(&other.2.vetoed).then(by_evidence)
+        });
         let mut survivors = FxHashSet::default();
         for (one, other, score) in order {
             let (left, right) = (self.root(one), self.root(other));

@@ -58,6 +58,17 @@ fn another_name_tells_two_apart_unless_their_number_is_one() {
     assert!(!judge.have_other_names(&record("张国强", ""), &new));
 }
 
+/// Whatever a file's own weights make of such names.
+#[test]
+fn father_and_son_with_the_parts_of_a_name_swapped() {
+    let clusters = cluster(&[]);
+    let judge = &clusters.engine.judge;
+    let record = |name: &str, born: &str| Record::of(&judge.rules, &raw("", [name, "", born, "男", HOME, "14005802577"]).texts);
+    let father = record("库尔班·卡德尔", "1949-09-27");
+    assert!(judge.score(&record("卡德尔·库尔班", ""), &father, true).vetoed);
+    assert!(!judge.score(&record("卡德尔·库尔班", "1949-09-27"), &father, true).vetoed);
+}
+
 #[test]
 fn twins_stay_two() {
     let clusters = check(
@@ -226,6 +237,15 @@ fn a_slip_is_no_twin_when_nobody_else_has_the_telephone() {
     check(&[known[0], known[1], slip], &["0"; 3]);
     check(&[known[0], known[1], slip, mother], &["0", "0", "2", "3"]);
     check(&[known[0], known[1], slip, slip], &["0", "0", "2", "2"]);
+}
+
+/// One record of a twin was taken for a slip, and all her others followed it.
+#[test]
+fn a_name_that_another_person_bears_is_no_slip() {
+    let one = ["刘梓敏", "", "2010-01-01", "女", HOME, "14005802577"];
+    let other = ["刘欣敏", "", "2010-01-01", "女", HOME, "14009299299"];
+    let between = ["刘欣敏", "", "2010-01-01", "女", "", "14005802577"];
+    check(&[one, one, other, other, between], &["0", "0", "2", "2", "2"]);
 }
 
 #[test]
