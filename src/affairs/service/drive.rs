@@ -1,6 +1,10 @@
 //! The task that takes matters on: from the news of platforms to the department, from its steps to the platforms, by the clock.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
@@ -17,27 +21,31 @@ use bus::Bus;
 use store::{Arg, Error, Row, Store};
 
 const PAUSE: Duration = Duration::from_secs(1);
-/// Passes between two looks at the clocks: they run in days.
-const TICK_EVERY: u32 = 60;
+/// Between two looks at the clocks: they run in days.
+const TICK_EVERY: Duration = Duration::from_secs(60);
 /// Matters in one go.
 const PAGE: i64 = 200;
 
 /// The task of a running hub.
 pub async fn run(bus: Arc<dyn Bus>, desk: Desk, cancel: CancellationToken) {
-    let mut passes = 0_u32;
+    let (mut next_tick, mut has_news) = (Instant::now(), false);
     while !cancel.is_cancelled() {
         let done = async {
-            let mut done = step(bus.as_ref(), &desk).await?;
-            // What was just handed in may be old.
-            if done > 0 || passes.is_multiple_of(TICK_EVERY) {
-                done += tick(&desk, clock::millis()).await?;
+            let done = step(bus.as_ref(), &desk).await?;
+            has_news |= done > 0;
+            // What was just handed in may be old. A look goes over all open matters, so not after each page of a first load.
+            let is_due = (has_news && done == 0) || Instant::now() >= next_tick;
+            if !is_due {
+                return Ok(done);
             }
-            Ok::<usize, Error>(done)
+            let changed = tick(&desk, clock::millis()).await?;
+            (next_tick, has_news) = (Instant::now() + if changed > 0 { Duration::ZERO } else { TICK_EVERY }, false);
+            Ok::<usize, Error>(done + changed)
         };
         match done.await {
             // There may be more.
             Ok(1..) => continue,
-            Ok(0) => passes = passes.wrapping_add(1),
+            Ok(0) => {}
             Err(error) => tracing::warn!(code = %error.fault().code, "community services are looked at again"),
         }
         clock::pause(PAUSE, &cancel).await;
