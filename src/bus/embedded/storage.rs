@@ -8,7 +8,7 @@ use super::layout::{self, PARTITIONS_KEY, QUEUE_PREFIX, QueueRecord, Stored};
 use crate::Error;
 
 /// Blocks of the log-structured store that are kept in memory. Consumers read each message once: a small cache serves.
-const CACHE_BYTES: u64 = 16 << 20;
+const CACHE_BYTES: u64 = 4 << 20;
 /// Messages that wait in memory before they go to a table; up to five times this may be alive while tables are written.
 const MEMTABLE_BYTES: u64 = 16 << 20;
 /// Journal kept for recovery.
