@@ -34,6 +34,7 @@ use hub::{
     bulk::Bulk,
     exchange,
     folder::Folder,
+    persons,
     registered::Registered,
     resend, retention, statistics,
     tls::{Peer, Secured},
@@ -145,7 +146,7 @@ impl Running {
             running.tasks.spawn(service::drive::run(Arc::clone(&hub.bus), hub.services(), running.cancel.clone()));
         }
         if role.covers(Role::Router) {
-            running.start_router();
+            running.start_router().await;
         }
         if role.covers(Role::Adapters) || role.covers(Role::Api) {
             running.start_http().await?;
@@ -165,12 +166,25 @@ impl Running {
         Shared { bus, store: hub.store.clone(), keys: hub.keys.clone(), cancel, orders, hands: self.hands.clone() }
     }
 
-    fn start_router(&mut self) {
-        let hub = &self.hub;
+    /// Reads the person index, and only then takes partitions: until then they are better off with another router.
+    async fn start_partitions(&mut self) {
+        let (hub, read) = (&self.hub, self.cancel.child_token());
+        self.tasks.spawn_on(persons::run(Arc::clone(hub), read.clone(), self.cancel.clone()), &self.bulk.handle);
         let router = Arc::new(hub.router());
         for partition in 0..hub.config.bus.partitions {
-            self.tasks.spawn_on(Arc::clone(&router).run(partition, self.cancel.clone()), &self.bulk.handle);
+            let (router, read, cancel) = (Arc::clone(&router), read.clone(), self.cancel.clone());
+            let run = async move {
+                read.cancelled().await;
+                router.run(partition, cancel).await;
+            };
+            self.tasks.spawn_on(run, &self.bulk.handle);
         }
+        let _ = tokio::time::timeout(persons::SOON, read.cancelled()).await;
+    }
+
+    async fn start_router(&mut self) {
+        self.start_partitions().await;
+        let hub = &self.hub;
         let hurried = Router { store: hub.store.hurried(), ..hub.router() };
         self.tasks.spawn(Arc::new(hurried).run(PRIORITY, self.cancel.clone()));
         match supervise::rule::load(&hub.config.paths.rules) {

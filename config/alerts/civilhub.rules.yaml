@@ -164,7 +164,7 @@ groups:
           runbook_url: docs/alerts.md#civilhubstoreslow
 
       - alert: CivilhubMemory
-        expr: process_resident_memory_bytes * on (instance, job) group_left () civilhub_build_info > 400 * 1024 * 1024
+        expr: (process_resident_memory_bytes - on (instance, job) group_left () civilhub_person_index_bytes or process_resident_memory_bytes) * on (instance, job) group_left () civilhub_build_info > 400 * 1024 * 1024
         for: 10m
         labels:
           severity: ticket

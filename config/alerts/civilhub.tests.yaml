@@ -377,6 +377,12 @@ tests:
         values: '100000000x10 450000000x40'
       - series: 'process_resident_memory_bytes{instance="b",job="other"}'
         values: '900000000x60'
+      - series: 'civilhub_build_info{instance="router",job="civilhub",version="0.1.0"}'
+        values: '1x60'
+      - series: 'process_resident_memory_bytes{instance="router",job="civilhub"}'
+        values: '1100000000x60'
+      - series: 'civilhub_person_index_bytes{instance="router",job="civilhub"}'
+        values: '800000000x60'
     alert_rule_test:
       - eval_time: 15m
         alertname: CivilhubMemory

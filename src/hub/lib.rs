@@ -16,6 +16,7 @@ pub mod hours;
 pub mod oidc;
 mod open;
 mod parts;
+pub mod persons;
 mod query_xml;
 pub mod question;
 pub mod registered;

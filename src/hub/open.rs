@@ -22,7 +22,7 @@ use bus::{
     rabbit::{RabbitBus, RabbitOptions},
     watched::{Departures, Watched},
 };
-use people::identity::{IdentityKeys, PersonIndex, StoreIndex};
+use people::identity::{IdentityKeys, StoreIndex};
 use pipeline::attempt::probe::{Child, TIME_LIMIT};
 use store::{Store, process::Process};
 
@@ -40,7 +40,7 @@ pub struct Hub {
     pub registry: Arc<SchemaRegistry>,
     pub agreements: Arc<Agreements>,
     pub adapters: Vec<Arc<AdapterSpec>>,
-    pub index: Arc<dyn PersonIndex>,
+    pub index: Arc<StoreIndex>,
     pub child: Option<Child>,
     /// This process, as it shows itself to the others.
     pub process: Process,
@@ -191,10 +191,7 @@ impl Hub {
         let topology = Topology { partitions: config.bus.partitions, subscriptions: plans.agreements.subscriptions() };
         bus.declare(&topology).await.map_err(|error| vec![error.fault()])?;
         let index = person_index(&store, &keys).map_err(|fault| vec![fault])?;
-        index
-            .prepare(&|done, all| tracing::info!(records = done, batch = all, "the person index is read into memory"))
-            .await
-            .map_err(|error| vec![error.fault()])?;
+        index.check_keys().await.map_err(|error| vec![error.fault()])?;
         let (child, process) = (child(&config, file), alive::this(&config, &keys));
         Ok(Arc::new(Self {
             registry: Arc::new(plans.registry),

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use affairs::{correction, registers, service};
 use base::{config::BusKind, domain::keyed_hash::KeyedHash};
 use bus::{Depth, Queue, Topology};
+use people::identity::StoreIndex;
 use pipeline::router::Router;
 use store::process;
 
@@ -40,7 +41,7 @@ impl Hub {
             store: self.store.clone(),
             registry: Arc::clone(&self.registry),
             agreements: Arc::clone(&self.agreements),
-            index: Arc::clone(&self.index),
+            index: Arc::<StoreIndex>::clone(&self.index),
             keys: self.keys.clone(),
             hash: KeyedHash::new(&self.keys.hmac),
             registers: registers(),

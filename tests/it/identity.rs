@@ -65,6 +65,7 @@ mod cases;
 mod chance;
 mod kills;
 mod linking;
+mod province;
 mod turning;
 
 /// Runs one test on every store there is.
@@ -108,6 +109,15 @@ async fn killed_while_linking() {
 on_every_store! {
     cases:
     records_that_come_one_by_one_are_linked_by_the_table
+}
+
+on_every_store! {
+    province:
+    strangers_with_numbers_of_their_own_are_not_read
+    a_brother_is_read_when_his_name_stands_beside_the_number
+    one_new_record_does_not_bring_in_the_persons_of_the_known
+    a_router_that_stands_by_keeps_up
+    known_records_are_recalled_without_the_hot_index
 }
 
 on_every_store! {

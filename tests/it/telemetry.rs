@@ -215,6 +215,33 @@ async fn every_role_answers_its_probes() {
     }
 }
 
+/// Every process once read the whole index before it answered anything. A statement that cannot be read stands for millions.
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_router_reads_the_person_index_and_is_not_ready_before() {
+    let folder = tempfile::tempdir().unwrap();
+    let hub = open(folder.path(), "telemetry-persons").await;
+    hub.router().with_persons(vec![request(1, "internet-plus")]).await.unwrap();
+    assert_eq!(hub.store.write("UPDATE statement SET sealed = '?' || sealed", &[]).await.unwrap(), 1);
+    Running::start(&hub, Role::Deliver).await.unwrap().stop().await;
+    drop(hub);
+
+    let api = Running::start(&open(folder.path(), "telemetry-persons").await, Role::Api).await.unwrap();
+    assert_eq!((get(&api, "/readyz").await.0, api.hub.index.bytes()), (200, 0));
+    api.stop().await;
+
+    let all = Running::start(&open(folder.path(), "telemetry-persons").await, Role::All).await.unwrap();
+    assert_eq!(get(&all, "/readyz").await, (503, "store: ready\nbus: ready\npersons: the index is being read\n".to_owned()));
+    assert_eq!((get(&all, "/livez").await.0, get(&all, "/").await.0), (200, 200));
+    all.hub.store.write("UPDATE statement SET sealed = SUBSTR(sealed, 2)", &[]).await.unwrap();
+    let began = Instant::now();
+    while get(&all, "/readyz").await.0 != 200 {
+        assert!(began.elapsed() < Duration::from_secs(30), "it never gets ready");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    assert!(all.hub.index.bytes() > 0);
+    all.stop().await;
+}
+
 /// A bus that neither answers nor refuses.
 struct Silent;
 

@@ -76,6 +76,7 @@ metrics! {
     Deliveries = Counter "civilhub_deliveries_total" [Subscription, Outcome] "Tries of deliveries: delivered, refused (parked with its key), or unavailable (the receiver cannot take anything; tried again)";
     DeadLetters = Counter "civilhub_dead_letters_total" [Stage, Code] "Records set aside, by the code of their first fault; a transaction that is tried again counts again";
     DeadLettersOpen = Gauge "civilhub_dead_letters_open" [Stage, State] "Dead letters that wait for somebody's decision, in the whole store";
+    PersonIndexBytes = Gauge "civilhub_person_index_bytes" [] "Memory of a router that grows with the persons whom the hub knows; 0 in other roles";
     HeldBytes = Gauge "civilhub_held_bytes" [Part] "What the hub holds: store, archive and lake, as they were within the last hour; from the process that has the lake";
     AlertsOpen = Gauge "civilhub_alerts_open" [Rule] "Alerts of supervision that wait for the office in charge, in the whole store";
     Replayed = Counter "civilhub_dead_letters_replayed_total" [Stage] "Dead letters that an operator sent on their way again and that the bus has confirmed";

@@ -163,6 +163,11 @@ pub fn dead_letters_open(counts: &BTreeMap<(Stage, &str), u64>) {
     }
 }
 
+/// How much memory the person index takes.
+pub fn person_index(bytes: usize) {
+    set(Metric::PersonIndexBytes, Vec::new(), bytes as f64);
+}
+
 /// How many bytes there are in the store, the archive or the lake.
 pub fn held(part: &'static str, bytes: i64) {
     set(Metric::HeldBytes, vec![Value::word(Label::Part, part)], bytes as f64);

@@ -78,6 +78,7 @@ impl Watch {
                 count_dead_letters(hub).await;
                 count_alerts(hub).await;
                 agreements(hub, &mut warned);
+                record::person_index(hub.index.bytes());
                 if !self.me.covers("adapters") {
                     sources(hub).await;
                 }

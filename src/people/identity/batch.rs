@@ -112,7 +112,8 @@ impl<'a> Batch<'a> {
             }
             Some(known) => {
                 let before = known.statement.as_deref();
-                let statement = before.map_or_else(|| Arc::clone(statement), |before| self.lore.followed_by(before, &asked));
+                let statement =
+                    before.map_or_else(|| Arc::clone(statement), |before| self.lore.followed_by(&before.said, &asked));
                 // In full a number may prove what it did not with fifteen digits.
                 let number = |statement: &Statement| statement.number.as_ref().map(|number| (number.hash.clone(), number.class));
                 let is_news = before.is_none_or(|before| number(before) != number(&statement));

@@ -8,7 +8,7 @@ use std::{sync::Arc, time::Duration};
 
 use moka::sync::Cache;
 
-use super::{lore::Statement, standard::Standard};
+use super::standard::{Said, Standard};
 use base::envelope::PersonKey;
 
 /// Longest that an entry is believed after it was written.
@@ -23,20 +23,20 @@ pub(super) struct Link {
     /// Doubts, as they stand beside the link.
     pub(super) remarks: String,
     /// All that the record says.
-    pub(super) statement: Arc<Statement>,
+    pub(super) said: Arc<Said>,
 }
 
 pub(super) struct LinkCache(Cache<u128, Link>);
 
 impl LinkCache {
-    /// So many records; about 250 bytes each.
+    /// So many records; about 600 bytes each.
     pub(super) fn new(capacity: u64) -> Self {
         Self(Cache::builder().max_capacity(capacity).time_to_live(TRUST).build())
     }
 
     /// The link, if the record says nothing new: nothing to write, nothing to compare.
     pub(super) fn find(&self, asked: &Standard) -> Option<Link> {
-        let covers = |link: &Link| link.statement.said.covers(&asked.said);
+        let covers = |link: &Link| link.said.covers(&asked.said);
         asked.ids().into_iter().find_map(|id| self.0.get(&short(id)).filter(covers))
     }
 

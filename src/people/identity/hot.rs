@@ -17,14 +17,15 @@ use super::{
     cache::short,
     link::{
         PersonNo, Rules,
-        blocks::{Blocks, Ranking},
+        blocks::{Blocks, Near, Ranking},
     },
     lore::Statement,
+    number::Class,
     seat::Seat,
 };
 
-/// Statements of persons kept ready: about 150 MB when full.
-const STATEMENTS: u64 = 150_000;
+/// Persons kept ready and their statements, together: about 35 MB when full.
+const STATEMENTS: u64 = 40_000;
 
 /// Persons of the index by their places in the store.
 pub(super) struct Hot {
@@ -32,7 +33,9 @@ pub(super) struct Hot {
     pub(super) turn: Option<i64>,
     pub(super) blocks: Blocks,
     /// Who holds a number.
-    holders: FxHashMap<u128, u32>,
+    holders: FxHashMap<[u8; 12], u32>,
+    /// By place: who is known to hold a strong number of a resident.
+    numbered: Vec<bool>,
     /// How many records bear a name; under 0 all of them.
     pub(super) names: FxHashMap<i64, u32>,
     /// Who turned out to be whom.
@@ -51,6 +54,7 @@ impl Hot {
             turn: None,
             blocks: Blocks::new(rules.decide.block),
             holders: FxHashMap::default(),
+            numbered: Vec::new(),
             names: FxHashMap::default(),
             redirects: FxHashMap::default(),
             apart: Vec::new(),
@@ -67,16 +71,28 @@ impl Hot {
         person
     }
 
-    /// The persons who share most keys.
-    pub(super) fn near(&self, keys: &[u64], most: usize, ranking: &mut Ranking) -> impl Iterator<Item = u32> {
+    /// The persons who share most keys, best first.
+    pub(super) fn near<'r>(&self, keys: &[u64], ranking: &'r mut Ranking) -> &'r [Near] {
         self.blocks.rank(keys, |person| self.root(person), ranking);
-        let ranked: Vec<u32> = ranking.ranked.iter().take(most).map(|near| near.person).collect();
-        ranked.into_iter()
+        &ranking.ranked
     }
 
     /// Who holds a number.
     pub(super) fn holder(&self, hash: &str) -> Option<u32> {
-        self.holders.get(&short(hash)).map(|person| self.root(*person))
+        self.holders.get(&shorter(hash)).map(|person| self.root(*person))
+    }
+
+    /// Whether a person is known to hold a strong number of a resident.
+    pub(super) fn is_numbered(&self, person: u32) -> bool {
+        self.numbered.get(person as usize).is_some_and(|is| *is)
+    }
+
+    fn set_numbered(&mut self, person: u32, is: bool) {
+        let place = person as usize;
+        if place >= self.numbered.len() {
+            self.numbered.resize(place + 1, false);
+        }
+        self.numbered[place] = is;
     }
 
     /// A person, if it is not cold.
@@ -93,8 +109,10 @@ impl Hot {
         let person = place(seat.seq);
         self.redirects.remove(&person);
         self.file(person, seat.heard.iter().map(|heard| &*heard.statement));
+        // A split may have taken the number away.
+        self.set_numbered(person, false);
         for number in &seat.numbers {
-            self.hold(number, person);
+            self.hold(number, person, seat.gives_strong(number));
         }
         self.last = self.last.max(seat.seq);
         self.keep(seat);
@@ -111,8 +129,9 @@ impl Hot {
         keys.iter().for_each(|key| self.blocks.put(*key, person));
     }
 
-    pub(super) fn hold(&mut self, hash: &str, person: u32) {
-        self.holders.insert(short(hash), person);
+    pub(super) fn hold(&mut self, hash: &str, person: u32, is_strong: bool) {
+        self.holders.insert(shorter(hash), person);
+        self.set_numbered(person, is_strong || self.is_numbered(person));
     }
 
     /// A person who turned out to be another.
@@ -126,7 +145,7 @@ impl Hot {
     pub(super) fn follow(&mut self, batch: &Batch<'_>, rules: &Rules, turn: i64) {
         let at = |person: PersonNo| place(batch.person(person).seq);
         for (person, number, _) in &batch.numbers {
-            self.hold(&number.hash, at(*person));
+            self.hold(&number.hash, at(*person), number.class == Class::Strong);
         }
         // A record that changed its word: what it said before is read from the store again.
         let mut stale: BTreeSet<u32> = batch.links.iter().filter(|link| link.is_known).map(|link| at(link.person)).collect();
@@ -167,8 +186,14 @@ impl Hot {
     pub(super) fn bytes(&self) -> usize {
         // As in `Blocks::bytes`.
         let table = |entries: usize, size: usize| entries * (size + 1) * 3 / 2;
-        self.blocks.bytes() + table(self.holders.len(), 32) + table(self.names.len(), 16) + table(self.redirects.len(), 8)
+        let tables = table(self.holders.len() + self.names.len(), 16) + table(self.redirects.len(), 8);
+        self.blocks.bytes() + self.numbered.len() + tables
     }
+}
+
+/// 96 bits of a hash in hex: no two numbers of a country have the same.
+fn shorter(hash: &str) -> [u8; 12] {
+    short(hash).to_le_bytes().first_chunk().copied().unwrap_or_default()
 }
 
 /// A place of the store; there are not four billion persons.

@@ -1,8 +1,10 @@
 //! [`StoreIndex`]: the person index over the store.
 
 use std::{
-    collections::{HashMap, HashSet},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
+    },
     time::Duration,
 };
 
@@ -11,14 +13,15 @@ use serde_json::{Value, json};
 use tokio::sync::{Mutex, OnceCell};
 
 use super::{
-    Evidence, IdentityKeys, PersonIndex, PersonQuery, Resolution,
+    IdentityKeys, PersonIndex, PersonQuery, Resolution,
     batch::Batch,
     cache::{Link, LinkCache},
+    files::Files,
     hot::Hot,
     household::{self, Family},
     intent::Decision,
     keys::WRONG_KEY,
-    load::{self, Files},
+    load,
     lore::{Lore, Statement},
     prepare, remark,
     standard::Standard,
@@ -32,14 +35,13 @@ use store::{Arg, Error, Row, Store};
 const TRIES: u32 = 20;
 /// Longest pause between two tries.
 const LONGEST_PAUSE: Duration = Duration::from_millis(200);
-/// Records remembered: about 40 MB when full.
-const CACHE: u64 = 150_000;
+/// Records remembered: about 20 MB when full.
+const CACHE: u64 = 32_000;
 /// The purpose under which the keys are checked.
 pub(super) const CHECK: &str = "check";
 /// What is sealed to recognise the keys.
 const KEY_CHECK: &str = "civilhub person index";
 
-const OWNERS: &str = "SELECT s.reference_id, s.person_key FROM {rows} JOIN source_record s ON s.reference_id = value ->> 'r'";
 const PUT_CHECK: &str = "INSERT INTO identity_key_check (name, sealed) SELECT $1, $2 WHERE 1 = 1 ON CONFLICT DO NOTHING";
 
 /// Something that everybody who holds a key must hear: `person_key` took the place of `other_key`.
@@ -78,8 +80,12 @@ pub struct StoreIndex {
     pub(super) lore: Lore,
     /// Whoever decides has it alone; so the batches of one router do not wait for one another in the store.
     pub(super) hot: Mutex<Hot>,
-    cache: LinkCache,
-    keys_checked: OnceCell<()>,
+    /// It is being made from the store.
+    pub(super) is_preparing: AtomicBool,
+    /// Its size after the last decision.
+    pub(super) bytes: AtomicUsize,
+    pub(super) cache: LinkCache,
+    pub(super) keys_checked: OnceCell<()>,
     /// Where the time goes.
     pub timings: Timings,
 }
@@ -92,7 +98,8 @@ impl StoreIndex {
     pub fn new(store: Store, keys: IdentityKeys) -> Result<Self, Fault> {
         let (lore, cache) = (Lore::new(keys)?, LinkCache::new(CACHE));
         let hot = Mutex::new(Hot::new(&lore.rules));
-        Ok(Self { store, lore, hot, cache, keys_checked: OnceCell::new(), timings: Timings::default() })
+        let (is_preparing, bytes) = Default::default();
+        Ok(Self { store, lore, hot, is_preparing, bytes, cache, keys_checked: OnceCell::new(), timings: Timings::default() })
     }
 
     /// Makes sure that the keys are those the index was made with; the first use of an empty index settles them.
@@ -145,48 +152,10 @@ impl StoreIndex {
         Ok(rows.first().map_or_else(|| key.clone(), |row| row.text(0).into()))
     }
 
-    /// Answers from the cache, as far as it reaches and the records are still those persons': a merge or a split may have come
-    /// from elsewhere.
-    async fn cached(&self, asked: &[Standard]) -> Result<Vec<Option<Link>>, Error> {
-        let mut found: Vec<Option<Link>> = asked.iter().map(|asked| self.cache.find(asked)).collect();
-        let distinct: HashSet<&str> = found.iter().flatten().map(|link| link.id.as_str()).collect();
-        if distinct.is_empty() {
-            return Ok(found);
-        }
-        let rows: Value = distinct.into_iter().map(|reference| json!({"r": reference})).collect();
-        let owners = self.store.read(OWNERS, &[Arg::from(&rows)]).await?;
-        let owners: HashMap<String, PersonKey> = owners.iter().map(|row| (row.text(0), row.text(1).into())).collect();
-        for place in &mut found {
-            if let Some(link) = place.take_if(|link| owners.get(&link.id) != Some(&link.key)) {
-                self.cache.forget(&link);
-            }
-        }
-        Ok(found)
-    }
-
-    /// Records that say nothing new, from the store: nothing is to be decided, and nobody waits.
-    async fn on_file(&self, asked: &[Standard], found: &mut [Option<Link>]) -> Result<Files, Error> {
-        let open: Vec<usize> = (0..asked.len()).filter(|place| found[*place].is_none()).collect();
-        let files = Files::read(&self.store, &self.lore, &open.iter().map(|place| &asked[*place]).collect::<Vec<_>>()).await?;
-        for place in open {
-            let link = asked[place].ids().into_iter().find_map(|id| {
-                let on_file = files.by_reference.get(id)?;
-                let statement = on_file.statement.clone().filter(|statement| statement.said.covers(&asked[place].said))?;
-                Some(Link { id: id.to_owned(), key: on_file.key.clone(), remarks: on_file.remarks.clone(), statement })
-            });
-            link.iter().for_each(|link| self.cache.put(link.clone()));
-            found[place] = link;
-        }
-        Ok(files)
-    }
-
     /// Decides and writes; nobody else does meanwhile.
     async fn attempt(&self, asked: &[(&Standard, Arc<Statement>)], files: &Files) -> Result<Vec<Resolution>, Error> {
         let clock = self.timings.clock();
-        let mut hot = self.hot.lock().await;
-        if hot.turn.is_none() {
-            *hot = prepare::build(&self.store, &self.lore, &|_, _| {}).await?;
-        }
+        let mut hot = self.built(&|_, _| {}).await?;
         let mut tx = self.store.begin().await?;
         let turn = write::hold(&mut tx).await?;
         let clock = self.timings.lap(Part::Wait, clock);
@@ -208,6 +177,7 @@ impl StoreIndex {
             tx.commit().await?;
             let clock = self.timings.lap(Part::Commit, clock);
             hot.follow(&batch, &self.lore.rules, turn + 1);
+            self.bytes.store(hot.bytes(), Ordering::Relaxed);
             if !batch.moves.is_empty() {
                 self.cache.clear();
             }
@@ -218,22 +188,40 @@ impl StoreIndex {
             }
         }
         drop(hot);
-        Ok(asked.iter().zip(decisions).map(|((asked, _), decision)| self.resolution(&batch, asked, decision)).collect())
-    }
-
-    fn resolution(&self, batch: &Batch<'_>, asked: &Standard, decision: Decision<'_>) -> Resolution {
-        let key = batch.person(decision.person).key.clone();
-        let known = batch.by_reference.get(decision.id).filter(|_| decision.is_kept);
-        if let Some(statement) = known.and_then(|known| known.statement.clone()) {
-            let (id, remarks) = (decision.id.to_owned(), decision.remarks.join(" "));
-            self.cache.put(Link { id, key: key.clone(), remarks, statement });
+        for decision in decisions.iter().filter(|decision| decision.is_kept) {
+            self.remember(&batch, decision);
         }
-        let Decision { evidence, created, remarks, .. } = decision;
-        let remarks = remarks.into_iter().map(remark::quality).chain(remark::on_number(asked)).collect();
-        Resolution { key, evidence, created, remarks }
+        Ok(asked.iter().zip(decisions).map(|((asked, _), decision)| resolution(&batch, asked, decision)).collect())
     }
 
-    async fn resolve_missing(&self, asked: &[&Standard], files: &Files) -> Result<Vec<Resolution>, Error> {
+    fn remember(&self, batch: &Batch<'_>, decision: &Decision<'_>) {
+        if let Some(statement) = batch.by_reference.get(decision.id).and_then(|known| known.statement.as_ref()) {
+            let (id, key, remarks) =
+                (decision.id.to_owned(), batch.person(decision.person).key.clone(), decision.remarks.join(" "));
+            self.cache.put(Link { id, key, remarks, said: Arc::clone(&statement.said) });
+        }
+    }
+
+    /// Decides among those whom references and numbers name, and keeps nothing. None, when that would make or join persons.
+    async fn look_up(&self, asked: &[&Standard]) -> Result<Option<Vec<Resolution>>, Error> {
+        if asked.is_empty() {
+            return Ok(Some(Vec::new()));
+        }
+        let mut tx = self.store.begin().await?;
+        let hot = prepare::of_holders(&mut tx, &self.lore, asked).await?;
+        let files = Files::read_again(&mut tx, &self.lore, asked).await?;
+        let asked: Vec<(&Standard, Arc<Statement>)> = asked.iter().map(|asked| (*asked, self.lore.of(asked))).collect();
+        let mut batch = load::load(&mut tx, (&self.lore, &hot), &asked, &files).await?;
+        let decisions: Vec<Decision<'_>> = asked.iter().map(|(asked, statement)| batch.decide(asked, statement)).collect();
+        let are_known = batch.merges.is_empty() && decisions.iter().all(|decision| !batch.person(decision.person).is_new);
+        let answers = asked.iter().zip(decisions).map(|((asked, _), decision)| resolution(&batch, asked, decision));
+        Ok(are_known.then(|| answers.collect()))
+    }
+
+    async fn decide(&self, asked: &[&Standard], files: &Files) -> Result<Vec<Resolution>, Error> {
+        if asked.is_empty() {
+            return Ok(Vec::new());
+        }
         let clock = self.timings.clock();
         let asked: Vec<(&Standard, Arc<Statement>)> = asked.iter().map(|asked| (*asked, self.lore.of(asked))).collect();
         self.timings.lap(Part::Standard, clock);
@@ -254,29 +242,18 @@ impl StoreIndex {
 #[async_trait]
 impl PersonIndex for StoreIndex {
     async fn resolve(&self, batch: &[PersonQuery]) -> Result<Vec<Resolution>, Error> {
-        self.keys_checked.get_or_try_init(|| self.check_keys()).await?;
-        let clock = self.timings.clock();
-        let asked: Vec<Standard> = batch.iter().map(|query| Standard::of(query, &self.lore.keys)).collect();
-        let clock = self.timings.lap(Part::Standard, clock);
-        let mut found = self.cached(&asked).await?;
-        leave_open(&asked, &mut found);
-        let mut files = Files::default();
-        if found.iter().any(Option::is_none) {
-            files = self.on_file(&asked, &mut found).await?;
-            leave_open(&asked, &mut found);
-        }
-        self.timings.lap(Part::Known, clock);
-        let missing: Vec<&Standard> =
-            asked.iter().zip(&found).filter(|(_, found)| found.is_none()).map(|(asked, _)| asked).collect();
-        let mut rest = if missing.is_empty() { Vec::new() } else { self.resolve_missing(&missing, &files).await? }.into_iter();
-        let mut resolutions = Vec::with_capacity(batch.len());
-        for (asked, found) in asked.iter().zip(found) {
-            match found {
-                Some(link) => resolutions.push(remembered(&link, asked)),
-                None => resolutions.extend(rest.next()),
-            }
-        }
-        Ok(resolutions)
+        let known = self.known(batch).await?;
+        let rest = self.decide(&known.open(), &known.files).await?;
+        Ok(known.with(rest))
+    }
+
+    async fn recall(&self, batch: &[PersonQuery]) -> Result<Vec<Resolution>, Error> {
+        let known = self.known(batch).await?;
+        let rest = match self.look_up(&known.open()).await? {
+            Some(rest) => rest,
+            None => self.decide(&known.open(), &known.files).await?,
+        };
+        Ok(known.with(rest))
     }
 
     async fn households(&self, families: &[Family]) -> Result<Vec<String>, Error> {
@@ -284,19 +261,8 @@ impl PersonIndex for StoreIndex {
     }
 }
 
-/// When one word of a record is news, all its words of the batch are decided, in their order.
-fn leave_open(asked: &[Standard], found: &mut [Option<Link>]) {
-    let open = asked.iter().zip(&*found).filter(|(_, found)| found.is_none());
-    let open: HashSet<&str> = open.map(|(asked, _)| asked.reference_id.as_str()).collect();
-    for (asked, found) in asked.iter().zip(found) {
-        if open.contains(asked.reference_id.as_str()) {
-            *found = None;
-        }
-    }
-}
-
-fn remembered(link: &Link, asked: &Standard) -> Resolution {
-    let evidence = if asked.evidence().is_some() { Evidence::Number } else { Evidence::Reference };
-    let remarks = load::remarks(&link.remarks).map(remark::quality).chain(remark::on_number(asked)).collect();
-    Resolution { key: link.key.clone(), evidence, created: false, remarks }
+fn resolution(batch: &Batch<'_>, asked: &Standard, decision: Decision<'_>) -> Resolution {
+    let Decision { person, evidence, created, remarks, .. } = decision;
+    let remarks = remarks.into_iter().map(remark::quality).chain(remark::on_number(asked)).collect();
+    Resolution { key: batch.person(person).key.clone(), evidence, created, remarks }
 }

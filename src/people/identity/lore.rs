@@ -15,9 +15,9 @@ use super::{
 };
 use base::{envelope::PersonKey, error::Fault};
 
-/// Statements kept ready for comparison: about 100 MB when full. A statement never changes, so that an entry is good
-/// whatever other routers do.
-const CACHE: u64 = 100_000;
+/// Statements of the last batches, kept ready for comparison: about 10 MB when full. A statement never changes, so that an entry is
+/// good whatever other routers do.
+const CACHE: u64 = 8_000;
 /// The purpose under which numbers are sealed.
 pub(super) const NUMBER: &str = "number";
 /// The purpose under which statements are sealed.
@@ -26,7 +26,7 @@ pub(super) const SAID: &str = "said";
 /// A statement in the form in which it is compared.
 pub(super) struct Statement {
     pub(super) id: String,
-    pub(super) said: Said,
+    pub(super) said: Arc<Said>,
     /// What is compared. It may move to another person as long as it gives no number that could be found again.
     pub(super) record: Arc<Record>,
     /// Blocking keys.
@@ -76,48 +76,43 @@ impl Lore {
 
     /// What a query says.
     pub(super) fn of(&self, asked: &Standard) -> Arc<Statement> {
-        self.read.get_with_by_ref(asked.said_id.as_str(), || Arc::new(self.make(&asked.said_id, asked.said.clone())))
+        self.statement(&asked.said_id, &asked.said)
     }
 
     /// What a record says that goes on speaking.
-    pub(super) fn followed_by(&self, before: &Statement, asked: &Standard) -> Arc<Statement> {
-        let said = before.said.followed_by(&asked.said);
-        let id = said.id(&self.keys);
-        self.read.get_with_by_ref(id.as_str(), || Arc::new(self.make(&id, said)))
+    pub(super) fn followed_by(&self, before: &Said, asked: &Standard) -> Arc<Statement> {
+        let said = before.followed_by(&asked.said);
+        self.statement(&said.id(&self.keys), &Arc::new(said))
     }
 
-    /// A statement of the store.
-    pub(super) fn open(&self, id: &str, sealed: &str) -> Result<Arc<Statement>, store::Error> {
-        if let Some(known) = self.read.get(id) {
-            return Ok(known);
-        }
-        let made = Arc::new(self.unseal(id, sealed)?);
-        self.read.insert(id.to_owned(), Arc::clone(&made));
-        Ok(made)
+    /// What is said under this id.
+    pub(super) fn statement(&self, id: &str, said: &Arc<Said>) -> Arc<Statement> {
+        self.read.get_with_by_ref(id, || Arc::new(self.make(id, Arc::clone(said))))
     }
 
-    /// The blocking keys of a statement of the store, which nobody asks for a second time.
+    /// A statement of the store. It is kept with its person, if at all.
+    pub(super) fn open(&self, id: &str, sealed: &str) -> Result<Statement, store::Error> {
+        Ok(self.make(id, Arc::new(self.unseal(sealed)?)))
+    }
+
+    /// The blocking keys of a statement of the store, and no more: a start reads all of them.
     pub(super) fn blocking_keys(&self, sealed: &str) -> Result<Vec<u64>, store::Error> {
-        self.unseal("", sealed).map(|statement| statement.keys)
+        Ok(self.keys_of(&self.record_of(&self.unseal(sealed)?)))
     }
 
-    fn unseal(&self, id: &str, sealed: &str) -> Result<Statement, store::Error> {
+    /// The words of a statement of the store: enough to see whether a record says anything new.
+    pub(super) fn unseal(&self, sealed: &str) -> Result<Said, store::Error> {
         let plain = self.keys.open(SAID, sealed)?;
         // The parser's text could quote the statement.
-        let said = serde_json::from_str(&plain)
-            .map_err(|_| store::Error::Failed("a statement of the person index is damaged".to_owned()))?;
-        Ok(self.make(id, said))
+        serde_json::from_str(&plain).map_err(|_| store::Error::Failed("a statement of the person index is damaged".to_owned()))
     }
 
     /// A number that a person holds and no record gives any more, or none as well as it was given. An old one stays one: its check
     /// digit was computed.
     pub(super) fn held(&self, hash: &str, sealed: &str, is_old: bool) -> Result<Arc<Statement>, store::Error> {
         let id = format!("number:{is_old}:{hash}");
-        if let Some(known) = self.read.get(&id) {
-            return Ok(known);
-        }
         let number = Some(self.keys.open(NUMBER, sealed)?);
-        let mut made = self.make(&id, Said { number, ..Said::default() });
+        let mut made = self.make(&id, Arc::new(Said { number, ..Said::default() }));
         if is_old {
             if let Some(Some(Value::Number(number))) = self.number.map(|place| &mut Arc::make_mut(&mut made.record).values[place])
             {
@@ -125,18 +120,28 @@ impl Lore {
             }
             made.number.iter_mut().for_each(|number| number.class = Class::Old);
         }
-        let made = Arc::new(made);
-        self.read.insert(id, Arc::clone(&made));
-        Ok(made)
+        Ok(Arc::new(made))
     }
 
     pub(super) fn seal(&self, said: &Said) -> Result<String, store::Error> {
         self.keys.seal(SAID, &serde_json::to_string(said).unwrap_or_default())
     }
 
-    fn make(&self, id: &str, said: Said) -> Statement {
+    fn record_of(&self, said: &Said) -> Record {
         let texts: Vec<Option<String>> = self.rules.fields.iter().map(|field| said.get(&field.name).map(str::to_owned)).collect();
-        let mut record = Record::of(&self.rules, &texts);
+        Record::of(&self.rules, &texts)
+    }
+
+    fn keys_of(&self, record: &Record) -> Vec<u64> {
+        let mut found = Vec::new();
+        keys::keys(&self.rules.keys, record, &mut found);
+        found.sort_unstable();
+        found.dedup();
+        found
+    }
+
+    fn make(&self, id: &str, said: Arc<Said>) -> Statement {
+        let mut record = self.record_of(&said);
         let number = self.number.and_then(|place| match &record.values[place] {
             Some(Value::Number(number)) if number.class.is_evidence() => {
                 let text = number.text().to_owned();
@@ -147,15 +152,11 @@ impl Lore {
         if number.is_none() {
             record.id = movable(id);
         }
-        let mut found = Vec::new();
-        keys::keys(&self.rules.keys, &record, &mut found);
-        found.sort_unstable();
-        found.dedup();
         let name = self.counted.and_then(|place| record.values[place].as_ref()).map(Value::term);
         Statement {
             id: id.to_owned(),
             name: name.map(|term| (term, self.stored("name", term))),
-            keys: found,
+            keys: self.keys_of(&record),
             number,
             record: Arc::new(record),
             said,
@@ -207,7 +208,7 @@ mod tests {
         let said = Said { name: Some("王喆".to_owned()), ..Said::default() };
         let sealed = lore.seal(&said).unwrap();
         assert!(!sealed.contains("王喆"));
-        assert!(lore.open("x", &sealed).unwrap().said == said);
+        assert!(*lore.open("x", &sealed).unwrap().said == said);
         assert!(lore.open("y", "AAAA").is_err());
     }
 }

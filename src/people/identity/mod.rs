@@ -22,6 +22,7 @@
 
 mod batch;
 mod cache;
+mod files;
 mod find;
 mod golden;
 pub mod hand;
@@ -30,6 +31,7 @@ pub mod household;
 pub mod index;
 mod intent;
 pub mod keys;
+mod known;
 pub mod link;
 mod load;
 mod lore;
@@ -106,6 +108,13 @@ pub trait PersonIndex: Send + Sync {
     /// # Errors
     /// The store failed, or lost races too often; nothing was kept, and the same batch may be tried again.
     async fn resolve(&self, batch: &[PersonQuery]) -> Result<Vec<Resolution>, store::Error>;
+
+    /// The same for records that were resolved before: whose they are today. What they say is not taken for news, and a process
+    /// that does nothing else needs no hot index.
+    ///
+    /// # Errors
+    /// As [`PersonIndex::resolve`].
+    async fn recall(&self, batch: &[PersonQuery]) -> Result<Vec<Resolution>, store::Error>;
 
     /// Files who lives with whom; answers the key of each family's household.
     ///

@@ -60,9 +60,9 @@ pub struct Person {
 }
 
 const RECORDS: &str = "SELECT s.reference_id, s.system, s.reference, s.first_key, s.evidence, s.event_id, s.linked_at, s.remarks, \
-     t.said_id, t.sealed FROM source_record s LEFT JOIN statement t ON t.said_id = s.said_id WHERE s.person_key = $1 \
+     t.sealed FROM source_record s LEFT JOIN statement t ON t.said_id = s.said_id WHERE s.person_key = $1 \
      ORDER BY s.linked_at, s.reference_id";
-const HISTORY: &str = "SELECT h.reference_id, h.at, t.said_id, t.sealed FROM source_record s JOIN said h ON h.reference_id = s.reference_id \
+const HISTORY: &str = "SELECT h.reference_id, h.at, t.sealed FROM source_record s JOIN said h ON h.reference_id = s.reference_id \
      JOIN statement t ON t.said_id = h.said_id WHERE s.person_key = $1 ORDER BY h.at, h.said_id";
 
 impl StoreIndex {
@@ -113,13 +113,13 @@ impl StoreIndex {
     pub async fn records(&self, key: &PersonKey) -> Result<Vec<Filed>, Error> {
         let mut history: BTreeMap<String, Vec<(i64, Said)>> = BTreeMap::new();
         for row in self.store.read(HISTORY, &[key.as_str().into()]).await? {
-            let said = self.lore.open(&row.text(2), &row.text(3))?.said.clone();
+            let said = self.lore.unseal(&row.text(2))?;
             history.entry(row.text(0)).or_default().push((row.int(1), said));
         }
         let mut records = Vec::new();
         for row in self.store.read(RECORDS, &[key.as_str().into()]).await? {
-            let said = match row.optional_text(9) {
-                Some(sealed) => self.lore.open(&row.text(8), &sealed)?.said.clone(),
+            let said = match row.optional_text(8) {
+                Some(sealed) => self.lore.unseal(&sealed)?,
                 None => Said::default(),
             };
             let mut filed = Filed::word(row.text(0), row.text(1), row.text(2), said);

@@ -1,10 +1,18 @@
-//! The hot index made from the store when the hub starts, and brought up to date before each decision.
+//! The hot index made from the store when a router starts, and brought up to date before each decision.
+
+use std::sync::atomic::Ordering;
+
+use tokio::sync::MutexGuard;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::{
     StoreIndex,
     hot::{Hot, place},
     load,
     lore::Lore,
+    number::Class,
+    standard::Standard,
+    write,
 };
 use store::{Arg, Error, Row, Store, Tx};
 
@@ -19,8 +27,10 @@ const STATEMENTS: &str = "SELECT s.reference_id, t.sealed, p.seq FROM source_rec
 /// What turned out to be somebody else's, by whose it was.
 const MOVED: &str = "SELECT m.said_id || m.person_key, t.sealed, p.seq FROM statement_moved m JOIN statement t ON t.said_id = m.said_id \
      JOIN person p ON p.person_key = m.person_key WHERE m.said_id || m.person_key > $1 ORDER BY 1 LIMIT $2";
-const NUMBERS: &str = "SELECT i.number_hash, p.seq FROM person_identifier i JOIN person p ON p.person_key = i.person_key \
-     WHERE i.active = 1 AND i.number_hash > $1 ORDER BY i.number_hash LIMIT $2";
+const NUMBERS: &str = "SELECT i.number_hash, p.seq, i.class FROM person_identifier i \
+     JOIN person p ON p.person_key = i.person_key WHERE i.active = 1 AND i.number_hash > $1 ORDER BY i.number_hash LIMIT $2";
+const HOLDERS: &str = "SELECT i.number_hash, p.seq FROM {rows} CROSS JOIN person_identifier i CROSS JOIN person p \
+     WHERE i.number_hash = value ->> 0 AND i.active = 1 AND p.person_key = i.person_key";
 const REDIRECTS: &str = "SELECT r.old_key, o.seq, n.seq FROM person_redirect r JOIN person o ON o.person_key = r.old_key \
      JOIN person n ON n.person_key = r.new_key WHERE r.old_key > $1 ORDER BY r.old_key LIMIT $2";
 const NAMES: &str =
@@ -30,12 +40,14 @@ const FIRST_NAME: &str = "-9223372036854775808";
 const APART: &str = "SELECT o.seq, t.seq FROM cannot_link l JOIN person o ON o.person_key = l.one_key \
      JOIN person t ON t.person_key = l.other_key WHERE l.lifted_at = 0";
 
-/// What others have changed after a turn: persons, and to whom they lead if they are retired; counts of names.
+/// Decisions of others that are taken over at once.
+const TURNS: i64 = 32;
+/// What others have changed between two turns: persons, and to whom they lead if they are retired; counts of names.
 const CHANGED: &str = "SELECT p.seq, n.seq FROM person p LEFT JOIN person_redirect r ON r.old_key = p.person_key \
-     LEFT JOIN person n ON n.person_key = r.new_key WHERE p.turn > $1 ORDER BY p.seq";
+     LEFT JOIN person n ON n.person_key = r.new_key WHERE p.turn > $1 AND p.turn <= $2 ORDER BY p.seq";
 const CHANGED_MOVED: &str = "SELECT m.said_id, t.sealed, p.seq FROM statement_moved m JOIN statement t ON t.said_id = m.said_id \
-     JOIN person p ON p.person_key = m.person_key WHERE m.turn > $1";
-const CHANGED_NAMES: &str = "SELECT hash, records FROM name_count WHERE turn > $1";
+     JOIN person p ON p.person_key = m.person_key WHERE m.turn > $1 AND m.turn <= $2";
+const CHANGED_NAMES: &str = "SELECT hash, records FROM name_count WHERE turn > $1 AND turn <= $2";
 
 impl StoreIndex {
     /// Makes the hot index from the store. Call it before the first use, or the first batch waits for it; `tell` hears how
@@ -44,15 +56,50 @@ impl StoreIndex {
     /// # Errors
     /// The keys are others, or the store failed.
     pub async fn prepare(&self, tell: &(dyn Fn(u64, u64) + Send + Sync)) -> Result<(), Error> {
-        self.check_keys().await?;
-        let mut hot = self.hot.lock().await;
-        if hot.turn.is_none() {
-            *hot = build(&self.store, &self.lore, tell).await?;
+        self.keys_checked.get_or_try_init(|| self.check_keys()).await?;
+        self.is_preparing.store(true, Ordering::Relaxed);
+        drop(self.built(tell).await?);
+        self.keep_up().await?;
+        self.is_preparing.store(false, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Takes over what others have decided, and lets nobody wait for it. Or a router that stood by would have the work of days to
+    /// read at its first decision.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn keep_up(&self) -> Result<(), Error> {
+        let Ok(mut hot) = self.hot.try_lock() else { return Ok(()) };
+        let turn = self.store.read(write::TURN, &[]).await?.first().map_or(0, |row| row.int(0));
+        if hot.turn.is_some_and(|known| known < turn) {
+            catch_up(&mut self.store.begin().await?, &self.lore, &mut hot, turn).await?;
+            self.bytes.store(hot.bytes(), Ordering::Relaxed);
         }
         Ok(())
     }
 
-    /// Bytes of the hot index for each person, about, without what is kept of the persons who were needed last.
+    /// The hot index, for the caller alone.
+    pub(super) async fn built(&self, tell: &(dyn Fn(u64, u64) + Send + Sync)) -> Result<MutexGuard<'_, Hot>, Error> {
+        let mut hot = self.hot.lock().await;
+        if hot.turn.is_none() {
+            *hot = build(&self.store, &self.lore, tell).await?;
+            self.bytes.store(hot.bytes(), Ordering::Relaxed);
+        }
+        Ok(hot)
+    }
+
+    /// Whether [`Self::prepare`] was called and has not come through yet.
+    pub fn is_preparing(&self) -> bool {
+        self.is_preparing.load(Ordering::Relaxed)
+    }
+
+    /// Bytes of the hot index, about, without what is kept of the persons who were needed last. Waits for no decision.
+    pub fn bytes(&self) -> usize {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    /// The same for each person.
     pub async fn bytes_per_person(&self) -> usize {
         let hot = self.hot.lock().await;
         hot.bytes() / usize::try_from(hot.last).unwrap_or_default().max(1)
@@ -60,7 +107,7 @@ impl StoreIndex {
 }
 
 /// Reads everything. Nobody waits: what others change meanwhile is found by its turn.
-pub(super) async fn build(store: &Store, lore: &Lore, tell: &(dyn Fn(u64, u64) + Send + Sync)) -> Result<Hot, Error> {
+async fn build(store: &Store, lore: &Lore, tell: &(dyn Fn(u64, u64) + Send + Sync)) -> Result<Hot, Error> {
     let mut hot = Hot::new(&lore.rules);
     let rows = store.read(TURN, &[]).await?;
     let (turn, all, last) = rows.first().map_or((0, 0, 0), |row| (row.int(0), row.int(1).unsigned_abs(), row.int(2)));
@@ -82,7 +129,8 @@ pub(super) async fn build(store: &Store, lore: &Lore, tell: &(dyn Fn(u64, u64) +
         })
     })
     .await?;
-    pages(store, NUMBERS, "", |rows| each(rows, |row| hot.hold(&row.text(0), place(row.int(1))))).await?;
+    let is_strong = |row: &Row| row.text(2) == Class::Strong.as_str();
+    pages(store, NUMBERS, "", |rows| each(rows, |row| hot.hold(&row.text(0), place(row.int(1)), is_strong(row)))).await?;
     pages(store, REDIRECTS, "", |rows| each(rows, |row| hot.redirect(place(row.int(1)), place(row.int(2))))).await?;
     pages(store, NAMES, FIRST_NAME, |rows| {
         hot.names.extend(rows.iter().map(|row| (row.int(2), count(row))));
@@ -94,43 +142,74 @@ pub(super) async fn build(store: &Store, lore: &Lore, tell: &(dyn Fn(u64, u64) +
     Ok(hot)
 }
 
+/// No more of it than who holds the numbers of some queries, and whom humans have told apart.
+pub(super) async fn of_holders(tx: &mut Tx, lore: &Lore, asked: &[&Standard]) -> Result<Hot, Error> {
+    let mut hot = Hot::new(&lore.rules);
+    let numbers = Arg::rows(asked.iter().filter_map(|asked| Some([&asked.evidence()?.hash])))?;
+    for row in tx.read(HOLDERS, &[numbers]).await? {
+        hot.hold(&row.text(0), place(row.int(1)), false);
+    }
+    hot.apart = apart(&tx.read(APART, &[]).await?);
+    Ok(hot)
+}
+
 fn each(rows: &[Row], act: impl FnMut(&Row)) -> Result<(), Error> {
     rows.iter().for_each(act);
     Ok(())
 }
 
-/// All rows of a statement that pages by its first column.
-async fn pages(store: &Store, sql: &str, first: &str, mut act: impl FnMut(&[Row]) -> Result<(), Error>) -> Result<(), Error> {
-    let mut after = first.to_owned();
+/// All rows of a statement that pages by its first column. The database looks for a page while the one before is worked on.
+async fn pages(
+    store: &Store,
+    sql: &'static str,
+    first: &str,
+    mut act: impl FnMut(&[Row]) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let ask = |after: String| {
+        let store = store.clone();
+        AbortOnDropHandle::new(tokio::spawn(async move { store.read(sql, &[Arg::Text(after), Arg::Int(PAGE)]).await }))
+    };
+    let mut page = ask(first.to_owned());
     loop {
-        let rows = store.read(sql, &[Arg::Text(after), Arg::Int(PAGE)]).await?;
+        let rows = page.await.map_err(|_| Error::Failed("a page of the person index was not read".to_owned()))??;
         let Some(last) = rows.last() else { return Ok(()) };
-        after = last.text(0);
+        page = ask(last.text(0));
+        // A task that was just made runs on this thread alone, and not before this one lets it.
+        tokio::task::yield_now().await;
         act(&rows)?;
     }
 }
 
-/// Takes over what others have decided, up to `turn`. Whoever calls it holds the turn.
+/// Takes over what others have decided, up to `turn`. Who was changed once more since then is found by that later turn.
 pub(super) async fn catch_up(tx: &mut Tx, lore: &Lore, hot: &mut Hot, turn: i64) -> Result<(), Error> {
-    let Some(known) = hot.turn.filter(|known| *known != turn) else { return Ok(()) };
+    let Some(mut known) = hot.turn.filter(|known| *known != turn) else { return Ok(()) };
+    while known < turn {
+        let next = turn.min(known + TURNS);
+        take_over(tx, lore, hot, &[Arg::Int(known), Arg::Int(next)]).await?;
+        known = next;
+    }
+    hot.apart = apart(&tx.read(APART, &[]).await?);
+    hot.turn = Some(turn);
+    Ok(())
+}
+
+async fn take_over(tx: &mut Tx, lore: &Lore, hot: &mut Hot, turns: &[Arg]) -> Result<(), Error> {
     let mut active = Vec::new();
-    for row in tx.read(CHANGED, &[Arg::Int(known)]).await? {
+    for row in tx.read(CHANGED, turns).await? {
         match row.int(1) {
             0 => active.push(place(row.int(0))),
             new => hot.redirect(place(row.int(0)), place(new)),
         }
     }
-    for seat in load::read(tx, lore, &active).await? {
-        hot.learn(&seat);
+    for page in active.chunks(load::PAGE) {
+        load::read(tx, lore, page).await?.iter().for_each(|seat| hot.learn(seat));
     }
-    for row in tx.read(CHANGED_MOVED, &[Arg::Int(known)]).await? {
+    for row in tx.read(CHANGED_MOVED, turns).await? {
         hot.put(&lore.blocking_keys(&row.text(1))?, place(row.int(2)));
     }
-    for row in tx.read(CHANGED_NAMES, &[Arg::Int(known)]).await? {
+    for row in tx.read(CHANGED_NAMES, turns).await? {
         hot.names.insert(row.int(0), count(&row));
     }
-    hot.apart = apart(&tx.read(APART, &[]).await?);
-    hot.turn = Some(turn);
     Ok(())
 }
 

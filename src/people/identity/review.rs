@@ -203,13 +203,13 @@ impl StoreIndex {
 
     /// The word of the record that contradicts its own person.
     async fn word(&self, item: &Item) -> Result<Vec<Filed>, Error> {
-        let sql = "SELECT t.said_id, t.sealed, s.system, s.reference FROM statement t, source_record s \
+        let sql = "SELECT t.sealed, s.system, s.reference FROM statement t, source_record s \
              WHERE t.said_id = $1 AND s.reference_id = $2";
         let rows = self.store.read(sql, &[item.said_id.as_str().into(), item.reference_id.as_str().into()]).await?;
         let mut words = Vec::new();
         for row in rows {
-            let said = self.lore.open(&row.text(0), &row.text(1))?.said.clone();
-            words.push(Filed::word(item.reference_id.clone(), row.text(2), row.text(3), said));
+            let said = self.lore.unseal(&row.text(0))?;
+            words.push(Filed::word(item.reference_id.clone(), row.text(1), row.text(2), said));
         }
         Ok(words)
     }

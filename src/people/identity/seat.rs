@@ -77,6 +77,17 @@ impl Seat {
         self.heard.iter().any(|heard| !heard.doubted && heard.statement.number.as_ref().is_some_and(is_it))
     }
 
+    /// Whether a record of the person, or the index alone, gives this as a strong number of a resident.
+    pub(super) fn gives_strong(&self, hash: &str) -> bool {
+        let said = self.heard.iter().filter(|heard| !heard.doubted).map(|heard| &heard.statement).chain(&self.kept);
+        said.filter_map(|statement| statement.number.as_ref()).any(|number| number.class == Class::Strong && number.hash == hash)
+    }
+
+    /// Whether a record of the person is believed that gives this very name.
+    pub(super) fn is_called(&self, term: u64) -> bool {
+        self.heard.iter().any(|heard| !heard.doubted && heard.statement.name.is_some_and(|(name, _)| name == term))
+    }
+
     /// Its records' words, for the golden record.
     pub(super) fn voices<'s>(&'s self) -> Vec<Voice<'s>> {
         let voice = |heard: &'s Heard| {

@@ -1,5 +1,7 @@
 //! A query in standard form.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -96,7 +98,7 @@ pub struct Standard {
     pub named_id: String,
     /// Any number that was given, of whatever class.
     pub number: Option<Number>,
-    pub said: Said,
+    pub said: Arc<Said>,
     /// Keyed hash of what is said.
     pub said_id: String,
     pub event: EventId,
@@ -133,7 +135,7 @@ impl Standard {
         };
         let said_id = said.id(keys);
         let (system, event) = (query.system.clone(), query.event.clone());
-        Self { system, reference, reference_id, has_reference, named_id, number, said, said_id, event }
+        Self { system, reference, reference_id, has_reference, named_id, number, said: Arc::new(said), said_id, event }
     }
 
     /// Under what it may be on file: its reference, and reference and name.

@@ -19,7 +19,7 @@ use store::{Arg, Backend, Error, Tx};
 /// Whoever may make or change persons does so alone until the transaction ends.
 const HOLD: &str = "SELECT turn FROM identity_turn WHERE name = 'index' FOR UPDATE";
 /// SQLite has one writer, and this transaction is it.
-const TURN: &str = "SELECT turn FROM identity_turn WHERE name = 'index'";
+pub(super) const TURN: &str = "SELECT turn FROM identity_turn WHERE name = 'index'";
 const NEXT_TURN: &str = "UPDATE identity_turn SET turn = turn + 1 WHERE name = 'index'";
 const HOLD_HOUSEHOLDS: &str = "UPDATE identity_turn SET turn = turn + 1 WHERE name = 'households'";
 const ADD_PERSONS: &str = "INSERT INTO person (person_key, state, profile, version, created_at, seq, turn) \

@@ -68,7 +68,7 @@ impl Router {
     pub async fn with_persons(&self, events: Vec<Event>) -> Result<Vec<(Event, Vec<String>)>, store::Error> {
         let nothing = bytes::Bytes::new();
         let mut items: Vec<Item> = events.into_iter().map(|event| Item::new(event, &nothing, Fate::Open)).collect();
-        reconcile::reconcile(&mut items, &self.registry, self.index.as_ref(), &self.hash).await?;
+        reconcile::reconcile((&mut items, reconcile::Records::Known), &self.registry, self.index.as_ref(), &self.hash).await?;
         Ok(items.into_iter().map(|item| (item.event, item.persons)).collect())
     }
 }

@@ -11,9 +11,17 @@ use base::{
 use people::identity::{Family, PersonIndex, PersonQuery};
 use store::Error;
 
+/// What records are to the person index.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Records {
+    News,
+    /// They have come through before.
+    Known,
+}
+
 /// Fills the person keys into all records that are still open. Keys are committed when this returns.
 pub(crate) async fn reconcile(
-    items: &mut [Item],
+    (items, records): (&mut [Item], Records),
     registry: &SchemaRegistry,
     index: &dyn PersonIndex,
     hash: &KeyedHash,
@@ -30,7 +38,10 @@ pub(crate) async fn reconcile(
     if queries.is_empty() {
         return Ok(());
     }
-    let answers = index.resolve(&queries).await?;
+    let answers = match records {
+        Records::News => index.resolve(&queries).await?,
+        Records::Known => index.recall(&queries).await?,
+    };
     for ((number, slot, pointer), answer) in places.into_iter().zip(answers) {
         let item = &mut items[number];
         item.event.data.quality.extend(answer.remarks.into_iter().map(|remark| placed(remark, slot, &pointer)));

@@ -42,6 +42,11 @@ async fn ready(State(hub): State<Arc<Hub>>) -> (StatusCode, String) {
         }
         text.push_str(&format!("{name}: {}\n", answer.err().unwrap_or("ready")));
     }
+    // Or an upgrade would end the routers that work before this one does.
+    if hub.index.is_preparing() {
+        status = StatusCode::SERVICE_UNAVAILABLE;
+        text.push_str("persons: the index is being read\n");
+    }
     (status, text)
 }
 

@@ -78,7 +78,7 @@ impl StoreIndex {
             let Some(person) = persons.iter().position(|known| known.as_str() == key) else { continue };
             seats[person].seq = row.int(1);
             let Some(sealed) = row.optional_text(8) else { continue };
-            let statement = self.lore.open(&row.text(7), &sealed)?;
+            let statement = self.lore.open(&row.text(7), &sealed)?.into();
             let heard = Heard { statement, system: row.text(3).into(), at: row.int(4), doubted: false };
             let claim = heard.statement.number.clone().map(|number| Claim { number, event: row.text(6) });
             filed.push(Filed { person, reference: row.text(2), remarks: row.text(5), claim });

@@ -97,7 +97,7 @@ const ABOUT: &str = "(SELECT i.id FROM identity_event i WHERE i.person_key IN (S
 const BY_HAND: &str = "e.undone = '' AND e.undoes = '' AND (e.id LIKE 'split:%' OR e.kind = 'person.merged' \
      AND EXISTS (SELECT 1 FROM person_redirect r WHERE r.old_key = e.other_key AND r.reason = 'hand'))";
 /// The last column says whether the merge ($2) moved the record.
-const RECORDS: &str = "SELECT s.reference_id, s.system || '/' || s.reference, s.first_key, s.linked_at, t.said_id, t.sealed, \
+const RECORDS: &str = "SELECT s.reference_id, s.system || '/' || s.reference, s.first_key, s.linked_at, t.sealed, \
      (SELECT COUNT(*) FROM identity_moved m WHERE m.change = $2 AND m.kind = 'record' AND m.id = s.reference_id) \
      FROM source_record s LEFT JOIN statement t ON t.said_id = s.said_id WHERE s.person_key = $1 ORDER BY s.reference_id";
 
@@ -213,7 +213,7 @@ impl StoreIndex {
     async fn sides(&self, tx: &mut Tx, change: &Change, key: &PersonKey) -> Result<Parts, Error> {
         let found = tx.read(RECORDS, &[key.as_str().into(), change.id.as_str().into()]).await?;
         // Merges of before they were noted are known by the keys that their records had.
-        let noted = found.iter().any(|row| row.int(6) > 0);
+        let noted = found.iter().any(|row| row.int(5) > 0);
         let below = if noted { BTreeSet::new() } else { below(tx, change).await? };
         let sql = "SELECT old_key FROM person_redirect WHERE new_key = $1 AND at > $2";
         let joined = tx.read(sql, &[key.as_str().into(), change.at.into()]).await?;
@@ -221,11 +221,11 @@ impl StoreIndex {
         let (mut moved, mut stay, mut since) = (Vec::new(), Vec::new(), Vec::new());
         for row in &found {
             let filed = Filed { id: row.text(0), name: row.text(1), first_key: row.text(2) };
-            let said = match row.optional_text(5) {
-                Some(sealed) => self.lore.open(&row.text(4), &sealed)?.said.clone(),
+            let said = match row.optional_text(4) {
+                Some(sealed) => self.lore.unseal(&sealed)?,
                 None => Said::default(),
             };
-            let went = row.int(6) > 0 || below.contains(&filed.first_key);
+            let went = row.int(5) > 0 || below.contains(&filed.first_key);
             let came_since = row.int(3) > change.at || joined.contains(&filed.first_key);
             match (went, came_since) {
                 (true, _) => moved.push((filed, said)),

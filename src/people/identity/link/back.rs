@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use super::{
-    engine::{Choice, Engine, Verdict},
+    blocks::Near,
+    engine::{Choice, Engine, NEAR_ENOUGH, Verdict},
     people::{Person, PersonNo},
     profile::{Profile, Rest},
     record::Record,
@@ -76,8 +77,9 @@ impl Engine {
         let mut strays = Vec::new();
         self.misfits(self.root(person), &mut strays);
         for place in 0..self.near.ranked.len().min(most) {
-            let (person, other) = (self.root(person), self.root(self.near.ranked[place].person));
-            if person != other {
+            let Near { shared, person: other, .. } = self.near.ranked[place];
+            let (person, other) = (self.root(person), self.root(other));
+            if person != other && (shared >= NEAR_ENOUGH || !self.people.have_two_numbers(person, other)) {
                 self.strays(person, other, &mut strays);
                 self.strays(other, person, &mut strays);
             }

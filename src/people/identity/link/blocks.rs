@@ -18,6 +18,8 @@ pub struct Blocks {
     /// Most keys have one person or two, who need no list.
     entries: Table,
     lists: Vec<SmallVec<[u32; 4]>>,
+    /// Persons in lists, but for the first two of each.
+    listed: usize,
     most: usize,
     /// How often a person was left out because a key was full.
     pub overflow: u64,
@@ -60,6 +62,7 @@ impl Blocks {
         if list.contains(&person) {
         } else if list.len() < self.most {
             list.push(person);
+            self.listed += 1;
         } else {
             self.overflow += 1;
             // Whatever the order in which they came, the same ones stay.
@@ -111,9 +114,8 @@ impl Blocks {
 
     /// Bytes of the tables, about.
     pub fn bytes(&self) -> usize {
-        let heap = |list: &SmallVec<[u32; 4]>| if list.spilled() { list.capacity() * 4 } else { 0 };
-        let lists: usize = self.lists.iter().map(|list| size_of_val(list) + heap(list)).sum();
-        lists + self.entries.bytes()
+        // A long list has room for half as many again.
+        size_of_val(self.lists.as_slice()) + self.listed * 6 + self.entries.bytes()
     }
 
     /// The persons under each key that has two and more.

@@ -16,7 +16,7 @@ use super::{
 
 /// Persons with another strong number are compared when they share so many keys: who has two numbers may have two birthdays by them,
 /// and then name, home and telephone are left.
-const NEAR_ENOUGH: u32 = 3;
+pub const NEAR_ENOUGH: u32 = 3;
 
 /// Why a human is asked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]

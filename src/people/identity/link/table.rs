@@ -1,76 +1,94 @@
-//! Persons by key: a hash table of which every look-up reads one place in memory.
+//! Persons by key: a hash table of which every look-up reads one place in memory, and which grows a little at a time.
+//!
+//! A province has tens of millions of keys. A table that doubles would need its room three times over for a moment, so this one is in
+//! parts that grow by themselves; and of a key it keeps 38 bits. Keys only bring up who is compared: the few that share these bits
+//! bring up somebody more.
 
 /// Stands for nobody.
 pub const NOBODY: u32 = u32::MAX;
-/// Slots of the smallest table.
-const LEAST: usize = 16;
+/// Parts of a table.
+const PARTS: usize = 64;
+/// Slots of the smallest part.
+const LEAST: usize = 8;
 
-/// A key and what belongs to it; free while nobody does.
+/// The low half of a key, and what belongs to it; free while nobody does.
 #[derive(Debug, Clone, Copy)]
 struct Slot {
-    key: u64,
+    low: u32,
     entry: [u32; 2],
 }
 
-const FREE: Slot = Slot { key: 0, entry: [NOBODY; 2] };
+const FREE: Slot = Slot { low: 0, entry: [NOBODY; 2] };
 
 /// Two persons, or whatever fits into their place, for each key. Keys are hashes already.
 #[derive(Debug)]
-pub struct Table {
-    /// As many as a power of two, a quarter of them free at least.
+pub struct Table([Part; PARTS]);
+
+#[derive(Debug)]
+struct Part {
+    /// A quarter of them is free at least.
     slots: Vec<Slot>,
     filled: usize,
 }
 
 impl Default for Table {
     fn default() -> Self {
-        Self { slots: vec![FREE; LEAST], filled: 0 }
+        Self(std::array::from_fn(|_| Part { slots: vec![FREE; LEAST], filled: 0 }))
     }
 }
 
 impl Table {
     /// What belongs to a key: nobody twice, if it was never seen.
     pub fn get(&self, key: u64) -> &[u32; 2] {
-        &self.slots[self.place(key)].entry
+        let (part, low) = split(key);
+        let part = &self.0[part];
+        &part.slots[part.place(low)].entry
     }
 
     /// The same, to be changed. Whoever was nobody must be somebody afterwards.
     pub fn entry(&mut self, key: u64) -> &mut [u32; 2] {
-        let mut place = self.place(key);
-        if self.slots[place].entry[0] == NOBODY {
-            self.filled += 1;
-            if self.filled * 4 > self.slots.len() * 3 {
-                self.grow();
-                place = self.place(key);
+        let (part, low) = split(key);
+        let part = &mut self.0[part];
+        let mut place = part.place(low);
+        if part.slots[place].entry[0] == NOBODY {
+            part.filled += 1;
+            if part.filled * 4 > part.slots.len() * 3 {
+                part.grow();
+                place = part.place(low);
             }
-            self.slots[place].key = key;
+            part.slots[place].low = low;
         }
-        &mut self.slots[place].entry
+        &mut part.slots[place].entry
     }
 
     /// All entries, in no order.
     pub fn entries(&self) -> impl Iterator<Item = &[u32; 2]> {
-        self.slots.iter().map(|slot| &slot.entry).filter(|entry| entry[0] != NOBODY)
+        self.0.iter().flat_map(|part| &part.slots).map(|slot| &slot.entry).filter(|entry| entry[0] != NOBODY)
     }
 
     pub fn bytes(&self) -> usize {
-        self.slots.len() * size_of::<Slot>()
+        self.0.iter().map(|part| size_of_val(part.slots.as_slice())).sum()
     }
+}
 
+fn split(key: u64) -> (usize, u32) {
+    ((key >> 32) as usize % PARTS, key as u32)
+}
+
+impl Part {
     /// Where a key is, or would be.
-    fn place(&self, key: u64) -> usize {
-        let last = self.slots.len() - 1;
-        let mut place = key as usize & last;
-        while self.slots[place].key != key && self.slots[place].entry[0] != NOBODY {
-            place = (place + 1) & last;
+    fn place(&self, low: u32) -> usize {
+        let mut place = ((u64::from(low) * self.slots.len() as u64) >> 32) as usize;
+        while self.slots[place].low != low && self.slots[place].entry[0] != NOBODY {
+            place = if place + 1 == self.slots.len() { 0 } else { place + 1 };
         }
         place
     }
 
     fn grow(&mut self) {
-        let more = vec![FREE; self.slots.len() * 2];
+        let more = vec![FREE; self.slots.len() + self.slots.len() / 3];
         for slot in std::mem::replace(&mut self.slots, more).into_iter().filter(|slot| slot.entry[0] != NOBODY) {
-            let place = self.place(slot.key);
+            let place = self.place(slot.low);
             self.slots[place] = slot;
         }
     }
@@ -100,11 +118,21 @@ mod tests {
     fn keys_that_ask_for_one_slot_stand_side_by_side() {
         let mut table = Table::default();
         // The key 0 is a key like any other, and the last slot is followed by the first.
-        let keys: Vec<u64> = (0..9).map(|high| high << 40).chain([15, 31, 47]).collect();
+        let keys: Vec<u64> = (0..9).chain((1..4).map(|below| (1 << 32) - below)).collect();
         for (key, person) in keys.iter().zip(0..) {
             *table.entry(*key) = [person, NOBODY];
         }
         assert!(keys.iter().zip(0..).all(|(key, person)| table.get(*key)[0] == person));
         assert_eq!(table.get(63)[0], NOBODY);
+    }
+
+    #[test]
+    fn a_key_takes_little_room_at_every_size() {
+        let mut table = Table::default();
+        for number in 1_u32..200_000 {
+            *table.entry(hash(&number)) = [number, NOBODY];
+            let each = table.bytes() / number as usize;
+            assert!(number < 5_000 || each <= 21, "{each} bytes each of {number}");
+        }
     }
 }

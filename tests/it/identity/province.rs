@@ -1,0 +1,99 @@
+//! What keeps the index cheap among millions: who is not read, and processes that never read all. A person whose statements are damaged
+//! shows whether anybody reads them.
+
+use people::identity::{Evidence, PersonIndex, PersonQuery, Resolution, StoreIndex};
+use store::Store;
+
+use super::{
+    Database, count,
+    linking::{HOME, said},
+    number, one, query, rules,
+};
+
+/// An index that knows under which keys everybody is found, and has nobody ready.
+async fn cold(database: &Database) -> StoreIndex {
+    let index = database.index().await;
+    index.prepare(&|_, _| {}).await.unwrap();
+    index
+}
+
+async fn damage(store: &Store, system: &str) {
+    let sql = "UPDATE statement SET sealed = 'damaged' WHERE said_id IN (SELECT said_id FROM source_record WHERE system = $1)";
+    assert!(store.write(sql, &[system.into()]).await.unwrap() > 0);
+}
+
+/// Among 200,000 persons two thirds of the time went into reading them.
+pub(super) async fn strangers_with_numbers_of_their_own_are_not_read(database: &Database) {
+    // One county and month of birth: they share a key.
+    let names = ["王秀英", "李桂兰", "赵德福", "孙玉梅"];
+    let strangers: Vec<PersonQuery> =
+        names.iter().zip(1..).map(|(name, day)| query("old", name, name, &number(day * 900))).collect();
+    database.index().await.resolve(&strangers).await.unwrap();
+    let index = cold(database).await;
+    damage(&database.open().await, "old").await;
+    assert!(one(&index, query("new", "1", "张国强", &number(9_000))).await.created);
+    assert_eq!(one(&index, query("newer", "1", "张国强", &number(9_000))).await.evidence, Evidence::Number);
+    let mistyped = format!("{}{}", &number(9_900)[..17], u8::from(number(9_900).ends_with('0')));
+    assert!(index.resolve(&[query("new", "2", "周建军", &mistyped)]).await.is_err(), "without a number it may be any of them");
+}
+
+pub(super) async fn a_brother_is_read_when_his_name_stands_beside_the_number(database: &Database) {
+    let (own, brothers) = (number(0), number(9_000));
+    let holder = said("a", "1", ["张国强", &own, "", "1", HOME, "14005802577"]);
+    let brother = said("a", "2", ["张国伟", &brothers, "", "1", "", "14005802577"]);
+    let both = database.index().await.resolve(&[holder, brother]).await.unwrap();
+    let mixed_up = one(&cold(database).await, said("b", "1", ["张国伟", &own, "", "1", "", "14005802577"])).await;
+    assert_ne!(mixed_up.key, both[0].key);
+    assert!(rules(&mixed_up).contains(&"number-held-by-other-name"), "{mixed_up:?}");
+}
+
+pub(super) async fn one_new_record_does_not_bring_in_the_persons_of_the_known(database: &Database) {
+    let known = query("pay", "1", "王秀英", &number(0));
+    let more = said("register", "1", ["王秀英", &number(0), "", "", HOME, ""]);
+    let first = database.index().await.resolve(&[known.clone(), more]).await.unwrap();
+    let index = cold(database).await;
+    damage(&database.open().await, "register").await;
+    let answers = index.resolve(&[known, query("pay", "2", "李桂兰", "")]).await.unwrap();
+    assert_eq!((&answers[0].key, answers[1].created), (&first[0].key, true));
+}
+
+/// A partner's question once made an older word of a record the latest, and every process held the whole index for it.
+pub(super) async fn known_records_are_recalled_without_the_hot_index(database: &Database) {
+    let queries = [
+        said("a", "1", ["张国强", &number(0), "", "", HOME, "14005802577"]),
+        said("a", "1", ["张国强", &number(0), "", "", HOME, "14009299299"]),
+        // Without a reference: only its number finds the person again.
+        query("b", "", "张国强", &number(0)),
+        query("a", "2", "李桂兰", ""),
+        query("a", "2", "李桂兰", &number(900)),
+        // The reference is one person's and the number another's.
+        query("a", "2", "王秀英", &number(0)),
+    ];
+    let keys = |answers: Vec<Resolution>| answers.into_iter().map(|answer| answer.key).collect::<Vec<_>>();
+    let first = keys(database.index().await.resolve(&queries).await.unwrap());
+    let (store, index) = (database.open().await, database.index().await);
+    let turn = async || store.read("SELECT turn FROM identity_turn WHERE name = 'index'", &[]).await.unwrap()[0].int(0);
+    let before = turn().await;
+    for (query, key) in queries.iter().zip(&first) {
+        assert_eq!(&keys(index.recall(std::slice::from_ref(query)).await.unwrap())[0], key);
+    }
+    assert_eq!((turn().await, index.bytes()), (before, 0));
+    let persons = count(&store, "person").await;
+    assert!(index.recall(&[query("c", "1", "赵德福", &number(1_800))]).await.unwrap()[0].created);
+    assert_eq!(count(&store, "person").await, persons + 1, "no key is given out that the store does not have");
+}
+
+/// It once read all that others had decided meanwhile into memory at its first decision, while they waited.
+pub(super) async fn a_router_that_stands_by_keeps_up(database: &Database) {
+    let (standing_by, working) = (cold(database).await, database.index().await);
+    let citizen = |system: &str, n: u32| query(system, &n.to_string(), "张国强", &number(n * 300));
+    let mut keys = Vec::new();
+    for n in 0..70 {
+        keys.push(one(&working, citizen("a", n)).await.key);
+    }
+    let before = standing_by.bytes();
+    standing_by.keep_up().await.unwrap();
+    assert!(standing_by.bytes() > before);
+    let again = standing_by.resolve(&(0..70).map(|n| citizen("b", n)).collect::<Vec<_>>()).await.unwrap();
+    assert_eq!(again.into_iter().map(|answer| answer.key).collect::<Vec<_>>(), keys);
+}
