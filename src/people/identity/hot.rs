@@ -19,9 +19,10 @@ use super::{
         PersonNo, Rules,
         blocks::{Blocks, Near, Ranking},
     },
-    lore::Statement,
+    lore::{Found, Statement},
     number::Class,
     seat::Seat,
+    sound::Sound,
 };
 
 /// Persons kept ready and their statements, together: about 35 MB when full.
@@ -34,8 +35,8 @@ pub(super) struct Hot {
     pub(super) blocks: Blocks,
     /// Who holds a number.
     holders: FxHashMap<[u8; 12], u32>,
-    /// By place: who is known to hold a strong number of a resident.
-    numbered: Vec<bool>,
+    /// By place.
+    briefs: Vec<Brief>,
     /// How many records bear a name; under 0 all of them.
     pub(super) names: FxHashMap<i64, u32>,
     /// Who turned out to be whom.
@@ -47,6 +48,14 @@ pub(super) struct Hot {
     pub(super) last: i64,
 }
 
+/// What is known of a person who may be cold.
+#[derive(Clone, Copy, Default)]
+struct Brief {
+    /// Holds a strong number of a resident.
+    is_numbered: bool,
+    sound: Sound,
+}
+
 impl Hot {
     pub(super) fn new(rules: &Rules) -> Self {
         let weight = |_: &u32, seat: &Arc<Seat>| u32::try_from(1 + seat.heard.len()).unwrap_or(u32::MAX);
@@ -54,7 +63,7 @@ impl Hot {
             turn: None,
             blocks: Blocks::new(rules.decide.block),
             holders: FxHashMap::default(),
-            numbered: Vec::new(),
+            briefs: Vec::new(),
             names: FxHashMap::default(),
             redirects: FxHashMap::default(),
             apart: Vec::new(),
@@ -82,17 +91,17 @@ impl Hot {
         self.holders.get(&shorter(hash)).map(|person| self.root(*person))
     }
 
-    /// Whether a person is known to hold a strong number of a resident.
-    pub(super) fn is_numbered(&self, person: u32) -> bool {
-        self.numbered.get(person as usize).is_some_and(|is| *is)
+    /// Whether a person is known to hold a strong number of a resident, and to be called otherwise.
+    pub(super) fn is_stranger(&self, person: u32, called: Sound) -> bool {
+        self.briefs.get(person as usize).is_some_and(|brief| brief.is_numbered && brief.sound.differs(called))
     }
 
-    fn set_numbered(&mut self, person: u32, is: bool) {
+    fn brief(&mut self, person: u32) -> &mut Brief {
         let place = person as usize;
-        if place >= self.numbered.len() {
-            self.numbered.resize(place + 1, false);
+        if place >= self.briefs.len() {
+            self.briefs.resize(place + 1, Brief::default());
         }
-        self.numbered[place] = is;
+        &mut self.briefs[place]
     }
 
     /// A person, if it is not cold.
@@ -110,7 +119,7 @@ impl Hot {
         self.redirects.remove(&person);
         self.file(person, seat.heard.iter().map(|heard| &*heard.statement));
         // A split may have taken the number away.
-        self.set_numbered(person, false);
+        self.brief(person).is_numbered = false;
         for number in &seat.numbers {
             self.hold(number, person, seat.gives_strong(number));
         }
@@ -120,18 +129,18 @@ impl Hot {
 
     /// Puts a person under the keys of statements.
     pub(super) fn file<'s>(&mut self, person: u32, statements: impl Iterator<Item = &'s Statement>) {
-        for key in statements.flat_map(|statement| &statement.keys) {
-            self.blocks.put(*key, person);
-        }
+        statements.for_each(|statement| self.put(&statement.found, person));
     }
 
-    pub(super) fn put(&mut self, keys: &[u64], person: u32) {
-        keys.iter().for_each(|key| self.blocks.put(*key, person));
+    pub(super) fn put(&mut self, found: &Found, person: u32) {
+        found.keys.iter().for_each(|key| self.blocks.put(*key, person));
+        let brief = self.brief(person);
+        brief.sound = brief.sound.and(found.sound);
     }
 
     pub(super) fn hold(&mut self, hash: &str, person: u32, is_strong: bool) {
         self.holders.insert(shorter(hash), person);
-        self.set_numbered(person, is_strong || self.is_numbered(person));
+        self.brief(person).is_numbered |= is_strong;
     }
 
     /// A person who turned out to be another.
@@ -187,7 +196,7 @@ impl Hot {
         // As in `Blocks::bytes`.
         let table = |entries: usize, size: usize| entries * (size + 1) * 3 / 2;
         let tables = table(self.holders.len() + self.names.len(), 16) + table(self.redirects.len(), 8);
-        self.blocks.bytes() + self.numbered.len() + tables
+        self.blocks.bytes() + size_of_val(self.briefs.as_slice()) + tables
     }
 }
 

@@ -95,15 +95,17 @@ fn spoken(lore: &Lore, asked: &[(&Standard, Arc<Statement>)], files: &Files) -> 
 }
 
 /// Who shares most keys with each statement. In a province everybody has a dozen with a month of birth or a syllable in common; where
-/// both have their own strong numbers the engine does not compare them, and they are not read.
+/// both have their own strong numbers the engine does not compare them, and they are not read. Namesakes are: a record without a
+/// number may have gone to the wrong one of them.
 fn neighbours(hot: &Hot, statements: &[Arc<Statement>], seats: &BTreeMap<u32, Arc<Seat>>) -> BTreeSet<u32> {
     let undisputed = undisputed(hot, statements, seats);
     let (mut persons, mut ranking) = (BTreeSet::new(), Ranking::default());
     for statement in statements {
         let is_numbered =
             statement.number.as_ref().is_some_and(|number| number.class == Class::Strong && undisputed(&number.hash));
-        let near = hot.near(&statement.keys, &mut ranking).iter().take(MOST);
-        let compared = near.filter(|near| near.shared >= NEAR_ENOUGH || !is_numbered || !hot.is_numbered(near.person));
+        let near = hot.near(&statement.found.keys, &mut ranking).iter().take(MOST);
+        let is_stranger = |person: u32| is_numbered && hot.is_stranger(person, statement.found.sound);
+        let compared = near.filter(|near| near.shared >= NEAR_ENOUGH || !is_stranger(near.person));
         persons.extend(compared.map(|near| near.person));
     }
     persons
@@ -126,7 +128,7 @@ fn undisputed<'s>(
 
 /// Blocking keys, numbers and human decisions of the persons who were brought in.
 fn fill(batch: &mut Batch<'_>, hot: &Hot, statements: &[Arc<Statement>], at: impl Fn(u32) -> Option<PersonNo>) {
-    let mut keys: Vec<u64> = statements.iter().flat_map(|statement| &statement.keys).copied().collect();
+    let mut keys: Vec<u64> = statements.iter().flat_map(|statement| &statement.found.keys).copied().collect();
     keys.sort_unstable();
     keys.dedup();
     for key in keys {

@@ -11,6 +11,7 @@ use super::{
         value::{Kind, Value, hash},
     },
     number::Class,
+    sound::Sound,
     standard::{Number, Said, Standard},
 };
 use base::{envelope::PersonKey, error::Fault};
@@ -29,12 +30,18 @@ pub(super) struct Statement {
     pub(super) said: Arc<Said>,
     /// What is compared. It may move to another person as long as it gives no number that could be found again.
     pub(super) record: Arc<Record>,
-    /// Blocking keys.
-    pub(super) keys: Vec<u64>,
+    pub(super) found: Found,
     /// The number, if it may find a person.
     pub(super) number: Option<Number>,
     /// The term of the name and its hash in the store.
     pub(super) name: Option<(u64, i64)>,
+}
+
+/// What the hot index keeps of a statement.
+pub(super) struct Found {
+    /// Blocking keys.
+    pub(super) keys: Vec<u64>,
+    pub(super) sound: Sound,
 }
 
 impl Statement {
@@ -95,9 +102,9 @@ impl Lore {
         Ok(self.make(id, Arc::new(self.unseal(sealed)?)))
     }
 
-    /// The blocking keys of a statement of the store, and no more: a start reads all of them.
-    pub(super) fn blocking_keys(&self, sealed: &str) -> Result<Vec<u64>, store::Error> {
-        Ok(self.keys_of(&self.record_of(&self.unseal(sealed)?)))
+    /// How a statement of the store is found, and no more: a start reads all of them.
+    pub(super) fn found(&self, sealed: &str) -> Result<Found, store::Error> {
+        Ok(self.found_of(&self.record_of(&self.unseal(sealed)?)))
     }
 
     /// The words of a statement of the store: enough to see whether a record says anything new.
@@ -132,12 +139,12 @@ impl Lore {
         Record::of(&self.rules, &texts)
     }
 
-    fn keys_of(&self, record: &Record) -> Vec<u64> {
+    fn found_of(&self, record: &Record) -> Found {
         let mut found = Vec::new();
         keys::keys(&self.rules.keys, record, &mut found);
         found.sort_unstable();
         found.dedup();
-        found
+        Found { keys: found, sound: Sound::of(record) }
     }
 
     fn make(&self, id: &str, said: Arc<Said>) -> Statement {
@@ -156,7 +163,7 @@ impl Lore {
         Statement {
             id: id.to_owned(),
             name: name.map(|term| (term, self.stored("name", term))),
-            keys: self.keys_of(&record),
+            found: self.found_of(&record),
             number,
             record: Arc::new(record),
             said,

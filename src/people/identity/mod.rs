@@ -41,6 +41,7 @@ mod prepare;
 mod remark;
 pub mod review;
 mod seat;
+mod sound;
 pub mod standard;
 pub mod timings;
 pub mod why;

@@ -115,7 +115,7 @@ async fn build(store: &Store, lore: &Lore, tell: &(dyn Fn(u64, u64) + Send + Syn
     let mut done = 0;
     pages(store, STATEMENTS, "", |rows| {
         for row in rows {
-            hot.put(&lore.blocking_keys(&row.text(1))?, place(row.int(2)));
+            hot.put(&lore.found(&row.text(1))?, place(row.int(2)));
         }
         done += rows.len() as u64;
         tell(done, all.max(done));
@@ -124,7 +124,7 @@ async fn build(store: &Store, lore: &Lore, tell: &(dyn Fn(u64, u64) + Send + Syn
     .await?;
     pages(store, MOVED, "", |rows| {
         rows.iter().try_for_each(|row| {
-            hot.put(&lore.blocking_keys(&row.text(1))?, place(row.int(2)));
+            hot.put(&lore.found(&row.text(1))?, place(row.int(2)));
             Ok(())
         })
     })
@@ -205,7 +205,7 @@ async fn take_over(tx: &mut Tx, lore: &Lore, hot: &mut Hot, turns: &[Arg]) -> Re
         load::read(tx, lore, page).await?.iter().for_each(|seat| hot.learn(seat));
     }
     for row in tx.read(CHANGED_MOVED, turns).await? {
-        hot.put(&lore.blocking_keys(&row.text(1))?, place(row.int(2)));
+        hot.put(&lore.found(&row.text(1))?, place(row.int(2)));
     }
     for row in tx.read(CHANGED_NAMES, turns).await? {
         hot.names.insert(row.int(0), count(&row));

@@ -6,7 +6,7 @@ use store::Store;
 
 use super::{
     Database, count,
-    linking::{HOME, said},
+    linking::{HOME, NUMBERS, said},
     number, one, query, rules,
 };
 
@@ -35,6 +35,15 @@ pub(super) async fn strangers_with_numbers_of_their_own_are_not_read(database: &
     assert_eq!(one(&index, query("newer", "1", "张国强", &number(9_000))).await.evidence, Evidence::Number);
     let mistyped = format!("{}{}", &number(9_900)[..17], u8::from(number(9_900).ends_with('0')));
     assert!(index.resolve(&[query("new", "2", "周建军", &mistyped)]).await.is_err(), "without a number it may be any of them");
+}
+
+/// A record without a number may be with the wrong one of two, as it shows when the other comes.
+pub(super) async fn a_namesake_is_read_whatever_the_numbers(database: &Database) {
+    one(&database.index().await, query("old", "1", "张国强", &number(900))).await;
+    let index = cold(database).await;
+    damage(&database.open().await, "old").await;
+    // Born in another year: they share the name and the county.
+    assert!(index.resolve(&[query("new", "1", "张国强", NUMBERS[1])]).await.is_err());
 }
 
 pub(super) async fn a_brother_is_read_when_his_name_stands_beside_the_number(database: &Database) {

@@ -4,8 +4,7 @@
 use std::sync::Arc;
 
 use super::{
-    blocks::Near,
-    engine::{Choice, Engine, NEAR_ENOUGH, Verdict},
+    engine::{Choice, Engine, Verdict},
     people::{Person, PersonNo},
     profile::{Profile, Rest},
     record::Record,
@@ -77,9 +76,8 @@ impl Engine {
         let mut strays = Vec::new();
         self.misfits(self.root(person), &mut strays);
         for place in 0..self.near.ranked.len().min(most) {
-            let Near { shared, person: other, .. } = self.near.ranked[place];
-            let (person, other) = (self.root(person), self.root(other));
-            if person != other && (shared >= NEAR_ENOUGH || !self.people.have_two_numbers(person, other)) {
+            let (person, other) = (self.root(person), self.root(self.near.ranked[place].person));
+            if person != other {
                 self.strays(person, other, &mut strays);
                 self.strays(other, person, &mut strays);
             }
