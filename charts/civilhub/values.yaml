@@ -152,10 +152,10 @@ adapters:
 router:
   # -- Pods, without autoscaling. A partition has one active router; others stand by.
   replicas: 2
-  # -- Memory and CPU.
+  # -- Memory and CPU: 500 MiB, and 350 MiB more for every million persons.
   resources:
-    requests: {cpu: 500m, memory: 256Mi}
-    limits: {memory: 512Mi}
+    requests: {cpu: 500m, memory: 512Mi}
+    limits: {memory: 1536Mi}
   autoscaling:
     # -- `none`, `hpa` (age by an external metric, for example of the Prometheus adapter, and CPU) or `keda` (age by a query to Prometheus).
     kind: none
