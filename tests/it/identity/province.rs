@@ -46,12 +46,13 @@ pub(super) async fn a_namesake_is_read_whatever_the_numbers(database: &Database)
     assert!(index.resolve(&[query("new", "1", "张国强", NUMBERS[1])]).await.is_err());
 }
 
+/// It went for a slip in the name where the brother had a valid number of his own.
 pub(super) async fn a_brother_is_read_when_his_name_stands_beside_the_number(database: &Database) {
-    let (own, brothers) = (number(0), number(9_000));
+    let (own, brothers) = (number(0), number(2));
     let holder = said("a", "1", ["张国强", &own, "", "1", HOME, "14005802577"]);
-    let brother = said("a", "2", ["张国伟", &brothers, "", "1", "", "14005802577"]);
+    let brother = said("a", "2", ["张国伟", &brothers, "", "1", HOME, "14005802577"]);
     let both = database.index().await.resolve(&[holder, brother]).await.unwrap();
-    let mixed_up = one(&cold(database).await, said("b", "1", ["张国伟", &own, "", "1", "", "14005802577"])).await;
+    let mixed_up = one(&cold(database).await, said("b", "1", ["张国伟", &own, "", "1", HOME, "14005802577"])).await;
     assert_ne!(mixed_up.key, both[0].key);
     assert!(rules(&mixed_up).contains(&"number-held-by-other-name"), "{mixed_up:?}");
 }

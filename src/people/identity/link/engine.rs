@@ -213,7 +213,8 @@ impl Engine {
         (0..self.near.ranked.len().min(most)).any(|place| {
             let person = self.near.ranked[place].person;
             self.counts.comparisons += 1;
-            let score = self.judge.score(record, self.people.profile(person), false);
+            // A brother has a number of his own as a rule.
+            let score = Score { two_numbers: false, ..self.judge.score(record, self.people.profile(person), false) };
             person != holder && self.verdict(&score) >= least
         })
     }
