@@ -1,5 +1,7 @@
 //! Starting roles, and telling when a hub has nothing left to do.
 
+mod receivers;
+
 use std::{
     net::SocketAddr,
     sync::{
@@ -9,10 +11,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use async_trait::async_trait;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use self::receivers::{target, worker};
 use adapter::{
     again::{audit, options_of, run::Again},
     hand_over::{Hands, Shared},
@@ -23,7 +25,6 @@ use adapter::{
 };
 use affairs::{correction, service, settle::desk::tell, supervise};
 use base::{
-    envelope::{Delivery, Outcome, SubscriptionId, Target},
     error::{Fault, Faults},
     govern::partner::{Partner, Transport},
     telemetry::{label, record},
@@ -34,23 +35,15 @@ use hub::{
     bulk::Bulk,
     exchange,
     folder::Folder,
-    persons,
-    registered::Registered,
-    resend, retention, statistics,
+    persons, resend, retention, statistics,
     tls::{Peer, Secured},
     upkeep,
     watch::Watch,
 };
-use lake::{LakeOptions, LakeSchema, LakeTarget};
 use people::desk::notify;
 use pipeline::{
     backfill, collect,
-    deliver::{
-        lane::{self, Lane},
-        mailbox::{self, Mailbox, routes::Tokens},
-        webhook::Webhook,
-        worker::Worker,
-    },
+    deliver::mailbox::{self, routes::Tokens},
     replay,
     router::Router,
 };
@@ -438,74 +431,4 @@ fn at(hub: &Arc<Hub>, (listen, secured): (Option<SocketAddr>, Option<SocketAddr>
 
 fn context(hub: &Hub) -> SourceContext {
     SourceContext { store: hub.store.clone(), inbox: hub.config.inbox(), env: hub.config.env.clone() }
-}
-
-fn worker(hub: &Arc<Hub>, partner: &Partner, target: Box<dyn Target>, linger: Duration, orders: Orders) -> Worker {
-    let subscription = SubscriptionId::new(partner.slug.as_str());
-    let settings = lane::Settings { rate_per_second: partner.rate_per_second, ..lane::Settings::default() };
-    Worker {
-        lane: Lane::new(subscription.clone(), target, settings),
-        subscription,
-        bus: Arc::clone(&hub.bus),
-        store: hub.store.clone(),
-        keys: hub.keys.clone(),
-        agreements: Arc::clone(&hub.agreements),
-        child: hub.child.clone(),
-        prefetch: hub.config.bus.prefetch.max(u16::try_from(hub.config.lake.batch).unwrap_or(u16::MAX)),
-        linger,
-        orders,
-    }
-}
-
-/// The target of a partner, and how long its batches wait.
-async fn target(
-    hub: &Arc<Hub>,
-    partner: &Partner,
-    upkeep: &mut Vec<Arc<LakeTarget>>,
-) -> Result<(Box<dyn Target>, Duration), Vec<Fault>> {
-    Ok(match &partner.transport {
-        Transport::Lake => {
-            let lake = Arc::new(lake(hub).await?);
-            upkeep.push(Arc::clone(&lake));
-            (Box::new(Shelf(lake)), hub.config.lake.linger)
-        }
-        Transport::Mailbox(settings) => {
-            let mailbox = Mailbox::new(hub.mailboxes(), partner.slug.as_str(), settings.capacity);
-            if partner.endpoint_networks.is_empty() {
-                (Box::new(mailbox), Duration::ZERO)
-            } else {
-                let (networks, slug) = (partner.endpoint_networks.clone(), partner.slug.clone());
-                let current = tokio::sync::Mutex::default();
-                (Box::new(Registered { hub: Arc::clone(hub), partner: slug, networks, mailbox, current }), Duration::ZERO)
-            }
-        }
-        Transport::Webhook(settings) => {
-            (Box::new(Webhook::new(settings)?.at(&partner.slug).with(partner.attributes.clone())), Duration::ZERO)
-        }
-        Transport::Files(settings) => (Box::new(Folder::open(hub, &partner.slug, &settings.folder)?), settings.linger),
-    })
-}
-
-/// The lake as a target, shared with its upkeep.
-struct Shelf(Arc<LakeTarget>);
-
-#[async_trait]
-impl Target for Shelf {
-    async fn deliver(&self, batch: &[Delivery]) -> Vec<Outcome> {
-        self.0.deliver(batch).await
-    }
-
-    fn batch_size(&self) -> usize {
-        self.0.batch_size()
-    }
-}
-
-async fn lake(hub: &Arc<Hub>) -> Result<LakeTarget, Vec<Fault>> {
-    let schemas: Vec<LakeSchema> =
-        hub.registry.iter().map(|schema| LakeSchema::new(schema.dataset.as_str(), schema.inlined.clone())).collect();
-    // Hubs with stores of their own may write to one lake, and must not take one another's transactions for theirs.
-    let writer = format!("hub-{}", hex::encode(&hub.keys.derive("lake writer")[..4]));
-    let storage = lake::access(|name| hub.config.variable(name));
-    let options = LakeOptions { batch_size: hub.config.lake.batch, writer, storage, ..LakeOptions::default() };
-    LakeTarget::open(&hub.config.lake_url(), hub.store.clone(), &schemas, options).await.map_err(|error| vec![error.fault()])
 }
