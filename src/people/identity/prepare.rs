@@ -3,7 +3,6 @@
 use std::sync::atomic::Ordering;
 
 use tokio::sync::MutexGuard;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::{
     StoreIndex,
@@ -158,24 +157,13 @@ fn each(rows: &[Row], act: impl FnMut(&Row)) -> Result<(), Error> {
     Ok(())
 }
 
-/// All rows of a statement that pages by its first column. The database looks for a page while the one before is worked on.
-async fn pages(
-    store: &Store,
-    sql: &'static str,
-    first: &str,
-    mut act: impl FnMut(&[Row]) -> Result<(), Error>,
-) -> Result<(), Error> {
-    let ask = |after: String| {
-        let store = store.clone();
-        AbortOnDropHandle::new(tokio::spawn(async move { store.read(sql, &[Arg::Text(after), Arg::Int(PAGE)]).await }))
-    };
-    let mut page = ask(first.to_owned());
+/// All rows of a statement that pages by its first column.
+async fn pages(store: &Store, sql: &str, first: &str, mut act: impl FnMut(&[Row]) -> Result<(), Error>) -> Result<(), Error> {
+    let mut after = first.to_owned();
     loop {
-        let rows = page.await.map_err(|_| Error::Failed("a page of the person index was not read".to_owned()))??;
+        let rows = store.read(sql, &[Arg::Text(after), Arg::Int(PAGE)]).await?;
         let Some(last) = rows.last() else { return Ok(()) };
-        page = ask(last.text(0));
-        // A task that was just made runs on this thread alone, and not before this one lets it.
-        tokio::task::yield_now().await;
+        after = last.text(0);
         act(&rows)?;
     }
 }
