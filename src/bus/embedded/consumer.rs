@@ -9,8 +9,8 @@ use async_trait::async_trait;
 
 use super::{
     core::Core,
-    layout::Stored,
     queue::{Plan, Queue},
+    storage::{Found, damaged},
     writer::Request,
 };
 use crate::{Consumer, Error, Received, Settle, Tag};
@@ -38,52 +38,34 @@ impl EmbeddedConsumer {
     /// What can be had without waiting.
     async fn take(&self, max: usize) -> Result<Vec<Received>, Error> {
         let _reading = self.queue.reading.lock().await;
-        let plan = self.queue.plan(self.id, max, self.prefetch);
-        if plan.is_empty() {
+        let Plan { wanted, handed_out } = self.queue.plan(self.id, max, self.prefetch);
+        if wanted.is_empty() {
             return Ok(Vec::new());
         }
-        let handed_out = plan.handed_out;
-        let messages = self.read(plan).await.inspect_err(|error| {
+        let messages = self.read(wanted).await.inspect_err(|error| {
             // It would find the same whenever it reads on.
             if let Error::Damaged(reason) = error {
                 self.core.registry.fail_for(reason, true);
             }
         })?;
-        let upto = messages.iter().map(|(sequence, _)| sequence + 1).max().unwrap_or_default();
+        let upto = messages.last().map_or(0, |found| found.sequence + 1);
         if upto > handed_out {
             self.core.ask(|reply| Request::HandOut { queue: Arc::clone(&self.queue), upto: upto + MARK_AHEAD, reply }).await?;
         }
         // From here on there is no await: whoever drops this future before has nothing leased.
         let mut state = self.queue.state();
-        let received = messages.into_iter().map(|(sequence, message)| {
-            let redelivered = state.lease(sequence, self.id);
+        let received = messages.into_iter().map(|Found { sequence, run, message }| {
+            let redelivered = state.lease(sequence, run, self.id);
             Received { tag: Tag(sequence), id: message.id, body: message.body, redelivered }
         });
         Ok(received.collect())
     }
 
-    async fn read(&self, plan: Plan) -> Result<Vec<(u64, Stored)>, Error> {
-        let queue = Arc::clone(&self.queue);
-        self.core
-            .read(move |storage| {
-                let mut messages = Vec::new();
-                let mut bytes = 0;
-                for sequence in plan.returned {
-                    match storage.message(queue.id, sequence)? {
-                        Some(message) => {
-                            bytes += message.body.len();
-                            messages.push((sequence, message));
-                        }
-                        None => queue.state().forget(sequence),
-                    }
-                    if bytes >= ANSWER_BYTES {
-                        return Ok(messages);
-                    }
-                }
-                messages.extend(storage.range(queue.id, plan.from, plan.to, plan.fresh, ANSWER_BYTES - bytes)?);
-                Ok(messages)
-            })
-            .await
+    /// At least the first one: nobody else can settle what is about to be handed out, so it is on the disk.
+    async fn read(&self, wanted: Vec<u64>) -> Result<Vec<Found>, Error> {
+        let queue = self.queue.id;
+        let found = self.core.read(move |storage| storage.read(queue, &wanted, ANSWER_BYTES)).await?;
+        if found.is_empty() { Err(damaged("a queue")) } else { Ok(found) }
     }
 }
 

@@ -23,7 +23,7 @@ use crate::Error;
 
 /// Longest wait for the disk. A disk that does not answer must not hold a caller for ever.
 pub(super) const TIME_LIMIT: Duration = Duration::from_secs(30);
-/// Bodies that wait for the writer, in KiB: publishers beyond it wait their turn.
+/// Runs that wait for the writer, in KiB: publishers beyond it wait their turn.
 const WAITING_KIB: u32 = 32 << 10;
 
 /// Shared by the bus and its consumers.

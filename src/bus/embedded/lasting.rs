@@ -103,6 +103,8 @@ impl Drop for Lasting {
 
 #[cfg(test)]
 mod tests {
+    use rand::{RngCore, SeedableRng, rngs::StdRng};
+
     use super::*;
     use crate::Route;
 
@@ -137,9 +139,15 @@ mod tests {
     async fn filled(folder: &Path, count: u64) {
         let bus = Lasting::open(folder).unwrap();
         bus.declare(&Topology { partitions: 1, subscriptions: vec!["bank".into()] }).await.unwrap();
-        let message = |n| Message { route: Route::Deliver("bank".into()), id: format!("{n}"), body: vec![b'x'; 2_048].into() };
+        // What cannot be packed, so that it fills tables.
+        let mut noise = StdRng::seed_from_u64(count);
+        let mut message = |n| {
+            let mut body = vec![0; 2_048];
+            noise.fill_bytes(&mut body);
+            Message { route: Route::Deliver("bank".into()), id: format!("{n}"), body: body.into() }
+        };
         for batch in 0..count / 500 {
-            bus.publish((batch * 500..(batch + 1) * 500).map(message).collect()).await;
+            bus.publish((batch * 500..(batch + 1) * 500).map(&mut message).collect()).await;
         }
         bus.close().await;
     }

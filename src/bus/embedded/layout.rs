@@ -1,31 +1,31 @@
-//! What the embedded bus writes: keys, message bodies, queue records, and the partition of a key.
+//! What the embedded bus writes: keys, queue records, and the partition of a key.
 //!
 //! Everything lives in one keyspace, so that memory, journal and flushes are bounded whatever the number of queues:
 //!
 //! | key | value |
 //! |---|---|
-//! | `m` queue id (u32) sequence (u64) | one message |
+//! | `m` queue id (u32) sequence (u64) | the [run](super::run) that ends with this sequence |
 //! | `p` | number of partitions (u16) |
 //! | `q` queue name | [`QueueRecord`] |
 //!
 //! Numbers are big-endian, so the keys of one queue are contiguous and in publishing order.
 
-use bytes::Bytes;
+use super::left::Left;
 
 /// Key of the number of partitions.
 pub(super) const PARTITIONS_KEY: &[u8] = b"p";
 /// Prefix of the queue records.
 pub(super) const QUEUE_PREFIX: &[u8] = b"q";
 
-/// Key of one message.
-pub(super) fn message_key(queue: u32, sequence: u64) -> [u8; 13] {
+/// Key of the run that ends with this sequence.
+pub(super) fn run_key(queue: u32, sequence: u64) -> [u8; 13] {
     let mut key = [b'm'; 13];
     key[1..5].copy_from_slice(&queue.to_be_bytes());
     key[5..].copy_from_slice(&sequence.to_be_bytes());
     key
 }
 
-/// The sequence in a key made by [`message_key`].
+/// The sequence in a key made by [`run_key`].
 pub(super) fn sequence_of(key: &[u8]) -> Option<u64> {
     key.get(5..13)?.try_into().ok().map(u64::from_be_bytes)
 }
@@ -36,71 +36,41 @@ pub(super) fn queue_key(name: &str) -> Vec<u8> {
 }
 
 /// What is kept of a queue beside its messages. Written in the same commit as the messages it counts, so it is exact.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct QueueRecord {
     pub(super) id: u32,
     /// Sequence of the next message published.
     pub(super) next: u64,
-    /// No message below it is left: reading starts here instead of wading through what was deleted.
-    pub(super) low: u64,
     /// Messages below it may have been handed out before.
     pub(super) handed_out: u64,
-    /// Messages stored.
-    pub(super) count: u64,
+    /// The messages that are not settled. A run stays on the disk as long as one of them is in it.
+    pub(super) left: Left,
 }
 
 impl QueueRecord {
-    pub(super) fn encode(&self) -> [u8; 36] {
-        let mut bytes = [0; 36];
-        bytes[..4].copy_from_slice(&self.id.to_be_bytes());
-        for (slot, number) in bytes[4..].chunks_exact_mut(8).zip([self.next, self.low, self.handed_out, self.count]) {
-            slot.copy_from_slice(&number.to_be_bytes());
-        }
-        bytes
+    /// The id; `next`, the first that is left, `handed_out` and the count; then start and end of each gap behind the first.
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let head = [self.next, self.left.first().unwrap_or(self.next), self.handed_out, self.left.count()];
+        let ranges = self.left.ranges();
+        let starts = ranges.iter().skip(1).map(|range| range.start).chain([self.next]);
+        let gaps = ranges.iter().zip(starts).filter(|(range, start)| range.end < *start);
+        let numbers = head.into_iter().chain(gaps.flat_map(|(range, start)| [range.end, start]));
+        self.id.to_be_bytes().into_iter().chain(numbers.flat_map(u64::to_be_bytes)).collect()
     }
 
+    /// The record and how many messages it counts. These are fewer than it leaves where format 1 wrote it, which names no gaps.
     /// `None` when the bytes are not a record: the folder is damaged or of another program.
-    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
-        let number = |at: usize| bytes.get(at..at + 8)?.try_into().ok().map(u64::from_be_bytes);
-        if bytes.len() != 36 {
-            return None;
-        }
-        let id = u32::from_be_bytes(bytes[..4].try_into().ok()?);
-        Some(Self { id, next: number(4)?, low: number(12)?, handed_out: number(20)?, count: number(28)? })
+    pub(super) fn decode(bytes: &[u8]) -> Option<(Self, u64)> {
+        let (id, rest) = bytes.split_first_chunk::<4>()?;
+        let (numbers, []) = rest.as_chunks::<8>() else { return None };
+        let numbers: Vec<u64> = numbers.iter().copied().map(u64::from_be_bytes).collect();
+        let ([next, first, handed_out, count], gaps) = numbers.split_first_chunk::<4>()?;
+        let edges = [&[*first], gaps, &[*next]].concat();
+        let (ranges, []) = edges.as_chunks::<2>() else { return None };
+        let mut left = Left::default();
+        ranges.iter().for_each(|[start, end]| left.push(*start..*end));
+        edges.is_sorted().then_some((Self { id: u32::from_be_bytes(*id), next: *next, handed_out: *handed_out, left }, *count))
     }
-}
-
-/// One stored message.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Stored {
-    pub(super) id: String,
-    /// For a dead letter the queue it comes from; otherwise empty.
-    pub(super) origin: String,
-    pub(super) body: Bytes,
-}
-
-/// The stored form: both texts preceded by their length (u16), then the body. `None` when a text is longer than 65,535 bytes.
-pub(super) fn encode_message(id: &str, origin: &str, body: &[u8]) -> Option<Vec<u8>> {
-    let mut bytes = Vec::with_capacity(4 + id.len() + origin.len() + body.len());
-    for text in [id, origin] {
-        bytes.extend_from_slice(&u16::try_from(text.len()).ok()?.to_be_bytes());
-        bytes.extend_from_slice(text.as_bytes());
-    }
-    bytes.extend_from_slice(body);
-    Some(bytes)
-}
-
-/// `None` when the bytes are not a message.
-pub(super) fn decode_message(bytes: &[u8]) -> Option<Stored> {
-    let (id, rest) = decode_text(bytes)?;
-    let (origin, body) = decode_text(rest)?;
-    Some(Stored { id, origin, body: Bytes::copy_from_slice(body) })
-}
-
-fn decode_text(bytes: &[u8]) -> Option<(String, &[u8])> {
-    let (length, rest) = bytes.split_first_chunk::<2>()?;
-    let (text, rest) = rest.split_at_checked(usize::from(u16::from_be_bytes(*length)))?;
-    Some((String::from_utf8(text.to_vec()).ok()?, rest))
 }
 
 /// The partition of a key: FNV-1a (64 bits) modulo the number of partitions.
@@ -139,21 +109,28 @@ mod tests {
 
     #[test]
     fn keys_sort_like_sequences() {
-        assert!(message_key(1, 255) < message_key(1, 256));
-        assert!(message_key(1, u64::MAX) < message_key(2, 0));
-        assert_eq!(sequence_of(&message_key(7, 99)), Some(99));
+        assert!(run_key(1, 255) < run_key(1, 256));
+        assert!(run_key(1, u64::MAX) < run_key(2, 0));
+        assert_eq!(sequence_of(&run_key(7, 99)), Some(99));
     }
 
     #[test]
-    fn records_and_messages_survive_the_trip() {
-        let record = QueueRecord { id: 3, next: 10, low: 4, handed_out: 8, count: 6 };
-        assert_eq!(QueueRecord::decode(&record.encode()), Some(record));
-        assert_eq!(QueueRecord::decode(b"short"), None);
+    fn a_record_survives_the_trip_whatever_is_left() {
+        for settled in 0..1_u32 << 6 {
+            let mut record = QueueRecord { id: 3, next: 10, handed_out: 8, left: Left::default() };
+            record.left.push(4..10);
+            (0..6).filter(|bit| settled >> bit & 1 == 1).for_each(|bit| record.left.remove(4 + bit));
+            let count = u64::from(6 - settled.count_ones());
+            assert_eq!(QueueRecord::decode(&record.encode()), Some((record, count)));
+        }
+    }
 
-        let bytes = encode_message("id-1", "records.0", b"{}").unwrap();
-        let message = Stored { id: "id-1".into(), origin: "records.0".into(), body: Bytes::from_static(b"{}") };
-        assert_eq!(decode_message(&bytes), Some(message));
-        assert_eq!(decode_message(&bytes[..3]), None);
-        assert_eq!(encode_message(&"x".repeat(70_000), "", b""), None);
+    #[test]
+    fn what_is_no_record_is_refused() {
+        let bytes = |numbers: &[u64]| [vec![0; 4], numbers.iter().flat_map(|number| number.to_be_bytes()).collect()].concat();
+        assert!(QueueRecord::decode(&bytes(&[10, 4, 8, 5, 6, 7])).is_some());
+        for wrong in [b"short".to_vec(), bytes(&[10, 4, 8, 5, 6]), bytes(&[10, 4, 8, 5, 7, 6]), bytes(&[10, 11, 8, 0])] {
+            assert_eq!(QueueRecord::decode(&wrong), None);
+        }
     }
 }

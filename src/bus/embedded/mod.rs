@@ -1,11 +1,11 @@
 //! The embedded bus: durable queues on `fjall`, in this process, with the semantics of the production bus.
 //!
-//! One thread writes and shares each sync among all who wait for it ([`writer`]); consumers read ranges of the disk
+//! One thread writes and shares each sync among all who wait for it ([`writer`]); consumers read [`run`]s from the disk
 //! ([`consumer`]) and keep only what is handed out in memory ([`queue`]). A process that dies loses nothing that was
 //! confirmed: what was handed out and not settled comes again, flagged as redelivered.
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     path::Path,
     sync::{Arc, mpsc},
 };
@@ -19,8 +19,10 @@ mod consumer;
 mod core;
 pub mod lasting;
 mod layout;
+mod left;
 mod queue;
 mod registry;
+mod run;
 mod salvage;
 mod storage;
 mod writer;
@@ -29,7 +31,8 @@ use self::{
     consumer::EmbeddedConsumer,
     core::{Core, TIME_LIMIT},
     registry::Registry,
-    storage::Storage,
+    run::Stored,
+    storage::{Found, Storage},
     writer::{DEAD, Request, Writer},
 };
 
@@ -58,8 +61,8 @@ impl EmbeddedBus {
         registry.set_partitions(storage.partitions()?);
         let mut records = HashMap::new();
         for (name, record) in storage.queues()? {
-            records.insert(record.id, record);
             registry.add(name.clone(), Arc::new(queue::Queue::new(name, &record)));
+            records.insert(record.id, record);
         }
         let (requests, inbox) = mpsc::channel();
         let writer = Writer::new(storage.clone(), Arc::clone(&registry), records);
@@ -73,14 +76,11 @@ impl EmbeddedBus {
     /// The oldest messages of a queue, handed out or not; nothing changes. For tools that look.
     pub async fn peek(&self, queue: &Queue, limit: usize) -> Result<Vec<Peeked>, Error> {
         let Some(queue) = self.core.registry.queue(&queue.name()) else { return Ok(Vec::new()) };
-        let (from, to) = {
-            let state = queue.state();
-            (state.low(), state.tail)
-        };
-        let messages = self.core.read(move |storage| storage.range(queue.id, from, to, limit, PEEK_BYTES)).await?;
+        let wanted: Vec<u64> = queue.state().left.within(0..u64::MAX).take(limit).collect();
+        let messages = self.core.read(move |storage| storage.read(queue.id, &wanted, PEEK_BYTES)).await?;
         Ok(messages
             .into_iter()
-            .map(|(_, message)| Peeked {
+            .map(|Found { message, .. }| Peeked {
                 id: message.id,
                 origin: Some(message.origin).filter(|origin| !origin.is_empty()),
                 body: message.body,
@@ -88,6 +88,9 @@ impl EmbeddedBus {
             .collect())
     }
 }
+
+/// The messages of a batch by the id of their queue, each in their order.
+type ByQueue = BTreeMap<u32, (Arc<queue::Queue>, Vec<Stored>)>;
 
 /// One look shows no more than this.
 const PEEK_BYTES: usize = 16 << 20;
@@ -104,22 +107,25 @@ impl Bus for EmbeddedBus {
 
     async fn publish(&self, batch: Vec<Message>) -> Vec<Confirm> {
         let mut confirms = Vec::with_capacity(batch.len());
-        let mut entries = Vec::with_capacity(batch.len());
-        for message in batch {
-            let queue = self.core.registry.route(&message.route);
-            match (queue, layout::encode_message(&message.id, "", &message.body)) {
-                (None, _) => confirms.push(Confirm::Returned),
-                (_, None) => confirms.push(Confirm::Nacked),
-                (Some(queue), Some(stored)) => {
-                    confirms.push(Confirm::Stored);
-                    entries.push((queue, stored));
+        let mut queues = ByQueue::new();
+        for Message { route, id, body } in batch {
+            let message = Stored { id, origin: String::new(), body };
+            confirms.push(match self.core.registry.route(&route) {
+                None => Confirm::Returned,
+                Some(_) if !message.fits() => Confirm::Nacked,
+                Some(queue) => {
+                    queues.entry(queue.id).or_insert_with(|| (queue, Vec::new())).1.push(message);
+                    Confirm::Stored
                 }
-            }
+            });
         }
-        if entries.is_empty() {
+        if queues.is_empty() {
             return confirms;
         }
-        let verdict = self.write(entries).await;
+        let verdict = self.write(queues).await.unwrap_or_else(|error| {
+            tracing::warn!(%error, "a batch was not stored");
+            Confirm::Nacked
+        });
         for confirm in confirms.iter_mut().filter(|confirm| **confirm == Confirm::Stored) {
             *confirm = verdict.clone();
         }
@@ -151,16 +157,15 @@ impl Bus for EmbeddedBus {
 
 impl EmbeddedBus {
     /// What became of all these messages: they share one commit, so they share one answer.
-    async fn write(&self, entries: Vec<(Arc<queue::Queue>, Vec<u8>)>) -> Confirm {
-        let bytes = entries.iter().map(|(_, body)| body.len()).sum();
-        let Some(permit) = self.core.admit(bytes).await else { return Confirm::TimedOut };
-        match self.core.ask(|reply| Request::Publish { entries, permit, reply }).await {
-            Ok(()) => Confirm::Stored,
-            Err(error) => {
-                tracing::warn!(%error, "a batch was not stored");
-                Confirm::Nacked
-            }
+    async fn write(&self, queues: ByQueue) -> Result<Confirm, Error> {
+        let mut runs = Vec::new();
+        for (queue, messages) in queues.into_values() {
+            let packed = run::pack(&messages).map_err(|error| Error::Storage(error.to_string()))?;
+            runs.extend(packed.into_iter().map(|run| (Arc::clone(&queue), run)));
         }
+        let bytes = runs.iter().map(|(_, run)| run.bytes.len()).sum();
+        let Some(permit) = self.core.admit(bytes).await else { return Ok(Confirm::TimedOut) };
+        self.core.ask(|reply| Request::Publish { runs, permit, reply }).await.map(|()| Confirm::Stored)
     }
 }
 

@@ -14,13 +14,14 @@ use fjall::PersistMode;
 use super::{
     EmbeddedBus,
     layout::{self, PARTITIONS_KEY, QUEUE_PREFIX, QueueRecord},
-    storage::{Storage, failed},
+    left::Left,
+    storage::{Storage, failed, run_of},
 };
 use crate::Error;
 use base::clock;
 
-/// Messages that are written with one commit.
-const COMMIT: usize = 1_000;
+/// Runs that are written with one commit.
+const COMMIT: usize = 100;
 
 /// As [`EmbeddedBus::open`], also where the folder is damaged.
 pub(super) fn open(dir: &Path) -> Result<Arc<EmbeddedBus>, Error> {
@@ -68,9 +69,9 @@ fn copy(old: &Path, new: &Path) -> Result<(u64, Option<u64>), Error> {
     let (mut whole, mut lost) = (0, 0);
     for entry in old.messages.prefix(QUEUE_PREFIX) {
         let Ok((name, value)) = entry.into_inner() else { return Ok((whole, None)) };
-        let Some(record) = QueueRecord::decode(&value) else { continue };
-        let (before, count) = (record.count, messages(&old, &new, &record)?);
-        let record = QueueRecord { count, ..record };
+        let Some((record, before)) = QueueRecord::decode(&value) else { continue };
+        let record = QueueRecord { left: runs(&old, &new, &record)?, ..record };
+        let count = record.left.count();
         new.messages.insert(&*name, record.encode()).map_err(|error| failed(&error))?;
         whole += count;
         lost += before.saturating_sub(count);
@@ -82,21 +83,20 @@ fn copy(old: &Path, new: &Path) -> Result<(u64, Option<u64>), Error> {
     Ok((whole, Some(lost)))
 }
 
-/// Copies the messages of a queue one by one: a damaged block ends the reading of all behind it.
-fn messages(old: &Storage, new: &Storage, record: &QueueRecord) -> Result<u64, Error> {
-    let (mut batch, mut count) = (new.database.batch(), 0);
-    for sequence in record.low..record.next {
-        let key = layout::message_key(record.id, sequence);
-        let Ok(Some(message)) = old.messages.get(key) else { continue };
-        if layout::decode_message(&message).is_none() {
-            continue;
-        }
-        batch.insert(&new.messages, key.as_slice(), message);
-        count += 1;
+/// Copies the runs of a queue and answers what is left in them. Each sequence is asked for by itself: a damaged block ends the reading
+/// of all behind it.
+fn runs(old: &Storage, new: &Storage, record: &QueueRecord) -> Result<Left, Error> {
+    let (mut batch, mut left) = (new.database.batch(), Left::default());
+    for last in record.left.first().unwrap_or(record.next)..record.next {
+        let key = layout::run_key(record.id, last);
+        let Ok(Some(bytes)) = old.messages.get(key) else { continue };
+        let Some((run, _)) = run_of(last, &bytes) else { continue };
+        record.left.within(run).for_each(|sequence| left.push(sequence..sequence + 1));
+        batch.insert(&new.messages, key.as_slice(), bytes);
         if batch.len() >= COMMIT {
             std::mem::replace(&mut batch, new.database.batch()).commit().map_err(|error| failed(&error))?;
         }
     }
     batch.commit().map_err(|error| failed(&error))?;
-    Ok(count)
+    Ok(left)
 }

@@ -1,18 +1,30 @@
 //! The folder of the embedded bus: opening it, and reading messages from it.
 
-use std::path::Path;
+use std::{ops::Range, path::Path};
 
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
 
-use super::layout::{self, PARTITIONS_KEY, QUEUE_PREFIX, QueueRecord, Stored};
+use super::{
+    layout::{self, PARTITIONS_KEY, QUEUE_PREFIX, QueueRecord},
+    left::Left,
+    run::{self, Stored},
+};
 use crate::Error;
 
 /// Blocks of the log-structured store that are kept in memory. Consumers read each message once: a small cache serves.
 const CACHE_BYTES: u64 = 4 << 20;
-/// Messages that wait in memory before they go to a table; up to five times this may be alive while tables are written.
-const MEMTABLE_BYTES: u64 = 16 << 20;
+/// Runs that wait in memory before they go to a table; up to five times this may be alive while tables are written.
+const MEMTABLE_BYTES: u64 = 4 << 20;
 /// Journal kept for recovery.
 const JOURNAL_BYTES: u64 = 256 << 20;
+
+/// A message as it is read.
+pub(super) struct Found {
+    pub(super) sequence: u64,
+    /// The sequences of its run.
+    pub(super) run: Range<u64>,
+    pub(super) message: Stored,
+}
 
 /// The open folder. Cloning shares it; the folder is released when the last clone is gone.
 #[derive(Clone)]
@@ -46,10 +58,24 @@ impl Storage {
         for entry in self.messages.prefix(QUEUE_PREFIX) {
             let (key, value) = entry.into_inner().map_err(|error| failed(&error))?;
             let name = String::from_utf8_lossy(&key[QUEUE_PREFIX.len()..]).into_owned();
-            let record = QueueRecord::decode(&value).ok_or_else(|| damaged(&name))?;
+            let (mut record, count) = QueueRecord::decode(&value).ok_or_else(|| damaged(&name))?;
+            if record.left.count() != count {
+                record.left = self.left_in_format_1(&record)?;
+            }
             queues.push((name, record));
         }
         Ok(queues)
+    }
+
+    /// Each message is an entry there, which was removed when it was settled.
+    fn left_in_format_1(&self, record: &QueueRecord) -> Result<Left, Error> {
+        let key = |sequence| layout::run_key(record.id, sequence);
+        let mut left = Left::default();
+        for entry in self.messages.range(key(record.left.first().unwrap_or(record.next))..key(record.next)) {
+            let sequence = layout::sequence_of(&entry.key().map_err(|error| failed(&error))?).ok_or_else(|| damaged("a key"))?;
+            left.push(sequence..sequence + 1);
+        }
+        Ok(left)
     }
 
     /// Number of partitions declared so far.
@@ -60,37 +86,36 @@ impl Storage {
         Ok(u16::from_be_bytes(*bytes))
     }
 
-    /// One message; `None` when it is gone.
-    pub(super) fn message(&self, queue: u32, sequence: u64) -> Result<Option<Stored>, Error> {
-        let value = self.messages.get(layout::message_key(queue, sequence)).map_err(|error| failed(&error))?;
-        value.map(|bytes| layout::decode_message(&bytes).ok_or_else(|| damaged("a message"))).transpose()
-    }
-
-    /// Messages from `from` (inclusive) to `to` (exclusive): at most `max`, and no more after `max_bytes` of bodies.
-    pub(super) fn range(
-        &self,
-        queue: u32,
-        from: u64,
-        to: u64,
-        max: usize,
-        max_bytes: usize,
-    ) -> Result<Vec<(u64, Stored)>, Error> {
-        let mut found = Vec::new();
-        let mut bytes = 0;
-        if from >= to || max == 0 {
-            return Ok(found);
-        }
-        for entry in self.messages.range(layout::message_key(queue, from)..layout::message_key(queue, to)) {
+    /// The messages of these sequences, which ascend; no more after `max_bytes` of bodies. It ends before one that is gone.
+    pub(super) fn read(&self, queue: u32, wanted: &[u64], max_bytes: usize) -> Result<Vec<Found>, Error> {
+        let (mut found, mut bytes) = (Vec::new(), 0);
+        let Some(first) = wanted.first() else { return Ok(found) };
+        for entry in self.messages.range(layout::run_key(queue, *first)..layout::run_key(queue, u64::MAX)) {
             let (key, value) = entry.into_inner().map_err(|error| failed(&error))?;
-            let sequence = layout::sequence_of(&key).ok_or_else(|| damaged("a key"))?;
-            bytes += value.len();
-            found.push((sequence, layout::decode_message(&value).ok_or_else(|| damaged("a message"))?));
-            if found.len() >= max || bytes >= max_bytes {
-                break;
+            let last = layout::sequence_of(&key).ok_or_else(|| damaged("a key"))?;
+            if last < wanted[found.len()] {
+                continue;
+            }
+            let (run, messages) = run_of(last, &value).ok_or_else(|| damaged("a message"))?;
+            for (sequence, message) in run.clone().zip(messages) {
+                let next = wanted[found.len()];
+                if sequence == next {
+                    bytes += message.body.len();
+                    found.push(Found { sequence, run: run.clone(), message });
+                }
+                if sequence > next || found.len() == wanted.len() || bytes >= max_bytes {
+                    return Ok(found);
+                }
             }
         }
         Ok(found)
     }
+}
+
+/// Sequences and messages of the run that ends with `last`.
+pub(super) fn run_of(last: u64, bytes: &[u8]) -> Option<(Range<u64>, Vec<Stored>)> {
+    let (messages, end) = (run::unpack(bytes)?, last.checked_add(1)?);
+    Some((end.checked_sub(messages.len() as u64)?..end, messages))
 }
 
 /// An error of the store as one of the bus.
@@ -122,6 +147,6 @@ pub(super) fn explain(error: &fjall::Error) -> String {
     }
 }
 
-fn damaged(what: &str) -> Error {
+pub(super) fn damaged(what: &str) -> Error {
     Error::Damaged(format!("the stored form of {what} is not as expected"))
 }

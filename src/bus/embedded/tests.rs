@@ -62,6 +62,80 @@ async fn a_clean_end_flags_only_what_was_out() {
     assert_eq!(again, expected);
 }
 
+async fn ids_in(bus: &EmbeddedBus) -> Vec<u64> {
+    bus.peek(&queue(), 1_000).await.unwrap().iter().map(|message| message.id.parse().unwrap()).collect()
+}
+
+fn entries_in(dir: &Path) -> usize {
+    Storage::open(dir).unwrap().messages.prefix(b"m").count()
+}
+
+#[tokio::test]
+async fn a_run_stays_until_its_last_message_is_settled_and_none_comes_twice() {
+    let dir = tempfile::tempdir().unwrap();
+    let bus = open(dir.path()).await;
+    for batch in 0..3 {
+        bus.publish(messages(batch * 4, 4, 10)).await;
+    }
+    let mut consumer = bus.consume(&queue(), 100).await.unwrap();
+    let mut received = consumer.next(10, WAIT).await.unwrap();
+    received.retain(|message| !["1", "8"].contains(&message.id.as_str()));
+    consumer.settle(&acks(&received)).await.unwrap();
+    bus.close().await;
+    assert_eq!(entries_in(dir.path()), 2, "the run in the middle is gone");
+
+    let bus = open(dir.path()).await;
+    assert_eq!(bus.depth(&queue()).await.unwrap(), Depth { ready: 4, unsettled: 0 });
+    let mut consumer = bus.consume(&queue(), 100).await.unwrap();
+    let received = consumer.next(100, WAIT).await.unwrap();
+    let again: Vec<_> = received.iter().map(|message| (message.id.as_str(), message.redelivered)).collect();
+    assert_eq!(again, [("1", true), ("8", true), ("10", false), ("11", false)]);
+    consumer.settle(&acks(&received)).await.unwrap();
+    bus.close().await;
+    assert_eq!(entries_in(dir.path()), 0);
+}
+
+/// Of seven messages format 1 has removed four, and its record does not say which.
+#[tokio::test]
+async fn a_queue_of_format_1_with_gaps_goes_on() {
+    let dir = tempfile::tempdir().unwrap();
+    let storage = Storage::open(dir.path()).unwrap();
+    let record = [1_u32.to_be_bytes().to_vec(), [7_u64, 1, 7, 3].map(u64::to_be_bytes).concat()].concat();
+    storage.messages.insert(layout::queue_key("deliver.lake"), record).unwrap();
+    for sequence in [1, 2, 5] {
+        storage.messages.insert(layout::run_key(1, sequence).as_slice(), format!("\0\x01{sequence}\0\0body")).unwrap();
+    }
+    drop(storage);
+    for (more, expected) in [(7, [1, 2, 5, 7, 8].as_slice()), (9, &[1, 2, 5, 7, 8, 9, 10])] {
+        let bus = open(dir.path()).await;
+        bus.publish(messages(more, 2, 10)).await;
+        assert_eq!(ids_in(&bus).await, expected);
+        assert_eq!(bus.depth(&queue()).await.unwrap().ready, expected.len() as u64);
+        bus.close().await;
+    }
+}
+
+#[tokio::test]
+async fn a_run_that_is_missing_is_damage_and_costs_only_itself() {
+    let data = tempfile::tempdir().unwrap();
+    let dir = data.path().join("bus");
+    let bus = open(&dir).await;
+    for batch in 0..3 {
+        bus.publish(messages(batch * 2, 2, 10)).await;
+    }
+    let mut consumer = bus.consume(&queue(), 100).await.unwrap();
+    let first = consumer.next(1, WAIT).await.unwrap();
+    consumer.settle(&acks(&first)).await.unwrap();
+    let id = bus.core.registry.queue("deliver.lake").unwrap().id;
+    let lose = move |storage: &Storage| Ok(storage.messages.remove(layout::run_key(id, 3).as_slice()).is_ok());
+    assert!(bus.core.read(lose).await.unwrap());
+    assert_eq!(consumer.next(100, WAIT).await.unwrap().len(), 1);
+    assert!(matches!(consumer.next(100, WAIT).await, Err(Error::Damaged(_))));
+    bus.close().await;
+    salvage::mend(&dir, "a test").unwrap();
+    assert_eq!(ids_in(&*open(&dir).await).await, [1, 4, 5]);
+}
+
 #[tokio::test]
 async fn the_ends_of_a_lease_need_its_holder() {
     let dir = tempfile::tempdir().unwrap();

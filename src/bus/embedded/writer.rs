@@ -6,6 +6,7 @@
 
 use std::{
     collections::HashMap,
+    ops::Range,
     sync::{Arc, mpsc},
 };
 
@@ -16,10 +17,11 @@ use super::{
     layout::{self, PARTITIONS_KEY, QueueRecord},
     queue::Queue,
     registry::Registry,
+    run::{self, Run, Stored},
     storage::{self, Storage},
 };
 
-/// A commit takes no more requests after this many bytes of bodies.
+/// A commit takes no more requests after this many bytes of runs.
 const COMMIT_BYTES: usize = 8 << 20;
 /// Name of the queue of dead letters.
 pub(super) const DEAD: &str = "dead";
@@ -34,9 +36,9 @@ pub(super) enum Request {
         partitions: u16,
         reply: Reply,
     },
-    /// Stored forms of messages, each with its queue; the permit gives back its share of memory when they are written.
+    /// Runs, each with its queue; the permit gives back its share of memory when they are written.
     Publish {
-        entries: Vec<(Arc<Queue>, Vec<u8>)>,
+        runs: Vec<(Arc<Queue>, Run)>,
         permit: OwnedSemaphorePermit,
         reply: Reply,
     },
@@ -65,7 +67,7 @@ pub(super) enum Request {
 impl Request {
     fn bytes(&self) -> usize {
         match self {
-            Self::Publish { entries, .. } => entries.iter().map(|(_, body)| body.len()).sum(),
+            Self::Publish { runs, .. } => runs.iter().map(|(_, run)| run.bytes.len()).sum(),
             _ => 0,
         }
     }
@@ -122,11 +124,11 @@ impl Writer {
                     replies.push(reply);
                     self.declare(&mut batch, names, partitions)
                 }
-                Request::Publish { entries, permit, reply } => {
+                Request::Publish { runs, permit, reply } => {
                     durable = true;
                     permits.push(permit);
                     replies.push(reply);
-                    self.append(&mut batch, entries);
+                    runs.into_iter().for_each(|(queue, run)| self.append(&mut batch, &queue, run));
                     Ok(())
                 }
                 Request::Settle { queue, consumer, acks, dead, reply } => {
@@ -178,8 +180,8 @@ impl Writer {
             }
             let id = self.records.keys().max().map_or(1, |last| last + 1);
             let record = QueueRecord { id, ..QueueRecord::default() };
-            self.records.insert(id, record);
             let queue = Arc::new(Queue::new(name.clone(), &record));
+            self.records.insert(id, record);
             self.touched.insert(id, Arc::clone(&queue));
             self.registry.add(name, queue);
         }
@@ -190,14 +192,12 @@ impl Writer {
         Ok(())
     }
 
-    fn append(&mut self, batch: &mut WriteBatch, entries: Vec<(Arc<Queue>, Vec<u8>)>) {
-        for (queue, stored) in entries {
-            let record = self.record(&queue);
-            let key = layout::message_key(record.id, record.next);
-            record.next += 1;
-            record.count += 1;
-            batch.insert(&self.storage.messages, key.as_slice(), stored);
-        }
+    fn append(&mut self, batch: &mut WriteBatch, queue: &Arc<Queue>, run: Run) {
+        let record = self.record(queue);
+        record.left.push(record.next..record.next + run.messages);
+        record.next += run.messages;
+        let key = layout::run_key(record.id, record.next - 1);
+        batch.insert(&self.storage.messages, key.as_slice(), run.bytes);
     }
 
     fn settle(
@@ -209,34 +209,33 @@ impl Writer {
         dead: Vec<u64>,
     ) -> Result<(), String> {
         // A consumer that was dropped meanwhile has lost its leases: its late verdict counts for nothing, and the message repeats.
-        let mut ended = Vec::with_capacity(acks.len() + dead.len());
-        for sequence in dead {
-            if queue.state().end(sequence, consumer) {
-                self.bury(batch, queue, sequence)?;
-                ended.push(sequence);
-            }
-        }
         let mut state = queue.state();
-        ended.extend(acks.into_iter().filter(|sequence| state.end(*sequence, consumer)));
-        let low = state.low();
+        let mut end = |sequence: u64| Some((sequence, state.end(sequence, consumer)?));
+        let mut ended: Vec<(u64, Range<u64>)> = dead.into_iter().filter_map(&mut end).collect();
+        let mut buried: Vec<u64> = ended.iter().map(|(sequence, _)| *sequence).collect();
+        ended.extend(acks.into_iter().filter_map(end));
         drop(state);
-        let record = self.record(queue);
-        record.low = low;
-        record.count = record.count.saturating_sub(ended.len() as u64);
-        let id = record.id;
-        for sequence in ended {
-            batch.remove(&self.storage.messages, layout::message_key(id, sequence).as_slice());
+        buried.sort_unstable();
+        self.bury(batch, queue, &buried)?;
+        let messages = self.storage.messages.clone();
+        let left = &mut self.record(queue).left;
+        for (sequence, run) in ended {
+            left.remove(sequence);
+            if left.within(run.clone()).next().is_none() {
+                batch.remove(&messages, layout::run_key(queue.id, run.end - 1).as_slice());
+            }
         }
         Ok(())
     }
 
-    /// Copies a message to the dead letters, in the same commit that removes it from its queue.
-    fn bury(&mut self, batch: &mut WriteBatch, queue: &Queue, sequence: u64) -> Result<(), String> {
-        let message = self.storage.message(queue.id, sequence).map_err(|error| error.to_string())?;
-        let Some(message) = message else { return Ok(()) };
-        let stored = layout::encode_message(&message.id, &queue.name, &message.body);
-        if let (Some(stored), Some(dead)) = (stored, self.registry.queue(DEAD)) {
-            self.append(batch, vec![(dead, stored)]);
+    /// Copies messages to the dead letters, in the same commit that removes them from their queue.
+    fn bury(&mut self, batch: &mut WriteBatch, queue: &Queue, sequences: &[u64]) -> Result<(), String> {
+        let Some(dead) = self.registry.queue(DEAD).filter(|_| !sequences.is_empty()) else { return Ok(()) };
+        let found = self.storage.read(queue.id, sequences, usize::MAX).map_err(|error| error.to_string())?;
+        let letters: Vec<Stored> =
+            found.into_iter().map(|found| Stored { origin: queue.name.clone(), ..found.message }).collect();
+        for run in run::pack(&letters).map_err(|error| error.to_string())? {
+            self.append(batch, &dead, run);
         }
         Ok(())
     }
@@ -244,15 +243,14 @@ impl Writer {
     fn commit(&mut self, mut batch: WriteBatch, durable: bool) -> Result<(), String> {
         for id in self.touched.keys() {
             let (Some(record), Some(queue)) = (self.records.get(id), self.touched.get(id)) else { continue };
-            batch.insert(&self.storage.messages, layout::queue_key(&queue.name), record.encode().as_slice());
+            batch.insert(&self.storage.messages, layout::queue_key(&queue.name), record.encode());
         }
         let mode = if durable { PersistMode::SyncData } else { PersistMode::Buffer };
         batch.durability(Some(mode)).commit().map_err(|error| storage::explain(&error))?;
         for (id, queue) in self.touched.drain() {
             let Some(record) = self.records.get(&id) else { continue };
             let mut state = queue.state();
-            state.tail = record.next;
-            state.count = record.count;
+            state.left.clone_from(&record.left);
             state.handed_out = record.handed_out;
             drop(state);
             queue.bell.notify_waiters();
@@ -264,10 +262,10 @@ impl Writer {
     fn mark_exactly(&mut self) {
         for queue in self.registry.all() {
             let state = queue.state();
-            let (low, handed_out) = (state.low(), state.cursor.max(state.suspect_below));
+            let handed_out = state.cursor.max(state.suspect_below);
             drop(state);
             let record = self.record(&queue);
-            (record.low, record.handed_out) = (low, handed_out.min(record.next));
+            record.handed_out = handed_out.min(record.next);
         }
         let batch = self.storage.database.batch();
         if let Err(reason) = self.commit(batch, true) {
