@@ -4,7 +4,7 @@
 #        postgres.sh start DIR        starts it again after a kill
 #        postgres.sh kill DIR         kills it without a chance to tidy up
 #        postgres.sh pid DIR          prints the process id
-#        postgres.sh database URL NAME  makes a database on the server of URL, prints its URL
+#        postgres.sh database URL NAME [OPTIONS]  makes a database on the server of URL, prints its URL
 #        postgres.sh down DIR         stops it; the folder stays
 #        postgres.sh remove DIR       stops it and removes the folder
 #        postgres.sh standby DIR OF [OWNER]  makes DIR a standby of the server in OF, which from then on waits for it at every commit; prints its URL
@@ -28,7 +28,10 @@ configure() {
     chmod 711 "$dir"
     chown postgres: "$dir/data"
   fi
-  as_postgres "$bin/initdb" -D "$dir/data" -A trust -U postgres --no-locale -E UTF8 >/dev/null
+  # Those who run a hub order texts by the rules of a language. From PostgreSQL 15 on that needs no locale of the system.
+  local language=()
+  if [[ $("$bin/initdb" --help) == *--icu-locale* ]]; then language=(--locale-provider=icu --icu-locale=zh-CN); fi
+  as_postgres "$bin/initdb" -D "$dir/data" -A trust -U postgres --no-locale "${language[@]}" -E UTF8 >/dev/null
   as_postgres tee -a "$dir/data/postgresql.conf" >/dev/null <<CONF
 port = $port
 listen_addresses = '127.0.0.1'
@@ -131,7 +134,7 @@ case "$verb" in
   pid) cat "$dir/postgres.pid" ;;
   down) down ;;
   database)
-    "$bin/psql" -q -v ON_ERROR_STOP=1 "$dir" -c "CREATE DATABASE $1"
+    "$bin/psql" -q -v ON_ERROR_STOP=1 "$dir" -c "CREATE DATABASE $1 ${2:-}"
     echo "${dir%/*}/$1" ;;
   remove) down; rm -rf "$dir" ;;
   *) sed -n 3,12p "$0" >&2; exit 2 ;;

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, path::Path, str::FromStr, time::Duration};
 
 use sqlx::{AnyConnection, Connection, Row as _, any::AnyConnectOptions};
 
-use super::{Backend, steps};
+use super::{setup::Setup, steps};
 use base::servers;
 
 /// Why a database cannot be used.
@@ -76,6 +76,8 @@ pub struct Look {
     /// The database's clock, milliseconds since 1970; a file has none of its own.
     pub clock: Option<i64>,
     pub steps: Vec<Step>,
+    /// Of a PostgreSQL.
+    pub setup: Option<Setup>,
 }
 
 /// A connection, opened and proven; of several servers to the one that takes writes, else to one that answers.
@@ -135,7 +137,8 @@ pub async fn look(url: &str, limit: Duration) -> Result<Look, Trouble> {
     let seen = async {
         let clock = if postgres { clock(&mut connection).await? } else { None };
         let applied = applied(&mut connection, postgres).await?;
-        Ok(Look { clock, steps: compare(applied, if postgres { Backend::Postgres } else { Backend::Sqlite }) })
+        let setup = if postgres { Some(Setup::of(&mut connection).await?) } else { None };
+        Ok(Look { clock, steps: compare(applied, setup.as_ref()), setup })
     };
     let seen = tokio::time::timeout(limit, seen).await.unwrap_or(Err(Trouble::Unreachable));
     let _ = tokio::time::timeout(limit, connection.close()).await;
@@ -156,7 +159,7 @@ pub(super) async fn ask(url: &str, sql: String, limit: Duration) -> Result<Vec<s
 
 /// The steps of a store that does not exist yet.
 pub fn fresh() -> Vec<Step> {
-    compare(BTreeMap::new(), Backend::Sqlite)
+    compare(BTreeMap::new(), None)
 }
 
 async fn clock(connection: &mut AnyConnection) -> Result<Option<i64>, Trouble> {
@@ -192,9 +195,9 @@ async fn applied(connection: &mut AnyConnection, postgres: bool) -> Result<Appli
     Ok(rows.iter().map(row).collect())
 }
 
-fn compare(mut applied: Applied, backend: Backend) -> Vec<Step> {
+fn compare(mut applied: Applied, postgres: Option<&Setup>) -> Vec<Step> {
     let mut steps = Vec::new();
-    for step in steps::of(backend).iter() {
+    for step in steps::of(postgres).iter() {
         let state = match applied.remove(&step.version) {
             None => State::Pending,
             Some((_, false, _)) => State::Broken,

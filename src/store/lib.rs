@@ -36,6 +36,7 @@ mod primary;
 pub mod process;
 mod register;
 pub mod reseal;
+pub mod setup;
 mod steps;
 pub mod transfer;
 mod tx;
@@ -230,9 +231,17 @@ impl Store {
 
     /// Brings the tables to the state this program needs; safe to repeat, and from several processes at once.
     pub async fn migrate(&self) -> Result<(), Error> {
-        let mut tries = 1;
+        let setup = match self.backend {
+            Backend::Sqlite => None,
+            Backend::Postgres => Some(limited(async { setup::Setup::of(&mut *self.pool.acquire().await?).await }).await?),
+        };
+        // A hub that has begun there goes on, and the doctor tells.
+        if let Some(fault) = setup.as_ref().filter(|setup| !setup.has_tables()).and_then(setup::Setup::unfit) {
+            return Err(Error::Unfit(Box::new(fault)));
+        }
+        let (steps, mut tries) = (steps::of(setup.as_ref()), 1);
         loop {
-            match steps::of(self.backend).run(&self.pool).await {
+            match steps.run(&self.pool).await {
                 Ok(()) => return Ok(()),
                 // SQLite has no lock for migrations: of two at once one fails at a step, which is rolled back, and finds it
                 // done when it looks again.

@@ -8,7 +8,7 @@ use sqlx::{
     any::{AnyConnectOptions, AnyPoolOptions},
 };
 
-use super::TIME_LIMIT;
+use super::{TIME_LIMIT, setup};
 
 /// Connections to PostgreSQL, and further ones for [hurried](super::Store::hurried) work, which then waits for no bulk load.
 pub(super) const CONNECTIONS: u32 = 16;
@@ -38,8 +38,17 @@ fn options(connections: u32) -> AnyPoolOptions {
     })
 }
 
+/// A connection keeps the memory of the largest batch that it ever carried, unless it is told otherwise.
+pub(super) fn lean(options: AnyPoolOptions) -> AnyPoolOptions {
+    options.after_release(|connection, _| {
+        connection.shrink_buffers();
+        Box::pin(async { Ok(true) })
+    })
+}
+
 /// Connections for everybody, and those for who is in a hurry.
 pub(super) async fn postgres(server: AnyConnectOptions) -> Result<[AnyPool; 2], sqlx::Error> {
+    let options = |connections| lean(options(connections)).after_connect(|connection, _| Box::pin(setup::session(connection)));
     let pool = options(CONNECTIONS).connect_with(server.clone()).await?;
     Ok([pool, options(HURRIED).connect_lazy_with(server)])
 }

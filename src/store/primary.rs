@@ -15,6 +15,8 @@ use sqlx::{
     any::{AnyConnectOptions, AnyPoolOptions},
 };
 
+use super::{pool, setup};
+
 /// How often the servers are asked, and how long each may take to answer.
 const EVERY: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -54,7 +56,7 @@ pub(super) async fn pools(urls: &[String], connections: [u32; 2]) -> Result<[Any
 /// A pool that connects when it is used, and only to the primary.
 fn pool(connections: u32, server: AnyConnectOptions, known: &Shared) -> AnyPool {
     let (fresh, used) = (Arc::clone(known), Arc::clone(known));
-    AnyPoolOptions::new()
+    pool::lean(AnyPoolOptions::new())
         .max_connections(connections)
         .acquire_timeout(ACQUIRE)
         .after_connect(move |connection, _| {
@@ -125,7 +127,7 @@ async fn admit(connection: &mut AnyConnection, known: &Shared) -> Result<(), sql
     if timeline < lock(known).timeline {
         return Err(unlike("the server is a former primary"));
     }
-    Ok(())
+    within(setup::session(connection)).await
 }
 
 /// A look at one server, by a connection that is kept.

@@ -1,48 +1,45 @@
 //! The tables, step by step: the files of `migrations`, inside the program. Both databases take the same statements, but for what
 //! stands in a file behind the line `-- [sqlite]` or `-- [postgres]`.
 
-use std::{borrow::Cow, sync::LazyLock};
-
 use sqlx::{
-    AssertSqlSafe, SqlSafeStr, SqlStr,
+    AssertSqlSafe, SqlSafeStr,
     migrate::{Migration, MigrationType, Migrator},
 };
 
-use super::Backend;
+use super::setup::{Order, Setup};
 
 /// Version, description and statements of each.
 const STEPS: &[(i64, &str, &str)] = &include!(concat!(env!("OUT_DIR"), "/migrations.rs"));
 
-static SQLITE: LazyLock<Migrator> = LazyLock::new(|| migrator("sqlite"));
-static POSTGRES: LazyLock<Migrator> = LazyLock::new(|| migrator("postgres"));
-
-pub(super) fn of(backend: Backend) -> &'static Migrator {
-    match backend {
-        Backend::Sqlite => &SQLITE,
-        Backend::Postgres => &POSTGRES,
-    }
-}
-
-fn migrator(database: &str) -> Migrator {
+/// The steps of a PostgreSQL that is set up so; without one, those of SQLite.
+pub(super) fn of(postgres: Option<&Setup>) -> Migrator {
+    let (database, order) = postgres.map_or(("sqlite", Order::OfTheDatabase), |setup| ("postgres", setup.order()));
     let step = |&(version, name, sql): &(i64, &'static str, &'static str)| {
-        let sql = match its_own(sql, database) {
-            Cow::Borrowed(sql) => SqlStr::from_static(sql),
-            Cow::Owned(sql) => AssertSqlSafe(sql).into_sql_str(),
-        };
-        Migration::new(version, name.into(), MigrationType::Simple, sql, false)
+        let sql = its_own(sql, database);
+        let text = |sql: String| AssertSqlSafe(sql).into_sql_str();
+        let step = Migration::new(version, name.into(), MigrationType::Simple, text(sql.clone()), false);
+        match order {
+            // It is the same step in either order, and has the same checksum.
+            Order::Bytes => Migration { sql: text(by_bytes(&sql)), ..step },
+            Order::OfTheDatabase => step,
+        }
     };
     Migrator::with_migrations(STEPS.iter().map(step).collect())
 }
 
+/// With columns that order their texts by bytes. What a function takes and gives has no order.
+fn by_bytes(sql: &str) -> String {
+    let has_columns = |line: &str| !line.starts_with("CREATE FUNCTION") && !line.starts_with("--");
+    let line = |line: &str| if has_columns(line) { line.replace(" TEXT", " TEXT COLLATE \"C\"") } else { line.to_owned() };
+    sql.split_inclusive('\n').map(line).collect()
+}
+
 /// What all databases share, and what is this one's.
-fn its_own<'a>(sql: &'a str, database: &str) -> Cow<'a, str> {
+fn its_own(sql: &str, database: &str) -> String {
     let mut parts = sql.split("\n-- [");
     let shared = parts.next().unwrap_or_default();
-    let mut own = parts.filter_map(|part| part.strip_prefix(database)?.strip_prefix(']')).peekable();
-    if own.peek().is_none() && !sql.contains("\n-- [") {
-        return Cow::Borrowed(sql);
-    }
-    Cow::Owned(own.fold(shared.to_owned(), |sql, part| sql + part))
+    let own = parts.filter_map(|part| part.strip_prefix(database)?.strip_prefix(']'));
+    own.fold(shared.to_owned(), |sql, part| sql + part)
 }
 
 #[cfg(test)]

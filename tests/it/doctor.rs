@@ -227,6 +227,10 @@ async fn faults_of_the_database_are_found() {
     check(&site, "wrong password", "CH-8202", "database", "pg_hba.conf").await;
     site.store(&format!("postgres://locked:right@{place}/nowhere"));
     check(&site, "no such database", "CH-8203", "database", "createdb").await;
+    let narrow = Postgres::made_with(server.url(), "ENCODING 'EUC_CN' TEMPLATE template0").await;
+    site.store(&narrow);
+    let (code, findings, text) = site.doctor(&["--pre"]).await;
+    assert_eq!((code, fails(&findings)), (Some(1), vec!["CH-8210"]), "{text}");
 }
 
 /// A role that must give its password, unlike the others of the test server.

@@ -9,6 +9,8 @@ use tempfile::TempDir;
 
 use crate::support::{eventually, postgres::Postgres, script};
 
+mod setup;
+
 /// One database that nobody else uses.
 pub(crate) struct Db {
     pub url: String,

@@ -1,4 +1,4 @@
-//! The store: reached, let in, tables as this program needs them, clock.
+//! The store: reached, let in, tables as this program needs them, settings, clock.
 
 use std::time::Duration;
 
@@ -6,9 +6,12 @@ use super::{Category::Database, Check, Finding, Reading, Seen};
 use base::{
     clock,
     config::{Config, origin::without_secrets},
-    error::Code,
+    error::{Code, Fault},
 };
-use store::health::{self, State, Step, Trouble};
+use store::{
+    health::{self, State, Step, Trouble},
+    setup::Setup,
+};
 
 /// The database cannot be reached.
 pub const UNREACHABLE: Code = Code::new(8201);
@@ -45,9 +48,18 @@ async fn look(url: &str, pre: bool) -> Seen {
         Ok(look) => {
             let here = before.midpoint(clock::millis());
             let clocks = look.clock.map(|there| Reading { of: "the database".to_owned(), ahead: here - there, own: true });
-            Seen { findings: tables(&look.steps, &shown, pre), clocks: clocks.into_iter().collect() }
+            let mut findings = tables(&look.steps, &shown, pre);
+            findings.extend(look.setup.iter().flat_map(settings));
+            Seen { findings, clocks: clocks.into_iter().collect() }
         }
     }
+}
+
+fn settings(setup: &Setup) -> Vec<Finding> {
+    let cure = |fault: &Fault| fault.hint.clone().unwrap_or_default();
+    let unfit = setup.unfit().map(|fault| Finding::fail(Database, fault.code, &fault.message, cure(&fault)));
+    let drawbacks = setup.drawbacks().into_iter().map(|fault| Finding::warn(Database, fault.code, &fault.message, cure(&fault)));
+    unfit.into_iter().chain(drawbacks).collect()
 }
 
 fn refused(trouble: &Trouble, shown: &str) -> Finding {

@@ -37,6 +37,11 @@ impl Postgres {
         script("postgres.sh", &["database", &url, &name]).await
     }
 
+    /// URL of a new database beside another one, with further words of `CREATE DATABASE`.
+    pub async fn made_with(beside: &str, options: &str) -> String {
+        script("postgres.sh", &["database", beside, &unique("hub"), options]).await
+    }
+
     /// A standby, for which this server waits at every commit from now on.
     pub async fn standby(&self) -> Self {
         let dir = tempfile::tempdir().unwrap();

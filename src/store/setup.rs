@@ -1,0 +1,81 @@
+//! How somebody else's PostgreSQL is set up, and what the hub does about it.
+//!
+//! What a session may choose, it chooses. Tables are made to order texts by their bytes, as SQLite does: by the rules of a language
+//! each row of an index costs three times as much. What only an administrator can change is told.
+
+use sqlx::{AnyConnection, Row as _};
+
+use base::error::{Code, Fault};
+
+/// The database is set up in a way that costs records or speed.
+pub const ILL_SET: Code = Code::new(8210);
+
+/// Locks are taken in order to see what others have committed since; and a message is acked because its commit is on the disk.
+const SESSION: &str = "SET default_transaction_isolation = 'read committed'; \
+     SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off'";
+/// `fence` is made by the first step, and all texts are ordered like its key.
+const ASK: &str = "SELECT current_setting('server_encoding'), current_setting('fsync') = 'on', CAST('B' AS TEXT) < 'a', \
+     (SELECT c.collname = 'default' FROM pg_attribute a JOIN pg_collation c ON c.oid = a.attcollation \
+      WHERE a.attrelid = to_regclass('fence') AND a.attname = 'object_id')";
+
+/// Makes a new connection what the hub relies on, whatever server, database or role have as their default.
+pub(super) async fn session(connection: &mut AnyConnection) -> Result<(), sqlx::Error> {
+    sqlx::Executor::execute(connection, sqlx::raw_sql(SESSION)).await.map(drop)
+}
+
+/// By what the tables order texts. All of a store do it in one way: a join of two ways could not use the index of either.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Order {
+    Bytes,
+    /// As the database does; so format 1 made them.
+    OfTheDatabase,
+}
+
+/// What a PostgreSQL says of itself.
+#[derive(Debug, Clone)]
+pub struct Setup {
+    encoding: String,
+    syncs: bool,
+    /// Whether the database's own order is that of bytes.
+    is_plain: bool,
+    /// None while there are no tables.
+    tables: Option<Order>,
+}
+
+impl Setup {
+    pub(super) async fn of(connection: &mut AnyConnection) -> Result<Self, sqlx::Error> {
+        let row = sqlx::query(ASK).fetch_one(connection).await?;
+        let tables = row.try_get::<Option<bool>, _>(3)?.map(|default| if default { Order::OfTheDatabase } else { Order::Bytes });
+        Ok(Self { encoding: row.try_get(0)?, syncs: row.try_get(1)?, is_plain: row.try_get(2)?, tables })
+    }
+
+    /// How further tables are made.
+    pub(super) fn order(&self) -> Order {
+        self.tables.unwrap_or(Order::Bytes)
+    }
+
+    pub(super) fn has_tables(&self) -> bool {
+        self.tables.is_some()
+    }
+
+    /// Why no hub should begin here. `SQL_ASCII` keeps whatever bytes it gets.
+    pub fn unfit(&self) -> Option<Fault> {
+        let message = format!("the database has the encoding {}: one character that it lacks stops a whole batch", self.encoding);
+        let cure = "make one with `CREATE DATABASE … ENCODING 'UTF8' TEMPLATE template0`; `pg_dump` takes along what is there";
+        (!["UTF8", "SQL_ASCII"].contains(&self.encoding.as_str())).then(|| Fault::new(ILL_SET, message).hint(cure))
+    }
+
+    /// What a hub runs with, at a price.
+    pub fn drawbacks(&self) -> Vec<Fault> {
+        let is_slow = self.order() == Order::OfTheDatabase && !self.is_plain;
+        let all = [
+            (!self.syncs, "the server runs with `fsync = off`: a power cut can take what was committed", "set `fsync = on`"),
+            (
+                is_slow,
+                "the tables order texts by the rules of a language, which makes writing slow",
+                "move them with `pg_dump` into a database that was made with `LC_COLLATE 'C' TEMPLATE template0`",
+            ),
+        ];
+        all.into_iter().filter(|(holds, ..)| *holds).map(|(_, message, cure)| Fault::new(ILL_SET, message).hint(cure)).collect()
+    }
+}

@@ -1,0 +1,81 @@
+//! PostgreSQL as others have set it up.
+
+use std::{path::Path, time::Duration};
+
+use sqlx::migrate::Migrator;
+use store::{Store, health, setup::ILL_SET};
+
+use super::count;
+use crate::support::postgres::Postgres;
+
+const LANGUAGE: &str = "LOCALE_PROVIDER icu ICU_LOCALE 'zh-CN' TEMPLATE template0";
+
+async fn made_with(options: &str) -> String {
+    Postgres::made_with(&Postgres::database().await, options).await
+}
+
+async fn migrated(url: &str) -> Store {
+    let store = Store::open(url).await.unwrap();
+    store.migrate().await.unwrap();
+    store
+}
+
+/// Columns of text that are ordered by bytes, and others.
+async fn columns(store: &Store) -> (i64, i64) {
+    let all = "SELECT COUNT(*) FROM information_schema.columns \
+               WHERE table_schema = current_schema() AND data_type = 'text' AND table_name <> '_sqlx_migrations'";
+    let by_bytes = count(store, &format!("{all} AND collation_name = 'C'")).await;
+    (by_bytes, count(store, all).await - by_bytes)
+}
+
+async fn drawbacks(url: &str) -> Vec<String> {
+    let look = health::look(url, Duration::from_secs(30)).await.unwrap();
+    assert!(look.steps.iter().all(|step| step.state == health::State::Applied));
+    look.setup.unwrap().drawbacks().into_iter().map(|fault| fault.message).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_store_orders_by_bytes_in_any_language() {
+    let url = made_with(LANGUAGE).await;
+    let store = migrated(&url).await;
+    assert!(matches!(columns(&store).await, (1.., 0)));
+    store.write("INSERT INTO push_counted (occurrence, at) VALUES ('a', 1), ('B', 1), ('_', 1)", &[]).await.unwrap();
+    let rows = store.read("SELECT occurrence FROM push_counted ORDER BY 1", &[]).await.unwrap();
+    assert_eq!(rows.iter().map(|row| row.text(0)).collect::<String>(), "B_a");
+    assert_eq!(drawbacks(&url).await, [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_store_of_format_1_keeps_its_order_in_all_tables_and_is_told_the_price() {
+    let plain = "LOCALE_PROVIDER libc LOCALE 'C' TEMPLATE template0";
+    for (options, told) in [(LANGUAGE, 1), (plain, 0)] {
+        let url = made_with(options).await;
+        let steps = Migrator::new(Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/migrations"))).await.unwrap();
+        let first = Migrator::with_migrations(steps.iter().take(1).cloned().collect());
+        first.run(&sqlx::PgPool::connect(&url).await.unwrap()).await.unwrap();
+        assert!(matches!(columns(&migrated(&url).await).await, (0, 1..)));
+        assert_eq!(drawbacks(&url).await.iter().filter(|message| message.contains("rules of a language")).count(), told);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_hub_begins_in_an_encoding_that_lacks_characters() {
+    let store = Store::open(&made_with("ENCODING 'EUC_CN' TEMPLATE template0").await).await.unwrap();
+    let fault = store.migrate().await.unwrap_err().fault();
+    assert_eq!(fault.code, ILL_SET);
+    assert!(fault.message.contains("EUC_CN"), "{fault}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_defaults_of_a_server_take_no_guarantee_away() {
+    let server = Postgres::with("synchronous_commit = off\ndefault_transaction_isolation = serializable\nfsync = off").await;
+    let several = server.url().replacen('@', "@127.0.0.1:9,", 1);
+    for url in [server.url(), &several] {
+        let store = migrated(url).await;
+        for store in [store.hurried(), store] {
+            let sql = "SELECT current_setting('synchronous_commit') || ', ' || current_setting('transaction_isolation')";
+            assert_eq!(store.begin().await.unwrap().read(sql, &[]).await.unwrap()[0].text(0), "on, read committed");
+        }
+    }
+    assert!(matches!(&drawbacks(server.url()).await[..], [only] if only.contains("fsync")));
+}
