@@ -13,10 +13,13 @@ pub const ILL_SET: Code = Code::new(8210);
 /// Locks are taken in order to see what others have committed since; and a message is acked because its commit is on the disk.
 const SESSION: &str = "SET default_transaction_isolation = 'read committed'; \
      SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off'";
-/// `fence` is made by the first step, and all texts are ordered like its key.
+/// `fence` is made by the first step, and all texts are ordered like its key. One of another schema is somebody else's.
 const ASK: &str = "SELECT current_setting('server_encoding'), current_setting('fsync') = 'on', CAST('B' AS TEXT) < 'a', \
      (SELECT c.collname = 'default' FROM pg_attribute a JOIN pg_collation c ON c.oid = a.attcollation \
-      WHERE a.attrelid = to_regclass('fence') AND a.attname = 'object_id')";
+      WHERE a.attrelid = to_regclass(quote_ident(current_schema()) || '.fence') AND a.attname = 'object_id'), \
+     CAST(current_setting('server_version_num') AS BIGINT) / 10000";
+/// The oldest version that understands all statements of the hub.
+const OLDEST: i64 = 12;
 
 /// Makes a new connection what the hub relies on, whatever server, database or role have as their default.
 pub(super) async fn session(connection: &mut AnyConnection) -> Result<(), sqlx::Error> {
@@ -34,6 +37,7 @@ pub(super) enum Order {
 /// What a PostgreSQL says of itself.
 #[derive(Debug, Clone)]
 pub struct Setup {
+    version: i64,
     encoding: String,
     syncs: bool,
     /// Whether the database's own order is that of bytes.
@@ -46,7 +50,13 @@ impl Setup {
     pub(super) async fn of(connection: &mut AnyConnection) -> Result<Self, sqlx::Error> {
         let row = sqlx::query(ASK).fetch_one(connection).await?;
         let tables = row.try_get::<Option<bool>, _>(3)?.map(|default| if default { Order::OfTheDatabase } else { Order::Bytes });
-        Ok(Self { encoding: row.try_get(0)?, syncs: row.try_get(1)?, is_plain: row.try_get(2)?, tables })
+        Ok(Self {
+            version: row.try_get(4)?,
+            encoding: row.try_get(0)?,
+            syncs: row.try_get(1)?,
+            is_plain: row.try_get(2)?,
+            tables,
+        })
     }
 
     /// How further tables are made.
@@ -60,6 +70,10 @@ impl Setup {
 
     /// Why no hub should begin here. `SQL_ASCII` keeps whatever bytes it gets.
     pub fn unfit(&self) -> Option<Fault> {
+        if self.version < OLDEST {
+            let message = format!("the server is PostgreSQL {}, and the hub needs {OLDEST} or later", self.version);
+            return Some(Fault::new(ILL_SET, message).hint("bring the server up to date, or name another in `store.url`"));
+        }
         let message = format!("the database has the encoding {}: one character that it lacks stops a whole batch", self.encoding);
         let cure = "make one with `CREATE DATABASE … ENCODING 'UTF8' TEMPLATE template0`; `pg_dump` takes along what is there";
         (!["UTF8", "SQL_ASCII"].contains(&self.encoding.as_str())).then(|| Fault::new(ILL_SET, message).hint(cure))
@@ -77,5 +91,17 @@ impl Setup {
             ),
         ];
         all.into_iter().filter(|(holds, ..)| *holds).map(|(_, message, cure)| Fault::new(ILL_SET, message).hint(cure)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_that_is_too_old_is_named() {
+        let of = |version| Setup { version, encoding: "UTF8".to_owned(), syncs: true, is_plain: true, tables: None };
+        assert!(of(11).unfit().unwrap().message.contains("PostgreSQL 11"));
+        assert!(of(12).unfit().is_none());
     }
 }

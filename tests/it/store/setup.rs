@@ -2,11 +2,11 @@
 
 use std::{path::Path, time::Duration};
 
-use sqlx::migrate::Migrator;
+use sqlx::{AssertSqlSafe, migrate::Migrator};
 use store::{Store, health, setup::ILL_SET};
 
 use super::count;
-use crate::support::postgres::Postgres;
+use crate::support::{postgres::Postgres, unique};
 
 const LANGUAGE: &str = "LOCALE_PROVIDER icu ICU_LOCALE 'zh-CN' TEMPLATE template0";
 
@@ -56,6 +56,16 @@ async fn a_store_of_format_1_keeps_its_order_in_all_tables_and_is_told_the_price
         assert!(matches!(columns(&migrated(&url).await).await, (0, 1..)));
         assert_eq!(drawbacks(&url).await.iter().filter(|message| message.contains("rules of a language")).count(), told);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_role_without_rights_has_its_store_in_its_own_schema_beside_the_tables_of_others() {
+    let (url, role) = (made_with(LANGUAGE).await, unique("hub"));
+    let sql = format!("CREATE ROLE {role} LOGIN; CREATE SCHEMA AUTHORIZATION {role}; CREATE TABLE public.fence (object_id TEXT)");
+    sqlx::raw_sql(AssertSqlSafe(sql)).execute(&sqlx::PgPool::connect(&url).await.unwrap()).await.unwrap();
+    let store = migrated(&url.replacen("postgres@", &format!("{role}@"), 1)).await;
+    assert!(matches!(columns(&store).await, (1.., 0)));
+    store.takes_writes().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
