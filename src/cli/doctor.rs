@@ -41,8 +41,8 @@ async fn drifts(global: &Global) -> Vec<Finding> {
         return Vec::new();
     }
     let read = move || {
-        let adapters: Vec<Arc<AdapterSpec>> =
-            spec::load_named(&config.paths.adapters, &systems).0.into_iter().map(Arc::new).collect();
+        let all = spec::list_all(&config.paths.adapters).0.into_iter();
+        let adapters: Vec<Arc<AdapterSpec>> = all.filter(|spec| systems.contains(&spec.slug.to_string())).map(Arc::new).collect();
         let known: BTreeMap<_, _> = adapters.iter().map(|spec| (spec.slug.to_string(), infer::known(spec))).collect();
         (adapters, known)
     };
