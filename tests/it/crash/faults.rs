@@ -187,20 +187,12 @@ async fn a_hub_puts_lost_bindings_back() {
 
     // One partition without its binding: the others get its keys, and nothing is returned that would tell.
     let bound = async || {
-        broker
-            .ctl(&["list_bindings", "source_name", "destination_name"])
-            .await
-            .lines()
-            .any(|line| line == format!("{prefix}partitions\t{prefix}records.0"))
+        let bindings = broker.ctl(&["list_bindings", "source_name", "destination_name", "routing_key"]).await;
+        bindings.lines().any(|line| line == format!("{prefix}partitions\t{prefix}records.0\t10"))
     };
-    let unbound = async || {
-        vandal
-            .queue_unbind(named("records.0").into(), named("partitions").into(), "10".into(), FieldTable::default())
-            .await
-            .unwrap();
-        !bound().await
-    };
-    eventually(RECOVERY, "records.0 is not bound", unbound).await;
+    // That it is gone cannot be looked at: on a busy machine the hub is quicker than `rabbitmqctl`. So it is seen to be there before.
+    eventually(RECOVERY, "records.0 is bound", bound).await;
+    vandal.queue_unbind(named("records.0").into(), named("partitions").into(), "10".into(), FieldTable::default()).await.unwrap();
     let started = Instant::now();
     scene.flows("records.0 was unbound").await;
     eventually(RECOVERY, "records.0 is bound again", bound).await;
