@@ -102,7 +102,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::Match(args) => link(&args)?,
         Command::Train(args) => {
             let (rules, raws) = args.source.read()?;
-            let model = train::train(&rules, &raws, args.name.as_deref())?;
+            let model = train::train(&rules, &batch::stated(&rules, &raws), args.name.as_deref())?;
             write::text(&args.output, &model.text())?;
             eprintln!("model {} from {} records ({})", model.version, model.records, model.method);
         }
@@ -113,11 +113,12 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 fn link(args: &Match) -> anyhow::Result<()> {
     let (rules, raws) = args.source.read()?;
     let meter = Meter::start();
+    let stated = batch::stated(&rules, &raws);
     let model = match &args.model {
         Some(path) => Model::parse(&text(path)?).map_err(|fault| fault.in_file(path.display().to_string()))?,
-        None => train::fit(&rules, &raws)?,
+        None => train::fit(&rules, &stated)?,
     };
-    let clusters = batch::cluster(&rules, &model, &raws)?;
+    let clusters = batch::cluster_stated(&rules, &model, &raws, stated)?;
     let measure = meter.stop(raws.len() as u64);
     write::clusters(&args.output, &raws, &clusters)?;
     if let Some(path) = &args.review {

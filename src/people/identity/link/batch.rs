@@ -28,8 +28,21 @@ pub struct Clusters {
 /// # Errors
 /// The model does not fit the rules.
 pub fn cluster(rules: &Rules, model: &Model, raws: &[Raw]) -> Result<Clusters, Fault> {
+    cluster_stated(rules, model, raws, stated(rules, raws))
+}
+
+/// The records as they are learned from. Reading them is dear, so who trains and links does it once.
+pub fn stated(rules: &Rules, raws: &[Raw]) -> Vec<Record> {
+    raws.iter().map(|raw| Record::as_stated(rules, &raw.texts)).collect()
+}
+
+/// As [`cluster`], of records that are [read](stated) already.
+///
+/// # Errors
+/// The model does not fit the rules.
+pub fn cluster_stated(rules: &Rules, model: &Model, raws: &[Raw], stated: Vec<Record>) -> Result<Clusters, Fault> {
     let mut engine = Engine::new(rules.clone(), Weights::new(rules, model)?);
-    let records: Vec<Record> = raws.iter().map(|raw| Record::of(rules, &raw.texts)).collect();
+    let records: Vec<Record> = stated.into_iter().map(|record| record.completed(rules)).collect();
     // Terms are counted before the first comparison, or early records would be compared by other weights than late ones.
     engine.counts_terms = false;
     for record in &records {

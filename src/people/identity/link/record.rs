@@ -46,12 +46,21 @@ impl Record {
         };
         let mut record = Self { id: 0, derived: 0, values: rules.fields.iter().enumerate().map(read).collect() };
         record.settle(rules, texts);
+        record.beside_number(rules, derives)
+    }
+
+    /// A record [as stated](Self::as_stated), with what its number gives for the values that it lacks.
+    pub fn completed(self, rules: &Rules) -> Self {
+        self.beside_number(rules, true)
+    }
+
+    fn beside_number(mut self, rules: &Rules, derives: bool) -> Self {
         for (place, field) in rules.fields.iter().enumerate() {
             if let Some(number) = field.from_number {
-                record.derive(place, number, field.kind, derives);
+                self.derive(place, number, field.kind, derives);
             }
         }
-        record
+        self
     }
 
     /// Whose the number is: a name may mean a relative of who has it, or nobody who could have one.

@@ -17,7 +17,6 @@ use super::{
     Record,
     compare::levels,
     model::{Chance, Model},
-    record::Raw,
     rules::{Rules, Speaks},
     value::hash,
 };
@@ -36,14 +35,13 @@ const ENOUGH_RECORDS: usize = 10_000;
 /// A pair is taken for one person's at this chance.
 const CERTAIN: f64 = 0.99;
 
-/// Fits a model. `version` names it; without one it is named after the rules and its contents.
+/// Fits a model to records [as stated](Record::as_stated): values that a number gives would agree with it always. `version` names it;
+/// without one it is named after the rules and its contents.
 ///
 /// # Errors
 /// Too few records, or hardly any two of them are of one person.
-pub fn train(rules: &Rules, raws: &[Raw], version: Option<&str>) -> Result<Model, Fault> {
-    // Values that a number gives would agree with it always.
-    let records: Vec<Record> = raws.iter().map(|raw| Record::as_stated(rules, &raw.texts)).collect();
-    let sample = Sample::of(rules, &records);
+pub fn train(rules: &Rules, records: &[Record], version: Option<&str>) -> Result<Model, Fault> {
+    let sample = Sample::of(rules, records);
     let mut chances = Chances::start(rules, &Model::built_in()?);
     chances.learn_u(rules, &sample.random, 0.0);
     let anchored = sample.anchored.total() >= ENOUGH_ANCHORS;
@@ -51,7 +49,7 @@ pub fn train(rules: &Rules, raws: &[Raw], version: Option<&str>) -> Result<Model
         let share = if anchored { by_anchors(rules, &sample, &mut chances) } else { by_keys(rules, &sample, &mut chances)? };
         chances.learn_u(rules, &sample.random, share);
     }
-    Ok(model(rules, &chances, raws.len(), if anchored { "anchored" } else { "em" }, version))
+    Ok(model(rules, &chances, records.len(), if anchored { "anchored" } else { "em" }, version))
 }
 
 /// The model for a file of which nobody says which one to take: fitted to it, if there is enough to learn from; else what is
@@ -59,19 +57,18 @@ pub fn train(rules: &Rules, raws: &[Raw], version: Option<&str>) -> Result<Model
 ///
 /// # Errors
 /// Never, as a test shows.
-pub fn fit(rules: &Rules, raws: &[Raw]) -> Result<Model, Fault> {
+pub fn fit(rules: &Rules, records: &[Record]) -> Result<Model, Fault> {
     let known = Model::built_in()?;
     let is_known = known.rules == rules.version;
-    if is_known && raws.len() < ENOUGH_RECORDS {
+    if is_known && records.len() < ENOUGH_RECORDS {
         return Ok(known);
     }
-    match train(rules, raws, None) {
+    match train(rules, records, None) {
         Err(fault) if fault.code == TOO_LITTLE && is_known => Ok(known),
         Err(fault) if fault.code == TOO_LITTLE => {
-            let records: Vec<Record> = raws.iter().map(|raw| Record::as_stated(rules, &raw.texts)).collect();
             let mut chances = Chances::start(rules, &known);
-            chances.learn_u(rules, &Sample::of(rules, &records).random, 0.0);
-            Ok(model(rules, &chances, raws.len(), "supposed", None))
+            chances.learn_u(rules, &Sample::of(rules, records).random, 0.0);
+            Ok(model(rules, &chances, records.len(), "supposed", None))
         }
         fitted => fitted,
     }

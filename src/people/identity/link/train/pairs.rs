@@ -20,6 +20,9 @@ const LONGEST_LIST: usize = 40;
 /// One level for each field.
 pub(super) type Pattern = [Level; MOST_FIELDS];
 
+/// The patterns of pairs by the places of their records: two records of one person share most keys, and are compared once.
+type Known = FxHashMap<(usize, usize), Pattern>;
+
 /// How often each pattern was seen.
 #[derive(Debug, Default)]
 pub(super) struct Patterns(pub(super) FxHashMap<Pattern, f64>);
@@ -70,6 +73,7 @@ impl Sample {
             number,
             pairs: (count * (count - 1.0) / 2.0).max(1.0),
         };
+        let mut known = Known::default();
         for key in &rules.keys {
             let mut hashes = Vec::new();
             let mut lists: FxHashMap<u64, Vec<usize>> = FxHashMap::default();
@@ -79,7 +83,7 @@ impl Sample {
                     lists.entry(*hash).or_default().push(place);
                 }
             }
-            sample.by_key.push(listed(rules, records, lists));
+            sample.by_key.push(listed(rules, records, lists, &mut known));
         }
         if number.is_some() {
             let mut lists: FxHashMap<u64, Vec<usize>> = FxHashMap::default();
@@ -88,14 +92,14 @@ impl Sample {
                     lists.entry(number).or_default().push(place);
                 }
             }
-            sample.anchored = listed(rules, records, lists);
+            sample.anchored = listed(rules, records, lists, &mut known);
         }
         sample
     }
 }
 
 /// All pairs of each list, lists in the order of their hashes until there are enough.
-fn listed(rules: &Rules, records: &[Record], lists: FxHashMap<u64, Vec<usize>>) -> Patterns {
+fn listed(rules: &Rules, records: &[Record], lists: FxHashMap<u64, Vec<usize>>, known: &mut Known) -> Patterns {
     let mut lists: Vec<_> = lists.into_iter().filter(|(_, list)| (2..=LONGEST_LIST).contains(&list.len())).collect();
     lists.sort_unstable();
     let mut patterns = Patterns::default();
@@ -103,7 +107,7 @@ fn listed(rules: &Rules, records: &[Record], lists: FxHashMap<u64, Vec<usize>>) 
     for (_, list) in lists {
         for (place, one) in list.iter().enumerate() {
             for other in &list[place + 1..] {
-                patterns.see(pattern(rules, &records[*one], &records[*other]));
+                patterns.see(*known.entry((*one, *other)).or_insert_with(|| pattern(rules, &records[*one], &records[*other])));
                 pairs += 1;
             }
         }
