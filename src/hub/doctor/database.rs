@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Category::Database, Check, Finding, Reading, Seen};
+use super::{Category::Database, Check, Finding, Reading, Seen, Status};
 use base::{
     clock,
     config::{Config, origin::without_secrets},
@@ -56,10 +56,9 @@ async fn look(url: &str, pre: bool) -> Seen {
 }
 
 fn settings(setup: &Setup) -> Vec<Finding> {
-    let cure = |fault: &Fault| fault.hint.clone().unwrap_or_default();
-    let unfit = setup.unfit().map(|fault| Finding::fail(Database, fault.code, &fault.message, cure(&fault)));
-    let drawbacks = setup.drawbacks().into_iter().map(|fault| Finding::warn(Database, fault.code, &fault.message, cure(&fault)));
-    unfit.into_iter().chain(drawbacks).collect()
+    let warn = |fault: Fault| Finding { status: Status::Warn, ..Finding::fault(Database, &fault) };
+    let unfit = setup.unfit().map(|fault| Finding::fault(Database, &fault));
+    unfit.into_iter().chain(setup.drawbacks().into_iter().map(warn)).collect()
 }
 
 fn refused(trouble: &Trouble, shown: &str) -> Finding {
