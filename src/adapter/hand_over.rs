@@ -9,10 +9,10 @@ use std::{
 };
 
 use rustc_hash::FxHasher;
-use serde_json::json;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
+pub use super::hands::Hands;
 use super::{
     event::EventMaker,
     load::book,
@@ -31,7 +31,7 @@ use base::{
         export::{self, Lap},
         record,
         stage::{Stage, Step},
-        trace,
+        trace::{self, Trace},
     },
 };
 use bus::{
@@ -61,25 +61,6 @@ pub struct Shared {
     pub hands: Hands,
 }
 
-/// How many polled systems map and publish a batch at once. A batch weighs many times its rows then, and thirty systems that are
-/// read for the first time have one each; more than there are processors only wait beside one another.
-#[derive(Clone)]
-pub struct Hands(Arc<Semaphore>);
-
-impl Default for Hands {
-    fn default() -> Self {
-        Self(Arc::new(Semaphore::new(1 + std::thread::available_parallelism().map_or(1, usize::from))))
-    }
-}
-
-impl Hands {
-    /// Waits for its turn, which ends with what is given.
-    pub(super) async fn turn(&self) -> Option<SemaphorePermit<'_>> {
-        // It is never closed.
-        self.0.acquire().await.ok()
-    }
-}
-
 /// Takes rows of one system to the bus and keeps its account.
 pub struct HandOver {
     pub(super) spec: Arc<AdapterSpec>,
@@ -98,10 +79,23 @@ pub struct HandOver {
 struct Mapped {
     /// Day of the books of all of them. The bus may be away over midnight: what is counted later counts for this day.
     bookdate: String,
+    trace: Trace,
+    /// Without their records, which are in the messages.
     events: Vec<Event>,
+    messages: Vec<Ordered>,
     letters: Vec<Letter>,
     /// Keys of a full load or a delta.
     notes: book::Notes,
+}
+
+impl Mapped {
+    /// A record is written out at once: as a tree it weighs several times its bytes, and the next one finds its memory in the cache.
+    fn add(&mut self, mut event: Event) {
+        self.trace.stamp(&mut event);
+        self.messages.push(ordered(&event));
+        event.data.record = Value::Null;
+        self.events.push(event);
+    }
 }
 
 impl HandOver {
@@ -120,12 +114,13 @@ impl HandOver {
     pub async fn batch(&mut self, batch: &Batch, from: Option<(&str, &Position)>) -> Result<bool, Error> {
         let read = self.reading.take().unwrap_or_else(Lap::begin);
         let map = Lap::begin();
-        let mapped = self.map(batch);
+        let step = Step::new(Stage::Map).system(&self.spec.slug).records(batch.rows.len());
+        let mut mapped = step.scope(|| self.map(batch));
         let map = map.end();
         self.measure(batch, &mapped);
         self.columns.look(&batch.rows);
         let publish = Lap::begin();
-        if !self.send(&mapped.events).await {
+        if !self.send(std::mem::take(&mut mapped.messages)).await {
             return Ok(false);
         }
         export::mapped(&self.spec.slug, batch.rows.len(), &mapped.events, read, map, publish.end());
@@ -143,14 +138,14 @@ impl HandOver {
     /// Publishes events that no row gave. `false` if cancelled before.
     pub(super) async fn publish(&self, mut events: Vec<Event>) -> Result<bool, Error> {
         trace::stamp(&mut events);
-        Ok(self.send(&events).await)
+        Ok(self.send(events.iter().map(ordered).collect()).await)
     }
 
-    async fn send(&self, events: &[Event]) -> bool {
-        let messages = events.iter().map(ordered).collect();
+    async fn send(&self, messages: Vec<Ordered>) -> bool {
+        let records = messages.len();
         let sent = publish_all(self.shared.bus.as_ref(), messages, &self.shared.cancel).await;
         if sent {
-            record::records_published(&self.spec.slug, events.len());
+            record::records_published(&self.spec.slug, records);
         }
         sent
     }
@@ -163,13 +158,6 @@ impl HandOver {
     }
 
     fn map(&mut self, batch: &Batch) -> Mapped {
-        let step = Step::new(Stage::Map).system(&self.spec.slug).records(batch.rows.len());
-        let mut mapped = step.scope(|| self.map_rows(batch));
-        trace::stamp(&mut mapped.events);
-        mapped
-    }
-
-    fn map_rows(&mut self, batch: &Batch) -> Mapped {
         let bookdate = clock::iso_date(clock::today());
         let mut mapped = Mapped { bookdate: bookdate.clone(), ..Mapped::default() };
         self.runtime.set_clock(clock::now());
@@ -188,7 +176,7 @@ impl HandOver {
                 }
             }
             match outputs {
-                Ok(outputs) => mapped.events.extend(outputs.into_iter().map(|output| self.maker.make(output, row, &bookdate))),
+                Ok(outputs) => outputs.into_iter().for_each(|output| mapped.add(self.maker.make(output, row, &bookdate))),
                 Err(faults) => mapped.letters.push(self.letter("map", row, faults, &bookdate)),
             }
         }
@@ -299,7 +287,7 @@ fn occurrences(events: &[Event]) -> usize {
 pub(super) async fn fresh(tx: &mut Tx, events: &[Event]) -> Result<Vec<String>, Error> {
     let rows: Vec<_> = events.iter().map(|event| json!([event.occurrence.as_str()])).collect();
     let sql = "INSERT INTO push_counted (occurrence, at) SELECT value ->> 0, $2 FROM {rows} WHERE true ON CONFLICT DO NOTHING RETURNING occurrence";
-    let fresh = tx.read(sql, &[serde_json::Value::Array(rows).to_string().into(), clock::millis().into()]).await?;
+    let fresh = tx.read(sql, &[Value::Array(rows).to_string().into(), clock::millis().into()]).await?;
     Ok(fresh.iter().map(|row| row.text(0)).collect())
 }
 

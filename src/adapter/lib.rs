@@ -10,6 +10,7 @@ mod finish;
 mod glob;
 pub mod golden;
 pub mod hand_over;
+mod hands;
 pub mod intake;
 pub mod load;
 mod refused;

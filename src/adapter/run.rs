@@ -148,17 +148,22 @@ async fn drain(
     if with_loads && !finish::finish(&mut hand_over, object).await.map_err(|error| text(&error))? {
         return Ok(());
     }
+    let mut has_more = false;
     while !shared.cancel.is_cancelled() && !shared.orders.is_paused(Subject::Adapter, spec.slug.as_str()) {
-        let step = Step::new(Stage::Read).system(&spec.slug);
-        let reading = Lap::begin();
-        let batch = step.run(source.read(&position, BATCH)).await.map_err(|error| text(&error))?;
-        hand_over.reading = Some(reading.end());
+        let reading = async {
+            let (step, lap) = (Step::new(Stage::Read).system(&spec.slug), Lap::begin());
+            step.run(source.read(&position, BATCH)).await.map(|batch| (batch, lap.end()))
+        };
+        // To ask whether there is anything needs no turn: mostly there is not.
+        let (read, turn) = if has_more { shared.hands.read(reading).await } else { (reading.await, None) };
+        let (batch, lap) = read.map_err(|error| text(&error))?;
+        hand_over.reading = Some(lap);
         let nothing = batch.rows.is_empty() && batch.bad.is_empty();
         if !nothing {
             idle.store(false, Ordering::Release);
         }
         if !(nothing && batch.next == position) {
-            let turn = shared.hands.turn().await;
+            let turn = if turn.is_some() { turn } else { shared.hands.turn().await };
             if !hand_over.batch(&batch, Some((object, &position))).await.map_err(|error| text(&error))? {
                 return Ok(());
             }
@@ -170,8 +175,8 @@ async fn drain(
                 return Ok(());
             }
         }
-        position = batch.next;
-        if !batch.more {
+        (position, has_more) = (batch.next, batch.more);
+        if !has_more {
             return Ok(());
         }
     }

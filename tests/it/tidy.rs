@@ -110,7 +110,7 @@ const MAY: &[(&str, &str)] = &[
     ("adapter::again", "decode event hand_over load refused source spec"),
     ("adapter::finish", "hand_over load source"),
     ("adapter::golden", "decode source spec"),
-    ("adapter::hand_over", "event load refused seen source spec"),
+    ("adapter::hand_over", "event hands load refused seen source spec"),
     ("adapter::intake", "hand_over source spec"),
     ("adapter::load", "decode glob"),
     ("adapter::run", "again finish hand_over load seen source spec"),

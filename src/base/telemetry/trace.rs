@@ -70,15 +70,27 @@ fn span_in(delivery: &str) -> Option<String> {
     digits.get(start..start + 16).filter(|part| id(part, 16)).map(str::to_owned)
 }
 
-/// Gives every event of a batch its context.
-pub fn stamp(batch: &mut [Event]) {
-    let Some(first) = batch.first() else { return };
-    let trace = derive("trace", first.occurrence.as_str(), 16);
-    let flags = flags(&trace);
-    for event in batch {
+/// The trace of one batch, which begins with its first event.
+#[derive(Debug, Default)]
+pub struct Trace(Option<(String, &'static str)>);
+
+impl Trace {
+    /// Gives the next event of the batch its context.
+    pub fn stamp(&mut self, event: &mut Event) {
+        let (trace, flags) = self.0.get_or_insert_with(|| {
+            let trace = derive("trace", event.occurrence.as_str(), 16);
+            let flags = flags(&trace);
+            (trace, flags)
+        });
         let span = derive("record", event.occurrence.as_str(), 8);
         event.traceparent = Some(format!("{VERSION}-{trace}-{span}-{flags}"));
     }
+}
+
+/// Gives every event of a batch its context.
+pub fn stamp(batch: &mut [Event]) {
+    let mut trace = Trace::default();
+    batch.iter_mut().for_each(|event| trace.stamp(event));
 }
 
 /// Sets the context on the copy for one receiver. An invalid one is dropped: it would reach a header of a partner.
