@@ -339,7 +339,10 @@ impl Worker {
         measure::offered(&self.lane, &outcomes);
         let mut wait = None;
         for ((index, lent), outcome) in due.into_iter().zip(deliveries).zip(outcomes) {
-            items[index].delivery = lent;
+            // The record of what has arrived need not wait for the commit.
+            if !matches!(outcome, Outcome::Delivered { .. }) {
+                items[index].delivery = lent;
+            }
             match outcome {
                 Outcome::Delivered { receipt } => items[index].state = Step::Delivered(receipt),
                 Outcome::Refused(fault) => items[index].state = Step::Parked(fault),
@@ -451,8 +454,7 @@ impl Worker {
 
     fn entry(&self, item: &Item) -> Option<Entry> {
         let event = &item.delivery.event;
-        let who = json!({ "subscription": self.subscription.as_str(), "delivery": item.delivery.id.as_str(), "purpose": event.purpose, "occurrence": event.occurrence.as_str() });
-        let mut body = who;
+        let mut body = json!({ "subscription": self.subscription.as_str(), "delivery": item.delivery.id.as_str(), "purpose": event.purpose, "occurrence": event.occurrence.as_str() });
         let (kind, name, word) = match &item.state {
             Step::Delivered(receipt) => (Kind::Delivered, "receipt", receipt.clone()),
             Step::Parked(fault) => (Kind::Parked, "code", fault.code.to_string()),

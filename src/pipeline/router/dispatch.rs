@@ -14,26 +14,30 @@ use base::{
 };
 use bus::{Message, send::Ordered};
 
-/// One copy of a record on its way to one receiver.
+/// Who gets a copy of a record, and by what right.
 #[derive(Debug, Clone)]
 pub(crate) struct Copy {
     pub subscription: SubscriptionId,
     pub agreement: String,
     pub purpose: String,
-    message: Message,
-    order: u64,
 }
 
-/// Decides the receivers of every open record. One without a receiver holds back the rest of its key, in this batch as in
-/// the next.
-pub(crate) fn dispatch(items: &mut [Item], agreements: &Agreements, today: Date) {
+/// Decides the receivers of every open record; gives the messages for them, in order. One without a receiver holds back the rest
+/// of its key, in this batch as in the next.
+pub(crate) fn dispatch(items: &mut [Item], agreements: &Agreements, today: Date) -> Vec<Ordered> {
     let mut held: FxHashSet<PartitionKey> = FxHashSet::default();
+    let mut messages = Vec::with_capacity(items.len());
     for item in items.iter_mut().filter(|item| matches!(item.fate, Fate::Open)) {
         if item.event.backfill.is_none() && held.contains(&item.event.partitionkey) {
             item.fate = behind();
             continue;
         }
-        let copies: Vec<Copy> = agreements.outgoing(&item.event, today).into_iter().map(copy).collect();
+        // Not collected: that would keep the room of the whole events.
+        let mut copies = Vec::new();
+        for mut outgoing in agreements.outgoing(&item.event, today) {
+            messages.push(message(&mut outgoing));
+            copies.push(Copy { subscription: outgoing.subscription, agreement: outgoing.agreement, purpose: outgoing.purpose });
+        }
         item.fate = if copies.is_empty() && item.event.backfill.is_some() {
             // Its agreement ended a moment ago.
             Fate::Superseded
@@ -45,28 +49,12 @@ pub(crate) fn dispatch(items: &mut [Item], agreements: &Agreements, today: Date)
             Fate::Dispatched(copies)
         };
     }
-}
-
-/// The messages of all dispatched records, in order.
-pub(crate) fn messages(items: &[Item]) -> Vec<Ordered> {
-    let mut messages = Vec::new();
-    for item in items {
-        if let Fate::Dispatched(copies) = &item.fate {
-            messages.extend(copies.iter().map(|copy| Ordered { message: copy.message.clone(), order: copy.order }));
-        }
-    }
     messages
 }
 
-fn copy(mut outgoing: Outgoing) -> Copy {
+fn message(outgoing: &mut Outgoing) -> Ordered {
     trace::hand_on(&mut outgoing.event, &outgoing.delivery);
     let mut hasher = FxHasher::default();
     (outgoing.subscription.as_str(), outgoing.event.partitionkey.as_str()).hash(&mut hasher);
-    Copy {
-        message: Message::delivery(&outgoing.subscription, &outgoing.delivery, &outgoing.event),
-        order: hasher.finish(),
-        subscription: outgoing.subscription,
-        agreement: outgoing.agreement,
-        purpose: outgoing.purpose,
-    }
+    Ordered { message: Message::delivery(&outgoing.subscription, &outgoing.delivery, &outgoing.event), order: hasher.finish() }
 }

@@ -118,9 +118,10 @@ async fn handle(
     stage::of_first(items.first().map(|item| &item.event));
     let mut known = fence::look_up(&router.store, &items).await?;
     fence::fence(&mut items, &mut known);
+    drop(known);
     reconcile::reconcile((&mut items, reconcile::Records::News), &router.registry, router.index.as_ref(), &router.hash).await?;
-    dispatch::dispatch(&mut items, &router.agreements, clock::today());
-    if !publish_all(router.bus.as_ref(), dispatch::messages(&items), cancel).await {
+    let messages = dispatch::dispatch(&mut items, &router.agreements, clock::today());
+    if !publish_all(router.bus.as_ref(), messages, cancel).await {
         return Err(Error::Unreachable("stopped before the bus confirmed the deliveries".to_owned()));
     }
     commit(router, &mut writing.chain, &mut writing.packer, &items).await?;

@@ -81,19 +81,20 @@ impl Mailboxes {
     /// Appends a batch and gives each delivery its cursor; `None` if the mailbox would hold more than `capacity`
     /// unacknowledged ones, and then nothing is appended.
     pub async fn append(&self, partner: &str, batch: &[Delivery], capacity: u32) -> Result<Option<Vec<i64>>, Error> {
+        // Before anybody waits for this transaction.
+        let bodies = batch.iter().map(|delivery| delivery.event.to_bytes());
+        let sealed: Vec<(usize, String)> = bodies.map(|body| (body.len(), self.keys.seal(&body))).collect();
         let mut tx = self.store.begin().await?;
         let head = lock(&mut tx, partner).await?;
         let mut cursors = known(&mut tx, batch).await?;
         let (mut rows, mut next) = (Vec::new(), head.cursor);
-        for delivery in batch {
+        for (delivery, (size, body)) in batch.iter().zip(sealed) {
             if cursors.contains_key(delivery.id.as_str()) {
                 continue;
             }
             next += 1;
             cursors.insert(delivery.id.to_string(), next);
-            let body = delivery.event.to_bytes();
-            let sealed = self.keys.seal(&body);
-            rows.push(json!({ "cursor": next, "id": delivery.id.as_str(), "size": body.len(), "body": sealed }));
+            rows.push((next, delivery.id.as_str(), size, body));
         }
         if next - head.acknowledged > i64::from(capacity) && !rows.is_empty() {
             return Ok(None);
@@ -195,12 +196,11 @@ pub async fn prune(store: &Store, before: i64) -> Result<u64, Error> {
     store.write(sql, &[before.into(), STEP.into()]).await
 }
 
-async fn insert(tx: &mut Tx, partner: &str, rows: Vec<serde_json::Value>) -> Result<(), Error> {
+/// Rows of cursor, delivery, size and sealed body.
+async fn insert(tx: &mut Tx, partner: &str, rows: Vec<(i64, &str, usize, String)>) -> Result<(), Error> {
     let sql = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) \
-               SELECT $2, CAST(value ->> 'cursor' AS BIGINT), value ->> 'id', CAST(value ->> 'size' AS BIGINT), value ->> 'body', \
-               CAST($3 AS BIGINT) FROM {rows}";
-    let rows = serde_json::Value::Array(rows);
-    tx.execute(sql, &[Arg::from(&rows), partner.into(), clock::millis().into()]).await?;
+               SELECT $2, CAST(value ->> 0 AS BIGINT), value ->> 1, CAST(value ->> 2 AS BIGINT), value ->> 3, CAST($3 AS BIGINT) FROM {rows}";
+    tx.execute(sql, &[Arg::rows(rows)?, partner.into(), clock::millis().into()]).await?;
     Ok(())
 }
 
