@@ -8,21 +8,12 @@
 //! PostgreSQL cannot keep the character U+0000, and refuses a whole batch for one of them. Sources and the router refuse
 //! such texts by name; one that comes in by another way is kept as U+FFFD, on both backends, so that it stops nobody.
 
-use std::{
-    borrow::Cow,
-    str::FromStr,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
-    time::Duration,
-};
+use std::{borrow::Cow, str::FromStr, sync::Arc, time::Duration};
 
 use sqlx::{
     AnyPool, AssertSqlSafe, Row as _,
     any::{AnyConnectOptions, AnyRow},
 };
-use tokio::sync::{Mutex, OwnedMutexGuard};
 
 pub mod control;
 pub mod dead;
@@ -39,6 +30,7 @@ pub mod reseal;
 pub mod setup;
 mod steps;
 pub mod transfer;
+mod turns;
 mod tx;
 
 pub use error::{Error, FAILED, NO_ROOM, POOLED, TAKEN, UNREACHABLE};
@@ -46,6 +38,7 @@ pub use register::Register;
 pub use tx::Tx;
 
 use ledger::archive::Files;
+use turns::Turns;
 
 use base::{
     lately::{Lately, Word},
@@ -153,48 +146,6 @@ pub struct Store {
     writes: Arc<Lately>,
     /// Where parts of the ledger lie that left the store.
     archive: Option<Arc<dyn Files>>,
-}
-
-/// SQLite has one writer: queue for it here, not in busy loops.
-#[derive(Default)]
-struct Turns {
-    writer: Arc<Mutex<()>>,
-    /// Hurried ones that wait.
-    hurried: AtomicUsize,
-}
-
-impl Turns {
-    /// A hurried one waits for the transaction that runs; others let it pass and queue again.
-    async fn take(&self, hurried: bool) -> OwnedMutexGuard<()> {
-        if hurried {
-            let _waiting = Waiting::on(&self.hurried);
-            return Arc::clone(&self.writer).lock_owned().await;
-        }
-        loop {
-            let turn = Arc::clone(&self.writer).lock_owned().await;
-            if self.hurried.load(Ordering::Acquire) == 0 {
-                return turn;
-            }
-            drop(turn);
-            tokio::task::yield_now().await;
-        }
-    }
-}
-
-/// Counted while it lives: a caller that gives up waiting is not waited for.
-struct Waiting<'a>(&'a AtomicUsize);
-
-impl<'a> Waiting<'a> {
-    fn on(count: &'a AtomicUsize) -> Self {
-        count.fetch_add(1, Ordering::AcqRel);
-        Self(count)
-    }
-}
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::AcqRel);
-    }
 }
 
 impl Store {

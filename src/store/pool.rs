@@ -55,7 +55,7 @@ pub(super) async fn postgres(server: AnyConnectOptions) -> Result<[AnyPool; 2], 
 
 /// The readers of an SQLite file and its writer. A reader forgets its pages whenever anything was written: they serve one statement.
 pub(super) async fn sqlite(file: &AnyConnectOptions) -> Result<[AnyPool; 2], sqlx::Error> {
-    Ok([cached(file, READERS, 2).await?, cached(file, 1, 64).await?])
+    Ok([cached(file, READERS, 2).await?, cached(file, 1, 32).await?])
 }
 
 /// A pool on an SQLite file, each connection with a page cache of so many MiB.

@@ -2,9 +2,7 @@
 
 use std::time::Instant;
 
-use tokio::sync::OwnedMutexGuard;
-
-use super::{Arg, Backend, Error, Row, Store, bind, limited};
+use super::{Arg, Backend, Error, Row, Store, bind, limited, turns::Turn};
 use base::telemetry::record;
 
 /// A write transaction.
@@ -20,7 +18,7 @@ pub struct Tx {
 struct Running {
     inner: sqlx::Transaction<'static, sqlx::Any>,
     began: Instant,
-    _writer: Option<OwnedMutexGuard<()>>,
+    _writer: Option<Turn>,
 }
 
 /// What is run when the transaction begins.

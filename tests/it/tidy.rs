@@ -188,6 +188,7 @@ const MAY: &[(&str, &str)] = &[
     ("store::primary", "pool setup"),
     ("store::process", "health"),
     ("store::steps", "setup"),
+    ("store::tx", "turns"),
     ("store::control", "ledger"),
     ("store::reseal", "ledger"),
     ("store::transfer", "process"),
