@@ -218,7 +218,7 @@ pub fn run() -> ExitCode {
     cli.global.config = cli.global.config.or_else(settings::found);
     // The default hook prints what a panic says, which may quote a row.
     map::hide_panic_payloads();
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    let runtime = match hub::bulk::threads().build() {
         Ok(runtime) => runtime,
         Err(error) => {
             eprintln!("civilhub: cannot start: {error}");
