@@ -15,6 +15,8 @@ const EVERY: Duration = Duration::from_secs(5);
 /// Tables in which more rows changed since the last count than were there, so many at least.
 const OUTGROWN: &str = "SELECT CAST(relname AS TEXT) FROM pg_stat_user_tables WHERE schemaname = current_schema() \
      AND n_mod_since_analyze > 1000 AND n_mod_since_analyze > n_live_tup / 2 ORDER BY relname";
+/// A quarter of the usual sample tells the size of a table as well, and a new hub has thirty of them counted again and again.
+const SAMPLE: &str = "SET LOCAL default_statistics_target = 25";
 
 /// Has tables counted that grow quickly, until cancelled. SQLite plans by the order in which a statement is written.
 pub async fn run(store: Store, cancel: CancellationToken) {
@@ -33,8 +35,11 @@ pub async fn run(store: Store, cancel: CancellationToken) {
 pub async fn count(store: &Store) -> Result<usize, Error> {
     let tables = store.read(OUTGROWN, &[]).await?;
     for table in &tables {
+        let mut tx = store.begin().await?;
+        tx.execute(SAMPLE, &[]).await?;
         // The names are those of our own migrations. A table that is being tidied up is counted with that.
-        store.write(&format!("ANALYZE (SKIP_LOCKED) \"{}\"", table.text(0)), &[]).await?;
+        tx.execute(&format!("ANALYZE (SKIP_LOCKED) \"{}\"", table.text(0)), &[]).await?;
+        tx.commit().await?;
     }
     Ok(tables.len())
 }
