@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    gather::{Batch, Seen, Tie, Unit, concerned, due_beside, gather, nameless, rows},
+    gather::{Batch, Seen, Tie, Unit, around, due_beside, gather, rows},
     rule::Rule,
 };
 use base::{clock, config::keys::Keys, domain::keyed_hash::KeyedHash, error::Fault};
@@ -102,10 +102,10 @@ impl Engine {
         }
         let due = due_beside(&self.store, first).await?;
         let objects: Vec<String> = due.keys().cloned().collect();
-        let (persons, nameless) = (concerned(&self.store, &objects).await?, nameless(&self.store, &objects).await?);
-        let batch = gather(&self.store, &self.keys, &persons, &nameless).await?;
+        let batch = around(&self.store, &self.keys, &objects).await?;
         let found = self.judge(&batch);
         let gone = self.gone(&batch, &objects, &found).await?;
+        drop(batch);
         let mut tx = self.store.begin().await?;
         alert::file(&mut tx, &found.alerts.into_values().collect::<Vec<_>>()).await?;
         alert::gone(&mut tx, &gone).await?;
@@ -164,8 +164,7 @@ impl Engine {
         if !over.is_empty() {
             // It may hold with the facts of somebody who is not in this batch.
             let objects: Vec<String> = over.iter().map(|(_, object)| object.clone()).collect();
-            let (persons, nameless) = (concerned(&self.store, &objects).await?, nameless(&self.store, &objects).await?);
-            let again = self.judge(&gather(&self.store, &self.keys, &persons, &nameless).await?);
+            let again = self.judge(&around(&self.store, &self.keys, &objects).await?);
             over.retain(|(id, _)| !again.alerts.contains_key(id));
         }
         Ok(over.into_iter().map(|(id, _)| id).collect())

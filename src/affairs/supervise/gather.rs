@@ -68,10 +68,19 @@ pub(super) fn rows<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
 /// What holds objects together: kind and value.
 type Link = (String, String);
 
+/// The objects that each link holds together, as far as they were asked for; none of a link that holds too many persons.
+type Near = FxHashMap<Link, Vec<String>>;
+
+/// Everything about whom these objects concern, and about those of them that name nobody.
+pub(super) async fn around(store: &Store, keys: &Keys, objects: &[String]) -> Result<Batch, Error> {
+    let mut near = Near::default();
+    hold(store, links(store, objects, true).await?.values().flatten(), &mut near).await?;
+    let (persons, nameless) = (concerned(store, objects, &near).await?, nameless(store, objects).await?);
+    gather_with(store, keys, (&persons, &nameless), near).await
+}
+
 /// Persons whom the objects concern: those they name or named, and those of objects that are held to them.
-pub(super) async fn concerned(store: &Store, objects: &[String]) -> Result<Vec<String>, Error> {
-    let links = links(store, objects, true).await?;
-    let near = held(store, links.values().flatten()).await?;
+async fn concerned(store: &Store, objects: &[String], near: &Near) -> Result<Vec<String>, Error> {
     let all: BTreeSet<&String> = objects.iter().chain(near.values().flatten()).collect();
     // `CROSS JOIN` keeps SQLite to the order as written, which begins with the few objects that are asked for; by itself it
     // begins with all links to persons.
@@ -92,7 +101,7 @@ pub(super) async fn due_beside(store: &Store, first: Vec<(String, i64)>) -> Resu
 }
 
 /// Those of the objects that name nobody.
-pub(super) async fn nameless(store: &Store, objects: &[String]) -> Result<Vec<String>, Error> {
+async fn nameless(store: &Store, objects: &[String]) -> Result<Vec<String>, Error> {
     let sql = "SELECT f.object_id FROM fact f WHERE f.object_id IN (SELECT value ->> 0 FROM {rows}) \
                AND NOT EXISTS (SELECT 1 FROM fact_link l WHERE l.object_id = f.object_id AND l.kind = 'person' AND l.gone = 0)";
     Ok(store.read(sql, &[rows(objects).into()]).await?.iter().map(|row| row.text(0)).collect())
@@ -100,11 +109,22 @@ pub(super) async fn nameless(store: &Store, objects: &[String]) -> Result<Vec<St
 
 /// Everything about these persons and these objects.
 pub(super) async fn gather(store: &Store, keys: &Keys, persons: &[String], objects: &[String]) -> Result<Batch, Error> {
+    gather_with(store, keys, (persons, objects), Near::default()).await
+}
+
+async fn gather_with(
+    store: &Store,
+    keys: &Keys,
+    (persons, objects): (&[String], &[String]),
+    mut near: Near,
+) -> Result<Batch, Error> {
     let own = own(store, persons).await?;
     let ids: BTreeSet<&String> = own.values().flat_map(|own| &own.objects).chain(objects).collect();
     let links_of_own = links(store, ids.iter().copied(), false).await?;
-    let near = held(store, links_of_own.values().flatten()).await?;
-    let beside: BTreeSet<&String> = near.values().flatten().filter(|id| !ids.contains(id)).collect();
+    let holding: BTreeSet<&Link> = links_of_own.values().flatten().collect();
+    hold(store, holding.iter().copied(), &mut near).await?;
+    let beside = holding.into_iter().filter_map(|link| near.get(link)).flatten();
+    let beside: BTreeSet<&String> = beside.filter(|id| !ids.contains(id)).collect();
     let mut links = links(store, beside.iter().copied(), false).await?;
     links.extend(links_of_own.iter().map(|(id, links)| (id.clone(), links.clone())));
     let ids: BTreeSet<&String> = ids.into_iter().chain(beside).collect();
@@ -158,9 +178,12 @@ async fn links(
     Ok(links)
 }
 
-/// The objects that each link holds together, but none of a link that holds too many persons.
-async fn held(store: &Store, links: impl IntoIterator<Item = &Link>) -> Result<FxHashMap<Link, Vec<String>>, Error> {
-    let links: BTreeSet<&Link> = links.into_iter().collect();
+/// Asks for those of the links that are not known yet.
+async fn hold(store: &Store, links: impl IntoIterator<Item = &Link>, near: &mut Near) -> Result<(), Error> {
+    let links: BTreeSet<&Link> = links.into_iter().filter(|link| !near.contains_key(*link)).collect();
+    if links.is_empty() {
+        return Ok(());
+    }
     let few = "SELECT n.kind, n.link FROM (SELECT value ->> 0 AS kind, value ->> 1 AS link FROM {rows}) n \
                WHERE (SELECT COUNT(*) FROM (SELECT DISTINCT p.value FROM fact_link a CROSS JOIN fact_link p \
                WHERE a.kind = n.kind AND a.value = n.link AND p.object_id = a.object_id AND p.kind = 'person' LIMIT $2) persons) < $2";
@@ -168,11 +191,11 @@ async fn held(store: &Store, links: impl IntoIterator<Item = &Link>) -> Result<F
     let few: Vec<Link> = few.iter().map(|row| (row.text(0), row.text(1))).collect();
     let sql = "SELECT l.kind, l.value, l.object_id FROM (SELECT value ->> 0 AS kind, value ->> 1 AS link FROM {rows}) n \
                CROSS JOIN fact_link l WHERE l.kind = n.kind AND l.value = n.link AND l.gone = 0";
-    let mut held: FxHashMap<Link, Vec<String>> = FxHashMap::default();
+    near.extend(links.into_iter().map(|link| (link.clone(), Vec::new())));
     for row in store.read(sql, &[json!(few).to_string().into()]).await? {
-        held.entry((row.text(0), row.text(1))).or_default().push(row.text(2));
+        near.entry((row.text(0), row.text(1))).or_default().push(row.text(2));
     }
-    Ok(held)
+    Ok(())
 }
 
 async fn facts(
@@ -228,7 +251,7 @@ fn unit(
     facts: &[Seen],
     places: &FxHashMap<&str, usize>,
     links: &FxHashMap<String, Vec<Link>>,
-    near: &FxHashMap<Link, Vec<String>>,
+    near: &Near,
 ) -> Unit {
     let mut ties: FxHashMap<usize, Tie> = FxHashMap::default();
     let mut order = Vec::new();
