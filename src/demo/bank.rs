@@ -22,6 +22,9 @@ pub const SECRET: &str = "whsk_ZGVtby1iYW5rLXNpZ25pbmcta2V5LTMyYnl0ZXMhISE=";
 /// The partner that the stub stands for.
 const PARTNER: &str = "bank-jlbank.toml";
 
+/// Nobody empties the mailboxes of a demo.
+const BOTTOMLESS: &str = "kind = \"mailbox\"\ncapacity = 100_000_000";
+
 /// Copies the partner files to `<data>/partners`, with the stub's address instead of the bank's.
 pub fn partners(from: &Path, data: &Path, stub: SocketAddr) -> std::io::Result<PathBuf> {
     let to = data.join("partners");
@@ -31,20 +34,28 @@ pub fn partners(from: &Path, data: &Path, stub: SocketAddr) -> std::io::Result<P
         if entry.path().extension().is_none_or(|ending| ending != "toml") {
             continue;
         }
-        let mut text = std::fs::read_to_string(entry.path())?;
-        if entry.file_name() == PARTNER {
-            let line = |line: &str| match line.split('=').next().map(str::trim) {
-                Some("url") => Some(format!("url = \"http://{stub}/receive\"")),
-                // What was agreed with the bank is no limit of a stub: a whole province's payments would wait for it for hours.
-                Some("rate_per_second") => None,
-                Some("allow") => Some("allow = [\"127.0.0.0/8\"]".to_owned()),
-                _ => Some(line.to_owned()),
-            };
-            text = text.lines().filter_map(line).collect::<Vec<_>>().join("\n");
-        }
-        std::fs::write(to.join(entry.file_name()), text)?;
+        let text = std::fs::read_to_string(entry.path())?;
+        std::fs::write(to.join(entry.file_name()), for_the_demo(&text, (entry.file_name() == PARTNER).then_some(stub)))?;
     }
     Ok(to)
+}
+
+/// What was agreed with a partner is no limit of a stub, or of a mailbox that nobody asks for: the records of a whole province
+/// would wait for them for hours.
+fn for_the_demo(file: &str, stub: Option<SocketAddr>) -> String {
+    let is_mailbox =
+        |line: &str| line.split_once('=').is_some_and(|(key, value)| (key.trim(), value.trim()) == ("kind", "\"mailbox\""));
+    if stub.is_none() && !file.lines().any(is_mailbox) {
+        return file.to_owned();
+    }
+    let line = |line: &str| match (line.split('=').next().map(str::trim), stub) {
+        (Some("url"), Some(stub)) => Some(format!("url = \"http://{stub}/receive\"")),
+        (Some("allow"), Some(_)) => Some("allow = [\"127.0.0.0/8\"]".to_owned()),
+        (Some("rate_per_second" | "capacity"), _) => None,
+        _ if is_mailbox(line) => Some(BOTTOMLESS.to_owned()),
+        _ => Some(line.to_owned()),
+    };
+    file.lines().filter_map(line).collect::<Vec<_>>().join("\n")
 }
 
 struct Bank {
@@ -82,4 +93,20 @@ async fn receive(State(bank): State<Arc<Mutex<Bank>>>, headers: HeaderMap, body:
         }
     }
     StatusCode::NO_CONTENT
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The service halls take fifty a second, and a province had to wait half an hour for them.
+    #[test]
+    fn a_mailbox_has_no_limits_and_a_partner_that_is_called_keeps_its_own() {
+        let mailbox = for_the_demo("[transport]\ncapacity = 5\nkind = \"mailbox\"\nrate_per_second = 50\n", None);
+        assert_eq!(mailbox, "[transport]\nkind = \"mailbox\"\ncapacity = 100_000_000");
+        let called = "[transport]\nkind = \"webhook\"\nurl = \"https://bank.example\"\nrate_per_second = 50\n";
+        assert_eq!(for_the_demo(called, None), called);
+        let stubbed = for_the_demo(called, Some(([127, 0, 0, 1], 9).into()));
+        assert_eq!(stubbed, "[transport]\nkind = \"webhook\"\nurl = \"http://127.0.0.1:9/receive\"");
+    }
 }

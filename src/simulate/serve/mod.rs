@@ -6,4 +6,5 @@ pub mod push;
 pub mod queries;
 mod query_files;
 mod query_http;
+mod shelf;
 pub mod soap;

@@ -22,7 +22,7 @@ use time::macros::format_description;
 use time::{OffsetDateTime, PrimitiveDateTime};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-use super::mock::Mock;
+use super::{mock::Mock, shelf::Shelf};
 use crate::{
     Error,
     error::RECORD_BROKEN,
@@ -94,8 +94,7 @@ pub const VOLUNTEER: Pull = Pull {
 
 struct Rows {
     endpoint: Endpoint,
-    /// By time or number: the place on that scale and the line as it stands in the file.
-    rows: Vec<(i64, Box<RawValue>)>,
+    rows: Shelf,
     requests: AtomicU64,
 }
 
@@ -113,25 +112,27 @@ pub async fn serve(dir: &Path, pull: Pull, listen: SocketAddr) -> Result<Mock, E
     Mock::start(router, listen).await
 }
 
-async fn load(path: &Path, updated: &str) -> Result<Vec<(i64, Box<RawValue>)>, Error> {
-    let file = tokio::fs::File::open(path).await.map_err(Error::file(path))?;
-    let mut lines = BufReader::new(file).lines();
-    let mut rows = Vec::new();
-    while let Some(line) = lines.next_line().await.map_err(Error::file(path))? {
-        let row = parse(line, updated).ok_or_else(|| broken(path, rows.len() as u64 + 1))?;
-        rows.push(row);
+async fn load(path: &Path, updated: &str) -> Result<Shelf, Error> {
+    let mut file = BufReader::new(tokio::fs::File::open(path).await.map_err(Error::file(path))?);
+    let (mut rows, mut line, mut start) = (Vec::new(), String::new(), 0);
+    while file.read_line(&mut line).await.map_err(Error::file(path))? > 0 {
+        let time = time_of(&line, updated).ok_or_else(|| broken(path, rows.len() as u64 + 1))?;
+        rows.push((time, start..start + line.len()));
+        start += line.len();
+        line.clear();
     }
-    rows.sort_by_key(|row| row.0);
-    Ok(rows)
+    let mut shelf = Shelf::default();
+    shelf.add(path, rows);
+    shelf.sort();
+    Ok(shelf)
 }
 
-fn parse(line: String, updated: &str) -> Option<(i64, Box<RawValue>)> {
-    let row: serde_json::Value = serde_json::from_str(&line).ok()?;
-    let place = match &row[updated] {
-        serde_json::Value::String(text) => place(text)?,
-        other => other.as_i64()?,
-    };
-    Some((place, RawValue::from_string(line).ok()?))
+fn time_of(line: &str, updated: &str) -> Option<i64> {
+    let row: serde_json::Value = serde_json::from_str(line).ok()?;
+    match &row[updated] {
+        serde_json::Value::String(text) => place(text),
+        other => other.as_i64(),
+    }
 }
 
 /// The second of a time in any of the systems' forms, or the number itself.
@@ -175,16 +176,13 @@ fn page(rows: &Rows, query: &HashMap<String, String>, request: u64) -> Option<Re
         return None;
     }
     let since = query.get(rows.endpoint.since).filter(|text| !text.is_empty()).map_or(Some(i64::MIN), |text| place(text))?;
-    let rest = &rows.rows[rows.rows.partition_point(|(place, _)| *place <= since)..];
-    let start = (page - 1).saturating_mul(size);
-    let mut data: Vec<&RawValue> = Vec::new();
-    if start < rest.len() {
-        let end = (start + size).min(rest.len());
-        data.extend(rest[start.saturating_sub(OVERLAP)..end].iter().map(|(_, raw)| &**raw));
-    }
+    let (start, total) = ((page - 1).saturating_mul(size), rows.rows.count(since));
+    let wanted = if start < total { start.saturating_sub(OVERLAP)..start + size } else { 0..0 };
+    let Ok(lines) = rows.rows.read(since, wanted) else { return Some(StatusCode::INTERNAL_SERVER_ERROR.into_response()) };
+    let mut data: Vec<&RawValue> = lines.iter().map(|line| serde_json::from_str(line).ok()).collect::<Option<_>>()?;
     shuffle(&mut data, request);
     let data = serde_json::value::to_raw_value(&data).ok()?;
-    let total = serde_json::value::to_raw_value(&rest.len()).ok()?;
+    let total = serde_json::value::to_raw_value(&total).ok()?;
     let code = serde_json::value::to_raw_value(&0).ok()?;
     Some(Json(BTreeMap::from([(rows.endpoint.items, data), ("total", total), ("code", code)])).into_response())
 }

@@ -3,9 +3,9 @@
 //! The answer holds the records after `beginTime`, page `pageNo` of `pageSize`. Every seventh request is answered with the return code
 //! 90001 (busy), and totals move by one from answer to answer.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -15,8 +15,7 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 
-use super::mock::Mock;
-use super::pull::place;
+use super::{mock::Mock, pull::place, shelf::Shelf};
 use crate::{
     Error,
     systems::{child_adoption, med_aid, shelter},
@@ -32,8 +31,7 @@ pub const USER: &str = "simulated";
 const BUSY_EVERY: u64 = 7;
 
 struct Service {
-    /// By operation: the records in the order of their times.
-    operations: HashMap<String, Vec<(i64, String)>>,
+    operations: HashMap<String, Shelf>,
     requests: AtomicU64,
 }
 
@@ -48,21 +46,21 @@ pub async fn serve(dir: &Path, slug: &str, listen: SocketAddr) -> Result<Mock, E
 }
 
 /// The records of all pages, by the operation in the files' names.
-fn load(folder: &Path) -> Result<HashMap<String, Vec<(i64, String)>>, Error> {
-    let mut operations: HashMap<String, Vec<(i64, String)>> = HashMap::new();
-    for entry in std::fs::read_dir(folder).map_err(Error::file(folder))? {
-        let path = entry.map_err(Error::file(folder))?.path();
+fn load(folder: &Path) -> Result<HashMap<String, Shelf>, Error> {
+    let mut operations: HashMap<String, Shelf> = HashMap::new();
+    let entries = std::fs::read_dir(folder).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
+    let paths: BTreeSet<PathBuf> = entries.map_err(Error::file(folder))?;
+    for path in paths {
         let name = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
         let Some((operation, _)) = name.split_once('.') else { continue };
         let text = std::fs::read_to_string(&path).map_err(Error::file(&path))?;
-        let rows = operations.entry(operation.to_owned()).or_default();
-        for row in text.split("<row>").skip(1).filter_map(|rest| rest.split("</row>").next()) {
-            rows.push((between(row, "updateTime").and_then(place).unwrap_or(0), format!("<row>{row}</row>")));
-        }
+        let rows = text.match_indices("<row>").filter_map(|(start, _)| {
+            let end = start + text[start..].find("</row>")? + "</row>".len();
+            Some((between(&text[start..end], "updateTime").and_then(place).unwrap_or(0), start..end))
+        });
+        operations.entry(operation.to_owned()).or_default().add(&path, rows);
     }
-    for rows in operations.values_mut() {
-        rows.sort();
-    }
+    operations.values_mut().for_each(Shelf::sort);
     Ok(operations)
 }
 
@@ -75,10 +73,11 @@ async fn answer(State(service): State<Arc<Service>>, request: String) -> Respons
     let number = |name: &str, usual: usize| between(&request, name).and_then(|text| text.parse().ok()).unwrap_or(usual);
     let (page, size) = (number("pageNo", 1).max(1), number("pageSize", 100));
     let since = between(&request, "beginTime").and_then(place).unwrap_or(i64::MIN);
-    let rest = &rows[rows.partition_point(|(time, _)| *time <= since)..];
-    let records: String = rest.iter().skip((page - 1) * size).take(size).map(|(_, row)| row.as_str()).collect();
-    let total = rest.len() as u64 + count % 2;
-    let mut text = soap::page(operation, page, &total.to_string(), &records);
+    let Ok(records) = rows.read(since, (page - 1) * size..page * size) else {
+        return axum::http::StatusCode::INTERNAL_SERVER_ERROR.into_response();
+    };
+    let total = rows.count(since) as u64 + count % 2;
+    let mut text = soap::page(operation, page, &total.to_string(), &records.concat());
     if count.is_multiple_of(BUSY_EVERY) {
         text = soap::page(operation, page, "0", "").replace("<returnCode>00000<", "<returnCode>90001<");
     }
