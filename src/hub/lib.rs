@@ -9,6 +9,7 @@ pub mod bulk;
 mod digest;
 pub mod doctor;
 pub mod exchange;
+pub mod expiry;
 pub mod flow;
 pub mod folder;
 pub mod held;

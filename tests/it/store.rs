@@ -9,6 +9,7 @@ use tempfile::TempDir;
 
 use crate::support::{eventually, postgres::Postgres, script};
 
+mod expiry;
 mod setup;
 
 /// One database that nobody else uses.

@@ -138,6 +138,7 @@ const MAY: &[(&str, &str)] = &[
     ("hub::oidc", "role"),
     ("hub::open", "alive digest oidc retention sandbox"),
     ("hub::retention", "held"),
+    ("hub::upkeep", "expiry"),
     ("hub::tls", "validity"),
     ("hub::watch", "alive hours parts"),
     ("kit::coverage", "fields flow"),

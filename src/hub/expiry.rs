@@ -1,0 +1,74 @@
+//! What is kept for partners and senders for some days, whatever `[retention]` says.
+//!
+//! It goes in steps. The copies of a first load are millions and all of one day: in one statement they would never get through its
+//! time limit, and SQLite would take no record meanwhile.
+
+use tokio_util::sync::CancellationToken;
+
+use base::clock;
+use pipeline::deliver::mailbox;
+use store::{Arg, Error, Store};
+
+const DAY: i64 = 24 * 3600 * 1000;
+/// So long a repeat of a delivery is recognised by its id.
+const REPEATS: i64 = 30 * DAY;
+/// A stored answer of the partner API is good so long.
+const ANSWERS: i64 = 2 * DAY;
+/// What was delivered can be sent again so long.
+const COPIES: i64 = 7 * DAY;
+/// Rows that go in one transaction, and those of the same millisecond.
+const STEP: u64 = 2_000;
+
+/// Forgets what is over at a time. What fails keeps nothing else.
+pub async fn forget(store: &Store, now: i64, cancel: &CancellationToken) {
+    let mut done = Vec::new();
+    for (table, time, before) in [
+        // By the clock that judges signatures.
+        ("api_nonce", "expires_at", clock::machine().unix_timestamp() * 1000),
+        ("api_answer", "at", now - ANSWERS),
+        ("partner_resend", "at", now - COPIES),
+        ("partner_file_item", "at", now - REPEATS),
+        // Older deliveries that are pushed again the fence recognises by their content.
+        ("push_seen", "at", now - REPEATS),
+    ] {
+        done.push(in_steps(store, &oldest(table, time, ""), &[before.into()], cancel).await);
+    }
+    let files = "UPDATE partner_file SET body = '' WHERE at < $1 AND body <> '' AND state <> 'MADE'";
+    done.push(store.write(files, &[(now - COPIES).into()]).await.map(drop));
+    done.push(copies(store, now - COPIES, cancel).await);
+    done.push(acknowledged(store, now - REPEATS, cancel).await);
+    if let Some(error) = done.into_iter().find_map(Result::err) {
+        tracing::warn!(%error, "what was kept for partners for some days is forgotten a minute later");
+    }
+}
+
+/// Removes one step of the rows before `$1`, among those that `only` leaves.
+fn oldest(table: &str, time: &str, only: &str) -> String {
+    let last = format!("SELECT {time} FROM {table} WHERE {only} {time} < $1 ORDER BY {time} LIMIT 1 OFFSET {STEP}");
+    format!("DELETE FROM {table} WHERE {only} {time} <= COALESCE(({last}), $1 - 1)")
+}
+
+async fn in_steps(store: &Store, sql: &str, args: &[Arg], cancel: &CancellationToken) -> Result<(), Error> {
+    while !cancel.is_cancelled() && store.write(sql, args).await? > STEP {}
+    Ok(())
+}
+
+fn oldest_copies() -> String {
+    oldest("partner_sent", "at", "partner = $2 AND")
+}
+
+/// Partner by partner, as their index has them; also of those that have left.
+async fn copies(store: &Store, before: i64, cancel: &CancellationToken) -> Result<(), Error> {
+    let mut partner = String::new();
+    loop {
+        let next = "SELECT partner FROM partner_sent WHERE partner > $1 ORDER BY partner LIMIT 1";
+        let Some(row) = store.read(next, &[partner.into()]).await?.pop() else { return Ok(()) };
+        partner = row.text(0);
+        in_steps(store, &oldest_copies(), &[before.into(), partner.as_str().into()], cancel).await?;
+    }
+}
+
+async fn acknowledged(store: &Store, before: i64, cancel: &CancellationToken) -> Result<(), Error> {
+    while !cancel.is_cancelled() && mailbox::prune(store, before).await? > 0 {}
+    Ok(())
+}

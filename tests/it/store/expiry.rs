@@ -1,0 +1,49 @@
+//! What is kept for some days.
+
+use hub::expiry::forget;
+use store::Arg;
+use tokio_util::sync::CancellationToken;
+
+use super::{Db, count, on_both};
+
+const DAY: i64 = 86_400_000;
+const NOW: i64 = 100 * DAY;
+
+on_both! {
+    many_copies_go_in_steps_and_young_ones_stay
+    ids_of_pushes_stay_thirty_days
+}
+
+/// They went in one statement, which read all copies each minute and had to end within thirty seconds.
+async fn many_copies_go_in_steps_and_young_ones_stay(db: Db) {
+    let store = db.open().await;
+    let over = NOW - 7 * DAY;
+    let copies =
+        (0..5_000).map(|number| ("a-bank", over - 1 - number / 100)).chain([("a-bank", over), ("gone", 1), ("young", NOW)]);
+    let rows = copies.enumerate().map(|(id, (partner, at))| (id.to_string(), partner, at));
+    let sql = "INSERT INTO partner_sent (delivery_id, partner, dataset, at, body) \
+               SELECT value ->> 0, value ->> 1, 'person', CAST(value ->> 2 AS BIGINT), '' FROM {rows}";
+    store.write(sql, &[Arg::rows(rows).unwrap()]).await.unwrap();
+    // The youngest of those that are over cannot go: one statement for all would leave all.
+    for sql in ["CREATE TABLE holds (id TEXT REFERENCES partner_sent (delivery_id))", "INSERT INTO holds (id) VALUES ('0')"] {
+        store.write(sql, &[]).await.unwrap();
+    }
+    forget(&store, NOW, &CancellationToken::new()).await;
+    assert!(count(&store, "SELECT COUNT(*) FROM partner_sent").await < 1_500);
+    store.write("DELETE FROM holds", &[]).await.unwrap();
+    forget(&store, NOW, &CancellationToken::new()).await;
+    let left = store.read("SELECT partner, at FROM partner_sent ORDER BY partner", &[]).await.unwrap();
+    let left: Vec<(String, i64)> = left.iter().map(|row| (row.text(0), row.int(1))).collect();
+    assert_eq!(left, [("a-bank".to_owned(), over), ("young".to_owned(), NOW)]);
+}
+
+async fn ids_of_pushes_stay_thirty_days(db: Db) {
+    let store = db.open().await;
+    let sql = "INSERT INTO push_seen (system, object, delivery, digest, at) VALUES ('hotline', 'event', $1, '', $2)";
+    for (id, days) in [("old", 31), ("young", 29)] {
+        store.write(sql, &[id.into(), (NOW - days * DAY).into()]).await.unwrap();
+    }
+    forget(&store, NOW, &CancellationToken::new()).await;
+    let left = store.read("SELECT delivery FROM push_seen", &[]).await.unwrap();
+    assert_eq!(left.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["young"]);
+}
