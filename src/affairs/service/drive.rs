@@ -33,7 +33,7 @@ pub async fn run(bus: Arc<dyn Bus>, desk: Desk, cancel: CancellationToken) {
         let done = async {
             let done = step(bus.as_ref(), &desk).await?;
             has_news |= done > 0;
-            // What was just handed in may be old. A look goes over all open matters, so not after each page of a first load.
+            // What was just handed in may be old. One look serves all pages of a first load.
             let is_due = (has_news && done == 0) || Instant::now() >= next_tick;
             if !is_due {
                 return Ok(done);
@@ -117,6 +117,12 @@ fn case(row: &Row) -> follow::Case {
     follow::Case { system: row.text(2), dataset: row.text(3), case_no: row.text(4), status: row.text(5), said_at: row.int(6) }
 }
 
+// Each has an index of just those matters, with the same conditions.
+const OVERDUE: &str = "SELECT body FROM service_matter WHERE ended_at = 0 AND escalated_at = 0 AND due_on <> '' \
+     AND state <> 'SUSPENDED' AND due_on < $1 ORDER BY due_on, id LIMIT $2";
+const UNREACHED: &str = "SELECT id, version FROM service_matter WHERE state = 'DISPATCHED' AND partner = '' \
+     AND dept IN (SELECT value ->> 0 FROM {rows}) ORDER BY opened_at, id LIMIT $2";
+
 /// What the clocks say at a time: the subdistrict hears of what is overdue, and an evaluation that never came counts as 5.
 /// Answers how many matters changed.
 ///
@@ -124,9 +130,7 @@ fn case(row: &Row) -> follow::Case {
 /// The store fails.
 pub async fn tick(desk: &Desk, now: i64) -> Result<usize, Error> {
     let today = clock::iso_date(due::day(now));
-    let sql = "SELECT body FROM service_matter WHERE ended_at = 0 AND due_on <> '' AND due_on < $1 AND escalated_at = 0 \
-               AND state <> 'SUSPENDED' ORDER BY due_on, id LIMIT $2";
-    let overdue = change(desk, sql, &[today.as_str().into(), PAGE.into()], |matter| {
+    let overdue = change(desk, OVERDUE, &[today.as_str().into(), PAGE.into()], |matter| {
         matter.escalated_at = now;
         let subdistrict = matter.subdistrict();
         matter.note("escalate", &subdistrict, now, String::new());
@@ -162,9 +166,7 @@ async fn change(desk: &Desk, sql: &str, args: &[Arg], change: impl Fn(&mut super
 async fn reachable(desk: &Desk) -> Result<usize, Error> {
     let working = desk.agreements.partners().iter().filter(|one| one.may.iter().any(|what| what == WORK));
     let departments: Value = working.flat_map(|one| &one.codes).map(|code| json!([code])).collect();
-    let sql = "SELECT id, version FROM service_matter WHERE state = 'DISPATCHED' AND partner = '' \
-               AND dept IN (SELECT value ->> 0 FROM {rows}) ORDER BY opened_at, id LIMIT $2";
-    let rows = desk.store.read(sql, &[(&departments).into(), PAGE.into()]).await?;
+    let rows = desk.store.read(UNREACHED, &[(&departments).into(), PAGE.into()]).await?;
     let versions: BTreeMap<String, i64> = rows.iter().map(|row| (row.text(0), row.int(1))).collect();
     if versions.is_empty() {
         return Ok(0);
@@ -174,4 +176,22 @@ async fn reachable(desk: &Desk) -> Result<usize, Error> {
     // Those that lie outside the divisions of the department's agreement stay as they are, and are no reason to go on.
     let now = find(&desk.store, &ids).await?;
     Ok(now.iter().filter(|one| versions.get(&one.id) != Some(&one.version)).count())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// With 60,000 matters each look read all that were open, once for every 200 that it changed.
+    #[tokio::test]
+    async fn the_clocks_read_only_matters_that_they_may_change() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
+        store.migrate().await.unwrap();
+        for (sql, index) in [(OVERDUE, "service_matter_overdue"), (UNREACHED, "service_matter_unreached")] {
+            let plan = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &["[]".into(), PAGE.into()]).await.unwrap();
+            let plan = plan.iter().map(|row| row.text(3)).collect::<Vec<_>>().join("\n");
+            assert!(plan.contains(index) && !plan.contains("TEMP B-TREE"), "{plan}");
+        }
+    }
 }
