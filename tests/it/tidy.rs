@@ -13,7 +13,7 @@ fn root() -> &'static Path {
 }
 
 /// All files below a folder whose names end so, with their text; there must be some.
-fn files(folder: &str, end: &str) -> Vec<(PathBuf, String)> {
+pub(crate) fn files(folder: &str, end: &str) -> Vec<(PathBuf, String)> {
     let found = list(folder, end);
     assert!(!found.is_empty(), "{folder} has no *{end}");
     found
@@ -37,13 +37,13 @@ fn list(folder: &str, end: &str) -> Vec<(PathBuf, String)> {
 }
 
 /// The text without `#[cfg(test)] mod tests { … }` at its end and without comments.
-fn code(text: &str) -> String {
+pub(crate) fn code(text: &str) -> String {
     let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
     text.lines().filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n")
 }
 
 /// `tests.rs`, or a file in a folder `tests` beside it.
-fn is_test(path: &Path) -> bool {
+pub(crate) fn is_test(path: &Path) -> bool {
     path.iter().any(|part| part == "tests.rs" || part == "tests")
 }
 

@@ -125,25 +125,26 @@ const PERSONS: &str = "SELECT i.number_hash, COALESCE(r.new_key, i.person_key), 
      WHERE i.active = 1 AND i.number_hash IN (SELECT value ->> 0 FROM {rows})";
 
 /// What names a person under any key, and the cases and households that are held to it. Who has left a household is not helped by it.
+/// `CROSS JOIN` keeps SQLite to the order as written; by itself it begins with all links.
 const RECORDS: &str = "WITH asked AS (SELECT DISTINCT value ->> 0 AS p FROM {rows}), \
-     names AS (SELECT p, p AS k FROM asked UNION SELECT a.p, r.old_key FROM asked a JOIN person_redirect r ON r.new_key = a.p), \
-     own AS (SELECT DISTINCT n.p, l.object_id AS o FROM names n JOIN fact_link l ON l.kind = 'person' AND l.value = n.k AND l.gone = 0), \
-     beside AS (SELECT DISTINCT own.p, b.object_id AS o FROM own \
-     JOIN fact_link a ON a.object_id = own.o AND a.kind = 'household' AND a.gone = 0 \
-     JOIN fact_link b ON b.kind = 'household' AND b.value = a.value AND b.gone = 0), \
+     names AS (SELECT p, p AS k FROM asked UNION SELECT q.p, r.old_key FROM asked q CROSS JOIN person_redirect r WHERE r.new_key = q.p), \
+     own AS (SELECT DISTINCT n.p, l.object_id AS o FROM names n CROSS JOIN fact_link l \
+     WHERE l.kind = 'person' AND l.value = n.k AND l.gone = 0), \
+     beside AS (SELECT DISTINCT own.p, b.object_id AS o FROM own CROSS JOIN fact_link a CROSS JOIN fact_link b \
+     WHERE a.object_id = own.o AND a.kind = 'household' AND a.gone = 0 AND b.kind = 'household' AND b.value = a.value AND b.gone = 0), \
      every AS (SELECT p, o, 1 AS mine FROM own UNION ALL SELECT p, o, 0 AS mine FROM beside) \
      SELECT e.p, f.object_id, f.dataset, f.sequence, f.body, f.division, CAST(MAX(e.mine) AS BIGINT) FROM every e \
-     JOIN fact f ON f.object_id = e.o WHERE f.deleted = 0 \
+     CROSS JOIN fact f WHERE f.object_id = e.o AND f.deleted = 0 \
      AND f.dataset IN ('assistance-case', 'welfare-entitlement', 'funeral-record') \
      GROUP BY e.p, f.object_id, f.dataset, f.sequence, f.body, f.division ORDER BY e.p, f.object_id";
 
 /// Numbers of all who are named by a record of assistance of a county, or live with somebody who is.
 const RESIDENTS: &str = "WITH cases AS (SELECT object_id AS o FROM fact WHERE deleted = 0 \
      AND dataset IN ('assistance-case', 'welfare-entitlement') AND substr(division, 1, 6) = $1), \
-     near AS (SELECT o FROM cases UNION SELECT b.object_id FROM cases \
-     JOIN fact_link a ON a.object_id = cases.o AND a.kind = 'household' AND a.gone = 0 \
-     JOIN fact_link b ON b.kind = 'household' AND b.value = a.value AND b.gone = 0), \
-     people AS (SELECT DISTINCT l.value AS k FROM near JOIN fact_link l ON l.object_id = near.o AND l.kind = 'person' AND l.gone = 0) \
+     near AS (SELECT o FROM cases UNION SELECT b.object_id FROM cases CROSS JOIN fact_link a CROSS JOIN fact_link b \
+     WHERE a.object_id = cases.o AND a.kind = 'household' AND a.gone = 0 AND b.kind = 'household' AND b.value = a.value AND b.gone = 0), \
+     people AS (SELECT DISTINCT l.value AS k FROM near CROSS JOIN fact_link l \
+     WHERE l.object_id = near.o AND l.kind = 'person' AND l.gone = 0) \
      SELECT DISTINCT i.number_hash, i.number FROM people LEFT JOIN person_redirect r ON r.old_key = people.k \
      JOIN person_identifier i ON i.person_key = COALESCE(r.new_key, people.k) WHERE i.active = 1";
 

@@ -160,7 +160,8 @@ impl Desk {
                 .into());
         }
         if moved && step == Step::Pay {
-            let sql = "UPDATE settlement SET status = 'CLEARED' WHERE clearing_no = $1 AND status = 'RECONCILED'";
+            let sql =
+                "UPDATE settlement SET status = 'CLEARED' WHERE clearing_no = $1 AND clearing_no <> '' AND status = 'RECONCILED'";
             tx.execute(sql, &[clearing_no.into()]).await?;
         }
         tx.commit().await?;

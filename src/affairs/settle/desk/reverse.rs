@@ -45,11 +45,11 @@ impl Desk {
         let original = found.first().ok_or_else(|| not_found("/settle_no"))?;
         let key: [Arg; 3] = [original.text(0).into(), original.int(1).into(), original.text(2).into()];
         lock(&mut tx, &key).await?;
-        // What stands there now that the person's year is ours.
+        // What stands there now that the person's year is ours. The last condition is that of the index.
         let columns = Settlement::COLUMNS;
         let sql = format!(
             "SELECT {columns}, deductible, clearing_no FROM settlement WHERE settle_no = $1 \
-             UNION ALL SELECT {columns}, deductible, clearing_no FROM settlement WHERE reverses = $1"
+             UNION ALL SELECT {columns}, deductible, clearing_no FROM settlement WHERE reverses = $1 AND reverses <> ''"
         );
         let rows = tx.read(&sql, &[settle_no.into()]).await?;
         if let Some(twin) = rows.iter().find(|row| row.text(8) == settle_no) {

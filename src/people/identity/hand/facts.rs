@@ -16,7 +16,7 @@ const FACTS: &str = "WITH word AS (SELECT DISTINCT s.person_key AS k, h.event_id
         AND f.dataset IN \
         ('assistance-case', 'assistance-payment', 'funeral-record', 'medical-settlement', 'welfare-entitlement')), \
      spoken AS (SELECT o, e FROM named UNION SELECT n.o, p.event_id FROM named n CROSS JOIN object_past p WHERE p.object_id = n.o) \
-     SELECT s.o FROM spoken s JOIN word w ON w.e = s.e GROUP BY s.o HAVING MIN(w.k) = $2 AND MAX(w.k) = $2";
+     SELECT t.o FROM spoken t JOIN word w ON w.e = t.e GROUP BY t.o HAVING MIN(w.k) = $2 AND MAX(w.k) = $2";
 const LEAVE_FACTS: &str = "UPDATE fact_link SET gone = 1 WHERE kind = 'person' AND gone = 0 AND value <> $2 \
      AND object_id IN (SELECT value ->> 'o' FROM {rows})";
 const TAKE_FACTS: &str = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 'o', 'person', $2, 0 FROM {rows} \

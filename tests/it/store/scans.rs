@@ -1,0 +1,96 @@
+//! No statement reads all of a table that grows for years, unless that is what it is for. A test with a hundred rows does not notice.
+
+use std::collections::BTreeSet;
+
+use store::{Backend, Store};
+
+use super::Db;
+use crate::tidy::{code, files, is_test};
+
+/// Tables that grow with days, systems, partners or what people do by hand.
+const SMALL: &str = "aid_site aid_statement astray attempt audit backfill cannot_link console_session console_user control disaster_merge \
+     full_load handed_over held hourly identity_key_check identity_turn latest_past ledger_head ledger_part mailbox_head owed \
+     partner_endpoint partner_file partner_key position process queue_depth reread source_columns source_turn tally tally_past \
+     unit_population verification_appeal";
+
+/// Files below `src` with the tables that they read whole.
+const WHOLE: &[(&str, &str)] = &[
+    // Lists and sums of everything, for who asks for them.
+    ("affairs/correction/list.rs", "dispute"),
+    ("affairs/disaster/report.rs", "disaster_report"),
+    ("affairs/service/list.rs", "service_matter"),
+    ("cli/bundle.rs", "dead"),
+    ("store/facts/alert.rs", "alert"),
+    ("web/api/status.rs", "dead"),
+    // Once a month, at a start, before a backfill, in a verification.
+    ("affairs/settle/desk/clearing.rs", "aid_sale settlement"),
+    ("people/identity/prepare.rs", "source_record statement_moved"),
+    ("store/latest.rs", "fence latest"),
+    ("store/ledger/books.rs", "arrival"),
+    ("store/ledger/verify.rs", "ledger ledger_checkpoint"),
+    // Stores of a demo and of a trial.
+    ("cli/demo.rs", "ledger"),
+    ("cli/partner/conformance.rs", "verification_query"),
+    // Beginnings of statements, to which a condition is added.
+    ("affairs/settle/desk/reverse.rs", "aid_visit"),
+    ("web/api/v1/batches.rs", "partner_batch"),
+    ("web/api/v1/deliveries.rs", "receipt"),
+];
+
+/// Texts of a source file that begin as statements do. Where columns are left to `format!`, all are taken.
+fn statements(source: &str) -> Vec<String> {
+    let begins = ["\"SELECT ", "\"UPDATE ", "\"DELETE ", "\"INSERT ", "\"WITH "];
+    let texts =
+        begins.into_iter().flat_map(|word| source.match_indices(word)).filter_map(|(at, _)| source[at + 1..].split('"').next());
+    texts
+        .map(|text| text.replace("\\\n", "").replace("SELECT {COLUMNS}", "SELECT *").replace("SELECT {columns}", "SELECT *"))
+        .collect()
+}
+
+async fn names(store: &Store, which: &str) -> BTreeSet<String> {
+    let rows = store.read(&format!("SELECT name FROM sqlite_schema WHERE {which}"), &[]).await.unwrap();
+    rows.iter().map(|row| row.text(0)).collect()
+}
+
+/// What a step of a plan goes through from end to end: also to make an index of it, or all links of one kind.
+fn read_whole<'s>(step: &'s str, partial: &BTreeSet<String>) -> Option<&'s str> {
+    match step.split(' ').collect::<Vec<_>>()[..] {
+        ["SCAN", name, ref by @ ..] if !by.iter().any(|index| partial.contains(*index)) => Some(name),
+        ["SEARCH", name, "USING", "AUTOMATIC", ..] | ["SEARCH", name, .., "fact_link_value", "(kind=?)"] => Some(name),
+        _ => None,
+    }
+}
+
+/// The table behind a name of a plan, which may be its alias in the statement. One alias for two things misleads it.
+fn table_of<'t>(name: &str, sql: &str, tables: &'t BTreeSet<String>) -> Option<&'t String> {
+    let words: Vec<&str> = sql.split([' ', ',', '(', ')']).filter(|word| !word.is_empty()).collect();
+    tables.get(name).or_else(|| words.windows(2).filter(|pair| pair[1] == name).find_map(|pair| tables.get(pair[0])))
+}
+
+#[tokio::test]
+async fn no_statement_reads_all_of_a_table_that_grows() {
+    let db = Db::new(Backend::Sqlite).await;
+    let store = db.open().await;
+    let (tables, partial) =
+        (names(&store, "type = 'table'").await, names(&store, "type = 'index' AND sql LIKE '% WHERE %'").await);
+    let (mut planned, mut wrong) = (0, Vec::new());
+    for (path, source) in files("src", ".rs") {
+        let file = path.strip_prefix("src").unwrap().to_str().unwrap();
+        if is_test(&path) || ["bench", "simulate", "demo/"].iter().any(|part| file.contains(part)) {
+            continue;
+        }
+        let whole = WHOLE.iter().find(|(name, _)| *name == file).map_or("", |(_, tables)| tables);
+        let may = |table: &&String| SMALL.split(' ').chain(whole.split(' ')).any(|name| name == *table);
+        for sql in statements(&code(&source)) {
+            // Others are put together, or are for PostgreSQL or a source.
+            let Ok(plan) = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &[]).await else { continue };
+            planned += 1;
+            for step in plan.iter().map(|row| row.text(3)) {
+                let scanned = read_whole(&step, &partial).and_then(|name| table_of(name, &sql, &tables));
+                wrong.extend(scanned.filter(|table| !may(table)).map(|table| format!("{file} reads all of `{table}`: {sql}")));
+            }
+        }
+    }
+    assert!(planned > 500, "only {planned} statements were understood");
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
