@@ -99,7 +99,7 @@ async fn receive(State(bank): State<Arc<Mutex<Bank>>>, headers: HeaderMap, body:
 mod tests {
     use super::*;
 
-    /// The service halls take fifty a second, and a province had to wait half an hour for them.
+    /// The service halls take fifty a second, and the end of a demo waited for them.
     #[test]
     fn a_mailbox_has_no_limits_and_a_partner_that_is_called_keeps_its_own() {
         let mailbox = for_the_demo("[transport]\ncapacity = 5\nkind = \"mailbox\"\nrate_per_second = 50\n", None);

@@ -56,7 +56,7 @@ mod tests {
 
     use super::*;
 
-    /// Fifty had read the lake at once, took turns with the reads of the bus ever after, and each kept the memory of a batch.
+    /// A hub under load had more than fifty of them, and kept all.
     #[tokio::test]
     async fn threads_that_were_once_needed_together_do_not_stay() {
         let (bulk, together) = (Bulk::start(), Arc::new(Barrier::new(50)));

@@ -53,18 +53,14 @@ async fn in_steps(store: &Store, sql: &str, args: &[Arg], cancel: &CancellationT
     Ok(())
 }
 
-fn oldest_copies() -> String {
-    oldest("partner_sent", "at", "partner = $2 AND")
-}
-
 /// Partner by partner, as their index has them; also of those that have left.
 async fn copies(store: &Store, before: i64, cancel: &CancellationToken) -> Result<(), Error> {
-    let mut partner = String::new();
+    let (sql, mut partner) = (oldest("partner_sent", "at", "partner = $2 AND"), String::new());
     loop {
         let next = "SELECT partner FROM partner_sent WHERE partner > $1 ORDER BY partner LIMIT 1";
         let Some(row) = store.read(next, &[partner.into()]).await?.pop() else { return Ok(()) };
         partner = row.text(0);
-        in_steps(store, &oldest_copies(), &[before.into(), partner.as_str().into()], cancel).await?;
+        in_steps(store, &sql, &[before.into(), partner.as_str().into()], cancel).await?;
     }
 }
 

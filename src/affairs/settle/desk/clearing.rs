@@ -160,6 +160,7 @@ impl Desk {
                 .into());
         }
         if moved && step == Step::Pay {
+            // The second condition is that of the index.
             let sql =
                 "UPDATE settlement SET status = 'CLEARED' WHERE clearing_no = $1 AND clearing_no <> '' AND status = 'RECONCILED'";
             tx.execute(sql, &[clearing_no.into()]).await?;
