@@ -12,6 +12,7 @@ pub mod govern;
 pub mod hexed;
 pub mod json;
 pub mod lately;
+pub mod opaque;
 pub mod private;
 pub mod schema;
 pub mod servers;

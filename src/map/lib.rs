@@ -33,6 +33,7 @@ use base::{
     domain::{codes::CodeList, keyed_hash::KeyedHash},
     envelope::{Dataset, System},
     error::{Code, Fault},
+    opaque::Opaque,
 };
 
 mod bounds;
@@ -85,7 +86,7 @@ pub struct MapContext {
 /// A compiled mapping program. Share it in an `Arc`; it has no state.
 #[derive(Debug)]
 pub struct Mapper {
-    program: Program,
+    program: Opaque<Program>,
     source: diagnose::Source,
     context: Arc<MapContext>,
     warnings: Vec<Fault>,
@@ -154,7 +155,7 @@ impl Mapper {
         match catch_unwind(AssertUnwindSafe(compile)) {
             Ok(Ok(result)) => {
                 let warnings = source.compile_faults(&result.warnings);
-                Ok(Self { program: result.program, source, context, warnings, gets: bounds::gets(text) })
+                Ok(Self { program: Opaque::new(result.program), source, context, warnings, gets: bounds::gets(text) })
             }
             Ok(Err(diagnostics)) => Err(source.refusal(&diagnostics)),
             Err(_) => Err(vec![Fault::new(PROGRAM_INVALID, "the compiler crashed on the program").in_file(file)]),

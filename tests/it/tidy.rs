@@ -122,7 +122,7 @@ const MAY: &[(&str, &str)] = &[
     ("base::envelope", "clock error hexed sha"),
     ("base::govern", "cipher clock domain envelope error hexed"),
     ("base::json", "error"),
-    ("base::schema", "envelope error"),
+    ("base::schema", "envelope error opaque"),
     ("base::signature", "error"),
     ("base::telemetry", "clock config envelope error sha"),
     ("fuzz::formats", "check shelf write"),

@@ -16,6 +16,7 @@ use super::{
 use crate::{
     envelope::Dataset,
     error::{Code, Fault},
+    opaque::Opaque,
 };
 
 /// A delivered record names a person and carries no person key.
@@ -35,7 +36,7 @@ pub struct DatasetSchema {
     pub raw: Value,
     /// The file with every reference replaced by its target: what [`super::diff()`] compares.
     pub inlined: Value,
-    validator: Validator,
+    validator: Opaque<Validator>,
     names: Names,
 }
 
@@ -51,7 +52,7 @@ impl DatasetSchema {
         walk.object("", &Layers::of(&inlined));
         let Walk { fields, persons, mut faults, .. } = walk;
         let validator = match compile(&inlined, codes) {
-            Ok(validator) if faults.is_empty() => validator,
+            Ok(validator) if faults.is_empty() => Opaque::new(validator),
             Ok(_) => return Err(faults),
             Err(fault) => {
                 faults.push(fault);

@@ -2,6 +2,7 @@
 
 use std::{ops::Range, path::Path};
 
+use base::opaque::Opaque;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
 
 use super::{
@@ -29,8 +30,8 @@ pub(super) struct Found {
 /// The open folder. Cloning shares it; the folder is released when the last clone is gone.
 #[derive(Clone)]
 pub(super) struct Storage {
-    pub(super) database: Database,
-    pub(super) messages: Keyspace,
+    pub(super) database: Opaque<Database>,
+    pub(super) messages: Opaque<Keyspace>,
 }
 
 impl Storage {
@@ -49,7 +50,7 @@ impl Storage {
             })?;
         let options = || KeyspaceCreateOptions::default().max_memtable_size(MEMTABLE_BYTES);
         let messages = database.keyspace("bus", options).map_err(|error| failed(&error))?;
-        Ok(Self { database, messages })
+        Ok(Self { database: Opaque::new(database), messages: Opaque::new(messages) })
     }
 
     /// Names and records of all queues.

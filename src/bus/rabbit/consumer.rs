@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    pin::Pin,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -11,9 +10,8 @@ use std::{
 };
 
 use async_trait::async_trait;
-use futures_util::StreamExt;
+use futures_util::{FutureExt, StreamExt, future::BoxFuture};
 use lapin::{
-    Channel,
     message::Delivery,
     options::{BasicAckOptions, BasicConsumeOptions, BasicQosOptions, BasicRejectOptions},
     types::FieldTable,
@@ -24,7 +22,7 @@ use tokio::{
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use super::link::limited;
+use super::link::{Channel, limited};
 use crate::{Consumer, Error, Received, Settle, Tag};
 
 /// One answer holds no more after this many bytes of bodies: what is made of a batch must fit into one statement.
@@ -167,13 +165,13 @@ impl Consumer for RabbitConsumer {
 
         let mut frames = Frames::default();
         for tag in &dead {
-            frames.push(self.channel.basic_reject(*tag, BasicRejectOptions { requeue: false })).await;
+            frames.push(self.channel.basic_reject(*tag, BasicRejectOptions { requeue: false }).boxed()).await;
         }
         if let Some(tag) = run {
-            frames.push(self.channel.basic_ack(tag, BasicAckOptions { multiple: true })).await;
+            frames.push(self.channel.basic_ack(tag, BasicAckOptions { multiple: true }).boxed()).await;
         }
         for tag in rest {
-            frames.push(self.channel.basic_ack(tag, BasicAckOptions { multiple: false })).await;
+            frames.push(self.channel.basic_ack(tag, BasicAckOptions { multiple: false }).boxed()).await;
         }
         self.burst.note(frames.0.len());
         limited(self.call_limit, frames.sent()).await?;
@@ -222,11 +220,10 @@ impl Burst {
 
 /// Frames on their way to the socket, in the order in which they were pushed.
 #[derive(Default)]
-struct Frames<'a>(Vec<Pin<Box<dyn Future<Output = lapin::Result<()>> + Send + 'a>>>);
+struct Frames<'a>(Vec<BoxFuture<'a, lapin::Result<()>>>);
 
 impl<'a> Frames<'a> {
-    async fn push(&mut self, frame: impl Future<Output = lapin::Result<()>> + Send + 'a) {
-        let mut frame: Pin<Box<dyn Future<Output = lapin::Result<()>> + Send + 'a>> = Box::pin(frame);
+    async fn push(&mut self, mut frame: BoxFuture<'a, lapin::Result<()>>) {
         // The first poll hands the frame over; waiting for each in turn would be a round trip to the I/O thread per frame.
         let first = std::future::poll_fn(|context| std::task::Poll::Ready(frame.as_mut().poll(context))).await;
         self.0.push(match first {

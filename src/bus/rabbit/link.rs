@@ -5,9 +5,10 @@
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
-use futures_util::StreamExt;
+use base::opaque::Opaque;
+use futures_util::{StreamExt, future::BoxFuture};
 use lapin::{
-    Channel, Connection, ConnectionProperties, Event,
+    Connection, ConnectionProperties, Event,
     options::ConfirmSelectOptions,
     tcp::AMQPUriTcpExt,
     uri::{AMQPScheme, AMQPUri},
@@ -28,9 +29,12 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 /// How often the state of a quiet connection is looked at.
 const GLANCE: Duration = Duration::from_secs(1);
 
+/// Dropping the last clone closes it.
+pub(super) type Channel = Opaque<lapin::Channel>;
+
 /// A connection that is believed to work.
 pub(super) struct Live {
-    connection: Connection,
+    connection: Opaque<Connection>,
     /// Which of the nodes it leads to.
     node: usize,
     /// The broker has too little memory or disk and takes no messages.
@@ -50,7 +54,7 @@ impl Live {
         if let Err(Error::Unreachable(_)) = &opened {
             self.suspect.notify_one();
         }
-        opened
+        opened.map(Opaque::new)
     }
 
     /// Whether the broker takes no messages for now.
@@ -261,7 +265,7 @@ async fn connect_to(dial: &Dial, node: usize, greet_first: bool) -> Result<(Live
         properties,
     );
     // The handshake gets a little longer than the dialling inside it.
-    let connection = limited(limit + limit / 2, dialled).await?;
+    let connection = Opaque::new(limited(limit + limit / 2, dialled).await?);
     let (changed, blocked) = watch::channel(false);
     Ok((
         Live { connection, node, blocked, suspect: Notify::new(), call_limit: dial.call_limit, publishing: Default::default() },
@@ -279,12 +283,17 @@ async fn greet(uri: &AMQPUri, limit: Duration) -> std::io::Result<()> {
     timeout(limit, greeting).await.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into())).map(drop)
 }
 
-/// Runs one request with a time limit.
-pub(super) async fn limited<T>(limit: Duration, request: impl Future<Output = lapin::Result<T>>) -> Result<T, Error> {
-    match timeout(limit, request).await {
-        Ok(done) => done.map_err(|error| explain(&error)),
-        Err(_) => Err(Error::Unreachable(format!("no answer within {} s", limit.as_secs()))),
-    }
+/// Runs one request with a time limit. Boxed for the reason of [`Opaque`].
+pub(super) fn limited<'a, T>(
+    limit: Duration,
+    request: impl Future<Output = lapin::Result<T>> + Send + 'a,
+) -> BoxFuture<'a, Result<T, Error>> {
+    Box::pin(async move {
+        match timeout(limit, request).await {
+            Ok(done) => done.map_err(|error| explain(&error)),
+            Err(_) => Err(Error::Unreachable(format!("no answer within {} s", limit.as_secs()))),
+        }
+    })
 }
 
 /// A refusal is what trying again does not help: a missing queue, other properties, no permission.

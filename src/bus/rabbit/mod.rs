@@ -12,6 +12,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use futures_util::FutureExt;
 use lapin::{options::QueueDeclareOptions, types::FieldTable};
 use secrecy::{ExposeSecret, SecretString};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -149,7 +150,7 @@ impl RabbitBus {
             Err(_) => return all(Confirm::TimedOut),
         };
         let Some(channel) = publishing.channel() else { return all(Confirm::Closed) };
-        let confirms = publish::publish(channel, &self.names, batch, deadline).await;
+        let confirms = publish::publish(channel, &self.names, batch, deadline).boxed().await;
         // After a time-out answers may still come for this channel, and nobody waits for them any more. And a channel that was
         // opened while a queue had lost its leader may refuse everything for that queue for as long as the old leader's node is
         // away (RabbitMQ 3.10 asks that node first): a new channel knows the new leader.
@@ -255,7 +256,7 @@ impl Bus for RabbitBus {
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
         let publishing = timeout_at(deadline, live.publishing(turn)).await.map_err(|_| blocked())??;
         let Some(channel) = publishing.channel() else { return Err(Error::Unreachable("the channel is closed".to_owned())) };
-        let answer = publish::knock(channel, &self.names, deadline).await;
+        let answer = publish::knock(channel, &self.names, deadline).boxed().await;
         if answer.is_err() {
             publishing.forget();
         }

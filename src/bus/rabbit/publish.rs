@@ -7,7 +7,7 @@ use std::{
 };
 
 use lapin::{
-    BasicProperties, Channel, Confirmation, PublisherConfirm,
+    BasicProperties, Confirmation, PublisherConfirm,
     options::BasicPublishOptions,
     types::{AMQPValue, FieldTable},
 };
@@ -15,7 +15,7 @@ use rustc_hash::FxHashSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    link::explain,
+    link::{Channel, explain},
     topology::{NOWHERE_KEY, Names, PARTITION_HEADER, PRIORITY_KEY},
 };
 use crate::{Confirm, Error, Message, Route};

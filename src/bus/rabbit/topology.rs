@@ -13,12 +13,12 @@
 use std::time::Duration;
 
 use lapin::{
-    Channel, ExchangeKind,
+    ExchangeKind,
     options::{ExchangeBindOptions, ExchangeDeclareOptions, QueueBindOptions, QueueDeclareOptions},
     types::{AMQPValue, FieldTable},
 };
 
-use super::link::limited;
+use super::link::{Channel, limited};
 use crate::{Error, PRIORITY, Queue, Topology};
 
 /// Deliveries after which the broker gives a message up. Practically never: the hub's own attempt counter finds what kills

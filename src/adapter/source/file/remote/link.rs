@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use futures_util::future::BoxFuture;
 use russh::{
     AlgorithmKind, Disconnect,
     client::{self, AuthResult, Handle},
@@ -20,15 +21,15 @@ use super::{
     options::{Login, Pinned, Place},
 };
 use crate::source::Error;
-use base::error::Fault;
+use base::{error::Fault, opaque::Opaque};
 
 /// Types of host keys that one server may have.
 const KEYS: usize = 5;
 
 /// A session; dropping it breaks the connection off.
 pub struct Link {
-    handle: Handle<Gate>,
-    sftp: SftpSession,
+    handle: Opaque<Handle<Gate>>,
+    sftp: Opaque<SftpSession>,
 }
 
 /// Looks at the server's key before anything else is said.
@@ -68,7 +69,7 @@ impl Link {
         };
         let sftp = limited(session).await??;
         sftp.set_timeout(STEP.as_secs());
-        Ok(Self { handle, sftp })
+        Ok(Self { handle: Opaque::new(handle), sftp: Opaque::new(sftp) })
     }
 
     /// Regular files directly in a folder.
@@ -167,9 +168,11 @@ async fn log_in(handle: &mut Handle<Gate>, place: &Place) -> Result<bool, russh:
     Ok(matches!(result, AuthResult::Success))
 }
 
-/// Waits no longer than one step may take.
-pub async fn limited<T>(work: impl Future<Output = T>) -> Result<T, Error> {
-    tokio::time::timeout(STEP, work).await.map_err(|_| broken(&format!("no answer within {} s", STEP.as_secs())))
+/// Waits no longer than one step may take. Boxed for the reason of [`Opaque`].
+pub fn limited<'a, T>(work: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, Result<T, Error>> {
+    Box::pin(async {
+        tokio::time::timeout(STEP, work).await.map_err(|_| broken(&format!("no answer within {} s", STEP.as_secs())))
+    })
 }
 
 /// The fault of a server that may answer later.

@@ -1,0 +1,53 @@
+//! [`Opaque`]: a shared value that the compiler does not look into.
+
+use std::{borrow::Borrow, fmt, ops::Deref, sync::Arc};
+
+/// An `Arc` for a value of a library whose type is made of thousands of others: a compiled program, a connection, a database.
+///
+/// To know that a future may change threads, the compiler walks through every type that it holds, anew for each method of an
+/// `#[async_trait]` and each route. Behind a trait object it stops: the walk is made once, in [`Opaque::new`].
+pub struct Opaque<T>(Arc<dyn Borrow<T> + Send + Sync>);
+
+impl<T: Send + Sync + 'static> Opaque<T> {
+    /// The value is dropped with the last clone.
+    pub fn new(value: T) -> Self {
+        Self(Arc::new(value))
+    }
+}
+
+impl<T> Deref for Opaque<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        (*self.0).borrow()
+    }
+}
+
+impl<T> Clone for Opaque<T> {
+    fn clone(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+}
+
+impl<T: fmt::Debug> fmt::Debug for Opaque<T> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        T::fmt(self, formatter)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A channel is closed, and the folder of a bus released, by this drop.
+    #[test]
+    fn clones_share_the_value_and_the_last_one_drops_it() {
+        let held = Arc::new(7);
+        let first = Opaque::new(Arc::clone(&held));
+        let second = first.clone();
+        drop(first);
+        assert_eq!((**second, Arc::strong_count(&held)), (7, 2));
+        drop(second);
+        assert_eq!(Arc::strong_count(&held), 1);
+    }
+}
