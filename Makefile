@@ -1,6 +1,7 @@
 # make demo       the whole province in one process
 # make check      format, lints, licences; works off line
 # make test       the whole suite, with servers of its own
+# make check test   both, and the code is compiled once
 # make advisories known weaknesses of the dependencies; needs a network
 # make bench      throughput, as ratios to a bare relay
 # make bench-identity   linking of people beside Splink
@@ -24,7 +25,7 @@
 # make province   all systems of a simulated province through one hub, on PostgreSQL: rate, memory, books
 # make kills      that province killed forty times, on one server: memory, time of the recovery, books
 # make alerts     the alert rules and their cases, with promtool
-.PHONY: advisories demo test check fmt bench bench-identity bench-adapters bench-peers fuzz crash servers-up servers-down chart image-smoke package alerts schemathesis verifications exchange-kills settle browser failover rolling soak province kills sources backfill lake brokers upgrade
+.PHONY: advisories demo test check lint fmt bench bench-identity bench-adapters bench-peers fuzz crash servers-up servers-down chart image-smoke package alerts schemathesis verifications exchange-kills settle browser failover rolling soak province kills sources backfill lake brokers upgrade
 
 demo:
 	cargo run -- demo
@@ -52,13 +53,24 @@ lake:
 	CIVILHUB_OBJECTS=seaweedfs scripts/test.sh lake::objects
 
 browser:
-	CIVILHUB_MILLION=1 scripts/browser.sh
+	CIVILHUB_MILLION=1 scripts/browser.sh --screenshots
+
+# Asked for together with the tests, the lints run in their build: apart, they would read every dependency once more. That build
+# is not one of many after small edits, and keeping what the next one could use makes it two fifths longer.
+ifeq ($(sort $(filter check test,$(MAKECMDGOALS))),check test)
+test: export RUSTC_WORKSPACE_WRAPPER := $(CURDIR)/scripts/linted.sh
+test: export CARGO_INCREMENTAL := 0
+else
+check: lint
+endif
 
 check:
 	cargo fmt --check
+	scripts/deny.sh
+
+lint:
 	cargo clippy -- -D warnings
 	cargo clippy --workspace --all-targets --features odbc,faults -- -D warnings
-	scripts/deny.sh
 
 # It fetches the database of RustSec.
 advisories:
