@@ -4,7 +4,7 @@
 #
 # CIVILHUB_BIN            the program; built by cargo where it is not given
 # CIVILHUB_BROWSER_TOOLS  folder of the tools
-# CIVILHUB_BROWSER_OUT    folder for the screenshots
+# CIVILHUB_BROWSER_OUT    folder for exports and, with --screenshots, pictures of the pages
 # CIVILHUB_MILLION=N      also measures what shows the whole over N million events, and pages over 100,000 persons and 10,000 alerts
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -17,7 +17,7 @@ out=$(cd "$out" && pwd)
 # Several may call this at once: one fetches, the others wait.
 exec 9>"$tools/lock"
 flock 9
-scripts/install.sh chromium fonts-wqy-zenhei libreoffice-calc-nogui python3 python3-venv >&2
+scripts/install.sh chromium-headless-shell fonts-wqy-zenhei libreoffice-calc-nogui python3 python3-venv >&2
 if [ ! -e "$tools/ready-2" ]; then
   command -v npm >/dev/null || scripts/install.sh npm
   rm -rf "$tools/venv" "$tools/package"

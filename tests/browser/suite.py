@@ -21,7 +21,7 @@ from hub import PASSWORD, Hub, code  # noqa: E402
 from provider import Provider  # noqa: E402
 import sheets  # noqa: E402
 
-CHROMIUM = os.environ.get("CIVILHUB_CHROMIUM", "/usr/bin/chromium")
+CHROMIUM = os.environ.get("CIVILHUB_CHROMIUM", "/usr/bin/chromium-headless-shell")
 FLAGS = ["--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--lang=zh-CN", "--disable-background-networking",
          "--disable-component-update", "--disable-sync", "--disable-dev-shm-usage"]
 PHONE = {"width": 390, "height": 844}
@@ -40,8 +40,8 @@ def figure(text):
 
 
 class Suite:
-    def __init__(self, hub, browser, axe, out):
-        self.hub, self.browser, self.axe, self.out = hub, browser, axe, out
+    def __init__(self, hub, browser, axe, out, screenshots):
+        self.hub, self.browser, self.axe, self.out, self.screenshots = hub, browser, axe, out, screenshots
         self.entered, self.states, self.foreign, self.broken, self.slugs = {}, {}, [], [], []
 
     def fresh(self, **options):
@@ -73,7 +73,8 @@ class Suite:
         return page.goto(self.hub.address + "/console" + path)
 
     def shot(self, page, name):
-        page.screenshot(path=str(self.out / f"{name}.png"), full_page=True)
+        if self.screenshots:
+            page.screenshot(path=str(self.out / f"{name}.png"), full_page=True)
 
     def both(self, page, name):
         """The page on a desk and on a phone. The task goes on on the phone: what cannot be pressed there ends it."""
@@ -831,6 +832,7 @@ def main():
     arguments = argparse.ArgumentParser()
     arguments.add_argument("--axe", required=True)
     arguments.add_argument("--out", required=True)
+    arguments.add_argument("--screenshots", action="store_true", help="pictures of the pages, for people to look at")
     arguments.add_argument("case", nargs="*", help="only these")
     given = arguments.parse_args()
     cases = given.case or CASES + (["pages_over_many_rows", "pages_over_millions_of_events"] if os.environ.get("CIVILHUB_MILLION") else [])
@@ -844,7 +846,7 @@ def main():
             hub.account(name, role)
         with sync_playwright() as play:
             browser = play.chromium.launch(executable_path=CHROMIUM, args=FLAGS)
-            suite = Suite(hub, browser, Path(given.axe).read_text(), Path(given.out))
+            suite = Suite(hub, browser, Path(given.axe).read_text(), Path(given.out), given.screenshots)
             for case in cases:
                 began = time.time()
                 if case == "a_county_sees_its_county":
@@ -856,12 +858,16 @@ def main():
                     failed.append(case)
                     print(f"FAILED {case}\n{traceback.format_exc()[-1500:]}", flush=True)
                     continue
+                finally:
+                    # A page that renews itself would go on doing so beside all later cases.
+                    for context in browser.contexts:
+                        context.close()
                 print(f"ok {case} ({time.time() - began:.1f} s) {told}", flush=True)
             browser.close()
         assert not failed, failed
         assert not suite.foreign, suite.foreign[:3]
         assert not suite.broken, suite.broken[:3]
-        print(f"ok nothing from elsewhere, no broken policy; screenshots in {given.out}")
+        print(f"ok nothing from elsewhere, no broken policy; files in {given.out}")
     except BaseException:
         print(hub.tail() if hub.process else "", file=sys.stderr)
         raise
