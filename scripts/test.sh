@@ -23,7 +23,7 @@ eval "$variables"
 # What is generated is the same in every run, so that a change is judged by itself. Another number tries other values.
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-758169}
 # Most tests wait more than they compute; .config/nextest.toml says which.
-if [ "${runner[1]}" = nextest ]; then threads=(--test-threads "$((2 * $(nproc) + 1))"); else threads=(); fi
+if [ "${runner[1]}" = nextest ]; then threads=(--test-threads "$((3 * $(nproc)))"); else threads=(); fi
 # CIVILHUB_SHOW=1: what the tests print, also when all is well.
 if [ -z "${CIVILHUB_SHOW:-}" ]; then show=(); elif [ "${runner[1]}" = nextest ]; then show=(--no-capture); else show=(-- --nocapture); fi
 "${runner[@]}" "${threads[@]}" "$@" "${show[@]}"

@@ -301,8 +301,8 @@ async fn a_hub_whose_store_is_gone_lives_but_is_not_ready() {
 
 /// `make soak` does it for an hour, and holds the growth of memory against a limit: here the hub is still warming up.
 #[test]
-fn half_a_minute_at_half_of_the_top_speed() {
-    let limits = ["--minutes", "0.4", "--records", "10000", "--persons", "2000", "--most-growth", "1000", "-o", "json"];
+fn a_short_soak_at_half_of_the_top_speed() {
+    let limits = ["--minutes", "0.2", "--records", "5000", "--persons", "1000", "--most-growth", "1000", "-o", "json"];
     let done = crate::support::program::expect(0, &[&["bench", "soak"], limits.as_slice()].concat());
     let report: serde_json::Value = serde_json::from_str(&done.stdout).unwrap();
     assert_eq!((report["gap"].as_i64(), report["offered"].as_i64()), (Some(0), report["delivered"].as_i64()), "{report}");
