@@ -103,7 +103,7 @@ struct Pair {
 }
 
 /// Said before the figures of a program that was built for daily work.
-const SLOW_BUILD: &str = "this program was built for daily work: it is hardly optimised and checks itself, and takes two to three times as long; \
+const SLOW_BUILD: &str = "this program was built for daily work: it is hardly optimised and checks itself, and takes several times as long; \
      for figures that count, `cargo build --release`";
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
