@@ -40,7 +40,7 @@ use bus::{
 };
 use map::{MapRuntime, Row};
 use store::{
-    Error, Store, Tx,
+    Arg, Error, Store, Tx,
     control::Orders,
     dead::{self, Letter, State},
     ledger::{Entry, Kind, chain::Chain, handed_over},
@@ -285,9 +285,8 @@ fn occurrences(events: &[Event]) -> usize {
 /// Which records were not counted before, by occurrence. What is noted here stays, as `arrival` does: a page or a push may come again after
 /// any time, and counted twice it would be a gap in the books.
 pub(super) async fn fresh(tx: &mut Tx, events: &[Event]) -> Result<Vec<String>, Error> {
-    let rows: Vec<_> = events.iter().map(|event| json!([event.occurrence.as_str()])).collect();
     let sql = "INSERT INTO push_counted (occurrence, at) SELECT value ->> 0, $2 FROM {rows} WHERE true ON CONFLICT DO NOTHING RETURNING occurrence";
-    let fresh = tx.read(sql, &[Value::Array(rows).to_string().into(), clock::millis().into()]).await?;
+    let fresh = tx.read(sql, &[Arg::rows(events.iter().map(|event| &event.occurrence)), clock::millis().into()]).await?;
     Ok(fresh.iter().map(|row| row.text(0)).collect())
 }
 

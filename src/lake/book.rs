@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 
 use rand::Rng as _;
-use serde_json::{Value, json};
 
 use super::error::Error;
 use base::clock;
@@ -50,8 +49,8 @@ impl Book {
     pub(super) async fn known(&self, deliveries: impl Iterator<Item = &str>) -> Result<HashMap<String, Batch>, Error> {
         let sql = "SELECT d.delivery_id, b.batch_id, b.dataset, b.app_id, b.txn_version, b.state \
                    FROM lake_delivery d JOIN lake_batch b ON b.batch_id = d.batch_id \
-                   WHERE d.delivery_id IN (SELECT value ->> 'd' FROM {rows})";
-        let rows = self.0.read(sql, &[Arg::from(&wrap(deliveries))]).await?;
+                   WHERE d.delivery_id IN (SELECT value ->> 0 FROM {rows})";
+        let rows = self.0.read(sql, &[Arg::rows(deliveries)]).await?;
         Ok(rows.iter().map(|row| (row.text(0), Batch::of(row, 1))).collect())
     }
 
@@ -74,10 +73,9 @@ impl Book {
         if tx.execute(sql, &args).await? != 1 {
             return Ok(None);
         }
-        let sql = "INSERT INTO lake_delivery (delivery_id, batch_id) SELECT value ->> 'd', CAST($2 AS BIGINT) FROM {rows} \
+        let sql = "INSERT INTO lake_delivery (delivery_id, batch_id) SELECT value ->> 0, CAST($2 AS BIGINT) FROM {rows} \
                    WHERE true ON CONFLICT DO NOTHING";
-        let rows = wrap(deliveries.iter().map(String::as_str));
-        if tx.execute(sql, &[Arg::from(&rows), id.into()]).await? != deliveries.len() as u64 {
+        if tx.execute(sql, &[Arg::rows(deliveries), id.into()]).await? != deliveries.len() as u64 {
             return Ok(None);
         }
         tx.commit().await?;
@@ -122,8 +120,4 @@ impl Book {
         tx.commit().await?;
         Ok(pruned)
     }
-}
-
-fn wrap<'a>(deliveries: impl Iterator<Item = &'a str>) -> Value {
-    Value::Array(deliveries.map(|id| json!({ "d": id })).collect())
 }

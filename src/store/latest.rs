@@ -11,7 +11,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-use crate::{Error, Store, Tx};
+use crate::{Arg, Error, Store, Tx};
 use base::{
     clock,
     config::keys::Keys,
@@ -37,7 +37,7 @@ const ELSEWHERE: [&str; 2] = ["asset-query", "asset-report"];
 
 /// Whether the latest version of such a record is kept.
 pub fn keeps(event: &Event) -> bool {
-    event.op() != Some(Op::Delete) && !ELSEWHERE.contains(&event.dataset().as_str())
+    event.op() != Some(Op::Delete) && !ELSEWHERE.contains(&event.dataset_name())
 }
 
 /// Where the latest version of a record lies.
@@ -135,10 +135,10 @@ fn opened(keys: &Keys, body: &str) -> Result<Vec<Vec<u8>>, Error> {
 ///
 /// # Errors
 /// The store failed.
-pub async fn passes(tx: &mut Tx, rows: &str) -> Result<(), Error> {
+pub async fn passes(tx: &mut Tx, objects: Arg) -> Result<(), Error> {
     let sql = "INSERT INTO latest_past (pack, records) SELECT fence.pack, COUNT(*) FROM {rows} JOIN fence ON fence.object_id = value ->> 0 \
                WHERE fence.pack > 0 GROUP BY fence.pack";
-    tx.put(sql, [rows.into()]).await
+    tx.put(sql, [objects]).await
 }
 
 /// Which of these objects have a latest version, in the order of their ids.
@@ -341,7 +341,7 @@ mod tests {
         let places = packer.keep(&mut tx, keys, &bodies.iter().map(Vec::as_slice).collect::<Vec<_>>()).await.unwrap();
         let rows: Value =
             events.iter().zip(places).map(|(event, place)| json!([event.object_id(), place.pack, place.slot])).collect();
-        passes(&mut tx, &rows.to_string()).await.unwrap();
+        passes(&mut tx, (&rows).into()).await.unwrap();
         let sql = "INSERT INTO fence (object_id, sequence, said, event_id, pack, slot) SELECT value ->> 0, 1, 'upsert:x', 'e', \
                    CAST(value ->> 1 AS BIGINT), CAST(value ->> 2 AS BIGINT) FROM {rows} WHERE true \
                    ON CONFLICT (object_id) DO UPDATE SET pack = excluded.pack, slot = excluded.slot";

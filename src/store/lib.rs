@@ -1,9 +1,10 @@
 //! The store: SQLite for one process, PostgreSQL for a province, one SQL text for both.
 //!
 //! Statements use `$1` parameters and only TEXT and BIGINT columns, which both backends agree on. Work is done in
-//! batches: a batch travels as one JSON array in one parameter and is unfolded by the database, so a statement is one
-//! round trip whatever its size. Write `FROM {rows}` for the unfolded parameter `$1` and `value ->> 'field'` for its
-//! fields (always text in PostgreSQL: wrap numbers as `CAST(value ->> 'n' AS BIGINT)`).
+//! batches: a batch is one parameter and is unfolded by the database, so a statement is one round trip whatever its size.
+//! Write `FROM {rows}` for the unfolded parameter `$1`. It is [`Rows`], whose fields are `value ->> 0` and so on; or, where
+//! rows are few, a JSON array as a text, whose fields may have names: `value ->> 'field'`. A field is always text in
+//! PostgreSQL: wrap numbers as `CAST(value ->> 1 AS BIGINT)`.
 //!
 //! PostgreSQL cannot keep the character U+0000, and refuses a whole batch for one of them. Sources and the router refuse
 //! such texts by name; one that comes in by another way is kept as U+FFFD, on both backends, so that it stops nobody.
@@ -27,6 +28,7 @@ mod primary;
 pub mod process;
 mod register;
 pub mod reseal;
+mod rows;
 pub mod setup;
 mod steps;
 pub mod transfer;
@@ -35,6 +37,7 @@ mod tx;
 
 pub use error::{Error, FAILED, NO_ROOM, POOLED, TAKEN, UNREACHABLE};
 pub use register::Register;
+pub use rows::{Cells, Rows};
 pub use tx::Tx;
 
 use ledger::archive::Files;
@@ -67,19 +70,21 @@ pub enum Arg {
     Text(String),
     Int(i64),
     Null,
+    Rows(Rows),
 }
 
 impl Arg {
-    /// A batch for `{rows}`, written straight from tuples: as a tree of JSON each text of each row would be copied once more.
-    ///
-    /// # Errors
-    /// A row has no form in JSON.
-    pub fn rows(rows: impl IntoIterator<Item = impl serde::Serialize>) -> Result<Self, Error> {
-        let rows: Vec<_> = rows.into_iter().collect();
-        serde_json::to_string(&rows).map(Self::Text).map_err(|_| Error::Failed("a row has no form in JSON".to_owned()))
+    /// A batch for `{rows}`, of tuples or of single values.
+    pub fn rows(rows: impl IntoIterator<Item = impl Cells>) -> Self {
+        Self::Rows(rows.into_iter().collect())
     }
 }
 
+impl From<Rows> for Arg {
+    fn from(rows: Rows) -> Self {
+        Self::Rows(rows)
+    }
+}
 impl From<&str> for Arg {
     fn from(text: &str) -> Self {
         Self::Text(text.to_owned())
@@ -306,13 +311,21 @@ impl Store {
 }
 
 fn bind(store: &Store, sql: &str, args: &[Arg]) -> sqlx::query::Query<'static, sqlx::Any, sqlx::any::AnyArguments> {
-    let unfolded = sql.contains("{rows}");
-    args.iter().enumerate().fold(sqlx::query(AssertSqlSafe(store.unfold(sql))), |query, (index, arg)| match arg {
+    let columns = match (store.backend, args.first()) {
+        (Backend::Postgres, Some(Arg::Rows(rows))) => rows.columns(),
+        _ => None,
+    };
+    let text = columns.as_ref().map_or_else(|| store.unfold(sql), |columns| rows::over_columns(sql, columns.len(), args.len()));
+    let (unfolded, mut columns) = (sql.contains("{rows}"), columns.into_iter().flatten());
+    let query = args.iter().enumerate().fold(sqlx::query(AssertSqlSafe(text)), |query, (index, arg)| match arg {
         Arg::Text(text) if unfolded && index == 0 => query.bind(escaped_without_nul(text).into_owned()),
         Arg::Text(text) => query.bind(without_nul(text).into_owned()),
         Arg::Int(number) => query.bind(*number),
         Arg::Null => query.bind(None::<String>),
-    })
+        Arg::Rows(rows) if store.backend == Backend::Sqlite => query.bind(rows.jsonb()),
+        Arg::Rows(rows) => query.bind(columns.next().unwrap_or_else(|| rows.json())),
+    });
+    columns.fold(query, sqlx::query::Query::bind)
 }
 
 fn without_nul(text: &str) -> Cow<'_, str> {

@@ -12,13 +12,13 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    gather::{Batch, Seen, Tie, Unit, around, due_beside, gather, rows},
+    gather::{Batch, Seen, Tie, Unit, around, due_beside, gather},
     rule::Rule,
 };
 use base::{clock, config::keys::Keys, domain::keyed_hash::KeyedHash, error::Fault};
 use map::{Input, MapRuntime};
 use store::{
-    Error, Store,
+    Arg, Error, Store,
     facts::alert::{self, Alert, id_of},
 };
 
@@ -109,11 +109,10 @@ impl Engine {
         let mut tx = self.store.begin().await?;
         alert::file(&mut tx, &found.alerts.into_values().collect::<Vec<_>>()).await?;
         alert::gone(&mut tx, &gone).await?;
-        let rows: Vec<Value> = due.iter().map(|(object, due)| json!([object, due])).collect();
         // What changed meanwhile has another time, and stays due.
         let sql =
             "UPDATE fact SET due = 0 FROM {rows} WHERE fact.object_id = value ->> 0 AND fact.due = CAST(value ->> 1 AS BIGINT)";
-        tx.execute(sql, &[Value::Array(rows).to_string().into()]).await?;
+        tx.execute(sql, &[Arg::rows(&due)]).await?;
         tx.commit().await?;
         Ok(true)
     }
@@ -157,7 +156,7 @@ impl Engine {
     async fn gone(&self, batch: &Batch, objects: &[String], found: &Found) -> Result<Vec<String>, Error> {
         let sql = "SELECT id, rule, object_id FROM alert WHERE state = 'open' AND object_id IN (SELECT value ->> 0 FROM {rows})";
         let looked = batch.facts.iter().map(|fact| &fact.object_id).chain(objects);
-        let open = self.store.read(sql, &[rows(looked).into()]).await?;
+        let open = self.store.read(sql, &[Arg::rows(looked)]).await?;
         let ours = |rule: &str| self.rules.iter().any(|known| known.form.id == rule) && !found.failed.contains_key(rule);
         let over = open.iter().filter(|row| ours(&row.text(1)) && !found.alerts.contains_key(&row.text(0)));
         let mut over: Vec<(String, String)> = over.map(|row| (row.text(0), row.text(2))).collect();

@@ -11,7 +11,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::{Value, json};
 
 use base::{config::keys::Keys, domain::name};
-use store::{Error, Store};
+use store::{Arg, Error, Store};
 
 /// Facts of one person that are looked at, at most.
 const MOST: usize = 20_000;
@@ -60,11 +60,6 @@ pub(super) struct Batch {
     pub facts: Vec<Seen>,
 }
 
-/// Rows of one text each, as a statement's first parameter.
-pub(super) fn rows<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
-    Value::Array(texts.into_iter().map(|text| json!([text])).collect()).to_string()
-}
-
 /// What holds objects together: kind and value.
 type Link = (String, String);
 
@@ -86,7 +81,7 @@ async fn concerned(store: &Store, objects: &[String], near: &Near) -> Result<Vec
     // begins with all links to persons.
     let sql = "SELECT DISTINCT COALESCE(r.new_key, l.value) FROM (SELECT value ->> 0 AS id FROM {rows}) g CROSS JOIN fact_link l \
                LEFT JOIN person_redirect r ON r.old_key = l.value WHERE l.object_id = g.id AND l.kind = 'person'";
-    Ok(store.read(sql, &[rows(all).into()]).await?.iter().map(|row| row.text(0)).collect())
+    Ok(store.read(sql, &[Arg::rows(all)]).await?.iter().map(|row| row.text(0)).collect())
 }
 
 /// These changed facts, with when they changed, and the other changed ones of the persons that they name: all that is known of a
@@ -96,7 +91,7 @@ pub(super) async fn due_beside(store: &Store, first: Vec<(String, i64)>) -> Resu
                  CROSS JOIN fact_link l WHERE l.object_id = g.id AND l.kind = 'person' AND l.gone = 0) p \
                CROSS JOIN fact_link o CROSS JOIN fact f \
                WHERE o.kind = 'person' AND o.value = p.value AND f.object_id = o.object_id AND f.due > 0 LIMIT $2";
-    let beside = store.read(sql, &[rows(first.iter().map(|(object, _)| object)).into(), DUE_BESIDE.into()]).await?;
+    let beside = store.read(sql, &[Arg::rows(first.iter().map(|(object, _)| object)), DUE_BESIDE.into()]).await?;
     Ok(beside.iter().map(|row| (row.text(0), row.int(1))).chain(first).collect())
 }
 
@@ -104,7 +99,7 @@ pub(super) async fn due_beside(store: &Store, first: Vec<(String, i64)>) -> Resu
 async fn nameless(store: &Store, objects: &[String]) -> Result<Vec<String>, Error> {
     let sql = "SELECT f.object_id FROM fact f WHERE f.object_id IN (SELECT value ->> 0 FROM {rows}) \
                AND NOT EXISTS (SELECT 1 FROM fact_link l WHERE l.object_id = f.object_id AND l.kind = 'person' AND l.gone = 0)";
-    Ok(store.read(sql, &[rows(objects).into()]).await?.iter().map(|row| row.text(0)).collect())
+    Ok(store.read(sql, &[Arg::rows(objects)]).await?.iter().map(|row| row.text(0)).collect())
 }
 
 /// Everything about these persons and these objects.
@@ -155,7 +150,7 @@ async fn own(store: &Store, persons: &[String]) -> Result<BTreeMap<String, Own>,
                SELECT s.id, s.k, l.object_id FROM same s CROSS JOIN fact_link l \
                WHERE l.kind = 'person' AND l.value = s.k AND l.gone = 0 ORDER BY l.object_id";
     let mut own: BTreeMap<String, Own> = BTreeMap::new();
-    for row in store.read(sql, &[rows(persons).into()]).await? {
+    for row in store.read(sql, &[Arg::rows(persons)]).await? {
         let person = own.entry(row.text(0)).or_default();
         person.keys.insert(row.text(1));
         person.objects.push(row.text(2));
@@ -172,7 +167,7 @@ async fn links(
     let sql = "SELECT l.object_id, l.kind, l.value FROM (SELECT value ->> 0 AS id FROM {rows}) g CROSS JOIN fact_link l \
                WHERE l.object_id = g.id AND l.kind <> 'person' AND l.gone <= $2";
     let mut links: FxHashMap<String, Vec<Link>> = FxHashMap::default();
-    for row in store.read(sql, &[rows(objects).into(), i64::from(with_gone).into()]).await? {
+    for row in store.read(sql, &[Arg::rows(objects), i64::from(with_gone).into()]).await? {
         links.entry(row.text(0)).or_default().push((row.text(1), row.text(2)));
     }
     Ok(links)
@@ -187,12 +182,12 @@ async fn hold(store: &Store, links: impl IntoIterator<Item = &Link>, near: &mut 
     let few = "SELECT n.kind, n.link FROM (SELECT value ->> 0 AS kind, value ->> 1 AS link FROM {rows}) n \
                WHERE (SELECT COUNT(*) FROM (SELECT DISTINCT p.value FROM fact_link a CROSS JOIN fact_link p \
                WHERE a.kind = n.kind AND a.value = n.link AND p.object_id = a.object_id AND p.kind = 'person' LIMIT $2) persons) < $2";
-    let few = store.read(few, &[json!(links).to_string().into(), (FEW + 1).into()]).await?;
+    let few = store.read(few, &[Arg::rows(&links), (FEW + 1).into()]).await?;
     let few: Vec<Link> = few.iter().map(|row| (row.text(0), row.text(1))).collect();
     let sql = "SELECT l.kind, l.value, l.object_id FROM (SELECT value ->> 0 AS kind, value ->> 1 AS link FROM {rows}) n \
                CROSS JOIN fact_link l WHERE l.kind = n.kind AND l.value = n.link AND l.gone = 0";
     near.extend(links.into_iter().map(|link| (link.clone(), Vec::new())));
-    for row in store.read(sql, &[json!(few).to_string().into()]).await? {
+    for row in store.read(sql, &[Arg::rows(few)]).await? {
         near.entry((row.text(0), row.text(1))).or_default().push(row.text(2));
     }
     Ok(())
@@ -206,7 +201,7 @@ async fn facts(
 ) -> Result<Vec<Seen>, Error> {
     let sql = "SELECT object_id, dataset, system, subject, division, event_id, body, deleted FROM fact \
                WHERE object_id IN (SELECT value ->> 0 FROM {rows}) ORDER BY object_id";
-    let read = store.read(sql, &[rows(ids.iter().copied()).into()]).await?;
+    let read = store.read(sql, &[Arg::rows(ids.iter().copied())]).await?;
     let open = |sealed: &str| keys.open(sealed).and_then(|plain| serde_json::from_slice(&plain).ok());
     let seen = |row: &store::Row| {
         let mut body: Value = open(&row.text(6)).unwrap_or_default();

@@ -154,12 +154,17 @@ impl Event {
 
     /// Slug of the system that said this.
     pub fn system(&self) -> System {
-        System::from(self.source.strip_prefix("/systems/").unwrap_or(&self.source))
+        System::from(self.system_name())
+    }
+
+    /// The same without a copy.
+    pub fn system_name(&self) -> &str {
+        self.source.strip_prefix("/systems/").unwrap_or(&self.source)
     }
 
     /// The line of the books that counts it: what one receiver gets late is no news of its system.
-    pub fn account(&self) -> System {
-        if self.backfill.is_some() { System::from(BACKFILL) } else { self.system() }
+    pub fn account(&self) -> &str {
+        if self.backfill.is_some() { BACKFILL } else { self.system_name() }
     }
 
     /// The partner that gets it late, and the agreement by which it does; empty for any.
@@ -168,7 +173,12 @@ impl Event {
     }
 
     pub fn dataset(&self) -> Dataset {
-        Dataset::from(self.kind.rsplit_once('.').map_or(self.kind.as_str(), |(dataset, _)| dataset))
+        Dataset::from(self.dataset_name())
+    }
+
+    /// The same without a copy.
+    pub fn dataset_name(&self) -> &str {
+        self.kind.rsplit_once('.').map_or(self.kind.as_str(), |(dataset, _)| dataset)
     }
 
     /// What it says of its object: operation and content. A deletion may carry the very record that it deletes.

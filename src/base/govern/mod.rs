@@ -178,7 +178,7 @@ impl Agreements {
     /// The copies of the event that go out on that day, at most one per partner. What somebody gets late goes to nobody else.
     pub fn outgoing(&self, event: &Event, today: Date) -> Vec<Outgoing> {
         let mut outgoing = Vec::new();
-        let (dataset, late) = (event.kind.rsplit_once('.').map_or(event.kind.as_str(), |(dataset, _)| dataset), event.late_for());
+        let (dataset, late) = (event.dataset_name(), event.late_for());
         for (index, numbers) in self.by_dataset.get(dataset).into_iter().flatten() {
             let partner = &self.partners[*index];
             if late.is_some_and(|(slug, _)| slug != partner.slug) {

@@ -1,11 +1,9 @@
 //! [`Files`]: which records of a batch are on file, whose they are, and what they said.
 
 use std::{
-    collections::{HashMap, HashSet},
+    collections::{BTreeSet, HashMap, HashSet},
     sync::Arc,
 };
-
-use serde_json::{Value, json};
 
 use super::{
     hot::place,
@@ -13,13 +11,13 @@ use super::{
     standard::{Said, Standard},
 };
 use base::envelope::PersonKey;
-use store::{Arg, Error, Row, Store, Tx};
+use store::{Error, Row, Rows, Store, Tx};
 
 /// Records that are on file, and in the first row how many decisions there were when they were read.
 const ON_FILE: &str = "SELECT '' AS reference, '' AS person, '' AS remarks, '' AS said, '' AS sealed, turn AS n FROM identity_turn \
      WHERE name = 'index' UNION ALL \
      SELECT s.reference_id, s.person_key, s.remarks, s.said_id, w.sealed, p.seq FROM {rows} \
-     JOIN source_record s ON s.reference_id = value ->> 'r' JOIN person p ON p.person_key = s.person_key \
+     JOIN source_record s ON s.reference_id = value ->> 0 JOIN person p ON p.person_key = s.person_key \
      LEFT JOIN statement w ON w.said_id = s.said_id";
 
 /// A record that is on file.
@@ -44,9 +42,9 @@ impl Files {
     /// Reads what is on file; nobody is waited for.
     pub(super) async fn read(store: &Store, lore: &Lore, asked: &[&Standard]) -> Result<Self, Error> {
         let references = wanted(asked.iter().map(|asked| asked.reference_id.as_str()));
-        let mut files = Self::of(&store.read(ON_FILE, &[Arg::from(&references)]).await?, lore)?;
+        let mut files = Self::of(&store.read(ON_FILE, &[references.into()]).await?, lore)?;
         if let Some(names) = files.other_names(asked) {
-            files.add(Self::of(&store.read(ON_FILE, &[Arg::from(&names)]).await?, lore)?);
+            files.add(Self::of(&store.read(ON_FILE, &[names.into()]).await?, lore)?);
         }
         Ok(files)
     }
@@ -54,9 +52,9 @@ impl Files {
     /// The same inside a decision.
     pub(super) async fn read_again(tx: &mut Tx, lore: &Lore, asked: &[&Standard]) -> Result<Self, Error> {
         let references = wanted(asked.iter().map(|asked| asked.reference_id.as_str()));
-        let mut files = Self::of(&tx.read(ON_FILE, &[Arg::from(&references)]).await?, lore)?;
+        let mut files = Self::of(&tx.read(ON_FILE, &[references.into()]).await?, lore)?;
         if let Some(names) = files.other_names(asked) {
-            files.add(Self::of(&tx.read(ON_FILE, &[Arg::from(&names)]).await?, lore)?);
+            files.add(Self::of(&tx.read(ON_FILE, &[names.into()]).await?, lore)?);
         }
         Ok(files)
     }
@@ -69,7 +67,7 @@ impl Files {
 
     /// What may be filed by reference and name: of a reference that is on file, whatever says something else than it, or comes in one
     /// batch with something else.
-    fn other_names(&self, asked: &[&Standard]) -> Option<Value> {
+    fn other_names(&self, asked: &[&Standard]) -> Option<Rows> {
         let (mut first, mut turning) = (HashMap::new(), HashSet::new());
         for asked in asked {
             if *first.entry(&asked.reference_id).or_insert(&asked.said_id) != &asked.said_id {
@@ -82,7 +80,7 @@ impl Files {
             on_file.is_some_and(|on_file| is_other(on_file) || turning.contains(&asked.reference_id))
         };
         let names = wanted(asked.iter().filter(has_other).map(|asked| asked.named_id.as_str()));
-        names.as_array().is_some_and(|names| !names.is_empty()).then_some(names)
+        (!names.is_empty()).then_some(names)
     }
 
     /// They are as of the earlier decision: if there was another since, they are read again.
@@ -107,7 +105,7 @@ impl Files {
     }
 }
 
-fn wanted<'a>(references: impl Iterator<Item = &'a str>) -> Value {
-    let references: HashSet<&str> = references.collect();
-    references.into_iter().map(|reference| json!({"r": reference})).collect()
+/// In the order of the index: a page of it is read once.
+fn wanted<'a>(references: impl Iterator<Item = &'a str>) -> Rows {
+    references.collect::<BTreeSet<_>>().into_iter().collect()
 }

@@ -10,7 +10,7 @@ use base::{
     domain::text::{compact_upper, mask, nfkc},
     envelope::PersonKey,
 };
-use store::{Arg, Error};
+use store::{Arg, Error, Rows};
 
 /// Persons that are filed at once.
 const STEP: i64 = 2_000;
@@ -21,7 +21,7 @@ const MARK: &str = "SELECT turn, person_key FROM person_find_mark WHERE name = '
 /// The mark comes as values: joined to it, PostgreSQL sorts all persons for each step.
 const NEXT: &str =
     "SELECT person_key, profile, state, turn FROM person WHERE (turn, person_key) > ($1, $2) ORDER BY turn, person_key LIMIT $3";
-const FILE: &str = "INSERT INTO person_find (person_key, hash) SELECT value ->> 'k', value ->> 'h' FROM {rows} WHERE 1 = 1 \
+const FILE: &str = "INSERT INTO person_find (person_key, hash) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE 1 = 1 \
      ON CONFLICT (person_key) DO UPDATE SET hash = excluded.hash";
 
 impl StoreIndex {
@@ -34,7 +34,7 @@ impl StoreIndex {
         let Some(mark) = marks.first() else { return Ok(false) };
         let rows = self.store.read(NEXT, &[mark.int(0).into(), mark.text(1).into(), STEP.into()]).await?;
         let Some(last) = rows.last() else { return Ok(false) };
-        let mut filed = Vec::new();
+        let mut filed = Rows::default();
         for row in &rows {
             let golden = golden::open(&self.lore.keys, &row.text(1))?;
             let value = |field: &str| golden.0.get(field).map_or("", |word| word.value.as_str());
@@ -42,10 +42,10 @@ impl StoreIndex {
                 "active" => self.name_hash(value("name"), value("id_number")),
                 _ => String::new(),
             };
-            filed.push(json!({"k": row.text(0), "h": hash}));
+            filed.push((row.text(0), hash));
         }
         let mut tx = self.store.begin().await?;
-        tx.execute(FILE, &[Arg::from(&Value::Array(filed))]).await?;
+        tx.execute(FILE, &[filed.into()]).await?;
         let sql = "UPDATE person_find_mark SET turn = $1, person_key = $2 WHERE name = 'last'";
         tx.execute(sql, &[last.int(3).into(), last.text(0).into()]).await?;
         tx.commit().await?;

@@ -1,8 +1,6 @@
 //! [`Known`]: the records of a batch that say nothing new. They have their persons without a comparison and without a lock.
 
-use std::collections::{HashMap, HashSet};
-
-use serde_json::{Value, json};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use super::{
     Evidence, PersonQuery, Resolution, StoreIndex, cache::Link, files::Files, load, remark, standard::Standard, timings::Part,
@@ -10,7 +8,7 @@ use super::{
 use base::envelope::PersonKey;
 use store::{Arg, Error};
 
-const OWNERS: &str = "SELECT s.reference_id, s.person_key FROM {rows} JOIN source_record s ON s.reference_id = value ->> 'r'";
+const OWNERS: &str = "SELECT s.reference_id, s.person_key FROM {rows} JOIN source_record s ON s.reference_id = value ->> 0";
 
 /// A batch in standard form, and the answers that there are already.
 pub(super) struct Known {
@@ -57,12 +55,11 @@ impl StoreIndex {
     /// from elsewhere.
     async fn cached(&self, asked: &[Standard]) -> Result<Vec<Option<Link>>, Error> {
         let mut found: Vec<Option<Link>> = asked.iter().map(|asked| self.cache.find(asked)).collect();
-        let distinct: HashSet<&str> = found.iter().flatten().map(|link| link.id.as_str()).collect();
+        let distinct: BTreeSet<&str> = found.iter().flatten().map(|link| link.id.as_str()).collect();
         if distinct.is_empty() {
             return Ok(found);
         }
-        let rows: Value = distinct.into_iter().map(|reference| json!({"r": reference})).collect();
-        let owners = self.store.read(OWNERS, &[Arg::from(&rows)]).await?;
+        let owners = self.store.read(OWNERS, &[Arg::rows(distinct)]).await?;
         let owners: HashMap<String, PersonKey> = owners.iter().map(|row| (row.text(0), row.text(1).into())).collect();
         for place in &mut found {
             if let Some(link) = place.take_if(|link| owners.get(&link.id) != Some(&link.key)) {

@@ -6,7 +6,6 @@ use std::{
 };
 
 use rustc_hash::FxHashMap;
-use serde_json::{Value, json};
 
 use super::{
     batch::Batch,
@@ -29,8 +28,8 @@ const MOST: usize = 8;
 /// Persons read at once.
 pub(super) const PAGE: usize = 2_000;
 
-/// Rows: `q` the place of a person. Equal statements of a system are one.
-const SEATS: &str = "WITH known AS (SELECT p.seq, p.person_key FROM {rows} JOIN person p ON p.seq = CAST(value ->> 'q' AS BIGINT)) \
+/// Rows: the places of persons. Equal statements of a system are one.
+const SEATS: &str = "WITH known AS (SELECT p.seq, p.person_key FROM {rows} JOIN person p ON p.seq = CAST(value ->> 0 AS BIGINT)) \
      SELECT 'p' AS what, person_key AS a, '' AS b, '' AS c, seq AS x, CAST(0 AS BIGINT) AS y FROM known \
      UNION ALL SELECT 's', t.said_id, t.sealed, s.system || ' ' || CASE WHEN s.remarks LIKE '%number-held-by-other-name%' THEN '1' ELSE '' END, \
         known.seq, MAX(s.said_at) FROM known JOIN source_record s ON s.person_key = known.person_key \
@@ -172,8 +171,7 @@ async fn seat(
 pub(super) async fn read(tx: &mut Tx, lore: &Lore, persons: &[u32]) -> Result<Vec<Arc<Seat>>, Error> {
     let mut seats = Vec::with_capacity(persons.len());
     for page in persons.chunks(PAGE) {
-        let rows: Value = page.iter().map(|person| json!({"q": person.to_string()})).collect();
-        seats.extend(seats_of(&tx.read(SEATS, &[Arg::from(&rows)]).await?, lore)?);
+        seats.extend(seats_of(&tx.read(SEATS, &[Arg::rows(page)]).await?, lore)?);
     }
     Ok(seats)
 }

@@ -144,7 +144,7 @@ async fn build(store: &Store, lore: &Lore, tell: &(dyn Fn(u64, u64) + Send + Syn
 /// No more of it than who holds the numbers of some queries, and whom humans have told apart.
 pub(super) async fn of_holders(tx: &mut Tx, lore: &Lore, asked: &[&Standard]) -> Result<Hot, Error> {
     let mut hot = Hot::new(&lore.rules);
-    let numbers = Arg::rows(asked.iter().filter_map(|asked| Some([&asked.evidence()?.hash])))?;
+    let numbers = Arg::rows(asked.iter().filter_map(|asked| Some(&asked.evidence()?.hash)));
     for row in tx.read(HOLDERS, &[numbers]).await? {
         hot.hold(&row.text(0), place(row.int(1)), false);
     }

@@ -12,9 +12,10 @@ use super::{
     intent::{Ask, Link},
     lore::{self, Lore},
     remark::OTHER_REFERENCE_NAME,
+    seat::Seat,
 };
 use base::clock;
-use store::{Arg, Backend, Error, Tx};
+use store::{Arg, Backend, Error, Rows, Tx};
 
 /// Whoever may make or change persons does so alone until the transaction ends.
 const HOLD: &str = "SELECT turn FROM identity_turn WHERE name = 'index' FOR UPDATE";
@@ -23,25 +24,25 @@ pub(super) const TURN: &str = "SELECT turn FROM identity_turn WHERE name = 'inde
 const NEXT_TURN: &str = "UPDATE identity_turn SET turn = turn + 1 WHERE name = 'index'";
 const HOLD_HOUSEHOLDS: &str = "UPDATE identity_turn SET turn = turn + 1 WHERE name = 'households'";
 const ADD_PERSONS: &str = "INSERT INTO person (person_key, state, profile, version, created_at, seq, turn) \
-     SELECT value ->> 'k', 'active', value ->> 'p', 1, $2, CAST(value ->> 'seq' AS BIGINT), \
+     SELECT value ->> 0, 'active', value ->> 1, 1, $2, CAST(value ->> 2 AS BIGINT), \
      (SELECT turn FROM identity_turn WHERE name = 'index') FROM {rows}";
-pub(super) const CHANGE_PERSONS: &str = "UPDATE person SET version = version + 1, profile = value ->> 'p', \
-     turn = (SELECT turn FROM identity_turn WHERE name = 'index') FROM {rows} WHERE person_key = value ->> 'k'";
+pub(super) const CHANGE_PERSONS: &str = "UPDATE person SET version = version + 1, profile = value ->> 1, \
+     turn = (SELECT turn FROM identity_turn WHERE name = 'index') FROM {rows} WHERE person_key = value ->> 0";
 const ADD_NUMBERS: &str = "INSERT INTO person_identifier (number_hash, person_key, number, class, active, event_id, since) \
-     SELECT value ->> 'h', value ->> 'k', value ->> 'n', value ->> 'c', 1, value ->> 'e', $2 FROM {rows} \
+     SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, 1, value ->> 4, $2 FROM {rows} \
      WHERE 1 = 1 ON CONFLICT DO NOTHING";
-const ADD_STATEMENTS: &str = "INSERT INTO statement (said_id, sealed) SELECT value ->> 'i', value ->> 'v' FROM {rows} WHERE 1 = 1 \
+const ADD_STATEMENTS: &str = "INSERT INTO statement (said_id, sealed) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE 1 = 1 \
      ON CONFLICT DO NOTHING";
 const ADD_LINKS: &str = "INSERT INTO source_record \
      (reference_id, system, reference, person_key, evidence, event_id, linked_at, said_id, said_at, remarks, first_key) \
-     SELECT value ->> 'id', value ->> 's', value ->> 'r', value ->> 'k', value ->> 'v', value ->> 'e', $2, value ->> 'i', $2, \
-     value ->> 'm', value ->> 'k' FROM {rows}";
-const CHANGE_LINKS: &str = "UPDATE source_record SET person_key = value ->> 'k', said_id = value ->> 'i', said_at = $2, \
-     remarks = value ->> 'm' FROM {rows} WHERE reference_id = value ->> 'id'";
-const ADD_SAID: &str = "INSERT INTO said (reference_id, said_id, event_id, at) SELECT value ->> 'id', value ->> 'i', value ->> 'e', $2 \
+     SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, $2, value ->> 6, $2, \
+     value ->> 7, value ->> 3 FROM {rows}";
+const CHANGE_LINKS: &str = "UPDATE source_record SET person_key = value ->> 3, said_id = value ->> 6, said_at = $2, \
+     remarks = value ->> 7 FROM {rows} WHERE reference_id = value ->> 0";
+const ADD_SAID: &str = "INSERT INTO said (reference_id, said_id, event_id, at) SELECT value ->> 0, value ->> 1, value ->> 2, $2 \
      FROM {rows} WHERE 1 = 1 ON CONFLICT DO NOTHING";
 const COUNT_NAMES: &str = "INSERT INTO name_count (hash, records, turn) \
-     SELECT CAST(value ->> 'h' AS BIGINT), CAST(value ->> 'n' AS BIGINT), (SELECT turn FROM identity_turn WHERE name = 'index') \
+     SELECT CAST(value ->> 0 AS BIGINT), CAST(value ->> 1 AS BIGINT), (SELECT turn FROM identity_turn WHERE name = 'index') \
      FROM {rows} WHERE 1 = 1 \
      ON CONFLICT (hash) DO UPDATE SET records = name_count.records + excluded.records, turn = excluded.turn";
 /// What moves when a person turns out to be an older one. `value` has `old` and `new` key. First it is noted what that is: a merge
@@ -105,12 +106,12 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, lore: &Lore) -> Re
     number_new(batch);
     hold_to_change(tx).await?;
     let now = [Arg::Int(batch.now)];
-    run(tx, ADD_PERSONS, persons(batch, lore, true)?, "k", &now).await?;
-    run(tx, CHANGE_PERSONS, persons(batch, lore, false)?, "k", &[]).await?;
-    run(tx, ADD_STATEMENTS, statements(batch, lore)?, "i", &[]).await?;
-    run(tx, ADD_LINKS, links(batch, false), "id", &now).await?;
-    run(tx, ADD_SAID, batch.links.iter().map(|link| link_row(batch, link)).collect(), "id", &now).await?;
-    run(tx, COUNT_NAMES, names(batch), "h", &[]).await?;
+    over(tx, ADD_PERSONS, persons(batch, lore, true)?, &now).await?;
+    over(tx, CHANGE_PERSONS, persons(batch, lore, false)?, &[]).await?;
+    over(tx, ADD_STATEMENTS, statements(batch, lore)?, &[]).await?;
+    over(tx, ADD_LINKS, links(batch, false), &now).await?;
+    over(tx, ADD_SAID, said(batch), &now).await?;
+    over(tx, COUNT_NAMES, names(batch), &[]).await?;
     // First the merges: who lost a record may have been joined to somebody else before or after.
     retire(tx, retired(batch)).await?;
     for statement in MOVE {
@@ -118,7 +119,7 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, lore: &Lore) -> Re
     }
     // A record may have moved with its old word or with its new one.
     run(tx, MOVE_EVENTS, moved(batch), "i", &[]).await?;
-    run(tx, CHANGE_LINKS, links(batch, true), "id", &now).await?;
+    over(tx, CHANGE_LINKS, links(batch, true), &now).await?;
     run(tx, MOVE_EVENTS, moved(batch), "i", &[]).await?;
     let pairs: BTreeSet<(u32, u32)> = batch.moves_on_file().map(|moved| (batch.root(moved.from), batch.root(moved.to))).collect();
     for (old, new) in pairs {
@@ -126,7 +127,7 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, lore: &Lore) -> Re
     }
     let told: BTreeMap<String, Value> = moved(batch).into_iter().map(|row| (row["id"].to_string(), row)).collect();
     run(tx, TELL_OF_SPLIT, told.into_values().collect(), "id", &now).await?;
-    run(tx, ADD_NUMBERS, numbers(batch, lore)?, "h", &now).await?;
+    over(tx, ADD_NUMBERS, numbers(batch, lore)?, &now).await?;
     let reviews = batch.asks.iter().map(|ask| review_row(batch, ask, lore)).collect();
     run(tx, ADD_REVIEWS, reviews, "id", &now).await?;
     Ok(())
@@ -140,7 +141,16 @@ pub(super) async fn retire(tx: &mut Tx, rows: Vec<Value>) -> Result<(), Error> {
     Ok(())
 }
 
-/// One statement over rows in the order of a field; none when there are none.
+/// One statement over rows that are in order; none when there are none.
+pub(super) async fn over(tx: &mut Tx, statement: &str, rows: Rows, more: &[Arg]) -> Result<(), Error> {
+    if rows.is_empty() {
+        return Ok(());
+    }
+    let args: Vec<Arg> = [rows.into()].into_iter().chain(more.iter().cloned()).collect();
+    tx.execute(statement, &args).await.map(|_| ())
+}
+
+/// One statement over few rows with named fields, in the order of one of them; none when there are none.
 pub(super) async fn run(tx: &mut Tx, statement: &str, mut rows: Vec<Value>, by: &str, more: &[Arg]) -> Result<u64, Error> {
     if rows.is_empty() {
         return Ok(0);
@@ -161,58 +171,60 @@ fn number_new(batch: &mut Batch<'_>) {
     }
 }
 
-fn persons(batch: &Batch<'_>, lore: &Lore, is_new: bool) -> Result<Vec<Value>, Error> {
-    let touched: BTreeSet<u32> = batch.touched.iter().map(|person| batch.root(*person)).collect();
-    let mut rows = Vec::new();
-    for seat in touched.into_iter().map(|person| batch.person(person)).filter(|seat| seat.is_new == is_new) {
-        let golden = golden::golden(&lore.rules, &seat.voices());
-        let sealed = golden::seal(&lore.keys, &golden)?;
-        rows.push(json!({"k": seat.key, "p": sealed, "seq": seat.seq.to_string()}));
-    }
-    Ok(rows)
+fn persons(batch: &Batch<'_>, lore: &Lore, is_new: bool) -> Result<Rows, Error> {
+    let touched = batch.touched.iter().map(|person| batch.person(batch.root(*person)));
+    golden_rows(touched.filter(|seat| seat.is_new == is_new), lore)
 }
 
-fn statements(batch: &Batch<'_>, lore: &Lore) -> Result<Vec<Value>, Error> {
-    let mut rows = BTreeMap::new();
-    let linked = batch.links.iter().map(|link| &link.statement);
-    for statement in linked.chain(batch.asks.iter().map(|ask| &ask.statement)) {
-        if !rows.contains_key(&statement.id) {
-            rows.insert(statement.id.clone(), json!({"i": statement.id, "v": lore.seal(&statement.said)?}));
-        }
-    }
-    Ok(rows.into_values().collect())
+/// Key, sealed golden record and place of each person.
+pub(super) fn golden_rows<'s>(seats: impl Iterator<Item = &'s Seat>, lore: &Lore) -> Result<Rows, Error> {
+    let seats: BTreeMap<_, _> = seats.map(|seat| (&seat.key, seat)).collect();
+    let sealed = |seat: &Seat| golden::seal(&lore.keys, &golden::golden(&lore.rules, &seat.voices()));
+    seats.into_iter().map(|(key, seat)| Ok((key, sealed(seat)?, seat.seq))).collect()
+}
+
+fn statements(batch: &Batch<'_>, lore: &Lore) -> Result<Rows, Error> {
+    let all = batch.links.iter().map(|link| &link.statement).chain(batch.asks.iter().map(|ask| &ask.statement));
+    let distinct: BTreeMap<_, _> = all.map(|statement| (&statement.id, statement)).collect();
+    distinct.into_iter().map(|(id, statement)| Ok((id, lore.seal(&statement.said)?))).collect()
 }
 
 /// Of a record that spoke twice in the batch, its first link and its last word.
-fn links(batch: &Batch<'_>, is_known: bool) -> Vec<Value> {
+fn links(batch: &Batch<'_>, is_known: bool) -> Rows {
     let wanted = batch.links.iter().filter(|link| link.is_known == is_known);
-    let rows: BTreeMap<&str, Value> = wanted.map(|link| (link.asked.id, link_row(batch, link))).collect();
-    rows.into_values().collect()
+    let last: BTreeMap<&str, &Link<'_>> = wanted.map(|link| (link.asked.id, link)).collect();
+    let mut rows = Rows::default();
+    for (id, Link { asked, person, evidence, statement, remarks, .. }) in last {
+        let record = (id, &asked.system, &asked.reference);
+        rows.push((record, &batch.person(*person).key, text(evidence), &asked.event, &statement.id, remarks));
+    }
+    rows
 }
 
-fn link_row(batch: &Batch<'_>, link: &Link<'_>) -> Value {
-    let (asked, key) = (link.asked, &batch.person(link.person).key);
-    json!({"id": asked.id, "s": asked.system, "r": asked.reference, "k": key, "v": text(&link.evidence), "e": asked.event,
-        "i": link.statement.id, "m": link.remarks})
+/// Of a record that said the same twice, the first event counts.
+fn said(batch: &Batch<'_>) -> Rows {
+    let mut rows: Vec<_> = batch.links.iter().map(|link| (link.asked.id, &link.statement.id, &link.asked.event)).collect();
+    rows.sort_by_key(|(reference, ..)| *reference);
+    rows.into_iter().collect()
 }
 
-fn names(batch: &Batch<'_>) -> Vec<Value> {
-    let mut counts: BTreeMap<i64, u64> = BTreeMap::new();
+fn names(batch: &Batch<'_>) -> Rows {
+    let mut counts: BTreeMap<i64, i64> = BTreeMap::new();
     for (_, hash) in batch.links.iter().filter_map(|link| link.statement.name) {
         *counts.entry(hash).or_default() += 1;
         *counts.entry(0).or_default() += 1;
     }
-    counts.into_iter().map(|(hash, count)| json!({"h": hash.to_string(), "n": count.to_string()})).collect()
+    counts.into_iter().collect()
 }
 
-fn numbers(batch: &Batch<'_>, lore: &Lore) -> Result<Vec<Value>, Error> {
+fn numbers(batch: &Batch<'_>, lore: &Lore) -> Result<Rows, Error> {
     let mut rows = Vec::new();
     for (person, number, asked) in &batch.numbers {
         let sealed = lore.keys.seal(lore::NUMBER, &number.text)?;
-        let key = &batch.person(*person).key;
-        rows.push(json!({"h": number.hash, "k": key, "n": sealed, "c": number.class.as_str(), "e": asked.event}));
+        rows.push((&number.hash, &batch.person(*person).key, sealed, number.class.as_str(), &asked.event));
     }
-    Ok(rows)
+    rows.sort_by_key(|(hash, ..)| *hash);
+    Ok(rows.into_iter().collect())
 }
 
 /// Statements that were on file as another person's. One id for all that went the same way in this batch.

@@ -2,8 +2,10 @@
 
 use base::error::{Code, Fault};
 
+mod commit;
 mod copies;
 pub mod guard;
+mod item;
 pub mod lane;
 pub mod mailbox;
 mod measure;

@@ -10,22 +10,19 @@ use std::{
 
 use futures_util::FutureExt;
 use rustc_hash::FxHashSet;
-use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use super::{NOT_A_DELIVERY, behind, copies, lane::Lane, measure};
-use crate::{
-    attempt::{Trial, Watch, probe::Child},
-    replay,
+use super::{
+    behind,
+    item::{Item, Step, open},
+    lane::Lane,
+    measure,
 };
+use crate::attempt::{Trial, Watch, probe::Child};
 use base::{
     clock,
     config::keys::Keys,
-    envelope::{
-        Delivery, DeliveryId, Disposition, Event, Outcome, SubscriptionId,
-        event::{attributes_of, stand_in},
-    },
-    error::Fault,
+    envelope::{Delivery, Disposition, Outcome, SubscriptionId},
     govern::Agreements,
     telemetry::{
         export::{self, Lap},
@@ -35,14 +32,10 @@ use base::{
 };
 use bus::{Bus, Consumer, Queue, Received, Settle, Tag, gather::Gather};
 use store::{
-    Arg, Error, Store, Tx,
+    Arg, Error, Store,
     control::{Orders, Subject},
-    dead::{
-        self, Letter, State,
-        hold::{Held, Letters},
-        letter_id,
-    },
-    ledger::{Entry, Kind, arrival, chain::Chain, owed},
+    dead::{hold::Letters, letter_id},
+    ledger::chain::Chain,
 };
 
 const PAUSE: Duration = Duration::from_millis(500);
@@ -75,15 +68,6 @@ pub struct Worker {
     pub orders: Orders,
 }
 
-/// One message and where it stands.
-struct Item {
-    received: Received,
-    delivery: Delivery,
-    state: Step,
-    /// Its letter, if it was set aside before.
-    letter: Option<Held>,
-}
-
 /// What the store knows about a batch.
 #[derive(Default)]
 struct Known {
@@ -91,38 +75,6 @@ struct Known {
     letters: Letters,
     /// Keys of which a delivery of this batch is set aside.
     parked: FxHashSet<String>,
-}
-
-enum Step {
-    /// To be delivered.
-    Due,
-    /// The receiver has it from an earlier try.
-    Known,
-    Delivered(String),
-    Parked(Fault),
-}
-
-impl Item {
-    /// The delivery for an offer, until it is put back. The record is not copied: a batch of the lake has thousands.
-    fn lend(&mut self) -> Delivery {
-        let record = self.delivery.event.data.record.take();
-        let mut lent = self.delivery.clone();
-        lent.event.data.record = record;
-        lent
-    }
-
-    /// Whether it was a letter on its way again, and the receiver has it now.
-    fn has_ended(&self) -> bool {
-        self.letter.as_ref().is_some_and(Held::is_underway) && matches!(self.state, Step::Known | Step::Delivered(_))
-    }
-
-    fn disposition(&self) -> Disposition {
-        match &self.state {
-            Step::Due => Disposition::Retry,
-            Step::Known | Step::Delivered(_) => Disposition::Accept,
-            Step::Parked(fault) => Disposition::Park(fault.clone()),
-        }
-    }
 }
 
 impl Worker {
@@ -267,7 +219,7 @@ impl Worker {
     /// Which deliveries the receiver has, and which keys are held for it: one look-up, and a second one for the letters if any
     /// key has some.
     async fn skip_known(&self, items: &mut [Item]) -> Result<(), Error> {
-        let keys = Arg::rows(items.iter().map(|item| (&item.delivery.id, &item.delivery.event.partitionkey)))?;
+        let keys = Arg::rows(items.iter().map(|item| (&item.delivery.id, &item.delivery.event.partitionkey)));
         let sql = "SELECT 'r', delivery_id FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) \
                    UNION ALL SELECT DISTINCT 'p', '' FROM dead \
                    WHERE partition_key IN (SELECT value ->> 1 FROM {rows}) AND stage = 'deliver' AND subscription = $2";
@@ -359,110 +311,6 @@ impl Worker {
         let proven = items.iter().filter(|item| matches!(item.state, Step::Delivered(_)));
         export::receipts(&self.subscription, proven.map(|item| (&item.delivery.event, &item.delivery.id)), lap);
     }
-
-    /// Receipts, counts, dead letters and ledger of what has been decided, in one transaction.
-    async fn commit(&self, chain: &mut Chain, items: &[Item]) -> Result<(), Error> {
-        let result = self.try_commit(chain, items).await;
-        match result {
-            Ok(()) => chain.committed(),
-            Err(_) => chain.reload(&self.store).await?,
-        }
-        result
-    }
-
-    async fn try_commit(&self, chain: &mut Chain, items: &[Item]) -> Result<(), Error> {
-        let decided = |item: &Item| matches!(item.state, Step::Delivered(_) | Step::Parked(_)) || item.has_ended();
-        if !items.iter().any(decided) {
-            return Ok(());
-        }
-        // What costs time is made up before anybody waits for this transaction.
-        let (mut tx, delivered) = (self.store.draft(), items.iter().filter(|item| matches!(item.state, Step::Delivered(_))));
-        let copies = copies::of(self, delivered.map(|item| (&item.delivery, item.received.body.as_ref())));
-        let entries: Vec<Entry> = items.iter().filter_map(|item| self.entry(item)).collect();
-        chain.append(&mut tx, &entries).await?;
-        let mut changes = self.receipts(&mut tx, items, copies, chain.written()).await?;
-        changes.extend(self.park(&mut tx, items).await?);
-        arrival::add(&mut tx, &changes).await?;
-        owed::add(&mut tx, &[(self.subscription.as_str(), changes.iter().map(|_| -1).sum())]).await?;
-        let followers = self.close_letters(&mut tx, items).await?;
-        chain.append(&mut tx, &followers).await?;
-        tx.commit().await
-    }
-
-    /// Letters that the receiver has now are through, and what waited behind them follows.
-    async fn close_letters(&self, tx: &mut Tx, items: &[Item]) -> Result<Vec<Entry>, Error> {
-        let ended: Vec<(&Item, &Held)> =
-            items.iter().filter(|item| item.has_ended()).filter_map(|item| Some((item, item.letter.as_ref()?))).collect();
-        if ended.is_empty() {
-            return Ok(Vec::new());
-        }
-        replay::through(tx, ended.iter().map(|(_, letter)| letter.id.as_str())).await?;
-        let keys = ended.iter().map(|(item, _)| item.delivery.event.partitionkey.as_str());
-        replay::follow(tx, "deliver", self.subscription.as_str(), keys).await
-    }
-
-    /// `at` is the time of their rows in the ledger: a bill is the same from either.
-    async fn receipts<'a>(
-        &self,
-        tx: &mut Tx,
-        items: &'a [Item],
-        mut copies: Vec<Value>,
-        at: i64,
-    ) -> Result<Vec<arrival::Change<'a>>, Error> {
-        let mut rows = Vec::new();
-        for item in items {
-            if let Step::Delivered(receipt) = &item.state {
-                rows.push((&item.delivery.id, receipt));
-            }
-        }
-        if rows.is_empty() {
-            return Ok(Vec::new());
-        }
-        let sql = "INSERT INTO receipt (delivery_id, subscription, at, receipt) SELECT value ->> 0, $2, $3, value ->> 1 FROM {rows} WHERE true \
-                   ON CONFLICT DO NOTHING RETURNING delivery_id";
-        let args = [Arg::rows(rows)?, self.subscription.as_str().into(), at.into()];
-        let fresh: FxHashSet<String> = tx.read(sql, &args).await?.iter().map(|row| row.text(0)).collect();
-        copies.retain(|copy| copy[0].as_str().is_some_and(|id| fresh.contains(id)));
-        copies::keep(self, tx, copies).await?;
-        let delivered = items.iter().filter(|item| matches!(item.state, Step::Delivered(_)));
-        let proven = delivered.filter(|item| fresh.contains(item.delivery.id.as_str()));
-        Ok(proven.map(|item| (&item.delivery.event, (-1, 0))).collect())
-    }
-
-    async fn park<'a>(&self, tx: &mut Tx, items: &'a [Item]) -> Result<Vec<arrival::Change<'a>>, Error> {
-        let mut parked = Vec::new();
-        for item in items {
-            if let Step::Parked(fault) = &item.state {
-                let event = &item.delivery.event;
-                let letter = Letter::of_event(
-                    event,
-                    "deliver",
-                    self.subscription.as_str(),
-                    State::Parked,
-                    vec![fault.clone()],
-                    &item.received.body,
-                );
-                parked.push((event, letter));
-            }
-        }
-        let letters: Vec<Letter> = parked.iter().map(|(_, letter)| letter.clone()).collect();
-        // A letter that was set aside before a crash is counted already.
-        let filed = dead::file(tx, &self.keys, &letters).await?;
-        let fresh = parked.iter().filter(|(_, letter)| filed.ids.contains(&letter.id));
-        Ok(fresh.map(|(event, _)| (*event, (0, 1))).collect())
-    }
-
-    fn entry(&self, item: &Item) -> Option<Entry> {
-        let event = &item.delivery.event;
-        let mut body = json!({ "subscription": self.subscription.as_str(), "delivery": item.delivery.id.as_str(), "purpose": event.purpose, "occurrence": event.occurrence.as_str() });
-        let (kind, name, word) = match &item.state {
-            Step::Delivered(receipt) => (Kind::Delivered, "receipt", receipt.clone()),
-            Step::Parked(fault) => (Kind::Parked, "code", fault.code.to_string()),
-            _ => return None,
-        };
-        body[name] = Value::String(word);
-        Some(Entry::of(kind, event, body))
-    }
 }
 
 /// The one place that turns dispositions into acks. Parked deliveries are in the store by now.
@@ -482,18 +330,4 @@ fn settle_proven(items: &mut [Item]) {
         item.state = Step::Known;
         item.letter = None;
     }
-}
-
-fn open(received: Received, culprit: Option<Fault>) -> Item {
-    let event =
-        if culprit.is_some() { attributes_of(&received.body) } else { serde_json::from_slice::<Event>(&received.body).ok() };
-    let state = match (&event, culprit) {
-        (_, Some(fault)) => Step::Parked(fault),
-        (Some(_), None) => Step::Due,
-        (None, None) => Step::Parked(Fault::new(NOT_A_DELIVERY, "the message is not a delivery of the hub")),
-    };
-    let event = event.unwrap_or_else(|| stand_in(&received.body));
-    // Junk may come under any message id, even under one and the same: its bytes tell it apart.
-    let id = event.deliveryid.clone().unwrap_or_else(|| DeliveryId::new(event.occurrence.as_str()));
-    Item { delivery: Delivery { id, event }, received, state, letter: None }
 }

@@ -1,18 +1,13 @@
 //! Commit: counts, fence, dead letters and ledger of a batch, in one transaction of a few statements.
 
-use serde_json::{Value, json};
-
-use super::{Fate, Item, Router, dispatch::Copy, supervise, versions};
+use super::{Fate, Item, Router, proof, supervise, versions};
 use crate::replay;
-use base::{
-    envelope::{Event, in_groups},
-    telemetry::trace::Context,
-};
+use base::envelope::Event;
 use store::{
-    Error, Tx,
+    Arg, Error, Tx,
     dead::{self, Letter},
     latest::Packer,
-    ledger::{Entry, Kind, arrival, chain::Chain, owed, told},
+    ledger::{Entry, chain::Chain, owed, told},
 };
 
 /// Makes the fates of a batch durable. Nothing is acked before this returns.
@@ -33,7 +28,7 @@ async fn try_commit(router: &Router, chain: &mut Chain, packer: &mut Packer, ite
     let Router { store, keys, hash, registers, .. } = router;
     let mut tx = store.draft();
     let sent: Vec<(&str, i64)> =
-        decided.iter().flat_map(|item| copies(item)).map(|copy| (copy.subscription.as_str(), 1)).collect();
+        decided.iter().flat_map(|item| item.copies()).map(|copy| (copy.subscription.as_str(), 1)).collect();
     owed::add(&mut tx, &sent).await?;
     name_persons(&mut tx, &decided).await?;
     // What one receiver gets late is known already.
@@ -47,7 +42,7 @@ async fn try_commit(router: &Router, chain: &mut Chain, packer: &mut Packer, ite
     }
     let letters: Vec<Letter> = decided.iter().filter_map(|item| letter(item)).collect();
     dead::file(&mut tx, keys, &letters).await?;
-    let entries: Vec<Entry> = decided.iter().flat_map(|item| entries(item)).collect();
+    let entries: Vec<_> = decided.iter().flat_map(|item| proof::entries(item)).collect();
     chain.append(&mut tx, &entries).await?;
     // Late: every lane that has a copy already waits for the rows of these records until the transaction ends.
     count(&mut tx, &decided).await?;
@@ -69,33 +64,30 @@ async fn close_letters(tx: &mut Tx, decided: &[&Item]) -> Result<Vec<Entry>, Err
 }
 
 async fn count(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> {
-    let mut rows: Vec<Value> = decided
+    let mut rows: Vec<_> = decided
         .iter()
         .map(|item| {
             let (state, open, parked) = match &item.fate {
-                Fate::Dispatched(copies) => ("dispatched", copies.len(), 0),
+                Fate::Dispatched(copies) => ("dispatched", copies.len(), 0_usize),
                 Fate::Parked(_) => ("dispatched", 1, 1),
                 Fate::Rejected(_) => ("rejected", 0, 0),
                 Fate::Superseded => ("superseded", 0, 0),
                 _ => ("duplicate", 0, 0),
             };
             let event = &item.event;
-            json!([event.occurrence.as_str(), event.account().as_str(), event.bookdate, state, open, parked])
+            (&event.occurrence, event.account(), &event.bookdate, state, open, parked)
         })
         .collect();
-    arrival::in_order(&mut rows);
+    // In the order of [`store::ledger::arrival::in_order`].
+    rows.sort_unstable();
     // A lane may have been quicker and have counted its delivery already: numbers are added, never set.
     tx.put(
         "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
          SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, CAST(value ->> 4 AS BIGINT), CAST(value ->> 5 AS BIGINT) FROM {rows} WHERE true \
          ON CONFLICT (occurrence) DO UPDATE SET state = excluded.state, open = arrival.open + excluded.open, parked = arrival.parked + excluded.parked",
-        [Value::Array(rows).to_string().into()],
+        [Arg::rows(rows)],
     )
     .await
-}
-
-fn copies(item: &Item) -> &[Copy] {
-    if let Fate::Dispatched(copies) = &item.fate { copies } else { &[] }
 }
 
 /// Which persons each dispatched event speaks of, under the keys that its receivers get.
@@ -114,32 +106,4 @@ fn letter(item: &Item) -> Option<Letter> {
     // Set aside again, it keeps its turn.
     let place = item.letter.as_ref().map(|letter| letter.place);
     Some(Letter { place, ..Letter::of_event(&item.event, "route", "", state, faults, &item.body) })
-}
-
-fn entries(item: &Item) -> Vec<Entry> {
-    let event: &Event = &item.event;
-    let occurrence = event.occurrence.as_str();
-    let to: Vec<Value> = copies(item).iter().map(|copy| json!([copy.subscription, copy.agreement, copy.purpose])).collect();
-    let mut received = json!({ "occurrence": occurrence, "to": to, "persons": item.persons, "division": event.division,
-        "subject": in_groups(&event.subject) });
-    if let Some(late) = &event.backfill {
-        received["backfill"] = late.as_str().into();
-    }
-    if let Some(context) = Context::of(event) {
-        received["trace"] = Value::String(context.trace_id().to_owned());
-    }
-    let mut entries = vec![Entry::of(Kind::Received, event, received)];
-    let codes = |faults: &[base::error::Fault]| json!({ "occurrence": occurrence, "codes": faults.iter().map(|fault| fault.code.to_string()).collect::<Vec<_>>() });
-    match &item.fate {
-        Fate::Rejected(faults) => entries.push(Entry::of(Kind::Rejected, event, codes(faults))),
-        Fate::Parked(fault) => entries.push(Entry::of(Kind::Parked, event, codes(std::slice::from_ref(fault)))),
-        Fate::Superseded => entries.push(Entry::of(Kind::Superseded, event, json!({ "occurrence": occurrence }))),
-        Fate::Duplicate { .. } => entries.push(Entry::of(Kind::Duplicate, event, json!({ "occurrence": occurrence }))),
-        _ => {}
-    }
-    if !item.flags.is_empty() {
-        let codes: Vec<String> = item.flags.iter().map(|flag| flag.code.to_string()).collect();
-        entries.push(Entry::of(Kind::Flagged, event, json!({ "occurrence": occurrence, "codes": codes })));
-    }
-    entries
 }

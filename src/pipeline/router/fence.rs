@@ -32,7 +32,7 @@ pub(crate) struct Known {
 
 /// One look-up for all of a batch, and a second one for the letters if any of its keys has some.
 pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<Known, Error> {
-    let keys = Arg::rows(items.iter().map(|item| (&item.event.occurrence, &item.object, &item.event.partitionkey)))?;
+    let keys = Arg::rows(items.iter().map(|item| (&item.event.occurrence, &item.object, &item.event.partitionkey)));
     let sql = "SELECT 'o', occurrence, '', CAST(0 AS BIGINT), '' FROM arrival \
                WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND state <> 'early' \
                UNION ALL SELECT CASE WHEN pack = 0 AND said NOT LIKE 'delete:%' THEN 'b' ELSE 'f' END, object_id, said, sequence, state FROM fence WHERE object_id IN (SELECT value ->> 1 FROM {rows}) \

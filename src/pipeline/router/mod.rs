@@ -10,6 +10,7 @@ mod dispatch;
 mod fence;
 mod measure;
 mod partition;
+mod proof;
 mod reconcile;
 mod supervise;
 mod versions;
@@ -114,6 +115,10 @@ impl Item {
         let object = event.object_id();
         let (persons, flags) = (Vec::new(), Vec::new());
         Self { event, object, body: body.clone(), fate, persons, letter: None, state: None, renews: false, flags }
+    }
+
+    fn copies(&self) -> &[dispatch::Copy] {
+        if let Fate::Dispatched(copies) = &self.fate { copies } else { &[] }
     }
 }
 

@@ -3,12 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
-
 use super::{Fate, Item};
 use base::config::keys::Keys;
 use store::{
-    Arg, Error, Tx,
+    Arg, Error, Rows, Tx,
     latest::{self, Packer},
 };
 
@@ -30,22 +28,22 @@ async fn keep_past(tx: &mut Tx, raising: &[&Item]) -> Result<(), Error> {
     if objects.is_empty() {
         return Ok(());
     }
-    let rows = objects.iter().map(|object| json!([object])).collect::<Value>().to_string();
-    latest::passes(tx, &rows).await?;
+    let rows = Arg::rows(&objects);
+    latest::passes(tx, rows.clone()).await?;
     let sql = "INSERT INTO object_past (object_id, event_id, sequence) SELECT fence.object_id, fence.event_id, fence.sequence \
                FROM {rows} JOIN fence ON fence.object_id = value ->> 0 WHERE true ON CONFLICT DO NOTHING";
-    tx.put(sql, [rows.into()]).await?;
+    tx.put(sql, [rows]).await?;
     // Of several versions in one batch the fence keeps the last; the others, and that one too, stand here.
     let mut rows = BTreeMap::new();
     for item in raising {
         let (event, object) = (&item.event, item.object.as_str());
         if objects.contains(object) {
-            rows.insert((object, event.id.as_str()), json!([object, event.id.as_str(), event.sequence]));
+            rows.insert((object, event.id.as_str()), event.sequence);
         }
     }
     let sql = "INSERT INTO object_past (object_id, event_id, sequence) SELECT value ->> 0, value ->> 1, CAST(value ->> 2 AS BIGINT) \
                FROM {rows} WHERE true ON CONFLICT DO NOTHING";
-    tx.put(sql, [Value::Array(rows.into_values().collect()).to_string().into()]).await
+    tx.put(sql, [Arg::rows(rows)]).await
 }
 
 async fn raise_fence(tx: &mut Tx, keys: &Keys, packer: &mut Packer, raising: &[&Item]) -> Result<(), Error> {
@@ -56,12 +54,12 @@ async fn raise_fence(tx: &mut Tx, keys: &Keys, packer: &mut Packer, raising: &[&
     }
     let kept: Vec<&[u8]> = last.values().filter(|item| latest::keeps(&item.event)).map(|item| item.body.as_ref()).collect();
     let mut places = packer.keep(tx, keys, &kept).await?.into_iter();
-    let rows: Vec<_> = last
+    let rows: Rows = last
         .into_iter()
         .map(|(object, item)| {
             let event = &item.event;
             let place = if latest::keeps(event) { places.next().unwrap_or_default() } else { latest::NOWHERE };
-            (object, event.sequence, event.said(), &event.id, &item.state, place.pack, place.slot)
+            (object, event.sequence, event.said(), &event.id, &item.state, (place.pack, place.slot))
         })
         .collect();
     tx.put(
@@ -72,7 +70,7 @@ async fn raise_fence(tx: &mut Tx, keys: &Keys, packer: &mut Packer, raising: &[&
          state = CASE WHEN excluded.state = '' AND excluded.said NOT LIKE 'delete:%' THEN fence.state ELSE excluded.state END, \
          pack = excluded.pack, slot = excluded.slot \
          WHERE excluded.sequence >= fence.sequence",
-        [Arg::rows(rows)?],
+        [rows.into()],
     )
     .await
 }

@@ -1,5 +1,7 @@
 //! Which fields of which datasets rules may ask for.
 
+use std::borrow::Cow;
+
 use serde_json::{Value, json};
 
 /// Fields by dataset. Nothing else of a record is kept.
@@ -55,8 +57,8 @@ pub fn fields_of(dataset: &str) -> Option<&'static [&'static str]> {
 
 /// Without what rules have no use for: of a history the steps, of a target the place, of members the keys of those who live in
 /// the household but are not covered.
-pub(super) fn slim(field: &str, value: &Value) -> Value {
-    match field {
+pub(super) fn slim<'v>(field: &str, value: &'v Value) -> Cow<'v, Value> {
+    Cow::Owned(match field {
         "history" => {
             value.as_array().into_iter().flatten().map(|step| json!({ "step": step["step"], "at": step["at"] })).collect()
         }
@@ -65,6 +67,6 @@ pub(super) fn slim(field: &str, value: &Value) -> Value {
             away.map(|member| member["person_key"].clone()).collect()
         }
         "target" => json!({ "division_code": value["division_code"] }),
-        _ => value.clone(),
-    }
+        _ => return Cow::Borrowed(value),
+    })
 }

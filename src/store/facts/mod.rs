@@ -8,11 +8,13 @@
 pub mod alert;
 mod field;
 
-use serde_json::{Map, Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
 
 pub use field::{FIELDS, fields_of};
 
-use crate::{Arg, Error, Tx};
+use crate::{Arg, Error, Rows, Tx};
 use base::{
     clock,
     config::keys::Keys,
@@ -31,7 +33,8 @@ pub struct Fact {
     pub event_id: String,
     pub sequence: i64,
     pub deleted: bool,
-    pub body: Value,
+    /// The fields that are kept, as JSON.
+    pub body: Vec<u8>,
     /// Kind and value.
     pub links: Vec<(&'static str, String)>,
     /// Persons with the keyed hash of an identity number that the record states for them.
@@ -48,12 +51,8 @@ impl Fact {
         if !field::is_kept(event.dataset().as_str(), record) {
             return None;
         }
-        let mut body = Map::new();
-        for field in fields {
-            if let Some(value) = record.get(*field) {
-                body.insert((*field).to_owned(), field::slim(field, value));
-            }
-        }
+        let body: BTreeMap<&str, _> =
+            fields.iter().filter_map(|field| Some((*field, field::slim(field, record.get(*field)?)))).collect();
         let mut stated = Vec::new();
         numbers(record, hash, &mut stated);
         Some(Self {
@@ -65,7 +64,7 @@ impl Fact {
             event_id: event.id.as_str().to_owned(),
             sequence: event.sequence,
             deleted: event.op() == Some(Op::Delete),
-            body: Value::Object(body),
+            body: serde_json::to_vec(&body).unwrap_or_default(),
             links: links(event, persons, hash),
             numbers: stated,
             is_first: false,
@@ -100,7 +99,7 @@ fn numbers(value: &Value, hash: &KeyedHash, found: &mut Vec<(String, String)>) {
 
 /// What holds the record to others.
 fn links(event: &Event, persons: &[String], hash: &KeyedHash) -> Vec<(&'static str, String)> {
-    let (record, system) = (&event.data.record, event.system());
+    let (record, system) = (&event.data.record, event.system_name());
     let text = |field: &str| record[field].as_str().filter(|text| !text.is_empty());
     let short = |text: &str| hash.hex(text)[..32].to_owned();
     let mut links: Vec<(&'static str, String)> = persons.iter().map(|key| ("person", key.clone())).collect();
@@ -127,7 +126,7 @@ fn links(event: &Event, persons: &[String], hash: &KeyedHash) -> Vec<(&'static s
 /// # Errors
 /// When the store fails.
 pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[Fact]) -> Result<(), Error> {
-    let mut last = std::collections::BTreeMap::new();
+    let mut last = BTreeMap::new();
     for fact in facts {
         last.insert(fact.object_id.as_str(), fact);
     }
@@ -135,25 +134,24 @@ pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[Fact]) -> Result<(), Error
         return Ok(());
     }
     let at = clock::millis();
-    let gone: Vec<Value> = last.values().filter(|fact| fact.deleted).map(|fact| json!(fact.object_id)).collect();
+    let gone: Rows = last.values().filter(|fact| fact.deleted).map(|fact| &fact.object_id).collect();
     if !gone.is_empty() {
         // What is deleted keeps its links: an account that was paid to is still the dead person's.
         let sql = "UPDATE fact SET deleted = 1, due = $2 WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
-        let rows: Vec<Value> = gone.iter().map(|id| json!([id])).collect();
-        tx.put(sql, [Value::Array(rows).to_string().into(), at.into()]).await?;
+        tx.put(sql, [gone.into(), at.into()]).await?;
     }
     let kept: Vec<&&Fact> = last.values().filter(|fact| !fact.deleted).collect();
     let rows = Arg::rows(kept.iter().map(|fact| {
-        let body = keys.seal(&serde_json::to_vec(&fact.body).unwrap_or_default());
-        (&fact.object_id, &fact.dataset, &fact.system, &fact.subject, &fact.division, &fact.event_id, fact.sequence, body, at)
-    }))?;
+        let about = (&fact.object_id, &fact.dataset, &fact.system, &fact.subject, &fact.division, &fact.event_id);
+        (about, fact.sequence, keys.seal(&fact.body))
+    }));
     tx.put(
         "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
          SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, CAST(value ->> 6 AS BIGINT), \
-         value ->> 7, CAST(value ->> 8 AS BIGINT), CAST(value ->> 8 AS BIGINT), 0 FROM {rows} WHERE true \
+         value ->> 7, CAST($2 AS BIGINT), CAST($2 AS BIGINT), 0 FROM {rows} WHERE true \
          ON CONFLICT (object_id) DO UPDATE SET event_id = excluded.event_id, sequence = excluded.sequence, body = excluded.body, \
          division = excluded.division, at = excluded.at, due = excluded.due, deleted = 0",
-        [rows],
+        [rows, at.into()],
     )
     .await?;
     link(tx, &kept).await
@@ -167,22 +165,22 @@ async fn link(tx: &mut Tx, kept: &[&&Fact]) -> Result<(), Error> {
         let sql = "UPDATE fact_link SET gone = 1 WHERE gone = 0 AND object_id IN (SELECT value ->> 0 FROM {rows}) \
                    AND object_id || '/' || kind || '/' || value NOT IN \
                    (SELECT (value ->> 0) || '/' || (value ->> 1) || '/' || (value ->> 2) FROM {rows})";
-        tx.put(sql, [link_rows(&changed)?]).await?;
+        tx.put(sql, [link_rows(&changed)]).await?;
     }
     let sql = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, value ->> 1, value ->> 2, 0 FROM {rows} \
                WHERE value ->> 1 <> '' ON CONFLICT (object_id, kind, value) DO UPDATE SET gone = 0 WHERE fact_link.gone = 1";
-    tx.put(sql, [link_rows(kept)?]).await?;
-    let numbers: std::collections::BTreeSet<&(String, String)> = kept.iter().flat_map(|fact| &fact.numbers).collect();
+    tx.put(sql, [link_rows(kept)]).await?;
+    let numbers: BTreeSet<&(String, String)> = kept.iter().flat_map(|fact| &fact.numbers).collect();
     if !numbers.is_empty() {
         let sql = "INSERT INTO fact_person (person_key, number) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE true \
                    ON CONFLICT (person_key, number) DO NOTHING";
-        tx.put(sql, [json!(numbers).to_string().into()]).await?;
+        tx.put(sql, [Arg::rows(numbers)]).await?;
     }
     Ok(())
 }
 
 /// Object, kind and value. An object that has no link any more gets an empty one, to be looked at too.
-fn link_rows(facts: &[&&Fact]) -> Result<Arg, Error> {
+fn link_rows(facts: &[&&Fact]) -> Arg {
     let links = facts.iter().flat_map(|fact| fact.links.iter().map(|(kind, value)| (&fact.object_id, *kind, value.as_str())));
     Arg::rows(links.chain(facts.iter().filter(|fact| fact.links.is_empty()).map(|fact| (&fact.object_id, "", ""))))
 }

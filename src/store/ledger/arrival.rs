@@ -25,18 +25,17 @@ pub async fn add(tx: &mut Tx, changes: &[Change<'_>]) -> Result<(), Error> {
         let sum = sums.entry(event.occurrence.as_str()).or_insert((event, 0, 0));
         (sum.1, sum.2) = (sum.1 + open, sum.2 + parked);
     }
-    let rows: Vec<_> = sums
-        .into_iter()
-        .map(|(occurrence, (event, open, parked))| (occurrence, event.account(), &event.bookdate, open, parked))
-        .collect();
-    if rows.is_empty() {
+    if sums.is_empty() {
         return Ok(());
     }
+    let rows =
+        sums.into_iter().map(|(occurrence, (event, open, parked))| (occurrence, event.account(), &event.bookdate, open, parked));
+    let rows = Arg::rows(rows);
     tx.put(
         "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
          SELECT value ->> 0, value ->> 1, value ->> 2, 'early', CAST(value ->> 3 AS BIGINT), CAST(value ->> 4 AS BIGINT) FROM {rows} WHERE true \
          ON CONFLICT (occurrence) DO UPDATE SET open = arrival.open + excluded.open, parked = arrival.parked + excluded.parked",
-        [Arg::rows(rows)?],
+        [rows],
     )
     .await
 }

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use ed25519_dalek::{Signer, SigningKey};
+use serde::Serialize;
 
 use super::Entry;
-use crate::{Arg, Store, Tx};
+use crate::{Rows, Store, Tx};
 use base::{
     clock,
     envelope::unlike_numbers,
@@ -51,40 +52,25 @@ impl Chain {
     }
 
     /// Appends rows; call [`Self::committed`] after the transaction has committed, or [`Self::reload`] if it failed.
-    pub async fn append(&mut self, tx: &mut Tx, entries: &[Entry]) -> Result<(), crate::Error> {
+    pub async fn append<B: Serialize + Sync>(&mut self, tx: &mut Tx, entries: &[Entry<B>]) -> Result<(), crate::Error> {
         if entries.is_empty() {
             return Ok(());
         }
         let at = clock::millis();
         let (old, mut hash) = self.pending.clone().unwrap_or_else(|| (self.seq, self.hash.clone()));
         let mut seq = old;
-        let mut rows = Vec::with_capacity(entries.len());
-        for entry in entries {
+        let mut rows = Rows::default();
+        for Entry { kind, event_id, system, bookdate, dataset, body } in entries {
             seq += 1;
-            let body = serde_json::to_string(&entry.body).unwrap_or_default();
-            let place = (seq, at);
-            hash = row_hash(
-                &hash,
-                &self.name,
-                place,
-                [entry.kind.as_str(), &entry.event_id, &entry.system, &entry.bookdate, &entry.dataset, &body],
-            );
-            rows.push((
-                seq,
-                entry.kind.as_str(),
-                &entry.event_id,
-                &entry.system,
-                &entry.bookdate,
-                &entry.dataset,
-                body,
-                hash.clone(),
-            ));
+            let body = serde_json::to_string(body).unwrap_or_default();
+            hash = row_hash(&hash, &self.name, (seq, at), [kind.as_str(), event_id, system, bookdate, dataset, &body]);
+            rows.push((seq, (kind.as_str(), event_id, system, bookdate, dataset, &body), &hash));
         }
         tx.put(
             "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
              SELECT $2, CAST(value ->> 0 AS BIGINT), $3, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6, value ->> 7 \
              FROM {rows}",
-            [Arg::rows(rows)?, self.name.as_str().into(), at.into()],
+            [rows.into(), self.name.as_str().into(), at.into()],
         )
         .await?;
         self.move_head(tx, old, seq, &hash, at).await?;

@@ -104,26 +104,26 @@ impl Kind {
     }
 }
 
-/// One row before it is chained.
+/// One row before it is chained. Who writes one for every record has a body that is no tree of JSON.
 #[derive(Debug, Clone)]
-pub struct Entry {
+pub struct Entry<B = Value> {
     pub kind: Kind,
     pub event_id: String,
     pub system: String,
     pub bookdate: String,
     pub dataset: String,
     /// Occurrence, subscription, purpose, person keys, codes. No personal data.
-    pub body: Value,
+    pub body: B,
 }
 
-impl Entry {
-    pub fn of(kind: Kind, event: &Event, body: Value) -> Self {
+impl<B> Entry<B> {
+    pub fn of(kind: Kind, event: &Event, body: B) -> Self {
         Self {
             kind,
             event_id: event.id.as_str().to_owned(),
-            system: event.system().as_str().to_owned(),
+            system: event.system_name().to_owned(),
             bookdate: event.bookdate.clone(),
-            dataset: event.dataset().as_str().to_owned(),
+            dataset: event.dataset_name().to_owned(),
             body,
         }
     }

@@ -46,7 +46,7 @@ fn proven_by(line: &line::Line) -> Option<Receipt> {
 /// says in which chain it stands and when it was written.
 pub(super) async fn event_of(store: &Store, deliveries: &[String]) -> Result<Option<String>, Error> {
     let sql = "SELECT delivery_id, subscription, at FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) LIMIT 1";
-    let rows = store.read(sql, &[Arg::rows(deliveries.iter().map(|id| [id]))?]).await?;
+    let rows = store.read(sql, &[Arg::rows(deliveries)]).await?;
     let Some(receipt) = rows.first() else { return Ok(None) };
     let chain = format!("deliver.{}", receipt.text(1));
     let behind = line::first_since(store, &chain, receipt.int(2) + 1).await?;

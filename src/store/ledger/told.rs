@@ -52,5 +52,5 @@ pub async fn name_persons(tx: &mut Tx, mut named: BTreeSet<(&str, &str)>) -> Res
         return Ok(());
     }
     let sql = "INSERT INTO person_event (person_key, event_id) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
-    tx.put(sql, [crate::Arg::rows(named)?]).await
+    tx.put(sql, [crate::Arg::rows(named)]).await
 }

@@ -23,7 +23,7 @@ async fn many_copies_go_in_steps_and_young_ones_stay(db: Db) {
     let rows = copies.enumerate().map(|(id, (partner, at))| (id.to_string(), partner, at));
     let sql = "INSERT INTO partner_sent (delivery_id, partner, dataset, at, body) \
                SELECT value ->> 0, value ->> 1, 'person', CAST(value ->> 2 AS BIGINT), '' FROM {rows}";
-    store.write(sql, &[Arg::rows(rows).unwrap()]).await.unwrap();
+    store.write(sql, &[Arg::rows(rows)]).await.unwrap();
     // The youngest of those that are over cannot go: one statement for all would leave all.
     for sql in ["CREATE TABLE holds (id TEXT REFERENCES partner_sent (delivery_id))", "INSERT INTO holds (id) VALUES ('0')"] {
         store.write(sql, &[]).await.unwrap();

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use crate::identity::{
-    StoreIndex, golden, lore,
+    StoreIndex, lore,
     remark::OTHER_NAME,
     seat::{Heard, Seat},
     standard::Number,
@@ -119,11 +119,6 @@ impl StoreIndex {
     }
 
     async fn put(&self, tx: &mut Tx, seats: &[Seat]) -> Result<(), Error> {
-        let mut golden = Vec::new();
-        for seat in seats {
-            let sealed = golden::seal(&self.lore.keys, &golden::golden(&self.lore.rules, &seat.voices()))?;
-            golden.push(json!({"k": seat.key, "p": sealed, "seq": seat.seq.to_string()}));
-        }
-        write::run(tx, write::CHANGE_PERSONS, golden, "k", &[]).await.map(|_| ())
+        write::over(tx, write::CHANGE_PERSONS, write::golden_rows(seats.iter(), &self.lore)?, &[]).await
     }
 }

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use rustc_hash::FxHashMap;
-use serde_json::json;
 
 use base::{
     clock,
@@ -180,9 +179,8 @@ async fn lock(tx: &mut Tx, partner: &str) -> Result<Head, Error> {
 
 /// Cursors of the deliveries that are there already.
 async fn known(tx: &mut Tx, batch: &[Delivery]) -> Result<FxHashMap<String, i64>, Error> {
-    let ids: serde_json::Value = batch.iter().map(|delivery| json!({ "id": delivery.id.as_str() })).collect();
-    let sql = "SELECT delivery_id, cursor FROM mailbox WHERE delivery_id IN (SELECT value ->> 'id' FROM {rows})";
-    let rows = tx.read(sql, &[Arg::from(&ids)]).await?;
+    let sql = "SELECT delivery_id, cursor FROM mailbox WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})";
+    let rows = tx.read(sql, &[Arg::rows(batch.iter().map(|delivery| &delivery.id))]).await?;
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
@@ -200,7 +198,7 @@ pub async fn prune(store: &Store, before: i64) -> Result<u64, Error> {
 async fn insert(tx: &mut Tx, partner: &str, rows: Vec<(i64, &str, usize, String)>) -> Result<(), Error> {
     let sql = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) \
                SELECT $2, CAST(value ->> 0 AS BIGINT), value ->> 1, CAST(value ->> 2 AS BIGINT), value ->> 3, CAST($3 AS BIGINT) FROM {rows}";
-    tx.execute(sql, &[Arg::rows(rows)?, partner.into(), clock::millis().into()]).await?;
+    tx.execute(sql, &[Arg::rows(rows), partner.into(), clock::millis().into()]).await?;
     Ok(())
 }
 

@@ -76,7 +76,7 @@ async fn archived_until(store: &Store) -> Result<i64, Error> {
 
 /// Receipts of these records that are not old yet, with their times.
 async fn young(store: &Store, records: &[Counted], before: i64) -> Result<BTreeMap<String, i64>, Error> {
-    let deliveries = Arg::rows(records.iter().flat_map(|record| &record.deliveries).map(|delivery| [delivery]))?;
+    let deliveries = Arg::rows(records.iter().flat_map(|record| &record.deliveries));
     let sql = "SELECT delivery_id, at FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})";
     let rows = store.read(sql, &[deliveries]).await?;
     Ok(rows.iter().filter(|row| row.int(1) >= before).map(|row| (row.text(0), row.int(1))).collect())
@@ -88,7 +88,7 @@ async fn remove(store: &Store, records: &[&Counted], before: i64) -> Result<i64,
     let sql = "DELETE FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND bookdate <= $2 \
                AND state IN ('dispatched', 'duplicate', 'superseded') AND open = 0 AND parked = 0 \
                RETURNING occurrence, bookdate, system, CASE WHEN state = 'dispatched' THEN 'delivered' ELSE state END";
-    let asked = Arg::rows(records.iter().map(|record| [&record.occurrence]))?;
+    let asked = Arg::rows(records.iter().map(|record| &record.occurrence));
     let (mut gone, mut counts) = (BTreeSet::new(), BTreeMap::new());
     for row in tx.read(sql, &[asked, clock::day_of(before).into()]).await? {
         gone.insert(row.text(0));
@@ -96,10 +96,10 @@ async fn remove(store: &Store, records: &[&Counted], before: i64) -> Result<i64,
     }
     let theirs = records.iter().filter(|record| gone.contains(record.occurrence.as_str())).flat_map(|record| &record.deliveries);
     let sql = "DELETE FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})";
-    tx.put(sql, [Arg::rows(theirs.map(|delivery| [delivery]))?]).await?;
+    tx.put(sql, [Arg::rows(theirs)]).await?;
     // If it is pushed again the router counts it again, and so must its source.
     let sql = "DELETE FROM push_counted WHERE occurrence IN (SELECT value ->> 0 FROM {rows})";
-    tx.put(sql, [Arg::rows(gone.iter().map(|occurrence| [occurrence]))?]).await?;
+    tx.put(sql, [Arg::rows(&gone)]).await?;
     count(&mut tx, &counts).await?;
     tx.commit().await?;
     Ok(counts.values().sum())
@@ -110,7 +110,7 @@ async fn count(tx: &mut Tx, counts: &BTreeMap<[String; 3], i64>) -> Result<(), E
     let sql = "INSERT INTO tally_past (bookdate, system, what, records) \
                SELECT value ->> 0, value ->> 1, value ->> 2, CAST(value ->> 3 AS BIGINT) FROM {rows} WHERE true \
                ON CONFLICT (bookdate, system, what) DO UPDATE SET records = tally_past.records + excluded.records";
-    tx.put(sql, [Arg::rows(counts.iter().map(|([day, system, what], records)| (day, system, what, records)))?]).await
+    tx.put(sql, [Arg::rows(counts.iter().map(|([day, system, what], records)| (day, system, what, records)))]).await
 }
 
 async fn note(store: &Store, part: &Part, awaited: i64) -> Result<(), Error> {

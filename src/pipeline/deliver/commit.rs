@@ -1,0 +1,121 @@
+//! Commit: what a receiver has got or refused, made durable before its messages are acked.
+
+use serde::Serialize;
+
+use super::{
+    copies,
+    item::{Item, Step},
+    worker::Worker,
+};
+use crate::replay;
+use base::envelope::{Delivery, DeliveryId, SubscriptionId};
+use store::{
+    Arg, Error, Tx,
+    dead::{self, Letter, State, hold::Held},
+    ledger::{Entry, Kind, arrival, chain::Chain, owed},
+};
+
+/// The body of a row of the ledger.
+#[derive(Serialize)]
+struct Proof<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    code: Option<String>,
+    delivery: &'a DeliveryId,
+    occurrence: &'a str,
+    purpose: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    receipt: Option<&'a str>,
+    subscription: &'a SubscriptionId,
+}
+
+impl Worker {
+    /// Receipts, counts, dead letters and ledger of what has been decided, in one transaction.
+    pub(super) async fn commit(&self, chain: &mut Chain, items: &[Item]) -> Result<(), Error> {
+        let result = self.try_commit(chain, items).await;
+        match result {
+            Ok(()) => chain.committed(),
+            Err(_) => chain.reload(&self.store).await?,
+        }
+        result
+    }
+
+    async fn try_commit(&self, chain: &mut Chain, items: &[Item]) -> Result<(), Error> {
+        let decided = |item: &Item| matches!(item.state, Step::Delivered(_) | Step::Parked(_)) || item.has_ended();
+        if !items.iter().any(decided) {
+            return Ok(());
+        }
+        // What costs time is made up before anybody waits for this transaction.
+        let mut tx = self.store.draft();
+        let entries: Vec<_> = items.iter().filter_map(|item| self.entry(item)).collect();
+        chain.append(&mut tx, &entries).await?;
+        let mut changes = self.receipts(&mut tx, items, chain.written()).await?;
+        changes.extend(self.park(&mut tx, items).await?);
+        arrival::add(&mut tx, &changes).await?;
+        owed::add(&mut tx, &[(self.subscription.as_str(), changes.iter().map(|_| -1).sum())]).await?;
+        let followers = self.close_letters(&mut tx, items).await?;
+        chain.append(&mut tx, &followers).await?;
+        tx.commit().await
+    }
+
+    /// Letters that the receiver has now are through, and what waited behind them follows.
+    async fn close_letters(&self, tx: &mut Tx, items: &[Item]) -> Result<Vec<Entry>, Error> {
+        let ended: Vec<(&Item, &Held)> =
+            items.iter().filter(|item| item.has_ended()).filter_map(|item| Some((item, item.letter.as_ref()?))).collect();
+        if ended.is_empty() {
+            return Ok(Vec::new());
+        }
+        replay::through(tx, ended.iter().map(|(_, letter)| letter.id.as_str())).await?;
+        let keys = ended.iter().map(|(item, _)| item.delivery.event.partitionkey.as_str());
+        replay::follow(tx, "deliver", self.subscription.as_str(), keys).await
+    }
+
+    /// `at` is the time of their rows in the ledger: a bill is the same from either. None of them has a receipt yet: who wrote one since
+    /// they were looked up has moved the end of the chain too, and this transaction fails there.
+    async fn receipts<'a>(&self, tx: &mut Tx, items: &'a [Item], at: i64) -> Result<Vec<arrival::Change<'a>>, Error> {
+        let delivered: Vec<(&Item, &str)> = items.iter().filter_map(|item| Some((item, item.receipt()?))).collect();
+        if delivered.is_empty() {
+            return Ok(Vec::new());
+        }
+        let sql =
+            "INSERT INTO receipt (delivery_id, subscription, at, receipt) SELECT value ->> 0, $2, $3, value ->> 1 FROM {rows}";
+        let rows = Arg::rows(delivered.iter().map(|(item, receipt)| (&item.delivery.id, receipt)));
+        tx.put(sql, [rows, self.subscription.as_str().into(), at.into()]).await?;
+        let copies = copies::of(self, delivered.iter().map(|(item, _)| (&item.delivery, item.received.body.as_ref())));
+        copies::keep(self, tx, copies).await?;
+        Ok(delivered.iter().map(|(item, _)| (&item.delivery.event, (-1, 0))).collect())
+    }
+
+    async fn park<'a>(&self, tx: &mut Tx, items: &'a [Item]) -> Result<Vec<arrival::Change<'a>>, Error> {
+        let mut parked = Vec::new();
+        for item in items {
+            if let Step::Parked(fault) = &item.state {
+                let event = &item.delivery.event;
+                let letter = Letter::of_event(
+                    event,
+                    "deliver",
+                    self.subscription.as_str(),
+                    State::Parked,
+                    vec![fault.clone()],
+                    &item.received.body,
+                );
+                parked.push((event, letter));
+            }
+        }
+        let letters: Vec<Letter> = parked.iter().map(|(_, letter)| letter.clone()).collect();
+        // A letter that was set aside before a crash is counted already.
+        let filed = dead::file(tx, &self.keys, &letters).await?;
+        let fresh = parked.iter().filter(|(_, letter)| filed.ids.contains(&letter.id));
+        Ok(fresh.map(|(event, _)| (*event, (0, 1))).collect())
+    }
+
+    fn entry<'a>(&'a self, item: &'a Item) -> Option<Entry<Proof<'a>>> {
+        let (kind, code) = match &item.state {
+            Step::Delivered(_) => (Kind::Delivered, None),
+            Step::Parked(fault) => (Kind::Parked, Some(fault.code.to_string())),
+            _ => return None,
+        };
+        let Delivery { id: delivery, event } = &item.delivery;
+        let (occurrence, purpose, receipt) = (event.occurrence.as_str(), event.purpose.as_deref(), item.receipt());
+        Some(Entry::of(kind, event, Proof { code, delivery, occurrence, purpose, receipt, subscription: &self.subscription }))
+    }
+}

@@ -1,0 +1,71 @@
+//! [`Item`]: a message of a receiver's queue on its way through a batch.
+
+use super::NOT_A_DELIVERY;
+use base::{
+    envelope::{
+        Delivery, DeliveryId, Disposition, Event,
+        event::{attributes_of, stand_in},
+    },
+    error::Fault,
+};
+use bus::Received;
+use store::dead::hold::Held;
+
+/// One message and where it stands.
+pub(super) struct Item {
+    pub received: Received,
+    pub delivery: Delivery,
+    pub state: Step,
+    /// Its letter, if it was set aside before.
+    pub letter: Option<Held>,
+}
+
+pub(super) enum Step {
+    /// To be delivered.
+    Due,
+    /// The receiver has it from an earlier try.
+    Known,
+    Delivered(String),
+    Parked(Fault),
+}
+
+impl Item {
+    /// The delivery for an offer, until it is put back. The record is not copied: a batch of the lake has thousands.
+    pub fn lend(&mut self) -> Delivery {
+        let record = self.delivery.event.data.record.take();
+        let mut lent = self.delivery.clone();
+        lent.event.data.record = record;
+        lent
+    }
+
+    pub fn receipt(&self) -> Option<&str> {
+        if let Step::Delivered(receipt) = &self.state { Some(receipt) } else { None }
+    }
+
+    /// Whether it was a letter on its way again, and the receiver has it now.
+    pub fn has_ended(&self) -> bool {
+        self.letter.as_ref().is_some_and(Held::is_underway) && matches!(self.state, Step::Known | Step::Delivered(_))
+    }
+
+    pub fn disposition(&self) -> Disposition {
+        match &self.state {
+            Step::Due => Disposition::Retry,
+            Step::Known | Step::Delivered(_) => Disposition::Accept,
+            Step::Parked(fault) => Disposition::Park(fault.clone()),
+        }
+    }
+}
+
+pub(super) fn open(received: Received, culprit: Option<Fault>) -> Item {
+    let event =
+        if culprit.is_some() { attributes_of(&received.body) } else { serde_json::from_slice::<Event>(&received.body).ok() };
+    let state = match (&event, culprit) {
+        (_, Some(fault)) => Step::Parked(fault),
+        (Some(_), None) => Step::Due,
+        (None, None) => Step::Parked(Fault::new(NOT_A_DELIVERY, "the message is not a delivery of the hub")),
+    };
+    let event = event.unwrap_or_else(|| stand_in(&received.body));
+    // Junk may come under any message id, even under one and the same: its bytes tell it apart.
+    let id = event.deliveryid.clone().unwrap_or_else(|| DeliveryId::new(event.occurrence.as_str()));
+    Item { delivery: Delivery { id, event }, received, state, letter: None }
+}

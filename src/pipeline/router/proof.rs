@@ -1,0 +1,64 @@
+//! What the ledger says of a routed record.
+
+use serde::Serialize;
+
+use super::{Fate, Item};
+use base::{
+    envelope::in_groups,
+    error::{Code, Fault},
+    telemetry::trace::Context,
+};
+use store::ledger::{Entry, Kind};
+
+/// The body of a row.
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(super) enum Body<'a> {
+    Received {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        backfill: Option<&'a str>,
+        division: &'a str,
+        occurrence: &'a str,
+        persons: &'a [String],
+        subject: String,
+        /// Receiver, agreement and purpose.
+        to: Vec<[&'a str; 3]>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        trace: Option<String>,
+    },
+    Coded {
+        codes: Vec<String>,
+        occurrence: &'a str,
+    },
+    Plain {
+        occurrence: &'a str,
+    },
+}
+
+/// That it was received, what became of it unless it went on, and what the watch over cases found.
+pub(super) fn entries(item: &Item) -> impl Iterator<Item = Entry<Body<'_>>> {
+    let (event, occurrence) = (&item.event, item.event.occurrence.as_str());
+    let received = Body::Received {
+        backfill: event.backfill.as_deref(),
+        division: &event.division,
+        occurrence,
+        persons: &item.persons,
+        subject: in_groups(&event.subject),
+        to: item.copies().iter().map(|copy| [copy.subscription.as_str(), &copy.agreement, &copy.purpose]).collect(),
+        trace: Context::of(event).map(|context| context.trace_id().to_owned()),
+    };
+    let code = |fault: &Fault| fault.code;
+    let fate = match &item.fate {
+        Fate::Rejected(faults) => Some((Kind::Rejected, coded(faults.iter().map(code), occurrence))),
+        Fate::Parked(fault) => Some((Kind::Parked, coded([fault.code], occurrence))),
+        Fate::Superseded => Some((Kind::Superseded, Body::Plain { occurrence })),
+        Fate::Duplicate { .. } => Some((Kind::Duplicate, Body::Plain { occurrence })),
+        _ => None,
+    };
+    let flagged = (!item.flags.is_empty()).then(|| (Kind::Flagged, coded(item.flags.iter().map(|flag| flag.code), occurrence)));
+    [Some((Kind::Received, received)), fate, flagged].into_iter().flatten().map(|(kind, body)| Entry::of(kind, event, body))
+}
+
+fn coded(codes: impl IntoIterator<Item = Code>, occurrence: &str) -> Body<'_> {
+    Body::Coded { codes: codes.into_iter().map(|code| code.to_string()).collect(), occurrence }
+}

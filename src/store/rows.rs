@@ -1,0 +1,184 @@
+//! [`Rows`]: a batch for `{rows}`, in the form that each database reads most cheaply.
+//!
+//! As JSON a row of eight short texts costs PostgreSQL 5 µs before anything is done with it, as columns 1 µs; a record brings some
+//! twenty-five rows. SQLite is given its own binary JSON, which it need not parse. The statement is the same for both: it names the
+//! fields of a row `value ->> 0`, `value ->> 1` and so on.
+
+use std::fmt::Write;
+
+use base::envelope::{Dataset, DeliveryId, EventId, Occurrence, PartitionKey, PersonKey, System};
+
+/// Between the texts of a column.
+const BETWEEN: u8 = 31;
+/// Stands for NULL in a column.
+const NOTHING: u8 = 30;
+/// How a statement begins to name a field of a row.
+const FIELD: &str = "value ->> ";
+
+/// Types of SQLite's JSONB (sqlite.org/jsonb.html); a text is one that has no escapes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Null = 0,
+    Int = 3,
+    Text = 10,
+    Array = 11,
+}
+
+/// Rows of one width.
+#[derive(Debug, Clone, Default)]
+pub struct Rows {
+    /// All cells, one behind the other.
+    text: String,
+    /// What each is, and where it ends.
+    cells: Vec<(Kind, usize)>,
+    width: usize,
+}
+
+/// One field of a row, or several.
+pub trait Cells {
+    fn put(&self, rows: &mut Rows);
+}
+
+impl Rows {
+    /// Adds a row: a tuple, or one value alone.
+    pub fn push(&mut self, row: impl Cells) {
+        let before = self.cells.len();
+        row.put(self);
+        self.width = self.cells.len() - before;
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.cells.is_empty()
+    }
+
+    fn end(&mut self, kind: Kind) {
+        self.cells.push((kind, self.text.len()));
+    }
+
+    fn cell(&self, place: usize) -> (Kind, &str) {
+        let (start, (kind, end)) = (place.checked_sub(1).map_or(0, |before| self.cells[before].1), self.cells[place]);
+        (kind, &self.text[start..end])
+    }
+
+    fn each(&self) -> impl Iterator<Item = impl Iterator<Item = (Kind, &str)> + Clone> {
+        let firsts = (0..self.cells.len()).step_by(self.width.max(1));
+        firsts.map(move |first| (first..first + self.width).map(|place| self.cell(place)))
+    }
+
+    /// For SQLite: an array of arrays.
+    pub(super) fn jsonb(&self) -> Vec<u8> {
+        const HEAD: usize = 5;
+        let head = |bytes: &mut Vec<u8>, kind: Kind, length: usize| {
+            // The upper half says that four bytes of length follow; SQLite takes no parameter that is longer than they can say.
+            bytes.push(0xe0 | kind as u8);
+            bytes.extend_from_slice(&u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes());
+        };
+        let size = |(kind, text): (Kind, &str)| if kind == Kind::Null { 1 } else { HEAD + text.len() };
+        let length = self.each().map(|row| HEAD + row.map(size).sum::<usize>()).sum();
+        let mut bytes = Vec::with_capacity(HEAD + length);
+        head(&mut bytes, Kind::Array, length);
+        for row in self.each() {
+            head(&mut bytes, Kind::Array, row.clone().map(size).sum());
+            for (kind, text) in row {
+                match kind {
+                    Kind::Null => bytes.push(Kind::Null as u8),
+                    _ => head(&mut bytes, kind, text.len()),
+                }
+                bytes.extend_from_slice(text.as_bytes());
+            }
+        }
+        bytes
+    }
+
+    /// For PostgreSQL: a text for each column. None where they could be read back otherwise: a cell has one of the two signs, or a
+    /// column is the empty text, which is taken for no cell at all.
+    pub(super) fn columns(&self) -> Option<Vec<String>> {
+        if self.is_empty() || memchr::memchr2(BETWEEN, NOTHING, self.text.as_bytes()).is_some() {
+            return None;
+        }
+        let column = |first: usize| {
+            let cells = (first..self.cells.len()).step_by(self.width).map(|place| self.cell(place));
+            let mut column = String::with_capacity(cells.clone().map(|(_, text)| text.len() + 2).sum());
+            for (kind, text) in cells {
+                column.push_str(text);
+                column.extend((kind == Kind::Null).then_some(char::from(NOTHING)));
+                column.push(char::from(BETWEEN));
+            }
+            column.pop();
+            (!column.is_empty()).then_some(column)
+        };
+        (0..self.width).map(column).collect()
+    }
+
+    /// For PostgreSQL where there are no [`Self::columns`]. It gives every field as a text, a number too.
+    pub(super) fn json(&self) -> String {
+        let row = |row| Iterator::map(row, |(kind, text)| (kind != Kind::Null).then_some(text)).collect::<serde_json::Value>();
+        self.each().map(row).collect::<serde_json::Value>().to_string()
+    }
+}
+
+/// A statement for [`Rows::columns`]: the first is `$1`, the others follow the statement's own `parameters`.
+pub(super) fn over_columns(sql: &str, width: usize, parameters: usize) -> String {
+    let mut rows = String::from("(SELECT ");
+    for column in 0..width {
+        let parameter = if column == 0 { 1 } else { parameters + column };
+        let _ = write!(rows, "unnest((SELECT string_to_array(${parameter}, chr({BETWEEN}), chr({NOTHING})))) AS cell_{column}, ");
+    }
+    // The planner expects a hundred rows of this function, as of a batch in JSON, and so makes the same plans. Of the columns alone it
+    // expects ten, and would hold each row against each of another list.
+    rows.push_str("jsonb_array_elements('[]') AS nothing) AS t");
+    sql.replace(FIELD, "cell_").replace("{rows}", &rows)
+}
+
+impl<R: Cells> FromIterator<R> for Rows {
+    fn from_iter<I: IntoIterator<Item = R>>(all: I) -> Self {
+        let mut rows = Self::default();
+        all.into_iter().for_each(|row| rows.push(row));
+        rows
+    }
+}
+
+impl Cells for str {
+    fn put(&self, rows: &mut Rows) {
+        rows.text.push_str(&super::without_nul(self));
+        rows.end(Kind::Text);
+    }
+}
+
+impl<C: Cells + ?Sized> Cells for &C {
+    fn put(&self, rows: &mut Rows) {
+        C::put(self, rows);
+    }
+}
+
+impl Cells for Option<String> {
+    fn put(&self, rows: &mut Rows) {
+        match self {
+            Some(text) => text.put(rows),
+            None => rows.end(Kind::Null),
+        }
+    }
+}
+
+macro_rules! cells {
+    (texts $($text:ty)*) => {$(impl Cells for $text {
+        fn put(&self, rows: &mut Rows) {
+            self.as_str().put(rows);
+        }
+    })*};
+    (numbers $($number:ty)*) => {$(impl Cells for $number {
+        fn put(&self, rows: &mut Rows) {
+            let _ = write!(rows.text, "{self}");
+            rows.end(Kind::Int);
+        }
+    })*};
+    (tuples $(($($name:ident $place:tt)*))*) => {$(impl<$($name: Cells),*> Cells for ($($name,)*) {
+        fn put(&self, rows: &mut Rows) {
+            $(self.$place.put(rows);)*
+        }
+    })*};
+}
+cells!(texts String Dataset DeliveryId EventId Occurrence PartitionKey PersonKey System);
+cells!(numbers i64 u32 usize);
+// A longer row is a tuple of tuples.
+cells!(tuples (A 0 B 1) (A 0 B 1 C 2) (A 0 B 1 C 2 D 3) (A 0 B 1 C 2 D 3 E 4) (A 0 B 1 C 2 D 3 E 4 F 5));
