@@ -233,7 +233,7 @@ impl Provider for Fetched {
             .deliveryid
             .clone()
             .unwrap_or_else(|| DeliveryId::derive(&query.occurrence, &SubscriptionId::from(self.partner.as_str())));
-        let delivery = Delivery { id, event: query.clone() };
+        let delivery = Delivery::new(id, query.clone());
         match self.boxes.append(&self.partner, &[delivery], CAPACITY).await {
             Ok(Some(_)) => Reply::Acknowledged,
             Ok(None) => Reply::Unavailable(Fault::new(UNAVAILABLE, "the mailbox of the provider is full")),

@@ -6,7 +6,7 @@ use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::Hub;
-use base::envelope::{Delivery, DeliveryId, Event, Outcome, Target};
+use base::envelope::{Delivery, DeliveryId, Event, Outcome, Target, Written};
 use store::{
     Error,
     ledger::{Entry, Kind, chain::Chain},
@@ -33,7 +33,7 @@ async fn step(hub: &Hub, partner: &str, target: &dyn Target, boxed: bool) -> Res
     let (mut chain, mut failures) = (None, 0);
     for row in &rows {
         let (id, delivery) = (row.text(0), row.text(1));
-        let event = hub.keys.open(&row.text(2)).and_then(|bytes| serde_json::from_slice::<Event>(&bytes).ok());
+        let event = hub.keys.open(&row.text(2)).and_then(|bytes| serde_json::from_slice::<Event<Written>>(&bytes).ok());
         let Some(event) = event else {
             settle(hub, &id, "lost").await?;
             continue;

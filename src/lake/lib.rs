@@ -261,7 +261,7 @@ impl Target for LakeTarget {
     async fn deliver(&self, batch: &[Delivery]) -> Vec<Outcome> {
         let mut datasets: BTreeMap<String, Vec<&Delivery>> = BTreeMap::new();
         for delivery in batch {
-            datasets.entry(delivery.event.dataset().as_str().to_owned()).or_default().push(delivery);
+            datasets.entry(delivery.event.dataset_name().to_owned()).or_default().push(delivery);
         }
         let work = datasets.iter().map(|(dataset, batch)| self.deliver_dataset(dataset, batch));
         let mut outcomes: HashMap<String, Outcome> = HashMap::with_capacity(batch.len());

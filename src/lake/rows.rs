@@ -1,4 +1,4 @@
-//! Deliveries to arrow columns, in one pass and without copying a record.
+//! Deliveries to arrow columns, in one pass.
 //!
 //! A row is read whole before any of its cells is appended: a row with a value that does not fit is refused and
 //! leaves no trace in the columns.
@@ -58,10 +58,17 @@ impl<'c> Rows<'c> {
     /// # Errors
     /// [`MISFIT`], naming the first field that does not fit and listing the others; nothing is appended then.
     pub(super) fn push(&mut self, delivery: &Delivery) -> Result<(), Box<Fault>> {
+        // One record at a time is a tree: those of a batch would weigh ten times their text.
+        let record: Value = serde_json::from_str(delivery.event.data.record.get()).map_err(|_| {
+            Box::new(
+                Fault::new(MISFIT, "the record is nested too deeply, or has a number or an escape that cannot be read")
+                    .at_pointer("/data/record"),
+            )
+        })?;
         let mut misfits = Misfits::default();
         let mut cells = Vec::with_capacity(self.builders.len());
         event_cells(delivery, &mut cells, &mut misfits);
-        let extra = record_cells(self.columns, &delivery.event.data.record, &mut cells, &mut misfits);
+        let extra = record_cells(self.columns, &record, &mut cells, &mut misfits);
         // `extra` is the last event column; what it holds is known only after the record was read.
         if let (Some(extra), Some(cell)) = (extra, cells.get_mut(EVENT_COLUMNS.len() - 1)) {
             *cell = Cell::Json(extra);
@@ -122,7 +129,7 @@ fn event_cells<'a>(delivery: &'a Delivery, cells: &mut Vec<Cell<'a>>, misfits: &
     cells.extend([
         Cell::Text(event.id.as_str()),
         Cell::Text(delivery.id.as_str()),
-        Cell::Text(event.source.strip_prefix("/systems/").unwrap_or(&event.source)),
+        Cell::Text(event.system_name()),
         Cell::Text(&event.subject),
         Cell::Text(op),
         occurred_at,

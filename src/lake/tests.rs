@@ -36,13 +36,13 @@ fn all_kinds() -> Columns {
 
 fn one_row(columns: &Columns, record: Value) -> RecordBatch {
     let mut rows = Rows::new(columns, 1);
-    rows.push(&Delivery { id: DeliveryId::from("d1"), event: event(record) }).unwrap();
+    rows.push(&Delivery::new(DeliveryId::from("d1"), event(record))).unwrap();
     rows.finish().unwrap()
 }
 
 fn misfit(columns: &Columns, record: Value) -> base::error::Fault {
     let mut rows = Rows::new(columns, 1);
-    let fault = rows.push(&Delivery { id: DeliveryId::from("d1"), event: event(record) }).unwrap_err();
+    let fault = rows.push(&Delivery::new(DeliveryId::from("d1"), event(record))).unwrap_err();
     assert_eq!(rows.finish().unwrap().num_rows(), 0, "a refused row leaves no trace");
     *fault
 }

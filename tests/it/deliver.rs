@@ -59,7 +59,7 @@ fn delivery(number: usize, key: &str) -> Delivery {
         backfill: None,
         data: Data { record, quality: Vec::new() },
     };
-    Delivery { id, event }
+    Delivery::new(id, event)
 }
 
 /// `count` deliveries over `keys` partition keys, in turn.

@@ -112,7 +112,7 @@ fn delivery(dataset: &str, id: &str, record: Value) -> Delivery {
         "data": { "record": record, "quality": [{ "rule": "trimmed", "level": "fix", "field": "name" }] },
     }))
     .unwrap();
-    Delivery { id: DeliveryId::from(id), event }
+    Delivery::new(DeliveryId::from(id), event)
 }
 
 fn person(id: &str) -> Delivery {

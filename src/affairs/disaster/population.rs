@@ -20,7 +20,7 @@ const HOUSEHOLD: i64 = 3;
 /// Keeps the people of the units among events that passed.
 pub(super) async fn note(tx: &mut Tx, events: &[&Event]) -> Result<(), Error> {
     let units =
-        events.iter().copied().filter(|event| event.dataset().as_str() == "grassroots-unit" && event.op() != Some(Op::Delete));
+        events.iter().copied().filter(|event| event.dataset_name() == "grassroots-unit" && event.op() != Some(Op::Delete));
     let rows: BTreeMap<&str, Value> = units.filter_map(row).collect();
     if rows.is_empty() {
         return Ok(());

@@ -57,7 +57,7 @@ impl Report {
 /// # Errors
 /// When the store fails.
 pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a Event>) -> Result<(), Error> {
-    let (reports, others): (Vec<&Event>, Vec<&Event>) = events.partition(|event| event.dataset().as_str() == "disaster-report");
+    let (reports, others): (Vec<&Event>, Vec<&Event>) = events.partition(|event| event.dataset_name() == "disaster-report");
     population::note(tx, &others).await?;
     if reports.is_empty() {
         return Ok(());

@@ -26,7 +26,7 @@ const UPSERT: &str = "INSERT INTO public_notice (object_id, kind, division, from
 pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a Event>) -> Result<(), Error> {
     // Of one notice the last word of the batch holds.
     let mut last: BTreeMap<String, &Event> = BTreeMap::new();
-    for event in events.filter(|event| event.dataset().as_str() == "disclosure-notice") {
+    for event in events.filter(|event| event.dataset_name() == "disclosure-notice") {
         last.insert(event.object_id(), event);
     }
     let (gone, kept): (Vec<_>, Vec<_>) = last.iter().partition(|(_, event)| event.op() == Some(Op::Delete));

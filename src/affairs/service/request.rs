@@ -103,7 +103,7 @@ fn millis(value: &Value) -> i64 {
 pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a Event> + Clone) -> Result<(), Error> {
     let mut said: BTreeMap<String, Value> = BTreeMap::new();
     let mut gone: Vec<Value> = Vec::new();
-    for event in events.clone().filter(|event| event.dataset().as_str() == "service-request") {
+    for event in events.clone().filter(|event| event.dataset_name() == "service-request") {
         let object = event.object_id();
         if event.op() == Some(Op::Delete) {
             gone.push(json!([object, event.sequence]));
@@ -122,7 +122,7 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
                    FROM {rows} WHERE object_id = value ->> 0 AND sequence <= CAST(value ->> 1 AS BIGINT)";
         tx.execute(sql, &[Value::Array(gone).to_string().into()]).await?;
     }
-    let cases = events.filter(|event| DATASETS.contains(&event.dataset().as_str()) && event.op() != Some(Op::Delete));
+    let cases = events.filter(|event| DATASETS.contains(&event.dataset_name()) && event.op() != Some(Op::Delete));
     let cases: BTreeMap<String, Value> = cases.filter_map(|event| case(event.object_id(), event)).collect();
     if !cases.is_empty() {
         tx.execute(CASES, &[Value::Array(cases.into_values().collect()).to_string().into()]).await?;
@@ -134,7 +134,7 @@ fn row(object: &str, event: &Event) -> Value {
     let record = &event.data.record;
     let text = |field: &str| record[field].as_str().unwrap_or_default();
     let said_at = millis(&json!(event.time));
-    json!({ "id": object, "sys": event.system().as_str(), "no": text("request_no"), "from": text("origin_no"),
+    json!({ "id": object, "sys": event.system_name(), "no": text("request_no"), "from": text("origin_no"),
         "p": text("applicant_key"), "i": text("item_code"), "div": text("division_code"), "st": text("status"),
         "sc": record["score"].as_i64().unwrap_or(0), "at": said_at, "first": said_at, "acc": millis(&record["accepted_at"]),
         "comp": millis(&record["completed_at"]), "seq": event.sequence, "ev": event.id.as_str(),
@@ -203,7 +203,7 @@ fn case(object: String, event: &Event) -> Option<(String, Value)> {
         (text("person_key"), text("entitlement_no"), first.checked_add(time::Duration::days(30))?)
     };
     let until = (day.next_day()?.midnight().assume_offset(clock::CHINA)).unix_timestamp() * 1000;
-    let row = json!({ "id": object, "sys": event.system().as_str(), "set": dataset.as_str(), "no": number, "p": person,
+    let row = json!({ "id": object, "sys": event.system_name(), "set": dataset.as_str(), "no": number, "p": person,
         "st": text("status"), "at": millis(&json!(event.time)), "seq": event.sequence, "until": until });
     Some((object, row))
 }

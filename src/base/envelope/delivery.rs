@@ -4,14 +4,20 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use super::{DeliveryId, Event};
+use super::{DeliveryId, Event, Written};
 use crate::error::Fault;
 
 /// One event for one receiver: fields outside the agreement are already gone.
 #[derive(Debug, Clone)]
 pub struct Delivery {
     pub id: DeliveryId,
-    pub event: Event,
+    pub event: Event<Written>,
+}
+
+impl Delivery {
+    pub fn new(id: DeliveryId, event: Event) -> Self {
+        Self { id, event: event.written() }
+    }
 }
 
 /// What became of one delivery.

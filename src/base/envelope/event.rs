@@ -1,7 +1,9 @@
 //! [`Event`]: a CloudEvents 1.0 record with the hub's extension attributes.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, value::RawValue};
 
 use super::id::{
     ContentHash, Dataset, DeliveryId, EventId, Occurrence, PartitionKey, SubscriptionId, System, bytes_of, object_of,
@@ -52,15 +54,18 @@ pub struct Quality {
 
 /// The `data` of an event: the canonical record and what was noted about its quality.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Data {
-    pub record: Value,
+pub struct Data<R = Value> {
+    pub record: R,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub quality: Vec<Quality>,
 }
 
+/// A record as the text that it was written as: who only hands it on need not take it apart.
+pub type Written = Arc<RawValue>;
+
 /// One CloudEvent. Attributes carry no personal data; only `data` does.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Event {
+pub struct Event<R = Value> {
     /// Always `1.0`.
     pub specversion: SpecVersion,
     pub id: EventId,
@@ -102,7 +107,7 @@ pub struct Event {
     /// Of a known record that one receiver gets late: `<number>/<partner>/<agreement>`, and on its copy the number alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backfill: Option<String>,
-    pub data: Data,
+    pub data: Data<R>,
 }
 
 /// What the books call records that a receiver gets late.
@@ -147,6 +152,38 @@ impl Event {
         }
     }
 
+    /// The same with its record written out.
+    pub fn written(self) -> Event<Written> {
+        // A tree has no failing case.
+        let record = serde_json::value::to_raw_value(&self.data.record).unwrap_or_default().into();
+        Event {
+            specversion: self.specversion,
+            id: self.id,
+            source: self.source,
+            kind: self.kind,
+            subject: self.subject,
+            time: self.time,
+            dataschema: self.dataschema,
+            datacontenttype: self.datacontenttype,
+            division: self.division,
+            sequence: self.sequence,
+            partitionkey: self.partitionkey,
+            contenthash: self.contenthash,
+            occurrence: self.occurrence,
+            bookdate: self.bookdate,
+            purpose: self.purpose,
+            authorization: self.authorization,
+            traceparent: self.traceparent,
+            deliveryid: self.deliveryid,
+            subscription: self.subscription,
+            dueat: self.dueat,
+            backfill: self.backfill,
+            data: Data { record, quality: self.data.quality },
+        }
+    }
+}
+
+impl<R> Event<R> {
     /// Identity of the source object that it speaks of.
     pub fn object_id(&self) -> String {
         object_of(self.id.as_str(), &self.source, &self.dataschema, &self.subject)
@@ -198,7 +235,10 @@ impl Event {
     }
 
     /// The structured-mode JSON bytes.
-    pub fn to_bytes(&self) -> Vec<u8> {
+    pub fn to_bytes(&self) -> Vec<u8>
+    where
+        R: Serialize,
+    {
         bytes_of(self)
     }
 }
@@ -206,7 +246,7 @@ impl Event {
 /// The attributes alone, for a message whose data must not be looked into. `None` if even they are not there, or cannot be
 /// kept (a text with U+0000).
 pub fn attributes_of(body: &[u8]) -> Option<Event> {
-    let parts: std::collections::BTreeMap<String, &serde_json::value::RawValue> = serde_json::from_slice(body).ok()?;
+    let parts: std::collections::BTreeMap<String, &RawValue> = serde_json::from_slice(body).ok()?;
     let mut attributes = serde_json::Map::new();
     for (name, raw) in parts.iter().filter(|(name, _)| *name != "data") {
         if raw.get().contains("\\u0000") {

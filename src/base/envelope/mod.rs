@@ -11,7 +11,7 @@ use crate::error::Code;
 
 pub use delivery::{Delivery, Outcome, Target};
 pub use disposition::Disposition;
-pub use event::{BACKFILL, Data, Event, Op, Quality, QualityLevel};
+pub use event::{BACKFILL, Data, Event, Op, Quality, QualityLevel, Written};
 pub use id::{
     ContentHash, Dataset, DeliveryId, EventId, Occurrence, PartitionKey, PersonKey, SubscriptionId, System, in_groups, object_of,
     objects_of, unlike_numbers, without_groups,

@@ -1,11 +1,15 @@
 //! Events as the official libraries of CloudEvents expect them: the schema under an address at which it lies, and a sequence that
 //! sorts as a text. Receivers whose files do not ask for it get what they got before.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
-use serde_json::Value;
+use serde::Serialize;
+use serde_json::{
+    Value,
+    value::{RawValue, to_raw_value},
+};
 
-use super::Event;
+use super::{Event, id::bytes_of};
 
 /// How a receiver gets the attributes of its events.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -20,21 +24,28 @@ impl Attributes {
     }
 
     /// The event in structured mode.
-    pub fn bytes(&self, event: &Event) -> Vec<u8> {
-        match self.schemas {
-            None => event.to_bytes(),
-            // Serialising a value into memory has no failing case.
-            Some(_) => serde_json::to_vec(&self.value(event)).unwrap_or_default(),
-        }
+    pub fn bytes<R: Serialize>(&self, event: &Event<R>) -> Vec<u8> {
+        let bytes = event.to_bytes();
+        let Some(own) = self.own(event) else { return bytes };
+        // What was just written can be read, and a text can be written.
+        let mut parts: BTreeMap<&str, &RawValue> = serde_json::from_slice(&bytes).unwrap_or_default();
+        let own = own.map(|(name, text)| (name, to_raw_value(&text).unwrap_or_default()));
+        parts.extend(own.iter().map(|(name, text)| (*name, &**text)));
+        bytes_of(&parts)
     }
 
     pub fn value(&self, event: &Event) -> Value {
         let mut value = serde_json::to_value(event).unwrap_or_default();
-        if let Some(schemas) = &self.schemas {
-            value["dataschema"] = format!("{schemas}/{}", event.dataschema).into();
-            value["sequence"] = sortable(event.sequence).into();
+        for (name, text) in self.own(event).into_iter().flatten() {
+            value[name] = text.into();
         }
         value
+    }
+
+    /// The attributes that this receiver gets otherwise than the hub has them.
+    fn own<R>(&self, event: &Event<R>) -> Option<[(&'static str, String); 2]> {
+        let schemas = self.schemas.as_ref()?;
+        Some([("dataschema", format!("{schemas}/{}", event.dataschema)), ("sequence", sortable(event.sequence))])
     }
 }
 
@@ -76,6 +87,8 @@ mod tests {
             (&json!("https://hub.example/v1/schemas/person/v1"), &json!("00000000000000000001"))
         );
         assert_eq!(Attributes::default().bytes(&event), event.to_bytes());
+        assert_eq!(value, standard.value(&event));
+        assert_eq!(standard.bytes(&event.clone().written()), standard.bytes(&event));
         for name in ["person/v1", "https://hub.example/v1/schemas/person/v1"] {
             assert_eq!(schema_name(name), "person/v1");
         }

@@ -128,7 +128,7 @@ impl Agreement {
     /// A deletion often names nothing but its key: a field of `where` that it does not have counts as fitting, since a
     /// partner that keeps a deleted record is worse than one that hears of a key it does not know.
     pub fn judge(&self, event: &Event, today: Date) -> Verdict {
-        let dataset = event.kind.rsplit_once('.').map_or(event.kind.as_str(), |(dataset, _)| dataset);
+        let dataset = event.dataset_name();
         let deleted = event.op() == Some(Op::Delete);
         if dataset != self.dataset {
             Verdict::OtherDataset

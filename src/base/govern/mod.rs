@@ -230,9 +230,9 @@ impl Agreements {
     }
 
     /// Whether a delivery may still leave on that day: it waited, and its agreement may have run out meanwhile.
-    pub fn permit(&self, subscription: &SubscriptionId, event: &Event, today: Date) -> Result<(), Fault> {
+    pub fn permit<R>(&self, subscription: &SubscriptionId, event: &Event<R>, today: Date) -> Result<(), Fault> {
         let Some(partner) = self.partner(subscription.as_str()) else { return Ok(()) };
-        let dataset = event.kind.rsplit_once('.').map_or(event.kind.as_str(), |(dataset, _)| dataset);
+        let dataset = event.dataset_name();
         let about = || partner.agreements.iter().filter(|agreement| agreement.dataset == dataset);
         let same = |agreement: &&Agreement| Some(agreement.purpose.as_str()) == event.purpose.as_deref();
         let permitted = if about().any(|agreement| same(&agreement)) {

@@ -90,7 +90,7 @@ impl Step {
     }
 
     /// The trace of the batch: that of its first record.
-    pub fn first(self, event: Option<&Event>) -> Self {
+    pub fn first<R>(self, event: Option<&Event<R>>) -> Self {
         mark(&self.span, event);
         self
     }
@@ -117,7 +117,7 @@ pub fn of_first(event: Option<&Event>) {
     mark(&Span::current(), event);
 }
 
-fn mark(span: &Span, event: Option<&Event>) {
+fn mark<R>(span: &Span, event: Option<&Event<R>>) {
     if let Some(context) = event.and_then(super::trace::Context::of) {
         span.record("trace", context.trace_id());
     }

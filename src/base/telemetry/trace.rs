@@ -36,7 +36,7 @@ impl Context {
     }
 
     /// The context that an event carries, if it is a valid one.
-    pub fn of(event: &Event) -> Option<Self> {
+    pub fn of<R>(event: &Event<R>) -> Option<Self> {
         event.traceparent.as_deref().and_then(Self::parse)
     }
 

@@ -8,7 +8,7 @@ use super::{
     worker::Worker,
 };
 use crate::replay;
-use base::envelope::{Delivery, DeliveryId, SubscriptionId};
+use base::envelope::{Delivery, DeliveryId, SubscriptionId, Written};
 use store::{
     Arg, Error, Tx,
     dead::{self, Letter, State, hold::Held},
@@ -71,7 +71,7 @@ impl Worker {
 
     /// `at` is the time of their rows in the ledger: a bill is the same from either. None of them has a receipt yet: who wrote one since
     /// they were looked up has moved the end of the chain too, and this transaction fails there.
-    async fn receipts<'a>(&self, tx: &mut Tx, items: &'a [Item], at: i64) -> Result<Vec<arrival::Change<'a>>, Error> {
+    async fn receipts<'a>(&self, tx: &mut Tx, items: &'a [Item], at: i64) -> Result<Vec<arrival::Change<'a, Written>>, Error> {
         let delivered: Vec<(&Item, &str)> = items.iter().filter_map(|item| Some((item, item.receipt()?))).collect();
         if delivered.is_empty() {
             return Ok(Vec::new());
@@ -85,7 +85,7 @@ impl Worker {
         Ok(delivered.iter().map(|(item, _)| (&item.delivery.event, (-1, 0))).collect())
     }
 
-    async fn park<'a>(&self, tx: &mut Tx, items: &'a [Item]) -> Result<Vec<arrival::Change<'a>>, Error> {
+    async fn park<'a>(&self, tx: &mut Tx, items: &'a [Item]) -> Result<Vec<arrival::Change<'a, Written>>, Error> {
         let mut parked = Vec::new();
         for item in items {
             if let Step::Parked(fault) = &item.state {

@@ -3,7 +3,7 @@
 use super::NOT_A_DELIVERY;
 use base::{
     envelope::{
-        Delivery, DeliveryId, Disposition, Event,
+        Delivery, DeliveryId, Disposition, Event, Written,
         event::{attributes_of, stand_in},
     },
     error::Fault,
@@ -30,14 +30,6 @@ pub(super) enum Step {
 }
 
 impl Item {
-    /// The delivery for an offer, until it is put back. The record is not copied: a batch of the lake has thousands.
-    pub fn lend(&mut self) -> Delivery {
-        let record = self.delivery.event.data.record.take();
-        let mut lent = self.delivery.clone();
-        lent.event.data.record = record;
-        lent
-    }
-
     pub fn receipt(&self) -> Option<&str> {
         if let Step::Delivered(receipt) = &self.state { Some(receipt) } else { None }
     }
@@ -57,14 +49,16 @@ impl Item {
 }
 
 pub(super) fn open(received: Received, culprit: Option<Fault>) -> Item {
-    let event =
-        if culprit.is_some() { attributes_of(&received.body) } else { serde_json::from_slice::<Event>(&received.body).ok() };
+    let event: Option<Event<Written>> = match culprit {
+        Some(_) => attributes_of(&received.body).map(Event::written),
+        None => serde_json::from_slice(&received.body).ok(),
+    };
     let state = match (&event, culprit) {
         (_, Some(fault)) => Step::Parked(fault),
         (Some(_), None) => Step::Due,
         (None, None) => Step::Parked(Fault::new(NOT_A_DELIVERY, "the message is not a delivery of the hub")),
     };
-    let event = event.unwrap_or_else(|| stand_in(&received.body));
+    let event = event.unwrap_or_else(|| stand_in(&received.body).written());
     // Junk may come under any message id, even under one and the same: its bytes tell it apart.
     let id = event.deliveryid.clone().unwrap_or_else(|| DeliveryId::new(event.occurrence.as_str()));
     Item { delivery: Delivery { id, event }, received, state, letter: None }

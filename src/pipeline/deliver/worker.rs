@@ -280,7 +280,7 @@ impl Worker {
         if due.is_empty() {
             return None;
         }
-        let deliveries: Vec<Delivery> = due.iter().map(|index| items[*index].lend()).collect();
+        let deliveries: Vec<Delivery> = due.iter().map(|index| items[*index].delivery.clone()).collect();
         let step = stage::Step::new(Stage::Deliver)
             .subscription(&self.subscription)
             .records(due.len())
@@ -290,11 +290,7 @@ impl Worker {
         measure::traced(&self.lane, &deliveries, &outcomes, lap.end());
         measure::offered(&self.lane, &outcomes);
         let mut wait = None;
-        for ((index, lent), outcome) in due.into_iter().zip(deliveries).zip(outcomes) {
-            // The record of what has arrived need not wait for the commit.
-            if !matches!(outcome, Outcome::Delivered { .. }) {
-                items[index].delivery = lent;
-            }
+        for (index, outcome) in due.into_iter().zip(outcomes) {
             match outcome {
                 Outcome::Delivered { receipt } => items[index].state = Step::Delivered(receipt),
                 Outcome::Refused(fault) => items[index].state = Step::Parked(fault),

@@ -124,8 +124,7 @@ impl Known {
             self.states.remove(object);
             return;
         }
-        let dataset = event.dataset();
-        let (state, flags) = cases::watch(dataset.as_str(), &event.data.record, &event.time, self.states.get(object));
+        let (state, flags) = cases::watch(event.dataset_name(), &event.data.record, &event.time, self.states.get(object));
         event.data.quality.extend(flags.iter().map(|flag| Quality {
             rule: flag.rule.to_owned(),
             level: QualityLevel::Warn,

@@ -69,7 +69,7 @@ async fn households(items: &mut [Item], index: &dyn PersonIndex) -> Result<(), E
 
 /// The family that a record of the dataset `household` describes.
 fn family(event: &Event) -> Option<Family> {
-    if event.dataset().as_str() != "household" || event.op() == Some(Op::Delete) {
+    if event.dataset_name() != "household" || event.op() == Some(Op::Delete) {
         return None;
     }
     let record = event.data.record.as_object()?;
@@ -136,10 +136,10 @@ fn placed(remark: Quality, slot: &PersonSlot, pointer: &str) -> Quality {
 
 fn fill(event: &mut Event, slot: &PersonSlot, pointer: &str, key: &PersonKey, hash: &KeyedHash) {
     slot.set_key(&mut event.data.record, pointer, key);
-    if !pointer.is_empty() || event.dataset().as_str() != "person" {
+    if !pointer.is_empty() || event.dataset_name() != "person" {
         return;
     }
-    let source = json!([{ "system": event.system().as_str(), "key": event.subject }]);
+    let source = json!([{ "system": event.system_name(), "key": event.subject }]);
     if let Some(record) = event.data.record.as_object_mut() {
         if let Some(number) = slot.stated(record).number.map(|number| hash.hex(number)) {
             record.insert("id_number_hash".to_owned(), Value::String(number));

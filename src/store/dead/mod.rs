@@ -68,7 +68,7 @@ pub struct Letter {
 
 impl Letter {
     /// A letter about an event. Its id is derived, so that filing it twice keeps one.
-    pub fn of_event(event: &Event, stage: &str, subscription: &str, state: State, faults: Vec<Fault>, body: &[u8]) -> Self {
+    pub fn of_event<R>(event: &Event<R>, stage: &str, subscription: &str, state: State, faults: Vec<Fault>, body: &[u8]) -> Self {
         Self {
             id: letter_id(event, stage, subscription),
             state,
@@ -89,7 +89,7 @@ impl Letter {
 }
 
 /// Id of the letter that an event has at a stage, should it be set aside there.
-pub fn letter_id(event: &Event, stage: &str, subscription: &str) -> String {
+pub fn letter_id<R>(event: &Event<R>, stage: &str, subscription: &str) -> String {
     base::envelope::Occurrence::derive(&event.id, &format!("{stage}/{subscription}/{}", event.occurrence)).as_str().to_owned()
 }
 

@@ -46,9 +46,9 @@ pub struct Fact {
 impl Fact {
     /// What is kept of an event; none of datasets that no rule asks for.
     pub fn of(event: &Event, object_id: &str, persons: &[String], hash: &KeyedHash) -> Option<Self> {
-        let fields = fields_of(event.dataset().as_str())?;
+        let fields = fields_of(event.dataset_name())?;
         let record = &event.data.record;
-        if !field::is_kept(event.dataset().as_str(), record) {
+        if !field::is_kept(event.dataset_name(), record) {
             return None;
         }
         let body: BTreeMap<&str, _> =
@@ -57,8 +57,8 @@ impl Fact {
         numbers(record, hash, &mut stated);
         Some(Self {
             object_id: object_id.to_owned(),
-            dataset: event.dataset().as_str().to_owned(),
-            system: event.system().as_str().to_owned(),
+            dataset: event.dataset_name().to_owned(),
+            system: event.system_name().to_owned(),
             subject: event.subject.clone(),
             division: event.division.clone(),
             event_id: event.id.as_str().to_owned(),

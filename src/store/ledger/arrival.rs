@@ -14,13 +14,13 @@ pub fn in_order(rows: &mut [Value]) {
 }
 
 /// What is added to the counts of a record: open and parked deliveries.
-pub type Change<'a> = (&'a Event, (i64, i64));
+pub type Change<'a, R = Value> = (&'a Event<R>, (i64, i64));
 
 /// Adds to the counts of open and parked deliveries, once for a transaction. The router may not have counted the record yet,
 /// since it publishes before it commits: the row is then made here, and the router adds its own numbers to it.
-pub async fn add(tx: &mut Tx, changes: &[Change<'_>]) -> Result<(), Error> {
+pub async fn add<R: Sync>(tx: &mut Tx, changes: &[Change<'_, R>]) -> Result<(), Error> {
     // In the order of [`in_order`], and each record once: a statement may not touch a row twice.
-    let mut sums: BTreeMap<&str, (&Event, i64, i64)> = BTreeMap::new();
+    let mut sums: BTreeMap<&str, (&Event<R>, i64, i64)> = BTreeMap::new();
     for (event, (open, parked)) in changes {
         let sum = sums.entry(event.occurrence.as_str()).or_insert((event, 0, 0));
         (sum.1, sum.2) = (sum.1 + open, sum.2 + parked);

@@ -117,7 +117,7 @@ pub struct Entry<B = Value> {
 }
 
 impl<B> Entry<B> {
-    pub fn of(kind: Kind, event: &Event, body: B) -> Self {
+    pub fn of<R>(kind: Kind, event: &Event<R>, body: B) -> Self {
         Self {
             kind,
             event_id: event.id.as_str().to_owned(),

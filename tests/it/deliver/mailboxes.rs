@@ -159,7 +159,7 @@ async fn a_page_is_bounded_in_bytes() {
         }
         let (partner, mut batch) = fresh(12);
         for delivery in &mut batch {
-            delivery.event.data.record = json!({ "note": "x".repeat(1 << 20) });
+            delivery.event.data.record = serde_json::value::to_raw_value(&json!({ "note": "x".repeat(1 << 20) })).unwrap().into();
         }
         let boxes = boxes(&store);
         boxes.append(&partner, &batch, 1_000).await.unwrap().unwrap();

@@ -112,7 +112,7 @@ impl Target for At {
                 return Outcome::Refused(Fault::new(Code::new(9902), "not this one"));
             }
             self.0.log.lock().unwrap().push(name);
-            self.0.newest.lock().unwrap().insert(event.subject.clone(), event.data.record.clone());
+            self.0.newest.lock().unwrap().insert(event.subject.clone(), serde_json::from_str(event.data.record.get()).unwrap());
             Outcome::Delivered { receipt: "taken".to_owned() }
         };
         batch.iter().map(outcome).collect()

@@ -73,7 +73,7 @@ pub fn routed(event: &Event, outcome: &'static str, fault: Option<Code>, lap: La
 }
 
 /// A receiver has taken or refused a delivery. The span is the one in the `traceparent` that it was shown.
-pub fn delivered(subscription: &SubscriptionId, event: &Event, delivery: &DeliveryId, fault: Option<Code>, lap: Lap) {
+pub fn delivered<R>(subscription: &SubscriptionId, event: &Event<R>, delivery: &DeliveryId, fault: Option<Code>, lap: Lap) {
     let Some(context) = wanted(event) else { return };
     send(Span {
         trace: context.trace_id().to_owned(),
@@ -88,7 +88,11 @@ pub fn delivered(subscription: &SubscriptionId, event: &Event, delivery: &Delive
 }
 
 /// Receipts are in the store and the ledger.
-pub fn receipts<'a>(subscription: &SubscriptionId, proven: impl Iterator<Item = (&'a Event, &'a DeliveryId)>, lap: Lap) {
+pub fn receipts<'a, R: 'a>(
+    subscription: &SubscriptionId,
+    proven: impl Iterator<Item = (&'a Event<R>, &'a DeliveryId)>,
+    lap: Lap,
+) {
     if !is_on() {
         return;
     }
@@ -107,14 +111,14 @@ pub fn receipts<'a>(subscription: &SubscriptionId, proven: impl Iterator<Item = 
     }
 }
 
-fn wanted(event: &Event) -> Option<Context> {
+fn wanted<R>(event: &Event<R>) -> Option<Context> {
     if !is_on() {
         return None;
     }
     Context::of(event).filter(|context| is_wanted(context.trace_id()))
 }
 
-fn for_receiver(subscription: &SubscriptionId, event: &Event, delivery: &DeliveryId) -> Vec<(&'static str, Attribute)> {
+fn for_receiver<R>(subscription: &SubscriptionId, event: &Event<R>, delivery: &DeliveryId) -> Vec<(&'static str, Attribute)> {
     let mut attributes = of(event);
     attributes.push(("civilhub.subscription", Attribute::Text(Value::subscription(subscription).text)));
     attributes.extend(id("civilhub.delivery_id", delivery.as_str()));
@@ -122,7 +126,7 @@ fn for_receiver(subscription: &SubscriptionId, event: &Event, delivery: &Deliver
 }
 
 /// What may be told of a record: its derived id. An event over the bus may say anything, so its form is checked.
-fn of(event: &Event) -> Vec<(&'static str, Attribute)> {
+fn of<R>(event: &Event<R>) -> Vec<(&'static str, Attribute)> {
     id("civilhub.event_id", event.id.as_str()).into_iter().collect()
 }
 

@@ -300,7 +300,7 @@ mod tests {
     fn delivery(key: &str) -> Delivery {
         let mut event = stand_in(key.as_bytes());
         event.partitionkey = key.into();
-        Delivery { id: DeliveryId::new(key), event }
+        Delivery::new(DeliveryId::new(key), event)
     }
 
     #[tokio::test]

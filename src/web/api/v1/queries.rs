@@ -53,7 +53,7 @@ pub(super) async fn again(api: &Api, caller: &Caller, id: &str, resend: &str) ->
     };
     // A mailbox gives a delivery one place only; the event inside is the same.
     let name = event.deliveryid.as_ref().map_or_else(|| id.to_owned(), ToString::to_string);
-    let delivery = Delivery { id: DeliveryId::new(format!("{name}~{resend}")), event };
+    let delivery = Delivery::new(DeliveryId::new(format!("{name}~{resend}")), event);
     let placed = api.hub.mailboxes().append(&caller.partner, &[delivery], CAPACITY).await?;
     if placed.is_some() { Ok(true) } else { Err(Problem::from(UNAVAILABLE).detail("your mailbox is full: fetch some first")) }
 }
