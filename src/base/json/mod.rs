@@ -218,7 +218,8 @@ impl Parser<'_> {
         self.take(read.len())?;
         let Some(Frame::Object(members, name)) = self.stack.last_mut() else { return Ok(()) };
         let node = members.len() % NODE_MEMBERS == 0;
-        let twice = members.contains_key(&read);
+        // Names of a record come in order: one that follows the last is new.
+        let twice = members.keys().next_back().is_some_and(|last| *last >= read) && members.contains_key(&read);
         *name = read;
         if twice {
             let fault = Fault::new(DUPLICATE_KEY, "an object names this member twice").hint("send each member once");
