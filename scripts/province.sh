@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # A simulated province through one hub: all systems with all their receivers, on a PostgreSQL of its own that is set up as
-# docs/capacity.md says, and the embedded bus. Prints how long each part of the records took, the peak of the hub's memory and
-# whether the books balance. Exit code 1 when they do not.
+# docs/capacity.md says, and the embedded bus. Prints how long each part of the records took, the peak of the hub's memory, what is
+# left to supervision and whether the books balance. Exit code 1 when they do not.
 #
 # CIVILHUB_BIN       the program; built by cargo with optimisation where it is not given
 # CIVILHUB_PERSONS   persons of the province (800000, who have some 3 million records)
@@ -39,4 +39,5 @@ awk -v part="$part" '
   function tell() { if (now > then) printf "%9d to %9d records: %6.0f a second\n", from, done, (done - from) / (now - then); from = done; then = now }
   / records received, / { done = $4; now = $(NF - 1); if (done - from >= part) tell() }
   END { if (done > from) tell(); printf "all: %.0f a second\n", done / now }' "$folder/progress"
+echo "facts that supervision has still to look at: $(psql -At "$CIVILHUB__STORE__URL" -c "SELECT COUNT(*) FILTER (WHERE due > 0) || ' of ' || COUNT(*) FROM fact")"
 tell_demo

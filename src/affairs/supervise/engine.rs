@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet, hash_map::Entry},
     sync::{Mutex, PoisonError},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use rust_decimal::{Decimal, prelude::ToPrimitive};
@@ -20,6 +20,7 @@ use map::{Input, MapRuntime};
 use store::{
     Arg, Error, Store,
     facts::alert::{self, Alert, id_of},
+    ledger::books,
 };
 
 /// Changed facts that are taken up at once, and persons whose facts are read at once.
@@ -27,6 +28,10 @@ const DUE: i64 = 256;
 const PERSONS: i64 = 400;
 /// Pause when nothing is due, and before a failed batch is tried again.
 const PAUSE: Duration = Duration::from_secs(1);
+/// So many records on the bus are a load; beside one, a batch is followed by a rest of so many times its length.
+const LOAD: u64 = 10_000;
+const REST: u32 = 9;
+const LONGEST_REST: Duration = Duration::from_secs(30);
 /// Milliseconds back in which splits of persons are looked for: at the start, and then, as a transaction may end after its time.
 const SPLIT_BEFORE: i64 = 7 * 86_400_000;
 const SPLIT_LATELY: i64 = 600_000;
@@ -65,20 +70,23 @@ impl Engine {
     /// Works on what is due until cancelled.
     pub async fn run(self, cancel: CancellationToken) {
         while !cancel.is_cancelled() {
-            let more = match self.step().await {
-                Ok(more) => more,
-                Err(error) => {
-                    tracing::warn!(%error, "supervision is tried again");
-                    false
-                }
-            };
-            if !more {
-                tokio::select! {
-                    () = cancel.cancelled() => return,
-                    () = tokio::time::sleep(PAUSE) => {}
-                }
-            }
+            let pause = self.turn().await.unwrap_or_else(|error| {
+                tracing::warn!(%error, "supervision is tried again");
+                PAUSE
+            });
+            clock::pause(pause, &cancel).await;
         }
+    }
+
+    /// One batch; how long to rest after it. While a load waits for the routers most is left for later: it would take a quarter of
+    /// the machine from them, and all facts of a person are read again for each one that is still to come.
+    pub(super) async fn turn(&self) -> Result<Duration, Error> {
+        let began = Instant::now();
+        if !self.step().await? {
+            return Ok(PAUSE);
+        }
+        let took = began.elapsed();
+        Ok(if books::waiting(&self.store).await? > LOAD { (took * REST).min(LONGEST_REST) } else { Duration::ZERO })
     }
 
     /// Works on all that is due now; the number of alerts that hold.

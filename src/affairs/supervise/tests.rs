@@ -384,3 +384,17 @@ async fn a_condition_is_asked_once_for_records_that_are_alike_to_it() {
     let found = world.engine(Some("R1")).backtest().await.unwrap();
     assert_eq!((found.alerts.len(), found.asked), (20, 12), "every payment of November and December has its alert");
 }
+
+#[tokio::test]
+async fn supervision_rests_beside_a_load_and_only_there() {
+    let world = World::new().await;
+    let engine = world.engine(None);
+    for (queue, messages, rests) in [("records.0", 10_000, false), ("deliver.a-bank", 500_000, false), ("records.1", 1, true)] {
+        let sql = "INSERT INTO queue_depth (queue, messages, at) VALUES ($1, $2, 0)";
+        world.store.write(sql, &[queue.into(), messages.into()]).await.unwrap();
+        world.tell("fund-payment", "assistance-payment", queue, &["p1"], payment("2017-07", "PAID", "6228", "王丽")).await;
+        assert_eq!(!engine.turn().await.unwrap().is_zero(), rests, "{queue}");
+        let due = world.store.read("SELECT object_id FROM fact WHERE due > 0", &[]).await.unwrap();
+        assert!(due.is_empty(), "it goes on all the same");
+    }
+}
