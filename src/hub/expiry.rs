@@ -42,10 +42,11 @@ pub async fn forget(store: &Store, now: i64, cancel: &CancellationToken) {
     }
 }
 
-/// Removes one step of the rows before `$1`, among those that `only` leaves.
+/// Removes one step of the rows before `$1`, among those that `only` leaves. Of a bound that it does not know yet PostgreSQL expects a
+/// third of the table and reads all of it; of a range it expects few rows and takes the index.
 fn oldest(table: &str, time: &str, only: &str) -> String {
     let last = format!("SELECT {time} FROM {table} WHERE {only} {time} < $1 ORDER BY {time} LIMIT 1 OFFSET {STEP}");
-    format!("DELETE FROM {table} WHERE {only} {time} <= COALESCE(({last}), $1 - 1)")
+    format!("DELETE FROM {table} WHERE {only} {time} BETWEEN 0 AND COALESCE(({last}), $1 - 1)")
 }
 
 async fn in_steps(store: &Store, sql: &str, args: &[Arg], cancel: &CancellationToken) -> Result<(), Error> {

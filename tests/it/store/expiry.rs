@@ -1,10 +1,13 @@
 //! What is kept for some days.
 
+use std::time::Duration;
+
 use hub::expiry::forget;
-use store::Arg;
+use store::{Arg, Backend};
 use tokio_util::sync::CancellationToken;
 
 use super::{Db, count, on_both};
+use crate::support::eventually;
 
 const DAY: i64 = 86_400_000;
 const NOW: i64 = 100 * DAY;
@@ -46,4 +49,24 @@ async fn ids_of_pushes_stay_thirty_days(db: Db) {
     forget(&store, NOW, &CancellationToken::new()).await;
     let left = store.read("SELECT delivery FROM push_seen", &[]).await.unwrap();
     assert_eq!(left.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["young"]);
+}
+
+/// It read all of them to delete none. Copies are as long as real ones here: among short ones it takes the index anyway.
+#[tokio::test(flavor = "multi_thread")]
+async fn postgres_does_not_read_the_copies_that_stay() {
+    let db = Db::new(Backend::Postgres).await;
+    let store = db.open().await;
+    let sql = "INSERT INTO partner_sent (delivery_id, partner, dataset, at, body) \
+               SELECT md5(CAST(n AS TEXT)), 'a-bank', 'person', CASE WHEN n = 1 THEN 1 ELSE $1 - n * 7919 % 20000 END, repeat('x', 1700) \
+               FROM generate_series(1, 20000) AS n";
+    store.write(sql, &[NOW.into()]).await.unwrap();
+    store.write("ANALYZE partner_sent", &[]).await.unwrap();
+    forget(&store, NOW, &CancellationToken::new()).await;
+    // A session tells what it did when it ends, at the latest.
+    store.close().await;
+    let store = db.open().await;
+    let told =
+        async |what: &str| count(&store, &format!("SELECT {what} FROM pg_stat_user_tables WHERE relname = 'partner_sent'")).await;
+    eventually(Duration::from_secs(30), "the old copy is told as deleted", async || told("n_tup_del").await == 1).await;
+    assert_eq!(told("seq_tup_read").await, 0);
 }
