@@ -193,22 +193,28 @@ async fn chosen(console: &Console, viewer: &Viewer, choice: &Choice) -> Result<(
 async fn found(console: &Console, lang: Lang, word: &str) -> Result<Found, store::Error> {
     let lower = word.to_lowercase();
     let has = |text: &str| text.to_lowercase().contains(&lower);
-    let places = division::all().into_iter().filter(|one| matches!(one.level, 2..=4));
-    // The name of a place has those above it: if theirs has the word, they stand for it.
-    let is_in = |code: u64| has(&place(&format!("{code:012}")));
-    let divisions = places.filter(|one| is_in(one.code) && (one.level == 2 || !is_in(one.parent)));
-    let divisions = divisions.map(|one| stem(&format!("{:012}", one.code)).to_owned()).collect();
     let accounts = console.hub.store.read("SELECT name FROM console_user", &[]).await?;
     let is_day = word.len() >= "2017".len() && word.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
     let severities = SEVERITIES.iter().filter(|severity| has(&self::word(lang, severity)));
     Ok(Found {
         rules: console.rules_called(lang, &has),
         severities: severities.map(|severity| (*severity).to_owned()).collect(),
-        divisions,
+        divisions: places_called(word),
         officers: accounts.iter().map(|row| row.text(0)).filter(|name| has(name)).collect(),
         due: if is_day { word.to_owned() } else { String::new() },
         amount: amount(word),
     })
+}
+
+/// Leading digits of the divisions whose names, as a list shows them, have a word.
+fn places_called(word: &str) -> Vec<String> {
+    // The name of a place has those above it: if theirs has the word, they stand for it.
+    let is_in = |code: u64| place(&format!("{code:012}")).contains(word);
+    // Else the word lies in its own part or runs into it, which spares making the names of ten thousand villages.
+    let touches = |name: &str| name.contains(word) || name.starts_with(|first| word.contains(first));
+    let places = division::all().into_iter().filter(|one| one.level >= 2 && touches(one.name));
+    let highest = places.filter(|one| is_in(one.code) && (one.level == 2 || !is_in(one.parent)));
+    highest.map(|one| stem(&format!("{:012}", one.code)).to_owned()).collect()
 }
 
 /// A word as money: in fen, from the first to before the second. Whole yuan are found with any cents.
@@ -418,4 +424,24 @@ async fn of_rules(console: &Console, lang: Lang) -> Result<Vec<Vec<Cell>>, store
         vec![Cell::link(console.rule(lang, &rule), href), word(lang, &state).into(), Cell::count(count), Cell::number(yuan(fen))]
     };
     Ok(counts.into_iter().map(row).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The alerts of a village were not found by the name that the list showed for them.
+    #[test]
+    fn a_place_is_found_by_any_part_of_its_name() {
+        for one in division::all().into_iter().filter(|one| one.level >= 2).step_by(211) {
+            let code = format!("{:012}", one.code);
+            let name: Vec<char> = place(&code).chars().collect();
+            for word in [&name[..], &name[1..], &name[..name.len() - 1], &name[name.len() - 2..]].map(String::from_iter) {
+                assert!(places_called(&word).iter().any(|digits| code.starts_with(digits)), "{word}");
+            }
+        }
+        assert_eq!(places_called("长春市南关区"), ["220102"]);
+        assert_eq!(places_called("鸿城街道办事处伊水").iter().map(String::len).collect::<Vec<_>>(), [12]);
+        assert!(places_called("R1").is_empty());
+    }
 }
