@@ -78,7 +78,7 @@ async fn count(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> {
             (&event.occurrence, event.account(), &event.bookdate, state, open, parked)
         })
         .collect();
-    // In the order of [`store::ledger::arrival::in_order`].
+    // In the order that [`store::ledger::arrival`] asks for.
     rows.sort_unstable();
     // A lane may have been quicker and have counted its delivery already: numbers are added, never set.
     tx.put(

@@ -1,4 +1,7 @@
 //! What is still open of a record: the counts behind the books. Router and lanes add to them in whatever order they come.
+//!
+//! Everybody takes the rows in the order of their occurrences: lanes and router that count the same records at once would else wait for
+//! one another until PostgreSQL ends one of them.
 
 use std::collections::BTreeMap;
 
@@ -7,19 +10,13 @@ use serde_json::Value;
 use crate::{Arg, Error, Tx};
 use base::envelope::Event;
 
-/// Puts rows that begin with an occurrence into the order in which everybody takes them: lanes and router that count the same
-/// records at once would else wait for one another until PostgreSQL ends one of them.
-pub fn in_order(rows: &mut [Value]) {
-    rows.sort_by(|one, other| one[0].as_str().cmp(&other[0].as_str()));
-}
-
 /// What is added to the counts of a record: open and parked deliveries.
 pub type Change<'a, R = Value> = (&'a Event<R>, (i64, i64));
 
 /// Adds to the counts of open and parked deliveries, once for a transaction. The router may not have counted the record yet,
 /// since it publishes before it commits: the row is then made here, and the router adds its own numbers to it.
 pub async fn add<R: Sync>(tx: &mut Tx, changes: &[Change<'_, R>]) -> Result<(), Error> {
-    // In the order of [`in_order`], and each record once: a statement may not touch a row twice.
+    // In order, and each record once: a statement may not touch a row twice.
     let mut sums: BTreeMap<&str, (&Event<R>, i64, i64)> = BTreeMap::new();
     for (event, (open, parked)) in changes {
         let sum = sums.entry(event.occurrence.as_str()).or_insert((event, 0, 0));

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::{arrival::in_order, handed_over, owed};
+use super::{handed_over, owed};
 use crate::{Error, Tx};
 use base::envelope::Event;
 
@@ -26,8 +26,8 @@ pub async fn count(tx: &mut Tx, told: &[Told<'_>]) -> Result<(), Error> {
         let event = one.event;
         json!([event.occurrence, event.system().as_str(), event.bookdate, one.receivers.len()])
     };
-    let mut rows: Vec<Value> = once.values().map(row).collect();
-    in_order(&mut rows);
+    // In the order that [`super::arrival`] asks for.
+    let rows: Vec<Value> = once.values().map(row).collect();
     let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
                SELECT value ->> 0, value ->> 1, value ->> 2, 'dispatched', CAST(value ->> 3 AS BIGINT), 0 FROM {rows} WHERE true \
                ON CONFLICT (occurrence) DO UPDATE SET state = excluded.state, open = arrival.open + excluded.open";
