@@ -39,5 +39,6 @@ awk -v part="$part" '
   function tell() { if (now > then) printf "%9d to %9d records: %6.0f a second\n", from, done, (done - from) / (now - then); from = done; then = now }
   / records received, / { done = $4; now = $(NF - 1); if (done - from >= part) tell() }
   END { if (done > from) tell(); printf "all: %.0f a second\n", done / now }' "$folder/progress"
-echo "facts that supervision has still to look at: $(psql -At "$CIVILHUB__STORE__URL" -c "SELECT COUNT(*) FILTER (WHERE due > 0) || ' of ' || COUNT(*) FROM fact")"
+"${CIVILHUB_PG_BIN:+$CIVILHUB_PG_BIN/}psql" -At "$CIVILHUB__STORE__URL" \
+  -c "SELECT 'facts that supervision has still to look at: ' || COUNT(*) FILTER (WHERE due > 0) || ' of ' || COUNT(*) FROM fact"
 tell_demo
