@@ -53,6 +53,8 @@ pub(super) struct Hot {
 struct Brief {
     /// Holds a strong number of a resident.
     is_numbered: bool,
+    /// Has or had a statement that may turn out to be another's.
+    is_loose: bool,
     sound: Sound,
 }
 
@@ -96,6 +98,11 @@ impl Hot {
         self.briefs.get(person as usize).is_some_and(|brief| brief.is_numbered && brief.sound.differs(called))
     }
 
+    /// Whether a person holds a strong number of a resident, and every statement of it gives a number.
+    pub(super) fn is_settled(&self, person: u32) -> bool {
+        self.briefs.get(person as usize).is_some_and(|brief| brief.is_numbered && !brief.is_loose)
+    }
+
     fn brief(&mut self, person: u32) -> &mut Brief {
         let place = person as usize;
         if place >= self.briefs.len() {
@@ -136,6 +143,7 @@ impl Hot {
         found.keys.iter().for_each(|key| self.blocks.put(*key, person));
         let brief = self.brief(person);
         brief.sound = brief.sound.and(found.sound);
+        brief.is_loose |= found.is_loose;
     }
 
     pub(super) fn hold(&mut self, hash: &str, person: u32, is_strong: bool) {

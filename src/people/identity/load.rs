@@ -12,7 +12,11 @@ use super::{
     files::{Files, OnFile},
     hot::{Hot, place},
     intent::Known,
-    link::{PersonNo, blocks::Ranking, engine::NEAR_ENOUGH},
+    link::{
+        PersonNo,
+        blocks::{Near, Ranking},
+        engine::NEAR_ENOUGH,
+    },
     lore::{Lore, Statement},
     number::Class,
     remark,
@@ -25,6 +29,9 @@ use store::{Arg, Error, Row, Tx};
 /// Persons brought in for each query, those who share most keys with it first: some more than are compared, since a link
 /// may bring new neighbours.
 const MOST: usize = 8;
+/// Keys that all share who have one surname and one birthday, by both calendars. Under another name it takes a home or more of the
+/// name before two numbers may be one citizen's.
+const ONE_BIRTHDAY: u32 = 3;
 /// Persons read at once.
 pub(super) const PAGE: usize = 2_000;
 
@@ -94,8 +101,8 @@ fn spoken(lore: &Lore, asked: &[(&Standard, Arc<Statement>)], files: &Files) -> 
 }
 
 /// Who shares most keys with each statement. In a province everybody has a dozen with a month of birth or a syllable in common; where
-/// both have their own strong numbers the engine does not compare them, and they are not read. Namesakes are: a record without a
-/// number may have gone to the wrong one of them.
+/// both have their own strong numbers the engine does not compare them, and they are not read. Namesakes are, where one of the
+/// two has a record without a number: it may have gone to the wrong one.
 fn neighbours(hot: &Hot, statements: &[Arc<Statement>], seats: &BTreeMap<u32, Arc<Seat>>) -> BTreeSet<u32> {
     let undisputed = undisputed(hot, statements, seats);
     let (mut persons, mut ranking) = (BTreeSet::new(), Ranking::default());
@@ -103,9 +110,14 @@ fn neighbours(hot: &Hot, statements: &[Arc<Statement>], seats: &BTreeMap<u32, Ar
         let is_numbered =
             statement.number.as_ref().is_some_and(|number| number.class == Class::Strong && undisputed(&number.hash));
         let near = hot.near(&statement.found.keys, &mut ranking).iter().take(MOST);
-        let is_stranger = |person: u32| is_numbered && hot.is_stranger(person, statement.found.sound);
-        let compared = near.filter(|near| near.shared >= NEAR_ENOUGH || !is_stranger(near.person));
-        persons.extend(compared.map(|near| near.person));
+        let is_stranger = |near: &Near| hot.is_stranger(near.person, statement.found.sound);
+        // Whose the statement will be has nothing that could go to a namesake.
+        let is_settled = near.clone().all(|near| near.shared < NEAR_ENOUGH || is_stranger(near) || hot.is_settled(near.person));
+        let is_left_out = |near: &Near| match is_stranger(near) {
+            true => near.shared <= ONE_BIRTHDAY,
+            false => near.shared < NEAR_ENOUGH && is_settled && hot.is_settled(near.person),
+        };
+        persons.extend(near.filter(|near| !(is_numbered && is_left_out(near))).map(|near| near.person));
     }
     persons
 }

@@ -42,6 +42,8 @@ pub(super) struct Found {
     /// Blocking keys.
     pub(super) keys: Vec<u64>,
     pub(super) sound: Sound,
+    /// No number ties it to its person: it may turn out to be another's.
+    pub(super) is_loose: bool,
 }
 
 impl Statement {
@@ -144,7 +146,8 @@ impl Lore {
         keys::keys(&self.rules.keys, record, &mut found);
         found.sort_unstable();
         found.dedup();
-        Found { keys: found, sound: Sound::of(record) }
+        let is_tied = |place: usize| matches!(&record.values[place], Some(Value::Number(number)) if number.class.is_evidence());
+        Found { keys: found, sound: Sound::of(record), is_loose: !self.number.is_some_and(is_tied) }
     }
 
     fn make(&self, id: &str, said: Arc<Said>) -> Statement {

@@ -38,12 +38,20 @@ pub(super) async fn strangers_with_numbers_of_their_own_are_not_read(database: &
 }
 
 /// A record without a number may be with the wrong one of two, as it shows when the other comes.
-pub(super) async fn a_namesake_is_read_whatever_the_numbers(database: &Database) {
-    one(&database.index().await, query("old", "1", "张国强", &number(900))).await;
+pub(super) async fn a_namesake_is_read_where_a_record_has_no_number(database: &Database) {
+    let (index, phone) = (database.index().await, "14005802577");
+    let old = [
+        said("old", "1", ["张国强", &number(900), "", "", HOME, phone]),
+        said("old", "2", ["张国强", "", "", "", HOME, phone]),
+        query("old", "3", "赵德福", &number(1_800)),
+    ];
+    let old = index.resolve(&old).await.unwrap();
+    assert_eq!(old[0].key, old[1].key);
     let index = cold(database).await;
     damage(&database.open().await, "old").await;
     // Born in another year: they share the name and the county.
     assert!(index.resolve(&[query("new", "1", "张国强", NUMBERS[1])]).await.is_err());
+    assert!(one(&index, query("new", "2", "赵德福", NUMBERS[1])).await.created, "all of this one's records have the number");
 }
 
 /// It went for a slip in the name where the brother had a valid number of his own.
