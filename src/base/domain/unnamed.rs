@@ -48,13 +48,13 @@ const NOTHING: [&str; 33] = [
     "--",
 ];
 /// So begin descriptions of somebody.
-const BEGINNINGS: &str = "匿名 佚名 不详 不明 不知名 不知姓名 不愿透露 拒绝透露 拒报 未知 未命名 未取名 未起名 未上户 身份不 身份未 姓名不 姓名未 流浪人 流浪汉 流浪男 \
+const BEGINNINGS: &str = "匿名 佚名 不详 不明 不知名 不知姓名 不愿透露 拒绝透露 拒报 未知 未命名 未取名 未起名 待取名 待起名 未上户 身份不 身份未 姓名不 姓名未 流浪人 流浪汉 流浪男 \
      流浪女 流浪老 流浪儿 流浪乞讨 爱心人士 爱心市民 好心人 热心人 热心市民 热心群众 unknown unidentified unnamed anonymous noname";
 /// Wherever these stand, nobody is named.
 const PARTS: &str = "无名氏 无名男 无名女 无名尸 无名婴 无名儿 无名童 无名老 无名者 无名人 弃婴 弃儿 弃童 尸";
 /// Descriptions as a whole; a running number may follow.
 const WHOLE: &str = "无名 男 女 婴 婴儿 男婴 女婴 双胞胎 新生儿 新生婴儿 初生婴儿 孤儿 幼儿 儿童 小孩 孩子 男孩 女孩 男童 女童 男子 女子 男性 女性 老人 老头 \
-     老太太 老太婆 老大爷 某某 某某某 某男 某女 受助人 受助人员 救助对象 救助人员 智障人员 精神病人 聋哑人 患者 病人 家属 监护人 户主 之子 之女 之婴 儿子 女儿 长子 \
+     死婴 死胎 胎儿 市民 群众 村民 居民 哑巴 老太太 老太婆 老大爷 某某 某某某 某男 某女 受助人 受助人员 救助对象 救助人员 智障人员 精神病人 聋哑人 患者 病人 家属 监护人 户主 之子 之女 之婴 儿子 女儿 长子 \
      次子 长女 次女 妻 妻子 夫 丈夫 爱人 父亲 母亲 babyboy babygirl baby infant newborn johndoe janedoe";
 
 /// Whether a text names nobody, and why. Empty text does.
@@ -63,7 +63,7 @@ pub fn unnamed(text: &str) -> Option<Unnamed> {
     // A name that is none begins with one of few characters, or has one that no name has.
     let first = text.chars().next().map_or(' ', plain);
     let is_suspect =
-        " 无不未暂没空保待同略本姓测弃匿佚拒身流乞爱好热男女婴双新初孤幼儿小孩老某受救智精聋患病家监户之长次妻夫丈父母-"
+        " 无不未暂没空保待同略本姓测弃匿佚拒身流乞爱好热男女婴双新初孤幼儿小孩老某受救智精聋患病家监户之长次妻夫丈父母死胎市群村居哑-"
             .contains(first);
     if !is_suspect && !first.is_ascii() && !text.contains(['弃', '尸', '棄', '屍', '无', '無']) {
         return None;
@@ -129,6 +129,9 @@ mod tests {
             "女婴1",
             "新生儿",
             "之子",
+            "待取名",
+            "死胎",
+            "市民",
             "某某",
             "匿名",
             "爱心人士",

@@ -1,7 +1,7 @@
 //! What bits alone do not tell: who is a twin, a namesake, a relative or somebody else under one number.
 
 use super::{
-    compare::{Level, compare},
+    compare::Level,
     profile::Holds,
     rules::Speaks,
     score::{Judge, Score, proven, two_numbers},
@@ -12,6 +12,9 @@ use super::{
 const CONFLICT: Level = 4;
 /// The level of two good numbers of one birthplace and birthday.
 const SIBLING: Level = 5;
+/// The levels of a name that sounds the same, and of one that looks so.
+const HOMOPHONE: Level = 1;
+pub(super) const LOOK_ALIKE: Level = 2;
 /// The level of a name of the same syllables in another order.
 const SWAPPED: Level = 3;
 /// The level of a name that is known in part only.
@@ -26,6 +29,8 @@ pub(super) const ONE_CHARACTER: Level = 7;
 pub(super) const SURNAME: Level = 9;
 /// The worst level at which two dates may be one day that was written down wrongly.
 pub(super) const NEAR: Level = 5;
+/// The level of dates that have the year in common.
+const YEAR: Level = 6;
 /// The level of dates that have nothing in common.
 const FAR: Level = 7;
 /// The level of addresses with one house number.
@@ -58,7 +63,8 @@ impl Judge {
             self.number.is_some_and(vetoes) && !(same_name && number == Some(SIBLING) && score.at_home && !score.two_numbers);
         let clash = (0..self.rules.fields.len()).any(clashes);
         let by_name = (clash || (score.other_veto && number != Some(0))) && !self.is_vouched(score, one, other);
-        let by_birthday = number != Some(0) && self.are_two_birthdays(score, one, other);
+        let by_birthday =
+            number != Some(0) && (self.are_two_birthdays(score, one, other) || self.may_be_namesakes(score, one, other));
         score.vetoed = by_number || unread || by_name || by_birthday || self.may_be_kin(score);
         score.idle = self.is_idle(score, one, other);
         self.check_needs(score, one, other);
@@ -172,12 +178,27 @@ impl Judge {
         is_same && is_known && one.stated(date).any(|left| other.stated(date).any(|right| left == right))
     }
 
-    /// Whether names that are only alike may be those of relatives in one home: with their parts swapped, as a father's and a son's
-    /// are, and no birthday to tell by; or shortened, and of the other sex.
+    /// Whether names that are only alike may be those of relatives in one home: of the other sex, as a twin's is; or with no birthday
+    /// to tell by, and with their parts swapped as a father's and a son's are, or masked where sisters differ.
     fn may_be_kin(&self, score: &Score) -> bool {
-        match self.level(score, Kind::Name) {
-            Some(SWAPPED) => self.level(score, Kind::Date).is_none() && !self.has_number_for_it(score),
-            Some(DROPPED) => self.level(score, Kind::Category) == Some(1) && self.level(score, Kind::Number) != Some(0),
+        let Some(name @ (HOMOPHONE | LOOK_ALIKE | SWAPPED | WILD | DROPPED)) = self.level(score, Kind::Name) else {
+            return false;
+        };
+        let is_other_sex = self.level(score, Kind::Category) == Some(1) && self.level(score, Kind::Number) != Some(0);
+        let has_no_birthday = self.level(score, Kind::Date).is_none() && !self.has_number_for_it(score);
+        is_other_sex || (has_no_birthday && matches!(name, SWAPPED | WILD))
+    }
+
+    /// Whether the birthdays are two, and no number speaks for it: in a care home, or a village with one telephone, two do bear one name.
+    /// Within a year one may be a slip, for who lives in the very house.
+    fn may_be_namesakes(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(place) = self.rules.of_kind(Kind::Date).filter(|_| self.level(score, Kind::Name).is_some()) else {
+            return false;
+        };
+        match score.levels[place] {
+            _ if self.has_number_for_it(score) => false,
+            Some(YEAR) => !self.is_within(score, Kind::Address, DOOR),
+            Some(FAR) => are_years_apart(place, one, other, 2),
             _ => false,
         }
     }
@@ -186,13 +207,9 @@ impl Judge {
     /// generation lies between them and both give one number, whole or damaged: so newborns stand under their mothers' names and numbers.
     fn are_two_birthdays(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
         let Some(place) = self.rules.of_kind(Kind::Date).filter(|place| score.levels[*place] == Some(FAR)) else { return false };
-        let are_far = |left: &Value, right: &Value| match (left, right) {
-            (Value::Date(left), Value::Date(right)) => left.year.abs_diff(right.year) >= GENERATION,
-            _ => false,
-        };
         (one.times(place) > 1 && other.times(place) > 1)
             || ((self.have_one_number(one, other) || self.has_number_for_it(score))
-                && one.each(place).all(|left| other.each(place).all(|right| are_far(left, right))))
+                && are_years_apart(place, one, other, GENERATION))
     }
 
     /// Whether both are known as the same relative of somebody only.
@@ -226,7 +243,8 @@ impl Judge {
                 .flat_map(|left| other.each(place).filter(is_whole).map(move |right| (left, right)))
                 .peekable();
             pairs.peek().is_some()
-                && pairs.all(|(left, right)| compare(field.kind, left, right).is_some_and(|level| field.veto.contains(&level)))
+                && pairs
+                    .all(|(left, right)| self.compare(field.kind, left, right).is_some_and(|level| field.veto.contains(&level)))
         };
         let longest = one.each(place).chain(other.each(place)).map(length).max().unwrap_or(0);
         (longest > 1 && differ(&|name| length(name) == longest))
@@ -240,13 +258,23 @@ impl Judge {
         // Of several names one that is read in full is enough.
         let least = |place: usize| {
             let kind = self.rules.fields[place].kind;
-            let pairs = one.each(place).flat_map(|left| other.each(place).filter_map(move |right| compare(kind, left, right)));
+            let pairs =
+                one.each(place).flat_map(|left| other.each(place).filter_map(move |right| self.compare(kind, left, right)));
             pairs.min()
         };
         // Sources with one gap in their characters write one person's name in one way.
         let is_same = || one.each(name).any(|left| other.each(name).any(|right| left == right));
         least(name) == Some(WILD) && !is_same() && vouching.iter().all(|place| least(*place) != Some(0))
     }
+}
+
+/// Whether so many years lie between any birthday of the one and any of the other.
+fn are_years_apart(place: usize, one: &impl Holds, other: &impl Holds, years: u16) -> bool {
+    let are_far = |left: &Value, right: &Value| match (left, right) {
+        (Value::Date(left), Value::Date(right)) => left.year.abs_diff(right.year) >= years,
+        _ => false,
+    };
+    one.each(place).all(|left| other.each(place).all(|right| are_far(left, right)))
 }
 
 /// Characters of a name, if they are all known.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use rustc_hash::FxHashSet;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -36,6 +37,9 @@ pub struct Model {
     pub records: u64,
     /// How the chances of one person's pairs were found: `anchored` on strong numbers, `em` alone, or `supposed`.
     pub method: String,
+    /// Characters that the records take for one another, two in each, beside those that every register does.
+    #[serde(default, rename = "look-alikes", skip_serializing_if = "Vec::is_empty")]
+    pub look_alikes: Vec<String>,
     pub fields: BTreeMap<String, BTreeMap<String, Chance>>,
 }
 
@@ -71,13 +75,16 @@ pub struct Weights {
     pub bits: Vec<[f32; MOST_LEVELS]>,
     /// Chance that two persons have equal values, by field.
     pub equal: Vec<f32>,
+    /// The lesser character first.
+    pub look_alikes: FxHashSet<[char; 2]>,
 }
 
 impl Weights {
     /// # Errors
-    /// The model lacks a field or a level of the rules.
+    /// The model lacks a field or a level of the rules, or has look-alikes that are no pairs.
     pub fn new(rules: &Rules, model: &Model) -> Result<Self, Fault> {
-        let mut weights = Self { version: model.version.clone(), bits: Vec::new(), equal: Vec::new() };
+        let look_alikes = model.look_alikes.iter().map(|text| pair(text)).collect::<Result<_, _>>()?;
+        let mut weights = Self { version: model.version.clone(), bits: Vec::new(), equal: Vec::new(), look_alikes };
         for field in &rules.fields {
             let chances = model.fields.get(&field.name).ok_or_else(|| lacks(&field.name))?;
             let mut bits = [0.0; MOST_LEVELS];
@@ -102,6 +109,14 @@ fn weight(chance: Chance) -> f32 {
     ((chance.m.max(least) / chance.u.max(least)).log2() as f32).clamp(-MOST_BITS, MOST_BITS)
 }
 
+fn pair(text: &str) -> Result<[char; 2], Fault> {
+    match text.chars().collect::<Vec<_>>()[..] {
+        [one, other] => Ok([one.min(other), one.max(other)]),
+        _ => Err(Fault::new(BAD_MODEL, "an entry of `look-alikes` in the model is no pair")
+            .expected("two characters, such as \"未末\"")),
+    }
+}
+
 fn lacks(what: &str) -> Fault {
     Fault::new(BAD_MODEL, format!("the model has nothing on `{what}`")).hint("train one with `civilhub identity train`")
 }
@@ -117,5 +132,7 @@ mod tests {
         let weights = Weights::new(&rules, &model).unwrap();
         assert!(weights.bits[0][0] > 0.0);
         assert_eq!(model.rules, rules.version);
+        let refused = Weights::new(&rules, &Model { look_alikes: vec!["己已巳".to_owned()], ..model }).unwrap_err();
+        assert_eq!(refused.code, BAD_MODEL);
     }
 }

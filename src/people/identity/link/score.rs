@@ -4,7 +4,7 @@ use rustc_hash::FxHashMap;
 
 use super::{
     compare::{self, Level, SWAPPED, compare, levels},
-    guard::DROPPED,
+    guard::{DROPPED, LOOK_ALIKE, ONE_CHARACTER},
     model::Weights,
     profile::Holds,
     rules::{Field, MOST_FIELDS, Rules, Speaks},
@@ -143,18 +143,26 @@ impl Judge {
         self.number.is_some_and(|number| one.each(number).any(|left| other.each(number).any(|right| left.term() == right.term())))
     }
 
+    /// The level of two values, with the look-alikes that the model knows.
+    pub(super) fn compare(&self, kind: Kind, one: &Value, other: &Value) -> Option<Level> {
+        let level = compare(kind, one, other)?;
+        let (Value::Name(one), Value::Name(other), ONE_CHARACTER) = (one, other, level) else { return Some(level) };
+        let is_known = one.other_character(other).is_some_and(|pair| self.weights.look_alikes.contains(&pair));
+        Some(if is_known { LOOK_ALIKE } else { level })
+    }
+
     /// The best pair of values.
     fn field(&self, place: usize, field: &Field, one: &impl Holds, other: &impl Holds) -> Option<(Level, f32)> {
         let mut best: Option<(Level, f32)> = None;
         for left in telling(place, one) {
             for right in telling(place, other) {
-                let Some(mut level) = compare(field.kind, left, right) else { continue };
+                let Some(mut level) = self.compare(field.kind, left, right) else { continue };
                 if let Some(partner) = field.swap_with.filter(|_| level > compare::SWAPPED && field.kind == Kind::Text)
                     && is_swapped(place, partner, one, other)
                 {
                     level = SWAPPED;
                 }
-                // The first day of computers is a birthday when a number says so.
+                // The first day of a year is a birthday when a number says so.
                 let is_born = || left == right && self.is_born(left, one, other);
                 if field.kind == Kind::Date
                     && level > 0
@@ -237,6 +245,9 @@ impl Judge {
                 continue;
             }
             match self.field(place, field, one, other) {
+                Some((level, _)) if field.clash.contains(&level) && self.are_spellings(place, one, other) => {
+                    belief = Belief::Slip
+                }
                 Some((level, _)) if field.clash.contains(&level) => return Belief::Clash,
                 Some((level, _)) if field.kind == Kind::Name && field.veto.contains(&level) => belief = Belief::Slip,
                 Some((level, _)) if field.kind == Kind::Name => is_silent |= level == DROPPED,
@@ -251,6 +262,18 @@ impl Judge {
             Belief::Sure if self.is_unread(one, other) => Belief::Unread,
             belief => belief,
         }
+    }
+
+    /// Whether two names in letters may be one, as offices write it (LEE MINJUN, YI MIN-JOON): beside a passport, which has no birthday in
+    /// it, both give the same.
+    fn are_spellings(&self, name: usize, one: &impl Holds, other: &impl Holds) -> bool {
+        let (Some(number), Some(date)) = (self.number, self.rules.of_kind(Kind::Date)) else { return false };
+        let is_in_letters = |value: &Value| matches!(value, Value::Name(name) if name.is_in_letters() && name.kin.is_own());
+        let is_document = |value: &&Value| matches!(value, Value::Number(number) if number.class == Class::Document);
+        one.each(name).any(is_in_letters)
+            && other.each(name).any(is_in_letters)
+            && one.each(number).filter(is_document).any(|left| other.each(number).any(|right| left == right))
+            && one.stated(date).any(|left| other.stated(date).any(|right| left == right))
     }
 
     /// Whether the names cannot contradict an equal number: one only describes its bearer, or a foreigner's is in letters here and in

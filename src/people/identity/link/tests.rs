@@ -242,9 +242,9 @@ fn a_slip_is_no_twin_when_nobody_else_has_the_telephone() {
 /// One record of a twin was taken for a slip, and all her others followed it.
 #[test]
 fn a_name_that_another_person_bears_is_no_slip() {
-    let one = ["刘梓敏", "", "2010-01-01", "女", HOME, "14005802577"];
-    let other = ["刘欣敏", "", "2010-01-01", "女", HOME, "14009299299"];
-    let between = ["刘欣敏", "", "2010-01-01", "女", "", "14005802577"];
+    let one = ["刘梓敏", "", "2010-03-12", "女", HOME, "14005802577"];
+    let other = ["刘欣敏", "", "2010-03-12", "女", HOME, "14009299299"];
+    let between = ["刘欣敏", "", "2010-03-12", "女", "", "14005802577"];
     check(&[one, one, other, other, between], &["0", "0", "2", "2", "2"]);
 }
 

@@ -3,7 +3,7 @@
 use super::Level;
 use crate::identity::link::value::{
     kin::may_mean_another,
-    name::{Name, WILD, has_other_sound, is_pinyin, is_rare, look_alike},
+    name::{Name, WILD, has_other_sound, is_pinyin, is_rare, look_alike, parts_of},
 };
 
 /// Levels of names.
@@ -58,10 +58,11 @@ pub(super) fn compare(one: &Name, other: &Name) -> Option<Level> {
         return Some(NONE);
     }
     if one.term == other.term {
-        // A partly unknown name equals another one by chance.
-        return Some(if one.is_partial() { PARTLY_UNKNOWN } else { EQUAL });
+        // A partly unknown name equals another one by chance, and a whole family has the surname.
+        return (!one.is_surname()).then(|| if one.is_partial() { PARTLY_UNKNOWN } else { EQUAL });
     }
     match (one.is_in_letters(), other.is_in_letters()) {
+        (false, false) if one.is_surname() && other.is_surname() => (one.sounds != other.sounds).then_some(NONE),
         (false, false) if one.chars.len() == other.chars.len() => of_one_length(one, other),
         (false, false) => of_two_lengths(one, other),
         (true, true) => Some(in_letters(one, other)),
@@ -157,6 +158,7 @@ fn pairs(one: &Name, other: &Name) -> Pairs {
             (&WILD, c) | (c, &WILD) if !are_heard && is_rare(*c) => &mut pairs.homophones,
             (&WILD, _) | (_, &WILD) if !are_heard => &mut pairs.wild,
             _ if sounds.0 == sounds.1 => &mut pairs.homophones,
+            _ if has_other_sound(*left, sounds.1) || has_other_sound(*right, sounds.0) => &mut pairs.homophones,
             _ if look_alike(*left, *right) => &mut pairs.look_alikes,
             _ => {
                 pairs.last = place;
@@ -180,9 +182,14 @@ fn of_two_lengths(one: &Name, other: &Name) -> Option<Level> {
             _ => None,
         };
     }
+    if is_in_parts(short, long) {
+        return Some(LOOK_ALIKE);
+    }
     if long.chars.starts_with(&short.chars) {
         return Some(match &long.chars[length..] {
-            rest if may_mean_another(rest) => SURNAME,
+            // Many a Korean woman's own name ends so: with all else the same it may be hers.
+            ['子' | '女', ..] => SURNAME,
+            rest if may_mean_another(rest) => NONE,
             // A father's or clan name behind the own one is often left out, and a narrow column cuts.
             _ if long.ends_after(length) || length >= CUT => DROPPED,
             [missing] => missing_one(*missing),
@@ -210,6 +217,13 @@ fn of_two_lengths(one: &Name, other: &Name) -> Option<Level> {
         return Some(ONE_CHARACTER);
     }
     Some(by_surname(one, other))
+}
+
+/// 王吉吉 for 王喆.
+fn is_in_parts(short: &Name, long: &Name) -> bool {
+    let at = short.chars.iter().zip(&long.chars).take_while(|(one, other)| one == other).count();
+    let Some(parts) = short.chars.get(at).copied().and_then(parts_of) else { return false };
+    parts.chars().chain(short.chars[at + 1..].iter().copied()).eq(long.chars[at..].iter().copied())
 }
 
 /// A character that old systems lack is left out for that reason.
@@ -287,7 +301,26 @@ mod tests {
         check("李", "李䶮", Some("wild"));
         check("李", "李伟", None);
         check("李", "王䶮", Some("none"));
+        check("王吉吉", "王喆", Some("look-alike"));
+        check("刘方方土宇", "刘堃宇", Some("look-alike"));
+        check("王吉祥", "王喆", Some("surname"));
         check("欧?强", "欧阳国强", Some("wild"));
+    }
+
+    #[test]
+    fn a_surname_alone_says_only_who_it_is_not() {
+        check("王先生", "王先生", None);
+        check("王某某", "王建国", None);
+        check("张大娘", "章女士", None);
+        check("老王", "李建国", Some("none"));
+        check("老王", "老李", Some("none"));
+    }
+
+    #[test]
+    fn characters_with_two_readings() {
+        check("王长英", "王常英", Some("homophone"));
+        check("王朝英", "王昭英", Some("homophone"));
+        check("WANG CHANGYING", "王长英", Some("letters"));
     }
 
     #[test]
@@ -303,6 +336,8 @@ mod tests {
         check("王丽之长子", "王丽之次子", Some("none"));
         check("王丽", "王丽之子", Some("none"));
         check("王丽", "王丽子", Some("surname"));
+        check("王丽", "王丽婴", Some("none"));
+        check("王丽", "王丽B", Some("none"));
         check("王丽", "王丽华", Some("dropped"));
     }
 

@@ -112,7 +112,8 @@ mod tests {
         check("**************002X", "11010519491231002X", None);
         check("M12345678", "m 1234-5678", Some("equal"));
         check("M12345678", "M12345679", Some("conflict"));
-        check("M12345678", "EA1234567", None);
+        check("M12345678", "EA1234567", Some("conflict"));
+        check("M12345678", "Q220123456", None);
         check("M12345678", "11010519491231002X", None);
     }
 }

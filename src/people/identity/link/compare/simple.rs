@@ -24,7 +24,7 @@ pub(super) fn dates(one: Day, other: Day) -> Option<Level> {
 fn of_two_days(one: Day, other: Day) -> Level {
     if one == other {
         // The same filling for an unknown day proves a year, if that.
-        return if one.day == 0 || one.is_epoch() { VAGUE } else { 0 };
+        return if one.is_vague() { VAGUE } else { 0 };
     }
     let same_year = one.year == other.year;
     if one.is_lunar_of(other) || other.is_lunar_of(one) {

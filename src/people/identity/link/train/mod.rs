@@ -5,12 +5,14 @@
 //! else from expectation maximisation over the pairs of each blocking key, for the fields that the key is not made of.
 
 mod em;
+mod look_alikes;
 mod pairs;
 
 use std::collections::BTreeMap;
 
 use self::{
     em::{Chances, maximise},
+    look_alikes::look_alikes,
     pairs::{Patterns, Sample},
 };
 use super::{
@@ -49,7 +51,7 @@ pub fn train(rules: &Rules, records: &[Record], version: Option<&str>) -> Result
         let share = if anchored { by_anchors(rules, &sample, &mut chances) } else { by_keys(rules, &sample, &mut chances)? };
         chances.learn_u(rules, &sample.random, share);
     }
-    Ok(model(rules, &chances, records.len(), if anchored { "anchored" } else { "em" }, version))
+    Ok(model(rules, &chances, records, if anchored { "anchored" } else { "em" }, version))
 }
 
 /// The model for a file of which nobody says which one to take: fitted to it, if there is enough to learn from; else what is
@@ -68,7 +70,7 @@ pub fn fit(rules: &Rules, records: &[Record]) -> Result<Model, Fault> {
         Err(fault) if fault.code == TOO_LITTLE => {
             let mut chances = Chances::start(rules, &known);
             chances.learn_u(rules, &Sample::of(rules, records).random, 0.0);
-            Ok(model(rules, &chances, records.len(), "supposed", None))
+            Ok(model(rules, &chances, records, "supposed", None))
         }
         fitted => fitted,
     }
@@ -109,7 +111,7 @@ fn by_keys(rules: &Rules, sample: &Sample, chances: &mut Chances) -> Result<f64,
     Ok(chances.certain(rules, &sample.all(), &every, 0.5).0 / sample.pairs)
 }
 
-fn model(rules: &Rules, chances: &Chances, records: usize, method: &str, version: Option<&str>) -> Model {
+fn model(rules: &Rules, chances: &Chances, records: &[Record], method: &str, version: Option<&str>) -> Model {
     let mut fields = BTreeMap::new();
     for (place, field) in rules.fields.iter().enumerate() {
         let used = levels(field.kind).iter().enumerate().filter(|(level, _)| usize::from(field.fold[*level]) == *level);
@@ -117,7 +119,8 @@ fn model(rules: &Rules, chances: &Chances, records: usize, method: &str, version
         fields.insert(field.name.clone(), used.map(|(level, name)| ((*name).to_owned(), of(level))).collect());
     }
     let (rules_version, method) = (rules.version.clone(), method.to_owned());
-    let mut model = Model { version: String::new(), rules: rules_version, records: records as u64, method, fields };
+    let (look_alikes, records) = (look_alikes(rules, records), records.len() as u64);
+    let mut model = Model { version: String::new(), rules: rules_version, records, method, look_alikes, fields };
     let name = || format!("{}-{:08x}", rules.version, hash(&model.text()) >> 32);
     model.version = version.map_or_else(name, str::to_owned);
     model

@@ -28,6 +28,7 @@ const ENDS: &str = "省市州盟县区旗镇乡村屯组路街道巷";
 const DISTRICTS: [char; 7] = ['省', '市', '县', '区', '旗', '州', '盟'];
 /// Parts that are as often written as not, and identify nothing that the others do not.
 const OPTIONAL: [&str; 3] = ["街道", "社区", "办事处"];
+const TOWNS: [&str; 4] = ["镇", "乡", "街道", "办事处"];
 /// Parts of towns that are called as if they were districts.
 const ESTATES: [&str; 6] = ["小区", "园区", "校区", "院区", "片区", "新区"];
 const COUNTRY: [&str; 2] = ["中国", "吉林省"];
@@ -41,7 +42,11 @@ impl Address {
     /// Reads an address. Nothing, when it is shorter than two characters.
     pub fn read(text: &str) -> Option<Self> {
         let chars: String = numerals(text.chars().map(half_width).filter_map(plain).collect());
-        let mut rest = chars.as_str();
+        // A postal code may stand first.
+        let mut rest = chars
+            .split_at_checked(6)
+            .filter(|(code, _)| code.bytes().all(|c| c.is_ascii_digit()))
+            .map_or(&*chars, |(_, rest)| rest);
         for part in COUNTRY {
             rest = rest.strip_prefix(part).unwrap_or(rest);
         }
@@ -53,13 +58,15 @@ impl Address {
             Some(county) => (place::around(county), Some(county)),
             None => within(&parts),
         };
-        let (place, town) = place_of(&parts);
+        let (place, town) = place_of(&parts, !numbers.is_empty());
         let mut digits = numbers.split(|c: char| !c.is_ascii_alphanumeric()).filter(|digits| !digits.is_empty());
-        let door = digits.next().filter(|_| place != 0).map_or(0, |digits| join(place, hash(digits)));
-        let room = digits.next_back().filter(|digits| digits.len() >= 3).map_or(0, |digits| short(hash(digits)));
+        let value = |digits: &str| hash(digits.trim_start_matches('0'));
+        let door = digits.next().filter(|_| place != 0).map_or(0, |digits| join(place, value(digits)));
+        let room = digits.next_back().filter(|digits| digits.len() >= 3).map_or(0, |digits| short(value(digits)));
         let large: usize = parts.iter().take_while(|part| is_district(part)).map(|part| part.len()).sum();
-        let whole: String = rest.get(large..).unwrap_or_default().chars().filter(|c| !HOUSE.contains(*c)).collect();
-        let full = hash(&(district.or(city), whole));
+        // 13栋201 is not 1栋3201.
+        let whole = rest.get(large..).unwrap_or_default().split(|c| HOUSE.contains(c)).filter(|part| !part.is_empty());
+        let full = whole.fold(hash(&district.or(city)), |full, part| join(full, hash(part)));
         let [city, district] = [city, district].map(|name| name.map_or(0, |name| short(hash(name))));
         Some(Self { full, city, district, place, door, town, room })
     }
@@ -146,19 +153,21 @@ fn within<'a>(parts: &[&'a str]) -> (Option<&'a str>, Option<&'a str>) {
 }
 
 /// The last named part, since the subdistrict or town around it is left out as often as not; and that town, if it is a village's.
-fn place_of(parts: &[&str]) -> (u64, u16) {
+/// A town with no house in it is no place: tens of thousands live there.
+fn place_of(parts: &[&str], has_house: bool) -> (u64, u16) {
     let (last, before) = match parts {
         // 前进村委会 is 前进村.
         [before @ .., village, "委会" | "民委员会"] => (village, before),
         [before @ .., last] => (last, before),
         [] => return (0, 0),
     };
-    if is_district(last) {
+    if is_district(last) || (!has_house && TOWNS.iter().any(|end| last.ends_with(end))) {
         return (0, 0);
     }
     let town = before.iter().rev().find(|part| part.ends_with(['镇', '乡']) && last.ends_with(['村', '屯', '组']));
     let name = last.strip_suffix("小区").filter(|name| name.chars().nth(1).is_some()).unwrap_or(last);
-    (hash(name), town.map_or(0, |town| short(hash(town))))
+    // Many a township has become a town.
+    (hash(name), town.map_or(0, |town| short(hash(town.trim_end_matches(['镇', '乡'])))))
 }
 
 /// Cuts after each ending; a name has two characters at least, so that `大街`, `街道` and `社区` end once.
@@ -218,7 +227,8 @@ mod tests {
         assert_ne!(read("四平市公主岭市红旗大街3号").district, read("绿园区红旗大街3号").district);
         assert_eq!(read("通州区新华路3号").district, read("北京市通州区").district);
         assert_eq!(read("梨树县安居小区5-1-301").place, read("四平市梨树县安居小区").place);
-        assert_eq!(read("梨树县").place, 0);
+        assert!(["梨树县", "梨树县太平镇", "南关区永吉街道"].iter().all(|text| read(text).place == 0));
+        assert_eq!(read("长岭县太平乡前进村").town, read("长岭县太平镇前进村").town);
         let (long, short) = (read("长岭县太平镇前进村3组"), read("长岭县前进村3组"));
         assert_eq!((long.door, short.town), (short.door, 0));
         assert_ne!(long.town, read("长岭县新安镇前进村3组").town);
@@ -234,6 +244,7 @@ mod tests {
         let house = "吉林省长春市南关区民康路12号3单元501室";
         for text in [
             "长春南关民康路12号3-501",
+            "130022 长春市南关区民康路012号03-0501",
             "南关区民康路十二号3单元501",
             "长春市南关区民康路12#3-501",
             "吉林省长春市南关区桃源街道民康路12号楼501",
@@ -256,6 +267,7 @@ mod tests {
     #[test]
     fn the_same_whole() {
         assert_eq!(read("榆树市五棵树镇双井村3组12号").full, read("吉林省榆树市五棵树镇双井村 3组12号").full);
+        assert_ne!(read("南关区阳光家园13栋201").full, read("南关区阳光家园1栋3201").full);
         assert_eq!(parts("榆树市五棵树镇双井村"), ["榆树市", "五棵树镇", "双井村"]);
         assert!(Address::read("无").is_none());
     }

@@ -10,7 +10,10 @@ const FIRST: u32 = 0x3400;
 const LAST: u32 = 0x9fff;
 
 /// Readings of surnames that differ from the common reading, and characters the table of readings lacks.
-const SURNAMES: [(char, &str); 12] = [
+const SURNAMES: [(char, &str); 15] = [
+    ('卜', "bu"),
+    ('阚', "kan"),
+    ('薄', "bo"),
     ('单', "shan"),
     ('曾', "zeng"),
     ('解', "xie"),
@@ -24,6 +27,13 @@ const SURNAMES: [(char, &str); 12] = [
     ('缪', "miao"),
     ('覃', "qin"),
 ];
+
+/// Readings in given names that differ from the common reading.
+const GIVEN: [(char, &str); 3] = [('长', "chang"), ('地', "di"), ('都', "du")];
+
+/// Rare characters, each before its parts.
+const PARTS: &str = "喆吉吉 堃方方土 龑龙天 玥王月 珺王君 璟王景 瑄王宣 珮王佩 琍王利 焱火火火 淼水水水 垚土土土 犇牛牛牛 鑫金金金 赟文武贝 翀羽中 \
+     昶永日 旻日文 晟日成 烨火华 炜火韦 燚火火火火";
 
 /// Characters of given names that are read in two ways, with the less common one.
 const SECOND_READINGS: [(char, &str); 14] = [
@@ -139,7 +149,8 @@ fn build() -> Characters {
         let plain = char::from_u32(code).unwrap_or('一');
         let simple = traditional.get(&plain).copied().unwrap_or(plain);
         simplified.push(u16::try_from(u32::from(simple)).unwrap_or(0));
-        let sound = simple.to_pinyin().map(|reading| fold(reading.plain()));
+        let given = GIVEN.iter().find(|(c, _)| *c == simple).map(|(_, sound)| *sound);
+        let sound = given.or_else(|| Some(simple.to_pinyin()?.plain())).map(fold);
         sounds.push(sound.map_or(0, |sound| number(&mut syllables, sound)));
     }
     for (_, sound) in SURNAMES {
@@ -207,6 +218,10 @@ pub(super) fn letters(sounds: &[u16]) -> Option<String> {
 pub(super) fn has_other_sound(c: char, sound: u16) -> bool {
     let readings = SECOND_READINGS.iter().filter(|(known, _)| *known == c);
     readings.into_iter().any(|(_, reading)| table().syllables.get(*reading) == Some(&sound))
+}
+
+pub(super) fn parts_of(c: char) -> Option<&'static str> {
+    PARTS.split_ascii_whitespace().find_map(|parts| parts.strip_prefix(c))
 }
 
 /// Beyond all syllables.

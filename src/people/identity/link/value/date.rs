@@ -1,11 +1,13 @@
 //! Days, as sources write them.
 
-use time::{Date, Month};
+use time::{Date, Month, OffsetDateTime};
 
 use super::{half_width, lunar};
+use base::{clock::CHINA, domain::date::cn_date};
 
 /// Further from one another than this, two birth dates are not two calendars' names of one day.
 pub const FAR_DAYS: i64 = 60;
+const MONTHS: [&str; 12] = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 
 /// Year, month and day; month and day 0 when only the year is known. The day need not exist: digits may be swapped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -18,34 +20,14 @@ pub struct Day {
 }
 
 impl Day {
-    /// Reads `1953-08-05`, `19530805`, `1953/8/5`, `1953年8月5日`, `1953`.
+    /// Reads `1953-08-05`, `19530805`, `1953/8/5`, `1953年8月5日`, `8/5/1953`, `5 Aug 1953`, `1953`, and what programs make of a day.
     pub fn read(text: &str) -> Option<Self> {
-        let mut groups: Vec<(u32, usize)> = Vec::with_capacity(3);
-        let mut open = false;
-        for c in text.chars().map(half_width) {
-            // What follows the day is the time of day.
-            let is_whole = groups.len() == 3 || matches!(groups[..], [(_, 8)]);
-            if c == 'T' || (c == ' ' && is_whole) {
-                break;
-            }
-            match (c.to_digit(10), open) {
-                (Some(digit), true) => {
-                    let (value, length) = groups.last_mut()?;
-                    (*value, *length) = (value.checked_mul(10)?.checked_add(digit)?, *length + 1);
-                }
-                (Some(digit), false) => groups.push((digit, 1)),
-                (None, _) => {}
-            }
-            open = c.is_ascii_digit();
-        }
-        let (year, month, day) = match groups[..] {
-            [(value, 8)] => (value / 10_000, value / 100 % 100, value % 100),
-            [(value, 6)] => (value / 100, value % 100, 0),
-            [(year, 4)] => (year, 0, 0),
-            [(year, 4), (month, _)] => (year, month, 0),
-            [(year, 4), (month, _), (day, _)] => (year, month, day),
-            _ => return None,
-        };
+        let parts = |day: Date| (day.year().unsigned_abs(), u8::from(day.month()).into(), day.day().into());
+        // Midnight in China is the day before in Greenwich.
+        let zoned = text.ends_with('Z') || text.contains('+');
+        let moment = || cn_date(text).ok().or_else(|| of_millis(text)).map(parts);
+        let written = || in_words(text).or_else(|| in_digits(text));
+        let (year, month, day) = if zoned { moment().or_else(written) } else { written().or_else(moment) }?;
         let [month, day] = [month, day].map(|part| u8::try_from(part).unwrap_or(0));
         // What systems write when they know nothing: the first day that they can count, or the last.
         let is_filling = (year, month, day) <= (1900, 1, 1) || year >= 2100;
@@ -94,6 +76,54 @@ impl Day {
     }
 }
 
+/// Year, month and day; 0 for what is not said.
+fn in_digits(text: &str) -> Option<(u32, u32, u32)> {
+    let mut groups: Vec<(u32, usize)> = Vec::with_capacity(3);
+    let mut open = false;
+    for c in text.chars().map(half_width) {
+        // What follows the day is the time of day.
+        let is_whole = groups.len() == 3 || matches!(groups[..], [(_, 8)]);
+        if c == 'T' || (c == ' ' && is_whole) {
+            break;
+        }
+        match (c.to_digit(10), open) {
+            (Some(digit), true) => {
+                let (value, length) = groups.last_mut()?;
+                (*value, *length) = (value.checked_mul(10)?.checked_add(digit)?, *length + 1);
+            }
+            (Some(digit), false) => groups.push((digit, 1)),
+            (None, _) => {}
+        }
+        open = c.is_ascii_digit();
+    }
+    Some(match groups[..] {
+        [(value, 8)] => (value / 10_000, value / 100 % 100, value % 100),
+        [(value, 6)] => (value / 100, value % 100, 0),
+        [(year, 4)] => (year, 0, 0),
+        [(year, 4), (month, _)] => (year, month, 0),
+        [(year, 4), (month, _), (day, _)] => (year, month, day),
+        // Which is the month cannot be told up to the twelfth; comparing forgives it.
+        [(day @ 13.., _), (month, _), (year, 4)] | [(month, _), (day, _), (year, 4)] => (year, month, day),
+        _ => return None,
+    })
+}
+
+/// The same with the name of the month: `Wed Aug 05 00:00:00 CST 1953`, `05-AUG-1953`.
+fn in_words(text: &str) -> Option<(u32, u32, u32)> {
+    let words = || text.split([' ', ',', '-', '/']);
+    let is_month = |word: &str, month: &str| word.get(..3).is_some_and(|start| start.eq_ignore_ascii_case(month));
+    let mut named = words().filter(|word| word.starts_with(|c: char| c.is_ascii_alphabetic()));
+    let month = named.find_map(|word| (1..).zip(MONTHS).find(|(_, month)| is_month(word, month)))?.0;
+    let number = |lengths: &[usize]| words().filter(|word| lengths.contains(&word.len())).find_map(|word| word.parse().ok());
+    Some((number(&[4])?, month, number(&[1, 2]).unwrap_or(0)))
+}
+
+/// Milliseconds since 1970 or before it, of a whole hour.
+fn of_millis(text: &str) -> Option<Date> {
+    let millis = text.parse::<i64>().ok().filter(|millis| *millis != 0 && millis % 3_600_000 == 0)?;
+    Some(OffsetDateTime::from_unix_timestamp(millis / 1_000).ok()?.checked_to_offset(CHINA)?.date())
+}
+
 /// What the lunar calendar calls a day, if our calendar has a day of that name.
 pub fn lunar_day(day: Date) -> Option<Date> {
     let (year, month, day) = lunar::of(day)?;
@@ -119,10 +149,18 @@ mod tests {
             "1953-08-05T00:00:00+08:00",
             "1953-08-05 00:00:00",
             "19530805 00:00:00",
+            "19530805000000",
+            "1953-08-04T16:00:00.000Z",
+            "8/5/1953",
+            "05-AUG-1953",
+            "Wed Aug 05 00:00:00 CST 1953",
+            "19576",
+            "-517824000000",
         ] {
             assert_eq!(Day::read(text).unwrap().packed(), 19_530_805, "{text}");
         }
         assert!(Day::read("1953").unwrap().is_vague() && Day::read("1953-01-01").unwrap().is_vague());
+        assert_eq!(Day::read("25.08.1953").unwrap().packed(), 19_530_825);
         assert_eq!(Day::read("19482025").unwrap().packed(), 19_482_025);
         assert!(Day::read("0000-00-00").is_none() && Day::read("1900-01-01").is_none() && Day::read("9999-12-31").is_none());
         assert!(Day::read("unknown").is_none() && Day::read("5.8.53").is_none());

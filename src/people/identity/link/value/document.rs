@@ -14,11 +14,15 @@ pub(super) struct Document {
 const LONGEST: usize = 18;
 /// Words around the number of an officer's card.
 const WORDS: &str = "第字号证證號";
+/// What is written before a number.
+const LABELS: [&str; 9] = ["护照", "護照", "通行证", "台胞证", "回乡证", "出生证", "军官证", "号", "码"];
+/// Length of a passport's number (ICAO 9303), in whatever mixture of letters and digits.
+const PASSPORT: usize = 9;
 
 /// Reads what a clerk typed. Nothing, when no document has such a number.
 pub(super) fn read(text: &str) -> Option<Document> {
     let mut plain = String::with_capacity(LONGEST);
-    for c in text.chars().map(half_width).flat_map(char::to_uppercase) {
+    for c in unlabelled(text).chars().map(half_width).flat_map(char::to_uppercase) {
         match c {
             _ if c.is_whitespace() || "-'’‘`\".()/:".contains(c) || WORDS.contains(c) => {}
             _ if c.is_alphanumeric() && plain.len() + c.len_utf8() <= LONGEST => plain.push(c),
@@ -28,7 +32,9 @@ pub(super) fn read(text: &str) -> Option<Document> {
     let digits: Vec<char> = plain.chars().filter(char::is_ascii_digit).collect();
     let letters = plain.chars().filter(char::is_ascii_alphabetic).count();
     let others = plain.chars().count() - digits.len() - letters;
-    if digits.len() < 5 || digits.iter().skip(1).all(|digit| *digit == digits[1]) {
+    if digits.len() < if (others, plain.len()) == (0, PASSPORT) { 3 } else { 5 }
+        || digits.iter().skip(1).all(|digit| *digit == digits[1])
+    {
         return None;
     }
     let length = match (others, letters, plain.len()) {
@@ -42,13 +48,24 @@ pub(super) fn read(text: &str) -> Option<Document> {
         // Hong Kong and Macao: the same.
         (0, 1, 11) if plain.starts_with(['H', 'M']) => 9,
         (0, 3, 15) if !plain[..3].contains(|c: char| c.is_ascii_digit()) => 15,
-        (0, 1..=4, 6..=12) if plain.starts_with(|c: char| c.is_ascii_alphabetic()) => plain.len(),
+        (0, 1..=4, 6..=12) | (0, 5..=6, PASSPORT) if plain.starts_with(|c: char| c.is_ascii_alphabetic()) => plain.len(),
         _ => return None,
     };
     plain.truncate(length);
-    let shape: String = plain.chars().map(|c| if c.is_ascii_digit() { '0' } else { 'A' }).collect();
+    let is_passport = (others, length) == (0, PASSPORT);
+    let shape: String = plain.chars().map(|c| if c.is_ascii_digit() && !is_passport { '0' } else { 'A' }).collect();
     // Numbers of residents have 0, lent ones 1.
     Some(Document { form: hash(shape.as_str()) as u16 | 2, plain })
+}
+
+/// Without the name of the document, or the code of a country that stands apart before a passport's number.
+fn unlabelled(text: &str) -> &str {
+    let text = text.rsplit([':', '：']).next().filter(|rest| rest.len() > 5).unwrap_or(text);
+    let text = LABELS.iter().fold(text.trim(), |text, label| text.strip_prefix(label).unwrap_or(text));
+    match text.split_once([' ', '-', '/']) {
+        Some((code, rest)) if code.len() == 3 && code.chars().all(|c| c.is_ascii_alphabetic()) && rest.len() == PASSPORT => rest,
+        _ => text,
+    }
 }
 
 /// A birth date in the wrong column.
@@ -71,6 +88,10 @@ mod tests {
         let cases = [
             ("M12345678", "M12345678"),
             (" e 1234-5678 ", "E12345678"),
+            ("护照号码：M12345678", "M12345678"),
+            ("护照M12345678", "M12345678"),
+            ("KOR M12345678", "M12345678"),
+            ("CF9K2LP81", "CF9K2LP81"),
             ("EA1234567", "EA1234567"),
             ("M123A4567", "M123A4567"),
             ("H0123456701", "H01234567"),
@@ -87,7 +108,8 @@ mod tests {
         }
         let form = |text| read(text).unwrap().form;
         assert_eq!(form("H01234567(01)"), form("H07654321"));
-        assert!(form("M12345678") != form("M123A4567") && form("E12345678") != form("Q220123456"));
+        assert!(["M123A4567", "EA1234567", "531234579"].iter().all(|passport| form(passport) == form("M12345678")));
+        assert!(["Q220123456", "01234567", "军字第123456号"].iter().all(|other| form(other) != form("E12345678")));
     }
 
     #[test]

@@ -4,6 +4,7 @@ pub mod address;
 mod characters;
 pub mod date;
 mod document;
+mod escaped;
 pub mod kin;
 mod lunar;
 pub mod name;
@@ -11,6 +12,7 @@ pub mod number;
 pub mod phone;
 mod place;
 pub mod text;
+mod title;
 
 use std::hash::{Hash, Hasher};
 

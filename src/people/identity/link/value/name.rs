@@ -4,8 +4,11 @@ use smallvec::SmallVec;
 use unicode_normalization::{IsNormalized, UnicodeNormalization, is_nfkc_quick};
 
 use super::{
-    Number, characters, hash, join,
+    Number, characters,
+    escaped::unescaped,
+    hash, join,
     kin::{self, Kin},
+    title::without_title,
 };
 use base::domain::{private_use, text::is_dot};
 
@@ -37,16 +40,18 @@ pub struct Name {
 impl Name {
     /// Standardises. Nothing, when no character can be read.
     pub fn read(text: &str) -> Option<Self> {
+        let text = unescaped(text);
         let folded = match is_nfkc_quick(text.chars()) {
             IsNormalized::Yes => fold(text.chars()),
             _ => fold(text.chars().map(dotted).nfkc()),
         };
         let (chars, kin) = kin::read(folded);
+        let chars = without_title(&chars);
         if !chars.iter().any(|c| !matches!(*c, WILD | ' ' | '·')) {
             return None;
         }
         let letters = chars.iter().all(|c| c.is_ascii_alphabetic() || matches!(c, ' ' | '·'));
-        Some(if letters { Self::in_letters(&chars) } else { Self::in_characters(&chars) }.meant(kin))
+        Some(if letters { Self::in_letters(chars) } else { Self::in_characters(chars) }.meant(kin))
     }
 
     fn in_letters(folded: &[char]) -> Self {
@@ -113,6 +118,19 @@ impl Name {
         self.sounds.contains(&UNREAD)
     }
 
+    /// Whether it is a surname and no more.
+    pub fn is_surname(&self) -> bool {
+        self.chars.len() == 1
+    }
+
+    /// The two characters, the lesser first, if the names are the same but for them.
+    pub fn other_character(&self, other: &Self) -> Option<[char; 2]> {
+        let are_alike = self.chars.len() == other.chars.len() && self.kin == other.kin && !self.in_letters && !other.in_letters;
+        let mut differing = self.chars.iter().zip(&other.chars).filter(|(one, other)| one != other);
+        let (one, other) = differing.next().filter(|_| are_alike && differing.next().is_none())?;
+        (*one != WILD && *other != WILD).then(|| [*one.min(other), *one.max(other)])
+    }
+
     /// Whether these letters spell a name, the surname first or last, however they fall into syllables: JINGAI is 京爱 and 金盖.
     pub fn spells(&self, other: &Self) -> bool {
         let Some((surname, given)) = other.sounds.split_at_checked(1) else { return false };
@@ -139,7 +157,8 @@ fn spelt(folded: &[char]) -> (Vec<char>, Vec<u16>, u32) {
     let mut at = 0;
     while at < folded.len() && chars.len() < LONGEST {
         let run = folded[at..].iter().take_while(|c| c.is_ascii_alphabetic()).count();
-        if run > 0 {
+        // 王丽B is her baby in some hospitals, and no syllable.
+        if run > 0 && (chars.len() < 2 || folded[at..] != ['B']) {
             let text: String = folded[at..at + run].iter().collect();
             let syllables = characters::syllables(&text);
             if chars.len() > 1 && is_again(&sounds, &folded[at..]) {
@@ -153,7 +172,8 @@ fn spelt(folded: &[char]) -> (Vec<char>, Vec<u16>, u32) {
             at += run;
             continue;
         }
-        match folded[at] {
+        // 王某英: that one is not said.
+        match if folded[at] == '某' { WILD } else { folded[at] } {
             ' ' => {}
             '·' if chars.is_empty() => {}
             '·' => ends |= 1 << (chars.len() - 1),
@@ -198,11 +218,7 @@ fn fold(chars: impl Iterator<Item = char>) -> Vec<char> {
     let mut out: Vec<char> = Vec::with_capacity(8);
     for c in chars {
         match c {
-            '\u{3400}'..='\u{9fff}' | '\u{20000}'..='\u{3ffff}' | '〇' => match characters::simplify(c) {
-                // 王某: the rest is not said.
-                '某' if !out.is_empty() => out.push(WILD),
-                c => out.push(c),
-            },
+            '\u{3400}'..='\u{9fff}' | '\u{20000}'..='\u{3ffff}' | '〇' => out.push(characters::simplify(c)),
             '?'
             | '*'
             | '×'
@@ -220,6 +236,7 @@ fn fold(chars: impl Iterator<Item = char>) -> Vec<char> {
             '(' | '[' | '{' | '<' | '【' | '〔' | '〈' | '《' | '「' | '『' | '〖' => out.push('('),
             ')' | ']' | '}' | '>' | '】' | '〕' | '〉' | '》' | '」' | '』' | '〗' => out.push(')'),
             c if c.is_ascii_alphabetic() => out.push(c.to_ascii_uppercase()),
+            '\u{c0}'..='\u{24f}' | '\u{1e00}'..='\u{1eff}' => out.extend(without_marks(c)),
             c if is_dot(c)
                 || matches!(c, '.' | '。' | '-' | '—' | '/' | '、') && !out.last().is_some_and(char::is_ascii_alphabetic) =>
             {
@@ -237,6 +254,17 @@ fn fold(chars: impl Iterator<Item = char>) -> Vec<char> {
         }
     }
     out
+}
+
+/// A letter as the zone of a passport has it that machines read; a syllable without its tone.
+fn without_marks(c: char) -> impl Iterator<Item = char> {
+    let plain = |c: char| match c {
+        'Đ' | 'Ð' => 'D',
+        'Ł' => 'L',
+        'Ø' => 'O',
+        c => c,
+    };
+    c.to_uppercase().nfd().map(plain).filter(char::is_ascii_alphabetic)
 }
 
 fn sorted(sounds: &[u16]) -> u64 {
@@ -258,6 +286,11 @@ pub fn is_pinyin(sound: u16) -> bool {
 /// Whether a character is read in a second way, as whoever typed the syllable may have done.
 pub fn has_other_sound(c: char, sound: u16) -> bool {
     characters::has_other_sound(c, sound)
+}
+
+/// The characters of which one is made, as clerks type them where a system lacks it.
+pub fn parts_of(c: char) -> Option<&'static str> {
+    characters::parts_of(c)
 }
 
 /// Whether old systems cannot hold a character, so that another one or none stands for it.
@@ -283,7 +316,9 @@ mod tests {
         {
             assert_eq!(Name::read(&format!("张国强{brackets}")).unwrap().term, plain.term, "{brackets}");
         }
-        assert!(Name::read("张□强").unwrap().is_partial() && Name::read("张某").unwrap().is_partial());
+        assert!(Name::read("张□强").unwrap().is_partial() && Name::read("张某强").unwrap().is_partial());
+        assert!(Name::read("张某").unwrap().is_surname() && Name::read("张先生").unwrap().is_surname());
+        assert_eq!(Name::read("Nguyễn Đức Weiß").unwrap(), Name::read("NGUYEN DUC WEISS").unwrap());
         assert!(Name::read("??").is_none() && Name::read(" · ").is_none());
     }
 
@@ -295,6 +330,7 @@ mod tests {
         assert_eq!(term("张??强"), term("张?强"));
         let typed = Name::read("曾士zhen").unwrap();
         assert_eq!((typed.sounds.clone(), typed.is_partial()), (Name::read("曾士祯").unwrap().sounds, false));
+        assert_eq!((term("梁qí"), term("李&#19886;")), (term("梁qi"), term("李䶮")));
         assert_ne!(term("梁qi"), term("梁xu"));
         assert_eq!(Name::read("赵?xuan").unwrap().chars.len(), 3);
     }

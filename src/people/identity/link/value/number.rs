@@ -36,7 +36,23 @@ pub struct Number {
 impl Number {
     /// Reads digits, `X` and hidden digits; fifteen digits are upgraded. What no resident has may be another document's.
     pub fn read(text: &str) -> Option<Self> {
-        Self::of_resident(text).or_else(|| document::read(text).map(|document| Self::of_document(&document)))
+        match Self::of_resident(text) {
+            Some(number) if number.class != Class::Bad => Some(number),
+            damaged => {
+                Self::within(text).or(damaged).or_else(|| document::read(text).map(|document| Self::of_document(&document)))
+            }
+        }
+    }
+
+    /// The one good number among labels, remarks and signs. That of a card for the disabled is the resident's, with kind and degree behind it.
+    fn within(text: &str) -> Option<Self> {
+        let text: String = text.chars().map(plain).collect();
+        let runs = text.split(|c| !matches!(c, '0'..='9' | 'X')).filter_map(|run| match run.as_bytes().get(18..)? {
+            [] | [b'1'..=b'7', b'1'..=b'4'] => Self::of_resident(&run[..18]),
+            _ => None,
+        });
+        let mut good = runs.filter(|number| number.class == Class::Strong);
+        good.next().filter(|first| good.all(|other| other == *first))
     }
 
     fn of_document(document: &document::Document) -> Self {
@@ -50,10 +66,10 @@ impl Number {
         let mut chars = [0; LONGEST];
         let (mut length, mut starts_with_letter) = (0, false);
         // Spreadsheets put an apostrophe before digits that are no quantity.
-        for c in text.chars().map(half_width).filter(|c| !c.is_whitespace() && !"-'’‘`\".".contains(*c)) {
+        for c in text.chars().map(plain).filter(|c| !c.is_whitespace() && !"-'’‘`\".".contains(*c)) {
             // A passport may begin with any of the letters that stand for digits.
             let is_letter = length == 0 && !c.is_ascii_digit() && !"*?".contains(c);
-            *chars.get_mut(length)? = match c.to_ascii_uppercase() {
+            *chars.get_mut(length)? = match c {
                 c @ ('0'..='9' | 'X') => c as u8,
                 'O' => b'0',
                 'I' | 'L' => b'1',
@@ -62,6 +78,10 @@ impl Number {
             };
             starts_with_letter |= is_letter;
             length += 1;
+        }
+        // One is the ten at the end, several are a mask.
+        if chars.windows(2).any(|pair| pair == b"XX") {
+            chars.iter_mut().filter(|c| **c == b'X').for_each(|c| *c = HIDDEN);
         }
         let placeholder = chars[1..length.max(1)].iter().all(|digit| *digit == chars[0]);
         // Eleven digits and less are a permit's or passport's, or a telephone number in the wrong column.
@@ -165,6 +185,14 @@ impl Number {
     }
 }
 
+/// Half width and upper case. Keyboards for Chinese have more than one sign for the ten at the end.
+fn plain(c: char) -> char {
+    match half_width(c) {
+        'Ⅹ' | 'ⅹ' | '×' | 'Х' | 'х' | 'Χ' | 'χ' => 'X',
+        c => c.to_ascii_uppercase(),
+    }
+}
+
 fn check(chars: &[u8; LONGEST]) -> u8 {
     let sum: u32 = chars.iter().zip(WEIGHTS).map(|(digit, weight)| u32::from(digit.wrapping_sub(b'0')) * weight).sum();
     b"10X98765432"[sum as usize % 11]
@@ -210,6 +238,18 @@ mod tests {
         for text in ["13904310001", "19880506", "2.20171E+17"] {
             assert!(Number::read(text).is_none(), "{text}");
         }
+    }
+
+    #[test]
+    fn a_good_number_is_found_among_what_is_written_around_it() {
+        let forms = ["身份证:{}", "{}(已注销)", "=\"{}\"", "G{}", "\u{200b}{}\u{202c}", "{},", "#{}", "{}43", "{}43B1"];
+        let number = "11010519491231002X";
+        for text in forms.iter().map(|form| form.replace("{}", number)).chain(["Ⅹ", "×"].map(|ten| number.replace('X', ten))) {
+            assert_eq!(Number::read(&text), Number::read(number), "{text}");
+        }
+        assert!(Number::read("11010519491231002X、220171197001010053").is_none(), "whose is which?");
+        assert_eq!(Number::read("220171××××××××0053"), Number::read("220171********0053"));
+        check_class("22017119700101005399", Class::Bad);
     }
 
     #[test]

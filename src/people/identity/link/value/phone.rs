@@ -13,8 +13,8 @@ pub struct Phone {
 }
 
 impl Phone {
-    /// Reads the digits of the first two numbers, without the country's prefix and leading zeros, which spreadsheets drop. Too
-    /// few, all alike, or what only fills a form, is none.
+    /// Reads the digits of the first two numbers, without the country's prefix, Jilin's area codes and leading zeros, which spreadsheets drop.
+    /// Too few, all alike, or what only fills a form, is none.
     pub fn read(text: &str) -> Option<Self> {
         let mut numbers = text.split(['/', ',', ';', '、', '，', '；', '／', '|']).filter_map(Self::digits);
         let first = numbers.next()?;
@@ -31,16 +31,27 @@ impl Phone {
     }
 
     fn digits(text: &str) -> Option<u64> {
-        let digits = text.chars().map(half_width).filter(char::is_ascii_digit).map(|c| c as u8 - b'0');
+        // An extension follows.
+        let digits = text
+            .chars()
+            .map(half_width)
+            .take_while(|c| !matches!(c, '转' | '#'))
+            .filter(char::is_ascii_digit)
+            .map(|c| c as u8 - b'0');
         let mut digits: Vec<u8> = digits.skip_while(|digit| *digit == 0).collect();
         if digits.len() > 11 && digits.starts_with(&[8, 6]) {
-            digits.drain(..2);
+            digits.drain(..if digits[2] == 0 { 3 } else { 2 });
         }
         let alike = digits.iter().skip(1).all(|digit| digit == &digits[1.min(digits.len() - 1)]);
         if !(7..=12).contains(&digits.len()) || alike || is_filler(&digits) {
             return None;
         }
-        Some(digits.iter().fold(0, |sum, digit| sum * 10 + u64::from(*digit)))
+        // Within Jilin the code of the area is left out as often as not. Five digits behind it are a hotline's.
+        let local = match digits.as_slice() {
+            [4, 3, _, local @ ..] if matches!(local.len(), 5 | 7 | 8) => local,
+            whole => whole,
+        };
+        (local.len() >= 7).then(|| local.iter().fold(0, |sum, digit| sum * 10 + u64::from(*digit)))
     }
 }
 
@@ -78,7 +89,10 @@ mod tests {
         let phone = |text| Phone::read(text).unwrap();
         assert_eq!(phone("+86 140-0000-1234"), phone("14000001234"));
         assert_eq!(phone("0086 14000001234 / 14000005678").numbers().collect::<Vec<_>>(), [14_000_001_234, 14_000_005_678]);
-        assert_eq!(phone("0431-85800777"), phone("43185800777"));
+        for text in ["43185800777", "85800777", "+86 0431 85800777", "0431-85800777转801"] {
+            assert_eq!(phone(text), phone("0431-85800777"), "{text}");
+        }
+        assert!(Phone::read("0431-12349").is_none());
         assert!(are_near(14_000_001_234, 14_000_001_243));
         assert!(are_near(14_000_001_234, 14_000_001_534));
         assert!(!are_near(14_000_001_234, 14_000_001_543));

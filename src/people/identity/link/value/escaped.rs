@@ -1,0 +1,52 @@
+//! Characters that a program has written as their numbers, because its code page lacks them: `&#19886;`, `&#x4DAE;`, `\u4dae`, `U+4DAE`.
+
+use std::borrow::Cow;
+
+/// How each begins, the base of its digits, and how many of them there are at most.
+const FORMS: [(&str, u32, usize); 5] = [("&#x", 16, 5), ("&#X", 16, 5), ("&#", 10, 6), ("\\u", 16, 4), ("U+", 16, 5)];
+/// Two signs for a lost character in UTF-8, read as GBK.
+const LOST: &str = "锟斤拷";
+
+/// The text with the characters that were meant, and `?` for those that are lost.
+pub(super) fn unescaped(text: &str) -> Cow<'_, str> {
+    if !text.contains(['#', '\\', '+', '锟']) {
+        return Cow::Borrowed(text);
+    }
+    let text = text.replace("&amp;#", "&#").replace(LOST, "?");
+    let (mut units, mut rest) = (Vec::with_capacity(text.len()), text.as_str());
+    while let Some(first) = rest.chars().next() {
+        let (code, behind) = escape(rest).unwrap_or_else(|| (first.into(), &rest[first.len_utf8()..]));
+        // Beyond the basic block a character may be written as its two halves.
+        match char::from_u32(code) {
+            Some(c) => units.extend_from_slice(c.encode_utf16(&mut [0; 2])),
+            None => units.push(u16::try_from(code).unwrap_or(0xfffd)),
+        }
+        rest = behind;
+    }
+    Cow::Owned(String::from_utf16_lossy(&units))
+}
+
+/// The number that a text begins with, and what follows it.
+fn escape(text: &str) -> Option<(u32, &str)> {
+    let (rest, base, most) = FORMS.iter().find_map(|(start, base, most)| Some((text.strip_prefix(start)?, *base, *most)))?;
+    let (digits, rest) = rest.split_at(rest.chars().take(most).take_while(|c| c.is_digit(base)).count());
+    Some((u32::from_str_radix(digits, base).ok()?, rest.strip_prefix(';').unwrap_or(rest)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::unescaped;
+
+    #[test]
+    fn numbers_are_characters() {
+        for text in ["李&#19886;", "李&#x4dae;", "李&amp;#19886;", "李&#19886", "李\\u4DAE", "李U+4DAE"] {
+            assert_eq!(unescaped(text), "李䶮", "{text}");
+        }
+        for text in ["张&#134071;生", "张\\ud842\\udfb7生", "张&#55362;&#57271;生"] {
+            assert_eq!(unescaped(text), "张𠮷生", "{text}");
+        }
+        assert_eq!(unescaped("李锟斤拷"), "李?");
+        assert_eq!(unescaped("李\\ud842"), "李\u{fffd}");
+        assert_eq!(unescaped("王锟 &# C+ \\"), "王锟 &# C+ \\");
+    }
+}

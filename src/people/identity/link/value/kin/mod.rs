@@ -1,0 +1,214 @@
+//! Names that describe somebody as another's relative: 王丽之子, 李国强(妻), 赵敏女儿. Hospitals register newborns so, and offices the
+//! relatives whose papers they did not see. The one who is named is not the one who is meant.
+
+mod relation;
+
+pub use relation::Kin;
+
+use super::title::is_compound;
+use relation::{CHILD, DAUGHTER, ENDS, SEX, SON, described, ended, numbered, unheard_of};
+
+/// Characters that are looked at, remarks among them: for each bracket all the rest is read.
+const LONGEST: usize = 200;
+/// So end given names in Japan: 芥川龙之介.
+const JAPANESE: &str = "介助进丞";
+/// Words of one character that an own name may end with, too: only the same name without it tells what they mean.
+const SINGLE: &str = "婴父母夫妻孩妈爸婿媳孙B";
+
+/// What a name says: the characters of who is named, and who is meant. Brackets are `(` and `)`, whatever they were.
+pub(super) fn read(mut chars: Vec<char>) -> (Vec<char>, Kin) {
+    chars.truncate(LONGEST);
+    // 王丽之女(大), 王丽之女(2): twins.
+    let order = chars.split(|c| *c == '(').skip(1).map(order_in).find(|order| *order > 0).unwrap_or(0);
+    while let Some(start) = chars.iter().position(|c| *c == '(') {
+        let inside = chars[start + 1..].split(|c| *c == ')').next().unwrap_or_default();
+        let end = chars.len().min(start + inside.len() + 2);
+        if let Some((name, kin)) = around_brackets(&chars[..start], inside, outside(&chars[end..])) {
+            return (name, kin.counted(order));
+        }
+        chars.drain(start..end);
+    }
+    chars.retain(|c| *c != ')');
+    let (name, kin) = if chars.iter().all(char::is_ascii) { in_letters(chars) } else { in_words(chars) };
+    (name, kin.counted(order))
+}
+
+/// Which of several children a remark begins with; 0 for any other remark.
+fn order_in(remark: &[char]) -> u16 {
+    let remark = remark.split(|c| *c == ')').next().unwrap_or_default();
+    match numbered(&[&['·'], remark].concat()) {
+        (['·'] | ['·', '老'], order) => order,
+        ([_, word @ ..], order) if described(word).is_some() => order,
+        _ => 0,
+    }
+}
+
+/// Nothing, when the brackets hold a remark about who is named.
+fn around_brackets(before: &[char], inside: &[char], after: Vec<char>) -> Option<(Vec<char>, Kin)> {
+    // Behind a relative whatever else is said is about the same one.
+    if !before.is_empty() && !in_words(before.to_vec()).1.is_own() {
+        return None;
+    }
+    let meant = match inside {
+        ['男'] => Some(Kin(SEX | SON)),
+        ['女'] => Some(Kin(SEX | DAUGHTER)),
+        ['之', word @ ..] if !word.is_empty() => described(inside).or_else(|| Some(unheard_of(word))),
+        _ => described(inside),
+    };
+    match meant {
+        // 李国强(妻)王芳: her own name stands behind.
+        Some(_) if !before.is_empty() && count(&after) >= 2 => Some((after, Kin::OWN)),
+        Some(kin) if before.is_empty() => Some((after, kin)),
+        Some(kin) => Some((ended(before).to_vec(), kin)),
+        None => described(before).filter(|_| count(inside) >= 2).map(|kin| (inside.to_vec(), kin)),
+    }
+}
+
+/// What stands outside brackets.
+fn outside(chars: &[char]) -> Vec<char> {
+    let mut depth = 0_u32;
+    let keep = |c: &char| {
+        depth = match c {
+            '(' => depth + 1,
+            ')' => depth.saturating_sub(1),
+            _ => return depth == 0,
+        };
+        false
+    };
+    chars.iter().copied().filter(keep).collect()
+}
+
+fn in_words(chars: Vec<char>) -> (Vec<char>, Kin) {
+    if let Some(at) = chars.iter().rposition(|c| matches!(c, '之' | '的')).filter(|at| *at > 0) {
+        let rest = &chars[at + 1..];
+        if let Some(kin) = described(rest) {
+            return (ended(&chars[..at]).to_vec(), kin);
+        }
+        // 王丽之子张小宝: the own name stands behind.
+        let own = (1..=3).rev().find(|length| rest.len() >= length + 2 && described(&rest[..*length]).is_some());
+        if let Some(length) = own {
+            return (rest[length..].to_vec(), Kin::OWN);
+        }
+        // In an own name 之 stands last or right behind the surname. 的 may be a syllable of any name that is written by ear.
+        let is_named = count(&chars[..at]) >= 2 && !is_compound(&chars[..at]);
+        if chars[at] == '之' && is_named && rest.first().is_some_and(|c| c.is_alphabetic() && !JAPANESE.contains(*c)) {
+            return (ended(&chars[..at]).to_vec(), unheard_of(rest));
+        }
+    }
+    if !chars.last().is_some_and(|last| ENDS.contains(*last)) {
+        return (chars, Kin::OWN);
+    }
+    // Without a word between, only what is longer than a character can be told from a name.
+    for length in (2..=5).rev().filter(|length| chars.len() >= length + 2) {
+        let (before, word) = chars.split_at(chars.len() - length);
+        if let Some(kin) = described(word).filter(|_| !is_compound(before)) {
+            return (ended(before).to_vec(), kin);
+        }
+    }
+    (chars, Kin::OWN)
+}
+
+/// `BABY OF WANG LI`, `B/O WANG LI`, `WANG LI BABY`.
+fn in_letters(chars: Vec<char>) -> (Vec<char>, Kin) {
+    let text: String = chars.iter().collect();
+    let words: Vec<&str> = text.split(' ').filter(|word| !word.is_empty()).collect();
+    let kin = |word: &str| described(&word.chars().collect::<Vec<_>>());
+    let join = |words: &[&str]| words.join(" ").chars().collect::<Vec<char>>();
+    match words.as_slice() {
+        [before @ .., "BABY" | "BB" | "INFANT" | "NEWBORN"] if !before.is_empty() => (join(before), Kin(CHILD)),
+        [.., word, "OF", _] | [word, "OF", ..] if word.len() > 2 => {
+            let at = words.iter().position(|word| *word == "OF").unwrap_or_default();
+            let kin = kin(word).or(match *word {
+                "SON" | "BOY" => Some(Kin(SON)),
+                "DAUGHTER" | "GIRL" => Some(Kin(DAUGHTER)),
+                _ => None,
+            });
+            kin.map_or((chars, Kin::OWN), |kin| (join(&words[at + 1..]), kin))
+        }
+        ["S", "O", rest @ ..] if rest.len() > 1 => (join(rest), Kin(SON)),
+        ["D", "O", rest @ ..] if rest.len() > 1 => (join(rest), Kin(DAUGHTER)),
+        ["BABY" | "INFANT" | "NEWBORN", rest @ ..] | ["B", "O", rest @ ..] if !rest.is_empty() => (join(rest), Kin(CHILD)),
+        _ => (chars, Kin::OWN),
+    }
+}
+
+fn count(chars: &[char]) -> usize {
+    chars.iter().filter(|c| c.is_alphabetic()).count()
+}
+
+/// Whether what a longer name has behind a shorter one may name a relative of its bearer: 王丽婴 beside 王丽.
+pub fn may_mean_another(rest: &[char]) -> bool {
+    rest.first().is_some_and(|c| SINGLE.contains(*c))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(text: &str) -> (String, Kin) {
+        let (chars, kin) = read(text.chars().collect());
+        (chars.into_iter().collect(), kin)
+    }
+
+    #[test]
+    fn the_relative_is_meant() {
+        let son = of("王丽之子").1;
+        assert!(!son.is_own());
+        let texts = "王丽之子 王丽儿子 王丽的儿子 王丽(之子) 王丽(子) 王丽之男婴 王丽之(子) 之子(王丽) 王丽·之子 王丽之子(户主)";
+        for text in texts.split(' ') {
+            assert_eq!(of(text), ("王丽".to_owned(), son), "{text}");
+        }
+        let others = "王丽之女 王丽女儿 王丽之婴 王丽婴儿 王丽小孩 王丽长子 王丽之次子 王丽之子2 王丽幼女 王丽母亲 王丽之父 王丽丈夫 王丽(妻) 王丽(爱人) 王丽家属 \
+            王丽外孙女 王丽BB 王丽大儿子 王丽之双胞胎 王丽胎儿 王丽(死胎) 王丽大宝 王丽之小双 王丽遗孀 王丽(表妹) 王丽之友 王丽(之友) 王丽(已故)(夫)";
+        for text in others.split_whitespace() {
+            let (name, kin) = of(text);
+            assert_eq!(name, "王丽", "{text}");
+            assert!(!kin.is_own() && kin != son, "{text}");
+        }
+        assert_ne!(of("王丽之长子").1, of("王丽之次子").1);
+        assert_eq!(of("王丽之子A").1, of("王丽之子1").1);
+        assert_eq!(of("BABY OF WANG LI"), of("WANG LI BABY"));
+        assert_eq!(of("B O WANG LI"), of("WANG LI BABY"));
+        assert_eq!(of("SON OF WANG LI"), ("WANG LI".to_owned(), son));
+    }
+
+    #[test]
+    fn twins_are_told_apart_wherever_their_order_stands() {
+        let (first, second) = (of("王丽之长女"), of("王丽之次女"));
+        for text in ["王丽之女(大)", "王丽之女(1)", "王丽之女·1", "王丽(之女)(A)", "王丽之女(双胎之大)", "王丽之女(老大)"]
+        {
+            assert_eq!(of(text), first, "{text}");
+            assert_eq!(of(&text.replace('大', "二").replace('1', "2").replace('A', "B")), second, "{text}");
+        }
+        assert_ne!(of("王丽大宝"), of("王丽二宝"));
+        assert_eq!(of("王丽之女(女)"), of("王丽之女"));
+        assert_eq!(of("王丽之女(床位12)"), of("王丽之女"));
+    }
+
+    #[test]
+    fn own_names_stay_names() {
+        let names = "王丽 金顺子 王子 李公子 张小妹 欧阳小妹 司马长子 王羲之 陈宝宝 买买提 刘之女子涵 孙女 王长宝 刘之涵 欧阳之涵 芥川龙之介 吾买尔·阿的力 KIM MINJUN";
+        for text in names.split(' ').chain(["SON HEUNGMIN", "VAN DER OF"]) {
+            let expected = if text == "刘之女子涵" { "子涵" } else { text };
+            assert_eq!(of(text), (expected.to_owned(), Kin::OWN), "{text}");
+        }
+        for (text, own) in
+            [("王丽之子张小宝", "张小宝"), ("李国强(妻)王芳", "王芳"), ("王芳(户主)", "王芳"), ("王丽(已故)(大)", "王丽")]
+        {
+            assert_eq!(of(text), (own.to_owned(), Kin::OWN), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_megabyte_of_brackets_is_not_read_to_its_end() {
+        assert_eq!(of(&format!("王丽{}之子", "()".repeat(500_000))), ("王丽".to_owned(), Kin::OWN));
+    }
+
+    #[test]
+    fn a_bracket_with_the_sex_is_settled_by_the_number() {
+        let (name, kin) = of("李国强(女)");
+        assert_eq!((name.as_str(), kin.settle(Some("2")), kin.settle(None)), ("李国强", Kin::OWN, Kin::OWN));
+        assert_eq!(kin.settle(Some("1")), of("李国强之女").1);
+        assert!(of("李国强(妻)").1.has_own_number(Some("2")) && !of("李国强(妻)").1.has_own_number(Some("1")));
+    }
+}

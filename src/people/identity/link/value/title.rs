@@ -1,0 +1,57 @@
+//! Forms of address: 王先生, 张大娘, 老李, 王某某. They tell a surname and no more, and a whole family has that.
+
+/// What follows a surname where the given name is not known or not said.
+const TITLES: &str = "某 某某 XX XXX 氏 先生 女士 小姐 同志 师傅 老师 医生 大夫 主任 经理 大爷 大娘 大妈 大叔 大伯 大婶 大哥 大姐 大嫂 阿姨 叔叔 爷爷 奶奶 \
+     婆婆 老太 老太太 老汉 老头 老人 姓 姓男子 姓女子 姓老人";
+/// In one of these every title ends.
+const ENDS: &str = "某X氏生士姐志傅师夫任理爷娘妈叔伯婶哥嫂姨奶婆太汉头人姓子";
+/// What follows a whole name, too.
+const POLITE: [[char; 2]; 3] = [['先', '生'], ['女', '士'], ['同', '志']];
+/// Behind 老 and 小 these are surnames; 小红 and 小梅 are whole names among Mongols.
+const FREQUENT: &str = "王李张刘陈杨黄赵吴周徐孙马朱胡郭何罗郑梁谢宋唐许韩冯邓曹彭肖董袁潘于蒋蔡杜魏吕姜崔朴";
+/// Surnames of two characters: 欧阳小妹 is a name.
+const COMPOUND: [&str; 12] = ["欧阳", "司马", "上官", "诸葛", "东方", "皇甫", "尉迟", "慕容", "司徒", "公孙", "令狐", "长孙"];
+
+/// What a form of address tells of the name; any other name as it is.
+pub(super) fn without_title(chars: &[char]) -> &[char] {
+    match chars {
+        ['老' | '小', surname] if FREQUENT.contains(*surname) => &chars[1..],
+        [_, .., last] if ENDS.contains(*last) => {
+            let (surname, rest) = chars.split_at(if is_compound(&chars[..2]) { 2 } else { 1 });
+            if TITLES.split_ascii_whitespace().any(|title| title.chars().eq(rest.iter().copied())) {
+                // Of a compound surname as little is compared as of any other.
+                return &surname[..1];
+            }
+            POLITE.iter().find_map(|title| chars.strip_suffix(title)).filter(|name| name.len() > 1).unwrap_or(chars)
+        }
+        _ => chars,
+    }
+}
+
+pub(super) fn is_compound(chars: &[char]) -> bool {
+    COMPOUND.iter().any(|name| name.chars().eq(chars.iter().copied()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(text: &str) -> String {
+        without_title(&text.chars().collect::<Vec<_>>()).iter().collect()
+    }
+
+    #[test]
+    fn a_title_leaves_the_surname() {
+        for title in TITLES.split_ascii_whitespace() {
+            assert_eq!(of(&format!("王{title}")), "王", "{title}");
+        }
+        assert_eq!([of("老王"), of("欧阳先生"), of("王秀英女士")], ["王", "欧", "王秀英"]);
+    }
+
+    #[test]
+    fn names_stay() {
+        for name in ["王春生", "王李氏", "小红", "老舍", "李大志", "王", "欧阳", "MAX", "金顺子"] {
+            assert_eq!(of(name), name);
+        }
+    }
+}
