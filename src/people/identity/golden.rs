@@ -6,8 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     IdentityKeys,
-    link::Rules,
-    number::{self, Class},
+    link::{
+        Record, Rules,
+        value::{Value, name::WILD},
+    },
+    number::Class,
     standard::Said,
 };
 use store::Error;
@@ -31,6 +34,8 @@ pub struct Golden(pub BTreeMap<String, Word>);
 /// One record's word.
 pub(super) struct Voice<'a> {
     pub(super) said: &'a Said,
+    /// The same as it was read.
+    pub(super) record: &'a Record,
     pub(super) system: &'a str,
     pub(super) at: i64,
     /// Its number is held by somebody else.
@@ -42,6 +47,7 @@ pub(super) fn golden(rules: &Rules, voices: &[Voice<'_>]) -> Golden {
     let mut golden = Golden::default();
     for field in Said::FIELDS {
         let ranks = rules.survivorship.get(field).or_else(|| rules.survivorship.get("any"));
+        let place = rules.fields.iter().position(|known| known.name == field);
         let rank = |voice: &Voice<'_>| {
             let place = ranks.and_then(|ranks| ranks.iter().position(|system| system == voice.system));
             place.unwrap_or(usize::MAX)
@@ -49,7 +55,8 @@ pub(super) fn golden(rules: &Rules, voices: &[Voice<'_>]) -> Golden {
         let spoken = voices.iter().filter(|voice| !(field == "id_number" && voice.doubted));
         let spoken = spoken.filter_map(|voice| Some((voice.said.get(field)?, voice)));
         let best = spoken.min_by_key(|(value, voice)| {
-            (flaw(field, value, voice.said), rank(voice), Reverse(voice.at), value.to_string(), voice.system.to_owned())
+            let read = place.filter(|place| voice.record.states(*place)).and_then(|place| voice.record.values[place].as_ref());
+            (flaw(read), rank(voice), Reverse(voice.at), *value, voice.system)
         });
         if let Some((value, voice)) = best {
             let word = Word { value: value.to_owned(), system: voice.system.to_owned(), at: voice.at };
@@ -60,16 +67,20 @@ pub(super) fn golden(rules: &Rules, voices: &[Voice<'_>]) -> Golden {
 }
 
 /// How little a value can be relied on, whoever says it.
-fn flaw(field: &str, value: &str, said: &Said) -> u8 {
-    match field {
-        "name" => u8::from(value.contains(['?', '？', '□', '\u{fffd}'])),
-        "id_number" => match number::classify(value, said.birth_date.as_deref(), said.name.as_deref()).1 {
+fn flaw(value: Option<&Value>) -> u8 {
+    match value {
+        Some(Value::Name(name)) if !name.kin.is_own() || name.is_surname() => 2,
+        Some(Value::Name(name)) => u8::from(name.chars.contains(&WILD)),
+        Some(Value::Number(number)) => match number.class {
             Class::Strong => 0,
             Class::Old | Class::Document => 1,
             Class::Odd => 2,
             Class::Bad => 3,
         },
-        _ => 0,
+        Some(Value::Date(day)) => u8::from(day.is_vague()),
+        Some(_) => 0,
+        // 不详, 1900-01-01, 13800000000.
+        None => 4,
     }
 }
 
@@ -93,9 +104,25 @@ mod tests {
 
     fn chosen(voices: &[(&str, i64, &Said, bool)], field: &str) -> String {
         let rules = Rules::built_in().unwrap();
-        let voices: Vec<Voice<'_>> =
-            voices.iter().map(|(system, at, said, doubted)| Voice { said, system, at: *at, doubted: *doubted }).collect();
+        let read = |said: &Said| Record::of(&rules, &Said::FIELDS.map(|field| said.get(field).map(str::to_owned)));
+        let records: Vec<Record> = voices.iter().map(|(_, _, said, _)| read(said)).collect();
+        let voices =
+            voices.iter().zip(&records).map(|(&(system, at, said, doubted), record)| Voice { said, record, system, at, doubted });
+        let voices: Vec<Voice<'_>> = voices.collect();
         golden(&rules, &voices).0.get(field).map_or(String::new(), |word| word.value.clone())
+    }
+
+    /// The best system's 不详 stood on a citizen's page, though another knew the name.
+    #[test]
+    fn what_says_nothing_or_little_goes_last() {
+        for little in ["不详", "王先生", "王*英", "王xiu英", "李丽之女"] {
+            let voices = [("marriage", 2, &said(little, ""), false), ("x", 1, &said("王秀英", ""), false)];
+            assert_eq!((chosen(&voices, "name"), chosen(&voices[..1], "name")), ("王秀英".to_owned(), little.to_owned()));
+        }
+        let of = |birth: &str, phone: &str| Said { birth_date: Some(birth.into()), phone: Some(phone.into()), ..Said::default() };
+        let voices =
+            [("urban-dibao", 2, &of("1950-01-01", "13800000000"), false), ("x", 1, &of("1950-03-12", "14005802577"), false)];
+        assert_eq!([chosen(&voices, "birth_date"), chosen(&voices, "phone")], ["1950-03-12", "14005802577"]);
     }
 
     #[test]

@@ -91,8 +91,8 @@ impl Seat {
     /// Its records' words, for the golden record.
     pub(super) fn voices<'s>(&'s self) -> Vec<Voice<'s>> {
         let voice = |heard: &'s Heard| {
-            let said = &heard.statement.said;
-            Voice { said, system: &heard.system, at: heard.at, doubted: heard.doubted }
+            let Statement { said, record, .. } = &*heard.statement;
+            Voice { said, record, system: &heard.system, at: heard.at, doubted: heard.doubted }
         };
         self.heard.iter().map(voice).collect()
     }
