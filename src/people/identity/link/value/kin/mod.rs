@@ -6,6 +6,7 @@ mod relation;
 pub use relation::Kin;
 
 use super::title::is_compound;
+use base::domain::text::is_ideograph;
 use relation::{CHILD, DAUGHTER, ENDS, SEX, SON, described, ended, numbered, unheard_of};
 
 /// Characters that are looked at, remarks among them: for each bracket all the rest is read.
@@ -91,7 +92,7 @@ fn in_words(chars: Vec<char>) -> (Vec<char>, Kin) {
         }
         // In an own name 之 stands last or right behind the surname. 的 may be a syllable of any name that is written by ear.
         let is_named = count(&chars[..at]) >= 2 && !is_compound(&chars[..at]);
-        if chars[at] == '之' && is_named && rest.first().is_some_and(|c| c.is_alphabetic() && !JAPANESE.contains(*c)) {
+        if chars[at] == '之' && is_named && rest.first().is_some_and(|c| is_ideograph(*c) && !JAPANESE.contains(*c)) {
             return (ended(&chars[..at]).to_vec(), unheard_of(rest));
         }
     }
@@ -187,7 +188,7 @@ mod tests {
 
     #[test]
     fn own_names_stay_names() {
-        let names = "王丽 金顺子 王子 李公子 张小妹 欧阳小妹 司马长子 王羲之 陈宝宝 买买提 刘之女子涵 孙女 王长宝 刘之涵 欧阳之涵 芥川龙之介 吾买尔·阿的力 KIM MINJUN";
+        let names = "王丽 金顺子 王子 李公子 张小妹 欧阳小妹 司马长子 王羲之 陈宝宝 买买提 刘之女子涵 孙女 王小宝 阿拉坦·三宝 王羲之WANG 刘之涵 欧阳之涵 芥川龙之介 吾买尔·阿的力 KIM MINJUN";
         for text in names.split(' ').chain(["SON HEUNGMIN", "VAN DER OF"]) {
             let expected = if text == "刘之女子涵" { "子涵" } else { text };
             assert_eq!(of(text), (expected.to_owned(), Kin::OWN), "{text}");

@@ -10,7 +10,7 @@ pub struct Kin(pub(super) u16);
 const WORDS: [&str; 39] = [
     "子 儿子 儿 男婴 男孩 男孩子 男宝 男宝宝 小子 公子 男童 男孩儿",
     "女 女儿 女婴 女孩 女孩子 女宝 女宝宝 千金 闺女 姑娘 丫头 女童 女孩儿",
-    "婴 婴儿 婴孩 孩 孩子 小孩 小孩子 小孩儿 宝宝 宝贝 毛毛 新生儿 幼儿 小儿 娃 娃娃 子女 胎 胎儿 死胎 死婴 宝 毛 双 双胎 \
+    "婴 婴儿 婴孩 孩 孩子 小孩 小孩子 小孩儿 宝宝 宝贝 毛毛 新生儿 幼儿 小儿 娃 娃娃 子女 胎 胎儿 死胎 死婴 双胎 \
      双胞胎 BB BABY NB INFANT NEWBORN CHILD",
     "妻 妻子 老婆 媳妇 内人 爱妻 夫人 太太 遗孀 WIFE",
     "夫 丈夫 老公 HUSBAND",
@@ -50,7 +50,7 @@ const WORDS: [&str; 39] = [
     "堂妹 表妹",
 ];
 /// Relatives of whom nothing more is said.
-const ANY: &str = "家属 亲属 家人 亲戚 亲人 遗属 遗孤 被监护人";
+const ANY: &str = "家属 亲属 家人 亲戚 亲人 遗属 遗孤 被监护人 双";
 pub(super) const SON: u16 = 1;
 pub(super) const DAUGHTER: u16 = 2;
 pub(super) const CHILD: u16 = 3;
@@ -114,6 +114,10 @@ impl Kin {
 pub(super) fn described(chars: &[char]) -> Option<Kin> {
     let start = chars.iter().position(|c| !matches!(c, '之' | '的' | '其' | '·' | ' ')).unwrap_or(chars.len());
     let chars = &chars[start..];
+    // What wards call twins. 长宝 and 三宝 are names.
+    if let [which @ ('大' | '二' | '小'), '宝' | '毛' | '双'] = chars {
+        return Some(Kin(CHILD).counted(if *which == '大' { 1 } else { 2 }));
+    }
     let (word, after) = numbered(chars);
     let word = ended(word);
     let whole = relation(word).map(|kin| Kin(kin | (after << ORDER)));
