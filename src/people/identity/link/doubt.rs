@@ -64,6 +64,13 @@ impl Engine {
         Some((doubt, (score.bits - score.by_field[name]).round()))
     }
 
+    /// Whether a record of one of two persons can be in doubt beside the other. Of those who live together most have another name and
+    /// another birthday, of namesakes another birthday and another home.
+    pub(super) fn may_be_in_doubt(&self, score: &Score) -> bool {
+        let is_within = |worst: Level| self.judge.is_within(score, Kind::Date, worst);
+        if score.other_veto { is_within(0) } else { is_within(NEAR) || self.is_at_home(score) }
+    }
+
     fn is_at_home(&self, score: &Score) -> bool {
         self.judge.is_within(score, Kind::Phone, 0) || self.judge.is_within(score, Kind::Address, PLACE)
     }

@@ -67,9 +67,7 @@ impl Engine {
     }
 
     fn trials(&self, number: usize, records: &[Record], persons: &[PersonNo], near: &Known) -> Trials {
-        // Of those who live together most have another name and another birthday.
-        let two =
-            near.iter().filter(|(_, score)| score.two_numbers && (!score.other_veto || self.judge.have_one_birthday(score)));
+        let two = near.iter().filter(|(_, score)| score.two_numbers && self.may_be_in_doubt(score));
         let mut others: FxHashMap<PersonNo, Vec<PersonNo>> = FxHashMap::default();
         for (&(one, other), _) in two {
             others.entry(one).or_default().push(other);

@@ -46,8 +46,8 @@ fn of_two_days(one: Day, other: Day) -> Level {
 
 /// Days of two calendars that are not exactly each other's, or a birthday in a neighbouring year.
 fn is_near(one: Day, other: Day) -> bool {
-    let close = one.date().zip(other.date()).is_some_and(|(one, other)| (one - other).whole_days().abs() <= FAR_DAYS);
-    close || ((one.month, one.day) == (other.month, other.day) && one.year.abs_diff(other.year) <= 2)
+    let is_close = || one.date().zip(other.date()).is_some_and(|(one, other)| (one - other).whole_days().abs() <= FAR_DAYS);
+    one.year.abs_diff(other.year) <= 2 && ((one.month, one.day) == (other.month, other.day) || is_close())
 }
 
 pub(super) fn addresses(one: &Address, other: &Address) -> Option<Level> {

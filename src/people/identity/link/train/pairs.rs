@@ -5,13 +5,16 @@ use rustc_hash::FxHashMap;
 use super::super::{
     Record,
     compare::{self, Level, SWAPPED, compare},
+    keys::keys,
     rules::{MOST_FIELDS, Rules},
     value::{Kind, hash},
 };
 
 /// In the place of a level where nothing can be compared.
 pub(super) const NOTHING: Level = Level::MAX;
-const RANDOM_PAIRS: u64 = 500_000;
+const RANDOM_PAIRS: usize = 500_000;
+/// Records that are drawn together.
+const DRAWN: usize = 16;
 /// Pairs of one blocking key.
 const MOST_PAIRS: usize = 200_000;
 /// Records under one key; longer lists are no sign of one person.
@@ -19,9 +22,6 @@ const LONGEST_LIST: usize = 40;
 
 /// One level for each field.
 pub(super) type Pattern = [Level; MOST_FIELDS];
-
-/// The patterns of pairs by the places of their records: two records of one person share most keys, and are compared once.
-type Known = FxHashMap<(usize, usize), Pattern>;
 
 /// How often each pattern was seen.
 #[derive(Debug, Default)]
@@ -64,72 +64,65 @@ pub(super) struct Sample {
 impl Sample {
     pub(super) fn of(rules: &Rules, records: &[Record]) -> Self {
         let number = rules.of_kind(Kind::Number);
+        let mut pairs = Vec::new();
+        for (list, mut found) in (0..).zip(by_key(rules, records, number)) {
+            listed(&mut found, list, &mut pairs);
+        }
+        // Two records of one person share most keys, and are compared once.
+        pairs.sort_unstable_by_key(|(pair, _)| *pair);
+        let mut by_key: Vec<Patterns> = (0..=rules.keys.len()).map(|_| Patterns::default()).collect();
+        for lists in pairs.chunk_by(|one, other| one.0 == other.0) {
+            let [one, other] = [lists[0].0 >> 32, lists[0].0 & 0xffff_ffff].map(|place| &records[place as usize]);
+            let pattern = pattern(rules, one, other);
+            lists.iter().for_each(|(_, list)| by_key[*list as usize].see(pattern));
+        }
+        let anchored = by_key.pop().unwrap_or_default();
         #[allow(clippy::cast_precision_loss, reason = "a count of pairs, for a share")]
         let count = records.len() as f64;
-        let mut sample = Self {
-            random: random(rules, records),
-            by_key: Vec::new(),
-            anchored: Patterns::default(),
-            number,
-            pairs: (count * (count - 1.0) / 2.0).max(1.0),
-        };
-        let mut known = Known::default();
-        for key in &rules.keys {
-            let mut hashes = Vec::new();
-            let mut lists: FxHashMap<u64, Vec<usize>> = FxHashMap::default();
-            for (place, record) in records.iter().enumerate() {
-                super::super::keys::keys(std::slice::from_ref(key), record, &mut hashes);
-                for hash in &hashes {
-                    lists.entry(*hash).or_default().push(place);
-                }
-            }
-            sample.by_key.push(listed(rules, records, lists, &mut known));
-        }
-        if number.is_some() {
-            let mut lists: FxHashMap<u64, Vec<usize>> = FxHashMap::default();
-            for (place, record) in records.iter().enumerate() {
-                if let Some(number) = record.strong(number) {
-                    lists.entry(number).or_default().push(place);
-                }
-            }
-            sample.anchored = listed(rules, records, lists, &mut known);
-        }
-        sample
+        Self { random: random(rules, records), by_key, anchored, number, pairs: (count * (count - 1.0) / 2.0).max(1.0) }
     }
 }
 
-/// All pairs of each list, lists in the order of their hashes until there are enough.
-fn listed(rules: &Rules, records: &[Record], lists: FxHashMap<u64, Vec<usize>>, known: &mut Known) -> Patterns {
-    let mut lists: Vec<_> = lists.into_iter().filter(|(_, list)| (2..=LONGEST_LIST).contains(&list.len())).collect();
-    lists.sort_unstable();
-    let mut patterns = Patterns::default();
-    let mut pairs = 0;
-    for (_, list) in lists {
-        for (place, one) in list.iter().enumerate() {
-            for other in &list[place + 1..] {
-                patterns.see(*known.entry((*one, *other)).or_insert_with(|| pattern(rules, &records[*one], &records[*other])));
-                pairs += 1;
-            }
+/// For each blocking key, and last for strong numbers: hashes with the places of their records.
+fn by_key(rules: &Rules, records: &[Record], number: Option<usize>) -> Vec<Vec<(u64, u32)>> {
+    let (mut found, mut hashes) = (vec![Vec::new(); rules.keys.len()], Vec::new());
+    for (record, place) in records.iter().zip(0..) {
+        for (key, found) in rules.keys.iter().zip(&mut found) {
+            keys(std::slice::from_ref(key), record, &mut hashes);
+            found.extend(hashes.iter().map(|hash| (*hash, place)));
         }
-        if pairs >= MOST_PAIRS {
+    }
+    found.push(records.iter().zip(0..).filter_map(|(record, place)| Some((record.strong(number)?, place))).collect());
+    found
+}
+
+/// Adds all pairs of those with one hash, in the order of the hashes until there are enough: both places in one number, and the list.
+fn listed(found: &mut [(u64, u32)], list: u32, pairs: &mut Vec<(u64, u32)>) {
+    found.sort_unstable_by_key(|(hash, _)| *hash);
+    let enough = pairs.len() + MOST_PAIRS;
+    for alike in found.chunk_by(|one, other| one.0 == other.0).filter(|alike| alike.len() <= LONGEST_LIST) {
+        for (at, (_, one)) in alike.iter().enumerate() {
+            pairs.extend(
+                alike[..at].iter().map(|(_, other)| (u64::from(*one.min(other)) << 32 | u64::from(*one.max(other)), list)),
+            );
+        }
+        if pairs.len() >= enough {
             break;
         }
     }
-    patterns
 }
 
-/// Reproducible chance: the places are hashes of running numbers.
+/// Reproducible chance: the places are hashes of running numbers. All of a few are compared with one another: to fetch a record from
+/// memory takes longer than to compare it.
 fn random(rules: &Rules, records: &[Record]) -> Patterns {
     let mut patterns = Patterns::default();
-    let count = records.len() as u64;
-    if count < 2 {
-        return patterns;
-    }
-    let place = |seed: u64| usize::try_from((u128::from(hash(&seed)) * u128::from(count)) >> 64).unwrap_or(0);
-    for number in 0..RANDOM_PAIRS {
-        let (one, other) = (place(number * 2), place(number * 2 + 1));
-        if one != other {
-            patterns.see(pattern(rules, &records[one], &records[other]));
+    let place = |seed: usize| usize::try_from((u128::from(hash(&(seed as u64))) * records.len() as u128) >> 64).unwrap_or(0);
+    for draw in 0..RANDOM_PAIRS / (DRAWN * (DRAWN - 1) / 2) {
+        let drawn: [usize; DRAWN] = std::array::from_fn(|at| place(draw * DRAWN + at));
+        for (at, one) in drawn.iter().enumerate() {
+            for other in drawn[..at].iter().filter(|other| *other != one) {
+                patterns.see(pattern(rules, &records[*one], &records[*other]));
+            }
         }
     }
     patterns

@@ -1,7 +1,7 @@
 //! Chinese addresses: the district, the street or village, the door, the whole.
 
 use super::{Number, characters, half_width, hash, join, place};
-use base::domain::division;
+use base::domain::{division, text::is_ideograph};
 
 /// What of an address is compared: hashes, 0 for a part that is not there. The short ones are never looked up, only compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -23,7 +23,7 @@ pub struct Address {
 }
 
 /// Where a named part of an address ends.
-const ENDS: &str = "省市州盟县区旗镇乡村屯组路街道巷";
+const ENDS: [char; 16] = ['省', '市', '州', '盟', '县', '区', '旗', '镇', '乡', '村', '屯', '组', '路', '街', '道', '巷'];
 /// Ends of what is larger than a town.
 const DISTRICTS: [char; 7] = ['省', '市', '县', '区', '旗', '州', '盟'];
 /// Parts that are as often written as not, and identify nothing that the others do not.
@@ -32,9 +32,9 @@ const TOWNS: [&str; 4] = ["镇", "乡", "街道", "办事处"];
 /// Parts of towns that are called as if they were districts.
 const ESTATES: [&str; 6] = ["小区", "园区", "校区", "院区", "片区", "新区"];
 const COUNTRY: [&str; 2] = ["中国", "吉林省"];
-const HOUSE: &str = "号栋幢楼座单元室户门";
+const HOUSE: [char; 10] = ['号', '栋', '幢', '楼', '座', '单', '元', '室', '户', '门'];
 /// Each at the place of its value; 十 has its own rule.
-const DIGITS: &str = "零一二三四五六七八九十";
+const DIGITS: [char; 11] = ['零', '一', '二', '三', '四', '五', '六', '七', '八', '九', '十'];
 /// What numbers in an address count.
 const COUNTED: &str = "号栋幢楼座单组社队委";
 
@@ -65,7 +65,7 @@ impl Address {
         let room = digits.next_back().filter(|digits| digits.len() >= 3).map_or(0, |digits| short(value(digits)));
         let large: usize = parts.iter().take_while(|part| is_district(part)).map(|part| part.len()).sum();
         // 13栋201 is not 1栋3201.
-        let whole = rest.get(large..).unwrap_or_default().split(|c| HOUSE.contains(c)).filter(|part| !part.is_empty());
+        let whole = rest.get(large..).unwrap_or_default().split(HOUSE).filter(|part| !part.is_empty());
         let full = whole.fold(hash(&district.or(city)), |full, part| join(full, hash(part)));
         let [city, district] = [city, district].map(|name| name.map_or(0, |name| short(hash(name))));
         Some(Self { full, city, district, place, door, town, room })
@@ -80,16 +80,16 @@ impl Address {
 
 /// Numbers in characters before the word for what they count: 十二号, 三组. 二道区 and 三道街 are names.
 fn numerals(text: String) -> String {
-    if !text.contains(|c: char| DIGITS.contains(c)) {
+    if !text.contains(DIGITS) {
         return text;
     }
     let mut out = String::with_capacity(text.len());
     let mut chars = text.chars().peekable();
     let mut run = String::new();
     while let Some(c) = chars.next() {
-        if DIGITS.contains(c) {
+        if DIGITS.contains(&c) {
             run.push(c);
-            if chars.peek().is_some_and(|next| DIGITS.contains(*next)) {
+            if chars.peek().is_some_and(|next| DIGITS.contains(next)) {
                 continue;
             }
             match chars.peek().filter(|next| COUNTED.contains(**next)).and_then(|_| number(&run)) {
@@ -106,7 +106,7 @@ fn numerals(text: String) -> String {
 
 /// Up to ninety-nine, or digit by digit.
 fn number(run: &str) -> Option<u32> {
-    let value = |c: char| DIGITS.chars().position(|digit| digit == c).and_then(|place| u32::try_from(place).ok());
+    let value = |c: char| DIGITS.iter().position(|digit| *digit == c).and_then(|place| u32::try_from(place).ok());
     match run.split_once('十') {
         Some((tens, ones)) => {
             let part = |text: &str, empty: u32| match text.chars().count() {
@@ -128,7 +128,7 @@ fn short(hash: u64) -> u16 {
 /// Letters and digits, characters in their simplified form. A sign between two numbers keeps them apart.
 fn plain(c: char) -> Option<char> {
     match c {
-        c if c.is_alphanumeric() => Some(characters::simplify(c).to_ascii_uppercase()),
+        c if is_ideograph(c) || c.is_alphanumeric() => Some(characters::simplify(c).to_ascii_uppercase()),
         '-' | '－' | '—' | '#' => Some('号'),
         _ => None,
     }
@@ -181,7 +181,7 @@ fn parts(names: &str) -> Vec<&str> {
         let ends = match c {
             '道' => matches!(last, '街' | '大'),
             '旗' => length >= 3,
-            _ => ENDS.contains(c),
+            _ => ENDS.contains(&c),
         };
         last = c;
         if length >= 2 && ends && !chars.peek().is_some_and(|(_, next)| goes_on(c, *next)) {

@@ -134,6 +134,15 @@ struct Characters {
     syllables: FxHashMap<String, u16>,
     spelt: FxHashMap<u16, String>,
     groups: FxHashMap<char, Vec<u8>>,
+    /// In which lists a character stands, as bits: most stand in none, and are not looked up.
+    lists: Vec<u8>,
+}
+
+#[derive(Clone, Copy)]
+enum List {
+    LookAlikes = 1,
+    SecondReadings = 2,
+    Parts = 4,
 }
 
 fn table() -> &'static Characters {
@@ -163,7 +172,16 @@ fn build() -> Characters {
         }
     }
     let spelt = syllables.iter().map(|(letters, sound)| (*sound, letters.clone())).collect();
-    Characters { simplified, sounds, syllables, spelt, groups }
+    let mut lists = vec![0; sounds.len()];
+    let mut put = |c: char, list: List| lists[(u32::from(c) - FIRST) as usize] |= list as u8;
+    groups.keys().for_each(|c| put(*c, List::LookAlikes));
+    SECOND_READINGS.iter().for_each(|(c, _)| put(*c, List::SecondReadings));
+    PARTS.split_ascii_whitespace().filter_map(|parts| parts.chars().next()).for_each(|c| put(c, List::Parts));
+    Characters { simplified, sounds, syllables, spelt, groups, lists }
+}
+
+fn is_in(list: List, c: char) -> bool {
+    table().lists.get(u32::from(c).wrapping_sub(FIRST) as usize).is_some_and(|lists| lists & list as u8 != 0)
 }
 
 fn number(syllables: &mut FxHashMap<String, u16>, sound: String) -> u16 {
@@ -216,12 +234,12 @@ pub(super) fn letters(sounds: &[u16]) -> Option<String> {
 
 /// Whether the character has this sound, too.
 pub(super) fn has_other_sound(c: char, sound: u16) -> bool {
-    let readings = SECOND_READINGS.iter().filter(|(known, _)| *known == c);
-    readings.into_iter().any(|(_, reading)| table().syllables.get(*reading) == Some(&sound))
+    is_in(List::SecondReadings, c)
+        && SECOND_READINGS.iter().any(|(known, reading)| *known == c && table().syllables.get(*reading) == Some(&sound))
 }
 
 pub(super) fn parts_of(c: char) -> Option<&'static str> {
-    PARTS.split_ascii_whitespace().find_map(|parts| parts.strip_prefix(c))
+    is_in(List::Parts, c).then(|| PARTS.split_ascii_whitespace().find_map(|parts| parts.strip_prefix(c)))?
 }
 
 /// Beyond all syllables.
@@ -234,8 +252,8 @@ fn unknown(seed: u64) -> u16 {
 /// Whether the two are often taken for one another.
 pub(super) fn look_alike(one: char, other: char) -> bool {
     let groups = &table().groups;
-    let Some(mine) = groups.get(&one) else { return false };
-    groups.get(&other).is_some_and(|theirs| mine.iter().any(|group| theirs.contains(group)))
+    let share = || Some(groups.get(&one)?.iter().any(|group| groups.get(&other).is_some_and(|theirs| theirs.contains(group))));
+    is_in(List::LookAlikes, one) && is_in(List::LookAlikes, other) && share() == Some(true)
 }
 
 /// Whether GB 2312 lacks the character: its first byte there is B0 to F7, its second A1 to FE.

@@ -58,7 +58,7 @@ impl Phone {
 /// Whether one digit differs, or two neighbours are swapped.
 pub fn are_near(mut one: u64, mut other: u64) -> bool {
     let (mut differ, mut last) = (0, None);
-    while one > 0 || other > 0 {
+    while (one > 0 || other > 0) && differ <= 1 {
         let pair = (one % 10, other % 10);
         if pair.0 != pair.1 {
             // The second half of a swap costs nothing.
