@@ -212,6 +212,18 @@ impl Judge {
                 && are_years_apart(place, one, other, GENERATION))
     }
 
+    /// The field of birthdays, if one is wrong beside the very name and number, and says nothing then. The holder's child would be a
+    /// generation younger.
+    pub(super) fn mistyped_birthday(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> Option<usize> {
+        let number = self.number.filter(|_| self.has_number_for_it(score) && self.level(score, Kind::Name) == Some(0))?;
+        let date = self.rules.of_kind(Kind::Date).filter(|date| score.levels[*date] >= Some(YEAR))?;
+        let is_given = |held: &Value| {
+            one.each(number).any(|left| left.term() == held.term()) && other.each(number).any(|right| right.term() == held.term())
+        };
+        let is_held = proven(number, one).chain(proven(number, other)).any(is_given);
+        (is_held && !are_years_apart(date, one, other, GENERATION)).then_some(date)
+    }
+
     /// Whether both are known as the same relative of somebody only.
     pub(super) fn are_relatives(&self, one: &impl Holds, other: &impl Holds) -> bool {
         let Some(place) = self.rules.of_kind(Kind::Name) else { return false };

@@ -21,9 +21,9 @@ use crate::identity::number::Class;
 
 /// A wrong link weighs so many that are missed.
 const WRONG_LINK: f32 = 20.0;
-/// Records of others that are supposed to be in each doubt before any is seen: those of a pair of twins or two. So a few cases, and
-/// a small file, decide nothing.
-const SUPPOSED: f32 = 10.0;
+/// Records of others that are supposed to be in each doubt before any is seen: those of a pair of twins. So a few cases, and a small
+/// file, decide nothing.
+const SUPPOSED: f32 = 5.0;
 
 /// Records whose person is known, with the evidence that is left when their number is hidden.
 #[derive(Default)]

@@ -125,6 +125,9 @@ impl Judge {
                 (score.levels[place], score.by_field[place]) = (Some(level), bits);
             }
         }
+        if let Some(date) = self.mistyped_birthday(&score, one, other) {
+            (score.levels[date], score.by_field[date]) = (None, 0.0);
+        }
         self.sum(&mut score);
         self.guard(&mut score, one, other);
         score

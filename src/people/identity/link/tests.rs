@@ -272,6 +272,9 @@ fn a_child_under_the_mothers_number_is_not_she() {
     // A slip in the year is less than a generation.
     let mother = ["王丽华", number, "1988-05-06", "女", HOME, ""];
     check(&[mother, ["王丽华", number, "1989-05-05", "女", HOME, ""]], &["0", "0"]);
+    check(&[mother, ["王丽华", number, "1983-11-20", "女", "", ""]], &["0", "0"]);
+    // Two children, and the mother in no record.
+    check(&[["王丽华", number, "2015-03-02", "女", "", ""], ["王丽华", number, "2018-11-20", "女", "", ""]], &["0", "1"]);
 }
 
 #[test]

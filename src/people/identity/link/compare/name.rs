@@ -205,7 +205,18 @@ fn of_two_lengths(one: &Name, other: &Name) -> Option<Level> {
         return level;
     }
     if let Some(missing) = lacking(&short.sounds, &long.sounds) {
-        return Some(missing_one(long.chars[missing]));
+        // 沈帆 beside 沈凡琳 would be two slips at once, and is rather her sister.
+        let is_rest = || {
+            short
+                .chars
+                .iter()
+                .zip(long.chars[..missing].iter().chain(&long.chars[missing + 1..]))
+                .all(|(one, other)| one == other || *one == WILD || *other == WILD)
+        };
+        return Some(match missing_one(long.chars[missing]) {
+            DROPPED if !is_rest() => ONE_CHARACTER,
+            level => level,
+        });
     }
     // The name behind the dot may be the own one, or the father's: only a number tells.
     if long.chars.ends_with(&short.chars) {
@@ -282,6 +293,7 @@ mod tests {
         check("Wang Wei", "Li Wei", Some("given-name"));
         check("Wang Fang", "Li Wei", Some("none"));
         check("张强", "张国强", Some("dropped"));
+        check("沈帆", "沈凡琳", Some("one-character"));
         check("张国强", "张国伟", Some("one-character"));
         check("张国强", "刘国强", Some("given-name"));
         check("张国强", "张小梅", Some("surname"));

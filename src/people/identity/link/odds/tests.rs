@@ -101,7 +101,7 @@ fn another_home_is_a_move_where_the_numbers_show_no_namesakes() {
 
 #[test]
 fn a_few_cases_and_those_of_another_kind_decide_nothing() {
-    assert_eq!(is_linked(16, slips, &Somebody::at(0).called('山')), ASKED);
+    assert_eq!(is_linked(10, slips, &Somebody::at(0).called('山')), ASKED);
     assert_eq!(is_linked(200, moves, &Somebody::at(0).called('山')), ASKED);
     assert_eq!(is_linked(200, slips, &Somebody::at(0).living(AWAY)), ASKED);
 }
