@@ -80,6 +80,9 @@ impl Record {
             }
             _ => {}
         }
+        if let (Some(Value::Name(called)), Some(sex)) = (&called, rules.of_kind(Kind::Category)) {
+            self.values[sex] = self.values[sex].take().or_else(|| Value::read(Kind::Category, called.sex?));
+        }
         (self.values[name], self.values[number]) = (called, given);
     }
 

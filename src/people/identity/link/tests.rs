@@ -96,6 +96,14 @@ fn a_number_under_another_name_is_no_evidence() {
     assert!(clusters.engine.questions.iter().any(|question| question.reason == Reason::NumberHeldByOtherName));
 }
 
+/// The title was read over, and a wife under her husband's number became he.
+#[test]
+fn a_title_tells_the_sex() {
+    let of = |name| [name, "220171197001010053", "", "", "", ""];
+    check(&[of("王建国"), of("王建国"), of("王女士")], &["0", "0", "2"]);
+    check(&[of("王建国"), of("王先生")], &["0", "0"]);
+}
+
 #[test]
 fn namesakes_are_left_to_a_human() {
     let clusters = check(

@@ -25,7 +25,7 @@ const DATE: Range<usize> = 6..14;
 /// What tells twins apart.
 const SEQUENCE: Range<usize> = 14..17;
 /// Division and birth date.
-const GROUP: usize = 14;
+pub const GROUP: usize = 14;
 
 /// Nothing, when two kinds of documents are compared: many have both.
 pub(super) fn compare(one: &Number, other: &Number) -> Option<Level> {

@@ -5,7 +5,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::{
     Record,
-    compare::compare,
+    compare::{GROUP, compare},
     guard::ONE_CHARACTER,
     rules::Rules,
     value::{Kind, Name, Value},
@@ -17,8 +17,6 @@ const LEAST: usize = 3;
 const BY_CHANCE: usize = 200;
 /// Slips for each pair of twins with the same two characters at least.
 const FOR_TWINS: usize = 20;
-/// Birthplace and birthday.
-const GROUP: usize = 14;
 /// More spellings under one birthplace and birthday are those of a number that fills a form.
 const MOST_NAMES: usize = 64;
 

@@ -28,6 +28,17 @@ pub(super) fn without_title(chars: &[char]) -> &[char] {
     }
 }
 
+/// The sex that the title at the end of a name tells, as the registers code it.
+pub(super) fn sex_of(titled: &[char]) -> Option<&'static str> {
+    match titled {
+        [.., '生' | '爷' | '叔' | '伯' | '哥' | '汉' | '头'] | [.., '男', '子'] => Some("1"),
+        [.., '士' | '姐' | '娘' | '妈' | '婶' | '嫂' | '姨' | '奶' | '婆' | '太' | '氏'] | [.., '女', '子'] => {
+            Some("2")
+        }
+        _ => None,
+    }
+}
+
 pub(super) fn is_compound(chars: &[char]) -> bool {
     COMPOUND.iter().any(|name| name.chars().eq(chars.iter().copied()))
 }
