@@ -27,7 +27,20 @@ impl Gather {
     /// # Errors
     /// As [`Consumer::next`].
     pub async fn next(&self, consumer: &mut dyn Consumer, cancel: &CancellationToken) -> Result<Vec<Received>, Error> {
-        let mut batch = consumer.next(self.max, self.wait).await?;
+        let batch = consumer.next(self.max, self.wait).await?;
+        self.fill(batch, consumer, cancel).await
+    }
+
+    /// The same for a batch that has begun.
+    ///
+    /// # Errors
+    /// As [`Consumer::next`].
+    pub async fn fill(
+        &self,
+        mut batch: Vec<Received>,
+        consumer: &mut dyn Consumer,
+        cancel: &CancellationToken,
+    ) -> Result<Vec<Received>, Error> {
         let end = Instant::now() + self.linger;
         while !batch.is_empty() && batch.len() < self.enough && bytes(&batch) < ENOUGH_BYTES {
             let left = end.saturating_duration_since(Instant::now());

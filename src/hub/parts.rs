@@ -3,8 +3,9 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use affairs::{correction, registers, service};
-use base::{config::BusKind, domain::keyed_hash::KeyedHash};
+use base::{config::BusKind, domain::keyed_hash::KeyedHash, error::Fault};
 use bus::{Depth, Queue, Topology};
+use lake::{LakeOptions, LakeSchema, LakeTarget};
 use people::identity::StoreIndex;
 use pipeline::router::Router;
 use store::process;
@@ -50,6 +51,24 @@ impl Hub {
             linger: self.config.router.linger,
             prefetch: self.config.bus.prefetch,
         }
+    }
+
+    /// Opens its lake; what the settings do not say is as in `options`.
+    ///
+    /// # Errors
+    /// As [`LakeTarget::open`].
+    pub async fn lake(&self, options: LakeOptions) -> Result<LakeTarget, Fault> {
+        let schemas: Vec<LakeSchema> =
+            self.registry.iter().map(|schema| LakeSchema::new(schema.dataset.as_str(), schema.inlined.clone())).collect();
+        // Hubs with stores of their own may write to one lake, and must not take one another's transactions for theirs.
+        let writer = format!("hub-{}", hex::encode(&self.keys.derive("lake writer")[..4]));
+        let storage = lake::access(|name| self.config.variable(name));
+        let options = LakeOptions { batch_size: self.config.lake.batch, writer, storage, ..options };
+        let options = match self.config.retention.lake_versions {
+            Some(time) => options.keeping(time),
+            None => options,
+        };
+        LakeTarget::open(&self.config.lake_url(), self.store.clone(), &schemas, options).await.map_err(|error| error.fault())
     }
 
     /// Every queue of the hub.

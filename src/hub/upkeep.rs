@@ -28,7 +28,7 @@ pub async fn run(lakes: Vec<Arc<LakeTarget>>, store: Store, cancel: Cancellation
 async fn merge(lake: &LakeTarget, cancel: &CancellationToken) {
     while !cancel.is_cancelled() {
         match lake.maintain().await {
-            Ok(upkeep) if upkeep.compacted.is_some() => {}
+            Ok(upkeep) if !upkeep.compacted.is_empty() => {}
             Ok(_) => return,
             Err(error) => {
                 tracing::warn!(%error, "the upkeep of the lake is tried again in a minute");

@@ -1,6 +1,9 @@
 //! The book of intents in the store: which batch carries a delivery, and whether it is in the table.
 
-use std::collections::HashMap;
+use std::{
+    collections::HashMap,
+    time::{Duration, Instant},
+};
 
 use rand::Rng as _;
 
@@ -10,8 +13,11 @@ use store::{Arg, Row, Store};
 
 /// Bits of a batch id below its milliseconds.
 const RANDOM_BITS: u32 = 20;
-/// Old batches that one call of [`Book::prune`] forgets.
-const PRUNED_AT_ONCE: i64 = 64;
+/// Old batches that go in one transaction, and their deliveries: with the last batch there may be more of these.
+const BATCHES_AT_ONCE: i64 = 1_024;
+const DELIVERIES_AT_ONCE: i64 = 8_192;
+/// After so long [`Book::prune`] leaves the rest to its next call.
+const PRUNING: Duration = Duration::from_secs(5);
 
 /// One batch of the book.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -110,14 +116,43 @@ impl Book {
         Ok(rows.first().map_or(0, |row| row.int(0)))
     }
 
-    /// Forgets some batches that were done before `millis`; a delivery that comes again later would be written again.
+    /// Forgets batches that were done before `millis`; a delivery that comes again later would be written again.
     pub(super) async fn prune(&self, millis: i64) -> Result<u64, Error> {
-        let mut tx = self.0.begin().await?;
-        let old = "SELECT batch_id FROM lake_batch WHERE state = 'done' AND batch_id < $1 ORDER BY batch_id LIMIT $2";
-        let args = [Arg::Int(millis << RANDOM_BITS), Arg::Int(PRUNED_AT_ONCE)];
-        tx.execute(&format!("DELETE FROM lake_delivery WHERE batch_id IN ({old})"), &args).await?;
-        let pruned = tx.execute(&format!("DELETE FROM lake_batch WHERE batch_id IN ({old})"), &args).await?;
-        tx.commit().await?;
+        let (began, mut pruned) = (Instant::now(), 0);
+        while began.elapsed() < PRUNING {
+            let old = self.oldest(millis).await?;
+            if old.is_empty() {
+                break;
+            }
+            let (old, mut tx) = ([Arg::rows(old)], self.0.begin().await?);
+            tx.execute("DELETE FROM lake_delivery WHERE batch_id IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows})", &old)
+                .await?;
+            pruned += tx
+                .execute("DELETE FROM lake_batch WHERE batch_id IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows})", &old)
+                .await?;
+            tx.commit().await?;
+        }
         Ok(pruned)
     }
+
+    /// The batches of one step of pruning.
+    async fn oldest(&self, millis: i64) -> Result<Vec<i64>, Error> {
+        let sql = "SELECT batch_id, records FROM lake_batch WHERE state = 'done' AND batch_id < $1 ORDER BY batch_id LIMIT $2";
+        let old = self.0.read(sql, &[(millis << RANDOM_BITS).into(), BATCHES_AT_ONCE.into()]).await?;
+        let mut deliveries = 0;
+        let has_room = |row: &&Row| {
+            deliveries += row.int(1);
+            deliveries - row.int(1) < DELIVERIES_AT_ONCE
+        };
+        Ok(old.iter().take_while(has_room).map(|row| row.int(0)).collect())
+    }
+}
+
+/// The table that has had the most commits since a moment, and how many.
+///
+/// # Errors
+/// The store failed.
+pub async fn busiest(store: &Store, millis: i64) -> Result<Option<(String, i64)>, store::Error> {
+    let sql = "SELECT dataset, COUNT(*) FROM lake_batch WHERE batch_id >= $1 GROUP BY dataset ORDER BY 2 DESC LIMIT 1";
+    Ok(store.read(sql, &[(millis << RANDOM_BITS).into()]).await?.first().map(|row| (row.text(0), row.int(1))))
 }

@@ -1,4 +1,4 @@
-//! Merging the small files of one partition into one. Rows and their order stay; the log says so (`dataChange = false`).
+//! Merging small files of one partition into one. The rows stay; the log says so (`dataChange = false`).
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
@@ -18,14 +18,13 @@ use super::{
     counts,
     error::Error,
     file::{self, Stats},
+    small,
     table::{Table, limited},
     write::Writer,
 };
 
 /// Rows read at a time.
 const ROWS_AT_ONCE: usize = 8_192;
-/// The most files that one merge takes: bounds its time and its commit.
-const FILES_AT_ONCE: usize = 1_024;
 /// How often the commit is tried while other commits come in between.
 const ATTEMPTS: usize = 20;
 
@@ -40,42 +39,7 @@ pub struct Compacted {
     pub rows: u64,
 }
 
-/// The files of one merge, oldest first.
-struct Plan {
-    files: Vec<LogicalFileView>,
-    rows: u64,
-}
-
-/// The ingest date of a file.
-pub(super) fn partition(file: &LogicalFileView) -> Option<String> {
-    file.partition_values_map().remove(INGEST_DATE).flatten()
-}
-
-/// Small files of a partition that, together, stay below `target_bytes`: a file that is big enough is not written over
-/// and over. A file with deleted rows is left alone: its vector belongs to the file as it is.
-fn plan(table: &Table, ingest_date: &str, small_file: u64, target_bytes: u64) -> Result<Plan, Error> {
-    let state = table.delta.snapshot().map_err(|error| table.error(error))?;
-    let small = |file: &LogicalFileView| {
-        size(file) < small_file && partition(file).as_deref() == Some(ingest_date) && file.deletion_vector_descriptor().is_none()
-    };
-    let mut files: Vec<_> = state.log_data().iter().filter(small).collect();
-    files.sort_by_cached_key(|file| (file.modification_time(), file.path().into_owned()));
-    let mut bytes = 0;
-    let fitting = files.iter().take(FILES_AT_ONCE).take_while(|file| {
-        bytes += size(file);
-        bytes <= target_bytes
-    });
-    let count = fitting.count();
-    files.truncate(count);
-    let rows = files.iter().map(counts::rows).sum();
-    Ok(Plan { files, rows })
-}
-
-fn size(file: &LogicalFileView) -> u64 {
-    u64::try_from(file.size()).unwrap_or(0)
-}
-
-/// Merges the small files of one partition; `None` when there is nothing to merge. Deliveries go on meanwhile: the
+/// Merges small files of one partition; `None` when there is nothing to merge. Deliveries go on meanwhile: the
 /// table is held only to commit.
 ///
 /// # Errors
@@ -86,8 +50,9 @@ pub(super) async fn compact(writer: &Mutex<Writer>, ingest_date: &str, target_by
         writer.table.refresh().await?;
         (writer.table.clone(), Arc::clone(&writer.options))
     };
-    let plan = plan(&table, ingest_date, options.small_file, target_bytes)?;
-    if plan.files.len() < 2 {
+    let files = small::chosen(&table, &options, ingest_date, target_bytes);
+    let rows = files.iter().map(counts::rows).sum();
+    if files.len() < 2 {
         return Ok(None);
     }
     let path = file::new_path(ingest_date, "merged");
@@ -95,7 +60,7 @@ pub(super) async fn compact(writer: &Mutex<Writer>, ingest_date: &str, target_by
         dataset: table.dataset.clone(),
         store: table.delta.object_store(),
         schema: file_schema(&table)?,
-        inputs: plan.files.iter().map(LogicalFileView::object_store_path).collect(),
+        inputs: files.iter().map(LogicalFileView::object_store_path).collect(),
         output: path.clone(),
         limit: options.time_limit,
     };
@@ -103,23 +68,22 @@ pub(super) async fn compact(writer: &Mutex<Writer>, ingest_date: &str, target_by
     let runtime = tokio::runtime::Handle::current();
     let merged = tokio::task::spawn_blocking(move || runtime.block_on(merge.run())).await;
     let (stats, bytes) = merged.map_err(|error| Error::reason(&table.dataset, error))??;
-    if stats.rows != plan.rows {
-        let reason = format!("the merged file has {} rows and its sources have {}", stats.rows, plan.rows);
+    if stats.rows != rows {
+        let reason = format!("the merged file has {} rows and its sources have {rows}", stats.rows);
         return Err(Error::reason(&table.dataset, reason));
     }
-    table.limited(table.durable.flush(&path)).await?.map_err(|error| Error::reason(&table.dataset, error))?;
+    table.flush(&path).await?;
     let add = Action::Add(stats.action(&path, bytes, ingest_date, false));
-    commit(writer, &plan, add, target_bytes).await?;
-    let done =
-        Compacted { dataset: table.dataset, ingest_date: ingest_date.to_owned(), files: plan.files.len(), rows: plan.rows };
+    commit(writer, &files, add, target_bytes).await?;
+    let done = Compacted { dataset: table.dataset, ingest_date: ingest_date.to_owned(), files: files.len(), rows };
     tracing::info!(dataset = %done.dataset, day = %done.ingest_date, files = done.files, rows = done.rows, "small files merged");
     Ok(Some(done))
 }
 
 /// Swaps the files, if all of them are still there. All civilhub writers share the application id of merges: should two
 /// merge at once, the second finds its sources gone.
-async fn commit(writer: &Mutex<Writer>, plan: &Plan, add: Action, target_bytes: u64) -> Result<(), Error> {
-    let mut actions: Vec<Action> = plan.files.iter().map(|file| Action::Remove(file.remove_action(false))).collect();
+async fn commit(writer: &Mutex<Writer>, files: &[LogicalFileView], add: Action, target_bytes: u64) -> Result<(), Error> {
+    let mut actions: Vec<Action> = files.iter().map(|file| Action::Remove(file.remove_action(false))).collect();
     actions.push(add);
     let mut writer = writer.lock().await;
     let table = &mut writer.table;
@@ -128,7 +92,7 @@ async fn commit(writer: &Mutex<Writer>, plan: &Plan, add: Action, target_bytes: 
         table.refresh().await?;
         let state = table.delta.snapshot().map_err(|error| table.error(error))?;
         let present: HashSet<String> = state.log_data().iter().map(|file| file.path().into_owned()).collect();
-        if !plan.files.iter().all(|file| present.contains(file.path().as_ref())) {
+        if !files.iter().all(|file| present.contains(file.path().as_ref())) {
             break;
         }
         let transaction = Transaction::new(&app_id, table.transaction(&app_id).await? + 1);

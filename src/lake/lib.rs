@@ -7,7 +7,7 @@
 use std::{
     collections::{BTreeMap, HashMap},
     sync::Arc,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use async_trait::async_trait;
@@ -17,7 +17,7 @@ use url::Url;
 
 use self::{
     book::Book,
-    maintain::Due,
+    maintain::{Due, Round},
     step::{Unwatched, Watch},
     table::Table,
     write::Writer,
@@ -31,21 +31,27 @@ use store::Store;
 
 mod book;
 mod bucket;
+mod checkpoint;
 pub mod columns;
 mod compact;
 mod counts;
+mod disk;
 mod durable;
+mod entry;
 mod error;
 mod file;
 mod maintain;
 mod rows;
+mod small;
 pub mod step;
 mod storage;
+mod sweep;
 mod table;
 #[cfg(test)]
 mod tests;
 mod write;
 
+pub use book::busiest;
 pub use bucket::files;
 pub use compact::Compacted;
 pub use counts::counts;
@@ -98,14 +104,16 @@ pub struct LakeOptions {
     pub small_files: usize,
     /// … into one of at most this many bytes.
     pub target_bytes: u64,
-    /// Commits between two checkpoints of a table's log.
+    /// Commits between two checkpoints of a table's log, at least.
     pub checkpoint_every: u64,
     /// How long old log entries stay (`delta.logRetentionDuration`): a reader that rests longer must begin anew.
     pub log_retention: Duration,
     /// How long replaced files stay, for readers that rest and for time travel.
     pub file_retention: Duration,
-    /// Between two searches for files that nobody refers to.
-    pub vacuum_every: Duration,
+    /// Both hold for tables that exist too, whatever these say.
+    pub sets_retention: bool,
+    /// Between two searches for files that nobody needs.
+    pub sweep_every: Duration,
     /// How long a delivery id is remembered.
     pub remember: Duration,
     /// Stops the writer between two steps, in tests.
@@ -127,10 +135,19 @@ impl Default for LakeOptions {
             checkpoint_every: 100,
             log_retention: 30 * 24 * HOUR,
             file_retention: 30 * 24 * HOUR,
-            vacuum_every: 12 * HOUR,
+            sets_retention: false,
+            sweep_every: 12 * HOUR,
             remember: 90 * 24 * HOUR,
             watch: Arc::new(Unwatched),
         }
+    }
+}
+
+impl LakeOptions {
+    /// With earlier versions of every table kept for so long.
+    #[must_use]
+    pub fn keeping(self, time: Duration) -> Self {
+        Self { log_retention: time, file_retention: time, sets_retention: true, ..self }
     }
 }
 
@@ -139,7 +156,7 @@ pub struct LakeTarget {
     writers: BTreeMap<String, Arc<Mutex<Writer>>>,
     options: Arc<LakeOptions>,
     book: Book,
-    vacuum: Mutex<Due>,
+    sweep: Mutex<Due>,
 }
 
 impl LakeTarget {
@@ -167,7 +184,7 @@ impl LakeTarget {
         if !faults.is_empty() {
             return Err(Faults(faults).into());
         }
-        Ok(Self { writers, options, book, vacuum: Mutex::new(Due(Instant::now())) })
+        Ok(Self { writers, options, book, sweep: Mutex::default() })
     }
 
     async fn writer(root: &Url, schema: &LakeSchema, book: &Book, options: &Arc<LakeOptions>) -> Result<Writer, Error> {
@@ -176,12 +193,13 @@ impl LakeTarget {
         let url = table_url(root, dataset)?;
         let table = Table::open(dataset, url, &columns, options).await?;
         let app_id = format!("civilhub-{}/{dataset}", options.writer);
-        let mut writer = Writer { table, columns, book: book.clone(), options: Arc::clone(options), app_id, transaction: 0 };
+        let mut writer =
+            Writer { table, columns, book: book.clone(), options: Arc::clone(options), app_id, transaction: 0, history: 0 };
         writer.recover().await?;
         Ok(writer)
     }
 
-    /// Merges the small files of one partition (`yyyy-mm-dd`) into one of at most `target_bytes`; `None` when there are
+    /// Merges small files of one partition (`yyyy-mm-dd`) into one of at most `target_bytes`; `None` when there are
     /// fewer than two. Rows stay as they are, and deliveries go on meanwhile.
     ///
     /// # Errors
@@ -194,43 +212,25 @@ impl LakeTarget {
     }
 
     /// One round of upkeep; call it every minute or so, from one task, and again at once while it merges something.
-    /// A round merges at most one partition.
+    /// A round merges at most one partition of each table.
     ///
     /// # Errors
-    /// The first failure; what was done before it stays done, and the next round takes up the rest.
+    /// The first failure; all else is done.
     pub async fn maintain(&self) -> Result<Upkeep, Error> {
-        let mut upkeep = Upkeep::default();
-        let mut worst: Option<(&Arc<Mutex<Writer>>, String, usize)> = None;
-        for (dataset, writer) in &self.writers {
-            if maintain::checkpoint(writer).await? {
-                upkeep.checkpoints.push(dataset.clone());
-            }
-            let partition = maintain::worst_partition(&writer.lock().await.table, &self.options);
-            if let Some((day, files)) = partition
-                && worst.as_ref().is_none_or(|(_, _, most)| files > *most)
-            {
-                worst = Some((writer, day, files));
-            }
-        }
-        if let Some((writer, day, _)) = worst {
-            upkeep.compacted = compact::compact(writer, &day, self.options.target_bytes).await?;
-        }
-        if self.vacuum.lock().await.is_due(&self.options) {
-            for writer in self.writers.values() {
-                upkeep.removed += maintain::vacuum(writer).await?;
-            }
+        let mut round = Round::new(&self.options, self.sweep.lock().await.is_due(&self.options));
+        for writer in self.writers.values() {
+            round.table(writer).await;
         }
         let remember = i64::try_from(self.options.remember.as_millis()).unwrap_or(i64::MAX);
-        upkeep.forgotten = self.book.prune(clock::millis().saturating_sub(remember).max(0)).await?;
-        Ok(upkeep)
+        round.end(self.book.prune(clock::millis().saturating_sub(remember).max(0)).await)
     }
 
-    /// Bytes of all files that the tables refer to.
+    /// Bytes of all tables: their rows, and their logs and replaced files as the last sweep found them.
     pub async fn bytes(&self) -> i64 {
         let mut bytes = 0;
         for writer in self.writers.values() {
-            let table = writer.lock().await.table.clone();
-            bytes += table.delta.snapshot().map_or(0, |state| state.log_data().iter().map(|file| file.size()).sum());
+            let writer = writer.lock().await;
+            bytes += writer.table.bytes() + writer.history;
         }
         bytes
     }

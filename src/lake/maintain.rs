@@ -1,32 +1,22 @@
-//! Upkeep of the tables: one merge at a time, checkpoints of the log, removal of files nobody refers to.
+//! Upkeep of the tables: checkpoints, merges and sweeps. What fails in one table, or in one of its days, keeps no other from it.
 
-use std::{collections::BTreeMap, time::Instant};
-
-use deltalake_core::{
-    checkpoints,
-    kernel::LogicalFileView,
-    logstore::object_store::{ObjectStoreExt as _, path::Path},
-    operations::vacuum::VacuumMode,
-};
-use serde_json::Value;
 use tokio::sync::Mutex;
 
 use super::{
-    LakeOptions,
+    LakeOptions, checkpoint,
     compact::{self, Compacted},
     error::Error,
-    table::{Table, limited},
+    small, sweep,
+    table::Table,
     write::Writer,
 };
-
-/// A merge, a vacuum or a checkpoint may take this many times the limit of one step.
-const PATIENCE: u32 = 20;
+use base::clock;
 
 /// What one round of upkeep did.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Upkeep {
-    /// At most one merge per round.
-    pub compacted: Option<Compacted>,
+    /// At most one merge for each table.
+    pub compacted: Vec<Compacted>,
     /// Datasets whose log got a checkpoint.
     pub checkpoints: Vec<String>,
     /// Files removed because no version within the retention refers to them.
@@ -35,72 +25,67 @@ pub struct Upkeep {
     pub forgotten: u64,
 }
 
-/// The partition with the most small files, if it has too many of them.
-pub(super) fn worst_partition(table: &Table, options: &LakeOptions) -> Option<(String, usize)> {
-    let state = table.delta.snapshot().ok()?;
-    let small = |file: &LogicalFileView| u64::try_from(file.size()).unwrap_or(0) < options.small_file;
-    let mut partitions: BTreeMap<String, usize> = BTreeMap::new();
-    for file in state.log_data().iter().filter(small) {
-        if let Some(day) = compact::partition(&file) {
-            *partitions.entry(day).or_default() += 1;
+/// One round over all tables.
+pub(super) struct Round<'a> {
+    options: &'a LakeOptions,
+    sweeps: bool,
+    done: Upkeep,
+    failure: Option<Error>,
+}
+
+impl<'a> Round<'a> {
+    pub(super) fn new(options: &'a LakeOptions, sweeps: bool) -> Self {
+        Self { options, sweeps, done: Upkeep::default(), failure: None }
+    }
+
+    /// One that was never written to needs nothing.
+    pub(super) async fn table(&mut self, writer: &Mutex<Writer>) {
+        let Some(table) = self.noted(fresh(writer).await).filter(|table| table.version() > Some(0)) else { return };
+        if self.noted(checkpoint::write(&table, self.options.checkpoint_every).await) == Some(true) {
+            self.done.checkpoints.push(table.dataset.clone());
+        }
+        for day in small::due(&table, self.options) {
+            if let Some(merged) = self.noted(compact::compact(writer, &day, self.options.target_bytes).await).flatten() {
+                self.done.compacted.push(merged);
+                break;
+            }
+        }
+        if self.sweeps {
+            let swept = async { sweep::sweep(&fresh(writer).await?, self.options.checkpoint_every).await }.await;
+            let Some(swept) = self.noted(swept) else { return };
+            self.done.removed += swept.removed;
+            writer.lock().await.history = swept.history;
         }
     }
-    partitions.into_iter().filter(|(_, files)| *files > options.small_files).max_by_key(|(_, files)| *files)
-}
 
-/// Writes a checkpoint when the last one is too many commits ago, and drops log entries past their retention.
-pub(super) async fn checkpoint(writer: &Mutex<Writer>) -> Result<bool, Error> {
-    let (table, options) = {
-        let mut writer = writer.lock().await;
-        writer.table.refresh().await?;
-        (writer.table.clone(), writer.options.clone())
-    };
-    let version = table.version().unwrap_or_default();
-    if version < last_checkpoint(&table).await?.unwrap_or(0) + options.checkpoint_every {
-        return Ok(false);
+    /// Ends with what the book has forgotten.
+    pub(super) fn end(mut self, forgotten: Result<u64, Error>) -> Result<Upkeep, Error> {
+        self.done.forgotten = self.noted(forgotten).unwrap_or_default();
+        self.failure.map_or(Ok(self.done), Err)
     }
-    let limit = options.time_limit * PATIENCE;
-    let failed = |error| Error::table(&table.dataset, error);
-    limited(&table.dataset, limit, checkpoints::create_checkpoint(&table.delta, None)).await?.map_err(failed)?;
-    limited(&table.dataset, limit, checkpoints::cleanup_metadata(&table.delta, None)).await?.map_err(failed)?;
-    Ok(true)
-}
 
-/// The version of the newest checkpoint, as the log's own pointer says.
-async fn last_checkpoint(table: &Table) -> Result<Option<u64>, Error> {
-    let path = Path::from("_delta_log/_last_checkpoint");
-    let store = table.delta.object_store();
-    let Ok(found) = table.limited(store.get(&path)).await? else { return Ok(None) };
-    let bytes = table.limited(found.bytes()).await?.map_err(|error| Error::reason(&table.dataset, error))?;
-    let pointer: Option<Value> = serde_json::from_slice(&bytes).ok();
-    Ok(pointer.and_then(|pointer| pointer.get("version")?.as_u64()))
-}
-
-/// Removes files that neither the table nor a version within its retention refers to: left by a crash before its
-/// commit, or replaced by a merge.
-pub(super) async fn vacuum(writer: &Mutex<Writer>) -> Result<usize, Error> {
-    let (table, limit) = {
-        let mut writer = writer.lock().await;
-        writer.table.refresh().await?;
-        (writer.table.clone(), writer.options.time_limit * PATIENCE)
-    };
-    let work = table.delta.clone().vacuum().with_mode(VacuumMode::Full);
-    let (_, metrics) = limited(&table.dataset, limit, work.into_future()).await?.map_err(|error| table.error(error))?;
-    if !metrics.files_deleted.is_empty() {
-        tracing::info!(dataset = %table.dataset, files = metrics.files_deleted.len(), "unreferenced files removed");
+    fn noted<T>(&mut self, result: Result<T, Error>) -> Option<T> {
+        result.map_err(|error| self.failure.get_or_insert(error)).ok()
     }
-    writer.lock().await.table.refresh().await?;
-    Ok(metrics.files_deleted.len())
 }
 
-/// When the next vacuum is due.
-pub(super) struct Due(pub Instant);
+/// The table as it is now; deliveries go on beside whoever has it.
+async fn fresh(writer: &Mutex<Writer>) -> Result<Table, Error> {
+    let mut writer = writer.lock().await;
+    writer.table.refresh().await?;
+    Ok(writer.table.clone())
+}
+
+/// When the next sweep is due, in milliseconds since 1970. The first round has one: a process may never become older than their distance.
+#[derive(Default)]
+pub(super) struct Due(i64);
 
 impl Due {
     pub(super) fn is_due(&mut self, options: &LakeOptions) -> bool {
-        let due = self.0.elapsed() >= options.vacuum_every;
+        let now = clock::millis();
+        let due = now >= self.0;
         if due {
-            self.0 = Instant::now();
+            self.0 = now.saturating_add(i64::try_from(options.sweep_every.as_millis()).unwrap_or(i64::MAX));
         }
         due
     }

@@ -3,7 +3,7 @@
 //! The loaded state is kept and advanced by what was committed since; the log is not replayed per batch. When the
 //! outcome of a step is unknown the state is dropped and read again at the next use.
 
-use std::{collections::HashMap, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use deltalake_core::{
     DeltaTable, DeltaTableBuilder, DeltaTableError,
@@ -11,7 +11,7 @@ use deltalake_core::{
         Action, StructField, Transaction,
         transaction::{CommitBuilder, CommitConflictError, CommitProperties, TransactionError},
     },
-    logstore::commit_uri_from_version,
+    logstore::{commit_uri_from_version, object_store::path::Path},
     protocol::{DeltaOperation, SaveMode},
     table::config::TableProperty,
 };
@@ -20,6 +20,7 @@ use url::Url;
 use super::{
     LakeOptions,
     columns::{Columns, INGEST_DATE},
+    disk::Disk,
     durable::Durable,
     error::{Error, INCOMPATIBLE},
     file::STATS_COLUMNS,
@@ -28,6 +29,8 @@ use base::error::{Fault, Faults};
 
 /// How often a commit is tried again after another writer's.
 const ATTEMPTS: usize = 5;
+/// What reads all of a table may take this many times the limit of one step.
+const PATIENCE: u32 = 20;
 
 /// What tables of earlier versions have.
 const FORMER_LOG: Duration = Duration::from_secs(48 * 3_600);
@@ -38,7 +41,7 @@ const FORMER_FILES: Duration = Duration::from_secs(7 * 24 * 3_600);
 pub(super) struct Table {
     pub dataset: String,
     pub delta: DeltaTable,
-    pub durable: Durable,
+    durable: Durable,
     limit: Duration,
 }
 
@@ -55,7 +58,10 @@ impl Table {
     /// [`INCOMPATIBLE`] for every column that has another type; what the storage says.
     pub(super) async fn open(dataset: &str, url: Url, columns: &Columns, options: &LakeOptions) -> Result<Self, Error> {
         let durable = Durable::of(&url);
-        let builder = DeltaTableBuilder::from_url(url).map_err(|error| Error::table(dataset, error))?;
+        let mut builder = DeltaTableBuilder::from_url(url.clone()).map_err(|error| Error::table(dataset, error))?;
+        if url.scheme() == "file" {
+            builder = builder.with_storage_backend(Arc::new(Disk::default()), url);
+        }
         let delta =
             builder.with_storage_options(options.storage.clone()).build().map_err(|error| Error::table(dataset, error))?;
         let mut table = Self { dataset: dataset.to_owned(), delta, durable, limit: options.time_limit };
@@ -64,7 +70,7 @@ impl Table {
         }
         table.refresh().await?;
         table.widen(columns).await?;
-        table.keep_longer(options).await?;
+        table.retain(options).await?;
         Ok(table)
     }
 
@@ -120,20 +126,20 @@ impl Table {
     }
 
     /// Tables of earlier versions forgot within days, and a reader that had rested over a holiday had to begin anew. What somebody
-    /// else has set stays.
-    async fn keep_longer(&mut self, options: &LakeOptions) -> Result<(), Error> {
+    /// else has set stays, unless the settings say how long.
+    async fn retain(&mut self, options: &LakeOptions) -> Result<(), Error> {
         let (log, files) = {
             let set = self.delta.snapshot().map_err(|error| self.error(error))?.table_config();
             (set.log_retention_duration, set.deleted_file_retention_duration)
         };
         let wanted = [
-            (TableProperty::LogRetentionDuration, log == Some(FORMER_LOG), options.log_retention),
-            (TableProperty::DeletedFileRetentionDuration, files == Some(FORMER_FILES), options.file_retention),
+            (TableProperty::LogRetentionDuration, log, FORMER_LOG, options.log_retention),
+            (TableProperty::DeletedFileRetentionDuration, files, FORMER_FILES, options.file_retention),
         ];
         let changes: HashMap<String, String> = wanted
             .into_iter()
-            .filter(|(_, former, _)| *former)
-            .map(|(property, _, wanted)| (property.as_ref().to_owned(), interval(wanted)))
+            .filter(|(_, set, former, wanted)| *set != Some(*wanted) && (options.sets_retention || *set == Some(*former)))
+            .map(|(property, .., wanted)| (property.as_ref().to_owned(), interval(wanted)))
             .collect();
         if changes.is_empty() {
             return Ok(());
@@ -256,7 +262,7 @@ impl Table {
         };
         let version = committed.version;
         // From here on the rows are in the table: a failure to flush leaves the batch open, and it is found again.
-        self.flush(version).await?;
+        self.flush_commit(version).await?;
         self.delta.state = match self.limited(committed.into_future()).await {
             Ok(Ok(done)) => Some(done.snapshot),
             _ => None,
@@ -265,9 +271,22 @@ impl Table {
     }
 
     /// Makes a commit outlive a power cut.
-    pub(super) async fn flush(&self, version: u64) -> Result<(), Error> {
-        let flushed = self.limited(self.durable.flush(&commit_uri_from_version(Some(version)))).await?;
-        flushed.map_err(|error| Error::reason(&self.dataset, error))
+    pub(super) async fn flush_commit(&self, version: u64) -> Result<(), Error> {
+        self.flush(&commit_uri_from_version(Some(version))).await
+    }
+
+    /// The same for any file of the table.
+    pub(super) async fn flush(&self, file: &Path) -> Result<(), Error> {
+        self.limited(self.durable.flush(file)).await?.map_err(|error| Error::reason(&self.dataset, error))
+    }
+
+    /// Bytes of the files that hold its rows.
+    pub(super) fn bytes(&self) -> i64 {
+        self.delta.snapshot().map_or(0, |state| state.log_data().iter().map(|file| file.size()).sum())
+    }
+
+    pub(super) async fn patiently<T>(&self, work: impl Future<Output = T>) -> Result<T, Error> {
+        limited(&self.dataset, self.limit * PATIENCE, work).await
     }
 
     pub(super) async fn limited<T>(&self, work: impl Future<Output = T>) -> Result<T, Error> {

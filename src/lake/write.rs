@@ -45,6 +45,8 @@ pub(super) struct Writer {
     pub app_id: String,
     /// The last transaction number used.
     pub transaction: i64,
+    /// Bytes of the log and of replaced files, when they were last counted.
+    pub history: i64,
 }
 
 /// What a batch looks like once its columns are made.
@@ -69,7 +71,7 @@ impl Writer {
             self.table.refresh().await?;
             if self.table.transaction(&open.app_id).await? >= open.txn_version {
                 // The process may have died between the commit and its flush.
-                self.table.flush(self.table.version().unwrap_or_default()).await?;
+                self.table.flush_commit(self.table.version().unwrap_or_default()).await?;
                 tracing::info!(dataset = %open.dataset, transaction = open.txn_version, "open batch found in the table");
                 return self.book.finish(open, -1).await;
             }
@@ -172,7 +174,7 @@ impl Writer {
         let size = bytes.len() as u64;
         let store = self.table.delta.object_store();
         self.table.limited(store.put(path, bytes.into())).await?.map_err(|error| failed(error.to_string()))?;
-        self.table.limited(self.table.durable.flush(path)).await?.map_err(|error| failed(error.to_string()))?;
+        self.table.flush(path).await?;
         Ok(size)
     }
 }

@@ -1,6 +1,6 @@
 //! The end of the road for each partner: its worker, and the target that its transport names.
 
-use std::{sync::Arc, time::Duration};
+use std::{num::NonZeroU32, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 
@@ -10,16 +10,20 @@ use base::{
     govern::partner::{Partner, Transport},
 };
 use hub::{Hub, folder::Folder, registered::Registered};
-use lake::{LakeOptions, LakeSchema, LakeTarget};
+use lake::{LakeOptions, LakeTarget};
 use pipeline::deliver::{
     lane::{self, Lane},
+    linger::Linger,
     mailbox::Mailbox,
     webhook::Webhook,
     worker::Worker,
 };
 use store::control::Orders;
 
-pub(super) fn worker(hub: &Arc<Hub>, partner: &Partner, target: Box<dyn Target>, linger: Duration, orders: Orders) -> Worker {
+/// Small batches that the lake gets a second apart, before it gets one a minute.
+const QUICK_COMMITS: NonZeroU32 = NonZeroU32::new(3_600).unwrap();
+
+pub(super) fn worker(hub: &Arc<Hub>, partner: &Partner, target: Box<dyn Target>, linger: Linger, orders: Orders) -> Worker {
     let subscription = SubscriptionId::new(partner.slug.as_str());
     let settings = lane::Settings { rate_per_second: partner.rate_per_second, ..lane::Settings::default() };
     Worker {
@@ -41,27 +45,31 @@ pub(super) async fn target(
     hub: &Arc<Hub>,
     partner: &Partner,
     upkeep: &mut Vec<Arc<LakeTarget>>,
-) -> Result<(Box<dyn Target>, Duration), Vec<Fault>> {
+) -> Result<(Box<dyn Target>, Linger), Vec<Fault>> {
+    let at_once = Linger::fixed(Duration::ZERO);
     Ok(match &partner.transport {
         Transport::Lake => {
-            let lake = Arc::new(lake(hub).await?);
+            let lake = Arc::new(hub.lake(LakeOptions::default()).await.map_err(|fault| vec![fault])?);
             upkeep.push(Arc::clone(&lake));
-            (Box::new(Shelf(lake)), hub.config.lake.linger)
+            let sparing = || Linger::sparing(Duration::from_secs(1), QUICK_COMMITS, Duration::from_secs(60));
+            (Box::new(Shelf(lake)), hub.config.lake.linger.map_or_else(sparing, Linger::fixed))
         }
         Transport::Mailbox(settings) => {
             let mailbox = Mailbox::new(hub.mailboxes(), partner.slug.as_str(), settings.capacity);
             if partner.endpoint_networks.is_empty() {
-                (Box::new(mailbox), Duration::ZERO)
+                (Box::new(mailbox), at_once)
             } else {
                 let (networks, slug) = (partner.endpoint_networks.clone(), partner.slug.clone());
                 let current = tokio::sync::Mutex::default();
-                (Box::new(Registered { hub: Arc::clone(hub), partner: slug, networks, mailbox, current }), Duration::ZERO)
+                (Box::new(Registered { hub: Arc::clone(hub), partner: slug, networks, mailbox, current }), at_once)
             }
         }
         Transport::Webhook(settings) => {
-            (Box::new(Webhook::new(settings)?.at(&partner.slug).with(partner.attributes.clone())), Duration::ZERO)
+            (Box::new(Webhook::new(settings)?.at(&partner.slug).with(partner.attributes.clone())), at_once)
         }
-        Transport::Files(settings) => (Box::new(Folder::open(hub, &partner.slug, &settings.folder)?), settings.linger),
+        Transport::Files(settings) => {
+            (Box::new(Folder::open(hub, &partner.slug, &settings.folder)?), Linger::fixed(settings.linger))
+        }
     })
 }
 
@@ -77,14 +85,4 @@ impl Target for Shelf {
     fn batch_size(&self) -> usize {
         self.0.batch_size()
     }
-}
-
-async fn lake(hub: &Arc<Hub>) -> Result<LakeTarget, Vec<Fault>> {
-    let schemas: Vec<LakeSchema> =
-        hub.registry.iter().map(|schema| LakeSchema::new(schema.dataset.as_str(), schema.inlined.clone())).collect();
-    // Hubs with stores of their own may write to one lake, and must not take one another's transactions for theirs.
-    let writer = format!("hub-{}", hex::encode(&hub.keys.derive("lake writer")[..4]));
-    let storage = lake::access(|name| hub.config.variable(name));
-    let options = LakeOptions { batch_size: hub.config.lake.batch, writer, storage, ..LakeOptions::default() };
-    LakeTarget::open(&hub.config.lake_url(), hub.store.clone(), &schemas, options).await.map_err(|error| vec![error.fault()])
 }

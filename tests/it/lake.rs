@@ -28,6 +28,7 @@ use store::Store;
 
 mod objects;
 mod readers;
+mod years;
 
 /// A lake and a store in one folder, or a lake elsewhere.
 struct Bench {
@@ -299,12 +300,12 @@ async fn files_are_merged(bench: Bench) {
         target.deliver(&people(round * 5..round * 5 + 5)).await;
     }
     let upkeep = target.maintain().await.unwrap();
-    let merged = upkeep.compacted.unwrap();
+    let merged = &upkeep.compacted[0];
     assert_eq!((merged.dataset.as_str(), merged.files, merged.rows), ("person", 12, 60));
     assert_eq!(merged.ingest_date, clock::iso_date(clock::today()));
     assert_eq!(upkeep.checkpoints, ["person"]);
     assert_eq!(bench.counts().await["person"], 60);
-    assert_eq!(target.maintain().await.unwrap().compacted, None, "one file is not too many");
+    assert_eq!(target.maintain().await.unwrap().compacted, [], "one file is not too many");
     // Deliveries go on after it, duplicates are still known, and a fresh start reads the checkpoint.
     assert_eq!(delivered(&target.deliver(&people(55..65)).await), 10);
     assert_eq!(bench.counts().await["person"], 65);
@@ -344,7 +345,7 @@ async fn merges_and_deliveries_at_once_keep_every_row() {
 #[tokio::test]
 async fn files_that_nobody_refers_to_are_removed() {
     let bench = Bench::new();
-    let options = || LakeOptions { file_retention: Duration::ZERO, vacuum_every: Duration::ZERO, ..LakeOptions::default() };
+    let options = || LakeOptions { file_retention: Duration::ZERO, sweep_every: Duration::ZERO, ..LakeOptions::default() };
     let dying = bench.open(LakeOptions { watch: StopAfter::new(Step::FileWritten), ..options() }).await;
     dying.deliver(&people(0..5)).await;
     assert_eq!(bench.parquet_files("person"), 1, "the file of the batch that was not committed");
@@ -374,7 +375,9 @@ async fn a_table_grows_new_columns_and_refuses_new_types() {
     // A narrower program leaves the columns it does not know null, and merging keeps them.
     let older = bench.open(LakeOptions { small_files: 1, ..LakeOptions::default() }).await;
     assert_eq!(delivered(&older.deliver(&people(3..4)).await), 1);
-    assert_eq!(older.maintain().await.unwrap().compacted.map(|merged| merged.rows), Some(5));
+    for rows in [2, 5] {
+        assert_eq!(older.maintain().await.unwrap().compacted[0].rows, rows);
+    }
     assert_eq!(bench.counts().await["person"], 5);
 
     let changed = json!({ "properties": { "name": { "type": "integer" }, "alive": { "type": "string" }, "birth_date": {} } });
@@ -410,41 +413,6 @@ async fn a_lake_that_fails_is_unavailable_and_loses_nothing() {
     std::fs::rename(&aside, &table).unwrap();
     assert_eq!(delivered(&target.deliver(&people(0..4)).await), 4);
     assert_eq!(bench.counts().await["person"], 4);
-}
-
-/// A table as version 0.1.0 made it, and one whose owner wanted something else.
-#[tokio::test]
-async fn tables_that_exist_remember_as_long_as_new_ones() {
-    let bench = Bench::new();
-    let hours = |hours: u64| Duration::from_secs(hours * 3_600);
-    let former = LakeOptions { log_retention: hours(48), file_retention: hours(24), ..LakeOptions::default() };
-    drop(bench.open(former).await);
-    drop(bench.open(LakeOptions::default()).await);
-    let log = std::fs::read_dir(bench.root().join("person/_delta_log")).unwrap().flatten();
-    let mut commits: Vec<PathBuf> =
-        log.map(|entry| entry.path()).filter(|path| path.extension() == Some("json".as_ref())).collect();
-    commits.sort();
-    let last = std::fs::read_to_string(commits.last().unwrap()).unwrap();
-    assert!(last.contains(r#""delta.logRetentionDuration":"interval 2592000 seconds""#), "{last}");
-    assert!(last.contains(r#""delta.deletedFileRetentionDuration":"interval 86400 seconds""#), "{last}");
-    drop(bench.open(LakeOptions::default()).await);
-    assert_eq!(std::fs::read_dir(bench.root().join("person/_delta_log")).unwrap().count(), commits.len(), "done once");
-}
-
-#[tokio::test]
-async fn the_book_forgets_old_batches() {
-    let bench = Bench::new();
-    let target = bench.open(LakeOptions { remember: Duration::ZERO, ..LakeOptions::default() }).await;
-    target.deliver(&people(0..2)).await;
-    tokio::time::sleep(Duration::from_millis(5)).await;
-    assert_eq!(target.maintain().await.unwrap().forgotten, 1);
-    let rows = bench.store().await.read("SELECT COUNT(*) FROM lake_delivery", &[]).await.unwrap();
-    assert_eq!(rows[0].int(0), 0);
-    assert_eq!(delivered(&target.deliver(&people(2..4)).await), 2);
-    drop(target);
-    let again = bench.open(LakeOptions::default()).await;
-    let next = again.deliver(&people(4..5)).await;
-    assert_eq!(next[0], Outcome::Delivered { receipt: "delta:civilhub-hub/person@3".into() }, "numbers go on");
 }
 
 /// Folder for the process of [`kill_minus_nine_between_any_two_instructions`]; empty in a normal run.

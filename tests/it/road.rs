@@ -36,6 +36,7 @@ use people::identity::{IdentityKeys, StoreIndex};
 use pipeline::{
     deliver::{
         lane::{Lane, Settings, circuit::Pauses},
+        linger::Linger,
         worker::Worker,
     },
     replay,
@@ -173,7 +174,7 @@ impl Road {
                 agreements: Arc::clone(&self.agreements),
                 child: None,
                 prefetch: 64,
-                linger: Duration::ZERO,
+                linger: Linger::fixed(Duration::ZERO),
                 orders: Orders::default(),
             };
             tasks.spawn(worker.run(cancel.clone()));

@@ -15,7 +15,6 @@ configuration:
 
     [lake]
     batch = 4096
-    linger = "2s"
 
     [log]
     level = "info"

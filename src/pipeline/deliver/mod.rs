@@ -7,6 +7,7 @@ mod copies;
 pub mod guard;
 mod item;
 pub mod lane;
+pub mod linger;
 pub mod mailbox;
 mod measure;
 pub mod signing;

@@ -16,6 +16,7 @@ use super::{
     behind,
     item::{Item, Step, open},
     lane::Lane,
+    linger::Linger,
     measure,
 };
 use crate::attempt::{Trial, Watch, probe::Child};
@@ -30,7 +31,7 @@ use base::{
         stage::{self, Stage},
     },
 };
-use bus::{Bus, Consumer, Queue, Received, Settle, Tag, gather::Gather};
+use bus::{Bus, Consumer, Queue, Received, Settle, Tag};
 use store::{
     Arg, Error, Store,
     control::{Orders, Subject},
@@ -39,15 +40,12 @@ use store::{
 };
 
 const PAUSE: Duration = Duration::from_millis(500);
-const WAIT: Duration = Duration::from_millis(500);
 /// Longest pause that a receiver may ask for with Retry-After.
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 
 /// Longest time that a batch waits for its receiver before it is handed back to the bus: brokers take a message away from a
 /// consumer that keeps it too long (RabbitMQ after 30 minutes), and that would look like a crash.
 const HOLD: Duration = Duration::from_secs(1500);
-/// Longest time that a batch gathers deliveries: it is a part of that time.
-const LONGEST_LINGER: Duration = Duration::from_secs(1200);
 /// The same when the receiver may only fail at what is left of the batch: others get their turn.
 const HOLD_DOUBTED: Duration = Duration::from_secs(10);
 
@@ -63,7 +61,7 @@ pub struct Worker {
     pub child: Option<Child>,
     pub prefetch: u16,
     /// How long a batch waits for more deliveries.
-    pub linger: Duration,
+    pub linger: Linger,
     /// Whether somebody has paused the receiver.
     pub orders: Orders,
 }
@@ -110,9 +108,8 @@ impl Worker {
             .await
             .map_err(|error| error.to_string())?;
         while !cancel.is_cancelled() && !self.is_paused() {
-            let size = self.lane.batch_size();
-            let gather = Gather { max: size, enough: size, wait: WAIT, linger: self.linger.min(LONGEST_LINGER) };
-            let batch = gather.next(consumer.as_mut(), cancel).await.map_err(|error| error.to_string())?;
+            let batch =
+                self.linger.batch(self.lane.batch_size(), consumer.as_mut(), cancel).await.map_err(|error| error.to_string())?;
             let given_back = self
                 .handle(&mut chain, &mut watch, consumer.as_mut(), &batch, cancel)
                 .await
@@ -213,7 +210,7 @@ impl Worker {
     fn hold(&self, items: &[Item]) -> Duration {
         let mut due = items.iter().filter(|item| matches!(item.state, Step::Due));
         let doubted = due.all(|item| self.lane.is_in_doubt(&item.delivery.event.partitionkey));
-        if doubted { HOLD_DOUBTED } else { HOLD - self.linger.min(LONGEST_LINGER) }
+        if doubted { HOLD_DOUBTED } else { HOLD - self.linger.longest() }
     }
 
     /// Which deliveries the receiver has, and which keys are held for it: one look-up, and a second one for the letters if any

@@ -1,0 +1,98 @@
+//! Settings as people write them.
+
+use secrecy::ExposeSecret;
+
+use super::*;
+use crate::error::Faults;
+
+fn load(text: &str) -> Result<Config, Vec<Fault>> {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("hub.toml");
+    std::fs::write(&path, text).unwrap();
+    Config::load(Some(&path), None)
+}
+
+#[test]
+fn a_file_lies_over_the_defaults_and_a_flag_over_the_file() {
+    let config = load("[hub]\ndata = \"from-file\"\n[router]\nlinger = \"1s\"\n[env]\nBANK_SECRET = \"s\"").unwrap();
+    assert_eq!((config.hub.data.as_path(), config.router.linger), (Path::new("from-file"), Duration::from_secs(1)));
+    assert_eq!(
+        (config.router.batch, config.bus.kind),
+        (2048, BusKind::Embedded),
+        "what the file does not name is as in the defaults"
+    );
+    assert_eq!(config.env.get("BANK_SECRET").map(String::as_str), Some("s"), "names of values keep their case");
+    assert_eq!(config.store_url(), "sqlite://from-file/hub.db");
+    let flagged = Config::load(None, Some(Path::new("/flag"))).unwrap();
+    assert_eq!((flagged.bus_dir(), flagged.key_file()), (PathBuf::from("/flag/bus"), PathBuf::from("/flag/keys.toml")));
+    assert_eq!((flagged.inbox(), flagged.lake_url()), (PathBuf::from("/flag/inbox"), "/flag/lake".to_owned()));
+}
+
+#[test]
+fn folders_of_the_machine_stand_in_for_those_of_the_working_folder() {
+    let machine = tempfile::tempdir().unwrap();
+    std::fs::create_dir(machine.path().join("partners")).unwrap();
+    let mut paths = Config::load(None, None).unwrap().paths;
+    paths.adapters = "elsewhere".into();
+    paths.look_in(machine.path());
+    assert_eq!(paths.partners, machine.path().join("partners"));
+    assert_eq!((paths.adapters, paths.rules), ("elsewhere".into(), "config/rules".into()), "one is named, one is nowhere");
+}
+
+#[test]
+fn every_unknown_key_and_every_senseless_value_is_named() {
+    let faults = load("[bus]\npartition = 3\n[rooter]\nbatch = 1\n[hub]\nfolder = \"x\"").unwrap_err();
+    let text = Faults(faults).to_string();
+    for part in
+        ["`bus.partition`", "did you mean `bus.partitions`?", "`rooter`", "did you mean `router`?", "`hub.folder`", "hub.toml"]
+    {
+        assert!(text.contains(part), "{part} in {text}");
+    }
+    let faults = load("[retention]\nledger = \"1h\"\ndead_letters = \"1d\"\nfiles = \"\"").unwrap_err();
+    assert!(Faults(faults).to_string().contains("retention.ledger"), "what is a day old is in use");
+    let faults =
+        load("[bus]\npartitions = 0\nprefetch = 0\nkind = \"rabbitmq\"\n[router]\nbatch = 0\n[lake]\nbatch = 0").unwrap_err();
+    assert_eq!(faults.len(), 5, "{faults:?}");
+}
+
+#[test]
+fn variables_mean_what_is_written() {
+    let set = [
+        ("CIVILHUB__BUS__PREFIX", "2."),
+        ("CIVILHUB__OIDC__CLIENT_SECRET", "0123"),
+        ("CIVILHUB__HUB__SYSTEMS", "12345"),
+        ("CIVILHUB__ROUTER__BATCH", "64"),
+    ];
+    let set = set.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    let layers = config::Config::builder().add_source(File::from_str(DEFAULTS, FileFormat::Toml));
+    let merged = layers.add_source(environment().source(Some(set))).build().unwrap();
+    let config = Config::read(merged.cache, None, None).unwrap();
+    assert_eq!((config.bus.prefix.as_str(), config.router.batch), ("2.", 64));
+    assert_eq!((config.oidc.client_secret.expose_secret(), config.hub.systems), ("0123", vec!["12345".to_owned()]));
+}
+
+#[test]
+fn a_fault_of_the_syntax_has_its_line_and_quotes_nothing() {
+    let faults = load("[bus]\nurl = \"amqp://u:geheim@h/v\n").unwrap_err();
+    assert!(faults[0].place.row.is_some(), "{faults:?}");
+    assert!(!Faults(faults).to_string().contains("geheim"));
+}
+
+#[test]
+fn a_value_of_the_wrong_kind_is_named() {
+    for (text, part) in [
+        ("[bus]\nkind = \"kafka\"", "kafka"),
+        ("[router]\nlinger = \"soon\"", "soon"),
+        ("[lake]\nlinger = \"soon\"", "soon"),
+        // A file that waits for its commit would pass for one that nobody needs.
+        ("[retention]\nlake_versions = \"1s\"", "retention.lake_versions"),
+        ("[bus]\npartitions = 70000", "70000"),
+        ("[bus]\npartitions = -1", "-1"),
+        ("hub = 5", "hub"),
+        ("[hub", "hub.toml"),
+    ] {
+        let faults = load(text).unwrap_err();
+        assert!(faults.iter().all(|fault| fault.code == BAD_CONFIG), "{text}");
+        assert!(Faults(faults.clone()).to_string().contains(part), "{text}: {faults:?}");
+    }
+}

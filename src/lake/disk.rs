@@ -1,0 +1,198 @@
+//! [`Disk`]: a local folder as the storage of one table, with a short way to the end of its log.
+//!
+//! Each commit asks twice what the log has from some version on. An object store answers from there; a folder is read whole, and with
+//! a month of commits in it that takes seconds. Versions follow one another without a gap, so they are asked for by name.
+
+use std::{
+    fmt, fs, io,
+    ops::Range,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::{
+    StreamExt, TryStreamExt,
+    stream::{self, BoxStream},
+};
+use object_store::{
+    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore, PutMultipartOptions, PutOptions,
+    PutPayload, PutResult, RenameOptions, Result, local::LocalFileSystem, path::Path,
+};
+
+use super::entry::{self, LOG, POINTER, Pointer};
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Disk {
+    files: LocalFileSystem,
+    /// The last commit that anybody has seen here. None (0) until the folder was read whole: a gap in the log must not pass for its end.
+    last: Arc<AtomicU64>,
+}
+
+impl Disk {
+    /// The entries of the log from a version on. None where only the whole folder can tell: entries are missing, or another program
+    /// has written the last checkpoint in a form of its own.
+    fn tail(&self, log: &Path, from: u64) -> io::Result<Option<Vec<ObjectMeta>>> {
+        let folder = self.files.path_to_filesystem(log).map_err(io::Error::other)?;
+        let found = |name: String| meta(log.clone().join(name.as_str()), &folder.join(name));
+        let pointer = fs::read(folder.join(POINTER)).ok().and_then(|bytes| Pointer::read(&bytes)).map(|pointer| pointer.version);
+        let seen = self.last.load(Ordering::Relaxed);
+        if seen == 0 || pointer.is_some_and(|version| !folder.join(entry::checkpoint(version)).is_file()) {
+            return Ok(None);
+        }
+        let (mut entries, mut next) = (Vec::new(), from);
+        while let Some(commit) = found(entry::commit(next))? {
+            entries.extend(found(entry::checkpoint(next))?);
+            entries.push(commit);
+            next += 1;
+        }
+        let is_the_end = next > seen.max(pointer.unwrap_or_default()) && folder.join(entry::commit(next - 1)).is_file();
+        Ok(is_the_end.then_some(entries))
+    }
+
+    async fn list_from(self, prefix: Option<Path>, offset: Path) -> Result<Vec<ObjectMeta>> {
+        let log = prefix.clone().filter(|prefix| prefix.filename() == Some(LOG));
+        let (disk, asked) = (self.clone(), log.zip(offset.filename().and_then(|version| version.parse().ok())));
+        let tail = move || asked.and_then(|(log, from)| disk.tail(&log, from).ok()?);
+        // What went wrong on the short way is told by the long one.
+        let entries = match tokio::task::spawn_blocking(tail).await.ok().flatten() {
+            Some(entries) => entries,
+            None => self.files.list_with_offset(prefix.as_ref(), &offset).try_collect().await?,
+        };
+        let last = entries.iter().filter_map(|found| entry::commit_of(&found.location)).max();
+        self.last.fetch_max(last.unwrap_or_default(), Ordering::Relaxed);
+        Ok(entries)
+    }
+}
+
+fn meta(location: Path, file: &std::path::Path) -> io::Result<Option<ObjectMeta>> {
+    match fs::metadata(file) {
+        Ok(found) => Ok(Some(ObjectMeta {
+            location,
+            last_modified: found.modified()?.into(),
+            size: found.len(),
+            e_tag: None,
+            version: None,
+        })),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+impl fmt::Display for Disk {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.files.fmt(formatter)
+    }
+}
+
+#[async_trait]
+impl ObjectStore for Disk {
+    fn list_with_offset(&self, prefix: Option<&Path>, offset: &Path) -> BoxStream<'static, Result<ObjectMeta>> {
+        let listed = stream::once(self.clone().list_from(prefix.cloned(), offset.clone()));
+        listed.map_ok(|entries| stream::iter(entries).map(Ok)).try_flatten().boxed()
+    }
+
+    fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
+        self.files.list(prefix)
+    }
+
+    async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
+        self.files.list_with_delimiter(prefix).await
+    }
+
+    async fn put_opts(&self, location: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
+        self.files.put_opts(location, payload, options).await
+    }
+
+    async fn put_multipart_opts(&self, location: &Path, options: PutMultipartOptions) -> Result<Box<dyn MultipartUpload>> {
+        self.files.put_multipart_opts(location, options).await
+    }
+
+    async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
+        self.files.get_opts(location, options).await
+    }
+
+    async fn get_ranges(&self, location: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {
+        self.files.get_ranges(location, ranges).await
+    }
+
+    fn delete_stream(&self, locations: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
+        self.files.delete_stream(locations)
+    }
+
+    async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
+        self.files.copy_opts(from, to, options).await
+    }
+
+    async fn rename_opts(&self, from: &Path, to: &Path, options: RenameOptions) -> Result<()> {
+        self.files.rename_opts(from, to, options).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A log of ten commits with a checkpoint at the fifth, which its disk has read once. Only the whole folder shows its `stray`.
+    struct Log(tempfile::TempDir, Disk);
+
+    impl Log {
+        async fn new() -> Self {
+            let log = Self(tempfile::tempdir().unwrap(), Disk::default());
+            fs::create_dir(log.file("")).unwrap();
+            (0..10).map(entry::commit).chain([entry::checkpoint(5), "stray".to_owned()]).for_each(|name| log.put(&name, ""));
+            log.put(POINTER, r#"{"version":5,"size":1}"#);
+            assert_eq!(log.from(9).await, "9.json _last_checkpoint stray");
+            log
+        }
+
+        fn file(&self, name: &str) -> std::path::PathBuf {
+            self.0.path().join(LOG).join(name)
+        }
+
+        fn put(&self, name: &str, text: &str) {
+            fs::write(self.file(name), text).unwrap();
+        }
+
+        async fn from(&self, version: u64) -> String {
+            let log = Path::from_filesystem_path(self.file("")).unwrap();
+            let listed = self.1.list_with_offset(Some(&log), &log.clone().join(format!("{version:020}")));
+            let mut found: Vec<Path> = listed.map_ok(|found| found.location).try_collect().await.unwrap();
+            found.sort();
+            found.iter().map(|path| path.filename().unwrap().trim_start_matches('0')).collect::<Vec<_>>().join(" ")
+        }
+    }
+
+    #[tokio::test]
+    async fn the_end_of_a_log_is_found_without_reading_its_folder() {
+        let log = Log::new().await;
+        assert_eq!(log.from(5).await, "5.checkpoint.parquet 5.json 6.json 7.json 8.json 9.json");
+        assert_eq!(log.from(10).await, "");
+        log.put(&entry::commit(10), "");
+        assert_eq!(log.from(9).await, "9.json 10.json");
+    }
+
+    /// A writer that took it for the end would put its commit there, where no reader looks.
+    #[tokio::test]
+    async fn a_gap_is_no_end() {
+        let log = Log::new().await;
+        fs::remove_file(log.file(&entry::commit(8))).unwrap();
+        assert_eq!(log.from(7).await, "7.json 9.json _last_checkpoint stray");
+        // While this one slept another went on, and has begun to remove what is old.
+        log.put(&entry::commit(20), "");
+        log.put(&entry::checkpoint(20), "");
+        log.put(POINTER, r#"{"version":20,"size":1}"#);
+        assert_eq!(log.from(9).await, "9.json 20.checkpoint.parquet 20.json _last_checkpoint stray");
+    }
+
+    #[tokio::test]
+    async fn a_checkpoint_in_parts_is_found() {
+        let log = Log::new().await;
+        log.put(&format!("{:020}.checkpoint.0000000001.0000000001.parquet", 9), "");
+        log.put(POINTER, r#"{"version":9,"size":1,"parts":1}"#);
+        assert!(log.from(9).await.starts_with("9.checkpoint.0000000001.0000000001.parquet 9.json"));
+    }
+}

@@ -1,0 +1,116 @@
+//! [`Linger`]: how long a receiver's batch waits for more deliveries.
+
+use std::{num::NonZeroU32, time::Duration};
+
+use governor::{DefaultDirectRateLimiter, Quota, RateLimiter, clock::Clock};
+use tokio_util::sync::CancellationToken;
+
+use bus::{Consumer, Error, Received, gather::Gather};
+
+/// Wait for the first delivery of a batch; a pause is noticed after it at the latest.
+const WAIT: Duration = Duration::from_millis(500);
+/// Longest time that a batch gathers deliveries: it is a part of the time for which a broker leaves them with their consumer.
+const LONGEST: Duration = Duration::from_secs(1200);
+/// A batch of so many is worth its call at any time.
+const WORTH: usize = 256;
+
+/// How long batches wait.
+pub struct Linger {
+    first: Duration,
+    /// How often a small batch may go, and the longest wait for that.
+    small: Option<(DefaultDirectRateLimiter, Duration)>,
+}
+
+impl Linger {
+    /// Each as long as the other.
+    pub fn fixed(time: Duration) -> Self {
+        Self { first: time.min(LONGEST), small: None }
+    }
+
+    /// For a receiver that keeps something of every call: `quick` small batches go after `time`, and beyond them one in `every`.
+    /// What a quiet time leaves unused is saved up to that number.
+    pub fn sparing(time: Duration, quick: NonZeroU32, every: Duration) -> Self {
+        let small = Quota::with_period(every).map(|quota| (RateLimiter::direct(quota.allow_burst(quick)), every));
+        Self { small, ..Self::fixed(time) }
+    }
+
+    pub(super) fn longest(&self) -> Duration {
+        self.first + self.small.as_ref().map_or(Duration::ZERO, |(_, every)| *every)
+    }
+
+    /// The next batch of at most `size`; empty if nothing came.
+    pub(super) async fn batch(
+        &self,
+        size: usize,
+        consumer: &mut dyn Consumer,
+        cancel: &CancellationToken,
+    ) -> Result<Vec<Received>, Error> {
+        let gather = Gather { max: size, enough: size, wait: WAIT, linger: self.first };
+        let (batch, enough) = (gather.next(consumer, cancel).await?, WORTH.min(size));
+        let Some((turns, _)) = self.small.as_ref().filter(|_| (1..enough).contains(&batch.len())) else { return Ok(batch) };
+        let Err(next) = turns.check() else { return Ok(batch) };
+        let linger = next.wait_time_from(turns.clock().now());
+        let batch = Gather { enough, linger, ..gather }.fill(batch, consumer, cancel).await?;
+        if batch.len() < enough {
+            cancel.run_until_cancelled(turns.until_ready()).await;
+        }
+        Ok(batch)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Instant;
+
+    use super::*;
+    use bus::{Settle, Tag};
+
+    /// So many messages at once, whenever it is asked for the first of a batch.
+    struct Steady(u64);
+
+    #[async_trait::async_trait]
+    impl Consumer for Steady {
+        async fn next(&mut self, max: usize, wait: Duration) -> Result<Vec<Received>, Error> {
+            if max < SIZE {
+                tokio::time::sleep(wait).await;
+                return Ok(Vec::new());
+            }
+            Ok((0..self.0)
+                .map(|tag| Received { tag: Tag(tag), id: String::new(), body: Vec::new().into(), redelivered: false })
+                .collect())
+        }
+
+        async fn settle(&mut self, _: &[(Tag, Settle)]) -> Result<(), Error> {
+            Ok(())
+        }
+    }
+
+    const SIZE: usize = 4_096;
+
+    fn two_quick(every: Duration) -> Linger {
+        Linger::sparing(Duration::ZERO, NonZeroU32::new(2).unwrap(), every)
+    }
+
+    #[tokio::test]
+    async fn only_small_batches_beyond_the_quick_ones_wait() {
+        let (linger, cancel) = (two_quick(Duration::from_secs(3_600)), CancellationToken::new());
+        let goes = async |messages| {
+            let mut consumer = Steady(messages);
+            tokio::time::timeout(Duration::from_millis(200), linger.batch(SIZE, &mut consumer, &cancel)).await.is_ok()
+        };
+        assert_eq!([goes(300).await, goes(0).await, goes(1).await, goes(1).await], [true; 4]);
+        assert_eq!([goes(1).await, goes(300).await], [false, true]);
+        cancel.cancel();
+        assert!(goes(1).await, "a hub that stops does not wait");
+    }
+
+    #[tokio::test]
+    async fn those_that_wait_go_at_their_pace() {
+        let began = Instant::now();
+        let (linger, cancel) = (two_quick(Duration::from_millis(100)), CancellationToken::new());
+        for _ in 0..6 {
+            assert_eq!(linger.batch(SIZE, &mut Steady(1), &cancel).await.unwrap().len(), 1);
+        }
+        assert!(began.elapsed() > Duration::from_millis(390), "{:?}", began.elapsed());
+    }
+}

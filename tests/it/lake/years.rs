@@ -1,0 +1,152 @@
+//! What only time does to a lake: thousands of commits, days that end, files that break.
+
+use std::fs;
+
+use deltalake_core::DeltaTableBuilder;
+
+use super::*;
+
+fn files(folder: &Path) -> Vec<PathBuf> {
+    let mut files: Vec<PathBuf> = fs::read_dir(folder).unwrap().flatten().map(|entry| entry.path()).collect();
+    files.sort();
+    files
+}
+
+fn bytes(folder: &Path) -> u64 {
+    files(folder).iter().map(|file| if file.is_dir() { bytes(file) } else { file.metadata().unwrap().len() }).sum()
+}
+
+fn payment(id: &str) -> [Delivery; 1] {
+    [delivery("assistance-payment", id, json!({ "amount": "1.00" }))]
+}
+
+#[tokio::test]
+async fn checkpoints_are_thinned_and_every_version_is_still_read() {
+    let bench = Bench::new();
+    let options = || LakeOptions { checkpoint_every: 1, small_files: usize::MAX, ..LakeOptions::default() };
+    let target = bench.open(options()).await;
+    for number in 0..24 {
+        target.deliver(&people(number..number + 1)).await;
+        target.maintain().await.unwrap();
+    }
+    let table = bench.root().join("person");
+    let checkpoints =
+        || files(&table.join("_delta_log")).iter().filter(|file| file.extension() == Some("parquet".as_ref())).count();
+    assert_eq!(checkpoints(), 24);
+    // A process sweeps in its first round: one that was started anew twice a day never did.
+    let next = bench.open(options()).await;
+    next.maintain().await.unwrap();
+    assert_eq!(checkpoints(), 17);
+    for version in [0, 1, 5, 8, 9, 24] {
+        let builder = DeltaTableBuilder::from_url(url::Url::from_directory_path(&table).unwrap()).unwrap();
+        let then = builder.with_version(version).load().await.unwrap();
+        assert_eq!(then.get_file_uris().unwrap().count() as u64, version);
+    }
+    assert_eq!(next.bytes().await.unsigned_abs(), bytes(&table), "the log is counted too");
+    assert_eq!((delivered(&target.deliver(&people(24..25)).await), bench.counts().await["person"]), (1, 25));
+}
+
+#[tokio::test]
+async fn a_large_file_is_not_written_anew_with_every_few_small_ones() {
+    let bench = Bench::new();
+    let target = bench.open(LakeOptions { small_files: 3, ..LakeOptions::default() }).await;
+    target.deliver(&people(0..100)).await;
+    for number in 100..103 {
+        target.deliver(&people(number..number + 1)).await;
+    }
+    let merged = &target.maintain().await.unwrap().compacted[0];
+    assert_eq!((merged.files, merged.rows, bench.counts().await["person"]), (3, 3, 103));
+}
+
+/// Its merge failed first in every round, and nothing after it was done: no other merge, no sweep, no pruning.
+#[tokio::test]
+async fn a_broken_file_keeps_no_other_table_from_its_upkeep() {
+    let bench = Bench::new();
+    let target = bench.open(LakeOptions { small_files: 1, remember: Duration::ZERO, ..LakeOptions::default() }).await;
+    for id in ["p1", "p2", "p3"] {
+        target.deliver(&payment(id)).await;
+    }
+    target.deliver(&people(0..1)).await;
+    target.deliver(&people(1..2)).await;
+    let day = files(&bench.root().join("assistance-payment")).pop().unwrap();
+    fs::write(&files(&day)[0], "no parquet").unwrap();
+    assert!(target.maintain().await.unwrap_err().to_string().contains("assistance-payment"));
+    assert_eq!(bench.parquet_files("person"), 3, "two and what they were merged into");
+    let left =
+        bench.store().await.read("SELECT COUNT(*) FROM lake_batch WHERE dataset = 'assistance-payment'", &[]).await.unwrap();
+    assert_eq!(left[0].int(0), 0);
+}
+
+/// It forgot 64 in a minute, and a hub makes up to 60 for each table.
+#[tokio::test]
+async fn the_book_forgets_as_fast_as_it_is_written() {
+    let bench = Bench::new();
+    let (target, store) = (bench.open(LakeOptions::default()).await, bench.store().await);
+    let numbers = "WITH RECURSIVE n (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n WHERE n < 1500)";
+    let batches = format!("{numbers} INSERT INTO lake_batch SELECT n, 'person', 'a', n, 'done', n, 100, 0 FROM n");
+    store.write(&batches, &[]).await.unwrap();
+    store.write("INSERT INTO lake_delivery SELECT CAST(batch_id AS TEXT), batch_id FROM lake_batch", &[]).await.unwrap();
+    target.deliver(&people(0..2)).await;
+    assert_eq!(lake::busiest(&store, 0).await.unwrap(), Some(("person".to_owned(), 1_501)));
+    assert_eq!(lake::busiest(&store, clock::millis() - 60_000).await.unwrap(), Some(("person".to_owned(), 1)));
+    assert_eq!(target.maintain().await.unwrap().forgotten, 1_500);
+    assert_eq!(store.read("SELECT COUNT(*) FROM lake_delivery", &[]).await.unwrap()[0].int(0), 2);
+}
+
+#[tokio::test]
+async fn a_log_that_lacks_a_commit_is_not_written_to() {
+    let bench = Bench::new();
+    let target = bench.open(LakeOptions::default()).await;
+    for number in 0..4 {
+        target.deliver(&people(number..number + 1)).await;
+    }
+    let lost = bench.root().join("person/_delta_log/00000000000000000002.json");
+    fs::remove_file(&lost).unwrap();
+    for number in 4..8 {
+        target.deliver(&people(number..number + 1)).await;
+    }
+    assert_eq!(delivered(&target.deliver(&people(8..9)).await), 0);
+    assert!(!lost.exists(), "another commit in its place would hide that rows are missing");
+    assert!(LakeTarget::open(&bench.place().0, bench.store().await, &schemas(), LakeOptions::default()).await.is_err());
+}
+
+/// A table as version 0.1.0 made it, and one whose owner wanted something else.
+#[tokio::test]
+async fn tables_that_exist_remember_as_long_as_new_ones() {
+    let bench = Bench::new();
+    let hours = |hours: u64| Duration::from_secs(hours * 3_600);
+    let former = LakeOptions { log_retention: hours(48), file_retention: hours(24), ..LakeOptions::default() };
+    drop(bench.open(former).await);
+    drop(bench.open(LakeOptions::default()).await);
+    let log = fs::read_dir(bench.root().join("person/_delta_log")).unwrap().flatten();
+    let mut commits: Vec<PathBuf> =
+        log.map(|entry| entry.path()).filter(|path| path.extension() == Some("json".as_ref())).collect();
+    commits.sort();
+    let last = fs::read_to_string(commits.last().unwrap()).unwrap();
+    assert!(last.contains(r#""delta.logRetentionDuration":"interval 2592000 seconds""#), "{last}");
+    assert!(last.contains(r#""delta.deletedFileRetentionDuration":"interval 86400 seconds""#), "{last}");
+    drop(bench.open(LakeOptions::default()).await);
+    assert_eq!(fs::read_dir(bench.root().join("person/_delta_log")).unwrap().count(), commits.len(), "done once");
+    for _ in 0..2 {
+        drop(bench.open(LakeOptions::default().keeping(hours(72))).await);
+    }
+    let entry = |version: usize| fs::read_to_string(bench.root().join(format!("person/_delta_log/{version:020}.json")));
+    assert_eq!(entry(commits.len()).unwrap().rsplit_once("metaData").unwrap().1.matches("interval 259200 seconds").count(), 2);
+    assert!(entry(commits.len() + 1).is_err(), "what the settings say is set once too");
+}
+
+#[tokio::test]
+async fn the_book_forgets_old_batches() {
+    let bench = Bench::new();
+    let target = bench.open(LakeOptions { remember: Duration::ZERO, ..LakeOptions::default() }).await;
+    target.deliver(&people(0..2)).await;
+    tokio::time::sleep(Duration::from_millis(5)).await;
+    assert_eq!(target.maintain().await.unwrap().forgotten, 1);
+    let rows = bench.store().await.read("SELECT COUNT(*) FROM lake_delivery", &[]).await.unwrap();
+    assert_eq!(rows[0].int(0), 0);
+    assert_eq!(delivered(&target.deliver(&people(2..4)).await), 2);
+    drop(target);
+    let again = bench.open(LakeOptions::default()).await;
+    let next = again.deliver(&people(4..5)).await;
+    assert_eq!(next[0], Outcome::Delivered { receipt: "delta:civilhub-hub/person@3".into() }, "numbers go on");
+}
