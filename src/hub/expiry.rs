@@ -33,6 +33,10 @@ pub async fn forget(store: &Store, now: i64, cancel: &CancellationToken) {
     ] {
         done.push(in_steps(store, &oldest(table, time, ""), &[before.into()], cancel).await);
     }
+    // The last one says that its partner has ever fetched anything.
+    let fetched =
+        "state = 'ACKED' AND name NOT IN (SELECT MAX(name) FROM partner_file WHERE state = 'ACKED' GROUP BY partner) AND";
+    done.push(in_steps(store, &oldest("partner_file", "at", fetched), &[(now - REPEATS).into()], cancel).await);
     let files = "UPDATE partner_file SET body = '' WHERE at < $1 AND body <> '' AND state <> 'MADE'";
     done.push(store.write(files, &[(now - COPIES).into()]).await.map(drop));
     done.push(copies(store, now - COPIES, cancel).await);

@@ -171,7 +171,8 @@ impl Folder {
             return store.write(sql, &[stem.into()]).await.map(|_| ());
         };
         let on_the_way = [FILE_INCOMPLETE, FILE_COUNT, FILE_DIGEST].iter().any(|known| known.to_string() == code);
-        let sql = "UPDATE partner_file SET state = 'MADE' WHERE name = $1 AND state = 'PUT' AND tries < $2";
+        // After a week its bytes are gone.
+        let sql = "UPDATE partner_file SET state = 'MADE' WHERE name = $1 AND state = 'PUT' AND tries < $2 AND body <> ''";
         if on_the_way && store.write(sql, &[stem.into(), TRIES.into()]).await? == 1 {
             return Ok(());
         }

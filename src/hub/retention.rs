@@ -1,6 +1,6 @@
 //! What stays how long, as `[retention]` says.
 
-use std::{sync::Arc, time::Duration};
+use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
 use tokio_util::sync::CancellationToken;
 
@@ -79,18 +79,27 @@ async fn forget_letters(store: &Store, before: i64) -> Result<(), Error> {
     Ok(())
 }
 
-/// Every hour: files of the drop folders that were read long ago are removed.
+/// Every hour: files of the drop folders that were read or refused long ago are removed.
 pub async fn sweep(hub: Arc<Hub>, cancel: CancellationToken) {
     let Some(age) = hub.config.retention.files else { return };
     clock::pause(FIRST, &cancel).await;
     while !cancel.is_cancelled() {
-        let inbox = hub.config.inbox();
-        let swept = tokio::task::spawn_blocking(move || file::forget(&inbox, (clock::machine() - age).unix_timestamp())).await;
-        match swept {
-            Ok(Ok(0)) | Err(_) => {}
-            Ok(Ok(files)) => tracing::info!(files, "files that were read long ago are removed"),
-            Ok(Err(error)) => tracing::warn!(%error, "files that were read long ago could not be removed"),
+        match forget_files(&hub.store, hub.config.inbox(), (clock::machine() - age).unix_timestamp()).await {
+            Ok(0) => {}
+            Ok(files) => tracing::info!(files, "files that were read long ago are removed"),
+            Err(error) => tracing::warn!(%error, "files that were read long ago could not be removed"),
         }
         clock::pause(EVERY, &cancel).await;
     }
+}
+
+/// One go, for files from before a moment in seconds since 1970; answers how many went.
+///
+/// # Errors
+/// The store or a folder failed.
+pub async fn forget_files(store: &Store, inbox: PathBuf, before: i64) -> io::Result<usize> {
+    let sql = "SELECT system, MIN(at) FROM dead WHERE state IN ('rejected', 'replaying') AND stage = 'decode' GROUP BY system";
+    let open =
+        store.read(sql, &[]).await.map_err(io::Error::other)?.iter().map(|row| (row.text(0), row.int(1) / 1_000)).collect();
+    tokio::task::spawn_blocking(move || file::forget(&inbox, before, &open)).await?
 }

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use hub::expiry::forget;
+use base::clock;
+use hub::{expiry::forget, retention::forget_files};
 use store::{Arg, Backend};
 use tokio_util::sync::CancellationToken;
 
@@ -15,6 +16,8 @@ const NOW: i64 = 100 * DAY;
 on_both! {
     many_copies_go_in_steps_and_young_ones_stay
     ids_of_pushes_stay_thirty_days
+    files_that_a_partner_has_fetched_go_but_for_the_last
+    a_refused_file_goes_when_its_letter_is_closed
 }
 
 /// They went in one statement, which read all copies each minute and had to end within thirty seconds.
@@ -38,6 +41,37 @@ async fn many_copies_go_in_steps_and_young_ones_stay(db: Db) {
     let left = store.read("SELECT partner, at FROM partner_sent ORDER BY partner", &[]).await.unwrap();
     let left: Vec<(String, i64)> = left.iter().map(|row| (row.text(0), row.int(1))).collect();
     assert_eq!(left, [("a-bank".to_owned(), over), ("young".to_owned(), NOW)]);
+}
+
+async fn files_that_a_partner_has_fetched_go_but_for_the_last(db: Db) {
+    let store = db.open().await;
+    let files = [
+        ("a1", "ACKED", 1),
+        ("a2", "PUT", 2),
+        ("a3", "ACKED", NOW),
+        ("a4", "ACKED", NOW),
+        ("b1", "ACKED", 1),
+        ("b2", "ACKED", 2),
+    ];
+    let sql = "INSERT INTO partner_file SELECT value ->> 0, SUBSTR(value ->> 0, 1, 1), '', 1, value ->> 1, 1, 1, '', \
+               CAST(value ->> 2 AS BIGINT) FROM {rows}";
+    store.write(sql, &[Arg::rows(files)]).await.unwrap();
+    forget(&store, NOW, &CancellationToken::new()).await;
+    let left = store.read("SELECT name FROM partner_file ORDER BY name", &[]).await.unwrap();
+    assert_eq!(left.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["a2", "a3", "a4", "b2"]);
+}
+
+async fn a_refused_file_goes_when_its_letter_is_closed(db: Db) {
+    let (store, inbox) = (db.open().await, tempfile::tempdir().unwrap());
+    std::fs::create_dir_all(inbox.path().join("tekun/.quarantine")).unwrap();
+    std::fs::write(inbox.path().join("tekun/.quarantine/a.csv"), "x").unwrap();
+    let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, \
+               faults, body, at, note, place) VALUES ('l', 'rejected', 'decode', '', '', '', '', 'tekun', '', '', '', '', '', $1, '', 0)";
+    store.write(sql, &[clock::millis().into()]).await.unwrap();
+    let gone = async || forget_files(&store, inbox.path().to_owned(), i64::MAX).await.unwrap();
+    assert_eq!(gone().await, 0);
+    store.write("UPDATE dead SET state = 'discarded'", &[]).await.unwrap();
+    assert_eq!(gone().await, 1);
 }
 
 async fn ids_of_pushes_stay_thirty_days(db: Db) {

@@ -2,6 +2,7 @@
 //! into the archive. Such a file comes back into the drop folder and is read as a whole: what was known of it is known.
 
 use std::{
+    collections::BTreeMap,
     fs::{self, DirEntry, Metadata},
     io,
     os::unix::fs::MetadataExt,
@@ -13,6 +14,9 @@ use crate::decode::beside::with_digest;
 
 /// So long a file is looked at after it was put away.
 const WATCHED: Duration = Duration::from_secs(3600);
+
+/// Seconds by which the clock of a folder may be behind that of the store.
+const CLOCKS_APART: i64 = 86_400;
 
 /// Size and time of the last writing.
 type Written = (u64, i64, i64);
@@ -75,20 +79,31 @@ impl Away {
     }
 }
 
-/// Removes files of all drop folders that were put away before a moment, in seconds since 1970; how many. Those that were refused stay for somebody to decide.
+/// Removes files of all drop folders that were put away before a moment, in seconds since 1970; how many. `open` says of a system since when
+/// it has dead letters: what was refused since then stays for somebody to decide.
 ///
 /// # Errors
 /// A folder cannot be read, or a file not be removed.
-pub fn forget(inbox: &Path, before: i64) -> io::Result<usize> {
+pub fn forget(inbox: &Path, before: i64, open: &BTreeMap<String, i64>) -> io::Result<usize> {
     let mut removed = 0;
     for system in entries(inbox)? {
-        for file in entries(&system?.path().join(super::DONE))? {
-            let (path, metadata) = (file?.path(), fs::symlink_metadata);
-            // Moving sets the time of the inode, whenever the file was written.
-            if metadata(&path).is_ok_and(|file| file.is_file() && file.ctime() < before) {
-                fs::remove_file(&path)?;
-                removed += 1;
-            }
+        let system = system?;
+        let since = open.get(system.file_name().to_string_lossy().as_ref());
+        removed += remove(&system.path().join(super::DONE), before)?;
+        removed +=
+            remove(&system.path().join(super::QUARANTINE), since.map_or(before, |since| before.min(since - CLOCKS_APART)))?;
+    }
+    Ok(removed)
+}
+
+fn remove(folder: &Path, before: i64) -> io::Result<usize> {
+    let mut removed = 0;
+    for file in entries(folder)? {
+        let path = file?.path();
+        // Moving sets the time of the inode, whenever the file was written.
+        if fs::symlink_metadata(&path).is_ok_and(|file| file.is_file() && file.ctime() < before) {
+            fs::remove_file(&path)?;
+            removed += 1;
         }
     }
     Ok(removed)
@@ -118,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_put_away_long_ago_goes_and_what_was_refused_stays() {
+    fn what_was_put_away_long_ago_goes_and_what_was_refused_stays_while_its_letter_is_open() {
         let inbox = tempfile::tempdir().unwrap();
         for file in ["tekun/.done/a.csv", "tekun/.quarantine/b.csv", "tekun/c.csv"] {
             let file = inbox.path().join(file);
@@ -127,10 +142,13 @@ mod tests {
         }
         fs::write(inbox.path().join("stray"), "x").unwrap();
         let now = fs::metadata(inbox.path().join("stray")).unwrap().ctime();
-        assert_eq!(forget(inbox.path(), now - 60).unwrap(), 0, "they are of today");
-        assert_eq!(forget(inbox.path(), now + 60).unwrap(), 1);
+        let (none, open) = (BTreeMap::new(), BTreeMap::from([("tekun".to_owned(), now)]));
+        assert_eq!(forget(inbox.path(), now - 60, &none).unwrap(), 0, "they are of today");
+        assert_eq!(forget(inbox.path(), now + 60, &open).unwrap(), 1);
         assert!(!inbox.path().join("tekun/.done/a.csv").exists() && inbox.path().join("tekun/.quarantine/b.csv").exists());
-        assert_eq!(forget(&inbox.path().join("none"), now).unwrap(), 0);
+        assert_eq!(forget(inbox.path(), now + 60, &none).unwrap(), 1);
+        assert!(inbox.path().join("tekun/c.csv").exists());
+        assert_eq!(forget(&inbox.path().join("none"), now, &none).unwrap(), 0);
     }
 
     #[test]
