@@ -11,4 +11,5 @@ pub mod people;
 pub mod pipeline;
 pub mod relay;
 pub mod soak;
+pub mod trickle;
 pub mod year;

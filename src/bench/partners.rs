@@ -62,7 +62,7 @@ fn failed(error: &dyn std::fmt::Display) -> Fault {
 /// When the folder cannot be written or a bank cannot listen.
 pub async fn prepare(config: &mut Config, folder: &Path) -> Result<(), Fault> {
     let partners = folder.join("partners");
-    config.hub.data = folder.join("data");
+    config.keep_apart(&folder.join("data"));
     config.hub.systems.clear();
     config.paths.adapters = folder.join("adapters");
     for made in [&partners, &config.paths.adapters] {

@@ -24,15 +24,20 @@ use base::{
     error::{Code, Fault},
 };
 use hub::Hub;
+use lake::LakeTarget;
 use map::{Row, data::Facts};
 use pipeline::deliver::{
     lane::{self, Lane},
+    linger::Linger,
     worker::Worker,
 };
 use store::{control::Orders, ledger::books::books};
 
 /// The benchmark needs the adapter `fund-payment` and a partner.
 pub const NOT_READY: Code = Code::new(1008);
+
+/// Adapter and object.
+pub(super) const PAYMENTS: (&str, &str) = ("fund-payment", "PAY");
 
 /// The pipeline while it runs.
 pub(super) struct Road {
@@ -68,11 +73,16 @@ pub async fn run(hub: &Arc<Hub>, records: u64, persons: u64) -> Result<Measure, 
 
 /// Starts adapter, routers and the lane of the one partner, for payments.
 pub(super) fn start(hub: &Arc<Hub>, source: Box<dyn Source>) -> Result<Road, Fault> {
-    start_with(hub, ("fund-payment", "PAY"), source)
+    start_with(hub, PAYMENTS, source, None)
 }
 
-/// The same for rows of another object of an adapter.
-pub(super) fn start_with(hub: &Arc<Hub>, (adapter, object): (&str, &str), source: Box<dyn Source>) -> Result<Road, Fault> {
+/// The same for rows of any object of an adapter, and on to a lake if there is one.
+pub(super) fn start_with(
+    hub: &Arc<Hub>,
+    (adapter, object): (&str, &str),
+    source: Box<dyn Source>,
+    lake: Option<Arc<LakeTarget>>,
+) -> Result<Road, Fault> {
     let spec = hub.adapters.iter().find(|spec| spec.slug.as_str() == adapter).cloned();
     let (Some(spec), Some(partner)) = (spec, hub.agreements.partners().first()) else {
         return Err(Fault::new(NOT_READY, format!("the adapter `{adapter}` or the partner of the benchmark is missing"))
@@ -83,7 +93,7 @@ pub(super) fn start_with(hub: &Arc<Hub>, (adapter, object): (&str, &str), source
     let mut tasks = tokio::task::JoinSet::new();
     let subscription = SubscriptionId::new(partner.slug.as_str());
     let worker = Worker {
-        lane: Lane::new(subscription.clone(), Box::new(Sink(Arc::clone(&delivered))), lane::Settings::default()),
+        lane: Lane::new(subscription.clone(), Box::new(Sink(Arc::clone(&delivered), lake)), lane::Settings::default()),
         subscription,
         bus: Arc::clone(&hub.bus),
         store: hub.store.clone(),
@@ -91,7 +101,7 @@ pub(super) fn start_with(hub: &Arc<Hub>, (adapter, object): (&str, &str), source
         agreements: Arc::clone(&hub.agreements),
         child: None,
         prefetch: hub.config.bus.prefetch,
-        linger: Duration::from_millis(20),
+        linger: Linger::fixed(Duration::from_millis(20)),
         orders: Orders::default(),
     };
     tasks.spawn(worker.run(cancel.clone()));
@@ -128,14 +138,17 @@ pub(super) async fn refused(hub: &Hub) -> Option<Fault> {
     })
 }
 
-/// Counts what it is given; the price of a real receiver is not the hub's.
-struct Sink(Arc<AtomicU64>);
+/// Counts what it is given. Where speed is measured it has no lake: the price of a real receiver is not the hub's.
+struct Sink(Arc<AtomicU64>, Option<Arc<LakeTarget>>);
 
 #[async_trait]
 impl Target for Sink {
     async fn deliver(&self, batch: &[Delivery]) -> Vec<Outcome> {
         self.0.fetch_add(batch.len() as u64, Ordering::AcqRel);
-        batch.iter().map(|_| Outcome::Delivered { receipt: "bench".to_owned() }).collect()
+        match &self.1 {
+            Some(lake) => lake.deliver(batch).await,
+            None => batch.iter().map(|_| Outcome::Delivered { receipt: "bench".to_owned() }).collect(),
+        }
     }
 
     /// As the lake, which takes every record.

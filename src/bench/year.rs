@@ -1,4 +1,4 @@
-//! A year of payments within minutes: after each month the clock is moved on, and what is old leaves the store.
+//! A year of payments within minutes: after each month the clock is moved on, and what is old leaves store and lake.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -8,15 +8,20 @@ use std::{
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
-use super::pipeline::{NOT_READY, payments, proven, refused, start};
+use super::{
+    pipeline::{NOT_READY, PAYMENTS, payments, proven, refused, start_with},
+    trickle::{expect_rows, keep_up},
+};
 use base::{clock, error::Fault};
 use hub::{Hub, held, retention};
+use lake::{LakeOptions, LakeTarget};
 use store::{
     Error, Store,
     ledger::{archive, books, trace, verify},
 };
 
 const MONTHS: u64 = 12;
+const DAY: Duration = Duration::from_secs(86_400);
 const MONTH: Duration = Duration::from_secs(30 * 86_400);
 
 /// What is held at the end of a month.
@@ -26,6 +31,7 @@ pub struct Month {
     pub records: u64,
     pub store_bytes: i64,
     pub archive_bytes: i64,
+    pub lake_bytes: i64,
     /// Rows of the ledger in the store.
     pub ledger_rows: i64,
     pub receipts: i64,
@@ -52,17 +58,23 @@ impl Report {
 /// Sends `records` payments to `persons` payees, a twelfth of them each month.
 ///
 /// # Errors
-/// The hub refuses records, or store or archive failed.
+/// The hub refuses records, or store, archive or lake failed.
 pub async fn run(hub: &Arc<Hub>, records: u64, persons: u64) -> Result<Report, Fault> {
     let failed = |error: Error| error.fault();
-    let mut months = Vec::new();
+    // The library of the lake goes by the machine's clock. It keeps nothing here, and is asked when a month is over.
+    let kept = LakeOptions { sweep_every: MONTH / 2, ..LakeOptions::default() }.keeping(Duration::ZERO);
+    let (lake, mut months) = (Arc::new(hub.lake(kept).await?), Vec::new());
     for month in 1..=MONTHS {
         let all = records * month / MONTHS;
-        deliver(hub, all, persons).await?;
-        clock::advance(MONTH);
+        deliver(hub, &lake, all, persons).await?;
+        for days in [DAY, MONTH - DAY] {
+            clock::advance(days);
+            keep_up(&lake).await?;
+        }
         retention::keep(hub, &CancellationToken::new()).await.map_err(failed)?;
-        months.push(look(&hub.store, month, all).await.map_err(failed)?);
+        months.push(look(&hub.store, lake.bytes().await, month, all).await.map_err(failed)?);
     }
+    expect_rows(hub, records).await?;
     let report = verify::verify_by(&hub.store, &hub.keys.signers()).await.map_err(failed)?;
     let lines = books::books(&hub.store, None, 0).await.map_err(failed)?;
     Ok(Report {
@@ -75,9 +87,9 @@ pub async fn run(hub: &Arc<Hub>, records: u64, persons: u64) -> Result<Report, F
 }
 
 /// Goes on until so many are proven in all.
-async fn deliver(hub: &Arc<Hub>, all: u64, persons: u64) -> Result<(), Fault> {
+async fn deliver(hub: &Arc<Hub>, lake: &Arc<LakeTarget>, all: u64, persons: u64) -> Result<(), Fault> {
     let before = proven(hub).await;
-    let road = start(hub, payments(all, persons))?;
+    let road = start_with(hub, PAYMENTS, payments(all, persons), Some(Arc::clone(lake)))?;
     while proven(hub).await < all {
         tokio::time::sleep(Duration::from_millis(100)).await;
         if let Some(fault) = refused(hub).await {
@@ -91,13 +103,13 @@ async fn deliver(hub: &Arc<Hub>, all: u64, persons: u64) -> Result<(), Fault> {
     if delivered == all - before { Ok(()) } else { Err(wrong()) }
 }
 
-async fn look(store: &Store, month: u64, records: u64) -> Result<Month, Error> {
+async fn look(store: &Store, lake_bytes: i64, month: u64, records: u64) -> Result<Month, Error> {
     held::note(store, None).await?;
     let held = held::now(store).await?;
     let bytes = |what: &str| held.get(what).map_or(0, |held| held.bytes);
     let rows = store.read("SELECT (SELECT COUNT(*) FROM ledger), (SELECT COUNT(*) FROM receipt)", &[]).await?;
     let (ledger_rows, receipts) = rows.first().map_or((0, 0), |row| (row.int(0), row.int(1)));
-    Ok(Month { month, records, store_bytes: bytes("store"), archive_bytes: bytes("archive"), ledger_rows, receipts })
+    Ok(Month { month, records, store_bytes: bytes("store"), archive_bytes: bytes("archive"), lake_bytes, ledger_rows, receipts })
 }
 
 /// How much is known of the first record, which is a year old.

@@ -1,4 +1,4 @@
-//! `civilhub bench adapters|pipeline|crowd|year|soak|identity|settle|partners`
+//! `civilhub bench adapters|pipeline|crowd|year|lake|soak|identity|settle|partners`
 
 use std::{
     path::{Path, PathBuf},
@@ -10,7 +10,7 @@ use std::{
 use serde::Serialize;
 
 use super::{Global, output};
-use crate::bench::{meter::Measure, pipeline, relay, soak, year};
+use crate::bench::{meter::Measure, pipeline, relay, soak};
 use base::{
     config::{BusKind, Config},
     error::Faults,
@@ -59,18 +59,10 @@ enum Command {
         #[command(flatten)]
         format: output::Format,
     },
-    /// A year of records within minutes, with `retention.ledger` and `retention.receipts` at 90 days. Exit code 1 if books, ledger or archive are not as they should be.
-    Year {
-        #[arg(long, default_value_t = 240_000)]
-        records: u64,
-        #[arg(long, default_value_t = 10_000)]
-        persons: u64,
-        /// Store: sqlite (in a temporary folder) or the address of a PostgreSQL database.
-        #[arg(long, default_value = "sqlite")]
-        store: String,
-        #[command(flatten)]
-        format: output::Format,
-    },
+    /// A year of records within minutes, with `retention.ledger` and `retention.receipts` at 90 days. Exit code 1 if books, ledger, archive or lake are not as they should be.
+    Year(super::bench_years::Year),
+    /// A month of one table of the lake, with a commit for each minute: what a commit takes, and what the lake holds.
+    Lake(super::bench_years::Lake),
     /// The two-hop pipeline of a record, beside a bare relay with the same hops and confirms.
     Pipeline {
         #[arg(long, default_value_t = 50_000)]
@@ -88,9 +80,6 @@ enum Command {
         format: output::Format,
     },
 }
-
-/// How long `bench year` keeps the ledger in the store.
-const KEPT: Duration = Duration::from_secs(90 * 86_400);
 
 /// The two measurements on one bus.
 #[derive(Serialize)]
@@ -113,11 +102,9 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let (records, persons, amqp, store, format) = match args.command {
         Command::Adapters(args) => return super::bench_adapters::run(global, args).await,
         Command::Identity(args) => return super::identity::bench::run(&args).await,
-        Command::Crowd(args) => {
-            let (folder, shown) = (temporary(), super::bench_crowd::run(global, &args, &temporary()).await);
-            let _ = std::fs::remove_dir_all(folder);
-            return shown;
-        }
+        Command::Crowd(args) => return without_trace(super::bench_crowd::run(global, &args, &temporary()).await),
+        Command::Year(args) => return without_trace(super::bench_years::year(global, &args, &temporary()).await),
+        Command::Lake(args) => return without_trace(super::bench_years::lake(global, &args, &temporary()).await),
         Command::Partners(args) => return super::bench_partners::run(global, &args).await,
         Command::Settle(args) => return super::settle::bench::run(global, &args).await,
         Command::Soak { minutes, records, persons, amqp, store, most_growth, format } => {
@@ -126,15 +113,6 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             hub.bus.close().await;
             let _ = std::fs::remove_dir_all(temporary());
             return soaked(&report, most_growth, format);
-        }
-        Command::Year { records, persons, store, format } => {
-            let mut config = global.config()?;
-            (config.retention.ledger, config.retention.receipts) = (Some(KEPT), Some(KEPT));
-            let hub = open(&config, &temporary(), None, &store).await?;
-            let report = year::run(&hub, records, persons).await;
-            hub.bus.close().await;
-            let _ = std::fs::remove_dir_all(temporary());
-            return aged(&report?, format);
         }
         Command::Pipeline { records, persons, amqp, store, format } => (records, persons, amqp, store, format),
     };
@@ -162,6 +140,12 @@ fn temporary() -> PathBuf {
     std::env::temp_dir().join(format!("civilhub-bench-{}", std::process::id()))
 }
 
+/// Removes that folder, however the run has ended.
+fn without_trace<T>(result: T) -> T {
+    let _ = std::fs::remove_dir_all(temporary());
+    result
+}
+
 fn soaked(report: &soak::Report, most_growth: f64, format: output::Format) -> anyhow::Result<ExitCode> {
     if format.is_json() {
         output::json(report)?;
@@ -185,37 +169,6 @@ fn soaked(report: &soak::Report, most_growth: f64, format: output::Format) -> an
     Ok(output::findings(!report.is_well(most_growth)))
 }
 
-fn aged(report: &year::Report, format: output::Format) -> anyhow::Result<ExitCode> {
-    if format.is_json() {
-        output::json(report)?;
-        return Ok(output::findings(!report.is_well()));
-    }
-    let rows = report.months.iter().map(|month| {
-        let mib = |bytes: i64| (bytes >> 20).to_string();
-        let (store, archive) = (mib(month.store_bytes), mib(month.archive_bytes));
-        [
-            month.month.to_string(),
-            month.records.to_string(),
-            store,
-            archive,
-            month.ledger_rows.to_string(),
-            month.receipts.to_string(),
-        ]
-    });
-    output::say!(
-        "{}",
-        output::table(["month", "records", "store, MiB", "archive, MiB", "rows of the ledger in the store", "receipts"], rows)
-    );
-    output::say!(
-        "{} rows of the ledger verified, {} faults; {} steps of the first record found; gap {}",
-        report.verified,
-        report.faults,
-        report.traced,
-        report.gap
-    );
-    Ok(output::findings(!report.is_well()))
-}
-
 async fn measure(
     base: &Config,
     folder: &Path,
@@ -237,7 +190,7 @@ async fn measure(
 
 pub(super) async fn open(base: &Config, folder: &Path, amqp: Option<&String>, store: &str) -> anyhow::Result<Arc<Hub>> {
     let mut config = base.clone();
-    config.hub.data = folder.to_owned();
+    config.keep_apart(folder);
     // Those whose rows are made up here; the programs of the others would be compiled for nothing.
     let is_there = |system: &&str| config.paths.adapters.join(system).is_dir();
     config.hub.systems = ["fund-payment", "urban-dibao"].into_iter().filter(is_there).map(str::to_owned).collect();

@@ -3,7 +3,7 @@
 use std::{
     fs::{File, TryLockError},
     io::IsTerminal,
-    path::{Path, PathBuf},
+    path::Path,
     process::ExitCode,
     time::{Duration, Instant},
 };
@@ -11,7 +11,7 @@ use std::{
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio_util::sync::CancellationToken;
 
-use super::{Global, books, dead, output, serve, trace};
+use super::{Global, books, dead, output, serve, trace, trial};
 use crate::{
     demo::{bank, province, sources, verdict},
     roles::{Role, Running},
@@ -42,11 +42,8 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
-    let mut config = global.config()?;
+    let mut config = trial::config(global, "data/demo").await?;
     shipped::with_examples(&mut config)?;
-    if global.data.is_none() && config.hub.data == Path::new("data") {
-        config.hub.data = PathBuf::from("data/demo");
-    }
     private::by_default(&config.hub.data, config.lake_url().as_ref());
     // Before anything is written: a second demo would put its own bank into the first one's partner files.
     let _lock = lock(&config.hub.data)?;
@@ -88,7 +85,7 @@ fn lock(data: &Path) -> Result<File, Fault> {
         Fault::new(STORAGE, format!("the data folder cannot be used: {error}")).in_file(data.display().to_string())
     };
     std::fs::create_dir_all(data).map_err(|error| unusable(&error))?;
-    let file = File::create(data.join("demo.lock")).map_err(|error| unusable(&error))?;
+    let file = File::create(data.join(trial::DEMO_LOCK)).map_err(|error| unusable(&error))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => {

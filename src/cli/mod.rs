@@ -23,6 +23,7 @@ mod bench;
 mod bench_adapters;
 mod bench_crowd;
 mod bench_partners;
+mod bench_years;
 mod books;
 mod bundle;
 mod check;
@@ -56,6 +57,7 @@ mod supervise;
 mod tap;
 mod top;
 mod trace;
+mod trial;
 mod verify;
 
 use std::{path::PathBuf, process::ExitCode, time::Duration};

@@ -1,8 +1,8 @@
-//! `civilhub bench adapters|year|crowd`, small. Speeds are not judged here.
+//! `civilhub bench adapters|year|lake|crowd`, small. Speeds are not judged here.
 
 use serde_json::Value;
 
-use crate::support::program::expect;
+use crate::support::program::{Done, command, expect};
 
 const FORMATS: [&str; 10] = ["csv", "fixed", "dbf", "zip", "xlsx", "xml", "soap", "json", "ndjson", "sql"];
 
@@ -51,6 +51,24 @@ fn after_a_year_the_store_has_a_season_and_everything_is_found() {
     assert!(rows[4..].iter().all(|rows| *rows <= 2000), "{rows:?}");
     let receipts: Vec<u64> = year["months"].as_array().unwrap().iter().map(|month| month["receipts"].as_u64().unwrap()).collect();
     assert!(receipts[2] == 600 && receipts[4..].iter().all(|rows| *rows <= 1000), "{receipts:?}");
+    let lake = |month: usize| year["months"][month]["lake_bytes"].as_u64().unwrap();
+    assert!((50..200).contains(&((lake(11) - lake(0)) / 2_200)), "bytes a record: {} to {}", lake(0), lake(11));
+}
+
+/// With the settings of a real hub it wrote to that one's store, and a simulated year moved its ledger to a folder that was removed.
+#[test]
+fn days_of_a_lake_are_measured_apart_from_the_hub_of_the_settings() {
+    let real = tempfile::tempdir().unwrap();
+    let mut bench = command(&["bench", "lake", "--days", "2", "--commits", "6", "--records", "3", "-o", "json"]);
+    bench.env("CIVILHUB__STORE__URL", format!("sqlite://{}", real.path().join("hub.db").display()));
+    bench.env("CIVILHUB__LAKE__URL", real.path().join("lake")).env("CIVILHUB__KEYS__FILE", real.path().join("keys.toml"));
+    bench.env("CIVILHUB__BUS__KIND", "rabbitmq").env("CIVILHUB__BUS__URL", "amqp://127.0.0.1:9");
+    let done = Done::from(bench.output().unwrap());
+    assert_eq!(done.code, Some(0), "{}", done.stderr);
+    let days: Vec<Value> = serde_json::from_str(&done.stdout).unwrap();
+    assert_eq!(days.iter().map(|day| day["records"].as_u64().unwrap()).collect::<Vec<_>>(), [18, 36]);
+    assert!(days[1]["bytes"].as_u64() > days[0]["bytes"].as_u64(), "{days:?}");
+    assert_eq!(std::fs::read_dir(real.path()).unwrap().count(), 0);
 }
 
 #[test]

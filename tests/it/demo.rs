@@ -89,6 +89,31 @@ fn two_demos_in_one_folder_do_no_harm() {
     expect(0, &["ledger", "verify", "--data", data.to_str().unwrap()]);
 }
 
+/// A sandbox made its key good for a real partner there, and a demo took real deliveries from the queues.
+#[tokio::test]
+async fn no_demo_and_no_sandbox_works_where_a_real_hub_does() {
+    let folder = tempfile::tempdir().unwrap();
+    let (real, own) = (folder.path().join("real"), folder.path().join("own"));
+    std::fs::create_dir(&real).unwrap();
+    let url = format!("sqlite://{}", real.join("hub.db").display());
+    let store = store::Store::open(&url).await.unwrap();
+    store.migrate().await.unwrap();
+    store.write("INSERT INTO handed_over VALUES ('funeral', '2017-07-03', 1, 0)", &[]).await.unwrap();
+    let apart = ["--data", own.to_str().unwrap()];
+    let trials: [&[&str]; 3] =
+        [&["demo", "--once"], &["settle", "sandbox"], &["partner", "sandbox", "bank-icbc", "--public", "x"]];
+    for trial in trials {
+        for (arguments, name, value) in
+            [(&[][..], "LOG__LEVEL", "info"), (&apart, "STORE__URL", url.as_str()), (&apart, "LAKE__URL", real.to_str().unwrap())]
+        {
+            let mut command = command(&[trial, arguments].concat());
+            let done = command.env("CIVILHUB__HUB__DATA", &real).env(format!("CIVILHUB__{name}"), value).output().unwrap();
+            assert!(String::from_utf8_lossy(&done.stderr).contains("CH-1045") && !done.status.success(), "{trial:?} {name}");
+        }
+    }
+    assert!(!own.exists() && !real.join("keys.toml").exists());
+}
+
 /// A wrong command line is exit code 2 and says how it is meant; nothing is written.
 #[test]
 fn wrong_usage_is_told_apart_from_findings() {

@@ -6,6 +6,8 @@ mod site;
 
 use std::{fs, os::unix::fs::PermissionsExt};
 
+use serde_json::Value;
+
 use self::{
     doors::{http, tls},
     site::{Site, fails},
@@ -167,6 +169,19 @@ async fn a_sound_set_up_is_sound() {
         keys.sort_unstable();
         assert_eq!(keys, ["category", "code", "hint", "message", "status"]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_linger_that_fills_the_lake_with_files_is_told() {
+    let mut site = Site::new().await;
+    site.add("[lake]\nlinger = \"1s\"\n");
+    site.sql(
+        "WITH RECURSIVE n (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n WHERE n < 10000) \
+         INSERT INTO lake_batch SELECT (unixepoch() * 1000 - n) << 20, 'person', 'a', n, 'done', n, 1, 0 FROM n",
+    );
+    let (_, findings, text) = site.doctor(&[]).await;
+    let told: Vec<&Value> = findings.iter().filter(|finding| finding["status"] != "ok").collect();
+    assert!(told.len() == 1 && told[0]["code"] == "CH-8219" && text.contains("`person` of the lake had 10000 commits"), "{text}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

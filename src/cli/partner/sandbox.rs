@@ -47,10 +47,7 @@ fn failed(error: &dyn std::fmt::Display) -> Fault {
 }
 
 pub(super) async fn run(global: &Global, mut args: Args) -> anyhow::Result<ExitCode> {
-    let mut config = global.config()?;
-    if global.data.is_none() && config.hub.data == Path::new("data") {
-        config.hub.data = PathBuf::from("data/sandbox");
-    }
+    let mut config = crate::cli::trial::config(global, "data/sandbox").await?;
     telemetry::log::init(&config.log)?;
     let banks = prepare(&mut config, &mut args).await?;
     let text = std::fs::read_to_string(&args.public).unwrap_or_else(|_| args.public.clone());

@@ -1,10 +1,6 @@
 //! `civilhub settle sandbox`: a hub of its own with invented patients, for the engineers of hospitals and pharmacies.
 
-use std::{
-    path::{Path, PathBuf},
-    process::ExitCode,
-    time::Duration,
-};
+use std::{process::ExitCode, time::Duration};
 
 use serde_json::{Value, json};
 
@@ -52,11 +48,8 @@ fn failed(error: &dyn std::fmt::Display) -> Fault {
 }
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
-    let mut config = global.config()?;
+    let mut config = crate::cli::trial::config(global, "data/settle-sandbox").await?;
     shipped::with_examples(&mut config)?;
-    if global.data.is_none() && config.hub.data == Path::new("data") {
-        config.hub.data = PathBuf::from("data/settle-sandbox");
-    }
     telemetry::log::init(&config.log)?;
     prepare(&mut config, &args)?;
     let hub = Hub::open(config, None).await.map_err(Faults)?;

@@ -1,21 +1,31 @@
-//! What fills the store though nobody has asked for it for long.
+//! What fills store and lake though nobody has asked for it.
 
 use std::time::Duration;
 
-use super::{Category::Database, Check, Finding, orders::opened};
+use super::{
+    Category::{Database, Disk},
+    Check, Finding,
+    orders::opened,
+};
 use base::{clock, config::Config, error::Code};
 use store::ledger::archive::close;
 
 /// Old rows of the ledger fill the store.
 pub const FILLS: Code = Code::new(8209);
 
+/// A table of the lake gets so many commits that their files cost more than its rows.
+pub const COMMITS: Code = Code::new(8219);
+
 const LIMIT: Duration = Duration::from_secs(10);
 /// As new hubs have it.
-const AGE_MS: i64 = 400 * 86_400_000;
+const AGE_MS: i64 = 400 * DAY_MS;
 /// Fewer are not worth a word.
 const MANY: i64 = 1_000_000;
 /// Bytes that a row takes with its indexes.
 const ROW: i64 = 480;
+const DAY_MS: i64 = 86_400_000;
+/// Commits of a day beyond what a first load and the hub's own pace make.
+const MANY_COMMITS: i64 = 10_000;
 
 pub(super) fn check(config: &Config) -> Check {
     let (url, kept) = (config.store_url(), config.retention.ledger.is_none());
@@ -27,6 +37,39 @@ pub(super) fn check(config: &Config) -> Check {
         let rows = tokio::time::timeout(LIMIT, old(&url)).await;
         rows.ok().and_then(Result::ok).and_then(advice).into_iter().collect()
     })
+}
+
+pub(super) fn lake(config: &Config) -> Check {
+    let (url, is_set) = (config.store_url(), config.lake.linger.is_some());
+    Check::new(Disk, "the commits of the lake", 20, async move {
+        if !is_set {
+            return Vec::new();
+        }
+        let busiest = tokio::time::timeout(LIMIT, busiest(&url)).await;
+        busiest.ok().and_then(Result::ok).flatten().and_then(too_often).into_iter().collect()
+    })
+}
+
+async fn busiest(url: &str) -> Result<Option<(String, i64)>, store::Error> {
+    let Some(store) = opened(url).await? else { return Ok(None) };
+    let busiest = lake::busiest(&store, clock::millis() - DAY_MS).await;
+    store.close().await;
+    busiest
+}
+
+fn too_often((dataset, commits): (String, i64)) -> Option<Finding> {
+    let message =
+        format!("table `{dataset}` of the lake had {commits} commits within a day: {} files in a month", commits * 2 * 30);
+    (commits >= MANY_COMMITS)
+        .then(|| Finding::warn(Disk, COMMITS, message, "take `lake.linger` out of the settings, or make it a minute"))
+}
+
+/// Whether there is a store at this address that has had a record. It makes none.
+pub async fn has_records(url: &str) -> bool {
+    let Ok(Some(store)) = opened(url).await else { return false };
+    let rows = store.read("SELECT system FROM handed_over LIMIT 1", &[]).await;
+    store.close().await;
+    rows.is_ok_and(|rows| !rows.is_empty())
 }
 
 async fn old(url: &str) -> Result<i64, store::Error> {

@@ -34,6 +34,7 @@ use base::{
 
 pub use advice::{title, what_to_do};
 pub use clocks::Reading;
+pub use history::has_records;
 pub use pem::look as certificates;
 
 /// Nothing is wrong with what a check looked at.
@@ -237,6 +238,7 @@ fn checks(config: &Config, file: Option<&Path>, pre: bool) -> Vec<Check> {
     checks.extend(sources::checks(config, &plans.adapters));
     checks.extend((!pre).then(|| orders::check(config)));
     checks.extend((!pre).then(|| history::check(config)));
+    checks.extend((!pre).then(|| history::lake(config)));
     checks.push(pem::check(config, &plans.partners));
     checks.push(Check::new(Category::Schemas, "schemas, adapters and agreements", 20, std::future::ready(plans.findings)));
     checks

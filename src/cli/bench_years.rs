@@ -1,0 +1,90 @@
+//! `civilhub bench year|lake`: what takes long, with the clock moved on.
+
+use std::{path::Path, process::ExitCode, time::Duration};
+
+use super::{Global, bench, output};
+use crate::bench::{
+    trickle::{self, Trickle},
+    year,
+};
+
+/// How long `bench year` keeps the ledger in the store.
+const KEPT: Duration = Duration::from_secs(90 * 86_400);
+
+#[derive(clap::Args)]
+pub(super) struct Year {
+    #[arg(long, default_value_t = 240_000)]
+    records: u64,
+    #[arg(long, default_value_t = 10_000)]
+    persons: u64,
+    /// Store: sqlite (in a temporary folder) or the address of a PostgreSQL database.
+    #[arg(long, default_value = "sqlite")]
+    store: String,
+    #[command(flatten)]
+    format: output::Format,
+}
+
+#[derive(clap::Args)]
+pub(super) struct Lake {
+    /// After thirty the oldest commits and files would go.
+    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u32).range(1..=30))]
+    days: u32,
+    /// Commits of a day.
+    #[arg(long, default_value_t = 1_440, value_parser = clap::value_parser!(u32).range(1..=86_400))]
+    commits: u32,
+    /// Records of a commit.
+    #[arg(long, default_value_t = 70, value_parser = clap::value_parser!(u32).range(1..=4_096))]
+    records: u32,
+    #[command(flatten)]
+    format: output::Format,
+}
+
+pub(super) async fn year(global: &Global, args: &Year, folder: &Path) -> anyhow::Result<ExitCode> {
+    let mut config = global.config()?;
+    (config.retention.ledger, config.retention.receipts) = (Some(KEPT), Some(KEPT));
+    config.retention.lake_versions = None;
+    let hub = bench::open(&config, folder, None, &args.store).await?;
+    let report = year::run(&hub, args.records, args.persons).await;
+    hub.bus.close().await;
+    let report = report?;
+    if args.format.is_json() {
+        output::json(&report)?;
+        return Ok(output::findings(!report.is_well()));
+    }
+    let row = |month: &year::Month| {
+        let [store, archive, lake] = [month.store_bytes, month.archive_bytes, month.lake_bytes].map(mib);
+        let (rows, receipts) = (month.ledger_rows.to_string(), month.receipts.to_string());
+        [month.month.to_string(), month.records.to_string(), store, archive, lake, rows, receipts]
+    };
+    let head = ["month", "records", "store, MiB", "archive, MiB", "lake, MiB", "rows of the ledger in the store", "receipts"];
+    output::say!("{}", output::table(head, report.months.iter().map(row)));
+    output::say!(
+        "{} rows of the ledger verified, {} faults; {} steps of the first record found; gap {}",
+        report.verified,
+        report.faults,
+        report.traced,
+        report.gap
+    );
+    Ok(output::findings(!report.is_well()))
+}
+
+pub(super) async fn lake(global: &Global, args: &Lake, folder: &Path) -> anyhow::Result<ExitCode> {
+    let hub = bench::open(&global.config()?, folder, None, "sqlite").await?;
+    let days = trickle::run(&hub, Trickle { days: args.days, commits: args.commits, records: args.records }).await;
+    hub.bus.close().await;
+    let days = days?;
+    if args.format.is_json() {
+        output::json(&days)?;
+    } else {
+        let row = |day: &trickle::Day| {
+            let (commit, upkeep) = (format!("{:.1}", day.commit_ms), format!("{:.1}", day.upkeep_seconds));
+            [day.day.to_string(), day.records.to_string(), commit, upkeep, mib(day.bytes)]
+        };
+        output::say!("{}", output::table(["day", "records", "a commit, ms", "upkeep, s", "lake, MiB"], days.iter().map(row)));
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn mib(bytes: i64) -> String {
+    (bytes >> 20).to_string()
+}
