@@ -11,6 +11,9 @@ use store::{
     transfer,
 };
 
+/// Longest wait for a look at the store.
+const LIMIT: Duration = Duration::from_secs(30);
+
 #[derive(clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(super) struct Args {
@@ -48,6 +51,12 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         private::keep(&config.hub.data, &config.inbox()).map_err(unusable)?;
     }
     let store = Store::open(&url).await.map_err(|error| error.fault())?;
+    // Whatever keeps it from looking is told by the steps themselves.
+    if let Ok(look) = health::look(&url, LIMIT).await
+        && let Some(time) = time_of(&url, &look.steps).await
+    {
+        eprintln!("{time}");
+    }
     store.migrate().await.map_err(|error| error.fault())?;
     output::say!("the store is up to date");
     Ok(ExitCode::SUCCESS)
@@ -71,7 +80,7 @@ async fn transfer(from: &str, to: &str) -> anyhow::Result<ExitCode> {
 }
 
 async fn plan(url: &str, format: output::Format) -> anyhow::Result<ExitCode> {
-    let steps = match health::look(url, Duration::from_secs(30)).await {
+    let steps = match health::look(url, LIMIT).await {
         Ok(look) => look.steps,
         Err(Trouble::NoFile) => health::fresh(),
         Err(trouble) => {
@@ -83,8 +92,19 @@ async fn plan(url: &str, format: output::Format) -> anyhow::Result<ExitCode> {
         output::json(&steps)?;
     } else {
         show(&steps);
+        if let Some(time) = time_of(url, &steps).await {
+            output::say!("{time}");
+        }
     }
     Ok(output::findings(steps.iter().any(|step| !matches!(step.state, State::Applied | State::Pending))))
+}
+
+/// None where it is not worth a word.
+async fn time_of(url: &str, steps: &[Step]) -> Option<String> {
+    let seconds = health::time_of(url, steps, LIMIT).await.ok()?.as_secs();
+    (seconds > 0).then(|| {
+        format!("With the rows of this store the steps take some {seconds} s. If they are interrupted, those that are done stay.")
+    })
 }
 
 fn show(steps: &[Step]) {

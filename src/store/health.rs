@@ -8,6 +8,9 @@ use sqlx::{AnyConnection, Connection, Row as _, any::AnyConnectOptions};
 use super::{setup::Setup, steps};
 use base::servers;
 
+/// What a step of the tables goes through on two cores that have other work too.
+const ROWS_A_SECOND: u64 = 200_000;
+
 /// Why a database cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Trouble {
@@ -155,6 +158,23 @@ pub(super) async fn ask(url: &str, sql: String, limit: Duration) -> Result<Vec<s
         Ok(Err(sqlx::Error::Database(error))) if matches!(error.code().as_deref(), Some("42P01" | "1")) => Ok(Vec::new()),
         Ok(rows) => Ok(rows?),
     }
+}
+
+/// About how long steps take that are not done yet: by the rows that they go through, as the database guesses them.
+///
+/// # Errors
+/// Why the store cannot be used.
+pub async fn time_of(url: &str, steps: &[Step], limit: Duration) -> Result<Duration, Trouble> {
+    let mut rows = 0;
+    for table in steps.iter().filter_map(|step| step.sql.as_deref()).flat_map(steps::goes_through) {
+        let sql = match url.starts_with("postgres") {
+            true => format!("SELECT CAST(reltuples AS BIGINT) FROM pg_class WHERE oid = to_regclass('{table}')"),
+            false => format!("SELECT MAX(rowid) - (SELECT MIN(rowid) FROM {table}) FROM {table}"),
+        };
+        let found = ask(url, sql, limit).await?;
+        rows += found.first().and_then(|row| u64::try_from(row.try_get::<i64, _>(0).ok()?).ok()).unwrap_or_default();
+    }
+    Ok(Duration::from_secs(rows / ROWS_A_SECOND))
 }
 
 /// The steps of a store that does not exist yet.

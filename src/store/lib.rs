@@ -197,7 +197,7 @@ impl Store {
         }
         let (steps, mut tries) = (steps::of(setup.as_ref()), 1);
         loop {
-            match steps.run(&self.pool).await {
+            match steps::telling(steps.run(&self.pool)).await {
                 Ok(()) => return Ok(()),
                 // SQLite has no lock for migrations: of two at once one fails at a step, which is rolled back, and finds it
                 // done when it looks again.

@@ -1,6 +1,11 @@
 //! The tables, step by step: the files of `migrations`, inside the program. Both databases take the same statements, but for what
 //! stands in a file behind the line `-- [sqlite]` or `-- [postgres]`.
 
+use std::{
+    pin::pin,
+    time::{Duration, Instant},
+};
+
 use sqlx::{
     AssertSqlSafe, SqlSafeStr,
     migrate::{Migration, MigrationType, Migrator},
@@ -10,6 +15,9 @@ use super::setup::{Order, Setup};
 
 /// Version, description and statements of each.
 const STEPS: &[(i64, &str, &str)] = &include!(concat!(env!("OUT_DIR"), "/migrations.rs"));
+
+/// Between two signs of life.
+const SILENCE: Duration = Duration::from_secs(10);
 
 /// The steps of a PostgreSQL that is set up so; without one, those of SQLite.
 pub(super) fn of(postgres: Option<&Setup>) -> Migrator {
@@ -27,6 +35,18 @@ pub(super) fn of(postgres: Option<&Setup>) -> Migrator {
     Migrator::with_migrations(STEPS.iter().map(step).collect())
 }
 
+/// Waits for steps. A start that is silent for minutes would be taken for one that hangs.
+pub(super) async fn telling<T>(steps: impl Future<Output = T>) -> T {
+    let (began, mut steps) = (Instant::now(), pin!(steps));
+    loop {
+        if let Ok(done) = tokio::time::timeout(SILENCE, &mut steps).await {
+            return done;
+        }
+        let duration_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+        tracing::info!(duration_ms, "the tables are being brought up to date: `civilhub migrate plan` says how long that takes");
+    }
+}
+
 /// With columns that order their texts by bytes. What a function takes and gives has no order.
 fn by_bytes(sql: &str) -> String {
     let has_columns = |line: &str| !line.starts_with("CREATE FUNCTION") && !line.starts_with("--");
@@ -42,9 +62,19 @@ fn its_own(sql: &str, database: &str) -> String {
     own.fold(shared.to_owned(), |sql, part| sql + part)
 }
 
+/// The tables that a step goes through from end to end, each as often as it does: to index, count or change their rows.
+pub(super) fn goes_through(sql: &str) -> impl Iterator<Item = &str> {
+    // What triggers do later is indented.
+    sql.lines().filter_map(|line| {
+        let before = [("CREATE INDEX", " ON "), ("CREATE UNIQUE INDEX", " ON "), ("INSERT", " FROM "), ("UPDATE", "UPDATE ")];
+        let (_, word) = before.into_iter().find(|(start, _)| line.starts_with(start))?;
+        line.split_once(word)?.1.split([' ', ';']).next()
+    })
+}
+
 #[cfg(test)]
 mod tests {
-    use super::its_own;
+    use super::*;
 
     #[test]
     fn each_database_gets_its_part() {

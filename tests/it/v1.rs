@@ -45,6 +45,24 @@ async fn a_hub_of_the_first_version_goes_on_where_it_was_killed() {
     expect(0, &["dead", "show", id, "--data", folder]);
 }
 
+#[tokio::test]
+async fn a_large_store_is_told_how_long_its_steps_take() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = unpacked(dir.path());
+    let plan = || expect(0, &["migrate", "plan", "--data", data.to_str().unwrap()]).stdout;
+    assert!(!plan().contains("take some"));
+    let store = store::Store::open(&format!("sqlite://{}", data.join("hub.db").display())).await.unwrap();
+    for sql in [
+        "INSERT INTO arrival (rowid, occurrence, system, bookdate, state, open, parked) VALUES (12100000, 'o', '', '', 'duplicate', 0, 0)",
+        "INSERT INTO receipt (rowid, delivery_id, subscription, at, receipt) VALUES (24000000, 'd', '', 0, '')",
+    ] {
+        store.write(sql, &[]).await.unwrap();
+    }
+    assert!(plan().contains("take some 180 s"), "{}", plan());
+    assert!(expect(0, &["migrate", "--data", data.to_str().unwrap()]).stderr.contains("take some 180 s"));
+    assert!(!plan().contains("take some"));
+}
+
 /// With messages on its bus, open deliveries and dead letters: what was under way on SQLite ends on PostgreSQL.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pilot_moves_to_postgresql_and_goes_on_there() {
