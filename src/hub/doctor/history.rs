@@ -21,8 +21,8 @@ const LIMIT: Duration = Duration::from_secs(10);
 const AGE_MS: i64 = 400 * DAY_MS;
 /// Fewer are not worth a word.
 const MANY: i64 = 1_000_000;
-/// Bytes that a row takes with its indexes.
-const ROW: i64 = 480;
+/// Bytes that a row takes with its indexes, less those by which it is found in the archive.
+const ROW: i64 = 290;
 const DAY_MS: i64 = 86_400_000;
 /// Commits of a day beyond what a first load and the hub's own pace make.
 const MANY_COMMITS: i64 = 10_000;
@@ -93,6 +93,6 @@ mod tests {
     #[test]
     fn it_says_what_would_be_saved() {
         assert!(advice(MANY - 1).is_none());
-        assert!(advice(90_000_000).unwrap().message.contains("some 40 GB"));
+        assert!(advice(90_000_000).unwrap().message.contains("some 24 GB"));
     }
 }

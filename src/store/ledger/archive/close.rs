@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 
 use ed25519_dalek::SigningKey;
-use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::{Part, SHELF, file::Writer};
 use crate::{
-    Error, Store,
+    Arg, Error, Store,
     ledger::{
         chain::{GENESIS, sign},
         line::{Line, at, first_since},
@@ -22,6 +21,7 @@ const MOST: i64 = 100_000;
 const MONTH: i64 = 30 * 86_400_000;
 /// Rows that are read, or forgotten, in one go: others write meanwhile.
 const PAGE: i64 = 2_000;
+const SHELVES: usize = 2_000;
 
 /// The chains of the road, which hold nearly all rows. What people decided and saw stays in the store.
 const CHAINS: &str = "SELECT chain FROM ledger_head WHERE chain LIKE 'router.%' OR chain LIKE 'deliver.%' ORDER BY chain";
@@ -134,7 +134,8 @@ async fn next(store: &Store, key: &SigningKey, chain: &str, end: &End, last: i64
         bytes: i64::try_from(bytes.len()).unwrap_or(i64::MAX),
     };
     put(store, &part, bytes).await?;
-    note(store, &part, &shelves).await?;
+    shelve(store, &part, shelves).await?;
+    note(store, &part).await?;
     Ok(Some(part.rows()))
 }
 
@@ -158,8 +159,7 @@ async fn put(store: &Store, part: &Part, bytes: Vec<u8>) -> Result<(), Error> {
     if files.get(&part.file).await.map_err(refused)? == bytes { Ok(()) } else { Err(part.away("it is not what was written")) }
 }
 
-async fn note(store: &Store, part: &Part, shelves: &BTreeSet<String>) -> Result<(), Error> {
-    let mut tx = store.begin().await?;
+async fn note(store: &Store, part: &Part) -> Result<(), Error> {
     let sql = "INSERT INTO ledger_part (chain, first, last, before, hash, since, until, file, bytes) \
                VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9) ON CONFLICT DO NOTHING";
     let args = [
@@ -173,13 +173,21 @@ async fn note(store: &Store, part: &Part, shelves: &BTreeSet<String>) -> Result<
         part.file.as_str().into(),
         part.bytes.into(),
     ];
-    if tx.execute(sql, &args).await? != 1 {
+    if store.write(sql, &args).await? != 1 {
         return Err(Error::Taken(format!("another process archives the chain `{}`", part.chain)));
     }
-    let rows: Value = shelves.iter().map(|shelf| json!([shelf])).collect();
-    let sql = "INSERT INTO ledger_shelf (shelf, chain, first) SELECT value ->> 0, $2, CAST($3 AS BIGINT) FROM {rows}";
-    tx.execute(sql, &[(&rows).into(), part.chain.as_str().into(), part.first.into()]).await?;
-    tx.commit().await
+    Ok(())
+}
+
+/// Notes of which ids a part speaks, a page at a time: where ids are no neighbours there are three for each row. Without their part,
+/// after a death, they lead nowhere.
+async fn shelve(store: &Store, part: &Part, shelves: BTreeSet<String>) -> Result<(), Error> {
+    let sql = "INSERT INTO ledger_shelf (shelf, chain, first) SELECT value ->> 0, $2, CAST($3 AS BIGINT) FROM {rows} \
+               WHERE true ON CONFLICT DO NOTHING";
+    for page in Vec::from_iter(shelves).chunks(SHELVES) {
+        store.write(sql, &[Arg::rows(page), part.chain.as_str().into(), part.first.into()]).await?;
+    }
+    Ok(())
 }
 
 /// Takes rows that the archive has out of the store, a page at a time.
