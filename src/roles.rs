@@ -118,7 +118,7 @@ impl Running {
             replays: false,
             serves: false,
             orders,
-            hands: Hands::default(),
+            hands: Hands::of(hub.config.router.batch),
         };
         let stopped = running.cancel.clone();
         running.tasks.spawn(async move {

@@ -12,20 +12,30 @@ const PATIENCE: Duration = Duration::from_millis(250);
 
 /// Turns to read, map and publish a batch.
 #[derive(Clone)]
-pub struct Hands(Arc<Semaphore>);
+pub struct Hands {
+    turns: Arc<Semaphore>,
+    /// Rows of one read.
+    pub(super) rows: usize,
+}
 
 /// Ends when it is dropped. The semaphore is never closed, so that there always is a permit.
 pub(super) type Turn<'a> = Option<SemaphorePermit<'a>>;
 
 impl Default for Hands {
     fn default() -> Self {
-        Self(Arc::new(Semaphore::new(1 + std::thread::available_parallelism().map_or(1, usize::from))))
+        Self::of(2_048)
     }
 }
 
 impl Hands {
+    /// For batches of as many rows as a router takes records, within what a source reads well.
+    pub fn of(batch: usize) -> Self {
+        let turns = Semaphore::new(1 + std::thread::available_parallelism().map_or(1, usize::from));
+        Self { turns: Arc::new(turns), rows: batch.clamp(256, 8_192) }
+    }
+
     pub(super) async fn turn(&self) -> Turn<'_> {
-        self.0.acquire().await.ok()
+        self.turns.acquire().await.ok()
     }
 
     /// Begins to read only when its turn has come, so that no batch waits in memory. A source that is slow loses the turn.
@@ -49,7 +59,7 @@ mod tests {
     use super::*;
 
     fn one() -> Hands {
-        Hands(Arc::new(Semaphore::new(1)))
+        Hands { turns: Arc::new(Semaphore::new(1)), ..Hands::default() }
     }
 
     #[tokio::test]

@@ -29,8 +29,6 @@ use base::{
 };
 use store::control::Subject;
 
-/// Rows of one read: a full batch for each of two router partitions.
-const BATCH: usize = 2048;
 /// First and longest pause after a source failed.
 const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(15));
 /// Between two turns orders are heard so often.
@@ -152,7 +150,7 @@ async fn drain(
     while !shared.cancel.is_cancelled() && !shared.orders.is_paused(Subject::Adapter, spec.slug.as_str()) {
         let reading = async {
             let (step, lap) = (Step::new(Stage::Read).system(&spec.slug), Lap::begin());
-            step.run(source.read(&position, BATCH)).await.map(|batch| (batch, lap.end()))
+            step.run(source.read(&position, shared.hands.rows)).await.map(|batch| (batch, lap.end()))
         };
         // To ask whether there is anything needs no turn: mostly there is not.
         let (read, turn) = if has_more { shared.hands.read(reading).await } else { (reading.await, None) };

@@ -110,7 +110,14 @@ pub(super) fn start_with(
         tasks.spawn(Arc::clone(&router).run(partition, cancel.clone()));
     }
     let (store, keys, orders) = (hub.store.clone(), hub.keys.clone(), Orders::default());
-    let shared = Shared { bus: Arc::clone(&hub.bus), store, keys, cancel: cancel.clone(), orders, hands: Hands::default() };
+    let shared = Shared {
+        bus: Arc::clone(&hub.bus),
+        store,
+        keys,
+        cancel: cancel.clone(),
+        orders,
+        hands: Hands::of(hub.config.router.batch),
+    };
     let poller = Poller {
         objects: vec![(object.to_owned(), source)],
         spec,

@@ -346,12 +346,24 @@ pub fn variable(env: &BTreeMap<String, String>, name: &str) -> Option<String> {
 
 /// All layers but the flags, one over the other.
 fn merged(file: Option<&Path>) -> Result<config::Config, Vec<Fault>> {
-    let mut builder = config::Config::builder().add_source(File::from_str(DEFAULTS, FileFormat::Toml));
-    if let Some(path) = file {
-        syntax(path).map_err(|fault| vec![fault])?;
-        builder = builder.add_source(File::from(path).format(FileFormat::Toml));
+    file.map(syntax).transpose().map_err(|fault| vec![fault])?;
+    let over = |defaults: &[&str]| {
+        let defaults: Vec<_> = defaults.iter().map(|text| File::from_str(text, FileFormat::Toml)).collect();
+        let own = Vec::from_iter(file.map(|path| File::from(path).format(FileFormat::Toml)));
+        let layers = config::Config::builder().add_source(defaults).add_source(own).add_source(environment());
+        layers.build().map_err(|error| vec![bad(&error.to_string(), file)])
+    };
+    over(&[DEFAULTS, &following(&over(&[])?)])
+}
+
+/// Defaults that follow from what is set: while a router works on one batch, the bus hands it the next.
+fn following(own: &config::Config) -> String {
+    let number = |key: &str| own.get::<u64>(key).ok();
+    match (number("router.batch"), number("bus.prefetch")) {
+        (Some(batch), None) => format!("bus.prefetch = {}", batch.saturating_mul(2).clamp(1, u16::MAX.into())),
+        (None, Some(prefetch)) => format!("router.batch = {}", (prefetch / 2).max(1)),
+        _ => String::new(),
     }
-    builder.add_source(environment()).build().map_err(|error| vec![bad(&error.to_string(), file)])
 }
 
 /// Faults of the syntax by their place: the library's own text quotes the line, which may hold a password.

@@ -96,3 +96,18 @@ fn a_value_of_the_wrong_kind_is_named() {
         assert!(Faults(faults.clone()).to_string().contains(part), "{text}: {faults:?}");
     }
 }
+
+#[test]
+fn of_batch_and_prefetch_one_is_enough() {
+    for (text, expected) in [
+        ("", (2_048, 4_096)),
+        ("[router]\nbatch = 512", (512, 1_024)),
+        ("[router]\nbatch = 100000", (100_000, u16::MAX)),
+        ("[bus]\nprefetch = 1024", (512, 1_024)),
+        ("[bus]\nprefetch = 1", (1, 1)),
+        ("[bus]\nprefetch = 700\n[router]\nbatch = 100", (100, 700)),
+    ] {
+        let config = load(text).unwrap();
+        assert_eq!((config.router.batch, config.bus.prefetch), expected, "{text}");
+    }
+}
