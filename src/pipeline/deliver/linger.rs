@@ -11,7 +11,7 @@ use bus::{Consumer, Error, Received, gather::Gather};
 const WAIT: Duration = Duration::from_millis(500);
 /// Longest time that a batch gathers deliveries: it is a part of the time for which a broker leaves them with their consumer.
 const LONGEST: Duration = Duration::from_secs(1200);
-/// A batch of so many is worth its call at any time.
+/// A batch of so many is worth its call at any time; so many within one wait are a load.
 const WORTH: usize = 256;
 
 /// How long batches wait.
@@ -28,7 +28,7 @@ impl Linger {
     }
 
     /// For a receiver that keeps something of every call: `quick` small batches go after `time`, and beyond them one in `every`.
-    /// What a quiet time leaves unused is saved up to that number.
+    /// What a quiet time leaves unused is saved up to that number. While a load flows in, a batch waits until it is full.
     pub fn sparing(time: Duration, quick: NonZeroU32, every: Duration) -> Self {
         let small = Quota::with_period(every).map(|quota| (RateLimiter::direct(quota.allow_burst(quick)), every));
         Self { small, ..Self::fixed(time) }
@@ -46,9 +46,14 @@ impl Linger {
         cancel: &CancellationToken,
     ) -> Result<Vec<Received>, Error> {
         let gather = Gather { max: size, enough: size, wait: WAIT, linger: self.first };
-        let (batch, enough) = (gather.next(consumer, cancel).await?, WORTH.min(size));
-        let Some((turns, _)) = self.small.as_ref().filter(|_| (1..enough).contains(&batch.len())) else { return Ok(batch) };
-        let Err(next) = turns.check() else { return Ok(batch) };
+        let (mut batch, mut before) = (gather.next(consumer, cancel).await?, 0);
+        let Some((turns, _)) = &self.small else { return Ok(batch) };
+        while batch.len() - before >= WORTH {
+            before = batch.len();
+            batch = gather.fill(batch, consumer, cancel).await?;
+        }
+        let enough = WORTH.min(size);
+        let Some(Err(next)) = (1..enough).contains(&batch.len()).then(|| turns.check()) else { return Ok(batch) };
         let linger = next.wait_time_from(turns.clock().now());
         let batch = Gather { enough, linger, ..gather }.fill(batch, consumer, cancel).await?;
         if batch.len() < enough {
@@ -65,19 +70,17 @@ mod tests {
     use super::*;
     use bus::{Settle, Tag};
 
-    /// So many messages at once, whenever it is asked for the first of a batch.
-    struct Steady(u64);
+    /// So many messages for a new batch at once, and so many with each further wait.
+    struct Steady(usize, usize);
 
     #[async_trait::async_trait]
     impl Consumer for Steady {
         async fn next(&mut self, max: usize, wait: Duration) -> Result<Vec<Received>, Error> {
             if max < SIZE {
                 tokio::time::sleep(wait).await;
-                return Ok(Vec::new());
             }
-            Ok((0..self.0)
-                .map(|tag| Received { tag: Tag(tag), id: String::new(), body: Vec::new().into(), redelivered: false })
-                .collect())
+            let message = Received { tag: Tag(0), id: String::new(), body: Vec::new().into(), redelivered: false };
+            Ok(vec![message; if max < SIZE { self.1.min(max) } else { self.0 }])
         }
 
         async fn settle(&mut self, _: &[(Tag, Settle)]) -> Result<(), Error> {
@@ -95,7 +98,7 @@ mod tests {
     async fn only_small_batches_beyond_the_quick_ones_wait() {
         let (linger, cancel) = (two_quick(Duration::from_secs(3_600)), CancellationToken::new());
         let goes = async |messages| {
-            let mut consumer = Steady(messages);
+            let mut consumer = Steady(messages, 0);
             tokio::time::timeout(Duration::from_millis(200), linger.batch(SIZE, &mut consumer, &cancel)).await.is_ok()
         };
         assert_eq!([goes(300).await, goes(0).await, goes(1).await, goes(1).await], [true; 4]);
@@ -105,11 +108,20 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_load_fills_its_batches() {
+        let (time, cancel) = (Duration::from_millis(20), CancellationToken::new());
+        let sparing = Linger::sparing(time, NonZeroU32::MIN, time);
+        let size = async |linger: &Linger, flow| linger.batch(SIZE, &mut Steady(300, flow), &cancel).await.unwrap().len();
+        assert_eq!(size(&sparing, 1_000).await, SIZE);
+        assert!(size(&sparing, 10).await <= 320 && size(&Linger::fixed(time), 1_000).await <= 1_300);
+    }
+
+    #[tokio::test]
     async fn those_that_wait_go_at_their_pace() {
         let began = Instant::now();
         let (linger, cancel) = (two_quick(Duration::from_millis(100)), CancellationToken::new());
         for _ in 0..6 {
-            assert_eq!(linger.batch(SIZE, &mut Steady(1), &cancel).await.unwrap().len(), 1);
+            assert_eq!(linger.batch(SIZE, &mut Steady(1, 0), &cancel).await.unwrap().len(), 1);
         }
         assert!(began.elapsed() > Duration::from_millis(390), "{:?}", began.elapsed());
     }
