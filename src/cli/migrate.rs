@@ -101,6 +101,8 @@ async fn plan(url: &str, format: output::Format) -> anyhow::Result<ExitCode> {
 
 /// None where it is not worth a word.
 async fn time_of(url: &str, steps: &[Step]) -> Option<String> {
+    // A new store has no rows, and each of its many indexes would be asked for.
+    steps.iter().find(|step| step.state == State::Applied)?;
     let seconds = health::time_of(url, steps, LIMIT).await.ok()?.as_secs();
     (seconds > 0).then(|| {
         format!("With the rows of this store the steps take some {seconds} s. If they are interrupted, those that are done stay.")

@@ -1,6 +1,6 @@
 //! The end of the road for each partner: its worker, and the target that its transport names.
 
-use std::{num::NonZeroU32, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 
@@ -21,7 +21,7 @@ use pipeline::deliver::{
 use store::control::Orders;
 
 /// Small batches that the lake gets a second apart, before it gets one a minute.
-const QUICK_COMMITS: NonZeroU32 = NonZeroU32::new(3_600).unwrap();
+const QUICK_COMMITS: u32 = 3_600;
 
 pub(super) fn worker(hub: &Arc<Hub>, partner: &Partner, target: Box<dyn Target>, linger: Linger, orders: Orders) -> Worker {
     let subscription = SubscriptionId::new(partner.slug.as_str());

@@ -8,7 +8,7 @@ use super::{
     orders::opened,
 };
 use base::{clock, config::Config, error::Code};
-use store::ledger::archive::close;
+use store::{Store, ledger::archive::close};
 
 /// Old rows of the ledger fill the store.
 pub const FILLS: Code = Code::new(8209);
@@ -33,9 +33,8 @@ pub(super) fn check(config: &Config) -> Check {
         if !kept {
             return Vec::new();
         }
-        // A store that is away, not there or older than the program is a finding of its own check.
-        let rows = tokio::time::timeout(LIMIT, old(&url)).await;
-        rows.ok().and_then(Result::ok).and_then(advice).into_iter().collect()
+        let rows = ask(&url, |store| async move { close::older(&store, clock::millis() - AGE_MS).await }).await;
+        rows.and_then(advice).into_iter().collect()
     })
 }
 
@@ -45,16 +44,9 @@ pub(super) fn lake(config: &Config) -> Check {
         if !is_set {
             return Vec::new();
         }
-        let busiest = tokio::time::timeout(LIMIT, busiest(&url)).await;
-        busiest.ok().and_then(Result::ok).flatten().and_then(too_often).into_iter().collect()
+        let busiest = ask(&url, |store| async move { lake::busiest(&store, clock::millis() - DAY_MS).await }).await;
+        busiest.flatten().and_then(too_often).into_iter().collect()
     })
-}
-
-async fn busiest(url: &str) -> Result<Option<(String, i64)>, store::Error> {
-    let Some(store) = opened(url).await? else { return Ok(None) };
-    let busiest = lake::busiest(&store, clock::millis() - DAY_MS).await;
-    store.close().await;
-    busiest
 }
 
 fn too_often((dataset, commits): (String, i64)) -> Option<Finding> {
@@ -66,17 +58,19 @@ fn too_often((dataset, commits): (String, i64)) -> Option<Finding> {
 
 /// Whether there is a store at this address that has had a record. It makes none.
 pub async fn has_records(url: &str) -> bool {
-    let Ok(Some(store)) = opened(url).await else { return false };
-    let rows = store.read("SELECT system FROM handed_over LIMIT 1", &[]).await;
-    store.close().await;
-    rows.is_ok_and(|rows| !rows.is_empty())
+    let rows = ask(url, |store| async move { store.read("SELECT system FROM handed_over LIMIT 1", &[]).await }).await;
+    rows.is_some_and(|rows| !rows.is_empty())
 }
 
-async fn old(url: &str) -> Result<i64, store::Error> {
-    let Some(store) = opened(url).await? else { return Ok(0) };
-    let rows = close::older(&store, clock::millis() - AGE_MS).await;
-    store.close().await;
-    rows
+/// None where the store is away, not there or older than the program: that is a finding of its own check.
+async fn ask<T, F: Future<Output = Result<T, store::Error>>>(url: &str, question: impl FnOnce(Store) -> F) -> Option<T> {
+    let asked = async {
+        let store = opened(url).await.ok()??;
+        let answer = question(store.clone()).await;
+        store.close().await;
+        answer.ok()
+    };
+    tokio::time::timeout(LIMIT, asked).await.ok()?
 }
 
 fn advice(rows: i64) -> Option<Finding> {

@@ -29,7 +29,8 @@ impl Linger {
 
     /// For a receiver that keeps something of every call: `quick` small batches go after `time`, and beyond them one in `every`.
     /// What a quiet time leaves unused is saved up to that number. While a load flows in, a batch waits until it is full.
-    pub fn sparing(time: Duration, quick: NonZeroU32, every: Duration) -> Self {
+    pub fn sparing(time: Duration, quick: u32, every: Duration) -> Self {
+        let quick = NonZeroU32::new(quick).unwrap_or(NonZeroU32::MIN);
         let small = Quota::with_period(every).map(|quota| (RateLimiter::direct(quota.allow_burst(quick)), every));
         Self { small, ..Self::fixed(time) }
     }
@@ -91,7 +92,7 @@ mod tests {
     const SIZE: usize = 4_096;
 
     fn two_quick(every: Duration) -> Linger {
-        Linger::sparing(Duration::ZERO, NonZeroU32::new(2).unwrap(), every)
+        Linger::sparing(Duration::ZERO, 2, every)
     }
 
     #[tokio::test]
@@ -110,7 +111,7 @@ mod tests {
     #[tokio::test]
     async fn a_load_fills_its_batches() {
         let (time, cancel) = (Duration::from_millis(20), CancellationToken::new());
-        let sparing = Linger::sparing(time, NonZeroU32::MIN, time);
+        let sparing = Linger::sparing(time, 1, time);
         let size = async |linger: &Linger, flow| linger.batch(SIZE, &mut Steady(300, flow), &cancel).await.unwrap().len();
         assert_eq!(size(&sparing, 1_000).await, SIZE);
         assert!(size(&sparing, 10).await <= 320 && size(&Linger::fixed(time), 1_000).await <= 1_300);
