@@ -128,6 +128,17 @@ impl Row {
         self.0.get(column)
     }
 
+    /// The text without a copy.
+    #[track_caller]
+    pub fn str(&self, column: usize) -> &str {
+        self.optional_str(column).unwrap_or_default()
+    }
+
+    #[track_caller]
+    pub fn optional_str(&self, column: usize) -> Option<&str> {
+        self.0.get(column)
+    }
+
     /// Number of a BIGINT column; 0 when NULL.
     #[track_caller]
     pub fn int(&self, column: usize) -> i64 {
@@ -329,7 +340,7 @@ fn bind(store: &Store, sql: &str, args: &[Arg]) -> sqlx::query::Query<'static, s
 }
 
 fn without_nul(text: &str) -> Cow<'_, str> {
-    if text.contains('\0') { Cow::Owned(text.replace('\0', "\u{fffd}")) } else { Cow::Borrowed(text) }
+    if memchr::memchr(0, text.as_bytes()).is_some() { Cow::Owned(text.replace('\0', "\u{fffd}")) } else { Cow::Borrowed(text) }
 }
 
 /// The same inside a JSON text, where the character is written as an escape.

@@ -151,10 +151,10 @@ impl<C: Cells + ?Sized> Cells for &C {
     }
 }
 
-impl Cells for Option<String> {
+impl<C: Cells> Cells for Option<C> {
     fn put(&self, rows: &mut Rows) {
         match self {
-            Some(text) => text.put(rows),
+            Some(cell) => cell.put(rows),
             None => rows.end(Kind::Null),
         }
     }
