@@ -4,8 +4,9 @@ use smallvec::SmallVec;
 
 use super::table::{NOBODY, Table};
 
-/// Says that the other half of an entry is the place of a list.
-const LIST: u32 = u32::MAX - 1;
+/// An entry below this is a person. From here on it is the place of a pair, and from the next that of a list.
+const PAIR: u32 = 2 << 30;
+const LIST: u32 = 3 << 30;
 
 /// Longer lists under a key are looked at when there is no shorter one.
 const SHORT_LIST: usize = 40;
@@ -17,6 +18,7 @@ const RAREST: u32 = 7;
 pub struct Blocks {
     /// Most keys have one person or two, who need no list.
     entries: Table,
+    pairs: Vec<[u32; 2]>,
     lists: Vec<SmallVec<[u32; 4]>>,
     /// Persons in lists, but for the first two of each.
     listed: usize,
@@ -35,30 +37,37 @@ impl Blocks {
         self.persons(self.entries.get(key))
     }
 
-    fn persons<'s>(&'s self, entry: &'s [u32; 2]) -> &'s [u32] {
-        match entry {
-            [LIST, place] => self.lists.get(*place as usize).map_or(&[], SmallVec::as_slice),
-            [NOBODY, _] => &[],
-            [_, NOBODY] => &entry[..1],
-            _ => entry,
+    fn persons<'s>(&'s self, entry: &'s u32) -> &'s [u32] {
+        match *entry {
+            NOBODY => &[],
+            LIST.. => &self.lists[(entry - LIST) as usize],
+            PAIR.. => &self.pairs[(entry - PAIR) as usize],
+            _ => std::slice::from_ref(entry),
         }
     }
 
     /// Puts a person under a key, once.
     pub fn put(&mut self, key: u64, person: u32) {
         let entry = self.entries.entry(key);
-        if entry[0] != LIST {
-            if entry.contains(&person) {
-                return;
+        match *entry {
+            NOBODY => *entry = person,
+            list @ LIST.. => self.join(list, person),
+            pair @ PAIR.. if !self.pairs[(pair - PAIR) as usize].contains(&person) => {
+                self.lists.push(SmallVec::from_slice(&self.pairs[(pair - PAIR) as usize]));
+                let list = LIST + last(&self.lists);
+                *entry = list;
+                self.join(list, person);
             }
-            if let Some(free) = entry.iter_mut().find(|person| **person == NOBODY) {
-                *free = person;
-                return;
+            first @ ..PAIR if first != person => {
+                self.pairs.push([first, person]);
+                *entry = PAIR + last(&self.pairs);
             }
-            self.lists.push(SmallVec::from_slice(entry));
-            *entry = [LIST, u32::try_from(self.lists.len() - 1).unwrap_or(NOBODY)];
+            _ => {}
         }
-        let Some(list) = self.lists.get_mut(entry[1] as usize) else { return };
+    }
+
+    fn join(&mut self, list: u32, person: u32) {
+        let list = &mut self.lists[(list - LIST) as usize];
         if list.contains(&person) {
         } else if list.len() < self.most {
             list.push(person);
@@ -77,8 +86,9 @@ impl Blocks {
         let Ranking { entries, found, ranked } = ranking;
         found.clear();
         entries.clear();
-        // One after the other without a thought in between: what is not in the cache comes side by side.
+        self.entries.warm(keys);
         entries.extend(keys.iter().map(|key| *self.entries.get(*key)));
+        // Pairs and lists come side by side, too.
         std::hint::black_box(entries.iter().fold(0, |sum, entry| sum ^ self.persons(entry).first().copied().unwrap_or_default()));
         // Long lists only say something when nothing else does: whoever is near shares a rare key too.
         for most in [SHORT_LIST, usize::MAX] {
@@ -115,13 +125,18 @@ impl Blocks {
     /// Bytes of the tables, about.
     pub fn bytes(&self) -> usize {
         // A long list has room for half as many again.
-        size_of_val(self.lists.as_slice()) + self.listed * 6 + self.entries.bytes()
+        size_of_val(self.pairs.as_slice()) + size_of_val(self.lists.as_slice()) + self.listed * 6 + self.entries.bytes()
     }
 
     /// The persons under each key that has two and more.
     pub fn lists(&self) -> impl Iterator<Item = &[u32]> {
         self.entries.entries().map(|entry| self.persons(entry)).filter(|persons| persons.len() > 1)
     }
+}
+
+/// The place of the last of some; a billion of them are more than a country has.
+fn last<T>(all: &[T]) -> u32 {
+    (all.len() - 1) as u32
 }
 
 /// Leaves each of the sorted entries from a place on once; answers how many there are.
@@ -140,7 +155,7 @@ fn distinct(found: &mut Vec<u64>, first: usize) -> usize {
 /// Who is near: a work space that is used again, and the result.
 #[derive(Debug, Default)]
 pub struct Ranking {
-    entries: Vec<[u32; 2]>,
+    entries: Vec<u32>,
     found: Vec<u64>,
     pub ranked: Vec<Near>,
 }
@@ -153,4 +168,21 @@ pub struct Near {
     pub shared: u32,
     /// The rarer a key, the more it counts: one telephone says more than one birthday.
     weight: u32,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_has_each_person_once_and_the_oldest_when_it_is_full() {
+        let mut blocks = Blocks::new(3);
+        let steps: [(u32, &[u32]); 5] = [(5, &[5]), (0, &[5, 0]), (7, &[5, 0, 7]), (9, &[5, 0, 7]), (1, &[5, 0, 1])];
+        for (person, expected) in steps {
+            for key in [1, 2, 1] {
+                blocks.put(key, person);
+            }
+            assert_eq!([1, 2, 3].map(|key| blocks.get(key)), [expected, expected, &[]]);
+        }
+    }
 }

@@ -1,69 +1,75 @@
-//! Persons by key: a hash table of which every look-up reads one place in memory, and which grows a little at a time.
+//! A number for each key: a hash table of which every look-up reads one place in memory, and which grows a little at a time.
 //!
 //! A province has tens of millions of keys. A table that doubles would need its room three times over for a moment, so this one is in
 //! parts that grow by themselves; and of a key it keeps 38 bits. Keys only bring up who is compared: the few that share these bits
-//! bring up somebody more.
+//! bring up somebody more. Keys stand in their order, so the search for one that is not there ends soon even in a full part.
 
 /// Stands for nobody.
 pub const NOBODY: u32 = u32::MAX;
 /// Parts of a table.
 const PARTS: usize = 64;
-/// Slots of the smallest part.
-const LEAST: usize = 8;
+/// Homes that a part gains at least, and the room behind the last one.
+const STEP: usize = 32;
 
 /// The low half of a key, and what belongs to it; free while nobody does.
 #[derive(Debug, Clone, Copy)]
 struct Slot {
     low: u32,
-    entry: [u32; 2],
+    entry: u32,
 }
 
-const FREE: Slot = Slot { low: 0, entry: [NOBODY; 2] };
+/// No key is greater: a search ends here.
+const FREE: Slot = Slot { low: u32::MAX, entry: NOBODY };
 
-/// Two persons, or whatever fits into their place, for each key. Keys are hashes already.
+/// A person, or whatever fits into the place of one, for each key. Keys are hashes already.
 #[derive(Debug)]
 pub struct Table([Part; PARTS]);
 
 #[derive(Debug)]
 struct Part {
-    /// A quarter of them is free at least.
+    /// A key is at its home or behind it, with no free slot between. The last one is free.
     slots: Vec<Slot>,
+    homes: usize,
     filled: usize,
 }
 
 impl Default for Table {
     fn default() -> Self {
-        Self(std::array::from_fn(|_| Part { slots: vec![FREE; LEAST], filled: 0 }))
+        Self(std::array::from_fn(|_| Part { slots: vec![FREE], homes: 0, filled: 0 }))
     }
 }
 
 impl Table {
-    /// What belongs to a key: nobody twice, if it was never seen.
-    pub fn get(&self, key: u64) -> &[u32; 2] {
+    /// What belongs to a key: nobody, if it was never seen.
+    pub fn get(&self, key: u64) -> &u32 {
         let (part, low) = split(key);
-        let part = &self.0[part];
-        &part.slots[part.place(low)].entry
+        let slot = &self.0[part].slots[self.0[part].place(low)];
+        if slot.low == low { &slot.entry } else { &NOBODY }
     }
 
-    /// The same, to be changed. Whoever was nobody must be somebody afterwards.
-    pub fn entry(&mut self, key: u64) -> &mut [u32; 2] {
+    /// Reads where these keys are at home, without a thought in between: what is not in the cache comes side by side.
+    pub fn warm(&self, keys: &[u64]) {
+        let homes = keys.iter().map(|key| split(*key)).map(|(part, low)| self.0[part].slots[self.0[part].home(low)]);
+        std::hint::black_box(homes.fold(0, |sum, slot| sum ^ slot.low));
+    }
+
+    /// What belongs to a key, to be changed. Whoever was nobody must be somebody afterwards.
+    pub fn entry(&mut self, key: u64) -> &mut u32 {
         let (part, low) = split(key);
         let part = &mut self.0[part];
-        let mut place = part.place(low);
-        if part.slots[place].entry[0] == NOBODY {
-            part.filled += 1;
-            if part.filled * 4 > part.slots.len() * 3 {
-                part.grow();
-                place = part.place(low);
-            }
-            part.slots[place].low = low;
+        if part.filled * 7 >= part.homes * 6 {
+            part.grow();
+        }
+        let place = part.place(low);
+        if part.slots[place].low != low || part.slots[place].entry == NOBODY {
+            part.insert(place, low);
         }
         &mut part.slots[place].entry
     }
 
     /// All entries, in no order.
-    pub fn entries(&self) -> impl Iterator<Item = &[u32; 2]> {
-        self.0.iter().flat_map(|part| &part.slots).map(|slot| &slot.entry).filter(|entry| entry[0] != NOBODY)
+    pub fn entries(&self) -> impl Iterator<Item = &u32> {
+        self.0.iter().flat_map(|part| &part.slots).map(|slot| &slot.entry).filter(|entry| **entry != NOBODY)
     }
 
     pub fn bytes(&self) -> usize {
@@ -76,21 +82,36 @@ fn split(key: u64) -> (usize, u32) {
 }
 
 impl Part {
+    fn home(&self, low: u32) -> usize {
+        ((u64::from(low) * self.homes as u64) >> 32) as usize
+    }
+
     /// Where a key is, or would be.
     fn place(&self, low: u32) -> usize {
-        let mut place = ((u64::from(low) * self.slots.len() as u64) >> 32) as usize;
-        while self.slots[place].low != low && self.slots[place].entry[0] != NOBODY {
-            place = if place + 1 == self.slots.len() { 0 } else { place + 1 };
+        let home = self.home(low);
+        home + self.slots[home..].iter().take_while(|slot| slot.low < low).count()
+    }
+
+    /// Greater keys move up to the next free slot.
+    fn insert(&mut self, place: usize, low: u32) {
+        let free = place + self.slots[place..].iter().take_while(|slot| slot.entry != NOBODY).count();
+        if free + 1 == self.slots.len() {
+            self.slots.push(FREE);
         }
-        place
+        self.slots.copy_within(place..free, place + 1);
+        self.slots[place] = Slot { low, entry: NOBODY };
+        self.filled += 1;
     }
 
     fn grow(&mut self) {
-        let more = vec![FREE; self.slots.len() + self.slots.len() / 3];
-        for slot in std::mem::replace(&mut self.slots, more).into_iter().filter(|slot| slot.entry[0] != NOBODY) {
-            let place = self.place(slot.low);
-            self.slots[place] = slot;
+        self.homes += STEP.max(self.homes / 4);
+        let mut slots = Vec::with_capacity(self.homes + STEP);
+        for slot in self.slots.iter().filter(|slot| slot.entry != NOBODY) {
+            slots.resize(slots.len().max(self.home(slot.low)), FREE);
+            slots.push(*slot);
         }
+        slots.resize(slots.len().max(self.homes) + 1, FREE);
+        self.slots = slots;
     }
 }
 
@@ -104,35 +125,35 @@ mod tests {
         let mut table = Table::default();
         for round in 0..2 {
             for number in 0_u32..5_000 {
-                let entry = table.entry(hash(&number));
-                assert_eq!(entry[0] == NOBODY, round == 0, "{number}");
-                entry[round] = number;
+                let before = std::mem::replace(table.entry(hash(&number)), number + round);
+                assert_eq!(before, if round == 0 { NOBODY } else { number });
             }
         }
-        assert!((0_u32..5_000).all(|number| *table.get(hash(&number)) == [number; 2]));
-        assert!((5_000_u32..9_000).all(|number| *table.get(hash(&number)) == [NOBODY; 2]));
+        assert!((0_u32..5_000).all(|number| *table.get(hash(&number)) == number + 1));
+        assert!((5_000_u32..9_000).all(|number| *table.get(hash(&number)) == NOBODY));
         assert_eq!(table.entries().count(), 5_000);
     }
 
     #[test]
     fn keys_that_ask_for_one_slot_stand_side_by_side() {
         let mut table = Table::default();
-        // The key 0 is a key like any other, and the last slot is followed by the first.
-        let keys: Vec<u64> = (0..9).chain((1..4).map(|below| (1 << 32) - below)).collect();
+        // The least and the greatest key are like any other, and more ask for the last home than there is room behind it.
+        let keys: Vec<u64> = (0..9).chain((1..100).map(|below| (1 << 32) - below)).collect();
         for (key, person) in keys.iter().zip(0..) {
-            *table.entry(*key) = [person, NOBODY];
+            assert_eq!(*table.get(*key), NOBODY);
+            *table.entry(*key) = person;
         }
-        assert!(keys.iter().zip(0..).all(|(key, person)| table.get(*key)[0] == person));
-        assert_eq!(table.get(63)[0], NOBODY);
+        assert!(keys.iter().zip(0..).all(|(key, person)| *table.get(*key) == person));
+        assert_eq!(*table.get(63), NOBODY);
     }
 
     #[test]
     fn a_key_takes_little_room_at_every_size() {
         let mut table = Table::default();
         for number in 1_u32..200_000 {
-            *table.entry(hash(&number)) = [number, NOBODY];
+            *table.entry(hash(&number)) = number;
             let each = table.bytes() / number as usize;
-            assert!(number < 5_000 || each <= 21, "{each} bytes each of {number}");
+            assert!(number < 5_000 || each <= 11, "{each} bytes each of {number}");
         }
     }
 }
