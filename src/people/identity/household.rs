@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
+use rustc_hash::FxHashMap;
 
 use super::{IdentityKeys, lore::uuid, write};
 use base::{
@@ -48,7 +48,7 @@ pub struct Member {
 
 /// `s`: a source that is known. `m`: members of households that share somebody with the batch. `CROSS JOIN` keeps SQLite from
 /// beginning with the members of all households.
-const FIND: &str = "WITH asked AS (SELECT value ->> 's' AS s, value ->> 'm' AS m FROM {rows}), \
+const FIND: &str = "WITH asked AS (SELECT value ->> 0 AS s, value ->> 1 AS m FROM {rows}), \
      keys AS (SELECT m AS k FROM asked UNION SELECT r.old_key FROM asked a CROSS JOIN person_redirect r WHERE r.new_key = a.m), \
      near AS (SELECT DISTINCT f.household_key FROM keys CROSS JOIN household_member h CROSS JOIN household_source f \
         WHERE h.person_key = keys.k AND f.source_id = h.source_id) \
@@ -57,14 +57,14 @@ const FIND: &str = "WITH asked AS (SELECT value ->> 's' AS s, value ->> 'm' AS m
         CROSS JOIN household_source f CROSS JOIN household_member h LEFT JOIN person_redirect r ON r.old_key = h.person_key \
         WHERE f.household_key = near.household_key AND h.source_id = f.source_id";
 const PUT_HOUSEHOLDS: &str = "INSERT INTO household (household_key, division, head_key, changed_at) \
-     SELECT value ->> 'k', value ->> 'd', value ->> 'p', $2 FROM {rows} WHERE 1 = 1 \
+     SELECT value ->> 0, value ->> 1, value ->> 2, $2 FROM {rows} WHERE 1 = 1 \
      ON CONFLICT (household_key) DO UPDATE SET division = excluded.division, head_key = excluded.head_key, changed_at = excluded.changed_at";
 const PUT_SOURCES: &str = "INSERT INTO household_source (source_id, household_key, system, event_id, at) \
-     SELECT value ->> 's', value ->> 'k', value ->> 'y', value ->> 'e', $2 FROM {rows} WHERE 1 = 1 \
+     SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, $2 FROM {rows} WHERE 1 = 1 \
      ON CONFLICT (source_id) DO UPDATE SET household_key = excluded.household_key, event_id = excluded.event_id, at = excluded.at";
-const CLEAR: &str = "DELETE FROM household_member WHERE source_id IN (SELECT value ->> 's' FROM {rows})";
+const CLEAR: &str = "DELETE FROM household_member WHERE source_id IN (SELECT value ->> 0 FROM {rows})";
 const PUT_MEMBERS: &str = "INSERT INTO household_member (source_id, person_key, relation) \
-     SELECT value ->> 's', value ->> 'p', value ->> 'r' FROM {rows} WHERE 1 = 1 ON CONFLICT DO NOTHING";
+     SELECT value ->> 0, value ->> 1, value ->> 2 FROM {rows}";
 const OF_PERSON: &str = "SELECT DISTINCT f.household_key FROM household_member h JOIN household_source f ON f.source_id = h.source_id \
      WHERE h.person_key IN (SELECT CAST($1 AS TEXT) UNION SELECT old_key FROM person_redirect WHERE new_key = $1) ORDER BY 1";
 const ONE: &str = "SELECT k.household_key, k.division, COALESCE(q.new_key, k.head_key), COALESCE(r.new_key, h.person_key), h.relation, f.system \
@@ -77,11 +77,13 @@ pub(super) async fn observe(store: &Store, keys: &IdentityKeys, families: &[Fami
     if families.is_empty() {
         return Ok(Vec::new());
     }
+    let families: Vec<(String, &Family)> = families.iter().map(|family| (source_id(keys, family), family)).collect();
     let mut tx = store.begin().await?;
     write::hold_households(&mut tx).await?;
-    let mut known = Known::load(&mut tx, keys, families).await?;
-    let found: Vec<String> = families.iter().map(|family| known.place(keys, family)).collect();
-    put(&mut tx, keys, families, &found).await?;
+    let mut known = Known::load(&mut tx, &families).await?;
+    write::over(&mut tx, CLEAR, known.sources.keys().collect(), &[]).await?;
+    let found: Vec<String> = families.iter().map(|(source, family)| known.place(keys, source, family)).collect();
+    put(&mut tx, &families, &found).await?;
     tx.commit().await?;
     Ok(found)
 }
@@ -90,40 +92,51 @@ pub(super) async fn observe(store: &Store, keys: &IdentityKeys, families: &[Fami
 #[derive(Default)]
 struct Known {
     sources: BTreeMap<String, String>,
-    members: BTreeMap<String, BTreeSet<String>>,
+    /// The households of each person.
+    homes: FxHashMap<PersonKey, BTreeSet<String>>,
+    /// How many persons each household has.
+    sizes: FxHashMap<String, usize>,
 }
 
 impl Known {
-    async fn load(tx: &mut Tx, keys: &IdentityKeys, families: &[Family]) -> Result<Self, Error> {
-        let sources = families.iter().map(|family| json!({"s": source_id(keys, family)}));
-        let members = families.iter().flat_map(|family| &family.members).map(|(member, _)| json!({"m": member}));
-        let rows: Value = sources.chain(members).collect();
-        let mut known = Self::default();
-        for row in tx.read(FIND, &[Arg::from(&rows)]).await? {
-            if row.text(0) == "s" {
+    async fn load(tx: &mut Tx, families: &[(String, &Family)]) -> Result<Self, Error> {
+        let sources = families.iter().map(|(source, _)| (Some(source.as_str()), None));
+        let members = families.iter().flat_map(|(_, family)| &family.members).map(|(member, _)| (None, Some(member)));
+        let (rows, mut known) = (Arg::rows(sources.chain(members)), Self::default());
+        for row in tx.read(FIND, &[rows]).await? {
+            if row.str(0) == "s" {
                 known.sources.insert(row.text(1), row.text(2));
             } else {
-                known.members.entry(row.text(1)).or_default().insert(row.text(2));
+                known.join(row.str(1), row.str(2).into());
             }
         }
         Ok(known)
     }
 
+    fn join(&mut self, household: &str, person: PersonKey) {
+        if self.homes.entry(person).or_default().insert(household.to_owned()) {
+            *self.sizes.entry(household.to_owned()).or_default() += 1;
+        }
+    }
+
     /// The household of a family: its own of before, else the one with which it shares most, else a new one.
-    fn place(&mut self, keys: &IdentityKeys, family: &Family) -> String {
-        let source = source_id(keys, family);
-        let members: BTreeSet<String> = family.members.iter().map(|(member, _)| member.as_str().to_owned()).collect();
-        let known = self.sources.get(&source).cloned();
-        let key = known.or_else(|| self.like(&members)).unwrap_or_else(|| uuid(keys.hash(b"household", &[&source])));
-        self.sources.insert(source, key.clone());
-        self.members.entry(key.clone()).or_default().extend(members);
+    fn place(&mut self, keys: &IdentityKeys, source: &str, family: &Family) -> String {
+        let members: BTreeSet<&PersonKey> = family.members.iter().map(|(member, _)| member).collect();
+        let known = self.sources.get(source).cloned();
+        let key = known.or_else(|| self.like(&members)).unwrap_or_else(|| uuid(keys.hash(b"household", &[source])));
+        self.sources.insert(source.to_owned(), key.clone());
+        members.into_iter().for_each(|member| self.join(&key, member.clone()));
         key
     }
 
-    fn like(&self, members: &BTreeSet<String>) -> Option<String> {
-        let shared = |other: &BTreeSet<String>| other.intersection(members).count();
-        let near = self.members.iter().filter(|(_, other)| overlaps(shared(other), members.len(), other.len()));
-        near.max_by_key(|(key, other)| (shared(other), std::cmp::Reverse((*key).clone()))).map(|(key, _)| key.clone())
+    /// Only the households of its members are looked at: a batch has thousands of others.
+    fn like(&self, members: &BTreeSet<&PersonKey>) -> Option<String> {
+        let mut shared: BTreeMap<&String, usize> = BTreeMap::new();
+        for household in members.iter().filter_map(|member| self.homes.get(*member)).flatten() {
+            *shared.entry(household).or_default() += 1;
+        }
+        let near = shared.into_iter().filter(|(key, shared)| overlaps(*shared, members.len(), self.sizes[*key]));
+        near.max_by_key(|(key, shared)| (*shared, std::cmp::Reverse(*key))).map(|(key, _)| key.clone())
     }
 }
 
@@ -132,24 +145,21 @@ fn overlaps(shared: usize, one: usize, other: usize) -> bool {
     shared > 0 && shared * 2 >= one.max(other)
 }
 
-async fn put(tx: &mut Tx, keys: &IdentityKeys, families: &[Family], found: &[String]) -> Result<(), Error> {
+async fn put(tx: &mut Tx, families: &[(String, &Family)], found: &[String]) -> Result<(), Error> {
     let now = [Arg::Int(clock::millis())];
-    // A statement may not touch a row twice: the last word of the batch counts.
-    let (mut households, mut sources) = (BTreeMap::new(), BTreeMap::new());
-    let mut members: BTreeMap<String, Vec<Value>> = BTreeMap::new();
-    for (family, key) in families.iter().zip(found) {
-        let source = source_id(keys, family);
-        households.insert(key.clone(), json!({"k": key, "d": family.division, "p": family.head}));
-        sources.insert(source.clone(), json!({"s": source, "k": key, "y": family.system, "e": family.event}));
-        let rows = family.members.iter().map(|(member, relation)| json!({"s": source, "p": member, "r": relation}));
-        members.insert(source.clone(), rows.collect());
+    // A statement may not touch a row twice: the last word of the batch counts, and of a member who is listed twice the first.
+    let (mut households, mut sources, mut members) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    for ((source, family), key) in families.iter().zip(found) {
+        households.insert(key, (&family.division, &family.head));
+        sources.insert(source, (key, *family));
     }
-    let sources: Vec<Value> = sources.into_values().collect();
-    write::run(tx, PUT_HOUSEHOLDS, households.into_values().collect(), "k", &now).await?;
-    write::run(tx, CLEAR, sources.clone(), "s", &[]).await?;
-    write::run(tx, PUT_SOURCES, sources, "s", &now).await?;
-    write::run(tx, PUT_MEMBERS, members.into_values().flatten().collect(), "s", &[]).await?;
-    Ok(())
+    for (source, (_, family)) in &sources {
+        members.extend(family.members.iter().rev().map(|(member, relation)| ((*source, member), relation)));
+    }
+    let sources = sources.into_iter().map(|(source, (key, family))| (source, key, &family.system, &family.event)).collect();
+    write::over(tx, PUT_HOUSEHOLDS, households.into_iter().collect(), &now).await?;
+    write::over(tx, PUT_SOURCES, sources, &now).await?;
+    write::over(tx, PUT_MEMBERS, members.into_iter().collect(), &[]).await
 }
 
 fn source_id(keys: &IdentityKeys, family: &Family) -> String {
@@ -227,5 +237,19 @@ mod tests {
         store.write(sql, &[]).await.unwrap();
         assert_eq!(observe(&store, &keys, &[family("b", "new")]).await.unwrap(), first);
         assert_eq!(of_person(&store, &"new".into()).await.unwrap().len(), 1);
+    }
+
+    #[test]
+    fn a_family_joins_the_household_with_which_it_shares_most() {
+        let mut known = Known::default();
+        for (household, members) in [("h1", "a b c"), ("h2", "b c d d"), ("h3", "e f g h i")] {
+            members.split(' ').for_each(|member| known.join(household, member.into()));
+        }
+        for (members, expected) in
+            [("b c d", Some("h2")), ("b c", Some("h1")), ("e f", None), ("e f g x", Some("h3")), ("x", None)]
+        {
+            let keys: Vec<PersonKey> = members.split(' ').map(PersonKey::from).collect();
+            assert_eq!(known.like(&keys.iter().collect()).as_deref(), expected, "{members}");
+        }
     }
 }
