@@ -158,14 +158,6 @@ impl Judge {
         score.alone = !score.at_home && !self.has_number_for_it(score) && (against >= least || (has_name && !is_whole));
     }
 
-    /// Whether nothing but one other character of the name speaks against it, and birthday, sex and telephone for it.
-    pub(super) fn has_slip(&self, score: &Score) -> bool {
-        let is_same = |kind: Kind| self.level(score, kind) == Some(0);
-        self.level(score, Kind::Name) == Some(ONE_CHARACTER)
-            && [Kind::Date, Kind::Category, Kind::Phone].into_iter().all(is_same)
-            && self.level(score, Kind::Number).is_none_or(|level| level <= 2)
-    }
-
     /// Whether another name beside the same number is a slip or a new name of the same person, as birthday, sex and home say. What was
     /// taken from the number says nothing: a son under his father's has no other. A new name asks for more than one record of the old
     /// or of the new one.

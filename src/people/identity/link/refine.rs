@@ -77,15 +77,11 @@ impl Engine {
         for ((one, other), score) in known.iter().filter(|(_, score)| self.verdict(score) != Verdict::Apart) {
             neighbours.entry(*one).or_default().push((*other, score));
             neighbours.entry(*other).or_default().push((*one, score));
-            if self.verdict(score) == Verdict::Link || self.is_slip(*one, *other, score) {
+            if self.verdict(score) == Verdict::Link {
                 order.push((*one, *other, score));
             }
         }
-        // Slips last: a name that another person bears is none, and would join the two.
-        order.sort_unstable_by(|one, other| {
-            let by_evidence = other.2.bits.total_cmp(&one.2.bits).then((one.0, one.1).cmp(&(other.0, other.1)));
-            one.2.vetoed.cmp(&other.2.vetoed).then(by_evidence)
-        });
+        order.sort_unstable_by(|one, other| other.2.bits.total_cmp(&one.2.bits).then((one.0, one.1).cmp(&(other.0, other.1))));
         let mut survivors = FxHashSet::default();
         for (one, other, score) in order {
             let (left, right) = (self.root(one), self.root(other));
@@ -93,22 +89,11 @@ impl Engine {
                 continue;
             }
             let score = self.judge.score(&*self.person(left).profile, &*self.person(right).profile, true);
-            let sure = self.verdict(&score) == Verdict::Link || self.is_slip(left, right, &score);
-            if sure && !self.are_told_apart(left, right) {
+            if self.verdict(&score) == Verdict::Link && !self.are_told_apart(left, right) {
                 survivors.insert(self.merge(left, right));
             }
         }
         survivors
-    }
-
-    /// Whether the one record of a person has a name of one other character by mistake: all else is that of somebody whom several records
-    /// know, and nobody but these two has the telephone. A twin's would be the family's.
-    fn is_slip(&self, one: PersonNo, other: PersonNo, score: &Score) -> bool {
-        let (left, right) = (self.person(one), self.person(other));
-        self.judge.has_slip(score)
-            && left.records.min(right.records) == 1
-            && left.records.max(right.records) > 1
-            && self.share_a_phone_alone(&*left.profile, &*right.profile, [one, other])
     }
 
     /// Whether both give a telephone that nobody gives but their `persons`.

@@ -234,17 +234,18 @@ fn a_record_may_show_that_two_names_are_one_person() {
     assert!(engine.questions.iter().all(|question| question.reason != Reason::NumberHeldByOtherName));
 }
 
+/// A register of children does not have the parents whose telephone it is: the twin with one record was taken for a slip.
 #[test]
-fn a_slip_is_no_twin_when_nobody_else_has_the_telephone() {
+fn twins_are_two_though_nobody_else_has_their_telephone() {
     let known = [
         ["刘梓敏", "220171201001010108", "2010-01-01", "女", HOME, "14005802577"],
         ["刘梓敏", "", "2010-01-01", "女", HOME, "14005802577"],
     ];
-    let slip = ["刘欣敏", "", "2010-01-01", "女", "", "14005802577"];
+    let twin = ["刘欣敏", "", "2010-01-01", "女", "", "14005802577"];
     let mother = ["王秀英", "", "1985-05-06", "女", HOME, "14005802577"];
-    check(&[known[0], known[1], slip], &["0"; 3]);
-    check(&[known[0], known[1], slip, mother], &["0", "0", "2", "3"]);
-    check(&[known[0], known[1], slip, slip], &["0", "0", "2", "2"]);
+    check(&[known[0], known[1], twin], &["0", "0", "2"]);
+    check(&[known[0], known[1], twin, mother], &["0", "0", "2", "3"]);
+    check(&[known[0], known[1], twin, twin], &["0", "0", "2", "2"]);
 }
 
 /// One record of a twin was taken for a slip, and all her others followed it.
