@@ -184,7 +184,7 @@ mod checks {
         let index = database.index().await;
         let first = one(&index, query("urban-dibao", "m:1", "王喆", &number(1))).await;
         assert!(first.created && first.evidence == Evidence::New);
-        // Twice: from the store, then from the cache.
+        // Twice: the first time leaves nothing behind that changes the answer.
         for _ in 0..2 {
             let second = one(&index, query("funeral", "f:9", "王 哲", &number(1))).await;
             assert_eq!((second.key.clone(), second.created), (first.key.clone(), false));
@@ -207,7 +207,7 @@ mod checks {
         let keys: HashSet<&PersonKey> = first.iter().map(|answer| &answer.key).collect();
         assert_eq!(keys.len(), 3);
         assert_eq!(first.iter().map(rules).collect::<Vec<_>>(), [vec![], vec![OTHER], vec![OTHER]]);
-        // The next month, in another order: from the cache, and by a router that has just started.
+        // The next month, in another order: by the same router, and by one that has just started.
         for index in [&index, &database.index().await] {
             for _ in 0..2 {
                 let again = index.resolve(&[batch[2].clone(), batch[0].clone(), batch[1].clone()]).await.unwrap();
@@ -278,7 +278,7 @@ mod checks {
 
         let joined = one(&here, query("shelter", "s:1", "赵六", &number(1))).await;
         assert_eq!(joined.key, older.key, "the older key survives");
-        // The other router has the retired key in its cache.
+        // The other router has given the retired key out.
         let seen = one(&elsewhere, query("urban-dibao", "m:1", "赵六", &number(1))).await;
         assert_eq!(seen.key, older.key);
         assert_eq!(here.current(&younger.key).await.unwrap(), older.key);

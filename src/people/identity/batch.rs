@@ -5,7 +5,7 @@
 //! system's own reference, which is believed before anything else.
 
 use std::{
-    collections::{BTreeSet, HashMap, HashSet},
+    collections::{BTreeSet, HashSet},
     sync::Arc,
 };
 
@@ -26,8 +26,8 @@ pub(super) struct Batch<'a> {
     lore: &'a Lore,
     pub(super) engine: Engine,
     pub(super) seats: Vec<Seat>,
-    pub(super) by_number: HashMap<String, PersonNo>,
-    pub(super) by_reference: HashMap<String, Known>,
+    pub(super) by_number: FxHashMap<String, PersonNo>,
+    pub(super) by_reference: FxHashMap<String, Known>,
     pub(super) links: Vec<Link<'a>>,
     pub(super) numbers: Vec<(PersonNo, Number, Word<'a>)>,
     pub(super) merges: Vec<(PersonNo, Word<'a>)>,
@@ -48,8 +48,8 @@ impl<'a> Batch<'a> {
             lore,
             engine,
             seats: Vec::new(),
-            by_number: HashMap::new(),
-            by_reference: HashMap::new(),
+            by_number: FxHashMap::default(),
+            by_reference: FxHashMap::default(),
             links: Vec::new(),
             numbers: Vec::new(),
             merges: Vec::new(),
@@ -103,7 +103,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Decides one query.
-    pub(super) fn decide(&mut self, standard: &'a Standard, statement: &Arc<Statement>) -> Decision<'a> {
+    pub(super) fn decide(&mut self, standard: &'a Standard, statement: &Arc<Statement>) -> Decision {
         let merges = self.engine.counts.merges;
         let asked = self.filed(standard, statement);
         let decision = match self.by_reference.get(asked.id).cloned() {
@@ -149,7 +149,7 @@ impl<'a> Batch<'a> {
     }
 
     /// A record that nobody has seen.
-    fn by_evidence(&mut self, asked: Word<'a>, statement: &Arc<Statement>) -> Decision<'a> {
+    fn by_evidence(&mut self, asked: Word<'a>, statement: &Arc<Statement>) -> Decision {
         let holder = self.holder(statement);
         if let Some(holder) = holder {
             self.engine.hold(&statement.record, holder);
@@ -188,7 +188,7 @@ impl<'a> Batch<'a> {
         if is_kept {
             self.link(asked, statement, linked.person, (evidence.clone(), &remarks, false));
         }
-        Decision { id: asked.id, person: linked.person, evidence, created, remarks, is_kept }
+        Decision { person: linked.person, evidence, created, remarks }
     }
 
     /// What the engine asks goes to a human. Answers the doubts about this record.
@@ -274,7 +274,7 @@ impl<'a> Batch<'a> {
         asked: Word<'a>,
         statement: &Arc<Statement>,
         (person, number_is_news): (PersonNo, bool),
-    ) -> Decision<'a> {
+    ) -> Decision {
         let agrees = self.engine.belief(&statement.record, person) != Belief::Clash;
         // Under a name that cannot be read it may have given a number that is another's.
         let has_number =
@@ -304,24 +304,12 @@ impl<'a> Batch<'a> {
             Some(reason) => self.doubt(asked, statement, (reason, person, person)),
             None if agrees => self.accept(asked, statement, (person, &[])),
             // A name may change; whether it did is for the number to say.
-            None => Decision {
-                id: asked.id,
-                person,
-                evidence: Evidence::Reference,
-                created: false,
-                remarks: Vec::new(),
-                is_kept: false,
-            },
+            None => Decision { person, evidence: Evidence::Reference, created: false, remarks: Vec::new() },
         }
     }
 
     /// The record's news is its person's; the doubt that its number is another's may stay.
-    fn accept(
-        &mut self,
-        asked: Word<'a>,
-        statement: &Arc<Statement>,
-        (person, doubts): (PersonNo, &[&'static str]),
-    ) -> Decision<'a> {
+    fn accept(&mut self, asked: Word<'a>, statement: &Arc<Statement>, (person, doubts): (PersonNo, &[&'static str])) -> Decision {
         let person = self.root(person);
         let person = if doubts.is_empty() {
             let person = self.engine.follow(&statement.record, person);
@@ -334,7 +322,7 @@ impl<'a> Batch<'a> {
         let by_number = asked.evidence().is_some() && doubts.is_empty();
         let evidence = if by_number { Evidence::Number } else { Evidence::Reference };
         self.link(asked, statement, person, (evidence.clone(), doubts, true));
-        Decision { id: asked.id, person, evidence, created: false, remarks: doubts.to_vec(), is_kept: true }
+        Decision { person, evidence, created: false, remarks: doubts.to_vec() }
     }
 
     /// The record keeps its person and its word, and a human is asked. It is resolved to the first of the two.
@@ -343,11 +331,11 @@ impl<'a> Batch<'a> {
         asked: Word<'a>,
         statement: &Arc<Statement>,
         (reason, person, other): (&'static str, PersonNo, PersonNo),
-    ) -> Decision<'a> {
+    ) -> Decision {
         let statement = Arc::clone(statement);
         self.asks.push(Ask { reason, person, other, asked, statement, score: None, is_second_thought: false });
         let evidence = if reason == OTHER_NAME || person == other { Evidence::Reference } else { Evidence::Number };
-        Decision { id: asked.id, person, evidence, created: false, remarks: vec![reason], is_kept: false }
+        Decision { person, evidence, created: false, remarks: vec![reason] }
     }
 
     /// The number is the person's from now on, if it proves anything and is nobody's yet.
@@ -406,10 +394,10 @@ impl<'a> Batch<'a> {
     }
 }
 
-fn remembered<'a>(known: &Known, asked: Word<'a>) -> Decision<'a> {
+fn remembered(known: &Known, asked: Word<'_>) -> Decision {
     let evidence = if asked.evidence().is_some() { Evidence::Number } else { Evidence::Reference };
     let remarks = super::load::remarks(&known.remarks).collect();
-    Decision { id: asked.id, person: known.person, evidence, created: false, remarks, is_kept: true }
+    Decision { person: known.person, evidence, created: false, remarks }
 }
 
 #[allow(clippy::cast_possible_truncation, reason = "a weight is far below 2^63")]

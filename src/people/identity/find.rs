@@ -22,7 +22,7 @@ const MARK: &str = "SELECT turn, person_key FROM person_find_mark WHERE name = '
 const NEXT: &str =
     "SELECT person_key, profile, state, turn FROM person WHERE (turn, person_key) > ($1, $2) ORDER BY turn, person_key LIMIT $3";
 const FILE: &str = "INSERT INTO person_find (person_key, hash) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE 1 = 1 \
-     ON CONFLICT (person_key) DO UPDATE SET hash = excluded.hash";
+     ON CONFLICT (person_key) DO UPDATE SET hash = excluded.hash WHERE person_find.hash <> excluded.hash";
 
 impl StoreIndex {
     /// Files the next persons that have changed; false when all are filed. A hub does it beside its other work.

@@ -9,12 +9,11 @@ use std::{
     sync::Arc,
 };
 
-use moka::sync::Cache;
+use moka::{policy::EvictionPolicy, sync::Cache};
 use rustc_hash::FxHashMap;
 
 use super::{
     batch::Batch,
-    cache::short,
     link::{
         PersonNo, Rules,
         blocks::{Blocks, Near, Ranking},
@@ -25,8 +24,9 @@ use super::{
     sound::Sound,
 };
 
-/// Persons kept ready and their statements, together: about 35 MB when full.
-const STATEMENTS: u64 = 40_000;
+/// Persons kept ready and their statements, together: about 20 MB when full. They are those who came last, not most often: a
+/// person is followed by a family and a case, and then not named for a month.
+const STATEMENTS: u64 = 20_000;
 
 /// Persons of the index by their places in the store.
 pub(super) struct Hot {
@@ -69,7 +69,7 @@ impl Hot {
             names: FxHashMap::default(),
             redirects: FxHashMap::default(),
             apart: Vec::new(),
-            seats: Cache::builder().max_capacity(STATEMENTS).weigher(weight).build(),
+            seats: Cache::builder().max_capacity(STATEMENTS).eviction_policy(EvictionPolicy::lru()).weigher(weight).build(),
             last: 0,
         }
     }
@@ -210,7 +210,8 @@ impl Hot {
 
 /// 96 bits of a hash in hex: no two numbers of a country have the same.
 fn shorter(hash: &str) -> [u8; 12] {
-    short(hash).to_le_bytes().first_chunk().copied().unwrap_or_default()
+    let half = hash.get(..32).and_then(|half| u128::from_str_radix(half, 16).ok()).unwrap_or_default();
+    half.to_le_bytes().first_chunk().copied().unwrap_or_default()
 }
 
 /// A place of the store; there are not four billion persons.

@@ -15,7 +15,6 @@ use tokio::sync::{Mutex, OnceCell};
 use super::{
     IdentityKeys, PersonIndex, PersonQuery, Resolution,
     batch::Batch,
-    cache::{Link, LinkCache},
     files::Files,
     hot::Hot,
     household::{self, Family},
@@ -35,8 +34,6 @@ use store::{Arg, Error, Row, Store};
 const TRIES: u32 = 20;
 /// Longest pause between two tries.
 const LONGEST_PAUSE: Duration = Duration::from_millis(200);
-/// Records remembered: about 20 MB when full.
-const CACHE: u64 = 32_000;
 /// The purpose under which the keys are checked.
 pub(super) const CHECK: &str = "check";
 /// What is sealed to recognise the keys.
@@ -84,7 +81,6 @@ pub struct StoreIndex {
     pub(super) is_preparing: AtomicBool,
     /// Its size after the last decision.
     pub(super) bytes: AtomicUsize,
-    pub(super) cache: LinkCache,
     pub(super) keys_checked: OnceCell<()>,
     /// Where the time goes.
     pub timings: Timings,
@@ -96,10 +92,10 @@ impl StoreIndex {
     /// # Errors
     /// Rules and model do not fit one another.
     pub fn new(store: Store, keys: IdentityKeys) -> Result<Self, Fault> {
-        let (lore, cache) = (Lore::new(keys)?, LinkCache::new(CACHE));
+        let lore = Lore::new(keys)?;
         let hot = Mutex::new(Hot::new(&lore.rules));
         let (is_preparing, bytes) = Default::default();
-        Ok(Self { store, lore, hot, is_preparing, bytes, cache, keys_checked: OnceCell::new(), timings: Timings::default() })
+        Ok(Self { store, lore, hot, is_preparing, bytes, keys_checked: OnceCell::new(), timings: Timings::default() })
     }
 
     /// Makes sure that the keys are those the index was made with; the first use of an empty index settles them.
@@ -169,7 +165,7 @@ impl StoreIndex {
         };
         let mut batch = load::load(&mut tx, (&self.lore, &*hot), asked, again.as_ref().unwrap_or(files)).await?;
         let clock = self.timings.lap(Part::Load, clock);
-        let decisions: Vec<Decision<'_>> = asked.iter().map(|(asked, statement)| batch.decide(asked, statement)).collect();
+        let decisions: Vec<Decision> = asked.iter().map(|(asked, statement)| batch.decide(asked, statement)).collect();
         let clock = self.timings.lap(Part::Decide, clock);
         if !batch.is_empty() {
             write::write(&mut tx, &mut batch, &self.lore).await?;
@@ -178,9 +174,6 @@ impl StoreIndex {
             let clock = self.timings.lap(Part::Commit, clock);
             hot.follow(&batch, &self.lore.rules, turn + 1);
             self.bytes.store(hot.bytes(), Ordering::Relaxed);
-            if !batch.moves.is_empty() {
-                self.cache.clear();
-            }
             self.timings.lap(Part::Follow, clock);
             let (merged, reviews) = (batch.merges.len(), batch.asks.len());
             if merged + reviews > 0 {
@@ -188,18 +181,7 @@ impl StoreIndex {
             }
         }
         drop(hot);
-        for decision in decisions.iter().filter(|decision| decision.is_kept) {
-            self.remember(&batch, decision);
-        }
         Ok(asked.iter().zip(decisions).map(|((asked, _), decision)| resolution(&batch, asked, decision)).collect())
-    }
-
-    fn remember(&self, batch: &Batch<'_>, decision: &Decision<'_>) {
-        if let Some(statement) = batch.by_reference.get(decision.id).and_then(|known| known.statement.as_ref()) {
-            let (id, key, remarks) =
-                (decision.id.to_owned(), batch.person(decision.person).key.clone(), decision.remarks.join(" "));
-            self.cache.put(Link { id, key, remarks, said: Arc::clone(&statement.said) });
-        }
     }
 
     /// Decides among those whom references and numbers name, and keeps nothing. None, when that would make or join persons.
@@ -212,7 +194,7 @@ impl StoreIndex {
         let files = Files::read_again(&mut tx, &self.lore, asked).await?;
         let asked: Vec<(&Standard, Arc<Statement>)> = asked.iter().map(|asked| (*asked, self.lore.of(asked))).collect();
         let mut batch = load::load(&mut tx, (&self.lore, &hot), &asked, &files).await?;
-        let decisions: Vec<Decision<'_>> = asked.iter().map(|(asked, statement)| batch.decide(asked, statement)).collect();
+        let decisions: Vec<Decision> = asked.iter().map(|(asked, statement)| batch.decide(asked, statement)).collect();
         let are_known = batch.merges.is_empty() && decisions.iter().all(|decision| !batch.person(decision.person).is_new);
         let answers = asked.iter().zip(decisions).map(|((asked, _), decision)| resolution(&batch, asked, decision));
         Ok(are_known.then(|| answers.collect()))
@@ -261,8 +243,8 @@ impl PersonIndex for StoreIndex {
     }
 }
 
-fn resolution(batch: &Batch<'_>, asked: &Standard, decision: Decision<'_>) -> Resolution {
-    let Decision { person, evidence, created, remarks, .. } = decision;
+fn resolution(batch: &Batch<'_>, asked: &Standard, decision: Decision) -> Resolution {
+    let Decision { person, evidence, created, remarks } = decision;
     let remarks = remarks.into_iter().map(remark::quality).chain(remark::on_number(asked)).collect();
     Resolution { key: batch.person(person).key.clone(), evidence, created, remarks }
 }

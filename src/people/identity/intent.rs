@@ -78,13 +78,9 @@ pub(super) struct Ask<'a> {
 }
 
 /// What one query came to.
-pub(super) struct Decision<'a> {
-    /// Under which the record is filed.
-    pub(super) id: &'a str,
+pub(super) struct Decision {
     pub(super) person: PersonNo,
     pub(super) evidence: Evidence,
     pub(super) created: bool,
     pub(super) remarks: Vec<&'static str>,
-    /// Whether the decision stands beside the record, so that the same word needs none again.
-    pub(super) is_kept: bool,
 }

@@ -1,19 +1,16 @@
 //! [`Known`]: the records of a batch that say nothing new. They have their persons without a comparison and without a lock.
+//!
+//! The store is asked each time: another router or a human may have merged or split a person a moment ago.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use rustc_hash::FxHashSet;
 
-use super::{
-    Evidence, PersonQuery, Resolution, StoreIndex, cache::Link, files::Files, load, remark, standard::Standard, timings::Part,
-};
-use base::envelope::PersonKey;
-use store::{Arg, Error};
-
-const OWNERS: &str = "SELECT s.reference_id, s.person_key FROM {rows} JOIN source_record s ON s.reference_id = value ->> 0";
+use super::{Evidence, PersonQuery, Resolution, StoreIndex, files::Files, load, remark, standard::Standard, timings::Part};
+use store::Error;
 
 /// A batch in standard form, and the answers that there are already.
 pub(super) struct Known {
     asked: Vec<Standard>,
-    found: Vec<Option<Link>>,
+    found: Vec<Option<Resolution>>,
     /// What is on file of the others.
     pub(super) files: Files,
 }
@@ -27,9 +24,7 @@ impl Known {
     /// All answers, with those to what was open in their places.
     pub(super) fn with(self, rest: Vec<Resolution>) -> Vec<Resolution> {
         let mut rest = rest.into_iter();
-        let answer =
-            |(asked, found): (&Standard, Option<Link>)| found.map(|link| remembered(&link, asked)).or_else(|| rest.next());
-        self.asked.iter().zip(self.found).filter_map(answer).collect()
+        self.found.into_iter().filter_map(|found| found.or_else(|| rest.next())).collect()
     }
 }
 
@@ -39,61 +34,22 @@ impl StoreIndex {
         let clock = self.timings.clock();
         let asked: Vec<Standard> = batch.iter().map(|query| Standard::of(query, &self.lore.keys)).collect();
         let clock = self.timings.lap(Part::Standard, clock);
-        let mut found = self.cached(&asked).await?;
+        let mut files = Files::read(&self.store, &self.lore, &asked.iter().collect::<Vec<_>>()).await?;
+        let mut found: Vec<Option<Resolution>> = asked.iter().map(|asked| said_before(&files, asked)).collect();
         leave_open(&asked, &mut found);
-        let mut files = Files::default();
-        if found.iter().any(Option::is_none) {
-            files = self.on_file(&asked, &mut found).await?;
-            leave_open(&asked, &mut found);
-            files.keep_those_of(&open(&asked, &found));
-        }
+        files.keep_those_of(&open(&asked, &found));
         self.timings.lap(Part::Known, clock);
         Ok(Known { asked, found, files })
     }
-
-    /// Answers from the cache, as far as it reaches and the records are still those persons': a merge or a split may have come
-    /// from elsewhere.
-    async fn cached(&self, asked: &[Standard]) -> Result<Vec<Option<Link>>, Error> {
-        let mut found: Vec<Option<Link>> = asked.iter().map(|asked| self.cache.find(asked)).collect();
-        let distinct: BTreeSet<&str> = found.iter().flatten().map(|link| link.id.as_str()).collect();
-        if distinct.is_empty() {
-            return Ok(found);
-        }
-        let owners = self.store.read(OWNERS, &[Arg::rows(distinct)]).await?;
-        let owners: HashMap<String, PersonKey> = owners.iter().map(|row| (row.text(0), row.text(1).into())).collect();
-        for place in &mut found {
-            if let Some(link) = place.take_if(|link| owners.get(&link.id) != Some(&link.key)) {
-                self.cache.forget(&link);
-            }
-        }
-        Ok(found)
-    }
-
-    /// Records that say nothing new, from the store: nothing is to be decided, and nobody waits.
-    async fn on_file(&self, asked: &[Standard], found: &mut [Option<Link>]) -> Result<Files, Error> {
-        let open: Vec<usize> = (0..asked.len()).filter(|place| found[*place].is_none()).collect();
-        let files = Files::read(&self.store, &self.lore, &open.iter().map(|place| &asked[*place]).collect::<Vec<_>>()).await?;
-        for place in open {
-            let link = asked[place].ids().into_iter().find_map(|id| {
-                let on_file = files.by_reference.get(id)?;
-                let said = on_file.said.clone().filter(|said| said.covers(&asked[place].said))?;
-                Some(Link { id: id.to_owned(), key: on_file.key.clone(), remarks: on_file.remarks.clone(), said })
-            });
-            link.iter().for_each(|link| self.cache.put(link.clone()));
-            found[place] = link;
-        }
-        Ok(files)
-    }
 }
 
-fn open<'a>(asked: &'a [Standard], found: &[Option<Link>]) -> Vec<&'a Standard> {
+fn open<'a>(asked: &'a [Standard], found: &[Option<Resolution>]) -> Vec<&'a Standard> {
     asked.iter().zip(found).filter(|(_, found)| found.is_none()).map(|(asked, _)| asked).collect()
 }
 
 /// When one word of a record is news, all its words of the batch are decided, in their order.
-fn leave_open(asked: &[Standard], found: &mut [Option<Link>]) {
-    let open = asked.iter().zip(&*found).filter(|(_, found)| found.is_none());
-    let open: HashSet<&str> = open.map(|(asked, _)| asked.reference_id.as_str()).collect();
+fn leave_open(asked: &[Standard], found: &mut [Option<Resolution>]) {
+    let open: FxHashSet<&str> = open(asked, found).into_iter().map(|asked| asked.reference_id.as_str()).collect();
     for (asked, found) in asked.iter().zip(found) {
         if open.contains(asked.reference_id.as_str()) {
             *found = None;
@@ -101,8 +57,11 @@ fn leave_open(asked: &[Standard], found: &mut [Option<Link>]) {
     }
 }
 
-fn remembered(link: &Link, asked: &Standard) -> Resolution {
+/// The answer for a record that is on file with all that it says.
+fn said_before(files: &Files, asked: &Standard) -> Option<Resolution> {
+    let mut filed = asked.ids().into_iter().filter_map(|id| files.by_reference.get(id));
+    let on_file = filed.find(|on_file| on_file.said.as_ref().is_some_and(|said| said.covers(&asked.said)))?;
     let evidence = if asked.evidence().is_some() { Evidence::Number } else { Evidence::Reference };
-    let remarks = load::remarks(&link.remarks).map(remark::quality).chain(remark::on_number(asked)).collect();
-    Resolution { key: link.key.clone(), evidence, created: false, remarks }
+    let remarks = load::remarks(&on_file.remarks).map(remark::quality).chain(remark::on_number(asked)).collect();
+    Some(Resolution { key: on_file.key.clone(), evidence, created: false, remarks })
 }

@@ -52,7 +52,8 @@ pub(super) async fn load<'a>(
     files: &Files,
 ) -> Result<Batch<'a>, Error> {
     let statements = spoken(lore, asked, files);
-    let mut persons: BTreeSet<u32> = files.by_reference.values().map(|on_file| hot.root(on_file.person)).collect();
+    let filed = files.persons(tx).await?;
+    let mut persons: BTreeSet<u32> = filed.values().map(|person| hot.root(*person)).collect();
     persons.extend(asked.iter().filter_map(|(asked, _)| hot.holder(&asked.evidence()?.hash)));
     let mut seats = BTreeMap::new();
     seat(tx, (lore, hot), persons, &mut seats).await?;
@@ -71,8 +72,8 @@ pub(super) async fn load<'a>(
             batch.by_number.insert(number.hash.clone(), person);
         }
     }
-    for (reference, OnFile { remarks, said, said_id, person, .. }) in &files.by_reference {
-        if let Some(person) = at(*person) {
+    for (reference, OnFile { remarks, said, said_id, key }) in &files.by_reference {
+        if let Some(person) = filed.get(key).copied().and_then(at) {
             let statement = said.as_ref().map(|said| lore.statement(said_id, said));
             let known = Known { person, statement, remarks: remarks.clone() };
             batch.by_reference.insert(reference.clone(), known);
@@ -189,23 +190,23 @@ pub(super) async fn read(tx: &mut Tx, lore: &Lore, persons: &[u32]) -> Result<Ve
 }
 
 fn seats_of(rows: &[Row], lore: &Lore) -> Result<Vec<Arc<Seat>>, Error> {
-    let persons = rows.iter().filter(|row| row.text(0) == "p");
+    let persons = rows.iter().filter(|row| row.str(0) == "p");
     let mut seats: BTreeMap<i64, Seat> =
-        persons.map(|row| (row.int(4), Seat::known(PersonKey::from(row.text(1)), row.int(4)))).collect();
+        persons.map(|row| (row.int(4), Seat::known(PersonKey::from(row.str(1)), row.int(4)))).collect();
     for row in rows {
         let Some(seat) = seats.get_mut(&row.int(4)) else { continue };
-        match row.text(0).as_str() {
+        match row.str(0) {
             "s" => {
-                let statement = Arc::new(lore.open(&row.text(1), &row.text(2))?);
-                let source = row.text(3);
-                let (system, doubted) = source.rsplit_once(' ').unwrap_or((source.as_str(), ""));
+                let statement = Arc::new(lore.open(row.str(1), row.str(2))?);
+                let source = row.str(3);
+                let (system, doubted) = source.rsplit_once(' ').unwrap_or((source, ""));
                 seat.heard.push(Heard { statement, system: system.into(), at: row.int(5), doubted: !doubted.is_empty() });
             }
             "i" => {
                 let hash = row.text(1);
                 // Nearly always a record gives it, and it need not be opened.
                 if !seat.gives_strong(&hash) {
-                    seat.kept.push(lore.held(&hash, &row.text(2), row.text(3) == Class::Old.as_str())?);
+                    seat.kept.push(lore.held(&hash, row.str(2), row.str(3) == Class::Old.as_str())?);
                 }
                 seat.numbers.push(hash);
             }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use moka::sync::Cache;
+use moka::{policy::EvictionPolicy, sync::Cache};
 
 use super::{
     IdentityKeys,
@@ -72,7 +72,8 @@ impl Lore {
         let weights = Weights::new(&rules, &Model::built_in()?)?;
         let counted = rules.fields.iter().position(|field| field.terms);
         let number = rules.of_kind(Kind::Number);
-        Ok(Self { rules, weights, keys, counted, number, read: Cache::new(CACHE) })
+        let read = Cache::builder().max_capacity(CACHE).eviction_policy(EvictionPolicy::lru()).build();
+        Ok(Self { rules, weights, keys, counted, number, read })
     }
 
     /// An engine that knows nobody yet.

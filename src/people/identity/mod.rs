@@ -12,16 +12,14 @@
 //! Humans merge and split by [`hand`]; both can be undone.
 //!
 //! ```text
-//! query -> standard form -> cache --hit--> key
-//!                               \-miss-> says what it said before --yes--> key
-//!                                            \-no-> candidates of the batch -> engine -> write, commit -> cache
+//! query -> standard form -> says what it said before --yes--> key
+//!                              \-no-> candidates of the batch -> engine -> write, commit -> key
 //! ```
 //!
 //! Keys are committed before anybody sees them, and derived from the record that is first seen: a batch that comes again
 //! after a crash makes the same persons. Several routers may work at once: whoever has something to decide does so alone.
 
 mod batch;
-mod cache;
 mod files;
 mod find;
 mod golden;

@@ -10,7 +10,7 @@ use std::{
 pub enum Part {
     /// Standard forms, hashes, blocking keys.
     Standard,
-    /// What is known already: the caches, and records that say what they said before.
+    /// What is known already: records that say what they said before.
     Known,
     /// For another router that decides.
     Wait,
