@@ -147,14 +147,17 @@ fn alert(object: &str, load: &Ended, known: i64, vanished: i64) -> BadRow {
 
 /// Makes the deletions of a load, batch by batch. False if cancelled before.
 async fn delete(hand_over: &mut HandOver, object: &str, load: &Ended) -> Result<bool, Error> {
+    // The keys that stay are passed once, not once for each batch.
+    let mut after = String::new();
     loop {
-        let gone = vanished(hand_over, load).await?;
-        if gone.is_empty() {
+        let gone = vanished(hand_over, load, &after).await?;
+        let Some(last) = gone.last() else {
             let sql = "UPDATE full_load SET state = 'done', at = $4 WHERE system = $1 AND object = $2 AND id = $3 AND state = 'deleting'";
             let args = [hand_over.spec.slug.as_str().into(), object.into(), load.id.as_str().into(), clock::millis().into()];
             hand_over.shared.store.write(sql, &args).await?;
             return Ok(true);
-        }
+        };
+        after.clone_from(&last.id);
         let bookdate = clock::iso_date(clock::today());
         let events = gone.iter().map(|key| hand_over.maker.make(mapped(load, key), &row(object, load, &key.id), &bookdate));
         let events = events.collect();
@@ -173,14 +176,16 @@ struct Key {
     sequence: i64,
 }
 
-async fn vanished(hand_over: &HandOver, load: &Ended) -> Result<Vec<Key>, Error> {
-    let sql = "SELECT id, sealed, sequence FROM load_key WHERE system = $1 AND keys = $2 AND load_id <> $3 AND sequence < $4 ORDER BY id LIMIT $5";
+async fn vanished(hand_over: &HandOver, load: &Ended, after: &str) -> Result<Vec<Key>, Error> {
+    let sql = "SELECT id, sealed, sequence FROM load_key WHERE system = $1 AND keys = $2 AND load_id <> $3 AND sequence < $4 \
+               AND id > $6 ORDER BY id LIMIT $5";
     let args = [
         hand_over.spec.slug.as_str().into(),
         load.keys.as_str().into(),
         load.id.as_str().into(),
         load.sequence.into(),
         BATCH.into(),
+        after.into(),
     ];
     let rows = hand_over.shared.store.read(sql, &args).await?;
     let open = |row: &store::Row| {

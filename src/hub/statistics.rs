@@ -18,7 +18,7 @@ const OUTGROWN: &str = "SELECT CAST(relname AS TEXT) FROM pg_stat_user_tables WH
 /// A quarter of the usual sample tells the size of a table as well, and a new hub has thirty of them counted again and again.
 const SAMPLE: &str = "SET LOCAL default_statistics_target = 25";
 
-/// Has tables counted that grow quickly, until cancelled. SQLite plans by the order in which a statement is written.
+/// Has tables counted that grow quickly, until cancelled. SQLite plans by fixed estimates.
 pub async fn run(store: Store, cancel: CancellationToken) {
     while store.backend() == Backend::Postgres && !cancel.is_cancelled() {
         if let Err(error) = count(&store).await {

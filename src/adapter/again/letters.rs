@@ -34,7 +34,7 @@ impl Source for Letters {
     async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
         let mut last: Place = serde_json::from_value(position.0.clone()).unwrap_or_default();
         let sql = "SELECT id, place, body, faults FROM dead WHERE system = $1 AND dataset = $2 AND stage = 'map' AND state = 'rejected' AND at >= $3 \
-                   AND (place > $4 OR (place = $4 AND id > $5)) ORDER BY place, id LIMIT $6";
+                   AND (place, id) > ($4, $5) ORDER BY place, id LIMIT $6";
         let args = [
             self.system.as_str().into(),
             self.object.as_str().into(),

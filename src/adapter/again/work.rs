@@ -84,8 +84,7 @@ impl Work {
         if rows.is_empty() {
             return Ok(());
         }
-        let sql = "UPDATE fence SET said = '' WHERE EXISTS (SELECT 1 FROM {rows} WHERE value ->> 0 = fence.object_id AND value ->> 1 = fence.said) \
-                   AND object_id IN (SELECT value ->> 0 FROM {rows})";
+        let sql = "UPDATE fence SET said = '' FROM {rows} WHERE fence.object_id = value ->> 0 AND fence.said = value ->> 1";
         self.reader.store.write(sql, &[Value::Array(rows).to_string().into()]).await.map(drop)
     }
 

@@ -13,7 +13,7 @@ use base::{
     envelope::{Op, System},
 };
 use map::{Mapped, Row};
-use store::{Arg, Error, Tx};
+use store::{Arg, Error, Rows, Tx};
 
 /// What a deletion must say; sealed in the store.
 #[derive(Serialize, Deserialize)]
@@ -109,11 +109,12 @@ impl Book<'_> {
     }
 
     async fn upserts(&self, tx: &mut Tx, notes: &Notes) -> Result<(), Error> {
-        let row = |(id, said): (&String, &Said)| {
-            let sealed = self.keys.seal(&serde_json::to_vec(said.gone.as_ref()?).unwrap_or_default());
-            Some(json!([id, said.row, said.sequence, sealed]))
-        };
-        let rows: Vec<Value> = notes.said.iter().filter_map(row).collect();
+        let sealed = |gone: &Gone| self.keys.seal(&serde_json::to_vec(gone).unwrap_or_default());
+        let rows: Rows = notes
+            .said
+            .iter()
+            .filter_map(|(id, said)| Some((id, &said.row, said.sequence, sealed(said.gone.as_ref()?))))
+            .collect();
         if rows.is_empty() {
             return Ok(());
         }
@@ -129,12 +130,7 @@ impl Book<'_> {
             Some(full) => full.clone(),
             None => self.listing(tx).await?,
         };
-        tx.execute(
-            sql,
-            &[Value::Array(rows).to_string().into(), self.system.as_str().into(), self.keys_name(), full.into(), first.into()],
-        )
-        .await
-        .map(drop)
+        tx.execute(sql, &[rows.into(), self.system.as_str().into(), self.keys_name(), full.into(), first.into()]).await.map(drop)
     }
 
     /// The list that a source is gone through for at this time: what comes meanwhile is there, even where the list has passed it.
@@ -146,25 +142,23 @@ impl Book<'_> {
 
     async fn deletes(&self, tx: &mut Tx, notes: &Notes) -> Result<(), Error> {
         let gone = notes.said.iter().filter(|(_, said)| said.gone.is_none());
-        let rows: Vec<Value> = gone.map(|(id, said)| json!([id, said.sequence])).collect();
+        let rows: Rows = gone.map(|(id, said)| (id, said.sequence)).collect();
         if rows.is_empty() {
             return Ok(());
         }
-        let sql = "DELETE FROM load_key WHERE system = $2 AND keys = $3 AND EXISTS (SELECT 1 FROM {rows} \
-             WHERE value ->> 0 = load_key.id AND CAST(value ->> 1 AS BIGINT) >= load_key.sequence)";
-        tx.execute(sql, &[Value::Array(rows).to_string().into(), self.system.as_str().into(), self.keys_name()]).await.map(drop)
+        let sql = "DELETE FROM load_key WHERE system = $2 AND keys = $3 AND id IN (SELECT k.id FROM {rows} CROSS JOIN load_key k \
+             WHERE k.system = $2 AND k.keys = $3 AND k.id = value ->> 0 AND CAST(value ->> 1 AS BIGINT) >= k.sequence)";
+        tx.execute(sql, &[rows.into(), self.system.as_str().into(), self.keys_name()]).await.map(drop)
     }
 
     async fn unmapped(&self, tx: &mut Tx, notes: &Notes, full: &str) -> Result<(), Error> {
         if notes.unmapped.is_empty() {
             return Ok(());
         }
-        let rows: Vec<Value> = notes.unmapped.iter().map(|row| json!([row])).collect();
+        let rows: Rows = notes.unmapped.iter().collect();
         let sql =
             "UPDATE load_key SET load_id = $4 WHERE system = $2 AND keys = $3 AND row_id IN (SELECT value ->> 0 FROM {rows})";
-        tx.execute(sql, &[Value::Array(rows).to_string().into(), self.system.as_str().into(), self.keys_name(), full.into()])
-            .await
-            .map(drop)
+        tx.execute(sql, &[rows.into(), self.system.as_str().into(), self.keys_name(), full.into()]).await.map(drop)
     }
 
     async fn progress(&self, tx: &mut Tx, notes: &Notes, full: &str, unread: usize) -> Result<(), Error> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use store::{Backend, Store};
+use store::{Backend, Row, Store};
 
 use super::Db;
 use crate::tidy::{code, files, is_test};
@@ -37,13 +37,24 @@ const WHOLE: &[(&str, &str)] = &[
     ("web/api/v1/deliveries.rs", "receipt"),
 ];
 
+/// Files whose batches meet few rows: the receivers of one dispute.
+const FEW: [&str; 1] = ["affairs/correction/drive.rs"];
+
+/// Columns of which many rows have one value.
+const SHARED: &str = "dataset institution keys kind partner provider published settled_on stage state subscription system till";
+
 /// Texts of a source file that begin as statements do. Where columns are left to `format!`, all are taken.
 fn statements(source: &str) -> Vec<String> {
     let begins = ["\"SELECT ", "\"UPDATE ", "\"DELETE ", "\"INSERT ", "\"WITH "];
     let texts =
         begins.into_iter().flat_map(|word| source.match_indices(word)).filter_map(|(at, _)| source[at + 1..].split('"').next());
     texts
-        .map(|text| text.replace("\\\n", "").replace("SELECT {COLUMNS}", "SELECT *").replace("SELECT {columns}", "SELECT *"))
+        .map(|text| {
+            text.replace("\\\n", "")
+                .replace("{{rows}}", "{rows}")
+                .replace("SELECT {COLUMNS}", "SELECT *")
+                .replace("SELECT {columns}", "SELECT *")
+        })
         .collect()
 }
 
@@ -59,6 +70,25 @@ fn read_whole<'s>(step: &'s str, partial: &BTreeSet<String>) -> Option<&'s str> 
         ["SEARCH", name, "USING", "AUTOMATIC", ..] | ["SEARCH", name, .., "fact_link_value", "(kind=?)"] => Some(name),
         _ => None,
     }
+}
+
+/// The table in which a step looks for the rows of a batch among all of one state, partner or system.
+fn read_widely<'s>(step: &'s str, partial: &BTreeSet<String>) -> Option<&'s str> {
+    let (how, by) = step.strip_prefix("SEARCH ")?.split_once(" (")?;
+    let is_shared = |term: &str| SHARED.split(' ').any(|column| term.strip_suffix("=?") == Some(column));
+    let is_wide = by.split(')').next()?.split(" AND ").all(is_shared) && !how.split(' ').any(|index| partial.contains(index));
+    how.split(' ').next().filter(|_| is_wide)
+}
+
+/// Whether a batch is gone through once for each row of something else. Rows of a plan: id, parent, nothing, step.
+fn repeats_its_batch(plan: &[Row]) -> bool {
+    let is_around = |outer: &Row, step: &Row| match outer.str(3).split(' ').next() {
+        Some("SCAN" | "SEARCH") => outer.int(1) == step.int(1),
+        Some("CORRELATED") => outer.int(0) == step.int(1),
+        _ => false,
+    };
+    let mut batches = plan.iter().enumerate().filter(|(_, step)| step.str(3).starts_with("SCAN jsonb_each"));
+    batches.any(|(place, step)| plan[..place].iter().any(|outer| is_around(outer, step)))
 }
 
 /// The table behind a name of a plan, which may be its alias in the statement. One alias for two things misleads it.
@@ -85,8 +115,12 @@ async fn no_statement_reads_all_of_a_table_that_grows() {
             // Others are put together, or are for PostgreSQL or a source.
             let Ok(plan) = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &[]).await else { continue };
             planned += 1;
+            if repeats_its_batch(&plan) && !FEW.contains(&file) {
+                wrong.push(format!("{file} goes through its batch again and again: {sql}"));
+            }
             for step in plan.iter().map(|row| row.text(3)) {
-                let scanned = read_whole(&step, &partial).and_then(|name| table_of(name, &sql, &tables));
+                let widely = || read_widely(&step, &partial).filter(|_| sql.contains("{rows}"));
+                let scanned = read_whole(&step, &partial).or_else(widely).and_then(|name| table_of(name, &sql, &tables));
                 wrong.extend(scanned.filter(|table| !may(table)).map(|table| format!("{file} reads all of `{table}`: {sql}")));
             }
         }
