@@ -19,6 +19,7 @@ on_both! {
     a_refused_delivery_that_is_given_up_lets_the_next_pass
     a_replay_that_is_stopped_leaves_everything_as_it_was
     two_receivers_of_one_record
+    more_letters_than_one_step_are_decided_about_as_one
 }
 
 async fn refused_rows_and_records_tell_every_fault(db: Db) {
@@ -142,4 +143,22 @@ async fn two_receivers_of_one_record(db: Db) {
         (road.receiver("bank").log(), road.receiver("hall").log()),
         ("P000002/1 P000001/1".to_owned(), "P000002/1 P000001/1".to_owned())
     );
+}
+
+/// Given up from the oldest on, the last ones would follow the first to their receiver.
+async fn more_letters_than_one_step_are_decided_about_as_one(db: Db) {
+    let mut road = Road::new(db, &[]).await;
+    road.run(
+        &(1..=2_060)
+            .map(|sequence| said("P000001", sequence, if sequence % 2 == 0 { "1.00" } else { "2.00" }))
+            .collect::<Vec<_>>(),
+    )
+    .await;
+    road.agree(&["bank"]).await;
+    assert_eq!(road.replay(Filter::default()).await, 2_060);
+    assert_eq!(replay::stop(&road.store).await.unwrap(), 2_060);
+    assert_eq!(road.books().await, "2060 received, 2060 parked");
+    assert_eq!(road.discard(Filter::default()).await, 2_060);
+    road.settle().await;
+    assert_eq!((road.receiver("bank").log().as_str(), road.books().await.as_str()), ("", "2060 received, 2060 rejected"));
 }

@@ -1,0 +1,95 @@
+//! What an operator decides about dead letters.
+//!
+//! An agreement that runs out during a load leaves hundreds of thousands. They are decided about in steps, each a transaction with its
+//! rows of the ledger: no statement meets the time limit, and the hub writes in between. What is done when it breaks off stays done.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use ed25519_dalek::SigningKey;
+
+use super::{BACK, RETURNING, add_parked, entry, follow, per_occurrence};
+use store::{
+    Arg, Error, Row, Store, Tx,
+    dead::Filter,
+    ledger::{Entry, Kind, chain},
+};
+
+/// Letters of one transaction.
+const STEP: usize = 2_048;
+const CHAIN: &str = "operator";
+/// Letters that wait for a decision.
+const OPEN: &str = "state IN ('parked', 'rejected')";
+/// The letters of a step.
+const THESE: &str = "id IN (SELECT value ->> 0 FROM {rows})";
+
+/// Marks the letters that fit for replay, the oldest first, and writes the reason into the ledger. Returns how many.
+///
+/// Only what the router or a lane set aside can be replayed; a row that a source could not decode or map is read again
+/// from the source.
+pub async fn request(store: &Store, key: Arc<SigningKey>, filter: &Filter, reason: &str) -> Result<u64, Error> {
+    let fitting = format!("{} AND {OPEN} AND stage IN ('route', 'deliver')", Filter::WHERE);
+    let mut count = 0;
+    for step in oldest_first(store, &fitting, &filter.args()).await?.chunks(STEP) {
+        let mut tx = store.begin().await?;
+        let rows = mark(&mut tx, step, "replaying", reason).await?;
+        add_parked(&mut tx, rows.iter().filter(|row| row.str(5) == "deliver"), -1).await?;
+        let entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Replayed, reason)).collect();
+        chain::note(&key, &mut tx, CHAIN, &entries).await?;
+        tx.commit().await?;
+        count += rows.len() as u64;
+    }
+    Ok(count)
+}
+
+/// Gives letters up for good, with a reason: the books count their records as rejected, and what waited behind them follows. The
+/// youngest go first, or one that is to be given up would follow the one before it to its receiver.
+pub async fn discard(store: &Store, key: Arc<SigningKey>, filter: &Filter, reason: &str) -> Result<u64, Error> {
+    let arrivals = "UPDATE arrival SET state = 'rejected', \
+                    open = CASE WHEN parked > 0 THEN open - CAST(value ->> 1 AS BIGINT) ELSE open END, \
+                    parked = CASE WHEN parked > 0 THEN parked - CAST(value ->> 1 AS BIGINT) ELSE 0 END \
+                    FROM {rows} WHERE occurrence = value ->> 0";
+    let mut count = 0;
+    for step in oldest_first(store, &format!("{} AND {OPEN}", Filter::WHERE), &filter.args()).await?.rchunks(STEP) {
+        let mut tx = store.begin().await?;
+        let rows = mark(&mut tx, step, "discarded", reason).await?;
+        tx.execute(arrivals, &[per_occurrence(rows.iter())]).await?;
+        let mut entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Discarded, reason)).collect();
+        let mut queues: BTreeMap<(&str, &str), Vec<&str>> = BTreeMap::new();
+        for row in &rows {
+            queues.entry((row.str(5), row.str(6))).or_default().push(row.str(7));
+        }
+        for ((stage, subscription), keys) in queues {
+            entries.extend(follow(&mut tx, stage, subscription, keys.into_iter()).await?);
+        }
+        chain::note(&key, &mut tx, CHAIN, &entries).await?;
+        tx.commit().await?;
+        count += rows.len() as u64;
+    }
+    Ok(count)
+}
+
+/// Takes back what the bus does not have yet, the youngest first: a hub sends the oldest meanwhile. Returns how many letters are set
+/// aside again.
+pub async fn stop(store: &Store) -> Result<u64, Error> {
+    let sql = format!("UPDATE dead SET state = {BACK} WHERE {THESE} AND state = 'replaying' {RETURNING}");
+    let mut count = 0;
+    for step in oldest_first(store, "state = 'replaying'", &[]).await?.rchunks(STEP) {
+        let mut tx = store.begin().await?;
+        let rows = tx.read(&sql, &[Arg::rows(step)]).await?;
+        add_parked(&mut tx, rows.iter().filter(|row| row.str(5) == "deliver"), 1).await?;
+        tx.commit().await?;
+        count += rows.len() as u64;
+    }
+    Ok(count)
+}
+
+/// Chosen once: a letter that is set aside again meanwhile is not decided about twice.
+async fn oldest_first(store: &Store, condition: &str, args: &[Arg]) -> Result<Vec<String>, Error> {
+    let rows = store.read(&format!("SELECT id FROM dead WHERE {condition} ORDER BY place, id"), args).await?;
+    Ok(rows.into_iter().map(|row| row.text(0)).collect())
+}
+
+async fn mark(tx: &mut Tx, ids: &[String], state: &str, reason: &str) -> Result<Vec<Row>, Error> {
+    let sql = format!("UPDATE dead SET state = $2, note = $3 WHERE {THESE} AND {OPEN} {RETURNING}");
+    tx.read(&sql, &[Arg::rows(ids), state.into(), reason.into()]).await
+}

@@ -1,0 +1,175 @@
+//! Replay and discard. An operator marks letters; a running hub sends them on their way, paced, and can be stopped.
+//!
+//! The command line needs no access to the bus, so it works beside a hub on the embedded bus and while no hub runs.
+//!
+//! A letter is `replaying` until the bus has it, `underway` until the router or the lane has dealt with it, and `replayed`
+//! from then on. Until then it holds its key (see [`store::dead::hold`]); then what waited behind it follows by itself.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
+
+use base::{
+    config::keys::Keys,
+    envelope::{Event, EventId, Occurrence, SubscriptionId},
+    telemetry::{record, stage::Stage},
+};
+use bus::{Bus, Confirm, Message, Route};
+use store::{
+    Arg, Error, Row, Store, Tx,
+    dead::{hold::FOLLOWERS, json_ids},
+    ledger::{Entry, Kind, owed},
+};
+
+mod decide;
+
+pub use decide::{discard, request, stop};
+
+/// Letters sent in one go, once a second: the pace of a replay.
+const PER_SECOND: i64 = 500;
+
+/// What a decision needs to know of a letter.
+const RETURNING: &str = "RETURNING event_id, system, bookdate, dataset, occurrence, stage, subscription, partition_key";
+
+/// The state that a marked letter had before: the books still say whether its record was rejected.
+const BACK: &str = "CASE WHEN stage = 'route' AND EXISTS \
+                    (SELECT 1 FROM arrival WHERE arrival.occurrence = dead.occurrence AND arrival.state = 'rejected') \
+                    THEN 'rejected' ELSE 'parked' END";
+
+fn entry(row: &Row, kind: Kind, reason: &str) -> Entry {
+    let body = json!({ "occurrence": row.text(4), "stage": row.text(5), "reason": reason });
+    Entry { kind, event_id: row.text(0), system: row.text(1), bookdate: row.text(2), dataset: row.text(3), body }
+}
+
+/// Adds to the count of parked deliveries of each letter's record. Two receivers may have parked the same record: a
+/// statement touches a row once, so the numbers are summed before.
+async fn add_parked(tx: &mut Tx, rows: impl Iterator<Item = &Row>, sign: i64) -> Result<(), Error> {
+    let sql = "UPDATE arrival SET parked = parked + $2 * CAST(value ->> 1 AS BIGINT) FROM {rows} WHERE occurrence = value ->> 0";
+    tx.execute(sql, &[per_occurrence(rows), sign.into()]).await?;
+    Ok(())
+}
+
+/// `[occurrence, number of letters]` for each occurrence.
+fn per_occurrence<'a>(rows: impl Iterator<Item = &'a Row>) -> Arg {
+    let mut counts: BTreeMap<String, i64> = BTreeMap::new();
+    for row in rows {
+        *counts.entry(row.text(4)).or_default() += 1;
+    }
+    Arg::rows(counts)
+}
+
+/// Closes letters that have gone through.
+pub async fn through(tx: &mut Tx, ids: impl Iterator<Item = &str>) -> Result<(), Error> {
+    let sql =
+        "UPDATE dead SET state = 'replayed' WHERE state IN ('replaying', 'underway') AND id IN (SELECT value ->> 0 FROM {rows})";
+    tx.execute(sql, &[json_ids(ids).into()]).await?;
+    Ok(())
+}
+
+/// Marks what waits behind letters of these keys, now that they are through or given up. Returns the ledger's rows about it.
+///
+/// Only what waits for no other reason follows, and not past an older letter that is set aside for a reason of its own.
+pub async fn follow(tx: &mut Tx, stage: &str, subscription: &str, keys: impl Iterator<Item = &str>) -> Result<Vec<Entry>, Error> {
+    const NOTE: &str = "follows an earlier record of its key";
+    let codes = FOLLOWERS.map(|code| format!("'{code}'")).join(", ");
+    let sql = format!(
+        "UPDATE dead SET state = 'replaying', note = $4 WHERE state = 'parked' AND code IN ({codes}) AND id IN (SELECT id FROM \
+         (SELECT id, place, MIN(CASE WHEN code NOT IN ({codes}) THEN place END) OVER (PARTITION BY partition_key) AS held_from FROM dead \
+          WHERE partition_key IN (SELECT value ->> 0 FROM {{rows}}) AND stage = $2 AND subscription = $3 \
+          AND state IN ('parked', 'replaying', 'underway')) AS waiting WHERE held_from IS NULL OR place <= held_from) {RETURNING}"
+    );
+    let rows = tx.read(&sql, &[json_ids(keys).into(), stage.into(), subscription.into(), NOTE.into()]).await?;
+    add_parked(tx, rows.iter().filter(|row| row.text(5) == "deliver"), -1).await?;
+    Ok(rows.iter().map(|row| entry(row, Kind::Replayed, NOTE)).collect())
+}
+
+/// The occurrence under which a routed letter goes on its way again: under its old one, which the router has counted, it
+/// would be taken for a repeat.
+pub fn occurrence_again(event: &EventId, occurrence: &str) -> Occurrence {
+    Occurrence::derive(event, &format!("replay/{occurrence}"))
+}
+
+/// The task of a running hub: sends marked letters on their way until cancelled.
+pub async fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToken) {
+    while !cancel.is_cancelled() {
+        if let Err(error) = send_some(bus.as_ref(), &store, &keys).await {
+            tracing::warn!(%error, "replay could not go on");
+        }
+        base::clock::pause(Duration::from_secs(1), &cancel).await;
+    }
+}
+
+/// One go, in the order in which the letters were set aside. What the bus does not confirm stays marked and is tried again;
+/// a younger letter of the key that went through before it waits at the other end.
+async fn send_some(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<(), Error> {
+    let sql =
+        "SELECT id, stage, subscription, occurrence, body, at FROM dead WHERE state = 'replaying' ORDER BY place, id LIMIT $1";
+    let rows = store.read(sql, &[PER_SECOND.into()]).await?;
+    if rows.is_empty() {
+        return Ok(());
+    }
+    let (mut sendable, mut messages, mut back) = (Vec::new(), Vec::new(), Vec::new());
+    for row in &rows {
+        match message(row, keys) {
+            Some(message) => {
+                sendable.push(row);
+                messages.push(message);
+            }
+            // Its body cannot be opened: sealed with other keys.
+            None => back.push(row),
+        }
+    }
+    let (mut sent, mut refused) = (Vec::new(), 0);
+    for (row, confirm) in sendable.into_iter().zip(bus.publish(messages).await) {
+        match confirm {
+            Confirm::Stored => sent.push(row),
+            // There is no such queue: the receiver is gone.
+            Confirm::Returned => back.push(row),
+            Confirm::Nacked | Confirm::TimedOut | Confirm::Closed => refused += 1,
+        }
+    }
+    if refused + back.len() > 0 {
+        tracing::warn!(records = refused, batch = back.len(), "part of a replay could not be sent, or is set aside again");
+    }
+    mark_sent(store, &sent, &back).await
+}
+
+/// Only letters that are as they were read: one may have been dealt with, and marked anew, in the meantime.
+async fn mark_sent(store: &Store, sent: &[&Row], back: &[&Row]) -> Result<(), Error> {
+    let ids = |rows: &[&Row]| Value::Array(rows.iter().map(|row| json!([row.text(0), row.int(5)])).collect()).to_string();
+    let of = "FROM {rows} WHERE dead.id = value ->> 0 AND dead.at = CAST(value ->> 1 AS BIGINT) AND state = 'replaying'";
+    let mut tx = store.begin().await?;
+    let gone = format!("UPDATE dead SET state = 'underway' {of} RETURNING dead.stage, dead.subscription");
+    let gone = tx.read(&gone, &[ids(sent).into()]).await?;
+    let gone = gone.iter().filter(|row| row.text(0) == "deliver").map(|row| (row.text(1), 1));
+    owed::add(&mut tx, &gone.collect::<Vec<_>>()).await?;
+    let returned = tx
+        .read(
+            &format!("UPDATE dead SET state = {BACK} {of} RETURNING '', '', '', '', dead.occurrence, dead.stage"),
+            &[ids(back).into()],
+        )
+        .await?;
+    add_parked(&mut tx, returned.iter().filter(|row| row.text(5) == "deliver"), 1).await?;
+    tx.commit().await?;
+    for stage in [Stage::Route, Stage::Deliver] {
+        record::replayed(stage, sent.iter().filter(|row| row.text(1) == stage.as_str()).count());
+    }
+    Ok(())
+}
+
+fn message(row: &Row, keys: &Keys) -> Option<Message> {
+    let body = keys.open(&row.text(4))?;
+    let mut event: Event = serde_json::from_slice(&body).ok()?;
+    if row.text(1) == "deliver" {
+        let id = event.deliveryid.as_ref()?.as_str().to_owned();
+        return Some(Message { route: Route::Deliver(SubscriptionId::new(row.text(2))), id, body: body.into() });
+    }
+    event.occurrence = occurrence_again(&event.id, &row.text(3));
+    Some(Message::record(&event))
+}
+
+/// Whether letters wait to be sent by a running hub.
+pub async fn pending(store: &Store) -> Result<bool, Error> {
+    Ok(!store.read("SELECT id FROM dead WHERE state = 'replaying' LIMIT 1", &[]).await?.is_empty())
+}
