@@ -7,6 +7,8 @@ use std::{pin::pin, sync::Arc, time::Duration};
 
 use tokio::sync::{Semaphore, SemaphorePermit};
 
+use super::pace::Pace;
+
 /// So long a source may take to answer while others wait for its turn.
 const PATIENCE: Duration = Duration::from_millis(250);
 
@@ -16,6 +18,7 @@ pub struct Hands {
     turns: Arc<Semaphore>,
     /// Rows of one read.
     pub(super) rows: usize,
+    pub(super) pace: Pace,
 }
 
 /// Ends when it is dropped. The semaphore is never closed, so that there always is a permit.
@@ -31,7 +34,7 @@ impl Hands {
     /// For batches of as many rows as a router takes records, within what a source reads well.
     pub fn of(batch: usize) -> Self {
         let turns = Semaphore::new(1 + std::thread::available_parallelism().map_or(1, usize::from));
-        Self { turns: Arc::new(turns), rows: batch.clamp(256, 8_192) }
+        Self { turns: Arc::new(turns), rows: batch.clamp(256, 8_192), pace: Pace::default() }
     }
 
     pub(super) async fn turn(&self) -> Turn<'_> {

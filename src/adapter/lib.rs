@@ -13,6 +13,7 @@ pub mod hand_over;
 mod hands;
 pub mod intake;
 pub mod load;
+mod pace;
 mod refused;
 pub mod run;
 pub mod sample;

@@ -27,7 +27,7 @@ use base::{
         stage::{Stage, Step},
     },
 };
-use store::control::Subject;
+use store::{control::Subject, ledger::books};
 
 /// First and longest pause after a source failed.
 const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(15));
@@ -146,7 +146,7 @@ async fn drain(
     if with_loads && !finish::finish(&mut hand_over, object).await.map_err(|error| text(&error))? {
         return Ok(());
     }
-    let mut has_more = false;
+    let (mut has_more, mut unpaced) = (false, 0);
     while !shared.cancel.is_cancelled() && !shared.orders.is_paused(Subject::Adapter, spec.slug.as_str()) {
         let reading = async {
             let (step, lap) = (Step::new(Stage::Read).system(&spec.slug), Lap::begin());
@@ -173,9 +173,16 @@ async fn drain(
                 return Ok(());
             }
         }
-        (position, has_more) = (batch.next, batch.more);
+        (position, has_more, unpaced) = (batch.next, batch.more, unpaced + batch.rows.len());
         if !has_more {
             return Ok(());
+        }
+        // What has fewer rows than a batch, in however many files or pages, is no load.
+        if unpaced >= shared.hands.rows {
+            drop((batch.rows, batch.bad));
+            unpaced = 0;
+            let waiting = || async { books::waiting(&shared.store).await.unwrap_or_default() };
+            shared.cancel.run_until_cancelled(shared.hands.pace.room(waiting)).await;
         }
     }
     Ok(())

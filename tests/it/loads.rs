@@ -40,6 +40,7 @@ on_both! {
     a_large_drop_is_held_until_somebody_decides
     a_file_that_is_not_whole_deletes_nothing
     deletions_that_are_made_again_are_the_same
+    a_load_waits_for_the_routers_and_a_small_file_does_not
     a_great_load_goes_in_batches
 }
 
@@ -271,6 +272,25 @@ async fn a_great_load_goes_in_batches(db: Db) {
     assert_eq!(cards_of.deleted().await.len(), 900);
     let load = &cards_of.loads("done").await[0];
     assert_eq!((load.known, load.vanished, load.deleted), (8000, 1800, 1800));
+}
+
+/// A load was put on the bus whole, and whatever came later waited behind it.
+async fn a_load_waits_for_the_routers_and_a_small_file_does_not(db: Db) {
+    let cards_of = Cards::new(db).await;
+    let on_the_bus = async || cards_of.bus.depth(&Queue::Records(0)).await.unwrap().ready;
+    cards_of.sql("INSERT INTO queue_depth (queue, messages, at) VALUES ('records.1', 1000000, 0)").await;
+    cards_of.put("delta20170501.csv", cards(0..10));
+    cards_of.read().await;
+    assert_eq!(on_the_bus().await, 20);
+    cards_of.put("full20170601.csv", cards(0..2049));
+    let watch = async {
+        eventually(Duration::from_secs(60), "the first batch is there", async || on_the_bus().await > 20).await;
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        assert_eq!(on_the_bus().await, 20 + 2 * 2048);
+    };
+    // No router ever comes, and the file is read all the same.
+    tokio::join!(cards_of.read(), watch);
+    assert_eq!(on_the_bus().await, 20 + 2 * 2049);
 }
 
 #[test]

@@ -111,6 +111,7 @@ const MAY: &[(&str, &str)] = &[
     ("adapter::finish", "hand_over load source"),
     ("adapter::golden", "decode source spec"),
     ("adapter::hand_over", "event hands load refused seen source spec"),
+    ("adapter::hands", "pace"),
     ("adapter::intake", "hand_over source spec"),
     ("adapter::load", "decode glob"),
     ("adapter::run", "again finish hand_over load seen source spec"),
