@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
     Desk, SYSTEM, due,
@@ -13,7 +13,7 @@ use super::{
 };
 use base::clock;
 use store::{
-    Error, Row, Store, Tx,
+    Arg, Cells, Error, Row, Rows, Store, Tx,
     facts::alert::{self, Alert},
 };
 
@@ -22,21 +22,21 @@ pub(super) const OVERDUE: &str = "service-overdue";
 
 /// Matters that a request may be about: its own, open ones of the same person and item and those that ended after it, and
 /// those of requests that state its number or whose number it states.
-const ABOUT: &str = "SELECT m.body FROM {rows} JOIN service_matter m ON m.id = value ->> 'm' \
-     UNION SELECT m.body FROM {rows} JOIN service_matter m ON m.person = value ->> 'p' AND m.item = value ->> 'i' \
-     AND (m.ended_at = 0 OR m.ended_at >= CAST(value ->> 'f' AS BIGINT)) \
-     UNION SELECT m.body FROM {rows} JOIN service_request r ON r.request_no = value ->> 'o' AND r.request_no <> '' \
+const ABOUT: &str = "SELECT m.body FROM {rows} JOIN service_matter m ON m.id = value ->> 0 \
+     UNION SELECT m.body FROM {rows} JOIN service_matter m ON m.person = value ->> 1 AND m.item = value ->> 2 \
+     AND (m.ended_at = 0 OR m.ended_at >= CAST(value ->> 3 AS BIGINT)) \
+     UNION SELECT m.body FROM {rows} JOIN service_request r ON r.request_no = value ->> 4 AND r.request_no <> '' \
      JOIN service_matter m ON m.id = r.matter \
-     UNION SELECT m.body FROM {rows} JOIN service_request r ON r.origin_no = value ->> 'n' AND r.origin_no <> '' \
+     UNION SELECT m.body FROM {rows} JOIN service_request r ON r.origin_no = value ->> 5 AND r.origin_no <> '' \
      JOIN service_matter m ON m.id = r.matter";
 
 const SAVE: &str = "INSERT INTO service_matter (id, version, item, dept, division, person, system, state, partner, claim, opened_at, \
      ended_at, yellow_on, due_on, escalated_at, score, auto, body) \
-     SELECT value ->> 'id', CAST(value ->> 'version' AS BIGINT), value ->> 'item', value ->> 'dept', value ->> 'division', \
-     value ->> 'person', value ->> 'system', value ->> 'state', value ->> 'partner', value ->> 'claim', \
-     CAST(value ->> 'opened_at' AS BIGINT), CAST(value ->> 'ended_at' AS BIGINT), value ->> 'yellow_on', value ->> 'due_on', \
-     CAST(value ->> 'escalated_at' AS BIGINT), CAST(value ->> 'score' AS BIGINT), CAST(value ->> 'auto' AS BIGINT), \
-     value ->> 'body' FROM {rows} WHERE true \
+     SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2, value ->> 3, value ->> 4, \
+     value ->> 5, value ->> 6, value ->> 7, value ->> 8, value ->> 9, \
+     CAST(value ->> 10 AS BIGINT), CAST(value ->> 11 AS BIGINT), value ->> 12, value ->> 13, \
+     CAST(value ->> 14 AS BIGINT), CAST(value ->> 15 AS BIGINT), CAST(value ->> 16 AS BIGINT), \
+     value ->> 17 FROM {rows} WHERE true \
      ON CONFLICT (id) DO UPDATE SET version = excluded.version, item = excluded.item, dept = excluded.dept, division = excluded.division, \
      person = excluded.person, system = excluded.system, state = excluded.state, partner = excluded.partner, claim = excluded.claim, \
      opened_at = excluded.opened_at, ended_at = excluded.ended_at, yellow_on = excluded.yellow_on, due_on = excluded.due_on, \
@@ -45,10 +45,10 @@ const SAVE: &str = "INSERT INTO service_matter (id, version, item, dept, divisio
 
 /// Something newer may have been said of a request since it was read: then it stays news. What names the applicant is
 /// given up when the matter is over.
-const PLACE: &str = "UPDATE service_request SET matter = value ->> 'm', link = value ->> 'l', \
-     news = CASE WHEN event_id = value ->> 'e' THEN 0 ELSE news END, \
-     named = CASE WHEN value ->> 'over' = '1' THEN 0 ELSE named END, record = CASE WHEN value ->> 'over' = '1' THEN '' ELSE record END \
-     FROM {rows} WHERE object_id = value ->> 'id'";
+const PLACE: &str = "UPDATE service_request SET matter = value ->> 1, link = value ->> 2, \
+     news = CASE WHEN event_id = value ->> 3 THEN 0 ELSE news END, \
+     named = CASE WHEN value ->> 4 = '1' THEN 0 ELSE named END, record = CASE WHEN value ->> 4 = '1' THEN '' ELSE record END \
+     FROM {rows} WHERE object_id = value ->> 0";
 
 pub(super) struct Work<'a> {
     pub desk: &'a Desk,
@@ -62,21 +62,23 @@ pub(super) struct Work<'a> {
 }
 
 /// The columns of a matter, and the matter itself as one text.
-fn row(matter: &Matter) -> Value {
-    let mut row = json!(matter);
-    row["body"] = row.to_string().into();
-    row
+fn row(one: &Matter) -> impl Cells {
+    (
+        (&one.id, one.version, &one.item, &one.dept, &one.division, &one.person),
+        (&one.system, &one.state, &one.partner, &one.claim, one.opened_at, one.ended_at),
+        (&one.yellow_on, &one.due_on, one.escalated_at, one.score, one.auto, serde_json::to_string(one).unwrap_or_default()),
+    )
 }
 
 pub(super) fn matter(row: &Row) -> Option<Matter> {
-    serde_json::from_str(&row.text(0)).ok()
+    serde_json::from_str(row.str(0)).ok()
 }
 
 /// Matters by id; those that are not there are left out.
 pub(super) async fn find(store: &Store, ids: &[&str]) -> Result<Vec<Matter>, Error> {
-    let rows: Value = ids.iter().map(|id| json!([id])).collect();
+    let rows = Arg::rows(ids);
     let sql = "SELECT m.body FROM {rows} JOIN service_matter m ON m.id = value ->> 0";
-    Ok(store.read(sql, &[(&rows).into()]).await?.iter().filter_map(matter).collect())
+    Ok(store.read(sql, &[rows]).await?.iter().filter_map(matter).collect())
 }
 
 impl<'a> Work<'a> {
@@ -87,9 +89,10 @@ impl<'a> Work<'a> {
 
     /// Requests, and every matter that they may be about.
     pub async fn about(desk: &'a Desk, requests: Vec<Request>) -> Result<Self, Error> {
-        let row = |one: &Request| json!({ "m": one.matter, "p": one.person, "i": one.item, "f": one.first_at, "o": one.origin_no, "n": one.request_no });
-        let rows: Value = requests.iter().map(row).collect();
-        let matters = desk.store.read(ABOUT, &[(&rows).into()]).await?.iter().filter_map(matter).collect();
+        let rows = Arg::rows(
+            requests.iter().map(|one| (&one.matter, &one.person, &one.item, one.first_at, &one.origin_no, &one.request_no)),
+        );
+        let matters = desk.store.read(ABOUT, &[rows]).await?.iter().filter_map(matter).collect();
         Self::with(desk, matters, requests).await
     }
 
@@ -150,8 +153,8 @@ impl<'a> Work<'a> {
         }
         let mut tx = self.desk.store.begin().await?;
         if !changed.is_empty() {
-            let rows: Value = changed.iter().map(row).collect();
-            if tx.execute(SAVE, &[(&rows).into()]).await? != changed.len() as u64 {
+            let rows = Arg::rows(changed.iter().map(row));
+            if tx.execute(SAVE, &[rows]).await? != changed.len() as u64 {
                 return Err(Error::Taken("another process has changed a matter".to_owned()));
             }
         }
@@ -168,10 +171,11 @@ impl<'a> Work<'a> {
         let ended: BTreeSet<&str> = changed.iter().map(|one| one.id.as_str()).filter(|id| over(id)).collect();
         let due =
             self.requests.values().filter(|one| self.touched.contains(&one.object_id) || ended.contains(one.matter.as_str()));
-        let row = |one: &Request| json!({ "id": one.object_id, "m": one.matter, "l": one.link, "e": one.event_id, "over": if over(&one.matter) { "1" } else { "" } });
-        let rows: Vec<Value> = due.map(row).collect();
+        let rows: Rows = due
+            .map(|one| (&one.object_id, &one.matter, &one.link, &one.event_id, if over(&one.matter) { "1" } else { "0" }))
+            .collect();
         if !rows.is_empty() {
-            tx.execute(PLACE, &[Value::Array(rows).to_string().into()]).await?;
+            tx.execute(PLACE, &[rows.into()]).await?;
         }
         Ok(())
     }
