@@ -26,6 +26,10 @@ struct Services;
 
 #[async_trait]
 impl Register for Disasters {
+    fn follows(&self, dataset: &str) -> bool {
+        matches!(dataset, "disaster-report" | "grassroots-unit")
+    }
+
     async fn note(&self, tx: &mut Tx, keys: &Keys, events: &[&Event]) -> Result<(), Error> {
         disaster::note(tx, keys, events.iter().copied()).await
     }
@@ -33,6 +37,10 @@ impl Register for Disasters {
 
 #[async_trait]
 impl Register for Notices {
+    fn follows(&self, dataset: &str) -> bool {
+        dataset == "disclosure-notice"
+    }
+
     async fn note(&self, tx: &mut Tx, keys: &Keys, events: &[&Event]) -> Result<(), Error> {
         disclosure::note(tx, keys, events.iter().copied()).await
     }
@@ -40,6 +48,10 @@ impl Register for Notices {
 
 #[async_trait]
 impl Register for Services {
+    fn follows(&self, dataset: &str) -> bool {
+        service::follows(dataset)
+    }
+
     async fn note(&self, tx: &mut Tx, keys: &Keys, events: &[&Event]) -> Result<(), Error> {
         service::note(tx, keys, events.iter().copied()).await
     }

@@ -40,7 +40,7 @@ async fn step(hub: &Hub, partner: &str, target: &dyn Target, boxed: bool) -> Res
         };
         // A mailbox gives a delivery one cursor only, and it is in one file: a copy needs a place of its own. The event inside is the same.
         let name = if boxed { format!("{delivery}~{id}") } else { delivery.clone() };
-        let again = Delivery { id: DeliveryId::new(name.as_str()), event };
+        let again = Delivery { id: DeliveryId::new(name.as_str()), event: Arc::new(event) };
         let outcome = target.deliver(std::slice::from_ref(&again)).await.pop();
         let state = match outcome {
             Some(Outcome::Delivered { .. }) => "sent",

@@ -79,11 +79,12 @@ impl Book {
         if tx.execute(sql, &args).await? != 1 {
             return Ok(None);
         }
-        let sql = "INSERT INTO lake_delivery (delivery_id, batch_id) SELECT value ->> 0, CAST($2 AS BIGINT) FROM {rows} \
-                   WHERE true ON CONFLICT DO NOTHING";
-        if tx.execute(sql, &[Arg::rows(deliveries), id.into()]).await? != deliveries.len() as u64 {
-            return Ok(None);
-        }
+        // `ON CONFLICT` would look each one up a second time.
+        let sql = "INSERT INTO lake_delivery (delivery_id, batch_id) SELECT value ->> 0, CAST($2 AS BIGINT) FROM {rows}";
+        match tx.execute(sql, &[Arg::rows(deliveries), id.into()]).await {
+            Err(store::Error::Taken(_)) => return Ok(None),
+            done => done?,
+        };
         tx.commit().await?;
         Ok(Some(Batch { id, dataset: dataset.to_owned(), app_id: app_id.to_owned(), txn_version, done: false }))
     }

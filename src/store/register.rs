@@ -9,6 +9,9 @@ use crate::{Error, Tx};
 /// stands in every register, whatever dies.
 #[async_trait]
 pub trait Register: Send + Sync {
+    /// Whether it follows the records of a dataset. It is shown no others.
+    fn follows(&self, dataset: &str) -> bool;
+
     /// Notes the events of one batch that are on their way to receivers, in order; of one object the last holds.
     async fn note(&self, tx: &mut Tx, keys: &Keys, events: &[&Event]) -> Result<(), Error>;
 }

@@ -27,7 +27,7 @@ mod request;
 mod tell;
 mod work;
 
-pub use request::note;
+pub use request::{follows, note};
 
 #[cfg(test)]
 mod tests;

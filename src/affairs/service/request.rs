@@ -130,6 +130,11 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
     Ok(())
 }
 
+/// Whether [`note`] has a use for the records of a dataset.
+pub fn follows(dataset: &str) -> bool {
+    dataset == "service-request" || DATASETS.contains(&dataset)
+}
+
 fn row(object: &str, event: &Event) -> Value {
     let record = &event.data.record;
     let text = |field: &str| record[field].as_str().unwrap_or_default();

@@ -1,6 +1,6 @@
 //! An event on its way to one receiver, and what a receiver is.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 
@@ -11,12 +11,13 @@ use crate::error::Fault;
 #[derive(Debug, Clone)]
 pub struct Delivery {
     pub id: DeliveryId,
-    pub event: Event<Written>,
+    /// Shared by every offer of it.
+    pub event: Arc<Event<Written>>,
 }
 
 impl Delivery {
     pub fn new(id: DeliveryId, event: Event) -> Self {
-        Self { id, event: event.written() }
+        Self { id, event: Arc::new(event.written()) }
     }
 }
 

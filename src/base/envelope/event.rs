@@ -220,7 +220,7 @@ impl<R> Event<R> {
 
     /// What it says of its object: operation and content. A deletion may carry the very record that it deletes.
     pub fn said(&self) -> String {
-        format!("{}:{}", self.op().map_or("event", Op::as_str), self.contenthash)
+        [self.op().map_or("event", Op::as_str), ":", self.contenthash.as_str()].concat()
     }
 
     pub fn op(&self) -> Option<Op> {
@@ -231,7 +231,7 @@ impl<R> Event<R> {
     pub fn routing_key(&self) -> String {
         let county = self.division.get(..6).unwrap_or("000000");
         let (dataset, op) = self.kind.rsplit_once('.').unwrap_or((&self.kind, "event"));
-        format!("{dataset}.{county}.{op}")
+        [dataset, county, op].join(".")
     }
 
     /// The structured-mode JSON bytes.

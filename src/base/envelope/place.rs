@@ -69,8 +69,13 @@ pub(super) fn place_of(id: &str) -> Option<&str> {
 
 /// A place and a hash. Each group begins with a letter: no run of digits is long enough to be taken for a number of a person.
 pub(super) fn grouped(place: &str, digest: &[u8; 32]) -> String {
-    let text = hexed(&digest[..9]);
-    format!("{place}-{}{}-{}{}", letter(digest[30]), &text[..9], letter(digest[31]), &text[9..])
+    let (text, mut id) = (hexed(&digest[..9]), String::with_capacity(LENGTH));
+    id.push_str(place);
+    for (first, group) in [(digest[30], &text[..9]), (digest[31], &text[9..])] {
+        id.extend(['-', letter(first)]);
+        id.push_str(group);
+    }
+    id
 }
 
 fn letter(byte: u8) -> char {

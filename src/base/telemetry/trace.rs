@@ -29,9 +29,9 @@ pub struct Context(String);
 impl Context {
     /// Reads a `traceparent` strictly: what came over the bus goes into headers and logs.
     pub fn parse(text: &str) -> Option<Self> {
-        let parts: Vec<&str> = text.split('-').collect();
-        let [version, trace, span, flags] = parts.as_slice() else { return None };
-        let good = *version == VERSION && id(trace, 32) && id(span, 16) && hex(flags, 2);
+        let (trace, rest) = text.strip_prefix(VERSION)?.strip_prefix('-')?.split_at_checked(32)?;
+        let (span, rest) = rest.strip_prefix('-')?.split_at_checked(16)?;
+        let good = id(trace, 32) && id(span, 16) && hex(rest.strip_prefix('-')?, 2);
         good.then(|| Self(text.to_owned()))
     }
 
@@ -59,7 +59,7 @@ impl Context {
     pub fn at_delivery(&self, delivery: &DeliveryId) -> Self {
         let span = span_in(delivery.as_str()).unwrap_or_else(|| derive("delivery", delivery.as_str(), 8));
         // As the first process decided: the others go on with it.
-        Self(format!("{VERSION}-{}-{span}-{}", self.trace_id(), self.0.get(53..).unwrap_or("00")))
+        Self([VERSION, self.trace_id(), &span, self.0.get(53..).unwrap_or("00")].join("-"))
     }
 }
 
@@ -83,7 +83,7 @@ impl Trace {
             (trace, flags)
         });
         let span = derive("record", event.occurrence.as_str(), 8);
-        event.traceparent = Some(format!("{VERSION}-{trace}-{span}-{flags}"));
+        event.traceparent = Some([VERSION, trace, &span, flags].join("-"));
     }
 }
 

@@ -82,14 +82,14 @@ impl Worker {
         tx.put(sql, [rows, self.subscription.as_str().into(), at.into()]).await?;
         let copies = copies::of(self, delivered.iter().map(|(item, _)| (&item.delivery, item.received.body.as_ref())));
         copies::keep(self, tx, copies).await?;
-        Ok(delivered.iter().map(|(item, _)| (&item.delivery.event, (-1, 0))).collect())
+        Ok(delivered.iter().map(|(item, _)| (&*item.delivery.event, (-1, 0))).collect())
     }
 
     async fn park<'a>(&self, tx: &mut Tx, items: &'a [Item]) -> Result<Vec<arrival::Change<'a, Written>>, Error> {
         let mut parked = Vec::new();
         for item in items {
             if let Step::Parked(fault) = &item.state {
-                let event = &item.delivery.event;
+                let event = &*item.delivery.event;
                 let letter = Letter::of_event(
                     event,
                     "deliver",

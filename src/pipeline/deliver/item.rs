@@ -51,7 +51,8 @@ impl Item {
 pub(super) fn open(received: Received, culprit: Option<Fault>) -> Item {
     let event: Option<Event<Written>> = match culprit {
         Some(_) => attributes_of(&received.body).map(Event::written),
-        None => serde_json::from_slice(&received.body).ok(),
+        // Checked as a whole, no text in it is checked again.
+        None => str::from_utf8(&received.body).ok().and_then(|text| serde_json::from_str(text).ok()),
     };
     let state = match (&event, culprit) {
         (_, Some(fault)) => Step::Parked(fault),
@@ -61,5 +62,5 @@ pub(super) fn open(received: Received, culprit: Option<Fault>) -> Item {
     let event = event.unwrap_or_else(|| stand_in(&received.body).written());
     // Junk may come under any message id, even under one and the same: its bytes tell it apart.
     let id = event.deliveryid.clone().unwrap_or_else(|| DeliveryId::new(event.occurrence.as_str()));
-    Item { delivery: Delivery { id, event }, received, state, letter: None }
+    Item { delivery: Delivery { id, event: event.into() }, received, state, letter: None }
 }

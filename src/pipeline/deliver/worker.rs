@@ -23,7 +23,7 @@ use crate::attempt::{Trial, Watch, probe::Child};
 use base::{
     clock,
     config::keys::Keys,
-    envelope::{Delivery, Disposition, Outcome, SubscriptionId},
+    envelope::{Delivery, DeliveryId, Disposition, Outcome, SubscriptionId},
     govern::Agreements,
     telemetry::{
         export::{self, Lap},
@@ -69,7 +69,7 @@ pub struct Worker {
 /// What the store knows about a batch.
 #[derive(Default)]
 struct Known {
-    receipts: FxHashSet<String>,
+    receipts: FxHashSet<DeliveryId>,
     letters: Letters,
     /// Keys of which a delivery of this batch is set aside.
     parked: FxHashSet<String>,
@@ -221,9 +221,11 @@ impl Worker {
                    UNION ALL SELECT DISTINCT 'p', '' FROM dead \
                    WHERE partition_key IN (SELECT value ->> 1 FROM {rows}) AND stage = 'deliver' AND subscription = $2";
         let rows = self.store.read(sql, &[keys, self.subscription.as_str().into()]).await?;
-        let mut known =
-            Known { receipts: rows.iter().filter(|row| row.text(0) == "r").map(|row| row.text(1)).collect(), ..Known::default() };
-        if rows.iter().any(|row| row.text(0) == "p") {
+        let mut known = Known {
+            receipts: rows.iter().filter(|row| row.str(0) == "r").map(|row| row.str(1).into()).collect(),
+            ..Known::default()
+        };
+        if rows.iter().any(|row| row.str(0) == "p") {
             let batch: Vec<(&str, &str)> =
                 items.iter().map(|item| (item.delivery.event.partitionkey.as_str(), item.delivery.event.id.as_str())).collect();
             known.letters = Letters::look_up(&self.store, "deliver", self.subscription.as_str(), &batch).await?;
@@ -242,7 +244,7 @@ impl Worker {
         let own = LazyCell::new(|| letter_id(event, "deliver", self.subscription.as_str()));
         item.letter = known.letters.find(key, |held| held.id == *own).cloned();
         // The same delivery twice in one batch: the second finds the first.
-        let received = !known.receipts.insert(item.delivery.id.as_str().to_owned());
+        let received = !known.receipts.insert(item.delivery.id.clone());
         // Set aside before, and the bus did not hear it; or its replay was taken back after the bus had it.
         let aside = item.letter.as_ref().is_some_and(|letter| matches!(letter.state.as_str(), "parked" | "discarded"));
         if received || aside {
@@ -281,7 +283,7 @@ impl Worker {
         let step = stage::Step::new(Stage::Deliver)
             .subscription(&self.subscription)
             .records(due.len())
-            .first(deliveries.first().map(|first| &first.event));
+            .first(deliveries.first().map(|first| &*first.event));
         let lap = Lap::begin();
         let outcomes = step.run(self.lane.deliver(&deliveries)).await;
         measure::traced(&self.lane, &deliveries, &outcomes, lap.end());
@@ -302,7 +304,7 @@ impl Worker {
 
     fn trace_receipts(&self, items: &[Item], lap: Lap) {
         let proven = items.iter().filter(|item| matches!(item.state, Step::Delivered(_)));
-        export::receipts(&self.subscription, proven.map(|item| (&item.delivery.event, &item.delivery.id)), lap);
+        export::receipts(&self.subscription, proven.map(|item| (&*item.delivery.event, &item.delivery.id)), lap);
     }
 }
 

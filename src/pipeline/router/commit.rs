@@ -25,7 +25,7 @@ async fn try_commit(router: &Router, chain: &mut Chain, packer: &mut Packer, ite
     if decided.is_empty() {
         return Ok(());
     }
-    let Router { store, keys, hash, registers, .. } = router;
+    let Router { store, keys, registers, .. } = router;
     let mut tx = store.draft();
     let sent: Vec<(&str, i64)> =
         decided.iter().flat_map(|item| item.copies()).map(|copy| (copy.subscription.as_str(), 1)).collect();
@@ -34,11 +34,12 @@ async fn try_commit(router: &Router, chain: &mut Chain, packer: &mut Packer, ite
     // What one receiver gets late is known already.
     let news: Vec<&Item> = decided.iter().copied().filter(|item| item.event.backfill.is_none()).collect();
     versions::remember(&mut tx, keys, packer, &news).await?;
-    supervise::note(&mut tx, keys, hash, &news).await?;
+    supervise::note(&mut tx, keys, &news).await?;
     let passed = news.iter().filter(|item| matches!(item.fate, Fate::Dispatched(_)));
     let passed: Vec<&Event> = passed.map(|item| &item.event).collect();
     for register in registers.iter() {
-        register.note(&mut tx, keys, &passed).await?;
+        let followed: Vec<&Event> = passed.iter().copied().filter(|event| register.follows(event.dataset_name())).collect();
+        register.note(&mut tx, keys, &followed).await?;
     }
     let letters: Vec<Letter> = decided.iter().filter_map(|item| letter(item)).collect();
     dead::file(&mut tx, keys, &letters).await?;

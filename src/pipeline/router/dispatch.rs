@@ -5,11 +5,11 @@ use std::hash::{Hash, Hasher};
 use rustc_hash::{FxHashSet, FxHasher};
 use time::Date;
 
-use super::{Fate, Item, NO_AGREEMENT, fence::behind};
+use super::{Fate, Item, NO_AGREEMENT, Router, fence::behind, supervise};
 use base::{
     envelope::{PartitionKey, SubscriptionId},
     error::Fault,
-    govern::{Agreements, Outgoing},
+    govern::Outgoing,
     telemetry::trace,
 };
 use bus::{Message, send::Ordered};
@@ -24,7 +24,7 @@ pub(crate) struct Copy {
 
 /// Decides the receivers of every open record; gives the messages for them, in order. One without a receiver holds back the rest
 /// of its key, in this batch as in the next.
-pub(crate) fn dispatch(items: &mut [Item], agreements: &Agreements, today: Date) -> Vec<Ordered> {
+pub(crate) fn dispatch(items: &mut [Item], router: &Router, today: Date) -> Vec<Ordered> {
     let mut held: FxHashSet<PartitionKey> = FxHashSet::default();
     let mut messages = Vec::with_capacity(items.len());
     for item in items.iter_mut().filter(|item| matches!(item.fate, Fate::Open)) {
@@ -34,7 +34,7 @@ pub(crate) fn dispatch(items: &mut [Item], agreements: &Agreements, today: Date)
         }
         // Not collected: that would keep the room of the whole events.
         let mut copies = Vec::new();
-        for mut outgoing in agreements.outgoing(&item.event, today) {
+        for mut outgoing in router.agreements.outgoing(&item.event, today) {
             messages.push(message(&mut outgoing));
             copies.push(Copy { subscription: outgoing.subscription, agreement: outgoing.agreement, purpose: outgoing.purpose });
         }
@@ -46,10 +46,20 @@ pub(crate) fn dispatch(items: &mut [Item], agreements: &Agreements, today: Date)
             let fault = Fault::new(NO_AGREEMENT, format!("no agreement in force covers `{}`", item.event.dataset()));
             Fate::Parked(fault.hint("add one under config/partners, then `civilhub dead replay`"))
         } else {
+            put_away(item, router);
             Fate::Dispatched(copies)
         };
     }
     messages
+}
+
+/// Takes what the commit needs of a record while it is in the processor's cache. As a tree it weighs several times its bytes, and would
+/// wait for bus and store with thousands of others.
+fn put_away(item: &mut Item, router: &Router) {
+    item.fact = supervise::fact(item, &router.hash);
+    if !router.registers.iter().any(|register| register.follows(item.event.dataset_name())) {
+        item.event.data.record = serde_json::Value::Null;
+    }
 }
 
 fn message(outgoing: &mut Outgoing) -> Ordered {

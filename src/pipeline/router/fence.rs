@@ -6,7 +6,7 @@ use super::{BEHIND, Fate, Item};
 use crate::replay::occurrence_again;
 use base::{
     cases,
-    envelope::{Event, Op, Quality, event::QualityLevel},
+    envelope::{Event, Occurrence, Op, Quality, event::QualityLevel},
     error::Fault,
 };
 use store::{
@@ -24,7 +24,7 @@ pub(crate) struct Known {
     states: FxHashMap<String, cases::Known>,
     /// Objects of whose last word the hub has a hash only.
     bare: FxHashSet<String>,
-    seen: FxHashSet<String>,
+    seen: FxHashSet<Occurrence>,
     letters: Letters,
     /// Keys of which a record of this batch was set aside.
     parked: FxHashSet<String>,
@@ -40,13 +40,13 @@ pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<Known, Erro
                WHERE partition_key IN (SELECT value ->> 2 FROM {rows}) AND stage = 'route'";
     let (mut known, mut letters) = (Known::default(), false);
     for row in store.read(sql, &[keys]).await? {
-        match row.text(0).as_str() {
-            "o" => drop(known.seen.insert(row.text(1))),
+        match row.str(0) {
+            "o" => drop(known.seen.insert(row.str(1).into())),
             "f" | "b" => {
-                if row.text(0) == "b" {
+                if row.str(0) == "b" {
                     known.bare.insert(row.text(1));
                 }
-                known.states.extend(cases::Known::read(&row.text(4)).map(|state| (row.text(1), state)));
+                known.states.extend(cases::Known::read(row.str(4)).map(|state| (row.text(1), state)));
                 known.said.insert(row.text(1), (row.int(3), row.text(2)));
             }
             _ => letters = true,
@@ -62,8 +62,10 @@ pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<Known, Erro
 
 /// Decides, in the order of the batch, which records are news.
 pub(crate) fn fence(items: &mut [Item], known: &mut Known) {
+    known.seen.reserve(items.len());
+    known.said.reserve(items.len());
     for item in items {
-        if !known.seen.insert(item.event.occurrence.as_str().to_owned()) {
+        if !known.seen.insert(item.event.occurrence.clone()) {
             item.fate = Fate::Seen;
             continue;
         }
@@ -171,7 +173,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use base::envelope::{ContentHash, EventId, Occurrence, event::stand_in};
+    use base::envelope::{ContentHash, EventId, event::stand_in};
 
     /// What one object says: its number, sequence, content, and whether it is a deletion.
     type Said = (u8, i64, u8, bool);

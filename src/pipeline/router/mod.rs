@@ -31,7 +31,7 @@ use base::{
 };
 use bus::Bus;
 use people::identity::PersonIndex;
-use store::{Register, Store, dead::hold::Held};
+use store::{Register, Store, dead::hold::Held, facts::Fact};
 
 /// No agreement in force covers the record: it is set aside, not lost.
 pub const NO_AGREEMENT: Code = Code::new(5303);
@@ -93,6 +93,7 @@ pub(crate) enum Fate {
 
 /// One record on its way through a batch.
 pub(crate) struct Item {
+    /// Once it is dispatched it has its record only if a register follows it.
     pub event: Event,
     /// Id of the object that it speaks of.
     pub object: String,
@@ -108,13 +109,15 @@ pub(crate) struct Item {
     pub renews: bool,
     /// What the watch over cases found.
     pub flags: Vec<cases::Flag>,
+    /// What rules may ask of it, once it is dispatched.
+    pub fact: Option<Fact>,
 }
 
 impl Item {
     fn new(event: Event, body: &bytes::Bytes, fate: Fate) -> Self {
         let object = event.object_id();
         let (persons, flags) = (Vec::new(), Vec::new());
-        Self { event, object, body: body.clone(), fate, persons, letter: None, state: None, renews: false, flags }
+        Self { event, object, body: body.clone(), fate, persons, letter: None, state: None, renews: false, flags, fact: None }
     }
 
     fn copies(&self) -> &[dispatch::Copy] {

@@ -120,7 +120,7 @@ async fn handle(
     fence::fence(&mut items, &mut known);
     drop(known);
     reconcile::reconcile((&mut items, reconcile::Records::News), &router.registry, router.index.as_ref(), &router.hash).await?;
-    let messages = dispatch::dispatch(&mut items, &router.agreements, clock::today());
+    let messages = dispatch::dispatch(&mut items, router, clock::today());
     if !publish_all(router.bus.as_ref(), messages, cancel).await {
         return Err(Error::Unreachable("stopped before the bus confirmed the deliveries".to_owned()));
     }

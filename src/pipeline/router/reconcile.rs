@@ -107,7 +107,7 @@ fn question(event: &Event, slot: &PersonSlot, pointer: &str, object: &Map<String
         return None;
     }
     // Without a reference of the system's own, the place in the source object stands for the person.
-    let place = || format!("{}:{}#{pointer}/{}", event.dataset(), event.subject, slot.fields.key);
+    let place = || format!("{}:{}#{pointer}/{}", event.dataset_name(), event.subject, slot.fields.key);
     let owned = |text: Option<&str>| text.map(str::to_owned);
     Some(PersonQuery {
         system: event.system(),

@@ -7,11 +7,15 @@ use store::{
     facts::{self, Fact, alert},
 };
 
+/// What rules may ask of a record that passed.
+pub(super) fn fact(item: &Item, hash: &KeyedHash) -> Option<Fact> {
+    Some(Fact { is_first: !item.renews, ..Fact::of(&item.event, &item.object, &item.persons, hash)? })
+}
+
 /// Stores facts and alerts of the records that passed; part of the batch's own transaction.
-pub(super) async fn note(tx: &mut Tx, keys: &Keys, hash: &KeyedHash, decided: &[&Item]) -> Result<(), Error> {
+pub(super) async fn note(tx: &mut Tx, keys: &Keys, decided: &[&Item]) -> Result<(), Error> {
     let passed = || decided.iter().filter(|item| matches!(item.fate, Fate::Dispatched(_)));
-    let fact = |item: &&Item| Some(Fact { is_first: !item.renews, ..Fact::of(&item.event, &item.object, &item.persons, hash)? });
-    let kept: Vec<Fact> = passed().filter_map(fact).collect();
+    let kept: Vec<&Fact> = passed().filter_map(|item| item.fact.as_ref()).collect();
     facts::store(tx, keys, &kept).await?;
     let alerts: Vec<alert::Alert> = passed().flat_map(|item| found(item)).collect();
     alert::file(tx, &alerts).await

@@ -8,7 +8,10 @@
 pub mod alert;
 mod field;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    borrow::Borrow,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use serde_json::Value;
 
@@ -125,9 +128,10 @@ fn links(event: &Event, persons: &[String], hash: &KeyedHash) -> Vec<(&'static s
 ///
 /// # Errors
 /// When the store fails.
-pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[Fact]) -> Result<(), Error> {
+pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[impl Borrow<Fact> + Sync]) -> Result<(), Error> {
     let mut last = BTreeMap::new();
     for fact in facts {
+        let fact: &Fact = fact.borrow();
         last.insert(fact.object_id.as_str(), fact);
     }
     if last.is_empty() {

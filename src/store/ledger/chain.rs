@@ -59,12 +59,13 @@ impl Chain {
         let at = clock::millis();
         let (old, mut hash) = self.pending.clone().unwrap_or_else(|| (self.seq, self.hash.clone()));
         let mut seq = old;
-        let mut rows = Rows::default();
+        let (mut rows, mut text) = (Rows::default(), Vec::new());
         for Entry { kind, event_id, system, bookdate, dataset, body } in entries {
             seq += 1;
-            let body = serde_json::to_string(body).unwrap_or_default();
-            hash = row_hash(&hash, &self.name, (seq, at), [kind.as_str(), event_id, system, bookdate, dataset, &body]);
-            rows.push((seq, (kind.as_str(), event_id, system, bookdate, dataset, &body), &hash));
+            text.clear();
+            let body = serde_json::to_writer(&mut text, body).ok().and_then(|()| str::from_utf8(&text).ok()).unwrap_or_default();
+            hash = row_hash(&hash, &self.name, (seq, at), [kind.as_str(), event_id, system, bookdate, dataset, body]);
+            rows.push((seq, (kind.as_str(), event_id, system, bookdate, dataset, body), &hash));
         }
         tx.put(
             "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \

@@ -42,7 +42,7 @@ fn fresh(count: usize) -> (String, Vec<Delivery>) {
     let mut batch = deliveries(count, 7);
     for delivery in &mut batch {
         delivery.id = DeliveryId::derive(&delivery.event.occurrence, &partner.as_str().into());
-        delivery.event.deliveryid = Some(delivery.id.clone());
+        std::sync::Arc::make_mut(&mut delivery.event).deliveryid = Some(delivery.id.clone());
     }
     (partner, batch)
 }
@@ -159,7 +159,8 @@ async fn a_page_is_bounded_in_bytes() {
         }
         let (partner, mut batch) = fresh(12);
         for delivery in &mut batch {
-            delivery.event.data.record = serde_json::value::to_raw_value(&json!({ "note": "x".repeat(1 << 20) })).unwrap().into();
+            std::sync::Arc::make_mut(&mut delivery.event).data.record =
+                serde_json::value::to_raw_value(&json!({ "note": "x".repeat(1 << 20) })).unwrap().into();
         }
         let boxes = boxes(&store);
         boxes.append(&partner, &batch, 1_000).await.unwrap().unwrap();
