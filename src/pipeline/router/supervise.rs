@@ -7,8 +7,11 @@ use store::{
     facts::{self, Fact, alert},
 };
 
-/// What rules may ask of a record that passed.
+/// What rules may ask of a record that passed. What one receiver gets late they know already.
 pub(super) fn fact(item: &Item, hash: &KeyedHash) -> Option<Fact> {
+    if item.event.backfill.is_some() {
+        return None;
+    }
     Some(Fact { is_first: !item.renews, ..Fact::of(&item.event, &item.object, &item.persons, hash)? })
 }
 
