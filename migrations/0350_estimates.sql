@@ -1,6 +1,6 @@
 -- SQLite takes any value of an index for one of ten rows. So to find the dead letters of some keys it read all that have the right stage,
 -- and held every open question against every row of a batch. It is told which columns many rows share: figures that are written down
--- (sqlite.org/lang_analyze.html, "fixed results") give the same plans in a test and after ten years. PostgreSQL counts for itself.
+-- give the same plans in a test and after ten years. PostgreSQL counts for itself.
 
 -- [sqlite]
 ANALYZE sqlite_schema;

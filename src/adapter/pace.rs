@@ -9,7 +9,7 @@ use tokio::sync::Mutex;
 
 /// Records on the bus with which every router has full batches, though they are counted only once a second.
 const AHEAD: u64 = 30_000;
-/// Longest wait of the load whose turn it is. Without any router a source is still read, and its session or cursor does not run out.
+/// Longest wait of the load whose turn it is. Without any router a source is still read; each load before it adds so much.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Between two looks.
 const LOOK: Duration = Duration::from_millis(250);
