@@ -28,6 +28,11 @@ use map::data::Texts;
 const CONNECTIONS: u32 = 2;
 /// A connection that nobody needs is closed.
 const IDLE: Duration = Duration::from_secs(60);
+/// A statement with more parameters lists the parents of one page. It is not kept prepared: hardly two pages have as many, and each
+/// would hold half a megabyte, here or in the server of the source.
+const KEPT_WITH: usize = 32;
+/// KiB of an SQLite file that a connection keeps, as its pragma writes them: rows are read once, and each object has its connections.
+const CACHE: &str = "-512";
 
 /// A pool made at the first query, so that options can be checked outside a runtime; clones share it.
 #[derive(Clone)]
@@ -54,7 +59,7 @@ impl Native {
     pub fn new(url: &str, dialect: Dialect) -> Option<Self> {
         let options = if dialect == Dialect::Sqlite {
             let url = if url.contains('?') { url.to_owned() } else { format!("{url}?mode=ro") };
-            Options::Sqlite(Box::new(SqliteConnectOptions::from_str(&url).ok()?))
+            Options::Sqlite(Box::new(SqliteConnectOptions::from_str(&url).ok()?.pragma("cache_size", CACHE)))
         } else {
             sqlx::any::install_default_drivers();
             // Servers before 5.5.3 know no characters of four bytes, and refuse a session that asks for them.
@@ -103,16 +108,16 @@ impl Native {
 
     /// Runs a query whose columns are all text. Stops early, with `complete` false, when the answer grows beyond 16 MiB.
     pub async fn fetch(&self, query: Query, columns: usize) -> Result<Answer, Error> {
-        let sql = AssertSqlSafe(query.sql);
+        let (sql, is_kept) = (AssertSqlSafe(query.sql), query.args.len() <= KEPT_WITH);
         let work = async {
             match self.pool() {
                 Pool::Sqlite(pool) => {
                     let statement = query.args.into_iter().fold(sqlx::query::<Sqlite>(sql), |statement, arg| statement.bind(arg));
-                    collect(statement.fetch(pool), |row| of_sqlite(row, columns)).await
+                    collect(statement.persistent(is_kept).fetch(pool), |row| of_sqlite(row, columns)).await
                 }
                 Pool::Any(pool) => {
                     let statement = query.args.into_iter().fold(sqlx::query::<Any>(sql), |statement, arg| statement.bind(arg));
-                    collect(statement.fetch(pool), |row| of_any(row, columns)).await
+                    collect(statement.persistent(is_kept).fetch(pool), |row| of_any(row, columns)).await
                 }
             }
         };
@@ -204,5 +209,25 @@ fn classify(error: &sqlx::Error) -> Error {
             Error::Refused(Fault::new(REFUSED, "a value of the database is not text").hint("leave the column out by `columns`"))
         }
         _ => unreachable("the database client failed".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sqlx::Connection;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn lists_of_parents_are_not_kept_prepared() {
+        let native = Native::new("sqlite:?mode=memory", Dialect::Sqlite).unwrap();
+        for count in 40..80 {
+            let sql = format!("SELECT '7' IN ({})", vec!["?"; count].join(", "));
+            let query = Query { sql, args: vec![Some("7".to_owned()); count] };
+            assert_eq!(native.fetch(query, 1).await.unwrap().value(), Some("1"));
+        }
+        let Pool::Sqlite(pool) = native.pool() else { unreachable!() };
+        let both = [pool.acquire().await.unwrap(), pool.acquire().await.unwrap()];
+        assert!(both.iter().map(|connection| connection.cached_statements_size()).sum::<usize>() < 10);
     }
 }
