@@ -24,7 +24,9 @@ use super::{
 };
 
 /// Rows read at a time.
-const ROWS_AT_ONCE: usize = 8_192;
+const ROWS_AT_ONCE: usize = 1_024;
+/// Bytes that are sent at a time, one part after the other: the least that S3 takes.
+const PART: usize = 5 << 20;
 /// How often the commit is tried while other commits come in between.
 const ATTEMPTS: usize = 20;
 
@@ -124,7 +126,7 @@ impl Merge {
     /// Streams all inputs into the output; holds one input (a small file), one read batch and one row group.
     async fn run(self) -> Result<(Stats, u64), Error> {
         let failed = |error: ParquetError| Error::reason(&self.dataset, error);
-        let sink = BufWriter::new(Arc::clone(&self.store), self.output.clone());
+        let sink = BufWriter::with_capacity(Arc::clone(&self.store), self.output.clone(), PART).with_max_concurrency(1);
         let mut writer = AsyncArrowWriter::try_new(sink, Arc::clone(&self.schema), Some(file::properties())).map_err(failed)?;
         let mut stats = Stats::default();
         for path in &self.inputs {

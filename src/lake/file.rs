@@ -29,6 +29,8 @@ use base::{clock, envelope::unlike_numbers};
 
 /// Rows per row group: bounds what a reader, and the compaction, holds at a time.
 const ROW_GROUP: usize = 65_536;
+/// Bytes of a page and of a dictionary. Writer and reader hold several for each column; with the usual megabyte a merge took a hundred.
+const PAGE: usize = 128 << 10;
 
 /// The columns with statistics in the log, as the table property `delta.dataSkippingStatsColumns` names them.
 pub(super) const STATS_COLUMNS: &str = "occurred_at,sequence";
@@ -37,6 +39,8 @@ pub(super) fn properties() -> WriterProperties {
     WriterProperties::builder()
         .set_compression(Compression::ZSTD(ZstdLevel::default()))
         .set_max_row_group_row_count(Some(ROW_GROUP))
+        .set_data_page_size_limit(PAGE)
+        .set_dictionary_page_size_limit(PAGE)
         .set_created_by("civilhub".to_owned())
         .build()
 }
