@@ -1,4 +1,5 @@
-//! Between JSON and the values of VRL, by hand: no detour through text, strings moved where they can be.
+//! Between JSON and the values of VRL, by hand: no detour through text, strings moved where they can be. Members come in order,
+//! and their tree is built at once: put in one by one, each would be compared with half of the others.
 
 use serde_json::{Map, Number, Value as Json};
 use vrl::value::{ObjectMap, Value};
@@ -42,11 +43,11 @@ fn to_vrl_at(json: &Json, values: &mut u64, depth: usize) -> Option<Value> {
             Value::Array(list)
         }
         Json::Object(fields) => {
-            let mut map = ObjectMap::new();
+            let mut members = Vec::with_capacity(fields.len());
             for (name, field) in fields {
-                map.insert(name.as_str().into(), to_vrl_at(field, values, deeper)?);
+                members.push((name.as_str().into(), to_vrl_at(field, values, deeper)?));
             }
-            Value::Object(map)
+            Value::Object(ObjectMap::from_iter(members))
         }
     })
 }
@@ -112,12 +113,12 @@ fn to_json_at(value: Value, depth: usize) -> Result<Json, NotJson> {
             Json::Array(list)
         }
         Value::Object(fields) => {
-            let mut map = Map::new();
+            let mut members = Vec::with_capacity(fields.len());
             for (name, field) in fields {
                 let field = to_json_at(field, deeper).map_err(|error| error.inside(&name))?;
-                map.insert(String::from(name), field);
+                members.push((String::from(name), field));
             }
-            Json::Object(map)
+            Json::Object(Map::from_iter(members))
         }
     })
 }

@@ -118,7 +118,7 @@ struct Walk<'a> {
 
 impl Walk<'_> {
     fn object(&mut self, tree: &FxHashMap<String, Node>, fields: &Map<String, Value>, prefix: &str) -> Map<String, Value> {
-        let mut shown = Map::new();
+        let mut shown = Vec::with_capacity(fields.len().min(tree.len()));
         for (name, value) in fields {
             if self.key.is_some_and(|key| prefix.is_empty() && !key.contains(name)) {
                 self.withhold(prefix, name, Reason::Deleted);
@@ -130,13 +130,11 @@ impl Walk<'_> {
                 Some(Node::Branch(inner)) => self.branch(inner, value, &join(prefix, name)),
             };
             match result {
-                Ok(value) => {
-                    shown.insert(name.clone(), value);
-                }
+                Ok(value) => shown.push((name.clone(), value)),
                 Err(reason) => self.withhold(prefix, name, reason),
             }
         }
-        shown
+        Map::from_iter(shown)
     }
 
     fn leaf(&self, form: Form, kind: Kind, path: &str, value: &Value) -> Result<Value, Reason> {
