@@ -55,23 +55,21 @@ pub(super) async fn postgres(server: AnyConnectOptions) -> Result<[AnyPool; 2], 
 
 /// The readers of an SQLite file and its writer. A reader forgets its pages whenever anything was written: they serve one statement.
 pub(super) async fn sqlite(file: &AnyConnectOptions) -> Result<[AnyPool; 2], sqlx::Error> {
-    Ok([cached(file, READERS, 2).await?, cached(file, 1, 32).await?])
+    // Each connection reads the description of all tables, and most commands write nothing.
+    Ok([cached(READERS, 2).connect_with(file.clone()).await?, cached(1, 32).connect_lazy_with(file.clone())])
 }
 
 /// A pool on an SQLite file, each connection with a page cache of so many MiB.
-async fn cached(file: &AnyConnectOptions, connections: u32, cache_mib: u32) -> Result<AnyPool, sqlx::Error> {
-    options(connections)
-        .after_connect(move |connection, _| {
-            Box::pin(async move {
-                let setup = format!(
-                    "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA busy_timeout = 20000; \
+fn cached(connections: u32, cache_mib: u32) -> AnyPoolOptions {
+    options(connections).after_connect(move |connection, _| {
+        Box::pin(async move {
+            let setup = format!(
+                "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA busy_timeout = 20000; \
                      PRAGMA cache_size = -{}; PRAGMA temp_store = MEMORY; PRAGMA wal_autocheckpoint = {LOG_PAGES}",
-                    cache_mib * 1024
-                );
-                sqlx::raw_sql(AssertSqlSafe(setup)).execute(connection).await?;
-                Ok(())
-            })
+                cache_mib * 1024
+            );
+            sqlx::raw_sql(AssertSqlSafe(setup)).execute(connection).await?;
+            Ok(())
         })
-        .connect_with(file.clone())
-        .await
+    })
 }
