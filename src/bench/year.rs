@@ -107,8 +107,8 @@ async fn look(store: &Store, lake_bytes: i64, month: u64, records: u64) -> Resul
     held::note(store, None).await?;
     let held = held::now(store).await?;
     let bytes = |what: &str| held.get(what).map_or(0, |held| held.bytes);
-    let rows = store.read("SELECT (SELECT COUNT(*) FROM ledger), (SELECT COUNT(*) FROM receipt)", &[]).await?;
-    let (ledger_rows, receipts) = rows.first().map_or((0, 0), |row| (row.int(0), row.int(1)));
+    let ledger_rows = archive::close::older(store, i64::MAX).await?;
+    let receipts = store.read("SELECT COUNT(*) FROM receipt", &[]).await?.first().map_or(0, |row| row.int(0));
     Ok(Month { month, records, store_bytes: bytes("store"), archive_bytes: bytes("archive"), lake_bytes, ledger_rows, receipts })
 }
 

@@ -212,14 +212,23 @@ fn verdict_table(verdicts: &[verdict::Verdict]) -> comfy_table::Table {
     output::table(["system", "planted", "refused", "precision", "recall"], rows)
 }
 
-async fn show_trace(hub: &Hub) -> anyhow::Result<()> {
-    let sql = "SELECT event_id FROM ledger WHERE kind = 'delivered' AND system = 'fund-payment' AND chain <> 'deliver.bigdata-platform' LIMIT 1";
-    let any = "SELECT event_id FROM ledger WHERE kind = 'delivered' LIMIT 1";
-    let mut rows = hub.store.read(sql, &[]).await.map_err(|error| error.fault())?;
-    if rows.is_empty() {
-        rows = hub.store.read(any, &[]).await.map_err(|error| error.fault())?;
+/// An event that was delivered: a payment that a partner got, if there is one.
+async fn example(store: &store::Store) -> Result<Option<String>, store::Error> {
+    let mut any = None;
+    for chain in ledger::page::chains(store).await? {
+        let lines = ledger::page::before(store, &chain, i64::MAX, ledger::page::LINES).await?;
+        for line in lines.into_iter().filter(|line| line.is(ledger::Kind::Delivered)) {
+            if line.system == "fund-payment" && chain != "deliver.bigdata-platform" {
+                return Ok(Some(line.event_id));
+            }
+            any.get_or_insert(line.event_id);
+        }
     }
-    if let Some(event) = rows.first().map(|row| row.text(0)) {
+    Ok(any)
+}
+
+async fn show_trace(hub: &Hub) -> anyhow::Result<()> {
+    if let Some(event) = example(&hub.store).await.map_err(|error| error.fault())? {
         let steps = ledger::trace::trace(&hub.store, &event).await.map_err(|error| error.fault())?;
         output::say!(
             "\nOne record's life (civilhub trace {event} --data {})\n{}",

@@ -10,12 +10,7 @@ use base::{
     config::keys::Keys,
     error::{Code, Fault},
 };
-use store::ledger::{
-    archive,
-    line::{self, Line},
-    root::Root,
-    verify,
-};
+use store::ledger::{archive, line::Line, page, root::Root, verify};
 
 /// The file given to `ledger verify --root` has no roots.
 const ROOT_UNREADABLE: Code = Code::new(8104);
@@ -99,13 +94,15 @@ async fn export(store: &store::Store, date: &str) -> anyhow::Result<()> {
         let lines = part.lines(store).await.map_err(|error| error.fault())?;
         lines.iter().filter(|line| wanted(line)).try_for_each(print)?;
     }
-    let mut after = (String::new(), 0);
-    loop {
-        let page = line::page(store, date, &after).await.map_err(|error| error.fault())?;
-        let Some(last) = page.last() else { return Ok(()) };
-        after = (last.chain.clone(), last.seq);
-        page.iter().try_for_each(print)?;
+    for chain in page::chains(store).await.map_err(|error| error.fault())? {
+        let mut after = Some(i64::MIN);
+        while let Some(seq) = after {
+            let lines = page::behind(store, &chain, seq, page::LINES).await.map_err(|error| error.fault())?;
+            lines.iter().filter(|line| wanted(line)).try_for_each(print)?;
+            after = lines.last().map(|line| line.seq);
+        }
     }
+    Ok(())
 }
 
 pub(super) fn print(line: &Line) -> anyhow::Result<()> {

@@ -9,6 +9,7 @@ use super::Hub;
 use base::envelope::{Delivery, DeliveryId, Event, Outcome, Target, Written};
 use store::{
     Error,
+    copies::Kept,
     ledger::{Entry, Kind, chain::Chain},
 };
 
@@ -26,14 +27,16 @@ pub async fn run(hub: Arc<Hub>, partner: String, target: Box<dyn Target>, boxed:
 }
 
 async fn step(hub: &Hub, partner: &str, target: &dyn Target, boxed: bool) -> Result<(), Error> {
-    let sql = "SELECT r.id, r.delivery_id, s.body FROM partner_resend r JOIN partner_sent s ON s.delivery_id = r.delivery_id \
+    let sql = "SELECT r.id, r.delivery_id FROM partner_resend r JOIN partner_sent s ON s.delivery_id = r.delivery_id \
                WHERE r.state = 'open' AND r.partner = $1 \
                AND NOT EXISTS (SELECT 1 FROM control WHERE kind = 'partner' AND name = r.partner AND paused = 1) ORDER BY r.at, s.at, r.id LIMIT $2";
     let rows = hub.store.read(sql, &[partner.into(), STEP.into()]).await?;
+    let ids: Vec<&str> = rows.iter().map(|row| row.str(1)).collect();
+    let copies = Kept::Sent.read(&hub.store, &hub.keys, &ids).await?;
     let (mut chain, mut failures) = (None, 0);
     for row in &rows {
         let (id, delivery) = (row.text(0), row.text(1));
-        let event = hub.keys.open(&row.text(2)).and_then(|bytes| serde_json::from_slice::<Event<Written>>(&bytes).ok());
+        let event = copies.get(&delivery).and_then(|bytes| serde_json::from_slice::<Event<Written>>(bytes).ok());
         let Some(event) = event else {
             settle(hub, &id, "lost").await?;
             continue;

@@ -226,7 +226,7 @@ mod tests {
         let paused = &look(&store).await.unwrap().paused;
         assert_eq!(paused[&(Subject::Adapter, "funeral".to_owned())].why, "they migrate");
         assert!(resume(&store, &key, Subject::Adapter, "funeral", ("li", "done")).await.unwrap());
-        let told = crate::ledger::newest(&store, "operator", 9).await.unwrap();
+        let told = crate::ledger::page::before(&store, "operator", i64::MAX, 9).await.unwrap();
         assert_eq!(told.iter().map(|row| row.kind.as_str()).collect::<Vec<_>>(), ["resumed", "paused"]);
         assert!(told[1].body.contains("they migrate") && told[1].body.contains("li"));
         drop((orders, heard));

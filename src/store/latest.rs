@@ -11,18 +11,18 @@ use std::{
 
 use serde_json::{Value, json};
 
-use crate::{Arg, Error, Store, Tx};
+use crate::{
+    Arg, Error, Store, Tx,
+    pack::{Pack, cut},
+};
 use base::{
     clock,
     config::keys::Keys,
     envelope::{Event, Op, event::attributes_of},
 };
 
-/// Records of a pack, and their length in bytes: one is opened for the sake of a single record.
+/// Records of a pack: one is opened for the sake of a single record.
 const ROOM: usize = 256;
-const FULL: usize = 1 << 20;
-/// Level of the compression: records of one dataset are so alike that higher ones gain little.
-const LEVEL: i32 = 1;
 /// Packs that are opened or written anew at once.
 const STEP: usize = 32;
 /// Packs with fewer records are joined when there are so many of them.
@@ -74,14 +74,12 @@ impl Packer {
     /// # Errors
     /// The store failed.
     pub async fn keep(&mut self, tx: &mut Tx, keys: &Keys, records: &[&[u8]]) -> Result<Vec<Place>, Error> {
-        let (mut places, mut rest) = (Vec::with_capacity(records.len()), records);
-        while !rest.is_empty() {
-            let (now, later) = rest.split_at(fitting(rest));
+        let mut places = Vec::with_capacity(records.len());
+        for now in cut(records, ROOM, |record| record.len()) {
             let pack = self.number();
             let args = [pack.into(), number(now.len()).into(), sealed(keys, now)?.into()];
             tx.put("INSERT INTO latest (pack, records, body) VALUES ($1, $2, $3)", args).await?;
             places.extend((0..now.len()).map(|slot| Place { pack, slot: number(slot) }));
-            rest = later;
         }
         Ok(places)
     }
@@ -95,40 +93,15 @@ fn number(count: usize) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 
-/// How many of the records go into one pack.
-fn fitting(records: &[&[u8]]) -> usize {
-    let mut length = 0;
-    let full = |record: &&[u8]| {
-        length += record.len();
-        length > FULL
-    };
-    records.iter().take(ROOM).position(full).unwrap_or_else(|| records.len().min(ROOM)).max(1)
-}
-
 fn sealed(keys: &Keys, records: &[&[u8]]) -> Result<String, Error> {
-    let mut plain = Vec::with_capacity(records.iter().map(|record| record.len() + 4).sum());
-    for record in records {
-        let length = u32::try_from(record.len()).map_err(|_| Error::Failed("a record is too long to be kept".to_owned()))?;
-        plain.extend_from_slice(&length.to_le_bytes());
-        plain.extend_from_slice(record);
-    }
-    let packed = zstd::bulk::compress(&plain, LEVEL).map_err(|error| Error::Failed(error.to_string()))?;
-    Ok(keys.seal(&packed))
+    Ok(keys.seal(&Pack::of(records.iter().copied())?.compressed()?))
 }
 
 /// The records of a pack, in their order.
 fn opened(keys: &Keys, body: &str) -> Result<Vec<Vec<u8>>, Error> {
+    let records = |pack: Vec<u8>| Some(Pack::open(&pack)?.texts()?.into_iter().map(Vec::from).collect());
     let damaged = || Error::Failed("a pack of records is damaged, or was sealed with other keys".to_owned());
-    let packed = keys.open(body).ok_or_else(damaged)?;
-    let plain = zstd::stream::decode_all(packed.as_slice()).map_err(|_| damaged())?;
-    let (mut records, mut rest) = (Vec::new(), plain.as_slice());
-    while let Some((length, more)) = rest.split_first_chunk::<4>() {
-        let length = usize::try_from(u32::from_le_bytes(*length)).map_err(|_| damaged())?;
-        let (record, more) = more.split_at_checked(length).ok_or_else(damaged)?;
-        records.push(record.to_vec());
-        rest = more;
-    }
-    Ok(records)
+    keys.open(body).and_then(records).ok_or_else(damaged)
 }
 
 /// Notes that the latest versions of these objects are about to be past; `rows` as JSON, each beginning with an object.
@@ -393,18 +366,5 @@ mod tests {
     /// Events are made anew for the comparison, a moment later.
     fn found_time(found: &[Event], event: &Event) -> String {
         found.iter().find(|one| one.subject == event.subject).map(|one| one.time.clone()).unwrap_or_default()
-    }
-
-    #[test]
-    fn a_pack_has_room_for_so_many_records_and_so_many_bytes() {
-        let (small, large) = (vec![0; 10], vec![0; FULL + 1]);
-        for (records, expected) in [
-            (vec![&small[..]; 3], 3),
-            (vec![&small[..]; 300], ROOM),
-            (vec![&large[..]; 2], 1),
-            (vec![&small[..], &large, &small], 1),
-        ] {
-            assert_eq!(fitting(&records), expected);
-        }
     }
 }

@@ -17,18 +17,21 @@ use sqlx::{
 };
 
 pub mod control;
+pub mod copies;
 pub mod dead;
 mod error;
 pub mod facts;
 pub mod health;
 pub mod latest;
 pub mod ledger;
+mod pack;
 mod pool;
 mod primary;
 pub mod process;
 mod register;
 pub mod reseal;
 mod rows;
+pub mod sealed;
 pub mod setup;
 mod steps;
 pub mod transfer;
@@ -240,6 +243,18 @@ impl Store {
         let query = bind(self, sql, args);
         let rows = limited(query.fetch_all(&self.pool)).await?;
         Ok(rows.into_iter().map(Row).collect())
+    }
+
+    /// The same of a table that a store lacks until a newer program has brought it up to date: commands that only look do not.
+    async fn read_if_there(&self, table: &str, sql: &str, args: &[Arg]) -> Result<Vec<Row>, Error> {
+        let named = match self.backend {
+            Backend::Sqlite => "SELECT name FROM sqlite_master WHERE name = $1",
+            Backend::Postgres => "SELECT $1 WHERE to_regclass($1) IS NOT NULL",
+        };
+        match self.read(sql, args).await {
+            Err(Error::Failed(_)) if self.read(named, &[table.into()]).await?.is_empty() => Ok(Vec::new()),
+            rows => rows,
+        }
     }
 
     /// Whether a write would be kept now. To ask something is not enough: a standby answers too, so does a full disk, and so

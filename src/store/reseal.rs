@@ -16,8 +16,18 @@ const PAGE: i64 = 200;
 /// The same in pages of the disk.
 const BLOCKS: i64 = 32;
 /// Tables of ids and counts alone, the largest of all. A test looks into them, too.
-const PLAIN: &[&str] =
-    &["arrival", "fence", "lake_delivery", "ledger", "object_past", "person_event", "push_counted", "receipt", "tally"];
+const PLAIN: &[&str] = &[
+    "arrival",
+    "fence",
+    "lake_delivery",
+    "ledger",
+    "ledger_near",
+    "object_past",
+    "person_event",
+    "push_counted",
+    "receipt",
+    "tally",
+];
 
 const SQLITE: &str = "SELECT m.name, c.name, CAST(c.pk AS BIGINT), CAST(c.type <> 'TEXT' AS BIGINT) FROM sqlite_master m, pragma_table_info(m.name) c \
      WHERE m.type = 'table' AND m.name NOT GLOB 'sqlite_*' AND m.name NOT GLOB '_sqlx_*' ORDER BY m.name, c.cid";

@@ -66,7 +66,8 @@ async fn deliver(store: &Store, records: std::ops::Range<usize>) {
     };
     for (chain, kind) in [("router.0", Kind::Received), ("deliver.bank", Kind::Delivered)] {
         let entries: Vec<Entry> = records.clone().map(|n| entry(kind, n)).collect();
-        let mut chain = Chain::open(store, chain, key()).await.unwrap();
+        // One of either kind.
+        let mut chain = Chain::open(store, chain, key()).await.unwrap().packing(kind == Kind::Received);
         let mut tx = store.begin().await.unwrap();
         chain.append(&mut tx, &entries).await.unwrap();
         tx.commit().await.unwrap();
@@ -93,7 +94,7 @@ async fn verified(store: &Store) -> Report {
 }
 
 async fn count(store: &Store) -> i64 {
-    store.read("SELECT COUNT(*) FROM ledger", &[]).await.unwrap()[0].int(0)
+    store.read("SELECT (SELECT COUNT(*) FROM ledger) + (SELECT COUNT(*) FROM ledger_near)", &[]).await.unwrap()[0].int(0)
 }
 
 async fn what_is_old_leaves_the_store_and_is_found(db: Db) {
@@ -167,7 +168,7 @@ async fn a_delivery_on_its_way_holds_its_day_and_later_ones(db: Db) {
 async fn a_store_that_no_newer_program_has_opened_is_read(db: Db) {
     let store = db.open().await;
     deliver(&store, 0..3).await;
-    for table in ["ledger_part", "ledger_shelf"] {
+    for table in ["ledger_near", "ledger_part", "ledger_shelf"] {
         store.write(&format!("DROP TABLE {table}"), &[]).await.unwrap();
     }
     assert_eq!((verified(&store).await.rows, verified(&store).await.faults.len()), (6, 0));

@@ -445,9 +445,10 @@ async fn the_fix_comes_through_the_adapter_of_a_hub_that_is_killed() {
     let store = Store::open(&format!("sqlite://{}", hub.data().join("hub.db").display())).await.unwrap();
     let keys = Keys::load(&hub.data().join("keys.toml")).unwrap();
     let newest = async || {
-        let sql = "SELECT body FROM partner_sent WHERE dataset = 'assistance-payment' ORDER BY at DESC, delivery_id LIMIT 1";
-        let sealed = store.read(sql, &[]).await.unwrap()[0].text(0);
-        serde_json::from_slice::<Event>(&keys.open(&sealed).unwrap()).unwrap()
+        let sql =
+            "SELECT delivery_id FROM partner_sent WHERE dataset = 'assistance-payment' ORDER BY at DESC, delivery_id LIMIT 1";
+        let id = store.read(sql, &[]).await.unwrap()[0].text(0);
+        serde_json::from_slice::<Event>(&store::copies::Kept::Sent.read(&store, &keys, &[&id]).await.unwrap()[&id]).unwrap()
     };
     let wrong = newest().await;
     let delivery = wrong.deliveryid.unwrap();

@@ -25,7 +25,7 @@ on_both! {
     a_verification_beside_a_writer_finds_nothing
 }
 
-fn key() -> Arc<SigningKey> {
+pub fn key() -> Arc<SigningKey> {
     Arc::new(SigningKey::from_bytes(&[7; 32]))
 }
 
@@ -41,7 +41,7 @@ fn entries(from: usize, count: usize) -> Vec<Entry> {
     (from..from + count).map(entry).collect()
 }
 
-async fn append(store: &Store, chain: &mut Chain, entries: &[Entry]) -> Result<(), Error> {
+pub async fn append(store: &Store, chain: &mut Chain, entries: &[Entry]) -> Result<(), Error> {
     let mut tx = store.begin().await?;
     let result = chain.append(&mut tx, entries).await;
     let result = match result {
@@ -55,12 +55,12 @@ async fn append(store: &Store, chain: &mut Chain, entries: &[Entry]) -> Result<(
     result
 }
 
-async fn verified(store: &Store) -> Report {
+pub async fn verified(store: &Store) -> Report {
     verify::verify(store, &key().verifying_key()).await.unwrap()
 }
 
 /// Code, chain and row of each fault.
-fn found(report: &Report) -> Vec<String> {
+pub fn found(report: &Report) -> Vec<String> {
     let fault = |fault: &base::error::Fault| {
         format!("{} {}:{}", fault.code, fault.place.file.as_deref().unwrap_or(""), fault.place.row.unwrap_or(0))
     };

@@ -10,6 +10,7 @@ use tempfile::TempDir;
 use crate::support::{eventually, postgres::Postgres, script};
 
 mod expiry;
+mod packs;
 mod rows;
 mod scans;
 mod setup;

@@ -8,6 +8,7 @@ use super::Books;
 use base::envelope::{DeliveryId, Event, Occurrence, SubscriptionId};
 use store::{
     Error, Store,
+    copies::Kept,
     ledger::{Kind, line},
 };
 
@@ -101,14 +102,9 @@ fn receive(version: &mut Version, at: i64, body: &Value) {
 
 /// What was sent under these delivery ids, as far as copies are kept.
 pub(super) async fn copies(books: &Books, deliveries: &[String]) -> Result<BTreeMap<String, Event>, Error> {
-    let rows: Value = deliveries.iter().map(|id| json!({ "d": id })).collect();
-    let sql = "SELECT s.delivery_id, s.body FROM {rows} JOIN partner_sent s ON s.delivery_id = value ->> 'd'";
-    let mut copies = BTreeMap::new();
-    for row in books.store.read(sql, &[(&rows).into()]).await? {
-        let event = books.keys.open(&row.text(1)).and_then(|bytes| serde_json::from_slice::<Event>(&bytes).ok());
-        copies.extend(event.map(|event| (row.text(0), event)));
-    }
-    Ok(copies)
+    let ids: Vec<&str> = deliveries.iter().map(String::as_str).collect();
+    let copies = Kept::Sent.read(&books.store, &books.keys, &ids).await?;
+    Ok(copies.into_iter().filter_map(|(id, body)| Some((id, serde_json::from_slice(&body).ok()?))).collect())
 }
 
 /// The deliveries among these that have a receipt: when, and which.

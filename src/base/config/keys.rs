@@ -87,6 +87,12 @@ impl Keys {
         Self { hmac: [7; 32], aes: [7; 32], ledger: Arc::new(SigningKey::from_bytes(&[7; 32])), before: None, ids: Ids::Placed }
     }
 
+    /// Whether the store gets large batches in packs. One that the released version began does not: processes of that version may go on
+    /// beside this one during an upgrade, and could not read them.
+    pub fn packs(&self) -> bool {
+        self.ids == Ids::Placed
+    }
+
     /// A key for another use, derived by HMAC-SHA256 from the hub's keyed-hash key and a label.
     pub fn derive(&self, label: &str) -> [u8; 32] {
         let mut key = [0; 32];

@@ -19,7 +19,12 @@ use store::{
     Error, Row, Store,
     dead::{self, Letter, State},
     latest,
-    ledger::{Entry, Kind, arrival, chain::note, owed},
+    ledger::{
+        Entry, Kind, arrival,
+        chain::note,
+        line::{self, Line},
+        owed, page,
+    },
 };
 
 /// A delivery was lost with the queue that held it, and the hub has no copy of the record.
@@ -74,15 +79,13 @@ pub(super) async fn search(hub: &Hub, mut missing: BTreeMap<String, i64>, cancel
         for chain in hub.store.read(sql, &[]).await? {
             let (chain, mut below) = (chain.text(0), chain.int(1) + 1);
             while missing.values().any(|messages| *messages > 0) && !cancel.is_cancelled() {
-                let sql = "SELECT seq, at, event_id, system, bookdate, dataset, body, kind FROM ledger \
-                           WHERE chain = $1 AND seq < $2 ORDER BY seq DESC LIMIT $3";
-                let page = hub.store.read(sql, &[chain.as_str().into(), below.into(), PAGE.into()]).await?;
+                let page = page::before(&hub.store, &chain, below, PAGE).await?;
                 let Some(last) = page.last() else { break };
-                below = last.int(0);
+                below = last.seq;
                 let missed = missed(hub, &page, &missing).await?;
                 missed.iter().filter_map(|one| missing.get_mut(&one.to).map(|left| *left -= 1)).for_each(drop);
                 take_care(hub, missed, cancel).await?;
-                if clock::day_of(last.int(1)) < since {
+                if clock::day_of(last.at) < since {
                     break;
                 }
             }
@@ -105,13 +108,13 @@ async fn oldest(store: &Store) -> Result<Option<String>, Error> {
 }
 
 /// The deliveries on a page of the ledger of which there is neither a receipt nor a dead letter.
-async fn missed(hub: &Hub, page: &[Row], missing: &BTreeMap<String, i64>) -> Result<Vec<Missed>, Error> {
+async fn missed(hub: &Hub, page: &[Line], missing: &BTreeMap<String, i64>) -> Result<Vec<Missed>, Error> {
     // Younger ones are in the queue of a receiver that is never done: counted for those that are lost, they would hide these.
     let (mut missed, before) = (Vec::new(), clock::millis() - SETTLED_MS);
-    for row in page.iter().filter(|row| row.text(7) == Kind::Received.as_str() && row.int(1) < before) {
-        let body: Value = serde_json::from_str(&row.text(6)).unwrap_or_default();
+    for line in page.iter().filter(|line| line.is(Kind::Received) && line.at < before) {
+        let body = line.said();
         for to in receivers(&body).filter(|to| missing.get(*to).is_some_and(|left| *left > 0)) {
-            missed.push(one(hub, row, &body, to));
+            missed.push(one(hub, line, &body, to));
         }
     }
     if missed.is_empty() {
@@ -133,21 +136,21 @@ fn receivers(body: &Value) -> impl Iterator<Item = &str> {
     body["to"].as_array().into_iter().flatten().filter_map(|to| to[0].as_str())
 }
 
-fn one(hub: &Hub, row: &Row, body: &Value, to: &str) -> Missed {
+fn one(hub: &Hub, line: &Line, body: &Value, to: &str) -> Missed {
     let text = |name: &str| body[name].as_str().unwrap_or_default();
-    let (system, dataset, subject) = (row.text(3), row.text(5), without_groups(text("subject")));
+    let (system, dataset, subject) = (&line.system, &line.dataset, without_groups(text("subject")));
     let schema = hub.registry.latest(&Dataset::from(dataset.as_str())).map(|schema| schema.id()).unwrap_or_default();
-    let object = object_of(&row.text(2), &format!("/systems/{system}"), &schema, &subject);
+    let object = object_of(&line.event_id, &format!("/systems/{system}"), &schema, &subject);
     let occurrence = Occurrence::from(text("occurrence"));
     let delivery = DeliveryId::derive(&occurrence, &SubscriptionId::from(to));
-    let event = Event::new(&system, row.text(2).into(), &dataset, json!({}));
+    let event = Event::new(system, line.event_id.as_str().into(), dataset, json!({}));
     let stands = Event {
         subject,
         dataschema: schema,
         division: text("division").to_owned(),
         partitionkey: PartitionKey::new(object.as_str()),
         occurrence,
-        bookdate: row.text(4),
+        bookdate: line.bookdate.clone(),
         backfill: body["backfill"].as_str().map(str::to_owned),
         ..event
     };
@@ -179,12 +182,9 @@ impl Known {
             (row.text(0), Last { event: row.text(1), sequence: row.int(2), is_deleted })
         };
         let last: BTreeMap<String, Last> = hub.store.read(sql, &[(&asked).into()]).await?.iter().map(last).collect();
-        let asked: Value = last.values().map(|last| json!([last.event])).collect();
-        let sql = "SELECT event_id, body FROM ledger WHERE event_id IN (SELECT value ->> 0 FROM {rows}) AND kind = 'received'";
-        let mut went = BTreeSet::new();
-        for row in hub.store.read(sql, &[(&asked).into()]).await? {
-            let body: Value = serde_json::from_str(&row.text(1)).unwrap_or_default();
-            went.extend(receivers(&body).map(|to| (row.text(0), to.to_owned())));
+        let (events, mut went) = (last.values().map(|last| last.event.clone()).collect(), BTreeSet::new());
+        for line in line::stored(&hub.store, &events, line::counts).await?.iter().filter(|line| line.is(Kind::Received)) {
+            went.extend(receivers(&line.said()).map(|to| (line.event_id.clone(), to.to_owned())));
         }
         let records = latest::of(&hub.store, &hub.keys, &objects).await?;
         Ok(Self { last, went, records: records.into_iter().map(|event| (event.object_id(), event)).collect() })

@@ -72,17 +72,16 @@ impl Worker {
     /// `at` is the time of their rows in the ledger: a bill is the same from either. None of them has a receipt yet: who wrote one since
     /// they were looked up has moved the end of the chain too, and this transaction fails there.
     async fn receipts<'a>(&self, tx: &mut Tx, items: &'a [Item], at: i64) -> Result<Vec<arrival::Change<'a, Written>>, Error> {
-        let delivered: Vec<(&Item, &str)> = items.iter().filter_map(|item| Some((item, item.receipt()?))).collect();
+        let delivered: Vec<&Item> = items.iter().filter(|item| item.receipt().is_some()).collect();
         if delivered.is_empty() {
             return Ok(Vec::new());
         }
         let sql =
             "INSERT INTO receipt (delivery_id, subscription, at, receipt) SELECT value ->> 0, $2, $3, value ->> 1 FROM {rows}";
-        let rows = Arg::rows(delivered.iter().map(|(item, receipt)| (&item.delivery.id, receipt)));
+        let rows = Arg::rows(delivered.iter().map(|item| (&item.delivery.id, item.receipt())));
         tx.put(sql, [rows, self.subscription.as_str().into(), at.into()]).await?;
-        let copies = copies::of(self, delivered.iter().map(|(item, _)| (&item.delivery, item.received.body.as_ref())));
-        copies::keep(self, tx, copies).await?;
-        Ok(delivered.iter().map(|(item, _)| (&*item.delivery.event, (-1, 0))).collect())
+        copies::keep(self, tx, &delivered).await?;
+        Ok(delivered.iter().map(|item| (&*item.delivery.event, (-1, 0))).collect())
     }
 
     async fn park<'a>(&self, tx: &mut Tx, items: &'a [Item]) -> Result<Vec<arrival::Change<'a, Written>>, Error> {

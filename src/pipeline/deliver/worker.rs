@@ -100,7 +100,8 @@ impl Worker {
     async fn session(&self, cancel: &CancellationToken) -> Result<(), String> {
         let mut chain = Chain::open(&self.store, &format!("deliver.{}", self.subscription), Arc::clone(&self.keys.ledger))
             .await
-            .map_err(|error| error.to_string())?;
+            .map_err(|error| error.to_string())?
+            .packing(self.keys.packs());
         let mut watch = Watch::open(&self.store, "deliver", self.child.as_ref()).await.map_err(|error| error.to_string())?;
         let mut consumer = self
             .bus

@@ -47,7 +47,7 @@ async fn session(router: &Router, partition: u16, cancel: &CancellationToken) ->
         .await
         .map_err(|error| text(&error))?;
     let mut watch = Watch::open(&router.store, "route", router.child.as_ref()).await.map_err(|error| text(&error))?;
-    let mut writing = Writing { chain, packer: Packer::new(partition) };
+    let mut writing = Writing { chain: chain.packing(router.keys.packs()), packer: Packer::new(partition) };
     let mut consumer = router.bus.consume(&Queue::Records(partition), router.prefetch).await.map_err(|error| text(&error))?;
     let gather = Gather { max: router.batch, enough: router.batch / 2, wait: WAIT, linger: router.linger };
     while !cancel.is_cancelled() {

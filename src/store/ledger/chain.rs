@@ -5,8 +5,8 @@ use std::sync::Arc;
 use ed25519_dalek::{Signer, SigningKey};
 use serde::Serialize;
 
-use super::Entry;
-use crate::{Rows, Store, Tx};
+use super::{Entry, near::Near, packed};
+use crate::{Rows, Store, Tx, pack::Pack};
 use base::{
     clock,
     envelope::unlike_numbers,
@@ -30,14 +30,29 @@ pub struct Chain {
     pending: Option<(i64, String)>,
     checkpointed: i64,
     written: i64,
+    packs: bool,
 }
 
 impl Chain {
     pub async fn open(store: &Store, name: &str, key: Arc<SigningKey>) -> Result<Self, crate::Error> {
-        let mut chain =
-            Self { name: name.to_owned(), key, seq: 0, hash: GENESIS.to_owned(), pending: None, checkpointed: 0, written: 0 };
+        let mut chain = Self {
+            name: name.to_owned(),
+            key,
+            seq: 0,
+            hash: GENESIS.to_owned(),
+            pending: None,
+            checkpointed: 0,
+            written: 0,
+            packs: false,
+        };
         chain.reload(store).await?;
         Ok(chain)
+    }
+
+    /// Whether large batches are kept in packs: for routers and lanes, whose chains no statement looks into.
+    #[must_use]
+    pub fn packing(self, packs: bool) -> Self {
+        Self { packs, ..self }
     }
 
     /// Reads the end again, after a transaction failed.
@@ -57,16 +72,16 @@ impl Chain {
             return Ok(());
         }
         let at = clock::millis();
-        let (old, mut hash) = self.pending.clone().unwrap_or_else(|| (self.seq, self.hash.clone()));
-        let mut seq = old;
-        let (mut rows, mut text) = (Rows::default(), Vec::new());
-        for Entry { kind, event_id, system, bookdate, dataset, body } in entries {
-            seq += 1;
-            text.clear();
-            let body = serde_json::to_writer(&mut text, body).ok().and_then(|()| str::from_utf8(&text).ok()).unwrap_or_default();
-            hash = row_hash(&hash, &self.name, (seq, at), [kind.as_str(), event_id, system, bookdate, dataset, body]);
-            rows.push((seq, (kind.as_str(), event_id, system, bookdate, dataset, body), &hash));
+        let (old, hash) = self.pending.clone().unwrap_or_else(|| (self.seq, self.hash.clone()));
+        let mut appended = Appended { chain: &self.name, at, seq: old, hash, rows: Rows::default(), near: Near::default() };
+        for entries in entries.chunks(packed::ROOM) {
+            if self.packs && entries.len() >= packed::FEWEST {
+                appended.together(entries)?;
+            } else {
+                appended.each(entries);
+            }
         }
+        let Appended { seq, hash, rows, near, .. } = appended;
         tx.put(
             "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
              SELECT $2, CAST(value ->> 0 AS BIGINT), $3, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6, value ->> 7 \
@@ -74,6 +89,7 @@ impl Chain {
             [rows.into(), self.name.as_str().into(), at.into()],
         )
         .await?;
+        near.write(tx, &self.name).await?;
         self.move_head(tx, old, seq, &hash, at).await?;
         (self.pending, self.written) = (Some((seq, hash)), at);
         Ok(())
@@ -107,6 +123,51 @@ impl Chain {
     }
 }
 
+/// Rows of the table in the making, behind the end of a chain.
+struct Appended<'c> {
+    chain: &'c str,
+    at: i64,
+    seq: i64,
+    hash: String,
+    rows: Rows,
+    near: Near,
+}
+
+impl Appended<'_> {
+    /// Moves the end on by an entry and gives its columns; its body is written to `text`.
+    fn next<'e, B: Serialize>(&mut self, entry: &'e Entry<B>, text: &'e mut Vec<u8>) -> [&'e str; 6] {
+        text.clear();
+        let body =
+            serde_json::to_writer(&mut *text, &entry.body).ok().and_then(|()| str::from_utf8(text).ok()).unwrap_or_default();
+        let columns = [entry.kind.as_str(), &entry.event_id, &entry.system, &entry.bookdate, &entry.dataset, body];
+        self.seq += 1;
+        self.hash = row_hash(&self.hash, self.chain, (self.seq, self.at), columns);
+        columns
+    }
+
+    fn row(&mut self, columns: [&str; 6]) {
+        self.rows.push((self.seq, <(_, _, _, _, _, _)>::from(columns), &self.hash));
+    }
+
+    fn each<B: Serialize>(&mut self, entries: &[Entry<B>]) {
+        let mut text = Vec::new();
+        for entry in entries {
+            let columns = self.next(entry, &mut text);
+            self.row(columns);
+        }
+    }
+
+    fn together<B: Serialize>(&mut self, entries: &[Entry<B>]) -> Result<(), crate::Error> {
+        let (before, mut lines, mut text) = (self.hash.clone(), Pack::default(), Vec::new());
+        for entry in entries {
+            self.next(entry, &mut text).iter().try_for_each(|column| lines.push(column.as_bytes()))?;
+        }
+        self.row([packed::KIND, "", "", "", "", &packed::body(&before, &lines)?]);
+        self.near.add(self.seq, entries.iter().map(|entry| entry.event_id.as_str()));
+        Ok(())
+    }
+}
+
 /// Signs the end of a chain.
 pub(super) fn sign(key: &SigningKey, chain: &str, seq: i64, hash: &str) -> String {
     hex::encode(key.sign(head_text(chain, seq, hash).as_bytes()).to_bytes())
@@ -128,7 +189,8 @@ pub async fn note(key: &Arc<SigningKey>, tx: &mut Tx, name: &str, entries: &[Ent
     let rows = tx.read(sql, &[name.into(), GENESIS.into()]).await?;
     let (seq, hash) = rows.first().map_or_else(|| (0, GENESIS.to_owned()), |row| (row.int(0), row.text(1)));
     let checkpointed = seq - seq % CHECKPOINT_EVERY;
-    let mut chain = Chain { name: name.to_owned(), key: Arc::clone(key), seq, hash, pending: None, checkpointed, written: 0 };
+    let mut chain =
+        Chain { name: name.to_owned(), key: Arc::clone(key), seq, hash, pending: None, checkpointed, written: 0, packs: false };
     chain.append(tx, entries).await
 }
 

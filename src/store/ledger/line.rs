@@ -4,10 +4,8 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::{Kind, archive, chain::row_hash};
-use crate::{Error, Row, Store};
-
-const PAGE: &str = "FROM ledger WHERE ($1 = '' OR bookdate = $1) AND (chain, seq) > ($2, $3) ORDER BY chain, seq LIMIT 5000";
+use super::{Kind, archive, chain::row_hash, near};
+use crate::{Arg, Error, Row, Store};
 
 /// A row of a chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -73,53 +71,33 @@ impl Line {
     }
 }
 
-/// The next rows of all chains that the store has, of one day of the books or of all: behind a row of a chain.
-///
-/// # Errors
-/// The store failed.
-pub async fn page(store: &Store, date: &str, (chain, seq): &(String, i64)) -> Result<Vec<Line>, Error> {
-    let sql = format!("SELECT {} {PAGE}", Line::COLUMNS);
-    Ok(store.read(&sql, &[date.into(), chain.as_str().into(), (*seq).into()]).await?.iter().map(Line::of).collect())
-}
-
-/// When a row was written, if the store has it.
-pub(super) async fn at(store: &Store, chain: &str, seq: i64) -> Result<Option<i64>, Error> {
-    let rows = store.read("SELECT at FROM ledger WHERE chain = $1 AND seq = $2", &[chain.into(), seq.into()]).await?;
-    Ok(rows.first().map(|row| row.int(0)))
-}
-
-/// The first row of a chain in the store that is not older than a moment; one behind the last where all are. Rows follow one another
-/// in time: it is found by halves, without an index.
-///
-/// # Errors
-/// The store failed.
-pub async fn first_since(store: &Store, chain: &str, moment: i64) -> Result<i64, Error> {
-    // Each by itself: for both at once SQLite reads the whole chain.
-    let sql = "SELECT (SELECT MIN(seq) FROM ledger WHERE chain = $1), (SELECT MAX(seq) FROM ledger WHERE chain = $1)";
-    let ends = store.read(sql, &[chain.into()]).await?;
-    let (mut low, mut high) = ends.first().map_or((1, 1), |row| (row.int(0).max(1), row.int(1) + 1));
-    while low < high {
-        let middle = low.midpoint(high);
-        match at(store, chain, middle).await? {
-            Some(at) if at < moment => low = middle + 1,
-            _ => high = middle,
-        }
-    }
-    Ok(low)
-}
-
 /// All that the ledger says of these events, the oldest first.
 ///
 /// # Errors
 /// The store failed, or a part of the archive that speaks of them cannot be read.
 pub async fn of<S: AsRef<str>>(store: &Store, events: impl IntoIterator<Item = S>) -> Result<Vec<Line>, Error> {
-    let events: BTreeSet<String> = events.into_iter().map(|event| event.as_ref().to_owned()).collect();
+    in_chains(store, events.into_iter().map(|event| event.as_ref().to_owned()).collect(), |_| true).await
+}
+
+/// What the store itself says of events. Packs are opened of the wanted chains only.
+///
+/// # Errors
+/// The store failed, or a pack that speaks of them was changed.
+pub async fn stored(store: &Store, events: &BTreeSet<String>, chains: fn(&str) -> bool) -> Result<Vec<Line>, Error> {
+    let columns = Line::COLUMNS;
+    let sql = format!("SELECT {columns} FROM ledger WHERE event_id IN (SELECT value ->> 0 FROM {{rows}})");
+    // Packs and what speaks of no event have the empty one.
+    let asked = Arg::rows(events.iter().filter(|event| !event.is_empty()));
+    let mut lines: Vec<Line> = store.read(&sql, &[asked]).await?.iter().map(Line::of).collect();
+    lines.extend(near::lines(store, events, chains).await?);
+    Ok(lines)
+}
+
+async fn in_chains(store: &Store, events: BTreeSet<String>, chains: fn(&str) -> bool) -> Result<Vec<Line>, Error> {
     if events.is_empty() {
         return Ok(Vec::new());
     }
-    let asked: Value = events.iter().map(|event| json!([event])).collect();
-    let sql = format!("SELECT {} FROM ledger WHERE event_id IN (SELECT value ->> 0 FROM {{rows}})", Line::COLUMNS);
-    let mut lines: Vec<Line> = store.read(&sql, &[(&asked).into()]).await?.iter().map(Line::of).collect();
+    let mut lines = stored(store, &events, chains).await?;
     lines.extend(archive::of_events(store, events).await?);
     lines.sort_by(|one, other| (one.at, &one.chain, one.seq).cmp(&(other.at, &other.chain, other.seq)));
     // While a part leaves the store its rows are in both.
@@ -127,12 +105,18 @@ pub async fn of<S: AsRef<str>>(store: &Store, events: impl IntoIterator<Item = S
     Ok(lines)
 }
 
+/// Whether records may be received in a chain.
+pub fn counts(chain: &str) -> bool {
+    !chain.starts_with("deliver.")
+}
+
 /// What the routers counted of these events: to whom each went, of whom it speaks.
 ///
 /// # Errors
 /// As [`of`].
 pub async fn received<S: AsRef<str>>(store: &Store, events: impl IntoIterator<Item = S>) -> Result<Vec<Line>, Error> {
-    let mut lines = of(store, events).await?;
+    let events = events.into_iter().map(|event| event.as_ref().to_owned()).collect();
+    let mut lines = in_chains(store, events, counts).await?;
     lines.retain(|line| line.is(Kind::Received));
     Ok(lines)
 }
@@ -155,21 +139,4 @@ pub async fn of_persons<S: AsRef<str>>(store: &Store, keys: impl IntoIterator<It
         own.into_iter().map(|(_, key)| (key.clone(), line.clone())).collect::<Vec<_>>()
     };
     Ok(lines.into_iter().flat_map(named).collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Each page of an export read all rows before it in its chain again.
-    #[tokio::test]
-    async fn a_page_begins_where_the_last_one_ended() {
-        let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
-        let args = ["".into(), "router.0".into(), 1.into()];
-        let plan = store.read(&format!("EXPLAIN QUERY PLAN SELECT {} {PAGE}", Line::COLUMNS), &args).await.unwrap();
-        let plan: String = plan.iter().map(|row| row.text(3)).collect();
-        assert!(plan.contains("(chain,seq)>(?,?)") && !plan.contains("TEMP B-TREE"), "{plan}");
-    }
 }

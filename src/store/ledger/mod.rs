@@ -9,7 +9,10 @@ pub mod books;
 pub mod chain;
 pub mod handed_over;
 pub mod line;
+mod near;
 pub mod owed;
+mod packed;
+pub mod page;
 pub mod receipt;
 pub mod root;
 pub mod told;
@@ -18,7 +21,6 @@ pub mod verify;
 
 use serde_json::Value;
 
-use crate::{Error, Store};
 use base::envelope::Event;
 
 /// What a row proves.
@@ -127,33 +129,4 @@ impl<B> Entry<B> {
             body,
         }
     }
-}
-
-/// A row as it stands in a chain.
-#[derive(Debug, Clone)]
-pub struct Written {
-    pub at: i64,
-    pub kind: String,
-    pub event_id: String,
-    pub system: String,
-    pub body: String,
-    /// Chain and place.
-    pub proof: String,
-}
-
-/// The newest rows of a chain, the newest first.
-///
-/// # Errors
-/// The store failed.
-pub async fn newest(store: &Store, chain: &str, limit: i64) -> Result<Vec<Written>, Error> {
-    let sql = "SELECT at, kind, event_id, system, body, seq FROM ledger WHERE chain = $1 ORDER BY seq DESC LIMIT $2";
-    let written = |row: &crate::Row| Written {
-        at: row.int(0),
-        kind: row.text(1),
-        event_id: row.text(2),
-        system: row.text(3),
-        body: row.text(4),
-        proof: format!("{chain}#{}", row.int(5)),
-    };
-    Ok(store.read(sql, &[chain.into(), limit.into()]).await?.iter().map(written).collect())
 }

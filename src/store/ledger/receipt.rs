@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Kind, archive, line};
+use super::{Kind, archive, line, page};
 use crate::{Arg, Error, Store};
 
 /// One delivery that its receiver has.
@@ -49,13 +49,11 @@ pub(super) async fn event_of(store: &Store, deliveries: &[String]) -> Result<Opt
     let rows = store.read(sql, &[Arg::rows(deliveries)]).await?;
     let Some(receipt) = rows.first() else { return Ok(None) };
     let chain = format!("deliver.{}", receipt.text(1));
-    let behind = line::first_since(store, &chain, receipt.int(2) + 1).await?;
-    let sql =
-        "SELECT event_id FROM ledger WHERE chain = $1 AND seq < $2 AND body LIKE '%' || $3 || '%' ORDER BY seq DESC LIMIT 1";
+    let behind = page::first_since(store, &chain, receipt.int(2) + 1).await?;
     // After a clock was set back it may stand anywhere.
     for below in [behind, i64::MAX] {
-        if let Some(row) = store.read(sql, &[chain.as_str().into(), below.into(), receipt.text(0).into()]).await?.first() {
-            return Ok(Some(row.text(0)));
+        if let Some(line) = page::find(store, &chain, below, |line| line.body.contains(receipt.str(0))).await? {
+            return Ok(Some(line.event_id));
         }
     }
     Ok(None)

@@ -5,7 +5,7 @@ use ed25519_dalek::{Signature, Signer, SigningKey, Verifier, VerifyingKey};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    archive,
+    archive, page,
     verify::{BROKEN, CUT, FORGED},
 };
 use crate::{Error, Store};
@@ -76,10 +76,8 @@ impl Root {
 
 /// The hash of a row, in the store or in the archive.
 async fn hash_at(store: &Store, chain: &str, seq: i64) -> Result<Option<String>, Error> {
-    let sql = "SELECT hash FROM ledger WHERE chain = $1 AND seq = $2";
-    let rows = store.read(sql, &[chain.into(), seq.into()]).await?;
-    if let Some(row) = rows.first() {
-        return Ok(Some(row.text(0)));
+    if let Some(line) = page::behind(store, chain, seq - 1, 1).await?.into_iter().find(|line| line.seq == seq) {
+        return Ok(Some(line.hash));
     }
     let parts = archive::parts(store).await?;
     let Some(part) = parts.iter().find(|part| part.chain == chain && (part.first..=part.last).contains(&seq)) else {

@@ -66,8 +66,10 @@ fn in_order(mut steps: Vec<Step>) -> Vec<Step> {
 
 /// The event behind an event, occurrence or dead-letter id, found by an index.
 pub async fn by_index(store: &Store, id: &str) -> Result<Option<String>, Error> {
-    let sql = "SELECT event_id FROM ledger WHERE event_id = $1 UNION SELECT event_id FROM dead WHERE id = $1 \
-               UNION SELECT event_id FROM dead WHERE occurrence = $1 LIMIT 1";
+    if !line::stored(store, &[id.to_owned()].into(), |_| true).await?.is_empty() {
+        return Ok(Some(id.to_owned()));
+    }
+    let sql = "SELECT event_id FROM dead WHERE id = $1 UNION SELECT event_id FROM dead WHERE occurrence = $1 LIMIT 1";
     match store.read(sql, &[id.into()]).await?.first() {
         Some(row) => Ok(Some(row.text(0))),
         None => archive::event_of(store, id).await,

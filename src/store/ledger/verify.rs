@@ -15,6 +15,8 @@ use super::{
     archive::{self, Part},
     chain::{GENESIS, head_text},
     line::Line,
+    near::Near,
+    page,
 };
 use crate::{Error, Row, Store};
 use base::error::{Code, Fault};
@@ -25,9 +27,6 @@ pub const BROKEN: Code = Code::new(8101);
 pub const CUT: Code = Code::new(8102);
 /// The signature of a chain's end or of a checkpoint is not ours.
 pub const FORGED: Code = Code::new(8103);
-
-/// Rows read in one go.
-const PAGE: i64 = 2000;
 
 /// What a verification found.
 #[derive(Debug, Default, Serialize)]
@@ -49,8 +48,8 @@ pub async fn verify_by(store: &Store, keys: &[VerifyingKey]) -> Result<Report, E
     for row in store.read("SELECT chain, seq, hash, signature FROM ledger_head UNION ALL SELECT chain, seq, hash, signature FROM ledger_checkpoint", &[]).await? {
         ends.entry(row.text(0)).or_default().add(&row, keys, &mut report);
     }
-    for row in store.read("SELECT DISTINCT chain FROM ledger", &[]).await? {
-        ends.entry(row.text(0)).or_default();
+    for chain in page::chains(store).await? {
+        ends.entry(chain).or_default();
     }
     let parts = archive::parts(store).await?;
     for (chain, marks) in &ends {
@@ -145,16 +144,17 @@ impl Walk<'_> {
 }
 
 async fn verify_chain(store: &Store, chain: &str, marks: &Marks, parts: &[Part], report: &mut Report) -> Result<(), Error> {
-    let sql = format!("SELECT {} FROM ledger WHERE chain = $1 AND seq > $2 AND seq <= $4 ORDER BY seq LIMIT $3", Line::COLUMNS);
     let end = marks.0.last_key_value().map_or(0, |(end, _)| *end);
     let mut walk = Walk { chain, marks, seq: 0, before: vec![GENESIS.to_owned()], broken: None };
     walk.archived(store, parts, report).await?;
     while walk.seq < end {
-        let page = store.read(&sql, &[chain.into(), walk.seq.into(), PAGE.into(), end.into()]).await?;
-        if page.is_empty() {
+        let (mut lines, near) = Near::unpack(page::rows(store, chain, walk.seq, page::LINES).await?);
+        lines.retain(|line| line.seq <= end);
+        if lines.last().is_none_or(|last| last.seq <= walk.seq) {
             break;
         }
-        page.iter().map(Line::of).for_each(|line| walk.step(&line, report));
+        lines.iter().for_each(|line| walk.step(line, report));
+        report.faults.extend(near.lacking(store, chain).await?.into_iter().map(|seq| hidden(chain, seq)));
     }
     report.faults.extend(walk.broken.take().map(|broken| broken.fault(chain)));
     if walk.seq != end {
@@ -165,6 +165,12 @@ async fn verify_chain(store: &Store, chain: &str, marks: &Marks, parts: &[Part],
         return Ok(());
     }
     unsigned(store, chain, report).await
+}
+
+/// Who asks for an event of this pack would not be told of it.
+fn hidden(chain: &str, seq: i64) -> Fault {
+    let fault = Fault::new(BROKEN, "the rows that end here are whole, but not all of them are found by their events");
+    fault.in_file(chain).at_row(seq.unsigned_abs()).hint("rows of `ledger_near` were changed or removed: take them from a backup")
 }
 
 /// Rows beyond the head. Rows and head are written in one transaction: one statement sees both or neither.

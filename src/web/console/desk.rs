@@ -148,7 +148,7 @@ impl Console {
     pub(super) async fn newest(&self, viewer: &Viewer) -> Result<Vec<Hit>, store::Error> {
         let (store, mut hits) = (&self.hub.store, Vec::new());
         for row in store.read("SELECT chain FROM ledger_head WHERE chain LIKE 'router.%'", &[]).await? {
-            let rows = ledger::newest(store, &row.text(0), NEWEST).await?;
+            let rows = ledger::page::before(store, &row.text(0), i64::MAX, NEWEST).await?;
             let received = rows.into_iter().filter(|row| row.kind == Kind::Received.as_str());
             hits.extend(received.map(|row| Hit { event_id: row.event_id, system: row.system, at: row.at, ..Hit::default() }));
         }

@@ -8,11 +8,11 @@ use std::{
 use axum::Router;
 use base::{
     config::keys::Keys,
-    envelope::{Delivery, DeliveryId, Outcome, Target},
+    envelope::{Delivery, DeliveryId, Ids, Outcome, Target},
 };
 use pipeline::deliver::mailbox::{self, Acknowledged, Mailbox, Mailboxes, routes};
 use serde_json::{Value, json};
-use store::{Backend, Store};
+use store::{Backend, Store, copies::Kept};
 use tokio::net::TcpListener;
 
 use super::{code, delivered, deliveries};
@@ -99,6 +99,53 @@ async fn an_acknowledged_delivery_does_not_come_back() {
         assert_eq!(count().await, 5, "ids are kept while a repeat may come");
         mailbox::prune(&store, i64::MAX).await.unwrap();
         assert_eq!(count().await, 2, "what is not acknowledged is never pruned");
+    }
+}
+
+async fn bodies(store: &Store, partner: &str) -> Vec<String> {
+    let rows = store.read("SELECT body FROM mailbox WHERE partner = $1 ORDER BY cursor", &[partner.into()]).await.unwrap();
+    rows.iter().map(|row| row.text(0)).collect()
+}
+
+#[tokio::test]
+async fn a_large_batch_lies_in_packs_and_is_fetched_as_it_came() {
+    for (store, _dir) in stores().await {
+        let ((partner, mut batch), boxes) = (fresh(200), boxes(&store));
+        // The one that would hold the first pack is there already.
+        boxes.append(&partner, &batch[63..64], 1_000).await.unwrap().unwrap();
+        boxes.append(&partner, &batch, 1_000).await.unwrap().unwrap();
+        batch[..64].rotate_right(1);
+        assert!(bodies(&store, &partner).await.concat().len() * 2 < 200 * batch[0].event.to_bytes().len());
+        for wanted in batch.chunks(23) {
+            let letters = boxes.read(&partner, 0, 23).await.unwrap().letters;
+            assert!(letters.iter().map(|letter| letter.body.as_bytes()).eq(wanted.iter().map(|one| one.event.to_bytes())));
+            boxes.acknowledge(&partner, letters.last().unwrap().cursor).await.unwrap();
+            let ids: Vec<&str> = batch.iter().map(|delivery| delivery.id.as_str()).collect();
+            let left = Kept::Mailbox.read(&store, &Keys::dry_run(), &ids).await.unwrap();
+            assert_eq!(i64::try_from(left.len()).unwrap(), boxes.waiting(&partner).await.unwrap());
+        }
+        assert_eq!(bodies(&store, &partner).await.concat(), "");
+    }
+}
+
+#[tokio::test]
+async fn a_hub_of_the_released_version_writes_what_that_version_reads() {
+    for (store, _dir) in stores().await {
+        let ((partner, batch), keys) = (fresh(70), Keys { ids: Ids::Hashed, ..Keys::dry_run() });
+        Mailboxes::new(store.clone(), keys.clone()).append(&partner, &batch, 1_000).await.unwrap().unwrap();
+        let opened = bodies(&store, &partner).await.into_iter().map(|body| keys.open(&body).unwrap());
+        assert!(opened.eq(batch.iter().map(|delivery| delivery.event.to_bytes())));
+    }
+}
+
+/// A process that had not got the new keys yet showed such deliveries as empty, and the partner acknowledged them.
+#[tokio::test]
+async fn what_cannot_be_opened_is_not_handed_out_as_empty() {
+    for (store, _dir) in stores().await {
+        let ((partner, batch), newer) = (fresh(2), Mailboxes::new(store.clone(), Keys::dry_run().next().unwrap()));
+        newer.append(&partner, &batch, 1_000).await.unwrap().unwrap();
+        assert_eq!(boxes(&store).read(&partner, 0, 10).await.unwrap_err().fault().code, store::sealed::SEALED);
+        assert_eq!(newer.read(&partner, 0, 10).await.unwrap().letters.len(), 2);
     }
 }
 

@@ -7,7 +7,10 @@ use std::{
     time::Duration,
 };
 
-use store::Store;
+use store::{
+    Store,
+    ledger::{Kind, page},
+};
 
 /// Rows of every table equal the deliveries that the ledger proves, table by table and in all.
 pub async fn agrees(data: &Path) {
@@ -38,11 +41,13 @@ pub async fn agrees(data: &Path) {
 /// Deliveries to the lake by dataset, from the ledger.
 async fn proven(data: &Path) -> BTreeMap<String, u64> {
     let store = Store::open(&format!("sqlite://{}", data.join("hub.db").display())).await.unwrap();
-    let sql =
-        "SELECT dataset, COUNT(*) FROM ledger WHERE kind = 'delivered' AND chain = 'deliver.bigdata-platform' GROUP BY dataset";
-    let rows = store.read(sql, &[]).await.unwrap();
+    let lines = page::behind(&store, "deliver.bigdata-platform", 0, 1_000_000).await.unwrap();
     store.close().await;
-    rows.iter().map(|row| (row.text(0), u64::try_from(row.int(1)).unwrap())).collect()
+    let mut proven = BTreeMap::new();
+    for line in lines.into_iter().filter(|line| line.is(Kind::Delivered)) {
+        *proven.entry(line.dataset).or_default() += 1;
+    }
+    proven
 }
 
 /// A Python with `deltalake`, in an environment of its own beside the build.

@@ -7,6 +7,7 @@ use std::{
 
 use base::{config::BusKind, envelope::DeliveryId};
 use pipeline::backfill::{self, Asked};
+use store::ledger::{Kind, line};
 use store::{latest, ledger::books};
 
 use super::*;
@@ -156,8 +157,7 @@ async fn slowest(hub: &Hub, first: usize, count: usize) -> u128 {
         let (event, began) = (payment(number, 1, Some("9.00")), Instant::now());
         let id = event.id.clone();
         say(hub, std::iter::once(event)).await;
-        let sql = "SELECT seq FROM ledger WHERE event_id = $1 AND kind = 'delivered'";
-        while hub.store.read(sql, &[id.as_str().into()]).await.unwrap().is_empty() {
+        while !line::of(&hub.store, [id.as_str()]).await.unwrap().iter().any(|line| line.is(Kind::Delivered)) {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
         times.push(began.elapsed().as_millis());

@@ -27,9 +27,8 @@ const WHOLE: &[(&str, &str)] = &[
     ("people/identity/prepare.rs", "source_record statement_moved"),
     ("store/latest.rs", "fence latest"),
     ("store/ledger/books.rs", "arrival"),
-    ("store/ledger/verify.rs", "ledger ledger_checkpoint"),
-    // Stores of a demo and of a trial.
-    ("cli/demo.rs", "ledger"),
+    ("store/ledger/verify.rs", "ledger_checkpoint"),
+    // The store of a trial.
     ("cli/partner/conformance.rs", "verification_query"),
     // Beginnings of statements, to which a condition is added.
     ("affairs/settle/desk/reverse.rs", "aid_visit"),

@@ -16,7 +16,10 @@ use base::{
     envelope::{Delivery, Outcome, Target},
     error::{Code, Fault},
 };
-use store::{Arg, Error, Store, Tx};
+use store::{
+    Arg, Error, Row, Store, Tx,
+    copies::{self, Kept},
+};
 
 pub mod routes;
 
@@ -81,24 +84,25 @@ impl Mailboxes {
     /// unacknowledged ones, and then nothing is appended.
     pub async fn append(&self, partner: &str, batch: &[Delivery], capacity: u32) -> Result<Option<Vec<i64>>, Error> {
         // Before anybody waits for this transaction.
-        let bodies = batch.iter().map(|delivery| delivery.event.to_bytes());
-        let sealed: Vec<(usize, String)> = bodies.map(|body| (body.len(), self.keys.seal(&body))).collect();
+        let bodies: Vec<Vec<u8>> = batch.iter().map(|delivery| delivery.event.to_bytes()).collect();
+        let mut new: Vec<_> = batch.iter().zip(&bodies).map(|(delivery, body)| (delivery.id.as_str(), body.as_slice())).collect();
+        let mut sealed = copies::sealed(&self.keys, &new)?;
         let mut tx = self.store.begin().await?;
         let head = lock(&mut tx, partner).await?;
-        let mut cursors = known(&mut tx, batch).await?;
-        let (mut rows, mut next) = (Vec::new(), head.cursor);
-        for (delivery, (size, body)) in batch.iter().zip(sealed) {
-            if cursors.contains_key(delivery.id.as_str()) {
-                continue;
+        let (mut cursors, mut next) = (known(&mut tx, batch).await?, head.cursor);
+        new.retain(|(id, _)| {
+            let is_new = *cursors.entry((*id).to_owned()).or_insert(next + 1) > next;
+            next += i64::from(is_new);
+            is_new
+        });
+        if !new.is_empty() {
+            if next - head.acknowledged > i64::from(capacity) {
+                return Ok(None);
             }
-            next += 1;
-            cursors.insert(delivery.id.to_string(), next);
-            rows.push((next, delivery.id.as_str(), size, body));
-        }
-        if next - head.acknowledged > i64::from(capacity) && !rows.is_empty() {
-            return Ok(None);
-        }
-        if !rows.is_empty() {
+            if new.len() < batch.len() {
+                sealed = copies::sealed(&self.keys, &new)?;
+            }
+            let rows = Arg::rows((head.cursor + 1..).zip(new.iter().map(|(id, body)| (id, body.len()))).zip(sealed));
             insert(&mut tx, partner, rows).await?;
             let moved = "UPDATE mailbox_head SET cursor = $2 WHERE partner = $1";
             tx.execute(moved, &[partner.into(), next.into()]).await?;
@@ -110,34 +114,36 @@ impl Mailboxes {
     /// Deliveries after a cursor, oldest first: at most `limit`, and at most a few megabytes.
     pub async fn read(&self, partner: &str, after: i64, limit: u32) -> Result<Page, Error> {
         // Sizes first: bodies may be large, and only those that are sent shall be in memory.
-        let sizes = "SELECT cursor, size FROM mailbox WHERE partner = $1 AND cursor > $2 AND size > 0 \
+        let sizes = "SELECT cursor, size, delivery_id FROM mailbox WHERE partner = $1 AND cursor > $2 AND size > 0 \
                      AND cursor > (SELECT acknowledged FROM mailbox_head WHERE partner = $1) ORDER BY cursor LIMIT $3";
         let sizes = self.store.read(sizes, &[partner.into(), after.into(), (i64::from(limit) + 1).into()]).await?;
-        let (mut last, mut taken, mut bytes) = (after, 0, 0);
+        let (mut taken, mut bytes) = (0, 0);
         for row in sizes.iter().take(limit as usize) {
             bytes += row.int(1);
             if bytes > MOST_BYTES && taken > 0 {
                 break;
             }
-            last = row.int(0);
             taken += 1;
         }
-        if taken == 0 {
-            return Ok(Page::default());
+        Ok(Page { letters: self.letters(partner, &sizes[..taken]).await?, more: sizes.len() > taken })
+    }
+
+    /// Those of some rows with cursor, size and delivery, unless they were acknowledged since.
+    async fn letters(&self, partner: &str, rows: &[Row]) -> Result<Vec<Letter>, Error> {
+        let ids: Vec<&str> = rows.iter().map(|row| row.str(2)).collect();
+        let (mut bodies, mut acknowledged) = (Kept::Mailbox.read(&self.store, &self.keys, &ids).await?, 0);
+        if bodies.len() < rows.len() {
+            let head = self.store.read("SELECT acknowledged FROM mailbox_head WHERE partner = $1", &[partner.into()]).await?;
+            acknowledged = head.first().map_or(0, |row| row.int(0));
         }
-        let bodies =
-            "SELECT cursor, body FROM mailbox WHERE partner = $1 AND cursor > $2 AND cursor <= $3 AND size > 0 ORDER BY cursor";
-        let bodies = self.store.read(bodies, &[partner.into(), after.into(), last.into()]).await?;
-        let letters = bodies.iter().map(|row| Letter { cursor: row.int(0), body: self.opened(row.text(1)) }).collect();
-        Ok(Page { letters, more: sizes.len() > taken })
+        let letter = |row: &Row| {
+            let body = bodies.remove(row.str(2)).and_then(|body| String::from_utf8(body).ok());
+            Ok(Letter { cursor: row.int(0), body: body.ok_or_else(store::sealed::shut)? })
+        };
+        rows.iter().filter(|row| row.int(0) > acknowledged).map(letter).collect()
     }
 
-    /// What was put there before bodies were sealed is plain.
-    fn opened(&self, body: String) -> String {
-        self.keys.open(&body).and_then(|plain| String::from_utf8(plain).ok()).unwrap_or(body)
-    }
-
-    /// Removes the bodies of everything up to the cursor. May be repeated; an older cursor changes nothing.
+    /// Removes the bodies of everything up to the cursor, a pack with its last delivery. May be repeated; an older cursor changes nothing.
     ///
     /// Works in steps, each a transaction of its own: a partner that acknowledges a million must not run into the time
     /// limit of a statement. What a broken-off call has done stays done.
@@ -195,10 +201,10 @@ pub async fn prune(store: &Store, before: i64) -> Result<u64, Error> {
 }
 
 /// Rows of cursor, delivery, size and sealed body.
-async fn insert(tx: &mut Tx, partner: &str, rows: Vec<(i64, &str, usize, String)>) -> Result<(), Error> {
+async fn insert(tx: &mut Tx, partner: &str, rows: Arg) -> Result<(), Error> {
     let sql = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) \
                SELECT $2, CAST(value ->> 0 AS BIGINT), value ->> 1, CAST(value ->> 2 AS BIGINT), value ->> 3, CAST($3 AS BIGINT) FROM {rows}";
-    tx.execute(sql, &[Arg::rows(rows), partner.into(), clock::millis().into()]).await?;
+    tx.execute(sql, &[rows, partner.into(), clock::millis().into()]).await?;
     Ok(())
 }
 
@@ -232,8 +238,10 @@ impl Target for Mailbox {
         }
     }
 
-    /// Never more than an empty mailbox takes.
+    /// As many as a router sends at once, or the lane falls behind it. A batch that does not fit is refused whole: it is a small part
+    /// of a large mailbox, and never more than an empty one takes.
     fn batch_size(&self) -> usize {
-        (self.capacity as usize).clamp(1, 256)
+        let capacity = (self.capacity as usize).max(1);
+        (capacity / 32).clamp(256, 2_048).min(capacity)
     }
 }

@@ -10,7 +10,9 @@ use crate::{
     Arg, Error, Store,
     ledger::{
         chain::{GENESIS, sign},
-        line::{Line, at, first_since},
+        line::Line,
+        near::Near,
+        page::{self, at, first_since},
     },
 };
 use base::clock;
@@ -19,8 +21,7 @@ use base::clock;
 const MOST: i64 = 100_000;
 /// What is less is kept together for so long.
 const MONTH: i64 = 30 * 86_400_000;
-/// Rows that are read, or forgotten, in one go: others write meanwhile.
-const PAGE: i64 = 2_000;
+/// Shelves that are noted in one go: others write meanwhile.
 const SHELVES: usize = 2_000;
 
 /// The chains of the road, which hold nearly all rows. What people decided and saw stays in the store.
@@ -85,31 +86,30 @@ async fn end(store: &Store, chain: &str) -> Result<End, Error> {
     Ok(rows.first().map_or_else(|| End { last: 0, hash: GENESIS.to_owned() }, |row| End { last: row.int(0), hash: row.text(1) }))
 }
 
-/// The last row of the next part; none while there is too little.
+/// The last row of the next part, which is never inside a pack; none while there is too little.
 async fn last_of_next(store: &Store, chain: &str, end: i64, before: i64) -> Result<Option<i64>, Error> {
-    if at(store, chain, end + MOST).await?.is_some_and(|at| at < before) {
-        return Ok(Some(end + MOST));
-    }
-    if at(store, chain, end + 1).await?.is_none_or(|at| at >= before - MONTH) {
+    let is_full = at(store, chain, end + MOST).await?.is_some_and(|at| at < before);
+    if !is_full && at(store, chain, end + 1).await?.is_none_or(|at| at >= before - MONTH) {
         return Ok(None);
     }
     let sql = "SELECT MAX(seq) FROM ledger WHERE chain = $1 AND seq > $2 AND seq <= $3 AND at < $4";
     let rows = store.read(sql, &[chain.into(), end.into(), (end + MOST).into(), before.into()]).await?;
-    Ok(rows.first().map(|row| row.int(0)))
+    // Where they are all gone, who writes the part says so.
+    Ok(rows.first().map(|row| row.int(0).max(end + 1)))
 }
 
 /// Writes the next part of a chain and notes it. None where the chain is broken: its rows are evidence and stay.
 async fn next(store: &Store, key: &SigningKey, chain: &str, end: &End, last: i64) -> Result<Option<i64>, Error> {
     let failed = |error: std::io::Error| Error::Failed(format!("a part of the ledger cannot be written: {}", error.kind()));
-    let sql = format!("SELECT {} FROM ledger WHERE chain = $1 AND seq > $2 AND seq <= $3 ORDER BY seq LIMIT $4", Line::COLUMNS);
     let (mut file, mut shelves) = (Writer::begin().map_err(failed)?, BTreeSet::new());
     let (mut seq, mut hash, mut times) = (end.last, end.hash.clone(), None);
     while seq < last {
-        let page = store.read(&sql, &[chain.into(), seq.into(), last.into(), PAGE.into()]).await?;
+        let mut page = page::behind(store, chain, seq, page::LINES).await?;
+        page.retain(|line| line.seq <= last);
         if page.is_empty() {
             return Ok(broken());
         }
-        for line in page.iter().map(Line::of) {
+        for line in page {
             if line.seq != seq + 1 || line.hash_behind(&hash, line.seq) != line.hash {
                 return Ok(broken());
             }
@@ -193,11 +193,13 @@ async fn shelve(store: &Store, part: &Part, shelves: BTreeSet<String>) -> Result
 /// Takes rows that the archive has out of the store, a page at a time.
 async fn forget(store: &Store, chain: &str, last: i64, cancel: &CancellationToken) -> Result<(), Error> {
     while last > 0 && !cancel.is_cancelled() {
-        let first =
-            store.read("SELECT MIN(seq) FROM ledger WHERE chain = $1 AND seq <= $2", &[chain.into(), last.into()]).await?;
-        let Some(first) = first.first().map(|row| row.int(0)).filter(|first| *first > 0) else { break };
-        let to = last.min(first + PAGE - 1);
-        store.write("DELETE FROM ledger WHERE chain = $1 AND seq <= $2", &[chain.into(), to.into()]).await?;
+        let mut rows = page::rows(store, chain, 0, page::LINES).await?;
+        rows.retain(|row| row.seq <= last);
+        let Some(to) = rows.last().map(|row| row.seq) else { break };
+        let mut tx = store.draft();
+        Near::unpack(rows).1.remove(&mut tx, chain).await?;
+        tx.put("DELETE FROM ledger WHERE chain = $1 AND seq <= $2", [chain.into(), to.into()]).await?;
+        tx.commit().await?;
     }
     Ok(())
 }

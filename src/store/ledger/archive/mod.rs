@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 pub use folder::Folder;
 
 use super::line::Line;
-use crate::{Arg, Backend, Error, Row, Store};
+use crate::{Arg, Error, Row, Store};
 use base::error::{Code, Fault};
 
 /// A part of the archive is not there, or cannot be read.
@@ -121,16 +121,8 @@ pub(super) async fn during(store: &Store, chain: &str, from: i64, to: i64) -> Re
     found(store, &sql, &[chain.into(), from.into(), to.into()]).await
 }
 
-/// A store that no newer program has opened yet has no such tables.
 async fn found(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<Part>, Error> {
-    let table = match store.backend() {
-        Backend::Sqlite => "SELECT name FROM sqlite_master WHERE name = 'ledger_part'",
-        Backend::Postgres => "SELECT CAST(to_regclass('ledger_part') AS TEXT) WHERE to_regclass('ledger_part') IS NOT NULL",
-    };
-    match store.read(sql, args).await {
-        Err(Error::Failed(_)) if store.read(table, &[]).await?.is_empty() => Ok(Vec::new()),
-        rows => Ok(rows?.iter().map(Part::of).collect()),
-    }
+    Ok(store.read_if_there("ledger_part", sql, args).await?.iter().map(Part::of).collect())
 }
 
 /// Parts that may speak of ids, the oldest first.

@@ -50,7 +50,7 @@ pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: 
 async fn decided(console: &Console, viewer: &Viewer) -> Result<Page, Fault> {
     viewer.need(Right::Decide)?;
     let (lang, store) = (viewer.lang, &console.hub.store);
-    let rows = ledger::newest(store, "operator", NEWEST).await.map_err(|error| error.fault())?;
+    let rows = ledger::page::before(store, "operator", i64::MAX, NEWEST).await.map_err(|error| error.fault())?;
     let mut shown = Vec::new();
     for row in rows.into_iter().filter(|row| row.system == SYSTEM) {
         let body: Value = serde_json::from_str(&row.body).unwrap_or_default();

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::super::{Console, words::Lang};
 use base::{clock, envelope::Event};
-use store::{Error, Row, dead, latest, ledger::trace::Step};
+use store::{Error, Row, copies::Kept, dead, latest, ledger::trace::Step};
 
 /// Bodies that are shown of one record.
 const MOST: i64 = 20;
@@ -122,21 +122,14 @@ fn letter(console: &Console, row: &Row, bytes: Vec<u8>) -> Vec<Payload> {
 
 /// Copies of what receivers have, as far as they are kept.
 async fn delivered(console: &Console, steps: &[Step]) -> Result<Vec<Payload>, Error> {
-    let ids: Value = steps.iter().filter_map(|step| step.detail["delivery"].as_str()).map(|id| serde_json::json!([id])).collect();
-    let sql = "SELECT partner, body, delivery_id FROM partner_sent WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) \
-               UNION ALL SELECT partner, body, delivery_id FROM mailbox WHERE size > 0 AND delivery_id IN (SELECT value ->> 0 FROM {rows}) \
-               AND delivery_id NOT IN (SELECT delivery_id FROM partner_sent WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}))";
-    let payload = |row: &Row| {
-        let (sealed, id) = (row.text(1), row.text(2));
-        let step = steps.iter().find(|step| step.detail["delivery"].as_str() == Some(id.as_str()));
-        Payload {
-            side: Side::After(row.text(0)),
-            step: step.map(|step| step.proof.clone()).unwrap_or_default(),
-            delivered: true,
-            bytes: console.hub.keys.open(&sealed).unwrap_or_else(|| sealed.into_bytes()),
-            is_event: true,
-            whole: true,
-        }
+    let (store, keys) = (&console.hub.store, &console.hub.keys);
+    let ids: Vec<&str> = steps.iter().filter_map(|step| step.detail["delivery"].as_str()).collect();
+    let mut copies = Kept::Mailbox.read(store, keys, &ids).await?;
+    copies.extend(Kept::Sent.read(store, keys, &ids).await?);
+    let payload = |step: &Step| {
+        let side = Side::After(step.detail["subscription"].as_str()?.to_owned());
+        let bytes = copies.remove(step.detail["delivery"].as_str()?)?;
+        Some(Payload { side, step: step.proof.clone(), delivered: true, bytes, is_event: true, whole: true })
     };
-    Ok(console.hub.store.read(sql, &[(&ids).into()]).await?.iter().map(payload).collect())
+    Ok(steps.iter().filter_map(payload).collect())
 }

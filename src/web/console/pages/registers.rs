@@ -21,7 +21,7 @@ use base::{clock, domain::date, error::Fault};
 use hub::role::Right;
 use store::{
     Store,
-    ledger::{self, Kind, Written, verify},
+    ledger::{Kind, verify},
 };
 
 /// Rows of each list: older ones are found by their date.
@@ -129,7 +129,17 @@ impl Chosen {
 
 /// The last row of a chain before a moment.
 async fn place(store: &Store, chain: &str, at: i64) -> Result<i64, store::Error> {
-    Ok(store::ledger::line::first_since(store, chain, at).await? - 1)
+    Ok(store::ledger::page::first_since(store, chain, at).await? - 1)
+}
+
+/// A row as the log shows it.
+struct Written {
+    at: i64,
+    event_id: String,
+    kind: String,
+    body: String,
+    /// Chain and place.
+    proof: String,
 }
 
 /// Of the newest rows of the chosen log those for one of the two tables: who saw what, or what was decided. Only those of the wanted
@@ -144,7 +154,7 @@ async fn rows(
     let most = if asked.file { MOST_FILE } else { MOST };
     let newest = |chain: &str, (from, to): (i64, i64)| {
         format!(
-            "SELECT * FROM (SELECT at, kind, event_id, system, body, chain, seq FROM ledger WHERE chain = '{chain}' \
+            "SELECT * FROM (SELECT at, kind, event_id, body, chain, seq FROM ledger WHERE chain = '{chain}' \
              AND seq > {from} AND seq <= {to} AND ($1 = '' OR body LIKE $1 OR body LIKE $2) ORDER BY seq DESC LIMIT {most}) AS {chain}"
         )
     };
@@ -157,13 +167,13 @@ async fn rows(
     let whole = asked.column.is_some() || !asked.find.is_empty() || asked.file;
     let (places, of) = if whole { (0..count, None) } else { (asked.places(count), Some(count)) };
     let sql = format!(
-        "SELECT at, kind, event_id, system, body, chain, seq {log} ORDER BY at DESC, seq DESC LIMIT {} OFFSET {}",
+        "SELECT at, kind, event_id, body, chain, seq {log} ORDER BY at DESC, seq DESC LIMIT {} OFFSET {}",
         places.len(),
         places.start
     );
     let written = |row: &store::Row| {
-        let [kind, event_id, system, body, chain] = [1, 2, 3, 4, 5].map(|column| row.text(column));
-        Written { at: row.int(0), kind, event_id, system, body, proof: format!("{chain}#{}", row.int(6)) }
+        let [kind, event_id, body, chain] = [1, 2, 3, 4].map(|column| row.text(column));
+        Written { at: row.int(0), kind, event_id, body, proof: format!("{chain}#{}", row.int(5)) }
     };
     Ok((store.read(&sql, &by).await?.iter().map(written).collect(), of))
 }
@@ -234,7 +244,7 @@ pub(in super::super) async fn check(State(console): State<Arc<Console>>, act: Ac
 }
 
 /// Whom or what somebody saw, with the way there.
-fn about(lang: Lang, row: &ledger::Written) -> Cell {
+fn about(lang: Lang, row: &Written) -> Cell {
     let body: Value = serde_json::from_str(&row.body).unwrap_or_default();
     match body["what"].as_str() {
         Some("record") => Cell::link(lang.t("数据记录", "a record"), format!("/console/records/{}", row.event_id)),

@@ -1,0 +1,134 @@
+//! Which packs of the ledger speak of an event. The events of a load are mostly neighbours (`base/envelope/place.rs`), and these share
+//! a row. It follows from the lines of a pack alone, so it is verified and removed with them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{line::Line, packed, verify::BROKEN};
+use crate::{Arg, Error, Rows, Store, Tx};
+use base::error::Fault;
+
+/// Characters of an id that 256 neighbours share, and those of its own place.
+const NEAR: usize = 11;
+const PLACE: usize = 13;
+/// Characters of its end by which it is told from them. One that is mistaken costs a look into a pack.
+const TAIL: usize = 4;
+/// Packs that are read at once.
+const STEP: usize = 32;
+
+/// The rows of some packs of one chain: beginning and pack, with the tails.
+#[derive(Default)]
+pub(super) struct Near(BTreeMap<(String, i64), String>);
+
+impl Near {
+    /// Adds a pack with the events of its lines.
+    pub fn add<'e>(&mut self, seq: i64, events: impl Iterator<Item = &'e str>) {
+        let events = Vec::from_iter(events.collect::<BTreeSet<_>>());
+        for near in events.chunk_by(|one, other| head(one, NEAR) == head(other, NEAR)) {
+            // Keys without digits all have one place: whoever asked for one would get the rows of all.
+            let places = near.chunk_by(|one, other| head(one, PLACE) == head(other, PLACE)).count();
+            if places > 1 && places * 2 >= near.len() {
+                self.0.insert((head(near[0], NEAR).to_owned(), seq), near.iter().map(|event| tail(event)).collect());
+            } else {
+                self.0.extend(near.iter().map(|event| (((*event).to_owned(), seq), tail(event).to_owned())));
+            }
+        }
+    }
+
+    /// What rows of the table stand for, and what leads to those that are packs.
+    pub fn unpack(rows: Vec<Line>) -> (Vec<Line>, Self) {
+        let (mut all, mut near) = (Vec::new(), Self::default());
+        for row in rows {
+            if let Some(lines) = packed::lines(&row) {
+                near.add(row.seq, lines.iter().map(|line| line.event_id.as_str()));
+                all.extend(lines);
+            } else {
+                all.push(row);
+            }
+        }
+        (all, near)
+    }
+
+    fn args(&self, chain: &str) -> Option<[Arg; 2]> {
+        (!self.0.is_empty()).then(|| [Arg::rows(&self.0), chain.into()])
+    }
+
+    pub async fn write(&self, tx: &mut Tx, chain: &str) -> Result<(), Error> {
+        let Some(args) = self.args(chain) else { return Ok(()) };
+        let sql = "INSERT INTO ledger_near (near, seq, chain, tails) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), $2, value ->> 2 FROM {rows}";
+        tx.put(sql, args).await
+    }
+
+    pub async fn remove(&self, tx: &mut Tx, chain: &str) -> Result<(), Error> {
+        let Some(args) = self.args(chain) else { return Ok(()) };
+        let sql = "DELETE FROM ledger_near WHERE (near, seq, chain) IN \
+                   (SELECT CAST(value ->> 0 AS TEXT), CAST(value ->> 1 AS BIGINT), CAST($2 AS TEXT) FROM {rows})";
+        tx.put(sql, args).await
+    }
+
+    /// The packs of which the store lacks a row, unless they have left it meanwhile.
+    pub async fn lacking(&self, store: &Store, chain: &str) -> Result<Vec<i64>, Error> {
+        let Some(args) = self.args(chain) else { return Ok(Vec::new()) };
+        let sql = "SELECT seq FROM ledger WHERE chain = $2 AND seq IN (SELECT CAST(value ->> 1 AS BIGINT) FROM {rows} WHERE NOT EXISTS \
+                   (SELECT 1 FROM ledger_near n WHERE n.near = value ->> 0 AND n.seq = CAST(value ->> 1 AS BIGINT) AND n.chain = $2 \
+                   AND n.tails = value ->> 2)) ORDER BY seq";
+        Ok(store.read(sql, &args).await?.iter().map(|row| row.int(0)).collect())
+    }
+}
+
+fn head(id: &str, length: usize) -> &str {
+    id.get(..length).unwrap_or(id)
+}
+
+fn tail(id: &str) -> &str {
+    id.get(id.len().saturating_sub(TAIL)..).unwrap_or(id)
+}
+
+/// What the packs of some chains say of events.
+pub(super) async fn lines(store: &Store, events: &BTreeSet<String>, chains: fn(&str) -> bool) -> Result<Vec<Line>, Error> {
+    let asked: Rows = events.iter().flat_map(|event| [event, head(event, NEAR)].map(|near| (near, tail(event)))).collect();
+    // Both databases have `replace`, and no other way to look for a text that is no pattern.
+    let sql = "SELECT DISTINCT n.chain, n.seq FROM {rows} CROSS JOIN ledger_near n \
+               WHERE n.near = value ->> 0 AND replace(n.tails, value ->> 1, '') <> n.tails";
+    let mut packs = store.read_if_there("ledger_near", sql, &[asked.into()]).await?;
+    packs.retain(|pack| chains(pack.str(0)));
+    let (columns, mut found) = (Line::COLUMNS, Vec::new());
+    let sql = format!(
+        "SELECT {columns} FROM {{rows}} CROSS JOIN ledger WHERE chain = value ->> 0 AND seq = CAST(value ->> 1 AS BIGINT)"
+    );
+    for packs in packs.chunks(STEP) {
+        let asked = Arg::rows(packs.iter().map(|pack| (pack.str(0), pack.int(1))));
+        for row in store.read(&sql, &[asked]).await?.iter().map(Line::of) {
+            let lines = packed::lines(&row).ok_or_else(|| changed(&row))?;
+            found.extend(lines.into_iter().filter(|line| events.contains(&line.event_id)));
+        }
+    }
+    Ok(found)
+}
+
+/// Silence would be a wrong answer.
+fn changed(row: &Line) -> Error {
+    let fault = Fault::new(BROKEN, "the rows that end here were changed").in_file(&row.chain).at_row(row.seq.unsigned_abs());
+    Error::Unfit(Box::new(fault.hint("see `civilhub ledger verify`")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rows(events: &[&str]) -> Vec<String> {
+        let mut near = Near::default();
+        near.add(7, events.iter().copied());
+        near.0.iter().map(|((near, _), tails)| format!("{near} {tails}")).collect()
+    }
+
+    #[test]
+    fn neighbours_share_a_row() {
+        let events = ["e5cc2582-a48b-bbbb", "e5cc2582-a48a-aaaa", "e5cc2582-a48a-aaaa", "e5cc2582-a500-cccc", "x"];
+        assert_eq!(rows(&events), ["e5cc2582-a4 aaaabbbb", "e5cc2582-a500-cccc cccc", "x x"]);
+    }
+
+    #[test]
+    fn those_of_one_place_do_not() {
+        assert_eq!(rows(&["e5cc2582-a000-aaaa", "e5cc2582-a000-bbbb"]), ["e5cc2582-a000-aaaa aaaa", "e5cc2582-a000-bbbb bbbb"]);
+    }
+}

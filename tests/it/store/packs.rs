@@ -1,0 +1,156 @@
+//! Large batches lie in packs, and whoever asks is answered as if each line had a row.
+
+use std::{sync::Arc, time::Duration};
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use rand::{Rng, SeedableRng, rngs::StdRng};
+use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
+
+use base::{
+    clock,
+    envelope::{ContentHash, DeliveryId, EventId, Occurrence, Place},
+};
+use store::{
+    Store,
+    ledger::{
+        Entry, Kind,
+        archive::{self, Folder, close::close},
+        chain::{Chain, GENESIS, row_hash},
+        line::{self, Line},
+        page, trace,
+    },
+};
+
+use super::{Db, on_both};
+use crate::ledger::{append, found, key, verified};
+
+on_both! {
+    packs_and_rows_are_one_chain
+    a_delivery_in_a_pack_is_traced
+    whatever_is_done_to_a_pack_is_found
+}
+
+const CHAIN: &str = "deliver.bank";
+
+/// Neighbours, keys without a digit, and ids of data format 1; every event comes twice.
+fn entry(number: usize) -> Entry {
+    let name = (number % 1_500).to_string();
+    let place = [Some(name.as_str()), Some("no digit"), None][number % 3].map(|key| Place::of_key(&["list"], key));
+    let event = EventId::at(place.as_ref(), &"pay".into(), "PAY", &name, &ContentHash::new("c"), 1);
+    let delivery = DeliveryId::derive(&Occurrence::derive(&event, &number.to_string()), &"bank".into());
+    let [event_id, system, bookdate, dataset] = [event.as_str(), "pay", "2026-12-27", "assistance-payment"].map(str::to_owned);
+    Entry {
+        kind: Kind::Delivered,
+        event_id,
+        system,
+        bookdate,
+        dataset,
+        body: json!({ "delivery": delivery, "receipt": "\"收到\"\n" }),
+    }
+}
+
+/// Appends batches of these sizes, a second apart, and gives the lines that they must have become.
+async fn write(store: &Store, batches: &[usize]) -> Vec<Line> {
+    let (mut chain, mut lines) = (Chain::open(store, CHAIN, key()).await.unwrap().packing(true), Vec::<Line>::new());
+    for size in batches {
+        let entries: Vec<Entry> = (lines.len()..lines.len() + size).map(entry).collect();
+        append(store, &mut chain, &entries).await.unwrap();
+        for Entry { kind, event_id, system, bookdate, dataset, body } in entries {
+            let (seq, before) = lines.last().map_or((1, GENESIS), |line| (line.seq + 1, &line.hash));
+            let (at, kind, body) = (chain.written(), kind.as_str().to_owned(), body.to_string());
+            let hash = row_hash(before, CHAIN, (seq, at), [&kind, &event_id, &system, &bookdate, &dataset, &body]);
+            lines.push(Line { chain: CHAIN.into(), seq, at, kind, event_id, system, bookdate, dataset, body, hash });
+        }
+        clock::advance(Duration::from_secs(1));
+    }
+    lines
+}
+
+async fn count(store: &Store, table: &str) -> i64 {
+    store.read(&format!("SELECT COUNT(*) FROM {table}"), &[]).await.unwrap()[0].int(0)
+}
+
+async fn packs_and_rows_are_one_chain(db: Db) {
+    let (store, mut random) = (db.open().await, StdRng::seed_from_u64(19));
+    let lines = write(&store, &[300, 1, 31, 32, 128, 129, 5, 2_200, 160]).await;
+    assert_eq!(count(&store, "ledger").await, 3 + 1 + 31 + 1 + 1 + 2 + 5 + (17 + 24) + 2);
+    let report = verified(&store).await;
+    assert_eq!((report.rows, found(&report)), (2_986, vec![]));
+    let (mut forth, mut back) = (Vec::<Line>::new(), Vec::<Line>::new());
+    for _ in 0..40 {
+        let size = random.random_range(1..500);
+        forth.extend(page::behind(&store, CHAIN, forth.last().map_or(0, |line| line.seq), size).await.unwrap());
+        back.extend(page::before(&store, CHAIN, back.last().map_or(i64::MAX, |line| line.seq), size).await.unwrap());
+        let events = [(); 3].map(|()| entry(random.random_range(0..1_500)).event_id);
+        let expected: Vec<Line> = lines.iter().filter(|line| events.contains(&line.event_id)).cloned().collect();
+        assert_eq!(line::of(&store, events).await.unwrap(), expected);
+    }
+    assert!(forth == lines && back.iter().rev().eq(&lines));
+    assert!(line::of(&store, lines.iter().map(|line| &line.event_id)).await.unwrap() == lines);
+    assert_eq!(line::of(&store, ["", "%", &lines[0].event_id[..11]]).await.unwrap(), []);
+    for batch in lines.chunk_by(|one, other| one.at == other.at) {
+        assert_eq!(page::first_since(&store, CHAIN, batch[0].at).await.unwrap(), batch[0].seq);
+    }
+}
+
+async fn a_delivery_in_a_pack_is_traced(db: Db) {
+    let store = db.open().await;
+    let line = write(&store, &[200, 200, 200]).await.remove(250);
+    let delivery = line.said()["delivery"].as_str().unwrap().to_owned();
+    let sql = "INSERT INTO receipt (delivery_id, subscription, at, receipt) VALUES ($1, 'bank', $2, 'ok')";
+    store.write(sql, &[delivery.as_str().into(), line.at.into()]).await.unwrap();
+    for id in [delivery, line.event_id] {
+        let proofs: Vec<String> = trace::trace(&store, &id).await.unwrap().into_iter().map(|step| step.proof).collect();
+        assert_eq!(proofs, ["deliver.bank#251"]);
+    }
+}
+
+/// The body of the second pack, well formed, with another day in one line.
+async fn forged(store: &Store) -> String {
+    let rows = store.read("SELECT body FROM ledger WHERE seq = 256", &[]).await.unwrap();
+    let mut body: Value = serde_json::from_str(rows[0].str(0)).unwrap();
+    let mut lines = zstd::decode_all(STANDARD.decode(body["lines"].as_str().unwrap()).unwrap().as_slice()).unwrap();
+    let day = lines.windows(10).position(|text| text == b"2026-12-27").unwrap();
+    lines[day + 9] = b'8';
+    body["lines"] = STANDARD.encode(zstd::encode_all(lines.as_slice(), 1).unwrap()).into();
+    body.to_string()
+}
+
+async fn whatever_is_done_to_a_pack_is_found(db: Db) {
+    let store = db.open().await;
+    for (sql, fault) in [
+        ("UPDATE ledger SET body = 'FORGED' WHERE seq = 256", "CH-8101 deliver.bank:129"),
+        ("UPDATE ledger SET body = '{}' WHERE seq = 256", "CH-8101 deliver.bank:129"),
+        ("UPDATE ledger SET at = at + 1 WHERE seq = 256", "CH-8101 deliver.bank:129"),
+        ("UPDATE ledger SET hash = '00' WHERE seq = 256", "CH-8101 deliver.bank:129"),
+        ("DELETE FROM ledger WHERE seq = 256", "CH-8101 deliver.bank:129"),
+        ("DELETE FROM ledger WHERE seq = 384", "CH-8102 deliver.bank:256"),
+        ("DELETE FROM ledger_near WHERE seq = 256 AND length(near) = 11", "CH-8101 deliver.bank:256"),
+        ("UPDATE ledger_near SET tails = '' WHERE seq = 128", "CH-8101 deliver.bank:128"),
+    ] {
+        let lines = write(&store, &[384]).await;
+        store.write(&sql.replace("FORGED", &forged(&store).await), &[]).await.unwrap();
+        assert_eq!(found(&verified(&store).await), [fault], "{sql}");
+        if sql.starts_with("UPDATE ledger ") {
+            assert_eq!(line::of(&store, [&lines[200].event_id]).await.unwrap_err().fault().code.to_string(), "CH-8101");
+            assert_eq!(line::of(&store, [&lines[300].event_id]).await.unwrap().len(), 1, "it stops only itself");
+        }
+        for table in ["ledger", "ledger_head", "ledger_near"] {
+            store.write(&format!("DELETE FROM {table}"), &[]).await.unwrap();
+        }
+    }
+}
+
+/// A part has a hundred thousand lines at most, which is no whole number of packs.
+#[tokio::test]
+async fn a_part_of_the_archive_ends_with_a_pack() {
+    let (db, folder) = (Db::new(store::Backend::Sqlite).await, tempfile::tempdir().unwrap());
+    let store = db.open().await.with_archive(Arc::new(Folder(folder.path().into())));
+    let mut chain = Chain::open(&store, CHAIN, key()).await.unwrap().packing(true);
+    append(&store, &mut chain, &vec![Entry { body: json!(0), ..entry(0) }; 100_096]).await.unwrap();
+    close(&store, &key(), clock::millis() + 1, &CancellationToken::new()).await.unwrap();
+    let ends: Vec<i64> = archive::parts(&store).await.unwrap().iter().map(|part| part.last).collect();
+    assert_eq!((ends, page::first_since(&store, CHAIN, 0).await.unwrap()), (vec![99_968], 99_969));
+    assert_eq!((count(&store, "ledger").await, count(&store, "ledger_near").await), (1, 1));
+}
