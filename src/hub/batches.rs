@@ -51,7 +51,7 @@ async fn step(hub: &Hub, allowed: &str, cancel: &CancellationToken) -> Result<bo
     let rows = hub.store.read(sql, &[allowed.into()]).await?;
     let Some(row) = rows.first() else { return Ok(false) };
     let day = clock::day_of(row.int(4));
-    let events = events(hub, row, &day);
+    let events = events(hub, row, &store::sealed::open(&hub.keys, row.str(3))?, &day);
     if !publish_all(hub.bus.as_ref(), events.iter().map(ordered).collect(), cancel).await {
         return Ok(false);
     }
@@ -66,12 +66,11 @@ async fn step(hub: &Hub, allowed: &str, cancel: &CancellationToken) -> Result<bo
 }
 
 /// The records of a batch as events of a system that is called like the partner.
-fn events(hub: &Hub, batch: &Found, day: &str) -> Vec<Event> {
+fn events(hub: &Hub, batch: &Found, bytes: &[u8], day: &str) -> Vec<Event> {
     let (id, partner, dataset, at) = (batch.text(0), batch.text(1), batch.text(2), batch.int(4));
     let key = hub.agreements.partner(&partner).and_then(|found| found.sends.get(&dataset).cloned()).unwrap_or_default();
     let maker = EventMaker::of(System::from(partner.as_str()), &hub.keys);
     let moment = OffsetDateTime::from_unix_timestamp(at / 1000).map(clock::rfc3339).unwrap_or_default();
-    let bytes = hub.keys.open(&batch.text(3)).unwrap_or_default();
     let records = bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<Value>(line).ok());
     let event = |(number, record): (usize, Value)| {
         let place = Row {

@@ -103,7 +103,7 @@ impl Folder {
         loop {
             let rows = self.hub.store.read(sql, &[self.partner.as_str().into()]).await.map_err(|error| error.fault())?;
             for row in &rows {
-                let bytes = self.hub.keys.open(&row.text(1)).unwrap_or_default();
+                let bytes = store::sealed::open(&self.hub.keys, row.str(1)).map_err(|error| error.fault())?;
                 self.files.put(&format!("{}.REQ", row.text(0)), &bytes).await?;
                 let sql = "UPDATE partner_file SET state = 'PUT', tries = tries + 1 WHERE name = $1 AND state = 'MADE'";
                 self.hub.store.write(sql, &[row.text(0).into()]).await.map_err(|error| error.fault())?;

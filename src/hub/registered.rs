@@ -44,8 +44,9 @@ impl Registered {
         {
             return Ok(Some(Arc::clone(webhook)));
         }
-        let sealed = [row.text(1), row.text(2)].into_iter().filter(|sealed| !sealed.is_empty());
-        let secrets = sealed.filter_map(|sealed| String::from_utf8(self.hub.keys.open(&sealed)?).ok()).map(SecretString::from);
+        let sealed = [row.str(1), row.str(2)].into_iter().filter(|sealed| !sealed.is_empty());
+        let secrets: Result<Vec<_>, _> = sealed.map(|sealed| store::sealed::open(&self.hub.keys, sealed)).collect();
+        let secrets = secrets.map_err(|error| error.fault())?.into_iter().flat_map(String::from_utf8).map(SecretString::from);
         let settings = Settings {
             url: row.text(0),
             allow: self.networks.clone(),

@@ -21,6 +21,21 @@ on_both! {
     soap_refuses_by_code_whatever_is_sent
     a_pharmacy_sells_without_a_line
     whatever_a_till_sends_the_patient_loses_nothing
+    a_claim_under_newer_keys_is_not_denied
+}
+
+/// While keys were changed, a process that had not been started again took such a case for none.
+async fn a_claim_under_newer_keys_is_not_denied(db: Db) {
+    let side = Side::start(&db, 1).await;
+    let hub = &side.running.hub;
+    let newer = hub.keys.next().unwrap();
+    let own = hub.store.read("SELECT body FROM fact WHERE dataset = 'assistance-case'", &[]).await.unwrap()[0].text(0);
+    for (body, expected) in [(newer.reseal(&own, &[]).unwrap(), (503, Value::Null)), (own, (200, json!("DB")))] {
+        hub.store.write("UPDATE fact SET body = $1 WHERE dataset = 'assistance-case'", &[body.into()]).await.unwrap();
+        let asked = json!({ "id_number": number(0), "date": "2017-07-04" });
+        let (status, told) = side.post(FIRST, "/v1/aid/eligibility", asked, "e1").await;
+        assert_eq!((status, told["category"].clone()), expected, "{told}");
+    }
 }
 
 async fn a_stay_from_its_admission_to_its_statement(db: Db) {

@@ -159,8 +159,10 @@ impl Work {
     pub async fn doubts(&mut self, order: &Order) -> Result<bool, Error> {
         let sql = "SELECT object_id, doubt FROM reread_word WHERE id = $1 AND doubt <> '' ORDER BY place, object_id LIMIT $2";
         let rows = self.reader.store.read(sql, &[order.id.as_str().into(), DOUBTS.into()]).await?;
-        let open = |row: &store::Row| serde_json::from_slice::<Event>(&self.reader.keys.open(&row.text(1))?).ok();
-        let events: Vec<Event> = rows.iter().filter_map(open).collect();
+        let mut events: Vec<Event> = Vec::new();
+        for row in &rows {
+            events.extend(serde_json::from_slice(&store::sealed::open(&self.reader.keys, row.str(1))?).ok());
+        }
         if !self.hand_over.publish(events.clone()).await? {
             return Ok(true);
         }

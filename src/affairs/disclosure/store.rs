@@ -68,13 +68,13 @@ pub async fn standing(
                AND (division > $4 OR division = $4 AND object_id > $5) ORDER BY division, object_id LIMIT $6";
     let day = clock::iso_date(day);
     let args = [stem.into(), format!("{stem}:").into(), day.into(), after.0.into(), after.1.into(), limit.into()];
-    Ok(store.read(sql, &args).await?.iter().map(|row| notice(keys, row)).collect())
+    store.read(sql, &args).await?.iter().map(|row| notice(keys, row)).collect()
 }
 
-fn notice(keys: &Keys, row: &Row) -> Notice {
+fn notice(keys: &Keys, row: &Row) -> Result<Notice, Error> {
     let some = |text: String| (!text.is_empty()).then_some(text);
-    let items = keys.open(&row.text(6)).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
-    Notice {
+    let items = serde_json::from_slice(&store::sealed::open(keys, row.str(6))?).unwrap_or_default();
+    Ok(Notice {
         id: row.text(0),
         title: title(&row.text(1), &row.text(2)),
         kind: row.text(1),
@@ -83,5 +83,5 @@ fn notice(keys: &Keys, row: &Row) -> Notice {
         to: some(row.text(4)),
         hotline: some(row.text(5)),
         items,
-    }
+    })
 }

@@ -61,7 +61,7 @@ struct Said {
 }
 
 /// What follows from a change of a matter.
-pub(super) fn of(work: &Work<'_>, before: Option<&Matter>, matter: &Matter) -> Vec<Telling> {
+pub(super) fn of(work: &Work<'_>, before: Option<&Matter>, matter: &Matter) -> Result<Vec<Telling>, Error> {
     let had = before.map_or("", |before| before.partner.as_str());
     let mut tellings = Vec::new();
     let telling = |partner: &str, name: &str, said: Said| Telling {
@@ -77,15 +77,15 @@ pub(super) fn of(work: &Work<'_>, before: Option<&Matter>, matter: &Matter) -> V
     let by = matter.course.last().map_or("", |step| step.by.as_str());
     let ended = !matter.is_open() && before.is_some_and(Matter::is_open) && by != matter.partner;
     if !matter.partner.is_empty() && (had != matter.partner || ended) {
-        tellings.push(telling(&matter.partner, "work", said(matter, "upsert", whole(work, matter))));
+        tellings.push(telling(&matter.partner, "work", said(matter, "upsert", whole(work, matter)?)));
     }
     let steps = before.map_or(0, |before| before.course.len());
     let Some(step) = matter.course.last().filter(|_| matter.state != JOINED && matter.course.len() != steps) else {
-        return tellings;
+        return Ok(tellings);
     };
     // Platforms know by themselves that nobody has judged the work.
     if step.act == "evaluate" && step.by == SYSTEM {
-        return tellings;
+        return Ok(tellings);
     }
     let always = matches!(step.act.as_str(), "progress" | "escalate");
     let moved = before.is_none_or(|before| before.state != matter.state);
@@ -93,10 +93,10 @@ pub(super) fn of(work: &Work<'_>, before: Option<&Matter>, matter: &Matter) -> V
     for request in work.requests_of(&matter.id).into_iter().filter(is_news) {
         let partner = partners::platform(&work.desk.agreements, &request.system, &request.request_no);
         let Some(partner) = partner else { continue };
-        let record = answer(&work.desk.keys, matter, request);
+        let record = answer(&work.desk.keys, matter, request)?;
         tellings.push(telling(&partner.slug, &request.object_id, said(matter, "upsert", record)));
     }
-    tellings
+    Ok(tellings)
 }
 
 fn said(matter: &Matter, op: &str, record: Value) -> Said {
@@ -113,25 +113,25 @@ fn said(matter: &Matter, op: &str, record: Value) -> Said {
 }
 
 /// For the department: what any platform says of the applicant, form and materials, and the state of the matter.
-fn whole(work: &Work<'_>, matter: &Matter) -> Value {
+fn whole(work: &Work<'_>, matter: &Matter) -> Result<Value, Error> {
     let mut record = Map::new();
     for request in work.requests_of(&matter.id) {
-        let said = work.desk.keys.open(&request.record).and_then(|bytes| serde_json::from_slice::<Map<_, _>>(&bytes).ok());
+        let said = serde_json::from_slice::<Map<_, _>>(&store::sealed::open(&work.desk.keys, &request.record)?);
         for (name, value) in said.unwrap_or_default() {
             record.entry(name).or_insert(value);
         }
     }
     record.insert("request_no".to_owned(), json!(matter.number));
-    over(record, matter)
+    Ok(over(record, matter))
 }
 
 /// For a platform: its own number, and how far it is.
-fn answer(keys: &Keys, matter: &Matter, request: &Request) -> Value {
+fn answer(keys: &Keys, matter: &Matter, request: &Request) -> Result<Value, Error> {
     let mut record = Map::from_iter([("request_no".to_owned(), json!(request.request_no))]);
-    if let Some(result) = result(keys, matter) {
+    if let Ok(result) = serde_json::from_slice(&store::sealed::open(keys, &matter.result)?) {
         record.insert("result".to_owned(), result);
     }
-    over(record, matter)
+    Ok(over(record, matter))
 }
 
 fn over(mut record: Map<String, Value>, matter: &Matter) -> Value {
@@ -170,7 +170,7 @@ pub(super) async fn tell(bus: &dyn Bus, desk: &Desk) -> Result<usize, Error> {
     if rows.is_empty() {
         return Ok(0);
     }
-    let due: Vec<Due> = rows.iter().map(|row| copy(desk, row.text(0), &row.text(1), &row.text(2))).collect();
+    let due: Vec<Due> = rows.iter().map(|row| copy(desk, row.text(0), row.str(1), row.str(2))).collect::<Result<_, _>>()?;
     let message = |copy: &Outgoing| Message::delivery(&copy.subscription, &copy.delivery, &copy.event);
     let (out, void): (Vec<Due>, Vec<Due>) = due.into_iter().partition(|one| one.copy.is_some());
     let confirms = bus.publish(out.iter().filter_map(|one| one.copy.as_ref()).map(message).collect()).await;
@@ -194,12 +194,12 @@ pub(super) async fn tell(bus: &dyn Bus, desk: &Desk) -> Result<usize, Error> {
     Ok(told.len())
 }
 
-fn copy(desk: &Desk, id: String, partner: &str, sealed: &str) -> Due {
-    let said = desk.keys.open(sealed).and_then(|bytes| serde_json::from_slice::<Said>(&bytes).ok());
-    let Some(said) = said else { return Due { id, person: String::new(), copy: None } };
+fn copy(desk: &Desk, id: String, partner: &str, sealed: &str) -> Result<Due, Error> {
+    let said = serde_json::from_slice::<Said>(&store::sealed::open(&desk.keys, sealed)?);
+    let Ok(said) = said else { return Ok(Due { id, person: String::new(), copy: None }) };
     let event = event(&id, &said);
     let copy = desk.agreements.on_request(partner, &event, clock::today());
-    Due { id, person: said.person, copy }
+    Ok(Due { id, person: said.person, copy })
 }
 
 /// Everything in it is from the telling, so that the same telling is the same bytes.

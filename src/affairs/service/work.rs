@@ -149,7 +149,7 @@ impl<'a> Work<'a> {
         }
         let mut tellings: Vec<Telling> = Vec::new();
         for matter in &changed {
-            tellings.extend(tell::of(&self, self.before.get(&matter.id), matter));
+            tellings.extend(tell::of(&self, self.before.get(&matter.id), matter)?);
         }
         let mut tx = self.desk.store.begin().await?;
         if !changed.is_empty() {

@@ -207,7 +207,7 @@ impl Register {
         for one in known.values_mut() {
             for row in records.get(&one.person).into_iter().flatten() {
                 one.version.update(format!("{} {};", row.text(1), row.int(3)));
-                let body = self.keys.open(&row.text(4)).and_then(|plain| serde_json::from_slice(&plain).ok()).unwrap_or_default();
+                let body = serde_json::from_slice(&store::sealed::open(&self.keys, row.str(4))?).unwrap_or_default();
                 one.facts.push(Fact { dataset: row.text(2), own: row.int(6) != 0, division: row.text(5), body });
             }
         }

@@ -202,11 +202,10 @@ async fn facts(
     let sql = "SELECT object_id, dataset, system, subject, division, event_id, body, deleted FROM fact \
                WHERE object_id IN (SELECT value ->> 0 FROM {rows}) ORDER BY object_id";
     let read = store.read(sql, &[Arg::rows(ids.iter().copied())]).await?;
-    let open = |sealed: &str| keys.open(sealed).and_then(|plain| serde_json::from_slice(&plain).ok());
     let seen = |row: &store::Row| {
-        let mut body: Value = open(&row.text(6)).unwrap_or_default();
+        let mut body: Value = serde_json::from_slice(&store::sealed::open(keys, row.str(6))?).unwrap_or_default();
         complete(&mut body, links.get(&row.text(0)).map_or(&[][..], Vec::as_slice));
-        Seen {
+        Ok(Seen {
             object_id: row.text(0),
             dataset: row.text(1),
             system: row.text(2),
@@ -215,9 +214,9 @@ async fn facts(
             event_id: row.text(5),
             body,
             deleted: row.int(7) != 0,
-        }
+        })
     };
-    Ok(read.iter().map(seen).collect())
+    read.iter().map(seen).collect()
 }
 
 /// What conditions compare beside the fields of the record: account, household and certificates as keyed hashes, and how the

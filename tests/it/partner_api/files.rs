@@ -100,6 +100,16 @@ async fn an_accepted_batch_goes_on_the_road_of_every_record() {
     .await;
     let sql = "SELECT records FROM handed_over WHERE system = 'finance'";
     assert_eq!(side.running.hub.store.read(sql, &[]).await.unwrap()[0].int(0), 2, "and are in the books");
+
+    // One that a process with newer keys had accepted was handed over without its records.
+    let (hub, third) = (&side.running.hub, record(3).to_string());
+    let newer = hub.keys.next().unwrap().seal(third.as_bytes());
+    hub.store.write("UPDATE partner_batch SET state = 'accepted', body = $1", &[newer.into()]).await.unwrap();
+    tokio::time::sleep(Duration::from_millis(1_500)).await;
+    let sql = "UPDATE partner_batch SET body = $1 WHERE state = 'accepted'";
+    assert_eq!(hub.store.write(sql, &[hub.keys.seal(third.as_bytes()).into()]).await.unwrap(), 1, "it waits");
+    let has_come = async || side.get("/v1/events").await["events"].as_array().unwrap().len() == 3;
+    eventually(Duration::from_secs(30), "its record comes", has_come).await;
     side.running.stop().await;
 }
 

@@ -53,8 +53,9 @@ pub async fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: Cancellati
 /// The store failed, or the bus has not confirmed; then nothing is marked.
 pub async fn tell(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<usize, Error> {
     let rows = store.read(UNTOLD, &[]).await?;
+    let bodies: Vec<Vec<u8>> = rows.iter().map(|row| store::sealed::open(keys, row.str(14))).collect::<Result<_, _>>()?;
     let (sent, messages): (BTreeSet<String>, Vec<Message>) =
-        rows.iter().filter_map(|row| Some((row.text(0), message(row, keys)?))).unzip();
+        rows.iter().zip(&bodies).filter_map(|(row, body)| Some((row.text(0), message(row, body)?))).unzip();
     if bus.publish(messages).await.iter().any(|confirm| *confirm != Confirm::Stored) {
         return Err(Error::Unreachable("the bus has not confirmed the settlements".to_owned()));
     }
@@ -81,8 +82,8 @@ async fn mark(store: &Store, rows: &[Row], sent: &BTreeSet<String>) -> Result<()
 }
 
 /// The row as an event; none for rows of tests and of older versions, which lack what a record needs.
-fn message(row: &Row, keys: &Keys) -> Option<Message> {
-    let body: Value = serde_json::from_slice(&keys.open(&row.text(14))?).ok()?;
+fn message(row: &Row, body: &[u8]) -> Option<Message> {
+    let body: Value = serde_json::from_slice(body).ok()?;
     ResidentId::parse(body["person"].as_str()?).ok()?;
     body.get("in_scope")?;
     let (record, quality) = record(row, &body);

@@ -61,8 +61,8 @@ impl Window {
         }
         let sql = "SELECT body FROM fact WHERE dataset = 'institution' AND subject = $1 AND deleted = 0 ORDER BY sequence DESC";
         let rows = self.desk.store.read(sql, &[institution.into()]).await?;
-        let body = |text: String| serde_json::from_slice::<Value>(&self.desk.keys.open(&text)?).ok();
-        let found = Arc::new(rows.iter().find_map(|row| Contract::read(&body(row.text(0))?)));
+        let bodies: Vec<_> = rows.iter().map(|row| store::sealed::open(&self.desk.keys, row.str(0))).collect::<Result<_, _>>()?;
+        let found = Arc::new(bodies.iter().find_map(|body| Contract::read(&serde_json::from_slice(body).ok()?)));
         // Who is not known yet may be in a moment.
         if found.is_some() {
             self.contracts.insert(institution.to_owned(), Arc::clone(&found));

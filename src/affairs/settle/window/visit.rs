@@ -182,17 +182,22 @@ impl Window {
     pub(super) async fn visit(&self, caller: &Caller, visit_no: &str) -> Result<Option<Visit>, Error> {
         let sql = format!("SELECT {COLUMNS} FROM aid_visit WHERE institution = $1 AND visit_no = $2");
         let rows = self.desk.store.read(&sql, &[caller.institution.as_str().into(), visit_no.into()]).await?;
-        Ok(rows.first().and_then(|row| self.read_visit(row)))
+        self.first_visit(&rows)
     }
 
     async fn find(&self, tx: &mut Tx, caller: &Caller, visit_no: &str) -> Result<Option<Visit>, Error> {
         let sql = format!("SELECT {COLUMNS} FROM aid_visit WHERE institution = $1 AND visit_no = $2");
         let rows = tx.read(&sql, &[caller.institution.as_str().into(), visit_no.into()]).await?;
-        Ok(rows.first().and_then(|row| self.read_visit(row)))
+        self.first_visit(&rows)
     }
 
-    fn read_visit(&self, row: &Row) -> Option<Visit> {
-        let body: Value = serde_json::from_slice(&self.desk.keys.open(&row.text(6))?).ok()?;
+    fn first_visit(&self, rows: &[Row]) -> Result<Option<Visit>, Error> {
+        let Some(row) = rows.first() else { return Ok(None) };
+        Ok(Self::read_visit(row, &store::sealed::open(&self.desk.keys, row.str(6))?))
+    }
+
+    fn read_visit(row: &Row, body: &[u8]) -> Option<Visit> {
+        let body: Value = serde_json::from_slice(body).ok()?;
         Some(Visit {
             visit_no: row.text(0),
             number: body["number"].as_str()?.to_owned(),

@@ -66,7 +66,7 @@ pub async fn begin(api: &Api, asked: &Asked) -> Result<Option<Response>, Problem
     if row.text(1) == "open" {
         return Err(IN_FLIGHT.into());
     }
-    let body = api.hub.keys.open(&row.text(3)).unwrap_or_default();
+    let body = store::sealed::open(&api.hub.keys, row.str(3))?;
     let status = u16::try_from(row.int(2)).ok().and_then(|status| StatusCode::from_u16(status).ok()).unwrap_or(StatusCode::OK);
     let kind = if status.is_client_error() { "application/problem+json" } else { "application/json" };
     let mut stored = (status, [(header::CONTENT_TYPE, kind)], body).into_response();
