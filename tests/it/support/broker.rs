@@ -1,11 +1,11 @@
 //! RabbitMQ: the one of the suite, or a private one that a test may kill, freeze and starve.
 
-use std::{fs::OpenOptions, io::Write, net::TcpListener, path::Path};
+use std::{fs::OpenOptions, io::Write, net::TcpListener, path::Path, time::Duration};
 
 use tempfile::TempDir;
-use tokio::sync::OnceCell;
+use tokio::{net::TcpStream, sync::OnceCell};
 
-use super::{script, script_with, signal};
+use super::{eventually, script, script_with, signal};
 
 /// A broker of one test. It ends with the test, and with the process if that is killed.
 pub struct Broker {
@@ -58,6 +58,9 @@ impl Broker {
         OpenOptions::new().append(true).open(file).unwrap().write_all(lines.as_bytes()).unwrap();
         self.kill().await;
         self.start().await;
+        // The script waits for the plain port, which opens first.
+        let listens = async || TcpStream::connect(("127.0.0.1", port)).await.is_ok();
+        eventually(Duration::from_secs(60), "the broker speaks TLS", listens).await;
         format!("amqps://guest:guest@127.0.0.1:{port}/%2f")
     }
 
