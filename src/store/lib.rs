@@ -325,14 +325,10 @@ impl Store {
     }
 
     fn unfold(&self, sql: &str) -> String {
-        sql.replace(
-            "{rows}",
-            match self.backend {
-                // Rows come out parsed: with the textual form SQLite would read each row again for every column.
-                Backend::Sqlite => "jsonb_each($1)",
-                Backend::Postgres => "jsonb_array_elements(CAST($1 AS jsonb)) AS t(value)",
-            },
-        )
+        match self.backend {
+            Backend::Sqlite => rows::over_jsonb(sql),
+            Backend::Postgres => sql.replace("{rows}", "jsonb_array_elements(CAST($1 AS jsonb)) AS t(value)"),
+        }
     }
 }
 

@@ -117,6 +117,18 @@ impl Rows {
     }
 }
 
+/// A statement for [`Rows::jsonb`], or for a JSON text. Its rows come out parsed, and their fields are named by paths: of a bare number
+/// SQLite makes one for every cell, which is a third of what the cell costs.
+pub(super) fn over_jsonb(sql: &str) -> String {
+    let sql = sql.replace("{rows}", "jsonb_each($1)");
+    let mut parts = sql.split(FIELD);
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |sql, part| match part.split_at(part.bytes().take_while(u8::is_ascii_digit).count()) {
+        ("", named) => sql + FIELD + named,
+        (place, rest) => sql + FIELD + "'$[" + place + "]'" + rest,
+    })
+}
+
 /// A statement for [`Rows::columns`]: the first is `$1`, the others follow the statement's own `parameters`.
 pub(super) fn over_columns(sql: &str, width: usize, parameters: usize) -> String {
     let mut rows = String::from("(SELECT ");
@@ -182,3 +194,16 @@ cells!(texts String Dataset DeliveryId EventId Occurrence PartitionKey PersonKey
 cells!(numbers i64 u32 usize);
 // A longer row is a tuple of tuples.
 cells!(tuples (A 0 B 1) (A 0 B 1 C 2) (A 0 B 1 C 2 D 3) (A 0 B 1 C 2 D 3 E 4) (A 0 B 1 C 2 D 3 E 4 F 5));
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sqlite_gets_paths_for_places_and_keeps_names() {
+        assert_eq!(
+            over_jsonb("SELECT value ->> 0, value ->> 'id' FROM {rows} ORDER BY value ->> 17"),
+            "SELECT value ->> '$[0]', value ->> 'id' FROM jsonb_each($1) ORDER BY value ->> '$[17]'"
+        );
+    }
+}

@@ -5,6 +5,7 @@ mod letters;
 mod old;
 mod order;
 mod outcome;
+mod race;
 mod twice;
 
 use std::{
@@ -134,9 +135,8 @@ impl Road {
         running.await.unwrap();
     }
 
-    fn spawn_router(&self, tasks: &mut JoinSet<()>, cancel: &CancellationToken) {
+    fn spawn_router(&self, tasks: &mut JoinSet<()>, cancel: &CancellationToken, bus: Arc<dyn Bus>) {
         let index = StoreIndex::new(self.store.clone(), IdentityKeys::new([2; 32], [3; 32])).unwrap();
-        let bus: Arc<dyn Bus> = Arc::<EmbeddedBus>::clone(&self.bus);
         let router = Arc::new(Router {
             bus: Arc::clone(&bus),
             store: self.store.clone(),
@@ -200,8 +200,13 @@ impl Road {
 
     /// Runs the router alone until it has nothing to do.
     async fn route(&self) {
+        self.route_on(self.bus.clone()).await;
+    }
+
+    /// The same on what stands for the bus.
+    async fn route_on(&self, bus: Arc<dyn Bus>) {
         let (mut tasks, cancel) = (JoinSet::new(), CancellationToken::new());
-        self.spawn_router(&mut tasks, &cancel);
+        self.spawn_router(&mut tasks, &cancel, bus);
         eventually(PATIENCE, "the router is done", async || self.waiting(&Self::records()).await == 0).await;
         cancel.cancel();
         tasks.join_all().await;
@@ -219,7 +224,7 @@ impl Road {
     /// Runs everything but the source until nothing moves and no letter is on its way.
     pub async fn settle(&self) {
         let (mut tasks, cancel) = (JoinSet::new(), CancellationToken::new());
-        self.spawn_router(&mut tasks, &cancel);
+        self.spawn_router(&mut tasks, &cancel, self.bus.clone());
         self.spawn_lanes(&mut tasks, &cancel);
         let underway = "SELECT COUNT(*) FROM dead WHERE state IN ('replaying', 'underway')";
         eventually(PATIENCE, "everything is settled", async || {

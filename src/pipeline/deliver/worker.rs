@@ -218,7 +218,7 @@ impl Worker {
     /// key has some.
     async fn skip_known(&self, items: &mut [Item]) -> Result<(), Error> {
         let keys = Arg::rows(items.iter().map(|item| (&item.delivery.id, &item.delivery.event.partitionkey)));
-        let sql = "SELECT 'r', delivery_id FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) \
+        let sql = "SELECT 'r', delivery_id FROM {rows} CROSS JOIN receipt WHERE delivery_id = value ->> 0 \
                    UNION ALL SELECT DISTINCT 'p', '' FROM dead \
                    WHERE partition_key IN (SELECT value ->> 1 FROM {rows}) AND stage = 'deliver' AND subscription = $2";
         let rows = self.store.read(sql, &[keys, self.subscription.as_str().into()]).await?;

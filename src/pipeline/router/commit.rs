@@ -11,8 +11,14 @@ use store::{
 };
 
 /// Makes the fates of a batch durable. Nothing is acked before this returns.
-pub(crate) async fn commit(router: &Router, chain: &mut Chain, packer: &mut Packer, items: &[Item]) -> Result<(), Error> {
-    let result = try_commit(router, chain, packer, items).await;
+pub(crate) async fn commit(router: &Router, chain: &mut Chain, packer: &mut Packer, items: &mut [Item]) -> Result<(), Error> {
+    let mut result = try_commit(router, chain, packer, items).await;
+    if matches!(result, Err(Error::Taken(_))) {
+        // Another partition may have kept a word of an object that was new. The copies are out: the fates stay as they are.
+        items.iter_mut().for_each(Item::may_renew);
+        chain.rolled_back();
+        result = try_commit(router, chain, packer, items).await;
+    }
     match result {
         Ok(()) => chain.committed(),
         Err(_) => chain.reload(&router.store).await?,

@@ -33,9 +33,10 @@ pub(crate) struct Known {
 /// One look-up for all of a batch, and a second one for the letters if any of its keys has some.
 pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<Known, Error> {
     let keys = Arg::rows(items.iter().map(|item| (&item.event.occurrence, &item.object, &item.event.partitionkey)));
-    let sql = "SELECT 'o', occurrence, '', CAST(0 AS BIGINT), '' FROM arrival \
-               WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND state <> 'early' \
-               UNION ALL SELECT CASE WHEN pack = 0 AND said NOT LIKE 'delete:%' THEN 'b' ELSE 'f' END, object_id, said, sequence, state FROM fence WHERE object_id IN (SELECT value ->> 1 FROM {rows}) \
+    let sql = "SELECT 'o', occurrence, '', CAST(0 AS BIGINT), '' FROM {rows} CROSS JOIN arrival \
+               WHERE occurrence = value ->> 0 AND state <> 'early' \
+               UNION ALL SELECT CASE WHEN pack = 0 AND said NOT LIKE 'delete:%' THEN 'b' ELSE 'f' END, object_id, said, sequence, state \
+               FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 1 \
                UNION ALL SELECT DISTINCT 'p', '', '', CAST(0 AS BIGINT), '' FROM dead \
                WHERE partition_key IN (SELECT value ->> 2 FROM {rows}) AND stage = 'route'";
     let (mut known, mut letters) = (Known::default(), false);

@@ -120,6 +120,14 @@ impl Item {
         Self { event, object, body: body.clone(), fate, persons, letter: None, state: None, renews: false, flags, fact: None }
     }
 
+    /// Its object may have said something since it was looked up.
+    fn may_renew(&mut self) {
+        self.renews = true;
+        if let Some(fact) = &mut self.fact {
+            fact.is_first = false;
+        }
+    }
+
     fn copies(&self) -> &[dispatch::Copy] {
         if let Fate::Dispatched(copies) = &self.fate { copies } else { &[] }
     }

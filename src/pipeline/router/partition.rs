@@ -124,7 +124,7 @@ async fn handle(
     if !publish_all(router.bus.as_ref(), messages, cancel).await {
         return Err(Error::Unreachable("stopped before the bus confirmed the deliveries".to_owned()));
     }
-    commit(router, &mut writing.chain, &mut writing.packer, &items).await?;
+    commit(router, &mut writing.chain, &mut writing.packer, &mut items).await?;
     measure::routed(&items);
     measure::traced(&items, lap.end());
     trial.forget(batch, &part).await?;

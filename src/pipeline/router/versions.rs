@@ -10,6 +10,15 @@ use store::{
     latest::{self, Packer},
 };
 
+const ADD: &str = "INSERT INTO fence (object_id, sequence, said, event_id, state, pack, slot) \
+     SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2, value ->> 3, COALESCE(value ->> 4, ''), \
+     CAST(value ->> 5 AS BIGINT), CAST(value ->> 6 AS BIGINT) FROM {rows} WHERE true";
+/// Not for first words: PostgreSQL would look each one up a second time.
+const OR_RAISE: &str = "ON CONFLICT (object_id) DO UPDATE SET sequence = excluded.sequence, said = excluded.said, \
+     event_id = excluded.event_id, pack = excluded.pack, slot = excluded.slot, \
+     state = CASE WHEN excluded.state = '' AND excluded.said NOT LIKE 'delete:%' THEN fence.state ELSE excluded.state END \
+     WHERE excluded.sequence >= fence.sequence";
+
 /// Part of the batch's own transaction.
 pub(super) async fn remember(tx: &mut Tx, keys: &Keys, packer: &mut Packer, decided: &[&Item]) -> Result<(), Error> {
     let raising: Vec<&Item> = decided
@@ -54,23 +63,14 @@ async fn raise_fence(tx: &mut Tx, keys: &Keys, packer: &mut Packer, raising: &[&
     }
     let kept: Vec<&[u8]> = last.values().filter(|item| latest::keeps(&item.event)).map(|item| item.body.as_ref()).collect();
     let mut places = packer.keep(tx, keys, &kept).await?.into_iter();
-    let rows: Rows = last
-        .into_iter()
-        .map(|(object, item)| {
-            let event = &item.event;
-            let place = if latest::keeps(event) { places.next().unwrap_or_default() } else { latest::NOWHERE };
-            (object, event.sequence, event.said(), &event.id, &item.state, (place.pack, place.slot))
-        })
-        .collect();
-    tx.put(
-        "INSERT INTO fence (object_id, sequence, said, event_id, state, pack, slot) \
-         SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2, value ->> 3, COALESCE(value ->> 4, ''), \
-         CAST(value ->> 5 AS BIGINT), CAST(value ->> 6 AS BIGINT) FROM {rows} WHERE true \
-         ON CONFLICT (object_id) DO UPDATE SET sequence = excluded.sequence, said = excluded.said, event_id = excluded.event_id, \
-         state = CASE WHEN excluded.state = '' AND excluded.said NOT LIKE 'delete:%' THEN fence.state ELSE excluded.state END, \
-         pack = excluded.pack, slot = excluded.slot \
-         WHERE excluded.sequence >= fence.sequence",
-        [rows.into()],
-    )
-    .await
+    let (mut first, mut later) = (Rows::default(), Rows::default());
+    for (object, Item { event, state, renews, .. }) in last {
+        let place = if latest::keeps(event) { places.next().unwrap_or_default() } else { latest::NOWHERE };
+        let rows = if *renews { &mut later } else { &mut first };
+        rows.push((object, event.sequence, event.said(), &event.id, state, (place.pack, place.slot)));
+    }
+    for (rows, or_else) in [(first, ""), (later, OR_RAISE)].into_iter().filter(|(rows, _)| !rows.is_empty()) {
+        tx.put(format!("{ADD} {or_else}"), [rows.into()]).await?;
+    }
+    Ok(())
 }

@@ -42,7 +42,8 @@ pub struct Fact {
     pub links: Vec<(&'static str, String)>,
     /// Persons with the keyed hash of an identity number that the record states for them.
     pub numbers: Vec<(String, String)>,
-    /// Its object is known to have said nothing before, and so has no links to lose.
+    /// Its object had said nothing when it was looked up: it has no row and no links. If it has by now, the transaction is
+    /// [`Error::Taken`].
     pub is_first: bool,
 }
 
@@ -124,6 +125,19 @@ fn links(event: &Event, persons: &[String], hash: &KeyedHash) -> Vec<(&'static s
     links
 }
 
+const ADD: &str = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
+     SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, CAST(value ->> 6 AS BIGINT), \
+     value ->> 7, CAST($2 AS BIGINT), CAST($2 AS BIGINT), 0 FROM {rows} WHERE true";
+const OR_RENEW: &str = "ON CONFLICT (object_id) DO UPDATE SET event_id = excluded.event_id, sequence = excluded.sequence, \
+     body = excluded.body, division = excluded.division, at = excluded.at, due = excluded.due, deleted = 0";
+const ADD_LINKS: &str = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, value ->> 1, value ->> 2, 0 \
+     FROM {rows} WHERE value ->> 1 <> ''";
+const OR_RENEW_LINKS: &str = "ON CONFLICT (object_id, kind, value) DO UPDATE SET gone = 0 WHERE fact_link.gone = 1";
+/// A link that an object states no more is kept as gone: whom it named once is still concerned by it.
+const LOSE_LINKS: &str = "UPDATE fact_link SET gone = 1 WHERE gone = 0 AND object_id IN (SELECT value ->> 0 FROM {rows}) \
+     AND object_id || '/' || kind || '/' || value NOT IN \
+     (SELECT (value ->> 0) || '/' || (value ->> 1) || '/' || (value ->> 2) FROM {rows})";
+
 /// Stores the facts of a batch. Of one object the last word holds.
 ///
 /// # Errors
@@ -144,37 +158,18 @@ pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[impl Borrow<Fact> + Sync])
         let sql = "UPDATE fact SET deleted = 1, due = $2 WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
         tx.put(sql, [gone.into(), at.into()]).await?;
     }
-    let kept: Vec<&&Fact> = last.values().filter(|fact| !fact.deleted).collect();
-    let rows = Arg::rows(kept.iter().map(|fact| {
-        let about = (&fact.object_id, &fact.dataset, &fact.system, &fact.subject, &fact.division, &fact.event_id);
-        (about, fact.sequence, keys.seal(&fact.body))
-    }));
-    tx.put(
-        "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
-         SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, CAST(value ->> 6 AS BIGINT), \
-         value ->> 7, CAST($2 AS BIGINT), CAST($2 AS BIGINT), 0 FROM {rows} WHERE true \
-         ON CONFLICT (object_id) DO UPDATE SET event_id = excluded.event_id, sequence = excluded.sequence, body = excluded.body, \
-         division = excluded.division, at = excluded.at, due = excluded.due, deleted = 0",
-        [rows, at.into()],
-    )
-    .await?;
-    link(tx, &kept).await
-}
-
-/// Stores what holds facts together. A link that an object states no more is kept as gone: whom it named once is still
-/// concerned by it.
-async fn link(tx: &mut Tx, kept: &[&&Fact]) -> Result<(), Error> {
-    let changed: Vec<&&Fact> = kept.iter().copied().filter(|fact| !fact.is_first).collect();
-    if !changed.is_empty() {
-        let sql = "UPDATE fact_link SET gone = 1 WHERE gone = 0 AND object_id IN (SELECT value ->> 0 FROM {rows}) \
-                   AND object_id || '/' || kind || '/' || value NOT IN \
-                   (SELECT (value ->> 0) || '/' || (value ->> 1) || '/' || (value ->> 2) FROM {rows})";
-        tx.put(sql, [link_rows(&changed)]).await?;
+    let kept = last.into_values().filter(|fact| !fact.deleted);
+    let (first, later): (Vec<&Fact>, Vec<&Fact>) = kept.partition(|fact| fact.is_first);
+    if !first.is_empty() {
+        tx.put(ADD, [fact_rows(keys, &first), at.into()]).await?;
+        tx.put(ADD_LINKS, [link_rows(&first)]).await?;
     }
-    let sql = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, value ->> 1, value ->> 2, 0 FROM {rows} \
-               WHERE value ->> 1 <> '' ON CONFLICT (object_id, kind, value) DO UPDATE SET gone = 0 WHERE fact_link.gone = 1";
-    tx.put(sql, [link_rows(kept)]).await?;
-    let numbers: BTreeSet<&(String, String)> = kept.iter().flat_map(|fact| &fact.numbers).collect();
+    if !later.is_empty() {
+        tx.put(format!("{ADD} {OR_RENEW}"), [fact_rows(keys, &later), at.into()]).await?;
+        tx.put(LOSE_LINKS, [link_rows(&later)]).await?;
+        tx.put(format!("{ADD_LINKS} {OR_RENEW_LINKS}"), [link_rows(&later)]).await?;
+    }
+    let numbers: BTreeSet<&(String, String)> = first.iter().chain(&later).flat_map(|fact| &fact.numbers).collect();
     if !numbers.is_empty() {
         let sql = "INSERT INTO fact_person (person_key, number) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE true \
                    ON CONFLICT (person_key, number) DO NOTHING";
@@ -183,8 +178,40 @@ async fn link(tx: &mut Tx, kept: &[&&Fact]) -> Result<(), Error> {
     Ok(())
 }
 
+fn fact_rows(keys: &Keys, facts: &[&Fact]) -> Arg {
+    Arg::rows(facts.iter().map(|fact| {
+        let about = (&fact.object_id, &fact.dataset, &fact.system, &fact.subject, &fact.division, &fact.event_id);
+        (about, fact.sequence, keys.seal(&fact.body))
+    }))
+}
+
 /// Object, kind and value. An object that has no link any more gets an empty one, to be looked at too.
-fn link_rows(facts: &[&&Fact]) -> Arg {
+fn link_rows(facts: &[&Fact]) -> Arg {
     let links = facts.iter().flat_map(|fact| fact.links.iter().map(|(kind, value)| (&fact.object_id, *kind, value.as_str())));
     Arg::rows(links.chain(facts.iter().filter(|fact| fact.links.is_empty()).map(|fact| (&fact.object_id, "", ""))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Store;
+
+    #[tokio::test]
+    async fn a_first_word_that_comes_second_is_refused_and_as_a_later_one_ends_the_old_links() {
+        let dir = tempfile::tempdir().unwrap();
+        let db = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+        db.migrate().await.unwrap();
+        let (keys, event) = (Keys::dry_run(), Event::new("toy", "e".into(), "funeral-record", serde_json::json!({})));
+        let keep = async |person: &str, is_first| {
+            let fact = Fact::of(&event, "o", &[person.to_owned()], &KeyedHash::new(b"key")).unwrap();
+            let mut tx = db.draft();
+            store(&mut tx, &keys, &[Fact { is_first, ..fact }]).await?;
+            tx.commit().await
+        };
+        keep("a", true).await.unwrap();
+        assert!(matches!(keep("b", true).await, Err(Error::Taken(_))));
+        keep("b", false).await.unwrap();
+        let links = db.read("SELECT value, gone FROM fact_link ORDER BY value", &[]).await.unwrap();
+        assert_eq!(links.iter().map(|row| (row.str(0), row.int(1))).collect::<Vec<_>>(), [("a", 1), ("b", 0)]);
+    }
 }

@@ -61,9 +61,14 @@ impl Chain {
         if let Some(row) = rows.first() {
             (self.seq, self.hash) = (row.int(0), row.text(1));
         }
+        self.rolled_back();
+        Ok(())
+    }
+
+    /// Forgets what was appended, to try the same work again. The end is not read: another writer may have done that very work.
+    pub fn rolled_back(&mut self) {
         self.checkpointed = self.seq - self.seq % CHECKPOINT_EVERY;
         self.pending = None;
-        Ok(())
     }
 
     /// Appends rows; call [`Self::committed`] after the transaction has committed, or [`Self::reload`] if it failed.

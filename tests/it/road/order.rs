@@ -89,7 +89,7 @@ async fn a_busy_road_keeps_order_and_books(db: Db) {
     let all: Vec<Said> = (0..300).map(|n| said(keys[n % 5], (n / 5) as i64, amounts[(n / 5) % 3])).collect();
     // Everything runs while the source is read.
     let (mut tasks, cancel) = (JoinSet::new(), CancellationToken::new());
-    road.spawn_router(&mut tasks, &cancel);
+    road.spawn_router(&mut tasks, &cancel, road.bus.clone());
     road.spawn_lanes(&mut tasks, &cancel);
     road.read(&all).await;
     let all_queues = [Road::records(), road.deliveries()].concat();
