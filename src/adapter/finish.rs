@@ -191,8 +191,7 @@ async fn vanished(hand_over: &HandOver, load: &Ended, after: &str) -> Result<Vec
     let open = |row: &store::Row| {
         let plain = hand_over.shared.keys.open(&row.text(1));
         let gone = plain.and_then(|plain| serde_json::from_slice(&plain).ok());
-        let lost = || Error::Failed("a key of a full load was sealed with another key file".to_owned());
-        Ok(Key { id: row.text(0), gone: gone.ok_or_else(lost)?, sequence: row.int(2) })
+        Ok(Key { id: row.text(0), gone: gone.ok_or_else(store::sealed::shut)?, sequence: row.int(2) })
     };
     rows.iter().map(open).collect()
 }

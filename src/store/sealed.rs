@@ -3,6 +3,8 @@
 //! While keys are changed, a process that was not started again yet cannot open what the others seal. Taken for empty, that would be a
 //! batch without records, or a citizen without a claim: the work fails instead, and is done by a process that has the keys.
 
+use serde::de::DeserializeOwned;
+
 use crate::Error;
 use base::{
     config::keys::Keys,
@@ -18,6 +20,14 @@ pub const SEALED: Code = Code::new(8007);
 /// [`SEALED`].
 pub fn open(keys: &Keys, sealed: &str) -> Result<Vec<u8>, Error> {
     if sealed.is_empty() { Ok(Vec::new()) } else { keys.open(sealed).ok_or_else(shut) }
+}
+
+/// The same for a column of JSON; the default where it is empty.
+///
+/// # Errors
+/// [`SEALED`].
+pub fn json<T: DeserializeOwned + Default>(keys: &Keys, sealed: &str) -> Result<T, Error> {
+    if sealed.is_empty() { Ok(T::default()) } else { serde_json::from_slice(&open(keys, sealed)?).map_err(|_| shut()) }
 }
 
 /// The error of [`open`].

@@ -36,6 +36,10 @@ async fn a_claim_under_newer_keys_is_not_denied(db: Db) {
         let (status, told) = side.post(FIRST, "/v1/aid/eligibility", asked, "e1").await;
         assert_eq!((status, told["category"].clone()), expected, "{told}");
     }
+    // And it told a hospital that its signature was wrong.
+    hub.store.write("UPDATE aid_site SET secret = $1", &[newer.seal(b"secret").into()]).await.unwrap();
+    let told = side.soap(FIRST, "checkIdentity", "<request></request>").await;
+    assert_eq!(tag(&told, "returnCode"), "90001", "{told}");
 }
 
 async fn a_stay_from_its_admission_to_its_statement(db: Db) {

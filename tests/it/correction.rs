@@ -372,6 +372,12 @@ async fn only_what_was_received_can_be_disputed_and_a_rejection_has_a_reason() {
     let (_, out, err) = world.program(&["dispute", "show", id, "--plain", "--reason", "desk", "-o", "json"]).await;
     assert!(out.contains("姓名有误"), "{out}{err}");
     assert_eq!(world.kinds(&event).await, ["disputed", "asked", "answered", "closed", "seen"]);
+    // Under newer keys it was a rejection without a reason.
+    let newer = world.hub.keys.next().unwrap().seal(b"{}");
+    world.hub.store.write("UPDATE dispute SET reason = $1", &[newer.into()]).await.unwrap();
+    assert_eq!(world.call(2, "GET", &format!("/v1/disputes/{id}"), "", "").await.0, 503);
+    let (_, _, err) = world.program(&["dispute", "show", id, "--plain", "--reason", "desk"]).await;
+    assert!(err.contains("CH-8007"), "{err}");
     world.end(&["姓名", "户口", "王建国"]).await;
 }
 

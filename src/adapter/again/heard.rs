@@ -133,8 +133,7 @@ impl Heard {
         let sql = "SELECT id, bookdate, body FROM dead WHERE partition_key IN (SELECT value ->> 0 FROM {rows}) \
                    AND stage = 'route' AND state = 'rejected' ORDER BY place LIMIT $2";
         for row in store.read(sql, &[json_ids(partitions.iter().map(String::as_str)).into(), LETTERS.into()]).await? {
-            let event = keys.open(&row.text(2)).and_then(|body| serde_json::from_slice::<Event>(&body).ok());
-            if let Some(event) = event {
+            if let Ok(event) = serde_json::from_slice::<Event>(&store::sealed::open(keys, row.str(2))?) {
                 let object = event.object_id();
                 let one =
                     Rejected { id: row.text(0), bookdate: row.text(1), sequence: event.sequence, occurrence: event.occurrence };

@@ -49,7 +49,7 @@ impl Source for Letters {
         let mut batch = Batch { more: letters.len() >= max, ..Batch::default() };
         for letter in &letters {
             last = Place { place: letter.int(1), id: letter.text(0) };
-            batch.rows.extend(self.row(letter));
+            batch.rows.extend(self.row(letter).map_err(|error| Error::Unreachable(error.fault()))?);
         }
         batch.next = Position(serde_json::to_value(&last).unwrap_or_default());
         Ok(batch)
@@ -62,17 +62,40 @@ impl Source for Letters {
 }
 
 impl Letters {
-    /// The row as it came; none if it was sealed with another key.
-    fn row(&self, letter: &store::Row) -> Option<Row> {
-        let data: serde_json::Value = serde_json::from_slice(&self.keys.open(&letter.text(2))?).ok()?;
+    /// The row as it came; none if the letter has less than that.
+    fn row(&self, letter: &store::Row) -> Result<Option<Row>, store::Error> {
+        let body = store::sealed::open(&self.keys, letter.str(2))?;
+        let Ok(data) = serde_json::from_slice::<serde_json::Value>(&body) else { return Ok(None) };
         let faults: Vec<Fault> = serde_json::from_str(&letter.text(3)).unwrap_or_default();
-        Some(Row {
+        Ok(Some(Row {
             object: self.object.clone(),
             origin: format!("{OF_LETTER}{}", letter.text(0)),
             file: faults.into_iter().find_map(|fault| fault.place.file).unwrap_or_else(|| self.object.clone()),
             number: 0,
             data: data.into(),
             meta: no_facts(),
-        })
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// It was passed over, and the reading was done.
+    #[tokio::test]
+    async fn a_letter_under_newer_keys_holds_the_reading_up() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+        store.migrate().await.unwrap();
+        let (keys, newer) = (Keys::dry_run(), Keys::dry_run().next().unwrap());
+        let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
+                   code, faults, body, at, note, place) VALUES ('l', 'rejected', 'map', '', '', '', '', 'toy', '', 'PAY', '', '[]', $1, 1, '', 1)";
+        store.write(sql, &[newer.seal(br#"{"NO":"1"}"#).into()]).await.unwrap();
+        let mut letters = Letters { store, keys, system: "toy".into(), object: "PAY".to_owned(), since: 0 };
+        let held = letters.read(&Position::default(), 10).await;
+        assert!(matches!(held, Err(Error::Unreachable(fault)) if fault.code == store::sealed::SEALED));
+        letters.keys = newer;
+        assert_eq!(letters.read(&Position::default(), 10).await.unwrap().rows.len(), 1);
     }
 }

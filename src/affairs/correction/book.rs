@@ -31,9 +31,9 @@ impl Books {
         self.keys.seal(value.to_string().as_bytes())
     }
 
-    /// The opposite of [`Self::seal`]; null for what cannot be opened.
-    pub(super) fn open(&self, sealed: &str) -> Value {
-        self.keys.open(sealed).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
+    /// The opposite of [`Self::seal`]; null where nothing was said.
+    pub(super) fn open(&self, sealed: &str) -> Result<Value, Error> {
+        store::sealed::json(&self.keys, sealed)
     }
 
     /// Keyed hash of a value within one dispute: the same value has another hash in the next.

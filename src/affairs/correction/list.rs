@@ -203,8 +203,11 @@ pub async fn of_partner(
 }
 
 /// Why it was rejected; empty if it was not.
-pub fn reason(books: &Books, dispute: &Dispute) -> String {
-    books.open(&dispute.reason)["reason"].as_str().unwrap_or_default().to_owned()
+///
+/// # Errors
+/// It cannot be opened.
+pub fn reason(books: &Books, dispute: &Dispute) -> Result<String, Error> {
+    Ok(books.open(&dispute.reason)?["reason"].as_str().unwrap_or_default().to_owned())
 }
 
 /// What was said about it, in plain: problem and proposed value. That it was seen, and why, is in the ledger.
@@ -214,11 +217,11 @@ pub fn reason(books: &Books, dispute: &Dispute) -> String {
 pub async fn plain(books: &Books, id: &str, why: &str) -> Result<Value, Fault> {
     super::open::words(why, "--reason")?;
     let dispute = find(&books.store, id).await?;
+    let mut said = books.open(&dispute.body).map_err(failed)?;
+    said["rejected_because"] = json!(reason(books, &dispute).map_err(failed)?);
     let mut tx = books.store.begin().await.map_err(failed)?;
     let seen = entry(Kind::Seen, dispute.about(), json!({ "dispute": id, "what": "claim", "reason": blank_numbers(why) }));
     books.note(&mut tx, &[seen]).await.map_err(failed)?;
     tx.commit().await.map_err(failed)?;
-    let mut said = books.open(&dispute.body);
-    said["rejected_because"] = json!(reason(books, &dispute));
     Ok(said)
 }

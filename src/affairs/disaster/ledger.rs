@@ -69,20 +69,34 @@ pub async fn read(store: &Store, keys: &Keys, report: &str, whole: bool, reason:
         let sql = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late) VALUES ($1, 0, 'read-ledger', '', $2, $3, 0)";
         store.write(sql, &[report.into(), reason.trim().into(), clock::millis().into()]).await.map_err(|error| error.fault())?;
     }
-    let open = |sealed: String| -> Vec<Value> {
-        keys.open(&sealed).and_then(|plain| serde_json::from_slice(&plain).ok()).unwrap_or_default()
+    let ledger = |row: &store::Row| {
+        let persons: Vec<Value> = store::sealed::json(keys, row.str(2)).map_err(|error| error.fault())?;
+        let persons = persons.into_iter().map(|person| if whole { person } else { masked(person) }).collect();
+        Ok(Ledger { report: report.to_owned(), kind: row.text(0), entries: row.int(1), persons })
     };
-    let ledger = |row: &store::Row| Ledger {
-        report: report.to_owned(),
-        kind: row.text(0),
-        entries: row.int(1),
-        persons: open(row.text(2)).into_iter().map(|person| if whole { person } else { masked(person) }).collect(),
-    };
-    Ok(rows.iter().map(ledger).collect())
+    rows.iter().map(ledger).collect()
 }
 
 /// What may be shown to everybody who may see the report: no note, for it may tell a cause of death.
 fn masked(person: Value) -> Value {
     let text = |field: &str| person[field].as_str().map(mask);
     json!({ "name": text("name"), "id_number": text("id_number"), "division_code": person["division_code"] })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_list_under_newer_keys_is_not_one_without_persons() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+        store.migrate().await.unwrap();
+        let newer = Keys::dry_run().next().unwrap();
+        let sql = "INSERT INTO disaster_ledger (report_key, kind, entries, body) VALUES ('r', 'deaths', 1, $1)";
+        store.write(sql, &[newer.seal(b"[{}]").into()]).await.unwrap();
+        let shut = read(&store, &Keys::dry_run(), "r", false, "").await.err().map(|fault| fault.code);
+        assert_eq!(shut, Some(store::sealed::SEALED));
+        assert_eq!(read(&store, &newer, "r", false, "").await.unwrap()[0].persons.len(), 1);
+    }
 }

@@ -42,7 +42,7 @@ impl Books {
 
     /// The opposite of [`Self::seal`].
     pub fn open<T: serde::de::DeserializeOwned>(&self, sealed: &str) -> Result<T, Error> {
-        let bytes = self.keys.open(sealed).ok_or_else(|| Error::Failed("a sealed text cannot be opened".to_owned()))?;
+        let bytes = self.keys.open(sealed).ok_or_else(store::sealed::shut)?;
         serde_json::from_slice(&bytes).map_err(|_| Error::Failed("a sealed text cannot be read".to_owned()))
     }
 }

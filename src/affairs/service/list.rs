@@ -183,7 +183,10 @@ pub async fn whole(desk: &Desk, matter: &Matter) -> Result<Value, Error> {
 }
 
 /// Result of a matter in plain, for its department and platforms.
-pub fn result(desk: &Desk, matter: &Matter) -> Option<Value> {
+///
+/// # Errors
+/// It cannot be opened.
+pub fn result(desk: &Desk, matter: &Matter) -> Result<Option<Value>, store::Error> {
     tell::result(&desk.keys, matter)
 }
 

@@ -128,9 +128,7 @@ fn whole(work: &Work<'_>, matter: &Matter) -> Result<Value, Error> {
 /// For a platform: its own number, and how far it is.
 fn answer(keys: &Keys, matter: &Matter, request: &Request) -> Result<Value, Error> {
     let mut record = Map::from_iter([("request_no".to_owned(), json!(request.request_no))]);
-    if let Ok(result) = serde_json::from_slice(&store::sealed::open(keys, &matter.result)?) {
-        record.insert("result".to_owned(), result);
-    }
+    record.extend(result(keys, matter)?.map(|result| ("result".to_owned(), result)));
     Ok(over(record, matter))
 }
 
@@ -140,8 +138,8 @@ fn over(mut record: Map<String, Value>, matter: &Matter) -> Value {
 }
 
 /// Decision and document of a matter, in plain.
-pub(super) fn result(keys: &Keys, matter: &Matter) -> Option<Value> {
-    keys.open(&matter.result).and_then(|bytes| serde_json::from_slice(&bytes).ok())
+pub(super) fn result(keys: &Keys, matter: &Matter) -> Result<Option<Value>, Error> {
+    store::sealed::json(keys, &matter.result)
 }
 
 /// Writes what is to be told, as part of the change that it tells of.

@@ -20,7 +20,7 @@ pub struct Site {
     pub added_at: i64,
     /// 0 while it is connected.
     pub ended_at: i64,
-    /// The current secret, and the one before it for a while.
+    /// The current secret, and the one before it for a while; none if this process cannot open them.
     #[serde(skip)]
     pub secrets: Vec<String>,
 }
@@ -89,14 +89,14 @@ impl Sites {
 
     fn site(&self, row: &Row) -> Site {
         let open = |column: usize| self.keys.open(&row.text(column)).and_then(|plain| String::from_utf8(plain).ok());
-        let old = (clock::millis() < row.int(7)).then(|| open(6)).flatten();
+        let old = (clock::millis() < row.int(7)).then(|| open(6));
         Site {
             institution: row.text(0),
             partner: row.text(1),
             networks: row.text(2).split_whitespace().map(str::to_owned).collect(),
             added_at: row.int(3),
             ended_at: row.int(4),
-            secrets: open(5).into_iter().chain(old).collect(),
+            secrets: [open(5)].into_iter().chain(old).collect::<Option<_>>().unwrap_or_default(),
         }
     }
 }

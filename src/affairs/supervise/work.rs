@@ -152,9 +152,11 @@ pub struct Act {
 /// The store failed.
 pub async fn acts(store: &Store, keys: &Keys, id: &str) -> Result<Vec<Act>, Error> {
     let rows = store.read("SELECT at, officer, act, note FROM alert_act WHERE alert_id = $1 ORDER BY seq", &[id.into()]).await?;
-    let open = |sealed: &str| keys.open(sealed).and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default();
-    let act = |row: &Row| Act { at: row.int(0), officer: row.text(1), act: row.text(2), note: open(&row.text(3)) };
-    Ok(rows.iter().map(act).collect())
+    let act = |row: &Row| {
+        let note = String::from_utf8_lossy(&store::sealed::open(keys, row.str(3))?).into_owned();
+        Ok(Act { at: row.int(0), officer: row.text(1), act: row.text(2), note })
+    };
+    rows.iter().map(act).collect()
 }
 
 /// What is done: by whom, why, and for a township its leading digits.
@@ -259,5 +261,8 @@ mod tests {
         assert!(acts[0].note.contains("220171"), "what officers write is kept, sealed");
         let rows = store.read("SELECT body FROM ledger", &[]).await.unwrap();
         assert!(rows.len() == 3 && rows.iter().all(|row| !row.text(0).contains("220171197001010053")));
+        store.write("UPDATE alert_act SET note = $1", &[keys.next().unwrap().seal(b"seen").into()]).await.unwrap();
+        let shut = super::acts(&store, &keys, "a").await.err().map(|error| error.fault().code);
+        assert_eq!(shut, Some(store::sealed::SEALED), "under newer keys it is no act without a note");
     }
 }

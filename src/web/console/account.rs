@@ -182,7 +182,8 @@ pub(super) async fn login(store: &Store, keys: &Keys, name: &str, secret: &str, 
     if found.state != "active" || found.locked_until > now {
         return Err(refused());
     }
-    let key = keys.open(&row.text(8)).unwrap_or_default();
+    // Sealed under newer keys: no failure of the officer, and nothing that may lock the account.
+    let key = keys.open(row.str(8)).ok_or_else(refused)?;
     let step = totp::accepted(&key, code, totp::step(now), row.int(9)).filter(|_| fits && !key.is_empty());
     let Some(step) = step else {
         let sql = "UPDATE console_user SET locked_until = CASE WHEN failures + 1 >= $2 THEN $3 ELSE locked_until END, \
@@ -233,6 +234,21 @@ fn stored(secret: &str) -> Result<String, Fault> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_second_factor_under_newer_keys_locks_nobody_out() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+        store.migrate().await.unwrap();
+        let (keys, newer, password) = (Keys::dry_run(), Keys::dry_run().next().unwrap(), "a password of some length");
+        add(&store, &newer, &New { name: "li.wei", role: Role::Viewer, division: "", password }).await.unwrap();
+        let sealed = store.read("SELECT totp FROM console_user", &[]).await.unwrap()[0].text(0);
+        let code = totp::code(&newer.open(&sealed).unwrap(), totp::step(clock::millis()));
+        for _ in 0..MOST_FAILURES {
+            assert_eq!(login(&store, &keys, "li.wei", password, &code).await.err().map(|fault| fault.code), Some(LOGIN));
+        }
+        assert_eq!(login(&store, &newer, "li.wei", password, &code).await.unwrap().name, "li.wei");
+    }
 
     #[test]
     fn names_and_divisions_are_checked() {

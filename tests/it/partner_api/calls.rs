@@ -86,6 +86,11 @@ async fn an_endpoint_lies_in_the_agreed_networks_only_and_gets_deliveries() {
     side.publish("220171UD2017070100000002").await;
     eventually(Duration::from_secs(20), "the endpoint is called", async || !seen.lock().unwrap().is_empty()).await;
     assert_eq!(seen.lock().unwrap()[0]["webhook-signature"].to_str().unwrap().matches("v1a,").count(), 2);
+    // Under newer keys the list lacked the key by which the partner was to check the next signatures.
+    let hub = &side.running.hub;
+    let newer = hub.keys.next().unwrap().seal(b"secret");
+    hub.store.write("UPDATE partner_endpoint SET next_secret = $1", &[newer.into()]).await.unwrap();
+    assert_eq!(side.signed("GET", "/v1/endpoints", "", &[]).send().await.0, 503);
     assert_eq!(side.signed("DELETE", &format!("/v1/endpoints/{id}"), "", &[]).send().await.0, 204);
     side.running.stop().await;
 }

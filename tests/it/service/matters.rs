@@ -57,6 +57,17 @@ async fn a_matter_goes_from_the_platform_to_the_department_and_back() {
             "{last}"
         );
         assert!(last["data"]["record"]["applicant_name"].is_null());
+        // A process that could not open the result told both that there was none.
+        let own = world.hub.store.read("SELECT body FROM service_matter", &[]).await.unwrap()[0].text(0);
+        let mut newer: Value = serde_json::from_str(&own).unwrap();
+        newer["result"] = json!(world.hub.keys.next().unwrap().seal(b"{}"));
+        for (body, expected) in [(newer.to_string(), (503, Value::Null)), (own, (200, json!("同意")))] {
+            world.hub.store.write("UPDATE service_matter SET body = $1", &[body.into()]).await.unwrap();
+            for (who, path) in [("dept-hrss", path.as_str()), ("platform-community", "/v1/service-requests/SQ1")] {
+                let (status, told) = world.get(who, path).await;
+                assert_eq!((status, told["result"]["decision"].clone()), expected, "{told}");
+            }
+        }
         // The citizen judges it where it was asked.
         let path = "/v1/service-requests/SQ1/evaluation";
         let (status, judged) = world.call("platform-community", "POST", path, &json!({ "score": 4 }), "e1").await;

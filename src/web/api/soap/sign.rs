@@ -24,6 +24,10 @@ const WINDOW: i64 = 300;
 pub(super) async fn admit(api: &Api, asked: &Asked, peer: Option<IpAddr>) -> Result<Caller, Error> {
     let sites = Sites { store: api.hub.store.clone(), keys: api.hub.keys.clone() };
     let site = sites.find(&asked.institution).await?;
+    // Told that its signature is wrong, a hospital would not try again.
+    if site.as_ref().is_some_and(|site| site.secrets.is_empty()) {
+        return Err(store::sealed::shut().into());
+    }
     let refused = |message: &'static str| Fault::new(NOT_ADMITTED, message);
     let Some(site) = site.filter(|site| fits(site, asked)) else {
         let fault = refused("the hospital is not connected, or its signature is wrong").at_column("sign");

@@ -89,7 +89,7 @@ async fn whole(api: &Api, caller: &Caller, dispute: &Dispute) -> Result<Value, P
     let done = receivers.iter().filter(|one| matches!(one.state.as_str(), "received" | "waived")).count();
     let own = receivers.iter().find(|one| one.subscription == caller.partner);
     let mut answer = shown(dispute);
-    answer["reason"] = json!(some(&list::reason(&api.hub.disputes(), dispute)));
+    answer["reason"] = json!(some(&list::reason(&api.hub.disputes(), dispute)?));
     answer["receivers"] = json!({ "all": receivers.len(), "done": done });
     answer["yours"] =
         own.map(|own| json!({ "kind": own.kind, "state": own.state, "delivery_id": some(&own.delivery_id) })).unwrap_or_default();

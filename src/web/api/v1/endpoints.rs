@@ -50,15 +50,16 @@ fn own(partner: &Partner) -> Value {
     json!({ "id": OWN, "kind": kind, "url": url, "state": "active", "public_keys": keys })
 }
 
-fn shown(api: &Api, row: &Row) -> Value {
+fn shown(api: &Api, row: &Row) -> Result<Value, Problem> {
     let secrets = [row.text(3), row.text(4)].into_iter().filter(|sealed| !sealed.is_empty());
-    let keys = secrets.filter_map(|sealed| public_key(api, &sealed)).collect::<Vec<_>>();
-    json!({ "id": row.text(0), "kind": "webhook", "url": row.text(1), "state": row.text(2), "public_keys": keys })
+    let secrets: Vec<_> = secrets.map(|sealed| store::sealed::open(&api.hub.keys, &sealed)).collect::<Result<_, _>>()?;
+    let keys: Vec<_> = secrets.into_iter().filter_map(public_key).collect();
+    Ok(json!({ "id": row.text(0), "kind": "webhook", "url": row.text(1), "state": row.text(2), "public_keys": keys }))
 }
 
 /// What the partner checks our signatures with.
-fn public_key(api: &Api, sealed: &str) -> Option<String> {
-    let secret = String::from_utf8(api.hub.keys.open(sealed)?).ok()?;
+fn public_key(secret: Vec<u8>) -> Option<String> {
+    let secret = String::from_utf8(secret).ok()?;
     Signer::new(Signing::Ed25519, &[SecretString::from(secret)]).ok()?.public_keys().pop()
 }
 
@@ -74,7 +75,9 @@ pub async fn list(
     let sql = format!("{COLUMNS} WHERE partner = $1 AND state <> 'removed' ORDER BY at, id");
     let rows = api.hub.store.read(&sql, &[caller.partner.as_str().into()]).await?;
     let mut endpoints = vec![own(partner(&api, &caller)?)];
-    endpoints.extend(rows.iter().map(|row| shown(&api, row)));
+    for row in &rows {
+        endpoints.push(shown(&api, row)?);
+    }
     Ok(Json(json!({ "endpoints": endpoints })).into_response())
 }
 
@@ -111,7 +114,7 @@ pub async fn create(
         [id.as_str().into(), caller.partner.as_str().into(), new.url.as_str().into(), sealed.into(), clock::millis().into()];
     tx.execute(sql, &args).await?;
     tx.commit().await?;
-    Ok((StatusCode::CREATED, Json(shown(&api, &find(&api, &caller, &id).await?))).into_response())
+    Ok((StatusCode::CREATED, Json(shown(&api, &find(&api, &caller, &id).await?)?)).into_response())
 }
 
 async fn find(api: &Api, caller: &Caller, id: &str) -> Result<Row, Problem> {
@@ -141,7 +144,7 @@ pub async fn rotate(
         if next.is_empty() { (secret, api.hub.keys.seal(fresh_secret()?.as_bytes())) } else { (next, String::new()) };
     let sql = "UPDATE partner_endpoint SET secret = $3, next_secret = $4 WHERE partner = $1 AND id = $2";
     api.hub.store.write(sql, &[caller.partner.as_str().into(), id.as_str().into(), secret.into(), next.into()]).await?;
-    Ok(Json(shown(&api, &find(&api, &caller, &id).await?)).into_response())
+    Ok(Json(shown(&api, &find(&api, &caller, &id).await?)?).into_response())
 }
 
 /// `DELETE /v1/endpoints/{id}`

@@ -42,11 +42,11 @@ pub(super) fn told(fault: Fault) -> Problem {
 }
 
 /// A matter as its department sees it.
-fn shown(api: &Api, caller: &Caller, matter: &Matter) -> Value {
+fn shown(api: &Api, caller: &Caller, matter: &Matter) -> Result<Value, Problem> {
     let mut shown = list::shown(matter);
-    shown["result"] = list::result(&api.hub.services(), matter).unwrap_or_default();
+    shown["result"] = list::result(&api.hub.services(), matter)?.unwrap_or_default();
     shown["legal_steps"] = json!(act::legal(matter, &Who::Department(caller.partner.clone())));
-    shown
+    Ok(shown)
 }
 
 /// `GET /v1/matters`
@@ -74,7 +74,7 @@ pub async fn show(
     if matter.partner != caller.partner {
         return Err(NOT_FOUND.into());
     }
-    Ok(Json(shown(&api, &caller, &matter)).into_response())
+    Ok(Json(shown(&api, &caller, &matter)?).into_response())
 }
 
 #[derive(Deserialize)]
@@ -118,7 +118,7 @@ pub async fn step(
     let done = act(&api.hub.services(), &id, &who, &said).await.map_err(told)?;
     // What it has given back is nothing that it may look at any more.
     let mut answer = if done.matter.partner == caller.partner {
-        shown(&api, &caller, &done.matter)
+        shown(&api, &caller, &done.matter)?
     } else {
         json!({ "id": done.matter.id, "status": "RETURNED" })
     };

@@ -119,7 +119,7 @@ pub async fn show(
     // One that nobody has looked at yet is as the platform said.
     let mut answer = matter.as_ref().map_or_else(|| json!({ "status": status }), list::shown);
     answer["request_no"] = json!(number);
-    answer["result"] = matter.and_then(|matter| list::result(&desk, &matter)).unwrap_or_default();
+    answer["result"] = json!(matter.map(|matter| list::result(&desk, &matter)).transpose()?);
     Ok(Json(answer).into_response())
 }
 
