@@ -63,10 +63,13 @@ fn keys(seed: u8) -> IdentityKeys {
 
 mod cases;
 mod chance;
+mod corrected;
 mod kills;
+mod lasting;
 mod linking;
 mod province;
 mod turning;
+mod years;
 
 /// Runs one test on every store there is.
 macro_rules! on_every_store {
@@ -104,6 +107,30 @@ async fn killed_while_linking() {
         Ok(server) => kills::killed_while_linking(&Database::postgres(&server).await, &Database::postgres(&server).await).await,
         Err(_) => kills::killed_while_linking(&Database::sqlite(), &Database::sqlite()).await,
     }
+}
+
+on_every_store! {
+    lasting:
+    what_a_human_joined_stays_joined
+    what_a_human_parted_stays_parted
+    a_rejected_record_does_not_come_by_itself
+    an_answer_leaves_a_later_word_alone
+    who_moves_keeps_the_records_of_the_old_home
+    who_moves_keeps_the_record_that_tells_of_it
+    who_moves_keeps_two_records_that_said_the_same
+    two_numbers_are_asked_about_once
+    the_records_of_a_namesake_leave_together
+    a_question_ends_when_the_twin_shows_her_own_number
+    what_a_batch_answers_itself_is_not_asked
+    a_record_that_fits_both_twins_waits_for_a_human
+    a_record_that_gains_its_own_number_leaves_the_namesake
+    earlier_decisions_last_too
+}
+
+on_every_store! {
+    corrected:
+    a_number_goes_back_with_the_correction
+    a_number_goes_back_when_its_owner_comes_later
 }
 
 on_every_store! {

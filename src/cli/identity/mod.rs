@@ -2,6 +2,7 @@
 
 pub(super) mod bench;
 mod decide;
+mod rehearse;
 mod review;
 mod write;
 
@@ -77,6 +78,9 @@ struct Match {
     /// Writes beside the output, as OUTPUT.explain.ndjson, the evidence by which each record found its person.
     #[arg(long)]
     explain: bool,
+    /// Links as a running hub would if the records came in this order, with a store of its own in the temporary folder.
+    #[arg(long, conflicts_with_all = ["model", "rules", "explain"])]
+    one_by_one: bool,
 }
 
 #[derive(clap::Args)]
@@ -99,6 +103,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::Changes(args) => return decide::changes(global, args).await,
         Command::Undo(args) => return decide::undo(global, args).await,
         Command::Household(args) => return decide::household(global, args).await,
+        Command::Match(args) if args.one_by_one => {
+            let (rules, raws) = args.source.read()?;
+            rehearse::run(&rules, &raws, &args.output, args.review.as_deref()).await?;
+        }
         Command::Match(args) => link(&args)?,
         Command::Train(args) => {
             let (rules, raws) = args.source.read()?;

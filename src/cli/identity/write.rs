@@ -14,6 +14,9 @@ use people::identity::{
     why::why,
 };
 
+/// The columns of the result.
+pub(super) const CLUSTERS: [&str; 2] = ["record_id", "cluster_id"];
+
 /// Standard output. When nobody reads it any more (`| head`), the files beside it are still written.
 struct Out(StdoutLock<'static>);
 
@@ -50,7 +53,7 @@ pub(super) fn text(path: &Path, text: &str) -> anyhow::Result<()> {
 /// `record_id,cluster_id`, in the order of the input.
 pub(super) fn clusters(path: &Path, raws: &[Raw], clusters: &Clusters) -> anyhow::Result<()> {
     let pairs = raws.iter().zip(clusters.ids(raws)).map(|(raw, cluster)| [raw.id.as_str(), cluster]);
-    rows(path, ["record_id", "cluster_id"], pairs)
+    rows(path, CLUSTERS, pairs)
 }
 
 /// A CSV file.

@@ -4,19 +4,19 @@
 //! batch is made once. Who is meant is decided by the linking engine, as for a whole file; what is added here is the
 //! system's own reference, which is believed before anything else.
 
-use std::{
-    collections::{BTreeSet, HashSet},
-    sync::Arc,
-};
+mod moves;
+mod news;
+
+use std::{collections::BTreeSet, sync::Arc};
 
 use rustc_hash::FxHashMap;
 
 use super::{
     Evidence,
     intent::{Ask, Decision, Known, Link, Move, Word},
-    link::{Engine, PersonNo, Question, Way, score::Belief},
+    link::{Engine, Moved, PersonNo, Question, Way},
     lore::{Lore, Statement},
-    remark::{self, OTHER_NAME, OTHER_REFERENCE_NAME, TWO_NUMBERS, UNCERTAIN},
+    remark::{self, OTHER_NAME, OTHER_REFERENCE_NAME, UNCERTAIN},
     seat::{Heard, Seat},
     standard::{Number, Standard},
 };
@@ -33,6 +33,8 @@ pub(super) struct Batch<'a> {
     pub(super) merges: Vec<(PersonNo, Word<'a>)>,
     pub(super) moves: Vec<Move<'a>>,
     pub(super) asks: Vec<Ask<'a>>,
+    /// Statements that stay with their persons from now on.
+    pub(super) pins: BTreeSet<(PersonNo, String)>,
     /// Persons of the store that something is written to.
     pub(super) touched: BTreeSet<PersonNo>,
     /// The youngest person of the index.
@@ -55,6 +57,7 @@ impl<'a> Batch<'a> {
             merges: Vec::new(),
             moves: Vec::new(),
             asks: Vec::new(),
+            pins: BTreeSet::new(),
             touched: BTreeSet::new(),
             last,
             now: base::clock::millis(),
@@ -63,9 +66,8 @@ impl<'a> Batch<'a> {
 
     /// Brings in a person of the store; call it in the order of their age.
     pub(super) fn seat(&mut self, seat: Seat) -> PersonNo {
-        let statements: BTreeSet<&str> = seat.heard.iter().map(|heard| heard.statement.id.as_str()).collect();
-        let records = u32::try_from(statements.len()).unwrap_or(u32::MAX);
-        let person = self.engine.seat(Arc::clone(&seat.profile), records, seat.loose.clone());
+        let person = self.engine.seat(seat.linked());
+        self.engine.pinned.extend(seat.heard.iter().filter(|heard| heard.pinned).map(|heard| heard.statement.record.id));
         for heard in seat.heard.iter().filter(|heard| heard.doubted) {
             self.engine.claim(&heard.statement.record, person);
         }
@@ -104,29 +106,15 @@ impl<'a> Batch<'a> {
 
     /// Decides one query.
     pub(super) fn decide(&mut self, standard: &'a Standard, statement: &Arc<Statement>) -> Decision {
-        let merges = self.engine.counts.merges;
         let asked = self.filed(standard, statement);
         let decision = match self.by_reference.get(asked.id).cloned() {
             Some(known) if known.statement.as_ref().is_some_and(|known| known.said.covers(&asked.said)) => {
                 remembered(&known, asked)
             }
-            Some(known) => {
-                let before = known.statement.as_deref();
-                let statement =
-                    before.map_or_else(|| Arc::clone(statement), |before| self.lore.followed_by(&before.said, &asked));
-                // In full a number may prove what it did not with fifteen digits.
-                let number = |statement: &Statement| statement.number.as_ref().map(|number| (number.hash.clone(), number.class));
-                let is_news = before.is_none_or(|before| number(before) != number(&statement));
-                match known.remarks.contains(OTHER_NAME) && !is_news {
-                    true => self.accept(asked, &statement, (self.root(known.person), &[OTHER_NAME])),
-                    false => self.by_reference(asked, &statement, (self.root(known.person), is_news)),
-                }
-            }
-            None => self.by_evidence(asked, statement),
+            Some(known) => self.by_news(asked, statement, &known),
+            None => self.by_evidence(asked, statement, None),
         };
-        if self.engine.counts.merges != merges {
-            self.note_merges(asked);
-        }
+        self.note_merges(asked);
         decision
     }
 
@@ -148,15 +136,17 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// A record that nobody has seen.
-    fn by_evidence(&mut self, asked: Word<'a>, statement: &Arc<Statement>) -> Decision {
+    /// A record that nobody has seen, or whose earlier word has `left` a person.
+    fn by_evidence(&mut self, asked: Word<'a>, statement: &Arc<Statement>, left: Option<(u64, PersonNo)>) -> Decision {
         let holder = self.holder(statement);
         if let Some(holder) = holder {
             self.engine.hold(&statement.record, holder);
         }
         let linked = self.engine.link(&statement.record);
         let created = linked.way == Way::New;
-        self.seat_new(asked, created);
+        self.engine.moves.extend(left.map(|(record, from)| Moved { record, from, to: linked.person }));
+        // The person whom it has left may have the key that is made of this record.
+        self.seat_new(asked, created && left.is_none());
         self.note_moves(asked);
         let evidence = match (linked.way, linked.score) {
             (Way::Number, _) => Evidence::Number,
@@ -184,9 +174,9 @@ impl<'a> Batch<'a> {
             self.keep_number(asked, statement, linked.person);
         }
         // The event stands in for a missing reference only where no number will find the person again.
-        let is_kept = asked.has_reference || linked.way != Way::Number;
+        let is_kept = asked.has_reference || left.is_some() || linked.way != Way::Number;
         if is_kept {
-            self.link(asked, statement, linked.person, (evidence.clone(), &remarks, false));
+            self.link(asked, statement, linked.person, (evidence.clone(), &remarks, left.is_some()));
         }
         Decision { person: linked.person, evidence, created, remarks }
     }
@@ -208,8 +198,8 @@ impl<'a> Batch<'a> {
     /// Seats for the persons whom the engine has just made: that of the record first, then those of records that moved.
     fn seat_new(&mut self, asked: Word<'_>, created: bool) {
         let first = self.seats.len();
-        // One record may push others out again and again: the persons that there were tell its times apart.
-        let before = self.last.to_string();
+        // One record may push others out again and again: the persons and the words that there were tell its times apart.
+        let before = format!("{}/{}", self.last, self.links.len());
         while self.engine.len() > self.seats.len() {
             let after = (self.seats.len() - first).to_string();
             let key = match created && self.seats.len() == first {
@@ -218,124 +208,6 @@ impl<'a> Batch<'a> {
             };
             self.seats.push(Seat::new(key));
         }
-    }
-
-    /// What the engine has given to other persons since, and what that means for the seats.
-    fn note_moves(&mut self, asked: Word<'a>) {
-        for moved in std::mem::take(&mut self.engine.moves) {
-            let (from, to) = (self.root(moved.from), self.root(moved.to));
-            if from == to {
-                continue;
-            }
-            let places = 0..PersonNo::try_from(self.seats.len()).unwrap_or_default();
-            let places: Vec<PersonNo> = places.filter(|place| self.engine.root(*place) == from).collect();
-            for place in places {
-                let is_moved = |heard: &mut Heard| heard.statement.record.id == moved.record;
-                let heard: Vec<Heard> = self.seats[place as usize].heard.extract_if(.., is_moved).collect();
-                let Some(statement) = heard.first().map(|heard| Arc::clone(&heard.statement)) else { continue };
-                // A record may have changed its word since.
-                if heard.iter().all(|heard| heard.at == self.now) && !self.is_said(&statement, from) {
-                    continue;
-                }
-                self.seats[to as usize].heard.extend(heard);
-                self.move_links(&statement, from, to);
-                let engine = &self.engine;
-                let is_known = |known: &&mut Move<'_>| known.statement.id == statement.id && engine.root(known.to) == from;
-                match self.moves.iter_mut().find(is_known) {
-                    Some(known) => known.to = to,
-                    None => self.moves.push(Move { statement, from: place, to, asked }),
-                }
-            }
-            self.touched.extend([from, to]);
-        }
-    }
-
-    /// Whether the last word of a record of this batch is this one about this person.
-    fn is_said(&self, statement: &Statement, person: PersonNo) -> bool {
-        self.by_reference.values().any(|known| self.root(known.person) == person && known.says(statement))
-    }
-
-    /// Records go with their last word, and with them all that they said in this batch.
-    fn move_links(&mut self, statement: &Statement, from: PersonNo, to: PersonNo) {
-        let engine = &self.engine;
-        let moved = self.by_reference.iter_mut().filter(|(_, known)| engine.root(known.person) == from && known.says(statement));
-        let records: HashSet<&str> = moved
-            .map(|(id, known)| {
-                known.person = to;
-                id.as_str()
-            })
-            .collect();
-        self.links.iter_mut().filter(|link| records.contains(link.asked.id)).for_each(|link| link.person = to);
-    }
-
-    /// A record on file says something else than before.
-    fn by_reference(
-        &mut self,
-        asked: Word<'a>,
-        statement: &Arc<Statement>,
-        (person, number_is_news): (PersonNo, bool),
-    ) -> Decision {
-        let agrees = self.engine.belief(&statement.record, person) != Belief::Clash;
-        // Under a name that cannot be read it may have given a number that is another's.
-        let has_number =
-            !self.seats[person as usize].numbers.is_empty() || self.engine.has_another_number(&statement.record, person);
-        let number = statement.number.as_ref().filter(|_| number_is_news);
-        let doubt = match (number, self.holder(statement)) {
-            (Some(_), Some(holder)) if holder != person => {
-                if self.engine.belief(&statement.record, holder) == Belief::Clash {
-                    return self.doubt(asked, statement, (OTHER_NAME, person, holder));
-                }
-                if has_number {
-                    return self.doubt(asked, statement, (TWO_NUMBERS, holder, person));
-                }
-                if !agrees || !self.engine.may_be_one(person, holder) {
-                    return self.doubt(asked, statement, (OTHER_REFERENCE_NAME, holder, person));
-                }
-                self.engine.merge(holder, person);
-                None
-            }
-            (Some(_), None) if has_number => Some(TWO_NUMBERS),
-            (Some(_), None) if !agrees => Some(OTHER_REFERENCE_NAME),
-            // The number is this person's, and so is the reference: the name may have changed.
-            _ if !agrees && statement.number.is_some() => Some(OTHER_REFERENCE_NAME),
-            _ => None,
-        };
-        match doubt {
-            Some(reason) => self.doubt(asked, statement, (reason, person, person)),
-            None if agrees => self.accept(asked, statement, (person, &[])),
-            // A name may change; whether it did is for the number to say.
-            None => Decision { person, evidence: Evidence::Reference, created: false, remarks: Vec::new() },
-        }
-    }
-
-    /// The record's news is its person's; the doubt that its number is another's may stay.
-    fn accept(&mut self, asked: Word<'a>, statement: &Arc<Statement>, (person, doubts): (PersonNo, &[&'static str])) -> Decision {
-        let person = self.root(person);
-        let person = if doubts.is_empty() {
-            let person = self.engine.follow(&statement.record, person);
-            self.note_questions(asked, statement);
-            self.keep_number(asked, statement, person);
-            person
-        } else {
-            self.engine.follow(&statement.without_number(&self.lore.rules), person)
-        };
-        let by_number = asked.evidence().is_some() && doubts.is_empty();
-        let evidence = if by_number { Evidence::Number } else { Evidence::Reference };
-        self.link(asked, statement, person, (evidence.clone(), doubts, true));
-        Decision { person, evidence, created: false, remarks: doubts.to_vec() }
-    }
-
-    /// The record keeps its person and its word, and a human is asked. It is resolved to the first of the two.
-    fn doubt(
-        &mut self,
-        asked: Word<'a>,
-        statement: &Arc<Statement>,
-        (reason, person, other): (&'static str, PersonNo, PersonNo),
-    ) -> Decision {
-        let statement = Arc::clone(statement);
-        self.asks.push(Ask { reason, person, other, asked, statement, score: None, is_second_thought: false });
-        let evidence = if reason == OTHER_NAME || person == other { Evidence::Reference } else { Evidence::Number };
-        Decision { person, evidence, created: false, remarks: vec![reason] }
     }
 
     /// The number is the person's from now on, if it proves anything and is nobody's yet.
@@ -360,28 +232,17 @@ impl<'a> Batch<'a> {
         let known = Known { person, statement: Some(Arc::clone(statement)), remarks: remarks.clone() };
         self.by_reference.insert(asked.id.to_owned(), known);
         let doubted = remarks.contains(OTHER_NAME);
-        let heard = Heard { statement: Arc::clone(statement), system: asked.system.as_str().into(), at: self.now, doubted };
+        let heard = Heard {
+            statement: Arc::clone(statement),
+            system: asked.system.as_str().into(),
+            at: self.now,
+            records: 1,
+            doubted,
+            pinned: false,
+        };
         self.seats[person as usize].heard.push(heard);
         self.touched.insert(person);
         self.links.push(Link { person, asked, statement: Arc::clone(statement), evidence, remarks, is_known });
-    }
-
-    /// What the engine has merged since, and what that means for the seats.
-    fn note_merges(&mut self, asked: Word<'a>) {
-        let noted: BTreeSet<PersonNo> = self.merges.iter().map(|(person, _)| *person).collect();
-        let places = 0..PersonNo::try_from(self.seats.len()).unwrap_or_default();
-        for retired in places.filter(|person| self.engine.root(*person) != *person && !noted.contains(person)) {
-            let survivor = self.engine.root(retired);
-            let gone = &mut self.seats[retired as usize];
-            let (numbers, heard) = (std::mem::take(&mut gone.numbers), std::mem::take(&mut gone.heard));
-            let kept = std::mem::take(&mut gone.kept);
-            let seat = &mut self.seats[survivor as usize];
-            seat.kept.extend(kept);
-            seat.numbers.extend(numbers);
-            seat.heard.extend(heard);
-            self.touched.insert(survivor);
-            self.merges.push((retired, asked));
-        }
     }
 
     /// Whether anything must be written.

@@ -56,6 +56,11 @@ const OTHER_NAMES: &str =
     "(SELECT person_key FROM person WHERE person_key = $2 UNION SELECT old_key FROM person_redirect WHERE new_key = $2)";
 const TELL_APART: &str = "INSERT INTO cannot_link (one_key, other_key, reason, at, lifted_at) VALUES ($1, $2, $3, $4, 0) \
      ON CONFLICT (one_key, other_key) DO UPDATE SET reason = excluded.reason, at = excluded.at, lifted_at = 0";
+/// A human has seen these records: no later one makes the index take them elsewhere. Routers hear of it by the turn.
+const PIN: [&str; 2] = [
+    "UPDATE source_record SET pinned = 1 WHERE person_key IN ($1, $2) AND pinned = 0",
+    "UPDATE person SET turn = (SELECT turn FROM identity_turn WHERE name = 'index') WHERE person_key IN ($1, $2)",
+];
 
 impl StoreIndex {
     /// The person that counts today for a key, and its place. Nobody else decides about persons until the transaction ends.
@@ -82,6 +87,7 @@ impl StoreIndex {
             return Err(fault.hint("`--despite` merges them all the same and lifts that decision"));
         }
         self.lift(tx, &one.0, &other.0).await?;
+        pin(tx, &one.0, &other.0).await?;
         let (new, old) = if one.1 < other.1 { (one, other) } else { (other, one) };
         let row = write::retired_row(old.0.as_str(), new.0.as_str(), "hand", &why.event);
         let change = row["id"].as_str().unwrap_or_default().to_owned();
@@ -95,6 +101,7 @@ impl StoreIndex {
     /// # Errors
     /// The store failed.
     pub async fn tell_apart(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey, reason: &str) -> Result<(), Fault> {
+        pin(tx, one, other).await?;
         let (one, other) = if one <= other { (one, other) } else { (other, one) };
         let args = [one.as_str().into(), other.as_str().into(), reason.into(), clock::millis().into()];
         tx.execute(TELL_APART, &args).await.map(|_| ()).map_err(|error| error.fault())
@@ -131,6 +138,13 @@ impl StoreIndex {
              SELECT value ->> 'id', 'person.split', value ->> 'k', value ->> 'o', value ->> 'e', $2, 0 FROM {rows}";
         write::run(tx, sql, vec![row], "id", &[at.into()]).await.map(|_| id).map_err(|error| error.fault())
     }
+}
+
+async fn pin(tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<(), Fault> {
+    for sql in PIN {
+        tx.execute(sql, &[one.as_str().into(), other.as_str().into()]).await.map_err(|error| error.fault())?;
+    }
+    Ok(())
 }
 
 /// Two persons told apart under any of their keys.

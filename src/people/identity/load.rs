@@ -37,11 +37,12 @@ pub(super) const PAGE: usize = 2_000;
 
 /// Rows: the places of persons. Equal statements of a system are one.
 const SEATS: &str = "WITH known AS (SELECT p.seq, p.person_key FROM {rows} JOIN person p ON p.seq = CAST(value ->> 0 AS BIGINT)) \
-     SELECT 'p' AS what, person_key AS a, '' AS b, '' AS c, seq AS x, CAST(0 AS BIGINT) AS y FROM known \
+     SELECT 'p' AS what, person_key AS a, '' AS b, '' AS c, seq AS x, CAST(0 AS BIGINT) AS y, \
+        CAST(0 AS BIGINT) AS pinned, CAST(0 AS BIGINT) AS records FROM known \
      UNION ALL SELECT 's', t.said_id, t.sealed, s.system || ' ' || CASE WHEN s.remarks LIKE '%number-held-by-other-name%' THEN '1' ELSE '' END, \
-        known.seq, MAX(s.said_at) FROM known JOIN source_record s ON s.person_key = known.person_key \
+        known.seq, MAX(s.said_at), MAX(s.pinned), COUNT(*) FROM known JOIN source_record s ON s.person_key = known.person_key \
         JOIN statement t ON t.said_id = s.said_id GROUP BY 2, 3, 4, 5 \
-     UNION ALL SELECT 'i', i.number_hash, i.number, i.class, known.seq, 0 FROM known \
+     UNION ALL SELECT 'i', i.number_hash, i.number, i.class, known.seq, 0, 0, 0 FROM known \
         JOIN person_identifier i ON i.person_key = known.person_key AND i.active = 1";
 
 /// Brings everybody into a batch who may be meant by its queries.
@@ -200,7 +201,8 @@ fn seats_of(rows: &[Row], lore: &Lore) -> Result<Vec<Arc<Seat>>, Error> {
                 let statement = Arc::new(lore.open(row.str(1), row.str(2))?);
                 let source = row.str(3);
                 let (system, doubted) = source.rsplit_once(' ').unwrap_or((source, ""));
-                seat.heard.push(Heard { statement, system: system.into(), at: row.int(5), doubted: !doubted.is_empty() });
+                let (doubted, pinned) = (!doubted.is_empty(), row.int(6) != 0);
+                seat.heard.push(Heard { statement, system: system.into(), at: row.int(5), records: row.int(7), doubted, pinned });
             }
             "i" => {
                 let hash = row.text(1);

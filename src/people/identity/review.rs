@@ -43,7 +43,7 @@ pub struct Item {
     /// Field, level and tenths of a bit.
     pub fields: Value,
     pub model: String,
-    /// `accepted`, `rejected`, `joined` when it answered itself, or nothing yet.
+    /// `accepted`, `rejected`, `joined` or `parted` when it answered itself, or nothing yet.
     pub decision: String,
     pub note: String,
     pub opened_at: i64,
@@ -234,7 +234,10 @@ impl StoreIndex {
             }
             Answer::Accept => item.change = self.accept(tx, &item).await?,
             Answer::Reject if item.is_about_one() => {}
-            Answer::Reject => self.tell_apart(tx, &item.person_key, &item.other_key, "review").await?,
+            Answer::Reject => {
+                self.tell_apart(tx, &item.person_key, &item.other_key, "review").await?;
+                self.hand_back(tx, &item.other_key).await.map_err(|error| error.fault())?;
+            }
         }
         // After the merge, which is taken back by its moment.
         let now = clock::millis();
@@ -254,15 +257,17 @@ impl StoreIndex {
         }
         self.adopt(tx, item).await.map_err(|error| error.fault())?;
         self.rebuild_one(tx, &key).await?;
+        self.hand_back(tx, &key).await.map_err(|error| error.fault())?;
         Ok(change)
     }
 
-    /// The record's word counts from now on.
+    /// The record's word counts from now on, unless it counted all along and a later one has followed.
     async fn adopt(&self, tx: &mut Tx, item: &Item) -> Result<(), Error> {
         let now = clock::millis();
-        let sql = "UPDATE source_record SET said_id = $2, said_at = $3, remarks = '' WHERE reference_id = $1 AND said_id <> $2";
+        let sql = "UPDATE source_record SET said_id = $2, said_at = $3, remarks = '' WHERE reference_id = $1 AND said_id <> $2 \
+             AND NOT EXISTS (SELECT 1 FROM said h WHERE h.reference_id = $1 AND h.said_id = $2 AND h.at <= $4 AND said_at >= $4)";
         let args = [item.reference_id.as_str().into(), item.said_id.as_str().into(), now.into()];
-        if tx.execute(sql, &args).await? > 0 {
+        if tx.execute(sql, &[args.as_slice(), &[item.opened_at.into()]].concat()).await? > 0 {
             let sql = "INSERT INTO said (reference_id, said_id, at, event_id) VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING";
             let more = [item.event_id.as_str().into()];
             tx.execute(sql, &[args.as_slice(), &more].concat()).await?;

@@ -4,7 +4,7 @@ use std::{cmp::Reverse, sync::Arc};
 
 use super::{
     golden::Voice,
-    link::{Record, Rules, profile::Profile},
+    link::{Record, Rules, people::Person, profile::Profile},
     lore::Statement,
     number::Class,
     standard::Number,
@@ -45,17 +45,20 @@ impl Seat {
     pub(super) fn settle(&mut self, rules: &Rules) {
         self.heard.sort_by(|one, other| one.place().cmp(&other.place()));
         self.heard.dedup_by(|later, first| {
-            later.statement.id == first.statement.id && later.system == first.system && later.doubted == first.doubted
+            let is_same =
+                later.statement.id == first.statement.id && later.system == first.system && later.doubted == first.doubted;
+            if is_same {
+                (first.records, first.pinned) = (first.records + later.records, first.pinned || later.pinned);
+            }
+            is_same
         });
         let kept = std::mem::take(&mut self.kept);
         self.kept = kept.into_iter().filter(|kept| kept.number.as_ref().is_some_and(|number| !self.states(number))).collect();
         let mut profile = Profile::default();
         self.loose.clear();
-        for (place, heard) in self.heard.iter().enumerate() {
-            // Two systems that say the same do not vouch for one another: they move together.
-            if self.heard[..place].iter().any(|earlier| earlier.statement.id == heard.statement.id) {
-                continue;
-            }
+        // Two systems that say the same do not vouch for one another: they move together.
+        for same in self.heard.chunk_by(|one, other| one.statement.id == other.statement.id) {
+            let heard = &same[0];
             if heard.statement.record.id != 0 {
                 self.loose.push(Arc::clone(&heard.statement.record));
             }
@@ -69,6 +72,24 @@ impl Seat {
             profile.absorb(&kept.record);
         }
         self.profile = Arc::new(profile);
+    }
+
+    /// One record of a system makes a statement no more. Its number stays the person's.
+    pub(super) fn unhear(&mut self, id: &str, system: &str, doubted: bool) {
+        let is_it = |heard: &Heard| heard.statement.id == id && *heard.system == *system && heard.doubted == doubted;
+        let Some(place) = self.heard.iter().position(is_it) else { return };
+        self.heard[place].records -= 1;
+        if self.heard[place].records == 0 {
+            let gone = self.heard.remove(place);
+            self.kept.extend((!doubted).then_some(gone.statement));
+        }
+    }
+
+    /// The person as the engine has it, to whom equal statements are one record. As of the last [`Seat::settle`].
+    pub(super) fn linked(&self) -> Person {
+        let statements = self.heard.chunk_by(|one, other| one.statement.id == other.statement.id).count();
+        let records = u32::try_from(statements).unwrap_or(u32::MAX);
+        Person { profile: Arc::clone(&self.profile), records, loose: self.loose.clone() }
     }
 
     /// Whether a record of the person gives the number as the person's own, and proves as much by it.
@@ -104,8 +125,12 @@ pub(super) struct Heard {
     pub(super) statement: Arc<Statement>,
     pub(super) system: Arc<str>,
     pub(super) at: i64,
+    /// So many records of the system make it.
+    pub(super) records: i64,
     /// Its number is somebody else's.
     pub(super) doubted: bool,
+    /// It stays with the person, whatever comes.
+    pub(super) pinned: bool,
 }
 
 impl Heard {

@@ -13,6 +13,7 @@ use super::{
     lore::{self, Lore},
     remark::OTHER_REFERENCE_NAME,
     seat::Seat,
+    sift::sift,
 };
 use base::clock;
 use store::{Arg, Backend, Error, Rows, Tx};
@@ -39,6 +40,7 @@ const ADD_LINKS: &str = "INSERT INTO source_record \
      value ->> 7, value ->> 3 FROM {rows}";
 const CHANGE_LINKS: &str = "UPDATE source_record SET person_key = value ->> 3, said_id = value ->> 6, said_at = $2, \
      remarks = value ->> 7 FROM {rows} WHERE reference_id = value ->> 0";
+const PIN: &str = "UPDATE source_record SET pinned = 1 FROM {rows} WHERE person_key = value ->> 0 AND said_id = value ->> 1";
 const ADD_SAID: &str = "INSERT INTO said (reference_id, said_id, event_id, at) SELECT value ->> 0, value ->> 1, value ->> 2, $2 \
      FROM {rows} WHERE 1 = 1 ON CONFLICT DO NOTHING";
 const COUNT_NAMES: &str = "INSERT INTO name_count (hash, records, turn) \
@@ -120,6 +122,7 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, lore: &Lore) -> Re
     // A record may have moved with its old word or with its new one.
     run(tx, MOVE_EVENTS, moved(batch), "i", &[]).await?;
     over(tx, CHANGE_LINKS, links(batch, true), &now).await?;
+    over(tx, PIN, batch.pins.iter().map(|(person, said)| (&batch.person(*person).key, said)).collect(), &[]).await?;
     run(tx, MOVE_EVENTS, moved(batch), "i", &[]).await?;
     let pairs: BTreeSet<(u32, u32)> = batch.moves_on_file().map(|moved| (batch.root(moved.from), batch.root(moved.to))).collect();
     for (old, new) in pairs {
@@ -128,7 +131,7 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, lore: &Lore) -> Re
     let told: BTreeMap<String, Value> = moved(batch).into_iter().map(|row| (row["id"].to_string(), row)).collect();
     run(tx, TELL_OF_SPLIT, told.into_values().collect(), "id", &now).await?;
     over(tx, ADD_NUMBERS, numbers(batch, lore)?, &now).await?;
-    let reviews = batch.asks.iter().map(|ask| review_row(batch, ask, lore)).collect();
+    let reviews = sift(tx, batch).await?.into_iter().map(|ask| review_row(batch, ask, lore)).collect();
     run(tx, ADD_REVIEWS, reviews, "id", &now).await?;
     Ok(())
 }

@@ -16,7 +16,10 @@ use serde::Deserialize;
 use store::Store;
 
 use super::Database;
-use crate::support::hub::{Backends, HubFolder, Plan};
+use crate::support::{
+    hub::{Backends, HubFolder, Plan},
+    program,
+};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -121,6 +124,26 @@ pub(super) async fn records_that_come_one_by_one_are_linked_by_the_table(databas
     assert_eq!(wrong(&cases, &found(&database.open().await).await), "");
 }
 
+/// Partitions take the records of a file in any order: each order of up to four records, or as many orders of more.
+#[tokio::test]
+async fn the_table_holds_in_any_order_of_arrival() {
+    let cases = cases();
+    for order in 0..24 {
+        let mut batch = Vec::new();
+        for (number, case) in cases.iter().enumerate() {
+            let (mut left, mut digits): (Vec<_>, usize) = (case.records.iter().collect(), order);
+            for places in (1..=left.len()).rev() {
+                let (id, record) = left.remove(digits % places);
+                batch.push(query(number, id, record));
+                digits /= places;
+            }
+        }
+        let database = Database::sqlite();
+        database.index().await.resolve(&batch).await.unwrap();
+        assert_eq!(wrong(&cases, &found(&database.open().await).await), "", "order {order}");
+    }
+}
+
 /// The files of a system that tells of people and nothing else.
 const ADAPTER: &str = r#"
 [system]
@@ -151,6 +174,19 @@ if exists(.phone) { record.mobile = string!(.phone) }
 . = [{ "dataset": "person", "op": "upsert", "key": string!(.id), "division": "220102000000", "occurred_at": "2017-07-03T09:00:00+08:00", "record": record, "quality": [] }]
 "#;
 
+/// Every record as JSON, with its id in a field of this name.
+fn lines(cases: &[Case], field: &str) -> String {
+    let mut lines = String::new();
+    for (number, case) in cases.iter().enumerate() {
+        for (id, record) in &case.records {
+            let mut line = serde_json::to_value(record).unwrap();
+            line[field] = format!("{number}/{id}").into();
+            writeln!(lines, "{line}").unwrap();
+        }
+    }
+    lines
+}
+
 /// The same through the program: adapter, bus, router.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_running_hub_links_by_the_table() {
@@ -167,19 +203,44 @@ async fn a_running_hub_links_by_the_table() {
     let cases: Vec<Case> =
         cases().into_iter().filter(|case| case.records.values().all(|record| record.contains_key("birth_date"))).collect();
     assert!(cases.len() > 20);
-    let mut lines = String::new();
-    for (number, case) in cases.iter().enumerate() {
-        for (id, record) in &case.records {
-            let mut line = serde_json::to_value(record).unwrap();
-            line["id"] = format!("{number}/{id}").into();
-            writeln!(lines, "{line}").unwrap();
-        }
-    }
     let file = dir.path().join("P1.ndjson");
-    fs::write(&file, lines).unwrap();
+    fs::write(&file, lines(&cases, "id")).unwrap();
     hub.hand_in("cases", &file);
     let once = hub.start(&["serve", "all", "--once"]).wait().await.unwrap();
     assert!(once.success(), "{}", hub.log_tail());
     let store = Store::open(&format!("sqlite://{}", hub.data().join("hub.db").display())).await.unwrap();
     assert_eq!(wrong(&cases, &found(&store).await), "", "{}", hub.log_tail());
+}
+
+/// What the command makes of a file with the cases.
+fn matched(cases: &[Case], options: &[&str]) -> Found {
+    let dir = tempfile::tempdir().unwrap();
+    let [input, output, review] = ["input", "output", "review"].map(|name| dir.path().join(name).display().to_string());
+    fs::write(&input, lines(cases, "record_id")).unwrap();
+    program::expect(0, &[&["identity", "match", "--input", &input, "--output", &output, "--review", &review], options].concat());
+    let persons: BTreeMap<String, String> = csv::Reader::from_path(output).unwrap().deserialize().map(Result::unwrap).collect();
+    assert!(persons.iter().all(|(record, cluster)| cluster <= record && persons[cluster] == *cluster), "named by the least id");
+    let sides = |line: &str| {
+        let question: serde_json::Value = serde_json::from_str(line).unwrap();
+        assert!(question["why"].is_string() && question["fields"][0]["bits"].is_number(), "{line}");
+        ["records", "other"].map(|side| persons[question[side][0].as_str().unwrap()].clone()).into()
+    };
+    let asked = fs::read_to_string(review).unwrap().lines().map(sides).flat_map(both).collect();
+    Found { persons, asked }
+}
+
+#[test]
+fn the_command_links_by_the_table_in_both_ways() {
+    let cases = cases();
+    for options in [&[][..], &["--one-by-one"]] {
+        assert_eq!(wrong(&cases, &matched(&cases, options)), "", "{options:?}");
+    }
+}
+
+#[test]
+fn fields_that_a_hub_does_not_compare_are_refused_one_by_one() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, "{\"given_name\": \"ann\", \"surname\": \"lee\", \"postcode\": \"2600\"}\n").unwrap();
+    let done = program::run(&["identity", "match", "--input", file.path().to_str().unwrap(), "--output", "-", "--one-by-one"]);
+    assert!(done.stderr.contains("CH-5403") && done.stdout.is_empty(), "{}", done.stderr);
 }

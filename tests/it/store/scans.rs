@@ -30,6 +30,7 @@ const WHOLE: &[(&str, &str)] = &[
     ("store/ledger/verify.rs", "ledger_checkpoint"),
     // The store of a trial.
     ("cli/partner/conformance.rs", "verification_query"),
+    ("people/identity/rehearsal.rs", "source_record"),
     // Beginnings of statements, to which a condition is added.
     ("affairs/settle/desk/reverse.rs", "aid_visit"),
     ("web/api/v1/batches.rs", "partner_batch"),

@@ -23,6 +23,12 @@ const HAND_OVER: &str =
     "UPDATE person_identifier SET person_key = value ->> 'k' FROM {rows} WHERE number_hash = value ->> 'h' AND active = 1";
 const ADD: &str = "INSERT INTO person_identifier (number_hash, person_key, number, class, active, event_id, since) \
      SELECT value ->> 'h', value ->> 'k', value ->> 'n', value ->> 'c', 1, value ->> 'e', $2 FROM {rows}";
+/// Who has no number, and was asked about for giving one of this person's.
+const CLAIMANTS: &str = "SELECT DISTINCT COALESCE(d.new_key, q.person_key) FROM review_item q \
+     LEFT JOIN person_redirect d ON d.old_key = q.person_key \
+     WHERE q.other_key IN (SELECT $1 UNION SELECT old_key FROM person_redirect WHERE new_key = $1) AND q.reason = $2 \
+     AND NOT EXISTS (SELECT 1 FROM person_identifier i WHERE i.person_key = COALESCE(d.new_key, q.person_key) AND i.active = 1)";
+const GIVE_UP: &str = "UPDATE person_identifier SET person_key = $3 WHERE number_hash = $1 AND active = 1 AND person_key = $2";
 const REMARK: &str = "UPDATE source_record SET remarks = value ->> 'm' FROM {rows} WHERE reference_id = value ->> 'r'";
 
 /// A record's claim to a number.
@@ -43,6 +49,24 @@ impl StoreIndex {
     /// Derives everything about persons from their records again. Where two of them give one number, the first has it.
     pub(super) async fn rebuild(&self, tx: &mut Tx, persons: &[&PersonKey]) -> Result<(), Fault> {
         self.derive(tx, persons).await.map_err(|error| error.fault())
+    }
+
+    /// A number that no record of its holder gives any more goes to the one person whose records do: a relative's, entered by mistake
+    /// and corrected since.
+    pub(in crate::identity) async fn hand_back(&self, tx: &mut Tx, holder: &PersonKey) -> Result<(), Error> {
+        let rows = tx.read(CLAIMANTS, &[holder.as_str().into(), OTHER_NAME.into()]).await?;
+        let claimants: Vec<PersonKey> = rows.iter().map(|row| row.str(0).into()).collect();
+        let persons: Vec<&PersonKey> = [holder].into_iter().chain(&claimants).collect();
+        let (_, filed) = self.filed(tx, &persons).await?;
+        let claims: BTreeSet<(&str, usize)> =
+            filed.iter().filter_map(|record| Some((record.claim.as_ref()?.number.hash.as_str(), record.person))).collect();
+        let is_sole = |one: &(&str, usize)| claims.iter().all(|other| (other.0 == one.0) == (other.1 == one.1));
+        for &(hash, person) in claims.iter().filter(|claim| claim.1 > 0 && is_sole(claim)).collect::<Vec<_>>() {
+            if tx.execute(GIVE_UP, &[hash.into(), holder.as_str().into(), persons[person].as_str().into()]).await? > 0 {
+                self.derive(tx, &[holder, persons[person]]).await?;
+            }
+        }
+        Ok(())
     }
 
     async fn derive(&self, tx: &mut Tx, persons: &[&PersonKey]) -> Result<(), Error> {
@@ -79,7 +103,8 @@ impl StoreIndex {
             seats[person].seq = row.int(1);
             let Some(sealed) = row.optional_text(8) else { continue };
             let statement = self.lore.open(&row.text(7), &sealed)?.into();
-            let heard = Heard { statement, system: row.text(3).into(), at: row.int(4), doubted: false };
+            let heard =
+                Heard { statement, system: row.text(3).into(), at: row.int(4), records: 1, doubted: false, pinned: false };
             let claim = heard.statement.number.clone().map(|number| Claim { number, event: row.text(6) });
             filed.push(Filed { person, reference: row.text(2), remarks: row.text(5), claim });
             seats[person].heard.push(heard);

@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use super::{
     engine::{Choice, Engine, Verdict},
+    guard::HOMOPHONE,
     people::{Person, PersonNo},
     profile::{Profile, Rest},
     record::Record,
     score::{Belief, Score, strong},
+    value::Kind,
 };
 
 /// Records of a person that may still move. Who has more is known well enough.
@@ -70,7 +72,7 @@ impl Engine {
     }
 
     /// After a person said something new: its records that no longer fit, and those of its neighbours that are rather its own or
-    /// the other way round, are linked afresh. `except` has just been.
+    /// the other way round, are linked afresh. `except` has just been, and goes only with its household.
     pub(super) fn reconsider(&mut self, person: PersonNo, except: u64) {
         let most = self.judge.rules.decide.compare;
         let mut strays = Vec::new();
@@ -83,7 +85,10 @@ impl Engine {
             }
         }
         for (from, record) in strays.into_iter().filter(|(_, record)| record.id != except) {
-            self.link_afresh(from, &record);
+            self.link_afresh(from, vec![record]);
+        }
+        if let Some(guests) = self.guests(self.root(person)) {
+            self.link_afresh(person, guests);
         }
     }
 
@@ -117,20 +122,44 @@ impl Engine {
         self.judge.score(record, &Rest { profile: &person.profile, without: record }, true)
     }
 
-    fn link_afresh(&mut self, from: PersonNo, record: &Record) {
+    /// All leave before the first is linked: none of them shall speak for another.
+    fn link_afresh(&mut self, from: PersonNo, mut records: Vec<Arc<Record>>) {
         let from = self.root(from);
+        records.retain(|record| self.let_go(from, record));
+        let asked = self.questions.len();
+        for record in records {
+            let linked = self.by_evidence(&record, None);
+            if linked.person != self.root(from) {
+                self.moves.push(Moved { record: record.id, from, to: linked.person });
+            }
+        }
+        self.questions[asked..].iter_mut().for_each(|question| question.is_second_thought = true);
+    }
+
+    /// Takes a record from its person, if it may go. The last one stays: a person is never nobody.
+    fn let_go(&mut self, from: PersonNo, record: &Record) -> bool {
         let person = self.people.get_mut(from);
-        // Its last record stays: a person is never nobody.
         let place = person.loose.iter().position(|loose| loose.id == record.id).filter(|_| person.records > 1);
-        let Some(place) = place else { return };
+        let Some(place) = place.filter(|_| !self.pinned.contains(&record.id)) else { return false };
         person.loose.swap_remove(place);
         person.records -= 1;
         self.people.change(from, |profile| profile.forget(record));
-        let asked = self.questions.len();
-        let linked = self.by_evidence(record, None);
-        self.questions[asked..].iter_mut().for_each(|question| question.is_second_thought = true);
-        if linked.person != self.root(from) {
-            self.moves.push(Moved { record: record.id, from, to: linked.person });
-        }
+        true
+    }
+
+    /// Takes a record from its person, if it may go and would not be linked by what it says `now`.
+    pub fn leaves(&mut self, person: PersonNo, before: &Record, now: &Record) -> bool {
+        let rest = Rest { profile: self.people.profile(person), without: before };
+        self.verdict(&self.judge.score(now, &rest, true)) != Verdict::Link && self.let_go(person, before)
+    }
+
+    /// The records that may move, and that a home or a telephone ties to the others of their person. A name that is only alike may
+    /// yet turn out to be a twin's.
+    pub fn at_home(&self, person: PersonNo) -> impl Iterator<Item = u64> {
+        let known = self.person(person);
+        let is_tied = |score: Score| {
+            score.at_home && self.judge.is_within(&score, Kind::Name, HOMOPHONE) && self.verdict(&score) == Verdict::Link
+        };
+        known.loose.iter().filter(move |record| is_tied(self.fit(record, known))).map(|record| record.id)
     }
 }

@@ -60,7 +60,7 @@ pub fn cluster_stated(rules: &Rules, model: &Model, raws: &[Raw], stated: Vec<Re
     Ok(Clusters { persons: persons(&engine), engine, linked })
 }
 
-/// Good numbers first, those that most records have under the same name before others; then what says most. What is
+/// Good numbers first, those that most records have under the same name before others; then what has a home, and says most. What is
 /// left to compare depends on the contents only, and on the id where even those are equal.
 fn order(rules: &Rules, raws: &[Raw], records: &[Record]) -> Vec<usize> {
     let (number, name) = (rules.of_kind(Kind::Number), rules.of_kind(Kind::Name));
@@ -91,10 +91,13 @@ fn order(rules: &Rules, raws: &[Raw], records: &[Record]) -> Vec<usize> {
         })
     };
     let terms = |record: &Record| record.values.iter().map(|value| value.as_ref().map(Value::term)).collect::<Vec<_>>();
+    // Without a home a namesake's record links by name and birthday, and its telephone would bring those that have another.
+    let has_home =
+        |record: &Record| record.values.iter().flatten().any(|value| matches!(value, Value::Address(home) if home.place != 0));
     let rank = |place: &usize| {
         let record = &records[*place];
         let support = held(record).map_or(0, |held| support[&held]);
-        (waits(record), Reverse(support), Reverse(record.filled()), hash(&terms(record)), raws[*place].id.as_str())
+        (waits(record), Reverse((support, has_home(record), record.filled())), hash(&terms(record)), raws[*place].id.as_str())
     };
     let mut places: Vec<usize> = (0..records.len()).collect();
     places.sort_by_cached_key(rank);

@@ -95,9 +95,11 @@ pub struct Engine {
     /// How many records of a person give a number that somebody with another name holds.
     pub(super) claims: FxHashMap<(u64, PersonNo), u32>,
     /// Pairs that a human has told apart.
-    cannot: FxHashSet<(PersonNo, PersonNo)>,
+    pub(super) cannot: FxHashSet<(PersonNo, PersonNo)>,
     /// Pairs with two valid numbers about whom a human is asked already.
-    doubted: FxHashSet<(PersonNo, PersonNo)>,
+    pub(super) doubted: FxHashSet<(PersonNo, PersonNo)>,
+    /// Records that stay with their persons, whatever comes.
+    pub pinned: FxHashSet<u64>,
     pub questions: Vec<Question>,
     /// Records that went to another person since somebody looked.
     pub moves: Vec<Moved>,
@@ -122,6 +124,7 @@ impl Engine {
             claims: FxHashMap::default(),
             cannot: FxHashSet::default(),
             doubted: FxHashSet::default(),
+            pinned: FxHashSet::default(),
             questions: Vec::new(),
             moves: Vec::new(),
             counts: Counts::default(),
@@ -168,8 +171,10 @@ impl Engine {
         }
         let mut linked = self.find(record);
         if linked.way != Way::Number {
+            let before = self.moves.len();
             self.reconsider(linked.person, record.id);
-            linked.person = self.root(linked.person);
+            let moved = self.moves[before..].iter().find(|moved| moved.record == record.id);
+            linked.person = self.root(moved.map_or(linked.person, |moved| moved.to));
         }
         linked
     }
@@ -384,71 +389,6 @@ impl Engine {
 
     fn ask(&mut self, reason: Reason, person: PersonNo, other: PersonNo, score: Score) {
         self.questions.push(Question { reason, is_second_thought: false, person, other, score });
-    }
-
-    /// After a record brought something new: persons that now are the same one.
-    pub(super) fn join_neighbours(&mut self, person: PersonNo) {
-        let most = self.judge.rules.decide.compare;
-        for place in 0..self.near.ranked.len().min(most) {
-            let Near { shared, person: other, .. } = self.near.ranked[place];
-            let (person, other) = (self.root(person), self.root(other));
-            if person == other {
-                continue;
-            }
-            if !self.people.have_two_numbers(person, other) {
-                self.counts.comparisons += 1;
-                self.merge_if_sure(person, other);
-            } else if shared >= NEAR_ENOUGH {
-                self.doubt(person, other);
-            }
-        }
-    }
-
-    /// Asks once whether two persons with two valid numbers are one, when all else says so by now.
-    fn doubt(&mut self, person: PersonNo, other: PersonNo) {
-        let pair = (person.min(other), person.max(other));
-        if self.doubted.contains(&pair) || self.are_told_apart(person, other) {
-            return;
-        }
-        self.counts.comparisons += 1;
-        let score = self.judge.score(self.people.profile(person), self.people.profile(other), true);
-        if self.is_doubtful(&score) {
-            self.doubted.insert(pair);
-            self.questions.push(Question { reason: Reason::TwoValidNumbers, is_second_thought: true, person, other, score });
-        }
-    }
-
-    /// Merges two persons when the evidence and every guard allow it.
-    pub(super) fn merge_if_sure(&mut self, one: PersonNo, other: PersonNo) -> bool {
-        let (left, right) = (self.people.profile(one), self.people.profile(other));
-        let score = self.judge.score(left, right, true);
-        let sure = self.verdict(&score) == Verdict::Link && !self.are_told_apart(one, other);
-        if sure {
-            self.merge(one, other);
-        }
-        sure
-    }
-
-    /// Makes two persons one: the older place survives. Answers it.
-    pub fn merge(&mut self, one: PersonNo, other: PersonNo) -> PersonNo {
-        let (survivor, retired) = (one.min(other), one.max(other));
-        if survivor == retired {
-            return survivor;
-        }
-        self.counts.merges += 1;
-        self.people.merge(survivor, retired);
-        survivor
-    }
-
-    /// Never again makes these two one by itself.
-    pub fn tell_apart(&mut self, one: PersonNo, other: PersonNo) {
-        self.cannot.insert((one.min(other), one.max(other)));
-    }
-
-    /// Whether a human told them, or any that became them, apart.
-    pub fn are_told_apart(&self, one: PersonNo, other: PersonNo) -> bool {
-        let pair = |(left, right): &(PersonNo, PersonNo)| (self.root(*left), self.root(*right));
-        !self.cannot.is_empty() && self.cannot.iter().map(pair).any(|pair| pair == (one, other) || pair == (other, one))
     }
 
     /// How often a person was left out because a key was full.

@@ -13,20 +13,22 @@ const CONFLICT: Level = 4;
 /// The level of two good numbers of one birthplace and birthday.
 const SIBLING: Level = 5;
 /// The levels of a name that sounds the same, and of one that looks so.
-const HOMOPHONE: Level = 1;
+pub(super) const HOMOPHONE: Level = 1;
 pub(super) const LOOK_ALIKE: Level = 2;
 /// The level of a name of the same syllables in another order.
 const SWAPPED: Level = 3;
 /// The level of a name that is known in part only.
 const WILD: Level = 4;
 /// Up to this level all of a name sounds or looks the same.
-const LETTERS: Level = 5;
+pub(super) const LETTERS: Level = 5;
 /// The level of a name that lacks a part of the other.
 pub(super) const DROPPED: Level = 6;
 /// The level of a name with one other character.
 pub(super) const ONE_CHARACTER: Level = 7;
 /// The level of a name of which the surname only is the same.
 pub(super) const SURNAME: Level = 9;
+/// The level of dates of which one has no day.
+pub(super) const VAGUE: Level = 4;
 /// The worst level at which two dates may be one day that was written down wrongly.
 pub(super) const NEAR: Level = 5;
 /// The level of dates that have the year in common.
@@ -46,7 +48,8 @@ impl Judge {
     /// Fills in what speaks against two being one, however much evidence there is.
     pub(super) fn guard(&self, score: &mut Score, one: &impl Holds, other: &impl Holds) {
         let number = self.number.and_then(|place| score.levels[place]);
-        score.conflict = number.is_some_and(|level| level >= CONFLICT);
+        let is_hidden = matches!(number, Some(1..CONFLICT)) && self.good_numbers_contradict(one, other);
+        score.conflict = is_hidden || number.is_some_and(|level| level >= CONFLICT);
         if let Some(place) = self.number {
             score.two_numbers = two_numbers(place, one, other);
         }
@@ -65,7 +68,7 @@ impl Judge {
         let by_name = (clash || (score.other_veto && number != Some(0))) && !self.is_vouched(score, one, other);
         let by_birthday =
             number != Some(0) && (self.are_two_birthdays(score, one, other) || self.may_be_namesakes(score, one, other));
-        score.vetoed = by_number || unread || by_name || by_birthday || self.may_be_kin(score);
+        score.vetoed = by_number || is_hidden || unread || by_name || by_birthday || self.may_be_kin(score);
         score.idle = self.is_idle(score, one, other);
         self.check_needs(score, one, other);
     }
@@ -116,6 +119,14 @@ impl Judge {
         self.number.is_some_and(|place| score.by_field[place] > 0.0)
     }
 
+    /// A damaged number beside them is compared more kindly, and would hide it.
+    fn good_numbers_contradict(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(place) = self.number else { return false };
+        let is_good = |value: &&Value| matches!(value, Value::Number(number) if number.class.is_evidence());
+        let levels = |left| other.each(place).filter(is_good).filter_map(move |right| self.compare(Kind::Number, left, right));
+        one.each(place).filter(is_good).flat_map(levels).min() == Some(CONFLICT)
+    }
+
     fn are_proven(&self, one: &impl Holds, other: &impl Holds) -> bool {
         self.number.is_some_and(|place| proven(place, one).next().is_some() && proven(place, other).next().is_some())
     }
@@ -148,9 +159,10 @@ impl Judge {
             // People have several telephones: another one does not make a namesake by itself.
             against -= bits.clamp(if field.kind == Kind::Phone { -least * 0.9 } else { f32::MIN }, 0.0);
         }
-        // Who lives together does not bear one name, however frequent it is.
+        // Who lives together does not bear one name, however frequent it is; nor do two sisters answer to one sound.
         let is = |kind: Kind, worst: Level| self.is_within(score, kind, worst);
-        if is(Kind::Name, 0) && (is(Kind::Address, DOOR) || is(Kind::Address, PLACE) && is(Kind::Phone, 0)) {
+        let is_called_so = is(Kind::Name, 0) || (is(Kind::Name, HOMOPHONE) && is(Kind::Category, 0));
+        if is_called_so && (is(Kind::Address, DOOR) || is(Kind::Address, PLACE) && is(Kind::Phone, 0)) {
             score.person = score.person.max(self.rules.decide.person);
         }
         let is_whole = self.level(score, Kind::Name).is_some_and(|level| level <= LETTERS && level != WILD);
@@ -173,7 +185,7 @@ impl Judge {
     /// Whether names that are only alike may be those of relatives in one home: of the other sex, as a twin's is; or with no birthday
     /// to tell by, and with their parts swapped as a father's and a son's are, or masked where sisters differ.
     fn may_be_kin(&self, score: &Score) -> bool {
-        let Some(name @ (HOMOPHONE | LOOK_ALIKE | SWAPPED | WILD | DROPPED)) = self.level(score, Kind::Name) else {
+        let Some(name @ (HOMOPHONE | LOOK_ALIKE | SWAPPED | WILD | LETTERS | DROPPED)) = self.level(score, Kind::Name) else {
             return false;
         };
         let is_other_sex = self.level(score, Kind::Category) == Some(1) && self.level(score, Kind::Number) != Some(0);

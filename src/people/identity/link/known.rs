@@ -1,20 +1,21 @@
 //! An engine for a part of a larger index: persons are brought in as they are on record, then records are linked.
 
-use std::sync::Arc;
-
 use super::{
-    engine::Engine,
+    engine::{Engine, Verdict},
     people::{Person, PersonNo},
-    profile::Profile,
     record::Record,
     score::Belief,
 };
 
 impl Engine {
-    /// A place for a person of the index and all that is known of it: of so many records those that may still move. Call it in
-    /// the order of their age.
-    pub fn seat(&mut self, profile: Arc<Profile>, records: u32, loose: Vec<Arc<Record>>) -> PersonNo {
-        self.people.add(Person { profile, records, loose })
+    /// A place for a person of the index and all that is known of it. Call it in the order of their age.
+    pub fn seat(&mut self, person: Person) -> PersonNo {
+        self.people.add(person)
+    }
+
+    /// The same anew, when a record has changed its word: the old one is nobody's any more.
+    pub fn reseat(&mut self, place: PersonNo, person: Person) {
+        self.people.replace(place, person);
     }
 
     /// That a record of the person gives a number that somebody with another name holds.
@@ -56,6 +57,12 @@ impl Engine {
     pub fn may_be_one(&self, one: PersonNo, other: PersonNo) -> bool {
         let belief = self.judge.belief(self.people.profile(one), self.people.profile(other));
         belief != Belief::Clash && !self.people.have_two_numbers(one, other) && !self.are_told_apart(one, other)
+    }
+
+    /// Whether a human would be asked about two persons, by all that is known of them now.
+    pub fn are_in_doubt(&self, one: PersonNo, other: PersonNo) -> bool {
+        let score = self.judge.score(self.people.profile(one), self.people.profile(other), true);
+        if score.two_numbers { self.is_doubtful(&score) } else { self.verdict(&score) != Verdict::Apart }
     }
 
     /// A record whose person is known says something new. Answers the person, who may have turned out to be an older one.

@@ -18,7 +18,9 @@ pub mod compare;
 mod doubt;
 pub mod engine;
 mod guard;
+mod guests;
 pub mod input;
+mod join;
 pub mod keys;
 mod known;
 pub mod model;
@@ -30,6 +32,7 @@ mod refine;
 pub mod rules;
 pub mod score;
 mod table;
+mod terms;
 pub mod train;
 pub mod value;
 

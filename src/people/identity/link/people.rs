@@ -128,6 +128,11 @@ impl People {
         std::hint::black_box([known.map(term), said.map(term)]);
     }
 
+    pub fn replace(&mut self, place: PersonNo, person: Person) {
+        self.briefs[place as usize].strong = self.strong(&*person.profile);
+        self.all[place as usize] = person;
+    }
+
     /// Changes what is known of a person.
     pub fn change(&mut self, person: PersonNo, change: impl FnOnce(&mut Profile)) {
         change(Arc::make_mut(&mut self.all[person as usize].profile));
@@ -155,7 +160,15 @@ impl People {
         self.change(survivor, |profile| profile.merge(&gone.profile));
         let person = self.get_mut(survivor);
         person.records += gone.records;
-        person.loose.extend(gone.loose);
+        for record in gone.loose {
+            // What was said of both is one record from now on, and moves as one.
+            if person.loose.iter().any(|known| known.id == record.id) {
+                person.records -= 1;
+                Arc::make_mut(&mut person.profile).forget(&record);
+            } else {
+                person.loose.push(record);
+            }
+        }
     }
 
     fn strong(&self, one: &impl Holds) -> Strong {

@@ -126,6 +126,11 @@ pub trait Holds {
     /// How many records give a value of the field.
     fn times(&self, field: usize) -> u32;
 
+    /// How many records give this one of its values.
+    fn givers(&self, _field: usize, _value: &Value) -> u32 {
+        1
+    }
+
     /// The values that a record gives and not only its number.
     fn stated(&self, field: usize) -> impl Iterator<Item = &Value> + Clone;
 }
@@ -137,6 +142,11 @@ impl Holds for Profile {
 
     fn times(&self, field: usize) -> u32 {
         self.held(u8::try_from(field).unwrap_or(u8::MAX)).map(|held| u32::from(held.times)).sum()
+    }
+
+    fn givers(&self, field: usize, value: &Value) -> u32 {
+        let mut held = self.held(u8::try_from(field).unwrap_or(u8::MAX));
+        held.find(|held| held.value == *value).map_or(0, |held| u32::from(held.times))
     }
 
     fn stated(&self, field: usize) -> impl Iterator<Item = &Value> + Clone {
@@ -159,6 +169,10 @@ impl Holds for Rest<'_> {
 
     fn times(&self, field: usize) -> u32 {
         self.profile.times(field).saturating_sub(self.without.times(field))
+    }
+
+    fn givers(&self, field: usize, value: &Value) -> u32 {
+        self.profile.givers(field, value).saturating_sub(u32::from(self.without.each(field).any(|given| given == value)))
     }
 
     fn stated(&self, field: usize) -> impl Iterator<Item = &Value> + Clone {

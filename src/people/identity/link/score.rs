@@ -1,59 +1,23 @@
 //! The weight of evidence that two are one.
 
-use rustc_hash::FxHashMap;
-
 use super::{
     compare::{self, Level, SWAPPED, compare, levels},
-    guard::{DROPPED, LOOK_ALIKE, ONE_CHARACTER},
+    guard::{DROPPED, HOMOPHONE, LETTERS, LOOK_ALIKE, ONE_CHARACTER, VAGUE},
     model::Weights,
     profile::Holds,
     rules::{Field, MOST_FIELDS, Rules, Speaks},
+    terms::Terms,
     value::{Day, Kind, Value},
 };
 use crate::identity::number::Class;
 
-/// Records for which the model's average frequency counts beside the counted one.
-const TRUST_IN_AVERAGE: f32 = 1_000.0;
 /// How much of a term's rarity counts when the two are only similar.
 const SIMILAR: f32 = 0.5;
 
 /// What is left of a similarity of frequent terms.
 const LEAST: f32 = 0.5;
-
-/// How often each value of a field was seen.
-#[derive(Debug, Default)]
-pub struct Terms {
-    counts: Vec<FxHashMap<u64, u32>>,
-    records: Vec<u32>,
-}
-
-impl Terms {
-    pub fn new(rules: &Rules) -> Self {
-        Self { counts: vec![FxHashMap::default(); rules.fields.len()], records: vec![0; rules.fields.len()] }
-    }
-
-    /// Counts the values of a record.
-    pub fn count(&mut self, rules: &Rules, record: &super::Record) {
-        for (field, value) in record.values.iter().enumerate() {
-            if let (Some(value), true) = (value, rules.fields[field].terms) {
-                *self.counts[field].entry(value.term()).or_default() += 1;
-                self.records[field] += 1;
-            }
-        }
-    }
-
-    /// What was counted elsewhere: so many records have a value in the field, so many of them this one.
-    pub fn know(&mut self, field: usize, term: u64, count: u32, records: u32) {
-        self.counts[field].insert(term, count);
-        self.records[field] = records;
-    }
-
-    #[allow(clippy::cast_precision_loss, reason = "frequencies need no more than six digits")]
-    fn frequency(&self, field: usize, term: u64, average: f32) -> f32 {
-        let count = self.counts[field].get(&term).copied().unwrap_or(0) as f32;
-        (count + TRUST_IN_AVERAGE * average) / (self.records[field] as f32 + TRUST_IN_AVERAGE)
-    }
-}
+/// What a month adds to a year: one in twelve, and a little less since some are by the lunar calendar.
+const MONTH: f32 = 3.0;
 
 /// The evidence of one pair, field by field.
 #[derive(Debug, Clone, Copy, Default)]
@@ -174,10 +138,9 @@ impl Judge {
                     level = 0;
                 }
                 let level = field.fold[usize::from(level)];
-                let bits = self.bits(place, field, level, left, right);
-                if best.is_none_or(|(_, most)| bits > most) {
-                    best = Some((level, bits));
-                }
+                let own = if field.kind == Kind::Name { [one.givers(place, left), other.givers(place, right)] } else { [0; 2] };
+                let bits = self.bits(place, field, level, [left, right], own);
+                best = Some(best.map_or((level, bits), |best| telling_more(field.kind, best, (level, bits))));
             }
         }
         best
@@ -199,17 +162,26 @@ impl Judge {
         other.each(place).next().is_none() && holder.each(place).any(gives)
     }
 
-    fn bits(&self, place: usize, field: &Field, level: Level, left: &Value, right: &Value) -> f32 {
-        let bits = self.weights.bits[place][usize::from(level)];
+    /// What two values weigh, each given by so many `own` records of its side.
+    fn bits(&self, place: usize, field: &Field, level: Level, [left, right]: [&Value; 2], own: [u32; 2]) -> f32 {
+        let weights = &self.weights.bits[place];
+        let bits = match (left, right, level) {
+            (Value::Date(left), Value::Date(right), VAGUE) if left.shares_month(*right) => {
+                (weights[usize::from(VAGUE)] + MONTH).min(weights[0])
+            }
+            // Letters tell the sound, also to a model that was fitted to records without any.
+            (Value::Name(_), _, LETTERS) => weights[usize::from(LETTERS)].max(weights[usize::from(HOMOPHONE)]),
+            _ => weights[usize::from(level)],
+        };
         let average = self.weights.equal[place];
         if !field.terms || bits <= 0.0 || average <= 0.0 {
             return bits;
         }
-        let frequency = |value: &Value| self.terms.frequency(place, value.term(), average);
+        let frequency = |value: &Value, own: u32| self.terms.frequency(place, value.term(), own, average);
         match level {
-            0 => bits + (average / frequency(left)).log2(),
+            0 => bits + (average / frequency(left, own[0] + own[1])).log2(),
             // However frequent the names, to be similar speaks for it.
-            _ => (bits + SIMILAR * (average / frequency(left).max(frequency(right))).log2()).max(bits.min(LEAST)),
+            _ => (bits + SIMILAR * (average / frequency(left, own[0]).max(frequency(right, own[1]))).log2()).max(bits.min(LEAST)),
         }
     }
 
@@ -304,11 +276,23 @@ impl Judge {
     }
 }
 
-/// The values of a field, but for a filling where the real birthday is known: strangers have the same filling, and it would hide that
+/// Which of two comparisons in a field counts: as a rule the one that weighs more.
+fn telling_more(kind: Kind, one: (Level, f32), other: (Level, f32)) -> (Level, f32) {
+    match kind {
+        // A spelling that weighs more does not hide from the guards that the name is known better.
+        Kind::Name => (one.0.min(other.0), one.1.max(other.1)),
+        _ if other.1 > one.1 => other,
+        _ => one,
+    }
+}
+
+/// The values of a field, but for a filling or a month where the real birthday is known: strangers have the same, and it would hide that
 /// their birthdays differ.
 fn telling(place: usize, one: &impl Holds) -> impl Iterator<Item = &Value> {
     let is_filling = move |day: &Day| {
-        day.is_epoch() && one.each(place).any(|other| matches!(other, Value::Date(other) if other.year != day.year))
+        let is_real =
+            |other: &Day| if day.is_epoch() { other.year != day.year } else { other.day != 0 && day.shares_month(*other) };
+        day.is_vague() && one.each(place).any(|other| matches!(other, Value::Date(other) if is_real(other)))
     };
     one.each(place).filter(move |value| !matches!(value, Value::Date(day) if is_filling(day)))
 }

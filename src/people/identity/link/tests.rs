@@ -138,7 +138,8 @@ fn people_told_apart_stay_apart() {
     assert_eq!((one.way, other.way), (Way::New, Way::New));
     engine.tell_apart(one.person, other.person);
     assert!(engine.are_told_apart(other.person, one.person));
-    assert!(!engine.merge_if_sure(one.person, other.person));
+    engine.merge_if_sure(one.person, other.person);
+    assert_ne!(engine.root(one.person), engine.root(other.person));
 }
 
 #[test]

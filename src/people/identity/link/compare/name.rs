@@ -197,9 +197,13 @@ fn of_two_lengths(one: &Name, other: &Name) -> Option<Level> {
             _ => ONE_CHARACTER,
         });
     }
-    // The own name in other characters of the same sound, and the father's left out.
-    if long.ends_after(length) && long.sounds.starts_with(&short.sounds) && !short.is_partial() {
-        return Some(DROPPED);
+    // The own name in other characters of the same sound, or with one slip, and the father's left out.
+    if long.ends_after(length) && !short.is_partial() {
+        match short.sounds.iter().zip(&long.sounds).filter(|(one, other)| one != other).count() {
+            0 => return Some(DROPPED),
+            1 if length >= FOR_A_SLIP => return Some(ONE_CHARACTER),
+            _ => {}
+        }
     }
     if let Some(level) = around_a_gap(short, long) {
         return level;
@@ -344,6 +348,7 @@ mod tests {
         check("阿依古丽·买买提", "古丽·买买提", Some("one-character"));
         check("斯琴", "斯琴高娃", Some("one-character"));
         check("吐尔逊·艾合买提", "图尔荪·艾海买提", Some("one-character"));
+        check("吐尔逊", "图尔荪·艾海买提", Some("one-character"));
         check("阿布都热依木", "阿不都热衣木", Some("homophone"));
         check("王丽之长子", "王丽之次子", Some("none"));
         check("王丽", "王丽之子", Some("none"));

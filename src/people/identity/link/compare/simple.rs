@@ -27,7 +27,9 @@ fn of_two_days(one: Day, other: Day) -> Level {
         return if one.is_vague() { VAGUE } else { 0 };
     }
     let same_year = one.year == other.year;
-    if one.is_lunar_of(other) || other.is_lunar_of(one) {
+    if one.shares_month(other) {
+        VAGUE
+    } else if one.is_lunar_of(other) || other.is_lunar_of(one) {
         1
     } else if same_year && (one.month, one.day) == (other.day, other.month) {
         2
@@ -100,6 +102,7 @@ mod tests {
         assert_eq!(level("1953-08-05", "1953-05-08"), "swapped");
         assert_eq!(level("1953-08-05", "1958-08-05"), "one-digit");
         assert_eq!(level("1953-08-05", "1953-01-01"), "vague");
+        assert_eq!(level("1953-08-05", "1953-08"), "vague", "a day that is left out is no wrong digit");
         assert_eq!(level("1953-08-25", "1953-09-11"), "near");
         assert_eq!(level("1953-08-25", "1953-12-11"), "year");
         assert_eq!(level("1953-08-25", "1966-12-11"), "none");

@@ -59,6 +59,12 @@ impl Day {
         self.day == 0 || (self.month, self.day) == (1, 1)
     }
 
+    /// Whether one of the two is a month without its day, and the other lies in it.
+    pub fn shares_month(self, other: Self) -> bool {
+        let is_year = |day: Self| day.month == 0 || (day.month, day.day) == (1, 1);
+        self.day.min(other.day) == 0 && (self.year, self.month) == (other.year, other.month) && !is_year(self) && !is_year(other)
+    }
+
     /// The day that machines count from: as often as not it stands for a day that nobody gave.
     pub fn is_epoch(self) -> bool {
         self.packed() == 19_700_101

@@ -1,0 +1,51 @@
+//! `civilhub identity match --one-by-one`
+
+use std::{collections::HashMap, path::Path};
+
+use serde_json::{Value, json};
+
+use super::{fault, write};
+use base::{envelope::PersonKey, error::Fault};
+use people::identity::{
+    link::{Raw, Rules, input::BAD_NAMES},
+    rehearsal::{Rehearsal, rehearse},
+    review::Item,
+    standard::Said,
+};
+use store::Store;
+
+/// The ids of each person's records.
+type Members<'a> = HashMap<&'a PersonKey, Vec<&'a str>>;
+
+/// Writes the same files as for a whole file.
+pub(super) async fn run(rules: &Rules, raws: &[Raw], output: &Path, review: Option<&Path>) -> anyhow::Result<()> {
+    if rules.version != Rules::built_in()?.version {
+        let fault = Fault::new(BAD_NAMES, "a hub does not compare the fields of this file").expected(Said::FIELDS.join(", "));
+        return Err(fault.hint("leave `--one-by-one` out").into());
+    }
+    let folder = tempfile::tempdir().map_err(|error| fault(&std::env::temp_dir(), &error))?;
+    let url = format!("sqlite://{}", folder.path().join("index.db").display());
+    let store = Store::open(&url).await.map_err(|error| error.fault())?;
+    let Rehearsal { persons, questions } = rehearse(&store, rules, raws).await?;
+    store.close().await;
+    let mut members = Members::new();
+    for (raw, person) in raws.iter().zip(&persons) {
+        members.entry(person).or_default().push(&raw.id);
+    }
+    members.values_mut().for_each(|ids| ids.sort_unstable());
+    let clusters = raws.iter().zip(&persons).map(|(raw, person)| [raw.id.as_str(), members[person][0]]);
+    write::rows(output, write::CLUSTERS, clusters)?;
+    if let Some(path) = review {
+        write::lines(path, questions.iter().map(|item| question(item, &members)))?;
+    }
+    eprintln!("{} records, {} persons, {} questions", raws.len(), members.len(), questions.len());
+    Ok(())
+}
+
+fn question(item: &Item, members: &Members<'_>) -> Value {
+    let bits = |field: &Value| field["tenths"].as_i64().map(|tenths| tenths as f64 / 10.0);
+    let weighed = |field: &Value| json!({"field": field["field"], "level": field["level"], "bits": bits(field)});
+    let fields: Vec<Value> = item.fields.as_array().into_iter().flatten().map(weighed).collect();
+    json!({"reason": item.reason, "why": item.why, "bits": item.bits, "records": members.get(&item.person_key),
+        "other": members.get(&item.other_key), "fields": fields})
+}

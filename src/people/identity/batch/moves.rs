@@ -1,0 +1,76 @@
+//! What the engine's second thoughts, merges and moves, mean for the seats and links of a batch.
+
+use std::{
+    collections::{BTreeSet, HashSet},
+    sync::Arc,
+};
+
+use super::Batch;
+use crate::identity::{
+    intent::{Move, Word},
+    link::PersonNo,
+    lore::Statement,
+    seat::Heard,
+};
+
+impl<'a> Batch<'a> {
+    /// What the engine has given to other persons since, and what that means for the seats.
+    pub(super) fn note_moves(&mut self, asked: Word<'a>) {
+        for moved in std::mem::take(&mut self.engine.moves) {
+            let (from, to) = (self.root(moved.from), self.root(moved.to));
+            if from == to {
+                continue;
+            }
+            let places = 0..PersonNo::try_from(self.seats.len()).unwrap_or_default();
+            let places: Vec<PersonNo> = places.filter(|place| self.engine.root(*place) == from).collect();
+            for place in places {
+                let is_moved = |heard: &mut Heard| heard.statement.record.id == moved.record;
+                let heard: Vec<Heard> = self.seats[place as usize].heard.extract_if(.., is_moved).collect();
+                let Some(statement) = heard.first().map(|heard| Arc::clone(&heard.statement)) else { continue };
+                self.seats[to as usize].heard.extend(heard);
+                self.move_links(&statement, from, to);
+                let engine = &self.engine;
+                let is_known = |known: &&mut Move<'_>| known.statement.id == statement.id && engine.root(known.to) == from;
+                match self.moves.iter_mut().find(is_known) {
+                    Some(known) => known.to = to,
+                    None => self.moves.push(Move { statement, from: place, to, asked }),
+                }
+            }
+            self.touched.extend([from, to]);
+        }
+    }
+
+    /// Records go with their last word, and with them all that they said in this batch.
+    fn move_links(&mut self, statement: &Statement, from: PersonNo, to: PersonNo) {
+        let engine = &self.engine;
+        let moved = self.by_reference.iter_mut().filter(|(_, known)| engine.root(known.person) == from && known.says(statement));
+        let records: HashSet<&str> = moved
+            .map(|(id, known)| {
+                known.person = to;
+                id.as_str()
+            })
+            .collect();
+        self.links.iter_mut().filter(|link| records.contains(link.asked.id)).for_each(|link| link.person = to);
+    }
+
+    /// What the engine has merged since, and what that means for the seats.
+    pub(super) fn note_merges(&mut self, asked: Word<'a>) {
+        if self.engine.counts.merges == self.merges.len() as u64 {
+            return;
+        }
+        let noted: BTreeSet<PersonNo> = self.merges.iter().map(|(person, _)| *person).collect();
+        let places = 0..PersonNo::try_from(self.seats.len()).unwrap_or_default();
+        for retired in places.filter(|person| self.engine.root(*person) != *person && !noted.contains(person)) {
+            let survivor = self.engine.root(retired);
+            let gone = &mut self.seats[retired as usize];
+            let (numbers, heard) = (std::mem::take(&mut gone.numbers), std::mem::take(&mut gone.heard));
+            let kept = std::mem::take(&mut gone.kept);
+            let seat = &mut self.seats[survivor as usize];
+            seat.kept.extend(kept);
+            seat.numbers.extend(numbers);
+            seat.heard.extend(heard);
+            self.touched.insert(survivor);
+            self.merges.push((retired, asked));
+        }
+    }
+}

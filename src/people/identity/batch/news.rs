@@ -1,0 +1,151 @@
+//! A record on file says something else than before. It stays with its person, unless the link rested on little and the news
+//! speaks against it.
+
+use std::sync::Arc;
+
+use super::Batch;
+use crate::identity::{
+    Evidence,
+    intent::{Ask, Decision, Known, Word},
+    link::{PersonNo, score::Belief},
+    lore::Statement,
+    remark::{OTHER_NAME, OTHER_REFERENCE_NAME, TWO_NUMBERS},
+    seat::Heard,
+};
+
+impl<'a> Batch<'a> {
+    pub(super) fn by_news(&mut self, asked: Word<'a>, statement: &Arc<Statement>, known: &Known) -> Decision {
+        let Some(before) = &known.statement else { return self.stay(asked, statement, known) };
+        let (person, statement) = (self.root(known.person), self.lore.followed_by(&before.said, &asked));
+        let mut tied = if statement.said.covers(&before.said) { Vec::new() } else { self.tied(person, before) };
+        let stays = tied.contains(&before.record.id) || self.sayers(person, before).any(|heard| heard.pinned);
+        let links = self.links.len();
+        let decision =
+            match !stays && self.may_leave(&statement, person) && self.engine.leaves(person, &before.record, &statement.record) {
+                true => self.by_evidence(asked, &statement, Some((before.record.id, person))),
+                false => self.stay(asked, &statement, known),
+            };
+        // Else its word waits for a human.
+        if self.links.len() > links {
+            self.note_merges(asked);
+            let now = self.root(decision.person);
+            let seat = &mut self.seats[now as usize];
+            seat.unhear(&before.id, asked.system.as_str(), known.remarks.contains(OTHER_NAME));
+            seat.settle(&self.lore.rules);
+            self.engine.reseat(now, seat.linked());
+            tied.extend(stays.then_some(statement.record.id));
+            self.pin(self.root(person), &tied);
+        }
+        decision
+    }
+
+    fn stay(&mut self, asked: Word<'a>, statement: &Arc<Statement>, known: &Known) -> Decision {
+        // In full a number may prove what it did not with fifteen digits.
+        let number = |statement: &Statement| statement.number.as_ref().map(|number| (number.hash.clone(), number.class));
+        let is_news = known.statement.as_deref().is_none_or(|before| number(before) != number(statement));
+        match known.remarks.contains(OTHER_NAME) && !is_news {
+            true => self.accept(asked, statement, (self.root(known.person), &[OTHER_NAME])),
+            false => self.by_reference(asked, statement, (self.root(known.person), is_news)),
+        }
+    }
+
+    /// The records that a home holds together before one of them tells of another: the rest have the old one still, and would look like
+    /// a namesake's. Two that said the very same are one to the engine.
+    fn tied(&self, person: PersonNo, before: &Statement) -> Vec<u64> {
+        let is_shared = before.record.id != 0
+            && self.sayers(person, before).map(|heard| heard.records).sum::<i64>() > 1
+            && self.engine.judge.score(&*before.record, &*before.record, true).at_home;
+        self.engine.at_home(person).chain(is_shared.then_some(before.record.id)).collect()
+    }
+
+    fn sayers(&self, person: PersonNo, statement: &Statement) -> impl Iterator<Item = &Heard> {
+        self.person(person).heard.iter().filter(move |heard| heard.statement.id == statement.id)
+    }
+
+    fn pin(&mut self, person: PersonNo, records: &[u64]) {
+        let heard = self.seats[person as usize].heard.iter_mut();
+        for heard in heard.filter(|heard| records.contains(&heard.statement.record.id)) {
+            heard.pinned = true;
+            self.engine.pinned.insert(heard.statement.record.id);
+            self.pins.insert((person, heard.statement.id.clone()));
+            self.touched.insert(person);
+        }
+    }
+
+    /// Another name, and a number that may be a slip or somebody else's, are for a human to judge.
+    fn may_leave(&self, statement: &Statement, person: PersonNo) -> bool {
+        let agrees = |person: PersonNo| self.engine.belief(&statement.record, person) != Belief::Clash;
+        let is_own = || self.engine.has_another_number(&statement.record, person) && self.holder(statement).is_none_or(agrees);
+        agrees(person) && (statement.number.is_none() || is_own())
+    }
+
+    /// The reference is believed before anything else.
+    fn by_reference(
+        &mut self,
+        asked: Word<'a>,
+        statement: &Arc<Statement>,
+        (person, number_is_news): (PersonNo, bool),
+    ) -> Decision {
+        let agrees = self.engine.belief(&statement.record, person) != Belief::Clash;
+        // Under a name that cannot be read it may have given a number that is another's.
+        let has_number =
+            !self.seats[person as usize].numbers.is_empty() || self.engine.has_another_number(&statement.record, person);
+        let number = statement.number.as_ref().filter(|_| number_is_news);
+        let doubt = match (number, self.holder(statement)) {
+            (Some(_), Some(holder)) if holder != person => {
+                if self.engine.belief(&statement.record, holder) == Belief::Clash {
+                    return self.doubt(asked, statement, (OTHER_NAME, person, holder));
+                }
+                if has_number {
+                    return self.doubt(asked, statement, (TWO_NUMBERS, holder, person));
+                }
+                if !agrees || !self.engine.may_be_one(person, holder) {
+                    return self.doubt(asked, statement, (OTHER_REFERENCE_NAME, holder, person));
+                }
+                self.engine.merge(holder, person);
+                None
+            }
+            (Some(_), None) if has_number => Some(TWO_NUMBERS),
+            (Some(_), None) if !agrees => Some(OTHER_REFERENCE_NAME),
+            // The number is this person's, and so is the reference: the name may have changed.
+            _ if !agrees && statement.number.is_some() => Some(OTHER_REFERENCE_NAME),
+            _ => None,
+        };
+        match doubt {
+            Some(reason) => self.doubt(asked, statement, (reason, person, person)),
+            None if agrees => self.accept(asked, statement, (person, &[])),
+            // A name may change; whether it did is for the number to say.
+            None => Decision { person, evidence: Evidence::Reference, created: false, remarks: Vec::new() },
+        }
+    }
+
+    /// The record's news is its person's; the doubt that its number is another's may stay.
+    fn accept(&mut self, asked: Word<'a>, statement: &Arc<Statement>, (person, doubts): (PersonNo, &[&'static str])) -> Decision {
+        let person = self.root(person);
+        let person = if doubts.is_empty() {
+            let person = self.engine.follow(&statement.record, person);
+            self.note_questions(asked, statement);
+            self.keep_number(asked, statement, person);
+            person
+        } else {
+            self.engine.follow(&statement.without_number(&self.lore.rules), person)
+        };
+        let by_number = asked.evidence().is_some() && doubts.is_empty();
+        let evidence = if by_number { Evidence::Number } else { Evidence::Reference };
+        self.link(asked, statement, person, (evidence.clone(), doubts, true));
+        Decision { person, evidence, created: false, remarks: doubts.to_vec() }
+    }
+
+    /// The record keeps its person and its word, and a human is asked. It is resolved to the first of the two.
+    fn doubt(
+        &mut self,
+        asked: Word<'a>,
+        statement: &Arc<Statement>,
+        (reason, person, other): (&'static str, PersonNo, PersonNo),
+    ) -> Decision {
+        let statement = Arc::clone(statement);
+        self.asks.push(Ask { reason, person, other, asked, statement, score: None, is_second_thought: false });
+        let evidence = if reason == OTHER_NAME || person == other { Evidence::Reference } else { Evidence::Number };
+        Decision { person, evidence, created: false, remarks: vec![reason] }
+    }
+}

@@ -1,0 +1,179 @@
+//! What was decided, and the records that come after it.
+
+use people::identity::{PersonIndex, PersonQuery, review::Answer};
+
+use super::{
+    Database, count,
+    linking::{AWAY, HOME, NUMBERS, invariants, said},
+    one,
+};
+
+const PHONES: [&str; 3] = ["14005802577", "14009299299", "14007316408"];
+
+/// A record of 王芳, by her number, home and telephone.
+fn wang(reference: &str, number: &str, home: &str, phone: &str) -> PersonQuery {
+    said("a", reference, ["王芳", number, "2010-01-01", "2", home, phone])
+}
+
+/// The references of each person.
+async fn persons(database: &Database) -> Vec<String> {
+    let store = database.open().await;
+    invariants(&store).await;
+    let rows = store.read("SELECT person_key, reference FROM source_record ORDER BY 1, 2", &[]).await.unwrap();
+    let each = rows.chunk_by(|one, other| one.str(0) == other.str(0));
+    let mut persons: Vec<String> = each.map(|records| records.iter().map(|row| row.str(1)).collect()).collect();
+    persons.sort();
+    persons
+}
+
+/// The next record of the person took away again what the reviewer had joined.
+pub(super) async fn what_a_human_joined_stays_joined(database: &Database) {
+    let (desk, router) = (database.desk().await, database.index().await);
+    router.resolve(&[wang("1", NUMBERS[1], HOME, PHONES[0]), wang("2", "", AWAY, PHONES[1])]).await.unwrap();
+    let asked = desk.index.reviews(Some("open"), None, 10).await.unwrap();
+    desk.answer(&asked[0].id, Answer::Accept, "seen both papers").await.unwrap();
+    one(&router, wang("3", NUMBERS[1], HOME, PHONES[2])).await;
+    assert_eq!(persons(database).await, ["123"]);
+    router.resolve(&[wang("2", "", AWAY, "14001112222"), wang("4", "", HOME, "")]).await.unwrap();
+    assert_eq!(persons(database).await, ["1234"], "and so does what it says later");
+}
+
+/// A record went back to the person from whom it was split.
+pub(super) async fn what_a_human_parted_stays_parted(database: &Database) {
+    let (desk, router) = (database.desk().await, database.index().await);
+    let all = [wang("1", NUMBERS[1], HOME, PHONES[0]), wang("2", "", HOME, PHONES[0]), wang("3", "", HOME, PHONES[1])];
+    let key = router.resolve(&all).await.unwrap().remove(0).key;
+    desk.split(&key, &["a/2".to_owned(), "a/3".to_owned()], "a cousin").await.unwrap();
+    one(&router, wang("4", NUMBERS[1], HOME, PHONES[2])).await;
+    assert_eq!(persons(database).await, ["14", "23"]);
+}
+
+/// The same where a question was answered with no.
+pub(super) async fn a_rejected_record_does_not_come_by_itself(database: &Database) {
+    let (desk, router) = (database.desk().await, database.index().await);
+    let all = [wang("1", NUMBERS[1], HOME, PHONES[0]), wang("2", "", AWAY, PHONES[1]), wang("3", "", AWAY, "")];
+    router.resolve(&all).await.unwrap();
+    let asked = desk.index.reviews(Some("open"), None, 10).await.unwrap();
+    desk.answer(&asked[0].id, Answer::Reject, "two cards were shown").await.unwrap();
+    one(&router, wang("4", NUMBERS[1], AWAY, PHONES[1])).await;
+    assert_eq!(persons(database).await, ["14", "23"]);
+}
+
+/// The answer put back what the record had said when the question was asked.
+pub(super) async fn an_answer_leaves_a_later_word_alone(database: &Database) {
+    let desk = database.desk().await;
+    let first = desk.index.resolve(&[wang("1", NUMBERS[1], HOME, PHONES[0]), wang("2", "", AWAY, PHONES[1])]).await.unwrap();
+    one(&desk.index, wang("2", "", AWAY, PHONES[2])).await;
+    let asked = desk.index.reviews(Some("open"), None, 10).await.unwrap();
+    desk.answer(&asked[0].id, Answer::Accept, "seen both papers").await.unwrap();
+    let records = desk.index.records(&first[0].key).await.unwrap();
+    let mut phones: Vec<_> = records.iter().filter_map(|filed| filed.said.phone.as_deref()).collect();
+    phones.sort_unstable();
+    assert_eq!(phones, [PHONES[0], PHONES[2]]);
+}
+
+/// The system that had not heard of the move yet seemed to speak of a namesake.
+pub(super) async fn who_moves_keeps_the_records_of_the_old_home(database: &Database) {
+    let index = database.index().await;
+    index.resolve(&[wang("1", NUMBERS[1], HOME, PHONES[0]), wang("2", "", HOME, PHONES[0])]).await.unwrap();
+    one(&index, wang("1", NUMBERS[1], AWAY, PHONES[1])).await;
+    one(&index, wang("3", NUMBERS[1], AWAY, PHONES[2])).await;
+    assert_eq!(persons(database).await, ["123"]);
+}
+
+/// And so did the one that heard of it first. One that never shared a home with her is a namesake's all the same.
+pub(super) async fn who_moves_keeps_the_record_that_tells_of_it(database: &Database) {
+    let index = database.index().await;
+    let known = [wang("1", NUMBERS[1], HOME, PHONES[0]), wang("2", "", HOME, PHONES[0]), wang("3", "", "", "14001112222")];
+    index.resolve(&known).await.unwrap();
+    assert_eq!(persons(database).await, ["123"]);
+    index.resolve(&[wang("2", "", AWAY, PHONES[1]), wang("3", "", "四平市铁西区英雄大路9号", "14003334444")]).await.unwrap();
+    one(&index, wang("4", NUMBERS[1], HOME, PHONES[2])).await;
+    assert_eq!(persons(database).await, ["124", "3"]);
+}
+
+pub(super) async fn who_moves_keeps_two_records_that_said_the_same(database: &Database) {
+    let index = database.index().await;
+    let other = PersonQuery { system: "b".into(), ..wang("2", "", HOME, PHONES[0]) };
+    index.resolve(&[wang("1", "", HOME, PHONES[0]), other]).await.unwrap();
+    one(&index, wang("1", "", AWAY, PHONES[1])).await;
+    one(&index, wang("3", "", AWAY, PHONES[2])).await;
+    assert_eq!(persons(database).await, ["123"]);
+}
+
+/// The first brought a telephone, and the others came by it.
+pub(super) async fn the_records_of_a_namesake_leave_together(database: &Database) {
+    let index = database.index().await;
+    let first = index.resolve(&[wang("1", NUMBERS[1], HOME, PHONES[0]), wang("2", "", "", PHONES[1])]).await.unwrap();
+    assert_eq!(persons(database).await, ["12"], "nobody else is known");
+    assert_ne!(one(&index, wang("3", "", AWAY, PHONES[1])).await.key, first[0].key);
+    assert_eq!(persons(database).await, ["1", "23"]);
+    let store = database.open().await;
+    assert_eq!(count(&store, "identity_event WHERE kind = 'person.split'").await, 1);
+    assert_eq!(count(&store, "review_item WHERE state = 'open'").await, 1, "she may have moved");
+}
+
+fn twin(reference: &str, name: &str, number: &str) -> PersonQuery {
+    said("a", reference, [name, number, "2010-01-01", "2", HOME, PHONES[0]])
+}
+
+pub(super) async fn a_question_ends_when_the_twin_shows_her_own_number(database: &Database) {
+    let index = database.index().await;
+    let decisions =
+        async || index.reviews(None, None, 10).await.unwrap().into_iter().map(|item| item.decision).collect::<Vec<_>>();
+    index.resolve(&[twin("1", "刘梓敏", NUMBERS[1]), twin("2", "刘欣敏", "")]).await.unwrap();
+    one(&index, twin("3", "刘梓敏", "")).await;
+    assert_eq!(decisions().await, [""], "it may still be a slip");
+    one(&index, twin("4", "刘欣敏", NUMBERS[2])).await;
+    assert_eq!(decisions().await, ["parted"]);
+}
+
+/// A human was asked whether a person is that very person.
+pub(super) async fn what_a_batch_answers_itself_is_not_asked(database: &Database) {
+    let moved = [wang("1", NUMBERS[1], HOME, PHONES[0]), wang("2", "", AWAY, PHONES[1]), wang("3", NUMBERS[1], AWAY, PHONES[1])];
+    database.index().await.resolve(&moved).await.unwrap();
+    assert_eq!(persons(database).await, ["123"]);
+    assert_eq!(count(&database.open().await, "review_item").await, 0);
+}
+
+/// Once for the record that brought the second number, and once more with the next.
+pub(super) async fn two_numbers_are_asked_about_once(database: &Database) {
+    let index = database.index().await;
+    index.resolve(&[wang("1", NUMBERS[1], HOME, PHONES[0]), wang("2", NUMBERS[2], HOME, PHONES[0])]).await.unwrap();
+    one(&index, wang("3", NUMBERS[2], HOME, PHONES[1])).await;
+    assert_eq!(count(&database.open().await, "review_item").await, 1);
+}
+
+/// It was joined to whichever twin spoke next, and receivers were told so.
+pub(super) async fn a_record_that_fits_both_twins_waits_for_a_human(database: &Database) {
+    let index = database.index().await;
+    index.resolve(&[twin("1", "刘梓敏", NUMBERS[1]), twin("2", "刘欣敏", NUMBERS[2]), twin("3", "刘*敏", "")]).await.unwrap();
+    one(&index, PersonQuery { phone: Some(PHONES[1].to_owned()), ..twin("4", "刘梓敏", NUMBERS[1]) }).await;
+    assert_eq!(persons(database).await, ["14", "2", "3"]);
+    let store = database.open().await;
+    assert_eq!((count(&store, "identity_event").await, count(&store, "review_item WHERE state = 'open'").await), (0, 1));
+}
+
+/// It went on under the key of the namesake, with another number than hers.
+pub(super) async fn a_record_that_gains_its_own_number_leaves_the_namesake(database: &Database) {
+    let index = database.index().await;
+    let first = index.resolve(&[wang("1", "", "", ""), wang("2", NUMBERS[1], HOME, PHONES[0])]).await.unwrap();
+    assert_eq!(persons(database).await, ["12"]);
+    let own = one(&index, wang("1", NUMBERS[2], "", "")).await.key;
+    assert_ne!(own, first[1].key);
+    assert_eq!(one(&index, wang("3", NUMBERS[2], AWAY, PHONES[1])).await.key, own);
+    assert_eq!(persons(database).await, ["13", "2"]);
+    assert_eq!(count(&database.open().await, "identity_event WHERE kind = 'person.split'").await, 1);
+}
+
+/// Decisions from before the step of the tables.
+pub(super) async fn earlier_decisions_last_too(database: &Database) {
+    let desk = database.desk().await;
+    let known = desk.index.resolve(&[wang("1", NUMBERS[1], HOME, PHONES[0]), wang("2", "", AWAY, PHONES[1])]).await.unwrap();
+    desk.merge(&known[0].key, &known[1].key, "seen both papers", false).await.unwrap();
+    for sql in ["ALTER TABLE source_record DROP COLUMN pinned", "DELETE FROM _sqlx_migrations WHERE version = 370"] {
+        desk.store.write(sql, &[]).await.unwrap();
+    }
+    one(&database.index().await, wang("3", NUMBERS[1], HOME, PHONES[2])).await;
+    assert_eq!(persons(database).await, ["123"]);
+}

@@ -1,0 +1,63 @@
+//! Records of a few namesakes change their words by chance, and a human answers by chance. `CIVILHUB_LONG=1` for many more.
+
+use std::collections::BTreeSet;
+
+use people::identity::{PersonIndex, PersonQuery, review::Answer};
+use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+
+use super::{
+    Database, count,
+    linking::{AWAY, HOME, NUMBERS, invariants, partition, said, with_two_strong_numbers},
+};
+
+const WORDS: [&[&str]; 6] = [
+    &["刘梓敏", "刘梓敏", "刘梓敏", "刘梓敏", "刘子敏", "刘欣敏", "刘*敏"],
+    &["", "", "", "", "", "", NUMBERS[1], NUMBERS[2]],
+    &["2010-01-01", "2010-01-01", "2010-01-01", "1984-06-21", ""],
+    &["2", ""],
+    &[HOME, AWAY, "四平市铁西区英雄大路9号", "", ""],
+    &["14005802577", "14009299299", "14007316408", "", ""],
+];
+
+fn mention(random: &mut StdRng) -> PersonQuery {
+    said("a", &random.random_range(0..14).to_string(), WORDS.map(|words| *words.choose(random).unwrap()))
+}
+
+async fn live(seed: u64) {
+    let (database, mut random) = (Database::sqlite(), StdRng::seed_from_u64(seed));
+    let (desk, router) = (database.desk().await, database.index().await);
+    // The records of both sides of the question, and the answer.
+    let mut decided: Option<([Vec<String>; 2], Answer)> = None;
+    for round in 0..8 {
+        let batch: Vec<_> = (0..random.random_range(1..10)).map(|_| mention(&mut random)).collect();
+        router.resolve(&batch).await.unwrap();
+        invariants(&desk.store).await;
+        let nobody =
+            "person p WHERE state = 'active' AND NOT EXISTS (SELECT 1 FROM source_record s WHERE s.person_key = p.person_key)";
+        assert_eq!(count(&desk.store, nobody).await, 0, "a person without a record");
+        let persons = partition(&desk.store).await;
+        if let Some((sides, answer)) = &decided {
+            let [one, other] = sides.each_ref().map(|side| side.iter().map(|record| &persons[record]).collect::<BTreeSet<_>>());
+            assert_eq!((one.len(), other.len(), one == other), (1, 1, *answer == Answer::Accept));
+            continue;
+        }
+        assert_eq!(with_two_strong_numbers(&desk.store).await, 0);
+        let open = desk.index.reviews(Some("open"), None, 100).await.unwrap();
+        if let Some(item) = open.iter().find(|item| round > 1 && !item.is_about_one()) {
+            let of = |key: &str| persons.iter().filter(|(_, person)| *person == key).map(|(record, _)| record.clone()).collect();
+            let answer = *[Answer::Accept, Answer::Reject].choose(&mut random).unwrap();
+            desk.answer(&item.id, answer, "by chance").await.unwrap();
+            decided = Some(([item.person_key.as_str(), item.other_key.as_str()].map(of), answer));
+        }
+    }
+}
+
+#[tokio::test]
+async fn whatever_is_said_later_an_answer_holds() {
+    let seeds = if std::env::var_os("CIVILHUB_LONG").is_some() { 400 } else { 30 };
+    let mut failed = Vec::new();
+    for seed in 0..seeds {
+        failed.extend(tokio::spawn(live(seed)).await.err().map(|_| seed));
+    }
+    assert!(failed.is_empty(), "with the seeds {failed:?}");
+}
