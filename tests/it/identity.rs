@@ -129,6 +129,7 @@ on_every_store! {
 
 on_every_store! {
     corrected:
+    a_number_that_is_only_masked_stays
     a_number_goes_back_with_the_correction
     a_number_goes_back_when_its_owner_comes_later
 }

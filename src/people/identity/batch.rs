@@ -199,12 +199,12 @@ impl<'a> Batch<'a> {
     fn seat_new(&mut self, asked: Word<'_>, created: bool) {
         let first = self.seats.len();
         // One record may push others out again and again: the persons and the words that there were tell its times apart.
-        let before = format!("{}/{}", self.last, self.links.len());
+        let before = || format!("{}/{}", self.last, self.links.len());
         while self.engine.len() > self.seats.len() {
             let after = (self.seats.len() - first).to_string();
             let key = match created && self.seats.len() == first {
                 true => self.lore.person_key(&[asked.id]),
-                false => self.lore.person_key(&[asked.id, "moved", &before, &after]),
+                false => self.lore.person_key(&[asked.id, "moved", &before(), &after]),
             };
             self.seats.push(Seat::new(key));
         }

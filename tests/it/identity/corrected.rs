@@ -2,7 +2,7 @@
 
 use people::{
     desk::Desk,
-    identity::{Evidence, PersonQuery, review::Answer},
+    identity::{Evidence, PersonIndex, PersonQuery, review::Answer},
 };
 
 use super::{
@@ -48,5 +48,14 @@ pub(super) async fn a_number_goes_back_when_its_owner_comes_later(database: &Dat
     one(&desk.index, daughter(NUMBERS[0])).await;
     settle(&desk, daughter(NUMBERS[1]), Answer::Accept).await;
     settle(&desk, father("2"), Answer::Reject).await;
+    the_number_is_his(&desk).await;
+}
+
+/// His system masks it now: that is no word against it.
+pub(super) async fn a_number_that_is_only_masked_stays(database: &Database) {
+    let desk = database.desk().await;
+    let masked = PersonQuery { number: Some("220171********0053".to_owned()), ..father("2") };
+    desk.index.resolve(&[father("2"), masked]).await.unwrap();
+    settle(&desk, daughter(NUMBERS[0]), Answer::Reject).await;
     the_number_is_his(&desk).await;
 }

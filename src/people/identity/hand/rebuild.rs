@@ -60,6 +60,10 @@ impl StoreIndex {
         let (_, filed) = self.filed(tx, &persons).await?;
         let claims: BTreeSet<(&str, usize)> =
             filed.iter().filter_map(|record| Some((record.claim.as_ref()?.number.hash.as_str(), record.person))).collect();
+        // A number that is masked or damaged now was not corrected.
+        if claims.iter().all(|claim| claim.1 > 0) {
+            return Ok(());
+        }
         let is_sole = |one: &(&str, usize)| claims.iter().all(|other| (other.0 == one.0) == (other.1 == one.1));
         for &(hash, person) in claims.iter().filter(|claim| claim.1 > 0 && is_sole(claim)).collect::<Vec<_>>() {
             if tx.execute(GIVE_UP, &[hash.into(), holder.as_str().into(), persons[person].as_str().into()]).await? > 0 {

@@ -14,7 +14,7 @@ use super::{
 };
 
 /// Records of a person that may still move. Who has more is known well enough.
-const MOST_LOOSE: usize = 12;
+pub(super) const MOST_LOOSE: usize = 12;
 
 /// A record that went from one person to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use super::{
+    back::MOST_LOOSE,
     engine::{Engine, Verdict},
     guard::ELSEWHERE,
     people::{Person, PersonNo},
@@ -16,7 +17,8 @@ impl Engine {
     /// The records of one household that would not be linked to their person if they came together. Those with a home go first:
     /// the others would find their way back.
     pub(super) fn guests(&self, person: PersonNo) -> Option<Vec<Arc<Record>>> {
-        let known = Some(self.person(person)).filter(|known| known.loose.len() > 1)?;
+        // Each is compared with each, and a person of the store may have thousands.
+        let known = Some(self.person(person)).filter(|known| (2..=MOST_LOOSE).contains(&known.loose.len()))?;
         let home = self.judge.rules.of_kind(Kind::Address)?;
         let mut pairs = known.profile.of(home).flat_map(|one| known.profile.of(home).map(move |other| (one, other)));
         if !pairs.any(|(one, other)| self.judge.compare(Kind::Address, one, other) == Some(ELSEWHERE)) {
