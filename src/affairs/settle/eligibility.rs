@@ -115,7 +115,7 @@ struct Known {
 pub struct Register {
     store: Store,
     keys: Keys,
-    identity: IdentityKeys,
+    pub(super) identity: IdentityKeys,
     cache: Cache<(String, Date), Arc<Snapshot>>,
 }
 
@@ -125,18 +125,20 @@ const PERSONS: &str = "SELECT i.number_hash, COALESCE(r.new_key, i.person_key), 
      WHERE i.active = 1 AND i.number_hash IN (SELECT value ->> 0 FROM {rows})";
 
 /// What names a person under any key, and the cases and households that are held to it. Who has left a household is not helped by it.
+/// The last columns are the key under which it names the person, if it does, and its household.
 /// `CROSS JOIN` keeps SQLite to the order as written; by itself it begins with all links.
 const RECORDS: &str = "WITH asked AS (SELECT DISTINCT value ->> 0 AS p FROM {rows}), \
      names AS (SELECT p, p AS k FROM asked UNION SELECT q.p, r.old_key FROM asked q CROSS JOIN person_redirect r WHERE r.new_key = q.p), \
-     own AS (SELECT DISTINCT n.p, l.object_id AS o FROM names n CROSS JOIN fact_link l \
+     own AS (SELECT DISTINCT n.p, n.k, l.object_id AS o FROM names n CROSS JOIN fact_link l \
      WHERE l.kind = 'person' AND l.value = n.k AND l.gone = 0), \
      beside AS (SELECT DISTINCT own.p, b.object_id AS o FROM own CROSS JOIN fact_link a CROSS JOIN fact_link b \
      WHERE a.object_id = own.o AND a.kind = 'household' AND a.gone = 0 AND b.kind = 'household' AND b.value = a.value AND b.gone = 0), \
-     every AS (SELECT p, o, 1 AS mine FROM own UNION ALL SELECT p, o, 0 AS mine FROM beside) \
-     SELECT e.p, f.object_id, f.dataset, f.sequence, f.body, f.division, CAST(MAX(e.mine) AS BIGINT) FROM every e \
-     CROSS JOIN fact f WHERE f.object_id = e.o AND f.deleted = 0 \
-     AND f.dataset IN ('assistance-case', 'welfare-entitlement', 'funeral-record') \
-     GROUP BY e.p, f.object_id, f.dataset, f.sequence, f.body, f.division ORDER BY e.p, f.object_id";
+     every AS (SELECT p, o, MAX(k) AS k FROM (SELECT p, o, k FROM own UNION ALL SELECT p, o, '' FROM beside) AS found GROUP BY p, o), \
+     wanted AS (SELECT p, o, k, 0 AS home FROM every UNION ALL SELECT p, o, k, 1 FROM own) \
+     SELECT e.p, f.object_id, f.dataset, f.sequence, f.body, f.division, e.k, \
+     COALESCE((SELECT MAX(h.value) FROM fact_link h WHERE h.object_id = e.o AND h.kind = 'household' AND h.gone = 0), '') \
+     FROM wanted e CROSS JOIN fact f WHERE f.object_id = e.o AND f.deleted = 0 AND (e.home = 1 AND f.dataset = 'household' \
+     OR e.home = 0 AND f.dataset IN ('assistance-case', 'welfare-entitlement', 'funeral-record')) ORDER BY e.p, f.object_id";
 
 /// Numbers of all who are named by a record of assistance of a county, or live with somebody who is.
 const RESIDENTS: &str = "WITH cases AS (SELECT object_id AS o FROM fact WHERE deleted = 0 \
@@ -205,13 +207,29 @@ impl Register {
         }
         // Two numbers may be one person's.
         for one in known.values_mut() {
-            for row in records.get(&one.person).into_iter().flatten() {
-                one.version.update(format!("{} {};", row.text(1), row.int(3)));
-                let body = serde_json::from_slice(&store::sealed::open(&self.keys, row.str(4))?).unwrap_or_default();
-                one.facts.push(Fact { dataset: row.text(2), own: row.int(6) != 0, division: row.text(5), body });
-            }
+            self.open(one, records.get(&one.person).map_or(&[], Vec::as_slice))?;
         }
         Ok(known)
+    }
+
+    /// Who lives in a household that does not cover him has nothing of its cases; tekun is a person's own.
+    fn open(&self, known: &mut Known, records: &[Row]) -> Result<(), store::Error> {
+        let body = |row: &Row| store::sealed::json::<Value>(&self.keys, row.str(4));
+        let (households, others): (Vec<&Row>, Vec<&Row>) = records.iter().partition(|row| row.str(2) == "household");
+        let mut uncovered = Vec::new();
+        for row in households.into_iter().filter(|row| !row.str(7).is_empty()) {
+            if body(row)?["members"].as_array().is_some_and(|keys| keys.iter().any(|key| key == row.str(6))) {
+                uncovered.push(row.str(7));
+            }
+        }
+        for row in others {
+            let fact = Fact { dataset: row.text(2), own: !row.str(6).is_empty(), division: row.text(5), body: body(row)? };
+            if fact.dataset != "assistance-case" || fact.body["category"] == "TK" || !uncovered.contains(&row.str(7)) {
+                known.version.update(format!("{} {};", row.text(1), row.int(3)));
+                known.facts.push(fact);
+            }
+        }
+        Ok(())
     }
 }
 

@@ -15,6 +15,7 @@ pub(super) mod request;
 mod reverse;
 mod settle;
 pub mod tell;
+mod year;
 
 use std::sync::Arc;
 
@@ -121,8 +122,9 @@ impl Desk {
 
     /// A snapshot with what is left of the caps now.
     pub(super) async fn told(&self, number: &str, snapshot: &Snapshot, day: Date) -> Result<eligibility::Answer, Error> {
-        let sql = "SELECT service, aid FROM aid_year WHERE person = $1 AND year = $2";
-        let args = [self.hash.hex(number).into(), i64::from(day.year()).into()];
+        let sql = "SELECT service, CAST(SUM(aid) AS BIGINT) FROM aid_year WHERE person IN (SELECT value ->> 0 FROM {rows}) AND year = $2 \
+                   GROUP BY service";
+        let args = [store::Arg::rows(self.holders(&[number]).await?.concat()), i64::from(day.year()).into()];
         let used = self.store.read(sql, &args).await?.iter().map(|row| (row.text(0), yuan(row.int(1)))).collect();
         Ok(snapshot.answer(day, &self.policy, &used))
     }
@@ -177,13 +179,6 @@ impl Desk {
             return Ok(rule);
         }
         Err(Fault::new(NOT_ONE_STOP, "this aid is given by application after discharge").at_pointer("/category"))
-    }
-
-    /// What the person has had of the year, without a lock.
-    async fn used(&self, request: &Request) -> Result<Used, Error> {
-        let sql = "SELECT aid, deductible FROM aid_year WHERE person = $1 AND year = $2 AND service = $3";
-        let rows = self.store.read(sql, &request.year_key(&self.hash)).await?;
-        Ok(rows.first().map(|row| Used { aid: row.int(0), deductible: row.int(1) }).unwrap_or_default())
     }
 
     fn compute(&self, request: &Request, rule: &Rule, used: Used) -> Result<Computed, Fault> {

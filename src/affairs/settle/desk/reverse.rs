@@ -2,7 +2,7 @@
 
 use super::{
     Desk, Error, NOT_FOUND, NOT_REVERSIBLE, Settlement,
-    settle::{add, lock},
+    year::{add, lock},
     yuan,
 };
 use base::{clock, error::Fault};

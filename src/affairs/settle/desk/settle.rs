@@ -1,6 +1,9 @@
 //! Settling, and asking what became of it.
 
-use super::{ALREADY_SETTLED, Computed, Desk, Error, KEY_REUSED, NOT_AS_PRESETTLED, Request, Settlement, Used, fen};
+use super::{
+    ALREADY_SETTLED, Computed, Desk, Error, KEY_REUSED, NOT_AS_PRESETTLED, Request, Settlement, Used, fen,
+    year::{add, lock},
+};
 use base::{clock, error::Fault};
 use store::{Arg, Backend, Row, Tx};
 
@@ -21,8 +24,12 @@ impl Desk {
     pub async fn settle(&self, request: &Request) -> Result<Settlement, Error> {
         let rule = self.one_stop(request)?;
         let content = request.content(&self.hash);
+        let years = self.years(request).await?;
         let mut tx = self.store.begin().await?;
-        let used = self.lock(&mut tx, request).await?;
+        let mut used = Used::default();
+        for year in &years {
+            used += lock(&mut tx, year).await?;
+        }
         let before = self.before(&mut tx, request).await?;
         if let Some(first) = before.iter().find(|row| row.text(0) == "k") {
             return repeated(first, &content, request.seq).map_err(Error::Refused);
@@ -45,11 +52,6 @@ impl Desk {
     pub async fn query(&self, idem_key: &str) -> Result<Option<Settlement>, Error> {
         let sql = format!("SELECT {} FROM settlement WHERE idem_key = $1", Settlement::COLUMNS);
         Ok(self.store.read(&sql, &[idem_key.into()]).await?.first().map(|row| Settlement::read(row, 0)))
-    }
-
-    /// Locks the cap of the person and year until the transaction ends, and reads what was used of it.
-    pub(super) async fn lock(&self, tx: &mut Tx, request: &Request) -> Result<Used, Error> {
-        lock(tx, &request.year_key(&self.hash)).await
     }
 
     /// What was there before: the settlement of this key (`k`), one of this visit that holds (`v`), its pre-settlement (`p`).
@@ -118,22 +120,6 @@ impl Desk {
         }
         Ok(settlement)
     }
-}
-
-/// A row that is made or touched is locked until the end of the transaction.
-pub(super) async fn lock(tx: &mut Tx, key: &[Arg; 3]) -> Result<Used, Error> {
-    let sql = "INSERT INTO aid_year (person, year, service, aid, deductible) VALUES ($1, $2, $3, 0, 0) \
-               ON CONFLICT (person, year, service) DO UPDATE SET aid = aid_year.aid RETURNING aid, deductible";
-    let rows = tx.read(sql, key).await?;
-    Ok(rows.first().map(|row| Used { aid: row.int(0), deductible: row.int(1) }).unwrap_or_default())
-}
-
-/// Adds to what was used; both may be negative.
-pub(super) async fn add(tx: &mut Tx, key: &[Arg; 3], aid: i64, deductible: i64) -> Result<(), Error> {
-    let [person, year, service] = key.clone();
-    let sql = "UPDATE aid_year SET aid = aid + $4, deductible = deductible + $5 WHERE person = $1 AND year = $2 AND service = $3";
-    tx.execute(sql, &[person, year, service, aid.into(), deductible.into()]).await?;
-    Ok(())
 }
 
 fn repeated(first: &Row, content: &str, seq: i64) -> Result<Settlement, Fault> {

@@ -74,19 +74,19 @@ impl Window {
         let today = clock::today();
         let asked: Vec<_> = numbers.iter().map(|number| (number.clone(), today)).collect();
         let snapshots = self.desk.register.all(&asked).await?;
-        let hashes: Vec<Value> = numbers.iter().map(|number| json!([self.desk.hash.hex(number)])).collect();
+        let holders = self.desk.holders(&numbers.iter().map(String::as_str).collect::<Vec<_>>()).await?;
         let sql = "SELECT person, aid FROM aid_year WHERE year = $2 AND service = 'pharmacy' AND person IN (SELECT value ->> 0 FROM {rows})";
-        let args = [Value::Array(hashes).to_string().into(), i64::from(today.year()).into()];
+        let args = [store::Arg::rows(holders.iter().flatten()), i64::from(today.year()).into()];
         let used: FxHashMap<String, i64> =
             self.desk.store.read(sql, &args).await?.iter().map(|row| (row.text(0), row.int(1))).collect();
-        let left = |(number, snapshot): (&String, &Arc<Snapshot>)| {
+        let left = |((number, snapshot), holders): ((&String, &Arc<Snapshot>), &Vec<String>)| {
             let rule = self.desk.policy.rule(snapshot.category?, "pharmacy", Some(&snapshot.home), today).ok()?;
-            let used = used.get(&self.desk.hash.hex(number)).copied().unwrap_or_default();
+            let used = holders.iter().filter_map(|holder| used.get(holder)).sum();
             let most = self.desk.policy.pharmacy.max_unsynced_per_person;
             let left = rule.annual_cap.map_or(most, |cap| (cap - yuan(used)).min(most));
             (left > Decimal::ZERO).then(|| (number.clone(), left))
         };
-        Ok(numbers.iter().zip(&snapshots).filter_map(left).collect())
+        Ok(numbers.iter().zip(&snapshots).zip(&holders).filter_map(left).collect())
     }
 }
 

@@ -90,6 +90,12 @@ impl Window {
     async fn take_in(&self, till: &Till<'_>, sales: &[Sale]) -> Result<(), Error> {
         let asked: Vec<_> = sales.iter().map(|sale| (sale.number.clone(), sale.sold_on)).collect();
         let snapshots = self.desk.register.all(&asked).await?;
+        let numbers: Vec<&str> = sales.iter().map(|sale| sale.number.as_str()).collect();
+        let holders: FxHashMap<&str, _> =
+            self.desk.holders(&numbers).await?.into_iter().zip(numbers).map(|(all, one)| (one, all)).collect();
+        let counted = |sale: &Sale| -> Vec<_> {
+            holders[sale.number.as_str()].iter().map(|holder| (holder.clone(), i64::from(sale.sold_on.year()))).collect()
+        };
         let mut tx = self.desk.store.begin().await?;
         let claimed = self.claim(&mut tx, till, sales).await?;
         let fresh: Vec<(&Sale, &Snapshot)> =
@@ -97,7 +103,7 @@ impl Window {
         if fresh.is_empty() {
             return Ok(());
         }
-        let mut years = self.lock_years(&mut tx, &fresh).await?;
+        let mut years = self.lock_years(&mut tx, fresh.iter().flat_map(|(sale, _)| counted(sale)).collect()).await?;
         let before = years.clone();
         let mut unheard = self.unheard(&mut tx, till, &fresh).await?;
         let (now, limit) = (clock::millis(), i64::from(self.desk.policy.pharmacy.must_sync_within_hours) * 3_600_000);
@@ -108,8 +114,12 @@ impl Window {
             let mut outcome = match self.broken(till, sale, heard) {
                 Some(reason) => Outcome { state: "refused", reason: reason.to_owned(), ..Outcome::default() },
                 None => {
+                    let had = counted(sale)
+                        .iter()
+                        .filter_map(|key| years.get(key))
+                        .fold((0, 0), |sum, year| (sum.0 + year.0, sum.1 + year.1));
                     let year = years.entry((person.clone(), i64::from(sale.sold_on.year()))).or_default();
-                    self.judge(till, (sale, known), &person, year)
+                    self.judge(till, (sale, known), &person, had, year)
                 }
             };
             outcome.late = now - sale.sold_at > limit;
@@ -144,10 +154,8 @@ impl Window {
         Ok(tx.read(sql, &args).await?.iter().map(|row| row.int(0)).collect())
     }
 
-    async fn lock_years(&self, tx: &mut Tx, fresh: &[(&Sale, &Snapshot)]) -> Result<Years, Error> {
-        // In one order, so that two batches never wait for one another.
-        let keys: BTreeSet<(String, i64)> =
-            fresh.iter().map(|(sale, _)| (self.desk.hash.hex(&sale.number), i64::from(sale.sold_on.year()))).collect();
+    /// In one order, so that two batches never wait for one another.
+    async fn lock_years(&self, tx: &mut Tx, keys: BTreeSet<(String, i64)>) -> Result<Years, Error> {
         let rows = json!(keys).to_string();
         let sql = "INSERT INTO aid_year (person, year, service, aid, deductible) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), 'pharmacy', 0, 0 \
                    FROM {rows} WHERE true ORDER BY 1, 2 ON CONFLICT (person, year, service) DO UPDATE SET aid = aid_year.aid \
@@ -174,13 +182,20 @@ impl Window {
         Ok(unheard)
     }
 
-    /// What becomes of a sale; `year` is what the person has had, and has after it.
-    fn judge(&self, till: &Till<'_>, (sale, known): (&Sale, &Snapshot), person: &str, year: &mut (i64, i64)) -> Outcome {
+    /// What becomes of a sale; the person has `had` so much, and `year` is the row of the number that was shown.
+    fn judge(
+        &self,
+        till: &Till<'_>,
+        (sale, known): (&Sale, &Snapshot),
+        person: &str,
+        had: (i64, i64),
+        year: &mut (i64, i64),
+    ) -> Outcome {
         let lost = |reason: String| Outcome { state: "loss", reason, loss: sale.given, ..Outcome::default() };
         let Some(category) = known.category else { return lost("the person was not entitled on this day".to_owned()) };
         let rule = self.desk.policy.rule(category, "pharmacy", Some(&known.home), sale.sold_on);
         let mut amounts = sale.amounts.clone();
-        (amounts.aid_paid_ytd, amounts.deductible_used_ytd) = (yuan(year.0), yuan(year.1));
+        (amounts.aid_paid_ytd, amounts.deductible_used_ytd) = (yuan(had.0), yuan(had.1));
         let (rule, computed) = match rule.and_then(|rule| rule.compute(&amounts).map(|computed| (rule, computed))) {
             Ok(found) => found,
             Err(fault) => return lost(fault.message),

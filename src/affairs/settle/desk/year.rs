@@ -1,0 +1,67 @@
+//! What a person has had of a year. Rows are kept by identity number; who has two numbers has one cap, the sum of both rows.
+
+use std::ops::AddAssign;
+
+use super::{Desk, Error, Request, Used};
+use store::{Arg, Tx};
+
+/// The other numbers of whoever holds one of these.
+const BESIDE: &str = "SELECT CAST(value ->> 1 AS BIGINT), b.number FROM {rows} CROSS JOIN person_identifier a CROSS JOIN person_identifier b \
+     WHERE a.number_hash = value ->> 0 AND a.active = 1 AND b.person_key = a.person_key AND b.active = 1 \
+     AND b.number_hash <> a.number_hash";
+
+impl AddAssign for Used {
+    fn add_assign(&mut self, more: Self) {
+        *self = Self { aid: self.aid + more.aid, deductible: self.deductible + more.deductible };
+    }
+}
+
+impl Desk {
+    /// For each number the names of all rows of its person, in the order in which they are locked.
+    pub(in crate::settle) async fn holders(&self, numbers: &[&str]) -> Result<Vec<Vec<String>>, Error> {
+        let identity = &self.register.identity;
+        let asked = Arg::rows(numbers.iter().map(|number| identity.number_hash(number)).zip(0_i64..));
+        let mut holders: Vec<Vec<String>> = numbers.iter().map(|number| vec![self.hash.hex(number)]).collect();
+        for row in self.store.read(BESIDE, &[asked]).await? {
+            let other = identity.number(row.str(1)).ok_or_else(store::sealed::shut)?;
+            let names = &mut holders[usize::try_from(row.int(0)).unwrap_or_default()];
+            names.push(self.hash.hex(&other));
+            names.sort();
+        }
+        Ok(holders)
+    }
+
+    /// The keys of the rows that count against a request.
+    pub(super) async fn years(&self, request: &Request) -> Result<Vec<[Arg; 3]>, Error> {
+        let key = |holder: String| [holder.into(), request.year().into(), request.service.as_str().into()];
+        Ok(self.holders(&[&request.person]).await?.into_iter().flatten().map(key).collect())
+    }
+
+    /// What the person has had of the year, without a lock.
+    pub(super) async fn used(&self, request: &Request) -> Result<Used, Error> {
+        let sql = "SELECT aid, deductible FROM aid_year WHERE person = $1 AND year = $2 AND service = $3";
+        let mut used = Used::default();
+        for year in self.years(request).await? {
+            for row in self.store.read(sql, &year).await? {
+                used += Used { aid: row.int(0), deductible: row.int(1) };
+            }
+        }
+        Ok(used)
+    }
+}
+
+/// A row that is made or touched is locked until the end of the transaction.
+pub(super) async fn lock(tx: &mut Tx, key: &[Arg; 3]) -> Result<Used, Error> {
+    let sql = "INSERT INTO aid_year (person, year, service, aid, deductible) VALUES ($1, $2, $3, 0, 0) \
+               ON CONFLICT (person, year, service) DO UPDATE SET aid = aid_year.aid RETURNING aid, deductible";
+    let rows = tx.read(sql, key).await?;
+    Ok(rows.first().map(|row| Used { aid: row.int(0), deductible: row.int(1) }).unwrap_or_default())
+}
+
+/// Adds to what was used; both may be negative.
+pub(super) async fn add(tx: &mut Tx, key: &[Arg; 3], aid: i64, deductible: i64) -> Result<(), Error> {
+    let [person, year, service] = key.clone();
+    let sql = "UPDATE aid_year SET aid = aid + $4, deductible = deductible + $5 WHERE person = $1 AND year = $2 AND service = $3";
+    tx.execute(sql, &[person, year, service, aid.into(), deductible.into()]).await?;
+    Ok(())
+}
