@@ -43,7 +43,7 @@ impl Engine {
     pub(super) fn is_outvoted(&mut self, number: u64, holder: PersonNo, claimant: PersonNo) -> bool {
         let claims = self.claims.entry((number, claimant)).or_default();
         *claims += 1;
-        if !self.numbers_change_hands || *claims < self.person(holder).records || self.are_told_apart(holder, claimant) {
+        if *claims < self.person(holder).records || self.are_told_apart(holder, claimant) {
             return false;
         }
         !self.people.have_two_numbers(holder, claimant)

@@ -185,9 +185,9 @@ impl Engine {
         if let Some(holder) = holder {
             return match self.judge.belief(record, self.people.profile(holder)) {
                 Belief::Sure => self.by_number(record, holder),
-                Belief::Slip if !self.fits_another(record, holder, Verdict::Link) => self.by_number(record, holder),
+                Belief::Slip if !self.fits_another(record, &[holder], Verdict::Link) => self.by_number(record, holder),
                 // Whoever was born with the holder may be meant as well.
-                Belief::Unread if !self.fits_another(record, holder, Verdict::Ask) => self.by_number(record, holder),
+                Belief::Unread if !self.fits_another(record, &[holder], Verdict::Ask) => self.by_number(record, holder),
                 Belief::Unread => self.by_evidence(record, None),
                 Belief::Slip | Belief::Clash => self.by_clashing_number(record, holder, strong),
             };
@@ -212,7 +212,7 @@ impl Engine {
     }
 
     /// Whether somebody else fits so well without the number: then the number is a brother's, and the name no slip.
-    fn fits_another(&mut self, record: &Record, holder: PersonNo, least: Verdict) -> bool {
+    fn fits_another(&mut self, record: &Record, than: &[PersonNo], least: Verdict) -> bool {
         self.candidates(record);
         let most = self.judge.rules.decide.compare;
         (0..self.near.ranked.len().min(most)).any(|place| {
@@ -220,24 +220,25 @@ impl Engine {
             self.counts.comparisons += 1;
             // A brother has a number of his own as a rule.
             let score = Score { two_numbers: false, ..self.judge.score(record, self.people.profile(person), false) };
-            person != holder && self.verdict(&score) >= least
+            !than.contains(&person) && self.verdict(&score) >= least
         })
     }
 
     /// A number under another name is no evidence, and from now on nobody's by this record.
-    fn by_clashing_number(&mut self, record: &Record, holder: PersonNo, number: Option<u64>) -> Linked {
-        let record = record.without_number(self.judge.number);
+    fn by_clashing_number(&mut self, whole: &Record, holder: PersonNo, number: Option<u64>) -> Linked {
+        let record = whole.without_number(self.judge.number);
         let asked = self.questions.len();
         let mut linked = self.by_evidence(&record, None);
         // The record may have shown that the two names are one person's.
         let holder = self.root(holder);
         if let Some(number) = number.filter(|_| linked.person != holder)
             && self.is_outvoted(number, holder, linked.person)
+            && !self.fits_another(whole, &[holder, linked.person], Verdict::Link)
         {
             self.questions.truncate(asked);
             linked.person = self.merge(holder, linked.person);
         }
-        if linked.person != holder {
+        if linked.person != self.root(holder) {
             // The better question about the same two.
             let at = self.questions.iter().skip(asked).position(|question| question.other == holder);
             if let Some(at) = at {
@@ -364,11 +365,10 @@ impl Engine {
         !is_relative && !score.alone && score.bits - number >= self.threshold()
     }
 
-    /// Whether two persons have numbers that contradict, and nothing else makes them one who has two.
+    /// Whether a human has told two persons apart, or they have numbers that contradict and nothing else makes them one who has two.
     pub(super) fn are_two(&self, one: PersonNo, other: PersonNo) -> bool {
-        let (one, other) = (self.people.profile(one), self.people.profile(other));
-        let score = self.judge.score(one, other, true);
-        (score.two_numbers || score.conflict) && !(score.at_home && self.is_doubtful(&score))
+        let score = self.judge.score(self.people.profile(one), self.people.profile(other), true);
+        self.are_told_apart(one, other) || (score.two_numbers || score.conflict) && !(score.at_home && self.is_doubtful(&score))
     }
 
     /// What a score comes to.

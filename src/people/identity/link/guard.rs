@@ -68,7 +68,9 @@ impl Judge {
         let by_name = (clash || (score.other_veto && number != Some(0))) && !self.is_vouched(score, one, other);
         let by_birthday =
             number != Some(0) && (self.are_two_birthdays(score, one, other) || self.may_be_namesakes(score, one, other));
-        score.vetoed = by_number || is_hidden || unread || by_name || by_birthday || self.may_be_kin(score);
+        // A record with a number never leaves its person again, and one document says nothing of another kind.
+        let by_documents = number.is_none() && !score.at_home && self.have_two_documents(one, other);
+        score.vetoed = by_number || by_documents || is_hidden || unread || by_name || by_birthday || self.may_be_kin(score);
         score.idle = self.is_idle(score, one, other);
         self.check_needs(score, one, other);
     }
@@ -81,6 +83,9 @@ impl Judge {
 
     /// Whether those who look like this are two as good as always, so that nobody needs to be asked.
     fn is_idle(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
+        if score.other_veto && self.are_counted_otherwise(one, other) {
+            return true;
+        }
         // Of two relatives it is the mother's number.
         if self.has_number_for_it(score) && !(score.other_veto && self.are_relatives(one, other)) {
             return false;
@@ -125,6 +130,12 @@ impl Judge {
         let is_good = |value: &&Value| matches!(value, Value::Number(number) if number.class.is_evidence());
         let levels = |left| other.each(place).filter(is_good).filter_map(move |right| self.compare(Kind::Number, left, right));
         one.each(place).filter(is_good).flat_map(levels).min() == Some(CONFLICT)
+    }
+
+    fn have_two_documents(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let are_of_one_kind =
+            |place| one.each(place).any(|left| other.each(place).any(|right| self.compare(Kind::Number, left, right).is_some()));
+        self.are_proven(one, other) && !self.number.is_some_and(are_of_one_kind)
     }
 
     fn are_proven(&self, one: &impl Holds, other: &impl Holds) -> bool {
@@ -233,6 +244,11 @@ impl Judge {
         let Some(place) = self.rules.of_kind(Kind::Name) else { return false };
         let is_relative = |value: &Value| matches!(value, Value::Name(name) if !name.kin.is_own());
         one.each(place).next().is_some_and(is_relative) && other.each(place).any(is_relative)
+    }
+
+    fn are_counted_otherwise(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let names = self.rules.of_kind(Kind::Name).and_then(|place| one.each(place).next().zip(other.each(place).next()));
+        matches!(names, Some((Value::Name(one), Value::Name(other))) if one.kin.is_counted_otherwise(other.kin))
     }
 
     /// Whether name, birthday and a telephone or house are the very same: no doubt is worth weighing.

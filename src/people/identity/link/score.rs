@@ -138,7 +138,8 @@ impl Judge {
                     level = 0;
                 }
                 let level = field.fold[usize::from(level)];
-                let own = if field.kind == Kind::Name { [one.givers(place, left), other.givers(place, right)] } else { [0; 2] };
+                let own =
+                    || if field.kind == Kind::Name { [one.givers(place, left), other.givers(place, right)] } else { [0; 2] };
                 let bits = self.bits(place, field, level, [left, right], own);
                 best = Some(best.map_or((level, bits), |best| telling_more(field.kind, best, (level, bits))));
             }
@@ -163,7 +164,7 @@ impl Judge {
     }
 
     /// What two values weigh, each given by so many `own` records of its side.
-    fn bits(&self, place: usize, field: &Field, level: Level, [left, right]: [&Value; 2], own: [u32; 2]) -> f32 {
+    fn bits(&self, place: usize, field: &Field, level: Level, [left, right]: [&Value; 2], own: impl Fn() -> [u32; 2]) -> f32 {
         let weights = &self.weights.bits[place];
         let bits = match (left, right, level) {
             (Value::Date(left), Value::Date(right), VAGUE) if left.shares_month(*right) => {
@@ -177,6 +178,7 @@ impl Judge {
         if !field.terms || bits <= 0.0 || average <= 0.0 {
             return bits;
         }
+        let own = own();
         let frequency = |value: &Value, own: u32| self.terms.frequency(place, value.term(), own, average);
         match level {
             0 => bits + (average / frequency(left, own[0] + own[1])).log2(),
@@ -215,6 +217,9 @@ impl Judge {
         let mut belief = Belief::Sure;
         let (mut against, mut is_silent) = (false, false);
         for (place, field) in self.rules.fields.iter().enumerate().filter(|(place, _)| Some(*place) != self.number) {
+            if field.speaks_of == Speaks::Household && field.kind != Kind::Name && field.clash.is_empty() {
+                continue;
+            }
             if field.kind == Kind::Name && self.are_of_two_kinds(place, one, other) {
                 is_silent = true;
                 continue;

@@ -104,6 +104,12 @@ impl Kin {
         if MANY.contains(&self.0) { Self(self.0 | (order << ORDER)) } else { self }
     }
 
+    /// Whether both are counted, and differently: the first son is not the second, as "the son" or "the youngest" may be.
+    pub fn is_counted_otherwise(self, other: Self) -> bool {
+        let [one, other] = [self, other].map(|kin| (kin.0 & 0xff, kin.0 >> ORDER));
+        one.0 == other.0 && one.1 != other.1 && [one.1, other.1].iter().all(|order| (1..=7).contains(order))
+    }
+
     /// Whether a number of this sex is that of the one who is meant: of husband and wife only one can have it.
     pub fn has_own_number(self, sex: Option<&str>) -> bool {
         matches!((self.0 & 0xff, sex), (WIFE, Some("2")) | (HUSBAND, Some("1")))
