@@ -13,14 +13,16 @@ use base::{
     govern::partner::{Partner, Transport},
 };
 use hub::{Plans, Secrets};
+use people::identity::link::Model;
 use pipeline::deliver::webhook::Webhook;
 
-/// Faults of the policy, the rules and the console's logins.
+/// Faults of the policy, the model, the rules and the console's logins.
 fn tables(global: &Global) -> Vec<Fault> {
     let Ok(config) = global.config() else { return Vec::new() };
     let mut faults = rule::load(&config.paths.rules).err().unwrap_or_default();
     faults.extend(hub::oidc::faults(&config));
     faults.extend(Policy::load(&config.paths.policies.join("medical-aid.json")).err());
+    faults.extend(Model::of_hub(&config.paths.policies).err());
     faults
 }
 

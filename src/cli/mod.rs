@@ -124,7 +124,7 @@ impl Global {
         let (config, store) = self.store().await?;
         let keys = Keys::load(&config.key_file())?;
         store.migrate().await.map_err(|error| error.fault())?;
-        let index = person_index(&store, &keys)?;
+        let index = person_index(&config, &store, &keys)?;
         index.check_keys().await.map_err(|error| error.fault())?;
         Ok(Desk { store, index, key: keys.ledger })
     }

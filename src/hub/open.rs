@@ -22,7 +22,7 @@ use bus::{
     rabbit::{RabbitBus, RabbitOptions},
     watched::{Departures, Watched},
 };
-use people::identity::{IdentityKeys, StoreIndex};
+use people::identity::{IdentityKeys, StoreIndex, link::Model};
 use pipeline::attempt::probe::{Child, TIME_LIMIT};
 use store::{Store, process::Process};
 
@@ -190,7 +190,7 @@ impl Hub {
         let bus: Arc<dyn Bus> = Arc::new(Watched::new(bus, Arc::clone(&departures)));
         let topology = Topology { partitions: config.bus.partitions, subscriptions: plans.agreements.subscriptions() };
         bus.declare(&topology).await.map_err(|error| vec![error.fault()])?;
-        let index = person_index(&store, &keys).map_err(|fault| vec![fault])?;
+        let index = person_index(&config, &store, &keys).map_err(|fault| vec![fault])?;
         index.check_keys().await.map_err(|error| vec![error.fault()])?;
         let (child, process) = (child(&config, file), alive::this(&config, &keys));
         Ok(Arc::new(Self {
@@ -248,9 +248,9 @@ impl Hub {
 /// The person index of a hub, for roles and commands.
 ///
 /// # Errors
-/// The built-in rules and model do not fit one another.
-pub fn person_index(store: &Store, keys: &Keys) -> Result<StoreIndex, Fault> {
-    StoreIndex::new(store.clone(), IdentityKeys::of(keys))
+/// Its model does not fit the rules.
+pub fn person_index(config: &Config, store: &Store, keys: &Keys) -> Result<StoreIndex, Fault> {
+    StoreIndex::with_model(store.clone(), IdentityKeys::of(keys), &Model::of_hub(&config.paths.policies)?)
 }
 
 pub fn agreements(config: &Config, keys: &Keys, secrets: Secrets, registry: &SchemaRegistry) -> Result<Agreements, Vec<Fault>> {

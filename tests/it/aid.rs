@@ -341,7 +341,7 @@ async fn messages(side: &Side) {
 }
 
 /// A sale as a till reports it.
-fn sale(seq: i64, person: usize, aid: &str, hours_ago: i64) -> Value {
+pub(crate) fn sale(seq: i64, person: usize, aid: &str, hours_ago: i64) -> Value {
     let sold_at = clock::rfc3339(clock::now() - time::Duration::hours(hours_ago));
     json!({ "seq": seq, "sold_at": sold_at, "id_number": number(person), "total": aid, "in_scope": aid, "aid_pay": aid })
 }

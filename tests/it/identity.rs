@@ -67,6 +67,7 @@ mod corrected;
 mod kills;
 mod lasting;
 mod linking;
+mod model;
 mod province;
 mod turning;
 mod years;
@@ -125,6 +126,8 @@ on_every_store! {
     a_record_that_fits_both_twins_waits_for_a_human
     a_record_that_gains_its_own_number_leaves_the_namesake
     earlier_decisions_last_too
+    a_record_that_fits_two_whom_a_human_parted_waits_for_one
+    a_doubt_ends_when_records_show_that_the_name_changed
 }
 
 on_every_store! {

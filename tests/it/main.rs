@@ -36,6 +36,7 @@ mod lake;
 mod ledger;
 mod loads;
 mod orders;
+mod parting;
 mod partner_api;
 mod privacy;
 mod reread;

@@ -69,7 +69,7 @@ struct Match {
     /// CSV with record_id and cluster_id. `-` is standard output.
     #[arg(long)]
     output: PathBuf,
-    /// A model from `identity train`. Without it one that is fitted to the input first, or the built-in one if it is small.
+    /// A model from `identity train`. Without it one that is fitted to the input first, or the built-in one if it is small or comes one by one.
     #[arg(long)]
     model: Option<PathBuf>,
     /// Writes what a human should decide, strongest first.
@@ -79,7 +79,7 @@ struct Match {
     #[arg(long)]
     explain: bool,
     /// Links as a running hub would if the records came in this order, with a store of its own in the temporary folder.
-    #[arg(long, conflicts_with_all = ["model", "rules", "explain"])]
+    #[arg(long, conflicts_with_all = ["rules", "explain"])]
     one_by_one: bool,
 }
 
@@ -105,7 +105,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::Household(args) => return decide::household(global, args).await,
         Command::Match(args) if args.one_by_one => {
             let (rules, raws) = args.source.read()?;
-            rehearse::run(&rules, &raws, &args.output, args.review.as_deref()).await?;
+            let model = args.model.as_deref().map_or_else(Model::built_in, model)?;
+            rehearse::run(&rules, &model, &raws, &args.output, args.review.as_deref()).await?;
         }
         Command::Match(args) => link(&args)?,
         Command::Train(args) => {
@@ -123,7 +124,7 @@ fn link(args: &Match) -> anyhow::Result<()> {
     let meter = Meter::start();
     let stated = batch::stated(&rules, &raws);
     let model = match &args.model {
-        Some(path) => Model::parse(&text(path)?).map_err(|fault| fault.in_file(path.display().to_string()))?,
+        Some(path) => model(path)?,
         None => train::fit(&rules, &stated)?,
     };
     let clusters = batch::cluster_stated(&rules, &model, &raws, stated)?;
@@ -168,6 +169,10 @@ impl Source {
         }
         Ok((rules, input.raws))
     }
+}
+
+fn model(path: &Path) -> Result<Model, Fault> {
+    Model::parse(&text(path)?).map_err(|fault| fault.in_file(path.display().to_string()))
 }
 
 fn text(path: &Path) -> Result<String, Fault> {

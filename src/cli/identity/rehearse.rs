@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{fault, write};
 use base::{envelope::PersonKey, error::Fault};
 use people::identity::{
-    link::{Raw, Rules, input::BAD_NAMES},
+    link::{Model, Raw, Rules, input::BAD_NAMES},
     rehearsal::{Rehearsal, rehearse},
     review::Item,
     standard::Said,
@@ -18,7 +18,7 @@ use store::Store;
 type Members<'a> = HashMap<&'a PersonKey, Vec<&'a str>>;
 
 /// Writes the same files as for a whole file.
-pub(super) async fn run(rules: &Rules, raws: &[Raw], output: &Path, review: Option<&Path>) -> anyhow::Result<()> {
+pub(super) async fn run(rules: &Rules, model: &Model, raws: &[Raw], output: &Path, review: Option<&Path>) -> anyhow::Result<()> {
     if rules.version != Rules::built_in()?.version {
         let fault = Fault::new(BAD_NAMES, "a hub does not compare the fields of this file").expected(Said::FIELDS.join(", "));
         return Err(fault.hint("leave `--one-by-one` out").into());
@@ -26,7 +26,7 @@ pub(super) async fn run(rules: &Rules, raws: &[Raw], output: &Path, review: Opti
     let folder = tempfile::tempdir().map_err(|error| fault(&std::env::temp_dir(), &error))?;
     let url = format!("sqlite://{}", folder.path().join("index.db").display());
     let store = Store::open(&url).await.map_err(|error| error.fault())?;
-    let Rehearsal { persons, questions } = rehearse(&store, rules, raws).await?;
+    let Rehearsal { persons, questions } = rehearse(&store, rules, model, raws).await?;
     store.close().await;
     let mut members = Members::new();
     for (raw, person) in raws.iter().zip(&persons) {

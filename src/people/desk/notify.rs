@@ -3,30 +3,32 @@
 //! An event of the outbox becomes one delivery for each receiver that was sent the key, under the purpose under which it
 //! got it. Ids are derived from the event: after a crash the same deliveries are published again and known by their ids.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+mod holders;
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use serde_json::{Value, json};
 use time::OffsetDateTime;
 use tokio_util::sync::CancellationToken;
 
 use super::SYSTEM;
-use crate::identity::index::{IdentityEvent, OUTBOX};
+use crate::identity::{
+    IdentityKeys,
+    follow::late,
+    index::{IdentityEvent, OUTBOX},
+};
 use base::{
     clock,
     config::keys::Keys,
     envelope::{ContentHash, DeliveryId, Event, EventId, PartitionKey, SubscriptionId},
 };
 use bus::{Bus, Confirm, Message};
+use holders::{Holders, Receivers, Sent, old_key};
 use store::{
-    Arg, Error, Store, Tx,
+    Arg, Error, Row, Store, Tx,
     ledger::{
         Entry, Kind,
         chain::Chain,
-        line,
         told::{self, Told},
     },
 };
@@ -35,27 +37,7 @@ use store::{
 const MOST: i64 = 1_000;
 const PAUSE: Duration = Duration::from_secs(1);
 
-const MOVED: &str = "SELECT s.person_key, h.event_id FROM {rows} JOIN source_record s ON s.person_key = value ->> 'k' \
-     JOIN said h ON h.reference_id = s.reference_id";
-const DONE: &str =
-    "UPDATE identity_event SET published = 1 FROM {rows} WHERE identity_event.id = value ->> 'id' AND published = 0";
-
-/// What one receiver was sent under a key.
-#[derive(Default)]
-struct Sent {
-    agreement: String,
-    purpose: String,
-    events: BTreeSet<String>,
-}
-
-impl Sent {
-    fn add(&mut self, other: Self) {
-        (self.agreement, self.purpose) = (other.agreement, other.purpose);
-        self.events.extend(other.events);
-    }
-}
-
-type Receivers = BTreeMap<String, Sent>;
+const DONE: &str = "UPDATE identity_event SET published = 1 FROM {rows} WHERE identity_event.id = value ->> 0 AND published = 0";
 
 /// The task of a running hub.
 pub async fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, subscriptions: Vec<SubscriptionId>, cancel: CancellationToken) {
@@ -74,7 +56,8 @@ pub async fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, subscriptions: Vec
 /// # Errors
 /// The store failed.
 pub async fn pending(store: &Store) -> Result<bool, Error> {
-    Ok(!store.read("SELECT id FROM identity_event WHERE published = 0 LIMIT 1", &[]).await?.is_empty())
+    let sql = "SELECT id FROM identity_event WHERE published = 0 UNION ALL SELECT id FROM identity_late LIMIT 1";
+    Ok(!store.read(sql, &[]).await?.is_empty())
 }
 
 /// One go: the oldest events of the outbox. Answers the number of deliveries.
@@ -82,26 +65,18 @@ pub async fn pending(store: &Store) -> Result<bool, Error> {
 /// # Errors
 /// The store failed, or another router was quicker; nothing is marked.
 pub async fn tell(bus: &dyn Bus, store: &Store, keys: &Keys, subscriptions: &[SubscriptionId]) -> Result<usize, Error> {
-    let outbox: Vec<IdentityEvent> = store.read(OUTBOX, &[Arg::Int(MOST)]).await?.iter().map(IdentityEvent::of).collect();
-    if outbox.is_empty() {
+    late::follow(store, &IdentityKeys::of(keys)).await?;
+    let (outbox, needless) = due(store).await?;
+    if outbox.is_empty() && needless.is_empty() {
         return Ok(0);
     }
     let mut chain = Chain::open(store, "person-index", Arc::clone(&keys.ledger)).await?;
-    let (mut holders, moved) = (holders(store, &outbox).await?, moved(store, &outbox).await?);
+    let mut holders = Holders::of(store, &outbox).await?;
     let mut told = Vec::new();
     let mut messages = Vec::new();
     for event in outbox {
-        let mut receivers = receivers(&holders, &event);
-        receivers.retain(|name, _| subscriptions.iter().any(|known| known.as_str() == name));
-        // A merge may be taken back before anybody has heard of it: whoever is told now has both keys when the next event comes.
-        for key in [&event.person_key, &event.other_key] {
-            let known = holders.entry(key.as_str().to_owned()).or_default();
-            for (name, sent) in copies(&receivers) {
-                known.entry(name).or_default().add(sent);
-            }
-        }
-        let moved = moved.get(event.other_key.as_str());
-        messages.extend(receivers.iter().map(|(name, sent)| message(&event, name, sent, moved)));
+        let receivers = holders.tell(&event, subscriptions);
+        messages.extend(receivers.iter().map(|(name, sent)| message(&event, name, sent, &holders)));
         told.push((event, receivers));
     }
     let count = messages.len();
@@ -110,59 +85,21 @@ pub async fn tell(bus: &dyn Bus, store: &Store, keys: &Keys, subscriptions: &[Su
     if confirms.iter().any(|confirm| !matches!(confirm, Confirm::Stored | Confirm::Returned)) {
         return Err(Error::Unreachable("the bus has not confirmed the deliveries".to_owned()));
     }
-    mark(store, &mut chain, &told).await?;
+    mark(store, &mut chain, &told, &needless).await?;
     Ok(count)
 }
 
-/// The key that changed its meaning for whoever has it.
-fn old_key(event: &IdentityEvent) -> &str {
-    if event.kind == "person.split" { event.person_key.as_str() } else { event.other_key.as_str() }
-}
-
-/// Who has the key that changed, and what was sent to them of the records that go their own way, also under the key that these have
-/// back.
-fn receivers(holders: &BTreeMap<String, Receivers>, event: &IdentityEvent) -> Receivers {
-    let mut receivers = holders.get(old_key(event)).map(copies).unwrap_or_default();
-    let back = holders.get(event.other_key.as_str()).filter(|_| event.kind == "person.split");
-    for (name, sent) in back.into_iter().flatten() {
-        if let Some(known) = receivers.get_mut(name) {
-            known.events.extend(sent.events.iter().cloned());
-        }
-    }
-    receivers
-}
-
-fn copies(receivers: &Receivers) -> Receivers {
-    let copy =
-        |sent: &Sent| Sent { agreement: sent.agreement.clone(), purpose: sent.purpose.clone(), events: sent.events.clone() };
-    receivers.iter().map(|(name, sent)| (name.clone(), copy(sent))).collect()
-}
-
-/// Who was sent which key, from the ledger.
-async fn holders(store: &Store, outbox: &[IdentityEvent]) -> Result<BTreeMap<String, Receivers>, Error> {
-    let keys: BTreeSet<&str> = outbox.iter().flat_map(|event| [old_key(event), event.other_key.as_str()]).collect();
-    let mut holders: BTreeMap<String, Receivers> = BTreeMap::new();
-    for (key, line) in line::of_persons(store, keys).await?.into_iter().filter(|(_, line)| line.is(Kind::Received)) {
-        let body = line.said();
-        for to in body["to"].as_array().into_iter().flatten() {
-            let text = |place: usize| to[place].as_str().unwrap_or_default().to_owned();
-            let sent = holders.entry(key.clone()).or_default().entry(text(0)).or_default();
-            (sent.agreement, sent.purpose) = (text(1), text(2));
-            sent.events.insert(line.event_id.clone());
-        }
-    }
-    Ok(holders)
-}
-
-/// The events behind the records of persons that were split off.
-async fn moved(store: &Store, outbox: &[IdentityEvent]) -> Result<BTreeMap<String, BTreeSet<String>>, Error> {
-    let split = outbox.iter().filter(|event| event.kind == "person.split");
-    let rows: Value = split.map(|event| json!({"k": event.other_key})).collect();
-    let mut moved: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for row in store.read(MOVED, &[Arg::from(&rows)]).await? {
-        moved.entry(row.text(0)).or_default().insert(row.text(1));
-    }
-    Ok(moved)
+/// What is to be told, and the notes of late records for which nothing need be: their merge is told now.
+async fn due(store: &Store) -> Result<(Vec<IdentityEvent>, Vec<String>), Error> {
+    let late = store.read(late::MERGES, &[Arg::Int(MOST)]).await?;
+    let mut outbox: Vec<IdentityEvent> = store.read(OUTBOX, &[Arg::Int(MOST)]).await?.iter().map(IdentityEvent::of).collect();
+    let known_until = outbox.get(MOST as usize - 1).map_or(i64::MAX, |last| last.at - 1);
+    let first: BTreeSet<&str> = outbox.iter().map(|event| event.id.as_str()).collect();
+    let (needless, again): (Vec<&Row>, Vec<&Row>) = late.iter().partition(|row| first.contains(row.str(6)));
+    let needless = needless.iter().map(|row| row.text(0)).collect();
+    outbox.extend(again.into_iter().map(IdentityEvent::of).filter(|event| event.at <= known_until));
+    outbox.sort_by_key(|event| event.at);
+    Ok((outbox, needless))
 }
 
 fn moment(at: i64) -> OffsetDateTime {
@@ -172,19 +109,19 @@ fn moment(at: i64) -> OffsetDateTime {
 }
 
 /// What a receiver is told. Of a split only those records are named that it was sent.
-fn record(event: &IdentityEvent, sent: &Sent, moved: Option<&BTreeSet<String>>) -> Value {
+fn record(event: &IdentityEvent, sent: &Sent, holders: &Holders) -> Value {
     match event.kind.as_str() {
         "person.split" => {
-            let events: Vec<&String> = moved.into_iter().flatten().filter(|id| sent.events.contains(*id)).collect();
+            let events: Vec<&String> = sent.events.iter().filter(|id| holders.has_gone(event, id)).collect();
             json!({"person_key": event.person_key, "split_key": event.other_key, "events": events})
         }
         _ => json!({"person_key": event.person_key, "retired_key": event.other_key}),
     }
 }
 
-fn message(event: &IdentityEvent, receiver: &str, sent: &Sent, moved: Option<&BTreeSet<String>>) -> Message {
+fn message(event: &IdentityEvent, receiver: &str, sent: &Sent, holders: &Holders) -> Message {
     let subscription = SubscriptionId::new(receiver);
-    let word = word(event, record(event, sent, moved));
+    let word = word(event, record(event, sent, holders));
     let delivery = DeliveryId::derive(&word.occurrence, &subscription);
     let copy = Event {
         purpose: Some(sent.purpose.clone()),
@@ -211,12 +148,13 @@ fn word(event: &IdentityEvent, record: Value) -> Event {
 }
 
 /// Books, ledger and outbox, in one transaction.
-async fn mark(store: &Store, chain: &mut Chain, told: &[(IdentityEvent, Receivers)]) -> Result<(), Error> {
+async fn mark(store: &Store, chain: &mut Chain, told: &[(IdentityEvent, Receivers)], needless: &[String]) -> Result<(), Error> {
     let mut tx = store.begin().await?;
-    let ids: Value = told.iter().map(|(event, _)| json!({"id": event.id})).collect();
-    if tx.execute(DONE, &[Arg::from(&ids)]).await? < told.len() as u64 {
+    let ids = [Arg::rows(told.iter().map(|(event, _)| &event.id))];
+    if tx.execute(DONE, &ids).await? + tx.execute(late::TOLD, &ids).await? < told.len() as u64 {
         return Err(Error::Taken("another router was quicker".to_owned()));
     }
+    tx.execute(late::TOLD, &[Arg::rows(needless)]).await?;
     count(&mut tx, told).await?;
     let entries: Vec<Entry> = told.iter().filter(|(_, receivers)| !receivers.is_empty()).map(entry).collect();
     chain.append(&mut tx, &entries).await?;

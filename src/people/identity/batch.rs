@@ -35,6 +35,8 @@ pub(super) struct Batch<'a> {
     pub(super) asks: Vec<Ask<'a>>,
     /// Statements that stay with their persons from now on.
     pub(super) pins: BTreeSet<(PersonNo, String)>,
+    /// Statements whose number seemed to be another's, who has turned out to be their own person.
+    pub(super) believed: BTreeSet<(PersonNo, String)>,
     /// Persons of the store that something is written to.
     pub(super) touched: BTreeSet<PersonNo>,
     /// The youngest person of the index.
@@ -58,6 +60,7 @@ impl<'a> Batch<'a> {
             moves: Vec::new(),
             asks: Vec::new(),
             pins: BTreeSet::new(),
+            believed: BTreeSet::new(),
             touched: BTreeSet::new(),
             last,
             now: base::clock::millis(),
@@ -104,8 +107,8 @@ impl<'a> Batch<'a> {
         statement.number.as_ref().and_then(|number| self.by_number.get(&number.hash)).map(|person| self.root(*person))
     }
 
-    /// Decides one query.
-    pub(super) fn decide(&mut self, standard: &'a Standard, statement: &Arc<Statement>) -> Decision {
+    /// Decides one query. Also answers under what its record is filed, if that is with the person whom it got.
+    pub(super) fn decide(&mut self, standard: &'a Standard, statement: &Arc<Statement>) -> (Decision, Option<&'a str>) {
         let asked = self.filed(standard, statement);
         let decision = match self.by_reference.get(asked.id).cloned() {
             Some(known) if known.statement.as_ref().is_some_and(|known| known.said.covers(&asked.said)) => {
@@ -115,7 +118,8 @@ impl<'a> Batch<'a> {
             None => self.by_evidence(asked, statement, None),
         };
         self.note_merges(asked);
-        decision
+        let is_filed = self.by_reference.get(asked.id).is_some_and(|known| self.root(known.person) == self.root(decision.person));
+        (decision, is_filed.then_some(asked.id))
     }
 
     /// Under what a record is filed. An account, a family, a village may be the reference of several persons: it holds nobody together,

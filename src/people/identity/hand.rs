@@ -1,12 +1,9 @@
 //! Merging and splitting by hand, and taking back what was merged or split, by whomever.
 
-pub(super) mod facts;
 mod part;
 mod questions;
 mod rebuild;
 mod undo;
-
-use serde_json::json;
 
 pub use part::Parted;
 pub use undo::{Change, NO_CHANGE, RESTS_ON_IT, TAKEN_BACK, Undone};
@@ -89,7 +86,8 @@ impl StoreIndex {
         self.lift(tx, &one.0, &other.0).await?;
         pin(tx, &one.0, &other.0).await?;
         let (new, old) = if one.1 < other.1 { (one, other) } else { (other, one) };
-        let row = write::retired_row(old.0.as_str(), new.0.as_str(), "hand", &why.event);
+        let at = write::moment(tx).await.map_err(|error| error.fault())?;
+        let row = write::retired_row(old.0.as_str(), new.0.as_str(), "hand", &why.event, at);
         let change = row["id"].as_str().unwrap_or_default().to_owned();
         write::retire(tx, vec![row]).await.map_err(|error| error.fault())?;
         self.rebuild(tx, &[&new.0]).await?;
@@ -122,21 +120,6 @@ impl StoreIndex {
     /// Derives a person from its records again.
     pub(super) async fn rebuild_one(&self, tx: &mut Tx, key: &PersonKey) -> Result<(), Fault> {
         self.rebuild(tx, &[key]).await
-    }
-
-    /// Puts into the outbox what everybody who holds a key must hear; the id of the split.
-    pub(super) async fn announce(
-        &self,
-        tx: &mut Tx,
-        (kept, new): (&PersonKey, &PersonKey),
-        event: &str,
-    ) -> Result<String, Fault> {
-        let at = clock::millis();
-        let id = format!("split:{kept}:{new}:{at}");
-        let row = json!({"id": id, "k": kept, "o": new, "e": event});
-        let sql = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published) \
-             SELECT value ->> 'id', 'person.split', value ->> 'k', value ->> 'o', value ->> 'e', $2, 0 FROM {rows}";
-        write::run(tx, sql, vec![row], "id", &[at.into()]).await.map(|_| id).map_err(|error| error.fault())
     }
 }
 

@@ -16,10 +16,12 @@ use super::{
     IdentityKeys, PersonIndex, PersonQuery, Resolution,
     batch::Batch,
     files::Files,
+    follow::Mark,
     hot::Hot,
     household::{self, Family},
     intent::Decision,
     keys::WRONG_KEY,
+    link::Model,
     load,
     lore::{Lore, Statement},
     prepare, remark,
@@ -92,7 +94,15 @@ impl StoreIndex {
     /// # Errors
     /// Rules and model do not fit one another.
     pub fn new(store: Store, keys: IdentityKeys) -> Result<Self, Fault> {
-        let lore = Lore::new(keys)?;
+        Self::with_model(store, keys, &Model::built_in()?)
+    }
+
+    /// The same with weights that were fitted to other records.
+    ///
+    /// # Errors
+    /// The model does not fit the rules.
+    pub fn with_model(store: Store, keys: IdentityKeys, model: &Model) -> Result<Self, Fault> {
+        let lore = Lore::new(keys, model)?;
         let hot = Mutex::new(Hot::new(&lore.rules));
         let (is_preparing, bytes) = Default::default();
         Ok(Self { store, lore, hot, is_preparing, bytes, keys_checked: OnceCell::new(), timings: Timings::default() })
@@ -165,7 +175,7 @@ impl StoreIndex {
         };
         let mut batch = load::load(&mut tx, (&self.lore, &*hot), asked, again.as_ref().unwrap_or(files)).await?;
         let clock = self.timings.lap(Part::Load, clock);
-        let decisions: Vec<Decision> = asked.iter().map(|(asked, statement)| batch.decide(asked, statement)).collect();
+        let decisions: Vec<_> = asked.iter().map(|(asked, statement)| batch.decide(asked, statement)).collect();
         let clock = self.timings.lap(Part::Decide, clock);
         if !batch.is_empty() {
             write::write(&mut tx, &mut batch, &self.lore).await?;
@@ -194,9 +204,10 @@ impl StoreIndex {
         let files = Files::read_again(&mut tx, &self.lore, asked).await?;
         let asked: Vec<(&Standard, Arc<Statement>)> = asked.iter().map(|asked| (*asked, self.lore.of(asked))).collect();
         let mut batch = load::load(&mut tx, (&self.lore, &hot), &asked, &files).await?;
-        let decisions: Vec<Decision> = asked.iter().map(|(asked, statement)| batch.decide(asked, statement)).collect();
-        let are_known = batch.merges.is_empty() && decisions.iter().all(|decision| !batch.person(decision.person).is_new);
-        let answers = asked.iter().zip(decisions).map(|((asked, _), decision)| resolution(&batch, asked, decision));
+        let decisions: Vec<_> = asked.iter().map(|(asked, statement)| batch.decide(asked, statement)).collect();
+        let are_known = batch.merges.is_empty() && decisions.iter().all(|(decision, _)| !batch.person(decision.person).is_new);
+        // Nor are moves kept: each has the person whom it got.
+        let answers = asked.iter().zip(decisions).map(|((asked, _), (decision, _))| resolution(&batch, asked, (decision, None)));
         Ok(are_known.then(|| answers.collect()))
     }
 
@@ -243,8 +254,10 @@ impl PersonIndex for StoreIndex {
     }
 }
 
-fn resolution(batch: &Batch<'_>, asked: &Standard, decision: Decision) -> Resolution {
+fn resolution(batch: &Batch<'_>, asked: &Standard, (decision, record): (Decision, Option<&str>)) -> Resolution {
     let Decision { person, evidence, created, remarks } = decision;
+    // A later query of the batch may have shown that the record is somebody else's.
+    let person = record.and_then(|id| batch.by_reference.get(id)).map_or(person, |known| known.person);
     let remarks = remarks.into_iter().map(remark::quality).chain(remark::on_number(asked)).collect();
-    Resolution { key: batch.person(person).key.clone(), evidence, created, remarks }
+    Resolution { key: batch.person(person).key.clone(), record: record.map_or(Mark::NONE, Mark::of), evidence, created, remarks }
 }

@@ -4,7 +4,9 @@
 
 use rustc_hash::FxHashSet;
 
-use super::{Evidence, PersonQuery, Resolution, StoreIndex, files::Files, load, remark, standard::Standard, timings::Part};
+use super::{
+    Evidence, PersonQuery, Resolution, StoreIndex, files::Files, follow::Mark, load, remark, standard::Standard, timings::Part,
+};
 use store::Error;
 
 /// A batch in standard form, and the answers that there are already.
@@ -59,9 +61,9 @@ fn leave_open(asked: &[Standard], found: &mut [Option<Resolution>]) {
 
 /// The answer for a record that is on file with all that it says.
 fn said_before(files: &Files, asked: &Standard) -> Option<Resolution> {
-    let mut filed = asked.ids().into_iter().filter_map(|id| files.by_reference.get(id));
-    let on_file = filed.find(|on_file| on_file.said.as_ref().is_some_and(|said| said.covers(&asked.said)))?;
+    let mut filed = asked.ids().into_iter().filter_map(|id| files.by_reference.get_key_value(id));
+    let (id, on_file) = filed.find(|(_, on_file)| on_file.said.as_ref().is_some_and(|said| said.covers(&asked.said)))?;
     let evidence = if asked.evidence().is_some() { Evidence::Number } else { Evidence::Reference };
     let remarks = load::remarks(&on_file.remarks).map(remark::quality).chain(remark::on_number(asked)).collect();
-    Some(Resolution { key: on_file.key.clone(), evidence, created: false, remarks })
+    Some(Resolution { key: on_file.key.clone(), record: Mark::of(id), evidence, created: false, remarks })
 }

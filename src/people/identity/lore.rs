@@ -66,10 +66,10 @@ pub(super) struct Lore {
 }
 
 impl Lore {
-    /// The rules and the model that are built in.
-    pub(super) fn new(keys: IdentityKeys) -> Result<Self, Fault> {
+    /// With the rules that are built in.
+    pub(super) fn new(keys: IdentityKeys, model: &Model) -> Result<Self, Fault> {
         let rules = Rules::built_in()?;
-        let weights = Weights::new(&rules, &Model::built_in()?)?;
+        let weights = Weights::new(&rules, model)?;
         let counted = rules.fields.iter().position(|field| field.terms);
         let number = rules.of_kind(Kind::Number);
         let read = Cache::builder().max_capacity(CACHE).eviction_policy(EvictionPolicy::lru()).build();
@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     fn a_person_key_is_a_uuid() {
-        let lore = Lore::new(IdentityKeys::new([1; 32], [2; 32])).unwrap();
+        let lore = Lore::new(IdentityKeys::new([1; 32], [2; 32]), &Model::built_in().unwrap()).unwrap();
         let key = lore.person_key(&["r"]);
         assert_eq!((key.as_str().len(), &key.as_str()[14..15]), (36, "8"));
         assert_ne!(key, lore.person_key(&["s"]));
@@ -215,7 +215,7 @@ mod tests {
 
     #[test]
     fn sealed_statements_open_as_they_were() {
-        let lore = Lore::new(IdentityKeys::new([1; 32], [2; 32])).unwrap();
+        let lore = Lore::new(IdentityKeys::new([1; 32], [2; 32]), &Model::built_in().unwrap()).unwrap();
         let said = Said { name: Some("王喆".to_owned()), ..Said::default() };
         let sealed = lore.seal(&said).unwrap();
         assert!(!sealed.contains("王喆"));

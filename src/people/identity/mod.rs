@@ -22,6 +22,7 @@
 mod batch;
 mod files;
 mod find;
+pub mod follow;
 mod golden;
 pub mod hand;
 mod hot;
@@ -94,6 +95,8 @@ pub enum Evidence {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resolution {
     pub key: PersonKey,
+    /// The record with which the mention goes, should the person turn out to be two.
+    pub record: follow::Mark,
     pub evidence: Evidence,
     /// Whether this query made the person.
     pub created: bool,

@@ -2,7 +2,7 @@
 
 use super::{
     IdentityKeys, PersonIndex, PersonQuery, StoreIndex,
-    link::{Raw, Rules},
+    link::{Model, Raw, Rules},
     review::Item,
 };
 use base::{
@@ -27,8 +27,8 @@ pub struct Rehearsal {
 ///
 /// # Errors
 /// The store failed, or holds the index of a hub.
-pub async fn rehearse(store: &Store, rules: &Rules, raws: &[Raw]) -> Result<Rehearsal, Fault> {
-    let index = StoreIndex::new(store.clone(), keys(raws))?;
+pub async fn rehearse(store: &Store, rules: &Rules, model: &Model, raws: &[Raw]) -> Result<Rehearsal, Fault> {
+    let index = StoreIndex::with_model(store.clone(), keys(raws), model)?;
     link(&index, rules, raws).await.map_err(|error| error.fault())
 }
 

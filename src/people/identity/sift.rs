@@ -9,6 +9,7 @@ use super::{
     batch::{Batch, is_about_two},
     intent::Ask,
     link::PersonNo,
+    remark::OTHER_NAME,
 };
 use store::{Arg, Error, Rows, Tx};
 
@@ -53,5 +54,8 @@ fn pair(batch: &Batch<'_>, one: PersonNo, other: PersonNo) -> (PersonNo, PersonN
 }
 
 fn is_answered(batch: &Batch<'_>, reason: &str, (one, other): (PersonNo, PersonNo)) -> bool {
-    is_about_two(reason) && (one == other || !batch.engine.are_in_doubt(one, other))
+    match one == other {
+        true => is_about_two(reason) || reason == OTHER_NAME,
+        false => is_about_two(reason) && !batch.engine.are_in_doubt(one, other),
+    }
 }

@@ -7,11 +7,10 @@ use serde_json::{Value, json};
 use super::{
     Evidence,
     batch::{Batch, is_about_two, tenths},
-    golden,
-    hand::facts,
-    intent::{Ask, Link},
+    follow, golden,
+    intent::{Ask, Link, Move},
     lore::{self, Lore},
-    remark::OTHER_REFERENCE_NAME,
+    remark::{OTHER_NAME, OTHER_REFERENCE_NAME},
     seat::Seat,
     sift::sift,
 };
@@ -41,6 +40,8 @@ const ADD_LINKS: &str = "INSERT INTO source_record \
 const CHANGE_LINKS: &str = "UPDATE source_record SET person_key = value ->> 3, said_id = value ->> 6, said_at = $2, \
      remarks = value ->> 7 FROM {rows} WHERE reference_id = value ->> 0";
 const PIN: &str = "UPDATE source_record SET pinned = 1 FROM {rows} WHERE person_key = value ->> 0 AND said_id = value ->> 1";
+const BELIEVE: &str = "UPDATE source_record SET remarks = TRIM(REPLACE(REPLACE(remarks, $2, ''), '  ', ' ')) FROM {rows} \
+     WHERE person_key = value ->> 0 AND said_id = value ->> 1";
 const ADD_SAID: &str = "INSERT INTO said (reference_id, said_id, event_id, at) SELECT value ->> 0, value ->> 1, value ->> 2, $2 \
      FROM {rows} WHERE 1 = 1 ON CONFLICT DO NOTHING";
 const COUNT_NAMES: &str = "INSERT INTO name_count (hash, records, turn) \
@@ -67,7 +68,7 @@ const RETIRE: [&str; 10] = [
     "UPDATE review_item SET other_key = value ->> 'new' FROM {rows} WHERE other_key = value ->> 'old' AND state = 'open'",
     "UPDATE review_item SET state = 'closed', decision = 'joined', closed_at = CAST(value ->> 'at' AS BIGINT) FROM {rows} \
      WHERE state = 'open' AND person_key = value ->> 'new' AND other_key = value ->> 'new' \
-     AND reason IN ('uncertain-match', 'ambiguous')",
+     AND (reason IN ('uncertain-match', 'ambiguous') OR value ->> 'why' = 'evidence' AND reason = 'number-held-by-other-name' AND fields <> '[]')",
     "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published) \
      SELECT value ->> 'id', 'person.merged', value ->> 'new', value ->> 'old', value ->> 'e', CAST(value ->> 'at' AS BIGINT), 0 FROM {rows}",
 ];
@@ -77,11 +78,6 @@ const MOVE: [&str; 2] = [
     "INSERT INTO statement_moved (said_id, person_key, turn) SELECT value ->> 'i', value ->> 'old', \
      (SELECT turn FROM identity_turn WHERE name = 'index') FROM {rows} WHERE 1 = 1 ON CONFLICT DO NOTHING",
 ];
-const MOVE_EVENTS: &str = "INSERT INTO person_event (person_key, event_id) SELECT DISTINCT s.person_key, h.event_id FROM {rows} \
-     JOIN source_record s ON s.person_key = value ->> 'new' AND s.said_id = value ->> 'i' JOIN said h ON h.reference_id = s.reference_id \
-     WHERE 1 = 1 ON CONFLICT DO NOTHING";
-const TELL_OF_SPLIT: &str = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published) \
-     SELECT value ->> 'id', 'person.split', value ->> 'old', value ->> 'new', value ->> 'e', $2, 0 FROM {rows}";
 const ADD_REVIEWS: &str = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, \
      opened_at, closed_at, tenths, fields, model, reference_id, said_id) \
      SELECT value ->> 'id', value ->> 'r', 'open', value ->> 'k', value ->> 'o', value ->> 's', value ->> 'e', value ->> 'v', '', $2, 0, \
@@ -115,25 +111,36 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, lore: &Lore) -> Re
     over(tx, ADD_SAID, said(batch), &now).await?;
     over(tx, COUNT_NAMES, names(batch), &[]).await?;
     // First the merges: who lost a record may have been joined to somebody else before or after.
-    retire(tx, retired(batch)).await?;
+    if !batch.merges.is_empty() {
+        let at = moment(tx).await?;
+        retire(tx, retired(batch, at)).await?;
+    }
     for statement in MOVE {
         run(tx, statement, moved(batch), "i", &[]).await?;
     }
-    // A record may have moved with its old word or with its new one.
-    run(tx, MOVE_EVENTS, moved(batch), "i", &[]).await?;
     over(tx, CHANGE_LINKS, links(batch, true), &now).await?;
-    over(tx, PIN, batch.pins.iter().map(|(person, said)| (&batch.person(*person).key, said)).collect(), &[]).await?;
-    run(tx, MOVE_EVENTS, moved(batch), "i", &[]).await?;
-    let pairs: BTreeSet<(u32, u32)> = batch.moves_on_file().map(|moved| (batch.root(moved.from), batch.root(moved.to))).collect();
-    for (old, new) in pairs {
-        facts::take(tx, &batch.person(old).key, &batch.person(new).key).await?;
+    let of_persons =
+        |all: &BTreeSet<(u32, String)>| all.iter().map(|(person, said)| (&batch.person(*person).key, said)).collect();
+    over(tx, PIN, of_persons(&batch.pins), &[]).await?;
+    over(tx, BELIEVE, of_persons(&batch.believed), &[OTHER_NAME.into()]).await?;
+    let way = |moved: &Move<'_>| [moved.from, moved.to].map(|person| batch.person(person).key.as_str());
+    let ways: BTreeMap<_, _> = batch.moves_on_file().map(|moved| (way(moved), moved.asked.event.as_str())).collect();
+    for (way, shown_by) in ways {
+        follow::moved(tx, &lore.keys, way, shown_by).await?;
     }
-    let told: BTreeMap<String, Value> = moved(batch).into_iter().map(|row| (row["id"].to_string(), row)).collect();
-    run(tx, TELL_OF_SPLIT, told.into_values().collect(), "id", &now).await?;
     over(tx, ADD_NUMBERS, numbers(batch, lore)?, &now).await?;
     let reviews = sift(tx, batch).await?.into_iter().map(|ask| review_row(batch, ask, lore)).collect();
     run(tx, ADD_REVIEWS, reviews, "id", &now).await?;
     Ok(())
+}
+
+/// The time of a merge or a split. They are told in its order, so it lies behind all before it, whatever the clocks of two servers say.
+pub(super) async fn moment(tx: &mut Tx) -> Result<i64, Error> {
+    let sql = "SELECT COALESCE(MAX(at), 0) FROM identity_event WHERE published = 0 \
+               UNION ALL SELECT COALESCE(MAX(at), 0) FROM identity_event WHERE published = 1";
+    let now = clock::millis();
+    // What a clock wrote that was wrong by more must not take all later times with it.
+    Ok(tx.read(sql, &[]).await?.iter().map(|row| row.int(0) + 1).filter(|at| *at < now + 60_000).fold(now, i64::max))
 }
 
 /// Retires keys.
@@ -230,29 +237,27 @@ fn numbers(batch: &Batch<'_>, lore: &Lore) -> Result<Rows, Error> {
     Ok(rows.into_iter().collect())
 }
 
-/// Statements that were on file as another person's. One id for all that went the same way in this batch.
+/// Statements that were on file as another person's.
 fn moved(batch: &Batch<'_>) -> Vec<Value> {
     let rows = batch.moves_on_file().map(|moved| {
         let (old, new) = (&batch.person(moved.from).key, &batch.person(moved.to).key);
-        json!({"old": old, "new": new, "i": moved.statement.id, "e": moved.asked.event,
-            "id": format!("moved:{old}:{new}:{}", batch.now)})
+        json!({"old": old, "new": new, "i": moved.statement.id})
     });
     rows.collect()
 }
 
 /// Persons that existed and are now somebody else; one that was made and merged in this batch was never seen.
-fn retired(batch: &Batch<'_>) -> Vec<Value> {
+fn retired(batch: &Batch<'_>, at: i64) -> Vec<Value> {
     let seen = batch.merges.iter().filter(|(retired, _)| !batch.seats[*retired as usize].is_new);
     let rows = seen.map(|(retired, asked)| {
         let (old, new) = (&batch.seats[*retired as usize], batch.person(*retired));
-        retired_row(old.key.as_str(), new.key.as_str(), "evidence", asked.event.as_str())
+        retired_row(old.key.as_str(), new.key.as_str(), "evidence", asked.event.as_str(), at)
     });
     rows.collect()
 }
 
 /// A row for [`retire`]. A key may come back by a split and retire again: the moment tells its events apart.
-pub(super) fn retired_row(old: &str, new: &str, why: &str, event: &str) -> Value {
-    let at = clock::millis();
+pub(super) fn retired_row(old: &str, new: &str, why: &str, event: &str, at: i64) -> Value {
     json!({"old": old, "new": new, "why": why, "e": event, "at": at.to_string(), "id": format!("merged:{old}:{at}")})
 }
 

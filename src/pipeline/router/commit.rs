@@ -3,21 +3,27 @@
 use super::{Fate, Item, Router, proof, supervise, versions};
 use crate::replay;
 use base::envelope::Event;
+use people::identity::follow::{self, late};
 use store::{
     Arg, Error, Tx,
     dead::{self, Letter},
     latest::Packer,
-    ledger::{Entry, chain::Chain, owed, told},
+    ledger::{Entry, chain::Chain, owed},
 };
 
-/// Makes the fates of a batch durable. Nothing is acked before this returns.
-pub(crate) async fn commit(router: &Router, chain: &mut Chain, packer: &mut Packer, items: &mut [Item]) -> Result<(), Error> {
-    let mut result = try_commit(router, chain, packer, items).await;
+/// Makes the fates of a batch durable, whose persons were `asked_at` some moment. Nothing is acked before this returns.
+pub(crate) async fn commit(
+    router: &Router,
+    chain: &mut Chain,
+    packer: &mut Packer,
+    (items, asked_at): (&mut [Item], i64),
+) -> Result<(), Error> {
+    let mut result = try_commit(router, chain, packer, (items, asked_at)).await;
     if matches!(result, Err(Error::Taken(_))) {
         // Another partition may have kept a word of an object that was new. The copies are out: the fates stay as they are.
         items.iter_mut().for_each(Item::may_renew);
         chain.rolled_back();
-        result = try_commit(router, chain, packer, items).await;
+        result = try_commit(router, chain, packer, (items, asked_at)).await;
     }
     match result {
         Ok(()) => chain.committed(),
@@ -26,7 +32,12 @@ pub(crate) async fn commit(router: &Router, chain: &mut Chain, packer: &mut Pack
     result
 }
 
-async fn try_commit(router: &Router, chain: &mut Chain, packer: &mut Packer, items: &[Item]) -> Result<(), Error> {
+async fn try_commit(
+    router: &Router,
+    chain: &mut Chain,
+    packer: &mut Packer,
+    (items, asked_at): (&[Item], i64),
+) -> Result<(), Error> {
     let decided: Vec<&Item> = items.iter().filter(|item| !matches!(item.fate, Fate::Open | Fate::Seen)).collect();
     if decided.is_empty() {
         return Ok(());
@@ -55,6 +66,7 @@ async fn try_commit(router: &Router, chain: &mut Chain, packer: &mut Packer, ite
     count(&mut tx, &decided).await?;
     let followers = close_letters(&mut tx, &decided).await?;
     chain.append(&mut tx, &followers).await?;
+    late::note(&mut tx, decided.iter().flat_map(|item| &item.persons).map(String::as_str).collect(), asked_at).await?;
     tx.commit().await
 }
 
@@ -100,8 +112,10 @@ async fn count(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> {
 /// Which persons each dispatched event speaks of, under the keys that its receivers get.
 async fn name_persons(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> {
     let dispatched = decided.iter().filter(|item| matches!(item.fate, Fate::Dispatched(_)));
-    let named = dispatched.flat_map(|item| item.persons.iter().map(|person| (person.as_str(), item.event.id.as_str())));
-    told::name_persons(tx, named.collect()).await
+    let named = dispatched.flat_map(|item| {
+        item.persons.iter().zip(&item.marks).map(|(person, mark)| (person.as_str(), item.event.id.as_str(), *mark))
+    });
+    follow::note(tx, named.collect()).await
 }
 
 fn letter(item: &Item) -> Option<Letter> {

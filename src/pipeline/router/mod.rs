@@ -30,7 +30,7 @@ use base::{
     schema::SchemaRegistry,
 };
 use bus::Bus;
-use people::identity::PersonIndex;
+use people::identity::{PersonIndex, follow::Mark};
 use store::{Register, Store, dead::hold::Held, facts::Fact};
 
 /// No agreement in force covers the record: it is set aside, not lost.
@@ -101,6 +101,8 @@ pub(crate) struct Item {
     pub body: bytes::Bytes,
     pub fate: Fate,
     pub persons: Vec<String>,
+    /// The record of each of them in the person index.
+    pub marks: Vec<Mark>,
     /// The letter that it was, if it was set aside before and is on its way again.
     pub letter: Option<Held>,
     /// The state its case is in now.
@@ -116,8 +118,20 @@ pub(crate) struct Item {
 impl Item {
     fn new(event: Event, body: &bytes::Bytes, fate: Fate) -> Self {
         let object = event.object_id();
-        let (persons, flags) = (Vec::new(), Vec::new());
-        Self { event, object, body: body.clone(), fate, persons, letter: None, state: None, renews: false, flags, fact: None }
+        let (persons, marks, flags) = Default::default();
+        Self {
+            event,
+            object,
+            body: body.clone(),
+            fate,
+            persons,
+            marks,
+            letter: None,
+            state: None,
+            renews: false,
+            flags,
+            fact: None,
+        }
     }
 
     /// Its object may have said something since it was looked up.

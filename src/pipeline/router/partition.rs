@@ -119,12 +119,13 @@ async fn handle(
     let mut known = fence::look_up(&router.store, &items).await?;
     fence::fence(&mut items, &mut known);
     drop(known);
+    let asked_at = clock::millis();
     reconcile::reconcile((&mut items, reconcile::Records::News), &router.registry, router.index.as_ref(), &router.hash).await?;
     let messages = dispatch::dispatch(&mut items, router, clock::today());
     if !publish_all(router.bus.as_ref(), messages, cancel).await {
         return Err(Error::Unreachable("stopped before the bus confirmed the deliveries".to_owned()));
     }
-    commit(router, &mut writing.chain, &mut writing.packer, &mut items).await?;
+    commit(router, &mut writing.chain, &mut writing.packer, (&mut items, asked_at)).await?;
     measure::routed(&items);
     measure::traced(&items, lap.end());
     trial.forget(batch, &part).await?;

@@ -46,6 +46,7 @@ pub(crate) async fn reconcile(
         let item = &mut items[number];
         item.event.data.quality.extend(answer.remarks.into_iter().map(|remark| placed(remark, slot, &pointer)));
         item.persons.push(answer.key.as_str().to_owned());
+        item.marks.push(answer.record);
         fill(&mut item.event, slot, &pointer, &answer.key, hash);
     }
     households(items, index).await

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{Kind, archive, chain::row_hash, near};
 use crate::{Arg, Error, Row, Store};
@@ -126,10 +126,18 @@ pub async fn received<S: AsRef<str>>(store: &Store, events: impl IntoIterator<It
 /// # Errors
 /// As [`of`].
 pub async fn of_persons<S: AsRef<str>>(store: &Store, keys: impl IntoIterator<Item = S>) -> Result<Vec<(String, Line)>, Error> {
-    let asked: Value = keys.into_iter().map(|key| json!([key.as_ref()])).collect();
-    let sql = "SELECT e.event_id, e.person_key FROM {rows} JOIN person_event e ON e.person_key = value ->> 0";
-    let mut keys: Vec<(String, String)> =
-        store.read(sql, &[(&asked).into()]).await?.iter().map(|row| (row.text(0), row.text(1))).collect();
+    let sql =
+        "SELECT e.event_id, e.person_key FROM {rows} JOIN person_event e ON e.person_key = value ->> 0 WHERE e.records <> ''";
+    let asked: Vec<String> = keys.into_iter().map(|key| key.as_ref().to_owned()).collect();
+    let keys = store.read(sql, &[Arg::rows(asked)]).await?.iter().map(|row| (row.text(0), row.text(1))).collect();
+    under(store, keys).await
+}
+
+/// What the ledger says of events, each with a key of a person: pairs of event and key.
+///
+/// # Errors
+/// As [`of`].
+pub async fn under(store: &Store, mut keys: Vec<(String, String)>) -> Result<Vec<(String, Line)>, Error> {
     keys.sort();
     keys.dedup();
     let lines = of(store, keys.iter().map(|(event, _)| event)).await?;

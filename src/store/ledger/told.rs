@@ -46,7 +46,7 @@ pub async fn count(tx: &mut Tx, told: &[Told<'_>]) -> Result<(), Error> {
 }
 
 /// Notes which persons an event speaks of, under the keys that its receivers get: pairs of person and event.
-pub async fn name_persons(tx: &mut Tx, mut named: BTreeSet<(&str, &str)>) -> Result<(), Error> {
+async fn name_persons(tx: &mut Tx, mut named: BTreeSet<(&str, &str)>) -> Result<(), Error> {
     named.retain(|(person, _)| !person.is_empty());
     if named.is_empty() {
         return Ok(());

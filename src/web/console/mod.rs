@@ -115,7 +115,7 @@ impl Console {
             return Ok(desk);
         }
         let (store, keys) = (self.hub.store.clone(), &self.hub.keys);
-        let desk = Desk { index: person_index(&store, keys)?, store, key: Arc::clone(&keys.ledger) };
+        let desk = Desk { index: person_index(&self.hub.config, &store, keys)?, store, key: Arc::clone(&keys.ledger) };
         Ok(self.desk.get_or_init(|| desk))
     }
 }

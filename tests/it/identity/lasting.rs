@@ -177,3 +177,24 @@ pub(super) async fn earlier_decisions_last_too(database: &Database) {
     one(&database.index().await, wang("3", NUMBERS[1], HOME, PHONES[2])).await;
     assert_eq!(persons(database).await, ["123"]);
 }
+
+/// It went to whichever of the two had a bit more for it.
+pub(super) async fn a_record_that_fits_two_whom_a_human_parted_waits_for_one(database: &Database) {
+    let desk = database.desk().await;
+    let key = desk.index.resolve(&[wang("1", "", HOME, PHONES[0]), wang("2", "", HOME, PHONES[1])]).await.unwrap().remove(0).key;
+    desk.split(&key, &["a/2".to_owned()], "a cousin").await.unwrap();
+    assert_eq!(super::rules(&one(&desk.index, wang("3", "", HOME, "")).await), ["ambiguous"]);
+    assert_eq!(persons(database).await, ["1", "2", "3"]);
+}
+
+/// The question whether a person is that very person stayed, and so did the doubt beside each of its events.
+pub(super) async fn a_doubt_ends_when_records_show_that_the_name_changed(database: &Database) {
+    let index = database.index().await;
+    let renamed = || said("a", "2", ["王雪梅", NUMBERS[1], "2010-01-01", "2", HOME, PHONES[0]]);
+    index.resolve(&[wang("1", NUMBERS[1], HOME, PHONES[0]), renamed()]).await.unwrap();
+    assert_eq!(super::rules(&one(&index, renamed()).await), ["number-held-by-other-name"]);
+    one(&index, wang("3", NUMBERS[1], HOME, PHONES[1])).await;
+    assert_eq!(persons(database).await, ["123"]);
+    assert!(index.reviews(Some("open"), None, 10).await.unwrap().is_empty());
+    assert!(one(&index, renamed()).await.remarks.is_empty());
+}

@@ -10,6 +10,7 @@ use crate::identity::{
     intent::{Move, Word},
     link::PersonNo,
     lore::Statement,
+    remark::OTHER_NAME,
     seat::Heard,
 };
 
@@ -60,7 +61,9 @@ impl<'a> Batch<'a> {
         }
         let noted: BTreeSet<PersonNo> = self.merges.iter().map(|(person, _)| *person).collect();
         let places = 0..PersonNo::try_from(self.seats.len()).unwrap_or_default();
-        for retired in places.filter(|person| self.engine.root(*person) != *person && !noted.contains(person)) {
+        let merged: Vec<PersonNo> =
+            places.filter(|person| self.engine.root(*person) != *person && !noted.contains(person)).collect();
+        for retired in merged {
             let survivor = self.engine.root(retired);
             let gone = &mut self.seats[retired as usize];
             let (numbers, heard) = (std::mem::take(&mut gone.numbers), std::mem::take(&mut gone.heard));
@@ -71,6 +74,21 @@ impl<'a> Batch<'a> {
             seat.heard.extend(heard);
             self.touched.insert(survivor);
             self.merges.push((retired, asked));
+            self.believe(survivor);
+        }
+    }
+
+    /// Who held a number and who was doubted for giving it may be one now.
+    fn believe(&mut self, person: PersonNo) {
+        let seat = &mut self.seats[person as usize];
+        let is_own = |heard: &Heard| heard.statement.number.as_ref().is_some_and(|number| seat.numbers.contains(&number.hash));
+        for heard in seat.heard.iter_mut().filter(|heard| heard.doubted && is_own(heard)) {
+            heard.doubted = false;
+            self.believed.insert((person, heard.statement.id.clone()));
+            let sayers = self.by_reference.values_mut().filter(|known| known.says(&heard.statement));
+            for known in sayers.filter(|known| self.engine.root(known.person) == person) {
+                known.remarks = known.remarks.replace(OTHER_NAME, "");
+            }
         }
     }
 }

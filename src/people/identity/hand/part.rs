@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::{NO_RECORD, NOTHING_LEFT, Why, facts};
+use super::{NO_RECORD, NOTHING_LEFT, Why};
 use crate::identity::{
     StoreIndex,
+    follow::{announce, follow},
     golden::{self, Golden},
     write,
 };
@@ -86,20 +87,20 @@ impl StoreIndex {
             None => self.add(tx, &key, &moved).await.map_err(failed)?,
         };
         let cut = Cut { key: &key, new: &new, moved: &moved, stay: &stay, redirects: &redirects };
-        self.cut(tx, &cut).await.map_err(failed)?;
+        let change = self.cut(tx, &cut, why).await.map_err(failed)?;
         self.tell_apart(tx, &key, &new, "split").await?;
         self.rebuild(tx, &[&key, &new]).await?;
-        let change = self.announce(tx, (&key, &new), &why.event).await?;
         Ok(Parted { person_key: key, split_key: new, revived: revived.is_some(), records: moved.len(), change })
     }
 
-    /// Gives records, and what goes with them, to the new key.
-    pub(super) async fn cut(&self, tx: &mut Tx, cut: &Cut<'_>) -> Result<(), Error> {
+    /// Gives records, and what goes with them, to the new key, and announces it. Answers the id of the split.
+    pub(super) async fn cut(&self, tx: &mut Tx, cut: &Cut<'_>, why: &Why) -> Result<String, Error> {
         self.move_records(tx, cut.moved, cut.new).await?;
-        self.follow(tx, cut).await?;
-        self.take_events(tx, cut.new).await?;
-        facts::take(tx, cut.key, cut.new).await?;
-        tx.execute(LED, &[cut.key.as_str().into(), cut.new.as_str().into()]).await.map(|_| ())
+        self.lead(tx, cut).await?;
+        let (kept, new) = (cut.key.as_str(), cut.new.as_str());
+        let [gone, _] = follow(tx, &self.lore.keys, kept, new).await?;
+        tx.execute(LED, &[kept.into(), new.into()]).await?;
+        announce(tx, "split", [kept, new], &why.event, &gone.all).await
     }
 
     pub(super) async fn revive(&self, tx: &mut Tx, old: &str) -> Result<PersonKey, Error> {
@@ -122,15 +123,8 @@ impl StoreIndex {
         tx.execute(MOVE, &[Arg::from(&rows), new.as_str().into()]).await.map(|_| ())
     }
 
-    /// Whatever was sent about the records was sent about the split person.
-    async fn take_events(&self, tx: &mut Tx, new: &PersonKey) -> Result<(), Error> {
-        let sql = "INSERT INTO person_event (person_key, event_id) SELECT DISTINCT s.person_key, h.event_id FROM source_record s \
-             JOIN said h ON h.reference_id = s.reference_id WHERE s.person_key = $1 ON CONFLICT DO NOTHING";
-        tx.execute(sql, &[new.as_str().into()]).await.map(|_| ())
-    }
-
     /// Retired keys go with their records, when all of them went.
-    async fn follow(&self, tx: &mut Tx, Cut { new, moved, stay, redirects, .. }: &Cut<'_>) -> Result<(), Error> {
+    async fn lead(&self, tx: &mut Tx, Cut { new, moved, stay, redirects, .. }: &Cut<'_>) -> Result<(), Error> {
         let came_with = |old: &String, part: &[Filed]| part.iter().any(|filed| filed.first_key == *old);
         let gone = redirects.iter().filter(|old| *old != new.as_str() && came_with(old, moved) && !came_with(old, stay));
         let rows: Vec<Value> = gone.map(|old| json!({"old": old, "new": new})).collect();

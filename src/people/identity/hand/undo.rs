@@ -200,11 +200,10 @@ impl StoreIndex {
         let redirects = redirects(tx, &key).await.map_err(failed)?;
         self.revive(tx, old.as_str()).await.map_err(failed)?;
         let cut = Cut { key: &key, new: &old, moved: &moved, stay: &stay, redirects: &redirects };
-        self.cut(tx, &cut).await.map_err(failed)?;
+        let done = self.cut(tx, &cut, why).await.map_err(failed)?;
         questions::open_again(tx, change).await.map_err(failed)?;
         self.tell_apart(tx, &key, &old, UNDONE).await?;
         self.rebuild(tx, &[&key, &old]).await?;
-        let done = self.announce(tx, (&key, &old), &why.event).await?;
         let (undone, kind, records) = (change.id.clone(), change.kind.clone(), moved.len());
         Ok(Undone { undone, kind, person_key: key, other_key: old, records, change: done })
     }

@@ -1,6 +1,6 @@
 //! Weights: how often a level appears among pairs of one person (m) and of two (u), as a versioned file.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fs, io::ErrorKind, path::Path};
 
 use rustc_hash::FxHashSet;
 use serde::{Deserialize, Serialize};
@@ -58,6 +58,20 @@ impl Model {
     /// Not a model.
     pub fn parse(text: &str) -> Result<Self, Fault> {
         toml::from_str(text).map_err(|error| Fault::new(BAD_MODEL, format!("the model is not understood: {}", error.message())))
+    }
+
+    /// The model of a hub: `identity-model.toml` of its folder of policies, else the built-in one.
+    ///
+    /// # Errors
+    /// The file cannot be read, or is no model of the fields that a hub compares.
+    pub fn of_hub(policies: &Path) -> Result<Self, Fault> {
+        let path = policies.join("identity-model.toml");
+        let read = match fs::read_to_string(&path) {
+            Ok(text) => Self::parse(&text).and_then(|model| Weights::new(&Rules::built_in()?, &model).map(|_| model)),
+            Err(error) if error.kind() == ErrorKind::NotFound => return Self::built_in(),
+            Err(error) => Err(Fault::new(BAD_MODEL, format!("the model cannot be read: {}", error.kind()))),
+        };
+        read.map_err(|fault| fault.in_file(path.display().to_string()))
     }
 
     /// The model as a file.

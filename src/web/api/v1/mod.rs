@@ -102,7 +102,7 @@ fn window(hub: &Hub) -> Option<Window> {
 pub fn routes(hub: Arc<Hub>) -> Router {
     let partners = hub.agreements.partners().iter();
     let rates = partners.map(|partner| (partner.slug.clone(), guard::limiter(partner.requests_per_second))).collect();
-    let persons = hub::person_index(&hub.store, &hub.keys).ok().map(Arc::new);
+    let persons = hub::person_index(&hub.config, &hub.store, &hub.keys).ok().map(Arc::new);
     let api = Api { window: window(&hub), persons, seats: Arc::new(guard::seats()), rates: Arc::new(rates), hub };
     let open = Router::new()
         .route("/v1/openapi.json", get(openapi::json))

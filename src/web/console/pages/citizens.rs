@@ -189,8 +189,7 @@ pub(super) async fn in_scope(console: &Console, viewer: &Viewer, keys: &str) -> 
     if viewer.division.is_empty() {
         return Ok(true);
     }
-    let sql =
-        "SELECT event_id FROM person_event WHERE person_key IN (SELECT value ->> 0 FROM {rows}) ORDER BY event_id LIMIT 1000";
+    let sql = "SELECT event_id FROM person_event WHERE records <> '' AND person_key IN (SELECT value ->> 0 FROM {rows}) ORDER BY event_id LIMIT 1000";
     let rows = console.hub.store.read(sql, &[keys.into()]).await?;
     let events: Vec<String> = rows.iter().map(|row| row.text(0)).collect();
     let events: Vec<&str> = events.iter().map(String::as_str).collect();
@@ -295,7 +294,7 @@ async fn disclosures(console: &Console, lang: Lang, page: Page, citizen: &Citize
 async fn sights(console: &Console, lang: Lang, page: Page, keys: &str) -> Result<Page, store::Error> {
     let sql = "SELECT at, body, chain, seq FROM ledger WHERE kind = 'seen' AND event_id IN \
                (SELECT value ->> 0 FROM {rows} UNION SELECT event_id FROM person_event \
-               WHERE person_key IN (SELECT value ->> 0 FROM {rows})) ORDER BY at DESC LIMIT 100";
+               WHERE records <> '' AND person_key IN (SELECT value ->> 0 FROM {rows})) ORDER BY at DESC LIMIT 100";
     let rows = console.hub.store.read(sql, &[keys.into()]).await?;
     let rows = rows
         .iter()
@@ -307,7 +306,7 @@ async fn sights(console: &Console, lang: Lang, page: Page, keys: &str) -> Result
 
 async fn corrections(console: &Console, lang: Lang, page: Page, keys: &str) -> Result<Page, store::Error> {
     let sql = "SELECT id, system, dataset, pointer, state, due_on FROM dispute WHERE event_id IN \
-               (SELECT event_id FROM person_event WHERE person_key IN (SELECT value ->> 0 FROM {rows})) ORDER BY opened_at DESC LIMIT $2";
+               (SELECT event_id FROM person_event WHERE records <> '' AND person_key IN (SELECT value ->> 0 FROM {rows})) ORDER BY opened_at DESC LIMIT $2";
     let rows = console.hub.store.read(sql, &[keys.into(), MOST.into()]).await?;
     let rows = rows.iter().map(|row| {
         let schema = console.hub.registry.latest(&row.text(2).as_str().into());

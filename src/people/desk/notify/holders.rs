@@ -1,0 +1,92 @@
+//! Who was sent which key of a person, and in which events: from the ledger.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{desk::SYSTEM, identity::index::IdentityEvent};
+use base::envelope::SubscriptionId;
+use store::{
+    Arg, Error, Store,
+    ledger::{Kind, line},
+};
+
+/// Events under the keys, and under those that lead to them, with the records by which they speak of that person today.
+const EVENTS: &str = "WITH names AS (SELECT value ->> 0 AS p, value ->> 0 AS k FROM {rows} \
+        UNION SELECT r.new_key, r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 0) \
+     SELECT e.event_id, n.p, e.records FROM names n CROSS JOIN person_event e WHERE e.person_key = n.k";
+/// The events that went by each split; by one of an earlier version of the hub, those that brought news of the records.
+const LISTED: &str = "SELECT m.change, m.id, value ->> 2 FROM {rows} CROSS JOIN identity_moved m WHERE m.change = value ->> 0 AND m.kind = 'event' \
+     UNION SELECT value ->> 0, h.event_id, value ->> 2 FROM {rows} CROSS JOIN source_record s CROSS JOIN said h WHERE s.person_key = value ->> 1 \
+     AND h.reference_id = s.reference_id AND NOT EXISTS (SELECT 1 FROM identity_moved m WHERE m.change = value ->> 0)";
+
+/// What one receiver was sent under a key.
+#[derive(Default, Clone)]
+pub(super) struct Sent {
+    pub agreement: String,
+    pub purpose: String,
+    pub events: BTreeSet<String>,
+}
+
+pub(super) type Receivers = BTreeMap<String, Sent>;
+
+pub(super) struct Holders {
+    by_key: BTreeMap<String, Receivers>,
+    /// The events that speak of each key today, and those that went by each split.
+    events: BTreeMap<String, BTreeSet<String>>,
+}
+
+/// The key that changed its meaning for whoever has it.
+pub(super) fn old_key(event: &IdentityEvent) -> &str {
+    if event.kind == "person.split" { event.person_key.as_str() } else { event.other_key.as_str() }
+}
+
+impl Holders {
+    pub(super) async fn of(store: &Store, outbox: &[IdentityEvent]) -> Result<Self, Error> {
+        let keys: BTreeSet<&str> = outbox.iter().flat_map(|event| [old_key(event), event.other_key.as_str()]).collect();
+        let rows = store.read(EVENTS, &[Arg::rows(keys)]).await?;
+        let mut holders = Self { by_key: BTreeMap::new(), events: BTreeMap::new() };
+        for row in rows.iter().filter(|row| !row.str(2).is_empty()) {
+            holders.events.entry(row.text(1)).or_default().insert(row.text(0));
+        }
+        let splits = outbox
+            .iter()
+            .filter(|event| event.kind == "person.split")
+            .map(|split| (&split.id, &split.other_key, &split.person_key));
+        let mut named: Vec<(String, String)> = rows.iter().map(|row| (row.text(0), row.text(1))).collect();
+        for row in store.read(LISTED, &[Arg::rows(splits)]).await?.iter().filter(|row| !row.str(1).is_empty()) {
+            // By now it may be filed under a key that leads to neither of the two.
+            named.push((row.text(1), row.text(2)));
+            holders.events.entry(row.text(0)).or_default().insert(row.text(1));
+        }
+        let lines = line::under(store, named).await?;
+        for (key, line) in lines.into_iter().filter(|(_, line)| line.is(Kind::Received)) {
+            for to in line.said()["to"].as_array().into_iter().flatten() {
+                let text = |place: usize| to[place].as_str().unwrap_or_default().to_owned();
+                let sent = holders.by_key.entry(key.clone()).or_default().entry(text(0)).or_default();
+                (sent.agreement, sent.purpose) = (text(1), text(2));
+                sent.events.extend((line.system != SYSTEM).then(|| line.event_id.clone()));
+            }
+        }
+        Ok(holders)
+    }
+
+    /// Those of the subscriptions that have the key that changed, and what was sent to them under it or under the other one.
+    pub(super) fn tell(&mut self, event: &IdentityEvent, subscriptions: &[SubscriptionId]) -> Receivers {
+        let mut receivers = self.by_key.get(old_key(event)).cloned().unwrap_or_default();
+        receivers.retain(|name, _| subscriptions.iter().any(|known| known.as_str() == name));
+        // A merge may be taken back before anybody has heard of it: whoever is told now has both keys when the next event comes.
+        for (name, sent) in &mut receivers {
+            for key in [&event.other_key, &event.person_key] {
+                let known = self.by_key.entry(key.as_str().to_owned()).or_default().entry(name.clone()).or_default();
+                sent.events.append(&mut known.events);
+                known.clone_from(sent);
+            }
+        }
+        receivers
+    }
+
+    /// Whether an event went by a split, or was kept after it and speaks of that person alone.
+    pub(super) fn has_gone(&self, split: &IdentityEvent, event: &str) -> bool {
+        let speaks = |key: &str| self.events.get(key).is_some_and(|events| events.contains(event));
+        speaks(&split.id) || speaks(split.other_key.as_str()) && !speaks(split.person_key.as_str())
+    }
+}

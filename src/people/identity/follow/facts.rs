@@ -1,0 +1,64 @@
+//! Facts go with their last words: rules and eligibility read whose a fact is. That the rules look again follows from the announced split.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::{Turns, Two};
+use crate::identity::{IdentityKeys, write};
+use store::{Arg, Error, Row, Rows, Tx};
+
+const FACTS: &str = "SELECT l.value, f.event_id, f.object_id, CASE WHEN f.dataset = 'household' THEN f.body ELSE '' END \
+     FROM (SELECT value ->> 0 AS k FROM {rows}) g CROSS JOIN fact_link l CROSS JOIN fact f \
+     WHERE l.kind = 'person' AND l.value = g.k AND l.gone = 0 AND f.object_id = l.object_id";
+const LINK: &str = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, 'person', value ->> 1, $2 FROM {rows} \
+     WHERE true ON CONFLICT (object_id, kind, value) DO UPDATE SET gone = excluded.gone";
+const ALERTS: &str =
+    "UPDATE alert SET person_key = value ->> 2 FROM {rows} WHERE object_id = value ->> 0 AND person_key = value ->> 1";
+const BODIES: &str = "UPDATE fact SET body = value ->> 2 FROM {rows} WHERE object_id = value ->> 0 AND event_id = value ->> 1";
+const PART_NUMBERS: &str = "DELETE FROM fact_person WHERE person_key = $1 \
+     AND number IN (SELECT number FROM fact_person WHERE person_key = $2)";
+/// Facts are sealed under no purpose.
+const FACT: &str = "";
+
+pub(super) async fn follow(tx: &mut Tx, keys: &IdentityKeys, two: &Two<'_>, turns: &Turns<'_>) -> Result<(), Error> {
+    let facts = tx.read(FACTS, &two.keys()).await?;
+    let (mut left, mut taken, mut alerts, mut bodies) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new(), Rows::default());
+    for fact in &facts {
+        let (key, object, side) = (fact.str(0), fact.str(2), two.side(fact.str(0)));
+        let Some(turn) = turns.get(&(fact.text(1), side)) else { continue };
+        taken.insert((object, turn.to));
+        if turn.has_left {
+            left.insert((object, key));
+            alerts.extend([key, two.now[side]].map(|key| (object, key, turn.to)));
+        }
+        if let Some(body) = uncovered(keys, fact, two, turns)? {
+            bodies.push((object, fact.str(1), body));
+        }
+    }
+    write::over(tx, BODIES, bodies, &[]).await?;
+    write::over(tx, LINK, left.into_iter().collect(), &[Arg::Int(1)]).await?;
+    write::over(tx, LINK, taken.into_iter().collect(), &[Arg::Int(0)]).await?;
+    write::over(tx, ALERTS, alerts.into_iter().collect(), &[]).await
+}
+
+/// A household names by their keys the members whom it does not cover: its body with those of today, if they are others.
+fn uncovered(keys: &IdentityKeys, fact: &Row, two: &Two<'_>, turns: &Turns<'_>) -> Result<Option<String>, Error> {
+    if fact.str(3).is_empty() {
+        return Ok(None);
+    }
+    let before: Value = serde_json::from_str(&keys.open(FACT, fact.str(3))?).unwrap_or_default();
+    let mut body = before.clone();
+    for member in body.get_mut("members").and_then(Value::as_array_mut).into_iter().flatten() {
+        let turn = member.as_str().and_then(|key| turns.get(&(fact.text(1), *two.sides.get(key)?)));
+        if let Some(turn) = turn.filter(|turn| turn.has_left) {
+            *member = turn.to.into();
+        }
+    }
+    (body != before).then(|| keys.seal(FACT, &body.to_string())).transpose()
+}
+
+/// Supervision looks at persons of one number as one: what was said of the split person under the kept key is no such sign.
+pub(super) async fn part_numbers(tx: &mut Tx, two: &Two<'_>) -> Result<(), Error> {
+    tx.execute(PART_NUMBERS, &two.now.map(Arg::from)).await.map(|_| ())
+}

@@ -1,0 +1,65 @@
+//! Records that a merge or a split has overtaken: they had their keys before it, and were kept after it.
+//!
+//! A router may wait for the bus for hours in between. It notes such changes with its batch; a merge is then told once more, and
+//! what is filed under the key is followed once more.
+
+use super::{events, moved};
+use crate::identity::{IdentityKeys, write};
+use base::clock;
+use store::{Arg, Error, Rows, Store, Tx};
+
+/// Milliseconds by which the time of a change may lie before its commit, by another server's clock.
+const SLACK: i64 = 60_000;
+/// Notes that are followed while all routers wait.
+const MOST: i64 = 100;
+
+/// A note has the time of the last change before it. `published` says nothing here; the index begins with it.
+const NOTE: &str = "WITH changed AS (SELECT e.id, e.at, e.kind, CASE WHEN e.kind = 'person.split' THEN e.person_key ELSE e.other_key END AS k \
+        FROM identity_event e WHERE e.published IN (0, 1) AND e.at >= $2) \
+     INSERT INTO identity_late (id, change, at, person_key, led_to, step) \
+     SELECT c.id || $3, c.id, (SELECT MAX(at) FROM changed), c.k, COALESCE(r.new_key, ''), \
+        CASE WHEN c.kind = 'person.split' OR r.new_key IS NULL THEN 'follow' ELSE 'tell' END \
+     FROM changed c LEFT JOIN person_redirect r ON r.old_key = c.k WHERE c.k IN (SELECT value ->> 0 FROM {rows}) ON CONFLICT DO NOTHING";
+const AGAIN: &str = "INSERT INTO identity_late (id, change, at, person_key, led_to, step) VALUES ($1, $1, $2, $3, '', 'follow')";
+const NOTED: &str = "SELECT l.id, COALESCE(r.new_key, l.person_key), e.event_id FROM identity_late l CROSS JOIN identity_event e \
+     LEFT JOIN person_redirect r ON r.old_key = l.person_key WHERE e.id = l.change AND l.step = 'follow' ORDER BY l.at LIMIT $1";
+const DONE: &str = "DELETE FROM identity_late WHERE id IN (SELECT value ->> 0 FROM {rows})";
+/// Merges to be told once more, as rows of the outbox, and their own ids.
+pub(crate) const MERGES: &str = "SELECT l.id, e.kind, l.led_to, l.person_key, e.event_id, l.at, e.id \
+     FROM identity_late l CROSS JOIN identity_event e WHERE e.id = l.change AND l.step = 'tell' ORDER BY l.at, l.id LIMIT $1";
+pub(crate) const TOLD: &str =
+    "UPDATE identity_late SET step = 'follow' WHERE step = 'tell' AND id IN (SELECT value ->> 0 FROM {rows})";
+
+/// Notes what has happened to these persons since they were asked for. Call it last in the transaction that keeps their records.
+///
+/// # Errors
+/// The store failed.
+pub async fn note(tx: &mut Tx, persons: Rows, asked_at: i64) -> Result<(), Error> {
+    let now = clock::millis();
+    if persons.is_empty() {
+        return Ok(());
+    }
+    tx.put(NOTE, [persons.into(), (asked_at - SLACK).into(), format!(":{asked_at}:{now}").into()]).await
+}
+
+/// Each split has a note of its own: a batch that is kept at this very moment neither sees it nor is seen by it.
+pub(super) async fn look_again(tx: &mut Tx, change: &str, person: &str, at: i64) -> Result<(), Error> {
+    tx.execute(AGAIN, &[change.into(), at.into(), person.into()]).await.map(|_| ())
+}
+
+/// Works off the oldest notes.
+pub(crate) async fn follow(store: &Store, keys: &IdentityKeys) -> Result<(), Error> {
+    if store.read(NOTED, &[Arg::Int(1)]).await?.is_empty() {
+        return Ok(());
+    }
+    let mut tx = store.begin().await?;
+    write::hold(&mut tx).await?;
+    let noted = tx.read(NOTED, &[MOST.into()]).await?;
+    for note in &noted {
+        for owner in events::strays(&mut tx, note.str(1)).await? {
+            moved(&mut tx, keys, [note.str(1), &owner], note.str(2)).await?;
+        }
+    }
+    write::over(&mut tx, DONE, noted.iter().map(|note| note.str(0)).collect(), &[]).await?;
+    tx.commit().await
+}

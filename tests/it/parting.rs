@@ -1,0 +1,207 @@
+//! When one person turns out to be two, or two to be one: claims, households, and what receivers keep.
+
+mod chance;
+mod town;
+
+use std::sync::Arc;
+
+use affairs::settle::{
+    desk::{Desk, Request},
+    policy::Policy,
+};
+use base::config::keys::Keys;
+use people::identity::{hand::Why, household};
+use serde_json::json;
+use time::macros::date;
+
+use crate::{
+    aid::{
+        sale,
+        side::{PHARMACY, Side},
+    },
+    store::{Db, on_both},
+};
+use town::{Town, Word};
+
+on_both! {
+    a_claim_goes_back_with_its_household
+    so_does_what_an_earlier_version_kept
+    who_is_not_covered_has_no_claim_under_any_key
+    two_who_live_alone_have_two_households_again
+    a_payment_that_a_split_overtakes_follows_it
+    a_merge_is_told_again_to_whoever_gets_the_retired_key_after_it
+    a_record_that_its_own_batch_moves_has_the_last_key
+    two_numbers_of_one_citizen_have_one_cap
+    so_they_have_at_a_till
+}
+
+const NUMBERS: [&str; 2] = ["220171201001010108", "220171201001010124"];
+const HOMES: [&str; 3] = ["长春市双阳区鹿乡镇信家村3组250号", "白城市洮北区和平路123号", "四平市铁西区英雄大路9号"];
+const PHONES: [&str; 3] = ["13805802577", "13809299299", "13807316408"];
+
+/// A 王芳 in the register of a system, by her number, home and telephone.
+fn person(system: &'static str, reference: &str, [number, home, phone]: [&str; 3]) -> Word {
+    let mut record = json!({"person_ref": reference, "id_type": if number.is_empty() { "99" } else { "01" }, "id_number": number,
+        "name": "王芳", "sex": "2", "birth_date": "2010-01-01", "address": home, "mobile": phone});
+    record.as_object_mut().unwrap().retain(|_, value| value != "");
+    (system, "person", record)
+}
+
+/// It says nothing new of her.
+fn payment(system: &'static str, reference: &str) -> Word {
+    let record = json!({"payment_no": "P000001", "batch_no": "220171UD20170700", "purpose": "UD", "period": "201707",
+        "payee_ref": reference, "payee_name": "王芳", "account_no": "6228480220171234564", "amount": "1.00", "status": "PLANNED"});
+    (system, "assistance-payment", record)
+}
+
+fn family(system: &'static str, members: &[(&str, &str, bool)]) -> Word {
+    let member = |((name, reference, covered), relation)| json!({"name": name, "person_ref": reference, "covered": covered, "relation": relation});
+    let record = json!({"household_ref": "family:1", "head_name": members[0].0, "head_ref": members[0].1, "division_code": "220171001000",
+        "hukou_type": "1", "member_count": members.len(), "members": members.iter().copied().zip(["02", "30"]).map(member).collect::<Vec<_>>()});
+    (system, "household", record)
+}
+
+fn window(town: &Town) -> Desk {
+    Desk::new(town.desk.store.clone(), Keys::dry_run(), Arc::new(Policy::built_in().unwrap()))
+}
+
+async fn claims(town: &Town) -> [bool; 2] {
+    let has = async |number| window(town).eligibility(number, date!(2017 - 07 - 03)).await.unwrap().eligible;
+    [has(NUMBERS[0]).await, has(NUMBERS[1]).await]
+}
+
+/// Two namesakes, one in each of two systems.
+async fn namesakes(db: Db) -> Town {
+    let town = Town::new(db).await;
+    town.say(vec![person("a", "m:1", [NUMBERS[0], HOMES[0], ""]), person("b", "m:1", [NUMBERS[1], HOMES[1], ""])]).await;
+    town
+}
+
+async fn merge(town: &Town) -> String {
+    town.desk.merge(&town.owner("a/m:1").await, &town.owner("b/m:1").await, "by mistake", false).await.unwrap().change
+}
+
+/// The father of the second gets dibao. Answers the events of household and case, and of a payment to her.
+async fn grant(town: &Town, covered: bool) -> Vec<String> {
+    let case = json!({"case_no": "220171UD20170601000123", "category": "UD", "household_ref": "family:1", "applicant_ref": "m:2",
+        "applicant_name": "王建国", "division_code": "220171001000", "apply_date": "2017-06-01", "status": "IN_BENEFIT", "covered_count": 2,
+        "near_relative": false, "history": [{"step": "SUBMITTED", "at": "2017-06-01T09:30:00+08:00"}]});
+    let home = family("b", &[("王建国", "m:2", true), ("王芳", "m:1", covered)]);
+    town.say(vec![home, ("b", "assistance-case", case), payment("b", "m:1")]).await
+}
+
+async fn goes_back(db: Db, is_old: bool) {
+    let town = namesakes(db).await;
+    let merged = merge(&town).await;
+    let events = grant(&town, true).await;
+    if is_old {
+        town.desk.store.write("UPDATE person_event SET records = '?'", &[]).await.unwrap();
+    }
+    town.desk.undo(&merged, "namesakes").await.unwrap();
+    assert_eq!(claims(&town).await, [false, true]);
+    town.agrees(&[(&events[1], "b/m:2"), (&events[2], "b/m:1")]).await;
+    for (record, is_hers) in [("a/m:1", false), ("b/m:1", true)] {
+        let citizen = town.desk.citizen(&town.owner(record).await, false).await.unwrap();
+        assert_eq!(town.tell().await[&events[0]].contains(citizen.person_key.as_str()), is_hers);
+        assert_eq!(citizen.households.len(), usize::from(is_hers));
+        assert_eq!(citizen.agreements.iter().any(|under| under.datasets.contains("assistance-payment")), is_hers);
+    }
+}
+
+/// The namesake kept claim, household and payments.
+async fn a_claim_goes_back_with_its_household(db: Db) {
+    goes_back(db, false).await;
+}
+
+async fn so_does_what_an_earlier_version_kept(db: Db) {
+    goes_back(db, true).await;
+}
+
+async fn who_is_not_covered_has_no_claim_under_any_key(db: Db) {
+    let town = namesakes(db).await;
+    let merged = merge(&town).await;
+    grant(&town, false).await;
+    assert_eq!(claims(&town).await, [false, false]);
+    town.desk.undo(&merged, "namesakes").await.unwrap();
+    assert_eq!(claims(&town).await, [false, false]);
+}
+
+async fn two_who_live_alone_have_two_households_again(db: Db) {
+    let town = namesakes(db).await;
+    let merged = merge(&town).await;
+    town.say(["a", "b"].map(|system| family(system, &[("王芳", "m:1", true)])).to_vec()).await;
+    assert_eq!(town.texts("SELECT household_key FROM household", &[]).await.len(), 1);
+    town.desk.undo(&merged, "namesakes").await.unwrap();
+    for system in ["a", "b"] {
+        let key = town.owner(&format!("{system}/m:1")).await;
+        let home = household::of_person(&town.desk.store, &key).await.unwrap().remove(0);
+        assert_eq!((home.head.as_str(), home.members.len(), home.systems.concat().as_str()), (key.as_str(), 1, system));
+    }
+}
+
+async fn a_payment_that_a_split_overtakes_follows_it(db: Db) {
+    let town = namesakes(db).await;
+    let merged = merge(&town).await;
+    let split = async {
+        town.desk.undo(&merged, "namesakes").await.unwrap();
+        town.tell().await;
+    };
+    let events = town.overtaken(vec![payment("a", "m:1"), payment("b", "m:1")], split).await;
+    town.agrees(&[(&events[0], "a/m:1"), (&events[1], "b/m:1")]).await;
+}
+
+async fn a_merge_is_told_again_to_whoever_gets_the_retired_key_after_it(db: Db) {
+    let town = namesakes(db).await;
+    let merged = async {
+        merge(&town).await;
+        town.tell().await;
+    };
+    let events = town.overtaken(vec![payment("b", "m:1")], merged).await;
+    town.agrees(&[(&events[0], "a/m:1")]).await;
+}
+
+/// The second seems to be the first until the third comes. It was delivered as the first's, and nobody was told.
+async fn a_record_that_its_own_batch_moves_has_the_last_key(db: Db) {
+    let town = Town::new(db).await;
+    let said = [("m:1", [NUMBERS[0], HOMES[0], PHONES[0]]), ("m:2", ["", "", PHONES[1]]), ("m:3", ["", HOMES[1], PHONES[1]])];
+    let events = town.say(said.map(|(reference, said)| person("a", reference, said)).to_vec()).await;
+    assert_ne!(town.owner("a/m:1").await, town.owner("a/m:3").await);
+    town.agrees(&[(&events[0], "a/m:1"), (&events[1], "a/m:3")]).await;
+}
+
+async fn two_numbers_of_one_citizen_have_one_cap(db: Db) {
+    let town = namesakes(db).await;
+    let (merged, window) = (merge(&town).await, window(&town));
+    grant(&town, true).await;
+    let bill = |visit: usize| {
+        let bill = json!({"institution": "220105H00001", "visit_no": format!("v{visit}"), "id_number": NUMBERS[visit % 2], "category": "DB",
+            "service": "outpatient_chronic", "division": "220105", "admit_date": "2017-07-03", "total": "1000.00", "in_scope": "1000.00"});
+        Request::read(bill.as_object().unwrap()).unwrap()
+    };
+    let settle = async |visit| window.settle(&bill(visit)).await.unwrap().aid_pay;
+    assert_eq!([settle(0).await, settle(1).await], ["600.00"; 2]);
+    let told = window.eligibility(NUMBERS[0], date!(2017 - 07 - 03)).await.unwrap();
+    assert_eq!(told.cap_left["outpatient_chronic"], "800.00");
+    let mut paid = futures_util::future::join_all((2..6).map(&settle)).await;
+    paid.sort();
+    assert_eq!(paid, ["0.00", "0.00", "200.00", "600.00"]);
+    assert_eq!(window.quote(&bill(6)).await.unwrap().aid_pay, "0.00");
+    town.desk.undo(&merged, "namesakes").await.unwrap();
+    assert_eq!(window.quote(&bill(6)).await.unwrap().aid_pay, "600.00");
+}
+
+async fn so_they_have_at_a_till(db: Db) {
+    let side = Side::start(&db, 2).await;
+    let (hub, sell) =
+        (&side.running.hub, async |sales, key| side.post(PHARMACY, "/v1/aid/till", json!({"sales": sales}), key).await.1);
+    let mut tx = hub.store.begin().await.unwrap();
+    let keys = tx.read("SELECT person_key FROM person_identifier", &[]).await.unwrap();
+    hub.index.merge(&mut tx, &keys[0].str(0).into(), &keys[1].str(0).into(), &Why::default()).await.unwrap();
+    tx.commit().await.unwrap();
+    sell([sale(1, 0, "90.00", 0), sale(2, 1, "90.00", 0)], "t1").await;
+    let list = side.get(PHARMACY, "/v1/aid/till").await.1;
+    assert_eq!(list["list"].as_str().unwrap().matches("120.00").count(), 2, "{list}");
+    let sold = sell([sale(3, 0, "90.00", 0), sale(4, 1, "90.00", 0)], "t2").await;
+    assert_eq!([0, 1].map(|line| sold["results"][line]["aid_pay"].clone()), ["90.00", "30.00"]);
+    side.running.stop().await;
+}

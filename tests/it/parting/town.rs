@@ -1,0 +1,180 @@
+//! A router with the shipped schemas, a reviewer, and a receiver that does with keys what docs/partners.md says.
+
+use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use base::{
+    config::keys::Keys,
+    domain::keyed_hash::KeyedHash,
+    envelope::{ContentHash, Event, EventId, PersonKey},
+    govern::{Agreements, keys::GovernKeys},
+    schema::SchemaRegistry,
+};
+use bus::{Bus, Message, Queue, Settle, Topology, embedded::EmbeddedBus};
+use people::{
+    desk::{Desk, notify},
+    identity::{Family, IdentityKeys, PersonIndex, PersonQuery, Resolution, StoreIndex},
+};
+use pipeline::router::Router;
+use serde_json::Value;
+use store::Error;
+use tokio::sync::{Mutex, Notify};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use crate::{store::Db, support::eventually};
+
+const RECEIVER: &str = "bigdata-platform";
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// System, dataset, and the record.
+pub(super) type Word = (&'static str, &'static str, Value);
+
+/// An index behind whose answers a test can hold the router up.
+struct Gated {
+    index: StoreIndex,
+    answered: Notify,
+    gate: Mutex<()>,
+}
+
+#[async_trait]
+impl PersonIndex for Gated {
+    async fn resolve(&self, batch: &[PersonQuery]) -> Result<Vec<Resolution>, Error> {
+        let answers = self.index.resolve(batch).await.unwrap();
+        self.answered.notify_waiters();
+        drop(self.gate.lock().await);
+        Ok(answers)
+    }
+
+    async fn recall(&self, batch: &[PersonQuery]) -> Result<Vec<Resolution>, Error> {
+        self.index.recall(batch).await
+    }
+
+    async fn households(&self, families: &[Family]) -> Result<Vec<String>, Error> {
+        self.index.households(families).await
+    }
+}
+
+pub(super) struct Town {
+    pub desk: Desk,
+    bus: Arc<EmbeddedBus>,
+    gated: Arc<Gated>,
+    /// The receiver's records by their events, as text.
+    kept: Mutex<BTreeMap<String, String>>,
+    sent: Mutex<i64>,
+    _running: (DropGuard, tempfile::TempDir, Db),
+}
+
+impl Town {
+    pub(super) async fn new(db: Db) -> Self {
+        let (root, dir, keys) = (Path::new(env!("CARGO_MANIFEST_DIR")), tempfile::tempdir().unwrap(), Keys::dry_run());
+        let file = format!("{RECEIVER}.toml");
+        std::fs::copy(root.join("config/partners").join(&file), dir.path().join(file)).unwrap();
+        let agreements = Arc::new(Agreements::load(dir.path(), &GovernKeys::new([1; 32])).unwrap());
+        let (store, bus) = (db.open().await, EmbeddedBus::open(&dir.path().join("bus")).unwrap());
+        bus.declare(&Topology { partitions: 1, subscriptions: agreements.subscriptions() }).await.unwrap();
+        let index = || StoreIndex::new(store.clone(), IdentityKeys::of(&keys)).unwrap();
+        let gated = Arc::new(Gated { index: index(), answered: Notify::new(), gate: Mutex::default() });
+        let router = Router {
+            bus: bus.clone(),
+            store: store.clone(),
+            registry: Arc::new(SchemaRegistry::load(&root.join("schemas"), Arc::new(|_: &str, _: &str| Some(true))).unwrap()),
+            agreements,
+            index: gated.clone(),
+            keys: keys.clone(),
+            hash: KeyedHash::new(&keys.hmac),
+            child: None,
+            batch: 32,
+            linger: Duration::ZERO,
+            prefetch: 64,
+            registers: affairs::registers(),
+        };
+        let cancel = CancellationToken::new();
+        tokio::spawn(Arc::new(router).run(0, cancel.clone()));
+        let desk = Desk { index: index(), store, key: keys.ledger };
+        Self { desk, bus, gated, kept: Mutex::default(), sent: Mutex::default(), _running: (cancel.drop_guard(), dir, db) }
+    }
+
+    /// One batch through the router, each word of an object of its own. Answers the ids of their events.
+    pub(super) async fn say(&self, words: Vec<Word>) -> Vec<String> {
+        self.overtaken(words, async {}).await
+    }
+
+    /// The same, and something happens when they have their keys and are not kept yet.
+    pub(super) async fn overtaken(&self, words: Vec<Word>, by: impl Future<Output = ()>) -> Vec<String> {
+        let (gate, answered, mut sent) = (self.gated.gate.lock().await, self.gated.answered.notified(), self.sent.lock().await);
+        let event = |(system, dataset, record): Word| {
+            *sent += 1;
+            let id = EventId::derive(&system.into(), dataset, &sent.to_string(), &ContentHash::of(&record), 1);
+            Event { subject: sent.to_string(), division: "220171001000".to_owned(), ..Event::new(system, id, dataset, record) }
+        };
+        let events: Vec<Event> = words.into_iter().map(event).collect();
+        self.bus.publish(events.iter().map(Message::record).collect()).await;
+        tokio::time::timeout(PATIENCE, answered).await.unwrap();
+        by.await;
+        drop(gate);
+        eventually(PATIENCE, "the router is done", async || self.waiting(&Queue::Records(0)).await == 0).await;
+        assert_eq!(self.texts("SELECT faults FROM dead", &[]).await, [""; 0]);
+        events.iter().map(|event| event.id.as_str().to_owned()).collect()
+    }
+
+    async fn waiting(&self, queue: &Queue) -> u64 {
+        self.bus.depth(queue).await.map(|depth| depth.ready + depth.unsettled).unwrap()
+    }
+
+    /// Tells all that is to be told. Answers what the receiver has then.
+    pub(super) async fn tell(&self) -> BTreeMap<String, String> {
+        while notify::pending(&self.desk.store).await.unwrap() {
+            notify::tell(self.bus.as_ref(), &self.desk.store, &Keys::dry_run(), &[RECEIVER.into()]).await.unwrap();
+        }
+        let (queue, mut kept) = (Queue::Deliver(RECEIVER.into()), self.kept.lock().await);
+        let mut consumer = self.bus.consume(&queue, 500).await.unwrap();
+        while self.waiting(&queue).await > 0 {
+            let batch = consumer.next(500, Duration::from_millis(50)).await.unwrap();
+            batch.iter().for_each(|received| receive(&mut kept, &serde_json::from_slice(&received.body).unwrap()));
+            consumer.settle(&batch.iter().map(|received| (received.tag, Settle::Ack)).collect::<Vec<_>>()).await.unwrap();
+        }
+        kept.clone()
+    }
+
+    pub(super) async fn texts(&self, sql: &str, args: &[&str]) -> Vec<String> {
+        let args: Vec<_> = args.iter().map(|arg| (*arg).into()).collect();
+        self.desk.store.read(sql, &args).await.unwrap().iter().map(|row| row.text(0)).collect()
+    }
+
+    /// Whose the record `system/reference` is.
+    pub(super) async fn owner(&self, record: &str) -> PersonKey {
+        self.texts("SELECT person_key FROM source_record WHERE system || '/' || reference = $1", &[record]).await.remove(0).into()
+    }
+
+    /// The hub and the receiver have each of these events under the person of its record, and under no other.
+    pub(super) async fn agrees(&self, events: &[(&String, &str)]) {
+        let kept = self.tell().await;
+        let named = "SELECT COALESCE(r.new_key, n.k) FROM (SELECT person_key AS k FROM person_event WHERE event_id = $1 AND records <> '' \
+                     UNION SELECT l.value FROM fact f JOIN fact_link l ON l.object_id = f.object_id \
+                     WHERE f.event_id = $1 AND l.kind = 'person' AND l.gone = 0) n LEFT JOIN person_redirect r ON r.old_key = n.k GROUP BY 1";
+        for (event, record) in events {
+            let owner = self.owner(record).await;
+            assert_eq!(self.texts(named, &[event]).await, [owner.as_str()], "in the hub: {record}");
+            assert!(kept[*event].contains(owner.as_str()), "at the receiver: {record} is {owner}'s: {}", kept[*event]);
+        }
+        let books = store::ledger::books::books(&self.desk.store, None, 0).await.unwrap();
+        assert!(books.iter().filter(|line| line.system == "person-index").all(|line| line.gap == 0));
+    }
+}
+
+fn receive(kept: &mut BTreeMap<String, String>, event: &Value) {
+    let record = &event["data"]["record"];
+    let key = |name: &str| record[name].as_str().unwrap();
+    match event["type"].as_str().unwrap() {
+        "person.merged" => kept.values_mut().for_each(|text| *text = text.replace(key("retired_key"), key("person_key"))),
+        "person.split" => {
+            for id in record["events"].as_array().unwrap() {
+                let text = kept.get_mut(id.as_str().unwrap()).unwrap();
+                let had: Value = serde_json::from_str(text).unwrap();
+                let only = ["person_key", "payee_key", "applicant_key"].iter().find_map(|field| had[field].as_str());
+                *text = text.replace(only.unwrap_or_else(|| key("person_key")), key("split_key"));
+            }
+        }
+        _ => drop(kept.insert(event["id"].as_str().unwrap().to_owned(), record.to_string())),
+    }
+}
