@@ -127,8 +127,22 @@ async fn with_first_record() -> Machine {
 async fn from_the_program_to_the_first_record_and_its_table() {
     let machine = with_first_record().await;
     let python = script("foreign.sh", &[]).await;
-    let output = Command::new(python).args(["-c", &job("lake.md", "lake")]).current_dir(machine.home()).output().unwrap();
-    assert_eq!(String::from_utf8_lossy(&output.stdout), "(3, 3)\n", "{}", String::from_utf8_lossy(&output.stderr));
+    let prints = |name: &str, expected: &str| {
+        let output = Command::new(&python).args(["-c", &job("lake.md", name)]).current_dir(machine.home()).output().unwrap();
+        assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{}", String::from_utf8_lossy(&output.stderr));
+    };
+    prints("lake", "(3, 3)\n");
+    // The second goes to the first with the third, and comes back alone.
+    let first = |sql: &str| format!("$(sqlite3 -cmd '.timeout 9000' data/hub.db '{sql}')");
+    let key = |place: u8| first(&format!("SELECT person_key FROM person WHERE seq = {place}"));
+    let record = first("SELECT reference_id FROM source_record s JOIN person p ON p.person_key = s.first_key WHERE seq = 2");
+    let merge = |one, other| format!("civilhub identity merge {} {} --reason mistake\n", key(one), key(other));
+    machine.follow(&(merge(2, 3) + &merge(1, 2)), &[]);
+    machine.arrives([5, 5, 0, 0]).await;
+    prints("citizens", "(3, 1)\n");
+    machine.follow(&format!("civilhub identity split {} --records {record} --reason mistake", key(1)), &[]);
+    machine.arrives([6, 6, 0, 0]).await;
+    prints("citizens", "(3, 2)\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]
