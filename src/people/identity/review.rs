@@ -124,7 +124,7 @@ const COLUMNS: &str = "id, reason, state, person_key, other_key, system, event_i
      postponed_at, closed_at, reference_id, said_id";
 /// Behind [`COLUMNS`]: how much is at stake.
 const STAKE: &str = "(SELECT COUNT(DISTINCT l.object_id) FROM fact_link l JOIN fact f ON f.object_id = l.object_id AND f.deleted = 0 \
-     WHERE l.kind = 'person' AND l.value IN (review_item.person_key, review_item.other_key) \
+     WHERE l.kind = 'person' AND l.gone = 0 AND l.value IN (review_item.person_key, review_item.other_key) \
      AND f.dataset IN ('assistance-case', 'assistance-payment', 'medical-settlement', 'welfare-entitlement'))";
 /// So many questions, the strongest, are put in order by what is at stake.
 const WEIGHED: i64 = 2_000;
@@ -240,7 +240,7 @@ impl StoreIndex {
             }
         }
         // After the merge, which is taken back by its moment.
-        let now = clock::millis();
+        let now = super::write::moment(tx).await.map_err(|error| error.fault())?;
         let closed = tx.execute(CLOSE, &[id.into(), answer.as_str().into(), reason.into(), now.into()]).await;
         closed.map(|_| item).map_err(|error| error.fault())
     }
@@ -263,7 +263,7 @@ impl StoreIndex {
 
     /// The record's word counts from now on, unless it counted all along and a later one has followed.
     async fn adopt(&self, tx: &mut Tx, item: &Item) -> Result<(), Error> {
-        let now = clock::millis();
+        let now = super::write::moment(tx).await?;
         let sql = "UPDATE source_record SET said_id = $2, said_at = $3, remarks = '' WHERE reference_id = $1 AND said_id <> $2 \
              AND NOT EXISTS (SELECT 1 FROM said h WHERE h.reference_id = $1 AND h.said_id = $2 AND h.at <= $4 AND said_at >= $4)";
         let args = [item.reference_id.as_str().into(), item.said_id.as_str().into(), now.into()];
