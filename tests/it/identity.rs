@@ -168,7 +168,7 @@ on_every_store! {
     no_number_and_no_name_in_plain_text
 }
 
-fn query(system: &str, reference: &str, name: &str, number: &str) -> PersonQuery {
+pub(crate) fn query(system: &str, reference: &str, name: &str, number: &str) -> PersonQuery {
     let filled = |text: &str| (!text.is_empty()).then(|| text.to_owned());
     PersonQuery {
         system: system.into(),

@@ -188,10 +188,13 @@ const UPSERT: &str = "INSERT INTO service_request (object_id, system, request_no
      noted_at = excluded.noted_at WHERE excluded.sequence >= service_request.sequence";
 
 /// A case counts for matters that were open when it was applied for; one that existed before is none of them.
-const CASES: &str = "INSERT INTO service_case (object_id, matter, system, dataset, case_no, status, said_at, sequence, news) \
+/// A matter may have a key that was retired since: a request often lacks the number that its case brings.
+const CASES: &str = "WITH named AS (SELECT value, value ->> 'p' AS k FROM {rows} \
+        UNION ALL SELECT value, r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 'p') \
+     INSERT INTO service_case (object_id, matter, system, dataset, case_no, status, said_at, sequence, news) \
      SELECT value ->> 'id', m.id, value ->> 'sys', value ->> 'set', value ->> 'no', value ->> 'st', CAST(value ->> 'at' AS BIGINT), \
-     CAST(value ->> 'seq' AS BIGINT), 1 FROM {rows} JOIN service_matter m ON m.person = value ->> 'p' AND m.system = value ->> 'sys' \
-     AND m.ended_at = 0 AND m.opened_at < CAST(value ->> 'until' AS BIGINT) WHERE true \
+     CAST(value ->> 'seq' AS BIGINT), 1 FROM named n CROSS JOIN service_matter m WHERE m.person = n.k AND m.system = value ->> 'sys' \
+     AND m.ended_at = 0 AND m.opened_at < CAST(value ->> 'until' AS BIGINT) \
      ON CONFLICT (object_id, matter) DO UPDATE SET status = excluded.status, said_at = excluded.said_at, sequence = excluded.sequence, \
      news = 1 WHERE excluded.sequence >= service_case.sequence";
 

@@ -6,6 +6,7 @@ use affairs::service::drive;
 use async_trait::async_trait;
 use base::clock;
 use bus::{Bus, Confirm, Consumer, Depth, Message, Queue, Topology};
+use people::identity::{PersonIndex, hand::Why};
 use serde_json::{Value, json};
 
 use super::{World, backends};
@@ -90,6 +91,7 @@ async fn clocks_cases_and_silence() {
     for backend in backends().await {
         let world = World::new(backend).await;
         let (desk, day) = (world.hub.services(), 86_400_000_i64);
+        let elder = world.hub.index.resolve(&[crate::identity::query("tekun", "t:1", "王老大", "")]).await.unwrap().remove(0).key;
         world.say("community-platform", "SQ1", "01001", (0, "ACCEPTED"), json!({})).await;
         world.say("community-platform", "SQ2", "06001", (0, "ACCEPTED"), json!({})).await;
         world.settle().await;
@@ -119,6 +121,14 @@ async fn clocks_cases_and_silence() {
             })
             .await;
             world.settle().await;
+            // Meanwhile he turns out to have an older key: the matter did not hear of its case any more.
+            if sequence == 1 {
+                let mut tx = world.hub.store.begin().await.unwrap();
+                let key = tx.read("SELECT person FROM service_matter", &[]).await.unwrap()[0].str(0).into();
+                world.hub.index.merge(&mut tx, &elder, &key, &Why::default()).await.unwrap();
+                tx.execute("UPDATE identity_event SET published = 1", &[]).await.unwrap();
+                tx.commit().await.unwrap();
+            }
         }
         let last = world.mail("platform-community", 6).await;
         let states: Vec<&Value> = last[4..].iter().map(|one| &one["data"]["record"]["status"]).collect();
