@@ -33,6 +33,7 @@ on_both! {
     a_record_that_its_own_batch_moves_has_the_last_key
     two_numbers_of_one_citizen_have_one_cap
     so_they_have_at_a_till
+    what_cannot_be_followed_keeps_no_change_untold
 }
 
 const NUMBERS: [&str; 2] = ["220171201001010108", "220171201001010124"];
@@ -148,6 +149,19 @@ async fn a_payment_that_a_split_overtakes_follows_it(db: Db) {
     };
     let events = town.overtaken(vec![payment("a", "m:1"), payment("b", "m:1")], split).await;
     town.agrees(&[(&events[0], "a/m:1"), (&events[1], "b/m:1")]).await;
+}
+
+async fn what_cannot_be_followed_keeps_no_change_untold(db: Db) {
+    let town = namesakes(db).await;
+    let merged = merge(&town).await;
+    let split = async { drop(town.desk.undo(&merged, "namesakes").await.unwrap()) };
+    town.overtaken(vec![family("b", &[("王芳", "m:1", true)])], split).await;
+    town.desk.store.write("UPDATE fact SET body = 'damaged'", &[]).await.unwrap();
+    assert!(town.tell_once().await.is_err());
+    assert_eq!(
+        town.texts("SELECT kind FROM identity_event WHERE published = 1 ORDER BY at", &[]).await,
+        ["person.merged", "person.split"]
+    );
 }
 
 async fn a_merge_is_told_again_to_whoever_gets_the_retired_key_after_it(db: Db) {

@@ -63,12 +63,13 @@ pub async fn pending(store: &Store) -> Result<bool, Error> {
 /// One go: the oldest events of the outbox. Answers the number of deliveries.
 ///
 /// # Errors
-/// The store failed, or another router was quicker; nothing is marked.
+/// The store failed, or another router was quicker; what was not marked comes again.
 pub async fn tell(bus: &dyn Bus, store: &Store, keys: &Keys, subscriptions: &[SubscriptionId]) -> Result<usize, Error> {
-    late::follow(store, &IdentityKeys::of(keys)).await?;
+    // What cannot be followed of one person must not keep the changes of all others untold.
+    let followed = late::follow(store, &IdentityKeys::of(keys)).await;
     let (outbox, needless) = due(store).await?;
     if outbox.is_empty() && needless.is_empty() {
-        return Ok(0);
+        return followed.map(|()| 0);
     }
     let mut chain = Chain::open(store, "person-index", Arc::clone(&keys.ledger)).await?;
     let mut holders = Holders::of(store, &outbox).await?;
@@ -86,7 +87,7 @@ pub async fn tell(bus: &dyn Bus, store: &Store, keys: &Keys, subscriptions: &[Su
         return Err(Error::Unreachable("the bus has not confirmed the deliveries".to_owned()));
     }
     mark(store, &mut chain, &told, &needless).await?;
-    Ok(count)
+    followed.map(|()| count)
 }
 
 /// What is to be told, and the notes of late records for which nothing need be: their merge is told now.

@@ -121,10 +121,14 @@ impl Town {
         self.bus.depth(queue).await.map(|depth| depth.ready + depth.unsettled).unwrap()
     }
 
+    pub(super) async fn tell_once(&self) -> Result<usize, Error> {
+        notify::tell(self.bus.as_ref(), &self.desk.store, &Keys::dry_run(), &[RECEIVER.into()]).await
+    }
+
     /// Tells all that is to be told. Answers what the receiver has then.
     pub(super) async fn tell(&self) -> BTreeMap<String, String> {
         while notify::pending(&self.desk.store).await.unwrap() {
-            notify::tell(self.bus.as_ref(), &self.desk.store, &Keys::dry_run(), &[RECEIVER.into()]).await.unwrap();
+            self.tell_once().await.unwrap();
         }
         let (queue, mut kept) = (Queue::Deliver(RECEIVER.into()), self.kept.lock().await);
         let mut consumer = self.bus.consume(&queue, 500).await.unwrap();
