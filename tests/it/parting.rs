@@ -157,7 +157,11 @@ async fn what_cannot_be_followed_keeps_no_change_untold(db: Db) {
     let split = async { drop(town.desk.undo(&merged, "namesakes").await.unwrap()) };
     town.overtaken(vec![family("b", &[("王芳", "m:1", true)])], split).await;
     town.desk.store.write("UPDATE fact SET body = 'damaged'", &[]).await.unwrap();
+    let anothers =
+        "INSERT INTO identity_late SELECT 'later', MAX(change), MAX(at) + 1, 'another', '', 'follow' FROM identity_late";
+    town.desk.store.write(anothers, &[]).await.unwrap();
     assert!(town.tell_once().await.is_err());
+    assert_eq!(town.texts("SELECT DISTINCT person_key FROM identity_late", &[]).await, [town.owner("a/m:1").await.as_str()]);
     assert_eq!(
         town.texts("SELECT kind FROM identity_event WHERE published = 1 ORDER BY at", &[]).await,
         ["person.merged", "person.split"]

@@ -17,6 +17,9 @@ use super::{
 use base::clock;
 use store::{Arg, Backend, Error, Rows, Tx};
 
+/// Milliseconds by which the time of a merge or split may be off, by its long transaction or another server's clock.
+pub(super) const SLACK: i64 = 60_000;
+
 /// Whoever may make or change persons does so alone until the transaction ends.
 const HOLD: &str = "SELECT turn FROM identity_turn WHERE name = 'index' FOR UPDATE";
 /// SQLite has one writer, and this transaction is it.
@@ -134,13 +137,13 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, lore: &Lore) -> Re
     Ok(())
 }
 
-/// The time of a merge or a split. They are told in its order, so it lies behind all before it, whatever the clocks of two servers say.
+/// The time of a merge or a split. They are told in its order, so it lies behind all before it, also where clocks differ by [`SLACK`].
 pub(super) async fn moment(tx: &mut Tx) -> Result<i64, Error> {
     let sql = "SELECT COALESCE(MAX(at), 0) FROM identity_event WHERE published = 0 \
                UNION ALL SELECT COALESCE(MAX(at), 0) FROM identity_event WHERE published = 1";
     let now = clock::millis();
     // What a clock wrote that was wrong by more must not take all later times with it.
-    Ok(tx.read(sql, &[]).await?.iter().map(|row| row.int(0) + 1).filter(|at| *at < now + 60_000).fold(now, i64::max))
+    Ok(tx.read(sql, &[]).await?.iter().map(|row| row.int(0) + 1).filter(|at| *at < now + SLACK).fold(now, i64::max))
 }
 
 /// Retires keys.

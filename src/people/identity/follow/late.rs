@@ -6,11 +6,9 @@
 use super::{events, moved};
 use crate::identity::{IdentityKeys, write};
 use base::clock;
-use store::{Arg, Error, Rows, Store, Tx};
+use store::{Error, Rows, Store, Tx};
 
-/// Milliseconds by which the time of a change may lie before its commit, by another server's clock.
-const SLACK: i64 = 60_000;
-/// Notes that are followed while all routers wait.
+/// Notes that are followed in one go.
 const MOST: i64 = 100;
 
 /// A note has the time of the last change before it. `published` says nothing here; the index begins with it.
@@ -21,9 +19,10 @@ const NOTE: &str = "WITH changed AS (SELECT e.id, e.at, e.kind, CASE WHEN e.kind
         CASE WHEN c.kind = 'person.split' OR r.new_key IS NULL THEN 'follow' ELSE 'tell' END \
      FROM changed c LEFT JOIN person_redirect r ON r.old_key = c.k WHERE c.k IN (SELECT value ->> 0 FROM {rows}) ON CONFLICT DO NOTHING";
 const AGAIN: &str = "INSERT INTO identity_late (id, change, at, person_key, led_to, step) VALUES ($1, $1, $2, $3, '', 'follow')";
-const NOTED: &str = "SELECT l.id, COALESCE(r.new_key, l.person_key), e.event_id FROM identity_late l CROSS JOIN identity_event e \
-     LEFT JOIN person_redirect r ON r.old_key = l.person_key WHERE e.id = l.change AND l.step = 'follow' ORDER BY l.at LIMIT $1";
-const DONE: &str = "DELETE FROM identity_late WHERE id IN (SELECT value ->> 0 FROM {rows})";
+const NOTED: &str = "SELECT id FROM identity_late WHERE step = 'follow' ORDER BY at LIMIT $1";
+const ABOUT: &str = "SELECT COALESCE(r.new_key, l.person_key), e.event_id FROM identity_late l JOIN identity_event e ON e.id = l.change \
+     LEFT JOIN person_redirect r ON r.old_key = l.person_key WHERE l.id = $1";
+const DONE: &str = "DELETE FROM identity_late WHERE id = $1";
 /// Merges to be told once more, as rows of the outbox, and their own ids.
 pub(crate) const MERGES: &str = "SELECT l.id, e.kind, l.led_to, l.person_key, e.event_id, l.at, e.id \
      FROM identity_late l CROSS JOIN identity_event e WHERE e.id = l.change AND l.step = 'tell' ORDER BY l.at, l.id LIMIT $1";
@@ -39,7 +38,7 @@ pub async fn note(tx: &mut Tx, persons: Rows, asked_at: i64) -> Result<(), Error
     if persons.is_empty() {
         return Ok(());
     }
-    tx.put(NOTE, [persons.into(), (asked_at - SLACK).into(), format!(":{asked_at}:{now}").into()]).await
+    tx.put(NOTE, [persons.into(), (asked_at - write::SLACK).into(), format!(":{asked_at}:{now}").into()]).await
 }
 
 /// Each split has a note of its own: a batch that is kept at this very moment neither sees it nor is seen by it.
@@ -47,19 +46,27 @@ pub(super) async fn look_again(tx: &mut Tx, change: &str, person: &str, at: i64)
     tx.execute(AGAIN, &[change.into(), at.into(), person.into()]).await.map(|_| ())
 }
 
-/// Works off the oldest notes.
+/// Works off the oldest notes. One whose facts cannot be opened stays, and stops only itself.
 pub(crate) async fn follow(store: &Store, keys: &IdentityKeys) -> Result<(), Error> {
-    if store.read(NOTED, &[Arg::Int(1)]).await?.is_empty() {
-        return Ok(());
-    }
-    let mut tx = store.begin().await?;
-    write::hold(&mut tx).await?;
-    let noted = tx.read(NOTED, &[MOST.into()]).await?;
-    for note in &noted {
-        for owner in events::strays(&mut tx, note.str(1)).await? {
-            moved(&mut tx, keys, [note.str(1), &owner], note.str(2)).await?;
+    let mut result = Ok(());
+    for note in store.read(NOTED, &[MOST.into()]).await? {
+        match follow_one(store, keys, note.str(0)).await {
+            unfit @ Err(Error::Unfit(_)) => result = unfit,
+            other => other?,
         }
     }
-    write::over(&mut tx, DONE, noted.iter().map(|note| note.str(0)).collect(), &[]).await?;
+    result
+}
+
+async fn follow_one(store: &Store, keys: &IdentityKeys, id: &str) -> Result<(), Error> {
+    let mut tx = store.begin().await?;
+    write::hold(&mut tx).await?;
+    // None, if another router was quicker.
+    for note in tx.read(ABOUT, &[id.into()]).await? {
+        for owner in events::strays(&mut tx, note.str(0)).await? {
+            moved(&mut tx, keys, [note.str(0), &owner], note.str(1)).await?;
+        }
+    }
+    tx.execute(DONE, &[id.into()]).await?;
     tx.commit().await
 }
