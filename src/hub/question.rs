@@ -223,7 +223,8 @@ impl Hub {
         let systems = self.store.read("SELECT system FROM tally UNION SELECT system FROM tally_past", &[]).await?;
         let mut objects: BTreeSet<String> = systems.iter().flat_map(|row| self.objects(&row.text(0), dataset, number)).collect();
         let case = KeyedHash::new(&self.keys.hmac).hex(number)[..32].to_owned();
-        let sql = "SELECT f.object_id FROM fact_link k JOIN fact f ON f.object_id = k.object_id WHERE k.kind = 'case' AND k.value = $1 AND f.dataset = $2";
+        let sql = "SELECT f.object_id FROM fact_link k JOIN fact f ON f.object_id = k.object_id WHERE k.kind = 'case' AND k.value = $1 \
+                   AND k.gone = 0 AND f.dataset = $2";
         let linked = self.store.read(sql, &[case.into(), dataset.into()]).await?;
         objects.extend(linked.iter().map(|row| row.text(0)));
         Ok(objects)

@@ -206,7 +206,14 @@ async fn a_partner_asks_about_one_person_or_case_and_the_ledger_knows() {
     say(hub, (0..25).map(|number| payment(number, 1, Some("1.00")))).await;
     say(hub, std::iter::once(payment(7, 2, Some("2.00")))).await;
     say(hub, std::iter::once(payment(8, 2, None))).await;
-    side.running.wait_until_drained().await;
+    // For a while it stood under another case, and who asked for that one was shown it ever after.
+    let mut misfiled = payment(3, 2, Some("2.00"));
+    misfiled.data.record["case_no"] = "C1".into();
+    misfiled.contenthash = ContentHash::of(&misfiled.data.record);
+    for event in [misfiled, payment(3, 3, Some("3.00"))] {
+        say(hub, std::iter::once(event)).await;
+        side.running.wait_until_drained().await;
+    }
     let path = "/v1/queries/assistance-payment";
     let ask = async |key: &str, about: Value| {
         let mut question = json!({ "operator": "li", "reason": "case 2026-12" });
