@@ -13,7 +13,7 @@ use super::{
     Desk, SYSTEM, due, follow,
     link::place,
     partners::WORK,
-    request, tell,
+    persons, request, tell,
     work::{Work, find, matter},
 };
 use base::clock;
@@ -23,12 +23,16 @@ use store::{Arg, Error, Row, Store};
 const PAUSE: Duration = Duration::from_secs(1);
 /// Between two looks at the clocks: they run in days.
 const TICK_EVERY: Duration = Duration::from_secs(60);
+/// Milliseconds before the last look in which changes of persons are looked for: a request may have been on its way. At a start, a week.
+const CHANGED_LATELY: i64 = 600_000;
+const CHANGED_BEFORE: i64 = 7 * 86_400_000;
 /// Matters in one go.
 const PAGE: i64 = 200;
 
 /// The task of a running hub.
 pub async fn run(bus: Arc<dyn Bus>, desk: Desk, cancel: CancellationToken) {
     let (mut next_tick, mut has_news) = (Instant::now(), false);
+    let mut since = clock::millis() - CHANGED_BEFORE;
     while !cancel.is_cancelled() {
         let done = async {
             let done = step(bus.as_ref(), &desk).await?;
@@ -38,7 +42,10 @@ pub async fn run(bus: Arc<dyn Bus>, desk: Desk, cancel: CancellationToken) {
             if !is_due {
                 return Ok(done);
             }
-            let changed = tick(&desk, clock::millis()).await?;
+            let now = clock::millis();
+            persons::follow(&desk.store, since).await?;
+            since = now - CHANGED_LATELY;
+            let changed = tick(&desk, now).await?;
             (next_tick, has_news) = (Instant::now() + if changed > 0 { Duration::ZERO } else { TICK_EVERY }, false);
             Ok::<usize, Error>(done + changed)
         };

@@ -6,7 +6,7 @@
 use sha2::{Digest, Sha256};
 
 use super::{
-    Desk, NO_LINK, NO_MATTER, NO_REQUEST, TRIES,
+    Desk, NO_LINK, NO_MATTER, NO_REQUEST, SYSTEM, TRIES,
     act::words,
     due, follow, list,
     matter::{JOINED, Matter},
@@ -25,6 +25,7 @@ const TOGETHER: i64 = 30 * 86_400_000;
 
 /// Finds or opens the matter of a request, and lets it follow what the request says.
 pub(super) fn place(work: &mut Work<'_>, id: &str) {
+    part(work, id);
     let Some(request) = work.requests.get(id).cloned() else { return };
     work.touched.insert(id.to_owned());
     let by = work.platform(&request);
@@ -44,6 +45,38 @@ pub(super) fn place(work: &mut Work<'_>, id: &str) {
     }
 }
 
+/// A link that was derived from the citizen ends when there are two: one would hear the other's result, and get none.
+fn part(work: &mut Work<'_>, id: &str) {
+    let matter = work.requests.get(id).and_then(|request| work.matters.get(&request.matter));
+    let Some(matter) = matter.filter(|matter| matter.is_open()) else { return };
+    let all = work.requests_of(&matter.id);
+    // A matter that has yet to hear whose it is would draw them back.
+    let is_heard = |first: &Request| !first.person.is_empty() && (first.object_id == id || first.person == matter.person);
+    let Some(first) = all.iter().find(|one| one.link == FIRST && is_heard(one)) else { return };
+    let is_anothers = |one: &&Request| one.link == DERIVED && !one.person.is_empty() && one.person != first.person;
+    let loose = all.iter().copied().filter(is_anothers).filter(|one| !all.iter().any(|other| are_stated(one, other)));
+    for request in loose.cloned().collect::<Vec<_>>() {
+        take_out(work, &request, FIRST, SYSTEM, String::new());
+    }
+}
+
+/// Gives a request a matter of its own. Answers its id.
+fn take_out(work: &mut Work<'_>, request: &Request, link: &str, by: &str, note: String) -> String {
+    let version = work.matters.get(&request.matter).map_or(0, |old| old.version);
+    if let Some(old) = work.matters.get_mut(&request.matter) {
+        old.note("separate", by, clock::millis(), note.clone());
+    }
+    let id = id_of(&request.object_id, &format!("{}/{version}", request.matter));
+    let mut matter =
+        Matter::new(id.clone(), &request.request_no, &request.item, (&request.division, &request.person), request.first_at);
+    matter.apart = i64::from(link == HAND);
+    matter.note("open", by, clock::millis(), note);
+    follow::platform(&mut matter, request, &[request], &work.platform(request));
+    work.matters.insert(id.clone(), matter);
+    set(work, &request.object_id, &id, link);
+    id
+}
+
 /// A later word names the citizen, or another one.
 fn rename(work: &mut Work<'_>, request: &Request) {
     let Some(mut matter) = work.matters.get(&request.matter).filter(|one| one.person != request.person).cloned() else { return };
@@ -56,13 +89,14 @@ fn rename(work: &mut Work<'_>, request: &Request) {
 
 /// The matter of a request whose number this one states, or that states the number of this one.
 fn stated(work: &Work<'_>, request: &Request) -> Option<String> {
-    let is_named = |one: &&Request| {
-        let names = |from: &Request, to: &Request| !from.origin_no.is_empty() && from.origin_no == to.request_no;
-        one.object_id != request.object_id && !one.matter.is_empty() && (names(request, one) || names(one, request))
-    };
-    let other = work.requests.values().find(is_named)?;
+    let other = work.requests.values().find(|one| !one.matter.is_empty() && are_stated(request, one))?;
     let decided = request.link == HAND || other.link == HAND || other.matter == request.matter;
     (!decided).then(|| other.matter.clone())
+}
+
+fn are_stated(one: &Request, other: &Request) -> bool {
+    let names = |from: &Request, to: &Request| !from.origin_no.is_empty() && from.origin_no == to.request_no;
+    one.object_id != other.object_id && (names(one, other) || names(other, one))
 }
 
 /// The oldest matter of the same citizen and item that was open when this was asked, and that the platform has no part in.
@@ -205,18 +239,7 @@ pub async fn separate(desk: &Desk, number: &str, by: &str, reason: &str) -> Resu
             return Err(fault.hint("`civilhub service show` lists the requests of a matter"));
         }
         let note = desk.keys.seal(reason.as_bytes());
-        let version = work.matters.get(&request.matter).map_or(0, |old| old.version);
-        if let Some(old) = work.matters.get_mut(&request.matter) {
-            old.note("separate", by, clock::millis(), note.clone());
-        }
-        let id = id_of(&request.object_id, &format!("{}/{version}", request.matter));
-        let mut matter =
-            Matter::new(id.clone(), &request.request_no, &request.item, (&request.division, &request.person), request.first_at);
-        matter.apart = 1;
-        matter.note("open", by, clock::millis(), note);
-        follow::platform(&mut matter, &request, &[&request], &work.platform(&request));
-        work.matters.insert(id.clone(), matter);
-        set(&mut work, &request.object_id, &id, HAND);
+        let id = take_out(&mut work, &request, HAND, by, note);
         match work.save().await {
             Ok(()) => return list::one(&desk.store, &id).await,
             Err(Error::Taken(_)) => {}

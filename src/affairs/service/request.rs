@@ -41,7 +41,9 @@ pub(super) struct Request {
     pub news: i64,
 }
 
-const COLUMNS: &str = "SELECT r.object_id, r.system, r.request_no, r.origin_no, r.person, r.item, r.division, r.status, r.score, \
+/// The person is read under today's key and kept under that of its event: a merge may be taken back.
+const COLUMNS: &str = "SELECT r.object_id, r.system, r.request_no, r.origin_no, \
+     COALESCE((SELECT d.new_key FROM person_redirect d WHERE d.old_key = r.person), r.person), r.item, r.division, r.status, r.score, \
      r.first_at, r.said_at, r.accepted_at, r.completed_at, r.event_id, r.record, r.matter, r.link, r.news";
 
 impl Request {
