@@ -4,6 +4,7 @@ pub mod correction;
 pub mod disaster;
 pub mod disclosure;
 pub mod exchange;
+mod home;
 pub mod service;
 pub mod settle;
 pub mod supervise;

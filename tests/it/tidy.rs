@@ -117,6 +117,8 @@ const MAY: &[(&str, &str)] = &[
     ("adapter::run", "again finish hand_over load seen source spec"),
     ("adapter::sample", "decode glob load source spec"),
     ("adapter::source", "decode glob load"),
+    ("affairs::settle", "home"),
+    ("affairs::supervise", "home"),
     ("base::cases", "clock domain error"),
     ("base::config", "cipher clock domain envelope error"),
     ("base::domain", "clock error hexed sha"),

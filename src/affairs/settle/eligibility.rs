@@ -20,7 +20,9 @@ use time::Date;
 use super::{
     desk::{BAD_REQUEST, Error},
     policy::Policy,
+    status::{Fact, judge},
 };
+use crate::home::{self, Word};
 use base::{
     clock,
     config::keys::Keys,
@@ -35,8 +37,6 @@ use store::{Row, Store};
 pub const BOUND: Duration = Duration::from_secs(60);
 /// Answers in memory; about 200 bytes each.
 const MOST: u64 = 200_000;
-/// The foremost counts.
-const PRIORITY: [&str; 6] = ["TK", "DB", "PV", "LI", "YF", "EP"];
 
 /// What the window is told.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -92,15 +92,6 @@ impl Snapshot {
     }
 }
 
-/// A record about the person or the household.
-struct Fact {
-    dataset: String,
-    /// It names the person, not only the household.
-    own: bool,
-    division: String,
-    body: Value,
-}
-
 /// Somebody with all records that count.
 #[derive(Default)]
 struct Known {
@@ -124,7 +115,7 @@ const PERSONS: &str = "SELECT i.number_hash, COALESCE(r.new_key, i.person_key), 
      LEFT JOIN person_redirect r ON r.old_key = i.person_key LEFT JOIN person p ON p.person_key = COALESCE(r.new_key, i.person_key) \
      WHERE i.active = 1 AND i.number_hash IN (SELECT value ->> 0 FROM {rows})";
 
-/// What names a person under any key, and the cases and households that are held to it. Who has left a household is not helped by it.
+/// What names a person under any key, and the cases and households that are held to it.
 /// The last columns are the key under which it names the person, if it does, and its household.
 /// `CROSS JOIN` keeps SQLite to the order as written; by itself it begins with all links.
 const RECORDS: &str = "WITH asked AS (SELECT DISTINCT value ->> 0 AS p FROM {rows}), \
@@ -134,7 +125,7 @@ const RECORDS: &str = "WITH asked AS (SELECT DISTINCT value ->> 0 AS p FROM {row
      beside AS (SELECT DISTINCT own.p, b.object_id AS o FROM own CROSS JOIN fact_link a CROSS JOIN fact_link b \
      WHERE a.object_id = own.o AND a.kind = 'household' AND a.gone = 0 AND b.kind = 'household' AND b.value = a.value AND b.gone = 0), \
      every AS (SELECT p, o, MAX(k) AS k FROM (SELECT p, o, k FROM own UNION ALL SELECT p, o, '' FROM beside) AS found GROUP BY p, o), \
-     wanted AS (SELECT p, o, k, 0 AS home FROM every UNION ALL SELECT p, o, k, 1 FROM own) \
+     wanted AS (SELECT p, o, k, 0 AS home FROM every UNION ALL SELECT p, o, k, 1 FROM own UNION ALL SELECT p, o, k, 1 FROM every WHERE k = '') \
      SELECT e.p, f.object_id, f.dataset, f.sequence, f.body, f.division, e.k, \
      COALESCE((SELECT MAX(h.value) FROM fact_link h WHERE h.object_id = e.o AND h.kind = 'household' AND h.gone = 0), '') \
      FROM wanted e CROSS JOIN fact f WHERE f.object_id = e.o AND f.deleted = 0 AND (e.home = 1 AND f.dataset = 'household' \
@@ -212,7 +203,7 @@ impl Register {
         Ok(known)
     }
 
-    /// Who lives in a household that does not cover him has nothing of its cases; tekun is a person's own.
+    /// Who has left a household, or lives in one that does not cover him, has nothing of its cases; tekun is a person's own.
     fn open(&self, known: &mut Known, records: &[Row]) -> Result<(), store::Error> {
         let body = |row: &Row| store::sealed::json::<Value>(&self.keys, row.str(4));
         let (households, others): (Vec<&Row>, Vec<&Row>) = records.iter().partition(|row| row.str(2) == "household");
@@ -222,8 +213,11 @@ impl Register {
                 uncovered.push(row.str(7));
             }
         }
-        for row in others {
-            let fact = Fact { dataset: row.text(2), own: !row.str(6).is_empty(), division: row.text(5), body: body(row)? };
+        let is_own = |row: &Row| !row.str(6).is_empty();
+        let homes =
+            home::lived_in(records.iter().map(|row| Word { household: row.str(7), dataset: row.str(2), own: is_own(row) }));
+        for row in others.into_iter().filter(|row| is_own(row) || homes.contains(row.str(7))) {
+            let fact = Fact { dataset: row.text(2), own: is_own(row), division: row.text(5), body: body(row)? };
             if fact.dataset != "assistance-case" || fact.body["category"] == "TK" || !uncovered.contains(&row.str(7)) {
                 known.version.update(format!("{} {};", row.text(1), row.int(3)));
                 known.facts.push(fact);
@@ -256,74 +250,6 @@ pub(super) fn standard(number: &str) -> Result<String, Fault> {
     Ok(number.as_str().to_owned())
 }
 
-/// The foremost category that holds on the day, and where.
-fn judge(facts: &[Fact], day: Date) -> (Option<(&'static str, &str)>, Option<&'static str>) {
-    let date = clock::iso_date(day);
-    let died = |fact: &Fact| {
-        fact.dataset == "funeral-record" && fact.own && fact.body["died_on"].as_str().is_some_and(|on| on < date.as_str())
-    };
-    if facts.iter().any(died) {
-        return (None, Some("the person died before this day"));
-    }
-    let held = facts.iter().filter_map(|fact| Some((category(fact, &date)?, fact.division.as_str())));
-    match held.min_by_key(|(category, _)| PRIORITY.iter().position(|known| known == category)) {
-        Some(found) => (Some(found), None),
-        None => (None, Some("no status of assistance holds on this day")),
-    }
-}
-
-fn category(fact: &Fact, date: &str) -> Option<&'static str> {
-    let text = |field: &str| fact.body[field].as_str().unwrap_or_default();
-    let month = [date.get(..4)?, date.get(5..7)?].concat();
-    let (from, to) = match fact.dataset.as_str() {
-        "assistance-case" => ("begin_month", "end_month"),
-        _ => ("from_month", "to_month"),
-    };
-    let within = (text(from).is_empty() || text(from) <= month.as_str()) && (text(to).is_empty() || text(to) >= month.as_str());
-    let category = match (fact.dataset.as_str(), text("category"), text("kind")) {
-        ("assistance-case", "TK", _) if fact.own => "TK",
-        ("assistance-case", "UD" | "RD", _) => "DB",
-        ("assistance-case", "LI", _) => "LI",
-        ("welfare-entitlement", _, "ORPHAN") if fact.own => "TK",
-        ("welfare-entitlement", _, "VETERAN") if fact.own => "YF",
-        _ => return None,
-    };
-    let holds = match fact.dataset.as_str() {
-        "assistance-case" => in_benefit(&fact.body, date),
-        // What has ended was given until its last month.
-        _ => text("status") == "active" || text("status") == "ended" && !text(to).is_empty(),
-    };
-    (within && holds).then_some(category)
-}
-
-/// Whether a case gave benefit on a day. Few sources tell their whole history: a case in benefit now was so since it was
-/// applied for, unless it says more; one that has ended was so until the step that ended it.
-fn in_benefit(case: &Value, date: &str) -> bool {
-    let benefit = |state: &str| matches!(state, "IN_BENEFIT" | "ADJUSTED");
-    let over = |state: &str| matches!(state, "SUSPENDED" | "TERMINATED");
-    let steps = case["history"].as_array().map(Vec::as_slice).unwrap_or_default();
-    // Nobody applies and is granted in one moment: the day of application is not known, and the case may have given before.
-    let undated = matches!(steps, [first, second] if first["at"] == second["at"]);
-    let applied = undated || case["apply_date"].as_str().is_none_or(|on| on <= date);
-    let dated = steps.iter().filter_map(|step| {
-        let at = step["at"].as_str()?;
-        Some((at.get(..10)?, at, step["step"].as_str()?))
-    });
-    let mut steps: Vec<(&str, &str, &str)> = dated.collect();
-    steps.sort_by_key(|(_, at, _)| *at);
-    let now = benefit(case["status"].as_str().unwrap_or_default());
-    let given = match steps.iter().rev().find(|(day, ..)| *day <= date) {
-        Some((.., state)) if benefit(state) => true,
-        Some((.., state)) if over(state) => false,
-        // The first month is stated, and was reached; or nothing is told after this day but that it gives now.
-        _ if case["begin_month"].is_string() || now && steps.last().is_some_and(|(day, ..)| *day <= date) => true,
-        // Or the source tells only the first step and the present one.
-        _ => (now || !undated) && steps.iter().all(|(.., state)| *state == "SUBMITTED" || over(state) || now && benefit(state)),
-    };
-    // What does not give now gave on that day only if it ended later.
-    applied && given && (now || steps.iter().any(|(day, _, state)| *day > date && over(state)))
-}
-
 fn caps(
     policy: &Policy,
     category: &str,
@@ -337,80 +263,4 @@ fn caps(
         Some((service.to_owned(), format!("{left:.2}")))
     };
     policy.services().into_iter().filter_map(left).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-    use time::macros::date;
-
-    use super::*;
-
-    fn fact(dataset: &str, own: bool, body: Value) -> Fact {
-        Fact { dataset: dataset.to_owned(), own, division: "220105000000".to_owned(), body }
-    }
-
-    fn foremost(facts: &[Fact], day: Date) -> Option<&'static str> {
-        judge(facts, day).0.map(|(category, _)| category)
-    }
-
-    #[test]
-    fn the_day_of_admission_decides() {
-        let day = date!(2017 - 07 - 03);
-        let dibao = |status: &str, more: Value| {
-            let mut body = json!({ "category": "RD", "status": status, "apply_date": "2017-01-05" });
-            for (name, value) in more.as_object().into_iter().flatten() {
-                body[name] = value.clone();
-            }
-            foremost(&[fact("assistance-case", false, body)], day)
-        };
-        assert_eq!(dibao("IN_BENEFIT", json!({})), Some("DB"));
-        assert_eq!(dibao("IN_BENEFIT", json!({ "begin_month": "201708" })), None);
-        assert_eq!(dibao("IN_BENEFIT", json!({ "apply_date": "2017-07-04" })), None);
-        let steps = json!([{ "step": "IN_BENEFIT", "at": "2017-02-01T09:00:00+08:00" }, { "step": "TERMINATED", "at": "2017-07-04T09:00:00+08:00" }]);
-        assert_eq!(dibao("TERMINATED", json!({ "history": steps })), Some("DB"));
-        let steps = json!([{ "step": "IN_BENEFIT", "at": "2017-02-01T09:00:00+08:00" }, { "step": "TERMINATED", "at": "2017-07-03T09:00:00+08:00" }]);
-        assert_eq!(dibao("TERMINATED", json!({ "history": steps })), None);
-        assert_eq!(dibao("VERIFYING", json!({})), None);
-        let told = |steps: &[(&str, &str)]| -> Value {
-            steps.iter().map(|(step, day)| json!({ "step": step, "at": format!("2017-{day}T09:00:00+08:00") })).collect()
-        };
-        // Most sources tell the first step and the present one only.
-        let ended = |day: &str| json!({ "history": told(&[("SUBMITTED", "01-05"), ("TERMINATED", day)]) });
-        assert_eq!((dibao("TERMINATED", ended("07-04")), dibao("TERMINATED", ended("07-03"))), (Some("DB"), None));
-        // One that tells more says that the case was not decided yet; a stated first month is the better word.
-        let steps = told(&[("SUBMITTED", "01-05"), ("VERIFYING", "06-20"), ("IN_BENEFIT", "07-10")]);
-        assert_eq!(dibao("IN_BENEFIT", json!({ "history": steps })), None);
-        assert_eq!(dibao("IN_BENEFIT", json!({ "history": steps, "begin_month": "201707" })), Some("DB"));
-        let steps = told(&[("SUBMITTED", "01-05"), ("APPROVED", "06-20")]);
-        assert_eq!(dibao("IN_BENEFIT", json!({ "history": steps })), Some("DB"), "the present state is no step");
-        let steps = told(&[("IN_BENEFIT", "02-01"), ("SUSPENDED", "03-01"), ("IN_BENEFIT", "04-01"), ("TERMINATED", "08-01")]);
-        assert_eq!(dibao("TERMINATED", json!({ "history": steps })), Some("DB"), "it had gone on");
-        let changed = "2017-07-10T09:00:00+08:00";
-        let steps = json!([{ "step": "SUBMITTED", "at": changed }, { "step": "IN_BENEFIT", "at": changed }]);
-        assert_eq!(dibao("IN_BENEFIT", json!({ "apply_date": "2017-07-10", "history": steps })), Some("DB"));
-    }
-
-    #[test]
-    fn the_foremost_category_of_a_living_person() {
-        let day = date!(2017 - 07 - 03);
-        let benefit = |category: &str| json!({ "category": category, "status": "IN_BENEFIT", "apply_date": "2016-01-05" });
-        let mut facts = vec![
-            fact("welfare-entitlement", true, json!({ "kind": "VETERAN", "status": "active" })),
-            fact("assistance-case", false, benefit("UD")),
-        ];
-        assert_eq!(foremost(&facts, day), Some("DB"));
-        // Tekun support is a person's, not the household's.
-        facts.push(fact("assistance-case", false, benefit("TK")));
-        assert_eq!(foremost(&facts, day), Some("DB"));
-        facts.push(fact("assistance-case", true, benefit("TK")));
-        assert_eq!(foremost(&facts, day), Some("TK"));
-        facts.push(fact("funeral-record", true, json!({ "died_on": "2017-07-03" })));
-        assert_eq!(foremost(&facts, day), Some("TK"));
-        facts.push(fact("funeral-record", true, json!({ "died_on": "2017-07-02" })));
-        assert_eq!(judge(&facts, day), (None, Some("the person died before this day")));
-        assert_eq!(foremost(&[], day), None);
-        let orphan = |to: &str| fact("welfare-entitlement", true, json!({ "kind": "ORPHAN", "status": "ended", "to_month": to }));
-        assert_eq!((foremost(&[orphan("201707")], day), foremost(&[orphan("201706")], day)), (Some("TK"), None));
-    }
 }

@@ -8,6 +8,7 @@ pub mod desk;
 pub mod eligibility;
 pub mod policy;
 pub mod site;
+mod status;
 pub mod window;
 
 use base::error::Code;

@@ -1,0 +1,162 @@
+//! Which status of assistance the records of a person come to on a day.
+
+use serde_json::Value;
+use time::Date;
+
+use base::clock;
+
+/// The foremost counts.
+const PRIORITY: [&str; 6] = ["TK", "DB", "PV", "LI", "YF", "EP"];
+
+/// A record about the person or the household.
+pub(super) struct Fact {
+    pub dataset: String,
+    /// It names the person, not only the household.
+    pub own: bool,
+    pub division: String,
+    pub body: Value,
+}
+
+/// The foremost category that holds on the day, and where.
+pub(super) fn judge(facts: &[Fact], day: Date) -> (Option<(&'static str, &str)>, Option<&'static str>) {
+    let date = clock::iso_date(day);
+    let died = |fact: &Fact| {
+        fact.dataset == "funeral-record" && fact.own && fact.body["died_on"].as_str().is_some_and(|on| on < date.as_str())
+    };
+    if facts.iter().any(died) {
+        return (None, Some("the person died before this day"));
+    }
+    let held = facts.iter().filter_map(|fact| Some((category(fact, &date)?, fact.division.as_str())));
+    match held.min_by_key(|(category, _)| PRIORITY.iter().position(|known| known == category)) {
+        Some(found) => (Some(found), None),
+        None => (None, Some("no status of assistance holds on this day")),
+    }
+}
+
+fn category(fact: &Fact, date: &str) -> Option<&'static str> {
+    let text = |field: &str| fact.body[field].as_str().unwrap_or_default();
+    let month = [date.get(..4)?, date.get(5..7)?].concat();
+    let (from, to) = match fact.dataset.as_str() {
+        "assistance-case" => ("begin_month", "end_month"),
+        _ => ("from_month", "to_month"),
+    };
+    let within = (text(from).is_empty() || text(from) <= month.as_str()) && (text(to).is_empty() || text(to) >= month.as_str());
+    let category = match (fact.dataset.as_str(), text("category"), text("kind")) {
+        ("assistance-case", "TK", _) if fact.own => "TK",
+        ("assistance-case", "UD" | "RD", _) => "DB",
+        ("assistance-case", "LI", _) => "LI",
+        ("welfare-entitlement", _, "ORPHAN") if fact.own => "TK",
+        ("welfare-entitlement", _, "VETERAN") if fact.own => "YF",
+        _ => return None,
+    };
+    let holds = match fact.dataset.as_str() {
+        "assistance-case" => in_benefit(&fact.body, date),
+        // What has ended was given until its last month.
+        _ => text("status") == "active" || text("status") == "ended" && !text(to).is_empty(),
+    };
+    (within && holds).then_some(category)
+}
+
+/// Whether a case gave benefit on a day. Few sources tell their whole history: a case in benefit now was so since it was
+/// applied for, unless it says more; one that has ended was so until the step that ended it.
+fn in_benefit(case: &Value, date: &str) -> bool {
+    let benefit = |state: &str| matches!(state, "IN_BENEFIT" | "ADJUSTED");
+    let over = |state: &str| matches!(state, "SUSPENDED" | "TERMINATED");
+    let steps = case["history"].as_array().map(Vec::as_slice).unwrap_or_default();
+    // Nobody applies and is granted in one moment: the day of application is not known, and the case may have given before.
+    let undated = matches!(steps, [first, second] if first["at"] == second["at"]);
+    let applied = undated || case["apply_date"].as_str().is_none_or(|on| on <= date);
+    let dated = steps.iter().filter_map(|step| {
+        let at = step["at"].as_str()?;
+        Some((at.get(..10)?, at, step["step"].as_str()?))
+    });
+    let mut steps: Vec<(&str, &str, &str)> = dated.collect();
+    steps.sort_by_key(|(_, at, _)| *at);
+    let now = benefit(case["status"].as_str().unwrap_or_default());
+    let given = match steps.iter().rev().find(|(day, ..)| *day <= date) {
+        Some((.., state)) if benefit(state) => true,
+        Some((.., state)) if over(state) => false,
+        // The first month is stated, and was reached; or nothing is told after this day but that it gives now.
+        _ if case["begin_month"].is_string() || now && steps.last().is_some_and(|(day, ..)| *day <= date) => true,
+        // Or the source tells only the first step and the present one.
+        _ => (now || !undated) && steps.iter().all(|(.., state)| *state == "SUBMITTED" || over(state) || now && benefit(state)),
+    };
+    // What does not give now gave on that day only if it ended later.
+    applied && given && (now || steps.iter().any(|(day, _, state)| *day > date && over(state)))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use time::macros::date;
+
+    use super::*;
+
+    fn fact(dataset: &str, own: bool, body: Value) -> Fact {
+        Fact { dataset: dataset.to_owned(), own, division: "220105000000".to_owned(), body }
+    }
+
+    fn foremost(facts: &[Fact], day: Date) -> Option<&'static str> {
+        judge(facts, day).0.map(|(category, _)| category)
+    }
+
+    #[test]
+    fn the_day_of_admission_decides() {
+        let day = date!(2017 - 07 - 03);
+        let dibao = |status: &str, more: Value| {
+            let mut body = json!({ "category": "RD", "status": status, "apply_date": "2017-01-05" });
+            for (name, value) in more.as_object().into_iter().flatten() {
+                body[name] = value.clone();
+            }
+            foremost(&[fact("assistance-case", false, body)], day)
+        };
+        assert_eq!(dibao("IN_BENEFIT", json!({})), Some("DB"));
+        assert_eq!(dibao("IN_BENEFIT", json!({ "begin_month": "201708" })), None);
+        assert_eq!(dibao("IN_BENEFIT", json!({ "apply_date": "2017-07-04" })), None);
+        let steps = json!([{ "step": "IN_BENEFIT", "at": "2017-02-01T09:00:00+08:00" }, { "step": "TERMINATED", "at": "2017-07-04T09:00:00+08:00" }]);
+        assert_eq!(dibao("TERMINATED", json!({ "history": steps })), Some("DB"));
+        let steps = json!([{ "step": "IN_BENEFIT", "at": "2017-02-01T09:00:00+08:00" }, { "step": "TERMINATED", "at": "2017-07-03T09:00:00+08:00" }]);
+        assert_eq!(dibao("TERMINATED", json!({ "history": steps })), None);
+        assert_eq!(dibao("VERIFYING", json!({})), None);
+        let told = |steps: &[(&str, &str)]| -> Value {
+            steps.iter().map(|(step, day)| json!({ "step": step, "at": format!("2017-{day}T09:00:00+08:00") })).collect()
+        };
+        // Most sources tell the first step and the present one only.
+        let ended = |day: &str| json!({ "history": told(&[("SUBMITTED", "01-05"), ("TERMINATED", day)]) });
+        assert_eq!((dibao("TERMINATED", ended("07-04")), dibao("TERMINATED", ended("07-03"))), (Some("DB"), None));
+        // One that tells more says that the case was not decided yet; a stated first month is the better word.
+        let steps = told(&[("SUBMITTED", "01-05"), ("VERIFYING", "06-20"), ("IN_BENEFIT", "07-10")]);
+        assert_eq!(dibao("IN_BENEFIT", json!({ "history": steps })), None);
+        assert_eq!(dibao("IN_BENEFIT", json!({ "history": steps, "begin_month": "201707" })), Some("DB"));
+        let steps = told(&[("SUBMITTED", "01-05"), ("APPROVED", "06-20")]);
+        assert_eq!(dibao("IN_BENEFIT", json!({ "history": steps })), Some("DB"), "the present state is no step");
+        let steps = told(&[("IN_BENEFIT", "02-01"), ("SUSPENDED", "03-01"), ("IN_BENEFIT", "04-01"), ("TERMINATED", "08-01")]);
+        assert_eq!(dibao("TERMINATED", json!({ "history": steps })), Some("DB"), "it had gone on");
+        let changed = "2017-07-10T09:00:00+08:00";
+        let steps = json!([{ "step": "SUBMITTED", "at": changed }, { "step": "IN_BENEFIT", "at": changed }]);
+        assert_eq!(dibao("IN_BENEFIT", json!({ "apply_date": "2017-07-10", "history": steps })), Some("DB"));
+    }
+
+    #[test]
+    fn the_foremost_category_of_a_living_person() {
+        let day = date!(2017 - 07 - 03);
+        let benefit = |category: &str| json!({ "category": category, "status": "IN_BENEFIT", "apply_date": "2016-01-05" });
+        let mut facts = vec![
+            fact("welfare-entitlement", true, json!({ "kind": "VETERAN", "status": "active" })),
+            fact("assistance-case", false, benefit("UD")),
+        ];
+        assert_eq!(foremost(&facts, day), Some("DB"));
+        // Tekun support is a person's, not the household's.
+        facts.push(fact("assistance-case", false, benefit("TK")));
+        assert_eq!(foremost(&facts, day), Some("DB"));
+        facts.push(fact("assistance-case", true, benefit("TK")));
+        assert_eq!(foremost(&facts, day), Some("TK"));
+        facts.push(fact("funeral-record", true, json!({ "died_on": "2017-07-03" })));
+        assert_eq!(foremost(&facts, day), Some("TK"));
+        facts.push(fact("funeral-record", true, json!({ "died_on": "2017-07-02" })));
+        assert_eq!(judge(&facts, day), (None, Some("the person died before this day")));
+        assert_eq!(foremost(&[], day), None);
+        let orphan = |to: &str| fact("welfare-entitlement", true, json!({ "kind": "ORPHAN", "status": "ended", "to_month": to }));
+        assert_eq!((foremost(&[orphan("201707")], day), foremost(&[orphan("201706")], day)), (Some("TK"), None));
+    }
+}
