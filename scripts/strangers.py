@@ -9,7 +9,8 @@ not fitted to one simulator. Everybody is invented.
 The kinds: `mixed` (all that follows), `spreadsheet` (numbers that went through a spreadsheet, dates in every form), `village` (no house
 numbers, one telephone for everybody, many namesakes), `frontier` (Korean, Mongol and Uighur names, letters for characters),
 `numberless` (no identity number at all), `name-and-number`, `name-birth-phone`, `newcomers` (foreigners, people from Hong Kong, Macao and
-Taiwan, newborns under their mothers' names and numbers, foundlings).
+Taiwan, newborns under their mothers' names and numbers, foundlings), `shifted` (as `mixed`, and one record in a hundred has no birthday
+and the number of the row above, mostly a relative's).
 """
 
 import csv

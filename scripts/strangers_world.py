@@ -52,6 +52,7 @@ class Register:
     one_phone: float
     newcomers: float = 0.02
     births: float = 0.02
+    shifted: float = 0
     renamed: float = 0.005
     two_numbers: float = 0.002
 
@@ -65,6 +66,7 @@ REGISTERS = {
     "name-and-number": Register(.03, .10, .01, 1.0, .4, .1, .002, 0, births=0),
     "name-birth-phone": Register(1, 0, 0, .7, .4, .1, .002, .02),
     "newcomers": Register(.10, .02, 0, 1.0, .2, .1, .002, .02, newcomers=.5, births=.25),
+    "shifted": Register(.30, .08, .02, 1.0, .5, .12, .01, .04, shifted=.01),
 }
 ONLY = {"name-and-number": ["name", "id_number"], "name-birth-phone": ["name", "birth_date", "phone"]}
 
@@ -113,7 +115,10 @@ class World:
             often = [1, 1, 2, 2, 3] if person.group in ("newborn", "foundling") else [1, 1, 2, 2, 3, 3, 4, 6, 9]
             # Nobody knows a foundling again.
             for system in range(1 if person.group == "foundling" else self.random.choice(often)):
-                self.records.append((number, self.record(person, system % 5)))
+                record = self.record(person, system % 5)
+                if self.has.shifted and self.chance(self.has.shifted):
+                    record |= {"id_number": self.people[number - 1].number, "birth_date": None}
+                self.records.append((number, record))
         self.random.shuffle(self.records)
 
     def groups(self) -> list[str]:

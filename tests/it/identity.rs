@@ -133,6 +133,11 @@ on_every_store! {
 on_every_store! {
     corrected:
     a_number_that_is_only_masked_stays
+    more_systems_win_a_number_once_a_human_has_parted_the_two
+    more_systems_win_a_number_from_a_stranger
+    no_majority_gives_a_number_to_whom_it_does_not_fit
+    a_number_that_is_filled_in_later_is_claimed_too
+    a_question_goes_with_the_record_that_raised_it
     a_number_goes_back_with_the_correction
     a_number_goes_back_when_its_owner_comes_later
 }

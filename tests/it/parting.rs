@@ -1,7 +1,9 @@
 //! When one person turns out to be two, or two to be one: claims, households, and what receivers keep.
 
 mod chance;
+mod matters;
 mod town;
+mod verdicts;
 
 use std::sync::Arc;
 
@@ -11,7 +13,7 @@ use affairs::settle::{
 };
 use base::config::keys::Keys;
 use people::identity::{hand::Why, household};
-use serde_json::json;
+use serde_json::{Value, json};
 use time::macros::date;
 
 use crate::{
@@ -62,6 +64,19 @@ fn family(system: &'static str, members: &[(&str, &str, bool)]) -> Word {
     (system, "household", record)
 }
 
+/// The same word with other fields.
+fn but((system, dataset, mut record): Word, fields: &Value) -> Word {
+    record.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+    (system, dataset, record)
+}
+
+fn dibao() -> Word {
+    let case = json!({"case_no": "220171UD20170601000123", "category": "UD", "household_ref": "family:1", "applicant_ref": "m:2",
+        "applicant_name": "王建国", "division_code": "220171001000", "apply_date": "2017-06-01", "status": "IN_BENEFIT", "covered_count": 2,
+        "near_relative": false, "history": [{"step": "SUBMITTED", "at": "2017-06-01T09:30:00+08:00"}]});
+    ("b", "assistance-case", case)
+}
+
 fn window(town: &Town) -> Desk {
     Desk::new(town.desk.store.clone(), Keys::dry_run(), Arc::new(Policy::built_in().unwrap()))
 }
@@ -84,11 +99,8 @@ async fn merge(town: &Town) -> String {
 
 /// The father of the second gets dibao. Answers the events of household and case, and of a payment to her.
 async fn grant(town: &Town, covered: bool) -> Vec<String> {
-    let case = json!({"case_no": "220171UD20170601000123", "category": "UD", "household_ref": "family:1", "applicant_ref": "m:2",
-        "applicant_name": "王建国", "division_code": "220171001000", "apply_date": "2017-06-01", "status": "IN_BENEFIT", "covered_count": 2,
-        "near_relative": false, "history": [{"step": "SUBMITTED", "at": "2017-06-01T09:30:00+08:00"}]});
     let home = family("b", &[("王建国", "m:2", true), ("王芳", "m:1", covered)]);
-    town.say(vec![home, ("b", "assistance-case", case), payment("b", "m:1")]).await
+    town.say(vec![home, dibao(), payment("b", "m:1")]).await
 }
 
 async fn goes_back(db: Db, is_old: bool) {

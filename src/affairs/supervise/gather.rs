@@ -1,8 +1,8 @@
 //! The facts of persons, a batch of persons at a time: their own, and those that a household, case, account or
 //! certificate holds to their own.
 //!
-//! Persons for whom the same identity number was stated are looked at as one, also where identity asks a human because the
-//! names differ: an alert is a question to an office, and a misspelt name must not hide a death. An account that many are
+//! Persons who give one identity number under two names are looked at as one for as long as identity asks a human about
+//! them: an alert is a question to an office, and a misspelt name must not hide a death. An account that many are
 //! paid to, of a village or a home, says nothing of any of them: what holds more than [`FEW`] persons together holds nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,61 +10,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::{Value, json};
 
+use super::unit::{Link, Near, Own, Seen, Unit, unit};
 use base::{config::keys::Keys, domain::name};
+use people::identity::shared;
 use store::{Arg, Error, Store};
 
-/// Facts of one person that are looked at, at most.
-const MOST: usize = 20_000;
 /// Further changed facts of the same persons that are taken up with them.
 const DUE_BESIDE: i64 = 4_096;
 /// Persons that one household, case, account or certificate holds together, at most.
 const FEW: i64 = 40;
-
-/// A fact as rules see it, with what the alert needs.
-#[derive(Debug, Clone)]
-pub(super) struct Seen {
-    pub object_id: String,
-    pub dataset: String,
-    pub system: String,
-    pub subject: String,
-    pub division: String,
-    pub event_id: String,
-    pub deleted: bool,
-    pub body: Value,
-}
-
-/// How a fact is the person's.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Tie {
-    /// It names the person.
-    pub own: bool,
-    /// It names the person, or is of a household in which the person lives.
-    pub member: bool,
-}
-
-/// One person, or one object that names nobody, with all that is known.
-#[derive(Debug, Default)]
-pub(super) struct Unit {
-    /// Empty for an object that names nobody.
-    pub person: String,
-    /// Place in the facts of the batch, and how it is the person's.
-    pub facts: Vec<(usize, Tie)>,
-    /// Households in which the person lives without being covered.
-    pub uncovered: FxHashSet<String>,
-}
 
 /// The units of a batch and their facts.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     pub units: Vec<Unit>,
     pub facts: Vec<Seen>,
+    /// The objects of those who are no units, since one of their facts cannot be opened.
+    pub shut: FxHashSet<String>,
 }
-
-/// What holds objects together: kind and value.
-type Link = (String, String);
-
-/// The objects that each link holds together, as far as they were asked for; none of a link that holds too many persons.
-type Near = FxHashMap<Link, Vec<String>>;
 
 /// Everything about whom these objects concern, and about those of them that name nobody.
 pub(super) async fn around(store: &Store, keys: &Keys, objects: &[String]) -> Result<Batch, Error> {
@@ -127,30 +90,22 @@ async fn gather_with(
     let places: FxHashMap<&str, usize> = facts.iter().enumerate().map(|(place, fact)| (fact.object_id.as_str(), place)).collect();
     let alone = objects.iter().map(|object| (String::new(), Own { objects: vec![object.clone()], ..Own::default() }));
     let units = own.into_iter().chain(alone).map(|(person, own)| unit(person, &own, &facts, &places, &links_of_own, &near));
-    Ok(Batch { units: units.collect(), facts })
+    let (shut, units): (Vec<Unit>, _) = units.partition(|unit| unit.facts.iter().any(|(place, _)| facts[*place].is_shut));
+    let shut = shut.iter().flat_map(|unit| &unit.facts).map(|(place, _)| facts[*place].object_id.clone()).collect();
+    Ok(Batch { units, facts, shut })
 }
 
-/// What names a person, and the keys under which it does.
-#[derive(Debug, Default)]
-struct Own {
-    keys: FxHashSet<String>,
-    objects: Vec<String>,
-}
-
-/// The objects that name each person, under all keys that it had, and those of persons with the same number, unless a human
-/// has told the two apart.
+/// The objects that name each person or somebody who may be the same by the number, under all keys that they had.
 async fn own(store: &Store, persons: &[String]) -> Result<BTreeMap<String, Own>, Error> {
-    let sql = "WITH named AS (SELECT value ->> 0 AS id, value ->> 0 AS k FROM {rows} \
-                 UNION SELECT r.new_key, r.old_key FROM (SELECT value ->> 0 AS id FROM {rows}) g CROSS JOIN person_redirect r \
-                 WHERE r.new_key = g.id), \
-               same AS (SELECT id, k FROM named UNION SELECT n.id, b.person_key FROM named n CROSS JOIN fact_person a \
-                 CROSS JOIN fact_person b WHERE a.person_key = n.k AND b.number = a.number AND NOT EXISTS (SELECT 1 FROM cannot_link c \
-                   WHERE c.lifted_at = 0 AND ((c.one_key = n.id AND c.other_key = b.person_key) \
-                                           OR (c.one_key = b.person_key AND c.other_key = n.id)))) \
+    let sql = "WITH asked AS (SELECT value ->> 0 AS id, value ->> 1 AS k FROM {rows}), \
+               same AS (SELECT id, k FROM asked UNION SELECT a.id, r.old_key FROM asked a CROSS JOIN person_redirect r WHERE r.new_key = a.k) \
                SELECT s.id, s.k, l.object_id FROM same s CROSS JOIN fact_link l \
                WHERE l.kind = 'person' AND l.value = s.k AND l.gone = 0 ORDER BY l.object_id";
+    let (pairs, wanted) = (shared::pairs(store, persons).await?, persons.iter().collect::<BTreeSet<_>>());
+    let others = pairs.iter().flat_map(|[one, other]| [(one, other), (other, one)]).filter(|(one, _)| wanted.contains(one));
+    let asked = Arg::rows(persons.iter().zip(persons).chain(others));
     let mut own: BTreeMap<String, Own> = BTreeMap::new();
-    for row in store.read(sql, &[Arg::rows(persons)]).await? {
+    for row in store.read(sql, &[asked]).await? {
         let person = own.entry(row.text(0)).or_default();
         person.keys.insert(row.text(1));
         person.objects.push(row.text(2));
@@ -203,9 +158,11 @@ async fn facts(
                WHERE object_id IN (SELECT value ->> 0 FROM {rows}) ORDER BY object_id";
     let read = store.read(sql, &[Arg::rows(ids.iter().copied())]).await?;
     let seen = |row: &store::Row| {
-        let mut body: Value = serde_json::from_slice(&store::sealed::open(keys, row.str(6))?).unwrap_or_default();
+        let opened = store::sealed::json::<Value>(keys, row.str(6));
+        let (is_shut, mut body) = (opened.is_err(), opened.unwrap_or_default());
         complete(&mut body, links.get(&row.text(0)).map_or(&[][..], Vec::as_slice));
-        Ok(Seen {
+        Seen {
+            is_shut,
             object_id: row.text(0),
             dataset: row.text(1),
             system: row.text(2),
@@ -214,9 +171,9 @@ async fn facts(
             event_id: row.text(5),
             body,
             deleted: row.int(7) != 0,
-        })
+        }
     };
-    read.iter().map(seen).collect()
+    Ok(read.iter().map(seen).collect())
 }
 
 /// What conditions compare beside the fields of the record: account, household and certificates as keyed hashes, and how the
@@ -235,77 +192,5 @@ fn complete(body: &mut Value, links: &[Link]) {
     let name = body["payee_name"].as_str().or_else(|| body["person_name"].as_str()).map(name::sound);
     if let Some(sound) = name {
         body["sound"] = Value::String(sound);
-    }
-}
-
-/// One person's facts: first those that name the person, then those beside them.
-fn unit(
-    person: String,
-    own: &Own,
-    facts: &[Seen],
-    places: &FxHashMap<&str, usize>,
-    links: &FxHashMap<String, Vec<Link>>,
-    near: &Near,
-) -> Unit {
-    let mut ties: FxHashMap<usize, Tie> = FxHashMap::default();
-    let mut order = Vec::new();
-    let mut tie = |id: &String, tie: Tie| {
-        let Some(place) = places.get(id.as_str()) else { return };
-        let known = ties.entry(*place).or_insert_with(|| {
-            order.push(*place);
-            tie
-        });
-        known.member |= tie.member;
-    };
-    own.objects.iter().for_each(|id| tie(id, Tie { own: true, member: true }));
-    // An account to which a hundred thousand payments of one person went is looked at once, not as often.
-    let mut looked: FxHashSet<&Link> = FxHashSet::default();
-    for link in own.objects.iter().filter_map(|id| links.get(id)).flatten().filter(|link| looked.insert(link)) {
-        let member = link.0 == "household";
-        near.get(link).into_iter().flatten().for_each(|id| tie(id, Tie { own: false, member }));
-    }
-    order.truncate(MOST);
-    let left_out = |fact: &&Seen| {
-        let away = fact.dataset == "household" && !fact.deleted;
-        away && fact.body["members"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .any(|key| key.as_str().is_some_and(|key| own.keys.contains(key)))
-    };
-    let uncovered = order.iter().map(|place| &facts[*place]).filter(left_out);
-    let uncovered = uncovered.filter_map(|fact| fact.body["household"].as_str().map(str::to_owned)).collect();
-    Unit { person, facts: order.iter().map(|place| (*place, ties[place])).collect(), uncovered }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::{Duration, Instant};
-
-    use super::*;
-
-    #[test]
-    fn many_payments_to_one_account_cost_as_much_as_so_many_to_others() {
-        let ids: Vec<String> = (0..30_000).map(|number| format!("payment {number}")).collect();
-        let places = ids.iter().enumerate().map(|(place, id)| (id.as_str(), place)).collect();
-        let account: Link = ("account".to_owned(), "one".to_owned());
-        let links = ids.iter().map(|id| (id.clone(), vec![account.clone()])).collect();
-        let near = FxHashMap::from_iter([(account, ids.clone())]);
-        let fact = |id: &String| Seen {
-            object_id: id.clone(),
-            dataset: "assistance-payment".to_owned(),
-            system: String::new(),
-            subject: String::new(),
-            division: String::new(),
-            event_id: String::new(),
-            deleted: false,
-            body: Value::Null,
-        };
-        let (facts, own) = (ids.iter().map(fact).collect::<Vec<_>>(), Own { keys: FxHashSet::default(), objects: ids.clone() });
-        let began = Instant::now();
-        let unit = unit("p".to_owned(), &own, &facts, &places, &links, &near);
-        assert_eq!(unit.facts.len(), MOST.min(ids.len()));
-        // Each with each it takes minutes.
-        assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
     }
 }

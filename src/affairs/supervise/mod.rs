@@ -6,11 +6,13 @@
 
 pub mod engine;
 mod gather;
+mod judge;
 pub mod list;
 pub mod rule;
 pub mod score;
 #[cfg(test)]
 mod tests;
+mod unit;
 pub mod work;
 
 use base::error::Code;

@@ -42,6 +42,10 @@ impl World {
         tx.commit().await.unwrap();
     }
 
+    async fn texts(&self, sql: &str) -> Vec<String> {
+        self.store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect()
+    }
+
     fn engine(&self, only: Option<&str>) -> Engine {
         let mut rules = rule::load("no such folder".as_ref()).unwrap();
         rules.retain(|rule| only.is_none_or(|only| only == rule.form.id));
@@ -300,19 +304,45 @@ async fn the_status_of_the_day_of_admission_counts() {
     assert_eq!(world.open().await, ["R5 at-discharge", "R5 below"]);
 }
 
+/// It judged each retired key by itself.
 #[tokio::test]
-async fn one_number_under_two_names_is_one_person() {
+async fn a_backtest_sees_a_person_under_all_keys() {
     let world = World::new().await;
-    let number = "220171194001010017";
-    let stated = |key: &str, mut record: Value| {
-        (record["payee_key"], record["payee_id_number"]) = (json!(key), json!(number));
-        record
+    world.tell("s", "welfare-entitlement", "living", &["p2"], json!({ "kind": "DIS_LIVING", "status": "active" })).await;
+    world.tell("s", "assistance-case", "old", &["p2"], case("RD", "TERMINATED")).await;
+    world.tell("s", "assistance-case", "new", &["p1"], case("UD", "IN_BENEFIT")).await;
+    let hits = async || world.engine(Some("R3-living")).backtest().await.unwrap().alerts.len();
+    assert_eq!(hits().await, 1);
+    let sql = "INSERT INTO person_redirect (old_key, new_key, reason, event_id, at) VALUES ('p2', 'p1', '', '', 0)";
+    world.store.write(sql, &[]).await.unwrap();
+    assert_eq!(hits().await, 0);
+}
+
+/// It stayed the first that was due, and no rule ran any more.
+#[tokio::test]
+async fn a_damaged_fact_holds_up_its_own_person_only() {
+    let world = World::new().await;
+    let paid_after_death = async |person| {
+        world.tell("s", "assistance-payment", person, &[person], payment("201706", "PAID", person, "王丽")).await;
+        world.tell("s", "funeral-record", person, &[person], json!({ "died_on": "2017-04-30" })).await;
     };
-    let paid = stated("p1", payment("201706", "PAID", "622", "王丽"));
-    world.tell("urban-dibao", "assistance-payment", "paid", &["p1"], paid).await;
-    let death = json!({ "died_on": "2017-04-30", "person_key": "p9", "id_number": number });
-    world.tell("funeral", "funeral-record", "d", &["p9"], death).await;
-    assert_eq!(world.open().await, ["R1 paid"]);
+    paid_after_death("p1").await;
+    assert_eq!(world.open().await, ["R1 p1"]);
+    world.store.write("UPDATE fact SET body = 'damaged', due = 1 WHERE dataset = 'funeral-record'", &[]).await.unwrap();
+    paid_after_death("p2").await;
+    assert_eq!(world.engine(None).drain().await.unwrap_err().fault().code, store::sealed::SEALED);
+    assert_eq!(world.texts("SELECT subject FROM alert WHERE state = 'open' ORDER BY 1").await, ["p1", "p2"]);
+    assert_eq!(world.texts("SELECT subject FROM fact WHERE due > 1").await, ["p1"]);
+}
+
+#[tokio::test]
+async fn an_alert_names_whom_its_record_names_now() {
+    let world = World::new().await;
+    for person in ["p1", "p2"] {
+        world.tell("s", "assistance-case", "c", &[person], json!({ "status": "APPROVED", "near_relative": true })).await;
+        assert_eq!(world.open().await, ["R7-unfiled c"]);
+        assert_eq!(world.texts("SELECT person_key FROM alert").await, [person]);
+    }
 }
 
 #[tokio::test]

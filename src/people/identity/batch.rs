@@ -6,6 +6,7 @@
 
 mod moves;
 mod news;
+mod numbers;
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -35,8 +36,10 @@ pub(super) struct Batch<'a> {
     pub(super) asks: Vec<Ask<'a>>,
     /// Statements that stay with their persons from now on.
     pub(super) pins: BTreeSet<(PersonNo, String)>,
-    /// Statements whose number seemed to be another's, who has turned out to be their own person.
-    pub(super) believed: BTreeSet<(PersonNo, String)>,
+    /// Statements whose number has turned out to be another's (true) or their own person's, in the order in which it did.
+    pub(super) recast: Vec<(PersonNo, String, bool)>,
+    /// Numbers that went from one person to another, likewise.
+    pub(super) handed: Vec<(String, [PersonNo; 2])>,
     /// Persons of the store that something is written to.
     pub(super) touched: BTreeSet<PersonNo>,
     /// The youngest person of the index.
@@ -60,7 +63,8 @@ impl<'a> Batch<'a> {
             moves: Vec::new(),
             asks: Vec::new(),
             pins: BTreeSet::new(),
-            believed: BTreeSet::new(),
+            recast: Vec::new(),
+            handed: Vec::new(),
             touched: BTreeSet::new(),
             last,
             now: base::clock::millis(),
@@ -182,6 +186,9 @@ impl<'a> Batch<'a> {
         if is_kept {
             self.link(asked, statement, linked.person, (evidence.clone(), &remarks, left.is_some()));
         }
+        if doubted && self.dispute(asked, statement, linked.person) {
+            remarks.retain(|remark| *remark != OTHER_NAME);
+        }
         Decision { person: linked.person, evidence, created, remarks }
     }
 
@@ -212,17 +219,6 @@ impl<'a> Batch<'a> {
             };
             self.seats.push(Seat::new(key));
         }
-    }
-
-    /// The number is the person's from now on, if it proves anything and is nobody's yet.
-    fn keep_number(&mut self, asked: Word<'a>, statement: &Statement, person: PersonNo) {
-        let number = statement.number.as_ref().filter(|number| !self.by_number.contains_key(&number.hash));
-        let Some(number) = number.cloned() else { return };
-        let person = self.root(person);
-        self.by_number.insert(number.hash.clone(), person);
-        self.seats[person as usize].numbers.push(number.hash.clone());
-        self.numbers.push((person, number, asked));
-        self.touched.insert(person);
     }
 
     fn link(

@@ -1,5 +1,6 @@
 //! Merging and splitting by hand, and taking back what was merged or split, by whomever.
 
+mod back;
 mod part;
 mod questions;
 mod rebuild;

@@ -125,13 +125,17 @@ impl Hot {
         let person = place(seat.seq);
         self.redirects.remove(&person);
         self.file(person, seat.heard.iter().map(|heard| &*heard.statement));
-        // A split may have taken the number away.
-        self.brief(person).is_numbered = false;
-        for number in &seat.numbers {
-            self.hold(number, person, seat.gives_strong(number));
-        }
+        self.hold_all(seat);
         self.last = self.last.max(seat.seq);
         self.keep(seat);
+    }
+
+    /// The numbers of a person who may have lost one.
+    fn hold_all(&mut self, seat: &Seat) {
+        self.brief(place(seat.seq)).is_numbered = false;
+        for number in &seat.numbers {
+            self.hold(number, place(seat.seq), seat.gives_strong(number));
+        }
     }
 
     /// Puts a person under the keys of statements.
@@ -164,6 +168,7 @@ impl Hot {
         for (person, number, _) in &batch.numbers {
             self.hold(&number.hash, at(*person), number.class == Class::Strong);
         }
+        batch.handed.iter().flat_map(|(_, two)| two).for_each(|person| self.hold_all(batch.person(*person)));
         // A record that changed its word: what it said before is read from the store again.
         let mut stale: BTreeSet<u32> = batch.links.iter().filter(|link| link.is_known).map(|link| at(link.person)).collect();
         for moved in &batch.moves {

@@ -52,12 +52,13 @@ pub(super) async fn load<'a>(
     asked: &[(&Standard, Arc<Statement>)],
     files: &Files,
 ) -> Result<Batch<'a>, Error> {
-    let statements = spoken(lore, asked, files);
+    let mut statements = spoken(lore, asked, files);
     let filed = files.persons(tx).await?;
     let mut persons: BTreeSet<u32> = filed.values().map(|person| hot.root(*person)).collect();
     persons.extend(asked.iter().filter_map(|(asked, _)| hot.holder(&asked.evidence()?.hash)));
     let mut seats = BTreeMap::new();
     seat(tx, (lore, hot), persons, &mut seats).await?;
+    statements.extend(disputed(hot, &statements, &seats));
     let near = neighbours(hot, &statements, &seats);
     seat(tx, (lore, hot), near, &mut seats).await?;
     let mut batch = Batch::new(lore, hot.last);
@@ -100,6 +101,16 @@ fn spoken(lore: &Lore, asked: &[(&Standard, Arc<Statement>)], files: &Files) -> 
         }
     }
     spoken.into_values().collect()
+}
+
+/// By what those hold their numbers that statements give under another name: without the number they may be somebody else.
+fn disputed(hot: &Hot, statements: &[Arc<Statement>], seats: &BTreeMap<u32, Arc<Seat>>) -> Vec<Arc<Statement>> {
+    let word = |statement: &Arc<Statement>| {
+        let (number, (name, _)) = statement.number.as_ref().zip(statement.name)?;
+        let holder = seats.get(&hot.holder(&number.hash)?).filter(|holder| !holder.is_called(name))?;
+        holder.word_with(&number.hash).cloned()
+    };
+    statements.iter().filter_map(word).collect()
 }
 
 /// Who shares most keys with each statement. In a province everybody has a dozen with a month of birth or a syllable in common; where

@@ -47,6 +47,11 @@ pub(super) struct Found {
 }
 
 impl Statement {
+    /// Whether it gives the number of this hash.
+    pub(super) fn gives(&self, hash: &str) -> bool {
+        self.number.as_ref().is_some_and(|number| number.hash == hash)
+    }
+
     /// The record as it is compared when its number is somebody else's.
     pub(super) fn without_number(&self, rules: &Rules) -> Record {
         self.record.without_number(rules.of_kind(Kind::Number))
@@ -79,8 +84,8 @@ impl Lore {
     /// An engine that knows nobody yet.
     pub(super) fn engine(&self) -> Engine {
         let mut engine = Engine::new(self.rules.clone(), self.weights.clone());
-        // The store knows which record showed whose a number is, and has no word for one that showed the contrary.
-        engine.numbers_change_hands = false;
+        // A batch knows more of a dispute: every statement, and the system that made it.
+        engine.settles_disputes = false;
         engine
     }
 

@@ -41,6 +41,7 @@ pub mod rehearsal;
 mod remark;
 pub mod review;
 mod seat;
+pub mod shared;
 mod sift;
 mod sound;
 pub mod standard;

@@ -124,7 +124,8 @@ const COLUMNS: &str = "id, reason, state, person_key, other_key, system, event_i
      postponed_at, closed_at, reference_id, said_id";
 /// Behind [`COLUMNS`]: how much is at stake.
 const STAKE: &str = "(SELECT COUNT(DISTINCT l.object_id) FROM fact_link l JOIN fact f ON f.object_id = l.object_id AND f.deleted = 0 \
-     WHERE l.kind = 'person' AND l.gone = 0 AND l.value IN (review_item.person_key, review_item.other_key) \
+     WHERE l.kind = 'person' AND l.gone = 0 AND l.value IN (SELECT review_item.person_key UNION ALL SELECT review_item.other_key \
+     UNION ALL SELECT d.old_key FROM person_redirect d WHERE d.new_key IN (review_item.person_key, review_item.other_key)) \
      AND f.dataset IN ('assistance-case', 'assistance-payment', 'medical-settlement', 'welfare-entitlement'))";
 /// So many questions, the strongest, are put in order by what is at stake.
 const WEIGHED: i64 = 2_000;
@@ -236,7 +237,9 @@ impl StoreIndex {
             Answer::Reject if item.is_about_one() => {}
             Answer::Reject => {
                 self.tell_apart(tx, &item.person_key, &item.other_key, "review").await?;
-                self.hand_back(tx, &item.other_key).await.map_err(|error| error.fault())?;
+                self.hand_back(tx, &item.other_key).await?;
+                let two = [&item.person_key, &item.other_key].into_iter().collect();
+                store::facts::look_again(tx, two).await.map_err(|error| error.fault())?;
             }
         }
         // After the merge, which is taken back by its moment.
@@ -257,7 +260,7 @@ impl StoreIndex {
         }
         self.adopt(tx, item).await.map_err(|error| error.fault())?;
         self.rebuild_one(tx, &key).await?;
-        self.hand_back(tx, &key).await.map_err(|error| error.fault())?;
+        self.hand_back(tx, &key).await?;
         Ok(change)
     }
 

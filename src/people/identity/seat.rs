@@ -1,6 +1,6 @@
 //! A person as the index has it ready: what records say, and the same in the form in which it is compared.
 
-use std::{cmp::Reverse, sync::Arc};
+use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
 
 use super::{
     golden::Voice,
@@ -102,6 +102,33 @@ impl Seat {
     pub(super) fn gives_strong(&self, hash: &str) -> bool {
         let said = self.heard.iter().filter(|heard| !heard.doubted).map(|heard| &heard.statement).chain(&self.kept);
         said.filter_map(|statement| statement.number.as_ref()).any(|number| number.class == Class::Strong && number.hash == hash)
+    }
+
+    /// What is heard of the person with this number, believed or not.
+    pub(super) fn giving(&self, hash: &str) -> impl Iterator<Item = &Heard> {
+        self.heard.iter().filter(move |heard| heard.statement.gives(hash))
+    }
+
+    /// The one of these statements that says most.
+    pub(super) fn word_with(&self, hash: &str) -> Option<&Arc<Statement>> {
+        self.giving(hash).map(|heard| &heard.statement).max_by_key(|statement| (statement.record.filled(), &statement.id))
+    }
+
+    /// How many systems give the number: a mistake stands in all records of one. Who holds it has it from one at least, and that
+    /// another number was corrected to it counts as one more.
+    pub(super) fn sources(&self, hash: &str) -> usize {
+        let systems: BTreeSet<_> = self.giving(hash).map(|heard| &heard.system).collect();
+        systems.len().max(1) + usize::from(self.kept.iter().any(|kept| !kept.gives(hash)))
+    }
+
+    /// The same person, if the number is somebody else's.
+    pub(super) fn without(&self, hash: &str, rules: &Rules) -> Self {
+        let mut seat = self.clone();
+        seat.numbers.retain(|number| number != hash);
+        seat.kept.retain(|kept| !kept.gives(hash));
+        seat.heard.iter_mut().for_each(|heard| heard.doubted |= heard.statement.gives(hash));
+        seat.settle(rules);
+        seat
     }
 
     /// Whether a record of the person is believed that gives this very name.

@@ -10,13 +10,10 @@ use super::{
     intent::Ask,
     link::PersonNo,
     remark::OTHER_NAME,
+    shared::{self, OPEN},
 };
-use store::{Arg, Error, Rows, Tx};
+use store::{Arg, Error, Tx};
 
-const OPEN: &str = "SELECT r.id, r.reason, r.person_key, r.other_key FROM {rows} CROSS JOIN review_item r \
-     WHERE r.person_key = value ->> 0 AND r.closed_at = 0 \
-     UNION SELECT r.id, r.reason, r.person_key, r.other_key FROM {rows} CROSS JOIN review_item r \
-     WHERE r.other_key = value ->> 0 AND r.closed_at = 0";
 /// What a human has put off is in that human's hands.
 const CLOSE: &str = "UPDATE review_item SET state = 'closed', decision = 'parted', closed_at = $2 FROM {rows} \
      WHERE review_item.id = value ->> 0 AND postponed_at = 0";
@@ -27,23 +24,27 @@ pub(super) async fn sift<'b, 'a>(tx: &mut Tx, batch: &'b Batch<'a>) -> Result<Ve
     let keys: BTreeSet<_> = touched.filter(|seat| !seat.is_new).map(|seat| &seat.key).collect();
     let open = if keys.is_empty() { Vec::new() } else { tx.read(OPEN, &[Arg::rows(keys)]).await? };
     let places: FxHashMap<&str, PersonNo> = batch.seats.iter().map(|seat| seat.key.as_str()).zip(0..).collect();
-    let (mut answered, mut asked) = (Rows::default(), BTreeSet::new());
+    let (mut answered, mut asked) = (Vec::new(), BTreeSet::new());
     for row in &open {
-        // Where one side is not at hand it stays as it is.
-        let [Some(one), Some(other)] = [2, 3].map(|side| places.get(row.str(side))) else { continue };
-        let (reason, two) = (row.str(1), pair(batch, *one, *other));
-        if two.0 != two.1 && is_answered(batch, reason, two) {
-            answered.push(row.str(0));
+        let (reason, [one, other]) = (row.str(1), [2, 3].map(|side| places.get(row.str(side)).copied()));
+        let is_weighed = row.str(4) != "[]";
+        if is_weighed && row.str(2) != row.str(3) && one.is_some_and(|one| are_two(batch, reason, one, other)) {
+            answered.push(row);
+        } else {
+            asked.extend(one.zip(other).map(|(one, other)| (reason, pair(batch, one, other))));
         }
-        asked.insert((reason, two));
     }
     if !answered.is_empty() {
-        tx.execute(CLOSE, &[answered.into(), batch.now.into()]).await?;
+        tx.execute(CLOSE, &[Arg::rows(answered.iter().map(|row| row.str(0))), batch.now.into()]).await?;
+        store::facts::look_again(tx, answered.into_iter().filter_map(shared::pair).flatten().collect()).await?;
     }
     let is_new = |ask: &&Ask<'_>| {
         let two = pair(batch, ask.person, ask.other);
+        let is_answered = || {
+            two.0 == two.1 || batch.engine.are_told_apart(two.0, two.1) || are_two(batch, ask.reason, ask.person, Some(ask.other))
+        };
         // Without a score it is about a word of its own, which counts only when a human says so.
-        ask.score.is_none() || (!is_answered(batch, ask.reason, two) && asked.insert((ask.reason, two)))
+        ask.score.is_none() || (!is_answered() && asked.insert((ask.reason, two)))
     };
     Ok(batch.asks.iter().filter(is_new).collect())
 }
@@ -53,9 +54,10 @@ fn pair(batch: &Batch<'_>, one: PersonNo, other: PersonNo) -> (PersonNo, PersonN
     (one.min(other), one.max(other))
 }
 
-fn is_answered(batch: &Batch<'_>, reason: &str, (one, other): (PersonNo, PersonNo)) -> bool {
-    match one == other {
-        true => is_about_two(reason) || reason == OTHER_NAME,
-        false => is_about_two(reason) && !batch.engine.are_in_doubt(one, other),
+/// Whether no doubt is left. The other side may not be at hand.
+fn are_two(batch: &Batch<'_>, reason: &str, one: PersonNo, other: Option<PersonNo>) -> bool {
+    match reason {
+        OTHER_NAME => batch.has_own_number(one),
+        _ => is_about_two(reason) && other.is_some_and(|other| !batch.engine.are_in_doubt(batch.root(one), batch.root(other))),
     }
 }

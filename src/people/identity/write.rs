@@ -1,6 +1,6 @@
 //! The statements of one batch. Each is one round trip, and rows are sorted, so that locks are taken in one order.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
@@ -43,8 +43,10 @@ const ADD_LINKS: &str = "INSERT INTO source_record \
 const CHANGE_LINKS: &str = "UPDATE source_record SET person_key = value ->> 3, said_id = value ->> 6, said_at = $2, \
      remarks = value ->> 7 FROM {rows} WHERE reference_id = value ->> 0";
 const PIN: &str = "UPDATE source_record SET pinned = 1 FROM {rows} WHERE person_key = value ->> 0 AND said_id = value ->> 1";
-const BELIEVE: &str = "UPDATE source_record SET remarks = TRIM(REPLACE(REPLACE(remarks, $2, ''), '  ', ' ')) FROM {rows} \
-     WHERE person_key = value ->> 0 AND said_id = value ->> 1";
+const RECAST: &str = "UPDATE source_record SET remarks = TRIM(REPLACE(REPLACE(remarks, $2, '') || ' ' || (value ->> 2), '  ', ' ')) \
+     FROM {rows} WHERE person_key = value ->> 0 AND said_id = value ->> 1";
+pub(super) const HAND_OVER: &str =
+    "UPDATE person_identifier SET person_key = value ->> 1 FROM {rows} WHERE number_hash = value ->> 0 AND active = 1";
 const ADD_SAID: &str = "INSERT INTO said (reference_id, said_id, event_id, at) SELECT value ->> 0, value ->> 1, value ->> 2, $2 \
      FROM {rows} WHERE 1 = 1 ON CONFLICT DO NOTHING";
 const COUNT_NAMES: &str = "INSERT INTO name_count (hash, records, turn) \
@@ -71,7 +73,7 @@ const RETIRE: [&str; 10] = [
     "UPDATE review_item SET other_key = value ->> 'new' FROM {rows} WHERE other_key = value ->> 'old' AND state = 'open'",
     "UPDATE review_item SET state = 'closed', decision = 'joined', closed_at = CAST(value ->> 'at' AS BIGINT) FROM {rows} \
      WHERE state = 'open' AND person_key = value ->> 'new' AND other_key = value ->> 'new' \
-     AND (reason IN ('uncertain-match', 'ambiguous') OR value ->> 'why' = 'evidence' AND reason = 'number-held-by-other-name' AND fields <> '[]')",
+     AND (reason IN ('uncertain-match', 'ambiguous') OR value ->> 'why' = 'evidence' AND fields <> '[]')",
     "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published) \
      SELECT value ->> 'id', 'person.merged', value ->> 'new', value ->> 'old', value ->> 'e', CAST(value ->> 'at' AS BIGINT), 0 FROM {rows}",
 ];
@@ -122,16 +124,16 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, lore: &Lore) -> Re
         run(tx, statement, moved(batch), "i", &[]).await?;
     }
     over(tx, CHANGE_LINKS, links(batch, true), &now).await?;
-    let of_persons =
-        |all: &BTreeSet<(u32, String)>| all.iter().map(|(person, said)| (&batch.person(*person).key, said)).collect();
-    over(tx, PIN, of_persons(&batch.pins), &[]).await?;
-    over(tx, BELIEVE, of_persons(&batch.believed), &[OTHER_NAME.into()]).await?;
+    over(tx, PIN, batch.pins.iter().map(|(person, said)| (&batch.person(*person).key, said)).collect(), &[]).await?;
+    over(tx, RECAST, recast(batch), &[OTHER_NAME.into()]).await?;
     let way = |moved: &Move<'_>| [moved.from, moved.to].map(|person| batch.person(person).key.as_str());
     let ways: BTreeMap<_, _> = batch.moves_on_file().map(|moved| (way(moved), moved.asked.event.as_str())).collect();
     for (way, shown_by) in ways {
         follow::moved(tx, &lore.keys, way, shown_by).await?;
     }
     over(tx, ADD_NUMBERS, numbers(batch, lore)?, &now).await?;
+    let handed: BTreeMap<_, _> = batch.handed.iter().map(|(number, [_, to])| (number, &batch.person(*to).key)).collect();
+    over(tx, HAND_OVER, handed.into_iter().collect(), &[]).await?;
     let reviews = sift(tx, batch).await?.into_iter().map(|ask| review_row(batch, ask, lore)).collect();
     run(tx, ADD_REVIEWS, reviews, "id", &now).await?;
     Ok(())
@@ -219,6 +221,13 @@ fn said(batch: &Batch<'_>) -> Rows {
     let mut rows: Vec<_> = batch.links.iter().map(|link| (link.asked.id, &link.statement.id, &link.asked.event)).collect();
     rows.sort_by_key(|(reference, ..)| *reference);
     rows.into_iter().collect()
+}
+
+/// Person, statement, and the doubt that stands beside it at last.
+fn recast(batch: &Batch<'_>) -> Rows {
+    let all = batch.recast.iter().map(|(person, said, is_doubted)| ((&batch.person(*person).key, said), *is_doubted));
+    let last: BTreeMap<_, _> = all.collect();
+    last.into_iter().map(|(said, is_doubted)| (said, if is_doubted { OTHER_NAME } else { "" })).collect()
 }
 
 fn names(batch: &Batch<'_>) -> Rows {

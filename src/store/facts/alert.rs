@@ -96,7 +96,7 @@ pub async fn file(tx: &mut Tx, alerts: &[Alert]) -> Result<(), Error> {
          CAST(value ->> 13 AS BIGINT), '', value ->> 14 FROM {rows} WHERE true \
          ON CONFLICT (id) DO UPDATE SET event_id = excluded.event_id, evidence = excluded.evidence, amount = excluded.amount, \
          due_on = CASE WHEN alert.severity = excluded.severity THEN alert.due_on ELSE excluded.due_on END, \
-         severity = excluded.severity, owner = excluded.owner, division = excluded.division, \
+         severity = excluded.severity, owner = excluded.owner, division = excluded.division, person_key = excluded.person_key, \
          state = CASE alert.state WHEN 'gone' THEN 'open' ELSE alert.state END",
         [Value::Array(rows).to_string().into()],
     )

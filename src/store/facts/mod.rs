@@ -8,10 +8,7 @@
 pub mod alert;
 mod field;
 
-use std::{
-    borrow::Borrow,
-    collections::{BTreeMap, BTreeSet},
-};
+use std::{borrow::Borrow, collections::BTreeMap};
 
 use serde_json::Value;
 
@@ -21,7 +18,7 @@ use crate::{Arg, Error, Rows, Tx};
 use base::{
     clock,
     config::keys::Keys,
-    domain::{keyed_hash::KeyedHash, resident_id::ResidentId},
+    domain::keyed_hash::KeyedHash,
     envelope::{Event, Op},
 };
 
@@ -40,8 +37,6 @@ pub struct Fact {
     pub body: Vec<u8>,
     /// Kind and value.
     pub links: Vec<(&'static str, String)>,
-    /// Persons with the keyed hash of an identity number that the record states for them.
-    pub numbers: Vec<(String, String)>,
     /// Its object had said nothing when it was looked up: it has no row and no links. If it has by now, the transaction is
     /// [`Error::Taken`].
     pub is_first: bool,
@@ -57,8 +52,6 @@ impl Fact {
         }
         let body: BTreeMap<&str, _> =
             fields.iter().filter_map(|field| Some((*field, field::slim(field, record.get(*field)?)))).collect();
-        let mut stated = Vec::new();
-        numbers(record, hash, &mut stated);
         Some(Self {
             object_id: object_id.to_owned(),
             dataset: event.dataset_name().to_owned(),
@@ -70,34 +63,8 @@ impl Fact {
             deleted: event.op() == Some(Op::Delete),
             body: serde_json::to_vec(&body).unwrap_or_default(),
             links: links(event, persons, hash),
-            numbers: stated,
             is_first: false,
         })
-    }
-}
-
-/// Fields with an identity number, and the field beside it with the key of its person.
-const NUMBERS: [(&str, &str); 5] = [
-    ("id_number", "person_key"),
-    ("person_id_number", "person_key"),
-    ("applicant_id_number", "applicant_key"),
-    ("payee_id_number", "payee_key"),
-    ("head_id_number", "head_person_key"),
-];
-
-/// Adds the persons of a record and of the objects in it for whom a number is stated.
-fn numbers(value: &Value, hash: &KeyedHash, found: &mut Vec<(String, String)>) {
-    match value {
-        Value::Object(fields) => {
-            let text = |field: &str| fields.get(field).and_then(Value::as_str);
-            found.extend(NUMBERS.iter().filter_map(|(number, key)| {
-                let number = ResidentId::parse(text(number)?).ok()?;
-                Some((text(key)?.to_owned(), hash.hex(number.as_str())))
-            }));
-            fields.values().for_each(|value| numbers(value, hash, found));
-        }
-        Value::Array(items) => items.iter().for_each(|value| numbers(value, hash, found)),
-        _ => {}
     }
 }
 
@@ -169,13 +136,18 @@ pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[impl Borrow<Fact> + Sync])
         tx.put(LOSE_LINKS, [link_rows(&later)]).await?;
         tx.put(format!("{ADD_LINKS} {OR_RENEW_LINKS}"), [link_rows(&later)]).await?;
     }
-    let numbers: BTreeSet<&(String, String)> = first.iter().chain(&later).flat_map(|fact| &fact.numbers).collect();
-    if !numbers.is_empty() {
-        let sql = "INSERT INTO fact_person (person_key, number) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE true \
-                   ON CONFLICT (person_key, number) DO NOTHING";
-        tx.put(sql, [Arg::rows(numbers)]).await?;
-    }
     Ok(())
+}
+
+/// Lets the rules look again at all that names these persons, under any of their keys.
+///
+/// # Errors
+/// When the store fails.
+pub async fn look_again(tx: &mut Tx, persons: Rows) -> Result<(), Error> {
+    let sql = "UPDATE fact SET due = $2 WHERE object_id IN (SELECT l.object_id FROM (SELECT value ->> 0 AS k FROM {rows} \
+               UNION SELECT r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 0) n \
+               CROSS JOIN fact_link l WHERE l.kind = 'person' AND l.value = n.k)";
+    if persons.is_empty() { Ok(()) } else { tx.put(sql, [persons.into(), clock::millis().into()]).await }
 }
 
 fn fact_rows(keys: &Keys, facts: &[&Fact]) -> Arg {

@@ -1,4 +1,4 @@
-//! A daughter's first record has her father's number. When it was corrected the number stayed hers, and nothing could give it back.
+//! A daughter's first record has her father's number. It stayed hers, whatever he, other systems or a correction said.
 
 use people::{
     desk::Desk,
@@ -12,7 +12,7 @@ use super::{
 };
 
 fn daughter(number: &str) -> PersonQuery {
-    said("a", "1", ["王芳", number, "", "", HOME, ""])
+    said("a", "1", ["王芳", number, "", "", HOME, "14005802577"])
 }
 
 fn father(reference: &str) -> PersonQuery {
@@ -47,7 +47,6 @@ pub(super) async fn a_number_goes_back_when_its_owner_comes_later(database: &Dat
     let desk = database.desk().await;
     one(&desk.index, daughter(NUMBERS[0])).await;
     settle(&desk, daughter(NUMBERS[1]), Answer::Accept).await;
-    settle(&desk, father("2"), Answer::Reject).await;
     the_number_is_his(&desk).await;
 }
 
@@ -57,5 +56,76 @@ pub(super) async fn a_number_that_is_only_masked_stays(database: &Database) {
     let masked = PersonQuery { number: Some("220171********0053".to_owned()), ..father("2") };
     desk.index.resolve(&[father("2"), masked]).await.unwrap();
     settle(&desk, daughter(NUMBERS[0]), Answer::Reject).await;
+    the_number_is_his(&desk).await;
+}
+
+fn of(system: &str, record: PersonQuery) -> PersonQuery {
+    PersonQuery { system: system.into(), ..record }
+}
+
+/// In one batch, and record by record through routers that take turns.
+#[tokio::test]
+async fn her_own_record_gives_the_number_back_in_any_order() {
+    let records = [daughter(NUMBERS[0]), of("b", daughter(NUMBERS[1])), father("2"), of("b", father("2"))];
+    for order in [[0, 1, 2, 3], [1, 0, 2, 3], [0, 2, 1, 3], [1, 2, 0, 3]] {
+        for size in [1, 2, 4] {
+            let database = Database::sqlite();
+            let (desk, other) = (database.desk().await, database.index().await);
+            for (batch, router) in
+                order.map(|place| records[place].clone()).chunks(size).zip([&desk.index, &other].iter().cycle())
+            {
+                router.resolve(batch).await.unwrap();
+            }
+            let hers = desk.index.resolve(&records[..2]).await.unwrap();
+            assert_eq!(hers[0].key, hers[1].key, "{order:?} by {size}");
+            assert!(rules(&hers[0]).contains(&"number-held-by-other-name"), "{order:?} by {size}");
+            assert_eq!(desk.index.reviews(Some("open"), None, 10).await.unwrap().len(), 0, "{order:?} by {size}");
+            the_number_is_his(&desk).await;
+        }
+    }
+}
+
+/// Under one surname it may be a changed name: the claims of the old one stay until a human has looked.
+pub(super) async fn more_systems_win_a_number_once_a_human_has_parted_the_two(database: &Database) {
+    let desk = database.desk().await;
+    let hers = desk.index.resolve(&[daughter(NUMBERS[0]), father("2"), of("b", father("2"))]).await.unwrap().remove(0).key;
+    assert_eq!(desk.index.by_number(NUMBERS[0]).await.unwrap(), Some(hers));
+    settle(&desk, father("2"), Answer::Reject).await;
+    the_number_is_his(&desk).await;
+}
+
+pub(super) async fn more_systems_win_a_number_from_a_stranger(database: &Database) {
+    let desk = database.desk().await;
+    let stranger = said("a", "1", ["李秀英", NUMBERS[0], "", "", "", ""]);
+    let hers = desk.index.resolve(&[stranger, father("2"), father("4")]).await.unwrap().remove(0).key;
+    assert_eq!(desk.index.by_number(NUMBERS[0]).await.unwrap().unwrap(), hers, "a system repeats its mistakes");
+    one(&desk.index, of("b", father("2"))).await;
+    the_number_is_his(&desk).await;
+    let asked = desk.index.reviews(Some("open"), None, 10).await.unwrap();
+    assert_eq!(asked.iter().map(|item| &item.person_key).collect::<Vec<_>>(), [&hers]);
+}
+
+pub(super) async fn no_majority_gives_a_number_to_whom_it_does_not_fit(database: &Database) {
+    let desk = database.desk().await;
+    one(&desk.index, father("2")).await;
+    desk.index
+        .resolve(&["b", "c", "d"].map(|system| said(system, "1", ["李秀英", NUMBERS[0], "", "2", HOME, ""])))
+        .await
+        .unwrap();
+    settle(&desk, father("2"), Answer::Reject).await;
+    the_number_is_his(&desk).await;
+}
+
+pub(super) async fn a_question_goes_with_the_record_that_raised_it(database: &Database) {
+    let desk = database.desk().await;
+    let key = desk.index.resolve(&[father("2"), of("b", daughter("")), daughter(NUMBERS[0])]).await.unwrap().remove(2).key;
+    let parted = desk.split(&key, &["a/1".to_owned()], "a cousin").await.unwrap();
+    assert_eq!(desk.index.reviews(Some("open"), None, 10).await.unwrap()[0].person_key, parted.split_key);
+}
+
+pub(super) async fn a_number_that_is_filled_in_later_is_claimed_too(database: &Database) {
+    let desk = database.desk().await;
+    let known = [daughter(NUMBERS[0]), of("b", daughter(NUMBERS[1])), PersonQuery { number: None, ..father("2") }];
+    desk.index.resolve(&known).await.unwrap();
     the_number_is_his(&desk).await;
 }

@@ -54,10 +54,48 @@ async fn live(seed: u64) {
 
 #[tokio::test]
 async fn whatever_is_said_later_an_answer_holds() {
+    with_seeds(live).await;
+}
+
+async fn with_seeds<F: Future<Output = ()> + Send + 'static>(test: fn(u64) -> F) {
     let seeds = if std::env::var_os("CIVILHUB_LONG").is_some() { 400 } else { 30 };
     let mut failed = Vec::new();
     for seed in 0..seeds {
-        failed.extend(tokio::spawn(live(seed)).await.err().map(|_| seed));
+        failed.extend(tokio::spawn(test(seed)).await.err().map(|_| seed));
     }
     assert!(failed.is_empty(), "with the seeds {failed:?}");
+}
+
+/// Three of one home and three numbers, mixed up in three systems. A number is believed in the records of its holder, and only there.
+async fn quarrel(seed: u64) {
+    let (database, mut random) = (Database::sqlite(), StdRng::seed_from_u64(seed));
+    let (desk, router) = (database.desk().await, database.index().await);
+    let words: [&[&str]; 6] = [&["王大山", "王芳", "李秀英"], &NUMBERS, &[""], &["", "", "", "1", "2"], &[HOME, ""], &[""]];
+    let mut all = Vec::new();
+    for round in 0..8 {
+        let known = all.len();
+        for reference in known..known + random.random_range(1..6) {
+            let system = ["a", "b", "c"].choose(&mut random).unwrap();
+            all.push(said(system, &reference.to_string(), words.map(|words| *words.choose(&mut random).unwrap())));
+        }
+        // Some have their numbers only with their second word.
+        let early = all[known..].iter().filter(|_| random.random_ratio(1, 4));
+        let early: Vec<_> = early.map(|record| PersonQuery { number: None, address: None, ..record.clone() }).collect();
+        router.resolve(&early).await.unwrap();
+        [&desk.index, &router][round / 2 % 2].resolve(&all[known..]).await.unwrap();
+        if let Some(item) = desk.index.reviews(Some("open"), None, 1).await.unwrap().first().filter(|_| round % 3 == 2) {
+            desk.answer(&item.id, Answer::Reject, "by chance").await.unwrap();
+        }
+        invariants(&desk.store).await;
+        assert_eq!(with_two_strong_numbers(&desk.store).await, 0);
+        for (record, found) in all.iter().zip(router.resolve(&all).await.unwrap()) {
+            let holder = router.by_number(record.number.as_ref().unwrap()).await.unwrap().unwrap();
+            assert_eq!(holder != found.key, super::rules(&found).contains(&"number-held-by-other-name"), "round {round}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn whoever_gives_a_number_it_has_one_holder() {
+    with_seeds(quarrel).await;
 }

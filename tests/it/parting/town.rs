@@ -26,7 +26,7 @@ use crate::{store::Db, support::eventually};
 const RECEIVER: &str = "bigdata-platform";
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// System, dataset, and the record.
+/// System, dataset, and the record. In it `_of` names an object that speaks more than once, and `_gone` deletes it.
 pub(super) type Word = (&'static str, &'static str, Value);
 
 /// An index behind whose answers a test can hold the router up.
@@ -56,7 +56,8 @@ impl PersonIndex for Gated {
 
 pub(super) struct Town {
     pub desk: Desk,
-    bus: Arc<EmbeddedBus>,
+    pub bus: Arc<EmbeddedBus>,
+    pub agreements: Arc<Agreements>,
     gated: Arc<Gated>,
     /// The receiver's records by their events, as text.
     kept: Mutex<BTreeMap<String, String>>,
@@ -78,7 +79,7 @@ impl Town {
             bus: bus.clone(),
             store: store.clone(),
             registry: Arc::new(SchemaRegistry::load(&root.join("schemas"), Arc::new(|_: &str, _: &str| Some(true))).unwrap()),
-            agreements,
+            agreements: agreements.clone(),
             index: gated.clone(),
             keys: keys.clone(),
             hash: KeyedHash::new(&keys.hmac),
@@ -91,10 +92,18 @@ impl Town {
         let cancel = CancellationToken::new();
         tokio::spawn(Arc::new(router).run(0, cancel.clone()));
         let desk = Desk { index: index(), store, key: keys.ledger };
-        Self { desk, bus, gated, kept: Mutex::default(), sent: Mutex::default(), _running: (cancel.drop_guard(), dir, db) }
+        Self {
+            desk,
+            bus,
+            agreements,
+            gated,
+            kept: Mutex::default(),
+            sent: Mutex::default(),
+            _running: (cancel.drop_guard(), dir, db),
+        }
     }
 
-    /// One batch through the router, each word of an object of its own. Answers the ids of their events.
+    /// One batch through the router. Answers the ids of their events.
     pub(super) async fn say(&self, words: Vec<Word>) -> Vec<String> {
         self.overtaken(words, async {}).await
     }
@@ -102,10 +111,19 @@ impl Town {
     /// The same, and something happens when they have their keys and are not kept yet.
     pub(super) async fn overtaken(&self, words: Vec<Word>, by: impl Future<Output = ()>) -> Vec<String> {
         let (gate, answered, mut sent) = (self.gated.gate.lock().await, self.gated.answered.notified(), self.sent.lock().await);
-        let event = |(system, dataset, record): Word| {
+        let event = |(system, dataset, mut record): Word| {
             *sent += 1;
+            let [of, gone] = ["_of", "_gone"].map(|field| record.as_object_mut().unwrap().remove(field));
+            let subject = of.map_or_else(|| sent.to_string(), |of| of.as_str().unwrap().to_owned());
+            let kind = format!("{dataset}.{}", if gone.is_some() { "delete" } else { "upsert" });
             let id = EventId::derive(&system.into(), dataset, &sent.to_string(), &ContentHash::of(&record), 1);
-            Event { subject: sent.to_string(), division: "220171001000".to_owned(), ..Event::new(system, id, dataset, record) }
+            Event {
+                subject,
+                kind,
+                sequence: *sent,
+                division: "220171001000".to_owned(),
+                ..Event::new(system, id, dataset, record)
+            }
         };
         let events: Vec<Event> = words.into_iter().map(event).collect();
         self.bus.publish(events.iter().map(Message::record).collect()).await;

@@ -10,7 +10,6 @@ use crate::identity::{
     intent::{Move, Word},
     link::PersonNo,
     lore::Statement,
-    remark::OTHER_NAME,
     seat::Heard,
 };
 
@@ -74,21 +73,8 @@ impl<'a> Batch<'a> {
             seat.heard.extend(heard);
             self.touched.insert(survivor);
             self.merges.push((retired, asked));
+            // Who held a number and who was doubted for giving it may be one now.
             self.believe(survivor);
-        }
-    }
-
-    /// Who held a number and who was doubted for giving it may be one now.
-    fn believe(&mut self, person: PersonNo) {
-        let seat = &mut self.seats[person as usize];
-        let is_own = |heard: &Heard| heard.statement.number.as_ref().is_some_and(|number| seat.numbers.contains(&number.hash));
-        for heard in seat.heard.iter_mut().filter(|heard| heard.doubted && is_own(heard)) {
-            heard.doubted = false;
-            self.believed.insert((person, heard.statement.id.clone()));
-            let sayers = self.by_reference.values_mut().filter(|known| known.says(&heard.statement));
-            for known in sayers.filter(|known| self.engine.root(known.person) == person) {
-                known.remarks = known.remarks.replace(OTHER_NAME, "");
-            }
         }
     }
 }

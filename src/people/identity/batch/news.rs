@@ -94,7 +94,10 @@ impl<'a> Batch<'a> {
         let doubt = match (number, self.holder(statement)) {
             (Some(_), Some(holder)) if holder != person => {
                 if self.engine.belief(&statement.record, holder) == Belief::Clash {
-                    return self.doubt(asked, statement, (OTHER_NAME, person, holder));
+                    return match agrees && !has_number && statement.record.strong(self.engine.judge.number).is_some() {
+                        true => self.claim(asked, statement, [person, holder]),
+                        false => self.doubt(asked, statement, (OTHER_NAME, person, holder)),
+                    };
                 }
                 if has_number {
                     return self.doubt(asked, statement, (TWO_NUMBERS, holder, person));
@@ -134,6 +137,17 @@ impl<'a> Batch<'a> {
         let evidence = if by_number { Evidence::Number } else { Evidence::Reference };
         self.link(asked, statement, person, (evidence.clone(), doubts, true));
         Decision { person, evidence, created: false, remarks: doubts.to_vec() }
+    }
+
+    /// Who had no number gives one that another holds, and is heard as a new record would be.
+    fn claim(&mut self, asked: Word<'a>, statement: &Arc<Statement>, [person, holder]: [PersonNo; 2]) -> Decision {
+        let mut decision = self.accept(asked, statement, (person, &[OTHER_NAME]));
+        self.note_questions(asked, statement);
+        self.ask_about_number(asked, statement, [person, holder]);
+        if self.dispute(asked, statement, person) {
+            decision.remarks.clear();
+        }
+        decision
     }
 
     /// The record keeps its person and its word, and a human is asked. It is resolved to the first of the two.

@@ -16,8 +16,6 @@ const LINK: &str = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT 
 const ALERTS: &str =
     "UPDATE alert SET person_key = value ->> 2 FROM {rows} WHERE object_id = value ->> 0 AND person_key = value ->> 1";
 const BODIES: &str = "UPDATE fact SET body = value ->> 2 FROM {rows} WHERE object_id = value ->> 0 AND event_id = value ->> 1";
-const PART_NUMBERS: &str = "DELETE FROM fact_person WHERE person_key = $1 \
-     AND number IN (SELECT number FROM fact_person WHERE person_key = $2)";
 /// Facts are sealed under no purpose.
 const FACT: &str = "";
 
@@ -56,9 +54,4 @@ fn uncovered(keys: &IdentityKeys, fact: &Row, two: &Two<'_>, turns: &Turns<'_>) 
         }
     }
     (body != before).then(|| keys.seal(FACT, &body.to_string())).transpose()
-}
-
-/// Supervision looks at persons of one number as one: what was said of the split person under the kept key is no such sign.
-pub(super) async fn part_numbers(tx: &mut Tx, two: &Two<'_>) -> Result<(), Error> {
-    tx.execute(PART_NUMBERS, &two.now.map(Arg::from)).await.map(|_| ())
 }

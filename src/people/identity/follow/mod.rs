@@ -67,7 +67,6 @@ pub(super) struct Followed {
 pub(super) async fn follow(tx: &mut Tx, keys: &IdentityKeys, kept: &str, new: &str) -> Result<[Followed; 2], Error> {
     let two = Two::of(tx, [kept, new]).await?;
     let (turns, followed) = events::follow(tx, &two).await?;
-    facts::part_numbers(tx, &two).await?;
     if !turns.is_empty() {
         facts::follow(tx, keys, &two, &turns).await?;
         homes::follow(tx, keys, &two, &turns).await?;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::{NO_RECORD, NOTHING_LEFT, Why};
+use super::{NO_RECORD, NOTHING_LEFT, Why, questions};
 use crate::identity::{
     StoreIndex,
     follow::{announce, follow},
@@ -88,6 +88,7 @@ impl StoreIndex {
         };
         let cut = Cut { key: &key, new: &new, moved: &moved, stay: &stay, redirects: &redirects };
         let change = self.cut(tx, &cut, why).await.map_err(failed)?;
+        questions::follow(tx, key.as_str(), new.as_str()).await.map_err(failed)?;
         self.tell_apart(tx, &key, &new, "split").await?;
         self.rebuild(tx, &[&key, &new]).await?;
         Ok(Parted { person_key: key, split_key: new, revived: revived.is_some(), records: moved.len(), change })

@@ -1,4 +1,4 @@
-//! Questions about persons whose merge is taken back: each has its own two sides again.
+//! Questions about persons who are parted: each has its own two sides again.
 
 use super::undo::Change;
 use store::{Arg, Error, Tx};
@@ -21,6 +21,18 @@ const SAID: &str = "UPDATE source_record SET said_id = COALESCE((SELECT h.said_i
      WHERE h.reference_id = $1 AND h.at < $3 ORDER BY h.at DESC LIMIT 1), said_id) WHERE reference_id = $1 AND said_id = $2";
 const UNSAID: &str = "DELETE FROM said WHERE reference_id = $1 AND said_id = $2 AND at >= $3 \
      AND EXISTS (SELECT 1 FROM said h WHERE h.reference_id = $1 AND h.at < $3)";
+
+/// Both sides go where the record contradicts its own person.
+const RAISED: &str = "UPDATE review_item SET person_key = CASE WHEN person_key = $1 THEN $2 ELSE person_key END, \
+     other_key = CASE WHEN other_key = $1 THEN $2 ELSE other_key END \
+     WHERE id IN (SELECT id FROM review_item WHERE person_key = $1 UNION SELECT id FROM review_item WHERE other_key = $1) \
+     AND closed_at = 0 AND $2 NOT IN (person_key, other_key) \
+     AND reference_id IN (SELECT s.reference_id FROM source_record s WHERE s.person_key = $2)";
+
+/// Open questions go with the records that raised them: a yes would join somebody whom nobody has asked about.
+pub(super) async fn follow(tx: &mut Tx, kept: &str, new: &str) -> Result<(), Error> {
+    tx.execute(RAISED, &[kept.into(), new.into()]).await.map(|_| ())
+}
 
 /// Opens the questions again that a human answered with this merge.
 pub(super) async fn open_again(tx: &mut Tx, change: &Change) -> Result<(), Error> {

@@ -12,23 +12,15 @@ use crate::identity::{
     write,
 };
 use base::{clock, envelope::PersonKey, error::Fault};
-use store::{Arg, Error, Tx};
+use store::{Arg, Error, Rows, Tx};
 
 const OF: &str = "SELECT p.person_key, p.seq, s.reference_id, s.system, s.said_at, s.remarks, s.event_id, w.said_id, w.sealed FROM {rows} \
      JOIN person p ON p.person_key = value ->> 'k' LEFT JOIN source_record s ON s.person_key = p.person_key \
      LEFT JOIN statement w ON w.said_id = s.said_id ORDER BY s.said_at, s.reference_id";
 const HOLDERS: &str =
     "SELECT i.number_hash, i.person_key FROM {rows} JOIN person_identifier i ON i.number_hash = value ->> 'h' AND i.active = 1";
-const HAND_OVER: &str =
-    "UPDATE person_identifier SET person_key = value ->> 'k' FROM {rows} WHERE number_hash = value ->> 'h' AND active = 1";
 const ADD: &str = "INSERT INTO person_identifier (number_hash, person_key, number, class, active, event_id, since) \
      SELECT value ->> 'h', value ->> 'k', value ->> 'n', value ->> 'c', 1, value ->> 'e', $2 FROM {rows}";
-/// Who has no number, and was asked about for giving one of this person's.
-const CLAIMANTS: &str = "SELECT DISTINCT COALESCE(d.new_key, q.person_key) FROM review_item q \
-     LEFT JOIN person_redirect d ON d.old_key = q.person_key \
-     WHERE q.other_key IN (SELECT $1 UNION SELECT old_key FROM person_redirect WHERE new_key = $1) AND q.reason = $2 \
-     AND NOT EXISTS (SELECT 1 FROM person_identifier i WHERE i.person_key = COALESCE(d.new_key, q.person_key) AND i.active = 1)";
-const GIVE_UP: &str = "UPDATE person_identifier SET person_key = $3 WHERE number_hash = $1 AND active = 1 AND person_key = $2";
 const REMARK: &str = "UPDATE source_record SET remarks = value ->> 'm' FROM {rows} WHERE reference_id = value ->> 'r'";
 
 /// A record's claim to a number.
@@ -49,28 +41,6 @@ impl StoreIndex {
     /// Derives everything about persons from their records again. Where two of them give one number, the first has it.
     pub(super) async fn rebuild(&self, tx: &mut Tx, persons: &[&PersonKey]) -> Result<(), Fault> {
         self.derive(tx, persons).await.map_err(|error| error.fault())
-    }
-
-    /// A number that no record of its holder gives any more goes to the one person whose records do: a relative's, entered by mistake
-    /// and corrected since.
-    pub(in crate::identity) async fn hand_back(&self, tx: &mut Tx, holder: &PersonKey) -> Result<(), Error> {
-        let rows = tx.read(CLAIMANTS, &[holder.as_str().into(), OTHER_NAME.into()]).await?;
-        let claimants: Vec<PersonKey> = rows.iter().map(|row| row.str(0).into()).collect();
-        let persons: Vec<&PersonKey> = [holder].into_iter().chain(&claimants).collect();
-        let (_, filed) = self.filed(tx, &persons).await?;
-        let claims: BTreeSet<(&str, usize)> =
-            filed.iter().filter_map(|record| Some((record.claim.as_ref()?.number.hash.as_str(), record.person))).collect();
-        // A number that is masked or damaged now was not corrected.
-        if claims.iter().all(|claim| claim.1 > 0) {
-            return Ok(());
-        }
-        let is_sole = |one: &(&str, usize)| claims.iter().all(|other| (other.0 == one.0) == (other.1 == one.1));
-        for &(hash, person) in claims.iter().filter(|claim| claim.1 > 0 && is_sole(claim)).collect::<Vec<_>>() {
-            if tx.execute(GIVE_UP, &[hash.into(), holder.as_str().into(), persons[person].as_str().into()]).await? > 0 {
-                self.derive(tx, &[holder, persons[person]]).await?;
-            }
-        }
-        Ok(())
     }
 
     async fn derive(&self, tx: &mut Tx, persons: &[&PersonKey]) -> Result<(), Error> {
@@ -128,12 +98,12 @@ impl StoreIndex {
         let rows: Value = claims.keys().map(|hash| json!({"h": hash})).collect();
         let holders = tx.read(HOLDERS, &[Arg::from(&rows)]).await?;
         let mut owners: BTreeMap<String, String> = holders.iter().map(|row| (row.text(0), row.text(1))).collect();
-        let (mut moved, mut added) = (Vec::new(), Vec::new());
+        let (mut moved, mut added) = (Rows::default(), Vec::new());
         for (hash, (person, claim)) in claims {
             let claimant = persons[person].as_str();
             match owners.get(hash) {
                 Some(holder) if holder == claimant || !persons.iter().any(|key| key.as_str() == holder) => continue,
-                Some(_) => moved.push(json!({"h": hash, "k": claimant})),
+                Some(_) => moved.push((hash, claimant)),
                 None => {
                     let sealed = self.lore.keys.seal(lore::NUMBER, &claim.number.text)?;
                     added
@@ -142,7 +112,7 @@ impl StoreIndex {
             }
             owners.insert(hash.to_owned(), claimant.to_owned());
         }
-        write::run(tx, HAND_OVER, moved, "h", &[]).await?;
+        write::over(tx, write::HAND_OVER, moved, &[]).await?;
         write::run(tx, ADD, added, "h", &[clock::millis().into()]).await?;
         Ok(owners)
     }

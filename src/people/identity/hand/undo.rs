@@ -202,6 +202,7 @@ impl StoreIndex {
         let cut = Cut { key: &key, new: &old, moved: &moved, stay: &stay, redirects: &redirects };
         let done = self.cut(tx, &cut, why).await.map_err(failed)?;
         questions::open_again(tx, change).await.map_err(failed)?;
+        questions::follow(tx, key.as_str(), old.as_str()).await.map_err(failed)?;
         self.tell_apart(tx, &key, &old, UNDONE).await?;
         self.rebuild(tx, &[&key, &old]).await?;
         let (undone, kind, records) = (change.id.clone(), change.kind.clone(), moved.len());

@@ -1,15 +1,14 @@
-//! Second thoughts. A record that was linked by name and birthday alone may be a namesake's, as it shows when that one comes; a
-//! number may stand under a wrong name in the first record that gives it.
+//! Second thoughts. A record that was linked by name and birthday alone may be a namesake's, as it shows when that one comes.
 
 use std::sync::Arc;
 
 use super::{
-    engine::{Choice, Engine, Verdict},
+    engine::{Engine, Verdict},
     guard::HOMOPHONE,
     people::{Person, PersonNo},
-    profile::{Profile, Rest},
+    profile::Rest,
     record::Record,
-    score::{Belief, Score, strong},
+    score::Score,
     value::Kind,
 };
 
@@ -36,39 +35,6 @@ impl Engine {
     /// Whether the same was said of the person before: the two will move together.
     pub(super) fn is_said_again(&self, record: &Record, person: PersonNo) -> bool {
         record.id != 0 && self.person(person).loose.iter().any(|loose| loose.id == record.id)
-    }
-
-    /// Whether as many records give the number under the claimant's name as the holder has at all, and the holder's name may be a
-    /// slip: then it is one person, whichever name came first.
-    pub(super) fn is_outvoted(&mut self, number: u64, holder: PersonNo, claimant: PersonNo) -> bool {
-        let claims = self.claims.entry((number, claimant)).or_default();
-        *claims += 1;
-        if *claims < self.person(holder).records || self.are_told_apart(holder, claimant) {
-            return false;
-        }
-        !self.people.have_two_numbers(holder, claimant)
-            && self.judge.belief(self.people.profile(holder), self.people.profile(claimant)) != Belief::Clash
-    }
-
-    /// Of two names that give one number only one is right. Who holds it by a single record, and is somebody else when the number
-    /// says nothing, gave a relative's: those two are one, and the number is the claimant's.
-    pub(super) fn give_back(&mut self, number: u64, holder: PersonNo, claimant: PersonNo) {
-        let Some(place) = self.judge.number.filter(|_| self.numbers_change_hands) else { return };
-        if self.person(holder).records > 1 || strong(place, self.people.profile(claimant)).next().is_some() {
-            return;
-        }
-        let record = Record::only(&self.judge.rules, &self.person(holder).profile).without_number(Some(place));
-        // The neighbours of the record in hand are still needed.
-        let near = std::mem::take(&mut self.near);
-        self.candidates(&record);
-        self.near.ranked.retain(|near| near.person != holder && near.person != claimant);
-        if let (Choice::Same(person, _), _) = self.choose(&record) {
-            self.people.change(holder, |profile| *profile = Profile::of_one(&record));
-            self.people.change(claimant, |profile| profile.believe(place, number));
-            self.merge(holder, person);
-            self.holders.insert(number, claimant);
-        }
-        self.near = near;
     }
 
     /// After a person said something new: its records that no longer fit, and those of its neighbours that are rather its own or

@@ -106,8 +106,8 @@ pub struct Engine {
     pub counts: Counts,
     /// Whether terms are counted as records come, and not before.
     pub counts_terms: bool,
-    /// Whether numbers may change hands when later records speak against who holds them.
-    pub numbers_change_hands: bool,
+    /// Whether it settles by itself whose a number is that two names give; else its caller brings each dispute.
+    pub settles_disputes: bool,
     /// Persons of the whole index, when only a part of it is here.
     pub population: usize,
     keys: Vec<u64>,
@@ -129,7 +129,7 @@ impl Engine {
             moves: Vec::new(),
             counts: Counts::default(),
             counts_terms: true,
-            numbers_change_hands: true,
+            settles_disputes: true,
             population: 0,
             keys: Vec::new(),
             near: Ranking::default(),
@@ -246,9 +246,7 @@ impl Engine {
             }
             let score = self.compare(&record, holder);
             self.ask(Reason::NumberHeldByOtherName, linked.person, holder, score);
-            if let Some(number) = number {
-                self.give_back(number, holder, linked.person);
-            }
+            self.give_back(whole, holder, linked.person);
         }
         linked
     }

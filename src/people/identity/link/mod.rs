@@ -15,6 +15,7 @@ mod back;
 pub mod batch;
 pub mod blocks;
 pub mod compare;
+pub mod dispute;
 mod doubt;
 pub mod engine;
 mod guard;

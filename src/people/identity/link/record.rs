@@ -147,6 +147,12 @@ impl Record {
         record
     }
 
+    /// Nothing but its number, and what that gives.
+    pub fn number_alone(&self, rules: &Rules) -> Self {
+        let values = self.values.iter().map(|value| value.as_ref().filter(|value| matches!(value, Value::Number(_))).cloned());
+        Self { id: 0, derived: 0, values: values.collect() }.completed(rules)
+    }
+
     /// The number as a hash, if it is strong.
     pub fn strong(&self, number: Option<usize>) -> Option<u64> {
         score::strong(number?, self).next()

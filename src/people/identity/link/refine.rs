@@ -122,7 +122,7 @@ impl Engine {
     /// Weighs a doubt again with all that is known of both by now: further records may have shown that they are two.
     fn is_still_open(&self, question: &mut Question) -> bool {
         if question.reason == Reason::NumberHeldByOtherName {
-            return true;
+            return !self.people.have_two_numbers(self.root(question.person), self.root(question.other));
         }
         let [one, other] = [question.person, question.other].map(|person| &*self.person(self.root(person)).profile);
         question.score = self.judge.score(one, other, true);

@@ -1,0 +1,95 @@
+//! Whose the numbers are. A hospital asks by the number alone, so one that came in somebody else's record must find its owner.
+
+use std::sync::Arc;
+
+use super::Batch;
+use crate::identity::{
+    intent::{Ask, Word},
+    link::{PersonNo, dispute::Dispute},
+    lore::Statement,
+    remark::OTHER_NAME,
+    seat::Heard,
+};
+
+impl<'a> Batch<'a> {
+    /// The number is the person's from now on, if it proves anything and is nobody's yet.
+    pub(super) fn keep_number(&mut self, asked: Word<'a>, statement: &Statement, person: PersonNo) {
+        let number = statement.number.as_ref().filter(|number| !self.by_number.contains_key(&number.hash));
+        let Some(number) = number.cloned() else { return };
+        let person = self.root(person);
+        self.by_number.insert(number.hash.clone(), person);
+        self.seats[person as usize].numbers.push(number.hash.clone());
+        self.numbers.push((person, number, asked));
+        self.touched.insert(person);
+    }
+
+    /// A record that is on file gives a number that another holds. Answers whether it is its own person's now.
+    pub(super) fn dispute(&mut self, asked: Word<'a>, statement: &Arc<Statement>, claimant: PersonNo) -> bool {
+        self.note_merges(asked);
+        let (claimant, rules) = (self.root(claimant), &self.lore.rules);
+        let holder = self.holder(statement).filter(|holder| *holder != claimant);
+        let Some((number, holder)) = statement.number.as_ref().zip(holder) else { return false };
+        let (hash, held) = (&number.hash, self.person(holder));
+        let (bare, word) = (held.without(hash, rules), held.word_with(hash).map(|word| word.without_number(rules)));
+        let sources = self.person(claimant).sources(hash).cmp(&held.sources(hash));
+        if !self.engine.settle(Dispute { number: &statement.record, holder, claimant, bare: bare.linked(), word, sources }) {
+            return false;
+        }
+        for heard in bare.giving(hash) {
+            self.recast(holder, &heard.statement, true);
+        }
+        self.seats[holder as usize] = bare;
+        self.hand_over(hash, holder, claimant);
+        // The question is about the other one now.
+        self.ask_about_number(asked, statement, [holder, claimant]);
+        true
+    }
+
+    /// Asks whether who gives a number is its holder under another name.
+    pub(super) fn ask_about_number(&mut self, asked: Word<'a>, statement: &Arc<Statement>, [person, other]: [PersonNo; 2]) {
+        let [giver, holder] = [person, other].map(|person| &*self.engine.person(self.root(person)).profile);
+        let (statement, score) = (Arc::clone(statement), Some(self.engine.judge.score(giver, holder, true)));
+        self.asks.push(Ask { reason: OTHER_NAME, person, other, asked, statement, score, is_second_thought: false });
+    }
+
+    fn hand_over(&mut self, hash: &str, from: PersonNo, to: PersonNo) {
+        self.by_number.insert(hash.to_owned(), to);
+        self.handed.push((hash.to_owned(), [from, to]));
+        self.touched.extend([from, to]);
+        self.seats[to as usize].numbers.push(hash.to_owned());
+        self.believe(to);
+        let seat = &mut self.seats[to as usize];
+        seat.settle(&self.lore.rules);
+        self.engine.reseat(to, seat.linked());
+    }
+
+    /// Ends the doubt about statements whose number is their person's.
+    pub(super) fn believe(&mut self, person: PersonNo) {
+        let seat = &mut self.seats[person as usize];
+        let is_own = |heard: &Heard| seat.numbers.iter().any(|number| heard.statement.gives(number));
+        let mut believed = Vec::new();
+        for heard in seat.heard.iter_mut().filter(|heard| heard.doubted && is_own(heard)) {
+            heard.doubted = false;
+            believed.push(Arc::clone(&heard.statement));
+        }
+        believed.iter().for_each(|statement| self.recast(person, statement, false));
+    }
+
+    /// Puts the doubt beside the records that make a statement, or takes it away.
+    fn recast(&mut self, person: PersonNo, statement: &Statement, is_doubted: bool) {
+        let person = self.root(person);
+        self.recast.push((person, statement.id.clone(), is_doubted));
+        let sayers = self.by_reference.values_mut().filter(|known| known.says(statement));
+        for known in sayers.filter(|known| self.engine.root(known.person) == person) {
+            let others = known.remarks.split_whitespace().filter(|remark| *remark != OTHER_NAME);
+            known.remarks = others.chain(is_doubted.then_some(OTHER_NAME)).collect::<Vec<_>>().join(" ");
+        }
+    }
+
+    /// Whether a person holds a number, beside which any that its records give of somebody else is a mistake.
+    pub(in crate::identity) fn has_own_number(&self, person: PersonNo) -> bool {
+        let (seat, person) = (self.person(person), self.root(person));
+        let is_mistaken = |heard: &Heard| self.engine.has_another_number(&heard.statement.record, person);
+        !seat.numbers.is_empty() && seat.heard.iter().filter(|heard| heard.doubted).all(is_mistaken)
+    }
+}

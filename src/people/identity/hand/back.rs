@@ -1,0 +1,58 @@
+//! A human's answer may settle whose a number is: its holder has another one now, or is known not to be its claimant.
+
+use std::sync::Arc;
+
+use crate::identity::{StoreIndex, hot::place, link::dispute::Dispute, load, lore::Statement, remark::OTHER_NAME, seat::Seat};
+use base::{envelope::PersonKey, error::Fault};
+use store::{Error, Tx};
+
+/// A person, and who has no number and was asked about for giving one of that person's.
+const SIDES: &str = "SELECT seq FROM person WHERE person_key IN (SELECT $1 UNION SELECT COALESCE(d.new_key, q.person_key) FROM review_item q \
+     LEFT JOIN person_redirect d ON d.old_key = q.person_key \
+     WHERE q.other_key IN (SELECT $1 UNION SELECT old_key FROM person_redirect WHERE new_key = $1) AND q.reason = $2 \
+     AND NOT EXISTS (SELECT 1 FROM person_identifier i WHERE i.person_key = COALESCE(d.new_key, q.person_key) AND i.active = 1))";
+
+impl StoreIndex {
+    /// Gives a number of a person to the claimant that has the better word for it, if there is just one.
+    pub(in crate::identity) async fn hand_back(&self, tx: &mut Tx, holder: &PersonKey) -> Result<(), Fault> {
+        let sides = self.disputants(tx, holder).await.map_err(|error| error.fault())?;
+        let Some(held) = sides.iter().find(|seat| seat.key == *holder) else { return Ok(()) };
+        for number in &held.numbers {
+            let mut better = Vec::new();
+            for claimant in sides.iter().filter(|seat| seat.key != *holder) {
+                let Some(word) = sole_claim(claimant, number) else { continue };
+                // It counts only beside more sources, and thousands may give a made-up number.
+                let are_two =
+                    claimant.sources(number) > held.sources(number) && self.are_told_apart(tx, holder, &claimant.key).await?;
+                better.extend(self.is_better((number, word), [held, claimant], are_two).then_some(&claimant.key));
+            }
+            if let [claimant] = better[..] {
+                // One at a time: that the holder has another number may have been the reason.
+                return self.rebuild(tx, &[claimant, holder]).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn disputants(&self, tx: &mut Tx, holder: &PersonKey) -> Result<Vec<Arc<Seat>>, Error> {
+        let rows = tx.read(SIDES, &[holder.as_str().into(), OTHER_NAME.into()]).await?;
+        load::read(tx, &self.lore, &rows.iter().map(|row| place(row.int(0))).collect::<Vec<_>>()).await
+    }
+
+    fn is_better(&self, (number, word): (&str, &Statement), two: [&Seat; 2], are_two: bool) -> bool {
+        let mut engine = self.lore.engine();
+        let [holder, claimant] = two.map(|seat| engine.seat(seat.linked()));
+        if are_two {
+            engine.tell_apart(holder, claimant);
+        }
+        let (bare, sources) =
+            (two[0].without(number, &self.lore.rules).linked(), two[1].sources(number).cmp(&two[0].sources(number)));
+        engine.settle(Dispute { number: &word.record, holder, claimant, bare, word: None, sources })
+    }
+}
+
+/// By what somebody claims this number, who claims no other.
+fn sole_claim<'s>(seat: &'s Seat, number: &str) -> Option<&'s Arc<Statement>> {
+    let is_sole = seat.heard.iter().all(|heard| heard.statement.number.is_none() || heard.statement.gives(number));
+    seat.word_with(number).filter(|_| is_sole)
+}

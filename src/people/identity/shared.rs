@@ -1,0 +1,29 @@
+//! Persons who give one number, and of whom a human has yet to say whether they are one. A newborn under its mother's is not among
+//! them: nobody is asked about that.
+
+use serde_json::Value;
+
+use super::remark::OTHER_NAME;
+use store::{Arg, Error, Row, Store};
+
+/// The open questions about the persons in the rows.
+pub(super) const OPEN: &str = "SELECT r.id, r.reason, r.person_key, r.other_key, r.fields FROM {rows} CROSS JOIN review_item r \
+     WHERE r.person_key = value ->> 0 AND r.closed_at = 0 \
+     UNION SELECT r.id, r.reason, r.person_key, r.other_key, r.fields FROM {rows} CROSS JOIN review_item r \
+     WHERE r.other_key = value ->> 0 AND r.closed_at = 0";
+
+/// The pairs in which these persons are.
+///
+/// # Errors
+/// The store failed.
+pub async fn pairs(store: &Store, persons: &[String]) -> Result<Vec<[String; 2]>, Error> {
+    let open = store.read(OPEN, &[Arg::rows(persons)]).await?;
+    Ok(open.iter().filter_map(pair).map(|two| two.map(str::to_owned)).collect())
+}
+
+/// The two of a row of [`OPEN`], if they give one number. Beside a name that cannot be read it may be a twin's, and is only weighed.
+pub(super) fn pair(question: &Row) -> Option<[&str; 2]> {
+    let is_equal = |field: &Value| field["field"] == "id_number" && field["level"] == "equal";
+    let was_weighed = || serde_json::from_str::<Vec<Value>>(question.str(4)).is_ok_and(|fields| fields.iter().any(is_equal));
+    (question.str(1) == OTHER_NAME || was_weighed()).then(|| [question.str(2), question.str(3)])
+}

@@ -1,0 +1,136 @@
+//! Claims and alerts where a number is somebody else's, or a household no longer what it was.
+
+use affairs::supervise::{engine::Engine, rule};
+use base::config::keys::Keys;
+use people::identity::review::Answer;
+use serde_json::json;
+
+use super::{HOMES, NUMBERS, Town, Word, but, claims, dibao, family, grant, merge, namesakes, payment, person};
+use crate::store::{Db, on_both};
+
+on_both! {
+    the_death_of_a_newborn_is_not_its_mothers
+    a_death_under_another_name_counts_while_it_is_in_question
+    a_death_that_was_a_namesakes_is_split_off
+    so_it_does_for_a_payee_who_may_be_a_twin
+    a_question_counts_what_is_at_stake_under_retired_keys
+    a_number_brings_its_owner_the_claim
+    a_deleted_household_covers_nobody
+    an_old_case_does_not_keep_its_applicant_in_the_household
+}
+
+const MOTHERS: &str = "220171197001010061";
+
+async fn alerts(town: &Town, of: &str) -> usize {
+    let rules = rule::Rule::parse(&std::fs::read_to_string(format!("config/rules/{of}.toml")).unwrap(), of).unwrap();
+    Engine::new(town.desk.store.clone(), Keys::dry_run(), vec![rules]).drain().await.unwrap();
+    town.texts("SELECT id FROM alert WHERE state = 'open' AND rule = $1", &[of]).await.len()
+}
+
+fn death(of: &str, name: &str, number: &str) -> Word {
+    let record = json!({"_of": of, "cremation_no": "220171000124", "name": name, "id_number": number, "died_on": "2017-05-20",
+        "cremated_at": "2017-05-23T10:00:00+08:00", "home_code": "220171"});
+    ("funeral", "funeral-record", record)
+}
+
+async fn paid(db: Db) -> Town {
+    let town = Town::new(db).await;
+    town.say(vec![but(payment("a", "m:1"), &json!({"payee_id_number": MOTHERS}))]).await;
+    town
+}
+
+/// She was reported as paid after her death.
+async fn the_death_of_a_newborn_is_not_its_mothers(db: Db) {
+    let town = paid(db).await;
+    town.say(vec![death("1", "王芳之子", MOTHERS), death("2", "王芳(夫)", MOTHERS), death("3", "弃婴", MOTHERS)]).await;
+    assert_eq!(alerts(&town, "R1").await, 0);
+    town.say(vec![death("4", "王芳", MOTHERS)]).await;
+    assert_eq!(alerts(&town, "R1").await, 1);
+}
+
+/// Neither the correction nor the answer ended the alert.
+async fn a_death_under_another_name_counts_while_it_is_in_question(db: Db) {
+    let town = paid(db).await;
+    let open = async || town.desk.index.reviews(Some("open"), None, 9).await.unwrap();
+    town.say(vec![death("1", "王雪梅", MOTHERS)]).await;
+    assert_eq!(alerts(&town, "R1").await, 1);
+    town.say(vec![death("1", "王雪梅", NUMBERS[0])]).await;
+    assert_eq!((alerts(&town, "R1").await, open().await.len()), (0, 0));
+    town.say(vec![death("2", "王桂兰", MOTHERS)]).await;
+    assert_eq!(alerts(&town, "R1").await, 1);
+    town.desk.answer(&open().await[0].id, Answer::Reject, "her sister").await.unwrap();
+    assert_eq!(alerts(&town, "R1").await, 0);
+}
+
+async fn so_it_does_for_a_payee_who_may_be_a_twin(db: Db) {
+    let town = Town::new(db).await;
+    let twins = [("a", "刘梓敏", NUMBERS[0]), ("b", "刘欣敏", NUMBERS[1]), ("c", "刘?敏", NUMBERS[0])];
+    town.say(
+        twins.map(|(system, name, number)| but(person(system, "m:1", [number, HOMES[0], ""]), &json!({"name": name}))).to_vec(),
+    )
+    .await;
+    town.say(vec![but(payment("c", "m:1"), &json!({"payee_name": "刘?敏"})), death("1", "刘梓敏", NUMBERS[0])]).await;
+    assert_eq!(town.texts("SELECT reason FROM review_item", &[]).await, ["uncertain-match"]);
+    assert_eq!(alerts(&town, "R1").await, 1);
+}
+
+async fn a_question_counts_what_is_at_stake_under_retired_keys(db: Db) {
+    let town = namesakes(db).await;
+    town.say(vec![payment("b", "m:1")]).await;
+    merge(&town).await;
+    town.say(vec![but(person("a", "m:9", [NUMBERS[0], HOMES[2], ""]), &json!({"name": "李强", "sex": "1"}))]).await;
+    assert_eq!(town.desk.index.reviews(Some("open"), None, 9).await.unwrap()[0].stake, 1);
+}
+
+/// The way of docs/identity.md.
+async fn a_death_that_was_a_namesakes_is_split_off(db: Db) {
+    let town = paid(db).await;
+    let (living, desk) = (town.owner("a/m:1").await, &town.desk);
+    for number in [MOTHERS, NUMBERS[0]] {
+        town.say(vec![death("1", "王芳", number)]).await;
+    }
+    assert_eq!(alerts(&town, "R1").await, 1);
+    let record = town.texts("SELECT reference_id FROM source_record WHERE system = 'funeral'", &[]).await;
+    let dead = desk.split(&living, &record, "a namesake").await.unwrap().split_key;
+    let asked = desk.index.reviews(Some("open"), None, 9).await.unwrap();
+    desk.answer(&asked[0].id, Answer::Accept, "the new number is right").await.unwrap();
+    let holder = async |number| desk.index.by_number(number).await.unwrap().unwrap();
+    assert_eq!((holder(MOTHERS).await, holder(NUMBERS[0]).await, alerts(&town, "R1").await), (living, dead, 0));
+}
+
+/// Her father's record had it first, and the window took her for him.
+async fn a_number_brings_its_owner_the_claim(db: Db) {
+    let town = Town::new(db).await;
+    town.say(vec![but(person("a", "m:9", [NUMBERS[1], HOMES[1], ""]), &json!({"name": "王大山", "sex": "1"}))]).await;
+    town.say(vec![person("b", "m:1", [NUMBERS[1], HOMES[1], ""])]).await;
+    grant(&town, true).await;
+    assert_eq!(claims(&town).await, [false, true]);
+}
+
+fn home(members: usize, covered: bool) -> Word {
+    but(family("b", &[("王建国", "m:2", true), ("王芳", "m:1", covered)][..members]), &json!({"_of": "home"}))
+}
+
+/// Its members kept the claim, and those whom it had not covered gained it.
+async fn a_deleted_household_covers_nobody(db: Db) {
+    let town = namesakes(db).await;
+    let gone = |covered| but(home(2, covered), &json!({"_gone": true}));
+    town.say(vec![home(2, false), dibao()]).await;
+    town.say(vec![gone(false)]).await;
+    assert_eq!(claims(&town).await, [false, false]);
+    let hers = json!({"applicant_ref": "m:1", "applicant_name": "王芳", "household_ref": "family:2", "case_no": "220171UD20170601000124"});
+    town.say(vec![home(2, true), but(dibao(), &hers)]).await;
+    assert_eq!(alerts(&town, "R2").await, 1);
+    town.say(vec![gone(true)]).await;
+    assert_eq!(alerts(&town, "R2").await, 0);
+}
+
+async fn an_old_case_does_not_keep_its_applicant_in_the_household(db: Db) {
+    let town = namesakes(db).await;
+    let hers =
+        json!({"applicant_ref": "m:1", "applicant_name": "王芳", "status": "SUBMITTED", "case_no": "220171UD20170601000124"});
+    town.say(vec![but(dibao(), &hers), dibao()]).await;
+    assert_eq!(claims(&town).await, [false, true], "nothing else tells who lives there");
+    town.say(vec![home(1, true)]).await;
+    assert_eq!(claims(&town).await, [false, false]);
+}
