@@ -137,6 +137,7 @@ on_every_store! {
     more_systems_win_a_number_from_a_stranger
     no_majority_gives_a_number_to_whom_it_does_not_fit
     a_number_that_is_filled_in_later_is_claimed_too
+    a_child_without_a_birthday_takes_no_parents_number
     a_question_goes_with_the_record_that_raised_it
     a_number_goes_back_with_the_correction
     a_number_goes_back_when_its_owner_comes_later

@@ -21,7 +21,7 @@ pub async fn pairs(store: &Store, persons: &[String]) -> Result<Vec<[String; 2]>
     Ok(open.iter().filter_map(pair).map(|two| two.map(str::to_owned)).collect())
 }
 
-/// The two of a row of [`OPEN`], if they give one number. Beside a name that cannot be read it may be a twin's, and is only weighed.
+/// The two of a row of [`OPEN`], if they give one number. One of fifteen digits is only weighed.
 pub(super) fn pair(question: &Row) -> Option<[&str; 2]> {
     let is_equal = |field: &Value| field["field"] == "id_number" && field["level"] == "equal";
     let was_weighed = || serde_json::from_str::<Vec<Value>>(question.str(4)).is_ok_and(|fields| fields.iter().any(is_equal));

@@ -129,3 +129,14 @@ pub(super) async fn a_number_that_is_filled_in_later_is_claimed_too(database: &D
     desk.index.resolve(&known).await.unwrap();
     the_number_is_his(&desk).await;
 }
+
+pub(super) async fn a_child_without_a_birthday_takes_no_parents_number(database: &Database) {
+    let desk = database.desk().await;
+    one(&desk.index, PersonQuery { birth_date: Some("1970-01-01".to_owned()), ..father("2") }).await;
+    desk.index
+        .resolve(&["hospital", "funeral"].map(|system| said(system, "1", ["李子轩", NUMBERS[0], "", "", "", ""])))
+        .await
+        .unwrap();
+    settle(&desk, father("2"), Answer::Reject).await;
+    the_number_is_his(&desk).await;
+}

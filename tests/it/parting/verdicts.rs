@@ -12,7 +12,7 @@ on_both! {
     the_death_of_a_newborn_is_not_its_mothers
     a_death_under_another_name_counts_while_it_is_in_question
     a_death_that_was_a_namesakes_is_split_off
-    so_it_does_for_a_payee_who_may_be_a_twin
+    so_it_does_beside_a_number_of_fifteen_digits
     a_question_counts_what_is_at_stake_under_retired_keys
     a_number_brings_its_owner_the_claim
     a_deleted_household_covers_nobody
@@ -62,14 +62,10 @@ async fn a_death_under_another_name_counts_while_it_is_in_question(db: Db) {
     assert_eq!(alerts(&town, "R1").await, 0);
 }
 
-async fn so_it_does_for_a_payee_who_may_be_a_twin(db: Db) {
+async fn so_it_does_beside_a_number_of_fifteen_digits(db: Db) {
     let town = Town::new(db).await;
-    let twins = [("a", "刘梓敏", NUMBERS[0]), ("b", "刘欣敏", NUMBERS[1]), ("c", "刘?敏", NUMBERS[0])];
-    town.say(
-        twins.map(|(system, name, number)| but(person(system, "m:1", [number, HOMES[0], ""]), &json!({"name": name}))).to_vec(),
-    )
-    .await;
-    town.say(vec![but(payment("c", "m:1"), &json!({"payee_name": "刘?敏"})), death("1", "刘梓敏", NUMBERS[0])]).await;
+    let old = but(person("a", "m:1", ["220171700101006", HOMES[0], ""]), &json!({"id_type": "99", "birth_date": "1970-01-01"}));
+    town.say(vec![death("1", "王淑珍", MOTHERS), old, payment("a", "m:1")]).await;
     assert_eq!(town.texts("SELECT reason FROM review_item", &[]).await, ["uncertain-match"]);
     assert_eq!(alerts(&town, "R1").await, 1);
 }

@@ -54,12 +54,14 @@ impl Engine {
     pub fn settle(&mut self, dispute: Dispute<'_>) -> bool {
         let Dispute { number, holder, claimant, bare, word, sources } = dispute;
         let number = number.number_alone(&self.judge.rules);
-        if sources.is_lt() || self.does_not_fit(&number, self.people.profile(claimant)) {
+        let claimed = self.people.profile(claimant);
+        if sources.is_lt() || self.does_not_fit(&number, claimed) || self.is_born_for(&number, &bare.profile, claimed) {
             return false;
         }
         // The neighbours of the record in hand are still needed.
         let near = std::mem::take(&mut self.near);
         let rather = word.and_then(|word| self.rather(&word, [holder, claimant]));
+        let rather = rather.filter(|person| !self.are_told_apart(holder, *person));
         let goes = rather.is_some()
             || self.does_not_fit(&number, &bare.profile)
             || (sources.is_gt() && self.are_strangers(holder, claimant));
@@ -82,6 +84,15 @@ impl Engine {
         let score = self.judge.score(number, person, true);
         let is_worse = |kind, worst| self.judge.level(&score, kind).is_some_and(|level| level > worst);
         score.two_numbers || score.conflict || is_worse(Kind::Date, NEAR) || is_worse(Kind::Category, 0)
+    }
+
+    /// Whether the holder alone is said to have the number's birthday, and has no other number: a child may stand under its mother's number in any
+    /// number of systems that ask for none.
+    fn is_born_for(&self, number: &Record, holder: &Profile, claimant: &Profile) -> bool {
+        let [holder, claimant] = [holder, claimant].map(|person| self.judge.score(number, person, true));
+        !holder.two_numbers
+            && self.judge.is_within(&holder, Kind::Date, NEAR)
+            && !self.judge.is_within(&claimant, Kind::Date, NEAR)
     }
 
     /// Whose a record is, if these are left aside.
