@@ -33,9 +33,14 @@ const PAGE: i64 = 200;
 pub async fn run(bus: Arc<dyn Bus>, desk: Desk, cancel: CancellationToken) {
     let (mut next_tick, mut has_news) = (Instant::now(), false);
     let mut since = clock::millis() - CHANGED_BEFORE;
+    let failed = |error: Error| {
+        tracing::warn!(code = %error.fault().code, "community services are looked at again");
+        0
+    };
     while !cancel.is_cancelled() {
         let done = async {
-            let done = step(bus.as_ref(), &desk).await?;
+            // The clocks wait for no request and no partner.
+            let done = step(bus.as_ref(), &desk).await.unwrap_or_else(failed);
             has_news |= done > 0;
             // What was just handed in may be old. One look serves all pages of a first load.
             let is_due = (has_news && done == 0) || Instant::now() >= next_tick;
@@ -49,13 +54,9 @@ pub async fn run(bus: Arc<dyn Bus>, desk: Desk, cancel: CancellationToken) {
             (next_tick, has_news) = (Instant::now() + if changed > 0 { Duration::ZERO } else { TICK_EVERY }, false);
             Ok::<usize, Error>(done + changed)
         };
-        match done.await {
-            // There may be more.
-            Ok(1..) => continue,
-            Ok(0) => {}
-            Err(error) => tracing::warn!(code = %error.fault().code, "community services are looked at again"),
+        if done.await.unwrap_or_else(failed) == 0 {
+            clock::pause(PAUSE, &cancel).await;
         }
-        clock::pause(PAUSE, &cancel).await;
     }
 }
 
@@ -81,8 +82,22 @@ pub async fn step(bus: &dyn Bus, desk: &Desk) -> Result<usize, Error> {
     Ok(heard? + followed? + told)
 }
 
+/// A page that cannot be written is taken one by one: a request that fails stays news, and holds up no other.
 async fn requests(desk: &Desk) -> Result<usize, Error> {
     let fresh = request::fresh(&desk.store).await?;
+    let ids: Vec<String> = fresh.iter().map(|one| one.object_id.clone()).collect();
+    let error = match place_all(desk, fresh).await {
+        Err(error @ (Error::Taken(_) | Error::Failed(_) | Error::Unfit(_))) if ids.len() > 1 => error,
+        answer => return answer,
+    };
+    let mut placed = 0;
+    for id in &ids {
+        placed += place_all(desk, request::still_fresh(&desk.store, id).await?).await.unwrap_or(0);
+    }
+    if placed == 0 { Err(error) } else { Ok(placed) }
+}
+
+async fn place_all(desk: &Desk, fresh: Vec<request::Request>) -> Result<usize, Error> {
     let ids: Vec<String> = fresh.iter().map(|one| one.object_id.clone()).collect();
     if ids.is_empty() {
         return Ok(0);

@@ -39,9 +39,15 @@ pub(super) fn place(work: &mut Work<'_>, id: &str) {
     if request.link == FIRST {
         rename(work, &request);
     }
+    hear(work, &request);
+}
+
+/// The matter of a request follows what its platform says.
+fn hear(work: &mut Work<'_>, request: &Request) {
+    let by = work.platform(request);
     let others: Vec<Request> = work.requests_of(&request.matter).into_iter().cloned().collect();
     if let Some(matter) = work.matters.get_mut(&request.matter) {
-        follow::platform(matter, &request, &others.iter().collect::<Vec<_>>(), &by);
+        follow::platform(matter, request, &others.iter().collect::<Vec<_>>(), &by);
     }
 }
 
@@ -74,6 +80,10 @@ fn take_out(work: &mut Work<'_>, request: &Request, link: &str, by: &str, note: 
     follow::platform(&mut matter, request, &[request], &work.platform(request));
     work.matters.insert(id.clone(), matter);
     set(work, &request.object_id, &id, link);
+    // It may have been the last that wanted the old one.
+    if let Some(left) = work.requests_of(&request.matter).first().copied().cloned() {
+        hear(work, &left);
+    }
     id
 }
 
@@ -82,7 +92,8 @@ fn rename(work: &mut Work<'_>, request: &Request) {
     let Some(mut matter) = work.matters.get(&request.matter).filter(|one| one.person != request.person).cloned() else { return };
     request.person.clone_into(&mut matter.person);
     if !matter.claim.is_empty() {
-        matter.claim = claim(work, &matter);
+        // The citizen's matters were read for the item of the request: of another one the free claims are not known.
+        matter.claim = if matter.item == request.item { claim(work, &matter) } else { String::new() };
     }
     work.matters.insert(matter.id.clone(), matter);
 }
@@ -164,9 +175,8 @@ fn claim(work: &Work<'_>, matter: &Matter) -> String {
     if matter.person.is_empty() {
         return String::new();
     }
-    let taken = |claim: &str| work.matters.values().any(|one| one.claim == claim);
     let mut claims = (1..).map(|number: u32| format!("{}/{}/{number}", matter.person, matter.item));
-    claims.find(|claim| !taken(claim)).unwrap_or_default()
+    claims.find(|claim| !work.is_claimed(claim)).unwrap_or_default()
 }
 
 /// The id of the matter that a request opens; `salt` tells a second one of it apart.

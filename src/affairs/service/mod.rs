@@ -23,7 +23,7 @@ pub mod link;
 pub mod list;
 pub mod matter;
 pub mod partners;
-mod persons;
+pub mod persons;
 mod request;
 mod tell;
 mod work;

@@ -77,6 +77,12 @@ pub(super) async fn fresh(store: &Store) -> Result<Vec<Request>, Error> {
     Ok(store.read(&sql, &[PAGE.into()]).await?.iter().map(Request::of).collect())
 }
 
+/// One of them, unless another process has worked on it since.
+pub(super) async fn still_fresh(store: &Store, id: &str) -> Result<Vec<Request>, Error> {
+    let sql = format!("{COLUMNS} FROM service_request r WHERE r.object_id = $1 AND r.news = 1");
+    Ok(store.read(&sql, &[id.into()]).await?.iter().map(Request::of).collect())
+}
+
 /// The requests of these matters.
 pub(super) async fn of_matters(store: &Store, ids: &[&str]) -> Result<Vec<Request>, Error> {
     let sql =

@@ -112,6 +112,11 @@ impl<'a> Work<'a> {
         of
     }
 
+    /// One that is given up here is not free yet: the store holds each row against the others as they are at that moment.
+    pub fn is_claimed(&self, claim: &str) -> bool {
+        self.matters.values().chain(self.before.values()).any(|one| one.claim == claim)
+    }
+
     /// The platform of a request: its partner file, or the system where it has none.
     pub fn platform(&self, request: &Request) -> String {
         let partner = partners::platform(&self.desk.agreements, &request.system, &request.request_no);

@@ -1,6 +1,6 @@
 //! Namesakes are paid, change their words, and are merged and split by chance. `CIVILHUB_LONG=1` for many more.
 
-use std::panic::AssertUnwindSafe;
+use std::{ops::Range, panic::AssertUnwindSafe};
 
 use futures_util::FutureExt;
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
@@ -9,7 +9,7 @@ use store::Backend;
 use super::{Db, HOMES, PHONES, Town, payment, person};
 
 /// A human merges the persons of two records, or splits one of them off; receivers are told, or not yet.
-async fn decide(town: &Town, random: &mut StdRng) {
+pub(super) async fn decide(town: &Town, random: &mut StdRng) {
     let records = town.texts("SELECT system || '/' || reference FROM source_record ORDER BY 1", &[]).await;
     for _ in 0..random.random_range(0..3) {
         let [one, other] = [(); 2].map(|()| records.choose(random).unwrap().clone());
@@ -25,9 +25,18 @@ async fn decide(town: &Town, random: &mut StdRng) {
     }
 }
 
-async fn live(seed: u64) {
-    let backend = if seed.is_multiple_of(4) { Backend::Postgres } else { Backend::Sqlite };
-    let (town, mut random) = (Town::new(Db::new(backend).await).await, StdRng::seed_from_u64(seed));
+/// Lives through a town for each seed, one in four on PostgreSQL, and names all seeds that fail.
+pub(super) async fn with_seeds(few: Range<u64>, live: impl AsyncFn(Town, StdRng)) {
+    let mut failed = Vec::new();
+    for seed in if std::env::var_os("CIVILHUB_LONG").is_some() { 0..200 } else { few } {
+        let backend = if seed.is_multiple_of(4) { Backend::Postgres } else { Backend::Sqlite };
+        let life = live(Town::new(Db::new(backend).await).await, StdRng::seed_from_u64(seed));
+        failed.extend(AssertUnwindSafe(Box::pin(life)).catch_unwind().await.err().map(|_| seed));
+    }
+    assert!(failed.is_empty(), "with the seeds {failed:?}");
+}
+
+async fn live(town: Town, mut random: StdRng) {
     let mut said = Vec::new();
     for _ in 0..6 {
         let references: Vec<String> = (0..4).map(|_| format!("m:{}", random.random_range(0..8))).collect();
@@ -45,10 +54,5 @@ async fn live(seed: u64) {
 #[tokio::test(flavor = "multi_thread")]
 async fn hub_and_receiver_have_each_event_under_the_person_of_its_record() {
     // With 53 a split lacked an event whose key had gone on to a third person before anybody was told.
-    let seeds = if std::env::var_os("CIVILHUB_LONG").is_some() { 0..200 } else { 48..56 };
-    let mut failed = Vec::new();
-    for seed in seeds {
-        failed.extend(AssertUnwindSafe(Box::pin(live(seed))).catch_unwind().await.err().map(|_| seed));
-    }
-    assert!(failed.is_empty(), "with the seeds {failed:?}");
+    with_seeds(48..56, live).await;
 }

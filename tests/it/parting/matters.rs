@@ -1,13 +1,21 @@
 //! Matters of community services whose citizens turn out to be one, or two.
 
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
-use affairs::service::{self, drive};
+use affairs::service::{self, drive, persons};
 use base::config::keys::Keys;
+use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
-use super::{Town, Word, merge, namesakes};
+use super::{
+    Town, Word, but,
+    chance::{decide, with_seeds},
+    merge, namesakes,
+};
 use crate::{
     store::{Db, on_both},
     support::eventually,
@@ -16,6 +24,9 @@ use crate::{
 on_both! {
     matters_follow_a_merge_and_its_undoing
     a_namesakes_request_gets_a_matter_of_its_own
+    who_withdraws_may_ask_again_at_once
+    citizen_and_item_are_corrected_in_one_word
+    a_damaged_request_stops_only_itself
 }
 
 fn request(system: &'static str) -> Word {
@@ -25,11 +36,30 @@ fn request(system: &'static str) -> Word {
     (system, "service-request", record)
 }
 
+/// A word about the request of this number.
+fn numbered(system: &'static str, number: u32, [reference, item, status]: [&str; 3]) -> Word {
+    let number = format!("JZ{number:04}{system}");
+    but(
+        request(system),
+        &json!({"_of": number, "request_no": number, "applicant_ref": reference, "item_code": item, "status": status,
+            "steps": [{"step": status, "at": "2017-07-03T09:00:00+08:00"}]}),
+    )
+}
+
+fn desk(town: &Town) -> service::Desk {
+    service::Desk { store: town.desk.store.clone(), keys: Keys::dry_run(), agreements: town.agreements.clone() }
+}
+
+/// Works on all news. Answers how many matters are open then.
+async fn work(town: &Town) -> usize {
+    while drive::step(town.bus.as_ref(), &desk(town)).await.unwrap() > 0 {}
+    town.texts("SELECT id FROM service_matter WHERE ended_at = 0", &[]).await.len()
+}
+
 /// Runs the task until there are so many open matters, and each request is in one of its own citizen.
 async fn come_to(town: &Town, matters: usize) {
-    let desk = service::Desk { store: town.desk.store.clone(), keys: Keys::dry_run(), agreements: town.agreements.clone() };
     let cancel = CancellationToken::new();
-    let task = tokio::spawn(drive::run(town.bus.clone(), desk, cancel.clone()));
+    let task = tokio::spawn(drive::run(town.bus.clone(), desk(town), cancel.clone()));
     let owners = [town.owner("a/m:1").await.to_string(), town.owner("b/m:1").await.to_string()];
     let persons =
         "SELECT m.person FROM service_request r JOIN service_matter m ON m.id = r.matter WHERE r.news = 0 ORDER BY r.system";
@@ -61,4 +91,79 @@ async fn a_namesakes_request_gets_a_matter_of_its_own(db: Db) {
     come_to(&town, 1).await;
     town.desk.undo(&merged, "namesakes").await.unwrap();
     come_to(&town, 2).await;
+}
+
+/// The new matter took the claim of the old one, which the store refused for ever, and with it every later request.
+async fn who_withdraws_may_ask_again_at_once(db: Db) {
+    let town = namesakes(db).await;
+    // Whether it was refused hung on the order of two ids.
+    for number in 0..6 {
+        town.say(vec![numbered("a", number, ["m:1", "01008", "SUBMITTED"])]).await;
+        assert_eq!(work(&town).await, 1);
+        town.say(vec![numbered("a", number, ["m:1", "01008", "WITHDRAWN"])]).await;
+    }
+}
+
+async fn citizen_and_item_are_corrected_in_one_word(db: Db) {
+    let town = namesakes(db).await;
+    town.say(vec![numbered("a", 1, ["m:1", "01008", "SUBMITTED"]), numbered("a", 2, ["m:2", "01008", "SUBMITTED"])]).await;
+    assert_eq!(work(&town).await, 2);
+    town.say(vec![numbered("a", 2, ["m:1", "01001", "SUBMITTED"])]).await;
+    assert_eq!(work(&town).await, 2);
+}
+
+async fn a_damaged_request_stops_only_itself(db: Db) {
+    let town = namesakes(db).await;
+    town.say(vec![numbered("a", 1, ["m:1", "01008", "SUBMITTED"])]).await;
+    work(&town).await;
+    // Its row and its body disagree, so that it cannot be written.
+    town.desk.store.write("UPDATE service_matter SET version = 9", &[]).await.unwrap();
+    town.say(vec![numbered("a", 1, ["m:1", "01008", "WITHDRAWN"]), request("b")]).await;
+    assert_eq!(drive::step(town.bus.as_ref(), &desk(&town)).await.unwrap(), 1);
+    assert_eq!(town.texts("SELECT system FROM service_request WHERE news = 1", &[]).await, ["a"]);
+    assert!(drive::step(town.bus.as_ref(), &desk(&town)).await.is_err(), "and is not passed over in silence");
+}
+
+/// Namesakes ask on three platforms, withdraw and correct, while they are merged and split.
+async fn live(town: Town, mut random: StdRng) {
+    let (mut applicants, mut withdrawn) = (BTreeMap::new(), BTreeSet::new());
+    for round in 0..8 {
+        let mut words = Vec::new();
+        for _ in 0..3 {
+            let (system, number) = (*["a", "b", "c"].choose(&mut random).unwrap(), random.random_range(0..5));
+            let reference = format!("m:{}", random.random_range(0..2));
+            withdrawn.extend(random.random_bool(0.2).then_some((system, number)));
+            let status = if withdrawn.contains(&(system, number)) { "WITHDRAWN" } else { "SUBMITTED" };
+            let news = json!({"steps": [{"step": status, "at": format!("2017-07-03T09:0{round}:00+08:00")}]});
+            words.push(but(numbered(system, number, [&reference, "01008", status]), &news));
+            applicants.insert(format!("JZ{number:04}{system}"), format!("{system}/{reference}"));
+        }
+        town.overtaken(words, decide(&town, &mut random)).await;
+        if random.random_bool(0.7) {
+            work(&town).await;
+        }
+        decide(&town, &mut random).await;
+        if random.random_bool(0.5) {
+            persons::follow(&town.desk.store, 0).await.unwrap();
+        }
+    }
+    town.tell().await;
+    work(&town).await;
+    persons::follow(&town.desk.store, 0).await.unwrap();
+    work(&town).await;
+    let sql = "SELECT m.person FROM service_request r JOIN service_matter m ON m.id = r.matter WHERE r.request_no = $1 AND m.ended_at = 0";
+    for (number, record) in applicants {
+        for person in town.texts(sql, &[&number]).await {
+            assert_eq!(person, town.owner(&record).await.as_str(), "{number}");
+        }
+    }
+    let unwanted = "SELECT m.id FROM service_matter m WHERE m.ended_at = 0 \
+        AND NOT EXISTS (SELECT 1 FROM service_request r WHERE r.matter = m.id AND r.status <> 'WITHDRAWN')";
+    assert_eq!(town.texts(unwanted, &[]).await, [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_open_matter_is_wanted_and_its_citizens() {
+    // With 15 a request was left under a key that a split had given out again.
+    with_seeds(9..17, live).await;
 }
