@@ -79,8 +79,9 @@ pub(super) fn of(work: &Work<'_>, before: Option<&Matter>, matter: &Matter) -> R
     if !matter.partner.is_empty() && (had != matter.partner || ended) {
         tellings.push(telling(&matter.partner, "work", said(matter, "upsert", whole(work, matter)?)));
     }
-    let steps = before.map_or(0, |before| before.course.len());
-    let Some(step) = matter.course.last().filter(|_| matter.state != JOINED && matter.course.len() != steps) else {
+    // Not by its length: a long course grows no more.
+    let has_step = before.is_none_or(|before| before.course != matter.course);
+    let Some(step) = matter.course.last().filter(|_| matter.state != JOINED && has_step) else {
         return Ok(tellings);
     };
     // Platforms know by themselves that nobody has judged the work.

@@ -144,3 +144,16 @@ async fn clocks_cases_and_silence() {
         world.end().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_platform_hears_of_a_matter_however_long_its_course_is() {
+    let world = World::new(None).await;
+    world.say("community-platform", "SQ1", "02001", (0, "ACCEPTED"), json!({})).await;
+    world.settle().await;
+    let mut matter = world.matters().await.remove(0);
+    matter.course.resize(affairs::service::matter::LONGEST, matter.course[0].clone());
+    world.hub.store.write("UPDATE service_matter SET body = $1", &[json!(matter).to_string().into()]).await.unwrap();
+    assert_eq!(world.step("dept-hrss", &matter.id, json!({ "step": "take" }), "t1").await.0, 200);
+    assert_eq!(world.told("platform-community", 2).await, ["DISPATCHED", "PROCESSING"]);
+    world.end().await;
+}
