@@ -29,7 +29,11 @@ enum Command {
     /// The rules, and how many alerts each has.
     List(output::Format),
     /// Hold the rules against what has changed and was not looked at yet.
-    Run,
+    Run {
+        /// Against all that is stored, after a rule was added or changed: files and ends alerts.
+        #[arg(long)]
+        all: bool,
+    },
     /// Run a rule over all that is stored: its hits, and the money concerned. Files no alert.
     Backtest {
         /// The rule file, TOML with a condition in VRL.
@@ -75,9 +79,11 @@ enum Command {
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     match args.command {
         Command::List(format) => list(global, format).await?,
-        Command::Run => {
+        Command::Run { all } => {
             let rules = rule::load(&global.config()?.paths.rules).map_err(Faults)?;
-            engine(global, rules).await?.drain().await.map_err(|error| error.fault())?;
+            let engine = engine(global, rules).await?;
+            let done = if all { engine.again().await } else { engine.drain().await };
+            done.map_err(|error| error.fault())?;
             output::say!("the rules have looked at everything");
         }
         Command::Backtest { rule, format } => return backtest(global, &rule, format).await,

@@ -13,6 +13,7 @@ pub use super::judge::Found;
 use super::{
     gather::{Batch, around, due_beside, gather},
     judge::judge_unit,
+    pages::Pages,
     rule::Rule,
 };
 use base::{clock, config::keys::Keys, domain::keyed_hash::KeyedHash};
@@ -24,9 +25,8 @@ use store::{
     sealed,
 };
 
-/// Changed facts that are taken up at once, and persons whose facts are read at once.
+/// Changed facts that are taken up at once.
 const DUE: i64 = 256;
-const PERSONS: i64 = 400;
 /// Pause when nothing is due, and before a failed batch is tried again.
 const PAUSE: Duration = Duration::from_secs(1);
 /// So many records on the bus are a load; beside one, a batch is followed by a rest of so many times its length.
@@ -73,7 +73,7 @@ impl Engine {
         Ok(if books::waiting(&self.store).await? > LOAD { (took * REST).min(LONGEST_REST) } else { Duration::ZERO })
     }
 
-    /// Works on all that is due now; the number of alerts that hold.
+    /// Works on all that is due now.
     ///
     /// # Errors
     /// When the store fails.
@@ -177,33 +177,37 @@ impl Engine {
     /// When the store fails.
     pub async fn backtest(&self) -> Result<Found, Error> {
         let mut all = Found::default();
-        let persons = "SELECT k, COALESCE(r.new_key, k) FROM (SELECT DISTINCT value AS k FROM fact_link \
-                       WHERE kind = 'person' AND gone = 0 AND value > $1 ORDER BY value LIMIT $2) named \
-                       LEFT JOIN person_redirect r ON r.old_key = k ORDER BY k";
-        let alone = "SELECT f.object_id, f.object_id FROM fact f WHERE f.object_id > $1 AND NOT EXISTS (SELECT 1 FROM fact_link l \
-                     WHERE l.object_id = f.object_id AND l.kind = 'person' AND l.gone = 0) ORDER BY f.object_id LIMIT $2";
-        for (sql, named) in [(persons, true), (alone, false)] {
-            let mut last = String::new();
-            loop {
-                let page = self.store.read(sql, &[last.clone().into(), PERSONS.into()]).await?;
-                let Some(end) = page.last() else { break };
-                last = end.text(0);
-                let ids: Vec<String> = page.iter().map(|row| row.text(1)).collect();
-                let (persons, objects) = if named { (ids, Vec::new()) } else { (Vec::new(), ids) };
-                let batch = gather(&self.store, &self.keys, &persons, &objects).await?;
-                if !batch.shut.is_empty() {
-                    return Err(sealed::shut());
-                }
-                let found = self.judge(&batch);
-                all.looked += found.looked;
-                all.asked += found.asked;
-                all.failed.extend(found.failed);
-                for (id, alert) in found.alerts {
-                    all.alerts.entry(id).or_insert(alert);
-                }
+        let mut pages = Pages::default();
+        while let Some(page) = pages.next(&self.store).await? {
+            let batch = gather(&self.store, &self.keys, &page.persons, &page.objects).await?;
+            if !batch.shut.is_empty() {
+                return Err(sealed::shut());
+            }
+            let found = self.judge(&batch);
+            all.looked += found.looked;
+            all.asked += found.asked;
+            all.failed.extend(found.failed);
+            for (id, alert) in found.alerts {
+                all.alerts.entry(id).or_insert(alert);
             }
         }
         Ok(all)
+    }
+
+    /// Looks at everything once more, as a new or changed rule needs it. Page by page: today's records wait behind one at most.
+    ///
+    /// # Errors
+    /// When the store fails; at the end, when a fact could not be opened.
+    pub async fn again(&self) -> Result<(), Error> {
+        let mut pages = Pages::default();
+        while let Some(page) = pages.next(&self.store).await? {
+            page.make_due(&self.store).await?;
+            match self.drain().await {
+                Ok(()) | Err(Error::Unfit(_) | Error::Taken(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        self.drain().await
     }
 
     fn judge(&self, batch: &Batch) -> Found {

@@ -8,6 +8,7 @@ pub mod engine;
 mod gather;
 mod judge;
 pub mod list;
+mod pages;
 pub mod rule;
 pub mod score;
 #[cfg(test)]

@@ -428,3 +428,27 @@ async fn supervision_rests_beside_a_load_and_only_there() {
         assert!(due.is_empty(), "it goes on all the same");
     }
 }
+
+#[tokio::test]
+async fn a_new_rule_is_held_against_old_facts_and_a_changed_one_ends_its_alerts() {
+    let world = World::new().await;
+    for person in ["p1", "p2"] {
+        world.tell("urban-dibao", "assistance-payment", person, &[person], payment("201706", "PAID", person, "王丽")).await;
+        world.tell("funeral", "funeral-record", person, &[person], json!({ "died_on": "2017-05-20" })).await;
+    }
+    let notice = json!({ "kind": "REVIEW", "from_date": "2017-06-01", "to_date": "2017-06-02" });
+    world.tell("disclosure", "disclosure-notice", "short", &[], notice).await;
+    world.engine(Some("R2")).drain().await.unwrap();
+    assert!(world.open().await.is_empty());
+    world.engine(None).again().await.unwrap();
+    assert_eq!(world.open().await, ["R1 p1", "R1 p2", "R6 short"]);
+
+    let milder = |id, from, to| {
+        rule::Rule::parse(&std::fs::read_to_string(format!("../../config/rules/{id}.toml")).unwrap().replace(from, to), id)
+            .unwrap()
+    };
+    let rules = vec![milder("R1", "PAID", "SENT"), milder("R6", "6 * 86400", "86400")];
+    world.store.write("UPDATE fact SET body = 'damaged' WHERE subject = 'p1'", &[]).await.unwrap();
+    assert!(Engine::new(world.store.clone(), Keys::dry_run(), rules).again().await.is_err());
+    assert_eq!(world.texts("SELECT subject FROM alert WHERE state = 'open'").await, ["p1"]);
+}

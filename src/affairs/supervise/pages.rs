@@ -1,0 +1,48 @@
+//! All facts, page by page: those of persons, then those that name nobody.
+
+use base::clock;
+use store::{Arg, Error, Store, facts::look_again};
+
+const SIZE: i64 = 400;
+/// Each answers where it has come to, and whom or what to look at.
+const PERSONS: &str = "SELECT k, COALESCE(r.new_key, k) FROM (SELECT DISTINCT value AS k FROM fact_link \
+     WHERE kind = 'person' AND gone = 0 AND value > $1 ORDER BY value LIMIT $2) named \
+     LEFT JOIN person_redirect r ON r.old_key = k ORDER BY k";
+const ALONE: &str = "SELECT f.object_id, f.object_id FROM fact f WHERE f.object_id > $1 AND NOT EXISTS (SELECT 1 FROM fact_link l \
+     WHERE l.object_id = f.object_id AND l.kind = 'person' AND l.gone = 0) ORDER BY f.object_id LIMIT $2";
+const DUE: &str = "UPDATE fact SET due = $2 FROM {rows} WHERE fact.object_id = value ->> 0";
+
+#[derive(Default)]
+pub(super) struct Pages {
+    has_all_persons: bool,
+    last: String,
+}
+
+pub(super) struct Page {
+    pub persons: Vec<String>,
+    pub objects: Vec<String>,
+}
+
+impl Pages {
+    pub async fn next(&mut self, store: &Store) -> Result<Option<Page>, Error> {
+        let persons = if self.has_all_persons { Vec::new() } else { self.read(store, PERSONS).await? };
+        self.has_all_persons = persons.is_empty();
+        let objects = if self.has_all_persons { self.read(store, ALONE).await? } else { Vec::new() };
+        Ok((persons.len() + objects.len() > 0).then_some(Page { persons, objects }))
+    }
+
+    async fn read(&mut self, store: &Store, sql: &'static str) -> Result<Vec<String>, Error> {
+        let rows = store.read(sql, &[self.last.as_str().into(), SIZE.into()]).await?;
+        self.last = rows.last().map(|row| row.text(0)).unwrap_or_default();
+        Ok(rows.iter().map(|row| row.text(1)).collect())
+    }
+}
+
+impl Page {
+    pub async fn make_due(&self, store: &Store) -> Result<(), Error> {
+        let mut tx = store.begin().await?;
+        look_again(&mut tx, self.persons.iter().collect()).await?;
+        tx.execute(DUE, &[Arg::rows(&self.objects), clock::millis().into()]).await?;
+        tx.commit().await
+    }
+}
