@@ -152,7 +152,7 @@ impl Hub {
         let known = latest::of(&self.store, &self.keys, &rest).await?;
         let named = self.router().with_persons(known).await?;
         let about = |keys: &[String]| person.as_ref().is_none_or(|person| keys.iter().any(|key| key == person.as_str()));
-        // A record may have turned out to be about somebody else since.
+        // A record may have turned out to be about somebody else since, or name the person only as an agent.
         let events = named
             .into_iter()
             .filter(|(_, keys)| about(keys))

@@ -28,6 +28,9 @@ pub struct Family {
     pub event: EventId,
 }
 
+/// A family by its system, and that system's id of it.
+pub type FamilyRef = (System, String);
+
 /// One household, as far as the hub knows it.
 #[derive(Debug, Clone, serde::Serialize)]
 pub struct Household {
@@ -61,23 +64,29 @@ const PUT_HOUSEHOLDS: &str = "INSERT INTO household (household_key, division, he
      ON CONFLICT (household_key) DO UPDATE SET division = excluded.division, head_key = excluded.head_key, changed_at = excluded.changed_at";
 const PUT_SOURCES: &str = "INSERT INTO household_source (source_id, household_key, system, event_id, at) \
      SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, $2 FROM {rows} WHERE 1 = 1 \
-     ON CONFLICT (source_id) DO UPDATE SET household_key = excluded.household_key, event_id = excluded.event_id, at = excluded.at";
+     ON CONFLICT (source_id) DO UPDATE SET household_key = excluded.household_key, event_id = excluded.event_id, at = excluded.at, \
+     deleted = 0";
+const DELETE: &str = "UPDATE household_source SET deleted = 1 FROM {rows} WHERE source_id = value ->> 0";
+const FILED: &str =
+    "SELECT f.source_id, f.household_key FROM {rows} CROSS JOIN household_source f WHERE f.source_id = value ->> 0";
 const CLEAR: &str = "DELETE FROM household_member WHERE source_id IN (SELECT value ->> 0 FROM {rows})";
 const PUT_MEMBERS: &str = "INSERT INTO household_member (source_id, person_key, relation) \
      SELECT value ->> 0, value ->> 1, value ->> 2 FROM {rows}";
 const OF_PERSON: &str = "SELECT DISTINCT f.household_key FROM household_member h JOIN household_source f ON f.source_id = h.source_id \
-     WHERE h.person_key IN (SELECT CAST($1 AS TEXT) UNION SELECT old_key FROM person_redirect WHERE new_key = $1) ORDER BY 1";
+     WHERE h.person_key IN (SELECT CAST($1 AS TEXT) UNION SELECT old_key FROM person_redirect WHERE new_key = $1) \
+     AND f.deleted = 0 ORDER BY 1";
 const ONE: &str = "SELECT k.household_key, k.division, COALESCE(q.new_key, k.head_key), COALESCE(r.new_key, h.person_key), h.relation, f.system \
      FROM household k JOIN household_source f ON f.household_key = k.household_key JOIN household_member h ON h.source_id = f.source_id \
      LEFT JOIN person_redirect r ON r.old_key = h.person_key LEFT JOIN person_redirect q ON q.old_key = k.head_key \
-     WHERE k.household_key = $1 ORDER BY f.at DESC, h.relation, h.person_key";
+     WHERE k.household_key = $1 AND f.deleted = 0 ORDER BY f.at DESC, h.relation, h.person_key";
 
 /// Files families and answers the key of each one's household.
 pub(super) async fn observe(store: &Store, keys: &IdentityKeys, families: &[Family]) -> Result<Vec<String>, Error> {
     if families.is_empty() {
         return Ok(Vec::new());
     }
-    let families: Vec<(String, &Family)> = families.iter().map(|family| (source_id(keys, family), family)).collect();
+    let families: Vec<(String, &Family)> =
+        families.iter().map(|family| (source_id(keys, &family.system, &family.reference), family)).collect();
     let mut tx = store.begin().await?;
     write::hold_households(&mut tx).await?;
     let mut known = Known::load(&mut tx, &families).await?;
@@ -86,6 +95,22 @@ pub(super) async fn observe(store: &Store, keys: &IdentityKeys, families: &[Fami
     put(&mut tx, &families, &found).await?;
     tx.commit().await?;
     Ok(found)
+}
+
+/// The households under which families were filed.
+pub(super) async fn recall(store: &Store, keys: &IdentityKeys, families: &[FamilyRef]) -> Result<Vec<Option<String>>, Error> {
+    let sources: Vec<String> = families.iter().map(|(system, reference)| source_id(keys, system, reference)).collect();
+    let rows = store.read(FILED, &[Arg::rows(&sources)]).await?;
+    let filed: BTreeMap<&str, String> = rows.iter().map(|row| (row.str(0), row.text(1))).collect();
+    Ok(sources.iter().map(|source| filed.get(source.as_str()).cloned()).collect())
+}
+
+pub(super) async fn delete(store: &Store, keys: &IdentityKeys, families: &[FamilyRef]) -> Result<(), Error> {
+    let mut tx = store.begin().await?;
+    write::hold_households(&mut tx).await?;
+    write::over(&mut tx, DELETE, families.iter().map(|(system, reference)| source_id(keys, system, reference)).collect(), &[])
+        .await?;
+    tx.commit().await
 }
 
 /// What the store knows near a batch.
@@ -162,8 +187,8 @@ async fn put(tx: &mut Tx, families: &[(String, &Family)], found: &[String]) -> R
     write::over(tx, PUT_MEMBERS, members.into_iter().collect(), &[]).await
 }
 
-fn source_id(keys: &IdentityKeys, family: &Family) -> String {
-    hex::encode(&keys.hash(b"family", &[family.system.as_str(), &family.reference])[..16])
+fn source_id(keys: &IdentityKeys, system: &System, reference: &str) -> String {
+    hex::encode(&keys.hash(b"family", &[system.as_str(), reference])[..16])
 }
 
 /// The households of a person, by today's key.

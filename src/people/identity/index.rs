@@ -18,7 +18,7 @@ use super::{
     files::Files,
     follow::Mark,
     hot::Hot,
-    household::{self, Family},
+    household::{self, Family, FamilyRef},
     intent::Decision,
     keys::WRONG_KEY,
     link::Model,
@@ -251,6 +251,14 @@ impl PersonIndex for StoreIndex {
 
     async fn households(&self, families: &[Family]) -> Result<Vec<String>, Error> {
         household::observe(&self.store, &self.lore.keys, families).await
+    }
+
+    async fn recall_households(&self, families: &[FamilyRef]) -> Result<Vec<Option<String>>, Error> {
+        household::recall(&self.store, &self.lore.keys, families).await
+    }
+
+    async fn delete_families(&self, families: &[FamilyRef]) -> Result<(), Error> {
+        household::delete(&self.store, &self.lore.keys, families).await
     }
 }
 

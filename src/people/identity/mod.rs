@@ -53,7 +53,7 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
 pub use golden::{Golden, Word};
-pub use household::Family;
+pub use household::{Family, FamilyRef};
 pub use index::StoreIndex;
 pub use keys::IdentityKeys;
 pub use standard::Standard;
@@ -126,4 +126,16 @@ pub trait PersonIndex: Send + Sync {
     /// # Errors
     /// The store failed; the same families may be filed again.
     async fn households(&self, families: &[Family]) -> Result<Vec<String>, store::Error>;
+
+    /// The same keys for families that were filed before; nothing is written.
+    ///
+    /// # Errors
+    /// The store failed.
+    async fn recall_households(&self, families: &[FamilyRef]) -> Result<Vec<Option<String>>, store::Error>;
+
+    /// Their systems describe them no more.
+    ///
+    /// # Errors
+    /// The store failed; it may be said again.
+    async fn delete_families(&self, families: &[FamilyRef]) -> Result<(), store::Error>;
 }

@@ -8,6 +8,7 @@ pub mod check;
 mod commit;
 mod dispatch;
 mod fence;
+mod households;
 mod measure;
 mod partition;
 mod proof;
@@ -62,7 +63,7 @@ impl Router {
         partition::run(self, partition, cancel).await;
     }
 
-    /// Known records with the keys that their persons have today, and these keys.
+    /// Known records with the keys that their persons have today, and the keys of those whom each is about.
     ///
     /// # Errors
     /// The store failed.
@@ -70,7 +71,8 @@ impl Router {
         let nothing = bytes::Bytes::new();
         let mut items: Vec<Item> = events.into_iter().map(|event| Item::new(event, &nothing, Fate::Open)).collect();
         reconcile::reconcile((&mut items, reconcile::Records::Known), &self.registry, self.index.as_ref(), &self.hash).await?;
-        Ok(items.into_iter().map(|item| (item.event, item.persons)).collect())
+        let subjects: Vec<_> = items.iter().map(|item| item.subjects().cloned().collect()).collect();
+        Ok(items.into_iter().map(|item| item.event).zip(subjects).collect())
     }
 }
 
@@ -103,6 +105,8 @@ pub(crate) struct Item {
     pub persons: Vec<String>,
     /// The record of each of them in the person index.
     pub marks: Vec<Mark>,
+    /// Places of those among them who only act for another.
+    proxies: Vec<usize>,
     /// The letter that it was, if it was set aside before and is on its way again.
     pub letter: Option<Held>,
     /// The state its case is in now.
@@ -118,7 +122,7 @@ pub(crate) struct Item {
 impl Item {
     fn new(event: Event, body: &bytes::Bytes, fate: Fate) -> Self {
         let object = event.object_id();
-        let (persons, marks, flags) = Default::default();
+        let (persons, marks, proxies, flags) = Default::default();
         Self {
             event,
             object,
@@ -126,12 +130,18 @@ impl Item {
             fate,
             persons,
             marks,
+            proxies,
             letter: None,
             state: None,
             renews: false,
             flags,
             fact: None,
         }
+    }
+
+    /// The persons whom it is about.
+    fn subjects(&self) -> impl Iterator<Item = &String> {
+        self.persons.iter().enumerate().filter(|(place, _)| !self.proxies.contains(place)).map(|(_, person)| person)
     }
 
     /// Its object may have said something since it was looked up.

@@ -2,17 +2,20 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{Fate, Item};
+use super::{Fate, Item, households};
 use base::{
     domain::keyed_hash::KeyedHash,
-    envelope::{Event, Op, PersonKey, Quality},
+    envelope::{Event, PersonKey, Quality},
     schema::{DatasetSchema, PersonSlot, SchemaRegistry},
 };
-use people::identity::{Family, PersonIndex, PersonQuery};
+use people::identity::{PersonIndex, PersonQuery};
 use store::Error;
 
+/// Keys of those who act or sign for somebody. By these names and by no keyword, so that it holds in the schemas that users have too.
+const PROXIES: [&str; 3] = ["agent_key", "guardian_key", "signer_key"];
+
 /// What records are to the person index.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Records {
     News,
     /// They have come through before.
@@ -35,58 +38,20 @@ pub(crate) async fn reconcile(
             places.push((number, slot, pointer));
         }
     }
-    if queries.is_empty() {
-        return Ok(());
-    }
     let answers = match records {
+        _ if queries.is_empty() => Vec::new(),
         Records::News => index.resolve(&queries).await?,
         Records::Known => index.recall(&queries).await?,
     };
     for ((number, slot, pointer), answer) in places.into_iter().zip(answers) {
         let item = &mut items[number];
         item.event.data.quality.extend(answer.remarks.into_iter().map(|remark| placed(remark, slot, &pointer)));
+        item.proxies.extend(PROXIES.contains(&slot.fields.key.as_str()).then_some(item.persons.len()));
         item.persons.push(answer.key.as_str().to_owned());
         item.marks.push(answer.record);
         fill(&mut item.event, slot, &pointer, &answer.key, hash);
     }
-    households(items, index).await
-}
-
-/// Files the families of a batch, after their members have keys, and fills in the keys of their households.
-async fn households(items: &mut [Item], index: &dyn PersonIndex) -> Result<(), Error> {
-    let of = |(number, item): (usize, &Item)| Some((number, family(&item.event)?));
-    let open = items.iter().enumerate().filter(|(_, item)| matches!(item.fate, Fate::Open));
-    let (places, families): (Vec<usize>, Vec<Family>) = open.filter_map(of).unzip();
-    if families.is_empty() {
-        return Ok(());
-    }
-    for (number, key) in places.into_iter().zip(index.households(&families).await?) {
-        if let Some(record) = items[number].event.data.record.as_object_mut() {
-            record.insert("household_key".to_owned(), Value::String(key));
-        }
-    }
-    Ok(())
-}
-
-/// The family that a record of the dataset `household` describes.
-fn family(event: &Event) -> Option<Family> {
-    if event.dataset_name() != "household" || event.op() == Some(Op::Delete) {
-        return None;
-    }
-    let record = event.data.record.as_object()?;
-    let text = |name: &str| record.get(name).and_then(Value::as_str);
-    let member = |member: &Value| {
-        let relation = member["relation"].as_str().unwrap_or_default();
-        Some((PersonKey::new(member["person_key"].as_str()?), relation.to_owned()))
-    };
-    Some(Family {
-        system: event.system(),
-        reference: text("household_ref").unwrap_or(&event.subject).to_owned(),
-        division: event.division.clone(),
-        head: PersonKey::new(text("head_person_key")?),
-        members: record.get("members")?.as_array()?.iter().filter_map(member).collect(),
-        event: event.id.clone(),
-    })
+    households::fill(items, records, index).await
 }
 
 /// One question for each place in the record that says anything about a person.

@@ -12,7 +12,7 @@ pub(super) fn fact(item: &Item, hash: &KeyedHash) -> Option<Fact> {
     if item.event.backfill.is_some() {
         return None;
     }
-    Some(Fact { is_first: !item.renews, ..Fact::of(&item.event, &item.object, &item.persons, hash)? })
+    Some(Fact { is_first: !item.renews, ..Fact::of(&item.event, &item.object, item.subjects(), hash)? })
 }
 
 /// Stores facts and alerts of the records that passed; part of the batch's own transaction.
@@ -35,7 +35,7 @@ fn found(item: &Item) -> Vec<alert::Alert> {
         severity: flag.severity.to_owned(),
         owner: event.division.clone(),
         state: "open".to_owned(),
-        person_key: item.persons.first().cloned().unwrap_or_default(),
+        person_key: item.subjects().next().cloned().unwrap_or_default(),
         dataset: event.dataset_name().to_owned(),
         system: event.system_name().to_owned(),
         subject: event.subject.clone(),

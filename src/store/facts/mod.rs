@@ -44,7 +44,12 @@ pub struct Fact {
 
 impl Fact {
     /// What is kept of an event; none of datasets that no rule asks for.
-    pub fn of(event: &Event, object_id: &str, persons: &[String], hash: &KeyedHash) -> Option<Self> {
+    pub fn of<'a>(
+        event: &Event,
+        object_id: &str,
+        persons: impl IntoIterator<Item = &'a String>,
+        hash: &KeyedHash,
+    ) -> Option<Self> {
         let fields = fields_of(event.dataset_name())?;
         let record = &event.data.record;
         if !field::is_kept(event.dataset_name(), record) {
@@ -69,11 +74,11 @@ impl Fact {
 }
 
 /// What holds the record to others.
-fn links(event: &Event, persons: &[String], hash: &KeyedHash) -> Vec<(&'static str, String)> {
+fn links<'a>(event: &Event, persons: impl IntoIterator<Item = &'a String>, hash: &KeyedHash) -> Vec<(&'static str, String)> {
     let (record, system) = (&event.data.record, event.system_name());
     let text = |field: &str| record[field].as_str().filter(|text| !text.is_empty());
     let short = |text: &str| hash.hex(text)[..32].to_owned();
-    let mut links: Vec<(&'static str, String)> = persons.iter().map(|key| ("person", key.clone())).collect();
+    let mut links: Vec<(&'static str, String)> = persons.into_iter().map(|key| ("person", key.clone())).collect();
     if let Some(household) = text("household_ref") {
         links.push(("household", short(&format!("{system}/{household}"))));
         // Filings know a household by its certificate, which in some systems is its number.

@@ -13,7 +13,7 @@ use base::{
 use bus::{Bus, Message, Queue, Settle, Topology, embedded::EmbeddedBus};
 use people::{
     desk::{Desk, notify},
-    identity::{Family, IdentityKeys, PersonIndex, PersonQuery, Resolution, StoreIndex},
+    identity::{Family, FamilyRef, IdentityKeys, PersonIndex, PersonQuery, Resolution, StoreIndex},
 };
 use pipeline::router::Router;
 use serde_json::Value;
@@ -52,12 +52,21 @@ impl PersonIndex for Gated {
     async fn households(&self, families: &[Family]) -> Result<Vec<String>, Error> {
         self.index.households(families).await
     }
+
+    async fn recall_households(&self, families: &[FamilyRef]) -> Result<Vec<Option<String>>, Error> {
+        self.index.recall_households(families).await
+    }
+
+    async fn delete_families(&self, families: &[FamilyRef]) -> Result<(), Error> {
+        self.index.delete_families(families).await
+    }
 }
 
 pub(super) struct Town {
     pub desk: Desk,
     pub bus: Arc<EmbeddedBus>,
     pub agreements: Arc<Agreements>,
+    pub router: Arc<Router>,
     gated: Arc<Gated>,
     /// The receiver's records by their events, as text.
     kept: Mutex<BTreeMap<String, String>>,
@@ -90,12 +99,14 @@ impl Town {
             registers: affairs::registers(),
         };
         let cancel = CancellationToken::new();
-        tokio::spawn(Arc::new(router).run(0, cancel.clone()));
+        let router = Arc::new(router);
+        tokio::spawn(router.clone().run(0, cancel.clone()));
         let desk = Desk { index: index(), store, key: keys.ledger };
         Self {
             desk,
             bus,
             agreements,
+            router,
             gated,
             kept: Mutex::default(),
             sent: Mutex::default(),
@@ -127,12 +138,23 @@ impl Town {
         };
         let events: Vec<Event> = words.into_iter().map(event).collect();
         self.bus.publish(events.iter().map(Message::record).collect()).await;
-        tokio::time::timeout(PATIENCE, answered).await.unwrap();
+        // A deletion may name nobody.
+        if events.iter().any(|event| event.kind.ends_with("upsert")) {
+            tokio::time::timeout(PATIENCE, answered).await.unwrap();
+        }
         by.await;
         drop(gate);
         eventually(PATIENCE, "the router is done", async || self.waiting(&Queue::Records(0)).await == 0).await;
         assert_eq!(self.texts("SELECT faults FROM dead", &[]).await, [""; 0]);
         events.iter().map(|event| event.id.as_str().to_owned()).collect()
+    }
+
+    /// A word as a partner's question reads it again, and whom it is about.
+    pub(super) async fn recall(&self, (system, dataset, record): Word) -> (Value, Vec<String>) {
+        let event =
+            Event { subject: record["_of"].as_str().unwrap().to_owned(), ..Event::new(system, "e".into(), dataset, record) };
+        let (event, subjects) = self.router.with_persons(vec![event]).await.unwrap().remove(0);
+        (event.data.record, subjects)
     }
 
     async fn waiting(&self, queue: &Queue) -> u64 {

@@ -2,7 +2,7 @@
 
 use affairs::supervise::{engine::Engine, rule};
 use base::config::keys::Keys;
-use people::identity::review::Answer;
+use people::identity::{household, review::Answer};
 use serde_json::json;
 
 use super::{HOMES, NUMBERS, Town, Word, but, claims, dibao, family, grant, merge, namesakes, payment, person};
@@ -17,6 +17,9 @@ on_both! {
     a_number_brings_its_owner_the_claim
     a_deleted_household_covers_nobody
     an_old_case_does_not_keep_its_applicant_in_the_household
+    a_deleted_household_is_shown_no_more
+    an_old_word_that_is_read_again_changes_no_household
+    the_car_of_a_ward_is_not_the_guardians
 }
 
 const MOTHERS: &str = "220171197001010061";
@@ -129,4 +132,58 @@ async fn an_old_case_does_not_keep_its_applicant_in_the_household(db: Db) {
     assert_eq!(claims(&town).await, [false, true], "nothing else tells who lives there");
     town.say(vec![home(1, true)]).await;
     assert_eq!(claims(&town).await, [false, false]);
+}
+
+/// Keys of the households of the second namesake.
+async fn homes(town: &Town) -> Vec<String> {
+    let homes = household::of_person(&town.desk.store, &town.owner("b/m:1").await).await.unwrap();
+    homes.into_iter().map(|home| home.household_key).collect()
+}
+
+async fn a_deleted_household_is_shown_no_more(db: Db) {
+    let town = namesakes(db).await;
+    // As the hub says it of a row that has vanished.
+    let gone = || ("b", "household", json!({"_of": "home", "_gone": true, "household_ref": "family:1"}));
+    town.say(vec![home(2, true)]).await;
+    let before = homes(&town).await;
+    town.say(vec![gone(), home(2, false)]).await;
+    assert_eq!(homes(&town).await, before);
+    town.say(vec![gone()]).await;
+    assert!(homes(&town).await.is_empty() && household::one(&town.desk.store, &before[0]).await.unwrap().is_none());
+
+    let step = include_str!("../../../migrations/0390_homes.sql").lines().last().unwrap();
+    for sql in ["UPDATE household_source SET deleted = 0", step] {
+        town.desk.store.write(sql, &[]).await.unwrap();
+    }
+    assert!(homes(&town).await.is_empty(), "nor one that an earlier version has kept");
+    town.say(vec![but(home(2, true), &json!({"_of": "new", "household_ref": "family:2"}))]).await;
+    assert_eq!(homes(&town).await, before, "the same people under a new number");
+}
+
+async fn an_old_word_that_is_read_again_changes_no_household(db: Db) {
+    let town = namesakes(db).await;
+    town.say(vec![home(2, true)]).await;
+    let before = homes(&town).await;
+    town.say(vec![home(1, true)]).await;
+    assert_eq!(town.recall(home(2, true)).await.0["household_key"], before[0]);
+    assert!(homes(&town).await.is_empty());
+}
+
+/// His dibao was called up for review, and who asked about him was shown her assets.
+async fn the_car_of_a_ward_is_not_the_guardians(db: Db) {
+    let town = namesakes(db).await;
+    let found = |of: &str, name: &str, number: &str| {
+        let record = json!({"_of": of, "query_no": of, "request_no": "HD1", "purpose": "UD-NEW", "provider": "POLICE", "kinds": ["VEHICLE"],
+            "authorisation": {"no": "SQ1", "signed_at": "2017-06-28", "signer_ref": "m:2", "signer_name": "王建国",
+                "guardian_ref": "m:2", "guardian_name": "王建国"},
+            "subject": {"name": name, "id_type": "01", "id_number": number}, "as_of": "2017-06-30", "due_at": "2017-07-07T17:00:00+08:00",
+            "status": "ANSWERED", "outcome": "FOUND", "answered_at": "2017-07-03T10:00:00+08:00"});
+        ("b", "asset-query", record)
+    };
+    let (his, hers) = ("220171197001010053", found("1", "王芳", NUMBERS[0]));
+    town.say(vec![but(dibao(), &json!({"applicant_id_number": his})), hers.clone()]).await;
+    assert_eq!(alerts(&town, "review-vehicle").await, 0);
+    assert_eq!(town.recall(hers).await.1, [town.owner("a/m:1").await.as_str()]);
+    town.say(vec![found("2", "王建国", his)]).await;
+    assert_eq!(alerts(&town, "review-vehicle").await, 1);
 }

@@ -1,0 +1,67 @@
+//! The families of a batch, once their members have keys: each is filed, and gets the key of its household.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::{Fate, Item, reconcile::Records};
+use base::envelope::{Event, Op, PersonKey};
+use people::identity::{Family, FamilyRef, PersonIndex};
+use store::Error;
+
+pub(super) async fn fill(items: &mut [Item], records: Records, index: &dyn PersonIndex) -> Result<(), Error> {
+    let is_household = |item: &&mut Item| matches!(item.fate, Fate::Open) && item.event.dataset_name() == "household";
+    let (mut known, mut news, mut is_deleted) = (Vec::new(), Vec::new(), BTreeMap::new());
+    for Item { event, .. } in items.iter_mut().filter(is_household) {
+        // What is only read again may have been overtaken since.
+        let is_news = records == Records::News && event.backfill.is_none();
+        let deletes = event.op() == Some(Op::Delete);
+        is_deleted.extend(is_news.then(|| (name(event), deletes)));
+        match family(event).filter(|_| !deletes) {
+            Some(family) if is_news => news.push((event, family)),
+            Some(family) => known.push((event, (family.system, family.reference))),
+            None => {}
+        }
+    }
+    if !news.is_empty() {
+        let (events, families): (Vec<_>, Vec<_>) = news.into_iter().unzip();
+        set_keys(events, index.households(&families).await?.into_iter().map(Some));
+    }
+    if !known.is_empty() {
+        let (events, names): (Vec<_>, Vec<_>) = known.into_iter().unzip();
+        set_keys(events, index.recall_households(&names).await?);
+    }
+    let deleted: Vec<FamilyRef> = is_deleted.into_iter().filter_map(|(name, at_last)| at_last.then_some(name)).collect();
+    if deleted.is_empty() { Ok(()) } else { index.delete_families(&deleted).await }
+}
+
+fn set_keys(events: Vec<&mut Event>, keys: impl IntoIterator<Item = Option<String>>) {
+    for (event, key) in events.into_iter().zip(keys) {
+        if let Some(key) = key {
+            event.data.record["household_key"] = key.into();
+        }
+    }
+}
+
+fn name(event: &Event) -> FamilyRef {
+    (event.system(), event.data.record["household_ref"].as_str().unwrap_or(&event.subject).to_owned())
+}
+
+/// The family that a record of the dataset `household` describes.
+fn family(event: &Event) -> Option<Family> {
+    let (system, reference) = name(event);
+    let record = event.data.record.as_object()?;
+    let text = |name: &str| record.get(name).and_then(Value::as_str);
+    let member = |member: &Value| {
+        let relation = member["relation"].as_str().unwrap_or_default();
+        Some((PersonKey::new(member["person_key"].as_str()?), relation.to_owned()))
+    };
+    Some(Family {
+        system,
+        reference,
+        division: event.division.clone(),
+        head: PersonKey::new(text("head_person_key")?),
+        members: record.get("members")?.as_array()?.iter().filter_map(member).collect(),
+        event: event.id.clone(),
+    })
+}
