@@ -12,6 +12,8 @@ use tokio_util::sync::CancellationToken;
 use super::{
     Desk, SYSTEM, due, follow,
     link::place,
+    matter::Matter,
+    page,
     partners::WORK,
     persons, request, tell,
     work::{Work, find, matter},
@@ -38,23 +40,21 @@ pub async fn run(bus: Arc<dyn Bus>, desk: Desk, cancel: CancellationToken) {
         0
     };
     while !cancel.is_cancelled() {
-        let done = async {
-            // The clocks wait for no request and no partner.
-            let done = step(bus.as_ref(), &desk).await.unwrap_or_else(failed);
-            has_news |= done > 0;
-            // What was just handed in may be old. One look serves all pages of a first load.
-            let is_due = (has_news && done == 0) || Instant::now() >= next_tick;
-            if !is_due {
-                return Ok(done);
-            }
+        // The clocks wait for no request, no partner and no person.
+        let mut done = step(bus.as_ref(), &desk).await.unwrap_or_else(failed);
+        has_news |= done > 0;
+        // What was just handed in may be old. One look serves all pages of a first load.
+        if (has_news && done == 0) || Instant::now() >= next_tick {
             let now = clock::millis();
-            persons::follow(&desk.store, since).await?;
-            since = now - CHANGED_LATELY;
-            let changed = tick(&desk, now).await?;
+            match persons::follow(&desk.store, since).await {
+                Ok(()) => since = now - CHANGED_LATELY,
+                Err(error) => done += failed(error),
+            }
+            let changed = tick(&desk, now).await.unwrap_or_else(failed);
             (next_tick, has_news) = (Instant::now() + if changed > 0 { Duration::ZERO } else { TICK_EVERY }, false);
-            Ok::<usize, Error>(done + changed)
-        };
-        if done.await.unwrap_or_else(failed) == 0 {
+            done += changed;
+        }
+        if done == 0 {
             clock::pause(PAUSE, &cancel).await;
         }
     }
@@ -76,38 +76,25 @@ pub async fn pending(store: &Store) -> Result<bool, Error> {
 /// The store or the bus failed, or another process was quicker; what was done is kept.
 pub async fn step(bus: &dyn Bus, desk: &Desk) -> Result<usize, Error> {
     // What is to be told waits neither for news nor for whoever is quicker with them.
-    let heard = requests(desk).await;
-    let followed = cases(desk).await;
-    let told = tell::tell(bus, desk).await?;
-    Ok(heard? + followed? + told)
+    page::sum([requests(desk).await, cases(desk).await, tell::tell(bus, desk).await])
 }
 
-/// A page that cannot be written is taken one by one: a request that fails stays news, and holds up no other.
 async fn requests(desk: &Desk) -> Result<usize, Error> {
-    let fresh = request::fresh(&desk.store).await?;
-    let ids: Vec<String> = fresh.iter().map(|one| one.object_id.clone()).collect();
-    let error = match place_all(desk, fresh).await {
-        Err(error @ (Error::Taken(_) | Error::Failed(_) | Error::Unfit(_))) if ids.len() > 1 => error,
-        answer => return answer,
-    };
-    let mut placed = 0;
-    for id in &ids {
-        placed += place_all(desk, request::still_fresh(&desk.store, id).await?).await.unwrap_or(0);
-    }
-    if placed == 0 { Err(error) } else { Ok(placed) }
+    page::work_on(&request::fresh(&desk.store).await?, |ids| place_all(desk, ids)).await
 }
 
-async fn place_all(desk: &Desk, fresh: Vec<request::Request>) -> Result<usize, Error> {
-    let ids: Vec<String> = fresh.iter().map(|one| one.object_id.clone()).collect();
-    if ids.is_empty() {
-        return Ok(0);
-    }
+async fn place_all(desk: &Desk, ids: &[String]) -> Result<(), Error> {
+    let fresh = request::still_fresh(&desk.store, ids).await?;
+    let left: Vec<String> = fresh.iter().map(|one| one.object_id.clone()).collect();
     let mut work = Work::about(desk, fresh).await?;
-    for id in &ids {
+    for id in &left {
         place(&mut work, id);
     }
-    work.save().await?;
-    Ok(ids.len())
+    let saved = work.save().await;
+    if let (Err(_), [id]) = (&saved, ids) {
+        request::put_last(&desk.store, id).await?;
+    }
+    saved
 }
 
 const CASES: &str = "SELECT object_id, matter, system, dataset, case_no, status, said_at, sequence FROM service_case WHERE news = 1 \
@@ -116,13 +103,13 @@ const SEEN: &str = "UPDATE service_case SET news = 0 FROM {rows} WHERE object_id
      AND sequence = CAST(value ->> 2 AS BIGINT)";
 
 async fn cases(desk: &Desk) -> Result<usize, Error> {
-    let rows = desk.store.read(CASES, &[PAGE.into()]).await?;
-    if rows.is_empty() {
-        return Ok(0);
-    }
+    page::work_on(&desk.store.read(CASES, &[PAGE.into()]).await?, |rows| follow_cases(desk, rows)).await
+}
+
+async fn follow_cases(desk: &Desk, rows: &[Row]) -> Result<(), Error> {
     let ids: Vec<String> = rows.iter().map(|row| row.text(1)).collect();
     let mut work = Work::of(desk, &ids.iter().map(String::as_str).collect::<Vec<_>>()).await?;
-    for row in &rows {
+    for row in rows {
         let case = case(row);
         if let Some(matter) = work.matters.get_mut(&row.text(1)) {
             follow::case(&desk.keys, matter, &case);
@@ -131,8 +118,7 @@ async fn cases(desk: &Desk) -> Result<usize, Error> {
     work.save().await?;
     let seen: Value = rows.iter().map(|row| json!([row.text(0), row.text(1), row.int(7)])).collect();
     // A death before this follows the same states again, to which no step leads any more.
-    desk.store.write(SEEN, &[(&seen).into()]).await?;
-    Ok(rows.len())
+    desk.store.write(SEEN, &[(&seen).into()]).await.map(drop)
 }
 
 fn case(row: &Row) -> follow::Case {
@@ -157,22 +143,23 @@ pub async fn tick(desk: &Desk, now: i64) -> Result<usize, Error> {
         let subdistrict = matter.subdistrict();
         matter.note("escalate", &subdistrict, now, String::new());
     })
-    .await?;
+    .await;
     let sql = "SELECT body FROM service_matter WHERE state IN ('COMPLETED', 'REJECTED') AND ended_at < $1 ORDER BY ended_at, id LIMIT $2";
     let since = now - due::EVALUATION_DAYS * 86_400_000;
     let silent = change(desk, sql, &[since.into(), PAGE.into()], |matter| {
         (matter.score, matter.auto) = (5, 1);
         matter.enter("evaluate", "EVALUATED", SYSTEM, now, String::new());
     })
-    .await?;
-    Ok(overdue + silent + reachable(desk).await?)
+    .await;
+    page::sum([overdue, silent, reachable(desk).await])
 }
 
-async fn change(desk: &Desk, sql: &str, args: &[Arg], change: impl Fn(&mut super::matter::Matter)) -> Result<usize, Error> {
+async fn change(desk: &Desk, sql: &str, args: &[Arg], change: impl Fn(&mut Matter)) -> Result<usize, Error> {
     let found: Vec<_> = desk.store.read(sql, args).await?.iter().filter_map(matter).collect();
-    if found.is_empty() {
-        return Ok(0);
-    }
+    page::work_on(&found, |found| change_all(desk, found, &change)).await
+}
+
+async fn change_all(desk: &Desk, found: &[Matter], change: &impl Fn(&mut Matter)) -> Result<(), Error> {
     let mut work = Work::of(desk, &found.iter().map(|one| one.id.as_str()).collect::<Vec<_>>()).await?;
     // One that was changed since it was found is looked at with the next go.
     for one in found.iter().filter(|one| work.matters.get(&one.id) == Some(*one)).collect::<Vec<_>>() {
@@ -180,8 +167,7 @@ async fn change(desk: &Desk, sql: &str, args: &[Arg], change: impl Fn(&mut super
             change(matter);
         }
     }
-    work.save().await?;
-    Ok(found.len())
+    work.save().await
 }
 
 /// Matters of departments that had no partner file when they were dispatched, and have one now.
@@ -193,11 +179,15 @@ async fn reachable(desk: &Desk) -> Result<usize, Error> {
     if versions.is_empty() {
         return Ok(0);
     }
+    page::work_on(&rows, |rows| dispatch(desk, rows)).await?;
     let ids: Vec<&str> = versions.keys().map(String::as_str).collect();
-    Work::of(desk, &ids).await?.save().await?;
     // Those that lie outside the divisions of the department's agreement stay as they are, and are no reason to go on.
     let now = find(&desk.store, &ids).await?;
     Ok(now.iter().filter(|one| versions.get(&one.id) != Some(&one.version)).count())
+}
+
+async fn dispatch(desk: &Desk, rows: &[Row]) -> Result<(), Error> {
+    Work::of(desk, &rows.iter().map(|row| row.str(0)).collect::<Vec<_>>()).await?.save().await
 }
 
 #[cfg(test)]

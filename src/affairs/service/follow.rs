@@ -17,13 +17,21 @@ fn leads_on(from: &str, to: &str) -> bool {
     matches!(verdict, Some(Verdict::Legal(_) | Verdict::Skipped(_))) && (from, to) != ("DISPATCHED", "ACCEPTED")
 }
 
+pub(super) fn is_given_up(status: &str) -> bool {
+    matches!(status, "NOT_ACCEPTED" | "WITHDRAWN")
+}
+
+/// By all its platforms: of what an officer has ended they may not have heard yet.
+pub(super) fn was_given_up(matter: &Matter) -> bool {
+    matter.course.iter().find(|step| is_given_up(&step.state)).is_some_and(|step| step.act == "follow")
+}
+
 /// What a platform says. Of the work itself it is believed only as long as neither the department nor a case tells more.
 pub(super) fn platform(matter: &mut Matter, request: &Request, others: &[&Request], by: &str) {
     let to = request.status.as_str();
-    let given_up = |status: &str| matches!(status, "NOT_ACCEPTED" | "WITHDRAWN");
     let work = matches!(to, "PROCESSING" | "SUSPENDED" | "COMPLETED" | "REJECTED");
     // Where one platform refuses or the citizen withdraws, another may still have accepted.
-    if given_up(to) && !others.iter().all(|one| given_up(&one.status)) || work && matter.is_begun() {
+    if is_given_up(to) && !others.iter().all(|one| is_given_up(&one.status)) || work && matter.is_begun() {
         return;
     }
     let done = matches!(matter.state.as_str(), "COMPLETED" | "REJECTED");
@@ -32,7 +40,7 @@ pub(super) fn platform(matter: &mut Matter, request: &Request, others: &[&Reques
     }
     // A step that went by unseen has its time in the record.
     let known = |at: i64| if at > 0 { at } else { request.said_at };
-    if matter.accepted_at == 0 && request.accepted_at > 0 && request.accepted_at < request.said_at && !given_up(to) {
+    if matter.accepted_at == 0 && request.accepted_at > 0 && request.accepted_at < request.said_at && !is_given_up(to) {
         matter.enter("follow", "ACCEPTED", by, request.accepted_at, String::new());
     }
     if to == "EVALUATED" {

@@ -6,9 +6,9 @@
 use sha2::{Digest, Sha256};
 
 use super::{
-    Desk, NO_LINK, NO_MATTER, NO_REQUEST, SYSTEM, TRIES,
+    Desk, NO_LINK, NO_MATTER, NO_REQUEST, TRIES,
     act::words,
-    due, follow, list,
+    due, follow, leave, list,
     matter::{JOINED, Matter},
     request::{self, Request},
     work::Work,
@@ -16,18 +16,19 @@ use super::{
 use base::{clock, envelope::unlike_numbers, error::Fault};
 use store::Error;
 
-const FIRST: &str = "first";
+pub(super) const FIRST: &str = "first";
 const STATED: &str = "stated";
-const DERIVED: &str = "derived";
-const HAND: &str = "hand";
+pub(super) const DERIVED: &str = "derived";
+pub(super) const HAND: &str = "hand";
 /// Milliseconds between two requests that may be about one matter, where no promised day says more.
 const TOGETHER: i64 = 30 * 86_400_000;
 
 /// Finds or opens the matter of a request, and lets it follow what the request says.
 pub(super) fn place(work: &mut Work<'_>, id: &str) {
-    part(work, id);
+    leave::begin_anew(work, id);
+    leave::part(work, id);
     let Some(request) = work.requests.get(id).cloned() else { return };
-    work.touched.insert(id.to_owned());
+    work.heard.insert(id.to_owned());
     let by = work.platform(&request);
     match stated(work, &request).map(|matter| (matter, STATED)).or_else(|| Some((derived(work, &request)?, DERIVED))) {
         Some((matter, link)) if request.matter.is_empty() => work.bring(id, &matter, link, &by),
@@ -43,48 +44,12 @@ pub(super) fn place(work: &mut Work<'_>, id: &str) {
 }
 
 /// The matter of a request follows what its platform says.
-fn hear(work: &mut Work<'_>, request: &Request) {
+pub(super) fn hear(work: &mut Work<'_>, request: &Request) {
     let by = work.platform(request);
     let others: Vec<Request> = work.requests_of(&request.matter).into_iter().cloned().collect();
     if let Some(matter) = work.matters.get_mut(&request.matter) {
         follow::platform(matter, request, &others.iter().collect::<Vec<_>>(), &by);
     }
-}
-
-/// A link that was derived from the citizen ends when there are two: one would hear the other's result, and get none.
-fn part(work: &mut Work<'_>, id: &str) {
-    let matter = work.requests.get(id).and_then(|request| work.matters.get(&request.matter));
-    let Some(matter) = matter.filter(|matter| matter.is_open()) else { return };
-    let all = work.requests_of(&matter.id);
-    // A matter that has yet to hear whose it is would draw them back.
-    let is_heard = |first: &Request| !first.person.is_empty() && (first.object_id == id || first.person == matter.person);
-    let Some(first) = all.iter().find(|one| one.link == FIRST && is_heard(one)) else { return };
-    let is_anothers = |one: &&Request| one.link == DERIVED && !one.person.is_empty() && one.person != first.person;
-    let loose = all.iter().copied().filter(is_anothers).filter(|one| !all.iter().any(|other| are_stated(one, other)));
-    for request in loose.cloned().collect::<Vec<_>>() {
-        take_out(work, &request, FIRST, SYSTEM, String::new());
-    }
-}
-
-/// Gives a request a matter of its own. Answers its id.
-fn take_out(work: &mut Work<'_>, request: &Request, link: &str, by: &str, note: String) -> String {
-    let version = work.matters.get(&request.matter).map_or(0, |old| old.version);
-    if let Some(old) = work.matters.get_mut(&request.matter) {
-        old.note("separate", by, clock::millis(), note.clone());
-    }
-    let id = id_of(&request.object_id, &format!("{}/{version}", request.matter));
-    let mut matter =
-        Matter::new(id.clone(), &request.request_no, &request.item, (&request.division, &request.person), request.first_at);
-    matter.apart = i64::from(link == HAND);
-    matter.note("open", by, clock::millis(), note);
-    follow::platform(&mut matter, request, &[request], &work.platform(request));
-    work.matters.insert(id.clone(), matter);
-    set(work, &request.object_id, &id, link);
-    // It may have been the last that wanted the old one.
-    if let Some(left) = work.requests_of(&request.matter).first().copied().cloned() {
-        hear(work, &left);
-    }
-    id
 }
 
 /// A later word names the citizen, or another one.
@@ -105,7 +70,7 @@ fn stated(work: &Work<'_>, request: &Request) -> Option<String> {
     (!decided).then(|| other.matter.clone())
 }
 
-fn are_stated(one: &Request, other: &Request) -> bool {
+pub(super) fn are_stated(one: &Request, other: &Request) -> bool {
     let names = |from: &Request, to: &Request| !from.origin_no.is_empty() && from.origin_no == to.request_no;
     one.object_id != other.object_id && (names(one, other) || names(other, one))
 }
@@ -115,19 +80,24 @@ fn derived(work: &Work<'_>, request: &Request) -> Option<String> {
     if request.person.is_empty() || request.link == HAND {
         return None;
     }
+    let had = work.matters.get(&request.matter);
+    if had.is_some_and(|had| had.apart == 1 || had.item != request.item || follow::is_given_up(&had.state)) {
+        return None;
+    }
     let platform = work.platform(request);
     let own: Vec<String> = work.requests_of(&request.matter).into_iter().map(|one| work.platform(one)).collect();
     let fits = |matter: &&Matter| {
         let same = matter.person == request.person && matter.item == request.item && matter.id != request.matter;
         let done = matches!(matter.state.as_str(), "COMPLETED" | "REJECTED" | "EVALUATED");
         let then = (matter.is_open() || done && matter.ended_at >= request.first_at) && is_near(matter, request);
-        let apart = matter.apart == 1 || matter.state == JOINED;
+        // An answer is none to what was asked after it.
+        let is_later = had.is_some_and(|had| !had.is_open() && had.ended_at < matter.opened_at);
+        let apart = matter.apart == 1 || matter.state == JOINED || is_later;
         let others = || work.requests_of(&matter.id).into_iter().map(|one| work.platform(one)).collect::<Vec<_>>();
         same && then && !apart && !others().iter().any(|one| *one == platform || !request.matter.is_empty() && own.contains(one))
     };
-    let apart = work.matters.get(&request.matter).is_some_and(|matter| matter.apart == 1);
     let found = work.matters.values().filter(fits).min_by_key(|matter| (matter.opened_at, matter.id.clone()))?;
-    (!apart).then(|| found.id.clone())
+    Some(found.id.clone())
 }
 
 /// Whether it was asked at the same time: a matter that nobody ever ended must not swallow what is asked a year later.
@@ -160,7 +130,7 @@ fn open(work: &mut Work<'_>, request: &Request, by: &str) {
     work.matters.insert(matter.id.clone(), matter);
 }
 
-fn set(work: &mut Work<'_>, request: &str, matter: &str, link: &str) {
+pub(super) fn set(work: &mut Work<'_>, request: &str, matter: &str, link: &str) {
     let Some(found) = work.requests.get_mut(request) else { return };
     // Its platform was told when it came there.
     if found.matter != matter {
@@ -180,7 +150,7 @@ fn claim(work: &Work<'_>, matter: &Matter) -> String {
 }
 
 /// The id of the matter that a request opens; `salt` tells a second one of it apart.
-fn id_of(object: &str, salt: &str) -> String {
+pub(super) fn id_of(object: &str, salt: &str) -> String {
     let digest = Sha256::new().chain_update("matter\n").chain_update(object).chain_update(salt).finalize();
     format!("sm_{}", unlike_numbers(&digest[..12]))
 }
@@ -249,7 +219,7 @@ pub async fn separate(desk: &Desk, number: &str, by: &str, reason: &str) -> Resu
             return Err(fault.hint("`civilhub service show` lists the requests of a matter"));
         }
         let note = desk.keys.seal(reason.as_bytes());
-        let id = take_out(&mut work, &request, HAND, by, note);
+        let id = leave::take_out(&mut work, &request, HAND, by, note);
         match work.save().await {
             Ok(()) => return list::one(&desk.store, &id).await,
             Err(Error::Taken(_)) => {}

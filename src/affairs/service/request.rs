@@ -11,7 +11,7 @@ use base::{
     domain::date,
     envelope::{Event, Op},
 };
-use store::{Error, Row, Store, Tx};
+use store::{Arg, Error, Row, Store, Tx};
 
 /// Requests looked at in one go.
 const PAGE: i64 = 200;
@@ -72,15 +72,25 @@ impl Request {
 }
 
 /// Requests of which something new was said, the oldest news first.
-pub(super) async fn fresh(store: &Store) -> Result<Vec<Request>, Error> {
-    let sql = format!("{COLUMNS} FROM service_request r WHERE r.news = 1 ORDER BY r.noted_at, r.object_id LIMIT $1");
-    Ok(store.read(&sql, &[PAGE.into()]).await?.iter().map(Request::of).collect())
+pub(super) async fn fresh(store: &Store) -> Result<Vec<String>, Error> {
+    let sql = "SELECT object_id FROM service_request WHERE news = 1 ORDER BY noted_at, object_id LIMIT $1";
+    Ok(store.read(sql, &[PAGE.into()]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// One of them, unless another process has worked on it since.
-pub(super) async fn still_fresh(store: &Store, id: &str) -> Result<Vec<Request>, Error> {
-    let sql = format!("{COLUMNS} FROM service_request r WHERE r.object_id = $1 AND r.news = 1");
-    Ok(store.read(&sql, &[id.into()]).await?.iter().map(Request::of).collect())
+/// Some of them, unless another process has worked on them since.
+pub(super) async fn still_fresh(store: &Store, ids: &[String]) -> Result<Vec<Request>, Error> {
+    let sql = format!(
+        "{COLUMNS} FROM {{rows}} CROSS JOIN service_request r WHERE r.object_id = value ->> 0 ORDER BY r.noted_at, r.object_id"
+    );
+    Ok(store.read(&sql, &[Arg::rows(ids)]).await?.iter().map(Request::of).filter(|one| one.news == 1).collect())
+}
+
+/// To the end of the line.
+pub(super) async fn put_last(store: &Store, id: &str) -> Result<(), Error> {
+    store
+        .write("UPDATE service_request SET noted_at = $2 WHERE object_id = $1", &[id.into(), clock::millis().into()])
+        .await
+        .map(drop)
 }
 
 /// The requests of these matters.

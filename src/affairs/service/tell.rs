@@ -36,7 +36,7 @@ use store::{
 };
 
 /// The oldest of each partner, so that one whose queue takes nothing holds up nobody else.
-const DUE: &str = "SELECT id, partner, body FROM (SELECT id, partner, body, at, ROW_NUMBER() OVER (PARTITION BY partner ORDER BY at, id) AS place \
+const DUE: &str = "SELECT id, partner, body, matter FROM (SELECT id, partner, body, matter, at, ROW_NUMBER() OVER (PARTITION BY partner ORDER BY at, id) AS place \
      FROM service_telling WHERE state = 'due') AS due WHERE place <= 100 ORDER BY at, id";
 
 /// One thing that one partner is to be told.
@@ -169,7 +169,18 @@ pub(super) async fn tell(bus: &dyn Bus, desk: &Desk) -> Result<usize, Error> {
     if rows.is_empty() {
         return Ok(0);
     }
-    let due: Vec<Due> = rows.iter().map(|row| copy(desk, row.text(0), row.str(1), row.str(2))).collect::<Result<_, _>>()?;
+    // One that cannot be opened waits, and behind it what else that partner is to hear of that matter.
+    let (mut due, mut shut) = (Vec::new(), BTreeSet::new());
+    for row in &rows {
+        let line = (row.str(1), row.str(3));
+        match copy(desk, row.text(0), row.str(1), row.str(2)) {
+            Ok(one) if !shut.contains(&line) => due.push(one),
+            _ => drop(shut.insert(line)),
+        }
+    }
+    if due.is_empty() {
+        return Err(store::sealed::shut());
+    }
     let message = |copy: &Outgoing| Message::delivery(&copy.subscription, &copy.delivery, &copy.event);
     let (out, void): (Vec<Due>, Vec<Due>) = due.into_iter().partition(|one| one.copy.is_some());
     let confirms = bus.publish(out.iter().filter_map(|one| one.copy.as_ref()).map(message).collect()).await;

@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::{
     Desk, SYSTEM, due,
+    link::HAND,
     matter::{JOINED, Matter},
     partners,
     request::{self, Request},
@@ -43,19 +44,23 @@ const SAVE: &str = "INSERT INTO service_matter (id, version, item, dept, divisio
      escalated_at = excluded.escalated_at, score = excluded.score, auto = excluded.auto, body = excluded.body \
      WHERE service_matter.version = excluded.version - 1";
 
-/// Something newer may have been said of a request since it was read: then it stays news. What names the applicant is
-/// given up when the matter is over.
-const PLACE: &str = "UPDATE service_request SET matter = value ->> 1, link = value ->> 2, \
-     news = CASE WHEN event_id = value ->> 3 THEN 0 ELSE news END, \
-     named = CASE WHEN value ->> 4 = '1' THEN 0 ELSE named END, record = CASE WHEN value ->> 4 = '1' THEN '' ELSE record END \
-     FROM {rows} WHERE object_id = value ->> 0";
+const PLACE: &str =
+    "UPDATE service_request SET matter = value ->> 1, link = value ->> 2 FROM {rows} WHERE object_id = value ->> 0";
+/// Something newer may have been said of a request since it was read: then it stays news. A deletion changes only the status.
+const HEARD: &str = "UPDATE service_request SET matter = value ->> 1, link = value ->> 2, \
+     news = CASE WHEN event_id = value ->> 3 AND status = value ->> 4 THEN 0 ELSE news END FROM {rows} WHERE object_id = value ->> 0";
+/// What names the applicant is given up when the matter is over, unless news may need it. `+ 0`: not by the index of news.
+const FORGET: &str =
+    "UPDATE service_request SET named = 0, record = '' FROM {rows} WHERE object_id = value ->> 0 AND news + 0 = 0";
 
 pub(super) struct Work<'a> {
     pub desk: &'a Desk,
     pub matters: BTreeMap<String, Matter>,
     before: BTreeMap<String, Matter>,
     pub requests: BTreeMap<String, Request>,
-    /// Requests to be written: they are placed, or their news is worked on.
+    /// Requests whose news is worked on.
+    pub heard: BTreeSet<String>,
+    /// Those whose matter or link has changed.
     pub touched: BTreeSet<String>,
     /// Those that came into another matter: their platforms hear how far it is.
     pub brought: BTreeSet<String>,
@@ -102,7 +107,8 @@ impl<'a> Work<'a> {
             request::of_matters(&desk.store, &ids).await?.into_iter().map(|one| (one.object_id.clone(), one)).collect();
         requests.extend(fresh.into_iter().map(|one| (one.object_id.clone(), one)));
         let matters: BTreeMap<String, Matter> = matters.into_iter().map(|one| (one.id.clone(), one)).collect();
-        Ok(Self { desk, before: matters.clone(), matters, requests, touched: BTreeSet::new(), brought: BTreeSet::new() })
+        let (heard, touched, brought) = Default::default();
+        Ok(Self { desk, before: matters.clone(), matters, requests, heard, touched, brought })
     }
 
     /// The requests of one matter, the oldest first.
@@ -174,13 +180,23 @@ impl<'a> Work<'a> {
             self.matters.get(id).is_some_and(|one| matches!(one.state.as_str(), "EVALUATED" | "NOT_ACCEPTED" | "WITHDRAWN"))
         };
         let ended: BTreeSet<&str> = changed.iter().map(|one| one.id.as_str()).filter(|id| over(id)).collect();
-        let due =
-            self.requests.values().filter(|one| self.touched.contains(&one.object_id) || ended.contains(one.matter.as_str()));
-        let rows: Rows = due
-            .map(|one| (&one.object_id, &one.matter, &one.link, &one.event_id, if over(&one.matter) { "1" } else { "0" }))
-            .collect();
-        if !rows.is_empty() {
-            tx.execute(PLACE, &[rows.into()]).await?;
+        let (mut heard, mut placed, mut forgotten) = (Rows::default(), Rows::default(), Rows::default());
+        for (id, one) in &self.requests {
+            if self.heard.contains(id) {
+                heard.push((id, &one.matter, &one.link, &one.event_id, &one.status));
+            } else if self.touched.contains(id) {
+                placed.push((id, &one.matter, &one.link));
+            } else if !ended.contains(one.matter.as_str()) {
+                continue;
+            }
+            if over(&one.matter) {
+                forgotten.push(id);
+            }
+        }
+        for (sql, rows) in [(HEARD, heard), (PLACE, placed), (FORGET, forgotten)] {
+            if !rows.is_empty() {
+                tx.execute(sql, &[rows.into()]).await?;
+            }
         }
         Ok(())
     }
@@ -220,9 +236,9 @@ impl<'a> Work<'a> {
 
     /// Moves the requests of one matter into another; the first is that other one from now on.
     pub fn join(&mut self, from: &str, into: &str, link: &str, by: &str) {
-        let moved: Vec<String> = self.requests_of(from).iter().map(|one| one.object_id.clone()).collect();
-        for id in moved {
-            self.bring(&id, into, link, by);
+        let moved: Vec<_> = self.requests_of(from).iter().map(|one| (one.object_id.clone(), one.link == HAND)).collect();
+        for (id, is_decided) in moved {
+            self.bring(&id, into, if is_decided { HAND } else { link }, by);
         }
         if let Some(matter) = self.matters.get_mut(from) {
             into.clone_into(&mut matter.joined);

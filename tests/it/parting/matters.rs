@@ -27,6 +27,8 @@ on_both! {
     who_withdraws_may_ask_again_at_once
     citizen_and_item_are_corrected_in_one_word
     a_damaged_request_stops_only_itself
+    so_do_more_of_them_than_a_page_holds
+    a_request_that_comes_back_has_a_matter_again
 }
 
 fn request(system: &'static str) -> Word {
@@ -124,6 +126,30 @@ async fn a_damaged_request_stops_only_itself(db: Db) {
     assert!(drive::step(town.bus.as_ref(), &desk(&town)).await.is_err(), "and is not passed over in silence");
 }
 
+async fn so_do_more_of_them_than_a_page_holds(db: Db) {
+    let town = namesakes(db).await;
+    let many = |status| (0..201).map(|number| numbered("a", number, [&format!("n:{number}"), "01008", status])).collect();
+    town.say(many("SUBMITTED")).await;
+    work(&town).await;
+    town.desk.store.write("UPDATE service_matter SET version = 9", &[]).await.unwrap();
+    town.say(many("WITHDRAWN")).await;
+    town.say(vec![request("b")]).await;
+    assert!(drive::step(town.bus.as_ref(), &desk(&town)).await.is_err());
+    assert_eq!(drive::step(town.bus.as_ref(), &desk(&town)).await.unwrap(), 1);
+}
+
+/// It was missing from one full load: the citizen waited for a matter that nobody worked on.
+async fn a_request_that_comes_back_has_a_matter_again(db: Db) {
+    let town = namesakes(db).await;
+    let word = || numbered("a", 1, ["m:1", "01008", "SUBMITTED"]);
+    for _ in 0..2 {
+        town.say(vec![word()]).await;
+        assert_eq!(work(&town).await, 1);
+        town.say(vec![but(word(), &json!({"_gone": true}))]).await;
+        assert_eq!(work(&town).await, 0);
+    }
+}
+
 /// Namesakes ask on three platforms, withdraw and correct, while they are merged and split.
 async fn live(town: Town, mut random: StdRng) {
     let (mut applicants, mut withdrawn) = (BTreeMap::new(), BTreeSet::new());
@@ -132,10 +158,11 @@ async fn live(town: Town, mut random: StdRng) {
         for _ in 0..3 {
             let (system, number) = (*["a", "b", "c"].choose(&mut random).unwrap(), random.random_range(0..5));
             let reference = format!("m:{}", random.random_range(0..2));
+            let item = if (round + number) % 4 == 0 { "02001" } else { "01008" };
             withdrawn.extend(random.random_bool(0.2).then_some((system, number)));
             let status = if withdrawn.contains(&(system, number)) { "WITHDRAWN" } else { "SUBMITTED" };
             let news = json!({"steps": [{"step": status, "at": format!("2017-07-03T09:0{round}:00+08:00")}]});
-            words.push(but(numbered(system, number, [&reference, "01008", status]), &news));
+            words.push(but(numbered(system, number, [&reference, item, status]), &news));
             applicants.insert(format!("JZ{number:04}{system}"), format!("{system}/{reference}"));
         }
         town.overtaken(words, decide(&town, &mut random)).await;
@@ -160,6 +187,9 @@ async fn live(town: Town, mut random: StdRng) {
     let unwanted = "SELECT m.id FROM service_matter m WHERE m.ended_at = 0 \
         AND NOT EXISTS (SELECT 1 FROM service_request r WHERE r.matter = m.id AND r.status <> 'WITHDRAWN')";
     assert_eq!(town.texts(unwanted, &[]).await, [""; 0]);
+    let unserved = "SELECT r.request_no FROM service_request r JOIN service_matter m ON m.id = r.matter \
+        WHERE r.status <> 'WITHDRAWN' AND (m.ended_at > 0 OR m.item <> r.item)";
+    assert_eq!(town.texts(unserved, &[]).await, [""; 0]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -157,3 +157,85 @@ async fn a_platform_hears_of_a_matter_however_long_its_course_is() {
     assert_eq!(world.told("platform-community", 2).await, ["DISPATCHED", "PROCESSING"]);
     world.end().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_corrected_item_reaches_its_department() {
+    let world = World::new(None).await;
+    for (hour, item) in [(0, "04001"), (1, "06001")] {
+        world.say("community-platform", "SQ1", item, (hour, "ACCEPTED"), json!({})).await;
+        world.settle().await;
+    }
+    assert_eq!(world.told("dept-housing", 2).await, ["DISPATCHED", "gone"]);
+    let work = world.mail("dept-justice", 1).await.remove(0);
+    assert_eq!([&work["data"]["record"]["item_code"], &work["data"]["record"]["applicant_name"]], ["06001", "王建国"]);
+    // Work that is begun is taken from nobody.
+    assert_eq!(world.step("dept-justice", work["subject"].as_str().unwrap(), json!({ "step": "take" }), "t1").await.0, 200);
+    world.say("community-platform", "SQ1", "04001", (2, "ACCEPTED"), json!({})).await;
+    world.settle().await;
+    let open: Vec<String> = world.matters().await.into_iter().filter(|one| one.ended_at == 0).map(|one| one.item).collect();
+    assert_eq!(open, ["06001"]);
+    world.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_damaged_keeps_no_other_matter_untold_and_stops_no_clock() {
+    let world = World::new(None).await;
+    let (desk, store) = (world.hub.services(), &world.hub.store);
+    for number in ["SQ1", "SQ2"] {
+        world.say("community-platform", number, "04001", (0, "ACCEPTED"), json!({})).await;
+    }
+    assert!(drive::step(&Mute(Arc::clone(&world.hub.bus)), &desk).await.is_err());
+    let damaged = world.matters().await.remove(0).id;
+    store.write("UPDATE service_telling SET body = 'damaged' WHERE matter = $1", &[damaged.as_str().into()]).await.unwrap();
+    let later = clock::millis() + 90 * 86_400_000;
+    assert_eq!(
+        world.call("dept-housing", "POST", &format!("/v1/matters/{damaged}/steps"), &json!({ "step": "take" }), "t1").await.0,
+        200
+    );
+    assert_eq!(drive::step(world.hub.bus.as_ref(), &desk).await.unwrap(), 2, "its later word does not overtake");
+    assert_eq!(drive::step(world.hub.bus.as_ref(), &desk).await.unwrap_err().fault().code, store::sealed::SEALED);
+    store.write("UPDATE service_matter SET version = 9 WHERE id = $1", &[damaged.into()]).await.unwrap();
+    assert_eq!(drive::tick(&desk, later).await.unwrap(), 1);
+    assert!(drive::tick(&desk, later).await.is_err());
+    world.router.cancel();
+    world.running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_officers_link_swallows_no_word_of_the_platform() {
+    let world = World::new(None).await;
+    for number in ["SQ1", "SQ2"] {
+        world.say("community-platform", number, "04001", (0, "SUBMITTED"), json!({})).await;
+    }
+    world.settle().await;
+    let first = world.matters().await.into_iter().find(|one| one.number == "SQ1").unwrap().id;
+    world.say("community-platform", "SQ2", "04001", (1, "ACCEPTED"), json!({})).await;
+    affairs::service::link::hand_over(&world.hub.services(), "SQ2", &first, "220171", "asked twice").await.unwrap();
+    world.settle().await;
+    assert_eq!(world.told("dept-housing", 1).await, ["DISPATCHED"]);
+    world.end().await;
+}
+
+/// Her score for the first answer made the second request a part of the first matter, and nobody worked on it.
+#[tokio::test(flavor = "multi_thread")]
+async fn who_was_rejected_may_ask_again_elsewhere() {
+    let world = World::new(None).await;
+    let (first, second) = (("community-platform", "SQ1"), ("assist-hall", "H1"));
+    for (hour, ((system, number), status)) in
+        (0..).zip([(first, "ACCEPTED"), (first, "REJECTED"), (second, "ACCEPTED"), (first, "EVALUATED")])
+    {
+        world
+            .say(
+                system,
+                number,
+                "04001",
+                (hour, status),
+                json!({ "completed_at": (status == "EVALUATED").then(|| clock::rfc3339(clock::now())) }),
+            )
+            .await;
+        world.settle().await;
+    }
+    let open: Vec<String> = world.matters().await.into_iter().filter(|one| one.ended_at == 0).map(|one| one.number).collect();
+    assert_eq!(open, ["H1"]);
+    world.end().await;
+}

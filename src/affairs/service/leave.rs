@@ -1,0 +1,72 @@
+//! Requests that are no longer about their matter, and get one of their own.
+
+use super::{
+    SYSTEM, follow,
+    link::{DERIVED, FIRST, HAND, are_stated, hear, id_of, set},
+    matter::Matter,
+    request::Request,
+    work::Work,
+};
+use base::clock;
+
+/// Its item was corrected, or it is back after the platforms had given the matter up.
+pub(super) fn begin_anew(work: &mut Work<'_>, id: &str) {
+    let Some(request) = work.requests.get(id).filter(|one| !follow::is_given_up(&one.status)).cloned() else { return };
+    let Some(matter) = work.matters.get(&request.matter) else { return };
+    let others: Vec<&Request> = work.requests_of(&matter.id).into_iter().filter(|one| one.object_id != id).collect();
+    let is_tied = others.iter().any(|other| are_stated(&request, other));
+    let may_go = match request.link.as_str() {
+        FIRST => !matter.is_begun() && others.iter().all(|one| one.link != HAND),
+        link => link == DERIVED,
+    };
+    let is_corrected = matter.is_open() && matter.item != request.item && may_go;
+    if is_tied || !is_corrected && !follow::was_given_up(matter) {
+        return;
+    }
+    let heir = others.first().copied().cloned();
+    let new = take_out(work, &request, FIRST, SYSTEM, String::new());
+    match heir {
+        None if is_corrected => work.join(&request.matter, &new, FIRST, SYSTEM),
+        Some(heir) if request.link == FIRST => {
+            set(work, &heir.object_id, &request.matter, FIRST);
+            work.matters.entry(request.matter).and_modify(|old| old.number = heir.request_no);
+        }
+        _ => {}
+    }
+}
+
+/// A link that was derived from the citizen ends when there are two: one would hear the other's result, and get none.
+pub(super) fn part(work: &mut Work<'_>, id: &str) {
+    let matter = work.requests.get(id).and_then(|request| work.matters.get(&request.matter));
+    let Some(matter) = matter.filter(|matter| matter.is_open()) else { return };
+    let all = work.requests_of(&matter.id);
+    // A matter that has yet to hear whose it is would draw them back.
+    let is_heard = |first: &Request| !first.person.is_empty() && (first.object_id == id || first.person == matter.person);
+    let Some(first) = all.iter().find(|one| one.link == FIRST && is_heard(one)) else { return };
+    let is_anothers = |one: &&Request| one.link == DERIVED && !one.person.is_empty() && one.person != first.person;
+    let loose = all.iter().copied().filter(is_anothers).filter(|one| !all.iter().any(|other| are_stated(one, other)));
+    for request in loose.cloned().collect::<Vec<_>>() {
+        take_out(work, &request, FIRST, SYSTEM, String::new());
+    }
+}
+
+/// Gives a request a matter of its own. Answers its id.
+pub(super) fn take_out(work: &mut Work<'_>, request: &Request, link: &str, by: &str, note: String) -> String {
+    let version = work.matters.get(&request.matter).map_or(0, |old| old.version);
+    if let Some(old) = work.matters.get_mut(&request.matter) {
+        old.note("separate", by, clock::millis(), note.clone());
+    }
+    let id = id_of(&request.object_id, &format!("{}/{version}", request.matter));
+    let mut matter =
+        Matter::new(id.clone(), &request.request_no, &request.item, (&request.division, &request.person), request.first_at);
+    matter.apart = i64::from(link == HAND);
+    matter.note("open", by, clock::millis(), note);
+    follow::platform(&mut matter, request, &[request], &work.platform(request));
+    work.matters.insert(id.clone(), matter);
+    set(work, &request.object_id, &id, link);
+    // It may have been the last that wanted the old one.
+    if let Some(left) = work.requests_of(&request.matter).first().copied().cloned() {
+        hear(work, &left);
+    }
+    id
+}
