@@ -98,6 +98,8 @@ pub async fn lane(
     let condition = "q.state IN ('CREATED', 'SENT') AND q.next_at <= $2 AND q.due_at > $2 ORDER BY q.state, q.next_at LIMIT $3";
     let (good, bad): (Vec<Query>, Vec<Query>) = due::ready(books, agreements, code, condition, &[now.into(), STEP.into()])
         .await?
+        .opened(books, now)
+        .await?
         .into_iter()
         .partition(|query| query.event.is_some());
     let mut counts = Counts::default();

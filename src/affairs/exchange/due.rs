@@ -16,7 +16,7 @@ use base::{
     error::Code,
     govern::Agreements,
 };
-use store::{Arg, Error, Row, ledger::Kind};
+use store::{Arg, Error, Row, ledger::Kind, sealed};
 
 /// A query that may leave now, cut by the agreement of its provider; without one there is none.
 pub struct Query {
@@ -24,6 +24,33 @@ pub struct Query {
     /// How often it left before.
     pub attempts: i64,
     pub event: Option<Event>,
+}
+
+/// Milliseconds after which a request that cannot be opened is tried again, by this process or one with other keys.
+const SHUT_FOR: i64 = 60_000;
+
+#[derive(Default)]
+pub struct Ready {
+    queries: Vec<Query>,
+    /// Numbers of those whose request or authorisation cannot be opened.
+    shut: Vec<String>,
+}
+
+impl Ready {
+    /// All of them or none.
+    pub fn whole(self) -> Result<Vec<Query>, Error> {
+        if self.shut.is_empty() { Ok(self.queries) } else { Err(sealed::shut()) }
+    }
+
+    /// Those that can be opened; the others are put off.
+    pub async fn opened(self, books: &Books, now: i64) -> Result<Vec<Query>, Error> {
+        if !self.shut.is_empty() {
+            let sql = "UPDATE verification_query SET next_at = $2 WHERE query_no IN (SELECT value ->> 0 FROM {rows})";
+            books.store.write(sql, &[Arg::rows(&self.shut), (now + SHUT_FOR).into()]).await?;
+            tracing::warn!(code = %sealed::SEALED, "queries that cannot be opened are put off");
+        }
+        Ok(self.queries)
+    }
 }
 
 /// Reads queries of one provider whose authorisation holds at this moment. `condition` is the end of the statement, with `$1`
@@ -34,7 +61,7 @@ pub async fn ready(
     provider: &str,
     condition: &str,
     more: &[Arg],
-) -> Result<Vec<Query>, Error> {
+) -> Result<Ready, Error> {
     // The few are chosen first: requests are long, and a bank may have a hundred thousand queries waiting.
     let sql = format!(
         "SELECT q.query_no, q.member, q.attempts, v.members, CASE q.as_of WHEN '' THEN v.as_of ELSE q.as_of END, v.division, \
@@ -45,18 +72,23 @@ pub async fn ready(
     let mut args = vec![Arg::from(provider)];
     args.extend_from_slice(more);
     let mut judge = Judge::default();
-    let mut queries = Vec::new();
+    let mut ready = Ready::default();
     for row in books.store.read(&sql, &args).await? {
-        let Some(subjects) = judge.subjects(books, &row).await? else { continue };
+        let subjects = judge.subjects(books, &row).await;
+        if matches!(subjects, Err(Error::Unfit(_))) {
+            ready.shut.push(row.text(0));
+            continue;
+        }
+        let Some(subjects) = subjects? else { continue };
         let Some(subject) = usize::try_from(row.int(1)).ok().and_then(|member| subjects.get(member)) else { continue };
         let number = row.text(0);
         let partner = books.roll.find(provider).map_or(provider, |source| source.partner.as_str());
         let due_at = OffsetDateTime::from_unix_timestamp(row.int(9) / 1000).map(clock::rfc3339).ok();
         let facts = Facts { number: &number, provider, partner, as_of: &row.text(4), division: &row.text(5), due_at };
         let event = cut(agreements, &facts, subject);
-        queries.push(Query { number, attempts: row.int(2), event });
+        ready.queries.push(Query { number, attempts: row.int(2), event });
     }
-    Ok(queries)
+    Ok(ready)
 }
 
 /// Judges each request once, by one look at its authorisation.
@@ -105,8 +137,12 @@ pub async fn cancel(books: &Books) -> Result<usize, Error> {
                AND EXISTS (SELECT 1 FROM verification_query q WHERE q.request_no = v.request_no AND q.state IN ('CREATED', 'SENT'))";
     let mut cancelled = 0;
     for row in books.store.read(sql, &[clock::iso_date(clock::today()).into()]).await? {
-        let stored = authorisation::get(books, &row.text(1)).await?;
-        let subjects: Vec<Subject> = books.open(&row.text(4))?;
+        let (stored, subjects): (_, Vec<Subject>) =
+            match (authorisation::get(books, &row.text(1)).await, books.open(&row.text(4))) {
+                // What cannot be opened does not leave either.
+                (Err(Error::Unfit(_)), _) | (_, Err(Error::Unfit(_))) => continue,
+                (stored, subjects) => (stored?, subjects?),
+            };
         let Err(Refusal(code, _)) = verdict(stored.as_ref(), &row, (2, 3), &subjects) else { continue };
         cancelled += take_back(books, &row.text(0), &row.text(1), code).await?;
     }

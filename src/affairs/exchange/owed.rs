@@ -76,7 +76,7 @@ pub async fn again(books: &Books, agreements: &Agreements, provider: &str, id: &
     let rows = books.store.read(sql, &[provider.into(), id.into(), clock::millis().into()]).await?;
     let Some(number) = rows.first().map(|row| row.text(0)) else { return Ok(Again::None) };
     let condition = "q.query_no = $2 AND q.state IN ('SENT', 'ACKED')";
-    let Some(query) = due::ready(books, agreements, provider, condition, &[number.as_str().into()]).await?.pop() else {
+    let Some(query) = due::ready(books, agreements, provider, condition, &[number.as_str().into()]).await?.whole()?.pop() else {
         return Ok(Again::None);
     };
     let Some(event) = query.event else { return Ok(Again::None) };

@@ -29,18 +29,18 @@ pub async fn send(books: &Books, agreements: &Agreements, bank: &str, folder: &d
         // Looked at again: between batch and sending an authorisation may have been taken back.
         let condition = "q.file = $2 AND q.state = 'SENT' AND q.due_at > $3 ORDER BY q.query_no";
         let queries = due::ready(books, agreements, bank, condition, &[row.text(0).into(), now.into()]).await?;
-        let (state, next) = if queries.is_empty() {
-            ("VOID", now)
-        } else {
-            match put(folder, &name, &queries).await {
-                Ok(()) => {
-                    sent += queries.len();
-                    ("PUT", now)
-                }
-                Err(fault) => {
-                    tracing::warn!(code = %fault.code, "a request file is put again later");
-                    ("MADE", now + drive::pause(row.int(1)))
-                }
+        let left = match queries.whole() {
+            Ok(queries) if queries.is_empty() => Ok(0),
+            Ok(queries) => put(folder, &name, &queries).await.map(|()| queries.len()),
+            Err(error) => Err(error.fault()),
+        };
+        sent += left.as_ref().unwrap_or(&0);
+        let (state, next) = match left {
+            Ok(0) => ("VOID", now),
+            Ok(_) => ("PUT", now),
+            Err(fault) => {
+                tracing::warn!(code = %fault.code, "a request file is put again later");
+                ("MADE", now + drive::pause(row.int(1)))
             }
         };
         let sql = "UPDATE verification_file SET state = $2, tries = tries + 1, next_at = $3 WHERE name = $1 AND state = 'MADE'";
@@ -52,7 +52,8 @@ pub async fn send(books: &Books, agreements: &Agreements, bank: &str, folder: &d
 /// Puts what is due into a file of its own: from then on it travels under this name, whatever happens.
 async fn make(books: &Books, agreements: &Agreements, bank: &str, form: line::Form, now: i64) -> Result<(), Error> {
     let condition = "q.state = 'CREATED' AND q.file = '' AND q.next_at <= $2 AND q.due_at > $2 ORDER BY q.query_no LIMIT $3";
-    let queries = due::ready(books, agreements, bank, condition, &[now.into(), MOST_QUERIES.into()]).await?;
+    let queries =
+        due::ready(books, agreements, bank, condition, &[now.into(), MOST_QUERIES.into()]).await?.opened(books, now).await?;
     // A name or number that is longer than its place would hold up the whole file.
     let unfit = |query: &Query| query.event.as_ref().is_some_and(|event| detail(form, &event.data.record).is_err());
     let (unfit, queries): (Vec<Query>, Vec<Query>) = queries.into_iter().partition(unfit);

@@ -96,3 +96,21 @@ async fn a_consent_for_one_kind_opens_no_other() {
         assert_eq!((code, street.packets()), expected, "{:?} asked under {:?}", some(asked), some(scope));
     }
 }
+
+#[tokio::test]
+async fn a_request_that_cannot_be_opened_waits_alone() {
+    let (desk, street) = (desk().await, Street::new(&[]));
+    authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
+    for (number, day) in [("HD1", "2017-06-30"), ("HD2", "2017-07-31")] {
+        begin(&desk.books, &ask(json!({ "request_no": number, "household": number, "as_of": day })), "operator").await.unwrap();
+    }
+    for (members, later, packets) in [("'x' || members", 0, 17), ("substr(members, 2)", 600_000, 34)] {
+        desk.books
+            .store
+            .write(&format!("UPDATE verification SET members = {members} WHERE request_no = 'HD1'"), &[])
+            .await
+            .unwrap();
+        let done = pass(&desk.books, &desk.agreements, &street.providers(), clock::millis() + later).await.unwrap();
+        assert_eq!((street.packets(), done.reports), (packets, 1));
+    }
+}

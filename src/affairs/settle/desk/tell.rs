@@ -50,18 +50,22 @@ pub async fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: Cancellati
 /// One batch of what has changed; answers how many rows.
 ///
 /// # Errors
-/// The store failed, or the bus has not confirmed; then nothing is marked.
+/// The store failed, none can be opened, or the bus has not confirmed; then nothing is marked.
 pub async fn tell(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<usize, Error> {
     let rows = store.read(UNTOLD, &[]).await?;
-    let bodies: Vec<Vec<u8>> = rows.iter().map(|row| store::sealed::open(keys, row.str(14))).collect::<Result<_, _>>()?;
+    let has_any = !rows.is_empty();
+    // One that cannot be opened waits alone.
+    let (bodies, rows): (Vec<Vec<u8>>, Vec<Row>) =
+        rows.into_iter().filter_map(|row| Some((store::sealed::open(keys, row.str(14)).ok()?, row))).unzip();
+    if rows.is_empty() {
+        return if has_any { Err(store::sealed::shut()) } else { Ok(0) };
+    }
     let (sent, messages): (BTreeSet<String>, Vec<Message>) =
         rows.iter().zip(&bodies).filter_map(|(row, body)| Some((row.text(0), message(row, body)?))).unzip();
     if bus.publish(messages).await.iter().any(|confirm| *confirm != Confirm::Stored) {
         return Err(Error::Unreachable("the bus has not confirmed the settlements".to_owned()));
     }
-    if !rows.is_empty() {
-        mark(store, &rows, &sent).await?;
-    }
+    mark(store, &rows, &sent).await?;
     Ok(rows.len())
 }
 
