@@ -380,3 +380,23 @@ async fn the_same_in_one_process() {
         a_flood_during_a_bulk_load(Backends::Embedded, 8_000, Duration::from_secs(6), Duration::from_secs(20)).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn figures_that_come_during_a_check_are_not_checked() {
+    let db = crate::store::Db::new(store::Backend::Postgres).await;
+    let store = db.open().await;
+    let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
+               revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
+               VALUES ('r', 'e', '220171001000', 1, 'INITIAL', '010200', 1, 1, 1, 1, 'ENTERED', '{}', '', 0, 0, 0, 0, 0, '')";
+    store.write(sql, &[]).await.unwrap();
+    let mut router = store.begin().await.unwrap();
+    router.execute("UPDATE disaster_report SET revision = 2", &[]).await.unwrap();
+    let entered = async {
+        let sql = "SELECT query FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
+        let waits = async || !store.read(sql, &[]).await.unwrap().is_empty();
+        crate::support::eventually(Duration::from_secs(20), "the check waits for the row", waits).await;
+        router.commit().await.unwrap();
+    };
+    let (checked, ()) = tokio::join!(disaster::act::act(&store, "r", disaster::act::Act::Check, "220171", "seen", 2), entered);
+    assert_eq!(checked.unwrap_err().code, disaster::ILLEGAL_ACT);
+}
