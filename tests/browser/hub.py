@@ -196,6 +196,16 @@ class Hub:
         file.write_text(json.dumps(request, ensure_ascii=False))
         self.run("verify", "request", "--input", str(file))
 
+    def cremation(self, day: int, number: str) -> None:
+        """The crematory's sample, with this number in its first row, until the hub has read it."""
+        sample = Path("adapters/funeral/samples/hh.170703.dbf").read_bytes()
+        file = self.data / "inbox" / "funeral" / f"HH1707{day:02}.DBF"
+        file.write_bytes(sample.replace(b"220171193506200081", number.encode()))
+        until = time.time() + 60
+        while file.exists():
+            assert time.time() < until, "the file is not read"
+            time.sleep(0.2)
+
     def choose_county(self):
         """A county with records, a record of it, and one of another county."""
         records = [(row["body"]["division"], row["event_id"]) for row in self.ledger()

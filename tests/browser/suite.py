@@ -266,7 +266,7 @@ class Suite:
         assert "*" in page.locator(".sides").inner_text(), "values are masked"
         self.check(page, "review")
         self.both(page, "review")
-        page.get_by_role("button", name="非同一人").or_(page.get_by_role("button", name="记录有误")).first.click()
+        page.locator("button[value=reject]").click()
         assert page.url.endswith(item), "without a reason the browser does not send it"
         page.locator("form", has=page.get_by_role("button", name="暂缓处理")).get_by_label("理由").fill("浏览器测试：核对过档案")
         # Enter presses the first button. It must not make two citizens one.
@@ -277,7 +277,7 @@ class Suite:
             assert any(one["id"] == item for one in self.hub.json("identity", "review", "list", "--state", "open")), "merged by Enter"
             self.go(page, "/reviews/" + item)
             page.locator("form", has=page.get_by_role("button", name="暂缓处理")).get_by_label("理由").fill("浏览器测试：核对过档案")
-        page.get_by_role("button", name="非同一人").or_(page.get_by_role("button", name="记录有误")).first.click()
+        page.locator("button[value=reject]").click()
         page.wait_for_url(self.hub.address + "/console/reviews")
         closed = [one for one in self.hub.json("identity", "review", "list", "--state", "closed") if one["id"] == item]
         assert closed and closed[0]["decision"] == "rejected" and closed[0]["note"].startswith("rev: "), closed
@@ -285,7 +285,7 @@ class Suite:
     def a_merge_is_taken_back(self):
         """From the question to the merge, and back: both are named before anything happens."""
         open_ones = self.hub.json("identity", "review", "list", "--state", "open")
-        item = next((one["id"] for one in open_ones if one["person_key"] != one["other_key"]), None)
+        item = next((one["id"] for one in open_ones if one["person_key"] != one["other_key"] and one["fields"]), None)
         if item is None:
             return "no question about two persons is open in this province"
         page = self.login("rev")
@@ -302,6 +302,22 @@ class Suite:
         page.get_by_role("button", name="撤销拆分").wait_for()
         assert any(one["id"] == item for one in self.hub.json("identity", "review", "list", "--state", "open")), "asked again"
         self.hub.run("ledger", "verify")
+
+    def a_number_is_corrected(self) -> None:
+        self.hub.settled()
+        self.hub.cremation(3, "220171193506200081")
+        self.hub.cremation(4, "220171193506200065")
+        until = time.time() + 60
+        while not (asked := [one["id"] for one in self.hub.json("identity", "review", "list") if one["system"] == "funeral" and not one["fields"]]):
+            assert time.time() < until, "nobody is asked"
+        page = self.login("rev")
+        self.go(page, "/reviews/" + asked[0])
+        self.check(page, "renumbered")
+        page.locator("form", has=page.get_by_role("button", name="暂缓处理")).get_by_label("理由").fill("浏览器测试：核对过证件")
+        page.get_by_role("button", name="原证件号有误").click()
+        page.wait_for_url(self.hub.address + "/console/reviews")
+        shown = self.hub.json("identity", "review", "show", asked[0], "--plain")
+        assert shown["review"]["decision"] == "corrected" and "220171193506200065" in json.dumps(shown["person"]), shown
 
     def an_alert_is_worked_on(self):
         page = self.login("rev")
@@ -823,7 +839,7 @@ class Suite:
 
 
 CASES = ["nobody_gets_in", "overview_under_load", "a_login_by_the_provider", "what_no_provider_would_say", "every_page_is_accessible", "a_record_by_its_case_number", "a_failure_is_replayed",
-         "a_review_is_decided", "a_merge_is_taken_back", "an_alert_is_worked_on", "a_person_has_a_file", "a_correction_is_followed", "a_household_is_checked", "a_disaster_is_worked_on",
+         "a_review_is_decided", "a_merge_is_taken_back", "a_number_is_corrected", "an_alert_is_worked_on", "a_person_has_a_file", "a_correction_is_followed", "a_household_is_checked", "a_disaster_is_worked_on",
          "an_account_is_made", "tables_are_printed", "a_table_is_taken_home", "exports_open_in_libreoffice", "plain_values_need_a_reason", "a_form_from_elsewhere_is_refused", "a_county_sees_its_county",
          "by_keyboard_alone", "on_a_phone", "what_flows_is_seen", "many_persons_need_two", "a_second_person_approves", "a_password_is_changed", "out_again"]
 

@@ -2,6 +2,7 @@
 
 mod chance;
 mod matters;
+mod renumbered;
 mod town;
 mod verdicts;
 
@@ -35,6 +36,7 @@ on_both! {
     a_record_that_its_own_batch_moves_has_the_last_key
     two_numbers_of_one_citizen_have_one_cap
     so_they_have_at_a_till
+    a_damaged_settlement_keeps_no_other_untold
     what_cannot_be_followed_keeps_no_change_untold
 }
 
@@ -199,15 +201,29 @@ async fn a_record_that_its_own_batch_moves_has_the_last_key(db: Db) {
     town.agrees(&[(&events[0], "a/m:1"), (&events[1], "a/m:3")]).await;
 }
 
+fn bill(visit: usize) -> Request {
+    let bill = json!({"institution": "220105H00001", "visit_no": format!("v{visit}"), "id_number": NUMBERS[visit % 2], "category": "DB",
+            "service": "outpatient_chronic", "division": "220105", "admit_date": "2017-07-03", "total": "1000.00", "in_scope": "1000.00"});
+    Request::read(bill.as_object().unwrap()).unwrap()
+}
+
+async fn a_damaged_settlement_keeps_no_other_untold(db: Db) {
+    let (town, keys) = (namesakes(db).await, Keys::dry_run());
+    grant(&town, true).await;
+    for visit in [1, 3] {
+        window(&town).settle(&bill(visit)).await.unwrap();
+    }
+    town.desk.store.write("UPDATE settlement SET body = 'damaged' WHERE visit_no = 'v1'", &[]).await.unwrap();
+    let tell = || affairs::settle::desk::tell::tell(town.bus.as_ref(), &town.desk.store, &keys);
+    assert_eq!(tell().await.unwrap(), 1);
+    assert_eq!(tell().await.unwrap_err().fault().code, store::sealed::SEALED);
+    assert_eq!(town.texts("SELECT visit_no FROM settlement WHERE told = ''", &[]).await, ["v1"]);
+}
+
 async fn two_numbers_of_one_citizen_have_one_cap(db: Db) {
     let town = namesakes(db).await;
     let (merged, window) = (merge(&town).await, window(&town));
     grant(&town, true).await;
-    let bill = |visit: usize| {
-        let bill = json!({"institution": "220105H00001", "visit_no": format!("v{visit}"), "id_number": NUMBERS[visit % 2], "category": "DB",
-            "service": "outpatient_chronic", "division": "220105", "admit_date": "2017-07-03", "total": "1000.00", "in_scope": "1000.00"});
-        Request::read(bill.as_object().unwrap()).unwrap()
-    };
     let settle = async |visit| window.settle(&bill(visit)).await.unwrap().aid_pay;
     assert_eq!([settle(0).await, settle(1).await], ["600.00"; 2]);
     let told = window.eligibility(NUMBERS[0], date!(2017 - 07 - 03)).await.unwrap();

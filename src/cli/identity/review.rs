@@ -59,6 +59,8 @@ enum Command {
     Accept(Decision),
     /// They are two, and stay two; or the record is wrong.
     Reject(Decision),
+    /// The earlier number of the record was a mistake: it goes to the person of its new one.
+    Correct(Decision),
     /// To the end of the queue.
     Later(Decision),
 }
@@ -85,6 +87,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Some(Command::Show { id, plain, format }) => show(&desk, &id, plain, format).await,
         Some(Command::Accept(decision)) => decide(&desk, decision, Answer::Accept).await,
         Some(Command::Reject(decision)) => decide(&desk, decision, Answer::Reject).await,
+        Some(Command::Correct(decision)) => decide(&desk, decision, Answer::Correct).await,
         Some(Command::Later(decision)) => decide(&desk, decision, Answer::Later).await,
     }
 }
@@ -154,6 +157,9 @@ fn print(sides: &Sides, plain: bool) {
         let records: Vec<_> = side.iter().map(|filed| record(filed, plain)).collect();
         output::say!("{name}\n{}", citizen::records(&records));
     }
+    if let Some(word) = sides.renumbered.as_ref().filter(|_| !item.is_about_one()) {
+        output::say!("a record of {} says now\n{}", names[1], citizen::records(&[record(word, plain)]));
+    }
 }
 
 async fn decide(desk: &Desk, decision: Decision, answer: Answer) -> anyhow::Result<ExitCode> {
@@ -173,9 +179,11 @@ async fn ask(desk: &Desk, plain: bool) -> anyhow::Result<ExitCode> {
             continue;
         }
         print(&sides, plain);
-        let answer = match line("(a)ccept: one person, (r)eject: two, (l)ater, (s)kip, (q)uit? ")?.as_deref() {
+        let correct = if sides.renumbered.is_some() { " (c)orrect: the earlier number was a mistake," } else { "" };
+        let answer = match line(&format!("(a)ccept: one person, (r)eject: two,{correct} (l)ater, (s)kip, (q)uit? "))?.as_deref() {
             Some("a" | "accept") => Answer::Accept,
             Some("r" | "reject") => Answer::Reject,
+            Some("c" | "correct") => Answer::Correct,
             Some("l" | "later") => Answer::Later,
             None | Some("q" | "quit") => break,
             Some(_) => continue,

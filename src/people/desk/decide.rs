@@ -44,7 +44,7 @@ impl Desk {
         let merged = self.index.merge(&mut tx, one, other, &why).await?;
         let persons = [&merged.person_key, &merged.retired_key];
         let body = json!({"decision": "merged", "change": merged.change, "persons": persons, "reason": blank_numbers(reason)});
-        self.end(&mut chain, tx, entry(why.event, body)).await?;
+        self.end(&mut chain, tx, &[entry(why.event, body)]).await?;
         Ok(merged)
     }
 
@@ -56,10 +56,8 @@ impl Desk {
         let why = Why { event: decision("split", &[key.as_str()]), despite: false };
         let (mut chain, mut tx) = self.begin(reason).await?;
         let parted = self.index.split(&mut tx, key, records, &why).await?;
-        let persons = [&parted.person_key, &parted.split_key];
-        let body = json!({"decision": "split", "change": parted.change, "persons": persons, "records": parted.records,
-            "reason": blank_numbers(reason)});
-        self.end(&mut chain, tx, entry(why.event, body)).await?;
+        let body = split(&parted, reason);
+        self.end(&mut chain, tx, &[entry(why.event, body)]).await?;
         Ok(parted)
     }
 
@@ -74,7 +72,7 @@ impl Desk {
         let persons = [&undone.person_key, &undone.other_key];
         let body = json!({"decision": "undone", "change": undone.change, "undone": undone.undone, "what": undone.kind,
             "persons": persons, "records": undone.records, "reason": blank_numbers(reason)});
-        self.end(&mut chain, tx, entry(why.event, body)).await?;
+        self.end(&mut chain, tx, &[entry(why.event, body)]).await?;
         Ok(undone)
     }
 
@@ -105,7 +103,9 @@ impl Desk {
         let persons = [&item.person_key, &item.other_key];
         let body = json!({"decision": answer.as_str(), "review": item.id, "about": item.reason, "persons": persons, "change": item.change,
             "tenths": (item.bits * 10.0).round(), "model": item.model, "reason": blank_numbers(reason)});
-        self.end(&mut chain, tx, entry(item.event_id.clone(), body)).await?;
+        let bodies = item.parted.iter().map(|parted| split(parted, reason)).chain([body]);
+        let entries: Vec<Entry> = bodies.map(|body| entry(item.event_id.clone(), body)).collect();
+        self.end(&mut chain, tx, &entries).await?;
         Ok(item)
     }
 
@@ -119,12 +119,18 @@ impl Desk {
         Ok((chain, self.store.begin().await.map_err(failed)?))
     }
 
-    async fn end(&self, chain: &mut Chain, mut tx: Tx, entry: Entry) -> Result<(), Fault> {
-        chain.append(&mut tx, &[entry]).await.map_err(|error| error.fault())?;
+    async fn end(&self, chain: &mut Chain, mut tx: Tx, entries: &[Entry]) -> Result<(), Fault> {
+        chain.append(&mut tx, entries).await.map_err(|error| error.fault())?;
         tx.commit().await.map_err(|error| error.fault())?;
         chain.committed();
         Ok(())
     }
+}
+
+fn split(parted: &Parted, reason: &str) -> Value {
+    let persons = [&parted.person_key, &parted.split_key];
+    json!({"decision": "split", "change": parted.change, "persons": persons, "records": parted.records,
+        "reason": blank_numbers(reason)})
 }
 
 /// The id of a decision, in the form of an event's.

@@ -1,11 +1,13 @@
 //! Merging and splitting by hand, and taking back what was merged or split, by whomever.
 
 mod back;
+mod correct;
 mod part;
 mod questions;
 mod rebuild;
 mod undo;
 
+pub use correct::NO_CORRECTION;
 pub use part::Parted;
 pub use undo::{Change, NO_CHANGE, RESTS_ON_IT, TAKEN_BACK, Undone};
 

@@ -155,6 +155,10 @@ impl Hot {
         self.brief(person).is_numbered |= is_strong;
     }
 
+    pub(super) fn release(&mut self, hash: &str) {
+        self.holders.remove(&shorter(hash));
+    }
+
     /// A person who turned out to be another.
     pub(super) fn redirect(&mut self, old: u32, new: u32) {
         self.redirects.insert(old, new);

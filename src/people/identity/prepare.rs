@@ -46,6 +46,10 @@ const CHANGED: &str = "SELECT p.seq, n.seq FROM person p LEFT JOIN person_redire
      LEFT JOIN person n ON n.person_key = r.new_key WHERE p.turn > $1 AND p.turn <= $2 ORDER BY p.seq";
 const CHANGED_MOVED: &str = "SELECT m.said_id, t.sealed, p.seq FROM statement_moved m JOIN statement t ON t.said_id = m.said_id \
      JOIN person p ON p.person_key = m.person_key WHERE m.turn > $1 AND m.turn <= $2";
+/// Numbers that they held by mistake, and nobody does now.
+const RELEASED: &str = "SELECT i.number_hash FROM person p CROSS JOIN person_identifier i \
+     WHERE p.turn > $1 AND p.turn <= $2 AND i.person_key = p.person_key AND i.active = 0 \
+     AND NOT EXISTS (SELECT 1 FROM person_identifier held WHERE held.number_hash = i.number_hash AND held.active = 1)";
 const CHANGED_NAMES: &str = "SELECT hash, records FROM name_count WHERE turn > $1 AND turn <= $2";
 
 impl StoreIndex {
@@ -192,6 +196,7 @@ async fn take_over(tx: &mut Tx, lore: &Lore, hot: &mut Hot, turns: &[Arg]) -> Re
     for page in active.chunks(load::PAGE) {
         load::read(tx, lore, page).await?.iter().for_each(|seat| hot.learn(seat));
     }
+    tx.read(RELEASED, turns).await?.iter().for_each(|row| hot.release(row.str(0)));
     for row in tx.read(CHANGED_MOVED, turns).await? {
         hot.put(&lore.found(&row.text(1))?, place(row.int(2)));
     }

@@ -1,26 +1,28 @@
 //! What a human has to decide: whether two persons are one, or whether a record that contradicts its own person is right.
 
+mod answer;
+
 use serde::Serialize;
 use serde_json::Value;
 
 use super::{
     StoreIndex,
-    hand::Why,
+    hand::Parted,
     person::{Filed, shown},
+    remark::TWO_NUMBERS,
     standard::Said,
     why::why,
 };
 use base::{
-    clock,
     envelope::PersonKey,
     error::{Code, Fault},
 };
-use store::{Error, Row, Tx};
+use store::{Error, Row};
+
+pub use answer::{Answer, DECIDED};
 
 /// There is no such review.
 pub const NO_REVIEW: Code = Code::new(5008);
-/// The review has been decided.
-pub const DECIDED: Code = Code::new(5009);
 
 /// A question without any value of a person.
 #[derive(Debug, Clone, Serialize)]
@@ -43,7 +45,7 @@ pub struct Item {
     /// Field, level and tenths of a bit.
     pub fields: Value,
     pub model: String,
-    /// `accepted`, `rejected`, `joined` or `parted` when it answered itself, or nothing yet.
+    /// `accepted`, `rejected`, `corrected`, `joined` or `parted` when it answered itself, or nothing yet.
     pub decision: String,
     pub note: String,
     pub opened_at: i64,
@@ -52,10 +54,13 @@ pub struct Item {
     /// The merge that an answer made: names it where it is taken back.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub change: String,
+    /// The split that it made.
     #[serde(skip)]
-    reference_id: String,
+    pub parted: Option<Parted>,
     #[serde(skip)]
-    said_id: String,
+    pub(super) reference_id: String,
+    #[serde(skip)]
+    pub(super) said_id: String,
 }
 
 /// A question with what both sides say.
@@ -63,6 +68,8 @@ pub struct Sides {
     pub item: Item,
     pub person: Vec<Filed>,
     pub other: Vec<Filed>,
+    /// The record that waits with another number, as it says it.
+    pub renumbered: Option<Filed>,
 }
 
 /// One field of a question: what each side says, how they compare and what that weighs.
@@ -98,28 +105,6 @@ fn values(side: &[Filed], field: &str, plain: bool) -> Vec<String> {
     values
 }
 
-/// What a human says.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Answer {
-    /// They are one; or the record is right.
-    Accept,
-    /// They are two, for ever; or the record is wrong.
-    Reject,
-    /// To the end of the queue.
-    Later,
-}
-
-impl Answer {
-    /// The word in the ledger.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Accept => "accepted",
-            Self::Reject => "rejected",
-            Self::Later => "postponed",
-        }
-    }
-}
-
 const COLUMNS: &str = "id, reason, state, person_key, other_key, system, event_id, tenths, fields, model, decision, note, opened_at, \
      postponed_at, closed_at, reference_id, said_id";
 /// Behind [`COLUMNS`]: how much is at stake.
@@ -129,8 +114,6 @@ const STAKE: &str = "(SELECT COUNT(DISTINCT l.object_id) FROM fact_link l JOIN f
      AND f.dataset IN ('assistance-case', 'assistance-payment', 'medical-settlement', 'welfare-entitlement'))";
 /// So many questions, the strongest, are put in order by what is at stake.
 const WEIGHED: i64 = 2_000;
-const CLOSE: &str = "UPDATE review_item SET state = 'closed', decision = $2, note = $3, closed_at = $4 WHERE id = $1";
-const POSTPONE: &str = "UPDATE review_item SET postponed_at = $2, note = $3 WHERE id = $1";
 
 impl Item {
     fn of(row: &Row) -> Self {
@@ -160,9 +143,15 @@ impl Item {
             postponed_at: row.int(13),
             closed_at: row.int(14),
             change: String::new(),
+            parted: None,
             reference_id: row.text(15),
             said_id: row.text(16),
         }
+    }
+
+    /// Whether a known record has raised it by another number: nothing is weighed then.
+    pub fn is_renumbering(&self) -> bool {
+        self.reason == TWO_NUMBERS && self.fields.as_array().is_none_or(Vec::is_empty)
     }
 
     /// Whether it is about one person and not about two.
@@ -199,7 +188,11 @@ impl StoreIndex {
             true => self.word(&item).await.map_err(|error| error.fault())?,
             false => self.records(&item.other_key).await.map_err(|error| error.fault())?,
         };
-        Ok(Sides { item, person, other })
+        let renumbered = match item.is_renumbering() && item.state == "open" {
+            true => self.word(&item).await.map_err(|error| error.fault())?.pop(),
+            false => None,
+        };
+        Ok(Sides { item, person, other, renumbered })
     }
 
     /// The word of the record that contradicts its own person.
@@ -213,69 +206,6 @@ impl StoreIndex {
             words.push(Filed::word(item.reference_id.clone(), row.text(1), row.text(2), said));
         }
         Ok(words)
-    }
-
-    /// Decides a question. Accepting merges the two, rejecting tells them apart for ever.
-    ///
-    /// # Errors
-    /// There is none, it is decided, the two were told apart, or the store failed.
-    pub async fn answer(&self, tx: &mut Tx, id: &str, answer: Answer, reason: &str) -> Result<Item, Fault> {
-        super::write::hold_to_change(tx).await.map_err(|error| error.fault())?;
-        let sql = format!("SELECT {COLUMNS}, {STAKE} FROM review_item WHERE id = $1");
-        let rows = tx.read(&sql, &[id.into()]).await.map_err(|error| error.fault())?;
-        let mut item = rows.first().map(Item::of).ok_or_else(no_review)?;
-        if item.state != "open" {
-            let fault = Fault::new(DECIDED, format!("the review was decided before: {}", item.decision));
-            return Err(fault.hint("`civilhub identity undo` takes a merge back, and the question is open again"));
-        }
-        match answer {
-            Answer::Later => {
-                let done = tx.execute(POSTPONE, &[id.into(), clock::millis().into(), reason.into()]).await;
-                return done.map(|_| item).map_err(|error| error.fault());
-            }
-            Answer::Accept => item.change = self.accept(tx, &item).await?,
-            Answer::Reject if item.is_about_one() => {}
-            Answer::Reject => {
-                self.tell_apart(tx, &item.person_key, &item.other_key, "review").await?;
-                self.hand_back(tx, &item.other_key).await?;
-                let two = [&item.person_key, &item.other_key].into_iter().collect();
-                store::facts::look_again(tx, two).await.map_err(|error| error.fault())?;
-            }
-        }
-        // After the merge, which is taken back by its moment.
-        let now = super::write::moment(tx).await.map_err(|error| error.fault())?;
-        let closed = tx.execute(CLOSE, &[id.into(), answer.as_str().into(), reason.into(), now.into()]).await;
-        closed.map(|_| item).map_err(|error| error.fault())
-    }
-
-    /// The id of the merge, if the question was about two.
-    async fn accept(&self, tx: &mut Tx, item: &Item) -> Result<String, Fault> {
-        let (mut key, mut change) = (item.person_key.clone(), String::new());
-        if !item.is_about_one() {
-            // Whoever took a merge back opened its question again: that is no word against another answer.
-            let despite = self.is_undone(tx, &item.person_key, &item.other_key).await?;
-            let why = Why { event: item.event_id.clone(), despite };
-            let merged = self.merge(tx, &item.person_key, &item.other_key, &why).await?;
-            (key, change) = (merged.person_key, merged.change);
-        }
-        self.adopt(tx, item).await.map_err(|error| error.fault())?;
-        self.rebuild_one(tx, &key).await?;
-        self.hand_back(tx, &key).await?;
-        Ok(change)
-    }
-
-    /// The record's word counts from now on, unless it counted all along and a later one has followed.
-    async fn adopt(&self, tx: &mut Tx, item: &Item) -> Result<(), Error> {
-        let now = super::write::moment(tx).await?;
-        let sql = "UPDATE source_record SET said_id = $2, said_at = $3, remarks = '' WHERE reference_id = $1 AND said_id <> $2 \
-             AND NOT EXISTS (SELECT 1 FROM said h WHERE h.reference_id = $1 AND h.said_id = $2 AND h.at <= $4 AND said_at >= $4)";
-        let args = [item.reference_id.as_str().into(), item.said_id.as_str().into(), now.into()];
-        if tx.execute(sql, &[args.as_slice(), &[item.opened_at.into()]].concat()).await? > 0 {
-            let sql = "INSERT INTO said (reference_id, said_id, at, event_id) VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING";
-            let more = [item.event_id.as_str().into()];
-            tx.execute(sql, &[args.as_slice(), &more].concat()).await?;
-        }
-        Ok(())
     }
 }
 

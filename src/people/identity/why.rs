@@ -15,7 +15,11 @@ const FIELDS: [(&str, &str); 6] = [
 /// One sentence on the reason, more on what speaks for and against: fields with their levels, and whether these speak for one person. No
 /// value of a person is in it.
 pub fn why<'a>(reason: &str, fields: impl Iterator<Item = (&'a str, &'a str, bool)>) -> String {
+    let mut fields = fields.peekable();
     let question = match reason {
+        TWO_NUMBERS if fields.peek().is_none() => {
+            "A known record gives another identity number: the citizen has two, or the new one is a mistake, or the earlier one was."
+        }
         TWO_NUMBERS => "Two valid identity numbers, and much else in common: one citizen with two numbers, or two alike.",
         OTHER_NAME => "One identity number under two names: a changed name, or somebody else's number.",
         OTHER_REFERENCE_NAME => "One account, family or case under several names: one person whose name changed, or several.",

@@ -1,6 +1,6 @@
 //! The statements of one batch. Each is one round trip, and rows are sorted, so that locks are taken in one order.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
@@ -83,10 +83,14 @@ const MOVE: [&str; 2] = [
     "INSERT INTO statement_moved (said_id, person_key, turn) SELECT value ->> 'i', value ->> 'old', \
      (SELECT turn FROM identity_turn WHERE name = 'index') FROM {rows} WHERE 1 = 1 ON CONFLICT DO NOTHING",
 ];
+/// A record that was corrected and comes to the same question again has changed its number back in between.
 const ADD_REVIEWS: &str = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, \
      opened_at, closed_at, tenths, fields, model, reference_id, said_id) \
      SELECT value ->> 'id', value ->> 'r', 'open', value ->> 'k', value ->> 'o', value ->> 's', value ->> 'e', value ->> 'v', '', $2, 0, \
-     CAST(value ->> 't' AS BIGINT), value ->> 'f', value ->> 'm', value ->> 'ref', value ->> 'i' FROM {rows} WHERE 1 = 1 ON CONFLICT DO NOTHING";
+     CAST(value ->> 't' AS BIGINT), value ->> 'f', value ->> 'm', value ->> 'ref', value ->> 'i' FROM {rows} WHERE 1 = 1 \
+     ON CONFLICT (id) DO UPDATE SET state = 'open', decision = '', note = '', closed_at = 0, opened_at = excluded.opened_at, \
+     person_key = excluded.person_key, other_key = excluded.other_key, event_id = excluded.event_id, said_id = excluded.said_id \
+     WHERE review_item.decision = 'corrected'";
 
 /// Waits until no other router is in the middle of a decision. Answers how many decisions there were so far.
 pub(super) async fn hold(tx: &mut Tx) -> Result<i64, Error> {
@@ -134,7 +138,9 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, lore: &Lore) -> Re
     over(tx, ADD_NUMBERS, numbers(batch, lore)?, &now).await?;
     let handed: BTreeMap<_, _> = batch.handed.iter().map(|(number, [_, to])| (number, &batch.person(*to).key)).collect();
     over(tx, HAND_OVER, handed.into_iter().collect(), &[]).await?;
-    let reviews = sift(tx, batch).await?.into_iter().map(|ask| review_row(batch, ask, lore)).collect();
+    let reviews = sift(tx, batch).await?.into_iter().map(|ask| review_row(batch, ask, lore));
+    let mut ids = BTreeSet::new();
+    let reviews = reviews.filter(|row| ids.insert(row["id"].to_string())).collect();
     run(tx, ADD_REVIEWS, reviews, "id", &now).await?;
     Ok(())
 }
@@ -282,6 +288,10 @@ fn review_row(batch: &Batch<'_>, ask: &Ask<'_>, lore: &Lore) -> Value {
         true => [ask.reason, person.min(other).as_str(), person.max(other).as_str(), ""],
         // Of all who share a reference a human hears once.
         false if ask.reason == OTHER_REFERENCE_NAME && person != other => [ask.reason, &ask.asked.reference_id, "", ""],
+        // Each record that changes its number may be another person's.
+        false if ask.reason == super::remark::TWO_NUMBERS && ask.score.is_none() => {
+            [ask.reason, ask.asked.id, other.as_str(), hash]
+        }
         false => [ask.reason, person.as_str(), other.as_str(), hash],
     };
     let id = hex::encode(&lore.keys.hash(b"review", &parts)[..16]);

@@ -81,7 +81,6 @@ async fn a_question_counts_what_is_at_stake_under_retired_keys(db: Db) {
     assert_eq!(town.desk.index.reviews(Some("open"), None, 9).await.unwrap()[0].stake, 1);
 }
 
-/// The way of docs/identity.md.
 async fn a_death_that_was_a_namesakes_is_split_off(db: Db) {
     let town = paid(db).await;
     let (living, desk) = (town.owner("a/m:1").await, &town.desk);

@@ -65,6 +65,15 @@ impl Engine {
         if score.two_numbers { self.is_doubtful(&score) } else { self.verdict(&score) != Verdict::Apart }
     }
 
+    /// Whether a record without a number goes with one whose number is corrected: it fits none of those that stay as well, and did
+    /// not fit only by the birthday of the wrong number.
+    pub fn follows(&self, record: &Record, words: [&Record; 2], staying: &[&Record]) -> bool {
+        let score = |other: &Record| self.judge.score(record, other, true);
+        let [before, now] = words.map(score);
+        let fits = self.verdict(&now) != Verdict::Apart || staying.is_empty() && self.verdict(&before) == Verdict::Apart;
+        fits && staying.iter().all(|other| score(other).bits < now.bits)
+    }
+
     /// A record whose person is known says something new. Answers the person, who may have turned out to be an older one.
     pub fn follow(&mut self, record: &Record, person: PersonNo) -> PersonNo {
         self.judge.terms.count(&self.judge.rules, record);

@@ -1,6 +1,6 @@
 //! Questions about persons, side by side, and their answers.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{
     extract::{Path, State},
@@ -17,7 +17,10 @@ use super::super::{
 };
 use base::error::Fault;
 use hub::role::Right;
-use people::identity::review::{Answer, Compared, Item, Sides};
+use people::identity::{
+    person::shown,
+    review::{Answer, Compared, Item, Sides},
+};
 
 const MOST: i64 = 1_000;
 /// Questions of the province that are looked through for those of one division.
@@ -129,6 +132,10 @@ async fn question(console: &Console, viewer: &Viewer, id: &str, reason: Option<&
     if item.state != "open" {
         return Ok(page);
     }
+    let page = match &sides.renumbered {
+        Some(word) if !item.is_about_one() => page.with(renumbered(lang, &shown(&word.said, reason.is_some()))),
+        _ => page,
+    };
     let page = page.with(decision(lang, item));
     let caption = lang.t("查看完整信息", "See it in plain");
     Ok(match reason {
@@ -179,16 +186,33 @@ fn summary(lang: Lang, item: &Item) -> Part {
     Part::Pairs { caption: lang.t("概要", "In short").to_owned(), rows }
 }
 
+/// What the record says that waits with another number.
+fn renumbered(lang: Lang, said: &BTreeMap<&str, String>) -> Part {
+    let caption = lang.t("人员乙的一条记录改用了人员甲的证件号", "A record of the other now gives the number of the one");
+    let rows = said.iter().map(|(name, value)| (field(lang, name), Cell::from(value.as_str()))).collect();
+    Part::Pairs { caption: caption.to_owned(), rows }
+}
+
 fn decision(lang: Lang, item: &Item) -> Part {
     let button = |value, label: &str| Button { name: "answer", value, label: label.to_owned() };
+    let later = button("later", lang.t("暂缓处理", "Later"));
     let buttons = match item.is_about_one() {
+        // Enter presses the first, which changes nobody.
+        _ if item.is_renumbering() => vec![
+            later,
+            button("correct", lang.t("原证件号有误", "The earlier number was wrong")),
+            button("reject", lang.t("新证件号有误", "The new number is wrong")),
+            button("accept", lang.t("一人有两个证件号", "One person with both numbers")),
+        ],
         true => vec![
             button("accept", lang.t("记录正确", "The record is right")),
             button("reject", lang.t("记录有误", "The record is wrong")),
+            later,
         ],
-        false => vec![button("accept", lang.t("同一人", "One person")), button("reject", lang.t("非同一人", "Two persons"))],
+        false => {
+            vec![button("accept", lang.t("同一人", "One person")), button("reject", lang.t("非同一人", "Two persons")), later]
+        }
     };
-    let buttons = buttons.into_iter().chain([button("later", lang.t("暂缓处理", "Later"))]).collect();
     let (caption, action) = (lang.t("决定", "Decide").to_owned(), format!("/console/reviews/{}", item.id));
     Part::Form(Form { caption, action, method: "post", inputs: vec![Input::reason(lang)], buttons })
 }
@@ -284,6 +308,7 @@ async fn decide(console: &Console, act: &Act, id: &str) -> Result<Decided, Fault
     let answer = match act.fields.get("answer") {
         "accept" => Answer::Accept,
         "reject" => Answer::Reject,
+        "correct" => Answer::Correct,
         "later" => Answer::Later,
         _ => return Err(foreign()),
     };

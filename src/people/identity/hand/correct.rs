@@ -1,0 +1,125 @@
+//! A record gives another number than before, and a human says that the earlier one was a mistake.
+//!
+//! It was most often somebody's: the record leaves that person by a split and finds its own by a merge, and each can be taken back.
+
+use super::Why;
+use crate::identity::{
+    StoreIndex,
+    hot::place,
+    link::{Record, score::Belief},
+    load,
+    lore::Statement,
+    remark::OTHER_NAME,
+    review::Item,
+};
+use base::{
+    envelope::PersonKey,
+    error::{Code, Fault},
+};
+use store::{Arg, Error, Tx};
+
+/// The question is not about a record whose number has changed.
+pub const NO_CORRECTION: Code = Code::new(5023);
+
+const OWNER: &str = "SELECT person_key FROM source_record WHERE reference_id = $1";
+const WORD: &str = "SELECT sealed FROM statement WHERE said_id = $1";
+const RECORDS: &str = "SELECT s.reference_id, t.said_id, t.sealed, s.remarks FROM source_record s \
+     JOIN statement t ON t.said_id = s.said_id WHERE s.person_key = $1";
+const HOLDER: &str = "SELECT p.seq FROM person_identifier i JOIN person p ON p.person_key = i.person_key \
+     WHERE i.number_hash = $1 AND i.active = 1";
+const SIDES: &str = "UPDATE review_item SET person_key = $2, other_key = $3 WHERE id = $1";
+const RELEASE: &str = "UPDATE person_identifier SET active = 0 WHERE number_hash = $1 AND person_key = $2 AND active = 1";
+
+/// A record and what it says today.
+struct Filed {
+    id: String,
+    word: Statement,
+    is_doubted: bool,
+}
+
+impl Filed {
+    fn number(&self) -> Option<&str> {
+        self.word.number.as_ref().filter(|_| !self.is_doubted).map(|number| number.hash.as_str())
+    }
+}
+
+fn failed(error: Error) -> Fault {
+    error.fault()
+}
+
+impl StoreIndex {
+    /// Gives the record to the person of its new number. The question is about these two from then on.
+    pub(in crate::identity) async fn correct(&self, tx: &mut Tx, item: &mut Item) -> Result<(), Fault> {
+        let old = PersonKey::from(one(tx, OWNER, &item.reference_id).await?);
+        let word = self.lore.open(&item.said_id, &one(tx, WORD, &item.said_id).await?).map_err(failed)?;
+        let number = &word.number.as_ref().filter(|_| item.is_renumbering()).ok_or_else(no_correction)?.hash;
+        let all = self.words(tx, &old).await.map_err(failed)?;
+        let own = all.iter().find(|one| one.id == item.reference_id && !one.word.gives(number)).ok_or_else(no_correction)?;
+        let holder = self.fitting_holder(tx, number, &word).await.map_err(failed)?;
+        let (going, why) = (self.going(&all, own, &word), Why { event: item.event_id.clone(), despite: true });
+        if going.len() < all.len() && holder.as_ref() != Some(&old) {
+            item.parted = Some(self.split(tx, &old, &going, &why).await?);
+        }
+        item.other_key = one(tx, OWNER, &item.reference_id).await?.into();
+        item.person_key = holder.unwrap_or_else(|| item.other_key.clone());
+        let sides = [item.id.as_str(), item.person_key.as_str(), item.other_key.as_str()];
+        tx.execute(SIDES, &sides.map(Arg::from)).await.map_err(failed)?;
+        let parts = item.parted.iter().flat_map(|parted| [&parted.person_key, &parted.split_key]);
+        let mut persons: Vec<PersonKey> = parts.filter(|key| **key != item.other_key).cloned().collect();
+        persons.push(self.accept(tx, item, true).await?);
+        // The split may have left the earlier number with the record that gave it then.
+        self.rebuild(tx, &persons.iter().collect::<Vec<_>>()).await?;
+        if let Some(mistake) = own.number() {
+            self.release(tx, &persons, mistake).await.map_err(failed)?;
+        }
+        store::facts::look_again(tx, persons.iter().collect()).await.map_err(failed)
+    }
+
+    async fn words(&self, tx: &mut Tx, person: &PersonKey) -> Result<Vec<Filed>, Error> {
+        let filed = |row: &store::Row| {
+            Ok(Filed {
+                id: row.text(0),
+                word: self.lore.open(row.str(1), row.str(2))?,
+                is_doubted: row.str(3).contains(OTHER_NAME),
+            })
+        };
+        tx.read(RECORDS, &[person.as_str().into()]).await?.iter().map(filed).collect()
+    }
+
+    /// Somebody of another name may have come with the number since the question was asked.
+    async fn fitting_holder(&self, tx: &mut Tx, number: &str, word: &Statement) -> Result<Option<PersonKey>, Error> {
+        let places: Vec<u32> = tx.read(HOLDER, &[number.into()]).await?.iter().map(|row| place(row.int(0))).collect();
+        let Some(seat) = load::read(tx, &self.lore, &places).await?.pop() else { return Ok(None) };
+        let mut engine = self.lore.engine();
+        let holder = engine.seat(seat.linked());
+        Ok((engine.belief(&word.record, holder) != Belief::Clash).then(|| seat.key.clone()))
+    }
+
+    /// The record, and those without a number that came for its sake.
+    fn going(&self, all: &[Filed], own: &Filed, word: &Statement) -> Vec<String> {
+        let engine = self.lore.engine();
+        let staying: Vec<&Record> =
+            all.iter().filter(|one| one.id != own.id && one.number().is_some()).map(|one| &*one.word.record).collect();
+        let follows =
+            |one: &Filed| one.number().is_none() && engine.follows(&one.word.record, [&own.word.record, &word.record], &staying);
+        all.iter().filter(|one| one.id == own.id || follows(one)).map(|one| one.id.clone()).collect()
+    }
+
+    /// Who has no record with the number holds it no more: its owner would get their claim, and a namesake become one with them.
+    async fn release(&self, tx: &mut Tx, persons: &[PersonKey], number: &str) -> Result<(), Error> {
+        for person in persons {
+            if !self.words(tx, person).await?.iter().any(|one| one.word.gives(number)) {
+                tx.execute(RELEASE, &[number.into(), person.as_str().into()]).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn one(tx: &mut Tx, sql: &'static str, id: &str) -> Result<String, Fault> {
+    tx.read(sql, &[id.into()]).await.map_err(failed)?.first().map(|row| row.text(0)).ok_or_else(no_correction)
+}
+
+fn no_correction() -> Fault {
+    Fault::new(NO_CORRECTION, "no record waits with another identity number in this review").hint("accept or reject it")
+}

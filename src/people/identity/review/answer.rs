@@ -1,0 +1,138 @@
+//! The answers to a question, and what follows from them.
+
+use super::{COLUMNS, Item, STAKE, no_review};
+use crate::identity::{StoreIndex, hand::Why, write};
+use base::{
+    clock,
+    envelope::PersonKey,
+    error::{Code, Fault},
+};
+use store::{Error, Tx};
+
+/// The review has been decided.
+pub const DECIDED: Code = Code::new(5009);
+
+const CLOSE: &str = "UPDATE review_item SET state = 'closed', decision = $2, note = $3, closed_at = $4 WHERE id = $1";
+const POSTPONE: &str = "UPDATE review_item SET postponed_at = $2, note = $3 WHERE id = $1";
+
+/// What a human says.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Answer {
+    /// They are one; or the record is right.
+    Accept,
+    /// They are two, for ever; or the record is wrong.
+    Reject,
+    /// The earlier number of the record was a mistake.
+    Correct,
+    /// To the end of the queue.
+    Later,
+}
+
+impl Answer {
+    /// The word in the ledger.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Accept => "accepted",
+            Self::Reject => "rejected",
+            Self::Correct => "corrected",
+            Self::Later => "postponed",
+        }
+    }
+}
+
+impl StoreIndex {
+    /// Decides a question. Accepting merges the two, rejecting tells them apart for ever.
+    ///
+    /// # Errors
+    /// There is none, it is decided, the two were told apart, or the store failed.
+    pub async fn answer(&self, tx: &mut Tx, id: &str, answer: Answer, reason: &str) -> Result<Item, Fault> {
+        write::hold_to_change(tx).await.map_err(|error| error.fault())?;
+        let sql = format!("SELECT {COLUMNS}, {STAKE} FROM review_item WHERE id = $1");
+        let rows = tx.read(&sql, &[id.into()]).await.map_err(|error| error.fault())?;
+        let mut item = rows.first().map(Item::of).ok_or_else(no_review)?;
+        if item.state != "open" {
+            let fault = Fault::new(DECIDED, format!("the review was decided before: {}", item.decision));
+            return Err(fault.hint("`civilhub identity undo` takes a merge back, and the question is open again"));
+        }
+        match answer {
+            Answer::Later => {
+                let done = tx.execute(POSTPONE, &[id.into(), clock::millis().into(), reason.into()]).await;
+                return done.map(|_| item).map_err(|error| error.fault());
+            }
+            Answer::Accept => {
+                // Whoever took a merge back opened its question again: that is no word against another answer.
+                let despite = self.is_undone(tx, &item.person_key, &item.other_key).await?;
+                let key = self.accept(tx, &mut item, despite).await?;
+                self.accept_alike(tx, &item, &key, reason).await?;
+            }
+            Answer::Correct => self.correct(tx, &mut item).await?,
+            Answer::Reject if item.is_about_one() => {}
+            Answer::Reject => {
+                self.tell_apart(tx, &item.person_key, &item.other_key, "review").await?;
+                self.hand_back(tx, &item.other_key).await?;
+                let two = [&item.person_key, &item.other_key].into_iter().collect();
+                store::facts::look_again(tx, two).await.map_err(|error| error.fault())?;
+            }
+        }
+        close(tx, id, answer, reason).await.map(|()| item)
+    }
+
+    /// Makes the two one, and believes the record. Answers its person.
+    pub(in crate::identity) async fn accept(&self, tx: &mut Tx, item: &mut Item, despite: bool) -> Result<PersonKey, Fault> {
+        let mut key = item.person_key.clone();
+        if !item.is_about_one() {
+            let why = Why { event: item.event_id.clone(), despite };
+            let merged = self.merge(tx, &item.person_key, &item.other_key, &why).await?;
+            (key, item.change) = (merged.person_key, merged.change);
+        }
+        self.adopt(tx, item).await.map_err(|error| error.fault())?;
+        self.rebuild_one(tx, &key).await?;
+        self.hand_back(tx, &key).await?;
+        Ok(key)
+    }
+
+    /// That a number is the person's holds for all its records that wait with it.
+    async fn accept_alike(&self, tx: &mut Tx, item: &Item, key: &PersonKey, reason: &str) -> Result<(), Fault> {
+        let sql = format!(
+            "SELECT {COLUMNS}, CAST(0 AS BIGINT), (SELECT t.sealed FROM statement t WHERE t.said_id = review_item.said_id) \
+             FROM review_item WHERE person_key = $1 AND other_key = $1 AND closed_at = 0"
+        );
+        let mut waiting = Vec::new();
+        for row in tx.read(&sql, &[key.as_str().into()]).await.map_err(|error| error.fault())? {
+            let Some(one) = Some(Item::of(&row)).filter(Item::is_renumbering) else { continue };
+            let word = self.lore.open(&one.said_id, row.str(18)).map_err(|error| error.fault())?;
+            waiting.extend(word.number.map(|number| (number.hash, one)));
+        }
+        let Some(place) = waiting.iter().position(|(_, one)| one.id == item.id) else { return Ok(()) };
+        let (accepted, _) = waiting.swap_remove(place);
+        waiting.retain(|(number, _)| *number == accepted);
+        for (_, mut one) in waiting {
+            self.accept(tx, &mut one, false).await?;
+            close(tx, &one.id, Answer::Accept, reason).await?;
+        }
+        Ok(())
+    }
+
+    /// The record's word counts from now on, unless it counted all along and a later one has followed.
+    async fn adopt(&self, tx: &mut Tx, item: &Item) -> Result<(), Error> {
+        let now = write::moment(tx).await?;
+        let sql = "UPDATE source_record SET said_id = $2, said_at = $3, remarks = '' WHERE reference_id = $1 AND said_id <> $2 \
+             AND NOT EXISTS (SELECT 1 FROM said h WHERE h.reference_id = $1 AND h.said_id = $2 AND h.at <= $4 AND said_at >= $4)";
+        let args = [item.reference_id.as_str().into(), item.said_id.as_str().into(), now.into()];
+        if tx.execute(sql, &[args.as_slice(), &[item.opened_at.into()]].concat()).await? > 0 {
+            let sql = "INSERT INTO said (reference_id, said_id, at, event_id) VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING";
+            let more = [item.event_id.as_str().into()];
+            tx.execute(sql, &[args.as_slice(), &more].concat()).await?;
+        }
+        Ok(())
+    }
+}
+
+/// After the merge, which is taken back by its moment.
+async fn close(tx: &mut Tx, id: &str, answer: Answer, reason: &str) -> Result<(), Fault> {
+    let now = write::moment(tx).await.map_err(|error| error.fault())?;
+    tx.execute(CLOSE, &[id.into(), answer.as_str().into(), reason.into(), now.into()])
+        .await
+        .map(drop)
+        .map_err(|error| error.fault())
+}

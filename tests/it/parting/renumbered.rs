@@ -1,0 +1,120 @@
+//! A source changes the identity number in a record, and a reviewer says which is right.
+
+use std::collections::BTreeMap;
+
+use people::identity::{
+    hand::NO_CORRECTION,
+    review::{Answer, Item},
+};
+use rand::{
+    Rng,
+    rngs::StdRng,
+    seq::{IndexedRandom, SliceRandom},
+};
+
+use super::{HOMES, NUMBERS, PHONES, Town, chance::with_seeds, claims, grant, payment, person};
+use crate::store::{Db, on_both};
+
+on_both! {
+    a_claim_leaves_the_namesake_whose_number_was_entered
+    a_wrong_number_is_free_for_its_owner
+    a_record_without_a_number_goes_with_whom_it_fits
+    one_answer_takes_a_second_number_for_all_records
+}
+
+async fn asked(town: &Town) -> Vec<Item> {
+    town.desk.index.reviews(Some("open"), None, 99).await.unwrap().into_iter().filter(Item::is_renumbering).collect()
+}
+
+/// The record `b/m:1` gets the second number, and the reviewer agrees.
+async fn correct(town: &Town) -> Item {
+    town.say(vec![person("b", "m:1", [NUMBERS[1], HOMES[1], ""])]).await;
+    town.desk.answer(&asked(town).await[0].id, Answer::Correct, "saw the card").await.unwrap()
+}
+
+async fn a_claim_leaves_the_namesake_whose_number_was_entered(db: Db) {
+    let town = Town::new(db).await;
+    let said = [("a", 0, 0), ("b", 0, 1), ("c", 1, 1)];
+    town.say(said.map(|(system, number, home)| person(system, "m:1", [NUMBERS[number], HOMES[home], ""])).to_vec()).await;
+    let alike = town.desk.index.reviews(Some("open"), None, 1).await.unwrap().remove(0);
+    assert_eq!(town.desk.answer(&alike.id, Answer::Correct, "by mistake").await.unwrap_err().code, NO_CORRECTION);
+    let events = grant(&town, true).await;
+    let done = correct(&town).await;
+    assert_eq!(claims(&town).await, [false, true]);
+    town.agrees(&[(&events[2], "c/m:1")]).await;
+    for change in [done.change, done.parted.unwrap().change] {
+        let reason = town.desk.reason_of(&town.desk.index.change(&change).await.unwrap()).await.unwrap();
+        assert_eq!(reason.as_deref(), Some("saw the card"));
+        town.desk.undo(&change, "it was another card").await.unwrap();
+    }
+    assert_eq!((claims(&town).await, asked(&town).await.len()), ([true, false], 1));
+    town.agrees(&[(&events[2], "a/m:1")]).await;
+}
+
+async fn a_wrong_number_is_free_for_its_owner(db: Db) {
+    let town = Town::new(db).await;
+    town.say(vec![person("b", "m:1", [NUMBERS[0], HOMES[1], ""])]).await;
+    grant(&town, true).await;
+    correct(&town).await;
+    assert_eq!(claims(&town).await, [false, true]);
+    town.say(vec![person("a", "m:1", [NUMBERS[0], HOMES[0], ""])]).await;
+    assert_ne!(town.owner("a/m:1").await, town.owner("b/m:1").await);
+    assert_eq!(town.desk.index.by_number(NUMBERS[0]).await.unwrap(), Some(town.owner("a/m:1").await));
+}
+
+async fn a_record_without_a_number_goes_with_whom_it_fits(db: Db) {
+    let town = Town::new(db).await;
+    for (reference, number) in [("m:1", NUMBERS[0]), ("m:3", "")] {
+        town.say([("a", 0), ("b", 1)].map(|(system, at)| person(system, reference, [number, HOMES[at], PHONES[at]])).to_vec())
+            .await;
+    }
+    correct(&town).await;
+    for (record, number) in [("a/m:3", NUMBERS[0]), ("b/m:3", NUMBERS[1])] {
+        assert_eq!(town.desk.index.by_number(number).await.unwrap(), Some(town.owner(record).await));
+    }
+    assert_ne!(town.owner("a/m:3").await, town.owner("b/m:3").await);
+}
+
+async fn one_answer_takes_a_second_number_for_all_records(db: Db) {
+    let town = Town::new(db).await;
+    for number in NUMBERS {
+        town.say(["a", "b"].map(|system| person(system, "m:1", [number, HOMES[0], ""])).to_vec()).await;
+    }
+    grant(&town, true).await;
+    town.desk.answer(&asked(&town).await[1].id, Answer::Accept, "a number was given out twice").await.unwrap();
+    assert_eq!((claims(&town).await, asked(&town).await.len()), ([true, true], 0));
+}
+
+/// Three namesakes are entered under one another's numbers, and corrected in any order.
+async fn live(town: Town, mut random: StdRng) {
+    let numbers = [NUMBERS[0], NUMBERS[1], "220171201001010140"];
+    let (mut given, mut paid) = (BTreeMap::new(), Vec::new());
+    for _ in 0..6 {
+        let mut references: Vec<String> = (0..5).map(|record| format!("m:{record}")).collect();
+        references.shuffle(&mut random);
+        for reference in &references[..random.random_range(1..4)] {
+            let number = *numbers.choose(&mut random).unwrap();
+            given.insert(format!("a/{reference}"), number);
+            let events = town.say(vec![person("a", reference, [number, "", ""]), payment("a", reference)]).await;
+            paid.push((events[1].clone(), format!("a/{reference}")));
+        }
+        let mut open = asked(&town).await;
+        open.sort_by_key(|item| item.event_id.clone());
+        for item in open {
+            town.desk.answer(&item.id, Answer::Correct, "by chance").await.unwrap();
+        }
+        for number in numbers {
+            let holder = town.desk.index.by_number(number).await.unwrap();
+            assert_eq!(holder.is_some(), given.values().any(|one| *one == number));
+            for (record, own) in &given {
+                assert_eq!(Some(town.owner(record).await) == holder, *own == number, "{record}");
+            }
+        }
+    }
+    town.agrees(&paid.iter().map(|(event, record)| (event, record.as_str())).collect::<Vec<_>>()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_all_corrections_a_number_is_one_person() {
+    with_seeds(0..8, live).await;
+}
