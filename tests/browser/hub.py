@@ -204,7 +204,8 @@ class Hub:
         until = time.time() + 60
         while file.exists():
             assert time.time() < until, "the file is not read"
-            time.sleep(0.2)
+            self.run("adapter", "read-now", "funeral")
+            time.sleep(1)
 
     def choose_county(self):
         """A county with records, a record of it, and one of another county."""
