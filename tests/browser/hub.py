@@ -196,16 +196,28 @@ class Hub:
         file.write_text(json.dumps(request, ensure_ascii=False))
         self.run("verify", "request", "--input", str(file))
 
-    def cremation(self, day: int, number: str) -> None:
-        """The crematory's sample, with this number in its first row, until the hub has read it."""
+    def cremation(self, day: int, serial: str, number: str) -> None:
+        """The crematory's sample, with this serial and identity number in its first row, until the hub has read it."""
         sample = Path("adapters/funeral/samples/hh.170703.dbf").read_bytes()
         file = self.data / "inbox" / "funeral" / f"HH1707{day:02}.DBF"
-        file.write_bytes(sample.replace(b"220171193506200081", number.encode()))
+        file.write_bytes(sample.replace(b"220171000001", b"220171" + serial.encode()).replace(b"220171193506200081", number.encode()))
         until = time.time() + 60
         while file.exists():
             assert time.time() < until, "the file is not read"
             self.run("adapter", "read-now", "funeral")
             time.sleep(1)
+
+    def renumbering(self, day: int, serial: str) -> str:
+        """The question that comes of a cremation whose identity number is changed the day after."""
+        self.cremation(day, serial, "220171193506200081")
+        self.cremation(day + 1, serial, "220171193506200065")
+        until = time.time() + 60
+        while True:
+            for one in self.json("identity", "review", "list"):
+                if one["system"] == "funeral" and not one["fields"]:
+                    return one["id"]
+            assert time.time() < until, "nobody is asked"
+            time.sleep(0.2)
 
     def choose_county(self):
         """A county with records, a record of it, and one of another county."""

@@ -305,19 +305,19 @@ class Suite:
 
     def a_number_is_corrected(self) -> None:
         self.hub.settled()
-        self.hub.cremation(3, "220171193506200081")
-        self.hub.cremation(4, "220171193506200065")
-        until = time.time() + 60
-        while not (asked := [one["id"] for one in self.hub.json("identity", "review", "list") if one["system"] == "funeral" and not one["fields"]]):
-            assert time.time() < until, "nobody is asked"
+        self.hub.run("identity", "review", "correct", self.hub.renumbering(3, "000901"), "--reason", "saw the card")
+        # Now somebody has the new number.
+        item = self.hub.renumbering(5, "000902")
         page = self.login("rev")
-        self.go(page, "/reviews/" + asked[0])
+        self.go(page, "/reviews/" + item)
+        page.get_by_text("改用了人员甲的证件号").wait_for()
+        assert "19350620" not in page.content(), "values are masked"
         self.check(page, "renumbered")
         page.locator("form", has=page.get_by_role("button", name="暂缓处理")).get_by_label("理由").fill("浏览器测试：核对过证件")
         page.get_by_role("button", name="原证件号有误").click()
-        page.wait_for_url(self.hub.address + "/console/reviews")
-        shown = self.hub.json("identity", "review", "show", asked[0], "--plain")
-        assert shown["review"]["decision"] == "corrected" and "220171193506200065" in json.dumps(shown["person"]), shown
+        page.wait_for_url("**/console/changes/*")
+        shown = self.hub.json("identity", "review", "show", item, "--plain")
+        assert shown["review"]["decision"] == "corrected" and len(shown["person"]) == 2, shown
 
     def an_alert_is_worked_on(self):
         page = self.login("rev")
