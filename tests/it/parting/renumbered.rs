@@ -18,6 +18,7 @@ use crate::store::{Db, on_both};
 on_both! {
     a_claim_leaves_the_namesake_whose_number_was_entered
     a_wrong_number_is_free_for_its_owner
+    a_number_is_corrected_back_after_other_news
     a_record_without_a_number_goes_with_whom_it_fits
     one_answer_takes_a_second_number_for_all_records
 }
@@ -60,6 +61,18 @@ async fn a_wrong_number_is_free_for_its_owner(db: Db) {
     town.say(vec![person("a", "m:1", [NUMBERS[0], HOMES[0], ""])]).await;
     assert_ne!(town.owner("a/m:1").await, town.owner("b/m:1").await);
     assert_eq!(town.desk.index.by_number(NUMBERS[0]).await.unwrap(), Some(town.owner("a/m:1").await));
+}
+
+async fn a_number_is_corrected_back_after_other_news(db: Db) {
+    let town = Town::new(db).await;
+    let first = || vec![person("b", "m:1", [NUMBERS[0], HOMES[1], ""])];
+    town.say(first()).await;
+    grant(&town, true).await;
+    correct(&town).await;
+    town.say(first()).await;
+    town.say(vec![person("b", "m:1", ["", HOMES[1], PHONES[1]])]).await;
+    town.desk.answer(&asked(&town).await[0].id, Answer::Correct, "the first was right").await.unwrap();
+    assert_eq!(claims(&town).await, [true, false]);
 }
 
 async fn a_record_without_a_number_goes_with_whom_it_fits(db: Db) {

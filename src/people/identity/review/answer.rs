@@ -119,7 +119,9 @@ impl StoreIndex {
         let sql = "UPDATE source_record SET said_id = $2, said_at = $3, remarks = '' WHERE reference_id = $1 AND said_id <> $2 \
              AND NOT EXISTS (SELECT 1 FROM said h WHERE h.reference_id = $1 AND h.said_id = $2 AND h.at <= $4 AND said_at >= $4)";
         let args = [item.reference_id.as_str().into(), item.said_id.as_str().into(), now.into()];
-        if tx.execute(sql, &[args.as_slice(), &[item.opened_at.into()]].concat()).await? > 0 {
+        // Another number has not counted since it was asked about, even if the record gave it once before.
+        let since = if item.is_renumbering() { 0 } else { item.opened_at };
+        if tx.execute(sql, &[args.as_slice(), &[since.into()]].concat()).await? > 0 {
             let sql = "INSERT INTO said (reference_id, said_id, at, event_id) VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING";
             let more = [item.event_id.as_str().into()];
             tx.execute(sql, &[args.as_slice(), &more].concat()).await?;
