@@ -1,6 +1,10 @@
 //! Dates and times as legacy systems write them: compact, with dashes, slashes or Chinese characters, as spreadsheet
 //! serials; always China Standard Time unless a zone is written.
 
+mod spelled;
+
+use chrono::{DateTime, NaiveTime};
+use chrono_tz::Asia::Shanghai;
 use time::{Date, Duration, Month, OffsetDateTime, PrimitiveDateTime, Time, UtcOffset, macros::date};
 
 use super::{Refusal, text};
@@ -23,21 +27,40 @@ pub fn cn_date(value: &str) -> Result<Date, Refusal> {
     if let Some(day) = serial(&text) {
         return Ok(day);
     }
-    parse_time(&text).map(|moment| moment.date()).ok_or(Refusal::new(
-        DATE,
-        "the date has a wrong form or does not exist",
-        EXPECTED_DATE,
-    ))
+    let day = |text: &str| parse_time(text).map(|moment| if has_zone(text) { day_of(moment) } else { moment.date() });
+    let day = day(&text).or_else(|| day(&spelled::plain(value)?));
+    day.ok_or_else(|| refuse(&text, "the date has a wrong form or does not exist", EXPECTED_DATE))
+}
+
+/// The day of a moment in China. Programs write a day as its midnight, which was an hour earlier in the summers of 1986 to 1991
+/// and in much of the 1940s.
+pub fn day_of(moment: OffsetDateTime) -> Date {
+    let shown = DateTime::from_timestamp(moment.unix_timestamp(), 0).map(|moment| moment.with_timezone(&Shanghai).time());
+    let ahead = Duration::hours((shown == Some(NaiveTime::MIN)).into());
+    moment.saturating_add(ahead).checked_to_offset(CHINA).unwrap_or(moment).date()
 }
 
 /// A moment; without a zone it is China Standard Time, a date alone is its midnight.
 pub fn cn_time(value: &str) -> Result<OffsetDateTime, Refusal> {
     let text = tidy(value);
-    unix(&text).or_else(|| serial_time(&text)).or_else(|| parse_time(&text)).ok_or(Refusal::new(
-        DATE,
-        "the time has a wrong form or does not exist",
-        EXPECTED_TIME,
-    ))
+    let moment = unix(&text).or_else(|| serial_time(&text)).or_else(|| parse_time(&text));
+    let moment = moment.or_else(|| parse_time(&spelled::plain(value)?));
+    moment.ok_or_else(|| refuse(&text, "the time has a wrong form or does not exist", EXPECTED_TIME))
+}
+
+/// `3/7/2017` and `03-JUL-17` are not guessed at.
+fn refuse(text: &str, message: &'static str, expected: &'static str) -> Refusal {
+    let parts: Vec<&str> = text.split(['-', '/', '.', ' ', ',']).filter(|part| !part.is_empty()).take(3).collect();
+    let message = match parts.iter().map(|part| digits(part)).collect::<Vec<_>>()[..] {
+        [Some(1 | 2), Some(1 | 2), Some(4)] => "the date does not say which number is the day and which the month",
+        [Some(1 | 2), _, Some(1 | 2)] => "the year of the date has no century",
+        _ => message,
+    };
+    Refusal::new(DATE, message, expected)
+}
+
+fn has_zone(text: &str) -> bool {
+    text.split_once([' ', 'T', 't']).is_some_and(|(_, clock)| clock.contains(['Z', 'z', '+', '-']))
 }
 
 /// A month as `yyyymm`; of a date its month is taken.
@@ -48,7 +71,8 @@ pub fn yyyymm(value: &str) -> Result<String, Refusal> {
         Some(_) => None,
         None => month_parts(&text),
     };
-    let whole = || parse_time(&text).map(|moment| (moment.year().unsigned_abs(), u32::from(u8::from(moment.month()))));
+    let day = || cn_date(value).ok().filter(|_| serial(&text).is_none());
+    let whole = || day().map(|day| (day.year().unsigned_abs(), u32::from(u8::from(day.month()))));
     let (year, month) = month
         .or_else(whole)
         .filter(|(year, month)| (1900..2100).contains(year) && (1..=12).contains(month))
@@ -263,6 +287,24 @@ mod tests {
             "9时",
         ] {
             assert!(cn_time(text).is_err(), "{text}");
+        }
+    }
+
+    /// Birthdays as Java and JavaScript write them on a server in China.
+    #[test]
+    fn a_day_of_summer_time_began_an_hour_earlier() {
+        for (text, day) in [
+            ("1988-07-02T15:00:00Z", "1988-07-03"),
+            ("1988-07-03T00:00+09:00", "1988-07-03"),
+            ("1988-07-02T23:00:00.000+08:00", "1988-07-03"),
+            ("1944-01-01T15:00:00.000+0000", "1944-01-02"),
+            ("1988-07-02T16:00:00Z", "1988-07-03"),
+            ("1988-01-02T15:00:00Z", "1988-01-02"),
+            ("1992-07-02T15:00:00Z", "1992-07-02"),
+            ("1988-07-02 23:00:00", "1988-07-02"),
+            ("1988-07-02T23:59:59+08:00", "1988-07-02"),
+        ] {
+            assert_eq!(iso_date(cn_date(text).unwrap()), day, "{text}");
         }
     }
 

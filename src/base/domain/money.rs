@@ -25,7 +25,7 @@ pub fn fen(value: &str) -> Result<String, Refusal> {
     render(Decimal::new(fen, 2), EXPECTED)
 }
 
-/// Decimal yuan: `480`, `1,480.5`, `￥480.00`, `480元`. Decimals beyond the second must be zeros, commas stand between
+/// Decimal yuan: `480`, `1,480.5`, `￥480.00`, `480元`, and `.5` as databases export it. Decimals beyond the second must be zeros, commas stand between
 /// thousands: `12,50` may be twelve yuan and a half, or a slip.
 pub fn yuan(value: &str) -> Result<String, Refusal> {
     const EXPECTED: &str = "an amount in yuan with at most two decimals, such as 480.00";
@@ -36,7 +36,7 @@ pub fn yuan(value: &str) -> Result<String, Refusal> {
     }
     digits.retain(|c| c != ',');
     let unsigned = digits.strip_prefix(['-', '+']).unwrap_or(&digits);
-    let form = unsigned.starts_with(|c: char| c.is_ascii_digit()) && unsigned.bytes().all(|c| c.is_ascii_digit() || c == b'.');
+    let form = unsigned.contains(|c: char| c.is_ascii_digit()) && unsigned.bytes().all(|c| c.is_ascii_digit() || c == b'.');
     let amount: Decimal = Some(&digits)
         .filter(|_| form)
         .and_then(|digits| digits.parse().ok())
@@ -93,6 +93,8 @@ mod tests {
             ("４８０元", "480.00"),
             ("-0.005000e", ""),
             ("-12.30", "-12.30"),
+            (".00", "0.00"),
+            ("-.5", "-0.50"),
         ] {
             if to.is_empty() {
                 assert!(yuan(from).is_err());
@@ -105,7 +107,7 @@ mod tests {
             "0.001",
             "1e3",
             "NaN",
-            ".5",
+            ".",
             "12.3.4",
             "12345678901",
             "0x10",

@@ -3,7 +3,7 @@
 use time::{Date, Month, OffsetDateTime};
 
 use super::{half_width, lunar};
-use base::{clock::CHINA, domain::date::cn_date};
+use base::domain::date::{cn_date, day_of};
 
 /// Further from one another than this, two birth dates are not two calendars' names of one day.
 pub const FAR_DAYS: i64 = 60;
@@ -127,7 +127,7 @@ fn in_words(text: &str) -> Option<(u32, u32, u32)> {
 /// Milliseconds since 1970 or before it, of a whole hour.
 fn of_millis(text: &str) -> Option<Date> {
     let millis = text.parse::<i64>().ok().filter(|millis| *millis != 0 && millis % 3_600_000 == 0)?;
-    Some(OffsetDateTime::from_unix_timestamp(millis / 1_000).ok()?.checked_to_offset(CHINA)?.date())
+    OffsetDateTime::from_unix_timestamp(millis / 1_000).ok().map(day_of)
 }
 
 /// What the lunar calendar calls a day, if our calendar has a day of that name.

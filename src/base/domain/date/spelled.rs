@@ -1,0 +1,187 @@
+//! Times as Java, .NET, JavaScript, databases and offices spell them, written again in the plain form. Every word must be understood.
+
+use time::OffsetDateTime;
+
+use super::{digits, number};
+use crate::{clock, domain::text::half_width};
+
+const LONGEST: usize = 80;
+const MONTHS: [&str; 12] =
+    ["january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november", "december"];
+const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
+/// What is replaced before a text falls into words, in this order.
+const WORDS: [(&str, &str); 16] = [
+    ("中国标准时间", " cst "),
+    ("china standard time", " cst "),
+    ("上午", "am"),
+    ("下午", "pm"),
+    ("am", " am "),
+    ("pm", " pm "),
+    ("年", " "),
+    (" 月", "月"),
+    ("月", "月 "),
+    ("日", " "),
+    ("号", " "),
+    ("时", ":"),
+    ("点", ":"),
+    ("分", ":"),
+    ("秒", " "),
+    (",", " "),
+];
+
+/// `yyyy-m-d h:m:s.f`, with the zone if there is one.
+pub(super) fn plain(value: &str) -> Option<String> {
+    let value = Some(value.trim()).filter(|value| value.chars().nth(LONGEST).is_none())?;
+    let text: String = value.chars().map(half_width).map(|c| c.to_ascii_lowercase()).collect();
+    of_programs(&text).or_else(|| {
+        let text = in_digits(&without_weekday(without_name_of_zone(&text)));
+        let text = WORDS.iter().fold(text, |text, (from, to)| text.replace(from, to));
+        text.split_whitespace().try_fold(Parts::default(), Parts::with)?.plain()
+    })
+}
+
+/// Forms without words: `/Date(1499065445000)/` of .NET, `20170703150405000`, and `2017-07-03+08:00`, a day of XML Schema.
+fn of_programs(text: &str) -> Option<String> {
+    if let Some(inner) = text.strip_prefix("/date(").and_then(|rest| rest.strip_suffix(")/")) {
+        // The zone behind the number does not change the moment.
+        let millis: i64 = inner[..inner.rfind(['+', '-']).filter(|at| *at > 0).unwrap_or(inner.len())].parse().ok()?;
+        let moment = OffsetDateTime::from_unix_timestamp_nanos(i128::from(millis) * 1_000_000).ok()?;
+        return moment.checked_to_offset(clock::CHINA).map(clock::rfc3339);
+    }
+    if digits(text) == Some(17) {
+        return Some(format!("{} {}:{}:{}.{}", &text[..8], &text[8..10], &text[10..12], &text[12..14], &text[14..]));
+    }
+    let (day, zone) = text.split_at_checked(10)?;
+    (zone == "z" || zone.starts_with('+') && super::split_zone(zone)?.0.is_empty()).then(|| day.to_owned())
+}
+
+/// Behind its offset: `+08:00[Asia/Shanghai]`, `GMT+0800 (中国标准时间)`. Any other remark may say that the day is a lunar one.
+fn without_name_of_zone(text: &str) -> &str {
+    let before = text.split_once(['(', '[']).map(|(before, _)| before).filter(|_| text.ends_with([')', ']']));
+    before.filter(|before| before.contains('+') || before.ends_with('z')).unwrap_or(text)
+}
+
+fn without_weekday(text: &str) -> String {
+    let around = text.split_once("星期").or_else(|| text.split_once('周'));
+    let around = around.and_then(|(before, day)| Some([before, day.strip_prefix(|c| "一二三四五六日天".contains(c))?]));
+    around.map_or_else(|| text.to_owned(), |around| around.join(" "))
+}
+
+/// `二〇一七年十月二十三日`: the year goes digit by digit, the others count tens.
+fn in_digits(text: &str) -> String {
+    let digit = |c: char| {
+        "〇○零一二三四五六七八九".chars().zip("000123456789".chars()).find(|(sign, _)| *sign == c).map_or(c, |pair| pair.1)
+    };
+    let (mut written, mut chars) = (String::new(), text.chars().map(digit).peekable());
+    while let Some(c) = chars.next() {
+        if c == '十' {
+            written.extend((!written.ends_with(|c: char| c.is_ascii_digit())).then_some('1'));
+            written.extend((!chars.peek().is_some_and(char::is_ascii_digit)).then_some('0'));
+        } else {
+            written.push(c);
+        }
+    }
+    written
+}
+
+/// The place of a name, or of its first three letters and more, from 1.
+fn place(names: &[&str], word: &str) -> Option<u32> {
+    (1..).zip(names).find(|(_, name)| word.len() >= 3 && name.starts_with(word)).map(|(place, _)| place)
+}
+
+#[derive(Default)]
+struct Parts<'a> {
+    /// Year, month and day, in the order of the text.
+    day: Vec<&'a str>,
+    clock: Option<&'a str>,
+    is_afternoon: Option<bool>,
+    zone: Option<&'a str>,
+}
+
+impl<'a> Parts<'a> {
+    fn with(mut self, word: &'a str) -> Option<Self> {
+        let offset = word.strip_prefix("gmt").or_else(|| word.strip_prefix("utc"));
+        let zone = match word {
+            "gmt" | "utc" => Some("z"),
+            "cst" | "cdt" => Some(word),
+            _ => offset.or_else(|| self.clock.and(Some(word))).filter(|offset| offset.starts_with(['+', '-'])),
+        };
+        // Go writes `+0800 CST`.
+        if self.zone.is_some() && matches!(word, "cst" | "utc") || word == "at" || place(&WEEKDAYS, word).is_some() {
+            return Some(self);
+        }
+        // ISO 8601 has a `T` between day and time, Db2 a dash.
+        let joint = word.find('t').or_else(|| word.match_indices('-').nth(2).map(|(at, _)| at));
+        if let Some(at) = joint.filter(|at| *at >= 8 && word.get(..4).and_then(digits).is_some()) {
+            return self.with(&word[..at])?.with(&word[at + 1..]);
+        }
+        let is_first = match (zone, word) {
+            (Some(zone), _) => self.zone.replace(zone).is_none(),
+            (_, "am" | "pm") => self.is_afternoon.replace(word == "pm").is_none(),
+            _ if word.contains(':') || self.day.len() == 3 => {
+                let (clock, zone) = word.split_at(word.find(['+', '-', 'z']).unwrap_or(word.len()));
+                self.clock.replace(clock).is_none() && (zone.is_empty() || self.zone.replace(zone).is_none())
+            }
+            _ => return self.with_day(word),
+        };
+        is_first.then_some(self)
+    }
+
+    fn with_day(mut self, word: &'a str) -> Option<Self> {
+        // Oracle pads the month: `03-7月 -2017`.
+        let word = word.strip_prefix('-').filter(|_| self.day.len() == 2).unwrap_or(word);
+        match digits(word) {
+            Some(8) => self.day.extend([&word[..4], &word[4..6], &word[6..]]),
+            _ => self.day.extend(word.trim_end_matches('.').split(['-', '/', '.'])),
+        }
+        (self.day.len() <= 3).then_some(self)
+    }
+
+    fn plain(self) -> Option<String> {
+        let named = |word: &str| word.strip_suffix('月').and_then(number).or_else(|| place(&MONTHS, word));
+        let (year, month, day) = match self.day[..] {
+            [year, month, day] if digits(year) == Some(4) => (year, named(month).or_else(|| number(month))?, day),
+            [day, month, year] | [month, day, year] if named(month).is_some() => (year, named(month)?, day),
+            _ => return None,
+        };
+        let zone = match self.zone.unwrap_or_default() {
+            "cst" => "",
+            // China's summer time; any later one is Chicago's.
+            "cdt" => (number(year)? <= 1991).then_some("+09")?,
+            zone => zone,
+        };
+        Some(format!("{}-{month}-{} {}{zone}", number(year)?, number(day)?, self.time()?))
+    }
+
+    fn time(&self) -> Option<String> {
+        let Some(clock) = self.clock else { return self.is_afternoon.is_none().then(|| "0:0".to_owned()) };
+        let mut parts: Vec<&str> = match digits(clock) {
+            Some(6) => vec![&clock[..2], &clock[2..4], &clock[4..]],
+            Some(_) => return None,
+            None => clock.trim_end_matches(':').splitn(4, [':', '.']).collect(),
+        };
+        parts.resize(4, "0");
+        let hour = match (self.is_afternoon, number(parts[0])?) {
+            (Some(false), 13..) => return None,
+            (Some(is_afternoon), hour @ ..=12) => hour % 12 + 12 * u32::from(is_afternoon),
+            (_, hour) => hour,
+        };
+        Some(format!("{hour}:{}:{}.{}", parts[1], parts[2], parts[3]))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{cn_date, cn_time};
+    use crate::clock::{iso_date, rfc3339};
+
+    #[test]
+    fn each_spelling_is_its_moment_or_is_refused() {
+        let table = include_str!("../../../../tests/fixtures/spelled_times.tsv");
+        for (expected, text) in table.lines().filter(|line| !line.starts_with('#')).map(|line| line.split_once('\t').unwrap()) {
+            let read = if expected.len() == 10 { cn_date(text).map(iso_date) } else { cn_time(text).map(rfc3339) };
+            let read = read.unwrap_or_else(|refusal| refusal.message.into_owned());
+            assert!(read.contains(expected), "{text}: {read}");
+        }
+    }
+}
