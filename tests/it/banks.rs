@@ -1,5 +1,6 @@
 //! Verification over the 17 simulated banks, each with the transport of the list: JSON, XML, CSV and fixed width in files.
 
+mod appeals;
 mod kills;
 mod street;
 mod truth;

@@ -40,9 +40,10 @@ fn none(text: &str) -> Fault {
 /// # Errors
 /// [`NO_APPEAL`], or the store failed.
 pub async fn ask(books: &Books, request_no: &str, provider: &str, word: Word<'_>) -> Result<String, Fault> {
-    let good = |text: &str, longest: usize| !text.trim().is_empty() && text.len() <= longest;
+    let good = |text: &str, longest: usize| !text.trim().is_empty() && text.chars().count() <= longest;
     if !good(word.by, LONGEST.0) || !good(word.reason, LONGEST.1) {
-        return Err(none("an appeal needs the name of who asks and a reason"));
+        return Err(none("an appeal needs the name of who asks and a reason")
+            .expected(format!("at most {} and {} characters", LONGEST.0, LONGEST.1)));
     }
     let mut tries = 1;
     loop {
@@ -59,7 +60,7 @@ pub async fn ask(books: &Books, request_no: &str, provider: &str, word: Word<'_>
 /// # Errors
 /// [`FOUR_EYES`], [`NO_APPEAL`], why the authorisation does not hold any more, or the store failed.
 pub async fn decide(books: &Books, id: &str, by: &str, approve: bool) -> Result<usize, Fault> {
-    if by.trim().is_empty() || by.len() > LONGEST.0 {
+    if by.trim().is_empty() || by.chars().count() > LONGEST.0 {
         return Err(none("a decision needs the name of who decides"));
     }
     let mut tries = 1;
@@ -110,6 +111,8 @@ async fn try_ask(books: &Books, request_no: &str, provider: &str, word: Word<'_>
 
 async fn try_decide(books: &Books, id: &str, by: &str, approve: bool) -> Result<Result<usize, Fault>, Error> {
     let mut tx = books.store.begin().await?;
+    // Behind whoever decides at the same time. The ledger before the request, as answers and reports take them.
+    books.turn(&mut tx).await?;
     let sql = "SELECT a.asked_by, a.request_no, a.provider, v.state, v.authorisation, v.division, v.kinds, v.members, \
                (SELECT MAX(q.turn) FROM verification_query q WHERE q.request_no = a.request_no AND q.provider = a.provider) \
                FROM verification_appeal a JOIN verification v ON v.request_no = a.request_no WHERE a.id = $1 AND a.state = 'OPEN'";
@@ -158,8 +161,6 @@ async fn reopen(books: &Books, tx: &mut Tx, row: &Row) -> Result<Result<usize, F
             json!([request::query_no(&request_no, subject, &format!("{provider}/{turn}")), member, provider, due])
         })
         .collect();
-    // The ledger before the request, as answers and reports take them: else one would wait for the other.
-    books.turn(tx).await?;
     request::insert_queries(tx, &request_no, turn, &queries).await?;
     let sql = "UPDATE verification SET state = 'OPEN', appealed = 1 WHERE request_no = $1";
     tx.execute(sql, &[request_no.into()]).await?;

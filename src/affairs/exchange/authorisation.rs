@@ -72,7 +72,7 @@ pub fn check(authorisation: &Authorisation) -> Result<(), Fault> {
     };
     let digits = |text: &str, length: usize| text.len() == length && text.bytes().all(|byte| byte.is_ascii_digit());
     let kinds = CodeLists::embedded().get("query_kind");
-    if authorisation.no.trim().is_empty() || authorisation.no.len() > 40 {
+    if authorisation.no.trim().is_empty() || authorisation.no.chars().count() > 40 {
         return wrong("/no", "a number of 1 to 40 characters");
     }
     if !digits(&authorisation.division, 12) {

@@ -94,7 +94,7 @@ impl Request {
         if self.division.len() != 12 || !self.division.bytes().all(|byte| byte.is_ascii_digit()) {
             return wrong("/division", "a division code of 12 digits");
         }
-        if self.operator.trim().is_empty() || self.operator.len() > 60 {
+        if self.operator.trim().is_empty() || self.operator.chars().count() > 60 {
             return wrong("/operator", "who asks, 1 to 60 characters");
         }
         let day = Date::parse(&self.as_of, format_description!("[year]-[month]-[day]"));

@@ -19,6 +19,8 @@ pub async fn destroy(books: &Books, now: i64, days: u16) -> Result<usize, Error>
     }
     let names = Value::Array(due.iter().map(|row| json!([row.text(0)])).collect()).to_string();
     let mut tx = books.store.begin().await?;
+    // Else an appeal could open a request whose details are gone.
+    books.turn(&mut tx).await?;
     // One whose report is being made again at this moment is open and stays.
     let sql = "UPDATE verification SET state = 'CLOSED', members = '', declared = '' WHERE state = 'REPORTED' \
                AND request_no IN (SELECT value ->> 0 FROM {rows}) RETURNING request_no";

@@ -1,0 +1,50 @@
+//! Officers who work on one appeal at the same time, and write Chinese.
+
+use affairs::exchange::{
+    appeal::{self, Word},
+    authorisation,
+    book::Books,
+    drive, request,
+};
+use base::clock;
+
+use super::street::{Street, household};
+use crate::store::{Db, on_both};
+
+on_both! {
+    of_two_decisions_at_once_one_holds
+    a_reason_is_measured_in_characters
+}
+
+/// Requests that have their reports, since no bank has answered in time.
+async fn reported(db: &Db, count: usize) -> (Books, Vec<String>) {
+    let books = Books { store: db.open().await, ..Street::open().await.hub.books() };
+    let mut numbers = Vec::new();
+    for (paper, ask) in (0..count).map(household) {
+        authorisation::put(&books, &paper).await.unwrap().unwrap();
+        request::begin(&books, &ask, "operator").await.unwrap();
+        numbers.extend(ask.request_no);
+    }
+    assert_eq!(drive::house(&books, clock::millis() + 60 * 86_400_000).await.unwrap().reports, count);
+    (books, numbers)
+}
+
+async fn of_two_decisions_at_once_one_holds(db: Db) {
+    let (books, numbers) = reported(&db, 8).await;
+    for number in numbers {
+        let id = appeal::ask(&books, &number, "ICBC", Word { by: "clerk", reason: "no answer" }).await.unwrap();
+        let (yes, no) = tokio::join!(appeal::decide(&books, &id, "head", true), appeal::decide(&books, &id, "deputy", false));
+        assert_ne!(yes.is_ok(), no.is_ok());
+        let state = &appeal::list(&books, Some(&number)).await.unwrap()[0]["state"];
+        assert_eq!(state, if yes.is_ok() { "APPROVED" } else { "REFUSED" });
+    }
+}
+
+async fn a_reason_is_measured_in_characters(db: Db) {
+    let (books, numbers) = reported(&db, 1).await;
+    let by = "前郭尔罗斯蒙古族自治县民政局社会救助科经办人";
+    for (length, is_taken) in [(1001, false), (1000, true)] {
+        let asked = appeal::ask(&books, &numbers[0], "ICBC", Word { by, reason: &"销".repeat(length) }).await;
+        assert_eq!(asked.is_ok(), is_taken);
+    }
+}
