@@ -1,5 +1,6 @@
 //! Community services over a running hub: platforms say what citizens ask, departments answer as partners do.
 
+mod departments;
 mod held_up;
 mod matters;
 

@@ -182,7 +182,8 @@ fn check(matter: &Matter, said: &Said) -> Result<(), Fault> {
     }
     let known = items::department(&said.dept);
     let needed = said.step == "dispatch" && matter.dept.is_empty();
-    if !said.dept.is_empty() && known.is_none_or(|one| matter.returned.contains(&one.no)) || needed && said.dept.is_empty() {
+    let gives_back = |no: &String| matter.returned.contains(no) || said.step == "wrong_dept" && *no == matter.dept;
+    if !said.dept.is_empty() && known.is_none_or(|one| gives_back(&one.no)) || needed && said.dept.is_empty() {
         let fault = Fault::new(NO_DEPARTMENT, "the department is none that can get the matter").at_pointer("/dept");
         return Err(fault.expected("a number from 01 to 11, or a slug, of one that has not given it back"));
     }

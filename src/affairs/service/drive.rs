@@ -1,7 +1,6 @@
 //! The task that takes matters on: from the news of platforms to the department, from its steps to the platforms, by the clock.
 
 use std::{
-    collections::BTreeMap,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -13,10 +12,8 @@ use super::{
     Desk, SYSTEM, due, follow,
     link::place,
     matter::Matter,
-    page,
-    partners::WORK,
-    persons, request, tell,
-    work::{Work, find, matter},
+    page, partners, persons, request, tell,
+    work::{Work, matter},
 };
 use base::clock;
 use bus::Bus;
@@ -128,8 +125,9 @@ fn case(row: &Row) -> follow::Case {
 // Each has an index of just those matters, with the same conditions.
 const OVERDUE: &str = "SELECT body FROM service_matter WHERE ended_at = 0 AND escalated_at = 0 AND due_on <> '' \
      AND state <> 'SUSPENDED' AND due_on < $1 ORDER BY due_on, id LIMIT $2";
-const UNREACHED: &str = "SELECT id, version FROM service_matter WHERE state = 'DISPATCHED' AND partner = '' \
-     AND dept IN (SELECT value ->> 0 FROM {rows}) ORDER BY opened_at, id LIMIT $2";
+const UNREACHED: &str = "SELECT id FROM service_matter m WHERE state = 'DISPATCHED' AND partner = '' AND EXISTS \
+     (SELECT 1 FROM {rows} WHERE m.dept = value ->> 0 AND substr(m.division, 1, length(value ->> 1)) = value ->> 1) \
+     ORDER BY opened_at, id LIMIT $2";
 
 /// What the clocks say at a time: the subdistrict hears of what is overdue, and an evaluation that never came counts as 5.
 /// Answers how many matters changed.
@@ -172,18 +170,8 @@ async fn change_all(desk: &Desk, found: &[Matter], change: &impl Fn(&mut Matter)
 
 /// Matters of departments that had no partner file when they were dispatched, and have one now.
 async fn reachable(desk: &Desk) -> Result<usize, Error> {
-    let working = desk.agreements.partners().iter().filter(|one| one.may.iter().any(|what| what == WORK));
-    let departments: Value = working.flat_map(|one| &one.codes).map(|code| json!([code])).collect();
-    let rows = desk.store.read(UNREACHED, &[(&departments).into(), PAGE.into()]).await?;
-    let versions: BTreeMap<String, i64> = rows.iter().map(|row| (row.text(0), row.int(1))).collect();
-    if versions.is_empty() {
-        return Ok(0);
-    }
-    page::work_on(&rows, |rows| dispatch(desk, rows)).await?;
-    let ids: Vec<&str> = versions.keys().map(String::as_str).collect();
-    // Those that lie outside the divisions of the department's agreement stay as they are, and are no reason to go on.
-    let now = find(&desk.store, &ids).await?;
-    Ok(now.iter().filter(|one| versions.get(&one.id) != Some(&one.version)).count())
+    let served = Arg::rows(partners::served(&desk.agreements, clock::today()).map(|(_, no, stem)| (no, stem)));
+    page::work_on(&desk.store.read(UNREACHED, &[served, PAGE.into()]).await?, |rows| dispatch(desk, rows)).await
 }
 
 async fn dispatch(desk: &Desk, rows: &[Row]) -> Result<(), Error> {

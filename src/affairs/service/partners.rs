@@ -16,12 +16,16 @@ fn may(partner: &Partner, what: &str) -> bool {
 
 /// Who works for a department in a division.
 pub fn department<'a>(agreements: &'a Agreements, no: &str, division: &str, today: Date) -> Option<&'a Partner> {
-    let covers = |partner: &&Partner| {
-        let mut agreed = partner.agreements.iter().filter(|one| one.dataset == "service-request" && one.is_valid(today));
-        agreed.any(|one| one.divisions.iter().any(|stem| division.starts_with(stem.as_str())))
-    };
-    let mut own = agreements.partners().iter().filter(|one| may(one, WORK) && one.codes.iter().any(|code| code == no));
-    own.find(covers)
+    served(agreements, today).find(|(_, own, stem)| *own == no && division.starts_with(stem)).map(|(partner, ..)| partner)
+}
+
+/// Each partner that works for a department, with its number and the beginning of the divisions in which it does.
+pub(super) fn served(agreements: &Agreements, today: Date) -> impl Iterator<Item = (&Partner, &str, &str)> {
+    agreements.partners().iter().filter(|one| may(one, WORK)).flat_map(move |partner| {
+        let agreed = partner.agreements.iter().filter(move |one| one.dataset == "service-request" && one.is_valid(today));
+        let stems = agreed.flat_map(|one| &one.divisions);
+        stems.flat_map(move |stem| partner.codes.iter().map(move |no| (partner, no.as_str(), stem.as_str())))
+    })
 }
 
 /// The platform that has this number of a system, if it hears how far its requests are.

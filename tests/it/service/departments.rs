@@ -1,0 +1,54 @@
+//! Which department gets a matter.
+
+use std::sync::Arc;
+
+use affairs::service::{Desk, drive, matter::Matter};
+use base::{
+    clock,
+    govern::{Agreements, keys::GovernKeys},
+};
+use serde_json::json;
+
+use super::{World, backends};
+
+/// More than a page of older matters, of a city that is not covered, stood before its own for ever.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_department_that_joins_for_one_city_gets_what_waits_there() {
+    for backend in backends().await {
+        let elsewhere =
+            |slug: &str, text: String| if slug == "dept-housing" { text.replace("[\"22\"]", "[\"2203\"]") } else { text };
+        let world = World::with(backend, elsewhere).await;
+        world.say("community-platform", "SQ1", "04001", (0, "ACCEPTED"), json!({})).await;
+        world.settle().await;
+        let own = world.matters().await.remove(0);
+        let sql = "INSERT INTO service_matter (id, version, item, dept, division, person, system, state, partner, claim, opened_at, ended_at, \
+            yellow_on, due_on, escalated_at, score, auto, body) \
+            SELECT value ->> 0, 1, '04001', '04', '220202001001', '', '', 'DISPATCHED', '', '', 1, 0, '', '', 0, 0, 0, value ->> 1 FROM {rows}";
+        let older = |number| Matter { id: format!("m{number}"), version: 1, division: "220202001001".to_owned(), ..own.clone() };
+        let rows = store::Arg::rows((0..200).map(older).map(|one| (one.id.clone(), json!(one).to_string())));
+        world.hub.store.write(sql, &[rows]).await.unwrap();
+        let folder = world.dir.path().join("partners");
+        let file = folder.join("dept-housing.toml");
+        std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace("2203", "2201")).unwrap();
+        let agreements = Arc::new(Agreements::load(&folder, &GovernKeys::new([7; 32]).with_lookup(|_| None)).unwrap());
+        let desk = Desk { agreements, ..world.hub.services() };
+        for changed in [1, 0] {
+            assert_eq!(drive::tick(&desk, clock::millis()).await.unwrap(), changed);
+        }
+        let given = world.matters().await.into_iter().filter(|one| one.partner == "dept-housing");
+        assert_eq!(given.map(|one| one.id).collect::<Vec<_>>(), [own.id]);
+        world.end().await;
+    }
+}
+
+/// It kept the matter, and was not told so.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_department_cannot_give_a_matter_back_to_itself() {
+    let world = World::new(None).await;
+    world.say("community-platform", "SQ1", "04001", (0, "ACCEPTED"), json!({})).await;
+    world.settle().await;
+    let id = world.matters().await.remove(0).id;
+    let (status, problem) = world.step("dept-housing", &id, json!({ "step": "wrong_dept", "dept": "04" }), "b1").await;
+    assert_eq!((status, &problem["pointer"]), (422, &json!("/dept")), "{problem}");
+    world.end().await;
+}
