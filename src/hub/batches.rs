@@ -44,14 +44,23 @@ pub async fn run(hub: Arc<Hub>, cancel: CancellationToken) {
     }
 }
 
-/// Hands the oldest accepted batch over; says whether there was one.
+/// Hands the oldest accepted batch over that can be opened; says whether there was one. One that is overtaken is old news later.
 async fn step(hub: &Hub, allowed: &str, cancel: &CancellationToken) -> Result<bool, Error> {
     let sql = "SELECT b.id, b.partner, b.dataset, b.body, b.at FROM partner_batch b JOIN {rows} ON b.partner = value ->> 0 AND b.dataset = value ->> 1 \
-               WHERE b.state = 'accepted' ORDER BY b.at, b.id LIMIT 1";
-    let rows = hub.store.read(sql, &[allowed.into()]).await?;
-    let Some(row) = rows.first() else { return Ok(false) };
+               WHERE b.state = 'accepted' AND (b.at, b.id) > ($2, $3) ORDER BY b.at, b.id LIMIT 1";
+    let (mut after, mut passed) = ((0_i64, String::new()), Ok(false));
+    while let Some(row) = hub.store.read(sql, &[allowed.into(), after.0.into(), after.1.into()]).await?.first() {
+        match store::sealed::open(&hub.keys, row.str(3)) {
+            Ok(bytes) => return hand_over(hub, row, &bytes, cancel).await,
+            Err(error) => (after, passed) = ((row.int(4), row.text(0)), Err(error)),
+        }
+    }
+    passed
+}
+
+async fn hand_over(hub: &Hub, row: &Found, bytes: &[u8], cancel: &CancellationToken) -> Result<bool, Error> {
     let day = clock::day_of(row.int(4));
-    let events = events(hub, row, &store::sealed::open(&hub.keys, row.str(3))?, &day);
+    let events = events(hub, row, bytes, &day);
     if !publish_all(hub.bus.as_ref(), events.iter().map(ordered).collect(), cancel).await {
         return Ok(false);
     }

@@ -1,6 +1,7 @@
 //! The partner API of a running hub, called as a partner calls it.
 
 mod answers;
+mod batches;
 mod calls;
 mod files;
 mod foreign;

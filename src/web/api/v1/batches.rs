@@ -15,7 +15,14 @@ use super::{
     Api, Caller, body, derived, idempotency_key, moment, page,
     problem::{CONFLICT, INVALID, NOT_ALLOWED, NOT_FOUND, Problem},
 };
-use base::{clock, envelope::Dataset, signature::digest};
+use base::{
+    clock,
+    envelope::Dataset,
+    error::Fault,
+    json::{Limits, strict},
+    schema::{DatasetSchema, fault::MISSING},
+    signature::digest,
+};
 use store::{Arg, Row};
 
 /// The most faults that are told of one file.
@@ -131,9 +138,10 @@ pub async fn upload(
     if row.text(3) != "announced" {
         return Ok(Json(shown(&row)).into_response());
     }
-    let faults = check(&api, &manifest, &bytes)?;
+    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
+    let faults = check(&api, &caller, &manifest, bytes)?;
     let state = if faults.is_empty() { "accepted" } else { "refused" };
-    let sealed = if faults.is_empty() { api.hub.keys.seal(&bytes) } else { String::new() };
+    let sealed = if faults.is_empty() { api.hub.keys.seal(bytes) } else { String::new() };
     let sql =
         "UPDATE partner_batch SET state = $3, faults = $4, body = $5 WHERE partner = $1 AND id = $2 AND state = 'announced'";
     let args: [Arg; 5] = [
@@ -150,25 +158,35 @@ pub async fn upload(
 }
 
 /// Every fault of every row, up to a bound.
-fn check(api: &Api, manifest: &Manifest, bytes: &[u8]) -> Result<Vec<Value>, Problem> {
+fn check(api: &Api, caller: &Caller, manifest: &Manifest, bytes: &[u8]) -> Result<Vec<Value>, Problem> {
     let Some(schema) = api.hub.registry.latest(&Dataset::from(manifest.dataset.as_str())) else { return Err(NOT_FOUND.into()) };
     let lines: Vec<&[u8]> = bytes.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty()).collect();
     if lines.len() as u64 != manifest.rows {
         let detail = format!("the manifest speaks of {} rows, the file has {}", manifest.rows, lines.len());
         return Err(Problem::from(INVALID).at("/rows").detail(detail));
     }
+    let key = api.hub.agreements.partner(&caller.partner).and_then(|partner| partner.sends.get(&manifest.dataset));
     let mut faults = Vec::new();
     for (number, line) in lines.iter().enumerate() {
-        match serde_json::from_slice::<Value>(line) {
-            Err(_) => faults.push(json!({ "row": number + 1, "message": "the line is not JSON" })),
-            Ok(record) => faults.extend(schema.validate(&record).into_iter().map(|fault| {
-                json!({ "row": number + 1, "code": fault.code, "pointer": fault.place.pointer, "message": fault.message })
-            })),
-        }
+        let shown = |fault: Fault| json!({ "row": number + 1, "code": fault.code, "pointer": fault.place.pointer, "message": fault.message });
+        faults.extend(faults_of(line, schema, key).into_iter().map(shown));
         if faults.len() >= MOST_FAULTS {
             faults.truncate(MOST_FAULTS);
             break;
         }
     }
     Ok(faults)
+}
+
+/// `key` is the field that names an object, where the rows are passed on.
+fn faults_of(line: &[u8], schema: &DatasetSchema, key: Option<&String>) -> Vec<Fault> {
+    let record = match strict(line, &Limits { bytes: line.len(), ..Limits::default() }) {
+        Ok(record) => record,
+        Err(faults) => return faults,
+    };
+    let mut faults = schema.validate(&record);
+    if let Some(key) = key.filter(|key| faults.is_empty() && (record[key].is_null() || record[key] == "")) {
+        faults.push(Fault::new(MISSING, "the field that names the object is missing").at_pointer(format!("/{key}")));
+    }
+    faults
 }

@@ -1,0 +1,59 @@
+//! Files that partners hand in, as their programs write them.
+
+use super::*;
+
+/// Its payments are named by a field that the schema does not ask for.
+async fn sender() -> Side {
+    side(Algorithm::Ed25519, &PARTNER.replace("[transport]", "[sends]\nassistance-payment = \"case_no\"\n[transport]")).await
+}
+
+fn payment() -> Value {
+    json!({ "payment_no": "220171UD2017070100000001", "batch_no": "220171UD20170701", "purpose": "UD", "period": "201707",
+        "payee_name": "王建国", "account_no": "6228650220171234568", "bank_code": "JLBANK", "amount": "480.00", "status": "SENT",
+        "sent_at": "2017-07-10T09:00:00+08:00", "case_no": "220171UD20170601000001" })
+}
+
+async fn hand_in(side: &Side, line: &str) -> Value {
+    let sha256 = digest::sha256_hex(line.as_bytes());
+    let (_, batch) =
+        side.post("/v1/batches", json!({ "dataset": "assistance-payment", "rows": 1, "sha256": sha256 }), &sha256).await;
+    side.signed("PUT", batch["upload"].as_str().unwrap(), line, &[]).send().await.1
+}
+
+async fn arrives(side: Side) {
+    let has_come = async || side.get("/v1/events").await["events"].as_array().unwrap().len() == 1;
+    eventually(Duration::from_secs(30), "the record is delivered", has_come).await;
+    side.running.stop().await;
+}
+
+/// All such rows were one object, of which the last held.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_row_without_its_key_is_refused() {
+    let (side, mut row) = (sender().await, payment());
+    row.as_object_mut().unwrap().remove("case_no");
+    let told = hand_in(&side, &row.to_string()).await;
+    assert_eq!([&told["state"], &told["faults"][0]["pointer"]], ["refused", "/case_no"], "{told}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_row_with_two_amounts_is_refused() {
+    let told = hand_in(&sender().await, &payment().to_string().replace('}', r#","amount":"4800.00"}"#)).await;
+    assert_eq!([&told["state"], &told["faults"][0]["pointer"]], ["refused", "/amount"], "{told}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_of_windows_is_read() {
+    let side = sender().await;
+    assert_eq!(hand_in(&side, &format!("\u{feff}{}\r\n\r\n", payment())).await["faults"], json!([]));
+    arrives(side).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_batch_that_cannot_be_opened_waits_alone() {
+    let side = sender().await;
+    let sql = "INSERT INTO partner_batch (id, partner, dataset, manifest, state, faults, body, at) \
+               VALUES ('old', 'finance', 'assistance-payment', '{}', 'accepted', '[]', 'damaged', 1)";
+    side.running.hub.store.write(sql, &[]).await.unwrap();
+    hand_in(&side, &payment().to_string()).await;
+    arrives(side).await;
+}
