@@ -1,6 +1,8 @@
 //! One-stop settlement as hospitals and pharmacies see it: over HTTP, in JSON and in SOAP, on both stores.
 
+mod habits;
 pub(crate) mod side;
+pub(crate) mod tills;
 
 use std::time::Duration;
 
@@ -19,8 +21,6 @@ on_both! {
     two_hospitals_race_for_one_cap_through_both_faces
     an_answer_that_never_came_is_asked_for
     soap_refuses_by_code_whatever_is_sent
-    a_pharmacy_sells_without_a_line
-    whatever_a_till_sends_the_patient_loses_nothing
     a_claim_under_newer_keys_is_not_denied
 }
 
@@ -338,124 +338,6 @@ async fn messages(side: &Side) {
     }
     let (status, _, bytes) = side.raw("application/soap+xml", newer.replace("<date>", "<date> ").into_bytes()).await;
     assert_eq!((status, String::from_utf8(bytes).unwrap().contains("<s:Value>s:Sender</s:Value>")), (400, true));
-}
-
-/// A sale as a till reports it.
-pub(crate) fn sale(seq: i64, person: usize, aid: &str, hours_ago: i64) -> Value {
-    let sold_at = clock::rfc3339(clock::now() - time::Duration::hours(hours_ago));
-    json!({ "seq": seq, "sold_at": sold_at, "id_number": number(person), "total": aid, "in_scope": aid, "aid_pay": aid })
-}
-
-async fn a_pharmacy_sells_without_a_line(db: Db) {
-    let side = Side::start(&db, 3).await;
-    let (status, told) = side.post(PHARMACY, "/v1/aid/eligibility", json!({ "id_number": number(0) }), "e").await;
-    assert_eq!((status, &told["cap_left"]), (200, &json!({ "pharmacy": "300.00" })), "{told}");
-    assert!(told["category"].is_null() && told["name"].is_null(), "a pharmacy sees what is left, and nothing else: {told}");
-    assert_eq!(side.get(FIRST, "/v1/aid/till").await.1["code"], "CH-7220");
-
-    let (status, signed) = side.get(PHARMACY, "/v1/aid/till").await;
-    assert_eq!(status, 200, "{signed}");
-    let text = signed["list"].as_str().unwrap();
-    let list: Value = serde_json::from_str(text).unwrap();
-    assert_eq!(list["persons"].as_object().unwrap().values().collect::<Vec<_>>(), [&json!("200.00"); 3], "{list}");
-    assert!((0..3).all(|person| !text.contains(&number(person))) && list["expires_at"].is_string());
-    let bytes = |name: &str| {
-        use base64::{Engine, engine::general_purpose::STANDARD};
-        STANDARD.decode(signed[name].as_str().unwrap().strip_prefix("ed25519:").unwrap()).unwrap()
-    };
-    let key = ed25519_dalek::VerifyingKey::from_bytes(&bytes("public_key").try_into().unwrap()).unwrap();
-    let signature = ed25519_dalek::Signature::from_slice(&bytes("signature")).unwrap();
-    assert!(key.verify_strict(text.as_bytes(), &signature).is_ok());
-
-    let sales = json!({ "sales": [
-        sale(1, 0, "90.00", 5), sale(2, 0, "90.00", 4), sale(3, 0, "90.00", 3), sale(6, 1, "100.01", 2), sale(7, 1, "30.00", 30), sale(8, 9, "40.00", 2),
-        { "seq": 9, "sold_at": "yesterday" }, sale(7, 1, "31.00", 1)
-    ] });
-    let (status, first) = side.post(PHARMACY, "/v1/aid/till", sales.clone(), "t1").await;
-    assert_eq!(status, 200, "{first}");
-    let of =
-        |answer: &Value, seq: i64| answer["results"].as_array().unwrap().iter().rfind(|line| line["seq"] == seq).unwrap().clone();
-    for (seq, state, aid, loss, late) in [
-        (1, "settled", "90.00", "0.00", false),
-        (2, "settled", "90.00", "0.00", false),
-        (3, "refused", "0.00", "0.00", false),
-        (6, "refused", "0.00", "0.00", false),
-        (7, "settled", "30.00", "0.00", true),
-        (8, "loss", "0.00", "40.00", false),
-    ] {
-        let line = of(&first, seq);
-        assert_eq!(
-            (&line["state"], &line["aid_pay"], &line["county_loss"], &line["late"]),
-            (&json!(state), &json!(aid), &json!(loss), &json!(late)),
-            "{line}"
-        );
-    }
-    assert_eq!(
-        (&of(&first, 9)["error"]["pointer"], &first["missing"]),
-        (&json!("/sales/6/sold_at"), &json!([[4, 5]])),
-        "{first}"
-    );
-
-    // The same batch again: the same answers and no second effect. A number that means another sale is refused.
-    let (_, again) = side.post(PHARMACY, "/v1/aid/till", sales, "t2").await;
-    assert_eq!(of(&again, 1), of(&first, 1));
-    let (_, reused) = side.post(PHARMACY, "/v1/aid/till", json!({ "sales": [sale(1, 2, "5.00", 1)] }), "t3").await;
-    assert_eq!(of(&reused, 1)["error"]["code"], "CH-7210");
-    // What was sold elsewhere meanwhile: the cap gives less than the till did, and the county bears the rest.
-    let (_, left) = side
-        .post(PHARMACY, "/v1/aid/till", json!({ "till": "B", "sales": [sale(1, 0, "80.00", 0), sale(2, 0, "80.00", 0)] }), "t4")
-        .await;
-    assert_eq!(
-        (of(&left, 1)["aid_pay"].clone(), of(&left, 2)["aid_pay"].clone(), of(&left, 2)["county_loss"].clone()),
-        (json!("80.00"), json!("40.00"), json!("40.00")),
-        "{left}"
-    );
-    let year =
-        side.running.hub.store.read("SELECT MAX(aid) FROM aid_year WHERE service = 'pharmacy'", &[]).await.unwrap()[0].int(0);
-    assert_eq!(year, 30_000);
-    let desk = side.running.hub.store.read("SELECT COUNT(*) FROM aid_sale WHERE loss > 0", &[]).await.unwrap();
-    assert_eq!(desk[0].int(0), 2, "both losses wait for the statement");
-    side.running.stop().await;
-}
-
-/// Random sales of three tills, some of them twice: what was given is what the policy pays and what the county bears.
-async fn whatever_a_till_sends_the_patient_loses_nothing(db: Db) {
-    use rand::{Rng, SeedableRng, rngs::StdRng};
-    let side = Side::start(&db, 3).await;
-    let seed = rand::random::<u64>();
-    let mut random = StdRng::seed_from_u64(seed);
-    let mut next = [1_i64; 3];
-    for batch in 0..10 {
-        let till = random.random_range(0..3);
-        let mut sales = Vec::new();
-        for _ in 0..random.random_range(1..20) {
-            let fen = random.random_range(1..11_000);
-            sales.push(sale(
-                next[till],
-                random.random_range(0..4),
-                &format!("{}.{:02}", fen / 100, fen % 100),
-                random.random_range(0..40),
-            ));
-            next[till] += random.random_range(1..3);
-        }
-        let body = json!({ "till": till.to_string(), "sales": sales });
-        let keys = [format!("a{batch}"), format!("b{batch}")];
-        let (one, two) = tokio::join!(
-            side.post(PHARMACY, "/v1/aid/till", body.clone(), &keys[0]),
-            side.post(PHARMACY, "/v1/aid/till", body.clone(), &keys[1])
-        );
-        assert_eq!(one, two, "seed {seed}");
-        for (line, sale) in one.1["results"].as_array().unwrap().iter().zip(&sales) {
-            let fen = |value: &Value| value.as_str().unwrap().replace('.', "").parse::<i64>().unwrap();
-            let borne = fen(&line["aid_pay"]) + fen(&line["county_loss"]);
-            let expected = if line["state"] == "refused" { 0 } else { fen(&sale["aid_pay"]) };
-            assert_eq!(borne, expected, "seed {seed}: {line} {sale}");
-        }
-    }
-    let sql = "SELECT COUNT(*) FROM aid_year y WHERE y.aid > 30000 OR y.aid <> (SELECT COALESCE(SUM(s.aid), 0) FROM settlement s \
-               WHERE s.person = y.person AND s.year = y.year AND s.service = y.service)";
-    assert_eq!(side.running.hub.store.read(sql, &[]).await.unwrap()[0].int(0), 0, "seed {seed}: above a cap, or not the sum");
-    side.running.stop().await;
 }
 
 /// What docs/settlement.md tells an engineer to type, typed.

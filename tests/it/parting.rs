@@ -19,8 +19,8 @@ use time::macros::date;
 
 use crate::{
     aid::{
-        sale,
         side::{PHARMACY, Side},
+        tills::sale,
     },
     store::{Db, on_both},
 };

@@ -1,5 +1,7 @@
 //! The settlement desk, on both stores.
 
+mod days;
+
 use std::{collections::BTreeMap, sync::Arc};
 
 use affairs::settle::{

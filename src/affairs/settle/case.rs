@@ -78,8 +78,10 @@ impl Amounts {
                 "docs/settlement.md lists the fields",
             ));
         }
+        // Amounts beside `input` count too.
+        let given = bill.iter().chain(input).filter(|(_, value)| !value.is_null());
+        let mut input: Map<_, _> = given.map(|(name, value)| (name.clone(), value.clone())).collect();
         // What was used of the year is the desk's own knowledge, and not taken from the caller.
-        let mut input = input.clone();
         input.retain(|name, _| !name.ends_with("_ytd"));
         Self::of(&input, at, false)
     }

@@ -11,6 +11,7 @@ pub mod bank;
 pub mod certificate;
 pub mod codes;
 pub mod date;
+pub mod diagnosis;
 pub mod division;
 pub mod keyed_hash;
 pub mod mojibake;

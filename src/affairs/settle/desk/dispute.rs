@@ -73,20 +73,29 @@ impl Desk {
         if before.state == "closed" {
             return Err(none().into());
         }
+        let who = if right == Right::Hub { "hub" } else { "site" };
+        match before.decision.as_deref().filter(|_| before.state == "decided") {
+            Some(decision) if decision.starts_with(who) => return Ok(before),
+            Some(_) if right == Right::Hub => {
+                return Err(none().hint("it was decided for the institution, which settles again").into());
+            }
+            _ => {}
+        }
+        // What the desk has got under this key since was not compared.
+        let was_there = before.result != "SITE_ONLY";
         // Safe to repeat: whoever dies after it decides again, and finds the same twin.
         // A twin is not taken back: where the site knows of no reversal, it settles the visit again.
         let holds = |line: &Settlement| line.reverses.is_empty() && matches!(line.status.as_str(), "SETTLED" | "RECONCILED");
-        let holds = self.query(idem_key).await?.filter(holds);
+        let holds = self.query(idem_key).await?.filter(|line| was_there && holds(line));
         if let (Right::Site, Some(line)) = (right, &holds) {
             self.reverse(&line.settle_no, reason, true).await?;
         }
         let mut tx = self.store.begin().await?;
-        if right == Right::Hub {
+        if right == Right::Hub && was_there {
             let sql = "UPDATE settlement SET recon = 'MATCH', status = CASE status WHEN 'SETTLED' THEN 'RECONCILED' ELSE status END \
                        WHERE idem_key = $1";
             tx.execute(sql, &[idem_key.into()]).await?;
         }
-        let who = if right == Right::Hub { "hub" } else { "site" };
         let decision = self.keys.seal(json!(format!("{who}: {reason}")).to_string().as_bytes());
         let sql = "UPDATE recon_line SET state = 'decided', decision = $2, at = $3 WHERE idem_key = $1";
         tx.execute(sql, &[idem_key.into(), decision.into(), clock::millis().into()]).await?;

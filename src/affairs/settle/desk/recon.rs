@@ -104,8 +104,11 @@ impl Desk {
         }
         let compared: Vec<Compared> = lines.into_iter().map(|(key, (hub, site))| compare(key, hub, site)).collect();
         let decided = self.decided(institution, date).await?;
-        let open: Vec<&Compared> = compared.iter().filter(|line| !decided.contains(&known(line))).collect();
-        self.note(institution, date, &open).await?;
+        let elsewhere = self.elsewhere(&compared).await?;
+        let is_decided = |line: &Compared| decided.contains(&known(line)) || elsewhere.get(&line.0.idem_key) == Some(&true);
+        let open: Vec<&Compared> = compared.iter().filter(|line| !is_decided(line)).collect();
+        let own: Vec<&Compared> = open.iter().copied().filter(|line| !elsewhere.contains_key(&line.0.idem_key)).collect();
+        self.note(institution, date, &own).await?;
         let mut report = report(institution, date, &compared);
         report.differences = open.into_iter().filter(|line| line.0.result != Outcome::Match).map(|line| line.0.clone()).collect();
         Ok(report)
@@ -118,12 +121,24 @@ impl Desk {
         Ok(rows.iter().map(|row| (row.text(0), row.text(1), row.int(2), row.int(3))).collect())
     }
 
+    /// Lines of the site that the desk has on another day, or as adjustments, and whether they were decided. What differs about
+    /// such a line is kept with the desk's day.
+    async fn elsewhere(&self, compared: &[Compared]) -> Result<BTreeMap<String, bool>, Error> {
+        let keys = compared.iter().filter(|(line, ..)| line.result == Outcome::SiteOnly).map(|(line, ..)| &line.idem_key);
+        let sql = "SELECT s.idem_key, COALESCE((SELECT r.state FROM recon_line r WHERE r.idem_key = s.idem_key), '') \
+                   FROM {rows} CROSS JOIN settlement s WHERE s.idem_key = value ->> 0";
+        let rows = self.store.read(sql, &[store::Arg::rows(keys)]).await?;
+        Ok(rows.iter().map(|row| (row.text(0), row.str(1) == "decided")).collect())
+    }
+
     async fn note(&self, institution: &str, date: &str, compared: &[&Compared]) -> Result<(), Error> {
         let rows: Vec<Value> =
             compared.iter().map(|(line, hub, site)| json!([line.idem_key, line.result.word(), hub, site])).collect();
         let rows = Value::Array(rows).to_string();
         let mut tx = self.store.begin().await?;
-        // A line that the site names on a wrong day, or an adjustment, was not compared: it keeps what it has.
+        let gone = "UPDATE recon_line SET state = 'closed' WHERE state IN ('open', 'disputed') AND settled_on = $2 AND institution = $3 \
+                    AND result = 'SITE_ONLY' AND idem_key NOT IN (SELECT value ->> 0 FROM {rows})";
+        tx.execute(gone, &[rows.as_str().into(), date.into(), institution.into()]).await?;
         tx.execute(
             "UPDATE settlement SET recon = r.result FROM (SELECT value ->> 0 AS line, value ->> 1 AS result FROM {rows}) AS r \
              WHERE settlement.idem_key = r.line AND settlement.settled_on = $2 AND settlement.adjusts = 0",
@@ -139,7 +154,7 @@ impl Desk {
              CASE value ->> 1 WHEN 'MATCH' THEN 'closed' ELSE 'open' END, $4 FROM {rows} WHERE true \
              ON CONFLICT (idem_key) DO UPDATE SET result = excluded.result, hub_aid = excluded.hub_aid, site_aid = excluded.site_aid, \
              state = CASE WHEN recon_line.state = 'disputed' AND excluded.state = 'open' THEN 'disputed' ELSE excluded.state END, \
-             at = excluded.at",
+             settled_on = excluded.settled_on, at = excluded.at",
             &[rows.as_str().into(), date.into(), institution.into(), clock::millis().into()],
         )
         .await?;

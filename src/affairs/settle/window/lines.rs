@@ -43,6 +43,9 @@ impl Window {
         let number = settlement.settle_no.as_str();
         let args = [number.into(), first.into(), count.into(), fen(sum).into(), body.into(), clock::millis().into()];
         tx.execute(sql, &args).await?;
+        // An earlier try may have had other pieces.
+        let overlapped = "DELETE FROM aid_lines WHERE settle_no = $1 AND first <> $2 AND first < $2 + $3 AND first + lines > $2";
+        tx.execute(overlapped, &args[..3]).await?;
         if !more {
             // What lies behind the last piece is of an earlier try.
             tx.execute("DELETE FROM aid_lines WHERE settle_no = $1 AND first > $2", &args[..2]).await?;

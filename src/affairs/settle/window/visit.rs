@@ -15,7 +15,7 @@ use crate::settle::{
 };
 use base::{
     clock,
-    domain::{codes::CodeLists, resident_id::ResidentId},
+    domain::{codes::CodeLists, diagnosis, resident_id::ResidentId},
     envelope::unlike_numbers,
     error::Fault,
 };
@@ -245,15 +245,7 @@ pub(super) fn details(given: &Map<String, Value>, service: &str) -> Result<Map<S
     let said = |name: &str| given.get(name).and_then(Value::as_str).map(str::trim).filter(|text| !text.is_empty());
     // A diagnosis is kept for inpatients only.
     if let Some(code) = said("icd10").filter(|_| service.starts_with("inpatient")) {
-        let code = code.to_ascii_uppercase();
-        let (chapter, rest) = code.split_at_checked(3).unwrap_or_default();
-        let number = |text: &str| text.bytes().all(|c| c.is_ascii_digit());
-        let more = rest.strip_prefix('.').is_some_and(|rest| {
-            (1..=6).contains(&rest.len()) && rest.bytes().all(|c| c.is_ascii_alphanumeric() || b"+*".contains(&c))
-        });
-        if !(chapter.starts_with(|c: char| c.is_ascii_uppercase()) && number(&chapter[1..]) && (rest.is_empty() || more)) {
-            return Err(bad("icd10", "a code of ICD-10 such as I63.9"));
-        }
+        let code = diagnosis::icd10(code).ok_or_else(|| bad("icd10", "a code of ICD-10 such as I63.9 or I63.900x001"))?;
         details.insert("icd10".to_owned(), code.into());
     }
     if let Some(code) = said("insurance_type") {

@@ -50,6 +50,10 @@ pub(super) fn given(payload: &str) -> Result<Map<String, Value>, Fault> {
 fn fields(element: &Map<String, Value>) -> Map<String, Value> {
     let field = |(name, value): (&String, &Value)| {
         let value = match value {
+            // A day without patients.
+            _ if name == "lines" && (value.is_null() || value.as_str().is_some_and(|text| text.trim().is_empty())) => {
+                Value::Array(Vec::new())
+            }
             Value::String(text) if text.trim().is_empty() => return None,
             Value::String(text) => text.trim().into(),
             Value::Object(inner) => match (inner.get("line"), inner.get("#text")) {

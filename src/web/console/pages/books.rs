@@ -140,7 +140,7 @@ async fn queries(store: &Store, roll: &Roll, lang: Lang, page: Page, date: &str)
 
 /// Settlements by institution, with what the nightly comparison left open.
 async fn settlements(store: &Store, lang: Lang, page: Page, date: &str) -> Result<Page, store::Error> {
-    let open = "SELECT institution, COUNT(*) FROM recon_line WHERE settled_on = $1 AND state = 'open' GROUP BY institution";
+    let open = "SELECT institution, COUNT(*) FROM recon_line WHERE settled_on = $1 AND state IN ('open', 'disputed') GROUP BY institution";
     let open: BTreeMap<String, i64> =
         store.read(open, &[date.into()]).await?.iter().map(|row| (row.text(0), row.int(1))).collect();
     let sql = "SELECT institution, COUNT(*), CAST(SUM(aid) AS BIGINT) FROM settlement WHERE settled_on = $1 \

@@ -1,0 +1,67 @@
+//! What hospital systems do every day.
+
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::side::{FIRST, Side, number, tag};
+use crate::{
+    store::{Db, on_both},
+    support::eventually,
+};
+
+on_both! {
+    a_diagnosis_of_the_insurance_is_admitted
+    lines_are_sent_again_in_other_pieces
+    a_day_without_patients_is_checked_by_soap
+}
+
+async fn a_diagnosis_of_the_insurance_is_admitted(db: Db) {
+    let side = Side::start(&db, 1).await;
+    let admission = json!({ "visit_no": "Z1", "id_number": number(0), "service": "inpatient", "admit_date": "2017-07-03", "icd10": "I10.x00x002" });
+    assert_eq!(side.post(FIRST, "/v1/aid/visits", admission, "v").await.0, 201);
+    let bill = json!({ "visit_no": "Z1", "total": "900.00", "in_scope": "900.00", "icd10": "E11.201+N08.3*" });
+    assert_eq!(side.post(FIRST, "/v1/aid/presettlements", bill.clone(), "p").await.0, 200);
+    assert_eq!(side.post(FIRST, "/v1/aid/settlements", bill, "s").await.0, 201);
+    let sql = "SELECT object_id FROM fact WHERE dataset = 'medical-settlement'";
+    let is_record = async || side.running.hub.store.read(sql, &[]).await.unwrap().len() == 1;
+    eventually(Duration::from_secs(30), "the schema takes it", is_record).await;
+    side.running.stop().await;
+}
+
+#[test]
+fn an_amount_beside_the_others_counts() {
+    let bill = json!({ "basic_pay": "500.00", "input": { "total": "1000.00", "in_scope": "1000.00" } });
+    let amounts = affairs::settle::case::Amounts::of_bill(bill.as_object().unwrap(), &[]).unwrap();
+    assert_eq!([amounts.basic_pay, amounts.total], [500.into(), 1000.into()]);
+}
+
+async fn lines_are_sent_again_in_other_pieces(db: Db) {
+    let side = Side::start(&db, 1).await;
+    let bill = json!({ "visit_no": "M1", "id_number": number(0), "service": "outpatient_chronic", "admit_date": "2017-07-03",
+        "total": "60.00", "in_scope": "60.00" });
+    let (_, settled) = side.post(FIRST, "/v1/aid/settlements", bill, "s").await;
+    let path = format!("/v1/aid/settlements/{}/lines", settled["settle_no"].as_str().unwrap());
+    let line = json!({ "code": "F01", "name": "药品", "qty": 1, "price": "10", "amount": "10.00", "in_scope": "10.00" });
+    // The first try breaks off. The third leaves gaps.
+    let tries = [
+        [(1, 2, true, 200), (3, 2, true, 200)],
+        [(1, 3, true, 200), (4, 3, false, 200)],
+        [(2, 2, true, 200), (6, 1, false, 422)],
+    ];
+    for (first, count, more, expected) in tries.concat() {
+        let piece = json!({ "first": first, "more": more, "lines": vec![&line; count] });
+        let (status, told) = side.post(FIRST, &path, piece, &format!("{first}-{count}")).await;
+        assert_eq!(status, expected, "{first}: {told}");
+    }
+    side.running.stop().await;
+}
+
+async fn a_day_without_patients_is_checked_by_soap(db: Db) {
+    let side = Side::start(&db, 1).await;
+    for (lines, is_good) in [("<lines/>", true), ("<lines>\n</lines>", true), ("", false), ("<lines><x>1</x></lines>", false)] {
+        let told = side.soap(FIRST, "checkDay", &format!("<request><date>20170703</date>{lines}</request>")).await;
+        assert_eq!(tag(&told, "returnCode") == "00000", is_good, "{told}");
+    }
+    side.running.stop().await;
+}

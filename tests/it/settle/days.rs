@@ -1,0 +1,62 @@
+//! Day files that come again, put right or with a line on another day than the desk has it.
+
+use affairs::settle::desk::{Desk, NO_DIFFERENCE, dispute::Right, recon::SiteLine};
+use serde_json::json;
+
+use super::{code, desk, request};
+use crate::store::{Db, on_both};
+
+on_both! {
+    a_line_that_is_taken_out_of_the_file_is_no_difference
+    a_settlement_that_came_later_is_not_reversed
+    a_line_of_midnight_is_decided_once
+    a_line_that_was_reversed_does_not_stand
+}
+
+const KEY: &str = "220105H00001-v1-1";
+
+/// The differences of a day in July, whose file has the line or is empty.
+async fn check(desk: &Desk, day: u8, has_line: bool) -> usize {
+    let line = has_line.then(|| SiteLine { idem_key: KEY.to_owned(), aid_pay: 60_000, status: "SETTLED".to_owned() });
+    desk.reconcile("220105H00001", &format!("2017-07-{day:02}"), line.as_slice()).await.unwrap().differences.len()
+}
+
+async fn open(desk: &Desk) -> Vec<String> {
+    desk.differences(None).await.unwrap().iter().map(|one| format!("{} {} {}", one.date, one.result, one.hub_aid)).collect()
+}
+
+async fn a_line_that_is_taken_out_of_the_file_is_no_difference(db: Db) {
+    let desk = desk(&db.open().await);
+    assert_eq!([check(&desk, 3, true).await, check(&desk, 4, false).await, open(&desk).await.len()], [1, 0, 1]);
+    assert_eq!([check(&desk, 3, false).await, open(&desk).await.len()], [0, 0]);
+}
+
+/// The request was lost, and is sent again the next day.
+async fn a_settlement_that_came_later_is_not_reversed(db: Db) {
+    let desk = desk(&db.open().await);
+    check(&desk, 3, true).await;
+    desk.settle(&request("v1", json!({ "settled_on": "2017-07-04" }))).await.unwrap();
+    desk.decide(KEY, Right::Site, "the patient was treated").await.unwrap();
+    assert_eq!(desk.query(KEY).await.unwrap().unwrap().status, "SETTLED");
+    check(&desk, 4, false).await;
+    assert_eq!(open(&desk).await, ["2017-07-04 HUB_ONLY 600.00"]);
+}
+
+async fn a_line_of_midnight_is_decided_once(db: Db) {
+    let desk = desk(&db.open().await);
+    desk.settle(&request("v1", json!({}))).await.unwrap();
+    assert_eq!([check(&desk, 3, false).await, check(&desk, 4, true).await], [1, 1]);
+    assert_eq!(open(&desk).await, ["2017-07-03 HUB_ONLY 600.00"]);
+    desk.decide(KEY, Right::Hub, "the hospital's clock is fast").await.unwrap();
+    assert_eq!([check(&desk, 4, true).await, check(&desk, 3, false).await, open(&desk).await.len()], [0, 0, 0]);
+    assert_eq!(desk.issue("2017-07").await.unwrap()[0].payable, "600.00");
+}
+
+async fn a_line_that_was_reversed_does_not_stand(db: Db) {
+    let desk = desk(&db.open().await);
+    desk.settle(&request("v1", json!({}))).await.unwrap();
+    check(&desk, 3, false).await;
+    let first = desk.decide(KEY, Right::Site, "nobody was treated").await.unwrap();
+    assert_eq!(code(desk.decide(KEY, Right::Hub, "a colleague thinks otherwise").await), NO_DIFFERENCE);
+    assert_eq!(desk.decide(KEY, Right::Site, "again").await.unwrap(), first);
+}
