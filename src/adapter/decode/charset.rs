@@ -129,11 +129,11 @@ impl Watch {
         if bytes.is_ascii() {
             return;
         }
-        self.beyond_ascii += 1;
         let foreign = match charset {
             Charset::Utf8 => !Charset::Utf8.fits(bytes) && Charset::Gb18030.fits(bytes),
             Charset::Gb18030 => chinese_utf8(bytes),
         };
+        self.beyond_ascii += u64::from(foreign || charset == Charset::Utf8 || !other_utf8(bytes));
         if foreign {
             self.foreign += 1;
             if self.first == 0 {
@@ -162,6 +162,11 @@ fn chinese_utf8(bytes: &[u8]) -> bool {
     text.chars().any(ideograph) && text.chars().all(|c| c.is_ascii() || ideograph(c) || mark(c))
 }
 
+/// UTF-8 with quotation marks, dashes or rare characters, perhaps cut at its end: no witness for either charset.
+fn other_utf8(bytes: &[u8]) -> bool {
+    std::str::from_utf8(Charset::Utf8.trim_cut(bytes).0).is_ok_and(|text| text.chars().any(|c| c.len_utf8() > 2))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -183,6 +188,9 @@ mod tests {
         let mut watch = Watch::default();
         watch.row(Charset::Gb18030, 1, b"a,b");
         watch.row(Charset::Gb18030, 2, "李四,吉林".as_bytes());
+        for row in ["“五保”户".as_bytes(), "刘䶮".as_bytes(), "—".as_bytes(), &"长春市".as_bytes()[..8]] {
+            watch.row(Charset::Gb18030, 3, row);
+        }
         assert_eq!(watch.verdict(Charset::Gb18030).unwrap().place.row, Some(2));
         watch.row(Charset::Gb18030, 3, &gb);
         assert_eq!(watch.verdict(Charset::Gb18030), None);

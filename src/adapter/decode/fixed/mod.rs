@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use rust_decimal::Decimal;
 use serde_json::json;
 
 use super::{
@@ -74,7 +75,7 @@ impl Format for Fixed {
 #[derive(Default)]
 struct Totals {
     details: u64,
-    sum: i128,
+    sum: Decimal,
     said_count: Option<String>,
     said_sum: Option<String>,
     headers: u64,
@@ -97,7 +98,7 @@ impl Totals {
                 self.details += 1;
                 // An amount that cannot be read makes the sum differ, which is what it should do.
                 let amount = layout.sum_of.as_ref().and_then(|name| record.ascii(name, &line.bytes));
-                self.sum += amount.and_then(|amount| amount.parse::<i128>().ok()).unwrap_or_default();
+                self.sum = self.sum.saturating_add(amount.and_then(|amount| amount.parse().ok()).unwrap_or_default());
             }
             Role::Trailer => {
                 self.said_count = text(&record.count_field).or_else(|| self.said_count.take());
@@ -114,9 +115,9 @@ impl Totals {
                 Fault::new(HEADER_MISSING, "the header record is missing").at_row(1).expected("a header in the first line"),
             ];
         }
-        let mut check = |name: &Option<String>, said: &Option<String>, real: i128| {
+        let mut check = |name: &Option<String>, said: &Option<String>, real: Decimal| {
             let Some(name) = name else { return };
-            if said.as_ref().and_then(|said| said.parse::<i128>().ok()) != Some(real) {
+            if said.as_ref().and_then(|said| said.parse::<Decimal>().ok()) != Some(real) {
                 let fault = Fault::new(CONTROL_TOTAL, format!("control field `{name}` is not the total of the details, {real}"));
                 faults.push(
                     fault

@@ -144,3 +144,9 @@ fn what_is_missing_or_too_much_is_no_blank() {
     let more = [&record[..record.len() - 2], b"x\r\n"].concat();
     assert_eq!(read([head(1, 200), more].concat()), [Err((2, RECORD_LENGTH))]);
 }
+
+#[test]
+fn amounts_with_a_point_are_added_up_too() {
+    let file = |sum: &str| format!("HB000010002{sum:>8}\r\nD0001A        480.50\r\nD0002B      0000.250\r\n").into_bytes();
+    assert_eq!([verify(file("480.75")), verify(file("480.76"))], [Ok(2), Err(vec![CONTROL_TOTAL])]);
+}

@@ -39,7 +39,7 @@ pub fn look(bytes: &[u8], rows: u32) -> Result<Sheets, Fault> {
 /// # Errors
 /// Those of [`look`].
 pub fn unread(bytes: &[u8], sheets: &[Option<toml::Value>]) -> Result<Vec<usize>, Fault> {
-    // A web page has no names of sheets, and one table that is meant.
+    // Most tables of a web page are its layout.
     let is_old = old::is_old(bytes);
     if !is_old && !bytes.starts_with(b"PK") {
         return Ok(Vec::new());

@@ -24,8 +24,10 @@ use base::{
 mod cell;
 mod head;
 pub mod look;
+mod markup;
 mod old;
 mod old_codes;
+mod page;
 mod read;
 mod scan;
 mod table;

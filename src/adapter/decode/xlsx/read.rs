@@ -116,21 +116,26 @@ fn read_old(bytes: Vec<u8>, plan: &Plan, scanned: bool, out: &mut Out<'_>) -> Re
     found.end()
 }
 
-/// Tables of a web page or a text under the name of a workbook: their sheets have no names, the first with the columns is read.
+/// Tables under the name of a workbook. Of a page all are read that have the columns; of sheets those that are meant, or else the first
+/// that has them.
 fn read_web(tables: &[web::Table], plan: &Plan, out: &mut Out<'_>) -> Result<(), Stop> {
-    let mut found = Found::default();
-    for rows in tables {
-        let mut table = Table::new(plan, 0, "", rows.merged.clone(), false);
+    let names: Vec<&str> = tables.iter().map_while(|table| table.name.as_deref()).collect();
+    let meant = if names.is_empty() { (0..tables.len()).collect() } else { places(&names, &plan.sheet) };
+    let (mut found, mut place) = (Found::default(), 0);
+    for (turn, rows) in meant.iter().map(|at| &tables[*at]).chain(&tables[..names.len()]).enumerate() {
+        if turn >= meant.len() && found.any {
+            break;
+        }
+        let mut table = Table::new(plan, place, rows.name.as_deref().unwrap_or_default(), rows.merged.clone(), false);
         for (number, cells) in &rows.rows {
             let cells: Vec<Cell<DataRef<'_>>> =
                 cells.iter().map(|(column, text)| Cell::new((*number, *column), DataRef::SharedString(text))).collect();
             table.row(*number, &cells, out)?;
         }
-        let missing = table.finish(out)?;
-        if missing.is_none() {
-            return Ok(());
+        match table.finish(out)? {
+            None => (found.any, place) = (true, place + 1),
+            missing => found.missing = found.missing.or(missing),
         }
-        found.missing = found.missing.or(missing);
     }
     found.end()
 }

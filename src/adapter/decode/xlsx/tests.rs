@@ -345,6 +345,8 @@ fn a_record_that_looks_like_a_total_is_kept() {
         ["丙乡", "C", "90", "61", "王五"],
         ["", "C", "60", "41", "王五"],
         ["丙乡", "C", "", "", ""],
+        ["县统计局", "C", "45", "7", "王五"],
+        ["王平均", "C", "45", "7", "王五"],
     ] {
         assert_eq!(centres(&[a, b, last]).0.last(), Some(&Ok("C".to_owned())), "{last:?}");
     }
@@ -384,5 +386,46 @@ fn what_is_called_a_workbook_and_is_none_is_read() {
     for text in ["MIME-Version: 1.0\nX: y", "Dear Sir", "<html><p>no table</html>"] {
         let fault = xlsx(options).verify(&mut Cursor::new(text)).unwrap_err().remove(0);
         assert!(fault.code == BROKEN && fault.message.contains("under the name of a workbook"), "{fault}");
+    }
+}
+
+/// Key and amount of each row, in one text.
+fn amounts(options: &str, text: &str) -> String {
+    let rows = read(&format!("columns = ['NO', 'JE']\n{options}"), text.as_bytes()).into_iter().map(Result::unwrap);
+    rows.map(|row| format!("{}={} ", row["NO"].as_str().unwrap(), row["JE"].as_str().unwrap_or_default())).collect()
+}
+
+#[test]
+fn no_row_of_a_page_is_left_out() {
+    let (head, a, b) = ("<table><tr><th>NO<th>JE</th>", "<tr><td>A<td>1</td>", "<tr><td>B<td><2</td>");
+    for page in [
+        format!("{head}{a}</table><p>2</p>{head}{b}</table>"),
+        format!("{head}{a}{head}{b}"),
+        format!("{head}</table><table>{a}{b}</table>"),
+        format!("{head}<tr><td>A<td><table><tr><td><td>1</table>{b}</table>"),
+        format!("<table><tr><td>menu<td>{head}{a}{b}</table><tr><td>x<td>y</table>"),
+        format!("{head}{a}</table>{b}"),
+        format!("{head}{a}{b}</table><table><tr><td>x<td>y</table>"),
+    ] {
+        assert_eq!(amounts("", &page), "A=1 B=<2 ", "{page}");
+    }
+}
+
+#[test]
+fn the_xml_of_2003_has_sheets_sections_and_comments() {
+    let sheet = |name: &str| {
+        format!(
+            "<Worksheet ss:Name='{name}'><Table><Row><Cell><Data>NO</Data></Cell><Cell><Data>JE</Data></Cell></Row><Row>\
+             <Cell><Data><![CDATA[{name}]]></Data></Cell><Cell><Data>48</Data><Comment><ss:Data>2</ss:Data></Comment></Cell></Row></Table></Worksheet>"
+        )
+    };
+    let book = format!(
+        "<Workbook><Styles><Style ss:ID='a'/></Styles><Worksheet ss:Name='空'></Worksheet>{}{}</Workbook>",
+        sheet("甲"),
+        sheet("乙")
+    );
+    for (wanted, rows) in [("1", "甲=48 "), ("2", "甲=48 "), ("3", "乙=48 "), ("'乙'", "乙=48 "), ("'*'", "甲=48 乙=48 ")]
+    {
+        assert_eq!(amounts(&format!("sheet = {wanted}"), &book), rows);
     }
 }

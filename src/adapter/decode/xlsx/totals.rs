@@ -188,8 +188,12 @@ fn is_sum(texts: &Texts<'_>) -> bool {
     let Some(first) = texts.iter().flatten().find(|text| number(text).is_none()) else { return false };
     let first = nfkc(first);
     let says = |word: &str| first.contains(word);
-    let words = ["合计", "总计", "共计", "小计", "累计", "统计", "总数", "总额", "总和", "汇总", "平均"];
-    first.chars().count() <= 12 && words.into_iter().any(says)
+    let words = ["合计", "总计", "共计", "小计", "累计", "总数", "总额", "总和", "汇总"];
+    // 县统计局 and 王平均 may give or get just what all others do.
+    let is_name =
+        matches!(first.chars().collect::<Vec<_>>()[..], [surname, '平', '均'] if !"总人户日月年县市乡镇".contains(surname));
+    let is_office = ["局", "站", "科", "处", "所", "队", "会", "中心", "公司"].into_iter().any(says);
+    first.chars().count() <= 12 && (words.into_iter().any(says) || says("平均") && !is_name || says("统计") && !is_office)
 }
 
 /// Whether it is filled in as forms are below a table: 制表人：李明.

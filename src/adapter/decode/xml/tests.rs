@@ -165,3 +165,10 @@ fn utf_16_is_read_by_its_own_word() {
     let rules = Rules::new(&"rows = 'list/item'".parse().unwrap()).unwrap();
     assert_eq!(document(&little, &rules).unwrap().rows.len(), 1);
 }
+
+#[test]
+fn rows_in_another_case_are_no_empty_list() {
+    let rules = Rules::new(&"rows = 'list/item'".parse().unwrap()).unwrap();
+    assert_eq!(document(b"<list><ITEM><a>1</a></ITEM></list>", &rules).unwrap_err().code, PATH);
+    assert!(document(b"<list><count>0</count></list>", &rules).unwrap().rows.is_empty());
+}

@@ -38,6 +38,8 @@ pub struct Walker {
     depth: usize,
     matched: usize,
     parent_seen: bool,
+    /// An element would be on the path but for the case of its name.
+    nearly: bool,
     number: u64,
     header: Map<String, Value>,
     /// The same as it stands beside rows, until there is more of it.
@@ -69,6 +71,7 @@ impl Walker {
             keeps: true,
             begun: false,
             rooted: false,
+            nearly: false,
             depth: 0,
             matched: 0,
             number: 0,
@@ -174,7 +177,9 @@ impl Walker {
             return Err(Fault::new(DEPTH, format!("elements nest deeper than {DEEPEST}")));
         }
         let local = start.local_name();
-        if self.matched == self.depth && self.rules.path.get(self.depth).is_some_and(|name| name == local.as_ref()) {
+        let wanted = self.rules.path.get(self.depth).filter(|_| self.matched == self.depth);
+        self.nearly |= wanted.is_some_and(|name| name != local.as_ref() && name.eq_ignore_ascii_case(local.as_ref()));
+        if wanted.is_some_and(|name| name == local.as_ref()) {
             self.matched += 1;
             self.parent_seen |= self.matched + 1 == self.rules.path.len();
             if self.matched == self.rules.path.len() {
@@ -222,7 +227,7 @@ impl Walker {
         if self.depth > 0 || !self.rooted {
             return Err(Fault::new(SYNTAX, "the document ends too early").hint("it was cut, or is empty; ask for it again"));
         }
-        if !self.parent_seen || (self.rules.path.len() == 1 && self.number == 0) {
+        if !self.parent_seen || ((self.rules.path.len() == 1 || self.nearly) && self.number == 0) {
             let fault = Fault::new(PATH, "the document has no rows where the adapter expects them");
             return Err(fault
                 .expected(format!("elements `{}`", self.rules.path.join("/")))

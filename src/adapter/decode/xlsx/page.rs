@@ -1,0 +1,198 @@
+//! The tables of a web page, and the sheets of Excel's XML of 2003. Ends of rows and cells may be missing, as HTML allows.
+
+use std::collections::HashMap;
+
+use calamine::Dimensions;
+
+use super::{
+    Limits,
+    markup::{attribute, find, number, resolved},
+};
+use crate::decode::inflate::too_much;
+use base::error::Fault;
+
+/// Tables within one another.
+const DEPTH: usize = 64;
+
+/// Rows with their numbers from 0, cells with their columns; and regions that reach over several rows.
+#[derive(Debug, Default)]
+pub struct Table {
+    /// Only sheets have one.
+    pub name: Option<String>,
+    pub rows: Vec<(u32, Vec<(u32, String)>)>,
+    pub merged: Vec<Dimensions>,
+}
+
+impl Table {
+    /// Lists that scroll below their header have it in a table of its own.
+    fn is_head_of(&self, next: &Self) -> bool {
+        let widths = [self, next].map(|table| table.rows.first().map(|(_, cells)| cells.len()));
+        self.name.is_none() && self.rows.len() == 1 && widths[0] == widths[1] && widths[0] > Some(1)
+    }
+
+    fn append(&mut self, next: Self) {
+        let below = |(row, column): (u32, u32)| (row.saturating_add(1), column);
+        self.rows.extend(next.rows.into_iter().map(|(row, cells)| (row.saturating_add(1), cells)));
+        self.merged.extend(next.merged.iter().map(|region| Dimensions::new(below(region.start), below(region.end))));
+    }
+}
+
+/// Those that have rows or a name, in the order in which they end.
+pub fn tables(text: &str, limits: &Limits) -> Result<Vec<Table>, Fault> {
+    let mut page = Page { limits, left: limits.cells, sheet: None, open: Vec::new(), ended: Vec::new() };
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once('<') {
+        page.text(&resolved(before));
+        rest = page.markup(after)?;
+    }
+    while !page.open.is_empty() {
+        page.end_table()?;
+    }
+    Ok(page.ended)
+}
+
+/// A table that is being read.
+#[derive(Default)]
+struct Open {
+    table: Table,
+    /// The row being read, and where its next cell stands.
+    row: u32,
+    column: u32,
+    /// The text of the cell being read, with the rows and columns that it reaches over.
+    cell: Option<(String, u32, u32)>,
+    /// By column: the last row that a cell from above reaches.
+    reached: HashMap<u32, u32>,
+}
+
+struct Page<'a> {
+    limits: &'a Limits,
+    /// Cells that may still come.
+    left: u64,
+    /// The name of the next table.
+    sheet: Option<String>,
+    /// The innermost last.
+    open: Vec<Open>,
+    ended: Vec<Table>,
+}
+
+impl Page<'_> {
+    /// Takes what stands behind a `<`, and answers the rest.
+    fn markup<'t>(&mut self, after: &'t str) -> Result<&'t str, Fault> {
+        if let Some(comment) = after.strip_prefix("!--") {
+            return Ok(comment.split_once("-->").map_or("", |(_, rest)| rest));
+        }
+        let section = after.strip_prefix("![CDATA[").map(|section| section.split_once("]]>").unwrap_or((section, "")));
+        let is_tag = after.starts_with(|c: char| c.is_ascii_alphabetic() || "/!?".contains(c));
+        if let Some((text, rest)) = section.or_else(|| (!is_tag).then_some(("<", after))) {
+            self.text(text);
+            return Ok(rest);
+        }
+        let (tag, rest) = after.split_once('>').unwrap_or((after, ""));
+        let name = tag.split(|c: char| c.is_whitespace() || c == '/').find(|part| !part.is_empty()).unwrap_or_default();
+        let has_content = !tag.starts_with('/') && !tag.ends_with('/');
+        match name.rsplit(':').next().unwrap_or_default().to_ascii_lowercase().as_str() {
+            "comment" if self.open.last().is_none_or(|open| open.table.name.is_none()) => {}
+            "style" | "script" | "comment" if has_content => {
+                return Ok(find(rest, &format!("</{name}")).map_or("", |at| &rest[at..]));
+            }
+            "worksheet" => self.turn_sheet(attribute(tag, "name").map(resolved))?,
+            "table" if tag.starts_with('/') => self.end_table()?,
+            "table" => self.begin_table()?,
+            "tr" | "row" => self.turn(tag)?,
+            "td" | "th" | "cell" => self.cell(tag)?,
+            "br" | "p" | "div" => self.text(" "),
+            _ => {}
+        }
+        Ok(rest)
+    }
+
+    fn text(&mut self, text: &str) {
+        if let Some(Open { cell: Some((cell, ..)), .. }) = self.open.last_mut() {
+            cell.push_str(text);
+        }
+    }
+
+    /// The beginning or the end of a sheet. One without a table has its number all the same.
+    fn turn_sheet(&mut self, next: Option<String>) -> Result<(), Fault> {
+        self.end_table()?;
+        let empty = std::mem::replace(&mut self.sheet, next);
+        self.ended.extend(empty.map(|name| Table { name: Some(name), ..Table::default() }));
+        Ok(())
+    }
+
+    fn begin_table(&mut self) -> Result<(), Fault> {
+        if self.open.len() == DEPTH || self.open.last().is_some_and(|outer| outer.cell.is_none()) {
+            self.end_table()?;
+        }
+        self.open.push(Open { table: Table { name: self.sheet.take(), ..Table::default() }, ..Open::default() });
+        Ok(())
+    }
+
+    fn end_table(&mut self) -> Result<(), Fault> {
+        self.end_cell()?;
+        let table = self.open.pop().map(|open| open.table).filter(|table| table.name.is_some() || !table.rows.is_empty());
+        let Some(table) = table else { return Ok(()) };
+        // A single row lays out the text of the cell around it.
+        if let [(_, cells)] = table.rows.as_slice() {
+            self.text(&cells.iter().map(|(_, text)| text.as_str()).collect::<Vec<_>>().join(" "));
+        }
+        match self.ended.last_mut() {
+            Some(head) if head.is_head_of(&table) => head.append(table),
+            _ => self.ended.push(table),
+        }
+        Ok(())
+    }
+
+    /// The beginning or the end of a row.
+    fn turn(&mut self, tag: &str) -> Result<(), Fault> {
+        self.end_cell()?;
+        let Some(open) = self.open.last_mut() else { return Ok(()) };
+        let next = open.row.saturating_add((open.column > 0).into());
+        (open.row, open.column) = (next.max(number(tag, "ss:index").unwrap_or_default().saturating_sub(1)), 0);
+        Ok(())
+    }
+
+    /// The beginning or the end of a cell.
+    fn cell(&mut self, tag: &str) -> Result<(), Fault> {
+        self.end_cell()?;
+        if tag.starts_with('/') {
+            return Ok(());
+        }
+        // Rows behind an end that came too early go on with their table.
+        if self.open.is_empty()
+            && let Some(table) = self.ended.pop()
+        {
+            let row = table.rows.last().map_or(0, |(row, _)| row.saturating_add(1));
+            self.open.push(Open { table, row, ..Open::default() });
+        }
+        let Some(open) = self.open.last_mut() else { return Ok(()) };
+        open.column = number(tag, "ss:index").map_or(open.column, |place| place.saturating_sub(1));
+        let span = |html, excel| number(tag, html).or_else(|| number(tag, excel)?.checked_add(1)).unwrap_or(1).clamp(1, 10_000);
+        open.cell = Some((String::new(), span("rowspan", "ss:mergedown"), span("colspan", "ss:mergeacross")));
+        if tag.ends_with('/') { self.end_cell() } else { Ok(()) }
+    }
+
+    fn end_cell(&mut self) -> Result<(), Fault> {
+        let Some(Open { table, row, column, cell, reached }) = self.open.last_mut() else { return Ok(()) };
+        let Some((text, rows, columns)) = cell.take() else { return Ok(()) };
+        self.left = self.left.checked_sub(1).ok_or_else(|| too_much("there are more cells", self.limits.cells, "cells"))?;
+        while reached.get(column).is_some_and(|last| last >= row) {
+            *column += 1;
+        }
+        let most = u32::try_from(self.limits.last_column).unwrap_or(u32::MAX);
+        let behind = column.checked_add(columns).filter(|behind| *behind <= most);
+        let behind = behind.ok_or_else(|| too_much("a cell stands in a column beyond", most.into(), "columns"))?;
+        let value = (*column, text.trim().to_owned());
+        match table.rows.last_mut().filter(|(last, _)| last == row) {
+            Some((_, cells)) => cells.push(value),
+            None => table.rows.push((*row, vec![value])),
+        }
+        if rows > 1 {
+            let last = row.saturating_add(rows - 1);
+            reached.extend((*column..behind).map(|column| (column, last)));
+            table.merged.push(Dimensions::new((*row, *column), (last, behind - 1)));
+        }
+        *column = behind;
+        Ok(())
+    }
+}
