@@ -195,8 +195,11 @@ impl HandOver {
         }
         // A refused row that comes again from the same place is the same letter, and counts once.
         let refused_rows = dead::file(&mut tx, &self.shared.keys, &mapped.letters).await?.new;
-        // Pushed rows come again when an answer was lost, polled pages when their rows are too many to be remembered.
-        let repeats = from.is_none() || matches!(self.spec.kind, SourceKind::HttpPull | SourceKind::Soap);
+        // Pushed rows come again when an answer was lost, polled pages when their rows are too many to be remembered, a parent
+        // with a child whose change it had already.
+        let is_touched = |object| self.spec.object(object).is_some_and(|object| object.options.contains_key("touch"));
+        let repeats = from.is_none_or(|(object, _)| is_touched(object))
+            || matches!(self.spec.kind, SourceKind::HttpPull | SourceKind::Soap);
         let records = if repeats { fresh(&mut tx, &mapped.events).await?.len() } else { occurrences(&mapped.events) };
         self.count(&mut tx, &mapped.bookdate, records, refused_rows).await?;
         self.columns.note(&mut tx, &self.spec.slug).await?;

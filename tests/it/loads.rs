@@ -42,6 +42,7 @@ on_both! {
     deletions_that_are_made_again_are_the_same
     a_load_waits_for_the_routers_and_a_small_file_does_not
     a_great_load_goes_in_batches
+    a_parent_that_its_child_brings_again_counts_once
 }
 
 const ADAPTER: &str = "[system]\nslug = \"card\"\nname = \"x\"\nowner = \"y\"\n[source]\nkind = \"file\"\nsettle = \"10ms\"\n\
@@ -301,4 +302,28 @@ fn the_full_files_of_senior_allowance_are_known() {
         |name: &str, key: &str| spec.object(name).unwrap().options.get(key).and_then(|value| value.as_str().map(str::to_owned));
     assert_eq!((of("GL_FULL", "load"), of("GL_DELTA", "load")), (Some("full".into()), Some("delta".into())));
     assert_eq!(of("GL_FULL", "keys"), of("GL_DELTA", "keys"));
+}
+
+async fn a_parent_that_its_child_brings_again_counts_once(db: Db) {
+    let mut cards_of = Cards::new(db).await;
+    let (adapter, url) = (cards_of.dir.path().join("card"), format!("sqlite://{}/legacy.db", cards_of.dir.path().display()));
+    let legacy = Store::open(&url).await.unwrap();
+    for table in [
+        "p20170703 AS SELECT 'A' AS NO, 1 AS JE, '2017-01-03' AS t UNION SELECT 'B', 2, '2017-07-03'",
+        "c AS SELECT 'A' AS NO, '2017-07-04' AS t",
+    ] {
+        legacy.write(&format!("CREATE TABLE {table}"), &[]).await.unwrap();
+    }
+    // Rows between the two, so that the child's turn comes in another batch than its parent's.
+    let sql = "WITH RECURSIVE n (i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < 1100) INSERT INTO p20170703 SELECT 'C' || i, 1, '2017-03-03' FROM n";
+    legacy.write(sql, &[]).await.unwrap();
+    let text = format!(
+        "[system]\nslug = 'card'\nname = 'x'\nowner = 'y'\n[source]\nkind = 'sql'\nurl = '{url}'\n[[object]]\nname = 'P'\nprogram = 'card.vrl'\n\
+         table = 'p20170703'\nkey = ['NO']\nwatermark = 't'\ndatasets = ['a', 'b']\ntouch = 'c.t'\nchildren = [{{ name = 'M', table = 'c', on = 'NO' }}]"
+    );
+    fs::write(adapter.join("adapter.toml"), text).unwrap();
+    cards_of.spec = Arc::new(AdapterSpec::load(&adapter).unwrap());
+    cards_of.read().await;
+    let received: i64 = books::books(&cards_of.store, None, 0).await.unwrap().iter().map(|line| line.received).sum();
+    assert_eq!((cards_of.events().await.len(), received), (2 * 1103, 2 * 1102));
 }

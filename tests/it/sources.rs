@@ -19,6 +19,7 @@ use tempfile::TempDir;
 
 pub mod databases;
 mod dialects;
+mod families;
 mod file;
 pub mod http;
 mod sftp;

@@ -1,10 +1,7 @@
 //! Watermarks: values that grow when a row changes, and what "five minutes earlier" means for each kind.
 
 use serde::Deserialize;
-use time::{
-    Date, Month, OffsetDateTime, PrimitiveDateTime, Time, UtcOffset, format_description::well_known::Rfc3339,
-    macros::format_description,
-};
+use time::{Date, Month, OffsetDateTime, PrimitiveDateTime, Time, UtcOffset, macros::format_description};
 
 use base::clock;
 
@@ -63,22 +60,32 @@ impl Kind {
         }
         let nanos = i128::from(units) * 1_000_000;
         let moment = OffsetDateTime::from_unix_timestamp_nanos(nanos).ok()?;
-        let zone = OffsetDateTime::parse(like, &Rfc3339).map_or(clock::CHINA, OffsetDateTime::offset);
-        let moment = moment.checked_to_offset(zone)?;
-        let whole = moment.nanosecond() == 0;
-        let plain = if whole {
-            format_description!("[year]-[month]-[day] [hour]:[minute]:[second]")
-        } else {
-            format_description!("[year]-[month]-[day] [hour]:[minute]:[second].[subsecond digits:3]")
-        };
         match self {
-            Self::Digits => moment.format(format_description!("[year][month][day][hour][minute][second]")).ok(),
-            Self::Timestamp if like.contains('T') && zoned(like) => moment.format(&Rfc3339).ok(),
-            Self::Timestamp if like.contains('T') => moment.format(plain).ok().map(|text| text.replace(' ', "T")),
-            Self::Timestamp => moment.format(plain).ok(),
+            Self::Digits => moment
+                .checked_to_offset(clock::CHINA)?
+                .format(format_description!("[year][month][day][hour][minute][second]"))
+                .ok(),
+            Self::Timestamp => written_like(moment, like.trim()),
             _ => None,
         }
     }
+}
+
+/// A time stamp without a zone with that of China; nothing for any other text.
+pub fn in_china(text: &str) -> Option<String> {
+    let (stamp, _) = split_zone(text).filter(|(stamp, _)| *stamp == text)?;
+    written_like(timestamp(stamp)?, "2017-07-03 09:00:00.000+08:00")
+}
+
+/// With the separator, the fraction and the zone of another: a server takes a time without its zone for one of its own clock.
+fn written_like(moment: OffsetDateTime, like: &str) -> Option<String> {
+    let (stamp, zone) = split_zone(like).unwrap_or((like, clock::CHINA));
+    let moment = moment.checked_to_offset(zone)?;
+    let whole = moment.format(format_description!("[year]-[month]-[day] [hour]:[minute]:[second]")).ok()?;
+    let whole = if stamp.contains('T') { whole.replace(' ', "T") } else { whole };
+    let has_fraction = stamp.contains('.') || moment.millisecond() > 0;
+    let fraction = if has_fraction { format!(".{:03}", moment.millisecond()) } else { String::new() };
+    Some(format!("{whole}{fraction}{}", &like[stamp.len()..]))
 }
 
 fn millis(moment: OffsetDateTime) -> i64 {
@@ -105,11 +112,7 @@ fn moment(parts: [&str; 6]) -> Option<PrimitiveDateTime> {
     Some(day.with_time(Time::from_hms(hour, minute, second).ok()?))
 }
 
-fn zoned(text: &str) -> bool {
-    OffsetDateTime::parse(text, &Rfc3339).is_ok()
-}
-
-/// `yyyy-MM-dd HH:mm:ss` with an optional fraction and zone (`+08`, `+08:00`, `Z`), or a date alone.
+/// `yyyy-MM-dd HH:mm:ss` with an optional fraction and zone (`+08`, `+0800`, `+08:00`, `Z`), or a date alone.
 fn timestamp(text: &str) -> Option<OffsetDateTime> {
     let (stamp, zone) = split_zone(text.trim())?;
     let (whole, fraction) = stamp.split_once('.').unwrap_or((stamp, ""));
@@ -135,7 +138,8 @@ fn split_zone(text: &str) -> Option<(&str, UtcOffset)> {
     let (stamp, zone) = text.split_at(11 + at);
     let sign = if zone.starts_with('-') { -1 } else { 1 };
     let digits = &zone[1..];
-    let (hours, minutes) = digits.split_once(':').unwrap_or((digits, "0"));
+    let (hours, minutes) =
+        digits.split_once(':').or_else(|| digits.split_at_checked(2).filter(|_| digits.len() == 4)).unwrap_or((digits, "0"));
     let offset = UtcOffset::from_hms(sign * hours.parse::<i8>().ok()?, sign * minutes.parse::<i8>().ok()?, 0).ok()?;
     Some((stamp.trim_end(), offset))
 }
@@ -152,6 +156,7 @@ mod tests {
         assert_eq!(earlier(Kind::Timestamp, "2017-07-03T00:01:00Z"), "2017-07-02T23:56:00Z");
         assert_eq!(earlier(Kind::Timestamp, "2017-07-03T00:01:00+08:00"), "2017-07-02T23:56:00+08:00");
         assert_eq!(earlier(Kind::Timestamp, "2017-07-03T00:01:00"), "2017-07-02T23:56:00");
+        assert_eq!(earlier(Kind::Timestamp, "2017-07-03 00:01:00.0000000 +08:00"), "2017-07-02 23:56:00.000 +08:00");
         assert_eq!(Kind::Integer.text(Kind::Integer.units("1000").unwrap() - 10, "1000").unwrap(), "990");
         assert_eq!(earlier(Kind::Unix, "1499043660"), "1499043360");
         assert_eq!(earlier(Kind::UnixMillis, "1499043660123"), "1499043360123");

@@ -96,6 +96,45 @@ async fn unstable_pages_are_sorted_and_rows_come_once() {
     assert!(legacy.since.lock().unwrap().contains(&Some("2017-07-03 09:04:00".to_owned())));
 }
 
+/// Asked in China's time without a zone, a server in Greenwich kept the changes of eight hours to itself.
+#[tokio::test]
+async fn a_server_is_asked_as_it_writes_its_times() {
+    let place = Place::new().await;
+    for [before, first, later] in [
+        ["2017-07-03T00:55:00.000+0000", "2017-07-03T01:00:00.000+0000", "2017-07-03T01:01:00.000+0000"],
+        ["2017-07-03T08:55:00.000+0800", "2017-07-03T09:00:00.000+0800", "2017-07-03T09:01:00.000+0800"],
+        ["2017-07-03 00:55:00+00", "2017-07-03 01:00:00+00", "2017-07-03 01:01:00+00"],
+        ["1499043300000", "1499043600000", "1499043660000"],
+        ["1499043300", "1499043600", "1499043660"],
+    ] {
+        let (legacy, source) = legacy().await;
+        let object = match first.len() {
+            10 => format!("{PULL}\nupdated_format = 'unix'"),
+            13 => format!("{PULL}\nupdated_format = 'unix_ms'"),
+            _ => PULL.to_owned(),
+        };
+        let (mut pull, mut position) = (place.open(&source, &object).unwrap(), Position::default());
+        for (no, time) in [("A", first), ("B", later)] {
+            legacy.rows.lock().unwrap().push(row(no, time));
+            assert_eq!(numbers(&drain(&mut *pull, &mut position).await.0), [no], "{time}");
+        }
+        assert!(legacy.since.lock().unwrap().contains(&Some(before.to_owned())), "{before}");
+    }
+}
+
+/// It says with status 200 that it has failed, and has no rows then.
+#[tokio::test]
+async fn a_failure_in_the_answer_is_no_empty_page() {
+    let place = Place::new().await;
+    let object = format!("{}\ncode = '/code'\ngood = ['200']", PULL.replace("/data/list", "/data"));
+    for (code, expected) in [(200, vec![]), (500, vec![adapter::source::soap::RETURN_CODE])] {
+        let answer = move || async move { axum::Json(json!({ "code": code, "data": null })) };
+        let source = format!("kind = 'http_pull'\nbase = '{}'", serve(Router::new().route("/api/accept", get(answer))).await);
+        let (_, faults) = drain(&mut *place.open(&source, &object).unwrap(), &mut Position::default()).await;
+        assert_eq!(faults.iter().take(1).map(|fault| fault.code).collect::<Vec<_>>(), expected);
+    }
+}
+
 /// Servers that cap a page, hide rows of it, leave one empty, or say in their own way that there is none beyond the last.
 #[tokio::test]
 async fn the_end_of_the_pages_is_confirmed_and_never_guessed() {

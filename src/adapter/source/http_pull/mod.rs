@@ -12,6 +12,7 @@ use url::Url;
 
 use super::{
     Error, ObjectOptions, Source, Sources, each, source_options,
+    watermark::Kind,
     web::{
         client::{Ask, BODY_LIMIT, Client, Line, Verdict, address, of_no_use, too_large},
         plan::Plan,
@@ -59,6 +60,7 @@ struct Endpoint {
     #[serde(default)]
     items: String,
     updated: String,
+    updated_format: Option<Kind>,
     #[serde(default = "page")]
     page: String,
     #[serde(default = "size")]
@@ -72,8 +74,10 @@ struct Endpoint {
     /// Name of the parameter, and JSON pointer to its next value in the answer.
     cursor: Option<String>,
     next: Option<String>,
-    /// JSON pointer to the code of an answer, and the codes of a cursor that ran out.
+    /// JSON pointer to the code of an answer, the codes of success, and those of a cursor that ran out.
     code: Option<String>,
+    #[serde(default)]
+    good: Vec<String>,
     #[serde(default)]
     expired: Vec<String>,
     /// JSON pointer to the number of all rows.
@@ -95,8 +99,8 @@ fn first_page() -> u64 {
 
 /// HTTP sources of one system. Source options: `base` (URL), `timeout` (`60s`), `token`, `token_header` (`authorization`,
 /// with `Bearer`), or `token_url`, `client_id`, `client_secret`, `client_auth` (`basic` or `body`), `scope`. Object options:
-/// `path`, `items` (JSON pointer to the array), `updated` (field), `page`, `size`, `since` (names of the parameters),
-/// `page_size` (100), `first_page` (1), `total` (JSON pointer), `overlap` (`5m`), and for cursors `cursor`, `next`, `code`, `expired`.
+/// `path`, `items` (JSON pointer to the array), `updated` (field), `updated_format`, `page`, `size`, `since` (names of the parameters),
+/// `page_size` (100), `first_page` (1), `total` (JSON pointer), `overlap` (`5m`), `code`, `good`, and for cursors `cursor`, `next`, `expired`.
 ///
 /// # Errors
 /// Every unknown or wrong option.
@@ -125,6 +129,9 @@ pub fn open(system: &System, source: &toml::Table, objects: &[ObjectOptions]) ->
         }
         let overlap = Plan::check(endpoint.overlap.as_deref(), endpoint.page_size, &object.key, &mut faults);
         cursors(&endpoint, &mut faults);
+        if endpoint.updated_format.is_some_and(|kind| kind.counts() || kind == Kind::Text) {
+            faults.push(options::bad("updated_format", "is no time").expected("`unix` or `unix_ms`"));
+        }
         let (true, Some(url)) = (faults.is_empty(), url) else { return Err(faults) };
         Ok(Sweep::new(Plan { loads, ..plan(system, object, &endpoint, overlap) }, Json { endpoint, url, client: client.clone() }))
     })?;
@@ -136,8 +143,9 @@ fn cursors(endpoint: &Endpoint, faults: &mut Vec<Fault>) {
     if endpoint.cursor.is_some() != endpoint.next.is_some() {
         faults.push(options::bad("cursor", "and `next` belong together").expected("a parameter and a JSON pointer"));
     }
-    if endpoint.code.is_some() == endpoint.expired.is_empty() {
-        faults.push(options::bad("expired", "and `code` belong together").expected("a JSON pointer and a list of codes"));
+    if endpoint.code.is_some() == (endpoint.expired.is_empty() && endpoint.good.is_empty()) {
+        let list = if endpoint.good.is_empty() { "expired" } else { "good" };
+        faults.push(options::bad(list, "and `code` belong together").expected("a JSON pointer and a list of codes"));
     }
     let pointers = [
         ("items", Some(&endpoint.items)),
@@ -164,6 +172,7 @@ fn plan(system: &System, object: &ObjectOptions, endpoint: &Endpoint, overlap: i
         cursor: endpoint.cursor.is_some(),
         shown: endpoint.path.clone(),
         pointer: Some(endpoint.items.clone()),
+        kind: endpoint.updated_format,
         start: None,
         loads: None,
     }
@@ -220,24 +229,29 @@ impl Endpoint {
         }
         if status != 200 {
             let coded = bytes.and_then(|bytes| json::strict(&bytes, &Limits::default()).ok());
-            let expired = status == 410 || coded.is_some_and(|document| self.expired(&document));
+            let expired = status == 410 || coded.is_some_and(|document| self.has_code(&document, &self.expired));
             // Without a cursor there is none that could have run out.
             return if expired && !first { Verdict::Done(Page::Expired) } else { Verdict::Lasting(of_no_use(status)) };
         }
         let Some(bytes) = bytes else { return Verdict::Done(Page::Spoiled(vec![too_large()])) };
         let limits = Limits { bytes: BODY_LIMIT, faults: FAULTS_OF_A_PAGE, memory: PAGE_MEMORY, ..Limits::default() };
         Verdict::Done(match json::salvage(&bytes, &limits) {
-            Ok((document, _)) if !first && self.cursor.is_some() && self.expired(&document) => Page::Expired,
+            Ok((document, _)) if !first && self.cursor.is_some() && self.has_code(&document, &self.expired) => Page::Expired,
+            Ok((document, _)) if !self.good.is_empty() && !self.has_code(&document, &self.good) => {
+                let fault = Fault::new(super::soap::RETURN_CODE, "the answer has no return code of success");
+                let fault =
+                    fault.at_pointer(self.code.clone().unwrap_or_default()).expected(format!("`{}`", self.good.join("`, `")));
+                Page::Spoiled(vec![fault.hint("check the token and the parameters, or ask the operator of the service")])
+            }
             Ok((document, faults)) => self.rows(document, faults),
             Err(faults) => Page::Spoiled(faults.into_iter().take(FAULTS_SHOWN).collect()),
         })
     }
 
-    /// The answer's code says that the cursor has run out.
-    fn expired(&self, document: &Value) -> bool {
+    fn has_code(&self, document: &Value, codes: &[String]) -> bool {
         let Some(code) = self.code.as_ref().and_then(|pointer| document.pointer(pointer)) else { return false };
         let code = code.as_str().map_or_else(|| code.to_string(), str::to_owned);
-        self.expired.contains(&code)
+        codes.contains(&code)
     }
 
     /// The rows of a page, each with its faults; or why the page cannot be read.

@@ -172,6 +172,7 @@ fn plan(system: &System, object: &ObjectOptions, operation: &Operation, overlap:
         cursor: false,
         shown: operation.operation.clone(),
         pointer: None,
+        kind: None,
         start: operation.since_start.clone(),
         loads: None,
     }

@@ -12,6 +12,9 @@ use map::data::Data;
 /// Child rows of one page that are held in memory.
 const LIMIT: usize = 20_000;
 
+/// Children by their parents' values.
+type Families = HashMap<String, Vec<Value>>;
+
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Options {
@@ -51,8 +54,7 @@ impl Child {
 
     /// Looks the child table up; returns the column of the parent that the children point to.
     pub async fn look_up(&mut self, connection: &Connection, parent: &Table, key: &[String]) -> Result<String, Error> {
-        let table = connection.table(&self.table_name).await?.fold(std::slice::from_ref(&self.on));
-        self.table = Some(table.reduce(&self.columns, std::slice::from_ref(&self.on))?.with_gbk(&self.gbk)?);
+        self.table = Some(self.with(connection, &self.on).await?);
         let same = Some(self.on.clone()).filter(|on| parent.has(on));
         let column = self.parent.clone().or(same).or_else(|| key.first().cloned()).unwrap_or_else(|| self.on.clone());
         self.parent = Some(column.clone());
@@ -63,19 +65,12 @@ impl Child {
     pub async fn nest(&self, connection: &Connection, rows: &mut [Data]) -> Result<(), Error> {
         let (Some(table), Some(parent)) = (&self.table, &self.parent) else { return Ok(()) };
         let parents: BTreeSet<String> = rows.iter().map(|row| text(row, parent)).filter(|value| !value.is_empty()).collect();
-        let mut families: HashMap<String, Vec<Value>> = HashMap::new();
-        if !parents.is_empty() {
-            let parents: Vec<String> = parents.into_iter().collect();
-            let query = query::children(table, &self.on, &parents, LIMIT + 1);
-            let found = connection.fetch(query, table.columns.len()).await?;
-            if found.rows.len() > LIMIT || !found.complete {
-                let fault = Fault::new(TOO_MANY_CHILDREN, format!("one page of rows has more than {LIMIT} child rows"));
-                return Err(Error::Refused(
-                    fault.in_file(self.table_name.clone()).hint("make the child table an object of its own"),
-                ));
-            }
-            for row in table.rows(found.rows) {
-                families.entry(text(&row, &self.on)).or_default().push(row.into_json());
+        let parents: Vec<String> = parents.into_iter().collect();
+        let (mut families, mut open) = (Families::new(), vec![parents.as_slice()]);
+        while let Some(parents) = open.pop().filter(|parents| !parents.is_empty()) {
+            match self.sorted_in(parents, rows_of(connection, table, &self.on, parents).await?) {
+                Some(found) => families.extend(found),
+                None => open.extend(parents.chunks(parents.len().div_ceil(2))),
             }
         }
         for row in rows {
@@ -85,4 +80,45 @@ impl Child {
         }
         Ok(())
     }
+
+    /// Nothing if it cannot be told whose one of them is: the database is asked about fewer parents then.
+    fn sorted_in(&self, parents: &[String], children: Vec<Data>) -> Option<Families> {
+        let mut alike = HashMap::<String, Vec<&String>>::new();
+        for parent in parents {
+            alike.entry(loosely(parent)).or_default().push(parent);
+        }
+        let mut families = Families::new();
+        for child in children {
+            let value = text(&child, &self.on);
+            let parent = match (parents, alike.get(&loosely(&value)).map(Vec::as_slice).unwrap_or_default()) {
+                ([only], _) | (_, &[only]) => only,
+                (_, several) => several.iter().find(|parent| ***parent == value)?,
+            };
+            families.entry(parent.clone()).or_default().push(child.into_json());
+        }
+        Some(families)
+    }
+
+    /// Its table, with a column that the adapter may have left out.
+    pub async fn with(&self, connection: &Connection, column: &str) -> Result<Table, Error> {
+        let needed = [self.on.clone(), column.to_owned()];
+        connection.table(&self.table_name).await?.fold(&needed).reduce(&self.columns, &needed)?.with_gbk(&self.gbk)
+    }
+}
+
+/// All rows of a table that have one of some values in a column.
+pub async fn rows_of(connection: &Connection, table: &Table, column: &str, values: &[String]) -> Result<Vec<Data>, Error> {
+    let found = connection.fetch(query::children(table, column, values, LIMIT + 1), table.columns.len()).await?;
+    if found.rows.len() > LIMIT || !found.complete {
+        let fault = Fault::new(TOO_MANY_CHILDREN, format!("one page of rows has more than {LIMIT} child rows, or 16 MiB"));
+        return Err(Error::Refused(fault.in_file(table.name.clone()).hint("make the child table an object of its own")));
+    }
+    Ok(table.rows(found.rows))
+}
+
+/// Without what databases commonly overlook when they join: case, padding, and the zeros around a number.
+fn loosely(value: &str) -> String {
+    let value = value.trim().trim_start_matches('0');
+    let whole = value.split_once('.').filter(|(_, decimals)| decimals.bytes().all(|digit| digit == b'0'));
+    whole.map_or(value, |(whole, _)| whole).to_lowercase()
 }

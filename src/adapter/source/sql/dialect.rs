@@ -5,6 +5,8 @@
 
 use serde::Deserialize;
 
+use crate::source::watermark;
+
 /// The SQL that a database speaks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -184,12 +186,16 @@ impl Dialect {
 
     /// The text of a parameter as [`Dialect::typed`] expects it.
     pub fn argument(self, kind: &str, value: &str) -> String {
-        let version = self == Self::Mssql && matches!(kind.to_ascii_lowercase().as_str(), "timestamp" | "rowversion");
-        let number = || u64::from_str_radix(value.trim_start_matches("0x"), 16).ok();
-        match version.then(number).flatten() {
-            Some(number) => number.to_string(),
-            None => value.to_owned(),
-        }
+        let argument = match (self, kind.to_ascii_lowercase().as_str()) {
+            (Self::Mssql, "timestamp" | "rowversion") => {
+                u64::from_str_radix(value.trim_start_matches("0x"), 16).ok().map(|number| number.to_string())
+            }
+            // Without a zone it would be a time of Greenwich, eight hours later.
+            (Self::Mssql, "datetimeoffset") => watermark::in_china(value),
+            (Self::Oracle | Self::Dameng, kind) if kind.contains("with time zone") => watermark::in_china(value),
+            _ => None,
+        };
+        argument.unwrap_or_else(|| value.to_owned())
     }
 
     /// The newest value of a counter below which nothing can appear any more, as decimal text.

@@ -140,6 +140,8 @@ struct SqlSource {
     table: Option<Table>,
     /// When a column of text is looked at again for times that cannot be ordered.
     check_at: Option<Instant>,
+    /// Most rows of a page: fewer in a run whose rows have many children.
+    longest: usize,
 }
 
 impl SqlSource {
@@ -198,6 +200,7 @@ impl SqlSource {
             loads,
             connection: connection.clone(),
             table: None,
+            longest: PAGE,
             check_at: None,
         })
     }
@@ -235,7 +238,7 @@ impl SqlSource {
     }
 
     fn overlap(&self, table: &Table) -> i64 {
-        if self.has_text_times(table) { self.overlap.max(TEXT_OVERLAP) } else { self.overlap }
+        if self.has_text_times(table) { self.overlap.max(TEXT_OVERLAP) } else { table.overlap(&self.watermark, self.overlap) }
     }
 
     /// Where this page must end: tomorrow, or sooner where the run has a bound.
@@ -262,6 +265,39 @@ impl SqlSource {
             _ => answer.value().map(str::to_owned),
         };
         Ok(place.bound.is_some())
+    }
+
+    /// Pages up to the first that has news.
+    async fn pages(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
+        let table = self.table().await?;
+        let mut place = Place::of(position);
+        let mut batch = Batch::default();
+        let read = async {
+            self.report_unreadable(&table, &mut place, &mut batch).await?;
+            self.begin_touched(&mut place).await?;
+            if !self.bound(&table, &mut place).await? {
+                return Ok(());
+            }
+            for _ in 0..PAGES_OF_A_READ {
+                batch.more = self.page(&table, &mut place, &mut batch, max).await?;
+                if !batch.more {
+                    batch.more = self.touched(&table, &mut place, &mut batch, max).await?;
+                }
+                if !batch.more || !batch.rows.is_empty() || !batch.bad.is_empty() {
+                    break;
+                }
+            }
+            Ok(())
+        };
+        let done: Result<(), Error> = read.await;
+        if let Err(error) = done {
+            // The table may have been changed: look it up again next time.
+            self.table = None;
+            return Err(error);
+        }
+        batch.next = place.position();
+        batch.load = self.loads.as_ref().map(Loads::changes);
+        Ok(batch)
     }
 
     /// One page. The rows not seen before go into the batch; true when more rows wait.
@@ -353,36 +389,17 @@ impl Source for SqlSource {
     }
 
     async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
-        let max = max.clamp(2, PAGE);
-        let table = self.table().await?;
-        let mut place = Place::of(position);
-        let mut batch = Batch::default();
-        let read = async {
-            self.report_unreadable(&table, &mut place, &mut batch).await?;
-            self.begin_touched(&mut place).await?;
-            if !self.bound(&table, &mut place).await? {
-                return Ok(());
-            }
-            for _ in 0..PAGES_OF_A_READ {
-                batch.more = self.page(&table, &mut place, &mut batch, max).await?;
-                if !batch.more {
-                    batch.more = self.touched(&table, &mut place, &mut batch, max).await?;
+        loop {
+            let max = max.min(self.longest).max(2);
+            match self.pages(position, max).await {
+                Err(Error::Refused(fault)) if fault.code == TOO_MANY_CHILDREN && max > 2 => self.longest = max / 2,
+                Ok(batch) if !batch.more => {
+                    self.longest = PAGE.min(self.longest * 2);
+                    return Ok(batch);
                 }
-                if !batch.more || !batch.rows.is_empty() || !batch.bad.is_empty() {
-                    break;
-                }
+                read => return read,
             }
-            Ok(())
-        };
-        let done: Result<(), Error> = read.await;
-        if let Err(error) = done {
-            // The table may have been changed: look it up again next time.
-            self.table = None;
-            return Err(error);
         }
-        batch.next = place.position();
-        batch.load = self.loads.as_ref().map(Loads::changes);
-        Ok(batch)
     }
 }
 

@@ -107,3 +107,13 @@ fn row_versions_are_known_by_their_column() {
     let table = |dialect| Table { dialect, numbered: false, name: "t".into(), columns: vec![column.clone()], folded: false };
     assert!(table(Dialect::Mssql).has_row_versions("rv") && !table(Dialect::Postgres).has_row_versions("rv"));
 }
+
+/// To SQL Server a time without a zone is one of Greenwich, to Oracle one of the session.
+#[test]
+fn a_column_with_zones_is_compared_with_a_time_that_has_one() {
+    for (dialect, kind) in [(Dialect::Mssql, "datetimeoffset"), (Dialect::Oracle, "TIMESTAMP(6) WITH TIME ZONE")] {
+        assert_eq!(dialect.argument(kind, "2017-07-03 09:00:00"), "2017-07-03 09:00:00.000+08:00");
+        assert_eq!(dialect.argument(kind, "2017-07-03 01:00:00.1234567 +00:00"), "2017-07-03 01:00:00.1234567 +00:00");
+    }
+    assert_eq!(Dialect::Mssql.argument("datetime2", "2017-07-03 09:00:00"), "2017-07-03 09:00:00");
+}

@@ -6,7 +6,13 @@
 use std::collections::BTreeSet;
 
 use super::{
-    Batch, Error, SqlSource, children::Child, connection::Connection, fingerprint, options, place::Place, query, table::Table,
+    Batch, Error, SqlSource,
+    children::{Child, rows_of},
+    connection::Connection,
+    fingerprint, options,
+    place::Place,
+    query,
+    table::Table,
     text,
 };
 use crate::source::Position;
@@ -16,7 +22,7 @@ use base::error::Fault;
 pub struct Touch {
     child: usize,
     pub column: String,
-    /// The child table with nothing but that column and the one that points to the parent.
+    /// The child table with that column. Its rows are read whole: two changes may bear one time.
     table: Option<Table>,
 }
 
@@ -34,9 +40,7 @@ impl Touch {
     }
 
     pub async fn look_up(&mut self, connection: &Connection, children: &[Child]) -> Result<(), Error> {
-        let child = &children[self.child];
-        let columns = [child.on.clone(), self.column.clone()];
-        self.table = Some(connection.table(&child.table_name).await?.fold(&columns).reduce(&columns, &columns)?);
+        self.table = Some(children[self.child].with(connection, &self.column).await?);
         Ok(())
     }
 }
@@ -65,7 +69,14 @@ impl SqlSource {
         let answer = self.connection.fetch(page, marks.columns.len()).await?;
         let full = answer.rows.len() >= max || !answer.complete;
         let mut parents = BTreeSet::new();
-        for row in marks.rows(answer.rows) {
+        let mut rows = marks.rows(answer.rows);
+        // The next page begins behind all that have the time and the parent of the last one.
+        let last = rows.last().filter(|_| full).map(|row| (text(row, &touch.column), text(row, &child.on)));
+        if let Some((mark, parent)) = last.filter(|(_, parent)| !parent.is_empty()) {
+            let siblings = rows_of(&self.connection, marks, &child.on, &[parent]).await?;
+            rows.extend(siblings.into_iter().filter(|row| text(row, &touch.column) == mark));
+        }
+        for row in rows {
             let key = text(&row, &child.on);
             if seen.step(self.kind, &text(&row, &touch.column), std::slice::from_ref(&key), fingerprint(&key, &row))
                 && !key.is_empty()
@@ -73,10 +84,11 @@ impl SqlSource {
                 parents.insert(key);
             }
         }
+        let overlap = marks.overlap(&touch.column, self.overlap);
         if full {
-            seen.trim(self.kind, self.overlap);
+            seen.trim(self.kind, overlap);
         } else {
-            seen.rewind(self.kind, self.overlap);
+            seen.rewind(self.kind, overlap);
         }
         place.touched = seen.position().0;
         self.bring(table, child, parents, place, batch).await?;
@@ -94,9 +106,7 @@ impl SqlSource {
     ) -> Result<(), Error> {
         let Some(column) = child.parent.as_ref().filter(|_| !parents.is_empty()) else { return Ok(()) };
         let parents: Vec<String> = parents.into_iter().collect();
-        let answer =
-            self.connection.fetch(query::children(table, column, &parents, usize::MAX >> 33), table.columns.len()).await?;
-        let mut rows = table.rows(answer.rows);
+        let mut rows = rows_of(&self.connection, table, column, &parents).await?;
         for child in &self.children {
             child.nest(&self.connection, &mut rows).await?;
         }

@@ -1,6 +1,6 @@
 //! How a paged interface is read, as its adapter says it.
 
-use crate::{decode::options, load::Loads};
+use crate::{decode::options, load::Loads, source::watermark::Kind};
 use base::{envelope::System, error::Fault};
 
 /// How an interface is read, whatever its pages are made of.
@@ -10,6 +10,8 @@ pub struct Plan {
     /// Fields that identify a row, and the field with the time of its last change.
     pub key: Vec<String>,
     pub updated: String,
+    /// How it is written, where that cannot be seen.
+    pub kind: Option<Kind>,
     pub overlap: i64,
     pub page_size: u64,
     pub first_page: u64,
@@ -25,6 +27,11 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// The kind of a time of change.
+    pub fn kind_of(&self, updated: &str) -> Kind {
+        self.kind.unwrap_or_else(|| if Kind::Digits.units(updated).is_some() { Kind::Digits } else { Kind::Timestamp })
+    }
+
     /// Faults of options that every paged source has; the overlap in milliseconds.
     pub fn check(overlap: Option<&str>, page_size: u64, key: &[String], faults: &mut Vec<Fault>) -> i64 {
         if page_size == 0 || page_size > 1000 {

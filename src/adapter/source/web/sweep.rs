@@ -346,7 +346,7 @@ impl<P: Pages> Sweep<P> {
         }
         let key = parts.join("\u{1f}");
         let print = fingerprint(&key, &data);
-        Ok(Item { units: units(&updated), updated, key, print, data })
+        Ok(Item { units: self.plan.kind_of(&updated).units(&updated), updated, key, print, data })
     }
 
     fn row(&self, item: Item) -> Row {
@@ -407,8 +407,7 @@ impl<P: Pages> Sweep<P> {
             let from = high.min(clock::now().unix_timestamp() * 1000).saturating_sub(self.plan.overlap);
             if !std::mem::take(&mut place.unsettled) {
                 window.forget_before(from);
-                let kind = if Kind::Digits.units(newest).is_some() { Kind::Digits } else { Kind::Timestamp };
-                place.since = kind.text(from, newest).or_else(|| place.since.take());
+                place.since = self.plan.kind_of(newest).text(from, newest).or_else(|| place.since.take());
             }
         }
     }
@@ -432,8 +431,8 @@ impl<P: Pages> Source for Sweep<P> {
     fn since(&self, since: &str, known: &Position) -> Option<Position> {
         let known: Place = serde_json::from_value(known.0.clone()).unwrap_or_default();
         let like = known.newest.or_else(|| self.plan.start.clone()).unwrap_or_default();
-        let kind = if Kind::Digits.units(&like).is_some() { Kind::Digits } else { Kind::Timestamp };
-        let place = Place { since: Some(kind.text(Kind::Timestamp.units(since)?, &like)?), ..Place::default() };
+        let place =
+            Place { since: Some(self.plan.kind_of(&like).text(Kind::Timestamp.units(since)?, &like)?), ..Place::default() };
         serde_json::to_value(&place).ok().map(Position)
     }
 
@@ -455,11 +454,6 @@ fn following(mark: &Mark) -> Option<Mark> {
         Mark::Number(page) => Some(Mark::Number(page + 1)),
         Mark::Cursor(_) => None,
     }
-}
-
-/// The place in time of any usual form of a time of change.
-fn units(updated: &str) -> Option<i64> {
-    Kind::Timestamp.units(updated).or_else(|| Kind::Digits.units(updated))
 }
 
 fn scalar(value: Option<&Value>) -> Option<String> {

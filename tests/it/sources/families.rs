@@ -1,0 +1,83 @@
+//! Parents and children in tables as old systems have made them.
+
+use super::{
+    databases::{Db, Road},
+    *,
+};
+
+const OBJECT: &str =
+    "table = 'p'\nkey = ['id']\nwatermark = 't'\nchildren = [{ name = 'M', table = 'c', on = 'pid', parent = 'id' }]";
+
+async fn tables(place: &Place, road: Road, [id, pid]: [&str; 2]) -> Db {
+    let db = Db::open(place, road).await;
+    db.run(&format!("CREATE TABLE p (id {id}, t DATE); CREATE TABLE c (pid {pid}, name VARCHAR(9), t DATE)")).await;
+    db
+}
+
+fn sizes(rows: &[Value]) -> Vec<usize> {
+    rows.iter().map(|row| row["M"].as_array().unwrap().len()).collect()
+}
+
+#[tokio::test]
+async fn a_child_is_of_the_parent_that_the_database_joins_it_to() {
+    let text = "VARCHAR(9) CHARACTER SET utf8mb4 COLLATE utf8mb4_general_ci";
+    for (road, kinds, [first, second], children) in [
+        (Road::MariaDb, [text, text], ["1X", "2E"], ["1x", "1X ", "2E"]),
+        (Road::MariaDb, [text, text], ["1E", "2E"], ["1é", "1E", "2e"]),
+        (Road::Postgres, ["INTEGER", "NUMERIC(9, 2)"], ["1", "10"], ["1", "1", "10"]),
+        (Road::Postgres, ["TEXT COLLATE \"C\"", "TEXT"], ["1X", "1x"], ["1X", "1X", "1x"]),
+    ] {
+        let place = Place::new().await;
+        let db = tables(&place, road, kinds).await;
+        db.run(&format!("INSERT INTO p VALUES ('{first}', '2017-07-03'), ('{second}', '2017-07-03')")).await;
+        db.run(&format!("INSERT INTO c (pid) VALUES ('{}')", children.join("'), ('"))).await;
+        let (rows, _) = drain(&mut *db.source(&place, OBJECT), &mut Position::default()).await;
+        assert_eq!(sizes(&rows), [2, 1], "{children:?}");
+    }
+}
+
+/// Two years of monthly payments under each case stopped the source for good.
+#[tokio::test]
+async fn a_page_with_too_many_children_gets_shorter() {
+    let place = Place::new().await;
+    let db = tables(&place, Road::Postgres, ["INTEGER"; 2]).await;
+    db.run("INSERT INTO p SELECT generate_series(1, 900), '2017-07-03'; INSERT INTO c SELECT id FROM p, generate_series(1, 24)")
+        .await;
+    let mut source = db.source(&place, OBJECT);
+    let first = source.read(&Position::default(), 1024).await.unwrap();
+    let second = source.read(&first.next, 1024).await.unwrap();
+    let rows: Vec<Value> = first.rows.into_iter().chain(second.rows).map(|row| row.data.into_json()).collect();
+    assert_eq!(sizes(&rows), [24; 900]);
+    db.run("INSERT INTO c SELECT 1 FROM generate_series(1, 20000)").await;
+    assert!(source.read(&Position::default(), 1024).await.is_err_and(|error| error.to_string().contains("child rows")));
+}
+
+#[tokio::test]
+async fn each_change_of_a_day_brings_its_parent() {
+    for road in [Road::Postgres, Road::MariaDb, Road::Sqlite] {
+        let place = Place::new().await;
+        let db = tables(&place, road, ["INTEGER"; 2]).await;
+        db.run("INSERT INTO p VALUES (1, '2017-01-03'), (2, '2017-07-03')").await;
+        let (mut source, mut position) = (db.source(&place, &format!("{OBJECT}\ntouch = 'c.t'")), Position::default());
+        assert_eq!(sizes(&drain(&mut *source, &mut position).await.0), [0, 0]);
+        // More than a page of them in the end.
+        for members in 1..6 {
+            db.run(&format!("INSERT INTO c VALUES (1, '{members}', '2017-07-04')")).await;
+            assert_eq!(sizes(&drain(&mut *source, &mut position).await.0), [members], "{road:?}");
+        }
+        assert_eq!(drain(&mut *source, &mut position).await.0.len(), 0);
+    }
+}
+
+#[tokio::test]
+async fn rows_of_the_day_before_come_once_and_also_late() {
+    for road in [Road::Postgres, Road::MariaDb] {
+        let place = Place::new().await;
+        let db = tables(&place, road, ["INTEGER"; 2]).await;
+        let (mut source, mut position) = (db.source(&place, OBJECT), Position::default());
+        for (id, day) in [(3, 2), (2, 3), (1, 2)] {
+            db.run(&format!("INSERT INTO p VALUES ({id}, '2017-07-0{day}')")).await;
+            assert_eq!(drain(&mut *source, &mut position).await.0.len(), 1, "{road:?} {id}");
+        }
+    }
+}
