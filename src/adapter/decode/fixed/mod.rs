@@ -75,7 +75,8 @@ impl Format for Fixed {
 #[derive(Default)]
 struct Totals {
     details: u64,
-    sum: Decimal,
+    /// Of the amounts without a point, and of those with one.
+    sums: [Decimal; 2],
     said_count: Option<String>,
     said_sum: Option<String>,
     headers: u64,
@@ -98,7 +99,8 @@ impl Totals {
                 self.details += 1;
                 // An amount that cannot be read makes the sum differ, which is what it should do.
                 let amount = layout.sum_of.as_ref().and_then(|name| record.ascii(name, &line.bytes));
-                self.sum = self.sum.saturating_add(amount.and_then(|amount| amount.parse().ok()).unwrap_or_default());
+                let sum = &mut self.sums[usize::from(has_point(amount.as_deref()))];
+                *sum = sum.saturating_add(amount.and_then(|amount| amount.parse().ok()).unwrap_or_default());
             }
             Role::Trailer => {
                 self.said_count = text(&record.count_field).or_else(|| self.said_count.take());
@@ -127,12 +129,19 @@ impl Totals {
                 );
             }
         };
+        // Among whole fen an amount with a point is none.
+        let [whole, others] = self.sums;
+        let sum = if has_point(self.said_sum.as_deref()) { whole.saturating_add(others) } else { whole };
         for record in &layout.records {
             check(&record.count_field, &self.said_count, self.details.into());
-            check(&record.sum_field, &self.said_sum, self.sum);
+            check(&record.sum_field, &self.said_sum, sum);
         }
         faults
     }
+}
+
+fn has_point(amount: Option<&str>) -> bool {
+    amount.is_some_and(|amount| amount.contains('.'))
 }
 
 struct Rows {
