@@ -125,9 +125,10 @@ fn case(row: &Row) -> follow::Case {
 // Each has an index of just those matters, with the same conditions.
 const OVERDUE: &str = "SELECT body FROM service_matter WHERE ended_at = 0 AND escalated_at = 0 AND due_on <> '' \
      AND state <> 'SUSPENDED' AND due_on < $1 ORDER BY due_on, id LIMIT $2";
+/// Rows: a department with the beginning of its divisions, which ends with a level.
 const UNREACHED: &str = "SELECT id FROM service_matter m WHERE state = 'DISPATCHED' AND partner = '' AND EXISTS \
-     (SELECT 1 FROM {rows} WHERE m.dept = value ->> 0 AND substr(m.division, 1, length(value ->> 1)) = value ->> 1) \
-     ORDER BY opened_at, id LIMIT $2";
+     (SELECT 1 FROM (VALUES (2), (4), (6), (9), (12)) AS digits \
+     WHERE m.dept || '/' || substr(m.division, 1, digits.column1) IN (SELECT value ->> 0 FROM {rows})) ORDER BY opened_at, id LIMIT $2";
 
 /// What the clocks say at a time: the subdistrict hears of what is overdue, and an evaluation that never came counts as 5.
 /// Answers how many matters changed.
@@ -170,7 +171,7 @@ async fn change_all(desk: &Desk, found: &[Matter], change: &impl Fn(&mut Matter)
 
 /// Matters of departments that had no partner file when they were dispatched, and have one now.
 async fn reachable(desk: &Desk) -> Result<usize, Error> {
-    let served = Arg::rows(partners::served(&desk.agreements, clock::today()).map(|(_, no, stem)| (no, stem)));
+    let served = Arg::rows(partners::served(&desk.agreements, clock::today()).map(|(_, no, stem)| format!("{no}/{stem}")));
     page::work_on(&desk.store.read(UNREACHED, &[served, PAGE.into()]).await?, |rows| dispatch(desk, rows)).await
 }
 

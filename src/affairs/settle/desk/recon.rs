@@ -134,11 +134,8 @@ impl Desk {
     async fn note(&self, institution: &str, date: &str, compared: &[&Compared]) -> Result<(), Error> {
         let rows: Vec<Value> =
             compared.iter().map(|(line, hub, site)| json!([line.idem_key, line.result.word(), hub, site])).collect();
-        let rows = Value::Array(rows).to_string();
+        let (rows, now) = (Value::Array(rows).to_string(), clock::millis());
         let mut tx = self.store.begin().await?;
-        let gone = "UPDATE recon_line SET state = 'closed' WHERE state IN ('open', 'disputed') AND settled_on = $2 AND institution = $3 \
-                    AND result = 'SITE_ONLY' AND idem_key NOT IN (SELECT value ->> 0 FROM {rows})";
-        tx.execute(gone, &[rows.as_str().into(), date.into(), institution.into()]).await?;
         tx.execute(
             "UPDATE settlement SET recon = r.result FROM (SELECT value ->> 0 AS line, value ->> 1 AS result FROM {rows}) AS r \
              WHERE settlement.idem_key = r.line AND settlement.settled_on = $2 AND settlement.adjusts = 0",
@@ -155,9 +152,13 @@ impl Desk {
              ON CONFLICT (idem_key) DO UPDATE SET result = excluded.result, hub_aid = excluded.hub_aid, site_aid = excluded.site_aid, \
              state = CASE WHEN recon_line.state = 'disputed' AND excluded.state = 'open' THEN 'disputed' ELSE excluded.state END, \
              settled_on = excluded.settled_on, at = excluded.at",
-            &[rows.as_str().into(), date.into(), institution.into(), clock::millis().into()],
+            &[rows.as_str().into(), date.into(), institution.into(), now.into()],
         )
         .await?;
+        // What only the site had, and has taken out of its file.
+        let gone = "UPDATE recon_line SET state = 'closed' WHERE state IN ('open', 'disputed') AND settled_on = $1 AND institution = $2 \
+                    AND result = 'SITE_ONLY' AND at <> $3";
+        tx.execute(gone, &[date.into(), institution.into(), now.into()]).await?;
         tx.commit().await?;
         Ok(())
     }
