@@ -44,7 +44,8 @@ pub(super) fn plain(value: &str) -> Option<String> {
 fn of_programs(text: &str) -> Option<String> {
     if let Some(inner) = text.strip_prefix("/date(").and_then(|rest| rest.strip_suffix(")/")) {
         // The zone behind the number does not change the moment.
-        let millis: i64 = inner[..inner.rfind(['+', '-']).filter(|at| *at > 0).unwrap_or(inner.len())].parse().ok()?;
+        let zoned = inner.rsplit_once(['+', '-']).filter(|(millis, zone)| !millis.is_empty() && digits(zone) == Some(4));
+        let millis: i64 = zoned.map_or(inner, |(millis, _)| millis).parse().ok()?;
         let moment = OffsetDateTime::from_unix_timestamp_nanos(i128::from(millis) * 1_000_000).ok()?;
         return moment.checked_to_offset(clock::CHINA).map(clock::rfc3339);
     }
@@ -175,10 +176,25 @@ mod tests {
     use super::super::{cn_date, cn_time};
     use crate::clock::{iso_date, rfc3339};
 
+    fn table() -> impl Iterator<Item = (&'static str, &'static str)> {
+        let lines = include_str!("../../../../tests/fixtures/spelled_times.tsv").lines();
+        lines.filter(|line| !line.starts_with('#')).map(|line| line.split_once('\t').unwrap())
+    }
+
+    #[test]
+    fn a_word_that_is_not_understood_is_not_passed_over() {
+        // Behind an offset stands the name of its zone, whatever it is.
+        for (_, text) in table().filter(|(_, text)| !text.contains('[') && !text.contains(" (")) {
+            for (at, _) in text.char_indices() {
+                let about = format!("{}约{}", &text[..at], &text[at..]);
+                assert!(cn_date(&about).is_err(), "{about}");
+            }
+        }
+    }
+
     #[test]
     fn each_spelling_is_its_moment_or_is_refused() {
-        let table = include_str!("../../../../tests/fixtures/spelled_times.tsv");
-        for (expected, text) in table.lines().filter(|line| !line.starts_with('#')).map(|line| line.split_once('\t').unwrap()) {
+        for (expected, text) in table() {
             let read = if expected.len() == 10 { cn_date(text).map(iso_date) } else { cn_time(text).map(rfc3339) };
             let read = read.unwrap_or_else(|refusal| refusal.message.into_owned());
             assert!(read.contains(expected), "{text}: {read}");
