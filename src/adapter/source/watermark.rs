@@ -83,7 +83,8 @@ fn written_like(moment: OffsetDateTime, like: &str) -> Option<String> {
     let moment = moment.checked_to_offset(zone)?;
     let whole = moment.format(format_description!("[year]-[month]-[day] [hour]:[minute]:[second]")).ok()?;
     let whole = if stamp.contains('T') { whole.replace(' ', "T") } else { whole };
-    let has_fraction = stamp.contains('.') || moment.millisecond() > 0;
+    // Patterns such as `ss.SSSZ` want it before their zone.
+    let has_fraction = stamp.contains('.') && stamp != like || moment.millisecond() > 0;
     let fraction = if has_fraction { format!(".{:03}", moment.millisecond()) } else { String::new() };
     Some(format!("{whole}{fraction}{}", &like[stamp.len()..]))
 }
@@ -157,6 +158,7 @@ mod tests {
         assert_eq!(earlier(Kind::Timestamp, "2017-07-03T00:01:00+08:00"), "2017-07-02T23:56:00+08:00");
         assert_eq!(earlier(Kind::Timestamp, "2017-07-03T00:01:00"), "2017-07-02T23:56:00");
         assert_eq!(earlier(Kind::Timestamp, "2017-07-03 00:01:00.0000000 +08:00"), "2017-07-02 23:56:00.000 +08:00");
+        assert_eq!(earlier(Kind::Timestamp, "2017-07-03 00:01:00.0"), "2017-07-02 23:56:00");
         assert_eq!(Kind::Integer.text(Kind::Integer.units("1000").unwrap() - 10, "1000").unwrap(), "990");
         assert_eq!(earlier(Kind::Unix, "1499043660"), "1499043360");
         assert_eq!(earlier(Kind::UnixMillis, "1499043660123"), "1499043360123");

@@ -36,6 +36,14 @@ async fn a_child_is_of_the_parent_that_the_database_joins_it_to() {
     }
 }
 
+#[tokio::test]
+async fn a_child_of_nobody_is_not_of_every_parent_that_is_no_number() {
+    let place = Place::new().await;
+    let db = tables(&place, Road::MariaDb, ["VARCHAR(9)", "INTEGER"]).await;
+    db.run("INSERT INTO p VALUES ('007', '2017-07-03'), ('F1', '2017-07-03'); INSERT INTO c (pid) VALUES (7), (0)").await;
+    assert_eq!(sizes(&drain(&mut *db.source(&place, OBJECT), &mut Position::default()).await.0), [1, 0]);
+}
+
 /// Two years of monthly payments under each case stopped the source for good.
 #[tokio::test]
 async fn a_page_with_too_many_children_gets_shorter() {

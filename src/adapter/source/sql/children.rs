@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use rust_decimal::Decimal;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -87,10 +88,12 @@ impl Child {
         for parent in parents {
             alike.entry(loosely(parent)).or_default().push(parent);
         }
-        let mut families = Families::new();
+        let (mut families, is_text) = (Families::new(), self.table.as_ref().is_some_and(|table| table.is_text(&self.on)));
         for child in children {
             let value = text(&child, &self.on);
             let parent = match (parents, alike.get(&loosely(&value)).map(Vec::as_slice).unwrap_or_default()) {
+                // To MySQL any text is a number, mostly 0.
+                (_, []) if value.parse::<Decimal>().is_ok() && !is_text => continue,
                 ([only], _) | (_, &[only]) => only,
                 (_, several) => several.iter().find(|parent| ***parent == value)?,
             };

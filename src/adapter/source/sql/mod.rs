@@ -140,7 +140,7 @@ struct SqlSource {
     table: Option<Table>,
     /// When a column of text is looked at again for times that cannot be ordered.
     check_at: Option<Instant>,
-    /// Most rows of a page: fewer in a run whose rows have many children.
+    /// Most rows of a page: halved where they have too many children, and growing again.
     longest: usize,
 }
 
@@ -393,8 +393,8 @@ impl Source for SqlSource {
             let max = max.min(self.longest).max(2);
             match self.pages(position, max).await {
                 Err(Error::Refused(fault)) if fault.code == TOO_MANY_CHILDREN && max > 2 => self.longest = max / 2,
-                Ok(batch) if !batch.more => {
-                    self.longest = PAGE.min(self.longest * 2);
+                Ok(batch) => {
+                    self.longest = PAGE.min(self.longest + self.longest.div_ceil(8));
                     return Ok(batch);
                 }
                 read => return read,
