@@ -163,7 +163,7 @@ async fn two_hospitals_race_for_one_cap_through_both_faces(db: Db) {
             }
             let bill = format!(
                 "<request><visitNo>M{turn}</visitNo><idCard>{}</idCard><serviceType>3</serviceType><inDate>20170703</inDate>\
-                 <totalExpense>333.33</totalExpense><insuranceExpense>333.33</insuranceExpense></request>",
+                 <totalExpense>333.33</totalExpense><insuranceExpense>333.33</insuranceExpense><lines/></request>",
                 number(0)
             );
             let settled = side.soap(SECOND, "settle", &bill).await;

@@ -78,7 +78,11 @@ async fn take(State(api): State<Api>, request: Request) -> Response {
         return speech.fault(Blame::Receiver, &Fault::new(super::v1::problem::RATE.code, "too many requests"));
     }
     let answer = match (&api.window, Call::named(&asked.operation), names::given(&asked.payload)) {
-        (Some(window), Some(call), Ok(given)) => window.call(&caller, call, &given).await,
+        (Some(window), Some(call), Ok(mut given)) => {
+            // Programs write every element that they know. Only a day says something by having no lines.
+            given.retain(|_, value| call == Call::CheckDay || !value.as_array().is_some_and(Vec::is_empty));
+            window.call(&caller, call, &given).await
+        }
         (_, _, Err(fault)) => Err(Error::Refused(fault)),
         _ => Err(Error::Unknown("the window is closed".to_owned())),
     };

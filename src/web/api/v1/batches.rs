@@ -15,6 +15,7 @@ use super::{
     Api, Caller, body, derived, idempotency_key, moment, page,
     problem::{CONFLICT, INVALID, NOT_ALLOWED, NOT_FOUND, Problem},
 };
+use adapter::decode::mark;
 use base::{
     clock,
     envelope::Dataset,
@@ -138,7 +139,7 @@ pub async fn upload(
     if row.text(3) != "announced" {
         return Ok(Json(shown(&row)).into_response());
     }
-    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
+    let bytes = bytes.strip_prefix(mark::UTF8).unwrap_or(&bytes);
     let faults = check(&api, &caller, &manifest, bytes)?;
     let state = if faults.is_empty() { "accepted" } else { "refused" };
     let sealed = if faults.is_empty() { api.hub.keys.seal(bytes) } else { String::new() };
