@@ -67,6 +67,7 @@ endif
 check:
 	cargo fmt --check
 	scripts/deny.sh
+	scripts/features.sh
 
 lint:
 	cargo clippy -- -D warnings

@@ -1,3 +1,19 @@
-#!/bin/sh
+#!/usr/bin/env bash
 # For RUSTC_WORKSPACE_WRAPPER: compiles a crate of the workspace as rustc does, with clippy's lints on the way and no warning.
-exec clippy-driver "$@" -D warnings
+# A crate with features is then read again without them, as a newcomer builds it: cargo would read every dependency again for that.
+set -euo pipefail
+clippy-driver "$@" -D warnings
+[[ " $* " == *' --cfg feature='* && " $* " != *' --test '* ]] || exit 0
+
+plain=()
+while [ $# -gt 0 ]; do
+  case "$1 ${2:-}" in
+    '--cfg feature='* | '--extern odbc_api='* | '--out-dir '* | '-C incremental='*) shift ;;
+    --emit=* | --json=*) ;;
+    *) plain+=("$1") ;;
+  esac
+  shift
+done
+out=$(mktemp -d)
+trap 'rm -r "$out"' EXIT
+clippy-driver "${plain[@]}" --emit=metadata --out-dir "$out" -D warnings
