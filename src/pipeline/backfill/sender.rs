@@ -2,7 +2,7 @@
 //! and beside live ones no more at once than go through in the time that a few need.
 
 use std::{
-    collections::VecDeque,
+    collections::{BTreeMap, VecDeque},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -38,6 +38,8 @@ const EVERY: Duration = Duration::from_secs(1);
 const TIDY_EVERY: u32 = 600;
 /// So long after a live record others are expected.
 const LIVE: Duration = Duration::from_secs(10);
+/// So long others wait for an order whose receiver takes nothing.
+const STALLED: Duration = Duration::from_secs(5);
 /// So long an order belongs to the process that moved it last.
 const OWN_MS: i64 = 5_000;
 
@@ -114,11 +116,13 @@ struct Pace {
     under_way: Option<(Instant, Vec<Occurrence>)>,
     /// The shortest time in which a portion went through: that of the way itself.
     quickest: Duration,
+    /// When it could not go on.
+    stood: Option<Instant>,
 }
 
 impl Default for Pace {
     fn default() -> Self {
-        Self { mine: None, open: None, beside_live: true, portion: FEW, under_way: None, quickest: Duration::MAX }
+        Self { mine: None, open: None, beside_live: true, portion: FEW, under_way: None, quickest: Duration::MAX, stood: None }
     }
 }
 
@@ -138,9 +142,9 @@ impl Pace {
 impl Sender {
     /// Runs until cancelled.
     pub async fn run(self, cancel: CancellationToken) {
-        let (mut looks, mut pace) = (0_u32, Pace::default());
+        let (mut looks, mut paces) = (0_u32, BTreeMap::new());
         while !cancel.is_cancelled() {
-            let step = self.step(&mut pace).await.unwrap_or_else(|error| {
+            let step = self.turn(&mut paces).await.unwrap_or_else(|error| {
                 tracing::warn!(%error, "a back-fill could not go on");
                 Step::Idle
             });
@@ -168,16 +172,30 @@ impl Sender {
         }
     }
 
-    /// Sends some more of the oldest order.
-    async fn step(&self, pace: &mut Pace) -> Result<Step, Error> {
+    /// Sends some more of the oldest order that can go on.
+    async fn turn(&self, paces: &mut BTreeMap<String, Pace>) -> Result<Step, Error> {
+        let sql = format!("SELECT {COLUMNS} FROM backfill WHERE state = 'open' ORDER BY asked_at, id");
+        let orders: Vec<Order> = self.store.read(&sql, &[]).await?.iter().map(order).collect();
+        paces.retain(|id, _| orders.iter().any(|order| order.id == *id));
+        for order in orders {
+            let pace = paces.entry(order.id.clone()).or_default();
+            if pace.stood.is_none_or(|since| since.elapsed() >= EVERY) {
+                match self.step(order, pace).await? {
+                    Step::Idle => pace.stood = Some(Instant::now()),
+                    step => return Ok(step),
+                }
+            }
+        }
+        Ok(Step::Idle)
+    }
+
+    async fn step(&self, order: Order, pace: &mut Pace) -> Result<Step, Error> {
         if let Some((since, sent)) = &pace.under_way {
             if !self.are_through(sent).await? {
-                return Ok(Step::Busy);
+                return Ok(if since.elapsed() < STALLED { Step::Busy } else { Step::Idle });
             }
             pace.through(since.elapsed());
         }
-        let sql = format!("SELECT {COLUMNS} FROM backfill WHERE state = 'open' ORDER BY asked_at, id LIMIT 1");
-        let Some(order) = self.store.read(&sql, &[]).await?.first().map(order) else { return Ok(Step::Idle) };
         let is_mine = pace.mine == Some((order.pack, order.slot));
         if !is_mine && clock::millis() - order.at < OWN_MS {
             return Ok(Step::Idle);
