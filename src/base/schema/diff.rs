@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use rust_decimal::Decimal;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
@@ -57,7 +58,7 @@ impl ChangeKind {
 const LOWER_BOUNDS: [&str; 6] = ["minimum", "exclusiveMinimum", "minLength", "minItems", "minProperties", "minContains"];
 const UPPER_BOUNDS: [&str; 6] = ["maximum", "exclusiveMaximum", "maxLength", "maxItems", "maxProperties", "maxContains"];
 /// Keywords of which any change may refuse what was valid.
-const COMBINATIONS: [&str; 15] = [
+const COMBINATIONS: [&str; 16] = [
     "allOf",
     "anyOf",
     "oneOf",
@@ -73,6 +74,7 @@ const COMBINATIONS: [&str; 15] = [
     "propertyNames",
     "multipleOf",
     "uniqueItems",
+    "unevaluatedItems",
 ];
 
 /// Every difference between two schemas of one dataset.
@@ -85,6 +87,9 @@ pub fn diff(old: &Value, new: &Value) -> Vec<Change> {
 fn schema(old: &Value, new: &Value, pointer: &str, changes: &mut Vec<Change>) {
     if old == new {
         return;
+    }
+    if *new == false {
+        return changes.push(Change { pointer: pointer.to_owned(), kind: ChangeKind::ValuesNarrowed, compatible: false });
     }
     let none = Map::new();
     let old = old.as_object().unwrap_or(&none);
@@ -111,9 +116,8 @@ fn schema(old: &Value, new: &Value, pointer: &str, changes: &mut Vec<Change>) {
         }
     }
     properties(old, new, pointer, changes);
-    if let (Some(old), Some(new)) = (old.get("items"), new.get("items")) {
-        schema(old, new, &format!("{pointer}/*"), changes);
-    }
+    let [old, new] = [old, new].map(|list| list.get("items").unwrap_or(&Value::Bool(true)));
+    schema(old, new, &format!("{pointer}/*"), changes);
 }
 
 fn properties(old: &Map<String, Value>, new: &Map<String, Value>, pointer: &str, changes: &mut Vec<Change>) {
@@ -121,7 +125,9 @@ fn properties(old: &Map<String, Value>, new: &Map<String, Value>, pointer: &str,
     let fields = |schema: &Map<String, Value>| schema.get("properties").and_then(Value::as_object).unwrap_or(&none).clone();
     let (before, after) = (fields(old), fields(new));
     let (was_required, is_required) = (texts(old.get("required")), texts(new.get("required")));
-    let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
+    // What is required here may be described elsewhere, behind a reference.
+    let described = before.keys().chain(after.keys()).map(String::as_str);
+    let names: BTreeSet<&str> = described.chain(was_required.union(&is_required).copied()).collect();
     for name in names {
         let pointer = format!("{pointer}/{name}");
         let mut note =
@@ -131,9 +137,9 @@ fn properties(old: &Map<String, Value>, new: &Map<String, Value>, pointer: &str,
             (None, Some(_)) => note(ChangeKind::PropertyAdded),
             _ => {}
         }
-        match (was_required.contains(name.as_str()), is_required.contains(name.as_str())) {
+        match (was_required.contains(name), is_required.contains(name)) {
             (false, true) => note(ChangeKind::RequiredAdded),
-            (true, false) if after.contains_key(name) => note(ChangeKind::RequiredRemoved),
+            (true, false) if after.contains_key(name) || !before.contains_key(name) => note(ChangeKind::RequiredRemoved),
             _ => {}
         }
         if let (Some(old), Some(new)) = (before.get(name), after.get(name)) {
@@ -169,12 +175,14 @@ fn values(old: &Map<String, Value>, new: &Map<String, Value>, note: &mut impl Fn
 }
 
 fn bounds(old: &Map<String, Value>, new: &Map<String, Value>, note: &mut impl FnMut(ChangeKind)) {
-    for (keywords, sign) in [(LOWER_BOUNDS, 1), (UPPER_BOUNDS, -1)] {
+    for (keywords, sign) in [(LOWER_BOUNDS, Decimal::ONE), (UPPER_BOUNDS, Decimal::NEGATIVE_ONE)] {
         for keyword in keywords {
-            let bound = |schema: &Map<String, Value>| schema.get(keyword).and_then(Value::as_i64).map(|bound| bound * sign);
+            let bound = |schema: &Map<String, Value>| Some(schema.get(keyword)?.to_string().parse::<Decimal>().ok()? * sign);
             match (bound(old), bound(new)) {
-                // A bound that is no integer is rare: any change of it is taken as a tightening.
-                (None, None) if old.get(keyword) != new.get(keyword) => note(ChangeKind::BoundTightened),
+                // A new bound that is no plain decimal is taken as a tightening.
+                (_, None) if new.contains_key(keyword) && old.get(keyword) != new.get(keyword) => {
+                    note(ChangeKind::BoundTightened)
+                }
                 // None is the loosest: it is less than any bound.
                 (before, after) if after > before => note(ChangeKind::BoundTightened),
                 (before, after) if after < before => note(ChangeKind::BoundLoosened),
@@ -232,6 +240,21 @@ mod tests {
         let found = diff(&base(), &new);
         let found: Vec<_> = found.iter().map(|change| (change.pointer.as_str(), change.kind, change.compatible)).collect();
         assert_eq!(found, expected, "{pointer}");
+    }
+
+    #[test]
+    fn what_refuses_a_good_record_is_never_compatible() {
+        for (old, new, record) in [
+            (json!({"minimum": 0}), json!({"minimum": 0.5}), json!(0)),
+            (json!({"maximum": 24}), json!({"maximum": 12.0}), json!(20)),
+            (json!({}), json!({"items": {"type": "string"}}), json!([1])),
+            (json!({}), json!({"unevaluatedItems": false}), json!([1])),
+            (json!({}), json!({"required": ["a"]}), json!({})),
+            (json!({"properties": {"a": {"type": "string"}}}), json!({"properties": {"a": false}}), json!({"a": ""})),
+        ] {
+            assert!(jsonschema::is_valid(&old, &record) && !jsonschema::is_valid(&new, &record));
+            assert!(diff(&old, &new).iter().any(|change| !change.compatible), "{new}");
+        }
     }
 
     #[test]
