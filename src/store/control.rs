@@ -173,8 +173,9 @@ async fn decide(
     (subject, name): (Subject, &str),
     (who, why): (&str, &str),
 ) -> Result<bool, Error> {
+    let why = base::telemetry::log::blank_numbers(why);
     let mut tx = store.begin().await?;
-    let args = [subject.as_str().into(), name.into(), who.into(), why.into(), clock::millis().into()];
+    let args = [subject.as_str().into(), name.into(), who.into(), why.as_str().into(), clock::millis().into()];
     if tx.execute(sql, &args).await? == 0 {
         return Ok(false);
     }

@@ -223,7 +223,8 @@ async fn keep(tx: &mut Tx, report: &Report, to: &str, office: &str, late: i64, s
         system: "disaster-report".to_owned(),
         bookdate: clock::iso_date(clock::today()),
         dataset: "disaster-report".to_owned(),
-        body: json!({ "decision": format!("disaster-{}", step.act.word()), "by": officer.name, "office": office, "reason": reason }),
+        body: json!({ "decision": format!("disaster-{}", step.act.word()), "by": officer.name, "office": office,
+            "reason": base::telemetry::log::blank_numbers(reason) }),
     };
     chain::note(&officer.keys.ledger, tx, CHAIN, &[entry]).await
 }

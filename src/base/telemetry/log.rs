@@ -23,8 +23,11 @@ use crate::{
     error::{Code, Fault},
 };
 
+mod blank;
 mod lines;
 mod target;
+
+pub use blank::blank_numbers;
 
 /// The log level or format of the configuration is not understood.
 pub const BAD_LOG: Code = Code::new(1006);
@@ -210,55 +213,6 @@ fn blank_quotations(text: &str) -> String {
         }
     }
     out
-}
-
-/// Blanks numbers of persons: runs of 15 or more digits (with a final X or not: identity numbers, bank cards), and mobile
-/// numbers, of which no log needs one. Full-width digits count. Ids of the hub, which are hex and may by chance hold such a run, stay.
-pub fn blank_numbers(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    let mut rest = text;
-    while !rest.is_empty() {
-        let word = rest.find(|c: char| !c.is_alphanumeric()).unwrap_or(rest.len());
-        let gap = rest[word..].find(char::is_alphanumeric).map_or(rest.len(), |start| word + start);
-        if is_id(&rest[..word]) {
-            out.push_str(&rest[..word])
-        } else {
-            blank_word(&rest[..word], &mut out)
-        }
-        out.push_str(&rest[word..gap]);
-        rest = &rest[gap..];
-    }
-    out
-}
-
-/// 32 or 64 lower-case hex digits with a letter among them: a derived id or a hash.
-fn is_id(word: &str) -> bool {
-    matches!(word.len(), 32 | 64)
-        && word.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
-        && word.bytes().any(|byte| byte.is_ascii_lowercase())
-}
-
-fn blank_word(word: &str, out: &mut String) {
-    let mut run = String::new();
-    for c in word.chars().map(narrow).chain(std::iter::once('\n')) {
-        if c.is_ascii_digit() || (matches!(c, 'x' | 'X') && run.len() == 17) {
-            run.push(c);
-            continue;
-        }
-        let mobile = run.len() == 11 && run.starts_with('1') && run.as_bytes()[1] >= b'3';
-        out.push_str(if run.len() >= 15 || mobile { "***" } else { &run });
-        run.clear();
-        out.push(c);
-    }
-    out.pop();
-}
-
-/// Full-width digits and X as plain ones.
-fn narrow(c: char) -> char {
-    match c {
-        '０'..='９' | 'Ｘ' | 'ｘ' => char::from_u32(c as u32 - 0xFEE0).unwrap_or(c),
-        _ => c,
-    }
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use ed25519_dalek::SigningKey;
 
 use super::{BACK, RETURNING, add_parked, entry, follow, per_occurrence};
+use base::telemetry::log::blank_numbers;
 use store::{
     Arg, Error, Row, Store, Tx,
     dead::Filter,
@@ -27,6 +28,7 @@ const THESE: &str = "id IN (SELECT value ->> 0 FROM {rows})";
 /// Only what the router or a lane set aside can be replayed; a row that a source could not decode or map is read again
 /// from the source.
 pub async fn request(store: &Store, key: Arc<SigningKey>, filter: &Filter, reason: &str) -> Result<u64, Error> {
+    let reason = &blank_numbers(reason);
     let fitting = format!("{} AND {OPEN} AND stage IN ('route', 'deliver')", Filter::WHERE);
     let mut count = 0;
     for step in oldest_first(store, &fitting, &filter.args()).await?.chunks(STEP) {
@@ -44,6 +46,7 @@ pub async fn request(store: &Store, key: Arc<SigningKey>, filter: &Filter, reaso
 /// Gives letters up for good, with a reason: the books count their records as rejected, and what waited behind them follows. The
 /// youngest go first, or one that is to be given up would follow the one before it to its receiver.
 pub async fn discard(store: &Store, key: Arc<SigningKey>, filter: &Filter, reason: &str) -> Result<u64, Error> {
+    let reason = &blank_numbers(reason);
     let arrivals = "UPDATE arrival SET state = 'rejected', \
                     open = CASE WHEN parked > 0 THEN open - CAST(value ->> 1 AS BIGINT) ELSE open END, \
                     parked = CASE WHEN parked > 0 THEN parked - CAST(value ->> 1 AS BIGINT) ELSE 0 END \

@@ -128,6 +128,11 @@ fn identity_numbers_are_blanked() {
     let id = "4bf9123456789012345678ad0e0e4736";
     assert_eq!(blank_numbers(id), id);
     assert_eq!(blank_numbers(&"1".repeat(32)), "***");
+    for typed in ["220171 19700101 005X", "220171 1970 0101 0053", "6228 6502 2017 1234 568", "139-0431-0000", "8613904310000"] {
+        assert_eq!(blank_numbers(&format!("号码{typed}有误")), "号码***有误");
+    }
+    let harmless = "2014 2015 2016 2017, 220102-20170703-0001, 3f2ac139-0431-4000-a000";
+    assert_eq!(blank_numbers(harmless), harmless);
     assert_eq!(blank_numbers(""), "");
 }
 
