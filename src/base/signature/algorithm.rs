@@ -176,8 +176,11 @@ pub fn public(text: &str) -> Result<Box<dyn Verify>, Fault> {
             .expected("the public key")
             .hint("others may have seen it on its way: make a new pair, and send its public key"));
     }
-    if text.starts_with("-----BEGIN PUBLIC KEY-----") {
-        return from_pem(text).ok_or_else(bad);
+    if let Some(der) = pem::block(text, "PUBLIC KEY") {
+        return from_der(&der).ok_or_else(bad);
+    }
+    if pem::block(text, "CERTIFICATE").is_some() {
+        return Err(bad().hint("this is a certificate: `openssl x509 -in FILE -pubkey -noout` gives its key"));
     }
     let (name, encoded) = text.split_once(':').ok_or_else(bad)?;
     let algorithm = Algorithm::parse(name).ok_or_else(bad)?;
@@ -201,15 +204,16 @@ fn public_of(algorithm: Algorithm, bytes: &[u8]) -> Option<Box<dyn Verify>> {
 }
 
 /// The heads of SubjectPublicKeyInfo of the three algorithms in DER: what follows is the key itself.
-const HEADS: [(Algorithm, &str); 3] = [
+const HEADS: [(Algorithm, &str); 5] = [
     (Algorithm::Ed25519, "302a300506032b6570032100"),
     (Algorithm::EcdsaP256, "3059301306072a8648ce3d020106082a8648ce3d030107034200"),
     (Algorithm::Sm2, "3059301306072a8648ce3d020106082a811ccf5501822d034200"),
+    // With a compressed point.
+    (Algorithm::EcdsaP256, "3039301306072a8648ce3d020106082a8648ce3d030107032200"),
+    (Algorithm::Sm2, "3039301306072a8648ce3d020106082a811ccf5501822d032200"),
 ];
 
-fn from_pem(text: &str) -> Option<Box<dyn Verify>> {
-    let body: String = text.lines().filter(|line| !line.starts_with("-----")).map(str::trim).collect();
-    let der = STANDARD.decode(body).ok()?;
+fn from_der(der: &[u8]) -> Option<Box<dyn Verify>> {
     HEADS.iter().find_map(|(algorithm, head)| {
         let key = der.strip_prefix(hex::decode(head).ok()?.as_slice())?;
         public_of(*algorithm, key)
@@ -224,7 +228,7 @@ pub fn secret(text: &SecretString) -> Result<Box<dyn Sign>, Fault> {
 
 fn parts(text: &SecretString) -> Result<(Algorithm, [u8; 32]), Fault> {
     let text = text.expose_secret().trim();
-    if text.starts_with("-----BEGIN") {
+    if text.contains("-----BEGIN") {
         return pem::read(text);
     }
     let (name, encoded) = text.split_once("-secret:").ok_or_else(bad)?;

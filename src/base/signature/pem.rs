@@ -1,5 +1,6 @@
 //! Secret keys as OpenSSL, Python and Java write them: PKCS#8 in PEM, of elliptic curves also the older form of SEC 1.
 
+use base64::{Engine, engine::general_purpose::STANDARD};
 use ed25519_dalek::pkcs8::{DecodePrivateKey, EncodePrivateKey, KeypairBytes, spki::der::pem::LineEnding};
 use secrecy::SecretString;
 
@@ -12,7 +13,13 @@ pub fn is_secret(text: &str) -> bool {
         || Algorithm::ALL.iter().any(|algorithm| text.contains(&format!("{}-secret:", algorithm.as_str())))
 }
 
-/// The algorithm and the 32 bytes of a secret key. `openssl ecparam -genkey` writes the curve into a block before it.
+/// The bytes of the first block of a kind, however its lines are broken. OpenSSL writes curves, certificates and remarks around it.
+pub(super) fn block(text: &str, label: &str) -> Option<Vec<u8>> {
+    let (body, _) = text.split_once(&format!("-----BEGIN {label}-----"))?.1.split_once("-----END")?;
+    STANDARD.decode(body.split_whitespace().collect::<String>()).ok()
+}
+
+/// The algorithm and the 32 bytes of a secret key.
 ///
 /// # Errors
 /// The key has a password, or is of another kind.
@@ -21,27 +28,27 @@ pub(super) fn read(text: &str) -> Result<(Algorithm, [u8; 32]), Fault> {
     if text.contains("ENCRYPTED") {
         return Err(wrong("the secret key has a password", "`openssl pkey -in FILE -out PLAIN` takes it off"));
     }
-    let start = ["-----BEGIN PRIVATE KEY-----", "-----BEGIN EC PRIVATE KEY-----"].iter().find_map(|head| text.find(head));
-    let block = start.map_or("", |start| text[start..].trim());
-    let found = ed25519(block).or_else(|| p256(block)).or_else(|| sm2(block));
+    let der =
+        ["PRIVATE KEY", "EC PRIVATE KEY", "SM2 PRIVATE KEY"].iter().find_map(|label| block(text, label)).unwrap_or_default();
+    let found = ed25519(&der).or_else(|| p256(&der)).or_else(|| sm2(&der));
     found.ok_or_else(|| {
         wrong("the secret key is of no kind that is known here", "`openssl genpkey -algorithm ed25519 -out FILE` makes one")
             .expected("Ed25519, or an elliptic curve key on P-256 or SM2")
     })
 }
 
-fn ed25519(block: &str) -> Option<(Algorithm, [u8; 32])> {
-    let key = ed25519_dalek::SigningKey::from_pkcs8_pem(block).ok()?;
+fn ed25519(der: &[u8]) -> Option<(Algorithm, [u8; 32])> {
+    let key = ed25519_dalek::SigningKey::from_pkcs8_der(der).ok()?;
     Some((Algorithm::Ed25519, key.to_bytes()))
 }
 
-fn p256(block: &str) -> Option<(Algorithm, [u8; 32])> {
-    let key = p256::SecretKey::from_pkcs8_pem(block).or_else(|_| p256::SecretKey::from_sec1_pem(block)).ok()?;
+fn p256(der: &[u8]) -> Option<(Algorithm, [u8; 32])> {
+    let key = p256::SecretKey::from_pkcs8_der(der).or_else(|_| p256::SecretKey::from_sec1_der(der)).ok()?;
     Some((Algorithm::EcdsaP256, key.to_bytes().into()))
 }
 
-fn sm2(block: &str) -> Option<(Algorithm, [u8; 32])> {
-    let key = sm2::SecretKey::from_pkcs8_pem(block).or_else(|_| sm2::SecretKey::from_sec1_pem(block)).ok()?;
+fn sm2(der: &[u8]) -> Option<(Algorithm, [u8; 32])> {
+    let key = sm2::SecretKey::from_pkcs8_der(der).or_else(|_| sm2::SecretKey::from_sec1_der(der)).ok()?;
     Some((Algorithm::Sm2, key.to_bytes().into()))
 }
 
