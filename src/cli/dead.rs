@@ -128,7 +128,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 }
 
 async fn groups(store: &Store, division: &str, limit: i64, format: output::Format) -> anyhow::Result<ExitCode> {
-    let groups = dead::groups(store, division, limit).await.map_err(|error| error.fault())?;
+    let groups = dead::groups(store, base::domain::division::stem(division), limit).await.map_err(|error| error.fault())?;
     if format.is_json() {
         output::json(&groups)?;
         return Ok(ExitCode::SUCCESS);

@@ -144,7 +144,12 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::List { department, state, division, overdue, stranded, limit, format } => {
             let dept = number(department.as_deref())?;
             let state = if state == "all" { String::new() } else { state };
-            matters(&desk, &list::Filter { dept, state, stem: division, overdue, stranded, limit }, format).await
+            matters(
+                &desk,
+                &list::Filter { dept, state, stem: base::domain::division::stem(&division).to_owned(), overdue, stranded, limit },
+                format,
+            )
+            .await
         }
         Command::Show { matter, format } => show(&desk, &matter, format).await,
         Command::Act { matter, step, by, reason, department, decision, document, format } => {
@@ -192,7 +197,7 @@ fn items(department: Option<&str>, format: output::Format) -> anyhow::Result<Exi
 }
 
 async fn view(desk: &Desk, division: &str, format: output::Format) -> anyhow::Result<ExitCode> {
-    let lines = list::view(&desk.store, division).await.map_err(|error| error.fault())?;
+    let lines = list::view(&desk.store, base::domain::division::stem(division)).await.map_err(|error| error.fault())?;
     let overdue = lines.iter().any(|line| line.overdue > 0);
     if format.is_json() {
         output::json(&lines)?;

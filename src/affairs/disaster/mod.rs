@@ -18,6 +18,7 @@ mod report;
 pub mod upward;
 pub mod view;
 
+pub use base::domain::division::stem;
 pub use report::{Report, events, events_below, load, note};
 
 use base::error::Code;
@@ -53,18 +54,6 @@ pub fn level(division: &str) -> u8 {
         (true, ..) => 2,
         _ => 1,
     }
-}
-
-/// The digits that a division and all below it begin with.
-pub fn stem(division: &str) -> &str {
-    let length = match level(division) {
-        1 => 2,
-        2 => 4,
-        3 => 6,
-        4 => 9,
-        _ => 12,
-    };
-    division.get(..length).unwrap_or(division)
 }
 
 /// Twelve digits of a code that may have fewer.

@@ -116,7 +116,9 @@ pub fn township(county: &str, name: &str) -> Result<String, Refusal> {
         widen(&county).filter(|code| TABLE.contains_key(code)).ok_or_else(|| refuse("no division ever had this code"))?;
     let name = text::nfkc(name);
     let of_county = || TABLE.values().filter(|division| division.level == 4 && division.parent == county);
-    let same = |division: &&Division| division.name == name || (!stem(&name).is_empty() && stem(division.name) == stem(&name));
+    let same = |division: &&Division| {
+        division.name == name || (!without_kind(&name).is_empty() && without_kind(division.name) == without_kind(&name))
+    };
     let exact = of_county().find(|division| division.name == name);
     let mut alike = of_county().filter(same);
     let found = exact.or_else(|| alike.next().filter(|_| alike.next().is_none()));
@@ -126,7 +128,7 @@ pub fn township(county: &str, name: &str) -> Result<String, Refusal> {
 }
 
 /// A name without the kind of township.
-fn stem(name: &str) -> &str {
+fn without_kind(name: &str) -> &str {
     let kinds = ["街道办事处", "办事处", "街道", "乡", "镇"];
     kinds.iter().find_map(|kind| name.strip_suffix(kind)).unwrap_or(name)
 }
@@ -172,6 +174,12 @@ fn widen(code: &str) -> Option<u64> {
 
 fn refuse(message: &'static str) -> Refusal {
     Refusal::new(DIVISION, message, EXPECTED)
+}
+
+/// The digits that a division and all below it begin with: `220100` and `220100000000` are the whole of `2201`.
+pub fn stem(code: &str) -> &str {
+    let is_padding = |length: &usize| code.get(*length..).is_some_and(|rest| rest.bytes().all(|byte| byte == b'0'));
+    [2, 4, 6, 9].into_iter().find(is_padding).map_or(code, |length| &code[..length])
 }
 
 #[cfg(test)]

@@ -57,14 +57,14 @@ fn account(row: &Row) -> Account {
 /// Name, division or password do not fit; the name is taken; the store failed.
 pub async fn add(store: &Store, keys: &Keys, new: &New<'_>) -> Result<String, Fault> {
     check_name(new.name)?;
-    check_division(new.division)?;
+    let division = seen_from(new.division)?;
     let (stored, secret) = (stored(new.password)?, totp::secret());
     let sql = "INSERT INTO console_user (name, role, division, password, totp, totp_step, state, failures, locked_until, created_at) \
                VALUES ($1, $2, $3, $4, $5, 0, 'active', 0, 0, $6) ON CONFLICT (name) DO NOTHING";
     let args = [
         new.name.into(),
         new.role.as_str().into(),
-        new.division.into(),
+        division.into(),
         stored.into(),
         keys.seal(&secret).into(),
         clock::millis().into(),
@@ -212,13 +212,15 @@ fn changed(rows: Result<u64, store::Error>) -> Result<(), Fault> {
     }
 }
 
-fn check_division(digits: &str) -> Result<(), Fault> {
+/// What the codes begin with that an account of a division sees. The province is no division here: its accounts have none.
+fn seen_from(code: &str) -> Result<&str, Fault> {
+    let digits = division::stem(code);
     let whole = || format!("{digits:0<12}");
     if digits.is_empty() || matches!(digits.len(), 4 | 6 | 9 | 12) && division::find(&whole()).is_some() {
-        return Ok(());
+        return Ok(digits);
     }
     Err(Fault::new(BAD_ACCOUNT, "there is no such division")
-        .expected("4, 6, 9 or 12 digits: a prefecture, county, township or community"))
+        .expected("4, 6, 9 or 12 digits: a prefecture, county, township or community; nothing for the province"))
 }
 
 fn stored(secret: &str) -> Result<String, Fault> {
@@ -258,7 +260,8 @@ mod tests {
             assert_eq!(check_name(name).is_ok(), good, "{name}");
         }
         for (digits, good) in [("", true), ("2201", true), ("220104", true), ("999999", false), ("22", false), ("abc", false)] {
-            assert_eq!(check_division(digits).is_ok(), good, "{digits}");
+            assert_eq!(seen_from(digits).is_ok(), good, "{digits}");
         }
+        assert_eq!(["220100", "220104000000", "220000"].map(|code| seen_from(code).ok()), [Some("2201"), Some("220104"), None]);
     }
 }

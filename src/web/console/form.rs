@@ -21,7 +21,8 @@ impl Fields {
     pub fn parse(bytes: &[u8]) -> Self {
         let field = |(name, value): (Cow<'_, str>, Cow<'_, str>)| {
             // Spaces at the ends of a password are part of it.
-            let value = if name == "password" { value.into_owned() } else { value.trim().to_owned() };
+            let value =
+                if ["password", "old", "new", "again"].contains(&&*name) { value.into_owned() } else { value.trim().to_owned() };
             (name.into_owned(), value)
         };
         Self(url::form_urlencoded::parse(bytes).map(field).collect())
@@ -92,6 +93,7 @@ mod tests {
         assert_eq!((fields.some("empty"), fields.some("x")), (None, Some("1".to_owned())));
         assert!(fields.reason().is_ok());
         assert_eq!(Fields::parse(b"password=+a+b+").get("password"), " a b ");
+        assert_eq!(Fields::parse(b"new=+a+b+").get("new"), " a b ", "as the next login will send it");
         assert_eq!(Fields::parse(b"reason=abc").reason().map(|_| ()).unwrap_err().code, NO_REASON);
     }
 

@@ -151,13 +151,7 @@ fn divisions(section: &Section<'_>) -> Vec<String> {
         let expected = "division codes of 2, 4, 6, 9 or 12 digits, like [\"22\"]";
         section.wrong(INVALID, "divisions", "an agreement names the divisions it covers", expected);
     }
-    divisions.iter().map(|code| unpadded(code).to_owned()).collect()
-}
-
-/// `220100000000` means the whole of `2201`: codes are padded with zeros on the right.
-fn unpadded(code: &str) -> &str {
-    let is_padding = |length: &usize| code.get(*length..).is_some_and(|rest| rest.bytes().all(|byte| byte == b'0'));
-    [2, 4, 6, 9].into_iter().find(is_padding).map_or(code, |length| &code[..length])
+    divisions.iter().map(|code| crate::domain::division::stem(code).to_owned()).collect()
 }
 
 fn known_fields(section: &Section<'_>, dataset: &str, known: &Known<'_>) -> Option<Vec<String>> {

@@ -98,9 +98,10 @@ async fn all(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
         "SELECT v.request_no, v.members, v.division, v.state, v.at, COUNT(q.query_no), \
          CAST(SUM(CASE WHEN q.state = 'ANSWERED' THEN 1 ELSE 0 END) AS BIGINT), \
          CAST(SUM(CASE WHEN q.state IN {WAITS} AND q.due_at < $3 THEN 1 ELSE 0 END) AS BIGINT) \
-         FROM verification v LEFT JOIN verification_query q ON q.request_no = v.request_no \
-         WHERE ($1 = '' OR substr(v.division, 1, length($1)) = $1) \
-         GROUP BY v.request_no, v.members, v.division, v.state, v.at ORDER BY v.state, v.at DESC LIMIT $2"
+         FROM (SELECT request_no, members, division, state, at FROM verification \
+         WHERE substr(division, 1, length($1)) = $1 ORDER BY state <> 'OPEN', at DESC LIMIT $2) v \
+         LEFT JOIN verification_query q ON q.request_no = v.request_no \
+         GROUP BY v.request_no, v.members, v.division, v.state, v.at ORDER BY v.state <> 'OPEN', v.at DESC"
     );
     let rows = store.read(&sql, &[viewer.division.as_str().into(), MOST.into(), clock::millis().into()]).await?;
     let row = |row: &store::Row| {
