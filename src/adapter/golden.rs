@@ -150,7 +150,7 @@ fn fault_line(fault: &Fault) -> Json {
 fn compare(spec: &AdapterSpec, object: &ObjectSpec, file: &Path, actual: &[Json], accept: bool) -> Outcome {
     let unreadable =
         |what: String| Outcome::Failed(vec![Fault::new(GOLDEN_UNREADABLE, what).in_file(file.display().to_string())]);
-    let old = fs::read_to_string(file);
+    let old = base::written::read(file);
     let differences = match &old {
         Ok(text) => match differences(spec, object, text, actual) {
             Ok(differences) => differences,

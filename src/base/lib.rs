@@ -19,3 +19,4 @@ pub mod servers;
 pub mod sha;
 pub mod signature;
 pub mod telemetry;
+pub mod written;

@@ -65,10 +65,10 @@ impl Secret {
     fn read(&self) -> Result<String, Fault> {
         let mut text = String::new();
         let read = match &self.password_file {
-            Some(path) => std::fs::read_to_string(path).map(|read| text = read),
+            Some(path) => base::written::read(path).map(|read| text = read),
             None => std::io::stdin().take(4096).read_to_string(&mut text).map(|_| ()),
         };
-        read.map_err(|error| Fault::new(BAD_ACCOUNT, format!("the password cannot be read: {}", error.kind())))?;
+        read.map_err(|error| Fault::new(BAD_ACCOUNT, format!("the password cannot be read: {error}")))?;
         // What a Windows editor puts before the text nobody types when logging in.
         Ok(text.trim_start_matches('\u{feff}').lines().next().unwrap_or_default().to_owned())
     }

@@ -282,7 +282,7 @@ async fn all(store: &Store, act: Act, doing: &Doing) -> anyhow::Result<ExitCode>
 
 async fn keep(store: &Store, event: Option<&str>, file: &Path) -> anyhow::Result<()> {
     let text = input::text(file).map_err(|error| {
-        Fault::new(BAD_FIGURES, format!("the file cannot be read: {}", error.kind())).in_file(file.display().to_string())
+        Fault::new(BAD_FIGURES, format!("the file cannot be read: {error}")).in_file(file.display().to_string())
     })?;
     let (event, published) = figures::read(&text, event)?;
     figures::keep(store, &event, &published).await.map_err(|error| error.fault())?;

@@ -75,7 +75,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 /// The roots of a file, one a line.
 fn roots(file: &Path) -> Result<Vec<Root>, Fault> {
     let place = file.display().to_string();
-    let text = std::fs::read_to_string(file)
+    let text = base::written::read(file)
         .map_err(|error| Fault::new(ROOT_UNREADABLE, format!("the file cannot be read: {error}")).in_file(&place))?;
     let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
     let read = |(at, line): (usize, &str)| {

@@ -89,6 +89,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::Backtest { rule, format } => return backtest(global, &rule, format).await,
         Command::Alerts { rule, state, division, limit, format } => {
             let (_, store) = global.store().await?;
+            let division = division.map(|code| base::domain::division::stem(&code).to_owned());
             let filter = Filter { rule, state, division, limit };
             let alerts = alert::list(&store, &filter).await.map_err(|error| error.fault())?;
             if format.is_json() { output::json(&alerts)? } else { output::say!("{}", table(&alerts)) }
@@ -146,9 +147,8 @@ fn word(value: &impl serde::Serialize) -> String {
 }
 
 async fn backtest(global: &Global, file: &PathBuf, format: output::Format) -> anyhow::Result<ExitCode> {
-    let text = std::fs::read_to_string(file).map_err(|error| {
-        Fault::new(BAD_RULE, format!("the rule cannot be read: {}", error.kind())).in_file(file.display().to_string())
-    })?;
+    let text = base::written::read(file)
+        .map_err(|error| Fault::new(BAD_RULE, format!("the rule cannot be read: {error}")).in_file(file.display().to_string()))?;
     let rule = Rule::parse(&text, &file.display().to_string()).map_err(Faults)?;
     let id = rule.form.id.clone();
     let Found { alerts, failed, looked, .. } =

@@ -175,7 +175,7 @@ fn no_request() -> Fault {
 
 fn read<T: serde::de::DeserializeOwned>(file: &Path) -> Result<T, Fault> {
     let fault = |message: String| Fault::new(UNREADABLE, message).in_file(file.display().to_string());
-    let text = input::text(file).map_err(|error| fault(format!("the file cannot be read: {}", error.kind())))?;
+    let text = input::text(file).map_err(|error| fault(format!("the file cannot be read: {error}")))?;
     serde_json::from_str(&text).map_err(|error| {
         // What serde says of a wrong type may quote the value; the names of fields do not.
         let field = error.to_string().split('`').nth(1).filter(|_| error.to_string().contains("field")).map(str::to_owned);

@@ -148,7 +148,7 @@ fn example(hub: &Hub, agreement: &Agreement, codes: &[String]) -> Option<Value> 
     let folder = hub.config.paths.schemas.join(&agreement.dataset).join("examples/valid");
     let mut files: Vec<PathBuf> = std::fs::read_dir(folder).ok()?.flatten().map(|entry| entry.path()).collect();
     files.sort();
-    let mut record: Value = serde_json::from_str(&std::fs::read_to_string(files.first()?).ok()?).ok()?;
+    let mut record: Value = serde_json::from_str(&base::written::read(files.first()?).ok()?).ok()?;
     for (field, value) in agreement.filter.iter().filter(|(field, _)| !field.contains('.')) {
         record[field.as_str()] = value.clone();
     }

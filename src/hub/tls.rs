@@ -71,7 +71,7 @@ fn bad(file: &Path, text: impl Into<String>) -> Fault {
 }
 
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Fault> {
-    let text = std::fs::read(file).map_err(|error| bad(file, format!("the file cannot be read: {}", error.kind())))?;
+    let text = base::written::bytes(file).map_err(|error| bad(file, format!("the file cannot be read: {}", error.kind())))?;
     let found: Vec<_> = CertificateDer::pem_slice_iter(&text).filter_map(Result::ok).collect();
     if found.is_empty() { Err(bad(file, "the file holds no certificate")) } else { Ok(found) }
 }
@@ -80,7 +80,7 @@ fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Fault> {
 fn load(files: &Tls) -> Result<(ServerConfig, Option<Validity>), Fault> {
     let chain = certificates(&files.certificate)?;
     let validity = chain.first().and_then(|certificate| Validity::of(certificate));
-    let key = std::fs::read(&files.key).ok().and_then(|text| PrivateKeyDer::from_pem_slice(&text).ok());
+    let key = base::written::bytes(&files.key).ok().and_then(|text| PrivateKeyDer::from_pem_slice(&text).ok());
     let key = key.ok_or_else(|| bad(&files.key, "the file holds no secret key"))?;
     let provider = Arc::new(aws_lc_rs::default_provider());
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions();

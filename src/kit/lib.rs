@@ -5,8 +5,6 @@
 //! adapter from a sample), [`docs`] (field lineage) and [`play`] (a local page). Nothing here runs in production; all of it uses the
 //! decoders, mapping programs and schemas that do.
 
-use std::fs;
-
 use adapter::spec::{AdapterSpec, ObjectSpec};
 use base::error::Code;
 
@@ -39,7 +37,7 @@ pub fn study(spec: &AdapterSpec) -> Vec<Studied<'_>> {
     let mut studied = Vec::with_capacity(spec.objects.len());
     for object in &spec.objects {
         // A spec that was loaded has its programs; one that vanished since has no fields.
-        let text = fs::read_to_string(&object.program).unwrap_or_default();
+        let text = base::written::read(&object.program).unwrap_or_default();
         studied.push(Studied { object, flow: Flow::of(&text).unwrap_or_default(), text });
     }
     studied

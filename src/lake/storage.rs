@@ -1,7 +1,7 @@
 //! Where the tables lie: a local folder, or a server that speaks S3. Such a server is told by the variables that every tool for
 //! S3 knows.
 
-use std::{collections::HashMap, fs, sync::Arc, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use deltalake_core::{
     DeltaResult, DeltaTableError,
@@ -85,7 +85,7 @@ pub(super) fn server(url: &Url, access: &HashMap<String, String>) -> Result<Amaz
     client = client.with_allow_http(endpoint.is_some_and(|address| address.starts_with("http://")));
     if let Some(file) = value(AUTHORITIES) {
         let bad = |error: String| Fault::new(NO_ACCESS, format!("the certificates cannot be read: {error}")).in_file(file);
-        let pem = fs::read(file).map_err(|error| bad(error.kind().to_string()))?;
+        let pem = base::written::bytes(file).map_err(|error| bad(error.kind().to_string()))?;
         for authority in Certificate::from_pem_bundle(&pem).map_err(|error| bad(error.to_string()))? {
             client = client.with_root_certificate(authority);
         }

@@ -55,7 +55,7 @@ fn expand(name: &str, text: &str, env: &BTreeMap<String, String>, faults: &mut V
 
 /// A mounted secret; one line end at its end does not belong to it.
 fn from_file(name: &str, path: &str, faults: &mut Vec<Fault>) -> Value {
-    match std::fs::read_to_string(path) {
+    match base::written::read(path) {
         Ok(text) => Value::String(text.trim_end_matches(['\r', '\n']).to_owned()),
         Err(error) => {
             let fault = Fault::new(SECRET_MISSING, format!("option `{name}` needs the file `{path}`: {}", error.kind()));

@@ -366,7 +366,7 @@ fn read_bounded(path: &Path) -> Result<String, Vec<Fault>> {
         let fault = Fault::new(SPEC_UNREADABLE, "the file is too long").in_file(path.display().to_string());
         return Err(vec![fault.expected(format!("at most {MAX_FILE_BYTES} bytes"))]);
     }
-    fs::read_to_string(path).map_err(|error| vec![unreadable(path, &error)])
+    base::written::read(path).map_err(|error| vec![unreadable(path, &error)])
 }
 
 fn unreadable(path: &Path, error: &std::io::Error) -> Fault {

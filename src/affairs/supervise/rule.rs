@@ -146,17 +146,19 @@ impl Rule {
 /// # Errors
 /// Every fault of every file.
 pub fn load(folder: &Path) -> Result<Vec<Rule>, Vec<Fault>> {
-    let files: Vec<(String, String)> = match std::fs::read_dir(folder) {
-        Ok(entries) => {
-            let paths = entries.filter_map(Result::ok).map(|entry| entry.path());
-            let paths = paths.filter(|path| path.extension().is_some_and(|end| end == "toml"));
-            paths.map(|path| (path.display().to_string(), std::fs::read_to_string(&path).unwrap_or_default())).collect()
-        }
-        Err(_) => BUILT_IN.iter().map(|(file, text)| (format!("config/rules/{file}"), (*text).to_owned())).collect(),
+    let unread = |path: &Path, error: std::io::Error| {
+        vec![Fault::new(BAD_RULE, format!("it cannot be read: {error}")).in_file(path.display().to_string())]
+    };
+    let read =
+        |path: &Path| Rule::parse(&base::written::read(path).map_err(|error| unread(path, error))?, &path.display().to_string());
+    let parsed: Vec<_> = match base::written::tomls(folder) {
+        Ok(paths) => paths.iter().map(|path| read(path)).collect(),
+        Err(error) if folder.exists() => return Err(unread(folder, error)),
+        Err(_) => BUILT_IN.iter().map(|(file, text)| Rule::parse(text, &format!("config/rules/{file}"))).collect(),
     };
     let (mut rules, mut faults) = (Vec::new(), Vec::new());
-    for (file, text) in files {
-        match Rule::parse(&text, &file) {
+    for rule in parsed {
+        match rule {
             Ok(rule) => rules.push(rule),
             Err(found) => faults.extend(found),
         }

@@ -346,11 +346,10 @@ pub fn variable(env: &BTreeMap<String, String>, name: &str) -> Option<String> {
 
 /// All layers but the flags, one over the other.
 fn merged(file: Option<&Path>) -> Result<config::Config, Vec<Fault>> {
-    file.map(syntax).transpose().map_err(|fault| vec![fault])?;
+    let own = file.map(layer_of).transpose().map_err(|fault| vec![fault])?.unwrap_or_default();
     let over = |defaults: &[&str]| {
         let defaults: Vec<_> = defaults.iter().map(|text| File::from_str(text, FileFormat::Toml)).collect();
-        let own = Vec::from_iter(file.map(|path| File::from(path).format(FileFormat::Toml)));
-        let layers = config::Config::builder().add_source(defaults).add_source(own).add_source(environment());
+        let layers = config::Config::builder().add_source(defaults).add_source(own.clone()).add_source(environment());
         layers.build().map_err(|error| vec![bad(&error.to_string(), file)])
     };
     over(&[DEFAULTS, &following(&over(&[])?)])
@@ -366,11 +365,17 @@ fn following(own: &config::Config) -> String {
     }
 }
 
-/// Faults of the syntax by their place: the library's own text quotes the line, which may hold a password.
-fn syntax(path: &Path) -> Result<(), Fault> {
-    // A file that cannot be read is told of by the layer itself.
-    let Ok(text) = std::fs::read_to_string(path) else { return Ok(()) };
-    let Err(error) = toml::from_str::<toml::Table>(&text) else { return Ok(()) };
+/// What a file sets. Faults of the syntax by their place: the library's own text quotes the line, which may hold a password.
+fn layer_of(path: &Path) -> Result<Vec<Box<dyn config::Source + Send + Sync>>, Fault> {
+    let text = match crate::written::read(path) {
+        Ok(text) => text,
+        Err(error) if path.is_file() => return Err(bad(&error.to_string(), Some(path))),
+        // The library tries the name with `.toml`, and tells if there is none.
+        Err(_) => return Ok(vec![Box::new(File::from(path).format(FileFormat::Toml))]),
+    };
+    let Err(error) = toml::from_str::<toml::Table>(&text) else {
+        return Ok(vec![Box::new(File::from_str(&text, FileFormat::Toml))]);
+    };
     let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
     Err(bad(&format!("not TOML: {}", error.message()), Some(path)).at_row(before.matches('\n').count() as u64 + 1))
 }

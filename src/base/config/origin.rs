@@ -56,7 +56,7 @@ pub fn entries(file: Option<&Path>, data: Option<&Path>) -> Result<Vec<Entry>, V
         source.build().map(|layer| flat(&layer.cache)).map_err(|error| vec![bad(&error.to_string(), file)])
     };
     let of_file = match file {
-        Some(path) => layer(config::Config::builder().add_source(File::from(path).format(FileFormat::Toml)))?,
+        Some(path) => layer(config::Config::builder().add_source(super::layer_of(path).map_err(|fault| vec![fault])?))?,
         None => BTreeMap::new(),
     };
     let of_environment = layer(config::Config::builder().add_source(environment()))?;

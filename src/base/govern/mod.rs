@@ -212,6 +212,12 @@ impl Agreements {
         Some(project(event, agreement, receiver, today))
     }
 
+    /// The same under one agreement, whatever others the partner has.
+    pub fn under(&self, slug: &str, agreement: &Agreement, event: &Event, today: Date) -> Option<Outgoing> {
+        let receiver = self.receivers.iter().find(|receiver| receiver.subscription.as_str() == slug)?;
+        (agreement.judge(event, today) == Verdict::OnRequest).then(|| project(event, agreement, receiver, today))
+    }
+
     /// How a partner gets the attributes of its events.
     pub fn attributes(&self, slug: &str) -> Attributes {
         self.partner(slug).map(|partner| partner.attributes.clone()).unwrap_or_default()
@@ -356,25 +362,17 @@ fn has(record: &Value, field: &str) -> bool {
 /// The partner files in the order of their names.
 fn files(dir: &Path) -> Result<Vec<PathBuf>, Fault> {
     let unreadable = |error: std::io::Error| {
-        let message = format!("the folder of the partners cannot be read: {}", error.kind());
+        let message = format!("the folder of the partners cannot be read: {error}");
         Fault::new(UNREADABLE, message).in_file(dir.display().to_string()).hint("check `paths.partners` in the configuration")
     };
-    let mut files = Vec::new();
-    for entry in fs::read_dir(dir).map_err(unreadable)? {
-        let path = entry.map_err(unreadable)?.path();
-        if path.extension().is_some_and(|extension| extension == "toml") {
-            files.push(path);
-        }
-    }
-    files.sort();
-    Ok(files)
+    crate::written::tomls(dir).map_err(unreadable)
 }
 
 fn read(file: &Path) -> Result<String, Fault> {
     let fault = |message: String| Fault::new(UNREADABLE, message).in_file(file.display().to_string());
-    let length = fs::metadata(file).map_err(|error| fault(format!("the file cannot be read: {}", error.kind())))?.len();
+    let length = fs::metadata(file).map_err(|error| fault(format!("the file cannot be read: {error}")))?.len();
     if length > MOST_BYTES {
         return Err(fault("the file is too long".to_owned()).expected(format!("at most {MOST_BYTES} bytes")));
     }
-    fs::read_to_string(file).map_err(|error| fault(format!("the file cannot be read: {}", error.kind())))
+    crate::written::read(file).map_err(|error| fault(format!("the file cannot be read: {error}")))
 }

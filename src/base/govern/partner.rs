@@ -77,6 +77,8 @@ pub struct QueryEndpoint {
     pub every: Duration,
     pub allow: Vec<Network>,
     pub timeout: Duration,
+    /// The provider's own authorities; then no other is trusted.
+    pub ca_file: Option<PathBuf>,
 }
 
 /// How a partner is reached, as operators see it.

@@ -78,7 +78,7 @@ impl Folder {
     }
 
     fn read_file(&mut self, path: &Path, name: String, faults: &mut Vec<Fault>) {
-        let text = match fs::read_to_string(path) {
+        let text = match crate::written::read(path) {
             Ok(text) => text,
             Err(error) => {
                 return faults.push(Fault::new(UNREADABLE, format!("the schema cannot be read: {error}")).in_file(name));
@@ -161,13 +161,14 @@ impl Inliner<'_> {
     }
 
     fn target(&mut self, reference: &str, file: &str) -> Value {
+        let step = format!("{file} {reference}");
         let resolved = match self.folder.resolve(file, reference) {
-            Ok(_) if self.trail.len() >= DEEPEST => Err("leads back to itself"),
+            Ok(_) if self.trail.contains(&step) || self.trail.len() >= DEEPEST => Err("leads back to itself"),
             other => other,
         };
         match resolved {
             Ok((target_file, schema)) => {
-                self.trail.push(reference.to_owned());
+                self.trail.push(step);
                 let target = self.schema(schema, &target_file);
                 self.trail.pop();
                 target

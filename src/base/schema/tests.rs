@@ -304,3 +304,10 @@ fn examples_of_the_shipped_schemas_are_as_they_say() {
     let registry = SchemaRegistry::load(dir, any_code).unwrap_or_else(|faults| panic!("{faults:#?}"));
     assert!(walk_examples(dir, &registry, &["x-codes"]) > 50, "the examples are not found any more");
 }
+
+/// Followed to a depth, two references make billions.
+#[test]
+fn a_person_with_father_and_mother_is_refused_at_once() {
+    let person = object(json!({"father": {"$ref": "#"}, "mother": {"$ref": "#"}}));
+    assert_eq!(load(&[("a/v1.json", person)]).err().unwrap()[0].code, inline::BAD_REFERENCE);
+}

@@ -52,7 +52,7 @@ fn certificates(url: &str) -> Result<OwnedTLSConfig, Wrong> {
     let url = Url::parse(url).map_err(|_| Wrong::Url)?;
     let file = |key: &'static str| {
         let path: Option<Cow<'_, str>> = url.query_pairs().find(|(name, _)| name == key).map(|(_, path)| path);
-        path.map(|path| std::fs::read(&*path).map_err(|_| Wrong::File(key))).transpose()
+        path.map(|path| base::written::bytes(&*path).map_err(|_| Wrong::File(key))).transpose()
     };
     let authorities = file("cacertfile")?.map(|pem| String::from_utf8(pem).map_err(|_| Wrong::File("cacertfile")));
     let identity = match (file("certfile")?, file("keyfile")?) {

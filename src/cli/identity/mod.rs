@@ -176,7 +176,7 @@ fn model(path: &Path) -> Result<Model, Fault> {
 }
 
 fn text(path: &Path) -> Result<String, Fault> {
-    std::fs::read_to_string(path).map_err(|error| fault(path, &error))
+    base::written::read(path).map_err(|error| fault(path, &error))
 }
 
 pub(super) fn fault(path: &Path, error: &std::io::Error) -> Fault {

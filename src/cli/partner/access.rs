@@ -43,8 +43,7 @@ pub(super) struct Partner {
 
 impl Access {
     pub fn open(self) -> Result<Partner, Fault> {
-        let secret =
-            std::fs::read_to_string(&self.key).map_err(|error| fault(format!("the key cannot be read: {}", error.kind())))?;
+        let secret = base::written::read(&self.key).map_err(|error| fault(format!("the key cannot be read: {error}")))?;
         let secret = SecretString::from(secret);
         Ok(Partner { client: http()?, hub: self.hub, key: algorithm::secret(&secret)?, keyid: self.keyid, secret })
     }

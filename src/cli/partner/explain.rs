@@ -66,18 +66,18 @@ pub(super) fn run(plans: &Plans, question: &Question, format: output::Format) ->
 /// The JSON values of the file: one, or one a line. A line that is broken costs only itself.
 fn records(path: &Path) -> Result<Vec<Result<Value, Fault>>, Fault> {
     let fault = |message: String| Fault::new(NOT_EXPLAINED, message).in_file(path.display().to_string());
-    let mut text = String::new();
-    let mut read = |source: &mut dyn Read| source.take(MOST_BYTES + 1).read_to_string(&mut text);
+    let mut bytes = Vec::new();
+    let mut read = |source: &mut dyn Read| source.take(MOST_BYTES + 1).read_to_end(&mut bytes);
     let done = if path.as_os_str() == "-" {
         read(&mut std::io::stdin().lock())
     } else {
         std::fs::File::open(path).and_then(|mut file| read(&mut file))
     };
     done.map_err(|error| fault(format!("the record cannot be read: {}", error.kind())))?;
-    if text.len() as u64 > MOST_BYTES {
+    if bytes.len() as u64 > MOST_BYTES {
         return Err(fault("the file is too long".to_owned()).expected(format!("at most {MOST_BYTES} bytes")));
     }
-    let text = text.trim_start_matches('\u{feff}');
+    let text = &base::written::text(&bytes).map_err(|error| fault(error.to_string()))?;
     let mut records: Vec<Result<Value, Fault>> = Vec::new();
     for value in serde_json::Deserializer::from_str(text).into_iter::<Value>() {
         match value {

@@ -76,7 +76,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let Some(known) = plans.agreements.partner(&partner) else { return Err(no_such_partner(&partner, &plans.agreements).into()) };
     match args.command {
         Command::Add { public, certificate, format, .. } => {
-            let text = fs::read_to_string(&public).unwrap_or(public);
+            let text = base::written::read(&public).unwrap_or(public);
             let key = algorithm::public(&text)?;
             if let Some(signer) = &known.conformance {
                 conformance::check(&certificate.unwrap_or_default(), &partner, &key.write(), signer)?;

@@ -50,7 +50,7 @@ pub(super) async fn run(global: &Global, mut args: Args) -> anyhow::Result<ExitC
     let mut config = crate::cli::trial::config(global, "data/sandbox").await?;
     telemetry::log::init(&config.log)?;
     let banks = prepare(&mut config, &mut args).await?;
-    let text = std::fs::read_to_string(&args.public).unwrap_or_else(|_| args.public.clone());
+    let text = base::written::read(&args.public).unwrap_or_else(|_| args.public.clone());
     let public = algorithm::public(&text)?;
     let hub = Hub::open(config, None).await.map_err(Faults)?;
     let _ = hub.sandbox.set(banks);
@@ -84,7 +84,7 @@ fn gather(config: &Config, partners: &Path, args: &mut Args) -> anyhow::Result<(
         all.push(file);
     }
     for file in all {
-        let mut text = std::fs::read_to_string(&file).map_err(|error| failed(&error))?;
+        let mut text = base::written::read(&file).map_err(|error| failed(&error))?;
         let own = file.file_stem().is_some_and(|stem| stem == args.partner.as_str());
         if own && !text.contains("\nmay = ") {
             text = format!("may = [\"verification\"]\n{text}");

@@ -86,7 +86,7 @@ pub(super) async fn connect(
     let secret = sites.connect(institution, partner, &networks).await.map_err(|error| error.fault())?;
     let mut answer = json!({ "institution": institution, "partner": partner, "networks": networks, "secret": secret });
     if let Some(public) = public {
-        let text = std::fs::read_to_string(public).unwrap_or_else(|_| public.to_owned());
+        let text = base::written::read(public).unwrap_or_else(|_| public.to_owned());
         let key = algorithm::public(&text)?;
         let added = add(&sites.store, &format!("{partner}:{institution}"), key.as_ref()).await?;
         answer["keyid"] = added.id().into();

@@ -63,6 +63,7 @@ pub(super) fn check(config: &Config, partners: &[Partner]) -> Check {
         Transport::Webhook(webhook) => webhook.ca_file.clone(),
         _ => None,
     }));
+    files.extend(partners.iter().filter_map(|partner| partner.query.as_ref()?.ca_file.clone()));
     for url in [&config.bus.url, &config.store.url] {
         files.extend(url.split(['?', '&', '=']).filter(|part| named_like_one(part)).map(PathBuf::from));
     }
@@ -86,7 +87,7 @@ fn named_in(folder: &Path) -> Vec<PathBuf> {
     for path in
         entries.filter_map(|entry| Some(entry.ok()?.path())).filter(|path| path.extension().is_some_and(|end| end == "toml"))
     {
-        let text = std::fs::read_to_string(path).unwrap_or_default();
+        let text = base::written::read(path).unwrap_or_default();
         if let Ok(table) = toml::from_str::<toml::Table>(&text) {
             collect(&toml::Value::Table(table), &mut found);
         }
@@ -114,7 +115,7 @@ pub fn look(file: &Path) -> Vec<Finding> {
             "put a PEM file there that the user of the hub may read",
         )]
     };
-    let text = match std::fs::read(file) {
+    let text = match base::written::bytes(file) {
         Ok(text) => text,
         Err(error) => return bad(format!("cannot be read: {}", error.kind())),
     };

@@ -76,7 +76,7 @@ fn authorities(file: &Path) -> Result<Option<Vec<u8>>, Fault> {
     if file.as_os_str().is_empty() {
         return Ok(None);
     }
-    std::fs::read(file).map(Some).map_err(|_| bad("ca_file", "a PEM file that the hub may read"))
+    base::written::bytes(file).map(Some).map_err(|_| bad("ca_file", "a PEM file that the hub may read"))
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use base::error::Fault;
 /// The README is there and says something.
 pub(super) fn readme(dir: &Path) -> Vec<Finding> {
     let file = dir.join("README.md");
-    let told = std::fs::read_to_string(&file).is_ok_and(|text| text.lines().filter(|line| !line.trim().is_empty()).count() > 1);
+    let told = base::written::read(&file).is_ok_and(|text| text.lines().filter(|line| !line.trim().is_empty()).count() > 1);
     if told {
         return vec![];
     }

@@ -3,7 +3,7 @@
 //! The rules: [`spec`] looks at `adapter.toml` and its options, [`program`] at the mapping programs against schemas and source
 //! fields, [`folder`] at README and samples. Unknown names come with the nearest known one.
 
-use std::{fs, ops::Range, path::Path as FilePath, sync::Arc};
+use std::{ops::Range, path::Path as FilePath, sync::Arc};
 
 use super::{fields, study};
 use adapter::spec::AdapterSpec;
@@ -51,7 +51,7 @@ pub struct File {
 impl File {
     /// Reads a file for its findings; a file that cannot be read has no text.
     pub fn read(path: &FilePath) -> Self {
-        Self { name: path.display().to_string(), text: fs::read_to_string(path).unwrap_or_default().into() }
+        Self { name: path.display().to_string(), text: base::written::read(path).unwrap_or_default().into() }
     }
 
     /// Line and column of a byte, from 1.

@@ -34,7 +34,7 @@ pub(super) fn state(dir: &Path) -> Result<Value, Vec<Fault>> {
         .map(|object| {
             let samples: Vec<Value> =
                 fields::samples(&spec, object).iter().map(|sample| shown(&spec, object, &sample.file)).collect();
-            let program = fs::read_to_string(&object.program).unwrap_or_default();
+            let program = base::written::read(&object.program).unwrap_or_default();
             json!({ "name": object.name, "program": program, "samples": samples })
         })
         .collect();

@@ -133,12 +133,11 @@ impl Policy {
     /// # Errors
     /// When the file is there and cannot be read or understood.
     pub fn load(path: &std::path::Path) -> Result<Self, Fault> {
-        match std::fs::read_to_string(path) {
+        match base::written::read(path) {
             Ok(text) => Self::parse(&text).map_err(|fault| fault.in_file(path.display().to_string())),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Self::built_in(),
             Err(error) => {
-                Err(Fault::new(BAD_POLICY, format!("the file cannot be read: {}", error.kind()))
-                    .in_file(path.display().to_string()))
+                Err(Fault::new(BAD_POLICY, format!("the file cannot be read: {error}")).in_file(path.display().to_string()))
             }
         }
     }

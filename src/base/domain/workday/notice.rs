@@ -1,7 +1,7 @@
 //! A year of workdays as the State Council's notice has it: each holiday from its first to its last day, and the weekend days
 //! that are worked in exchange.
 
-use std::{fs, path::Path};
+use std::path::Path;
 
 use serde::Deserialize;
 use time::Date;
@@ -45,17 +45,20 @@ pub(super) fn built_in() -> Years {
 
 /// The years of a folder.
 pub(super) fn read(folder: &Path) -> Result<Years, Vec<Fault>> {
-    let Ok(entries) = fs::read_dir(folder) else { return Ok(Years::new()) };
-    let mut files: Vec<_> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
-    files.retain(|path| path.extension().is_some_and(|ending| ending == "toml"));
-    files.sort();
+    let files = match crate::written::tomls(folder) {
+        Ok(files) => files,
+        Err(_) if !folder.exists() => Vec::new(),
+        Err(error) => {
+            return Err(vec![fault(format!("the folder cannot be read: {error}")).in_file(folder.display().to_string())]);
+        }
+    };
     let (mut years, mut faults) = (Years::new(), Vec::new());
     for path in files {
         let file = path.display().to_string();
         let year = path.file_stem().and_then(|name| name.to_str()?.parse().ok()).filter(|year| (2015..2200).contains(year));
-        let parsed = match (year, fs::read_to_string(&path)) {
+        let parsed = match (year, crate::written::read(&path)) {
             (None, _) => Err(vec![fault("the name of the file is no year").expected("`2027.toml`")]),
-            (_, Err(error)) => Err(vec![fault(format!("the file cannot be read: {}", error.kind()))]),
+            (_, Err(error)) => Err(vec![fault(format!("the file cannot be read: {error}"))]),
             (Some(year), Ok(text)) => parse(year, &text).map(|days| drop(years.insert(year, days))),
         };
         faults.extend(parsed.err().into_iter().flatten().map(|fault| fault.in_file(&file)));
@@ -114,7 +117,7 @@ mod tests {
             let days = parse(year, text).unwrap();
             assert!(days.len() > 15, "{year}");
         }
-        let files = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../config/workdays")).unwrap();
+        let files = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../config/workdays")).unwrap();
         let files = files.filter(|file| file.as_ref().unwrap().path().extension().is_some_and(|ending| ending == "toml"));
         assert_eq!(files.count(), BUILT_IN.len(), "a year is not built in");
     }

@@ -173,7 +173,8 @@ impl Lookup<'_> {
 
 /// Where queries go. An address that is not set is no fault: they wait in the mailbox then.
 fn query(root: &Section<'_>, lookup: &Lookup<'_>) -> Option<QueryEndpoint> {
-    let section = root.section("query", &["url", "allow", "timeout", "format", "key_file", "host_key", "public_key", "every"])?;
+    let section =
+        root.section("query", &["url", "allow", "timeout", "format", "key_file", "host_key", "public_key", "every", "ca_file"])?;
     let written = section.text("url")?;
     let allow = networks(&section, "allow");
     let timeout = section.duration("timeout", Duration::from_secs(30), Duration::from_secs(120));
@@ -189,7 +190,8 @@ fn query(root: &Section<'_>, lookup: &Lookup<'_>) -> Option<QueryEndpoint> {
         None => written,
     };
     let sftp = server(&section, lookup, &url);
-    Some(QueryEndpoint { url, sftp, public_key, every, allow, timeout })
+    let ca_file = section.optional_text("ca_file").map(|path| beside(lookup.file, &path));
+    Some(QueryEndpoint { url, sftp, public_key, every, allow, timeout, ca_file })
 }
 
 /// The keys of both sides of a folder on an SFTP server.
@@ -309,6 +311,7 @@ fn files(section: &Section<'_>, lookup: &Lookup<'_>) -> Option<Files> {
         every: section.duration("every", Duration::from_secs(30), Duration::from_secs(86_400)),
         allow: Vec::new(),
         timeout: Duration::from_secs(60),
+        ca_file: None,
         url,
     };
     Some(Files { folder, linger: section.duration("linger", Duration::from_secs(30), Duration::from_secs(3600)) })
@@ -381,7 +384,7 @@ fn secret(section: &Section<'_>, lookup: &Lookup<'_>, name: &str) -> Option<Secr
     let by_file = format!("{name}_file");
     if section.get(&by_file).is_some() {
         let path = beside(lookup.file, &section.optional_text(&by_file)?);
-        let secret = std::fs::read_to_string(&path).ok().map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
+        let secret = crate::written::read(&path).ok().map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
         if secret.is_none() {
             section.wrong(SECRET, &by_file, "the file of the secret cannot be read or is empty", "a readable file");
         }

@@ -32,6 +32,9 @@ pub(super) fn provider(root: &Section<'_>, slug: &str, agreements: &[Agreement])
         let expected = "DEPOSIT and WEALTH, or another `format` under [query]";
         section.wrong(INVALID, "answers", "files have columns for accounts only", expected);
     }
+    if format == "fixed" && code.len() > 8 {
+        section.wrong(INVALID, "code", "the header of a file has no room for the code", "a `code` of up to 8 bytes");
+    }
     if !agreements.iter().any(|agreement| agreement.dataset == QUERY && agreement.when == When::Requested) {
         let expected = "an agreement on `asset-query` with `when = \"requested\"`";
         section.wrong(MISSING, "answers", "no agreement lets a query leave", expected);

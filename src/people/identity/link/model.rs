@@ -1,6 +1,6 @@
 //! Weights: how often a level appears among pairs of one person (m) and of two (u), as a versioned file.
 
-use std::{collections::BTreeMap, fs, io::ErrorKind, path::Path};
+use std::{collections::BTreeMap, io::ErrorKind, path::Path};
 
 use rustc_hash::FxHashSet;
 use serde::{Deserialize, Serialize};
@@ -66,10 +66,10 @@ impl Model {
     /// The file cannot be read, or is no model of the fields that a hub compares.
     pub fn of_hub(policies: &Path) -> Result<Self, Fault> {
         let path = policies.join("identity-model.toml");
-        let read = match fs::read_to_string(&path) {
+        let read = match base::written::read(&path) {
             Ok(text) => Self::parse(&text).and_then(|model| Weights::new(&Rules::built_in()?, &model).map(|_| model)),
             Err(error) if error.kind() == ErrorKind::NotFound => return Self::built_in(),
-            Err(error) => Err(Fault::new(BAD_MODEL, format!("the model cannot be read: {}", error.kind()))),
+            Err(error) => Err(Fault::new(BAD_MODEL, format!("the model cannot be read: {error}"))),
         };
         read.map_err(|fault| fault.in_file(path.display().to_string()))
     }

@@ -66,7 +66,7 @@ impl Webhook {
     pub fn new(settings: &Settings) -> Result<Self, Vec<Fault>> {
         let mut faults = Vec::new();
         let mut keep = |fault| faults.push(fault);
-        let ca = settings.ca_file.as_ref().map(std::fs::read).transpose();
+        let ca = settings.ca_file.as_ref().map(base::written::bytes).transpose();
         let ca = ca.map_err(|_| keep(Fault::new(guard::NO_CLIENT, "`ca_file` cannot be read"))).ok().flatten();
         let limits = Limits::within(settings.timeout);
         let client = Client::new(&settings.url, &settings.allow, limits, ca.as_deref()).map_err(&mut keep).ok();

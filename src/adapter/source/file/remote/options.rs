@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use russh::keys::{Algorithm, HashAlg, PrivateKey, PublicKey, decode_secret_key, load_secret_key};
+use russh::keys::{Algorithm, HashAlg, PrivateKey, PublicKey, decode_secret_key};
 use serde::Deserialize;
 
 use crate::decode::options;
@@ -124,7 +124,7 @@ impl Options {
         let bad = || options::bad("sftp_key", "cannot be read").expected("the path of a private key, or its text");
         match (&self.sftp_key, &self.sftp_password) {
             (Some(key), None) if key.contains("PRIVATE KEY") => decode_secret_key(key, None).map_err(|_| bad()),
-            (Some(path), None) => load_secret_key(path, None).map_err(|_| bad()),
+            (Some(path), None) => decode_secret_key(&base::written::read(path).map_err(|_| bad())?, None).map_err(|_| bad()),
             (None, Some(password)) => return Ok(Login::Password(password.as_str().into())),
             _ => Err(options::bad("sftp_key", "or `sftp_password` must be given, and not both")),
         }

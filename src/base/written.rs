@@ -1,0 +1,79 @@
+//! Files that people write: settings, partners, programs, rules, schemas, keys.
+//!
+//! Notepad saves them as GBK or with a mark in front, PowerShell's `>` as UTF-16, and an archive from a Mac has a `._` twin of each.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use encoding_rs::{Encoding, GB18030};
+
+/// So many ideographs in a row are UTF-8, and no accident of GBK.
+const RUN: usize = 4;
+
+/// The text of a file.
+pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
+    text(&fs::read(path)?)
+}
+
+/// The same for libraries that take PEM as bytes. What is no text stays as it is, for them to judge.
+pub fn bytes(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
+    fs::read(path).map(|bytes| text(&bytes).map_or(bytes, String::into_bytes))
+}
+
+/// As its mark says, else UTF-8, else GB 18030. UTF-8 with one line typed in another encoding is refused: all its other Chinese
+/// would change.
+pub fn text(bytes: &[u8]) -> io::Result<String> {
+    let decoded = |encoding: &'static Encoding, bytes| encoding.decode_without_bom_handling_and_without_replacement(bytes);
+    let text = match (Encoding::for_bom(bytes), str::from_utf8(bytes)) {
+        (Some((encoding, mark)), _) => decoded(encoding, &bytes[mark..]),
+        (None, Ok(text)) => Some(text.into()),
+        (None, Err(_)) => decoded(GB18030, bytes).filter(|_| !has_utf8(bytes)),
+    };
+    text.map(String::from).ok_or_else(|| {
+        let line = lines(bytes).take_while(|line| str::from_utf8(line).is_ok()).count() + 1;
+        io::Error::new(
+            io::ErrorKind::InvalidData,
+            format!("line {line} is no UTF-8, nor is the whole GBK or UTF-16; save it as UTF-8"),
+        )
+    })
+}
+
+fn lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
+    bytes.split(|byte| *byte == b'\n')
+}
+
+fn has_utf8(bytes: &[u8]) -> bool {
+    let has = |text: &str, run| text.split(|c| !('一'..='鿿').contains(&c)).any(|word| word.chars().count() >= run);
+    bytes.utf8_chunks().any(|chunk| has(chunk.valid(), RUN))
+        || lines(bytes).any(|line| str::from_utf8(line).is_ok_and(|line| has(line, RUN / 2)))
+}
+
+/// The TOML files of a folder by their names, without a Mac's twins and an editor's locks.
+pub fn tomls(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if name.ends_with(".toml") && !name.starts_with("._") && !name.starts_with(".#") {
+            files.push(entry.path());
+        }
+    }
+    files.sort();
+    Ok(files)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_encodings_in_one_file_are_refused_by_the_line() {
+        for (first, line) in [("a = \"低保\"\n", "line 2 "), ("[\"最低保障\", ", "line 1 "), ("\u{feff}a\nb\n", "line 3 ")]
+        {
+            let mixed = [first.as_bytes(), &GB18030.encode("\"特困\"").0].concat();
+            assert!(text(&mixed).unwrap_err().to_string().starts_with(line), "{first}");
+        }
+    }
+}
