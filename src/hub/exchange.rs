@@ -30,9 +30,10 @@ use base::{
     govern::partner::{QueryEndpoint, Signing},
     json,
     signature::algorithm,
+    written,
 };
 use pipeline::deliver::{
-    guard::{Answer, Client, Limits},
+    guard::{Answer, Client, Limits, NO_CLIENT},
     mailbox::Mailboxes,
     signing::Signer,
 };
@@ -131,8 +132,10 @@ fn open(hub: &Hub, source: &Source, endpoint: &QueryEndpoint) -> Result<Arc<dyn 
     if endpoint.url.starts_with("file:") || endpoint.url.starts_with("sftp:") {
         return Ok(Arc::new(boxes::open(endpoint, boxes::form(format), seed)?));
     }
-    let client =
-        Client::new(&endpoint.url, &endpoint.allow, Limits::within(endpoint.timeout), None).map_err(|fault| vec![fault])?;
+    let ca = endpoint.ca_file.as_ref().map(written::bytes).transpose();
+    let ca = ca.map_err(|_| vec![Fault::new(NO_CLIENT, "`ca_file` cannot be read")])?;
+    let client = Client::new(&endpoint.url, &endpoint.allow, Limits::within(endpoint.timeout), ca.as_deref())
+        .map_err(|fault| vec![fault])?;
     let secret = SecretString::from(format!("whsk_{}", STANDARD.encode(seed)));
     let signer = Signer::new(Signing::Ed25519, &[secret]).map_err(|fault| vec![fault])?.at(&source.partner);
     let speech = match format {
@@ -214,7 +217,7 @@ impl Called {
 
     fn read(&self, answer: &Answer) -> Option<Value> {
         match self.speech {
-            Speech::Json => json::strict(&answer.body, &json::Limits::default()).ok(),
+            Speech::Json => json::strict(written::text(&answer.body).ok()?.as_bytes(), &json::Limits::default()).ok(),
             _ => query_xml::answer(&answer.body).ok(),
         }
     }

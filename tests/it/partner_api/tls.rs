@@ -58,3 +58,26 @@ async fn a_partner_bound_to_its_certificate_is_heard_with_it_alone_and_new_files
     .await;
     side.running.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bank_with_an_authority_of_its_own_is_asked_and_may_answer_in_gbk() {
+    let (dir, cancel) = (tempfile::tempdir().unwrap(), tokio_util::sync::CancellationToken::new());
+    issue(dir.path(), "bank", 90);
+    issue(dir.path(), "other", 90);
+    let mut files = Config::load(None, Some(dir.path())).unwrap().tls;
+    (files.listen, files.certificate, files.key) =
+        ("127.0.0.1:0".into(), dir.path().join("bank.pem"), dir.path().join("bank.key"));
+    let listener = hub::tls::Secured::open(&files, &cancel).await.unwrap();
+    let url = format!("https://{}", listener.address());
+    let bank = axum::Router::new().fallback(async |_: String| encoding_rs::GBK.encode("\"王建国\"").0.into_owned());
+    tokio::spawn(axum::serve(listener, bank).into_future());
+    for (authority, expected) in [("bank", Some(json!("王建国"))), ("other", None)] {
+        let file = std::fs::read_to_string("config/partners/bank-icbc.toml").unwrap();
+        let file = file.replace("${BANK_ICBC_QUERY_URL}", &format!("{url}\"\nca_file = \"../{authority}-ca.pem"));
+        let (hub, running) = start_with(dir.path(), &[("bank-icbc", &file)], |_| {}).await;
+        let query = Event::new("exchange", "1".into(), "asset-query", json!({ "query_no": "Q-1" }));
+        let reply = hub.providers().unwrap()["ICBC"].ask(&query).await;
+        assert_eq!(if let affairs::exchange::Reply::Answer(answer) = reply { Some(answer) } else { None }, expected);
+        running.stop().await;
+    }
+}

@@ -84,10 +84,10 @@ impl Name {
     /// The name and ending of a file, if it is one of ours.
     pub fn parse(file: &str) -> Option<(Self, &str)> {
         let (stem, ending) = file.rsplit_once('.')?;
-        let mut parts = stem.strip_prefix("JLHD_")?.split('_');
-        let (bank, day, seq) = (parts.next()?, parts.next()?, parts.next()?);
+        let mut parts = stem.strip_prefix("JLHD_")?.rsplitn(3, '_');
+        let (seq, day, bank) = (parts.next()?, parts.next()?, parts.next()?);
         let digits = |text: &str, length: usize| text.len() == length && text.bytes().all(|byte| byte.is_ascii_digit());
-        if parts.next().is_some() || !digits(day, 8) || !digits(seq, 4) || !bank.bytes().all(|byte| byte.is_ascii_uppercase()) {
+        if !digits(day, 8) || !digits(seq, 4) || bank.contains(['/', '\\']) {
             return None;
         }
         Some((Self { bank: bank.to_owned(), day: day.to_owned(), seq: seq.parse().ok()? }, ending))

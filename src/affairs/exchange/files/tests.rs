@@ -81,6 +81,11 @@ fn the_digest_may_be_sm3() {
 fn names_tell_bank_day_and_number() {
     assert_eq!(Name::parse("JLHD_CITIC_20170703_0007.RSP"), Some((name(), "RSP")));
     assert_eq!(name().stem(), "JLHD_CITIC_20170703_0007");
+    // A bank that joins has the code of its file, or its slug.
+    for bank in ["bank-yilian", "RCB2"] {
+        let name = Name { bank: bank.to_owned(), ..name() };
+        assert_eq!(Name::parse(&format!("{}.RSP", name.stem())), Some((name, "RSP")));
+    }
     for bad in [
         "JLHD_CITIC_20170703_7.RSP",
         "JLHD_CITIC_2017070_0007.RSP",
