@@ -60,6 +60,9 @@ pub struct Question {
     /// Or the number of a case, or of one record.
     #[serde(default)]
     pub number: Option<String>,
+    /// Under which agreement, where several let the partner ask about the dataset.
+    #[serde(default)]
+    pub agreement: Option<String>,
     /// What the person has signed, where the agreement asks for it.
     #[serde(default)]
     pub authorisation: Option<String>,
@@ -133,7 +136,7 @@ impl Hub {
         asked: &Question,
     ) -> Result<Answer, Refusal> {
         asked.check()?;
-        let agreement = self.asks_under(partner, dataset)?;
+        let agreement = self.asks_under(partner, dataset, asked.agreement.as_deref())?;
         self.is_signed_for(agreement, asked).await?;
         self.count(partner, agreement, id).await?;
         let (objects, person) = match &asked.person {
@@ -147,26 +150,36 @@ impl Hub {
         let mut rest = latest::kept(&self.store, &objects).await?;
         rest.retain(|object| *object > after);
         let limit = asked.limit.unwrap_or(USUAL);
-        let next = (rest.len() > limit).then(|| rest[limit - 1].clone());
-        rest.truncate(limit);
-        let known = latest::of(&self.store, &self.keys, &rest).await?;
-        let named = self.router().with_persons(known).await?;
-        let about = |keys: &[String]| person.as_ref().is_none_or(|person| keys.iter().any(|key| key == person.as_str()));
         // A record may have turned out to be about somebody else since, or name the person only as an agent.
-        let events = named
-            .into_iter()
-            .filter(|(_, keys)| about(keys))
-            .map(|(event, _)| Event { occurrence: Occurrence::derive(&event.id, id), ..event });
-        let shown: Vec<Outgoing> =
-            events.filter_map(|event| self.agreements.on_request(partner, &event, clock::today())).collect();
+        let about = |keys: &[String]| person.as_ref().is_none_or(|person| keys.iter().any(|key| key == person.as_str()));
+        // Pages are cut from what may be shown: that there is a next one must not tell of other records.
+        let mut shown = Vec::new();
+        for part in rest.chunks(limit.max(USUAL) + 1) {
+            let named = self.router().with_persons(latest::of(&self.store, &self.keys, part).await?).await?;
+            for (event, _) in named.into_iter().filter(|(_, keys)| about(keys)) {
+                let event = Event { occurrence: Occurrence::derive(&event.id, id), ..event };
+                shown.extend(self.agreements.under(partner, agreement, &event, clock::today()));
+            }
+            if shown.len() > limit {
+                break;
+            }
+        }
+        shown.sort_by_cached_key(|one| one.event.object_id());
+        let next = (shown.len() > limit).then(|| shown[limit - 1].event.object_id());
+        shown.truncate(limit);
         self.prove(partner, (agreement, dataset), id, asked, &shown).await?;
         let (agreement, purpose) = (agreement.id.clone(), agreement.purpose.clone());
         Ok(Answer { agreement, purpose, records: shown.into_iter().map(|one| one.event).collect(), next })
     }
 
-    fn asks_under(&self, partner: &str, dataset: &str) -> Result<&Agreement, Refusal> {
+    /// Purpose, authorisation, count and fields of a question are those of one agreement.
+    fn asks_under(&self, partner: &str, dataset: &str, named: Option<&str>) -> Result<&Agreement, Refusal> {
         let all = self.agreements.partner(partner).map_or(&[][..], |partner| &partner.agreements);
-        let found = all.iter().find(|one| one.dataset == dataset && one.when == When::Requested && one.is_valid(clock::today()));
+        let open = all.iter().filter(|one| one.dataset == dataset && one.when == When::Requested && one.is_valid(clock::today()));
+        let mut fitting = open.filter(|one| named.is_none_or(|id| id == one.id));
+        let (found, None) = (fitting.next(), fitting.next()) else {
+            return Err(unusable("/agreement", "the id of one of your agreements on this dataset"));
+        };
         found.ok_or_else(|| {
             let fault = Fault::new(NO_AGREEMENT, "no agreement in force lets you ask about this dataset");
             Refusal::Asked(fault.hint("GET /v1/meta/allowed lists your agreements: one with `when` = `requested` is needed"))
@@ -190,11 +203,13 @@ impl Hub {
             .map_err(|refusal| Refusal::Asked(Fault::new(refusal.0, refusal.1).at_pointer("/authorisation")))
     }
 
-    /// Counts the question, once, or refuses it.
+    /// Counts the question, once a day, or refuses it.
     async fn count(&self, partner: &str, agreement: &Agreement, id: &str) -> Result<(), Refusal> {
         let (day, now) = (clock::iso_date(clock::today()), clock::millis());
         let mut tx = self.store.begin().await?;
-        let sql = "INSERT INTO question (id, partner, agreement, day, at) VALUES ($1, $2, $3, $4, $5) ON CONFLICT DO NOTHING";
+        let sql = "INSERT INTO question (id, partner, agreement, day, at) VALUES ($1, $2, $3, $4, $5) \
+                   ON CONFLICT (id) DO UPDATE SET agreement = excluded.agreement, day = excluded.day, at = excluded.at \
+                   WHERE question.day <> excluded.day";
         let args = [id.into(), partner.into(), agreement.id.as_str().into(), day.as_str().into(), now.into()];
         let new = tx.execute(sql, &args).await? == 1;
         let sql = "SELECT COUNT(*) FROM question WHERE partner = $1 AND agreement = $2 AND day = $3";

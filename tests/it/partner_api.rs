@@ -8,6 +8,7 @@ mod foreign;
 mod keys_of_others;
 mod late;
 mod program;
+mod questions;
 mod sandbox;
 mod signed;
 mod tls;

@@ -203,18 +203,19 @@ pub struct Summary {
 /// # Errors
 /// When the store fails.
 pub async fn events(store: &Store) -> Result<Vec<Summary>, Error> {
-    events_below(store, "").await
+    events_below(store, &[""]).await
 }
 
 /// The events of which places reported whose codes begin so, the newest figures first.
 ///
 /// # Errors
 /// When the store fails.
-pub async fn events_below(store: &Store, stem: &str) -> Result<Vec<Summary>, Error> {
-    let sql = "SELECT r.event_no, MIN(r.hazard), COUNT(*), COUNT(DISTINCT r.division), MAX(r.as_of), COALESCE(MIN(m.into_event), '') \
+pub async fn events_below(store: &Store, stems: &[&str]) -> Result<Vec<Summary>, Error> {
+    let sql = "WITH stems AS MATERIALIZED (SELECT value ->> 0 AS stem FROM {rows}) \
+               SELECT r.event_no, MIN(r.hazard), COUNT(*), COUNT(DISTINCT r.division), MAX(r.as_of), COALESCE(MIN(m.into_event), '') \
                FROM disaster_report r LEFT JOIN disaster_merge m ON m.event_no = r.event_no \
-               WHERE substr(r.division, 1, length($1)) = $1 GROUP BY r.event_no ORDER BY 5 DESC, 1";
-    let rows = store.read(sql, &[stem.into()]).await?;
+               WHERE EXISTS (SELECT 1 FROM stems WHERE substr(r.division, 1, length(stem)) = stem) GROUP BY r.event_no ORDER BY 5 DESC, 1";
+    let rows = store.read(sql, &[store::Arg::rows(stems)]).await?;
     Ok(rows
         .iter()
         .map(|row| Summary {

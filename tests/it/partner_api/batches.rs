@@ -57,3 +57,23 @@ async fn a_batch_that_cannot_be_opened_waits_alone() {
     hand_in(&side, &payment().to_string()).await;
     arrives(side).await;
 }
+
+/// Scripts have their key written in them, or count from 1 at each start.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_whose_answer_is_forgotten_is_free_again() {
+    let side = sender().await;
+    let later = async |path: &str, body: Value| {
+        side.running.hub.store.write("DELETE FROM api_answer", &[]).await.unwrap();
+        side.post(path, body, "1").await.1
+    };
+    for rows in [1, 2] {
+        let batch =
+            later("/v1/batches", json!({ "dataset": "assistance-payment", "rows": rows, "sha256": "ab".repeat(32) })).await;
+        assert_eq!(batch["manifest"]["rows"], rows);
+    }
+    for path in ["old", "new", "old"] {
+        let url = side.base.join(path).unwrap().to_string();
+        assert_eq!(later("/v1/endpoints", json!({ "url": url })).await["url"], url);
+    }
+    side.running.stop().await;
+}

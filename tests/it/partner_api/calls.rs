@@ -134,19 +134,25 @@ async fn a_partner_sees_its_divisions_and_indicators_of_a_disaster() {
         .replace("dataset = \"assistance-payment\"", "dataset = \"disaster-report\"")
         .replace("divisions = [\"22\"]\nkey = [\"payment_no\"]", "divisions = [\"2202\"]\nkey = [\"report_key\"]")
         .replace("payment_no = \"plain\"\namount = \"plain\"", "report_key = \"plain\"\n\"indicators.A02\" = \"plain\"");
+    let one_more = |id: &str, covers: &str| {
+        agreed[agreed.find("[[agreement]]").unwrap()..].replace("\"pay\"", id).replace("[\"2202\"]", covers).replace("A02", "A03")
+    };
+    let (siping, droughts) = (one_more("\"b\"", "[\"2203\"]"), one_more("\"c\"", "[\"22\"]\nwhere = { hazard = \"010100\" }"));
+    let agreed = agreed.replacen("[[agreement]]", &format!("{droughts}[[agreement]]"), 1) + &siping;
     let side = side(Algorithm::Ed25519, &agreed).await;
     let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
                revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
                SELECT value ->> 0, $2, value ->> 1, 1, 'INITIAL', '010200', 1499940000000, 1499943600000, 1499943600000, 1, 'ENTERED', \
                value ->> 2, '', 0, 0, 0, 0, 0, '' FROM {rows}";
     let stated = r#"{"A02":100,"A03":1}"#;
-    let rows = json!([["a", "220221100000", stated], ["b", "220102001000", stated]]);
+    let rows = json!([["a", "220221100000", stated], ["b", "220102001000", stated], ["c", "220302001000", stated]]);
     side.running.hub.store.write(sql, &[(&rows).into(), EVENT.into()]).await.unwrap();
     let listed = side.get("/v1/disasters").await;
-    assert_eq!((&listed["disasters"][0]["event_no"], &listed["disasters"][0]["reports"]), (&json!(EVENT), &json!(1)));
+    assert_eq!((&listed["disasters"][0]["event_no"], &listed["disasters"][0]["reports"]), (&json!(EVENT), &json!(2)));
     let path = format!("/v1/disasters/{EVENT}");
     let view = side.get(&path).await;
     assert_eq!((&view["division"], &view["totals"]), (&json!("220200000000"), &json!({ "A02": 100 })));
+    assert_eq!(side.signed("GET", &format!("{path}?division=2203"), "", &[]).send().await.1["totals"], json!({ "A03": 1 }));
     let early = side.signed("GET", &format!("{path}?as_of=2017-07-13T18:30:00%2B08:00"), "", &[]).send().await;
     assert_eq!((early.0, &early.1["totals"]), (200, &json!({})));
     for (path, status) in

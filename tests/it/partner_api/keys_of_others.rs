@@ -54,3 +54,38 @@ async fn a_secret_key_that_is_sent_in_is_refused_by_name_and_kept_nowhere() {
     assert_eq!(side.get("/v1/keys").await["keys"].as_array().unwrap().len(), 1);
     side.running.stop().await;
 }
+
+/// Institutions get their keys in a PKCS#12 file, and OpenSSL writes more than the key when it takes them out.
+#[test]
+fn a_key_is_found_among_what_stands_around_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let run = |words: &str| openssl(words, dir.path());
+    for curve in ["prime256v1", "SM2"] {
+        run(&format!("ecparam -name {curve} -genkey -out key"));
+        run("req -x509 -key key -subj /CN=bank -out certificate");
+        run("pkcs12 -export -inkey key -in certificate -passout pass:x -out bag");
+        let key = public(&run("pkey -in key -pubout")).unwrap().write();
+        for words in ["pkcs12 -in bag -passin pass:x -nodes", "ec -in key", "pkey -in key -text"] {
+            assert_eq!(secret(&run(words).into()).expect(words).public().write(), key);
+        }
+        for words in ["x509 -in certificate -pubkey", "ec -in key -pubout -conv_form compressed"] {
+            assert_eq!(public(&run(words)).expect(words).write(), key);
+        }
+        assert_eq!(public(&run("pkey -in key -pubout").replace('\n', " ")).unwrap().write(), key, "pasted into one line");
+        let fault = public(&run("x509 -in certificate")).map(|_| ()).unwrap_err();
+        assert!(fault.hint.unwrap().contains("-pubkey"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_of_keys_can_be_given_up() {
+    let side = side(Algorithm::Ed25519, PARTNER).await;
+    let (old, new) = (side.key.public().write(), algorithm::generate(Algorithm::Ed25519).unwrap().1.write());
+    let add = async |key: &str, call: &str| side.post("/v1/keys", json!({ "public_key": key }), call).await;
+    add(&new, "a").await;
+    assert!(add(&old, "b").await.1["valid_to"].is_string());
+    assert_eq!(side.signed("DELETE", "/v1/keys/2", "", &[]).send().await.0, 204);
+    assert_eq!([add(&new, "c").await.0, add(&old, "d").await.0], [409, 201]);
+    assert_eq!(side.get("/v1/keys").await["keys"][0].get("valid_to"), Some(&Value::Null));
+    side.running.stop().await;
+}

@@ -1,4 +1,4 @@
-//! What is known reaches those who come late, and those who ask: the latest version of each record, once, cut to the agreement.
+//! What is known reaches those who come late: the latest version of each record, once, cut to the agreement.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,7 +8,11 @@ use std::{
 use base::{config::BusKind, envelope::DeliveryId};
 use pipeline::backfill::{self, Asked};
 use store::ledger::{Kind, line};
-use store::{latest, ledger::books};
+use store::{
+    control::{self, Subject},
+    latest,
+    ledger::books,
+};
 
 use super::*;
 use crate::support::{broker::Broker, postgres::Postgres, unique};
@@ -16,7 +20,7 @@ use crate::support::{broker::Broker, postgres::Postgres, unique};
 const LATE: &str = "audit-office";
 
 /// One version of a payment, as its system sends it; no amount for a deletion.
-fn payment(number: usize, sequence: i64, amount: Option<&str>) -> Event {
+pub(super) fn payment(number: usize, sequence: i64, amount: Option<&str>) -> Event {
     let subject = format!("220171UD{number:08}");
     let mut record = json!({ "payment_no": subject, "batch_no": "220171UD20170701", "purpose": "UD", "period": "201707", "payee_name": "王建国",
         "payee_id_number": "220171197001010053", "case_no": format!("C{}", number / 10), "account_no": "6228650220171234568",
@@ -37,7 +41,7 @@ fn payment(number: usize, sequence: i64, amount: Option<&str>) -> Event {
     }
 }
 
-async fn say(hub: &Hub, events: impl Iterator<Item = Event>) {
+pub(super) async fn say(hub: &Hub, events: impl Iterator<Item = Event>) {
     let messages: Vec<Message> = events.map(|event| Message::record(&event)).collect();
     for part in messages.chunks(500) {
         let confirms = hub.bus.publish(part.to_vec()).await;
@@ -194,98 +198,30 @@ async fn live_records_go_before_those_that_come_late() {
     running.stop().await;
 }
 
-const ASKING: &str = "\
-[[agreement]]\nid = \"ask\"\ndataset = \"assistance-payment\"\npurpose = \"audit\"\nlegal_basis = \"test\"\nwhen = \"requested\"\n\
-valid_from = \"2017-07-01\"\nvalid_to = \"2099-12-31\"\ndivisions = [\"22\"]\nquestions_per_day = 6\n\
-[agreement.fields]\npayment_no = \"plain\"\npayee_name = \"masked\"\namount = \"plain\"\n";
-
 #[tokio::test(flavor = "multi_thread")]
-async fn a_partner_asks_about_one_person_or_case_and_the_ledger_knows() {
-    let side = side(Algorithm::Ed25519, &format!("{PARTNER}{ASKING}")).await;
-    let hub = &side.running.hub;
-    say(hub, (0..25).map(|number| payment(number, 1, Some("1.00")))).await;
-    say(hub, std::iter::once(payment(7, 2, Some("2.00")))).await;
-    say(hub, std::iter::once(payment(8, 2, None))).await;
-    // For a while it stood under another case, and who asked for that one was shown it ever after.
-    let mut misfiled = payment(3, 2, Some("2.00"));
-    misfiled.data.record["case_no"] = "C1".into();
-    misfiled.contenthash = ContentHash::of(&misfiled.data.record);
-    for event in [misfiled, payment(3, 3, Some("3.00"))] {
-        say(hub, std::iter::once(event)).await;
-        side.running.wait_until_drained().await;
-    }
-    let path = "/v1/queries/assistance-payment";
-    let ask = async |key: &str, about: Value| {
-        let mut question = json!({ "operator": "li", "reason": "case 2026-12" });
-        question.as_object_mut().unwrap().extend(about.as_object().unwrap().clone());
-        side.post(path, question, key).await
+async fn a_partner_that_takes_nothing_or_has_left_keeps_no_other_waiting() {
+    let dir = tempfile::tempdir().unwrap();
+    let partners = [("finance", PARTNER), (LATE, &late_partner())];
+    let (hub, running) = start_with(dir.path(), &partners, |_| {}).await;
+    say(&hub, (0..20).map(|number| payment(number, 1, Some("1.00")))).await;
+    running.wait_until_drained().await;
+    control::pause(&hub.store, &hub.keys.ledger, Subject::Partner, "finance", ("li", "call 13904310000")).await.unwrap();
+    let noted = hub.store.read("SELECT body FROM ledger WHERE chain = 'operator'", &[]).await.unwrap();
+    assert!(noted[0].str(0).contains("call ***"));
+    running.stop().await;
+    let (hub, running) = start_with(dir.path(), &partners, |_| {}).await;
+    let ask = async |partner: &str| {
+        backfill::ask(&hub.store, &hub.keys, &Asked { partner: partner.to_owned(), ..Asked::default() }, "li").await.unwrap();
     };
-    let person = |name: &str, number: &str| json!({ "person": { "name": name, "id_number": number } });
-    let numbers = |answer: &Value| -> BTreeMap<String, String> {
-        let records = answer["records"].as_array().unwrap().iter().map(|event| &event["data"]["record"]);
-        records
-            .map(|record| (record["payment_no"].as_str().unwrap().to_owned(), record["amount"].as_str().unwrap().to_owned()))
-            .collect()
-    };
-    let (status, answer) = ask("a", person("王建国", "220171197001010053")).await;
-    let found = numbers(&answer);
-    assert_eq!(
-        (status, found.len(), &answer["agreement"], &answer["purpose"]),
-        (200, 24, &json!("ask"), &json!("audit")),
-        "{answer}"
-    );
-    assert_eq!(
-        (found["220171UD00000007"].as_str(), found.get("220171UD00000008")),
-        ("2.00", None),
-        "the latest version, and nothing that is gone"
-    );
-    assert_eq!(answer["records"][0]["data"]["record"]["payee_name"], "王**", "{answer}");
-    // Name and number must fit one another, and nobody learns which of them does not.
-    for (key, name, number) in [("b", "王建军", "220171197001010053"), ("c", "王建国", "220171197001019015")] {
-        let (status, answer) = ask(key, person(name, number)).await;
-        assert_eq!((status, &answer["records"]), (200, &json!([])));
-    }
-    let (_, case) = ask("d", json!({ "number": "C1", "limit": 6 })).await;
-    let (_, rest) = ask("e", json!({ "number": "C1", "limit": 6, "after": case["next"] })).await;
-    assert_eq!((numbers(&case).len(), numbers(&rest).len(), &rest["next"]), (6, 4, &Value::Null), "{case} {rest}");
-    let (_, one) = ask("f", json!({ "number": "220171UD00000003" })).await;
-    assert_eq!(numbers(&one).len(), 1);
-    let (status, answer) = ask("g", json!({ "number": "C1" })).await;
-    assert_eq!((status, &answer["code"]), (429, &json!("CH-6652")), "a register is not copied question by question");
-    for (about, code) in [(json!({}), "CH-6650"), (json!({ "number": "C1", "operator": "" }), "CH-6650")] {
-        assert_eq!(ask(&format!("{about}"), about).await.1["code"], code);
-    }
-    let other = side.post("/v1/queries/person", json!({ "operator": "li", "reason": "x", "number": "1" }), "h").await;
-    assert_eq!((other.0, &other.1["code"]), (403, &json!("CH-6651")));
-    // The person hears who asked: it stands beside every other disclosure.
-    let rows = "SELECT body FROM ledger WHERE chain = 'questions' ORDER BY seq";
-    let rows: Vec<Value> =
-        hub.store.read(rows, &[]).await.unwrap().iter().map(|row| serde_json::from_str(&row.text(0)).unwrap()).collect();
-    assert_eq!(rows.len(), 24 + 2 + 6 + 4 + 1);
-    assert!(
-        rows.iter().all(|row| row["operator"] == "li" && row["reason"] == "case 2026-12" && row["subscription"] == "finance")
-    );
-    side.running.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn where_an_authorisation_is_asked_for_there_is_no_answer_without_it() {
-    let text = format!("{PARTNER}{ASKING}").replace("questions_per_day = 6", "authorisation = true");
-    let side = side(Algorithm::Ed25519, &text).await;
-    say(&side.running.hub, (0..3).map(|number| payment(number, 1, Some("1.00")))).await;
-    side.running.wait_until_drained().await;
-    let paper = json!({ "no": "SQ1", "division": "220171000000", "signed_at": "2017-06-28", "valid_to": "2099-12-31", "scope": ["DEPOSIT"],
-        "image_sha256": "ab".repeat(32), "members": [{ "name": "王建国", "id_number": "220171197001010053", "signed": true }] });
-    assert_eq!(side.post("/v1/authorisations", paper, "p").await.0, 201);
-    let question = |number: &str, paper: &str| json!({ "operator": "li", "reason": "x", "authorisation": paper, "person": { "name": "王建国", "id_number": number } });
-    let ask = async |key: &str, question: Value| side.post("/v1/queries/assistance-payment", question, key).await;
-    let (status, answer) = ask("a", question("220171197001010053", "SQ1")).await;
-    assert_eq!((status, answer["records"].as_array().map(Vec::len)), (200, Some(3)), "{answer}");
-    for (key, number, paper, code) in
-        [("b", "220171197001010053", "SQ2", "CH-6702"), ("c", "220171197001019015", "SQ1", "CH-6705")]
-    {
-        let (status, answer) = ask(key, question(number, paper)).await;
-        assert!(status == 403 && answer["detail"].as_str().unwrap().starts_with(code), "{answer}");
-    }
-    side.running.stop().await;
+    let order = async |partner: &str| backfill::list(&hub.store, Some(partner)).await.unwrap().remove(0);
+    ask("finance").await;
+    eventually(Duration::from_secs(30), "the first has begun", async || order("finance").await.sent > 0).await;
+    ask("gone").await;
+    ask(LATE).await;
+    eventually(Duration::from_secs(40), "the last is done", async || order(LATE).await.state == "done").await;
+    assert_eq!((letters(&hub, LATE).await.len(), letters(&hub, "finance").await.len()), (40, 20));
+    control::resume(&hub.store, &hub.keys.ledger, Subject::Partner, "finance", ("li", "test")).await.unwrap();
+    eventually(Duration::from_secs(40), "the first goes on", async || order("finance").await.state == "done").await;
+    assert_eq!(letters(&hub, "finance").await.len(), 40);
+    running.stop().await;
 }

@@ -113,3 +113,20 @@ async fn a_signature_that_does_not_fit_shows_its_base() {
     assert!(headers["accept-signature"].to_str().unwrap().contains(";nonce=\""));
     side.running.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_sent_again_under_an_agreement_that_has_ended() {
+    let side = side(Algorithm::Ed25519, PARTNER).await;
+    side.publish("220171UD2017070100000001").await;
+    side.running.wait_until_drained().await;
+    let path = format!("/v1/deliveries/{}", side.get("/v1/deliveries").await["deliveries"][0]["id"].as_str().unwrap());
+    side.running.stop().await;
+    let other = PARTNER[PARTNER.find("[[agreement]]").unwrap()..].replace("\"pay\"", "\"other\"").replace("payroll", "audit");
+    let (_, running) = start_with(side.dir.path(), &[("finance", &(PARTNER.replace("2099", "2017") + &other))], |_| {}).await;
+    let side = Side { base: format!("http://{}", running.listen.unwrap()).parse().unwrap(), running, ..side };
+    side.post(&format!("{path}/resend"), json!({}), "r").await;
+    let state = async || side.get(&path).await["resends"][0]["state"].clone();
+    eventually(Duration::from_secs(20), "it is dealt with", async || state().await != "open").await;
+    assert_eq!(state().await, "refused");
+    side.running.stop().await;
+}

@@ -5,14 +5,16 @@ use axum::{
     Extension, Json,
     body::Bytes,
     extract::{Path, RawQuery, State},
-    http::{HeaderMap, StatusCode},
+    http::StatusCode,
     response::{IntoResponse, Response},
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{
-    Api, Caller, body, derived, idempotency_key, moment, page,
+    Api, Caller, body,
+    idempotency::Asked,
+    moment, page,
     problem::{CONFLICT, INVALID, NOT_ALLOWED, NOT_FOUND, Problem},
 };
 use adapter::decode::mark;
@@ -43,7 +45,7 @@ struct Manifest {
 pub async fn create(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
-    headers: HeaderMap,
+    Extension(request): Extension<Asked>,
     bytes: Bytes,
 ) -> Result<Response, Problem> {
     let manifest: Manifest = body(&bytes)?;
@@ -64,7 +66,7 @@ pub async fn create(
     if !agreed(&manifest.dataset) {
         return Err(Problem::from(NOT_ALLOWED).at("/dataset"));
     }
-    let id = derived("ba", &caller, idempotency_key(&headers));
+    let id = request.id("ba");
     let sql = "INSERT INTO partner_batch (id, partner, dataset, manifest, state, faults, body, at) VALUES ($1, $2, $3, $4, 'announced', '[]', '', $5) \
                ON CONFLICT DO NOTHING";
     let args: [Arg; 5] = [

@@ -3,13 +3,15 @@
 use axum::{
     Extension, Json,
     extract::{Path, RawQuery, State},
-    http::{HeaderMap, StatusCode},
+    http::StatusCode,
     response::{IntoResponse, Response},
 };
 use serde_json::{Value, json};
 
 use super::{
-    Api, Caller, aside, derived, idempotency_key, moment, page,
+    Api, Caller, aside,
+    idempotency::Asked,
+    moment, page,
     problem::{CONFLICT, NOT_FOUND, Problem},
     queries,
 };
@@ -84,9 +86,9 @@ pub async fn resend(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
-    headers: HeaderMap,
+    Extension(request): Extension<Asked>,
 ) -> Result<Response, Problem> {
-    let resend = derived("rs", &caller, idempotency_key(&headers));
+    let resend = request.id("rs");
     let asked = |id: &str| (StatusCode::ACCEPTED, Json(json!({ "id": resend, "delivery": id, "state": "open" }))).into_response();
     let row = one(&api, &caller, &id).await;
     // One that never came through, or a query: those have no receipt.

@@ -1,8 +1,6 @@
 //! `/v1/disasters`: what the townships reported, rolled up, for partners with an agreement over disaster reports. They see the
 //! divisions and the indicators of that agreement, and no others.
 
-use std::collections::BTreeMap;
-
 use axum::{
     Extension, Json,
     extract::{Path, RawQuery, State},
@@ -24,14 +22,8 @@ pub async fn list(
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
     page::none(query.as_deref())?;
-    let agreement = agreement(&api, &caller)?;
-    let mut events = BTreeMap::new();
-    for place in &agreement.divisions {
-        let found = disaster::events_below(&api.hub.store, place).await?;
-        events.extend(found.into_iter().map(|event| (event.event_no.clone(), event)));
-    }
-    let mut events: Vec<_> = events.into_values().collect();
-    events.sort_by(|one, other| other.newest_as_of.cmp(&one.newest_as_of).then(one.event_no.cmp(&other.event_no)));
+    let places: Vec<&str> = agreements(&api, &caller)?.into_iter().flat_map(|one| &one.divisions).map(String::as_str).collect();
+    let events = disaster::events_below(&api.hub.store, &places).await?;
     Ok(Json(json!({ "disasters": events })).into_response())
 }
 
@@ -43,13 +35,14 @@ pub async fn show(
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
     let (asked, as_of) = page::view(query.as_deref())?;
-    let agreement = agreement(&api, &caller)?;
-    let code = asked.or_else(|| agreement.divisions.first().cloned()).unwrap_or_default();
+    let agreements = agreements(&api, &caller)?;
+    let code = asked.or_else(|| agreements.first()?.divisions.first().cloned()).unwrap_or_default();
     let wrong = || Problem::from(PARAMETER).at("/query/division").detail("a division code of 2 to 12 digits");
     let of = whole(&division::normalise(&whole(&code)).map_err(|_| wrong())?);
-    if !agreement.divisions.iter().any(|place| stem(&of).starts_with(place.as_str())) {
+    let Some(agreement) = agreements.iter().find(|one| one.divisions.iter().any(|place| stem(&of).starts_with(place.as_str())))
+    else {
         return Err(Problem::from(NOT_ALLOWED).at("/query/division").detail("your agreement does not cover this division"));
-    }
+    };
     let (store, at) = (&api.hub.store, as_of.unwrap_or_else(clock::millis));
     let reports = disaster::load(store, &event, stem(&of)).await?;
     let published = figures::of(store, &event, at).await?;
@@ -65,12 +58,15 @@ pub async fn show(
     Ok(Json(line).into_response())
 }
 
-/// The caller's agreement over disaster reports that is in force.
-fn agreement<'a>(api: &'a Api, caller: &Caller) -> Result<&'a Agreement, Problem> {
-    let today = clock::today();
-    let agreements = api.hub.agreements.partner(&caller.partner).map_or(&[][..], |partner| &partner.agreements);
-    let found = agreements.iter().find(|one| one.dataset == "disaster-report" && one.is_valid(today));
-    found.ok_or_else(|| Problem::from(NOT_ALLOWED).detail("no agreement of yours is over disaster reports"))
+/// The caller's agreements over disaster reports that are in force. One for some reports only gives no right to the sums of all.
+fn agreements<'a>(api: &'a Api, caller: &Caller) -> Result<Vec<&'a Agreement>, Problem> {
+    let all = api.hub.agreements.partner(&caller.partner).map_or(&[][..], |partner| &partner.agreements);
+    let in_force = all.iter().filter(|one| one.dataset == "disaster-report" && one.is_valid(clock::today()));
+    let found: Vec<_> = in_force.filter(|one| one.filter.is_empty() && one.own.is_none()).collect();
+    if found.is_empty() {
+        return Err(Problem::from(NOT_ALLOWED).detail("no agreement of yours is over all disaster reports of a division"));
+    }
+    Ok(found)
 }
 
 /// Leaves of the view what speaks of allowed indicators only.

@@ -5,7 +5,7 @@ use axum::{
     Extension, Json,
     body::Bytes,
     extract::{Path, RawQuery, State},
-    http::{HeaderMap, StatusCode},
+    http::StatusCode,
     response::{IntoResponse, Response},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -15,7 +15,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
-    Api, Caller, body, derived, idempotency_key, page,
+    Api, Caller, body,
+    idempotency::Asked,
+    page,
     problem::{CONFLICT, INVALID, NOT_ALLOWED, NOT_FOUND, Problem, UNAVAILABLE},
 };
 use base::{
@@ -91,7 +93,7 @@ struct NewEndpoint {
 pub async fn create(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
-    headers: HeaderMap,
+    Extension(request): Extension<Asked>,
     bytes: Bytes,
 ) -> Result<Response, Problem> {
     let new: NewEndpoint = body(&bytes)?;
@@ -102,14 +104,15 @@ pub async fn create(
     if let Err(fault) = check_url(&new.url, networks) {
         return Err(Problem::from(INVALID).at("/url").detail(fault.message));
     }
-    let id = derived("ep", &caller, idempotency_key(&headers));
+    let id = request.id("ep");
     let sealed = api.hub.keys.seal(fresh_secret()?.as_bytes());
     // One address at a time: a new one takes the place of the one before it.
     let mut tx = api.hub.store.begin().await?;
     let replaced = "UPDATE partner_endpoint SET state = 'removed' WHERE partner = $1 AND id <> $2";
     tx.execute(replaced, &[caller.partner.as_str().into(), id.as_str().into()]).await?;
     let sql = "INSERT INTO partner_endpoint (id, partner, url, state, secret, next_secret, at) VALUES ($1, $2, $3, 'active', $4, '', $5) \
-               ON CONFLICT DO NOTHING";
+               ON CONFLICT (id) DO UPDATE SET state = 'active', secret = excluded.secret, next_secret = '', at = excluded.at \
+               WHERE partner_endpoint.state = 'removed'";
     let args =
         [id.as_str().into(), caller.partner.as_str().into(), new.url.as_str().into(), sealed.into(), clock::millis().into()];
     tx.execute(sql, &args).await?;
@@ -174,7 +177,7 @@ pub async fn replay(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
-    headers: HeaderMap,
+    Extension(request): Extension<Asked>,
     bytes: Bytes,
 ) -> Result<Response, Problem> {
     if id != OWN {
@@ -186,7 +189,7 @@ pub async fn replay(
     if to < from {
         return Err(Problem::from(INVALID).at("/to").detail("`to` lies before `from`"));
     }
-    let replay = derived("rp", &caller, idempotency_key(&headers));
+    let replay = request.id("rp");
     // Ids are derived from the replay and the delivery: the same request again adds nothing.
     let sql = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) \
                SELECT $4 || '-' || delivery_id, partner, delivery_id, 'open', CAST($5 AS BIGINT) FROM partner_sent \

@@ -94,7 +94,7 @@ async fn call(next: Next, request: Request) -> Response {
     response
 }
 
-async fn run(api: &Api, caller: &Caller, trace: &str, parts: Parts, bytes: Bytes, next: Next) -> Response {
+async fn run(api: &Api, caller: &Caller, trace: &str, mut parts: Parts, bytes: Bytes, next: Next) -> Response {
     let request = |parts, bytes: Bytes| Request::from_parts(parts, Body::from(bytes));
     if parts.method != Method::POST {
         return call(next, request(parts, bytes)).await;
@@ -105,6 +105,7 @@ async fn run(api: &Api, caller: &Caller, trace: &str, parts: Parts, bytes: Bytes
     };
     let target = parts.uri.path_and_query().map_or_else(String::new, ToString::to_string);
     let asked = idempotency::Asked::new(&caller.partner, &key, &target, &bytes);
+    parts.extensions.insert(asked.clone());
     // A caller that gives up waiting does not stop the work halfway: it asks again, and the answer is there.
     let (api, request, trace) = (api.clone(), request(parts, bytes), trace.to_owned());
     let work = async move {

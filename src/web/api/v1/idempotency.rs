@@ -11,16 +11,17 @@ use super::{
     Api,
     problem::{IN_FLIGHT, OTHER_REQUEST, Problem, Told},
 };
-use base::clock;
+use base::{clock, envelope::id};
 
 /// A request that was begun and not ended for so long belonged to a process that died: it is done anew. What it did is safe,
-/// for everything that a handler writes has an id derived from partner and key.
+/// for everything that a handler writes has an id derived from the request.
 const ABANDONED: i64 = 60_000;
 
 /// Longest answer that is kept.
 const LONGEST: usize = 16 << 20;
 
 /// A request by its partner, key and content.
+#[derive(Clone)]
 pub struct Asked {
     partner: String,
     key: String,
@@ -34,6 +35,11 @@ impl Asked {
         hash.update(target);
         hash.update(body);
         Self { partner: partner.to_owned(), key: key.to_owned(), request: hex::encode(hash.finalize()) }
+    }
+
+    /// The same request again makes the same thing. The key alone would not do: it is free again long before the thing is gone.
+    pub fn id(&self, prefix: &str) -> String {
+        format!("{prefix}_{}", id::unlike_numbers(&id::digest([prefix, &self.partner, &self.key, &self.request])[..12]))
     }
 }
 

@@ -91,7 +91,14 @@ pub async fn add(store: &Store, partner: &str, public: &dyn Verify, by: &str) ->
         .await?;
     let known = rows.iter().find(|row| row.text(1) == text);
     if let Some(row) = known {
-        let key = Key { partner: partner.to_owned(), serial: row.int(0), public: text, added_at: now, valid_to: row.int(2) };
+        let mut key = Key { partner: partner.to_owned(), serial: row.int(0), public: text, added_at: now, valid_to: row.int(2) };
+        // A change of keys was given up, and the new one retired: this one is to stay.
+        let stays = "UPDATE partner_key SET valid_to = 0 WHERE partner = $1 AND serial = $2 AND valid_to = $3";
+        let args = [partner.into(), key.serial.into(), key.valid_to.into()];
+        if key.is_valid(clock::millis()) && rows.iter().all(|row| row.int(2) != 0) && tx.execute(stays, &args).await? == 1 {
+            tx.commit().await?;
+            key.valid_to = 0;
+        }
         // A key that was retired does not come back to life.
         return Ok(key.is_valid(now).then_some(key));
     }

@@ -44,7 +44,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use affairs::settle::{desk::Desk, policy::Policy, window::Window};
-use base::{envelope::id, json};
+use base::json;
 use hub::Hub;
 use people::identity::StoreIndex;
 use problem::{BODY, Problem};
@@ -171,16 +171,6 @@ fn strict(bytes: &[u8]) -> Result<Value, Problem> {
         let Some(fault) = faults.into_iter().next() else { return BODY.into() };
         fault.place.pointer.into_iter().fold(Problem::from(BODY).detail(fault.message), Problem::at)
     })
-}
-
-/// An id derived from who asks and the Idempotency-Key: the same request again makes the same thing.
-fn derived(prefix: &str, caller: &Caller, key: &str) -> String {
-    format!("{prefix}_{}", id::unlike_numbers(&id::digest([prefix, &caller.partner, key])[..12]))
-}
-
-/// The Idempotency-Key of a request; the guard has seen to it that there is one.
-fn idempotency_key(headers: &axum::http::HeaderMap) -> &str {
-    headers.get("idempotency-key").and_then(|value| value.to_str().ok()).map(str::trim).unwrap_or_default()
 }
 
 /// A moment in milliseconds, as answers show it.

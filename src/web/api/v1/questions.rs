@@ -4,13 +4,14 @@ use axum::{
     Extension, Json,
     body::Bytes,
     extract::{Path, State},
-    http::{HeaderMap, header},
+    http::header,
     response::{IntoResponse, Response},
 };
 use serde_json::{Value, json};
 
 use super::{
-    Api, Caller, body, derived, idempotency_key,
+    Api, Caller, body,
+    idempotency::Asked,
     problem::{ASKED_OFTEN, NOT_ALLOWED, NOT_ASKABLE, Problem, QUESTION, UNAVAILABLE},
 };
 use base::{clock, error::Fault};
@@ -21,12 +22,12 @@ pub async fn ask(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Path(dataset): Path<String>,
-    headers: HeaderMap,
+    Extension(request): Extension<Asked>,
     bytes: Bytes,
 ) -> Result<Response, Problem> {
     let asked: Question = body(&bytes)?;
     let persons = api.persons.as_ref().ok_or_else(|| Problem::from(UNAVAILABLE))?;
-    let id = derived("qu", &caller, idempotency_key(&headers));
+    let id = request.id("qu");
     let answer = api.hub.answer(persons, caller.slug(), &dataset, &id, &asked).await.map_err(refused)?;
     let attributes = api.hub.agreements.attributes(caller.slug());
     let records: Vec<Value> = answer.records.iter().map(|event| attributes.value(event)).collect();

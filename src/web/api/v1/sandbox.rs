@@ -4,14 +4,15 @@ use axum::{
     Extension, Json,
     body::Bytes,
     extract::State,
-    http::{HeaderMap, StatusCode},
+    http::StatusCode,
     response::{IntoResponse, Response},
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
-    Api, Caller, body, derived, idempotency_key,
+    Api, Caller, body,
+    idempotency::Asked,
     problem::{INVALID, NOT_ALLOWED, Problem},
 };
 use base::{clock, error::Fault};
@@ -42,7 +43,7 @@ fn wrong(pointer: &'static str) -> impl Fn(Fault) -> Problem {
 pub async fn trigger(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
-    headers: HeaderMap,
+    Extension(request): Extension<Asked>,
     bytes: Bytes,
 ) -> Result<Response, Problem> {
     let Some(sandbox) = api.hub.sandbox.get() else {
@@ -50,7 +51,7 @@ pub async fn trigger(
     };
     let trigger: Trigger = body(&bytes)?;
     // The same request again makes the same thing, which is then known already.
-    let name = derived("tr", &caller, idempotency_key(&headers));
+    let name = request.id("tr");
     let done: Value = match trigger {
         Trigger { event: Some(dataset), outcome: None, forward: None, bank: None, manner: None } => {
             sandbox::happen(&api.hub, &caller.partner, &dataset, &name).await.map_err(wrong("/event"))?

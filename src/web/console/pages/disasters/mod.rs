@@ -43,7 +43,7 @@ use names::{MAIN, entry, figure, head, indicator, stated, time_of, unit};
 /// `GET /console/disasters`
 pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
     let lang = viewer.lang;
-    let events = disaster::events_below(&console.hub.store, &viewer.division).await.map_err(|error| error.fault());
+    let events = disaster::events_below(&console.hub.store, &[&viewer.division]).await.map_err(|error| error.fault());
     let page = events.map(|events| {
         let rows = events.into_iter().map(|event| {
             vec![

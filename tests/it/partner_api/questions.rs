@@ -1,0 +1,152 @@
+//! A partner asks about one person or one case.
+
+use std::collections::BTreeMap;
+
+use super::{
+    late::{payment, say},
+    *,
+};
+
+const ASKING: &str = "\
+[[agreement]]\nid = \"ask\"\ndataset = \"assistance-payment\"\npurpose = \"audit\"\nlegal_basis = \"test\"\nwhen = \"requested\"\n\
+valid_from = \"2017-07-01\"\nvalid_to = \"2099-12-31\"\ndivisions = [\"22\"]\nquestions_per_day = 6\n\
+[agreement.fields]\npayment_no = \"plain\"\npayee_name = \"masked\"\namount = \"plain\"\n";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_partner_asks_about_one_person_or_case_and_the_ledger_knows() {
+    let side = side(Algorithm::Ed25519, &format!("{PARTNER}{ASKING}")).await;
+    let hub = &side.running.hub;
+    say(hub, (0..25).map(|number| payment(number, 1, Some("1.00")))).await;
+    say(hub, std::iter::once(payment(7, 2, Some("2.00")))).await;
+    say(hub, std::iter::once(payment(8, 2, None))).await;
+    // For a while it stood under another case, and who asked for that one was shown it ever after.
+    let mut misfiled = payment(3, 2, Some("2.00"));
+    misfiled.data.record["case_no"] = "C1".into();
+    misfiled.contenthash = ContentHash::of(&misfiled.data.record);
+    for event in [misfiled, payment(3, 3, Some("3.00"))] {
+        say(hub, std::iter::once(event)).await;
+        side.running.wait_until_drained().await;
+    }
+    let path = "/v1/queries/assistance-payment";
+    let ask = async |key: &str, about: Value| {
+        let mut question = json!({ "operator": "li", "reason": "case 2026-12" });
+        question.as_object_mut().unwrap().extend(about.as_object().unwrap().clone());
+        side.post(path, question, key).await
+    };
+    let person = |name: &str, number: &str| json!({ "person": { "name": name, "id_number": number } });
+    let numbers = |answer: &Value| -> BTreeMap<String, String> {
+        let records = answer["records"].as_array().unwrap().iter().map(|event| &event["data"]["record"]);
+        records
+            .map(|record| (record["payment_no"].as_str().unwrap().to_owned(), record["amount"].as_str().unwrap().to_owned()))
+            .collect()
+    };
+    let (status, answer) = ask("a", person("王建国", "220171197001010053")).await;
+    let found = numbers(&answer);
+    assert_eq!(
+        (status, found.len(), &answer["agreement"], &answer["purpose"]),
+        (200, 24, &json!("ask"), &json!("audit")),
+        "{answer}"
+    );
+    assert_eq!(
+        (found["220171UD00000007"].as_str(), found.get("220171UD00000008")),
+        ("2.00", None),
+        "the latest version, and nothing that is gone"
+    );
+    assert_eq!(answer["records"][0]["data"]["record"]["payee_name"], "王**", "{answer}");
+    // Name and number must fit one another, and nobody learns which of them does not.
+    for (key, name, number) in [("b", "王建军", "220171197001010053"), ("c", "王建国", "220171197001019015")] {
+        let (status, answer) = ask(key, person(name, number)).await;
+        assert_eq!((status, &answer["records"]), (200, &json!([])));
+    }
+    let (_, case) = ask("d", json!({ "number": "C1", "limit": 6 })).await;
+    let (_, rest) = ask("e", json!({ "number": "C1", "limit": 6, "after": case["next"] })).await;
+    assert_eq!((numbers(&case).len(), numbers(&rest).len(), &rest["next"]), (6, 4, &Value::Null), "{case} {rest}");
+    let (_, one) = ask("f", json!({ "number": "220171UD00000003" })).await;
+    assert_eq!(numbers(&one).len(), 1);
+    let (status, answer) = ask("g", json!({ "number": "C1" })).await;
+    assert_eq!((status, &answer["code"]), (429, &json!("CH-6652")), "a register is not copied question by question");
+    for (about, code) in [(json!({}), "CH-6650"), (json!({ "number": "C1", "operator": "" }), "CH-6650")] {
+        assert_eq!(ask(&format!("{about}"), about).await.1["code"], code);
+    }
+    let other = side.post("/v1/queries/person", json!({ "operator": "li", "reason": "x", "number": "1" }), "h").await;
+    assert_eq!((other.0, &other.1["code"]), (403, &json!("CH-6651")));
+    // The person hears who asked: it stands beside every other disclosure.
+    let rows = "SELECT body FROM ledger WHERE chain = 'questions' ORDER BY seq";
+    let rows: Vec<Value> =
+        hub.store.read(rows, &[]).await.unwrap().iter().map(|row| serde_json::from_str(&row.text(0)).unwrap()).collect();
+    assert_eq!(rows.len(), 24 + 2 + 6 + 4 + 1);
+    assert!(
+        rows.iter().all(|row| row["operator"] == "li" && row["reason"] == "case 2026-12" && row["subscription"] == "finance")
+    );
+    side.running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn where_an_authorisation_is_asked_for_there_is_no_answer_without_it() {
+    let text = format!("{PARTNER}{ASKING}").replace("questions_per_day = 6", "authorisation = true");
+    let side = side(Algorithm::Ed25519, &text).await;
+    say(&side.running.hub, (0..3).map(|number| payment(number, 1, Some("1.00")))).await;
+    side.running.wait_until_drained().await;
+    let paper = json!({ "no": "SQ1", "division": "220171000000", "signed_at": "2017-06-28", "valid_to": "2099-12-31", "scope": ["DEPOSIT"],
+        "image_sha256": "ab".repeat(32), "members": [{ "name": "王建国", "id_number": "220171197001010053", "signed": true }] });
+    assert_eq!(side.post("/v1/authorisations", paper, "p").await.0, 201);
+    let question = |number: &str, paper: &str| json!({ "operator": "li", "reason": "x", "authorisation": paper, "person": { "name": "王建国", "id_number": number } });
+    let ask = async |key: &str, question: Value| side.post("/v1/queries/assistance-payment", question, key).await;
+    let (status, answer) = ask("a", question("220171197001010053", "SQ1")).await;
+    assert_eq!((status, answer["records"].as_array().map(Vec::len)), (200, Some(3)), "{answer}");
+    for (key, number, paper, code) in
+        [("b", "220171197001010053", "SQ2", "CH-6702"), ("c", "220171197001019015", "SQ1", "CH-6705")]
+    {
+        let (status, answer) = ask(key, question(number, paper)).await;
+        assert!(status == 403 && answer["detail"].as_str().unwrap().starts_with(code), "{answer}");
+    }
+    side.running.stop().await;
+}
+
+async fn with_payments(agreements: &str) -> Side {
+    let side = side(Algorithm::Ed25519, &format!("{PARTNER}{agreements}")).await;
+    say(&side.running.hub, (0..3).map(|number| payment(number, 1, Some("1.00")))).await;
+    side.running.wait_until_drained().await;
+    side
+}
+
+async fn ask(side: &Side, key: &str, mut question: Value) -> Value {
+    (question["operator"], question["reason"], question["number"]) = (json!("li"), json!("x"), json!("C0"));
+    side.post("/v1/queries/assistance-payment", question, key).await.1
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_agreement_opens_nothing_of_another() {
+    let named = |id: &str| ASKING.replace("\"ask\"", &format!("\"{id}\""));
+    let elsewhere = ASKING.replace("[\"22\"]", "[\"2202\"]");
+    let signed = named("signed").replace("questions_per_day = 6", "authorisation = true").replace("masked", "plain");
+    let side = with_payments(&format!("{elsewhere}{signed}{}", named("third"))).await;
+    let unsaid = ask(&side, "a", json!({})).await;
+    assert_eq!(unsaid["pointer"], "/agreement", "{unsaid}");
+    assert_eq!(ask(&side, "b", json!({ "agreement": "ask" })).await["records"], json!([]));
+    assert_eq!(ask(&side, "c", json!({ "agreement": "signed" })).await["pointer"], "/person");
+    assert_eq!(ask(&side, "d", json!({ "agreement": "pay" })).await["code"], "CH-6651");
+    let third = ask(&side, "e", json!({ "agreement": "third" })).await;
+    assert_eq!([&third["agreement"], &third["records"][2]["data"]["record"]["payee_name"]], ["third", "王**"]);
+    side.running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pages_do_not_tell_of_records_beyond_the_agreement() {
+    let side = with_payments(&ASKING.replace("questions_per_day = 6", "where = { payment_no = \"220171UD00000001\" }")).await;
+    let answer = ask(&side, "a", json!({ "limit": 1 })).await;
+    assert_eq!((answer["records"].as_array().unwrap().len(), &answer["next"]), (1, &Value::Null));
+    side.running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_question_of_another_day_counts_again() {
+    let side = with_payments(&ASKING.replace("day = 6", "day = 1")).await;
+    assert!(ask(&side, "a", json!({})).await["records"].is_array());
+    for days_pass in ["DELETE FROM api_answer", "UPDATE question SET day = '2017-07-03'"] {
+        side.running.hub.store.write(days_pass, &[]).await.unwrap();
+    }
+    assert!(ask(&side, "b", json!({})).await["records"].is_array());
+    assert_eq!(ask(&side, "a", json!({})).await["code"], "CH-6652");
+    side.running.stop().await;
+}
