@@ -10,6 +10,9 @@ use super::support::program;
 
 mod live;
 mod play;
+mod quirks;
+mod saved;
+mod spelled;
 mod walk;
 
 fn json(arguments: &[&str]) -> Value {

@@ -1,0 +1,35 @@
+//! The hub's own files, as editors and archives of other machines leave them.
+
+use super::*;
+
+fn files(folder: &Path) -> Vec<std::path::PathBuf> {
+    let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    entries.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
+}
+
+/// What commands make of settings, partners, rules, schemas and an adapter that were all saved so.
+fn read_after(save: fn(&str) -> Vec<u8>) -> Vec<String> {
+    let dir = room(&[]);
+    copy(Path::new("adapters/hotline"), &dir.path().join("adapters/hotline"));
+    fs::write(dir.path().join("own.toml"), "[paths]\ninbox = \"民政收件\"\n").unwrap();
+    for file in files(dir.path()).iter().filter(|file| !file.parent().unwrap().ends_with("samples")) {
+        fs::write(file, save(&fs::read_to_string(file).unwrap())).unwrap();
+        fs::write(file.with_file_name(format!("._{}", file.file_name().unwrap().display())), b"\0\x05\x16\x07").unwrap();
+    }
+    let run = |words: &str| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_civilhub"));
+        let done = command.args(["--config", "own.toml"]).args(words.split(' ')).current_dir(dir.path()).output().unwrap();
+        assert!(done.status.success(), "{words}: {}", String::from_utf8_lossy(&done.stderr));
+        String::from_utf8(done.stdout).unwrap().replace(dir.path().to_str().unwrap(), "")
+    };
+    ["config print --origin -o json", "partner list -o json", "check", "adapter test hotline -o json"].map(run).into()
+}
+
+#[test]
+fn files_say_the_same_however_they_were_saved() {
+    let plain = read_after(|text| text.into());
+    assert!(plain[0].contains("民政收件"));
+    assert_eq!(read_after(|text| format!("\u{feff}{}", text.replace('\n', "\r\n")).into()), plain);
+    assert_eq!(read_after(|text| GB18030.encode(text).0.into()), plain);
+    assert_eq!(read_after(|text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect()), plain);
+}
