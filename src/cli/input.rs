@@ -16,11 +16,19 @@ fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
     })
 }
 
-/// The whole file, however it was saved.
-pub(super) fn text(path: &Path) -> io::Result<String> {
+/// The whole file.
+pub(super) fn bytes(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     open(path)?.read_to_end(&mut bytes)?;
-    base::written::text(&bytes)
+    if bytes.starts_with(MARK) {
+        bytes.drain(..MARK.len());
+    }
+    Ok(bytes)
+}
+
+/// The whole file, which must be UTF-8.
+pub(super) fn text(path: &Path) -> io::Result<String> {
+    String::from_utf8(bytes(path)?).map_err(|_| io::Error::from(io::ErrorKind::InvalidData))
 }
 
 /// Hands on line after line with its number, without those that are empty; memory is bounded by one line. Of a line that is longer
@@ -56,6 +64,7 @@ mod tests {
         lines(&file, 5, |number, line| found.push((number, line.to_vec()))).unwrap();
         assert_eq!(found[0], (1, b"{}".to_vec()));
         assert_eq!(found[1..], [(3, b"123456".to_vec()), (4, b"\xff".to_vec()), (5, b"last".to_vec())]);
+        assert!(bytes(&file).unwrap().starts_with(b"{}"));
         assert_eq!(text(&file).unwrap_err().kind(), io::ErrorKind::InvalidData);
     }
 }

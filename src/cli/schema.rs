@@ -110,7 +110,7 @@ fn validate(registry: &SchemaRegistry, schema: &str, file: &Path) -> anyhow::Res
 
 fn diff(global: &Global, old: &Path, new: &Path, format: output::Format) -> anyhow::Result<ExitCode> {
     let read = |path: &Path| -> anyhow::Result<Value> {
-        Ok(json::strict(input::text(path).map_err(|error| unreadable(path, &error))?.as_bytes(), &Limits::default())
+        Ok(json::strict(&input::bytes(path).map_err(|error| unreadable(path, &error))?, &Limits::default())
             .map_err(|faults| Faults(faults.into_iter().map(|fault| fault.in_file(path.display().to_string())).collect()))?)
     };
     let (before, after) = (read(old)?, read(new)?);

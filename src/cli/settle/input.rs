@@ -18,9 +18,9 @@ const LIMITS: Limits = Limits { bytes: 256 << 20, depth: 64, faults: 100_000, me
 pub(super) type Record = (Value, Option<Fault>);
 
 pub(super) fn read(path: &Path) -> Result<Vec<u8>, Fault> {
-    input::text(path)
-        .map(String::into_bytes)
-        .map_err(|error| Fault::new(BAD_CASE, format!("the file cannot be read: {error}")).in_file(path.display().to_string()))
+    input::bytes(path).map_err(|error| {
+        Fault::new(BAD_CASE, format!("the file cannot be read: {}", error.kind())).in_file(path.display().to_string())
+    })
 }
 
 /// One record, an array of them, an object with the array under `cases`, or one record a line. A line that is broken costs only
