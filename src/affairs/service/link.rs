@@ -28,7 +28,6 @@ pub(super) fn place(work: &mut Work<'_>, id: &str) {
     leave::begin_anew(work, id);
     leave::part(work, id);
     let Some(request) = work.requests.get(id).cloned() else { return };
-    work.heard.insert(id.to_owned());
     let by = work.platform(&request);
     match stated(work, &request).map(|matter| (matter, STATED)).or_else(|| Some((derived(work, &request)?, DERIVED))) {
         Some((matter, link)) if request.matter.is_empty() => work.bring(id, &matter, link, &by),

@@ -1,16 +1,18 @@
 use std::path::Path;
 
 use super::{
-    ILLEGAL_STEP, NO_DEPARTMENT, NO_MATTER, NO_WORDS, OVER, OVERTAKEN,
+    Desk, ILLEGAL_STEP, NO_DEPARTMENT, NO_MATTER, NO_WORDS, OVER, OVERTAKEN,
     act::{Said, Who, apply, legal},
-    due, follow, items,
+    due, follow, items, link,
     matter::{LONGEST, Matter},
     partners,
-    request::Request,
+    request::{self, Request},
+    work::Work,
 };
 use base::{
     cases, clock,
     config::keys::Keys,
+    envelope::Event,
     error::Code,
     govern::{Agreements, keys::GovernKeys},
 };
@@ -178,4 +180,35 @@ fn a_course_without_end_stays_short() {
         matter.note("progress", "dept-hrss", at(4, 9), String::new());
     }
     assert_eq!((matter.course.len(), matter.course[0].state.as_str()), (LONGEST, "ACCEPTED"));
+}
+
+/// Two processes read the same news; the second read the matter after the first had written it, and told the platform again.
+#[tokio::test]
+async fn news_that_another_process_has_placed_meanwhile_is_not_placed_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = store::Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+    store.migrate().await.unwrap();
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/partners");
+    let desk = Desk { store, keys: keys(), agreements: Agreements::load(&folder, &GovernKeys::new([7; 32])).unwrap().into() };
+    let say = async |system: &str, number: &str| {
+        let record = serde_json::json!({ "request_no": number, "item_code": "01008", "division_code": "220171001001",
+            "applicant_key": "p1", "status": "ACCEPTED" });
+        let event = Event { subject: number.to_owned(), ..Event::new(system, number.into(), "service-request", record) };
+        let mut tx = desk.store.begin().await.unwrap();
+        request::note(&mut tx, &desk.keys, [&event].into_iter()).await.unwrap();
+        tx.commit().await.unwrap();
+        request::still_fresh(&desk.store, &[event.object_id()]).await.unwrap()
+    };
+    let place = async |read: &[Request]| {
+        let mut work = Work::about(&desk, read.to_vec()).await.unwrap();
+        link::place(&mut work, &read[0].object_id);
+        work.save().await
+    };
+    place(&say("assist-hall", "SL1").await).await.unwrap();
+    let read_by_both = say("smart-community", "DZ-7").await;
+    place(&read_by_both).await.unwrap();
+    let second = place(&read_by_both).await;
+    let told = desk.store.read("SELECT id FROM service_telling WHERE partner = 'platform-dongzhan'", &[]).await.unwrap();
+    assert_eq!(told.len(), 1);
+    assert!(matches!(second, Err(store::Error::Taken(_))), "{second:?}");
 }

@@ -47,8 +47,10 @@ const SAVE: &str = "INSERT INTO service_matter (id, version, item, dept, divisio
 const PLACE: &str =
     "UPDATE service_request SET matter = value ->> 1, link = value ->> 2 FROM {rows} WHERE object_id = value ->> 0";
 /// Something newer may have been said of a request since it was read: then it stays news. A deletion changes only the status.
+/// It was read before its matters, so their versions do not tell whether another process has placed it in between.
 const HEARD: &str = "UPDATE service_request SET matter = value ->> 1, link = value ->> 2, \
-     news = CASE WHEN event_id = value ->> 3 AND status = value ->> 4 THEN 0 ELSE news END FROM {rows} WHERE object_id = value ->> 0";
+     news = CASE WHEN event_id = value ->> 3 AND status = value ->> 4 THEN 0 ELSE news END FROM {rows} \
+     WHERE object_id = value ->> 0 AND news + 0 = 1 AND matter = value ->> 5";
 /// What names the applicant is given up when the matter is over, unless news may need it. `+ 0`: not by the index of news.
 const FORGET: &str =
     "UPDATE service_request SET named = 0, record = '' FROM {rows} WHERE object_id = value ->> 0 AND news + 0 = 0";
@@ -58,8 +60,8 @@ pub(super) struct Work<'a> {
     pub matters: BTreeMap<String, Matter>,
     before: BTreeMap<String, Matter>,
     pub requests: BTreeMap<String, Request>,
-    /// Requests whose news is worked on.
-    pub heard: BTreeSet<String>,
+    /// Requests whose news is worked on, each with the matter in which it was when it was read.
+    heard: BTreeMap<String, String>,
     /// Those whose matter or link has changed.
     pub touched: BTreeSet<String>,
     /// Those that came into another matter: their platforms hear how far it is.
@@ -105,9 +107,10 @@ impl<'a> Work<'a> {
         let ids: Vec<&str> = matters.iter().map(|matter| matter.id.as_str()).collect();
         let mut requests: BTreeMap<String, Request> =
             request::of_matters(&desk.store, &ids).await?.into_iter().map(|one| (one.object_id.clone(), one)).collect();
+        let heard = fresh.iter().map(|one| (one.object_id.clone(), one.matter.clone())).collect();
         requests.extend(fresh.into_iter().map(|one| (one.object_id.clone(), one)));
         let matters: BTreeMap<String, Matter> = matters.into_iter().map(|one| (one.id.clone(), one)).collect();
-        let (heard, touched, brought) = Default::default();
+        let (touched, brought) = Default::default();
         Ok(Self { desk, before: matters.clone(), matters, requests, heard, touched, brought })
     }
 
@@ -148,7 +151,7 @@ impl<'a> Work<'a> {
     /// Writes what has changed, and what is to be told of it.
     ///
     /// # Errors
-    /// The store fails, or another process has changed one of the matters meanwhile: nothing is written then.
+    /// The store fails, or another process has changed one of the matters or requests meanwhile: nothing is written then.
     pub async fn save(mut self) -> Result<(), Error> {
         self.dispatch();
         let mut changed: Vec<Matter> = Vec::new();
@@ -182,8 +185,8 @@ impl<'a> Work<'a> {
         let ended: BTreeSet<&str> = changed.iter().map(|one| one.id.as_str()).filter(|id| over(id)).collect();
         let (mut heard, mut placed, mut forgotten) = (Rows::default(), Rows::default(), Rows::default());
         for (id, one) in &self.requests {
-            if self.heard.contains(id) {
-                heard.push((id, &one.matter, &one.link, &one.event_id, &one.status));
+            if let Some(was_in) = self.heard.get(id) {
+                heard.push((id, &one.matter, &one.link, &one.event_id, &one.status, was_in));
             } else if self.touched.contains(id) {
                 placed.push((id, &one.matter, &one.link));
             } else if !ended.contains(one.matter.as_str()) {
@@ -193,7 +196,10 @@ impl<'a> Work<'a> {
                 forgotten.push(id);
             }
         }
-        for (sql, rows) in [(HEARD, heard), (PLACE, placed), (FORGET, forgotten)] {
+        if !heard.is_empty() && tx.execute(HEARD, &[heard.into()]).await? != self.heard.len() as u64 {
+            return Err(Error::Taken("another process has placed a request".to_owned()));
+        }
+        for (sql, rows) in [(PLACE, placed), (FORGET, forgotten)] {
             if !rows.is_empty() {
                 tx.execute(sql, &[rows.into()]).await?;
             }
