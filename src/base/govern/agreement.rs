@@ -157,7 +157,7 @@ impl Agreement {
 }
 
 /// Compares a field (dotted; of a list any element) with a value; `None` if the record does not have it.
-fn fits(record: &Value, field: &str, wanted: &Value) -> Option<bool> {
+pub(super) fn fits(record: &Value, field: &str, wanted: &Value) -> Option<bool> {
     if let Value::Array(items) = record {
         return items.iter().filter_map(|item| fits(item, field, wanted)).reduce(|a, b| a || b);
     }

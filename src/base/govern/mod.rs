@@ -29,6 +29,9 @@ pub mod partner;
 pub mod plan;
 #[cfg(test)]
 mod tests;
+mod waiting;
+
+pub use waiting::ENDED;
 
 use agreement::{Agreement, Verdict};
 use form::{Context, Form};
@@ -39,9 +42,6 @@ use plan::Reason;
 
 /// The folder of the partners or one of its files cannot be read.
 pub const UNREADABLE: Code = Code::new(5100);
-
-/// A delivery waited longer than its agreement held.
-pub const ENDED: Code = Code::new(5115);
 
 /// Longest partner file that is read.
 const MOST_BYTES: u64 = 1 << 20;
@@ -233,25 +233,6 @@ impl Agreements {
         let of = |wanted| judged.iter().find(|(_, verdict)| *verdict == wanted);
         let chosen = of(Verdict::Applies).or_else(|| of(Verdict::OnRequest));
         (chosen.map(|(agreement, _)| project(event, agreement, receiver, today)), judged)
-    }
-
-    /// Whether a delivery may still leave on that day: it waited, and its agreement may have run out meanwhile.
-    pub fn permit<R>(&self, subscription: &SubscriptionId, event: &Event<R>, today: Date) -> Result<(), Fault> {
-        let Some(partner) = self.partner(subscription.as_str()) else { return Ok(()) };
-        let dataset = event.dataset_name();
-        let about = || partner.agreements.iter().filter(|agreement| agreement.dataset == dataset);
-        let same = |agreement: &&Agreement| Some(agreement.purpose.as_str()) == event.purpose.as_deref();
-        let permitted = if about().any(|agreement| same(&agreement)) {
-            about().filter(same).any(|agreement| agreement.is_valid(today))
-        } else {
-            // Its agreement is gone from the partner's file. What the hub itself has to say, such as a merge, needs none.
-            event.op() != Some(Op::Upsert) || about().any(|agreement| agreement.is_valid(today))
-        };
-        if permitted {
-            return Ok(());
-        }
-        Err(Fault::new(ENDED, "the agreement ran out before the delivery left")
-            .hint("renew the agreement, then `civilhub dead replay`"))
     }
 
     /// For every agreement about the event's dataset: whether it applies, and each field's form or reason.

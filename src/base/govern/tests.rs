@@ -6,6 +6,8 @@ use time::macros::date;
 use super::{partner::Within, *};
 use crate::envelope::{EventId, Occurrence, PartitionKey, Quality, QualityLevel, System, event::SpecVersion};
 
+mod waiting;
+
 const TODAY: Date = date!(2017 - 07 - 03);
 
 const BANK: &str = r#"

@@ -1,0 +1,78 @@
+//! Copies that wait while their partner's agreements end or change.
+
+use super::*;
+
+const LAST_DAY: Date = date!(2017 - 07 - 03);
+const DAY_AFTER: Date = date!(2017 - 07 - 04);
+const FIELDS: &str = "fields = { payment_no = 'plain', payee_name = 'masked' }";
+
+/// A bank whose agreements have one dataset and purpose: each with its last day, its divisions and the rest.
+fn bank(all: &[(&str, &str, &str)]) -> Agreements {
+    let mut text = "slug = 'bank'\nname = '银行'\n[transport]\nkind = 'mailbox'\n".to_owned();
+    for (number, (until, division, rest)) in all.iter().enumerate() {
+        text += &format!(
+            "[[agreement]]\nid = 'a{number}'\ndataset = 'assistance-payment'\npurpose = 'payroll'\nlegal_basis = '…'\n\
+             valid_from = '2017-01-01'\nvalid_to = '{until}'\ndivisions = ['{division}']\n{rest}\n"
+        );
+    }
+    let (_guard, dir) = folder(&[("bank.toml", &text)]);
+    Agreements::load(&dir, &keys()).unwrap()
+}
+
+fn leaves(agreements: &Agreements, copy: &Outgoing) -> bool {
+    agreements.permit(&copy.subscription, &copy.event.clone().written(), DAY_AFTER).is_ok()
+}
+
+/// Any agreement of the same purpose let it leave.
+#[test]
+fn a_copy_of_an_ended_agreement_leaves_only_under_one_that_allows_as_much() {
+    let with = |more: &str| format!("{FIELDS}\n{more}");
+    let (own_bank, other_bank) = (with("where = { bank_code = 'JLBANK' }"), with("where = { bank_code = 'ICBC' }"));
+    let (short, by_number) = (with("division_digits = 4"), with("where = { payment_no = 'P1' }"));
+    for (ended, next, expected) in [
+        (("22", FIELDS), ("22", FIELDS), true),
+        (("22", FIELDS), ("220102", FIELDS), true),
+        (("220102", FIELDS), ("220202", FIELDS), false),
+        (("22", FIELDS), ("22", "fields = { payment_no = 'plain' }"), false),
+        (("22", FIELDS), ("22", "fields = { payment_no = 'plain', payee_name = 'hashed' }"), false),
+        (("22", FIELDS), ("22", "fields = { payment_no = 'plain', payee_name = 'plain', amount = 'plain' }"), true),
+        // The copy does not show the bank, nor the county.
+        (("22", &own_bank), ("22", &own_bank), true),
+        (("22", &own_bank), ("22", &other_bank), false),
+        (("22", FIELDS), ("22", &by_number), true),
+        (("220102", &short), ("220102", &short), true),
+        (("220102", &short), ("220103", &short), false),
+    ] {
+        let agreements = bank(&[("2017-07-03", ended.0, ended.1), ("2027-12-31", next.0, next.1)]);
+        let copy = agreements.outgoing(&event("upsert", record()), LAST_DAY).remove(0);
+        assert_eq!((copy.agreement.as_str(), leaves(&agreements, &copy)), ("a0", expected), "{ended:?} {next:?}");
+    }
+}
+
+#[test]
+fn the_end_of_one_agreement_holds_back_nothing_of_another() {
+    let (own_bank, other_bank) =
+        (format!("{FIELDS}\nwhere = {{ bank_code = 'JLBANK' }}"), format!("{FIELDS}\nwhere = {{ bank_code = 'ICBC' }}"));
+    for ended in [
+        ("2017-07-03", "220202", FIELDS),
+        ("2017-07-03", "22", "fields = { amount = 'plain' }\nwhere = { amount = '1.00' }"),
+        ("2017-07-02", "22", &other_bank),
+    ] {
+        let agreements = bank(&[ended, ("2027-12-31", "220102", &own_bank)]);
+        let copy = agreements.outgoing(&event("upsert", record()), LAST_DAY).remove(0);
+        assert_eq!((copy.agreement.as_str(), leaves(&agreements, &copy)), ("a1", true), "{ended:?}");
+    }
+}
+
+#[test]
+fn what_was_taken_out_of_the_file_leaves_no_more() {
+    let before = bank(&[("2027-12-31", "22", FIELDS)]);
+    let copy = |op: &str| before.outgoing(&event(op, record()), LAST_DAY).remove(0);
+    for (now, expected) in [(("2027-12-31", "2201", FIELDS), true), (("2027-12-31", "2202", FIELDS), false)] {
+        assert_eq!(["upsert", "event"].map(|op| leaves(&bank(&[now]), &copy(op))), [expected; 2], "{now:?}");
+        assert!(leaves(&bank(&[now]), &copy("delete")), "it takes back what the partner has");
+    }
+    let mut of_another_dataset = copy("event");
+    of_another_dataset.event.kind = "funeral-record.event".to_owned();
+    assert!(!leaves(&before, &of_another_dataset));
+}

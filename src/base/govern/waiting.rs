@@ -1,0 +1,87 @@
+//! Whether a copy may still leave: it has waited in a queue or a mailbox, and its agreement may have run out meanwhile.
+//!
+//! A copy names its purpose and not its agreement, of which a partner may have several for one purpose. So each that has ended and
+//! may have made it needs one in force that allows as much.
+
+use serde::Serialize;
+use serde_json::Value;
+use time::Date;
+
+use super::{
+    Agreements,
+    agreement::{Agreement, fits},
+    form::Form,
+};
+use crate::{
+    clock,
+    domain::division,
+    envelope::{Event, Op, SubscriptionId},
+    error::{Code, Fault},
+};
+
+/// A delivery waited longer than its agreement held.
+pub const ENDED: Code = Code::new(5115);
+
+impl Agreements {
+    /// Whether a copy may still leave on that day.
+    pub fn permit<R: Serialize>(&self, subscription: &SubscriptionId, copy: &Event<R>, today: Date) -> Result<(), Fault> {
+        if self.partner(subscription.as_str()).is_none_or(|partner| may_leave(&partner.agreements, copy, today)) {
+            return Ok(());
+        }
+        Err(Fault::new(ENDED, "the agreement ran out before the delivery left")
+            .hint("renew the agreement, then `civilhub dead replay`"))
+    }
+}
+
+fn may_leave<R: Serialize>(all: &[Agreement], copy: &Event<R>, today: Date) -> bool {
+    let dataset = copy.dataset_name();
+    let about = all.iter().filter(|one| one.dataset == dataset);
+    let has_purpose = |one: &Agreement| Some(one.purpose.as_str()) == copy.purpose.as_deref();
+    let is_gone = !about.clone().any(has_purpose);
+    let mut own = about.filter(|one| is_gone || has_purpose(one));
+    if !matches!(copy.op(), Some(Op::Upsert | Op::Event)) {
+        // A deletion, or what the hub itself has to say, such as a merge, needs no agreement that is still in the file.
+        return is_gone || own.any(|one| one.is_valid(today));
+    }
+    let own = own.filter(|one| one.divisions.iter().any(|digits| may_be_below(&copy.division, digits)));
+    let in_force = own.clone().filter(|one| one.is_valid(today));
+    // No copy is made before the day on which its row was read.
+    let mut ended = own.filter(|one| one.valid_to < today && clock::iso_date(one.valid_to) >= copy.bookdate);
+    let is_continued = |ended: &Agreement| {
+        let record = serde_json::to_value(&copy.data.record).unwrap_or_default();
+        !ended.may_have_made(&record) || in_force.clone().any(|next| next.continues(ended, &copy.division, &record))
+    };
+    in_force.clone().next().is_some() && ended.all(is_continued)
+}
+
+/// The division of a copy may have been shortened.
+fn may_be_below(code: &str, digits: &str) -> bool {
+    code.starts_with(digits) || digits.starts_with(division::stem(code))
+}
+
+impl Agreement {
+    fn may_have_made(&self, record: &Value) -> bool {
+        let is_listed = |name: &String| self.fields.keys().any(|path| path.split('.').next() == Some(name));
+        record.as_object().is_none_or(|fields| fields.keys().all(is_listed))
+            && self.filter.iter().all(|wanted| self.shows(record, wanted) != Some(false))
+    }
+
+    /// Whether a copy of this agreement has a value in a field; `None` if it does not tell.
+    fn shows(&self, record: &Value, (field, value): &(String, Value)) -> Option<bool> {
+        fits(record, field, value).filter(|_| self.fields.get(field) == Some(&Form::Plain))
+    }
+
+    /// Whether it is certain to cover the record of which another agreement has made this copy, and lets as much of it be seen.
+    fn continues(&self, ended: &Self, code: &str, record: &Value) -> bool {
+        let covers = |known: &str| self.divisions.iter().any(|digits| known.starts_with(digits.as_str()));
+        let mut places = ended.divisions.iter().filter(|digits| may_be_below(code, digits));
+        let is_covered = covers(code.get(..ended.division_digits).unwrap_or(code)) || places.all(|digits| covers(digits));
+        let is_wanted = |wanted| ended.filter.contains(wanted) || ended.shows(record, wanted) == Some(true);
+        let mut shown = ended.fields.iter().filter(|(field, _)| fits(record, field, &Value::Null).is_some());
+        is_covered
+            && self.division_digits >= ended.division_digits
+            && (self.own.is_none() || self.own == ended.own)
+            && self.filter.iter().all(is_wanted)
+            && shown.all(|(field, form)| self.fields.get(field).is_some_and(|own| own == form || *own == Form::Plain))
+    }
+}
