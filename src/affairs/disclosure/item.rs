@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use base::domain::text::is_ideograph;
+use people::identity::link::value::kin;
 
 /// Stands for a name that cannot be one.
 pub const WITHHELD: &str = "***";
@@ -13,7 +14,7 @@ const LONGEST: usize = 20;
 /// What tells of an illness. No name of a person has these words.
 const ILLNESS: [&str; 14] =
     ["病", "症", "癌", "瘤", "肺炎", "肝炎", "肾炎", "残疾", "残障", "障碍", "精神", "痴呆", "偏瘫", "透析"];
-/// What names somebody through the head of the household: a child above all.
+/// What names somebody through the head of the household: a child above all. The person index knows more words, at the end of a name.
 const KIN: [&str; 14] =
     ["之子", "之女", "儿子", "女儿", "长子", "次子", "长女", "次女", "孩子", "子女", "孙子", "孙女", "儿童", "未成年"];
 
@@ -42,7 +43,7 @@ impl Item {
 /// The name if it is one name and nothing else.
 fn name(text: &str) -> String {
     let plain = (2..=LONGEST).contains(&text.chars().count()) && text.chars().all(|c| is_ideograph(c) || c == '·');
-    let more = ILLNESS.iter().chain(&KIN).any(|word| text.contains(word));
+    let more = ILLNESS.iter().chain(&KIN).any(|word| text.contains(word)) || kin::names_a_relative(text);
     // A name without a middle dot has four characters at most; more are two names or a remark.
     let one = text.contains('·') || text.chars().count() <= 4;
     if plain && one && !more { text.to_owned() } else { WITHHELD.to_owned() }

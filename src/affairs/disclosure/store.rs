@@ -9,6 +9,7 @@ use super::{Item, Notice, item, title};
 use base::{
     clock,
     config::keys::Keys,
+    domain::division,
     envelope::{Event, Op},
 };
 use store::{Error, Row, Store, Tx};
@@ -64,10 +65,11 @@ pub async fn standing(
     limit: i64,
 ) -> Result<Vec<Notice>, Error> {
     let sql = "SELECT object_id, kind, division, from_date, to_date, hotline, body FROM public_notice \
-               WHERE division >= $1 AND division < $2 AND from_date <= $3 AND (to_date = '' OR to_date >= $3) \
+               WHERE division >= $1 AND division <= $2 AND from_date <= $3 AND (to_date = '' OR to_date >= $3) \
                AND (division > $4 OR division = $4 AND object_id > $5) ORDER BY division, object_id LIMIT $6";
     let day = clock::iso_date(day);
-    let args = [stem.into(), format!("{stem}:").into(), day.into(), after.0.into(), after.1.into(), limit.into()];
+    let [first, last] = division::range(stem);
+    let args = [first.into(), last.into(), day.into(), after.0.into(), after.1.into(), limit.into()];
     store.read(sql, &args).await?.iter().map(|row| notice(keys, row)).collect()
 }
 

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, ops::Range};
 use serde_json::{Value, json};
 
 use super::work::{COLUMNS, Task};
+use base::domain::division;
 use store::{Arg, Error, Row, Store};
 
 /// Alerts that a search finds at most.
@@ -71,11 +72,6 @@ pub struct Sum {
     pub amount: i64,
 }
 
-/// The first and the last code of a division, whose digits are given as far as they tell it.
-fn codes(digits: &str) -> [String; 2] {
-    [format!("{digits:0<12}"), format!("{digits:9<12}")]
-}
-
 impl Choice {
     /// The alerts that are open in a division.
     pub fn open(division: &str) -> Self {
@@ -104,7 +100,7 @@ impl Choice {
             let is = |column: &str| format!("substr(alert.{column}, 1, length({mark})) = {mark}");
             all.push(format!("({} OR alert.handed <> '' AND {})", is("division"), is("handed")));
         } else if counts && !digits.is_empty() {
-            let [first, last] = codes(digits).map(|code| add(&code));
+            let [first, last] = division::range(digits).map(|code| add(&code));
             all.push(format!("alert.division >= {first} AND alert.division <= {last}"));
         } else if !digits.is_empty() {
             let mark = add(digits);
@@ -265,7 +261,7 @@ impl Found {
         let texts = [("rule", &self.rules), ("severity", &self.severities), ("officer", &self.officers)];
         let texts = texts.into_iter().flat_map(|(name, values)| values.iter().map(move |value| json!([name, value])));
         let places = self.divisions.iter().map(|digits| {
-            let [first, last] = codes(digits);
+            let [first, last] = division::range(digits);
             json!(["division", first, last])
         });
         texts.chain(places).collect()

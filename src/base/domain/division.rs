@@ -182,6 +182,11 @@ pub fn stem(code: &str) -> &str {
     [2, 4, 6, 9].into_iter().find(is_padding).map_or(code, |length| &code[..length])
 }
 
+/// The first and the last code that begin with these digits. Bounds of digits alone hold in the order of any language.
+pub fn range(digits: &str) -> [String; 2] {
+    [format!("{digits:0<12}"), format!("{digits:9<12}")]
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

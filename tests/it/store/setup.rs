@@ -2,6 +2,9 @@
 
 use std::{path::Path, time::Duration};
 
+use affairs::disclosure;
+use base::{clock, config::keys::Keys, envelope::Event};
+use serde_json::json;
 use sqlx::{AssertSqlSafe, migrate::Migrator};
 use store::{Store, health, setup::ILL_SET};
 
@@ -18,6 +21,14 @@ async fn migrated(url: &str) -> Store {
     let store = Store::open(url).await.unwrap();
     store.migrate().await.unwrap();
     store
+}
+
+async fn begun_in_format_1(options: &str) -> String {
+    let url = made_with(options).await;
+    let steps = Migrator::new(Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/migrations"))).await.unwrap();
+    let first = Migrator::with_migrations(steps.iter().take(1).cloned().collect());
+    first.run(&sqlx::PgPool::connect(&url).await.unwrap()).await.unwrap();
+    url
 }
 
 /// Columns of text that are ordered by bytes, and others.
@@ -49,12 +60,25 @@ async fn a_new_store_orders_by_bytes_in_any_language() {
 async fn a_store_of_format_1_keeps_its_order_in_all_tables_and_is_told_the_price() {
     let plain = "LOCALE_PROVIDER libc LOCALE 'C' TEMPLATE template0";
     for (options, told) in [(LANGUAGE, 1), (plain, 0)] {
-        let url = made_with(options).await;
-        let steps = Migrator::new(Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/migrations"))).await.unwrap();
-        let first = Migrator::with_migrations(steps.iter().take(1).cloned().collect());
-        first.run(&sqlx::PgPool::connect(&url).await.unwrap()).await.unwrap();
+        let url = begun_in_format_1(options).await;
         assert!(matches!(columns(&migrated(&url).await).await, (0, 1..)));
         assert_eq!(drawbacks(&url).await.iter().filter(|message| message.contains("rules of a language")).count(), told);
+    }
+}
+
+/// They were looked for before `22:`, and a language puts the colon before all digits.
+#[tokio::test(flavor = "multi_thread")]
+async fn public_notices_are_found_in_the_order_of_a_language() {
+    let (store, keys) = (migrated(&begun_in_format_1(LANGUAGE).await).await, Keys::dry_run());
+    let record = json!({ "kind": "REVIEW", "division_code": "220171001001", "from_date": "2017-07-03" });
+    let mut tx = store.begin().await.unwrap();
+    disclosure::note(&mut tx, &keys, [&Event::new("disclosure", "e".into(), "disclosure-notice", record)].into_iter())
+        .await
+        .unwrap();
+    tx.commit().await.unwrap();
+    for (stem, notices) in [("22", 1), ("220171", 1), ("220171001001", 1), ("220172", 0)] {
+        let found = disclosure::standing(&store, &keys, clock::today(), stem, ("", ""), 9).await.unwrap();
+        assert_eq!(found.len(), notices, "{stem}");
     }
 }
 

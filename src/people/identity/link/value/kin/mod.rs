@@ -137,6 +137,11 @@ fn count(chars: &[char]) -> usize {
     chars.iter().filter(|c| c.is_alphabetic()).count()
 }
 
+/// Whether a text names somebody as the relative of another.
+pub fn names_a_relative(text: &str) -> bool {
+    !read(text.chars().collect()).1.is_own()
+}
+
 /// Whether what a longer name has behind a shorter one may name a relative of its bearer: 王丽婴 beside 王丽.
 pub fn may_mean_another(rest: &[char]) -> bool {
     rest.first().is_some_and(|c| SINGLE.contains(*c))
