@@ -72,10 +72,7 @@ pub(super) async fn run(global: &Global, mut args: Args) -> anyhow::Result<ExitC
 /// Puts the files of all partners into the folder: the examples of the program, over them those of the department, over them the one
 /// that was named. Who tries has the right to ask for verifications.
 fn gather(config: &Config, partners: &Path, args: &mut Args) -> anyhow::Result<()> {
-    let files = |folder: &Path| -> Vec<PathBuf> {
-        let found = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-        found.filter(|path| path.extension().is_some_and(|ending| ending == "toml")).collect()
-    };
+    let files = |folder: &Path| base::written::tomls(folder).unwrap_or_default();
     let mut all = files(&shipped::examples()?);
     all.extend(files(&config.paths.partners));
     if Path::new(&args.partner).extension().is_some_and(|ending| ending == "toml") {

@@ -179,10 +179,10 @@ impl Policy {
             change.category == category
                 && change.service == service
                 && in_force(change.from, change.to, on)
-                && home.starts_with(stem(&change.division))
+                && home.starts_with(division::stem(&change.division))
         };
         let mut found: Vec<&Override> = self.overrides.iter().filter(holds).collect();
-        found.sort_by_key(|change| stem(&change.division).len());
+        found.sort_by_key(|change| division::stem(&change.division).len());
         found
     }
 
@@ -230,18 +230,6 @@ pub(super) fn known(list: &str, code: &str, pointer: &str) -> Result<String, Fau
 fn normal(code: &str) -> Result<String, Fault> {
     division::normalise(code)
         .map_err(|refusal| Fault::new(BAD_DIVISION, refusal.message).at_pointer("/division").expected(refusal.expected))
-}
-
-/// The digits that all divisions below share: `220100000000` is `2201`, the province `22`.
-fn stem(division: &str) -> &str {
-    let edges = [(9, 12), (6, 9), (4, 6), (2, 4)];
-    let mut end = 12;
-    for (from, to) in edges {
-        if end == to && division[from..to].bytes().all(|digit| digit == b'0') {
-            end = from;
-        }
-    }
-    &division[..end]
 }
 
 fn in_force(from: Option<Date>, to: Option<Date>, on: Date) -> bool {
