@@ -144,7 +144,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         }
         Command::List { system, state, overdue, limit, format } => {
             let state = (state != "all").then_some(state);
-            queue(&desk, &Filter { system, state, overdue, limit }, format).await
+            queue(&desk, &Filter { system, state, overdue, limit, ..Filter::default() }, format).await
         }
         Command::Show { id, plain, reason, format } => show(&desk, &id, plain.then(|| reason.unwrap_or_default()), format).await,
         Command::Answer { id, uphold, reason, by, format, .. } => {

@@ -219,7 +219,7 @@ class Hub:
             assert time.time() < until, "nobody is asked"
             time.sleep(0.2)
 
-    def choose_county(self):
+    def choose_county(self, account: str = "county", role: str = "viewer") -> None:
         """A county with records, a record of it, and one of another county."""
         records = [(row["body"]["division"], row["event_id"]) for row in self.ledger()
                    if row["kind"] == "received" and row["body"].get("division", "")[:6].isdigit()]
@@ -233,7 +233,19 @@ class Hub:
         self.county = sorted(real or list(counties), key=lambda county: county not in failed)[0]
         self.elsewhere = next(county for county in counties if county != self.county)
         self.inside, self.outside = counties[self.county], counties[self.elsewhere]
-        self.account("county", "viewer", self.county)
+        self.account(account, role, self.county)
+
+    def work_behind(self, others: int) -> None:
+        """A question about persons and a dispute of the county, behind so many more urgent ones of another."""
+        rows = [(f"behind-{n}", self.outside, 200, "2017-01-01") for n in range(others)] + [("behind-own", self.inside, 1, "2017-01-02")]
+        with sqlite3.connect(self.data / "hub.db", timeout=60) as store:
+            store.executemany("INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision,"
+                              " opened_at, closed_at, tenths) VALUES (?, 'ambiguous', 'open', 'a', 'b', 'funeral', ?, '', '', 1, 0, ?)",
+                              [row[:3] for row in rows])
+            store.executemany("INSERT INTO dispute (id, opened_by, system, dataset, dataschema, subject, object_id, event_id, pointer, state,"
+                              " outcome, said, body, reason, opened_at, due_on, promised_at, checked_event, checked, fix_event, fix_said,"
+                              " fix_sequence, answered_at, answered_by, closed_at) VALUES (?1, 'office', 'funeral', 'funeral-record', '', '', ?1,"
+                              " ?2, '/name', 'sent', '', '{}', '', '', 1, ?4, 0, '', '', '', '', 0, 0, '', 0)", rows[-1_001:])
 
     def many(self):
         """More letters of one kind than one person may send on their way."""

@@ -661,6 +661,17 @@ class Suite:
         assert "全省" not in page.locator(".me").inner_text()
         return f"{letters} of {all_letters} letters are its own"
 
+    def a_county_finds_its_work_behind_that_of_others(self) -> None:
+        """Its own was looked for among the first questions and disputes of the province."""
+        self.hub.choose_county("county-rev", "reviewer")
+        self.hub.work_behind(10_000)
+        page, until = self.login("county-rev"), time.time() + 60
+        for path, kinds in [("/reviews", ["reviews"]), ("/disputes", ["disputes"]), ("", ["reviews", "disputes"])]:
+            while self.go(page, path) and not all(page.locator(f"a[href='/console/{kind}/behind-own']").count() for kind in kinds):
+                assert time.time() < until, path
+                time.sleep(1)
+            assert page.locator("a[href*='/behind-']:not([href$='-own'])").count() == 0, path
+
     def by_keyboard_alone(self):
         page = self.fresh()
         page.goto(self.hub.address + "/console/login")
@@ -841,7 +852,8 @@ class Suite:
 CASES = ["nobody_gets_in", "overview_under_load", "a_login_by_the_provider", "what_no_provider_would_say", "every_page_is_accessible", "a_record_by_its_case_number", "a_failure_is_replayed",
          "a_review_is_decided", "a_merge_is_taken_back", "a_number_is_corrected", "an_alert_is_worked_on", "a_person_has_a_file", "a_correction_is_followed", "a_household_is_checked", "a_disaster_is_worked_on",
          "an_account_is_made", "tables_are_printed", "a_table_is_taken_home", "exports_open_in_libreoffice", "plain_values_need_a_reason", "a_form_from_elsewhere_is_refused", "a_county_sees_its_county",
-         "by_keyboard_alone", "on_a_phone", "what_flows_is_seen", "many_persons_need_two", "a_second_person_approves", "a_password_is_changed", "out_again"]
+         "by_keyboard_alone", "on_a_phone", "what_flows_is_seen", "many_persons_need_two", "a_second_person_approves", "a_password_is_changed",
+         "a_county_finds_its_work_behind_that_of_others", "out_again"]
 
 
 def main():

@@ -165,6 +165,8 @@ pub struct Filter {
     pub state: Option<String>,
     /// Whose owner has let its time go by.
     pub overdue: bool,
+    /// About records of a division, by its leading digits.
+    pub division: String,
     pub limit: i64,
 }
 
@@ -175,12 +177,13 @@ pub struct Filter {
 pub async fn list(store: &Store, filter: &Filter) -> Result<Vec<Dispute>, Error> {
     let sql = format!(
         "{COLUMNS} WHERE ($1 = '' OR system = $1) AND ($2 = '' OR state = $2 OR $2 = 'open' AND state <> 'closed') \
-         AND ($3 = '' OR due_on < $3 AND state IN ('opened', 'sent')) ORDER BY due_on, opened_at, id LIMIT $4"
+         AND ($3 = '' OR due_on < $3 AND state IN ('opened', 'sent')) AND substr(division, 1, length($5)) = $5 \
+         ORDER BY due_on, opened_at, id LIMIT $4"
     );
     let text = |value: &Option<String>| Arg::from(value.as_deref().unwrap_or_default());
     let overdue = if filter.overdue { clock::iso_date(clock::today()) } else { String::new() };
-    let rows = store.read(&sql, &[text(&filter.system), text(&filter.state), overdue.into(), filter.limit.into()]).await?;
-    Ok(rows.iter().map(Dispute::of).collect())
+    let args = [text(&filter.system), text(&filter.state), overdue.into(), filter.limit.into(), filter.division.as_str().into()];
+    Ok(store.read(&sql, &args).await?.iter().map(Dispute::of).collect())
 }
 
 /// The disputes of a partner after a place, oldest first.

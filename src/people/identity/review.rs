@@ -166,12 +166,24 @@ impl StoreIndex {
     /// # Errors
     /// The store failed.
     pub async fn reviews(&self, state: Option<&str>, reason: Option<&str>, limit: i64) -> Result<Vec<Item>, Error> {
+        self.weighed([state.unwrap_or_default(), reason.unwrap_or_default(), ""], limit).await
+    }
+
+    /// The open ones about records of a division, by its leading digits, in the same order.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn reviews_in(&self, division: &str, limit: i64) -> Result<Vec<Item>, Error> {
+        self.weighed(["open", "", division], limit).await
+    }
+
+    async fn weighed(&self, [state, reason, division]: [&str; 3], limit: i64) -> Result<Vec<Item>, Error> {
         let sql = format!(
             "SELECT {COLUMNS}, {STAKE} AS stake FROM (SELECT * FROM review_item WHERE (state = $1 OR $1 = '') AND (reason = $2 OR $2 = '') \
-             ORDER BY postponed_at, tenths DESC, opened_at, id LIMIT $3) AS review_item \
-             ORDER BY postponed_at, stake DESC, tenths DESC, opened_at, id LIMIT $4"
+             AND substr(division, 1, length($3)) = $3 ORDER BY postponed_at, tenths DESC, opened_at, id LIMIT $4) AS review_item \
+             ORDER BY postponed_at, stake DESC, tenths DESC, opened_at, id LIMIT $5"
         );
-        let args = [state.unwrap_or_default().into(), reason.unwrap_or_default().into(), WEIGHED.max(limit).into(), limit.into()];
+        let args = [state.into(), reason.into(), division.into(), WEIGHED.max(limit).into(), limit.into()];
         Ok(self.store.read(&sql, &args).await?.iter().map(Item::of).collect())
     }
 

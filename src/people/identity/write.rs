@@ -89,7 +89,8 @@ const ADD_REVIEWS: &str = "INSERT INTO review_item (id, reason, state, person_ke
      SELECT value ->> 'id', value ->> 'r', 'open', value ->> 'k', value ->> 'o', value ->> 's', value ->> 'e', value ->> 'v', '', $2, 0, \
      CAST(value ->> 't' AS BIGINT), value ->> 'f', value ->> 'm', value ->> 'ref', value ->> 'i' FROM {rows} WHERE 1 = 1 \
      ON CONFLICT (id) DO UPDATE SET state = 'open', decision = '', note = '', closed_at = 0, opened_at = excluded.opened_at, \
-     person_key = excluded.person_key, other_key = excluded.other_key, event_id = excluded.event_id, said_id = excluded.said_id \
+     person_key = excluded.person_key, other_key = excluded.other_key, event_id = excluded.event_id, said_id = excluded.said_id, \
+     division = '?' \
      WHERE review_item.decision = 'corrected'";
 
 /// Waits until no other router is in the middle of a decision. Answers how many decisions there were so far.

@@ -8,7 +8,6 @@ use std::{
 
 use super::{
     Console,
-    desk::divisions,
     fetch::{self, Fetch},
     session::{Viewer, Waits},
 };
@@ -165,22 +164,11 @@ impl Console {
 async fn waiting(store: &Store) -> Result<Open, store::Error> {
     let at = clock::millis();
     let (sums, alerts) = (Choice::default().sums(store).await?, alert::by_division(store).await?);
-    let reviews = by_event(store, "SELECT event_id FROM review_item WHERE state = 'open' LIMIT 10000").await?;
-    let disputes = by_event(store, "SELECT event_id FROM dispute WHERE state IN ('opened', 'sent') LIMIT 10000").await?;
+    let reviews = by_name(store, "SELECT division, COUNT(*) FROM review_item WHERE state = 'open' GROUP BY division").await?;
+    let disputes =
+        by_name(store, "SELECT division, COUNT(*) FROM dispute WHERE state IN ('opened', 'sent') GROUP BY division").await?;
     let checks = by_name(store, "SELECT division, COUNT(*) FROM verification WHERE state = 'OPEN' GROUP BY division").await?;
     Ok(Open { at, took: clock::millis() - at, sums, alerts, reviews, checks, disputes })
-}
-
-/// How many there are in the division of the records that they are about.
-async fn by_event(store: &Store, sql: &str) -> Result<BTreeMap<String, i64>, store::Error> {
-    let events: Vec<String> = store.read(sql, &[]).await?.iter().map(|row| row.text(0)).collect();
-    let distinct: std::collections::BTreeSet<&str> = events.iter().map(String::as_str).collect();
-    let divisions = divisions(store, &distinct.into_iter().collect::<Vec<_>>()).await?;
-    let mut counts = BTreeMap::new();
-    for event in events {
-        *counts.entry(divisions.get(&event).cloned().unwrap_or_default()).or_default() += 1;
-    }
-    Ok(counts)
 }
 
 async fn turns(store: &Store) -> Result<BTreeMap<String, Turn>, store::Error> {

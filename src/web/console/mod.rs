@@ -20,6 +20,7 @@ mod names;
 mod pages;
 mod parts;
 mod password;
+mod placing;
 mod session;
 mod tables;
 mod totp;
@@ -106,6 +107,7 @@ impl Console {
         });
         tokio::spawn(glance::watch(Arc::downgrade(&console)));
         tokio::spawn(desk::file_names(Arc::downgrade(&console)));
+        tokio::spawn(placing::run(Arc::downgrade(&console)));
         console
     }
 

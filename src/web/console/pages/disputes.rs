@@ -37,12 +37,8 @@ fn books(console: &Console) -> Books {
 
 /// Disputes about records of the viewer's divisions, the most urgent first; `open` are all that are not closed.
 pub(super) async fn seen(console: &Console, viewer: &Viewer, state: &str) -> Result<Vec<Dispute>, store::Error> {
-    let filter = Filter { state: Some(state.to_owned()).filter(|state| !state.is_empty()), limit: MOST, ..Filter::default() };
-    let mut disputes = list::list(&console.hub.store, &filter).await?;
-    let events: Vec<&str> = disputes.iter().map(|one| one.event_id.as_str()).collect();
-    let divisions = divisions(&console.hub.store, &events).await?;
-    disputes.retain(|one| viewer.sees(divisions.get(&one.event_id).map_or("", String::as_str)));
-    Ok(disputes)
+    let state = Some(state.to_owned()).filter(|state| !state.is_empty());
+    list::list(&console.hub.store, &Filter { state, division: viewer.division.clone(), limit: MOST, ..Filter::default() }).await
 }
 
 /// `GET /console/disputes`

@@ -55,18 +55,21 @@ async fn compose(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     let glance = console.glance().await?;
     let alerts = Alerts::read(console, &viewer.division).await?;
     let disputed = super::disputes::seen(console, viewer, "open").await?;
-    let mut todo = Vec::new();
+    let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
+    let (mut todo, mut unread) = (Vec::new(), 0);
     if viewer.may(Right::Decide) {
         todo.extend(reviews(console, viewer).await?);
+        if number(todo.len()) == MOST {
+            unread = (viewer.waits.reviews - MOST).max(0);
+        }
         todo.extend(disputed.iter().map(|one| dispute(console, lang, one)));
     }
     if viewer.may(Right::Replay) {
         todo.extend(failures(console, viewer).await?);
     }
     let today = clock::iso_date(clock::today());
-    let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
     let due = alerts.due + number(todo.iter().filter(|one| one.due_on <= today).count());
-    let all = alerts.sums.iter().map(|sum| sum.alerts).sum::<i64>() + number(todo.len());
+    let all = alerts.sums.iter().map(|sum| sum.alerts).sum::<i64>() + number(todo.len()) + unread;
     todo.extend(soonest(console, lang, &alerts.soonest).await?);
     todo.sort_by(|one, other| one.due_on.cmp(&other.due_on));
     let (due, all) = (thousands(due), thousands(all));
@@ -148,12 +151,10 @@ async fn soonest(console: &Console, lang: Lang, tasks: &[Task]) -> Result<Vec<To
 async fn reviews(console: &Console, viewer: &Viewer) -> Result<Vec<ToDo>, Error> {
     let lang = viewer.lang;
     let Ok(desk) = console.desk() else { return Ok(Vec::new()) };
-    let items = desk.index.reviews(Some("open"), None, MOST).await?;
-    let events: Vec<&str> = items.iter().map(|item| item.event_id.as_str()).collect();
-    let divisions = super::super::desk::divisions(&console.hub.store, &events).await?;
+    let items = desk.index.reviews_in(&viewer.division, MOST).await?;
     let names = desk.index.masked_names(items.iter().map(|item| item.person_key.as_str())).await?;
-    let seen = items.iter().filter(|item| viewer.sees(divisions.get(&item.event_id).map_or("", String::as_str)));
-    Ok(seen
+    Ok(items
+        .iter()
         .map(|item| ToDo {
             due_on: clock::iso_date(workday::add_workdays(due::day(item.opened_at), REVIEW_DAYS)),
             grave: super::alerts::grave(lang, "low"),

@@ -23,8 +23,6 @@ use people::identity::{
 };
 
 const MOST: i64 = 1_000;
-/// Questions of the province that are looked through for those of one division.
-const MOST_ELSEWHERE: i64 = 10_000;
 
 /// `GET /console/reviews`
 pub(in super::super) async fn reviews(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
@@ -34,13 +32,8 @@ pub(in super::super) async fn reviews(State(console): State<Arc<Console>>, viewe
 async fn questions(console: &Console, viewer: &Viewer) -> Result<Page, Fault> {
     viewer.need(Right::Decide)?;
     let lang = viewer.lang;
-    let limit = if viewer.division.is_empty() { MOST } else { MOST_ELSEWHERE };
     let index = &console.desk()?.index;
-    let items = index.reviews(Some("open"), None, limit).await.map_err(|error| error.fault())?;
-    let events: Vec<&str> = items.iter().map(|item| item.event_id.as_str()).collect();
-    let divisions = divisions(&console.hub.store, &events).await.map_err(|error| error.fault())?;
-    let seen = items.iter().filter(|item| viewer.sees(divisions.get(&item.event_id).map_or("", String::as_str)));
-    let seen = seen.take(usize::try_from(MOST).unwrap_or(usize::MAX));
+    let items = index.reviews_in(&viewer.division, MOST).await.map_err(|error| error.fault())?;
     let names = index.masked_names(items.iter().flat_map(|item| [item.person_key.as_str(), item.other_key.as_str()])).await;
     let names = names.map_err(|error| error.fault())?;
     let row = |item: &Item| {
@@ -50,17 +43,21 @@ async fn questions(console: &Console, viewer: &Viewer) -> Result<Page, Fault> {
         vec![
             Cell::link(about(lang, &item.reason), format!("/console/reviews/{}", item.id)),
             who.join("、").into(),
+            Cell::number(item.stake.to_string()),
             likeness(lang, item.bits),
             console.system(lang, &item.system).into(),
             moment(item.opened_at).into(),
             moment(item.postponed_at).into(),
         ]
     };
-    let heads = lang.t("问题|对象|匹配程度|来源系统|提出时间|暂缓时间", "about|who|likeness|system|opened|put off");
+    let heads = lang.t(
+        "问题|对象|涉及救助和发放（条）|匹配程度|来源系统|提出时间|暂缓时间",
+        "about|who|benefits and payments|likeness|system|opened|put off",
+    );
     let heads: Vec<&str> = heads.split('|').collect();
     let none = lang.t("没有待核实的人员。", "Nothing is open.");
-    let caption = lang.t("疑似重复人员（匹配程度高的在前）", "Open, the strongest first");
-    Ok(Page::new(lang.t("疑似重复人员核实", "Identity review")).table_or(caption, &heads, seen.map(row).collect(), none))
+    let caption = lang.t("疑似重复人员（涉及救助和发放多的在前）", "Open, those first at which most is at stake");
+    Ok(Page::new(lang.t("疑似重复人员核实", "Identity review")).table_or(caption, &heads, items.iter().map(row).collect(), none))
 }
 
 /// The weight of evidence in a word; the engine links by itself from about twenty bits on.

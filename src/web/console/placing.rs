@@ -1,0 +1,48 @@
+//! Gives questions about persons and disputes the division of their record, so that the store can tell an office its own among all of
+//! the province. It is done behind the pages: a question is there before the ledger has the record that raised it.
+
+use std::{sync::Weak, time::Duration};
+
+use super::{Console, desk::divisions};
+use store::{Arg, Error, Store};
+
+const EVERY: Duration = Duration::from_secs(2);
+const PAGE: i64 = 1_000;
+
+/// How those without a division are found, and how they get one. A question that is opened again may have another record by then.
+const TABLES: [(&str, &str); 2] = [
+    (
+        "SELECT id, event_id FROM review_item WHERE division = '?' AND id > $1 ORDER BY id LIMIT $2",
+        "UPDATE review_item SET division = value ->> 2 FROM {rows} WHERE review_item.id = value ->> 0 AND event_id = value ->> 1",
+    ),
+    (
+        "SELECT id, event_id FROM dispute WHERE division = '?' AND id > $1 ORDER BY id LIMIT $2",
+        "UPDATE dispute SET division = value ->> 2 FROM {rows} WHERE dispute.id = value ->> 0",
+    ),
+];
+
+/// Places until the console is dropped.
+pub(super) async fn run(console: Weak<Console>) {
+    while let Some(store) = console.upgrade().map(|console| console.hub.store.clone()) {
+        for table in TABLES {
+            if let Err(error) = place(&store, table).await {
+                tracing::debug!(%error, "what waits for an office could not be given its division");
+            }
+        }
+        tokio::time::sleep(EVERY).await;
+    }
+}
+
+async fn place(store: &Store, (unplaced, set): (&str, &str)) -> Result<(), Error> {
+    let mut after = String::new();
+    loop {
+        let page = store.read(unplaced, &[after.into(), PAGE.into()]).await?;
+        let Some(last) = page.last() else { return Ok(()) };
+        let found = divisions(store, &page.iter().map(|row| row.str(1)).collect::<Vec<_>>()).await?;
+        if !found.is_empty() {
+            let rows = Arg::rows(page.iter().filter_map(|row| Some((row.str(0), row.str(1), found.get(row.str(1))?))));
+            store.write(set, &[rows]).await?;
+        }
+        after = last.text(0);
+    }
+}
