@@ -10,7 +10,7 @@ use base::{
     config::keys::Keys,
     error::{Code, Fault},
 };
-use store::ledger::{archive, line::Line, page, root::Root, verify};
+use store::ledger::{line::Line, root::Root, verify, whole};
 
 /// The file given to `ledger verify --root` has no roots.
 const ROOT_UNREADABLE: Code = Code::new(8104);
@@ -90,14 +90,10 @@ fn roots(file: &Path) -> Result<Vec<Root>, Fault> {
 /// All rows of all chains in their order, those of the archive first.
 async fn export(store: &store::Store, date: &str) -> anyhow::Result<()> {
     let wanted = |line: &Line| date.is_empty() || line.bookdate == date;
-    for part in archive::parts(store).await.map_err(|error| error.fault())? {
-        let lines = part.lines(store).await.map_err(|error| error.fault())?;
-        lines.iter().filter(|line| wanted(line)).try_for_each(print)?;
-    }
-    for chain in page::chains(store).await.map_err(|error| error.fault())? {
+    for chain in whole::chains(store).await.map_err(|error| error.fault())? {
         let mut after = Some(i64::MIN);
         while let Some(seq) = after {
-            let lines = page::behind(store, &chain, seq, page::LINES).await.map_err(|error| error.fault())?;
+            let lines = whole::behind(store, &chain, seq).await.map_err(|error| error.fault())?;
             lines.iter().filter(|line| wanted(line)).try_for_each(print)?;
             after = lines.last().map(|line| line.seq);
         }

@@ -9,7 +9,7 @@ use store::{
     ledger::{
         Entry, Kind,
         archive::{
-            self, Folder,
+            self, Files, Folder,
             close::{close, older},
         },
         chain::Chain,
@@ -17,6 +17,7 @@ use store::{
         root::Root,
         trace,
         verify::{self, Report},
+        whole,
     },
 };
 use tempfile::TempDir;
@@ -33,6 +34,7 @@ on_both! {
     what_is_old_leaves_the_store_and_is_found
     a_death_between_the_steps_loses_and_doubles_nothing
     a_delivery_on_its_way_holds_its_day_and_later_ones
+    what_leaves_the_store_during_a_verification_is_no_fault
     a_changed_and_a_missing_part_are_named
     a_store_that_no_newer_program_has_opened_is_read
 }
@@ -145,6 +147,16 @@ async fn a_death_between_the_steps_loses_and_doubles_nothing(db: Db) {
     }
     let report = verified(&store).await;
     assert_eq!((report.rows, report.faults.len()), (5_010, 0));
+    // As `ledger export` reads, and from the middle of a part: what is in both comes once.
+    for begins in [0, 1_234] {
+        let (mut read, mut last) = (Vec::new(), Some(begins));
+        while let Some(seq) = last {
+            let lines = whole::behind(&store, "router.0", seq).await.unwrap();
+            read.extend(lines.iter().map(|line| line.seq));
+            last = lines.last().map(|line| line.seq);
+        }
+        assert!(read.into_iter().eq(begins + 1..=2_505));
+    }
     assert_eq!(trace::trace(&store, ids(2_400).0.as_str()).await.unwrap().len(), 2);
     assert_eq!((keep_400_days(&store).await.unwrap(), count(&store).await), (0, 10));
 }
@@ -198,4 +210,30 @@ async fn a_changed_and_a_missing_part_are_named(db: Db) {
     assert_eq!(report.rows, 2_499 + 10, "all others are verified");
     let error = trace::trace(&store, ids(5).0.as_str()).await.unwrap_err();
     assert!(error.to_string().contains("CH-8105"), "silence would be a wrong answer: {error}");
+}
+
+/// An archive that the hourly upkeep adds to whenever somebody reads of it.
+struct Busy(Folder, Store);
+
+#[async_trait::async_trait]
+impl Files for Busy {
+    async fn put(&self, name: &str, bytes: Vec<u8>) -> std::io::Result<()> {
+        self.0.put(name, bytes).await
+    }
+
+    async fn get(&self, name: &str) -> std::io::Result<Vec<u8>> {
+        keep_400_days(&self.1).await.unwrap();
+        self.0.get(name).await
+    }
+}
+
+/// The parts were listed once, at the start: rows that went since were told as removed by somebody.
+async fn what_leaves_the_store_during_a_verification_is_no_fault(db: Db) {
+    let (store, folder) = with_a_past(&db).await;
+    keep_400_days(&store).await.unwrap();
+    clock::advance(Duration::from_secs(450 * DAY));
+    deliver(&store, 2_505..2_510).await;
+    let busy = store.clone().with_archive(Arc::new(Busy(Folder(folder.path().join("archive")), store.clone())));
+    let report = verified(&busy).await;
+    assert_eq!((report.faults, report.rows, archive::parts(&store).await.unwrap().len()), (vec![], 5_020, 4));
 }

@@ -18,6 +18,7 @@ pub mod root;
 pub mod told;
 pub mod trace;
 pub mod verify;
+pub mod whole;
 
 use serde_json::Value;
 

@@ -4,7 +4,7 @@
 //! and a tail removed with the checkpoints beyond it while the head row is put back to an older one that was signed. A
 //! [`super::root`] that was kept somewhere else shows both. Who has the signing key can write anything.
 //!
-//! A hub may go on writing: a chain is verified as far as it was signed when the verification began.
+//! A hub may go on writing and archiving: a chain is verified as far as it was signed when the verification began.
 
 use std::collections::BTreeMap;
 
@@ -12,11 +12,11 @@ use ed25519_dalek::{Signature, Verifier, VerifyingKey};
 use serde::Serialize;
 
 use super::{
-    archive::{self, Part},
+    archive::Part,
     chain::{GENESIS, head_text},
     line::Line,
     near::Near,
-    page,
+    whole::{self, Piece},
 };
 use crate::{Error, Row, Store};
 use base::error::{Code, Fault};
@@ -48,13 +48,12 @@ pub async fn verify_by(store: &Store, keys: &[VerifyingKey]) -> Result<Report, E
     for row in store.read("SELECT chain, seq, hash, signature FROM ledger_head UNION ALL SELECT chain, seq, hash, signature FROM ledger_checkpoint", &[]).await? {
         ends.entry(row.text(0)).or_default().add(&row, keys, &mut report);
     }
-    for chain in page::chains(store).await? {
+    for chain in whole::chains(store).await? {
         ends.entry(chain).or_default();
     }
-    let parts = archive::parts(store).await?;
     for (chain, marks) in &ends {
         report.chains += 1;
-        verify_chain(store, chain, marks, &parts, &mut report).await?;
+        verify_chain(store, chain, marks, &mut report).await?;
     }
     Ok(report)
 }
@@ -127,28 +126,30 @@ impl Walk<'_> {
     }
 
     /// What left the store. Behind a part that is not there the chain goes on as the store says that it ended.
-    async fn archived(&mut self, store: &Store, parts: &[Part], report: &mut Report) -> Result<(), Error> {
-        let chain = self.chain;
-        for part in parts.iter().filter(|part| part.chain == chain) {
-            match part.lines(store).await {
-                Ok(lines) => lines.iter().for_each(|line| self.step(line, report)),
-                Err(Error::Unfit(fault)) => report.faults.push(*fault),
-                Err(error) => return Err(error),
-            }
-            if self.seq != part.last {
-                (self.seq, self.before) = (part.last, vec![part.hash.clone()]);
-            }
+    async fn archived(&mut self, store: &Store, part: &Part, report: &mut Report) -> Result<(), Error> {
+        match part.lines_behind(store, self.seq).await {
+            Ok(lines) => lines.iter().for_each(|line| self.step(line, report)),
+            Err(Error::Unfit(fault)) => report.faults.push(*fault),
+            Err(error) => return Err(error),
+        }
+        if self.seq != part.last {
+            (self.seq, self.before) = (part.last, vec![part.hash.clone()]);
         }
         Ok(())
     }
 }
 
-async fn verify_chain(store: &Store, chain: &str, marks: &Marks, parts: &[Part], report: &mut Report) -> Result<(), Error> {
+async fn verify_chain(store: &Store, chain: &str, marks: &Marks, report: &mut Report) -> Result<(), Error> {
     let end = marks.0.last_key_value().map_or(0, |(end, _)| *end);
     let mut walk = Walk { chain, marks, seq: 0, before: vec![GENESIS.to_owned()], broken: None };
-    walk.archived(store, parts, report).await?;
-    while walk.seq < end {
-        let (mut lines, near) = Near::unpack(page::rows(store, chain, walk.seq, page::LINES).await?);
+    loop {
+        let (mut lines, near) = match whole::piece(store, chain, walk.seq).await? {
+            Piece::Stored(rows) => Near::unpack(rows),
+            Piece::Archived(part) => {
+                walk.archived(store, &part, report).await?;
+                continue;
+            }
+        };
         lines.retain(|line| line.seq <= end);
         if lines.last().is_none_or(|last| last.seq <= walk.seq) {
             break;

@@ -87,6 +87,12 @@ impl Part {
         self.pick(store, |_| true).await
     }
 
+    /// Those behind a row that was read elsewhere. By their places in the file: their numbers may have been changed.
+    pub(super) async fn lines_behind(&self, store: &Store, seq: i64) -> Result<Vec<Line>, Error> {
+        let known = usize::try_from(seq.saturating_sub(self.first - 1)).unwrap_or_default();
+        Ok(self.lines(store).await?.into_iter().skip(known).collect())
+    }
+
     /// Those rows of which a line of the file says what is wanted.
     async fn pick(&self, store: &Store, wanted: impl Fn(&file::Glance<'_>) -> bool + Send + 'static) -> Result<Vec<Line>, Error> {
         let files = store.archive.as_ref().ok_or_else(|| self.away("this program was not told where the archive is"))?;
@@ -112,6 +118,12 @@ pub(super) fn text(line: &Line) -> std::io::Result<String> {
 pub async fn parts(store: &Store) -> Result<Vec<Part>, Error> {
     let sql = format!("SELECT {COLUMNS} FROM ledger_part p ORDER BY p.chain, p.first");
     found(store, &sql, &[]).await
+}
+
+/// The first part of a chain that has rows behind one.
+pub(super) async fn behind(store: &Store, chain: &str, seq: i64) -> Result<Option<Part>, Error> {
+    let sql = format!("SELECT {COLUMNS} FROM ledger_part p WHERE p.chain = $1 AND p.last > $2 ORDER BY p.first LIMIT 1");
+    Ok(found(store, &sql, &[chain.into(), seq.into()]).await?.pop())
 }
 
 /// The parts of a chain that have rows from one moment until before another.

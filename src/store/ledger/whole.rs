@@ -1,0 +1,45 @@
+//! A chain from its first line to its last, through archive and store, while lines move from the one to the other.
+
+use std::collections::BTreeSet;
+
+use super::{
+    archive::{self, Part},
+    line::Line,
+    packed::unpacked,
+    page,
+};
+use crate::{Error, Store};
+
+/// What follows a line.
+pub(super) enum Piece {
+    /// It may begin before that line, if it was closed a moment ago.
+    Archived(Part),
+    /// Rows of the table; none at the end.
+    Stored(Vec<Line>),
+}
+
+/// The store is asked first: a part is noted before its rows go, so what the store lacks the archive has by then.
+pub(super) async fn piece(store: &Store, chain: &str, seq: i64) -> Result<Piece, Error> {
+    let rows = page::rows(store, chain, seq, page::LINES).await?;
+    Ok(archive::behind(store, chain, seq).await?.map_or(Piece::Stored(rows), Piece::Archived))
+}
+
+/// The chains of which store or archive have anything, with or without a signed end.
+///
+/// # Errors
+/// The store failed.
+pub async fn chains(store: &Store) -> Result<BTreeSet<String>, Error> {
+    let stored = page::chains(store).await?;
+    Ok(archive::parts(store).await?.into_iter().map(|part| part.chain).chain(stored).collect())
+}
+
+/// Some lines behind one, in their order; none at the end.
+///
+/// # Errors
+/// The store failed, or a part of the archive cannot be read.
+pub async fn behind(store: &Store, chain: &str, seq: i64) -> Result<Vec<Line>, Error> {
+    match piece(store, chain, seq).await? {
+        Piece::Archived(part) => part.lines_behind(store, seq).await,
+        Piece::Stored(rows) => Ok(rows.into_iter().flat_map(unpacked).filter(|line| line.seq > seq).collect()),
+    }
+}
