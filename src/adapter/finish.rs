@@ -199,6 +199,7 @@ async fn vanished(hand_over: &HandOver, load: &Ended, after: &str) -> Result<Vec
 fn mapped(load: &Ended, Key { gone, sequence, .. }: &Key) -> Mapped {
     // What a list does not have is gone, however new its last news was.
     let sequence = match load.sequence {
+        i64::MAX if gone.is_counted => sequence.saturating_add(1),
         i64::MAX => moment(&load.occurred_at).unwrap_or_default().max(sequence.saturating_add(1)),
         newest => newest,
     };

@@ -57,13 +57,18 @@ pub struct Mapped {
 }
 
 impl Mapped {
+    /// Whether its sequence is its time, and no counter of the source.
+    pub fn is_ordered_by_time(&self) -> bool {
+        Some(self.sequence) == default_sequence(&self.occurred_at)
+    }
+
     /// The output object as golden samples have it; defaults and empty parts are left out.
     pub fn to_json(&self) -> Json {
         let mut output = json!({
             "dataset": self.dataset, "op": self.op, "key": self.key, "division": self.division, "occurred_at": self.occurred_at, "record": self.record,
         });
         if let Json::Object(output) = &mut output {
-            if Some(self.sequence) != default_sequence(&self.occurred_at) {
+            if !self.is_ordered_by_time() {
                 output.insert("sequence".into(), self.sequence.into());
             }
             for (name, value) in

@@ -8,7 +8,7 @@ use base::{
     clock,
     config::keys::Keys,
     domain::keyed_hash::KeyedHash,
-    envelope::{Event, Occurrence},
+    envelope::{ContentHash, Event, Occurrence, Op},
     error::Fault,
 };
 use map::{MapRuntime, Row};
@@ -21,7 +21,7 @@ use super::{
 use crate::{
     event::EventMaker,
     hand_over::NO_PROGRAM,
-    load::book::Notes,
+    load::book::{self, Notes},
     refused::{OF_LETTER, earlier, id_of, wholes_of},
     source::Batch,
     spec::{AdapterSpec, SourceKind},
@@ -39,6 +39,8 @@ pub struct Item {
     /// Its occurrence as the normal reading has it.
     first: Occurrence,
     row: usize,
+    /// Its place among the outputs of that row.
+    output: usize,
 }
 
 /// What had not arrived when it was looked for: the occurrence of a record and its object, or the letter of a row.
@@ -98,7 +100,11 @@ impl Reader {
             .collect();
         let ids = letters.iter().flatten().map(String::as_str);
         let mut heard = Heard::look_up(&self.store, &self.keys, &self.id, &questions, ids).await?;
+        let is_listed = batch.load.as_ref().is_some_and(|load| load.listed);
         for item in &mut parts.items {
+            if is_listed {
+                self.bring_back(item, &outputs[item.row][item.output], &batch.rows[item.row], &heard);
+            }
             let replaced = self.judge(item, &batch.rows[item.row], &letters[item.row][0], &mut heard, &mut parts.missing);
             parts.replaced.extend(replaced);
         }
@@ -137,10 +143,34 @@ impl Reader {
     }
 
     fn item(&self, output: map::Mapped, row: &Row, number: usize, today: &str) -> Item {
-        let mut event = self.maker.make(output, row, today);
+        let (index, mut event) = (output.index, self.maker.make(output, row, today));
         let again = Occurrence::derive(&event.id, &format!("again/{}", self.id));
         let first = std::mem::replace(&mut event.occurrence, again);
-        Item { object: event.object_id(), event, fate: Fate::Quiet, repeats: false, doubted: false, first, row: number }
+        Item {
+            object: event.object_id(),
+            event,
+            fate: Fate::Quiet,
+            repeats: false,
+            doubted: false,
+            first,
+            row: number,
+            output: index,
+        }
+    }
+
+    /// A row that an earlier list did not have was deleted as of that night. Here it is again, with its old time: it is said right
+    /// behind that deletion. Not where another object speaks of the dataset too, whose own deletion that may be.
+    fn bring_back(&self, item: &mut Item, output: &map::Mapped, row: &Row, heard: &Heard) {
+        let Some(last) = heard.last(&item.object).filter(|last| last.sequence > output.sequence) else { return };
+        let is_alone = || self.spec.objects.iter().filter(|object| object.datasets.contains(&output.dataset)).count() == 1;
+        let is_missed = || last.said == format!("delete:{}", ContentHash::of(&book::gone(output).record).as_str());
+        if output.op == Op::Upsert && output.is_ordered_by_time() && is_missed() && is_alone() {
+            let back = map::Mapped { sequence: last.sequence.saturating_add(1), ..output.clone() };
+            // Under the occurrence by which this reading knows it again after a crash.
+            let occurrence = item.event.occurrence.clone();
+            item.event = Event { occurrence, ..self.maker.make(back, row, &item.event.bookdate) };
+            item.first = item.event.occurrence.clone();
+        }
     }
 
     /// The letters that a row may have: its own first, then those of its file.

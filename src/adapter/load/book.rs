@@ -26,6 +26,9 @@ pub struct Gone {
     pub authorization: Option<String>,
     /// The fields of the record that hold its key: receivers find their copy by them.
     pub record: Value,
+    /// Its sequence is a counter of the source, beside which a time says nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_counted: bool,
 }
 
 /// The keys of one batch.
@@ -73,7 +76,8 @@ fn row_id(hash: &KeyedHash, key: &[String], data: &Value) -> String {
     hash.hex(&format!("row\n{}", json!(values)))
 }
 
-fn gone(output: &Mapped) -> Gone {
+/// What the deletion of a record would say.
+pub fn gone(output: &Mapped) -> Gone {
     let holds = |value: &Value| value.as_str().is_some_and(|text| !output.key.is_empty() && text.contains(&output.key));
     let fields = output.record.as_object().into_iter().flatten().filter(|(_, value)| holds(value));
     let record: Map<String, Value> = fields.map(|(name, value)| (name.clone(), value.clone())).collect();
@@ -85,6 +89,7 @@ fn gone(output: &Mapped) -> Gone {
         purpose: output.purpose.clone(),
         authorization: output.authorization.clone(),
         record: Value::Object(record),
+        is_counted: !output.is_ordered_by_time(),
     }
 }
 

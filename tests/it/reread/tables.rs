@@ -3,13 +3,14 @@
 use adapter::again::{audit, look::look, order::Asked};
 use sqlx::{AnyPool, AssertSqlSafe, any::AnyPoolOptions};
 
-use super::{FAULTY, MENDED, Place, ROWS, Said};
+use super::{END, FAULTY, MENDED, Place, ROWS, Said};
 use crate::store::{Db, on_both};
 
 on_both! {
     a_table
     what_was_passed_over_is_found
     what_vanished_from_a_table
+    what_comes_back_to_a_table
 }
 
 async fn table(rows: &[Said], url: &str) -> AnyPool {
@@ -109,5 +110,35 @@ async fn what_vanished_from_a_table(db: Db) {
     run(&pool, "DELETE FROM pay WHERE \"NO\" <> 'P000001'").await;
     assert_eq!(list().await, "", "three of four are held");
     assert_eq!(adapter::load::held::count(&place.road.store, "toy").await.unwrap(), 1);
+    assert!(!place.road.books().await.contains("gap"), "{}", place.road.books().await);
+}
+
+/// A row that was away for a night stayed deleted for ever: with its old time, and with any number of a counter.
+async fn what_comes_back_to_a_table(db: Db) {
+    let dir = tempfile::tempdir().unwrap();
+    let url = format!("sqlite://{}", dir.path().join("legacy.db").display());
+    let pool = table(&ROWS, &format!("{url}?mode=rwc")).await;
+    let source = format!(
+        "kind = 'sql'\nurl = '{url}'\n[[object]]\nname = 'PAY'\ntable = 'pay'\nwatermark = 'T'\noverlap = 0\nload = 'full'"
+    );
+    let place = Place::new(db, &source).await;
+    let counted = "if .NO == \"P000003\" { output.sequence = to_int!(to_float!(.JE)) }";
+    let program = format!("{MENDED}{}{counted}\n. = [output]", END.replace(". = [", "output = ").replace("}]", "}"));
+    std::fs::write(place.folder().join("pay.vrl"), program).unwrap();
+    place.run().await;
+    let list = async || {
+        place.ask(Asked { deletions: true, ..Asked::default() }).await.unwrap();
+        place.run().await;
+        place.delivered()
+    };
+    assert_eq!(list().await, "P000001 P000002 P000003 P000004 P000005 P000006");
+    for (night, counter) in [(1, "5.00"), (2, "7.00")] {
+        run(&pool, "DELETE FROM pay WHERE \"NO\" IN ('P000002', 'P000003')").await;
+        assert_eq!(list().await, "-P000002 -P000003", "night {night}");
+        run(&pool, "INSERT INTO pay VALUES ('P000002', '2017-07-03 09:00:02', '2.00', '')").await;
+        run(&pool, &format!("INSERT INTO pay VALUES ('P000003', '2017-07-03 09:00:03', '{counter}', '')")).await;
+        assert_eq!(list().await, "P000002 P000003", "night {night}");
+        assert_eq!(list().await, "", "night {night}");
+    }
     assert!(!place.road.books().await.contains("gap"), "{}", place.road.books().await);
 }
