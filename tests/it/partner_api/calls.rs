@@ -46,6 +46,12 @@ async fn a_delivery_is_fetched_acknowledged_disputed_billed_and_sent_again() {
     assert_eq!((status, &value["pointer"]), (422, &json!("/delivery_id")));
     let bill = side.get(&format!("/v1/bills/{}", clock::iso_date(clock::today()))).await;
     assert_eq!(bill["deliveries"], 1, "{bill}");
+    // The day goes on between the bill and its file.
+    side.publish("220171UD2017070100000002").await;
+    eventually(Duration::from_secs(20), "another one has a receipt", async || {
+        side.get("/v1/deliveries").await["deliveries"].as_array().unwrap().len() == 2
+    })
+    .await;
     let file = http::get(side.base.join(bill["link"].as_str().unwrap()).unwrap()).await.unwrap().bytes().await.unwrap();
     assert_eq!(
         (digest::sha256_hex(&file), digest::sm3_hex(&file)),

@@ -41,7 +41,7 @@ async fn what_was_refused_is_listed_billed_and_sent_again() {
     let id = refused["id"].as_str().unwrap();
     let bill = side.get(&format!("/v1/bills/{}?open=true", clock::iso_date(clock::today()))).await;
     let link = side.base.join(bill["link"].as_str().unwrap()).unwrap();
-    let text = http::get(link).await.unwrap().text().await.unwrap();
+    let text = http::get(link.clone()).await.unwrap().text().await.unwrap();
     assert!(text.contains(&format!("\n{id},")) && text.contains(",refused,CH-6009\n"), "{text}");
     assert_eq!(digest::sha256_hex(text.as_bytes()), bill["sha256"]);
     receiver.set(Mood::Ok);
@@ -51,6 +51,7 @@ async fn what_was_refused_is_listed_billed_and_sent_again() {
         side.get("/v1/deliveries?state=refused").await["deliveries"] == json!([])
     })
     .await;
+    assert_eq!(http::get(link).await.unwrap().status(), 404, "no other file than that of the digest");
     assert_eq!(side.post("/v1/deliveries/nothing/resend", json!({}), "r2").await.0, 404);
     side.running.stop().await;
 }

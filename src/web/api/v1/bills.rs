@@ -18,21 +18,33 @@ use super::{
 use base::{clock, signature::digest};
 use store::ledger::receipt;
 
-/// Seconds that a link is good.
-const GOOD: i64 = 300;
+/// Milliseconds that a link is good.
+const GOOD: i64 = 300_000;
+/// Hex digits of its SHA-256 by which a link names a file.
+const DIGITS: usize = 16;
 
-/// End of the token of a bill that tells also what did not come through.
-const OPEN: &str = ".open";
+/// What a bill is made of. The day goes on between a bill and its file, so a link says how far it had come.
+struct Bill<'a> {
+    partner: &'a str,
+    day: Date,
+    /// It tells also what did not come through.
+    open: bool,
+    /// Milliseconds since 1970.
+    made_at: i64,
+    /// The first so many of the day.
+    deliveries: usize,
+}
 
 fn day(text: &str) -> Option<Date> {
     Date::parse(text, format_description!("[year]-[month]-[day]")).ok()
 }
 
 /// The lines of a day in China: delivery, moment, receipt.
-async fn bill(api: &Api, partner: &str, day: Date, open: bool) -> Result<(usize, String), Problem> {
+async fn lines(api: &Api, &Bill { partner, day, open, made_at, deliveries }: &Bill<'_>) -> Result<(usize, String), Problem> {
     let start = |day: Date| page::moment(&format!("{}T00:00:00+08:00", clock::iso_date(day))).unwrap_or_default();
     let end = day.next_day().map_or(i64::MAX, start);
-    let rows = receipt::between(&api.hub.store, partner, start(day), end).await?;
+    let mut rows = receipt::between(&api.hub.store, partner, start(day), end).await?;
+    rows.truncate(deliveries);
     let mut text = "delivery_id,delivered_at,receipt\n".to_owned();
     for row in &rows {
         // Receipts are words of the hub or of the partner's server: a comma or quote in one must not move the columns.
@@ -42,7 +54,7 @@ async fn bill(api: &Api, partner: &str, day: Date, open: bool) -> Result<(usize,
         text.push_str(&format!("{},{},\"{receipt}\"\n", row.delivery, moment(row.at).unwrap_or_default()));
     }
     if open {
-        text.push_str(&aside::section(api, partner, start(day), end).await?);
+        text.push_str(&aside::section(api, partner, start(day), end.min(made_at + 1)).await?);
     }
     Ok((rows.len(), text))
 }
@@ -58,19 +70,20 @@ pub async fn show(
     let Some(date) = day(&date) else {
         return Err(Problem::from(PARAMETER).at("/path/date").detail("a day like 2017-07-03"));
     };
-    let (rows, text) = bill(&api, &caller.partner, date, open).await?;
-    let expires = clock::now().unix_timestamp() + GOOD;
-    let token = token(&api, &caller.partner, date, expires, open);
+    let bill = Bill { partner: &caller.partner, day: date, open, made_at: clock::millis(), deliveries: usize::MAX };
+    let (rows, text) = lines(&api, &bill).await?;
+    let (sha256, expires) = (digest::sha256_hex(text.as_bytes()), bill.made_at + GOOD);
+    let token = token(&api, &Bill { deliveries: rows, ..bill }, &sha256[..DIGITS]);
     Ok(Json(json!({
         "date": clock::iso_date(date),
         // The bill of today still grows.
         "complete": date < clock::today(),
         "deliveries": rows,
         "bytes": text.len(),
-        "sha256": digest::sha256_hex(text.as_bytes()),
+        "sha256": sha256,
         "sm3": digest::sm3_hex(text.as_bytes()),
         "link": format!("/v1/files/{token}"),
-        "expires_at": moment(expires * 1000),
+        "expires_at": moment(expires),
     }))
     .into_response())
 }
@@ -81,23 +94,29 @@ fn mac(api: &Api, text: &str) -> Option<Hmac<Sha256>> {
     Some(mac)
 }
 
-fn token(api: &Api, partner: &str, date: Date, expires: i64, open: bool) -> String {
-    let text = format!("{partner}.{}.{expires}{}", clock::iso_date(date), if open { OPEN } else { "" });
+fn token(api: &Api, Bill { partner, day, open, made_at, deliveries }: &Bill<'_>, sha256: &str) -> String {
+    let text = format!("{partner}.{}.{open}.{made_at}.{deliveries}.{sha256}", clock::iso_date(*day));
     let tag = mac(api, &text).map(|mac| hex::encode(mac.finalize().into_bytes())).unwrap_or_default();
     format!("{text}.{tag}")
 }
 
+/// The bill of a link that the hub has made, and how the SHA-256 of its file begins.
+fn read<'a>(api: &Api, token: &'a str) -> Option<(Bill<'a>, &'a str)> {
+    let (text, tag) = token.rsplit_once('.')?;
+    mac(api, text)?.verify_slice(&hex::decode(tag).ok()?).ok()?;
+    let [partner, date, open, made_at, deliveries, sha256] = text.split('.').collect::<Vec<_>>()[..] else { return None };
+    let (made_at, deliveries) = (made_at.parse().ok()?, deliveries.parse().ok()?);
+    Some((Bill { partner, day: day(date)?, open: open.parse().ok()?, made_at, deliveries }, sha256))
+}
+
 /// `GET /v1/files/{token}`: the link itself is the permission.
 pub async fn file(State(api): State<Api>, Path(token): Path<String>) -> Result<Response, Problem> {
-    let not_found = || Problem::from(NOT_FOUND).detail("the link is not good or no longer good: ask for the bill again");
-    let (text, tag) = token.rsplit_once('.').ok_or_else(not_found)?;
-    let tag = hex::decode(tag).map_err(|_| not_found())?;
-    let good = mac(&api, text).is_some_and(|mac| mac.verify_slice(&tag).is_ok());
-    let (text, open) = text.strip_suffix(OPEN).map_or((text, false), |text| (text, true));
-    let parts: Vec<&str> = text.split('.').collect();
-    let [partner, date, expires] = parts.as_slice() else { return Err(not_found()) };
-    let expires: i64 = expires.parse().map_err(|_| not_found())?;
-    let date = day(date).filter(|_| good && clock::now().unix_timestamp() <= expires).ok_or_else(not_found)?;
-    let (_, text) = bill(&api, partner, date, open).await?;
+    let not_found = |why: &str| Problem::from(NOT_FOUND).detail(format!("{why}: ask for the bill again"));
+    let good = read(&api, &token).filter(|(bill, _)| clock::millis() <= bill.made_at + GOOD);
+    let (bill, sha256) = good.ok_or_else(|| not_found("the link is not good or no longer good"))?;
+    let (_, text) = lines(&api, &bill).await?;
+    if !digest::sha256_hex(text.as_bytes()).starts_with(sha256) {
+        return Err(not_found("what the bill names has changed since"));
+    }
     Ok(([(header::CONTENT_TYPE, "text/csv; charset=utf-8")], text).into_response())
 }
