@@ -28,6 +28,7 @@ impl World {
     /// One record of a system, about these persons.
     async fn tell(&self, system: &str, dataset: &str, subject: &str, persons: &[&str], record: Value) {
         let mut event = stand_in(b"");
+        event.data.quality = serde_json::from_value(record["quality"].clone()).unwrap_or_default();
         event.source = format!("/systems/{system}");
         event.kind = format!("{dataset}.upsert");
         event.subject = subject.to_owned();
@@ -184,13 +185,22 @@ async fn r1_counts_months_and_not_days() {
         ("returned", "urban-dibao", "201706", "RETURNED"),
         ("reissued", "urban-dibao", "201706", "REISSUED"),
         ("again", "urban-dibao", "201706", "SENT"),
-        // The second quarter was due when he lived; the third was not.
+        // The second quarter was due when he lived; the third was not, nor June where a county pays by the month.
         ("second-quarter", "rural-dibao", "201706", "PAID"),
         ("third-quarter", "rural-dibao", "201709", "PAID"),
+        ("rural-june", "rural-dibao", "201706", "PAID"),
     ] {
-        world.tell(system, "assistance-payment", subject, &["p1"], payment(period, status, "622", "王丽")).await;
+        let mut paid = payment(period, status, "622", "王丽");
+        if subject.ends_with("quarter") {
+            paid["quality"] = json!([{ "rule": "period-is-a-quarter", "level": "fix", "field": "period" }]);
+        }
+        world.tell(system, "assistance-payment", subject, &["p1"], paid).await;
     }
-    assert_eq!(world.open().await, ["R1 again", "R1 june", "R1 third-quarter"]);
+    assert_eq!(world.open().await, ["R1 again", "R1 june", "R1 rural-june", "R1 third-quarter"]);
+    // As earlier versions kept it, which did not note what a period is.
+    let body = Keys::dry_run().seal(payment("201706", "PAID", "622", "王丽").to_string().as_bytes());
+    world.store.write("UPDATE fact SET body = $1, due = 1 WHERE subject = 'second-quarter'", &[body.into()]).await.unwrap();
+    assert_eq!(world.open().await.len(), 4);
 }
 
 #[tokio::test]

@@ -4,6 +4,8 @@ use std::borrow::Cow;
 
 use serde_json::{Value, json};
 
+use base::envelope::Event;
+
 /// Fields by dataset. Nothing else of a record is kept.
 pub const FIELDS: [(&str, &[&str]); 13] = [
     (
@@ -48,6 +50,12 @@ const REVIEWED: [&str; 2] = ["WAGE", "VEHICLE"];
 pub(super) fn is_kept(dataset: &str, record: &Value) -> bool {
     let asked = |kind: &Value| kind.as_str().is_some_and(|kind| REVIEWED.contains(&kind));
     dataset != "asset-query" || record["kinds"].as_array().is_none_or(|kinds| kinds.iter().any(asked))
+}
+
+/// What only the remarks beside a record tell: whether the period of a payment is the last month of a quarter that it is for.
+pub(super) fn remarked(event: &Event) -> Option<(&'static str, Cow<'_, Value>)> {
+    let is_quarter = || event.data.quality.iter().any(|remark| remark.rule == "period-is-a-quarter");
+    (event.dataset_name() == "assistance-payment").then(|| ("quarter", Cow::Owned(is_quarter().into())))
 }
 
 /// The fields that are kept of a dataset.

@@ -55,8 +55,8 @@ impl Fact {
         if !field::is_kept(event.dataset_name(), record) {
             return None;
         }
-        let body: BTreeMap<&str, _> =
-            fields.iter().filter_map(|field| Some((*field, field::slim(field, record.get(*field)?)))).collect();
+        let stated = fields.iter().filter_map(|field| Some((*field, field::slim(field, record.get(*field)?))));
+        let body: BTreeMap<&str, _> = stated.chain(field::remarked(event)).collect();
         Some(Self {
             object_id: object_id.to_owned(),
             dataset: event.dataset_name().to_owned(),
