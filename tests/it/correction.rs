@@ -1,5 +1,7 @@
 //! Disputes over a running hub: partners call it as partners do, desks with the program, and the ledger is read afterwards.
 
+mod offices;
+
 use std::{path::Path, process::Command, sync::Arc, time::Duration};
 
 use affairs::correction::{drive, list};

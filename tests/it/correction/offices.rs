@@ -1,0 +1,32 @@
+//! What waits for an office is found by its division.
+
+use std::time::Duration;
+
+use affairs::correction::list::{Filter, list};
+use people::identity::{IdentityKeys, StoreIndex};
+use serde_json::json;
+
+use super::{World, backends};
+use crate::support::eventually;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dispute_and_a_question_come_to_the_county_of_their_record() {
+    for backend in backends().await {
+        let world = World::new(backend).await;
+        let store = &world.hub.store;
+        let event = world.say(1, "220171000000", json!({})).await;
+        let claim = json!({ "delivery_id": world.mail(0, 1).await[0]["deliveryid"], "pointer": "/amount", "problem": "有误" });
+        assert_eq!(world.dispute(0, claim, "d1").await.0, 201);
+        let ask = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, opened_at, \
+                   closed_at, tenths) VALUES ('q', 'ambiguous', 'open', 'a', 'b', 'fund-payment', $1, '', '', 1, 0, 1)";
+        store.write(ask, &[event.into()]).await.unwrap();
+        let index = StoreIndex::new(store.clone(), IdentityKeys::new([2; 32], [3; 32])).unwrap();
+        let work = async |division: &str| {
+            let disputes = list(store, &Filter { division: division.to_owned(), limit: 10, ..Filter::default() }).await.unwrap();
+            (disputes.len(), index.reviews_in(division, 10).await.unwrap().len())
+        };
+        eventually(Duration::from_secs(20), "the county has both", async || work("220171").await == (1, 1)).await;
+        assert_eq!([work("").await, work("2201").await, work("220172").await], [(1, 1), (1, 1), (0, 0)]);
+        world.end(&["480.00"]).await;
+    }
+}
