@@ -91,11 +91,10 @@ fn roots(file: &Path) -> Result<Vec<Root>, Fault> {
 async fn export(store: &store::Store, date: &str) -> anyhow::Result<()> {
     let wanted = |line: &Line| date.is_empty() || line.bookdate == date;
     for chain in whole::chains(store).await.map_err(|error| error.fault())? {
-        let mut after = Some(i64::MIN);
-        while let Some(seq) = after {
-            let lines = whole::behind(store, &chain, seq).await.map_err(|error| error.fault())?;
+        let mut after = i64::MIN;
+        while let Some((lines, last)) = whole::behind(store, &chain, after).await.map_err(|error| error.fault())? {
             lines.iter().filter(|line| wanted(line)).try_for_each(print)?;
-            after = lines.last().map(|line| line.seq);
+            after = last;
         }
     }
     Ok(())

@@ -36,6 +36,7 @@ on_both! {
     a_delivery_on_its_way_holds_its_day_and_later_ones
     what_leaves_the_store_during_a_verification_is_no_fault
     a_changed_and_a_missing_part_are_named
+    an_export_goes_on_behind_a_changed_part
     a_store_that_no_newer_program_has_opened_is_read
 }
 
@@ -95,6 +96,17 @@ async fn verified(store: &Store) -> Report {
     verify::verify(store, &key().verifying_key()).await.unwrap()
 }
 
+/// The numbers of the router's lines behind one, as `ledger export` reads them.
+async fn exported(store: &Store, mut after: i64) -> Vec<i64> {
+    let mut read = Vec::new();
+    while let Some((lines, last)) = whole::behind(store, "router.0", after).await.unwrap() {
+        assert!(last > after, "it goes round");
+        read.extend(lines.iter().map(|line| line.seq));
+        after = last;
+    }
+    read
+}
+
 async fn count(store: &Store) -> i64 {
     store.read("SELECT (SELECT COUNT(*) FROM ledger) + (SELECT COUNT(*) FROM ledger_near)", &[]).await.unwrap()[0].int(0)
 }
@@ -147,15 +159,9 @@ async fn a_death_between_the_steps_loses_and_doubles_nothing(db: Db) {
     }
     let report = verified(&store).await;
     assert_eq!((report.rows, report.faults.len()), (5_010, 0));
-    // As `ledger export` reads, and from the middle of a part: what is in both comes once.
+    // From the middle of a part too: what is in both comes once.
     for begins in [0, 1_234] {
-        let (mut read, mut last) = (Vec::new(), Some(begins));
-        while let Some(seq) = last {
-            let lines = whole::behind(&store, "router.0", seq).await.unwrap();
-            read.extend(lines.iter().map(|line| line.seq));
-            last = lines.last().map(|line| line.seq);
-        }
-        assert!(read.into_iter().eq(begins + 1..=2_505));
+        assert!(exported(&store, begins).await.into_iter().eq(begins + 1..=2_505));
     }
     assert_eq!(trace::trace(&store, ids(2_400).0.as_str()).await.unwrap().len(), 2);
     assert_eq!((keep_400_days(&store).await.unwrap(), count(&store).await), (0, 10));
@@ -188,9 +194,9 @@ async fn a_store_that_no_newer_program_has_opened_is_read(db: Db) {
     assert!(trace::trace(&store, ids(9).0.as_str()).await.unwrap().is_empty());
 }
 
-fn change(file: &Path) {
+fn change(file: &Path, from: &str, to: &str) {
     let text = String::from_utf8(zstd::decode_all(std::fs::read(file).unwrap().as_slice()).unwrap()).unwrap();
-    let changed = text.replacen("\"system\":\"fund-payment\"", "\"system\":\"fund-paymant\"", 1);
+    let changed = text.replacen(from, to, 1);
     assert_ne!(text, changed);
     std::fs::write(file, zstd::encode_all(changed.as_bytes(), 1).unwrap()).unwrap();
 }
@@ -200,7 +206,7 @@ async fn a_changed_and_a_missing_part_are_named(db: Db) {
     keep_400_days(&store).await.unwrap();
     let parts = archive::parts(&store).await.unwrap();
     let files = parts.iter().map(|part| folder.path().join("archive").join(&part.file)).collect::<Vec<_>>();
-    change(&files[0]);
+    change(&files[0], "\"system\":\"fund-payment\"", "\"system\":\"fund-paymant\"");
     std::fs::remove_file(&files[1]).unwrap();
     let report = verified(&store).await;
     let faults: Vec<String> = report.faults.iter().map(ToString::to_string).collect();
@@ -210,6 +216,14 @@ async fn a_changed_and_a_missing_part_are_named(db: Db) {
     assert_eq!(report.rows, 2_499 + 10, "all others are verified");
     let error = trace::trace(&store, ids(5).0.as_str()).await.unwrap_err();
     assert!(error.to_string().contains("CH-8105"), "silence would be a wrong answer: {error}");
+}
+
+async fn an_export_goes_on_behind_a_changed_part(db: Db) {
+    let (store, folder) = with_a_past(&db).await;
+    keep_400_days(&store).await.unwrap();
+    let part = archive::parts(&store).await.unwrap().into_iter().find(|part| part.chain == "router.0").unwrap();
+    change(&folder.path().join("archive").join(&part.file), "\"seq\":2500,", "\"seq\":7,");
+    assert!(exported(&store, i64::MIN).await.into_iter().eq((1..2_500).chain([7]).chain(2_501..=2_505)));
 }
 
 /// An archive that the hourly upkeep adds to whenever somebody reads of it.

@@ -33,13 +33,17 @@ pub async fn chains(store: &Store) -> Result<BTreeSet<String>, Error> {
     Ok(archive::parts(store).await?.into_iter().map(|part| part.chain).chain(stored).collect())
 }
 
-/// Some lines behind one, in their order; none at the end.
+/// Some lines behind one, in their order, and behind which to go on; nothing at the end. Where a part ends the store says, not its
+/// file, which may have been changed.
 ///
 /// # Errors
 /// The store failed, or a part of the archive cannot be read.
-pub async fn behind(store: &Store, chain: &str, seq: i64) -> Result<Vec<Line>, Error> {
+pub async fn behind(store: &Store, chain: &str, seq: i64) -> Result<Option<(Vec<Line>, i64)>, Error> {
     match piece(store, chain, seq).await? {
-        Piece::Archived(part) => part.lines_behind(store, seq).await,
-        Piece::Stored(rows) => Ok(rows.into_iter().flat_map(unpacked).filter(|line| line.seq > seq).collect()),
+        Piece::Archived(part) => Ok(Some((part.lines_behind(store, seq).await?, part.last))),
+        Piece::Stored(rows) => {
+            let lines: Vec<Line> = rows.into_iter().flat_map(unpacked).filter(|line| line.seq > seq).collect();
+            Ok(lines.last().map(|line| line.seq).map(|last| (lines, last)))
+        }
     }
 }
