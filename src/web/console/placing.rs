@@ -1,7 +1,7 @@
 //! Gives questions about persons and disputes the division of their record, so that the store can tell an office its own among all of
 //! the province. It is done behind the pages: a question is there before the ledger has the record that raised it.
 
-use std::{sync::Weak, time::Duration};
+use std::{collections::BTreeMap, sync::Weak, time::Duration};
 
 use super::{Console, desk::divisions};
 use store::{Arg, Error, Store};
@@ -38,11 +38,27 @@ async fn place(store: &Store, (unplaced, set): (&str, &str)) -> Result<(), Error
     loop {
         let page = store.read(unplaced, &[after.into(), PAGE.into()]).await?;
         let Some(last) = page.last() else { return Ok(()) };
-        let found = divisions(store, &page.iter().map(|row| row.str(1)).collect::<Vec<_>>()).await?;
+        let found = readable(store, &page.iter().map(|row| row.str(1)).collect::<Vec<_>>()).await?;
         if !found.is_empty() {
             let rows = Arg::rows(page.iter().filter_map(|row| Some((row.str(0), row.str(1), found.get(row.str(1))?))));
             store.write(set, &[rows]).await?;
         }
         after = last.text(0);
     }
+}
+
+/// A part of the archive that is away keeps only its own records waiting; `ledger verify` names it.
+async fn readable(store: &Store, events: &[&str]) -> Result<BTreeMap<String, String>, Error> {
+    match divisions(store, events).await {
+        Err(Error::Unfit(_)) => {}
+        all => return all,
+    }
+    let mut found = BTreeMap::new();
+    for event in events {
+        match divisions(store, &[event]).await {
+            Err(Error::Unfit(_)) => {}
+            one => found.extend(one?),
+        }
+    }
+    Ok(found)
 }

@@ -14,19 +14,28 @@ async fn a_dispute_and_a_question_come_to_the_county_of_their_record() {
     for backend in backends().await {
         let world = World::new(backend).await;
         let store = &world.hub.store;
-        let event = world.say(1, "220171000000", json!({})).await;
-        let claim = json!({ "delivery_id": world.mail(0, 1).await[0]["deliveryid"], "pointer": "/amount", "problem": "有误" });
+        let old = world.say(1, "220171000000", json!({})).await;
+        world.mail(0, 1).await;
+        world.grow_old().await;
+        let new = world.say(2, "220171000000", json!({ "amount": "500.00" })).await;
+        let claim = json!({ "delivery_id": world.mail(0, 2).await[1]["deliveryid"], "pointer": "/amount", "problem": "有误" });
         assert_eq!(world.dispute(0, claim, "d1").await.0, 201);
+        let (archive, away) = (world.dir.path().join("archive"), world.dir.path().join("away"));
+        std::fs::rename(&archive, &away).unwrap();
         let ask = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, opened_at, \
-                   closed_at, tenths) VALUES ('q', 'ambiguous', 'open', 'a', 'b', 'fund-payment', $1, '', '', 1, 0, 1)";
-        store.write(ask, &[event.into()]).await.unwrap();
+                   closed_at, tenths) VALUES ($1, 'ambiguous', 'open', 'a', 'b', 'fund-payment', $1, '', '', 1, 0, 1)";
+        for event in [old, new] {
+            store.write(ask, &[event.into()]).await.unwrap();
+        }
         let index = StoreIndex::new(store.clone(), IdentityKeys::new([2; 32], [3; 32])).unwrap();
         let work = async |division: &str| {
             let disputes = list(store, &Filter { division: division.to_owned(), limit: 10, ..Filter::default() }).await.unwrap();
             (disputes.len(), index.reviews_in(division, 10).await.unwrap().len())
         };
-        eventually(Duration::from_secs(20), "the county has both", async || work("220171").await == (1, 1)).await;
-        assert_eq!([work("").await, work("2201").await, work("220172").await], [(1, 1), (1, 1), (0, 0)]);
+        eventually(Duration::from_secs(20), "what is away stops only itself", async || work("220171").await == (1, 1)).await;
+        std::fs::rename(&away, &archive).unwrap();
+        eventually(Duration::from_secs(20), "the old question comes too", async || work("220171").await == (1, 2)).await;
+        assert_eq!([work("").await, work("2201").await, work("220172").await], [(1, 2), (1, 2), (0, 0)]);
         world.end(&["480.00"]).await;
     }
 }
