@@ -3,6 +3,7 @@
 use std::{
     fs::{self, File},
     io,
+    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -35,7 +36,8 @@ fn links(folder: &str, link: impl Fn(&Path, &Path) -> io::Result<()>) -> Vec<Fin
     let Some(there) = folders::existing(Path::new(folder)) else { return Vec::new() };
     let name = |part: &str| -> PathBuf { there.join(format!(".civilhub-doctor-{part}-{}", std::process::id())) };
     let (file, linked) = (name("file"), name("link"));
-    let tried = File::create_new(&file).map(|_| link(&file, &linked));
+    // The check of the rights runs meanwhile, and would warn of a file that others can read.
+    let tried = File::options().write(true).create_new(true).mode(0o600).open(&file).map(|_| link(&file, &linked));
     let _ = (fs::remove_file(&file), fs::remove_file(&linked));
     let Ok(Err(error)) = tried else { return Vec::new() };
     let message =
@@ -57,5 +59,19 @@ mod tests {
         let found = look(|_, _| Err(io::ErrorKind::PermissionDenied.into()));
         assert_eq!((found.len(), found[0].code), (1, NO_LINKS));
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0, "nothing stays");
+    }
+
+    /// The doctor warned of its own file when two of its checks met.
+    #[test]
+    fn what_is_tried_is_not_open_to_others() {
+        use std::os::unix::fs::PermissionsExt;
+        let dir = tempfile::tempdir().unwrap();
+        fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();
+        let found = links(dir.path().to_str().unwrap(), |from, to| {
+            fs::hard_link(from, to)?;
+            assert_eq!(base::private::open_to_others(dir.path(), &[]), None);
+            Ok(())
+        });
+        assert!(found.is_empty());
     }
 }
