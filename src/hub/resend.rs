@@ -41,10 +41,11 @@ async fn step(hub: &Hub, partner: &str, target: &dyn Target, boxed: bool) -> Res
             settle(hub, &id, "lost").await?;
             continue;
         };
-        if hub.agreements.permit(&partner.into(), &event, base::clock::today()).is_err() {
+        let Ok(less) = hub.agreements.permit(&partner.into(), &event, base::clock::today()) else {
             settle(hub, &id, "refused").await?;
             continue;
-        }
+        };
+        let event = less.map_or(event, Event::written);
         // A mailbox gives a delivery one cursor only, and it is in one file: a copy needs a place of its own. The event inside is the same.
         let name = if boxed { format!("{delivery}~{id}") } else { delivery.clone() };
         let again = Delivery { id: DeliveryId::new(name.as_str()), event: Arc::new(event) };

@@ -156,6 +156,13 @@ impl Event {
     pub fn written(self) -> Event<Written> {
         // A tree has no failing case.
         let record = serde_json::value::to_raw_value(&self.data.record).unwrap_or_default().into();
+        self.with_record(record)
+    }
+}
+
+impl<R> Event<R> {
+    /// The same attributes and remarks around another record.
+    pub fn with_record<S>(self, record: S) -> Event<S> {
         Event {
             specversion: self.specversion,
             id: self.id,

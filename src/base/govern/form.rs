@@ -105,6 +105,25 @@ pub(super) fn apply(form: Form, kind: Kind, path: &str, value: &Value, context: 
     }
 }
 
+/// Whether a scalar looks like one that [`apply`] gives. A copy does not say in which forms it was made.
+pub(super) fn looks_like(form: Form, kind: Kind, value: &Value) -> bool {
+    let Some(text) = value.as_str() else { return form == Form::Plain || value.is_null() };
+    let is_of = |signs: &dyn Fn(u8) -> bool| text.bytes().all(signs);
+    let is_hex = || is_of(&|sign| sign.is_ascii_hexdigit());
+    match form {
+        Form::Plain => true,
+        Form::Masked => mask(kind, text) == text || mask(kind, &text.replace('*', "0")) == text,
+        Form::Hashed => text.len() == 64 && is_hex(),
+        // Nonce and tag alone have so many.
+        Form::Encrypted => text.len() >= 40 && is_of(&|sign| sign.is_ascii_alphanumeric() || b"+/=".contains(&sign)) && !is_hex(),
+        Form::Coarse => match text.bytes().filter(|sign| !sign.is_ascii_digit()).collect::<Vec<_>>()[..] {
+            [] => text.len() == 12 && text.ends_with("000000"),
+            [b'-' | b'+' | b'<'] => true,
+            _ => false,
+        },
+    }
+}
+
 /// A text as it is, anything else as JSON.
 fn plain_text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)

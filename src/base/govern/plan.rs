@@ -81,6 +81,13 @@ impl Plan {
         (Value::Object(shown), withheld)
     }
 
+    /// Takes out of a copy what this plan would not have put there, and names it.
+    pub fn narrow(&self, copy: &mut Value) -> Withheld {
+        let mut withheld = Withheld::new();
+        narrow(&self.root, copy, "", &mut withheld);
+        withheld
+    }
+
     /// Whether a quality remark about this field (dotted or JSON pointer, with or without indexes) may travel.
     pub fn shows(&self, field: &str, withheld: &Withheld) -> bool {
         if self.leaves.contains(field) {
@@ -90,6 +97,33 @@ impl Plan {
         let is_name = |part: &&str| !part.is_empty() && !part.bytes().all(|byte| byte.is_ascii_digit());
         let name = field.split(separators).filter(is_name).collect::<Vec<_>>().join(".");
         self.leaves.contains(&name) && !withheld.iter().any(|(other, _)| *other == name)
+    }
+}
+
+/// False if the value has no place under these nodes at all.
+fn narrow(tree: &FxHashMap<String, Node>, value: &mut Value, prefix: &str, withheld: &mut Withheld) -> bool {
+    let fields = match value {
+        Value::Object(fields) => fields,
+        Value::Array(items) => return items.iter_mut().all(|item| narrow(tree, item, prefix, withheld)),
+        scalar => return scalar.is_null(),
+    };
+    fields.retain(|name, value| {
+        let stays = match tree.get(name) {
+            Some(Node::Leaf { form, kind, .. }) => has_form(*form, *kind, value),
+            Some(Node::Branch(inner)) => narrow(inner, value, &join(prefix, name), withheld),
+            None => false,
+        };
+        withheld.extend((!stays).then(|| (join(prefix, name), Reason::NotListed)));
+        stays
+    });
+    true
+}
+
+fn has_form(form: Form, kind: Kind, value: &Value) -> bool {
+    match value {
+        Value::Object(_) => false,
+        Value::Array(items) => items.iter().all(|item| has_form(form, kind, item)),
+        scalar => form::looks_like(form, kind, scalar),
     }
 }
 

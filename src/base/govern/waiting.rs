@@ -1,7 +1,7 @@
-//! Whether a copy may still leave: it has waited in a queue or a mailbox, and its agreement may have run out meanwhile.
+//! Whether a copy may still leave: it has waited in a queue or a mailbox, and its agreement may have run out or changed meanwhile.
 //!
 //! A copy names its purpose and not its agreement, of which a partner may have several for one purpose. So each that has ended and
-//! may have made it needs one in force that allows as much.
+//! may have made it needs one in force that allows as much. What none in force shows any more is taken out of it.
 
 use serde::Serialize;
 use serde_json::Value;
@@ -11,11 +11,12 @@ use super::{
     Agreements,
     agreement::{Agreement, fits},
     form::Form,
+    shortened,
 };
 use crate::{
     clock,
     domain::division,
-    envelope::{Event, Op, SubscriptionId},
+    envelope::{ContentHash, Event, Op, SubscriptionId},
     error::{Code, Fault},
 };
 
@@ -23,17 +24,23 @@ use crate::{
 pub const ENDED: Code = Code::new(5115);
 
 impl Agreements {
-    /// Whether a copy may still leave on that day.
-    pub fn permit<R: Serialize>(&self, subscription: &SubscriptionId, copy: &Event<R>, today: Date) -> Result<(), Fault> {
-        if self.partner(subscription.as_str()).is_none_or(|partner| may_leave(&partner.agreements, copy, today)) {
-            return Ok(());
-        }
-        Err(Fault::new(ENDED, "the agreement ran out before the delivery left")
-            .hint("renew the agreement, then `civilhub dead replay`"))
+    /// Whether a copy may still leave on that day; if only less of it may, that copy.
+    pub fn permit<R: Serialize + Clone>(
+        &self,
+        subscription: &SubscriptionId,
+        copy: &Event<R>,
+        today: Date,
+    ) -> Result<Option<Event>, Fault> {
+        let Some(partner) = self.partner(subscription.as_str()) else { return Ok(None) };
+        leaving(&partner.agreements, copy, today).ok_or_else(|| {
+            Fault::new(ENDED, "the agreement ran out before the delivery left")
+                .hint("renew the agreement, then `civilhub dead replay`")
+        })
     }
 }
 
-fn may_leave<R: Serialize>(all: &[Agreement], copy: &Event<R>, today: Date) -> bool {
+/// None if it may not leave.
+fn leaving<R: Serialize + Clone>(all: &[Agreement], copy: &Event<R>, today: Date) -> Option<Option<Event>> {
     let dataset = copy.dataset_name();
     let about = all.iter().filter(|one| one.dataset == dataset);
     let has_purpose = |one: &Agreement| Some(one.purpose.as_str()) == copy.purpose.as_deref();
@@ -41,17 +48,35 @@ fn may_leave<R: Serialize>(all: &[Agreement], copy: &Event<R>, today: Date) -> b
     let mut own = about.filter(|one| is_gone || has_purpose(one));
     if !matches!(copy.op(), Some(Op::Upsert | Op::Event)) {
         // A deletion, or what the hub itself has to say, such as a merge, needs no agreement that is still in the file.
-        return is_gone || own.any(|one| one.is_valid(today));
+        return (is_gone || own.any(|one| one.is_valid(today))).then_some(None);
     }
+    let tree = || serde_json::to_value(&copy.data.record).unwrap_or_default();
+    let mut record = tree();
     let own = own.filter(|one| one.divisions.iter().any(|digits| may_be_below(&copy.division, digits)));
-    let in_force = own.clone().filter(|one| one.is_valid(today));
+    let in_force: Vec<&Agreement> = own.clone().filter(|one| one.is_valid(today) && one.may_want(&record)).collect();
     // No copy is made before the day on which its row was read.
     let mut ended = own.filter(|one| one.valid_to < today && clock::iso_date(one.valid_to) >= copy.bookdate);
     let is_continued = |ended: &Agreement| {
-        let record = serde_json::to_value(&copy.data.record).unwrap_or_default();
-        !ended.may_have_made(&record) || in_force.clone().any(|next| next.continues(ended, &copy.division, &record))
+        !ended.may_have_made(&record) || in_force.iter().any(|next| next.continues(ended, &copy.division, &record))
     };
-    in_force.clone().next().is_some() && ended.all(is_continued)
+    if !ended.all(is_continued) {
+        return None;
+    }
+    let mut narrowed = Vec::new();
+    for agreement in in_force {
+        let withheld = agreement.plan.narrow(&mut record);
+        if withheld.is_empty() && agreement.tells_all_of(&copy.division) {
+            return Some(None);
+        }
+        narrowed.push((agreement, withheld, std::mem::replace(&mut record, tree())));
+    }
+    // That which takes least away is the one that has made it.
+    let (agreement, withheld, record) = narrowed.into_iter().min_by_key(|(_, withheld, _)| withheld.len())?;
+    let mut copy = copy.clone().with_record(record);
+    copy.data.quality.retain(|quality| agreement.plan.shows(&quality.field, &withheld));
+    copy.division = shortened(&copy.division, agreement.division_digits);
+    copy.contenthash = ContentHash::of(&copy.data.record);
+    Some(Some(copy))
 }
 
 /// The division of a copy may have been shortened.
@@ -62,8 +87,16 @@ fn may_be_below(code: &str, digits: &str) -> bool {
 impl Agreement {
     fn may_have_made(&self, record: &Value) -> bool {
         let is_listed = |name: &String| self.fields.keys().any(|path| path.split('.').next() == Some(name));
-        record.as_object().is_none_or(|fields| fields.keys().all(is_listed))
-            && self.filter.iter().all(|wanted| self.shows(record, wanted) != Some(false))
+        record.as_object().is_none_or(|fields| fields.keys().all(is_listed)) && self.may_want(record)
+    }
+
+    /// Whether nothing in a copy says that `where` leaves its record out.
+    fn may_want(&self, record: &Value) -> bool {
+        self.filter.iter().all(|wanted| self.shows(record, wanted) != Some(false))
+    }
+
+    fn tells_all_of(&self, division: &str) -> bool {
+        division.bytes().skip(self.division_digits).all(|digit| digit == b'0')
     }
 
     /// Whether a copy of this agreement has a value in a field; `None` if it does not tell.

@@ -30,6 +30,12 @@ pub(super) enum Step {
 }
 
 impl Item {
+    /// Less of it leaves than has waited, and that is kept as what the receiver got.
+    pub fn narrow(&mut self, less: Event) {
+        self.received.body = less.to_bytes().into();
+        self.delivery.event = less.written().into();
+    }
+
     pub fn receipt(&self) -> Option<&str> {
         if let Step::Delivered(receipt) = &self.state { Some(receipt) } else { None }
     }

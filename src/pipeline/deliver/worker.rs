@@ -263,12 +263,14 @@ impl Worker {
         }
     }
 
-    /// Sets aside what is due under an agreement that has run out.
+    /// Sets aside what is due under an agreement that has run out, and takes out what its agreement shows no more.
     fn stop_ended(&self, items: &mut [Item]) {
         let today = clock::today();
         for item in items.iter_mut().filter(|item| matches!(item.state, Step::Due)) {
-            if let Err(fault) = self.agreements.permit(&self.subscription, &item.delivery.event, today) {
-                item.state = Step::Parked(fault);
+            match self.agreements.permit(&self.subscription, &item.delivery.event, today) {
+                Ok(None) => {}
+                Ok(Some(less)) => item.narrow(less),
+                Err(fault) => item.state = Step::Parked(fault),
             }
         }
     }

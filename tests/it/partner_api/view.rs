@@ -131,3 +131,39 @@ async fn nothing_is_sent_again_under_an_agreement_that_has_ended() {
     assert_eq!(state().await, "refused");
     side.running.stop().await;
 }
+
+/// It stayed in what lay in the mailbox, what waited in the queue and what was sent again.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_field_that_is_taken_out_of_an_agreement_leaves_no_more() {
+    use store::control::{Subject, pause, resume};
+    let side = side(Algorithm::Ed25519, PARTNER).await;
+    side.publish("220171UD2017070100000001").await;
+    side.running.wait_until_drained().await;
+    let records = async |side: &Side| -> Vec<Value> {
+        let page = side.get("/v1/events").await;
+        page["events"].as_array().unwrap().iter().map(|letter| letter["event"]["data"]["record"].clone()).collect()
+    };
+    assert_eq!(records(&side).await[0]["amount"], "480.00");
+    let first = side.get("/v1/deliveries").await["deliveries"][0]["id"].as_str().unwrap().to_owned();
+    let (store, key) = (side.running.hub.store.clone(), side.running.hub.keys.ledger.clone());
+    pause(&store, &key, Subject::Partner, "finance", ("li", "a mistake")).await.unwrap();
+    let again = async |side: Side, partner: &str| {
+        side.running.stop().await;
+        let (_, running) = start_with(side.dir.path(), &[("finance", partner)], |_| {}).await;
+        Side { base: format!("http://{}", running.listen.unwrap()).parse().unwrap(), running, ..side }
+    };
+    let side = again(side, PARTNER).await;
+    side.publish("220171UD2017070100000002").await;
+    let routed = async || side.running.hub.store.read("SELECT 1 FROM arrival", &[]).await.unwrap().len() == 2;
+    eventually(Duration::from_secs(20), "its copy waits", routed).await;
+    let side = again(side, &PARTNER.replace("amount = \"plain\"", "")).await;
+    resume(&side.running.hub.store, &key, Subject::Partner, "finance", ("li", "mended")).await.unwrap();
+    side.post(&format!("/v1/deliveries/{first}/resend"), json!({}), "r").await;
+    eventually(Duration::from_secs(20), "all three are there", async || records(&side).await.len() == 3).await;
+    let amounts = async |side: &Side| records(side).await.iter().map(|record| record.get("amount").is_some()).collect::<Vec<_>>();
+    assert_eq!(amounts(&side).await, [false; 3]);
+    // The mailbox was given no more than that.
+    let side = again(side, PARTNER).await;
+    assert_eq!(amounts(&side).await, [true, false, false]);
+    side.running.stop().await;
+}

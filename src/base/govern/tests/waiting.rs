@@ -76,3 +76,51 @@ fn what_was_taken_out_of_the_file_leaves_no_more() {
     of_another_dataset.event.kind = "funeral-record.event".to_owned();
     assert!(!leaves(&before, &of_another_dataset));
 }
+
+/// It left with the plain number that had been in the file by mistake.
+#[test]
+fn what_an_agreement_shows_no_more_is_taken_out_of_a_copy() {
+    let of = |more: &str| bank(&[("2027-12-31", "22", &format!("[agreement.fields]\npayment_no = 'plain'\n{more}"))]);
+    let copy = |agreements: &Agreements| agreements.outgoing(&event("upsert", record()), LAST_DAY).remove(0).event;
+    let less = |now: &Agreements, copy: &Event| now.permit(&"bank".into(), &copy.clone().written(), DAY_AFTER).unwrap();
+    let bare = copy(&of(""));
+    for field in ["payee_name", "account_no", "amount"] {
+        let forms = Form::ALL.map(|form| (form, of(&format!("{field} = '{form}'"))));
+        for (before, made) in forms.iter().map(|(form, agreements)| (form, copy(agreements))).filter(|(_, made)| *made != bare) {
+            assert_eq!(less(&of(""), &made).as_ref(), Some(&bare), "{field} {before}");
+            for (form, now) in &forms {
+                let stays = form == before || *form == Form::Plain;
+                assert_eq!(less(now, &made).as_ref(), (!stays).then_some(&bare), "{field}: {before}, then {form}");
+            }
+        }
+    }
+    let county = bank(&[("2027-12-31", "22", "division_digits = 6\nfields = { payment_no = 'plain' }")]);
+    assert_eq!((less(&county, &bare), less(&county, &copy(&county))), (Some(copy(&county)), None));
+    let others = bank(&[("2027-12-31", "22", "where = { payment_no = 'P2' }\nfields = { payment_no = 'plain' }")]);
+    assert!(others.permit(&"bank".into(), &bare, DAY_AFTER).is_err());
+}
+
+#[test]
+fn inner_fields_are_taken_out_of_every_element() {
+    let of = |more: &str| bank(&[("2027-12-31", "22", &format!("fields = {{ 'members.name' = 'masked'{more} }}"))]);
+    let family = event("upsert", json!({ "members": [{ "name": "张三", "age": 3 }, null, { "name": "李四", "age": 4 }] }));
+    let [wide, narrow] = [", 'members.age' = 'plain'", ""].map(|more| of(more).outgoing(&family, LAST_DAY).remove(0).event);
+    assert_eq!(of("").permit(&"bank".into(), &wide, DAY_AFTER).unwrap(), Some(narrow));
+}
+
+proptest::proptest! {
+    /// Else a field would be taken out of a copy whose agreement has not changed.
+    #[test]
+    fn a_fresh_copy_leaves_as_it_is(text in "\\PC{0,20}|[0-9X*]{0,20}|-?[0-9]{1,11}\\.[0-9]{2}|(19|20)[0-9]{2}-0[1-9]-1[0-9].{0,3}") {
+        let names = ["name", "account_no", "mobile", "case_no", "birth_date", "note"];
+        let record = Value::Object(names.iter().map(|name| ((*name).to_owned(), json!([text, 7, true, null]))).collect());
+        let scalar = Value::Object(names.iter().map(|name| ((*name).to_owned(), json!(text))).collect());
+        for form in Form::ALL {
+            let plan = plan::Plan::new(&names.iter().map(|name| ((*name).to_owned(), form)).collect(), &[]);
+            let context = Context { keys: &keys().partner("bank"), delivery: &"d".into(), today: LAST_DAY };
+            for record in [&record, &scalar] {
+                proptest::prop_assert_eq!(plan.narrow(&mut plan.project(record, false, &context).0), []);
+            }
+        }
+    }
+}

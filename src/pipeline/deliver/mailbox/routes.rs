@@ -117,10 +117,8 @@ async fn events(
     for letter in page.letters {
         let event = serde_json::from_str::<Event>(&letter.body).map_err(|_| Problem::damaged())?;
         // What lies here longer than its agreement held is not shown.
-        if api.agreements.permit(&SubscriptionId::from(partner.as_str()), &event, clock::today()).is_err() {
-            continue;
-        }
-        let event = attributes.value(&event);
+        let Ok(less) = api.agreements.permit(&SubscriptionId::from(partner.as_str()), &event, clock::today()) else { continue };
+        let event = attributes.value(&less.unwrap_or(event));
         events.push(LetterBody { cursor: letter.cursor, event });
     }
     let body = Events { events, next, more: page.more };

@@ -39,11 +39,11 @@ fn shown(api: &Api, caller: &Caller, letter: &Letter) -> Value {
     let subscription = SubscriptionId::from(caller.partner.as_str());
     let event = serde_json::from_str::<Event>(&letter.body).ok();
     let attributes = api.hub.agreements.attributes(&caller.partner);
-    let ended = event.as_ref().is_some_and(|event| api.hub.agreements.permit(&subscription, event, clock::today()).is_err());
-    if ended {
+    let permitted = event.as_ref().map_or(Ok(None), |event| api.hub.agreements.permit(&subscription, event, clock::today()));
+    let Ok(less) = permitted else {
         return json!({ "cursor": letter.cursor, "event": null, "withheld": { "code": ENDED.code, "en": ENDED.en, "zh": ENDED.zh } });
-    }
-    json!({ "cursor": letter.cursor, "event": event.map(|event| attributes.value(&event)) })
+    };
+    json!({ "cursor": letter.cursor, "event": less.or(event).map(|event| attributes.value(&event)) })
 }
 
 #[derive(Deserialize)]
