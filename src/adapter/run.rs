@@ -12,7 +12,10 @@ use std::{
 use futures_util::FutureExt;
 
 use super::{
-    again::run::{Again, Step as Reread, known},
+    again::{
+        order::{self, Asked},
+        run::{Again, Step as Reread, known},
+    },
     finish, load,
     seen::Turns,
     source::Source,
@@ -159,6 +162,11 @@ async fn drain(
         let nothing = batch.rows.is_empty() && batch.bad.is_empty();
         if !nothing {
             idle.store(false, Ordering::Release);
+        }
+        // Before the position is stored, which forgets it.
+        if batch.again.is_some() {
+            let asked = Asked { object: Some(object.to_owned()), since: batch.again.clone(), ..Asked::default() };
+            order::ask(&shared.store, &shared.keys, spec, &asked, "the hub").await.map_err(|fault| fault.to_string())?;
         }
         if !(nothing && batch.next == position) {
             let turn = if turn.is_some() { turn } else { shared.hands.turn().await };

@@ -182,7 +182,7 @@ impl<F: Fn(u64) -> Row + Send + Sync> Source for Rows<F> {
         let start = position.0.as_u64().unwrap_or(0);
         let end = (start + max as u64).min(self.count);
         let rows = (start..end).map(&self.row).collect();
-        Ok(Batch { rows, bad: Vec::new(), next: Position(Value::from(end)), more: end < self.count, load: None, passed_over: 0 })
+        Ok(Batch { rows, next: Position(Value::from(end)), more: end < self.count, ..Batch::default() })
     }
 }
 

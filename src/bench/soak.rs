@@ -163,7 +163,7 @@ impl Source for Paced {
         let rows = (start..end).map(|n| row(n, n % self.persons)).collect();
         self.offered.fetch_add(end - start, Ordering::AcqRel);
         self.ended.store(!more, Ordering::Release);
-        Ok(Batch { rows, bad: Vec::new(), next: Position(Value::from(end)), more, load: None, passed_over: 0 })
+        Ok(Batch { rows, next: Position(Value::from(end)), more, ..Batch::default() })
     }
 }
 

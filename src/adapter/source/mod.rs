@@ -64,6 +64,8 @@ pub struct Batch {
     pub next: Position,
     /// What full load or delta the rows belong to, where the adapter tells them apart.
     pub load: Option<Load>,
+    /// From where the source is to be read again, as [`Source::since`] takes it: rows came there that the normal reading may have missed.
+    pub again: Option<String>,
     /// More is waiting now; else the source may rest until its schedule says otherwise.
     pub more: bool,
 }

@@ -85,6 +85,36 @@ async fn what_was_passed_over_is_found(db: Db) {
     assert_eq!((found[0].object.as_str(), found[0].seen, found[0].missing), ("PAY", 4, 0));
 }
 
+/// More rows under one watermark than a poll remembers: it looked back no more, and what was committed late was never read.
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_committed_late_in_a_mass_update_arrives() {
+    let dir = tempfile::tempdir().unwrap();
+    let url = format!("sqlite://{}", dir.path().join("legacy.db").display());
+    let pool = table(&[], &format!("{url}?mode=rwc")).await;
+    let stamp = base::clock::now().unix_timestamp() - 60;
+    let rows = format!(
+        "WITH RECURSIVE n (n) AS (SELECT 2 UNION ALL SELECT n + 1 FROM n WHERE n < 10002) INSERT INTO pay SELECT printf('P%06d', n), {stamp}, '1.00', '' FROM n"
+    );
+    run(&pool, &rows).await;
+    let object = "name = 'PAY'\ntable = 'pay'\nwatermark = 'T'\nwatermark_format = 'unix'\noverlap = '1s'";
+    let place =
+        Place::new(Db::new(store::Backend::Sqlite).await, &format!("kind = 'sql'\nurl = '{url}'\n[[object]]\n{object}")).await;
+    // Only two of them say something.
+    let program = "record = { \"payment_no\": .NO, \"amount\": .JE, \"payee_name\": \"张伟\" }\n.T = \"2017-07-03 09:00:00\"\n";
+    let program = format!("{program}if includes([\"P000001\", \"P000002\"], .NO) {{{END}}} else {{ . = [] }}");
+    place.program("");
+    std::fs::write(place.folder().join("pay.vrl"), program).unwrap();
+    place.run().await;
+    assert_eq!(place.delivered(), "P000002");
+    run(&pool, &format!("INSERT INTO pay VALUES ('P000001', {stamp}, '1.00', '')")).await;
+    // The overlap passes; the next poll asks for the reading, and the one after it has heard of that.
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    place.run().await;
+    place.run().await;
+    assert_eq!((place.delivered().as_str(), place.road.books().await.as_str()), ("P000001", "2 received, 2 delivered"));
+    assert_eq!(adapter::again::order::list(&place.road.store, None, 9).await.unwrap().len(), 1);
+}
+
 /// What a table has not any more is deleted, unless it is too much; what comes meanwhile stays.
 async fn what_vanished_from_a_table(db: Db) {
     let dir = tempfile::tempdir().unwrap();

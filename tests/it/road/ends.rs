@@ -48,6 +48,7 @@ impl Source for Rows {
             more: end < self.0.len(),
             load: None,
             passed_over: 0,
+            again: None,
         })
     }
 }

@@ -44,6 +44,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod touch;
+mod unseen;
 
 use children::Child;
 use connection::Connection;
@@ -333,6 +334,7 @@ impl SqlSource {
             place.trim(self.kind, self.overlap(table));
         } else {
             place.rewind(self.kind, self.overlap(table));
+            batch.again = batch.again.take().or_else(|| place.missed(self.kind, self.overlap(table)));
         }
         Ok(full)
     }

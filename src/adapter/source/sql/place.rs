@@ -3,9 +3,14 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::query::Cursor;
+use super::{query::Cursor, unseen::Unseen};
 use crate::source::{Position, watermark::Kind, window::Window};
 use base::clock;
+
+/// A source's clock is not taken to be further behind than this, in milliseconds: among older rows nothing is committed any more.
+const SLOW_CLOCK: i64 = 86_400_000;
+/// How long a change that is counted may take to be committed.
+const COMMITTED: i64 = 300_000;
 
 /// As it stands in the store.
 #[derive(Default, Serialize, Deserialize)]
@@ -23,6 +28,8 @@ struct Stored {
     bound: Option<String>,
     #[serde(skip_serializing_if = "Value::is_null")]
     touched: Value,
+    #[serde(skip_serializing_if = "Unseen::is_empty")]
+    unseen: Unseen,
     window: Value,
 }
 
@@ -41,6 +48,7 @@ pub struct Place {
     pub bound: Option<String>,
     /// Where reading of changed children goes on: a position of its own.
     pub touched: Value,
+    unseen: Unseen,
     window: Window,
 }
 
@@ -61,6 +69,7 @@ impl Place {
             checked: stored.checked,
             bound: stored.bound,
             touched: stored.touched,
+            unseen: stored.unseen,
             window,
         }
     }
@@ -68,12 +77,7 @@ impl Place {
     /// As if everything before a moment, or a value of the counter, had been read.
     pub fn since(kind: Kind, since: &str, known: &Position) -> Option<Position> {
         let like = Self::of(known).last.map(|(mark, _)| mark).unwrap_or_default();
-        let mark = match kind {
-            Kind::Text => since.to_owned(),
-            counter if counter.counts() => counter.text(counter.units(since)?, &like)?,
-            time => time.text(Kind::Timestamp.units(since)?, &like)?,
-        };
-        Some(Self::begun_at(Some(mark)).position())
+        Some(Self::begun_at(Some(written(kind, since, &like)?)).position())
     }
 
     /// As if everything before a watermark had been read, as the source writes it.
@@ -88,9 +92,8 @@ impl Place {
             Cursor::After(mark, key) => (Some(mark), Some(key)),
         };
         let window = self.window.to_json();
-        let (last, high, floor) = (self.last, self.high, self.floor);
-        let stored =
-            Stored { watermark, key, last, high, floor, checked: self.checked, bound: self.bound, touched: self.touched, window };
+        let Self { last, high, floor, checked, bound, touched, unseen, .. } = self;
+        let stored = Stored { watermark, key, last, high, floor, checked, bound, touched, unseen, window };
         Position(serde_json::to_value(stored).unwrap_or_default())
     }
 
@@ -145,12 +148,39 @@ impl Place {
         self.trim(kind, overlap);
         self.bound = None;
         let (Some(high), Some(newest), Some((mark, key))) = (self.high, self.newest(kind), &self.last) else { return };
-        let from = newest.saturating_sub(overlap).max(self.floor.unwrap_or(i64::MIN));
+        let (wanted, now) = (newest.saturating_sub(overlap), clock::millis());
+        let from = wanted.max(self.floor.unwrap_or(i64::MIN));
+        if kind.counts() || from >= now - overlap - SLOW_CLOCK {
+            self.unseen.note(wanted..from, now);
+        }
         let looked_back = if from <= high { kind.text(from, mark) } else { None };
         self.cursor = match looked_back {
             Some(text) => Cursor::From(text),
             None => Cursor::After(mark.clone(), key.clone()),
         };
+    }
+
+    /// What [`Self::since`] needs to read again where polls could not look back, when all rows there are committed.
+    pub fn missed(&mut self, kind: Kind, overlap: i64) -> Option<String> {
+        let from = self.unseen.due(if kind.counts() { COMMITTED } else { overlap }, clock::millis())?;
+        if kind.counts() { kind } else { Kind::Timestamp }.text(from, "")
+    }
+
+    /// The next poll goes back there itself, and gives again what it has forgotten.
+    pub fn go_back(&mut self, kind: Kind, since: &str) {
+        let like = self.last.as_ref().map_or("", |(mark, _)| mark);
+        if let Some(mark) = written(kind, since, like) {
+            self.cursor = Cursor::From(mark);
+        }
+    }
+}
+
+/// A moment, or a value of the counter, written `like` a watermark of the source.
+fn written(kind: Kind, since: &str, like: &str) -> Option<String> {
+    match kind {
+        Kind::Text => Some(since.to_owned()),
+        counter if counter.counts() => counter.text(counter.units(since)?, like),
+        time => time.text(Kind::Timestamp.units(since)?, like),
     }
 }
 
@@ -186,6 +216,18 @@ mod tests {
         }
         assert_eq!(Place::since(Kind::Integer, "yesterday", &Position::default()), None);
         assert_eq!(Place::since(Kind::Timestamp, "4711", &Position::default()), None);
+    }
+
+    #[test]
+    fn a_mass_update_is_read_again_unless_it_is_long_past() {
+        let after = |rows: usize, seconds: i64| {
+            let mut place = Place::default();
+            (0..rows as u64).for_each(|row| _ = place.step(Kind::Unix, &seconds.to_string(), &[row.to_string()], row));
+            place.rewind(Kind::Unix, 0);
+            Place::of(&place.position()).missed(Kind::Unix, 0).and_then(|since| written(Kind::Unix, &since, ""))
+        };
+        let (now, many) = (clock::now().unix_timestamp() - 1, crate::source::window::CAPACITY + 1);
+        assert_eq!([after(many, now), after(many - 1, now), after(many, now - 90_000)], [Some(now.to_string()), None, None]);
     }
 
     #[test]

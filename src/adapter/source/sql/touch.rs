@@ -89,6 +89,8 @@ impl SqlSource {
             seen.trim(self.kind, overlap);
         } else {
             seen.rewind(self.kind, overlap);
+            // A parent that comes twice is counted once.
+            seen.missed(self.kind, overlap).inspect(|since| seen.go_back(self.kind, since));
         }
         place.touched = seen.position().0;
         self.bring(table, child, parents, place, batch).await?;
