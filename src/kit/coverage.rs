@@ -89,10 +89,8 @@ pub fn fate(spec: &AdapterSpec, all: &[Studied<'_>], one: &Studied<'_>, path: &P
 /// The entry of `[ignore]` that covers a field: its path, its last name, what it is a part of, with or without the object
 /// before a colon.
 pub fn ignore_key<'a>(ignore: &'a BTreeMap<String, String>, object: &str, path: &Path) -> Option<&'a str> {
-    let covers = |key: &str| {
-        let own = key.split_once(':').map_or(Some(key), |(of, rest)| (of.trim() == object).then_some(rest.trim()));
-        own.is_some_and(|own| own == path.last() || Path::parse(own).covers(path))
-    };
+    let covers =
+        |key: &str| adapter::spec::ignored_of(key, object).is_some_and(|own| own == path.last() || Path::parse(own).covers(path));
     ignore.iter().find(|(key, reason)| covers(key) && !reason.trim().is_empty()).map(|(key, _)| key.as_str())
 }
 

@@ -182,7 +182,8 @@ fn build(reader: &mut Reader<'_>, dir: &Path, when: Compiled) -> Option<AdapterS
     let codes = codes(reader, &root);
     let ignore = reader.texts_of(&root, "ignore");
     let context = MapContext { system: slug.clone(), datasets: vec![], codes };
-    let objects = objects(reader, &root, dir, &context, when);
+    let mut objects = objects(reader, &root, dir, &context, when);
+    objects.iter_mut().for_each(|object| tell_ignored(object, &ignore));
     Some(AdapterSpec {
         slug: System::from(slug),
         name: name?,
@@ -197,6 +198,19 @@ fn build(reader: &mut Reader<'_>, dir: &Path, when: Compiled) -> Option<AdapterS
         ignore: ignore.into_iter().collect(),
         print: print(dir),
     })
+}
+
+/// The decoder of workbooks judges cells, and need not judge those that nobody reads.
+fn tell_ignored(object: &mut ObjectSpec, ignore: &[(String, String)]) {
+    if object.options.get("format").and_then(toml::Value::as_str) == Some("xlsx") {
+        let columns: Vec<&str> = ignore.iter().filter_map(|(key, _)| ignored_of(key, &object.name)).collect();
+        object.options.insert("ignore".to_owned(), columns.into());
+    }
+}
+
+/// The field of an object that a key of `[ignore]` names; none if it has another object in front.
+pub fn ignored_of<'a>(key: &'a str, object: &str) -> Option<&'a str> {
+    key.split_once(':').map_or(Some(key), |(of, rest)| (of.trim() == object).then_some(rest.trim()))
 }
 
 fn slug(reader: &mut Reader<'_>, system: &reader::Table<'_>, dir: &Path) -> String {

@@ -60,6 +60,8 @@ struct Options {
     columns: Option<Vec<String>>,
     /// That of the object.
     key: Option<Vec<String>>,
+    /// What the adapter leaves out of the object.
+    ignore: Option<Vec<String>>,
     text: Option<Vec<String>>,
     dates: Option<Vec<String>>,
     merged: Option<String>,
@@ -139,6 +141,8 @@ struct Plan {
     columns: Vec<String>,
     /// Columns that identify a row, where they are known.
     key: Vec<String>,
+    /// Columns that nobody reads: what cannot be read in them is empty.
+    unread: Vec<String>,
     text: Vec<String>,
     dates: Vec<String>,
     fill_merged: bool,
@@ -180,7 +184,8 @@ impl Xlsx {
             list.unwrap_or_default().iter().map(|name| nfkc(name).into_owned()).collect()
         };
         let (columns, text, dates) = (names(given.columns), names(given.text), names(given.dates));
-        let key = names(given.key);
+        let (key, mut unread) = (names(given.key), names(given.ignore));
+        unread.retain(|name| [&columns, &key, &text, &dates].iter().all(|declared| !declared.contains(name)));
         if columns.is_empty() {
             faults.push(
                 options::bad("columns", "the header row is found by the names of its columns").expected("at least one name"),
@@ -190,7 +195,7 @@ impl Xlsx {
             faults.push(options::bad("merged", "unknown value").expected("`fill` or `first`"));
         }
         let fill_merged = given.merged.as_deref() == Some("fill");
-        let plan = Plan { sheet, columns, key, text, dates, fill_merged, limits };
+        let plan = Plan { sheet, columns, key, unread, text, dates, fill_merged, limits };
         if faults.is_empty() { Ok(Self { plan, scanned: Mutex::new(None) }) } else { Err(faults) }
     }
 

@@ -103,6 +103,7 @@ impl<'a> Table<'a> {
                     blank &= text.is_none();
                     data.insert(column.name.clone(), text.map_or(Value::Null, Value::from));
                 }
+                Err(_) if self.plan.unread.contains(&column.name) => drop(data.insert(column.name.clone(), Value::Null)),
                 Err(fault) => {
                     blank = false;
                     faults.push(fault.at_column(column.name.clone()));

@@ -429,3 +429,21 @@ fn the_xml_of_2003_has_sheets_sections_and_comments() {
         assert_eq!(amounts(&format!("sheet = {wanted}"), &book), rows);
     }
 }
+
+/// Somebody had deleted a row, and the numbers below it were `#REF!`: all those rows were refused.
+#[test]
+fn what_nobody_reads_refuses_no_row() {
+    let mut sheet = ledger();
+    for amount in [Cell::Formula("A1+1".into(), "#REF!".into()), Cell::Number(6.2e18)] {
+        sheet.rows.push(row("张三", Cell::text("220171197001010053"), Cell::text("2017-07-03"), amount));
+    }
+    let book = bytes(&[sheet]).unwrap();
+    let amounts = |more: &str| -> Vec<_> {
+        let rows = read(&format!("{OPTIONS}{more}"), &book).into_iter();
+        rows.map(|row| row.map(|row| row["金额"].clone()).map_err(|(_, codes)| codes)).collect()
+    };
+    assert_eq!(amounts("ignore = ['金额']"), [Ok(json!(null)), Ok(json!(null))]);
+    for strict in ["", "ignore = ['金额']\nkey = ['金额']"] {
+        assert_eq!(amounts(strict), [Err(vec![CELL_ERROR]), Err(vec![DIGITS])], "{strict}");
+    }
+}
