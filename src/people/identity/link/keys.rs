@@ -129,6 +129,7 @@ fn each(part: Part, value: &Value, out: &mut [u64; MOST_PER_PART]) -> usize {
     match (part, value) {
         (Part::Syllables, Value::Name(name)) => {
             name.sounds.iter().filter(|sound| **sound != UNREAD).for_each(|sound| put(u64::from(*sound)));
+            name.letters().into_iter().for_each(put);
         }
         (Part::Whole, Value::Phone(phone)) => phone.numbers().for_each(put),
         (Part::Lunar, Value::Date(day)) if day.day > 0 => {

@@ -73,6 +73,10 @@ pub(super) fn compare(one: &Name, other: &Name) -> Option<Level> {
 }
 
 fn in_letters(one: &Name, other: &Name) -> Level {
+    // Some systems keep no spaces.
+    if one.chars == other.chars {
+        return EQUAL;
+    }
     if one.sorted == other.sorted || is_turned(&one.chars, &other.chars) {
         return IN_ANOTHER_ORDER;
     }
@@ -363,7 +367,8 @@ mod tests {
         check("KIM MINJUN", "金民俊", None);
         check("IVANOV SERGEI", "谢尔盖", None);
         check("KIM MINJUN", "Minjun Kim", Some("swapped"));
-        check("KIM MINJUN", "KIMMINJUN", Some("swapped"));
+        check("KIM MINJUN", "KIMMINJUN", Some("equal"));
+        check("MINJUN KIM", "KIMMINJUN", Some("swapped"));
         check("KIM MINJUN", "KIM MINJUNG", Some("one-character"));
         check("KIM MINJUN", "PARK JISUNG", Some("none"));
     }

@@ -117,6 +117,15 @@ impl Name {
         self.in_letters
     }
 
+    /// Equal for the same letters in any order, of a name that is no pinyin: written without spaces it has other syllables.
+    pub fn letters(&self) -> Option<u64> {
+        (self.in_letters && !self.sounds.iter().copied().all(is_pinyin)).then(|| {
+            let mut letters = self.chars.clone();
+            letters.sort_unstable();
+            hash(&letters)
+        })
+    }
+
     /// Whether a character could not be read.
     pub fn is_partial(&self) -> bool {
         self.sounds.contains(&UNREAD)
