@@ -42,10 +42,15 @@ const BACK: &str = "/console/login/oidc/back";
 /// Time for typing a password at the provider.
 pub const MOST_SECONDS: i64 = 600;
 
+/// Errors of RFC 6749 that no second try of the person mends.
+const OURS: [&str; 4] = ["invalid_scope", "invalid_request", "unauthorized_client", "unsupported_response_type"];
+
 /// The provider of logins.
 pub struct Provider {
     wire: Wire,
     mapping: Mapping,
+    /// Of the settings; empty where the provider's description decides.
+    scopes: Vec<String>,
     /// The console's own address, without a slash at its end.
     console: String,
 }
@@ -106,7 +111,13 @@ impl Provider {
         let begun =
             Begun { state: random(), nonce: random(), verifier: random(), page: page.to_owned(), at: clock::millis() / 1000 };
         let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(begun.verifier.as_bytes()));
-        let (back, scopes) = (self.back(), metadata.scopes());
+        let scopes = match self.scopes.is_empty() {
+            true => metadata.scopes(&[&self.mapping.role, &self.mapping.division]),
+            false => {
+                self.scopes.iter().filter(|scope| *scope != "openid").fold("openid".to_owned(), |all, scope| all + " " + scope)
+            }
+        };
+        let back = self.back();
         let pairs: [(&str, &str); 8] = [
             ("response_type", "code"),
             ("scope", &scopes),
@@ -121,11 +132,15 @@ impl Provider {
         Ok((with_pairs(&metadata.authorization_endpoint, &pairs), kept))
     }
 
-    /// Ends a login: `kept` is what the browser has, `state` and `code` what the provider gave it.
-    pub async fn finish(&self, keys: &Keys, kept: &str, state: &str, code: &str) -> Result<Entered, Fault> {
+    /// Ends a login: `kept` is what the browser has, `state` and `code` or `error` what the provider gave it.
+    pub async fn finish(&self, keys: &Keys, kept: &str, [state, code, error]: [&str; 3]) -> Result<Entered, Fault> {
         let now = clock::millis() / 1000;
         let begun = keys.open(kept).and_then(|bytes| serde_json::from_slice::<Begun>(&bytes).ok());
         let own = |begun: &Begun| bool::from(begun.state.as_bytes().ct_eq(state.as_bytes()));
+        if let Some(error) = OURS.into_iter().find(|known| *known == error && begun.as_ref().is_some_and(own)) {
+            let fault = Fault::new(NO_PROVIDER, format!("the provider refuses the login as the hub asks for it: `{error}`"));
+            return Err(fault.hint("compare `[oidc]`, and `oidc.scopes` above all, with what the provider allows this client"));
+        }
         let begun = begun.filter(|begun| own(begun) && now - begun.at <= MOST_SECONDS && !code.is_empty());
         let begun = begun.ok_or_else(|| {
             Fault::new(NOT_BEGUN, "this login was not begun in this browser, took too long, or was given up").hint("begin again")

@@ -45,7 +45,12 @@ pub fn provider(settings: &Oidc) -> Result<Option<Provider>, Vec<Fault>> {
         metadata: tokio::sync::Mutex::default(),
         keys: tokio::sync::Mutex::default(),
     };
-    Ok(Some(Provider { wire, mapping, console: settings.console.trim_end_matches('/').to_owned() }))
+    Ok(Some(Provider {
+        wire,
+        mapping,
+        scopes: settings.scopes.clone(),
+        console: settings.console.trim_end_matches('/').to_owned(),
+    }))
 }
 
 fn bad(key: &str, expected: &str) -> Fault {

@@ -56,9 +56,11 @@ pub(super) struct Granted {
 const TELLING: [&str; 3] = ["email", "groups", "roles"];
 
 impl Metadata {
-    /// What a login asks for: one that the provider does not know would be refused.
-    pub fn scopes(&self) -> String {
-        let known = TELLING.into_iter().filter(|scope| self.scopes_supported.iter().any(|known| known == scope));
+    /// What a login asks for: one that the provider does not know would be refused. Keycloak names those of all its clients, and
+    /// `groups` is none that each has: it is asked for only where one of the `claims` needs it.
+    pub fn scopes(&self, claims: &[&str]) -> String {
+        let needed = TELLING.into_iter().filter(|scope| *scope != "groups" || claims.contains(scope));
+        let known = needed.filter(|scope| self.scopes_supported.iter().any(|known| known == scope));
         ["openid", "profile"].into_iter().chain(known).collect::<Vec<_>>().join(" ")
     }
 }
@@ -187,11 +189,13 @@ mod tests {
 
     #[test]
     fn a_login_asks_for_what_the_provider_knows() {
-        let scopes = |known: &str| {
+        let of = |known: &str, claim: &str| {
             let text =
                 format!(r#"{{ "issuer": "i", "authorization_endpoint": "a", "token_endpoint": "t", "jwks_uri": "j" {known} }}"#);
-            serde_json::from_str::<Metadata>(&text).unwrap().scopes()
+            serde_json::from_str::<Metadata>(&text).unwrap().scopes(&[claim])
         };
+        let scopes = |known: &str| of(known, "groups");
+        assert_eq!(of(r#", "scopes_supported": ["groups", "roles"]"#, "realm_access.roles"), "openid profile roles");
         assert_eq!(scopes(""), "openid profile");
         assert_eq!(
             scopes(r#", "scopes_supported": ["openid", "roles", "profile", "email", "phone"]"#),

@@ -65,7 +65,11 @@ async fn enter(console: &Console, headers: &HeaderMap, query: &str) -> Result<(S
     console.admit_login()?;
     let fields = Fields::parse(query.as_bytes());
     let came = provider
-        .finish(&console.hub.keys, cookie(headers, COOKIE).unwrap_or_default(), fields.get("state"), fields.get("code"))
+        .finish(
+            &console.hub.keys,
+            cookie(headers, COOKIE).unwrap_or_default(),
+            ["state", "code", "error"].map(|name| fields.get(name)),
+        )
         .await?;
     let account = account::welcome(&console.hub.store, &came.guest).await?;
     let token = console.hub.keys.seal(came.token.as_bytes());
