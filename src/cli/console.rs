@@ -78,22 +78,23 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let Command::User(command) = args.command;
     let (config, store) = global.store().await?;
     store.migrate().await.map_err(|error| error.fault())?;
+    let by = super::control::user();
     match command {
         User::Add { name, role, division, secret } => {
             let (keys, password) = (Keys::load(&config.key_file())?, secret.read()?);
             let new = New { name: &name, role, division: &division, password: &password };
-            told(&name, &account::add(&store, &keys, &new).await?, secret.format)?;
+            told(&name, &account::add(&store, &keys, &new, &by).await?, secret.format)?;
         }
         User::Reset { name, secret } => {
             let (keys, password) = (Keys::load(&config.key_file())?, secret.read()?);
-            told(&name, &account::reset(&store, &keys, &name, &password).await?, secret.format)?;
+            told(&name, &account::reset(&store, &keys, &name, &password, &by).await?, secret.format)?;
         }
         User::Disable { name } => {
-            account::disable(&store, &name).await?;
+            account::disable(&store, &Keys::load(&config.key_file())?, &name, &by).await?;
             output::say!("`{name}` is closed, its sessions have ended");
         }
         User::Enable { name } => {
-            account::enable(&store, &name).await?;
+            account::enable(&store, &Keys::load(&config.key_file())?, &name, &by).await?;
             output::say!("`{name}` is open again");
         }
         User::List(format) => list(&store, format).await?,

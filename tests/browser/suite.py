@@ -135,6 +135,7 @@ class Suite:
         other = self.fresh()
         self.by_the_provider(other, "/failures")
         assert "审计员" in other.locator(".me").inner_text() and "全省" not in other.locator(".me").inner_text()
+        assert self.go(other, "/ledger").status == 403, "the audit log has the words of every county"
         self.go(page, "")
         assert "审计员" in page.locator(".me").inner_text(), "what the provider says last holds for all sessions"
         self.go(other, "")
@@ -226,6 +227,9 @@ class Suite:
         assert page.locator("h1").inner_text() == "数据记录详情"
         self.check(page, "record")
         self.both(page, "record")
+        whole = page.locator("main th").all_inner_texts()
+        self.go(page, "/records/" + event)
+        assert page.locator("main th").all_inner_texts() == whole, "by its event alone it has what the source said too"
         self.go(page, "/records?q=" + number[:-1])
         assert page.locator(f"main a[href*='{event}']").count() == 0, "a part of a number finds nothing"
         answer = self.go(page, "/records?q=220171197001010053")
@@ -571,6 +575,8 @@ class Suite:
         assert not own.locator("#pages").get_by_role("link", name="审计日志").count(), "accounts and nothing else"
         self.go(own, "/accounts")
         assert own.locator("h1").inner_text() == "账号管理"
+        self.go(page, "/ledger")
+        assert "新建账号：zhao.lei，安全管理员，全省" in page.locator("main").inner_text(), "the audit log says whose account it is"
 
     def a_password_is_changed(self):
         """By the account that was made before: the code of its login is good no more."""

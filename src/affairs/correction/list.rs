@@ -170,7 +170,7 @@ pub struct Filter {
     pub limit: i64,
 }
 
-/// Disputes, the most urgent first.
+/// Disputes, the most urgent first; behind them those that are closed, the newest first.
 ///
 /// # Errors
 /// The store fails.
@@ -178,7 +178,7 @@ pub async fn list(store: &Store, filter: &Filter) -> Result<Vec<Dispute>, Error>
     let sql = format!(
         "{COLUMNS} WHERE ($1 = '' OR system = $1) AND ($2 = '' OR state = $2 OR $2 = 'open' AND state <> 'closed') \
          AND ($3 = '' OR due_on < $3 AND state IN ('opened', 'sent')) AND substr(division, 1, length($5)) = $5 \
-         ORDER BY due_on, opened_at, id LIMIT $4"
+         ORDER BY state = 'closed', CASE WHEN state = 'closed' THEN -opened_at ELSE 0 END, due_on, opened_at, id LIMIT $4"
     );
     let text = |value: &Option<String>| Arg::from(value.as_deref().unwrap_or_default());
     let overdue = if filter.overdue { clock::iso_date(clock::today()) } else { String::new() };

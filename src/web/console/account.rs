@@ -1,15 +1,19 @@
 //! Accounts of the console: a name, a role, perhaps a division, a password and a second factor.
 
 use serde::Serialize;
+use serde_json::json;
 
 use hub::{
     oidc::Guest,
     role::{BAD_ACCOUNT, Role, check_name},
 };
 
-use super::{LOGIN, WRONG_ACCOUNT, password, totp};
-use base::{clock, config::keys::Keys, domain::division, error::Fault};
-use store::{Row, Store};
+use super::{LOGIN, WRONG_ACCOUNT, desk::CHAIN, password, totp};
+use base::{clock, config::keys::Keys, domain::division, error::Fault, telemetry::log::blank_numbers};
+use store::{
+    Arg, Row, Store,
+    ledger::{Entry, Kind, chain},
+};
 
 /// Failed logins after which an account is locked, and for how long.
 const MOST_FAILURES: i64 = 5;
@@ -55,7 +59,7 @@ fn account(row: &Row) -> Account {
 ///
 /// # Errors
 /// Name, division or password do not fit; the name is taken; the store failed.
-pub async fn add(store: &Store, keys: &Keys, new: &New<'_>) -> Result<String, Fault> {
+pub async fn add(store: &Store, keys: &Keys, new: &New<'_>, by: &str) -> Result<String, Fault> {
     check_name(new.name)?;
     let division = seen_from(new.division)?;
     let (stored, secret) = (stored(new.password)?, totp::secret());
@@ -69,7 +73,7 @@ pub async fn add(store: &Store, keys: &Keys, new: &New<'_>) -> Result<String, Fa
         keys.seal(&secret).into(),
         clock::millis().into(),
     ];
-    match store.write(sql, &args).await.map_err(|error| error.fault())? {
+    match noted(store, keys, ("add", by), sql, &args).await.map_err(|error| error.fault())? {
         0 => Err(Fault::new(WRONG_ACCOUNT, "there is an account of this name")
             .hint("`civilhub console user reset` gives it another password")),
         _ => Ok(totp::base32(&secret)),
@@ -80,11 +84,11 @@ pub async fn add(store: &Store, keys: &Keys, new: &New<'_>) -> Result<String, Fa
 ///
 /// # Errors
 /// There is no such account, the password does not fit, or the store failed.
-pub async fn reset(store: &Store, keys: &Keys, name: &str, password: &str) -> Result<String, Fault> {
+pub async fn reset(store: &Store, keys: &Keys, name: &str, password: &str, by: &str) -> Result<String, Fault> {
     let (stored, secret) = (stored(password)?, totp::secret());
     let sql = "UPDATE console_user SET password = $2, totp = $3, totp_step = 0, state = 'active', failures = 0, locked_until = 0 \
                WHERE name = $1 AND origin = ''";
-    changed(store.write(sql, &[name.into(), stored.into(), keys.seal(&secret).into()]).await)?;
+    changed(noted(store, keys, ("reset", by), sql, &[name.into(), stored.into(), keys.seal(&secret).into()]).await)?;
     end_sessions(store, name).await?;
     Ok(totp::base32(&secret))
 }
@@ -112,8 +116,9 @@ pub fn authenticator(name: &str, secret: &str) -> String {
 ///
 /// # Errors
 /// There is no such account, or the store failed.
-pub async fn disable(store: &Store, name: &str) -> Result<(), Fault> {
-    changed(store.write("UPDATE console_user SET state = 'disabled' WHERE name = $1", &[name.into()]).await)?;
+pub async fn disable(store: &Store, keys: &Keys, name: &str, by: &str) -> Result<(), Fault> {
+    let sql = "UPDATE console_user SET state = 'disabled' WHERE name = $1";
+    changed(noted(store, keys, ("disable", by), sql, &[name.into()]).await)?;
     end_sessions(store, name).await
 }
 
@@ -121,9 +126,27 @@ pub async fn disable(store: &Store, name: &str) -> Result<(), Fault> {
 ///
 /// # Errors
 /// There is no such account, or the store failed.
-pub async fn enable(store: &Store, name: &str) -> Result<(), Fault> {
+pub async fn enable(store: &Store, keys: &Keys, name: &str, by: &str) -> Result<(), Fault> {
     let sql = "UPDATE console_user SET state = 'active', failures = 0, locked_until = 0 WHERE name = $1";
-    changed(store.write(sql, &[name.into()]).await)
+    changed(noted(store, keys, ("enable", by), sql, &[name.into()]).await)
+}
+
+/// Changes an account and says so in the audit log, both or neither; how many were changed.
+async fn noted(store: &Store, keys: &Keys, (deed, by): (&str, &str), sql: &str, args: &[Arg]) -> Result<u64, store::Error> {
+    let mut tx = store.begin().await?;
+    let rows = tx.read(&format!("{sql} RETURNING name, role, division"), args).await?;
+    let Some(row) = rows.first() else { return Ok(0) };
+    let name = blank_numbers(row.str(0));
+    let entry = Entry {
+        kind: Kind::Decided,
+        event_id: format!("account {name}"),
+        system: "console".to_owned(),
+        bookdate: clock::iso_date(clock::today()),
+        dataset: "account".to_owned(),
+        body: json!({ "decision": format!("account-{deed}"), "account": name, "role": row.str(1), "division": row.str(2), "by": by }),
+    };
+    chain::note(&keys.ledger, &mut tx, CHAIN, &[entry]).await?;
+    tx.commit().await.map(|()| 1)
 }
 
 /// The account of somebody whom the login provider knows: made at the first login, with the role and division of this one.
@@ -243,7 +266,7 @@ mod tests {
         let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
         store.migrate().await.unwrap();
         let (keys, newer, password) = (Keys::dry_run(), Keys::dry_run().next().unwrap(), "a password of some length");
-        add(&store, &newer, &New { name: "li.wei", role: Role::Viewer, division: "", password }).await.unwrap();
+        add(&store, &newer, &New { name: "li.wei", role: Role::Viewer, division: "", password }, "li").await.unwrap();
         let sealed = store.read("SELECT totp FROM console_user", &[]).await.unwrap()[0].text(0);
         let code = totp::code(&newer.open(&sealed).unwrap(), totp::step(clock::millis()));
         for _ in 0..MOST_FAILURES {

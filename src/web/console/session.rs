@@ -88,13 +88,21 @@ impl Viewer {
     }
 
     pub fn may(&self, right: Right) -> bool {
-        if self.apart { self.role.may_apart(right) } else { self.role.may(right) }
+        self.reaches(right) && if self.apart { self.role.may_apart(right) } else { self.role.may(right) }
+    }
+
+    /// The audit log has the words of every county, and one of a county who made accounts could make itself greater.
+    fn reaches(&self, right: Right) -> bool {
+        self.division.is_empty() || !matches!(right, Right::Audit | Right::Manage)
     }
 
     /// Refuses who has not the right.
     pub fn need(&self, right: Right) -> Result<(), Fault> {
         if self.may(right) {
             return Ok(());
+        }
+        if !self.reaches(right) {
+            return Err(Fault::new(FORBIDDEN, "this is the work of an account of the province"));
         }
         Err(Fault::new(FORBIDDEN, format!("the role `{}` does not allow this", self.role.as_str()))
             .hint("ask an administrator of the console"))

@@ -10,7 +10,6 @@ use axum::{
 use super::super::{
     Console, FORBIDDEN,
     account::{self, Account, New},
-    desk::CHAIN,
     form::{Act, foreign},
     session::Viewer,
     view::{self, Cell, Form, Input, Page, Part, moment, place, show},
@@ -18,26 +17,16 @@ use super::super::{
 };
 use qrcode::{Color, QrCode};
 
-use base::{clock, error::Fault, telemetry::log::blank_numbers};
+use base::{clock, error::Fault};
 use hub::role::{Right, Role};
-use store::ledger::{Entry, Kind, chain};
 
 /// White around the picture, in its own units, without which cameras do not find it.
 const QUIET: usize = 4;
 
-/// Only who has the accounts of the province makes some: one of a county could make itself greater.
-fn need(viewer: &Viewer) -> Result<(), Fault> {
-    viewer.need(Right::Manage)?;
-    if viewer.division.is_empty() {
-        return Ok(());
-    }
-    Err(Fault::new(FORBIDDEN, "accounts are the work of an administrator of the province"))
-}
-
 /// `GET /console/accounts`
 pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
     let page = async {
-        need(&viewer)?;
+        viewer.need(Right::Manage)?;
         Ok(sheet(viewer.lang, &account::list(&console.hub.store).await?))
     };
     show(&viewer, page.await)
@@ -105,35 +94,21 @@ pub(in super::super) async fn change(State(console): State<Arc<Console>>, act: A
 
 /// The secret of a new second factor, if there is one.
 async fn changed(console: &Console, act: &Act) -> Result<Option<String>, Fault> {
-    need(&act.viewer)?;
+    act.viewer.need(Right::Manage)?;
     let (store, keys, fields) = (&console.hub.store, &console.hub.keys, &act.fields);
     let (name, deed) = (fields.get("name"), fields.get("deed"));
     if name == act.viewer.name && deed == "disable" {
         return Err(Fault::new(FORBIDDEN, "nobody closes the own account"));
     }
-    // Before it is done: nobody changes an account unseen.
-    let body = serde_json::json!({"decision": format!("account-{}", blank_numbers(deed)), "account": blank_numbers(name),
-        "role": fields.get("role"), "by": act.viewer.name});
-    let entry = Entry {
-        kind: Kind::Decided,
-        event_id: format!("account {}", blank_numbers(name)),
-        system: "console".to_owned(),
-        bookdate: clock::iso_date(clock::today()),
-        dataset: "account".to_owned(),
-        body,
-    };
-    let mut tx = store.begin().await.map_err(|error| error.fault())?;
-    chain::note(&keys.ledger, &mut tx, CHAIN, &[entry]).await.map_err(|error| error.fault())?;
-    tx.commit().await.map_err(|error| error.fault())?;
-    let password = fields.get("password");
+    let (password, by) = (fields.get("password"), act.viewer.name.as_str());
     match deed {
         "add" => {
             let role = Role::named(fields.get("role")).ok_or_else(foreign)?;
-            account::add(store, keys, &New { name, role, division: fields.get("division"), password }).await.map(Some)
+            account::add(store, keys, &New { name, role, division: fields.get("division"), password }, by).await.map(Some)
         }
-        "reset" => account::reset(store, keys, name, password).await.map(Some),
-        "disable" => account::disable(store, name).await.map(|()| None),
-        "enable" => account::enable(store, name).await.map(|()| None),
+        "reset" => account::reset(store, keys, name, password, by).await.map(Some),
+        "disable" => account::disable(store, keys, name, by).await.map(|()| None),
+        "enable" => account::enable(store, keys, name, by).await.map(|()| None),
         _ => Err(foreign()),
     }
 }

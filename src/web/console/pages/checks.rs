@@ -19,11 +19,12 @@ use affairs::exchange::{Subject, roll::Source};
 use base::{clock, domain::text::mask, error::Fault};
 use hub::role::Right;
 use store::{
-    Error, Store,
+    Arg, Error, Store,
     ledger::{Entry, Kind, chain},
 };
 
-const MOST: i64 = 500;
+/// Rows that are searched and sorted.
+const MOST: usize = 2_000;
 const WAITS: &str = "('CREATED', 'SENT', 'ACKED')";
 
 /// Providers whose answer is late, over all households of a division.
@@ -94,16 +95,26 @@ pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: 
 
 async fn all(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     let (lang, store) = (viewer.lang, &console.hub.store);
+    let (asked, division) = (viewer.wish.of(0), Arg::from(viewer.division.as_str()));
+    let sql = "SELECT COUNT(*) FROM verification WHERE substr(division, 1, length($1)) = $1";
+    let count = store.read(sql, std::slice::from_ref(&division)).await?.first().map_or(0, |row| row.int(0));
+    let count = usize::try_from(count).unwrap_or_default();
+    let is_arranged = asked.column.is_some() || !asked.find.is_empty();
+    let places = if is_arranged { 0..count.min(MOST) } else { asked.places(count) };
+    // What is open first, and of that what has waited longest; then the newest.
+    let order = "ORDER BY v.state <> 'OPEN', CASE WHEN v.state = 'OPEN' THEN v.at ELSE -v.at END, v.request_no";
     let sql = format!(
         "SELECT v.request_no, v.members, v.division, v.state, v.at, COUNT(q.query_no), \
          CAST(SUM(CASE WHEN q.state = 'ANSWERED' THEN 1 ELSE 0 END) AS BIGINT), \
-         CAST(SUM(CASE WHEN q.state IN {WAITS} AND q.due_at < $3 THEN 1 ELSE 0 END) AS BIGINT) \
-         FROM (SELECT request_no, members, division, state, at FROM verification \
-         WHERE substr(division, 1, length($1)) = $1 ORDER BY state <> 'OPEN', at DESC LIMIT $2) v \
+         CAST(SUM(CASE WHEN q.state IN {WAITS} AND q.due_at < $2 THEN 1 ELSE 0 END) AS BIGINT) \
+         FROM (SELECT request_no, members, division, state, at FROM verification v \
+         WHERE substr(division, 1, length($1)) = $1 {order} LIMIT {} OFFSET {}) v \
          LEFT JOIN verification_query q ON q.request_no = v.request_no \
-         GROUP BY v.request_no, v.members, v.division, v.state, v.at ORDER BY v.state <> 'OPEN', v.at DESC"
+         GROUP BY v.request_no, v.members, v.division, v.state, v.at {order}",
+        places.len(),
+        places.start
     );
-    let rows = store.read(&sql, &[viewer.division.as_str().into(), MOST.into(), clock::millis().into()]).await?;
+    let rows = store.read(&sql, &[division, clock::millis().into()]).await?;
     let row = |row: &store::Row| {
         let state = match row.text(3).as_str() {
             "OPEN" => lang.t("核对中", "under way"),
@@ -121,13 +132,19 @@ async fn all(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     };
     let heads = lang
         .t("家庭|行政区划|状态|已答复 / 已查询|逾期未答复|申请时间", "household|division|state|answered / asked|late|asked at");
-    let none = lang.t("还没有核对申请。", "Nothing was asked yet.");
-    Ok(Page::new(lang.t("家庭经济状况核对", "Verification of households")).table_or(
-        lang.t("每户一行", "A row each"),
-        &heads.split('|').collect::<Vec<_>>(),
-        rows.iter().map(row).collect(),
-        none,
-    ))
+    let none = if count == 0 {
+        lang.t("还没有核对申请。", "Nothing was asked yet.")
+    } else {
+        lang.t("没有符合的申请。", "None fits.")
+    };
+    let mut page = Page::new(lang.t("家庭经济状况核对", "Verification of households"));
+    let finds = lang.t("筛选和排序限前 2,000 条", "searched and sorted are the first 2,000");
+    if is_arranged && count > MOST {
+        page = page.note("", finds);
+    }
+    let heads: Vec<&str> = heads.split('|').collect();
+    let page = page.table_or(lang.t("每户一行", "A row each"), &heads, rows.iter().map(row).collect(), none);
+    Ok(if is_arranged || asked.file { page } else { page.of(Some(count), &[], finds) })
 }
 
 /// The division of a request, if the viewer may see it.

@@ -4,7 +4,10 @@
 use serde_json::Value;
 
 use super::super::{Console, words::Lang};
-use base::{clock, envelope::Event};
+use base::{
+    clock,
+    envelope::{Event, object_of, without_groups},
+};
 use store::{Error, Row, copies::Kept, dead, latest, ledger::trace::Step};
 
 /// Bodies that are shown of one record.
@@ -73,7 +76,9 @@ pub(super) async fn held(console: &Console, event: &str, object: &str, steps: &[
         held.extend(letter(console, &row, bytes));
     }
     let received = steps.iter().find(|step| step.what == "received").map(|step| step.proof.clone()).unwrap_or_default();
-    let latest = latest::of(store, keys, &[object.to_owned()]).await?.into_iter().filter(|latest| latest.id.as_str() == event);
+    let object = &if object.is_empty() { object_in(console, event, steps).unwrap_or_default() } else { object.to_owned() };
+    let latest =
+        latest::of(store, keys, std::slice::from_ref(object)).await?.into_iter().filter(|latest| latest.id.as_str() == event);
     held.extend(latest.map(|latest| Payload {
         side: Side::Before,
         step: received.clone(),
@@ -83,7 +88,7 @@ pub(super) async fn held(console: &Console, event: &str, object: &str, steps: &[
         whole: true,
     }));
     let sql = "SELECT body FROM fact WHERE object_id = $1 AND event_id = $2";
-    for row in store.read(sql, &[object.into(), event.into()]).await? {
+    for row in store.read(sql, &[object.as_str().into(), event.into()]).await? {
         let bytes = keys.open(&row.text(0));
         held.extend(bytes.map(|bytes| Payload {
             side: Side::Before,
@@ -98,6 +103,13 @@ pub(super) async fn held(console: &Console, event: &str, object: &str, steps: &[
     // The whole word of the source before the fields that were kept of it.
     held.sort_by_key(|payload| (payload.side != Side::Before, !payload.is_event));
     Ok(held)
+}
+
+/// The object that a record speaks of, by what the ledger has of it.
+fn object_in(console: &Console, event: &str, steps: &[Step]) -> Option<String> {
+    let step = steps.iter().find(|step| step.what == "received")?;
+    let schema = console.hub.registry.latest(&step.dataset.as_str().into())?;
+    Some(object_of(event, &format!("/systems/{}", step.system), &schema.id(), &without_groups(step.detail["subject"].as_str()?)))
 }
 
 /// A letter with what each receiver would get of it.

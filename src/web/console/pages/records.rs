@@ -44,7 +44,13 @@ pub(super) async fn look(console: &Console, viewer: &Viewer, key: &str) -> Respo
     if key.is_empty() {
         let newest = console.newest(viewer).await.map(|hits| {
             let rows = hits.iter().map(|hit| row(console, lang, hit)).collect();
-            let none = lang.t("还没有记录。", "There are no records yet.");
+            let none = match viewer.division.is_empty() {
+                true => lang.t("还没有记录。", "There are no records yet."),
+                false => lang.t(
+                    "全省最近的记录中没有本区划的，请按编号查找。",
+                    "None of the province's newest is of this division: look for a number.",
+                ),
+            };
             page.table_or(lang.t("最近的记录", "The newest"), &heads(lang), rows, none)
         });
         return show(viewer, newest.map_err(|error| error.fault()));

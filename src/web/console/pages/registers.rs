@@ -83,7 +83,8 @@ async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
         let what = body["decision"].as_str().unwrap_or(&row.kind);
         let reason = body["reason"].as_str().unwrap_or_default();
         let by = body["by"].as_str().or_else(|| reason.split_once(": ").map(|(by, _)| by)).unwrap_or_default();
-        vec![moment(row.at).into(), by.into(), decision(lang, what).into(), reason.into(), Cell::code(row.proof.as_str())]
+        let what = decision(lang, what) + &account(lang, &body).unwrap_or_default();
+        vec![moment(row.at).into(), by.into(), what.into(), reason.into(), Cell::code(row.proof.as_str())]
     });
     let heads = lang.t("时间|操作人|决定|理由|凭证", "at|by|what|reason|proof");
     let caption = lang.t("人工决定（最近的在前）", "Decisions of people, the newest first");
@@ -176,6 +177,14 @@ async fn rows(
         Written { at: row.int(0), kind, event_id, body, proof: format!("{chain}#{}", row.int(5)) }
     };
     Ok((store.read(&sql, &by).await?.iter().map(written).collect(), of))
+}
+
+/// Which account was changed, with its role and division where the row has them.
+fn account(lang: Lang, body: &Value) -> Option<String> {
+    let role = body["role"].as_str().filter(|role| !role.is_empty()).map(|role| word(lang, role));
+    let place = |code: &str| if code.is_empty() { lang.t("全省", "the province").to_owned() } else { view::place(code) };
+    let parts = [Some(body["account"].as_str()?.to_owned()), role, body["division"].as_str().map(place)];
+    Some(format!("{}{}", lang.t("：", ": "), parts.into_iter().flatten().collect::<Vec<_>>().join(lang.t("，", ", "))))
 }
 
 fn decision(lang: Lang, what: &str) -> String {
