@@ -185,6 +185,48 @@ async fn the_end_of_the_pages_is_confirmed_and_never_guessed() {
     }
 }
 
+/// On a server that caps its pages each is short, and any refusal was taken for the end: the older rows were never asked for again.
+#[tokio::test]
+async fn a_refusal_between_capped_pages_loses_no_row() {
+    let place = Place::new().await;
+    for (status, total) in [(403, ""), (400, "total = '/data/total'"), (400, "")] {
+        let broken = Arc::new(std::sync::atomic::AtomicBool::new(true));
+        let is_broken = Arc::clone(&broken);
+        let answer = move |Query(query): Query<BTreeMap<String, String>>| async move {
+            let page: usize = query["page"].parse().unwrap();
+            if page == 3 && is_broken.load(Ordering::SeqCst) {
+                return StatusCode::from_u16(status).unwrap().into_response();
+            }
+            let all = (0..20).rev().map(|n| row(&format!("A{n:02}"), &format!("2017-07-03 09:{n:02}:00")));
+            let all: Vec<Value> =
+                all.filter(|row| row["updateTime"].as_str() >= query.get("updatedAfter").map(String::as_str)).collect();
+            let list: Vec<&Value> = all.iter().skip((page - 1) * 3).take(3).collect();
+            axum::Json(json!({ "data": { "list": list, "total": all.len() } })).into_response()
+        };
+        let base = serve(Router::new().route("/api/accept", get(answer))).await;
+        let mut pull = place.open(&format!("kind = 'http_pull'\nbase = '{base}'"), &format!("{PULL}\n{total}")).unwrap();
+        let first = pull.read(&Position::default(), 100).await;
+        assert_eq!(first.is_ok(), (status, total) == (400, ""), "only that may be an end");
+        let Batch { rows, mut next, .. } = first.unwrap_or_default();
+        broken.store(false, Ordering::SeqCst);
+        assert_eq!(rows.len() + drain(&mut *pull, &mut next).await.0.len(), 20, "{status} {total}");
+    }
+}
+
+/// The next poll began `overlap` before the newest row, which had changed much later than one on the first page.
+#[tokio::test]
+async fn what_changes_behind_a_slow_sweep_is_asked_for_again() {
+    let place = Place::new().await;
+    let (legacy, source) = legacy().await;
+    *legacy.rows.lock().unwrap() = vec![row("A", "2017-07-03 08:00:00"), row("B", "2017-07-03 09:00:02")];
+    let mut pull = place.open(&source, &format!("{PULL}\noverlap = '1s'")).unwrap();
+    let mut position = pull.read(&Position::default(), 1).await.unwrap().next;
+    legacy.rows.lock().unwrap()[0] = row("A", "2017-07-03 09:00:00");
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!(numbers(&drain(&mut *pull, &mut position).await.0), ["B"]);
+    assert_eq!(numbers(&drain(&mut *pull, &mut position).await.0), ["A"]);
+}
+
 #[tokio::test]
 async fn a_crash_in_the_middle_of_a_run_loses_no_row() {
     let place = Place::new().await;

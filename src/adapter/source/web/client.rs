@@ -249,6 +249,12 @@ pub fn of_no_use(status: u16) -> Fault {
     fault.expected("status 200").hint(hint)
 }
 
+/// Whether the server does not let the hub in, whatever it asks for.
+pub fn is_denial(fault: &Fault) -> bool {
+    [super::token::REFUSED, super::token::UNUSABLE].contains(&fault.code)
+        || [401, 403].into_iter().any(|status| of_no_use(status).message == fault.message)
+}
+
 /// The fault of an answer beyond [`BODY_LIMIT`].
 pub fn too_large() -> Fault {
     let fault = Fault::new(ANSWER_TOO_LARGE, format!("the answer is larger than {BODY_LIMIT} bytes"));

@@ -3,7 +3,7 @@
 //! Pages of these interfaces are unstable: rows change their page and totals move while one reads, so that a row is seen
 //! twice and another not at all, and two rows of one second come in any order. So a run of pages is read again until a pass
 //! shows nothing new, sorted here by (updated, key), and rows that were already emitted with the same content are passed
-//! over. The next poll asks again from `overlap` before the newest row.
+//! over. The next poll asks again from `overlap` before the newest row, and before that for as long as a slow sweep took.
 //!
 //! A server that hands out cursors keeps its order itself: its runs are read once. A cursor that has run out costs the run:
 //! it begins again at the stored time of change.
@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::plan::Plan;
+use super::{end::End, plan::Plan};
 use crate::{
     decode::jsonfile,
     load::Loads,
@@ -101,6 +101,9 @@ struct Place {
     high: Option<i64>,
     /// The last pass over some run still showed new rows: the next sweep begins where this one began.
     unsettled: bool,
+    /// When this sweep began, in milliseconds since 1970.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    began: Option<i64>,
     /// What was emitted lately.
     window: Value,
 }
@@ -136,24 +139,6 @@ struct Pass {
     next: Option<Mark>,
 }
 
-/// What speaks for the end of numbered pages.
-#[derive(Default)]
-struct End {
-    /// The page before had fewer rows than asked for, or none.
-    short: bool,
-    empty: bool,
-    rows: BTreeSet<u64>,
-}
-
-impl End {
-    /// Whether a page has rows, and none that a page before did not have.
-    fn repeats(&mut self, rows: &[PageRow]) -> bool {
-        let known = self.rows.len();
-        self.rows.extend(rows.iter().map(|(print, _)| *print));
-        !rows.is_empty() && self.rows.len() == known
-    }
-}
-
 struct Item {
     units: Option<i64>,
     updated: String,
@@ -168,7 +153,7 @@ impl<P: Pages> Sweep<P> {
     }
 
     async fn fetch(&self, place: &Place) -> Result<Run, Error> {
-        let mut place = place.clone();
+        let mut place = Place { began: place.began.or_else(|| Some(clock::millis())), ..place.clone() };
         for _ in 0..=RESTARTS {
             if let Some(run) = self.settle(&place).await? {
                 return Ok(run);
@@ -220,8 +205,10 @@ impl<P: Pages> Sweep<P> {
         let since = place.since.as_deref().or(self.plan.start.as_deref());
         for _ in 0..PAGES_OF_A_RUN {
             let page = match self.pages.page(since, &mark).await {
-                // Some services take it for a mistake to ask on.
-                Err(Error::Refused(_)) if end.short => Page::Beyond,
+                Err(Error::Refused(fault)) if end.may_be(&fault) => {
+                    pass.spoiled |= end.is_in_doubt();
+                    Page::Beyond
+                }
                 page => page?,
             };
             let (rows, next) = match page {
@@ -244,8 +231,7 @@ impl<P: Pages> Sweep<P> {
                 }
             };
             spoiled_before = false;
-            let short = (rows.len() as u64) < self.plan.page_size;
-            if !self.plan.cursor && end.repeats(&rows) {
+            if !self.plan.cursor && end.repeats(rows.iter().map(|(print, _)| *print)) {
                 // Asked for a page beyond the last, some servers give one again; others have one page only, whatever is asked for.
                 if end.short || matches!(&mark, Mark::Number(page) if *page > self.plan.first_page + 1) {
                     pass.next = None;
@@ -253,8 +239,7 @@ impl<P: Pages> Sweep<P> {
                 }
                 return Err(self.refused(PAGES_REPEAT, "two pages are the same", "check the parameters of page and size"));
             }
-            pass.next = self.next(&mark, rows.len() as u64, next, end.empty);
-            (end.short, end.empty) = (short, rows.is_empty());
+            pass.next = self.next(&mark, rows.len() as u64, next, &mut end);
             pass.pages += u64::from(!rows.is_empty());
             self.sort_in(&mut pass, rows);
             let Some(next) = pass.next.clone().filter(|_| pass.bytes <= RUN_BYTES) else { break };
@@ -273,12 +258,14 @@ impl<P: Pages> Sweep<P> {
     }
 
     /// The page after one with so many rows.
-    fn next(&self, mark: &Mark, rows: u64, next: Next, after_empty: bool) -> Option<Mark> {
+    fn next(&self, mark: &Mark, rows: u64, next: Next, end: &mut End) -> Option<Mark> {
         match (mark, next) {
             (Mark::Cursor(_), Next::Cursor(next)) => next.map(|cursor| Mark::Cursor(Some(cursor))),
             (Mark::Number(page), Next::Numbered { total }) => {
+                let (number, after_empty) = ((page + 1).saturating_sub(self.plan.first_page), end.empty);
+                end.note(number, (rows, self.plan.page_size), total);
                 // Totals move, and only ever make the hub ask once more. An empty page is the end when the one after it is, too.
-                let read = (page + 1).saturating_sub(self.plan.first_page).saturating_mul(rows);
+                let read = number.saturating_mul(rows);
                 let open = total.is_none_or(|total| read < total);
                 let more = rows >= self.plan.page_size || (open && (rows > 0 || !after_empty));
                 more.then_some(Mark::Number(page + 1))
@@ -402,9 +389,15 @@ impl<P: Pages> Sweep<P> {
             Some(Mark::Cursor(cursor)) => (None, cursor),
             None => (None, None),
         };
+        let took = place.began.take_if(|_| ended).map_or(0, |began| clock::millis() - began);
         if let (true, Some(high), Some(newest)) = (ended, place.high, &place.newest) {
             // One row of a clock that is fast must not hide all that change after it.
-            let from = high.min(clock::now().unix_timestamp() * 1000).saturating_sub(self.plan.overlap);
+            let mut from = high.min(clock::now().unix_timestamp() * 1000).saturating_sub(self.plan.overlap);
+            // A row of the first pages may have changed long before the newest one of the last pages did.
+            if took > (self.plan.overlap / 2).max(1_000) {
+                let before = place.since.as_deref().and_then(|since| self.plan.kind_of(since).units(since));
+                from = from.saturating_sub(took / 1_000 * 1_000 + 1_000).max(before.unwrap_or(i64::MIN).min(from));
+            }
             if !std::mem::take(&mut place.unsettled) {
                 window.forget_before(from);
                 place.since = self.plan.kind_of(newest).text(from, newest).or_else(|| place.since.take());
