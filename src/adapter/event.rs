@@ -44,11 +44,7 @@ impl EventMaker {
         let hidden = has_identity_number(&mapped.key).then(|| self.hash.hex(&mapped.key));
         let place = self.shelf.as_ref().map(|shelf| Place::of_key(&[shelf, dataset], hidden.as_ref().unwrap_or(&mapped.key)));
         let id = EventId::at(place.as_ref(), &self.system, dataset, &mapped.key, &said, mapped.sequence);
-        let origin = format!("{}/{}", row.origin, mapped.index);
-        let occurrence = match place.and_then(|_| Place::of_row(&row.origin)) {
-            Some(place) => Occurrence::at(&place, &id, &origin),
-            None => Occurrence::derive(&id, &origin),
-        };
+        let occurrence = self.occurrence(&id, row, mapped.index);
         let partitionkey = self.partition(&mapped);
         let subject = hidden.unwrap_or(mapped.key);
         Event {
@@ -74,6 +70,15 @@ impl EventMaker {
             dueat: None,
             backfill: None,
             data: Data { record: mapped.record, quality: mapped.quality },
+        }
+    }
+
+    /// Of an event as one of the outputs of a row.
+    pub fn occurrence(&self, id: &EventId, row: &Row, output: usize) -> Occurrence {
+        let origin = format!("{}/{output}", row.origin);
+        match self.shelf.as_ref().and_then(|_| Place::of_row(&row.origin)) {
+            Some(place) => Occurrence::at(&place, id, &origin),
+            None => Occurrence::derive(id, &origin),
         }
     }
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::judge::{Fate, Word};
 use base::{
     config::keys::Keys,
-    envelope::{Event, Occurrence},
+    envelope::{Event, EventId, Occurrence},
 };
 use store::{Error, Store, dead::json_ids, ledger::line};
 
@@ -18,8 +18,8 @@ pub struct Question<'a> {
     pub first: &'a str,
     pub event: &'a Event,
     pub object: &'a str,
-    /// Its row came out of its letter.
-    pub of_letter: bool,
+    /// What came after its row may not follow it now: it comes out of its letter, or its file was overtaken.
+    pub is_out_of_turn: bool,
 }
 
 /// A record that the router rejected.
@@ -45,6 +45,8 @@ pub struct Heard {
     /// Objects of which a word waits for the end of this reading.
     doubted: FxHashSet<String>,
     rejected: FxHashMap<String, Vec<Rejected>>,
+    /// Event and occurrences of the last word, where another one of the same moment is out of its turn.
+    came: FxHashMap<String, (EventId, Vec<String>)>,
     /// Open letters of rows, by id.
     pub letters: FxHashMap<String, Filed>,
 }
@@ -66,13 +68,13 @@ impl Heard {
         let asked = Value::Array(asked.collect()).to_string();
         let zero = "CAST(0 AS BIGINT)";
         let sql = format!(
-            "SELECT 'arrived', occurrence, '', {zero} FROM arrival \
+            "SELECT 'arrived', occurrence, '', {zero}, {zero} FROM arrival \
              WHERE occurrence IN (SELECT value ->> 0 FROM {{rows}} UNION SELECT value ->> 1 FROM {{rows}}) \
-             UNION ALL SELECT CASE WHEN pack = 0 THEN 'bare' ELSE 'word' END, object_id, said, sequence \
+             UNION ALL SELECT CASE WHEN pack = 0 THEN 'bare' ELSE 'word' END, object_id, said, sequence, {zero} \
              FROM fence WHERE object_id IN (SELECT value ->> 2 FROM {{rows}}) \
-             UNION ALL SELECT CASE WHEN doubt = '' THEN 'own' ELSE 'doubted' END, object_id, said, sequence FROM reread_word \
+             UNION ALL SELECT CASE WHEN doubt = '' THEN 'own' ELSE 'doubted' END, object_id, said, sequence, read_at FROM reread_word \
              WHERE id = $2 AND object_id IN (SELECT value ->> 2 FROM {{rows}}) \
-             UNION ALL SELECT DISTINCT 'rejected', partition_key, '', {zero} FROM dead \
+             UNION ALL SELECT DISTINCT 'rejected', partition_key, '', {zero}, {zero} FROM dead \
              WHERE partition_key IN (SELECT value ->> 3 FROM {{rows}}) AND stage = 'route' AND state = 'rejected'"
         );
         let mut rejected = FxHashSet::default();
@@ -86,32 +88,46 @@ impl Heard {
                         heard.doubted.insert(name.clone());
                     }
                     let (own, bare) = (!matches!(kind, "word" | "bare"), kind == "bare");
-                    heard.word(name, Word { said: row.text(2), sequence: row.int(3), at: 0, own, bare });
+                    heard.word(name, Word { said: row.text(2), sequence: row.int(3), at: row.int(4), own, bare });
                 }
             }
         }
         if !rejected.is_empty() {
             heard.rejections(store, keys, &rejected).await?;
         }
-        // Only rows out of letters have no other order than that in which they were heard.
-        if questions.iter().any(|one| one.of_letter) {
-            heard.moments(store).await?;
+        // Only these have no other order than that in which they were heard.
+        let is_tie = |one: &&Question<'_>| {
+            heard.last(one.object).is_some_and(|last| last.sequence == one.event.sequence && last.said != one.event.said())
+        };
+        let ties: Vec<&str> = questions.iter().filter(|one| one.is_out_of_turn).filter(is_tie).map(|one| one.object).collect();
+        if !ties.is_empty() {
+            heard.moments(store, ties).await?;
         }
         Ok(heard)
     }
 
     /// When the last word of each object was heard.
-    async fn moments(&mut self, store: &Store) -> Result<(), Error> {
+    async fn moments(&mut self, store: &Store, objects: Vec<&str>) -> Result<(), Error> {
         let sql = "SELECT event_id, object_id FROM fence WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
-        let rows = store.read(sql, &[json_ids(self.words.keys().map(String::as_str)).into()]).await?;
+        let rows = store.read(sql, &[json_ids(objects.into_iter()).into()]).await?;
         let objects: FxHashMap<String, String> = rows.iter().map(|row| (row.text(0), row.text(1))).collect();
         for line in line::received(store, objects.keys()).await? {
-            let word = objects.get(&line.event_id).and_then(|object| self.words.get_mut(object));
-            if let Some(word) = word.filter(|word| !word.own) {
+            let Some(object) = objects.get(&line.event_id) else { continue };
+            if let Some(word) = self.words.get_mut(object).filter(|word| !word.own) {
                 word.at = word.at.max(line.at);
+                let came = self.came.entry(object.clone()).or_insert_with(|| (line.event_id.as_str().into(), Vec::new()));
+                came.1.extend(line.said()["occurrence"].as_str().map(str::to_owned));
             }
         }
         Ok(())
+    }
+
+    /// Whether the last word of an object came as one of the occurrences that a row would have given its event.
+    pub fn came_as(&self, object: &str, of: impl Fn(&EventId) -> Vec<Occurrence>) -> bool {
+        let Some((event, came)) = self.came.get(object).filter(|_| self.last(object).is_some_and(|last| !last.own)) else {
+            return false;
+        };
+        of(event).iter().any(|one| came.iter().any(|came| came == one.as_str()))
     }
 
     /// What this reading said itself may not have come to the router yet.
@@ -144,10 +160,10 @@ impl Heard {
     }
 
     /// Notes what becomes of a record, for those behind it in the batch.
-    pub fn goes_on(&mut self, object: &str, event: &Event, fate: Fate) {
+    pub fn goes_on(&mut self, object: &str, event: &Event, fate: Fate, at: i64) {
         match fate {
             Fate::News => {
-                let word = Word { sequence: event.sequence, said: event.said(), own: true, ..Word::default() };
+                let word = Word { sequence: event.sequence, said: event.said(), own: true, at, ..Word::default() };
                 self.words.insert(object.to_owned(), word);
             }
             Fate::Doubt => drop(self.doubted.insert(object.to_owned())),

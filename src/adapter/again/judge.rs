@@ -8,7 +8,7 @@ pub struct Word {
     pub sequence: i64,
     /// Operation and content.
     pub said: String,
-    /// When the router heard it, in milliseconds since 1970; 0 if unknown.
+    /// When the router heard it, or its file was first read, in milliseconds since 1970; 0 if unknown.
     pub at: i64,
     /// This reading said it.
     pub own: bool,
@@ -38,7 +38,7 @@ pub struct Beside {
     pub heard: bool,
     /// It takes the place of a dead letter.
     pub mended: bool,
-    /// When its row was set aside, where that is all the hub has of it.
+    /// When its file was first read; when its row was set aside, where that is all the hub has of it.
     pub filed: Option<i64>,
     /// What has not changed is delivered again too.
     pub deliver: bool,
@@ -60,7 +60,7 @@ pub fn judge(last: Option<&Word>, (sequence, said): (i64, &str), beside: Beside)
             (false, false) => old,
         },
         Ordering::Less => fresh,
-        // Set aside before the last word came.
+        // Read, or set aside, before the last word came.
         Ordering::Equal if beside.filed.is_some_and(|filed| last.at > filed) => old,
         Ordering::Equal if beside.heard => Fate::Doubt,
         Ordering::Equal => Fate::News,

@@ -8,7 +8,7 @@ use base::{
     clock,
     config::keys::Keys,
     domain::keyed_hash::KeyedHash,
-    envelope::{ContentHash, Event, Occurrence, Op},
+    envelope::{ContentHash, Event, EventId, Occurrence, Op},
     error::Fault,
 };
 use map::{MapRuntime, Row};
@@ -17,6 +17,7 @@ use store::{Error, Store, latest};
 use super::{
     heard::{Heard, Question},
     judge::{Beside, Fate, judge},
+    order,
 };
 use crate::{
     event::EventMaker,
@@ -26,6 +27,14 @@ use crate::{
     source::Batch,
     spec::{AdapterSpec, SourceKind},
 };
+
+/// Orders of earlier readings whose words are known as those of their rows.
+const READINGS: i64 = 64;
+
+/// The occurrence of what a reading sends on of a row.
+fn again(event: &EventId, reading: &str, row: &Row) -> Occurrence {
+    Occurrence::derive(event, &format!("again/{reading}/{}", row.origin))
+}
 
 /// One record.
 pub struct Item {
@@ -72,6 +81,8 @@ pub struct Reader {
     pub keys: Keys,
     /// Id of the reading: what it sends on has occurrences of its own, the same after a crash.
     id: String,
+    /// Ids of the readings of the system so far.
+    readings: Vec<String>,
     deliver: bool,
     maker: EventMaker,
     hash: KeyedHash,
@@ -82,11 +93,16 @@ impl Reader {
     pub fn new(spec: Arc<AdapterSpec>, store: Store, keys: Keys, id: &str, deliver: bool) -> Self {
         let hash = KeyedHash::new(&keys.hmac);
         let (maker, runtime) = (EventMaker::of(spec.slug.clone(), &keys), MapRuntime::new(&hash, clock::now()));
-        Self { spec, store, keys, id: id.to_owned(), deliver, maker, hash, runtime }
+        Self { spec, store, keys, id: id.to_owned(), readings: Vec::new(), deliver, maker, hash, runtime }
     }
 
     pub async fn read(&mut self, batch: &Batch) -> Result<Parts, Error> {
         let (mut parts, outputs) = self.map(batch);
+        let is_overtaken = batch.first_read.is_some_and(|first| first.is_overtaken);
+        if is_overtaken && self.readings.is_empty() {
+            let orders = order::list(&self.store, Some(self.spec.slug.as_str()), READINGS).await?;
+            self.readings = orders.into_iter().map(|order| order.id).collect();
+        }
         let letters: Vec<Vec<String>> = batch.rows.iter().map(|row| self.letters_of(row)).collect();
         let questions: Vec<Question<'_>> = parts
             .items
@@ -95,7 +111,7 @@ impl Reader {
                 first: item.first.as_str(),
                 event: &item.event,
                 object: &item.object,
-                of_letter: batch.rows[item.row].origin.starts_with(OF_LETTER),
+                is_out_of_turn: is_overtaken || batch.rows[item.row].origin.starts_with(OF_LETTER),
             })
             .collect();
         let ids = letters.iter().flatten().map(String::as_str);
@@ -105,7 +121,7 @@ impl Reader {
             if is_listed {
                 self.bring_back(item, &outputs[item.row][item.output], &batch.rows[item.row], &heard);
             }
-            let replaced = self.judge(item, &batch.rows[item.row], &letters[item.row][0], &mut heard, &mut parts.missing);
+            let replaced = self.judge(item, batch, &letters[item.row][0], &mut heard, &mut parts.missing);
             parts.replaced.extend(replaced);
         }
         let refused: FxHashSet<usize> = parts.refused.iter().map(|(row, _)| *row).collect();
@@ -144,8 +160,8 @@ impl Reader {
 
     fn item(&self, output: map::Mapped, row: &Row, number: usize, today: &str) -> Item {
         let (index, mut event) = (output.index, self.maker.make(output, row, today));
-        let again = Occurrence::derive(&event.id, &format!("again/{}", self.id));
-        let first = std::mem::replace(&mut event.occurrence, again);
+        let occurrence = again(&event.id, &self.id, row);
+        let first = std::mem::replace(&mut event.occurrence, occurrence);
         Item {
             object: event.object_id(),
             event,
@@ -184,14 +200,25 @@ impl Reader {
     }
 
     /// Decides the fate of a record; the letters of rejected records whose place it takes.
-    fn judge(&self, item: &mut Item, row: &Row, letter: &str, heard: &mut Heard, missing: &mut Vec<Missing>) -> Vec<String> {
-        let event = &mut item.event;
+    fn judge(&self, item: &mut Item, batch: &Batch, letter: &str, heard: &mut Heard, missing: &mut Vec<Missing>) -> Vec<String> {
+        let (event, row, read_at) = (&mut item.event, &batch.rows[item.row], batch.first_read.map(|first| first.at));
         let letter = heard.letters.get(letter);
         let rejected = heard.rejected(&item.object, event);
         let filed = letter.filter(|_| row.origin.starts_with(OF_LETTER)).map(|letter| letter.at);
-        let last = heard.last(&item.object);
+        // A row may take back what it said itself, whenever the router heard that.
+        let of_row = |id: &EventId| {
+            self.readings
+                .iter()
+                .map(|reading| again(id, reading, row))
+                .chain([self.maker.occurrence(id, row, item.output)])
+                .collect()
+        };
+        let (last, has_arrived) = (heard.last(&item.object), heard.has_arrived(item.first.as_str()));
+        // What was heard and is not the last word came before that, though its file may have been noted later.
+        let read = read_at.map(|at| if has_arrived && last.is_some_and(|last| !last.own) { 0 } else { at });
+        let filed = filed.or_else(|| read.filter(|_| !heard.came_as(&item.object, of_row)));
         let beside = Beside {
-            heard: heard.has_arrived(item.first.as_str()),
+            heard: has_arrived,
             mended: letter.is_some() || !rejected.is_empty(),
             filed,
             deliver: self.deliver,
@@ -202,6 +229,10 @@ impl Reader {
             false => judge(last, (event.sequence, &event.said()), beside),
         };
         item.repeats = last.is_some_and(|last| last.said == event.said() && last.sequence <= event.sequence);
+        if item.fate == Fate::Late && last.is_some_and(|last| last.sequence == event.sequence && last.said != event.said()) {
+            // To the router the later of two words of one moment is news.
+            event.sequence = event.sequence.saturating_sub(1);
+        }
         item.doubted = heard.is_doubted(&item.object);
         if last.is_none() && !beside.heard && !beside.mended {
             missing.push(Missing { place: item.first.as_str().to_owned(), object: item.object.clone() });
@@ -211,7 +242,7 @@ impl Reader {
             event.bookdate.clone_from(day);
         }
         let replaced = rejected.iter().map(|one| one.id.clone()).collect();
-        heard.goes_on(&item.object, event, item.fate);
+        heard.goes_on(&item.object, event, item.fate, read_at.unwrap_or_default());
         replaced
     }
 

@@ -108,7 +108,7 @@ impl Work {
             let book = book::Book { system: &system, object: &order.object, load, keys: &self.reader.keys };
             book.note(&mut tx, &parts.notes, batch.bad.len()).await?;
         }
-        self.remember(&mut tx, order, parts).await?;
+        self.remember(&mut tx, order, parts, batch.first_read.map_or(0, |first| first.at)).await?;
         self.hand_over.columns.note(&mut tx, &system).await?;
         self.hand_over.chain.append(&mut tx, &entries).await?;
         let sent = parts.items.iter().filter(|item| matches!(item.fate, Fate::News | Fate::Late)).count();
@@ -125,7 +125,7 @@ impl Work {
     }
 
     /// Keeps what was said last of each object, and the older words that may turn out to be the last.
-    async fn remember(&self, tx: &mut Tx, order: &Order, parts: &Parts) -> Result<(), Error> {
+    async fn remember(&self, tx: &mut Tx, order: &Order, parts: &Parts, read_at: i64) -> Result<(), Error> {
         // Each object once: a statement may not touch a row twice.
         let mut words: BTreeMap<&str, Remembered> = BTreeMap::new();
         for (place, item) in parts.items.iter().enumerate() {
@@ -147,12 +147,13 @@ impl Work {
         }
         let row = |(object, word): (&str, Remembered)| json!([object, word.sequence, word.said, word.place, word.doubt]);
         let rows = Value::Array(words.into_iter().map(row).collect()).to_string();
-        let sql = "INSERT INTO reread_word (id, object_id, sequence, said, place, doubt) \
-                   SELECT $2, value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2, $3 + CAST(value ->> 3 AS BIGINT), value ->> 4 FROM {rows} WHERE true \
+        let sql = "INSERT INTO reread_word (id, object_id, sequence, said, place, doubt, read_at) \
+                   SELECT $2, value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2, $3 + CAST(value ->> 3 AS BIGINT), value ->> 4, CAST($4 AS BIGINT) FROM {rows} WHERE true \
                    ON CONFLICT (id, object_id) DO UPDATE SET place = excluded.place, doubt = excluded.doubt, \
                    sequence = CASE WHEN excluded.said = '' THEN reread_word.sequence ELSE excluded.sequence END, \
+                   read_at = CASE WHEN excluded.said = '' THEN reread_word.read_at ELSE excluded.read_at END, \
                    said = CASE WHEN excluded.said = '' THEN reread_word.said ELSE excluded.said END";
-        tx.execute(sql, &[rows.into(), order.id.as_str().into(), clock::millis().into()]).await.map(drop)
+        tx.execute(sql, &[rows.into(), order.id.as_str().into(), clock::millis().into(), read_at.into()]).await.map(drop)
     }
 
     /// At the end of a reading: the older words that no later one followed go on. True while there are more.

@@ -66,8 +66,19 @@ pub struct Batch {
     pub load: Option<Load>,
     /// From where the source is to be read again, as [`Source::since`] takes it: rows came there that the normal reading may have missed.
     pub again: Option<String>,
+    /// Of a file that is read again.
+    pub first_read: Option<FirstRead>,
     /// More is waiting now; else the source may rest until its schedule says otherwise.
     pub more: bool,
+}
+
+/// Where a file stands among those of its system.
+#[derive(Debug, Clone, Copy)]
+pub struct FirstRead {
+    /// When it was read to its end, in milliseconds since 1970.
+    pub at: i64,
+    /// A file came after it that is not read behind it now: one of another object, or one that was not asked for.
+    pub is_overtaken: bool,
 }
 
 /// A source that failed as a whole.

@@ -6,11 +6,12 @@ use adapter::again::{order::Asked, run::Again};
 use store::control::Orders;
 use tokio_util::sync::CancellationToken;
 
-use super::{FILES, MENDED, Place, ROWS, Said, csv};
+use super::{FAULTY, FILES, MENDED, Place, ROWS, Said, csv};
 use crate::store::{Db, on_both};
 
 on_both! {
     an_older_word_stays_behind_a_later_one_of_the_same_moment
+    a_later_file_that_is_not_read_behind_it_holds
     what_an_older_store_does_not_know
     unchanged_records_are_delivered_when_asked_for
     a_reading_that_is_killed_goes_on
@@ -45,6 +46,42 @@ async fn an_older_word_stays_behind_a_later_one_of_the_same_moment(db: Db) {
     place.run().await;
     assert_eq!(place.amounts(), "2.00");
     assert!(!place.road.books().await.contains("gap"), "{}", place.road.books().await);
+}
+
+/// The list of a day said "alive", the changes of that day "dead", and the list was read again.
+async fn a_later_file_that_is_not_read_behind_it_holds(db: Db) {
+    let object = |name: &str| {
+        format!("[[object]]\nname = '{name}'\nprogram = 'pay.vrl'\nfiles = '{name}*.csv'\nformat = 'csv'\nencoding = 'UTF-8'")
+    };
+    let source =
+        format!("kind = 'file'\nsettle = '10ms'\n{}\nkey = ['NO']\ndatasets = ['allowance']\n{}", object("A"), object("B"));
+    let place = Place::new(db, &source).await;
+    fs::create_dir_all(place.inbox()).unwrap();
+    // By object, in the order of their coming: who says 2.00 is the last. The first word of the third is refused.
+    let files = [("B1", "P000001", "1.00", ""), ("A1", "P000001", "2.00", ""), ("A2", "P000002", "1.00", "")];
+    let more = [("A3", "P000003", "1.00", "refused"), ("A4", "P000002", "2.00", ""), ("B2", "P000003", "2.00", "")];
+    for (name, number, amount, kind) in files.into_iter().chain(more) {
+        fs::write(place.inbox().join(format!("{name}.csv")), csv(&[Said(number, "2017-07-03 09:00:00", amount, kind)])).unwrap();
+        place.run().await;
+    }
+    let of = |object: &str| Asked { object: Some(object.to_owned()), ..Asked::default() };
+    let file = Asked { file: Some("A2.csv".to_owned()), ..Asked::default() };
+    let with = |cents: &str| format!("{MENDED}record.amount = replace(string!(.JE), \".00\", \".{cents}\")\n");
+    for (program, asked, expected) in [
+        (FAULTY.to_owned(), file.clone(), "2.00 2.00 2.00"),
+        (FAULTY.to_owned(), Asked::default(), "2.00 2.00 2.00"),
+        (with("10"), file.clone(), "2.00 2.00 2.00"),
+        (with("10"), of("A"), "2.10 2.10 2.00"),
+        (with("20"), Asked::default(), "2.20 2.20 2.20"),
+        (with("30"), of("B"), "2.20 2.20 2.30"),
+        (with("30"), file, "2.20 2.20 2.30"),
+    ] {
+        place.program(&program);
+        place.ask(asked.clone()).await.unwrap();
+        place.run().await;
+        assert_eq!(place.amounts(), expected, "{asked:?} {program}");
+    }
+    assert!(place.letters().await == 0 && !place.road.books().await.contains("gap"), "{}", place.road.books().await);
 }
 
 /// The store comes from a copy of the day before: files that have been put away since, and one that a faulty adapter refused.

@@ -214,6 +214,51 @@ async fn what_a_slow_writer_adds_after_a_pause_is_read() {
     }
 }
 
+/// Each file of the copy looked as if it had grown, and the versions of one name came again in any order.
+#[tokio::test]
+async fn a_copy_of_the_archive_is_no_news() {
+    let place = Place::new().await;
+    let folder = place.drop_folder();
+    let (mut source, mut position) = (place.open(SOURCE, CSV).unwrap(), Position::default());
+    for version in 1..=3 {
+        fs::write(folder.join("a.csv"), format!("A\n{version}\n")).unwrap();
+        assert_eq!(drain(&mut *source, &mut position).await.0.len(), 1);
+    }
+    for file in names(&folder.join(".done")).iter().map(|name| folder.join(".done").join(name)) {
+        fs::write(&file, fs::read(&file).unwrap()).unwrap();
+    }
+    assert_eq!(drain(&mut *place.open(SOURCE, CSV).unwrap(), &mut position).await.0, [Value::Null; 0]);
+    assert_eq!(names(&folder.join(".done")).len(), 3);
+}
+
+#[tokio::test]
+async fn a_file_whose_name_is_in_gbk_is_read() {
+    use std::os::unix::ffi::OsStrExt;
+    let place = Place::new().await;
+    let folder = place.drop_folder();
+    fs::write(folder.join(std::ffi::OsStr::from_bytes(b"\xb3\xa4\xb4\xba.csv")), "A\n1\n").unwrap();
+    assert_eq!(drain(&mut *place.open(SOURCE, CSV).unwrap(), &mut Position::default()).await.0, [json!({ "A": "1" })]);
+    assert_eq!(names(&folder.join(".done")), ["长春.csv"]);
+}
+
+/// Its first rows came under the same origins again: the books counted them twice, the router once.
+#[tokio::test]
+async fn a_file_that_broke_off_and_comes_again_behind_another_has_other_origins() {
+    let place = Place::new().await;
+    let folder = place.drop_folder();
+    let whole = "A\n1\n2\n3\n";
+    fs::write(folder.join("a.csv"), whole).unwrap();
+    let mut source = place.open(SOURCE, CSV).unwrap();
+    let mut first = source.read(&Position::default(), 1).await.unwrap();
+    fs::remove_file(folder.join("a.csv")).unwrap();
+    fs::write(folder.join("b.csv"), "A\n9\n").unwrap();
+    let (rows, faults) = drain(&mut *source, &mut first.next).await;
+    assert_eq!((rows.len(), faults.len()), (1, 1));
+    fs::write(folder.join("a.csv"), whole).unwrap();
+    let again = source.read(&first.next, 1).await.unwrap();
+    assert!(again.rows[0].data == first.rows[0].data && again.rows[0].origin != first.rows[0].origin);
+}
+
 #[tokio::test]
 async fn links_are_never_followed() {
     let place = Place::new().await;

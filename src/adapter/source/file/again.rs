@@ -83,12 +83,14 @@ pub struct Again {
     asked: source::Again,
     /// Still to be read, the next last.
     left: Option<Vec<Entry>>,
+    /// When the last file of the system was read that is not among them.
+    beside: Option<i64>,
 }
 
 impl Again {
     pub fn new(files: FileSource, asked: &source::Again) -> Self {
         let inbox = files.folder.path().to_owned();
-        Self { files, inbox, asked: asked.clone(), left: None }
+        Self { files, inbox, asked: asked.clone(), left: None, beside: None }
     }
 
     /// The next file behind a place.
@@ -137,6 +139,16 @@ impl Again {
         .await
     }
 
+    async fn last_beside(&mut self) -> Result<i64, Error> {
+        let seen = &self.files.seen;
+        let sql = "SELECT object, file, at FROM file_seen WHERE system = $1 AND file <> ''";
+        let rows = seen.store.read(sql, &[seen.system.as_str().into()]).await.map_err(|error| unreachable(&error))?;
+        let is_read = |row: &&store::Row| {
+            row.str(0) == seen.object && self.asked.file.as_ref().is_none_or(|file| matches(file, row.str(1)))
+        };
+        Ok(rows.iter().filter(|row| !is_read(row)).map(|row| row.int(2)).max().unwrap_or_default())
+    }
+
     /// Turns the reader to a file.
     fn turn_to(&mut self, entry: &Entry) -> Folder {
         let folder = Folder::new(self.inbox.join(&entry.folder), self.files.folder.globs().to_vec(), Duration::ZERO);
@@ -175,6 +187,7 @@ impl Again {
             // An old file says nothing of what is missing today.
             (load.full, load.ended) = (None, false);
         }
+        batch.first_read = Some(source::FirstRead { at: entry.at, is_overtaken: self.beside >= Some(entry.at) });
         let state = State::of(&batch.next);
         if state.as_ref().is_some_and(|state| state.stage == Stage::Gone) {
             batch.bad.clear();
@@ -189,6 +202,9 @@ impl Again {
 impl Source for Again {
     async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
         let mut place: Place = serde_json::from_value(position.0.clone()).unwrap_or_default();
+        if self.beside.is_none() {
+            self.beside = Some(self.last_beside().await?);
+        }
         if let (Some(entry), Some(state)) = (place.file.clone(), place.state.take()) {
             if self.files.open.is_none() {
                 self.turn_to(&entry);

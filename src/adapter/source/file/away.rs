@@ -26,7 +26,7 @@ type Written = (u64, i64, i64);
 pub struct Away {
     files: Vec<(PathBuf, Written, Instant)>,
     /// The archive was looked through when this process began.
-    begun: bool,
+    pub begun: bool,
 }
 
 fn written(metadata: &Metadata) -> Written {
@@ -41,10 +41,7 @@ impl Away {
     }
 
     /// Puts files that have changed since back into the folder that they came from; how many.
-    pub fn bring_back(&mut self, folder: &Path, archive: &str) -> io::Result<usize> {
-        if !std::mem::replace(&mut self.begun, true) {
-            self.begin(&folder.join(archive))?;
-        }
+    pub fn bring_back(&mut self, folder: &Path) -> io::Result<usize> {
         self.files.retain(|(_, _, since)| since.elapsed() < WATCHED);
         let mut back = 0;
         let mut watched = Vec::new();
@@ -63,20 +60,22 @@ impl Away {
         Ok(back)
     }
 
-    /// Finds what grew while no hub ran: moving a file sets the time of its inode alone, writing sets both.
-    fn begin(&mut self, archive: &Path) -> io::Result<()> {
-        let entries = match fs::read_dir(archive) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-            entries => entries?,
-        };
-        for entry in entries.flatten() {
-            let Ok(metadata) = entry.metadata() else { continue };
-            if metadata.is_file() && (metadata.mtime(), metadata.mtime_nsec()) == (metadata.ctime(), metadata.ctime_nsec()) {
-                self.files.push((entry.path(), Written::default(), Instant::now()));
-            }
-        }
-        Ok(())
+    /// This file grew while no hub ran.
+    pub fn grew(&mut self, file: PathBuf) {
+        self.files.push((file, Written::default(), Instant::now()));
     }
+}
+
+/// Names of what may have grown while no hub ran: moving a file sets the time of its inode alone, writing sets both. So does copying.
+pub fn written_since(archive: &Path) -> io::Result<Vec<String>> {
+    let was_written = |file: Metadata| file.is_file() && (file.mtime(), file.mtime_nsec()) == (file.ctime(), file.ctime_nsec());
+    let written = entries(archive)?.flatten().filter(|entry| entry.metadata().is_ok_and(was_written));
+    Ok(written.filter_map(|entry| entry.file_name().into_string().ok()).collect())
+}
+
+/// Sets the time of the inode of a file that is as it was read, or it would be digested at every start.
+pub fn note_unchanged(file: &Path) -> io::Result<()> {
+    fs::set_permissions(file, fs::metadata(file)?.permissions())
 }
 
 /// Removes files of all drop folders that were put away before a moment, in seconds since 1970; how many. `open` says of a system since when

@@ -14,7 +14,8 @@ impl FileSource {
         match state.stage {
             Stage::Read => read.push(state),
             Stage::Refused => self.refuse(state).await?,
-            Stage::Open | Stage::Gone => {}
+            Stage::Gone => self.seen.break_off(&state).await.map_err(|error| unreachable(&error))?,
+            Stage::Open => {}
         }
         let read = self.still_there(read).await?;
         if read.is_empty() {

@@ -4,15 +4,17 @@
 //! opened is compared with what was looked at.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
+    ffi::OsStr,
     fs::{self, File, Metadata},
     io::{self, Read},
-    os::unix::fs::MetadataExt,
+    os::unix::{ffi::OsStrExt, fs::MetadataExt},
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
 };
 
+use encoding_rs::GB18030;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
@@ -124,8 +126,10 @@ impl Folder {
     pub fn scan(&mut self) -> io::Result<Scan> {
         private::folder_in(&self.path)?;
         let (mut looked, mut strays) = (Vec::new(), 0);
-        let names: Vec<String> =
-            fs::read_dir(&self.path)?.take(SCAN_LIMIT).filter_map(|entry| entry.ok()?.file_name().into_string().ok()).collect();
+        let named =
+            |entry: io::Result<fs::DirEntry>| entry.ok()?.file_name().into_string().map_or_else(|raw| self.rename(&raw), Some);
+        let names: BTreeSet<String> = fs::read_dir(&self.path)?.take(SCAN_LIMIT).filter_map(named).collect();
+        let names = Vec::from_iter(names);
         let seconds = self.companion.map(|ending| Seconds::of(&names, ending)).unwrap_or_default();
         for name in &names {
             if !self.wants(name) {
@@ -149,6 +153,13 @@ impl Folder {
             }
         }
         Ok(scan)
+    }
+
+    /// Programs on a Chinese Windows send names in GBK: such a file gets its name in UTF-8, once no other has it.
+    fn rename(&self, raw: &OsStr) -> Option<String> {
+        let name = GB18030.decode_without_bom_handling(raw.as_bytes()).0.into_owned();
+        let to = self.inside(&name).ok().filter(|to| finished(&name) && fs::symlink_metadata(to).is_err())?;
+        fs::rename(self.path.join(raw), to).ok().map(|()| name)
     }
 
     fn wants(&self, name: &str) -> bool {

@@ -112,6 +112,10 @@ fn is_zero(number: &u32) -> bool {
     *number == 0
 }
 
+fn broken(digest: &str) -> String {
+    format!("broken off: {digest}")
+}
+
 /// The table `file_seen` for one object.
 #[derive(Clone)]
 pub struct Seen {
@@ -152,6 +156,16 @@ impl Seen {
         let rows = Value::Array(states.iter().map(row).collect());
         let args = [(&rows).into(), self.system.as_str().into(), self.object.as_str().into(), clock::millis().into()];
         self.store.write(sql, &args).await.map(drop)
+    }
+
+    /// Notes that a file went away before its end, under a digest that no file has.
+    pub async fn break_off(&self, state: &State) -> Result<(), Error> {
+        self.add(&[State { file: String::new(), digest: broken(&state.digest), ..state.clone() }]).await
+    }
+
+    /// The first turn in which no row of a content is counted yet: from its beginning in the same turn, those would be counted twice.
+    pub async fn behind_broken(&self, digest: &str) -> Result<u32, Error> {
+        Ok(self.turns(&broken(digest)).await?.map_or(0, |turn| turn + 1))
     }
 
     pub async fn repeat(&self, digest: &str) -> Result<(), Error> {

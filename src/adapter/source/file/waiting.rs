@@ -1,7 +1,9 @@
 //! Which file comes next: the settled ones by name. The folder is looked at again when all that were ready have had their turn.
 
+use std::{path::Path, time::Duration};
+
 use super::{
-    DONE, Error, FileSource, Picked, STEP_LIMIT, VERIFY_LIMIT, blocking, reader,
+    DONE, Error, FileSource, Folder, Picked, STEP_LIMIT, VERIFY_LIMIT, away, blocking, reader,
     state::{Known, Seen, State},
     unreachable,
 };
@@ -56,6 +58,7 @@ impl FileSource {
                 continue;
             }
             let turn = if let Known::Back(turn) = known { turn } else { 0 };
+            let turn = turn.max(self.seen.behind_broken(&digest).await.map_err(|error| unreachable(&error))?);
             match self.verify(State { turn, ..State::begun(name.clone(), digest, &stamp) }, stamp).await? {
                 Picked::Nothing => {}
                 Picked::Refused(_) if !batch.is_empty() => {
@@ -84,15 +87,37 @@ impl FileSource {
 
     /// Files that went on growing after they were put away are read again.
     async fn bring_back(&mut self) -> Result<(), Error> {
+        if !self.away.begun {
+            self.find_grown().await?;
+            self.away.begun = true;
+        }
         let (folder, mut away) = (self.folder.clone(), std::mem::take(&mut self.away));
         let (away, back) = blocking(STEP_LIMIT, move || {
-            let back = away.bring_back(folder.path(), DONE)?;
+            let back = away.bring_back(folder.path())?;
             Ok((away, back))
         })
         .await?;
         self.away = away;
         if back > 0 {
             tracing::warn!(system = %self.seen.system, object = %self.seen.object, files = back, "files grew after they were read; they are read again: raise `settle`");
+        }
+        Ok(())
+    }
+
+    /// Of the files that were written since they were put away, those whose content is another now. A copy of the archive has the same.
+    async fn find_grown(&mut self) -> Result<(), Error> {
+        let (path, globs) = (self.folder.path().join(DONE), self.folder.globs());
+        let archive = Folder::new(path.clone(), globs.to_vec(), Duration::ZERO).in_pairs(self.format.companion());
+        let mut names = blocking(STEP_LIMIT, move || away::written_since(&path)).await?;
+        names.retain(|name| globs.iter().any(|glob| glob::matches(glob, &away::own_name(Path::new(name)))));
+        for name in names {
+            let (file, archive) = (archive.path().join(&name), archive.clone());
+            let found = blocking(VERIFY_LIMIT, move || Ok(reader::identify(&archive, &name).ok())).await?;
+            let Some((_, digest)) = found else { continue };
+            match self.seen.turns(&digest).await.map_err(|error| unreachable(&error))? {
+                None => self.away.grew(file),
+                Some(_) => drop(blocking(STEP_LIMIT, move || away::note_unchanged(&file)).await),
+            }
         }
         Ok(())
     }
