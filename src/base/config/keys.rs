@@ -32,6 +32,8 @@ pub struct Keys {
     pub ledger: Arc<SigningKey>,
     /// Those that were in use before, until everything is sealed and signed anew.
     pub before: Option<Before>,
+    /// Public keys that have signed the ledger once. Roots that were kept elsewhere bear their signatures; nothing in the store may.
+    pub retired: Arc<[VerifyingKey]>,
     /// How ids are made: they hang on the keys, and last as long as these.
     pub ids: Ids,
 }
@@ -51,6 +53,8 @@ struct KeyFile {
     aes: String,
     ledger: String,
     before: Option<FileBefore>,
+    #[serde(default)]
+    retired: Vec<String>,
     /// 1 where it is missing.
     ids: Option<u8>,
 }
@@ -84,7 +88,14 @@ impl Keys {
 
     /// Fixed keys for dry runs that leave nothing behind, such as `civilhub adapter run`.
     pub fn dry_run() -> Self {
-        Self { hmac: [7; 32], aes: [7; 32], ledger: Arc::new(SigningKey::from_bytes(&[7; 32])), before: None, ids: Ids::Placed }
+        Self {
+            hmac: [7; 32],
+            aes: [7; 32],
+            ledger: Arc::new(SigningKey::from_bytes(&[7; 32])),
+            before: None,
+            retired: Arc::default(),
+            ids: Ids::Placed,
+        }
     }
 
     /// Whether the store gets large batches in packs. One that the released version began does not: processes of that version may go on
@@ -134,7 +145,14 @@ impl Keys {
             OsRng.try_fill_bytes(key).map_err(|error| error.to_string())?;
         }
         let [hmac, aes, ledger] = bytes;
-        Ok(Self { hmac, aes, ledger: Arc::new(SigningKey::from_bytes(&ledger)), before: None, ids: Ids::Placed })
+        Ok(Self {
+            hmac,
+            aes,
+            ledger: Arc::new(SigningKey::from_bytes(&ledger)),
+            before: None,
+            retired: Arc::default(),
+            ids: Ids::Placed,
+        })
     }
 
     /// Fresh keys for sealing and signing, with those of now as the ones before. The hash key stays: who is who rests on it.
@@ -144,7 +162,8 @@ impl Keys {
     pub fn next(&self) -> Result<Self, Fault> {
         let fresh = Self::fresh().map_err(|text| Fault::new(BAD_KEYS, text))?;
         let before = Some(Before { aes: self.aes, ledger: self.ledger.verifying_key() });
-        Ok(Self { hmac: self.hmac, ids: self.ids, before, ..fresh })
+        let retired = self.retired.iter().copied().chain([self.ledger.verifying_key()]).collect();
+        Ok(Self { hmac: self.hmac, ids: self.ids, before, retired, ..fresh })
     }
 
     /// Puts the keys in the place of those in the file.
@@ -165,6 +184,10 @@ impl Keys {
         );
         if self.ids == Ids::Placed {
             text.push_str("\n# How the ids of records are made. It stays as it is.\nids = 2\n");
+        }
+        if !self.retired.is_empty() {
+            let public: Vec<String> = self.retired.iter().map(|key| hex::encode(key.as_bytes())).collect();
+            text.push_str(&format!("\n# Public keys by which older roots of the ledger are known.\nretired = {public:?}\n"));
         }
         if let Some(before) = &self.before {
             text.push_str(&format!(
@@ -197,6 +220,7 @@ impl Keys {
             aes: bytes(&file.aes)?,
             ledger: Arc::new(SigningKey::from_bytes(&bytes(&file.ledger)?)),
             before,
+            retired: file.retired.iter().map(|key| VerifyingKey::from_bytes(&bytes(key)?).ok()).collect::<Option<_>>()?,
         })
     }
 
@@ -309,6 +333,7 @@ mod tests {
         Keys { before: None, ..new.clone() }.replace(&path).unwrap();
         let alone = Keys::load(&path).unwrap();
         assert_eq!((alone.open(&anew).is_some(), alone.open(&sealed)), (true, None));
+        assert_eq!((&alone.retired[..], alone.signers().len()), (&[old.ledger.verifying_key()][..], 1));
     }
 
     #[test]

@@ -218,6 +218,8 @@ pub struct Oidc {
     pub role_claim: String,
     pub division_claim: String,
     #[serde(deserialize_with = "names")]
+    pub scopes: Vec<String>,
+    #[serde(deserialize_with = "names")]
     pub roles: Vec<String>,
 }
 
