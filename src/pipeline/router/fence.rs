@@ -88,6 +88,7 @@ pub(crate) fn fence(items: &mut [Item], known: &mut Known) {
             item.fate = if known.parked.contains(key) || known.letters.is_held(key, item.letter.as_ref()) {
                 behind()
             } else {
+                item.was_bare = known.bare.contains(&item.object);
                 let (fate, renews) = known.judge(item);
                 item.renews = renews;
                 fate
@@ -138,9 +139,9 @@ impl Known {
         self.states.extend(state.map(|state| (object.clone(), state)));
     }
 
-    /// Whether nothing was said of its object since.
+    /// Whether nothing else was said of its object since: a repeat goes to nobody.
     fn is_last(&self, Item { event, object, .. }: &Item) -> bool {
-        self.said.get(object).is_some_and(|(sequence, said)| (*sequence, said) == (event.sequence, &event.said()))
+        self.said.get(object).is_some_and(|(_, said)| *said == event.said())
     }
 
     /// The fate, and whether the object had said something before.

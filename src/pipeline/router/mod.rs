@@ -113,6 +113,8 @@ pub(crate) struct Item {
     pub state: Option<String>,
     /// Its object had a last word before this one.
     pub renews: bool,
+    /// Of that word the hub has a hash only.
+    pub was_bare: bool,
     /// What the watch over cases found.
     pub flags: Vec<cases::Flag>,
     /// What rules may ask of it, once it is dispatched.
@@ -134,6 +136,7 @@ impl Item {
             letter: None,
             state: None,
             renews: false,
+            was_bare: false,
             flags,
             fact: None,
         }

@@ -18,6 +18,8 @@ const OR_RAISE: &str = "ON CONFLICT (object_id) DO UPDATE SET sequence = exclude
      event_id = excluded.event_id, pack = excluded.pack, slot = excluded.slot, \
      state = CASE WHEN excluded.state = '' AND excluded.said NOT LIKE 'delete:%' THEN fence.state ELSE excluded.state END \
      WHERE excluded.sequence >= fence.sequence";
+const REPEAT: &str = "UPDATE fence SET sequence = CAST(value ->> 1 AS BIGINT), event_id = value ->> 3 FROM {rows} \
+     WHERE fence.object_id = value ->> 0 AND fence.said = value ->> 2 AND fence.sequence <= CAST(value ->> 1 AS BIGINT)";
 
 /// Part of the batch's own transaction.
 pub(super) async fn remember(tx: &mut Tx, keys: &Keys, packer: &mut Packer, decided: &[&Item]) -> Result<(), Error> {
@@ -27,7 +29,17 @@ pub(super) async fn remember(tx: &mut Tx, keys: &Keys, packer: &mut Packer, deci
         .filter(|item| matches!(item.fate, Fate::Dispatched(_) | Fate::Duplicate { later: true }))
         .collect();
     keep_past(tx, &raising).await?;
-    raise_fence(tx, keys, packer, &raising).await
+    let (news, repeats): (Vec<&Item>, Vec<&Item>) = raising.into_iter().partition(|item| is_kept_anew(item));
+    raise_fence(tx, keys, packer, &news).await?;
+    let last: BTreeMap<&str, &Item> = repeats.into_iter().map(|item| (item.object.as_str(), item)).collect();
+    let rows: Rows =
+        last.into_iter().map(|(object, Item { event, .. })| (object, event.sequence, event.said(), &event.id)).collect();
+    if rows.is_empty() { Ok(()) } else { tx.put(REPEAT, [rows.into()]).await }
+}
+
+/// A repeat leaves the record where it lies: in a new pack it would be beyond the end of a back-fill that is under way.
+fn is_kept_anew(item: &Item) -> bool {
+    matches!(item.fate, Fate::Dispatched(_)) || item.was_bare
 }
 
 /// Keeps the names that the fence is about to forget: who received an object's earlier versions is found by them. A first version,
@@ -37,8 +49,12 @@ async fn keep_past(tx: &mut Tx, raising: &[&Item]) -> Result<(), Error> {
     if objects.is_empty() {
         return Ok(());
     }
+    let passing: BTreeSet<&str> =
+        raising.iter().filter(|item| item.renews && is_kept_anew(item)).map(|item| item.object.as_str()).collect();
+    if !passing.is_empty() {
+        latest::passes(tx, Arg::rows(&passing)).await?;
+    }
     let rows = Arg::rows(&objects);
-    latest::passes(tx, rows.clone()).await?;
     let sql = "INSERT INTO object_past (object_id, event_id, sequence) SELECT fence.object_id, fence.event_id, fence.sequence \
                FROM {rows} JOIN fence ON fence.object_id = value ->> 0 WHERE true ON CONFLICT DO NOTHING";
     tx.put(sql, [rows]).await?;

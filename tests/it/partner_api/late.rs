@@ -136,6 +136,25 @@ async fn the_same_on_rabbitmq_and_postgresql() {
     .await;
 }
 
+/// What its source said again meanwhile went to nobody, and moved beyond the end of the back-fill.
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_repeated_during_a_back_fill_comes_all_the_same() {
+    let dir = tempfile::tempdir().unwrap();
+    let (hub, running) = start(dir.path(), &[("finance", PARTNER)]).await;
+    say(&hub, (0..300).map(|number| payment(number, 1, Some("1.00")))).await;
+    running.wait_until_drained().await;
+    running.stop().await;
+    let (hub, running) = start(dir.path(), &[(LATE, &late_partner())]).await;
+    let asked = Asked { partner: LATE.to_owned(), ..Asked::default() };
+    backfill::ask(&hub.store, &hub.keys, &asked, "li").await.unwrap();
+    let has_begun = async || backfill::list(&hub.store, None).await.unwrap()[0].sent > 0;
+    eventually(Duration::from_secs(30), "it has begun", has_begun).await;
+    say(&hub, (0..300).map(|number| payment(number, 2, Some("1.00")))).await;
+    running.wait_until_drained().await;
+    assert_eq!(letters(&hub, LATE).await.len(), 300);
+    running.stop().await;
+}
+
 /// A store of a version that kept nothing but hashes: what its sources say again is kept, and delivered to nobody.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_record_that_is_known_by_its_hash_is_kept_when_it_comes_again() {

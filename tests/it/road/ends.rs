@@ -49,6 +49,7 @@ impl Source for Rows {
             load: None,
             passed_over: 0,
             again: None,
+            first_read: None,
         })
     }
 }

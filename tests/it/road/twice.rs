@@ -11,6 +11,7 @@ use crate::store::{Db, on_both};
 
 on_both! {
     repeats_old_news_and_deletions
+    a_repeat_raises_the_fence_and_keeps_no_second_copy
     a_source_that_is_read_again_counts_once
     a_lane_may_be_quicker_than_the_router
     a_delivery_that_was_parked_before_a_crash_counts_once
@@ -37,6 +38,16 @@ async fn repeats_old_news_and_deletions(db: Db) {
     let of_one: Vec<&str> = log.split(' ').filter(|name| name.contains("P000001")).collect();
     assert_eq!(of_one.join(" "), "P000001/1 P000001/3 P000001/3 P000001/3 -P000001/4 P000001/5");
     assert_eq!(road.books().await, "11 received, 7 delivered, 2 superseded, 2 duplicate");
+}
+
+async fn a_repeat_raises_the_fence_and_keeps_no_second_copy(db: Db) {
+    let road = Road::new(db, &["bank"]).await;
+    let all = [said("P000001", 1, "1.00"), said("P000001", 9, "1.00"), said("P000001", 7, "7.00")];
+    for told in 1..=all.len() {
+        road.run(&all[..told]).await;
+    }
+    assert_eq!(road.books().await, "3 received, 1 delivered, 1 superseded, 1 duplicate");
+    assert_eq!(road.store.read("SELECT pack FROM latest", &[]).await.unwrap().len(), 1);
 }
 
 /// As after a crash between the bus's confirm and the source's commit.
