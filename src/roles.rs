@@ -14,7 +14,7 @@ use std::{
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use self::receivers::{target, worker};
+use self::receivers::{lane_to, target, worker};
 use adapter::{
     again::{audit, options_of, run::Again},
     hand_over::{Hands, Shared},
@@ -241,7 +241,7 @@ impl Running {
             self.tasks.spawn(folder.listen(self.cancel.clone()));
         }
         let boxed = matches!(partner.transport, Transport::Mailbox(_) | Transport::Files(_));
-        self.tasks.spawn(resend::run(Arc::clone(&self.hub), partner.slug.clone(), target, boxed, self.cancel.clone()));
+        self.tasks.spawn(resend::run(Arc::clone(&self.hub), lane_to(partner, target), boxed, self.cancel.clone()));
         Ok(())
     }
 

@@ -23,10 +23,14 @@ pub(super) struct By {
 
 impl By {
     pub fn who(&self) -> String {
-        let user =
-            || ["SUDO_USER", "USER", "LOGNAME"].iter().find_map(|name| std::env::var(name).ok().filter(|user| !user.is_empty()));
-        self.by.clone().or_else(user).unwrap_or_else(|| "unknown".to_owned())
+        self.by.clone().unwrap_or_else(user)
     }
+}
+
+/// The user of this session.
+pub(super) fn user() -> String {
+    let named = |name| std::env::var(name).ok().filter(|user| !user.is_empty());
+    ["SUDO_USER", "USER", "LOGNAME"].into_iter().find_map(named).unwrap_or_else(|| "unknown".to_owned())
 }
 
 #[derive(clap::Args)]

@@ -48,6 +48,7 @@ mod output;
 mod partner;
 mod probe;
 mod reread;
+mod restored;
 mod schema;
 mod serve;
 mod service;
@@ -190,6 +191,8 @@ enum Command {
     // As short as it could be written before there was `man`.
     #[command(alias = "m")]
     Migrate(migrate::Args),
+    /// After the store came back from a copy, before the start: no cursor or file name is given out twice.
+    Restored,
     /// What flows, what waits and what is set aside, renewed every second.
     Top(top::Args),
     /// Show messages of a queue without taking them.
@@ -265,6 +268,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
         Command::Simulate(args) => simulate::run(args).await,
         Command::Bench(args) => bench::run(&global, args).await,
         Command::Migrate(args) => migrate::run(&global, args).await,
+        Command::Restored => restored::run(&global).await,
         Command::Doctor(args) => doctor::run(&global, args).await,
         Command::Config(args) => config::run(&global, args),
         Command::Top(args) => top::run(&global, args).await,

@@ -3,9 +3,14 @@
 //!
 //! A delivery is in one file for good, under which it goes again however often: the file is noted with its bytes before it is put,
 //! so that a death in between puts the same file again. It counts as delivered when the file lies in the folder, as with a mailbox.
+//! One that could not be put is made anew without what may leave no more.
 //! The partner acknowledges with `.ACK`; with `.ERR` about half a file or a wrong digest the same file is put again.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use async_trait::async_trait;
 use serde_json::{Value, json};
@@ -23,7 +28,7 @@ use base::{
     error::{Code, Fault},
     govern::partner::QueryEndpoint,
 };
-use store::{Arg, Error};
+use store::{Arg, Error, restored};
 
 /// A partner refuses a file of deliveries, or asks for it again and again.
 pub const REFUSED: Code = Code::new(6906);
@@ -38,24 +43,57 @@ pub struct Folder {
     pub hub: Arc<Hub>,
     pub partner: String,
     pub(crate) files: boxes::Files,
+    /// Since when the agreements are those of `hub`, in milliseconds since 1970.
+    opened: i64,
 }
 
 impl Folder {
     pub fn open(hub: &Arc<Hub>, partner: &str, endpoint: &QueryEndpoint) -> Result<Self, Vec<Fault>> {
         let files = boxes::open(endpoint, Form::Csv, seed(&hub.keys, partner))?;
-        Ok(Self { hub: Arc::clone(hub), partner: partner.to_owned(), files })
+        Ok(Self { hub: Arc::clone(hub), partner: partner.to_owned(), files, opened: clock::millis() })
     }
 
     /// Files of the batch by delivery, all of them in the folder.
     async fn hand_over(&self, batch: &[Delivery]) -> Result<BTreeMap<String, String>, Fault> {
         let mut names = self.known(batch).await.map_err(|error| error.fault())?;
+        let dropped = self.drop_outdated(batch, &names).await.map_err(|error| error.fault())?;
+        names.retain(|_, name| !dropped.contains(name));
         let fresh: Vec<&Delivery> = batch.iter().filter(|delivery| !names.contains_key(delivery.id.as_str())).collect();
         if !fresh.is_empty() {
             let name = self.make(&fresh).await?;
             names.extend(fresh.iter().map(|delivery| (delivery.id.to_string(), name.clone())));
         }
-        self.put().await?;
+        let sql = "SELECT name, body FROM partner_file WHERE name IN (SELECT value ->> 0 FROM {rows}) AND (state || '') = 'MADE' AND tries = 0 \
+                   ORDER BY day, seq";
+        self.put(sql, Arg::rows(names.values().collect::<BTreeSet<_>>())).await?;
         Ok(names)
+    }
+
+    /// Gives up files that were never put, are older than today's agreements, and hold anything but deliveries of this batch as these
+    /// are now; their names.
+    async fn drop_outdated(&self, batch: &[Delivery], names: &BTreeMap<String, String>) -> Result<Vec<String>, Error> {
+        let sql = "SELECT name, body, deliveries FROM partner_file WHERE name IN (SELECT value ->> 0 FROM {rows}) \
+                   AND (state || '') = 'MADE' AND tries = 0 AND (at < $2 OR day <> $3)";
+        let args = [Arg::rows(names.values().collect::<BTreeSet<_>>()), self.opened.into(), today().into()];
+        let (store, mut dropped) = (&self.hub.store, Vec::new());
+        for file in if names.is_empty() { Vec::new() } else { store.read(sql, &args).await? } {
+            let bytes = store::sealed::open(&self.hub.keys, file.str(1))?;
+            let lines: BTreeSet<&[u8]> = bytes.split_inclusive(|byte| *byte == b'\n').collect();
+            let own = batch.iter().filter(|delivery| names.get(delivery.id.as_str()).is_some_and(|name| name == file.str(0)));
+            if usize::try_from(file.int(2)) != Ok(own.filter(|delivery| lines.contains(&self.line(delivery)[..])).count()) {
+                let (mut tx, name) = (store.begin().await?, [file.text(0).into()]);
+                tx.execute("UPDATE partner_file SET state = 'VOID', body = '', deliveries = 0 WHERE name = $1", &name).await?;
+                let sql = "DELETE FROM partner_file_item WHERE name = $1 AND at >= (SELECT at FROM partner_file WHERE name = $1)";
+                tx.execute(sql, &name).await?;
+                tx.commit().await?;
+                dropped.push(file.text(0));
+            }
+        }
+        Ok(dropped)
+    }
+
+    fn line(&self, delivery: &Delivery) -> Vec<u8> {
+        [self.hub.agreements.attributes(&self.partner).bytes(&delivery.event).as_slice(), b"\r\n"].concat()
     }
 
     async fn known(&self, batch: &[Delivery]) -> Result<BTreeMap<String, String>, Error> {
@@ -69,13 +107,12 @@ impl Folder {
     async fn make(&self, fresh: &[&Delivery]) -> Result<String, Fault> {
         let failed = |error: Error| error.fault();
         let mut tx = self.hub.store.begin().await.map_err(failed)?;
-        let day = clock::iso_date(clock::today()).replace('-', "");
+        let day = today();
         let sql = "SELECT COALESCE(MAX(seq), 0) + 1 FROM partner_file WHERE partner = $1 AND day = $2";
         let next = tx.read(sql, &[self.partner.as_str().into(), day.as_str().into()]).await.map_err(failed)?;
-        let name = Name { bank: self.partner.clone(), day, seq: next.first().map_or(1, |row| row.int(0)) };
-        let attributes = self.hub.agreements.attributes(&self.partner);
-        let line = |delivery: &&Delivery| [attributes.bytes(&delivery.event).as_slice(), b"\r\n"].concat();
-        let details: Vec<Vec<u8>> = fresh.iter().map(line).collect();
+        let seq = restored::number(&mut tx, &day, next.first().map_or(1, |row| row.int(0))).await.map_err(failed)?;
+        let name = Name { bank: self.partner.clone(), day, seq };
+        let details: Vec<Vec<u8>> = fresh.iter().map(|delivery| self.line(delivery)).collect();
         let bytes = pack::pack(Form::Csv, &name, &details, |content| self.files.sign(content))?;
         let stem = format!("JLSJ_{}_{}_{:04}", name.bank, name.day, name.seq);
         let sql = "INSERT INTO partner_file (name, partner, day, seq, state, deliveries, tries, body, at) VALUES ($1, $2, $3, $4, 'MADE', $5, 0, $6, $7)";
@@ -97,21 +134,15 @@ impl Folder {
         Ok(stem)
     }
 
-    /// Puts every file that is noted and not yet there, the oldest first.
-    async fn put(&self) -> Result<(), Fault> {
-        let sql = "SELECT name, body FROM partner_file WHERE partner = $1 AND state = 'MADE' ORDER BY day, seq LIMIT 16";
-        loop {
-            let rows = self.hub.store.read(sql, &[self.partner.as_str().into()]).await.map_err(|error| error.fault())?;
-            for row in &rows {
-                let bytes = store::sealed::open(&self.hub.keys, row.str(1)).map_err(|error| error.fault())?;
-                self.files.put(&format!("{}.REQ", row.text(0)), &bytes).await?;
-                let sql = "UPDATE partner_file SET state = 'PUT', tries = tries + 1 WHERE name = $1 AND state = 'MADE'";
-                self.hub.store.write(sql, &[row.text(0).into()]).await.map_err(|error| error.fault())?;
-            }
-            if rows.is_empty() {
-                return Ok(());
-            }
+    /// Puts the files that a statement finds, by name and body.
+    async fn put(&self, sql: &str, which: Arg) -> Result<(), Fault> {
+        for row in self.hub.store.read(sql, &[which]).await.map_err(|error| error.fault())? {
+            let bytes = store::sealed::open(&self.hub.keys, row.str(1)).map_err(|error| error.fault())?;
+            self.files.put(&format!("{}.REQ", row.text(0)), &bytes).await?;
+            let sql = "UPDATE partner_file SET state = 'PUT', tries = tries + 1 WHERE name = $1 AND state = 'MADE'";
+            self.hub.store.write(sql, &[row.text(0).into()]).await.map_err(|error| error.fault())?;
         }
+        Ok(())
     }
 
     /// Looks at what the partner has put into `in`, until cancelled.
@@ -150,8 +181,10 @@ impl Folder {
                 }
             }
         }
-        // What is to be put again does not wait for the next delivery.
-        self.put().await
+        // What is to be put again does not wait for the next delivery. One that was never put is the lane's, which asks the agreement.
+        let sql = "SELECT name, body FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries > 0 \
+                   AND NOT EXISTS (SELECT 1 FROM control WHERE kind = 'partner' AND name = $1 AND paused = 1) ORDER BY day, seq LIMIT 16";
+        self.put(sql, self.partner.as_str().into()).await
     }
 
     /// The code of an `.ERR`; none of an `.ACK`.
@@ -180,6 +213,11 @@ impl Folder {
         let sql = "UPDATE partner_file SET state = 'REFUSED' WHERE name = $1 AND state = 'PUT'";
         store.write(sql, &[stem.into()]).await.map(|_| ())
     }
+}
+
+/// As in the names of files.
+fn today() -> String {
+    clock::iso_date(clock::today()).replace('-', "")
 }
 
 #[async_trait]

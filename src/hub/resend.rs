@@ -1,4 +1,4 @@
-//! Sends again what partners asked for: the sealed copy, under the same delivery id.
+//! Sends again what partners asked for: the sealed copy, under the same delivery id, in the order and at the rate of the first time.
 
 use std::{sync::Arc, time::Duration};
 
@@ -6,75 +6,95 @@ use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::Hub;
-use base::envelope::{Delivery, DeliveryId, Event, Outcome, Target, Written};
+use base::envelope::{Delivery, DeliveryId, Event, Outcome, Written};
+use pipeline::deliver::lane::Lane;
 use store::{
-    Error,
+    Arg, Error,
     copies::Kept,
     ledger::{Entry, Kind, chain::Chain},
 };
 
 const EVERY: Duration = Duration::from_secs(1);
-const STEP: i64 = 64;
+/// Longest pause that a receiver may ask for.
+const LONGEST: Duration = Duration::from_secs(300);
+
+/// What was asked for, and may go.
+struct Asked {
+    id: String,
+    delivery: String,
+}
 
 /// Runs until cancelled, for one partner. `boxed`: its deliveries go to a mailbox or into files, which know them already.
-pub async fn run(hub: Arc<Hub>, partner: String, target: Box<dyn Target>, boxed: bool, cancel: CancellationToken) {
+pub async fn run(hub: Arc<Hub>, lane: Lane, boxed: bool, cancel: CancellationToken) {
     while !cancel.is_cancelled() {
-        if let Err(error) = step(&hub, &partner, target.as_ref(), boxed).await {
-            tracing::warn!(subscription = %partner, code = %error.fault().code, "resends are tried again");
-        }
-        base::clock::pause(EVERY, &cancel).await;
+        let pause = step(&hub, &lane, boxed).await.unwrap_or_else(|error| {
+            tracing::warn!(subscription = %lane.subscription(), code = %error.fault().code, "resends are tried again");
+            EVERY
+        });
+        base::clock::pause(pause, &cancel).await;
     }
 }
 
-async fn step(hub: &Hub, partner: &str, target: &dyn Target, boxed: bool) -> Result<(), Error> {
-    let sql = "SELECT r.id, r.delivery_id FROM partner_resend r JOIN partner_sent s ON s.delivery_id = r.delivery_id \
-               WHERE r.state = 'open' AND r.partner = $1 \
-               AND NOT EXISTS (SELECT 1 FROM control WHERE kind = 'partner' AND name = r.partner AND paused = 1) ORDER BY r.at, s.at, r.id LIMIT $2";
-    let rows = hub.store.read(sql, &[partner.into(), STEP.into()]).await?;
-    let ids: Vec<&str> = rows.iter().map(|row| row.str(1)).collect();
-    let copies = Kept::Sent.read(&hub.store, &hub.keys, &ids).await?;
-    let (mut chain, mut failures) = (None, 0);
-    for row in &rows {
-        let (id, delivery) = (row.text(0), row.text(1));
-        let event = copies.get(&delivery).and_then(|bytes| serde_json::from_slice::<Event<Written>>(bytes).ok());
-        let Some(event) = event else {
-            settle(hub, &id, "lost").await?;
-            continue;
-        };
-        let Ok(less) = hub.agreements.permit(&partner.into(), &event, base::clock::today()) else {
-            settle(hub, &id, "refused").await?;
-            continue;
-        };
-        let event = less.map_or(event, Event::written);
-        // A mailbox gives a delivery one cursor only, and it is in one file: a copy needs a place of its own. The event inside is the same.
-        let name = if boxed { format!("{delivery}~{id}") } else { delivery.clone() };
-        let again = Delivery { id: DeliveryId::new(name.as_str()), event: Arc::new(event) };
-        let outcome = target.deliver(std::slice::from_ref(&again)).await.pop();
+/// Sends one batch; the pause before the next.
+async fn step(hub: &Hub, lane: &Lane, boxed: bool) -> Result<Duration, Error> {
+    let (asked, batch) = due(hub, lane, boxed).await?;
+    if batch.is_empty() {
+        return Ok(EVERY);
+    }
+    let (partner, outcomes) = (lane.subscription(), lane.deliver(&batch).await);
+    let (mut pause, mut ended, mut entries) = (Duration::ZERO, Vec::new(), Vec::new());
+    for ((asked, again), outcome) in asked.iter().zip(&batch).zip(outcomes) {
         let state = match outcome {
-            Some(Outcome::Delivered { .. }) => "sent",
-            Some(Outcome::Refused(_)) => "refused",
-            // The partner may fail at this one alone: it must not keep back what was asked for after it.
-            Some(Outcome::Unavailable { retry_after: None, .. }) if failures < 2 => {
-                failures += 1;
+            Outcome::Delivered { .. } => "sent",
+            Outcome::Refused(_) => "refused",
+            Outcome::Unavailable { retry_after, .. } => {
+                pause = pause.max(retry_after.unwrap_or(EVERY).min(LONGEST));
                 continue;
             }
-            _ => return Ok(()),
         };
-        if chain.is_none() {
-            chain = Some(Chain::open(&hub.store, &format!("resend.{partner}"), Arc::clone(&hub.keys.ledger)).await?);
-        }
-        let Some(chain) = chain.as_mut() else { return Ok(()) };
-        let mut tx = hub.store.begin().await?;
-        let body = json!({ "subscription": partner, "delivery": delivery, "purpose": again.event.purpose, "resend": id, "state": state });
-        chain.append(&mut tx, &[Entry::of(Kind::Replayed, &again.event, body)]).await?;
-        tx.execute("UPDATE partner_resend SET state = $2 WHERE id = $1", &[id.as_str().into(), state.into()]).await?;
-        tx.commit().await?;
-        chain.committed();
+        let body = json!({ "subscription": partner, "delivery": asked.delivery, "purpose": again.event.purpose, "resend": asked.id, "state": state });
+        entries.push(Entry::of(Kind::Replayed, &again.event, body));
+        ended.push((&asked.id, state));
     }
-    Ok(())
+    if !ended.is_empty() {
+        let mut chain = Chain::open(&hub.store, &format!("resend.{partner}"), Arc::clone(&hub.keys.ledger)).await?;
+        let mut tx = hub.store.begin().await?;
+        chain.append(&mut tx, &entries).await?;
+        tx.execute(SETTLE, &[Arg::rows(ended)]).await?;
+        tx.commit().await?;
+    }
+    Ok(pause)
 }
 
-async fn settle(hub: &Hub, id: &str, state: &str) -> Result<(), Error> {
-    hub.store.write("UPDATE partner_resend SET state = $2 WHERE id = $1", &[id.into(), state.into()]).await?;
-    Ok(())
+const SETTLE: &str = "UPDATE partner_resend SET state = value ->> 1 FROM {rows} WHERE partner_resend.id = value ->> 0";
+
+/// The next ones in the order in which they were delivered; those that cannot go are settled.
+async fn due(hub: &Hub, lane: &Lane, boxed: bool) -> Result<(Vec<Asked>, Vec<Delivery>), Error> {
+    let sql = "SELECT r.id, r.delivery_id FROM partner_resend r JOIN partner_sent s ON s.delivery_id = r.delivery_id \
+               WHERE r.state = 'open' AND r.partner = $1 \
+               AND NOT EXISTS (SELECT 1 FROM control WHERE kind = 'partner' AND name = r.partner AND paused = 1) \
+               ORDER BY r.at, s.at, s.turn, r.id LIMIT $2";
+    let (partner, most) = (lane.subscription(), i64::try_from(lane.batch_size()).unwrap_or(i64::MAX));
+    let rows = hub.store.read(sql, &[partner.as_str().into(), most.into()]).await?;
+    let copies = Kept::Sent.read(&hub.store, &hub.keys, &rows.iter().map(|row| row.str(1)).collect::<Vec<_>>()).await?;
+    let (mut asked, mut batch, mut ended) = (Vec::new(), Vec::new(), Vec::new());
+    for row in &rows {
+        let (id, delivery) = (row.text(0), row.text(1));
+        let Some(event) = copies.get(&delivery).and_then(|bytes| serde_json::from_slice::<Event<Written>>(bytes).ok()) else {
+            ended.push((id, "lost"));
+            continue;
+        };
+        let Ok(less) = hub.agreements.permit(partner, &event, base::clock::today()) else {
+            ended.push((id, "refused"));
+            continue;
+        };
+        // A mailbox gives a delivery one cursor only, and it is in one file: a copy needs a place of its own. The event inside is the same.
+        let name = if boxed { format!("{delivery}~{id}") } else { delivery.clone() };
+        batch.push(Delivery { id: DeliveryId::new(name.as_str()), event: Arc::new(less.map_or(event, Event::written)) });
+        asked.push(Asked { id, delivery });
+    }
+    if !ended.is_empty() {
+        hub.store.write(SETTLE, &[Arg::rows(ended)]).await?;
+    }
+    Ok((asked, batch))
 }

@@ -24,11 +24,9 @@ use store::control::Orders;
 const QUICK_COMMITS: u32 = 3_600;
 
 pub(super) fn worker(hub: &Arc<Hub>, partner: &Partner, target: Box<dyn Target>, linger: Linger, orders: Orders) -> Worker {
-    let subscription = SubscriptionId::new(partner.slug.as_str());
-    let settings = lane::Settings { rate_per_second: partner.rate_per_second, ..lane::Settings::default() };
     Worker {
-        lane: Lane::new(subscription.clone(), target, settings),
-        subscription,
+        lane: lane_to(partner, target),
+        subscription: SubscriptionId::new(partner.slug.as_str()),
         bus: Arc::clone(&hub.bus),
         store: hub.store.clone(),
         keys: hub.keys.clone(),
@@ -38,6 +36,12 @@ pub(super) fn worker(hub: &Arc<Hub>, partner: &Partner, target: Box<dyn Target>,
         linger,
         orders,
     }
+}
+
+/// A target behind the rate of its partner.
+pub(super) fn lane_to(partner: &Partner, target: Box<dyn Target>) -> Lane {
+    let settings = lane::Settings { rate_per_second: partner.rate_per_second, ..lane::Settings::default() };
+    Lane::new(SubscriptionId::new(partner.slug.as_str()), target, settings)
 }
 
 /// The target of a partner, and how long its batches wait.

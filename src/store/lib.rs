@@ -30,6 +30,7 @@ mod primary;
 pub mod process;
 mod register;
 pub mod reseal;
+pub mod restored;
 mod rows;
 pub mod sealed;
 pub mod setup;

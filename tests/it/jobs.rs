@@ -214,7 +214,12 @@ async fn keys_are_changed_beside_a_hub_that_goes_on() {
     machine.follow("systemctl start civilhub", &[]);
     let old = Keys::load(&data.join("keys.toml")).unwrap();
     let before = machine.books();
+    machine.follow("civilhub ledger root > roots.ndjson", &[]);
     let told = machine.follow(&job("keys.md", "keys"), &[]);
+    assert!(
+        machine.follow("civilhub ledger verify --root roots.ndjson", &[]).contains(" 0 faults"),
+        "a root from before is no forgery"
+    );
     assert!(told.contains(" 0 faults") && told.contains("sealed anew"), "{told}");
     let new = Keys::load(&data.join("keys.toml")).unwrap();
     assert!(new.before.is_none() && new.aes != old.aes && new.hmac == old.hmac);

@@ -42,18 +42,21 @@ async fn step(hub: &Hub, window: &mut Window, cancel: &CancellationToken) -> Res
     if window.looks < LOOKS {
         return Ok(());
     }
-    owed::sum_up(&hub.store).await?;
-    let (missing, idle, open) = window.end();
+    let (mut missing, idle, open) = window.end();
+    owed::sum_up(&hub.store, idle).await?;
+    let (heads, now) = (window.before.as_ref().map(|look| look.heads.clone()).unwrap_or_default(), clock::millis());
+    // Who is so far behind loses nothing by waiting, and each search would go through all that waits for it.
+    missing.retain(|receiver, _| heads.get(receiver).is_none_or(|head| now - head < TURN_MS));
     if idle {
         search::letters(&hub.store).await?;
     }
     if !missing.is_empty() && turn(&hub.store, "", TURN_MS).await? {
-        return search::search(hub, missing, cancel).await;
+        return search::search(hub, missing, &heads, cancel).await;
     }
     // A store from before deliveries were counted by receiver.
     if idle && open > 0 && turn(&hub.store, "*", DAY_MS).await? {
         let all = receivers.iter().map(|receiver| (receiver.as_str().to_owned(), i64::MAX)).collect();
-        return search::search(hub, all, cancel).await;
+        return search::search(hub, all, &heads, cancel).await;
     }
     Ok(())
 }
@@ -71,6 +74,8 @@ async fn turn(store: &Store, name: &str, pause: i64) -> Result<bool, Error> {
 struct Look {
     owed: BTreeMap<String, i64>,
     queued: BTreeMap<String, i64>,
+    /// When the oldest message came, of the queues that have any.
+    heads: BTreeMap<String, i64>,
     /// Records on their way to the router.
     records: i64,
     /// Records with a delivery under way, by the books.
@@ -81,12 +86,14 @@ impl Look {
     async fn take(store: &Store, receivers: impl Iterator<Item = &str>) -> Result<Self, Error> {
         let sql = "SELECT 'owed', subscription, CAST(SUM(messages) AS BIGINT), CAST(0 AS BIGINT) FROM owed GROUP BY subscription \
                    UNION ALL SELECT 'queue', queue, messages, at FROM queue_depth \
+                   UNION ALL SELECT 'head', queue, COALESCE(oldest_at, 0), at FROM queue_depth WHERE messages > 0 \
                    UNION ALL SELECT 'open', '', COALESCE(CAST(SUM(records) AS BIGINT), 0), CAST(0 AS BIGINT) FROM tally WHERE what = 'open'";
         let (mut look, mut all, old) = (Self::default(), BTreeMap::new(), clock::millis() - STALE_MS);
         for row in store.read(sql, &[]).await? {
             let (name, number) = (row.text(1), row.int(2));
             match (row.text(0).as_str(), name.strip_prefix("deliver.")) {
                 ("owed", _) => drop(all.insert(name, number)),
+                ("head", receiver) => look.heads.extend(receiver.map(|receiver| (receiver.to_owned(), number))),
                 ("open", _) => look.open = number,
                 (_, Some(receiver)) if row.int(3) >= old => drop(look.queued.insert(receiver.to_owned(), number)),
                 (_, Some(_)) => {}
@@ -153,7 +160,7 @@ mod tests {
 
     fn look(owed: i64, queued: i64) -> Look {
         let of = |number| BTreeMap::from([("bank".to_owned(), number)]);
-        Look { owed: of(owed), queued: of(queued), records: 0, open: owed }
+        Look { owed: of(owed), queued: of(queued), open: owed, ..Look::default() }
     }
 
     fn missing(looks: &[(i64, i64)]) -> i64 {

@@ -36,6 +36,15 @@ const PAGE: i64 = 1_000;
 /// A delivery that is younger may be on its way.
 const SETTLED_MS: i64 = 30_000;
 
+/// By so much the time at which the oldest message of a queue came may be wrong.
+const UNSURE_MS: i64 = 5_000;
+
+/// Before when a delivery without a receipt is in no queue, whose oldest message came at `head`. A younger one that was taken for lost
+/// would hide one that is, and be written off although it arrives.
+fn settled(head: Option<i64>, now: i64) -> i64 {
+    (now - SETTLED_MS).min(head.map_or(i64::MAX, |head| head - UNSURE_MS))
+}
+
 /// A record that went to a receiver and did not get there.
 struct Missed {
     to: String,
@@ -63,8 +72,16 @@ pub(super) async fn letters(store: &Store) -> Result<(), Error> {
     tx.commit().await
 }
 
-/// Looks for so many deliveries of each receiver, the newest first, and takes care of them.
-pub(super) async fn search(hub: &Hub, mut missing: BTreeMap<String, i64>, cancel: &CancellationToken) -> Result<(), Error> {
+/// Looks for so many deliveries of each receiver, the newest first, and takes care of them. `heads` says when the oldest message of
+/// each queue came.
+pub(super) async fn search(
+    hub: &Hub,
+    mut missing: BTreeMap<String, i64>,
+    heads: &BTreeMap<String, i64>,
+    cancel: &CancellationToken,
+) -> Result<(), Error> {
+    let now = clock::millis();
+    let before = |receiver: &str| settled(heads.get(receiver).copied(), now);
     for (receiver, messages) in missing.iter().filter(|(_, messages)| **messages < i64::MAX) {
         tracing::warn!(
             subscription = receiver,
@@ -82,7 +99,7 @@ pub(super) async fn search(hub: &Hub, mut missing: BTreeMap<String, i64>, cancel
                 let page = page::before(&hub.store, &chain, below, PAGE).await?;
                 let Some(last) = page.last() else { break };
                 below = last.seq;
-                let missed = missed(hub, &page, &missing).await?;
+                let missed = missed(hub, &page, &missing, before).await?;
                 missed.iter().filter_map(|one| missing.get_mut(&one.to).map(|left| *left -= 1)).for_each(drop);
                 take_care(hub, missed, cancel).await?;
                 if clock::day_of(last.at) < since {
@@ -95,6 +112,7 @@ pub(super) async fn search(hub: &Hub, mut missing: BTreeMap<String, i64>, cancel
         return Ok(());
     }
     // What is nowhere was counted wrongly: by a process of an earlier version, or twice.
+    missing.retain(|receiver, _| before(receiver) == settled(None, now));
     let mut tx = hub.store.begin().await?;
     let wrong = missing.iter().filter(|(_, messages)| **messages > 0 && **messages < i64::MAX / 2);
     owed::add(&mut tx, &wrong.map(|(receiver, messages)| (receiver.as_str(), -messages)).collect::<Vec<_>>()).await?;
@@ -108,12 +126,16 @@ async fn oldest(store: &Store) -> Result<Option<String>, Error> {
 }
 
 /// The deliveries on a page of the ledger of which there is neither a receipt nor a dead letter.
-async fn missed(hub: &Hub, page: &[Line], missing: &BTreeMap<String, i64>) -> Result<Vec<Missed>, Error> {
-    // Younger ones are in the queue of a receiver that is never done: counted for those that are lost, they would hide these.
-    let (mut missed, before) = (Vec::new(), clock::millis() - SETTLED_MS);
-    for line in page.iter().filter(|line| line.is(Kind::Received) && line.at < before) {
+async fn missed(
+    hub: &Hub,
+    page: &[Line],
+    missing: &BTreeMap<String, i64>,
+    before: impl Fn(&str) -> i64,
+) -> Result<Vec<Missed>, Error> {
+    let mut missed = Vec::new();
+    for line in page.iter().filter(|line| line.is(Kind::Received)) {
         let body = line.said();
-        for to in receivers(&body).filter(|to| missing.get(*to).is_some_and(|left| *left > 0)) {
+        for to in receivers(&body).filter(|to| missing.get(*to).is_some_and(|left| *left > 0) && line.at < before(to)) {
             missed.push(one(hub, line, &body, to));
         }
     }
@@ -285,4 +307,14 @@ fn letter(one: &Missed, state: State) -> Letter {
             .hint("read the source again and deliver what it has: `civilhub adapter reread <system> --deliver`"),
     };
     Letter::of_event(&one.stands, "deliver", &one.to, state, vec![fault], &[])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_younger_than_the_head_of_its_queue_is_not_missed() {
+        assert_eq!([None, Some(99_000), Some(20_000)].map(|head| settled(head, 100_000)), [70_000, 70_000, 15_000]);
+    }
 }

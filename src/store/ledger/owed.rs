@@ -25,14 +25,18 @@ pub async fn add<S: AsRef<str> + Sync>(tx: &mut Tx, changes: &[(S, i64)]) -> Res
     tx.put(sql, [(&rows).into()]).await
 }
 
-/// Makes one row of those of each receiver.
+/// Makes one row of those of each receiver. While all queues are `empty` nobody is owed less than nothing: deliveries from before they
+/// were counted leave such a number, behind which as many lost ones would hide.
 ///
 /// # Errors
 /// The store failed.
-pub async fn sum_up(store: &Store) -> Result<(), Error> {
+pub async fn sum_up(store: &Store, empty: bool) -> Result<(), Error> {
     let mut tx = store.begin().await?;
     let rows = tx.read("DELETE FROM owed RETURNING subscription, messages", &[]).await?;
     let rows: Vec<(String, i64)> = rows.iter().map(|row| (row.text(0), row.int(1))).collect();
     add(&mut tx, &rows).await?;
+    if empty {
+        tx.execute("DELETE FROM owed WHERE messages < 0", &[]).await?;
+    }
     tx.commit().await
 }

@@ -21,8 +21,7 @@ pub(super) struct Fetch {
 
 const BOXES: &str = "SELECT h.partner, h.cursor - h.acknowledged, COALESCE(m.at, 0), h.acknowledged FROM mailbox_head h \
      LEFT JOIN mailbox m ON m.partner = h.partner AND m.cursor = h.acknowledged + 1";
-const FOLDERS: &str =
-    "SELECT partner, CAST(SUM(deliveries) AS BIGINT), CAST(MIN(at) AS BIGINT), state FROM partner_file GROUP BY partner, state";
+const FOLDERS: &str = "SELECT partner, CAST(SUM(deliveries) AS BIGINT), CAST(MIN(at) AS BIGINT), state FROM partner_file WHERE state <> 'VOID' GROUP BY partner, state";
 /// Deliveries that lie there still, and since when.
 const LYING: &str = "SELECT delivery_id, at FROM mailbox WHERE size > 0 AND delivery_id IN (SELECT value ->> 0 FROM {rows}) \
      UNION ALL SELECT i.delivery_id, f.at FROM partner_file_item i JOIN partner_file f ON f.name = i.name \

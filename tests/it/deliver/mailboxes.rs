@@ -277,3 +277,30 @@ async fn a_partner_fetches_and_acknowledges_over_http() {
         }
     }
 }
+
+/// The cursors since the copy were given to other deliveries, which a partner that went on behind its last one never saw.
+#[tokio::test]
+async fn after_a_restore_no_cursor_and_no_number_of_a_file_is_given_out_again() {
+    for backend in [Backend::Sqlite, Backend::Postgres] {
+        let db = crate::store::Db::new(backend).await;
+        let (store, (partner, batch), (new, other)) = (db.open().await, fresh(5), fresh(1));
+        let boxes = boxes(&store);
+        boxes.append(&partner, &batch[..3], 9).await.unwrap();
+        boxes.acknowledge(&partner, 1).await.unwrap();
+        // The partners have come as far as 7 meanwhile.
+        for _ in 0..2 {
+            assert_eq!(store::restored::note(&store).await.unwrap(), 2);
+        }
+        boxes.append(&partner, &batch, 4).await.unwrap().unwrap();
+        boxes.append(&new, &other, 1).await.unwrap().unwrap();
+        assert!(matches!(boxes.acknowledge(&partner, 7).await.unwrap(), Acknowledged::UpTo(_)));
+        let page = boxes.read(&partner, 7, 9).await.unwrap();
+        assert_eq!((page.letters.len(), boxes.read(&new, 7, 9).await.unwrap().letters.len()), (4, 1));
+        boxes.acknowledge(&partner, page.letters[3].cursor).await.unwrap();
+        assert_eq!(boxes.waiting(&partner).await.unwrap(), 0);
+        let day = store.read("SELECT day FROM restored", &[]).await.unwrap()[0].text(0);
+        let mut tx = store.begin().await.unwrap();
+        assert!((1_001..=8_200).contains(&store::restored::number(&mut tx, &day, 2).await.unwrap()));
+        assert_eq!(store::restored::number(&mut tx, "20170703", 2).await.unwrap(), 2);
+    }
+}

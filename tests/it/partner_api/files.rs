@@ -72,6 +72,27 @@ async fn deliveries_travel_in_files_that_are_acknowledged_or_put_again() {
     side.running.stop().await;
 }
 
+/// The file was made while the folder was away, and put as it was when that came back: without a receipt, or a row in the ledger.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_that_could_not_be_put_does_not_outlive_its_agreement() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path().join("out");
+    std::fs::write(&out, "in the way").unwrap();
+    let transport = format!("kind = \"file\"\nurl = \"file://{}\"\nlinger = \"1s\"\n", folder.path().display());
+    let text = PARTNER.replace("kind = \"mailbox\"\n", &transport);
+    let side = side(Algorithm::Ed25519, &text).await;
+    side.publish("220171UD2017070100000001").await;
+    let is_made = async || !side.running.hub.store.read("SELECT name FROM partner_file", &[]).await.unwrap().is_empty();
+    eventually(Duration::from_secs(30), "the file is made", is_made).await;
+    side.running.stop().await;
+    std::fs::remove_file(&out).unwrap();
+    let (_, running) = start(side.dir.path(), &[("finance", &text.replace("amount = \"plain\"", ""))]).await;
+    running.wait_until_drained().await;
+    running.stop().await;
+    let files: Vec<String> = listed(&out).iter().map(|name| std::fs::read_to_string(out.join(name)).unwrap()).collect();
+    assert!(matches!(&files[..], [file] if file.contains("220171UD2017070100000001") && !file.contains("480.00")), "{files:?}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_accepted_batch_goes_on_the_road_of_every_record() {
     let text = PARTNER.replace("[transport]", "[sends]\nassistance-payment = \"payment_no\"\n[transport]");

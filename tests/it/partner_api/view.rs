@@ -167,3 +167,42 @@ async fn a_field_that_is_taken_out_of_an_agreement_leaves_no_more() {
     assert_eq!(amounts(&side).await, [true, false, false]);
     side.running.stop().await;
 }
+
+/// Those of one batch came in the order of their ids, and a partner that had restored a backup ended with old amounts.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replay_has_the_order_of_the_first_time() {
+    let side = side(Algorithm::Ed25519, PARTNER).await;
+    super::late::say(
+        &side.running.hub,
+        (1..=30).map(|sequence| super::late::payment(1, sequence, Some(&format!("{sequence}.00")))),
+    )
+    .await;
+    side.running.wait_until_drained().await;
+    let all = json!({ "from": "2017-01-01T00:00:00+08:00", "to": "2099-01-01T00:00:00+08:00" });
+    assert_eq!(side.post("/v1/endpoints/default/replay", all, "rp").await.1["deliveries"], 30);
+    let sequences = async || -> Vec<Value> {
+        let page = side.get("/v1/events?after=30").await;
+        page["events"].as_array().unwrap().iter().map(|letter| letter["event"]["sequence"].clone()).collect()
+    };
+    eventually(Duration::from_secs(20), "all come again", async || sequences().await.len() == 30).await;
+    assert_eq!(sequences().await, Vec::from_iter(1..=30));
+    side.running.stop().await;
+}
+
+/// It was asked again every second.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_resend_waits_as_long_as_the_partner_says() {
+    let receiver = receiver(Mood::Ok).await;
+    let webhook = format!("kind = \"webhook\"\nurl = \"{}\"\nallow = [\"127.0.0.0/8\"]\nsecret = \"${{SEED}}\"\n", receiver.url);
+    let text = PARTNER.replace("kind = \"mailbox\"\n", &webhook);
+    let side = side_with(Algorithm::Ed25519, &text, |config| drop(config.env.insert("SEED".to_owned(), SEED.to_owned()))).await;
+    side.publish("220171UD2017070100000001").await;
+    side.running.wait_until_drained().await;
+    receiver.set(Mood::First(2, Box::new(Mood::Busy(3))));
+    let id = side.get("/v1/deliveries").await["deliveries"][0]["id"].as_str().unwrap().to_owned();
+    let asked = std::time::Instant::now();
+    side.post(&format!("/v1/deliveries/{id}/resend"), json!({}), "r").await;
+    eventually(Duration::from_secs(20), "it is taken at the second call", async || receiver.calls() == 3).await;
+    assert!(asked.elapsed() >= Duration::from_secs(3), "{:?}", asked.elapsed());
+    side.running.stop().await;
+}

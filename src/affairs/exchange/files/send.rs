@@ -76,6 +76,7 @@ async fn make(books: &Books, agreements: &Agreements, bank: &str, form: line::Fo
     let mut tx = books.store.begin().await?;
     let sql = "SELECT COALESCE(MAX(seq), 0) + 1 FROM verification_file WHERE provider = $1 AND day = $2";
     let seq = tx.read(sql, &[bank.into(), day.as_str().into()]).await?.first().map_or(1, |row| row.int(0));
+    let seq = store::restored::number(&mut tx, &day, seq).await?;
     let name = Name { bank: bank.to_owned(), day, seq }.stem();
     let sql = "UPDATE verification_query SET state = 'SENT', file = $2, attempts = attempts + 1, sent_at = $3 \
                WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND (state || '') = 'CREATED' AND (file || '') = ''";

@@ -193,7 +193,7 @@ pub async fn replay(
     // Ids are derived from the replay and the delivery: the same request again adds nothing.
     let sql = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) \
                SELECT $4 || '-' || delivery_id, partner, delivery_id, 'open', CAST($5 AS BIGINT) FROM partner_sent \
-               WHERE partner = $1 AND at >= $2 AND at < $3 ORDER BY at LIMIT $6 ON CONFLICT DO NOTHING";
+               WHERE partner = $1 AND at >= $2 AND at < $3 ORDER BY at, turn LIMIT $6 ON CONFLICT DO NOTHING";
     let args = [
         caller.partner.as_str().into(),
         from.into(),
