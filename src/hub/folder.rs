@@ -24,7 +24,7 @@ use affairs::exchange::files::{
 };
 use base::{
     clock,
-    envelope::{Delivery, Outcome, Target},
+    envelope::{Delivery, Event, Outcome, Target},
     error::{Code, Fault},
     govern::partner::QueryEndpoint,
 };
@@ -56,8 +56,10 @@ impl Folder {
     /// Files of the batch by delivery, all of them in the folder.
     async fn hand_over(&self, batch: &[Delivery]) -> Result<BTreeMap<String, String>, Fault> {
         let mut names = self.known(batch).await.map_err(|error| error.fault())?;
-        let dropped = self.drop_outdated(batch, &names).await.map_err(|error| error.fault())?;
-        names.retain(|_, name| !dropped.contains(name));
+        if !names.is_empty() {
+            self.drop_outdated().await.map_err(|error| error.fault())?;
+            names = self.known(batch).await.map_err(|error| error.fault())?;
+        }
         let fresh: Vec<&Delivery> = batch.iter().filter(|delivery| !names.contains_key(delivery.id.as_str())).collect();
         if !fresh.is_empty() {
             let name = self.make(&fresh).await?;
@@ -69,27 +71,30 @@ impl Folder {
         Ok(names)
     }
 
-    /// Gives up files that were never put, are older than today's agreements, and hold anything but deliveries of this batch as these
-    /// are now; their names.
-    async fn drop_outdated(&self, batch: &[Delivery], names: &BTreeMap<String, String>) -> Result<Vec<String>, Error> {
-        let sql = "SELECT name, body, deliveries FROM partner_file WHERE name IN (SELECT value ->> 0 FROM {rows}) \
-                   AND (state || '') = 'MADE' AND tries = 0 AND (at < $2 OR day <> $3)";
-        let args = [Arg::rows(names.values().collect::<BTreeSet<_>>()), self.opened.into(), today().into()];
-        let (store, mut dropped) = (&self.hub.store, Vec::new());
-        for file in if names.is_empty() { Vec::new() } else { store.read(sql, &args).await? } {
+    /// Gives up files that are not known to have been put and hold something that may leave no more.
+    async fn drop_outdated(&self) -> Result<(), Error> {
+        let sql =
+            "SELECT name, body FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries = 0 AND (at < $2 OR day <> $3)";
+        let store = &self.hub.store;
+        for file in store.read(sql, &[self.partner.as_str().into(), self.opened.into(), today().into()]).await? {
             let bytes = store::sealed::open(&self.hub.keys, file.str(1))?;
-            let lines: BTreeSet<&[u8]> = bytes.split_inclusive(|byte| *byte == b'\n').collect();
-            let own = batch.iter().filter(|delivery| names.get(delivery.id.as_str()).is_some_and(|name| name == file.str(0)));
-            if usize::try_from(file.int(2)) != Ok(own.filter(|delivery| lines.contains(&self.line(delivery)[..])).count()) {
+            if bytes.split(|byte| *byte == b'\n').any(|line| self.is_outdated(line)) {
                 let (mut tx, name) = (store.begin().await?, [file.text(0).into()]);
                 tx.execute("UPDATE partner_file SET state = 'VOID', body = '', deliveries = 0 WHERE name = $1", &name).await?;
                 let sql = "DELETE FROM partner_file_item WHERE name = $1 AND at >= (SELECT at FROM partner_file WHERE name = $1)";
                 tx.execute(sql, &name).await?;
                 tx.commit().await?;
-                dropped.push(file.text(0));
             }
         }
-        Ok(dropped)
+        Ok(())
+    }
+
+    fn is_outdated(&self, line: &[u8]) -> bool {
+        let Ok(Value::Object(mut event)) = serde_json::from_slice(line) else { return false };
+        // Some partners get it as a text.
+        event.insert("sequence".to_owned(), 0.into());
+        let permit = |event: Event| self.hub.agreements.permit(&self.partner.as_str().into(), &event, clock::today());
+        !matches!(serde_json::from_str(&Value::Object(event).to_string()).map(permit), Ok(Ok(None)))
     }
 
     fn line(&self, delivery: &Delivery) -> Vec<u8> {
@@ -148,8 +153,13 @@ impl Folder {
     /// Looks at what the partner has put into `in`, until cancelled.
     pub async fn listen(self, cancel: CancellationToken) {
         // Files that cannot be used, by their digests: each is told once.
-        let mut told = BTreeMap::new();
+        let (mut told, mut judged) = (BTreeMap::new(), None);
         while !cancel.is_cancelled() {
+            // Agreements end with a day. What is set aside then comes to no `hand_over`, and its file would be kept for ever.
+            let day = Some(clock::today());
+            if judged != day && self.drop_outdated().await.is_ok() {
+                judged = day;
+            }
             if let Err(fault) = self.look(&mut told).await {
                 tracing::warn!(subscription = %self.partner, code = %fault.code, "the folder of a partner is looked at again later");
             }

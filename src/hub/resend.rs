@@ -7,7 +7,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Hub;
 use base::envelope::{Delivery, DeliveryId, Event, Outcome, Written};
-use pipeline::deliver::lane::Lane;
+use pipeline::deliver::{lane::Lane, webhook::KEY_HELD};
 use store::{
     Arg, Error,
     copies::Kept,
@@ -46,6 +46,8 @@ async fn step(hub: &Hub, lane: &Lane, boxed: bool) -> Result<Duration, Error> {
     for ((asked, again), outcome) in asked.iter().zip(&batch).zip(outcomes) {
         let state = match outcome {
             Outcome::Delivered { .. } => "sent",
+            // It was not tried, and is the first of its key in the next step.
+            Outcome::Refused(fault) if fault.code == KEY_HELD => continue,
             Outcome::Refused(_) => "refused",
             Outcome::Unavailable { retry_after, .. } => {
                 pause = pause.max(retry_after.unwrap_or(EVERY).min(LONGEST));

@@ -29,7 +29,7 @@ pub async fn note(store: &Store) -> Result<i64, Error> {
             let sql = "UPDATE mailbox SET cursor = cursor + $2 WHERE partner = $1 AND cursor > $3 AND cursor <= $4";
             tx.execute(sql, &[partner.into(), by.into(), from.into(), last.min(from + STEP).into()]).await?;
         }
-        let sql = "UPDATE mailbox_head SET cursor = cursor + $2, acknowledged = acknowledged + $2 WHERE partner = $1";
+        let sql = "UPDATE mailbox_head SET cursor = cursor + $2, acknowledged = acknowledged + $2, skipped = skipped + $2 WHERE partner = $1";
         tx.execute(sql, &[partner.into(), by.into()]).await?;
         moved += last - acknowledged;
     }

@@ -10,7 +10,7 @@ use time::Date;
 use super::{
     Agreements,
     agreement::{Agreement, fits},
-    form::Form,
+    form::{self, Form, Kind},
     shortened,
 };
 use crate::{
@@ -45,13 +45,17 @@ fn leaving<R: Serialize + Clone>(all: &[Agreement], copy: &Event<R>, today: Date
     let about = all.iter().filter(|one| one.dataset == dataset);
     let has_purpose = |one: &Agreement| Some(one.purpose.as_str()) == copy.purpose.as_deref();
     let is_gone = !about.clone().any(has_purpose);
-    let mut own = about.filter(|one| is_gone || has_purpose(one));
+    let own = about.filter(|one| is_gone || has_purpose(one));
     if !matches!(copy.op(), Some(Op::Upsert | Op::Event)) {
         // A deletion, or what the hub itself has to say, such as a merge, needs no agreement that is still in the file.
-        return (is_gone || own.any(|one| one.is_valid(today))).then_some(None);
+        let in_force: Vec<&Agreement> = own.filter(|one| one.is_valid(today)).collect();
+        return match copy.op() {
+            _ if is_gone => Some(None),
+            Some(Op::Delete) => narrowed(in_force, copy, tree(copy)),
+            _ => (!in_force.is_empty()).then_some(None),
+        };
     }
-    let tree = || serde_json::to_value(&copy.data.record).unwrap_or_default();
-    let mut record = tree();
+    let record = tree(copy);
     let own = own.filter(|one| one.divisions.iter().any(|digits| may_be_below(&copy.division, digits)));
     let in_force: Vec<&Agreement> = own.clone().filter(|one| one.is_valid(today) && one.may_want(&record)).collect();
     // No copy is made before the day on which its row was read.
@@ -59,16 +63,22 @@ fn leaving<R: Serialize + Clone>(all: &[Agreement], copy: &Event<R>, today: Date
     let is_continued = |ended: &Agreement| {
         !ended.may_have_made(&record) || in_force.iter().any(|next| next.continues(ended, &copy.division, &record))
     };
-    if !ended.all(is_continued) {
-        return None;
-    }
+    if ended.all(is_continued) { narrowed(in_force, copy, record) } else { None }
+}
+
+fn tree<R: Serialize>(copy: &Event<R>) -> Value {
+    serde_json::to_value(&copy.data.record).unwrap_or_default()
+}
+
+/// As [`leaving`], under these agreements.
+fn narrowed<R: Serialize + Clone>(in_force: Vec<&Agreement>, copy: &Event<R>, mut record: Value) -> Option<Option<Event>> {
     let mut narrowed = Vec::new();
     for agreement in in_force {
         let withheld = agreement.plan.narrow(&mut record);
         if withheld.is_empty() && agreement.tells_all_of(&copy.division) {
             return Some(None);
         }
-        narrowed.push((agreement, withheld, std::mem::replace(&mut record, tree())));
+        narrowed.push((agreement, withheld, std::mem::replace(&mut record, tree(copy))));
     }
     // That which takes least away is the one that has made it.
     let (agreement, withheld, record) = narrowed.into_iter().min_by_key(|(_, withheld, _)| withheld.len())?;
@@ -101,7 +111,14 @@ impl Agreement {
 
     /// Whether a copy of this agreement has a value in a field; `None` if it does not tell.
     fn shows(&self, record: &Value, (field, value): &(String, Value)) -> Option<bool> {
-        fits(record, field, value).filter(|_| self.fields.get(field) == Some(&Form::Plain))
+        // It may have been made when the field had another form.
+        let is_disguised = || {
+            let found = field.split('.').try_fold(record, |found, name| found.get(name)).filter(|found| found.is_string());
+            found.is_some_and(|found| {
+                [Form::Masked, Form::Hashed, Form::Encrypted].iter().any(|form| form::looks_like(*form, Kind::of(field), found))
+            })
+        };
+        fits(record, field, value).filter(|fits| self.fields.get(field) == Some(&Form::Plain) && (*fits || !is_disguised()))
     }
 
     /// Whether it is certain to cover the record of which another agreement has made this copy, and lets as much of it be seen.

@@ -92,7 +92,7 @@ const CHECKS: [Check; 10] = [
         name: "delivery",
         what: "a delivery was fetched and acknowledged",
         hint: "read /v1/events, then /v1/events/ack",
-        sql: "SELECT COUNT(*) FROM mailbox_head WHERE partner = $1 AND acknowledged > 0",
+        sql: "SELECT COUNT(*) FROM mailbox_head WHERE partner = $1 AND acknowledged > skipped",
         of: Of::Fetching,
         none: false,
     },
@@ -189,7 +189,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 
 async fn judge(store: &Store, roll: &Roll, partner: &str) -> Result<Vec<Value>, Error> {
     let provider = roll.of_partner(partner);
-    let boxed = "SELECT cursor FROM mailbox_head WHERE partner = $1 AND cursor > 0";
+    let boxed = "SELECT cursor FROM mailbox_head WHERE partner = $1 AND cursor > skipped";
     let fetches = provider.is_none() || !store.read(boxed, &[partner.into()]).await?.is_empty();
     let mut checks = Vec::new();
     for check in &CHECKS {

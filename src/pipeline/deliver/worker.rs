@@ -265,12 +265,17 @@ impl Worker {
 
     /// Sets aside what is due under an agreement that has run out, and takes out what its agreement shows no more.
     fn stop_ended(&self, items: &mut [Item]) {
-        let today = clock::today();
+        let (today, mut held) = (clock::today(), FxHashSet::default());
         for item in items.iter_mut().filter(|item| matches!(item.state, Step::Due)) {
-            match self.agreements.permit(&self.subscription, &item.delivery.event, today) {
-                Ok(None) => {}
+            let event = &item.delivery.event;
+            match self.agreements.permit(&self.subscription, event, today) {
+                Err(fault) => {
+                    held.insert(event.partitionkey.clone());
+                    item.state = Step::Parked(fault);
+                }
+                Ok(_) if held.contains(&event.partitionkey) => item.state = Step::Parked(behind()),
                 Ok(Some(less)) => item.narrow(less),
-                Err(fault) => item.state = Step::Parked(fault),
+                Ok(None) => {}
             }
         }
     }

@@ -19,7 +19,7 @@ pub(super) struct Fetch {
     pub ever: bool,
 }
 
-const BOXES: &str = "SELECT h.partner, h.cursor - h.acknowledged, COALESCE(m.at, 0), h.acknowledged FROM mailbox_head h \
+const BOXES: &str = "SELECT h.partner, h.cursor - h.acknowledged, COALESCE(m.at, 0), h.acknowledged - h.skipped FROM mailbox_head h \
      LEFT JOIN mailbox m ON m.partner = h.partner AND m.cursor = h.acknowledged + 1";
 const FOLDERS: &str = "SELECT partner, CAST(SUM(deliveries) AS BIGINT), CAST(MIN(at) AS BIGINT), state FROM partner_file WHERE state <> 'VOID' GROUP BY partner, state";
 /// Deliveries that lie there still, and since when.
@@ -89,9 +89,9 @@ mod tests {
         let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
         store.migrate().await.unwrap();
         for sql in [
-            "INSERT INTO mailbox_head (partner, cursor, acknowledged) VALUES ('bank', 3, 1), ('new', 2, 0), ('done', 4, 4)",
+            "INSERT INTO mailbox_head (partner, cursor, acknowledged, skipped) VALUES ('bank', 3, 1, 0), ('new', 92, 90, 90), ('done', 4, 4, 0)",
             "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('bank', 1, 'b1', 0, '', 10), \
-             ('bank', 2, 'b2', 5, 'x', 20), ('bank', 3, 'b3', 5, 'x', 30), ('new', 1, 'n1', 5, 'x', 40), ('new', 2, 'n2', 5, 'x', 50)",
+             ('bank', 2, 'b2', 5, 'x', 20), ('bank', 3, 'b3', 5, 'x', 30), ('new', 91, 'n1', 5, 'x', 40), ('new', 92, 'n2', 5, 'x', 50)",
             "INSERT INTO partner_file (name, partner, day, seq, state, deliveries, tries, body, at) VALUES \
              ('f1', 'files', '', 1, 'ACKED', 7, 1, '', 5), ('f2', 'files', '', 2, 'PUT', 3, 1, '', 60)",
             "INSERT INTO partner_file_item (delivery_id, name, at) VALUES ('d1', 'f1', 0), ('d2', 'f2', 0)",

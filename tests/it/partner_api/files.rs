@@ -93,6 +93,30 @@ async fn a_file_that_could_not_be_put_does_not_outlive_its_agreement() {
     assert!(matches!(&files[..], [file] if file.contains("220171UD2017070100000001") && !file.contains("480.00")), "{files:?}");
 }
 
+/// It may have arrived although the hub saw a fault: under another name its deliveries would come twice.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_that_could_not_be_put_is_kept_as_long_as_it_may_leave() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path().join("out");
+    std::fs::write(&out, "in the way").unwrap();
+    let transport = format!("kind = \"file\"\nurl = \"file://{}\"\nlinger = \"1s\"\n", folder.path().display());
+    let text = PARTNER.replace("kind = \"mailbox\"\n", &transport);
+    let side = side(Algorithm::Ed25519, &text).await;
+    super::late::say(&side.running.hub, (1..=3).map(|number| super::late::payment(number, 1, Some("1.00")))).await;
+    let count = async |hub: &Hub, which: &str| {
+        hub.store.read(&format!("SELECT COUNT(*) FROM partner_file WHERE {which}"), &[]).await.unwrap()[0].int(0)
+    };
+    eventually(Duration::from_secs(30), "the file is made", async || count(&side.running.hub, "true").await > 0).await;
+    side.running.stop().await;
+    let (hub, running) = start(side.dir.path(), &[("finance", &text)]).await;
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    assert_eq!(count(&hub, "state = 'VOID'").await, 0);
+    running.stop().await;
+    let (hub, running) = start(side.dir.path(), &[("finance", &text.replace("2099-", "2018-"))]).await;
+    eventually(Duration::from_secs(30), "nothing of it is kept", async || count(&hub, "body <> ''").await == 0).await;
+    running.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_accepted_batch_goes_on_the_road_of_every_record() {
     let text = PARTNER.replace("[transport]", "[sends]\nassistance-payment = \"payment_no\"\n[transport]");

@@ -101,6 +101,23 @@ fn what_an_agreement_shows_no_more_is_taken_out_of_a_copy() {
 }
 
 #[test]
+fn a_deletion_loses_a_key_that_is_shown_in_another_form_now() {
+    let of = |form: &str| bank(&[("2027-12-31", "22", &format!("key = ['account_no']\nfields = {{ account_no = '{form}' }}"))]);
+    let made = of("plain").outgoing(&event("delete", record()), LAST_DAY).remove(0).event;
+    let less = |form| of(form).permit(&"bank".into(), &made, DAY_AFTER).unwrap().map(|less| less.data.record);
+    assert_eq!([less("plain"), less("hashed")], [None, Some(json!({}))]);
+}
+
+#[test]
+fn a_copy_in_which_the_field_of_where_was_hidden_still_leaves() {
+    let wanted = format!("where = {{ account_no = {} }}", record()["account_no"]);
+    let of = |form: Form| bank(&[("2027-12-31", "22", &format!("{wanted}\nfields = {{ account_no = '{form}' }}"))]);
+    for form in [Form::Masked, Form::Hashed, Form::Encrypted] {
+        assert!(leaves(&of(Form::Plain), &of(form).outgoing(&event("upsert", record()), LAST_DAY).remove(0)), "{form}");
+    }
+}
+
+#[test]
 fn inner_fields_are_taken_out_of_every_element() {
     let of = |more: &str| bank(&[("2027-12-31", "22", &format!("fields = {{ 'members.name' = 'masked'{more} }}"))]);
     let family = event("upsert", json!({ "members": [{ "name": "张三", "age": 3 }, null, { "name": "李四", "age": 4 }] }));

@@ -177,7 +177,8 @@ impl Mailboxes {
 /// Locks the head row of the partner for this transaction, making it if need be.
 async fn lock(tx: &mut Tx, partner: &str) -> Result<Head, Error> {
     // A restored store may not know a mailbox from which its partner has fetched.
-    let sql = "INSERT INTO mailbox_head (partner, cursor, acknowledged) SELECT $1, COALESCE(MAX(at), 0), COALESCE(MAX(at), 0) FROM restored WHERE true \
+    let sql = "INSERT INTO mailbox_head (partner, cursor, acknowledged, skipped) SELECT $1, at, at, at \
+               FROM (SELECT COALESCE(MAX(at), 0) AS at FROM restored) AS newest WHERE true \
                ON CONFLICT (partner) DO UPDATE SET cursor = mailbox_head.cursor RETURNING cursor, acknowledged";
     let rows = tx.read(sql, &[partner.into()]).await?;
     let row = rows.first().ok_or_else(|| Error::Failed("the head of a mailbox is missing".to_owned()))?;
