@@ -87,12 +87,16 @@ impl Road {
 
     /// From now on these have agreements.
     async fn agree(&mut self, receivers: &[&'static str]) {
+        self.agree_on(receivers, "22").await;
+    }
+
+    async fn agree_on(&mut self, receivers: &[&'static str], division: &str) {
         let partners = self.dir.path().join("partners");
         std::fs::create_dir_all(&partners).unwrap();
         for name in receivers {
             let text = format!(
                 "slug = \"{name}\"\nname = \"{name}\"\n[transport]\nkind = \"lake\"\n[[agreement]]\nid = \"{name}\"\ndataset = \"allowance\"\n\
-                 purpose = \"test\"\nlegal_basis = \"none\"\nvalid_from = \"2017-01-01\"\nvalid_to = \"2099-12-31\"\ndivisions = [\"22\"]\n\
+                 purpose = \"test\"\nlegal_basis = \"none\"\nvalid_from = \"2017-01-01\"\nvalid_to = \"2099-12-31\"\ndivisions = [\"{division}\"]\n\
                  key = [\"payment_no\"]\n[agreement.fields]\npayment_no = \"plain\"\namount = \"plain\"\n"
             );
             std::fs::write(partners.join(format!("{name}.toml")), text).unwrap();
@@ -101,6 +105,16 @@ impl Road {
         self.agreements = Arc::new(Agreements::load(&partners, &GovernKeys::new([1; 32])).unwrap());
         let subscriptions = self.agreements.subscriptions();
         self.bus.declare(&Topology { partitions: PARTITIONS, subscriptions }).await.unwrap();
+    }
+
+    /// From now on the schema takes every text for an amount.
+    fn take_any_amount(&mut self) {
+        let (from, to) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/schemas"), self.dir.path().join("schemas"));
+        let schema = std::fs::read_to_string(from.join("allowance/v1.json")).unwrap();
+        std::fs::create_dir_all(to.join("allowance")).unwrap();
+        let schema = schema.replace(r#""$ref": "../common/types.json#/$defs/money""#, r#""type": "string", "x-sensitivity": 2"#);
+        std::fs::write(to.join("allowance/v1.json"), schema).unwrap();
+        self.registry = Arc::new(SchemaRegistry::load(&to, Arc::new(|_: &str, _: &str| Some(true))).unwrap());
     }
 
     pub fn receiver(&self, name: &str) -> &Arc<Script> {

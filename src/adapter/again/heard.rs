@@ -70,7 +70,7 @@ impl Heard {
         let sql = format!(
             "SELECT 'arrived', occurrence, '', {zero}, {zero} FROM arrival \
              WHERE occurrence IN (SELECT value ->> 0 FROM {{rows}} UNION SELECT value ->> 1 FROM {{rows}}) \
-             UNION ALL SELECT CASE WHEN pack = 0 THEN 'bare' ELSE 'word' END, object_id, said, sequence, {zero} \
+             UNION ALL SELECT CASE WHEN pack = 0 THEN 'bare' ELSE 'word' END, object_id, said, sequence, county \
              FROM fence WHERE object_id IN (SELECT value ->> 2 FROM {{rows}}) \
              UNION ALL SELECT CASE WHEN doubt = '' THEN 'own' ELSE 'doubted' END, object_id, said, sequence, read_at FROM reread_word \
              WHERE id = $2 AND object_id IN (SELECT value ->> 2 FROM {{rows}}) \
@@ -88,7 +88,8 @@ impl Heard {
                         heard.doubted.insert(name.clone());
                     }
                     let (own, bare) = (!matches!(kind, "word" | "bare"), kind == "bare");
-                    heard.word(name, Word { said: row.text(2), sequence: row.int(3), at: row.int(4), own, bare });
+                    let (at, county) = if own { (row.int(4), 0) } else { (0, row.int(4)) };
+                    heard.word(name, Word { said: row.text(2), sequence: row.int(3), at, own, bare, county });
                 }
             }
         }
@@ -97,7 +98,7 @@ impl Heard {
         }
         // Only these have no other order than that in which they were heard.
         let is_tie = |one: &&Question<'_>| {
-            heard.last(one.object).is_some_and(|last| last.sequence == one.event.sequence && last.said != one.event.said())
+            heard.last(one.object).is_some_and(|last| last.sequence == one.event.sequence && !last.is_repeated_by(one.event))
         };
         let ties: Vec<&str> = questions.iter().filter(|one| one.is_out_of_turn).filter(is_tie).map(|one| one.object).collect();
         if !ties.is_empty() {
@@ -163,7 +164,8 @@ impl Heard {
     pub fn goes_on(&mut self, object: &str, event: &Event, fate: Fate, at: i64) {
         match fate {
             Fate::News => {
-                let word = Word { sequence: event.sequence, said: event.said(), own: true, at, ..Word::default() };
+                let word =
+                    Word { sequence: event.sequence, said: event.said(), own: true, at, bare: false, county: event.county() };
                 self.words.insert(object.to_owned(), word);
             }
             Fate::Doubt => drop(self.doubted.insert(object.to_owned())),

@@ -2,6 +2,8 @@
 
 use std::cmp::Ordering;
 
+use base::envelope::Event;
+
 /// The last word of an object.
 #[derive(Debug, Clone, Default)]
 pub struct Word {
@@ -14,6 +16,15 @@ pub struct Word {
     pub own: bool,
     /// The hub has a hash of it only.
     pub bare: bool,
+    /// Its county; 0 if unknown.
+    pub county: i64,
+}
+
+impl Word {
+    /// Whether a record says nothing else.
+    pub fn is_repeated_by(&self, event: &Event) -> bool {
+        self.said == event.said() && !event.moves_from(self.county)
+    }
 }
 
 /// What is to be done with a record.
@@ -42,6 +53,8 @@ pub struct Beside {
     pub filed: Option<i64>,
     /// What has not changed is delivered again too.
     pub deliver: bool,
+    /// It lies in another county than the last word.
+    pub moved: bool,
     /// The hub has nothing but a hash of its last word.
     pub bare: bool,
 }
@@ -53,7 +66,7 @@ pub fn judge(last: Option<&Word>, (sequence, said): (i64, &str), beside: Beside)
     let Some(last) = last else { return fresh };
     match last.sequence.cmp(&sequence) {
         Ordering::Greater => old,
-        _ if last.said == said => match (beside.deliver, beside.bare) {
+        _ if last.said == said && !beside.moved => match (beside.deliver, beside.bare) {
             _ if last.own => old,
             (true, _) => Fate::News,
             (false, true) => Fate::Late,
@@ -82,6 +95,7 @@ mod tests {
             (None, heard, Fate::Quiet),
             (Some(word(5, "a")), heard, Fate::Quiet),
             (Some(word(5, "a")), none, Fate::Quiet),
+            (Some(word(5, "a")), Beside { moved: true, ..heard }, Fate::Doubt),
             (Some(word(5, "b")), none, Fate::News),
             (Some(word(5, "b")), heard, Fate::Doubt),
             (Some(word(6, "b")), none, Fate::Quiet),

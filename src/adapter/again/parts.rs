@@ -222,14 +222,15 @@ impl Reader {
             mended: letter.is_some() || !rejected.is_empty(),
             filed,
             deliver: self.deliver,
+            moved: last.is_some_and(|last| event.moves_from(last.county)),
             bare: last.is_some_and(|last| last.bare) && latest::keeps(event),
         };
         item.fate = match heard.has_arrived(event.occurrence.as_str()) {
             true => Fate::Counted,
             false => judge(last, (event.sequence, &event.said()), beside),
         };
-        item.repeats = last.is_some_and(|last| last.said == event.said() && last.sequence <= event.sequence);
-        if item.fate == Fate::Late && last.is_some_and(|last| last.sequence == event.sequence && last.said != event.said()) {
+        item.repeats = last.is_some_and(|last| last.is_repeated_by(event) && last.sequence <= event.sequence);
+        if item.fate == Fate::Late && last.is_some_and(|last| last.sequence == event.sequence && !last.is_repeated_by(event)) {
             // To the router the later of two words of one moment is news.
             event.sequence = event.sequence.saturating_sub(1);
         }

@@ -230,6 +230,16 @@ impl<R> Event<R> {
         [self.op().map_or("event", Op::as_str), ":", self.contenthash.as_str()].concat()
     }
 
+    /// The county of its division as a number; 0 of a deletion, which often does not know it.
+    pub fn county(&self) -> i64 {
+        self.division.get(..6).filter(|_| self.op() != Some(Op::Delete)).and_then(|digits| digits.parse().ok()).unwrap_or(0)
+    }
+
+    /// Whether it puts its object into another county than a word before it: other partners may have to get it.
+    pub fn moves_from(&self, county: i64) -> bool {
+        county != 0 && ![0, county].contains(&self.county())
+    }
+
     pub fn op(&self) -> Option<Op> {
         self.kind.rsplit_once('.').and_then(|(_, op)| Op::parse(op))
     }

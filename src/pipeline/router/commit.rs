@@ -125,6 +125,5 @@ fn letter(item: &Item) -> Option<Letter> {
         _ => return None,
     };
     // Set aside again, it keeps its turn.
-    let place = item.letter.as_ref().map(|letter| letter.place);
-    Some(Letter { place, ..Letter::of_event(&item.event, "route", "", state, faults, &item.body) })
+    Some(Letter { place: item.turn, ..Letter::of_event(&item.event, "route", "", state, faults, &item.body) })
 }

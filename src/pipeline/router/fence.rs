@@ -11,15 +11,27 @@ use base::{
 };
 use store::{
     Arg, Error, Store,
-    dead::hold::{Held, Letters},
+    dead::{
+        self,
+        hold::{Held, Letters},
+    },
     latest,
 };
+
+/// The last word of an object.
+struct Word {
+    sequence: i64,
+    said: String,
+    county: i64,
+    turn: i64,
+}
 
 /// What the store knows about the objects, occurrences and keys of a batch.
 #[derive(Default)]
 pub(crate) struct Known {
-    /// The last word of each object: sequence and content.
-    said: FxHashMap<String, (i64, String)>,
+    said: FxHashMap<String, Word>,
+    /// The place of the newest letter of these keys; 0 if they have none.
+    newest: i64,
     /// The state of each object that has one.
     states: FxHashMap<String, cases::Known>,
     /// Objects of whose last word the hub has a hash only.
@@ -33,11 +45,11 @@ pub(crate) struct Known {
 /// One look-up for all of a batch, and a second one for the letters if any of its keys has some.
 pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<Known, Error> {
     let keys = Arg::rows(items.iter().map(|item| (&item.event.occurrence, &item.object, &item.event.partitionkey)));
-    let sql = "SELECT 'o', occurrence, '', CAST(0 AS BIGINT), '' FROM {rows} CROSS JOIN arrival \
+    let sql = "SELECT 'o', occurrence, '', CAST(0 AS BIGINT), '', CAST(0 AS BIGINT), CAST(0 AS BIGINT) FROM {rows} CROSS JOIN arrival \
                WHERE occurrence = value ->> 0 AND state <> 'early' \
-               UNION ALL SELECT CASE WHEN pack = 0 AND said NOT LIKE 'delete:%' THEN 'b' ELSE 'f' END, object_id, said, sequence, state \
+               UNION ALL SELECT CASE WHEN pack = 0 AND said NOT LIKE 'delete:%' THEN 'b' ELSE 'f' END, object_id, said, sequence, state, county, turn \
                FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 1 \
-               UNION ALL SELECT DISTINCT 'p', '', '', CAST(0 AS BIGINT), '' FROM dead \
+               UNION ALL SELECT 'p', '', '', 0, '', 0, COALESCE(MAX(place), -1) FROM dead \
                WHERE partition_key IN (SELECT value ->> 2 FROM {rows}) AND stage = 'route'";
     let (mut known, mut letters) = (Known::default(), false);
     for row in store.read(sql, &[keys]).await? {
@@ -48,9 +60,11 @@ pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<Known, Erro
                     known.bare.insert(row.text(1));
                 }
                 known.states.extend(cases::Known::read(row.str(4)).map(|state| (row.text(1), state)));
-                known.said.insert(row.text(1), (row.int(3), row.text(2)));
+                known
+                    .said
+                    .insert(row.text(1), Word { sequence: row.int(3), said: row.text(2), county: row.int(5), turn: row.int(6) });
             }
-            _ => letters = true,
+            _ => (letters, known.newest) = (row.int(6) >= 0, row.int(6).max(0)),
         }
     }
     if letters {
@@ -65,12 +79,15 @@ pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<Known, Erro
 pub(crate) fn fence(items: &mut [Item], known: &mut Known) {
     known.seen.reserve(items.len());
     known.said.reserve(items.len());
-    for item in items {
+    // Only beside letters does a record need a turn.
+    let is_counted = known.newest > 0 || items.iter().any(|item| !matches!(item.fate, Fate::Open));
+    for (item, turn) in items.iter_mut().zip(dead::place().max(known.newest + 1)..) {
         if !known.seen.insert(item.event.occurrence.clone()) {
             item.fate = Fate::Seen;
             continue;
         }
         item.letter = known.own_letter(&item.event);
+        item.turn = item.letter.as_ref().map(|letter| letter.place).or_else(|| is_counted.then_some(turn));
         if item.letter.as_ref().is_some_and(|letter| !letter.is_underway()) {
             // Its replay was taken back after the bus had it.
             item.fate = Fate::Seen;
@@ -141,24 +158,27 @@ impl Known {
 
     /// Whether nothing else was said of its object since: a repeat goes to nobody.
     fn is_last(&self, Item { event, object, .. }: &Item) -> bool {
-        self.said.get(object).is_some_and(|(_, said)| *said == event.said())
+        self.said.get(object).is_some_and(|word| word.said == event.said() && !event.moves_from(word.county))
     }
 
     /// The fate, and whether the object had said something before.
-    fn judge(&mut self, Item { event, object, .. }: &Item) -> (Fate, bool) {
-        let news = (event.sequence, event.said());
+    fn judge(&mut self, Item { event, object, letter, turn, .. }: &Item) -> (Fate, bool) {
+        let news = Word { sequence: event.sequence, said: event.said(), county: event.county(), turn: turn.unwrap_or(0) };
         let before = self.said.get(object);
         let renews = before.is_some();
         let fate = match before {
-            Some((sequence, content)) if *content == news.1 => {
+            Some(last) if last.said == news.said && !event.moves_from(last.county) => {
                 // Said again, and later: what is older than this is old news too. The same of which only a hash is known is kept now.
-                let later = news.0 > *sequence || news.0 == *sequence && self.bare.remove(object) && latest::keeps(event);
+                let later = news.sequence > last.sequence
+                    || news.sequence == last.sequence && self.bare.remove(object) && latest::keeps(event);
                 if later {
                     self.said.insert(object.clone(), news);
                 }
                 Fate::Duplicate { later }
             }
-            Some((sequence, _)) if *sequence > news.0 => Fate::Superseded,
+            Some(last) if last.sequence > news.sequence => Fate::Superseded,
+            // It was set aside before the last word came.
+            Some(last) if last.sequence == news.sequence && letter.is_some() && last.turn > news.turn => Fate::Superseded,
             // An equal sequence with other content is a second change within the source's clock tick: the later one holds.
             _ => {
                 self.said.insert(object.clone(), news);

@@ -109,6 +109,8 @@ pub(crate) struct Item {
     proxies: Vec<usize>,
     /// The letter that it was, if it was set aside before and is on its way again.
     pub letter: Option<Held>,
+    /// Its place among the letters of its key, if there are any.
+    pub turn: Option<i64>,
     /// The state its case is in now.
     pub state: Option<String>,
     /// Its object had a last word before this one.
@@ -134,6 +136,7 @@ impl Item {
             marks,
             proxies,
             letter: None,
+            turn: None,
             state: None,
             renews: false,
             was_bare: false,

@@ -10,15 +10,17 @@ use store::{
     latest::{self, Packer},
 };
 
-const ADD: &str = "INSERT INTO fence (object_id, sequence, said, event_id, state, pack, slot) \
+const ADD: &str = "INSERT INTO fence (object_id, sequence, said, event_id, state, pack, slot, county, turn) \
      SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2, value ->> 3, COALESCE(value ->> 4, ''), \
-     CAST(value ->> 5 AS BIGINT), CAST(value ->> 6 AS BIGINT) FROM {rows} WHERE true";
+     CAST(value ->> 5 AS BIGINT), CAST(value ->> 6 AS BIGINT), CAST(value ->> 7 AS INTEGER), CAST(value ->> 8 AS BIGINT) \
+     FROM {rows} WHERE true";
 /// Not for first words: PostgreSQL would look each one up a second time.
 const OR_RAISE: &str = "ON CONFLICT (object_id) DO UPDATE SET sequence = excluded.sequence, said = excluded.said, \
-     event_id = excluded.event_id, pack = excluded.pack, slot = excluded.slot, \
+     event_id = excluded.event_id, pack = excluded.pack, slot = excluded.slot, county = excluded.county, turn = excluded.turn, \
      state = CASE WHEN excluded.state = '' AND excluded.said NOT LIKE 'delete:%' THEN fence.state ELSE excluded.state END \
      WHERE excluded.sequence >= fence.sequence";
-const REPEAT: &str = "UPDATE fence SET sequence = CAST(value ->> 1 AS BIGINT), event_id = value ->> 3 FROM {rows} \
+const REPEAT: &str = "UPDATE fence SET sequence = CAST(value ->> 1 AS BIGINT), event_id = value ->> 3, \
+     turn = CAST(value ->> 4 AS BIGINT) FROM {rows} \
      WHERE fence.object_id = value ->> 0 AND fence.said = value ->> 2 AND fence.sequence <= CAST(value ->> 1 AS BIGINT)";
 
 /// Part of the batch's own transaction.
@@ -32,8 +34,10 @@ pub(super) async fn remember(tx: &mut Tx, keys: &Keys, packer: &mut Packer, deci
     let (news, repeats): (Vec<&Item>, Vec<&Item>) = raising.into_iter().partition(|item| is_kept_anew(item));
     raise_fence(tx, keys, packer, &news).await?;
     let last: BTreeMap<&str, &Item> = repeats.into_iter().map(|item| (item.object.as_str(), item)).collect();
-    let rows: Rows =
-        last.into_iter().map(|(object, Item { event, .. })| (object, event.sequence, event.said(), &event.id)).collect();
+    let rows: Rows = last
+        .into_iter()
+        .map(|(object, Item { event, turn, .. })| (object, event.sequence, event.said(), &event.id, turn.unwrap_or(0)))
+        .collect();
     if rows.is_empty() { Ok(()) } else { tx.put(REPEAT, [rows.into()]).await }
 }
 
@@ -80,10 +84,17 @@ async fn raise_fence(tx: &mut Tx, keys: &Keys, packer: &mut Packer, raising: &[&
     let kept: Vec<&[u8]> = last.values().filter(|item| latest::keeps(&item.event)).map(|item| item.body.as_ref()).collect();
     let mut places = packer.keep(tx, keys, &kept).await?.into_iter();
     let (mut first, mut later) = (Rows::default(), Rows::default());
-    for (object, Item { event, state, renews, .. }) in last {
+    for (object, Item { event, state, renews, turn, .. }) in last {
         let place = if latest::keeps(event) { places.next().unwrap_or_default() } else { latest::NOWHERE };
         let rows = if *renews { &mut later } else { &mut first };
-        rows.push((object, event.sequence, event.said(), &event.id, state, (place.pack, place.slot)));
+        rows.push((
+            object,
+            event.sequence,
+            event.said(),
+            &event.id,
+            state,
+            (place.pack, place.slot, event.county(), turn.unwrap_or(0)),
+        ));
     }
     for (rows, or_else) in [(first, ""), (later, OR_RAISE)].into_iter().filter(|(rows, _)| !rows.is_empty()) {
         tx.put(format!("{ADD} {or_else}"), [rows.into()]).await?;

@@ -163,7 +163,7 @@ pub async fn file(tx: &mut Tx, keys: &Keys, letters: &[Letter]) -> Result<Filed,
 }
 
 /// Nanoseconds since 1970. Writing a batch takes longer than one nanosecond a letter, so places of one key grow.
-fn place() -> i64 {
+pub fn place() -> i64 {
     i64::try_from(clock::now().unix_timestamp_nanos()).unwrap_or(i64::MAX)
 }
 

@@ -27,10 +27,11 @@ pub(super) struct Said {
     pub(super) sequence: i64,
     pub(super) amount: &'static str,
     pub(super) op: &'static str,
+    pub(super) division: &'static str,
 }
 
 pub(super) fn said(key: &'static str, sequence: i64, amount: &'static str) -> Said {
-    Said { key, sequence, amount, op: "upsert" }
+    Said { key, sequence, amount, op: "upsert", division: "220105000000" }
 }
 
 /// Hands out its rows a few at a time; the position is the number of the next.
@@ -60,7 +61,8 @@ pub(super) fn rows(said: &[Said]) -> Vec<Row> {
         origin: format!("file#{n}"),
         file: "file".into(),
         number: n as u64 + 1,
-        data: json!({ "NO": said.key, "SEQ": said.sequence.to_string(), "JE": said.amount, "OP": said.op }).into(),
+        data: json!({ "NO": said.key, "SEQ": said.sequence.to_string(), "JE": said.amount, "OP": said.op, "QH": said.division })
+            .into(),
         meta: json!({}).into(),
     };
     said.iter().enumerate().map(row).collect()
@@ -72,7 +74,7 @@ pub(super) fn adapter(dir: &Path) -> PathBuf {
     std::fs::create_dir_all(&folder).unwrap();
     let spec = "[system]\nslug = \"toy\"\nname = \"toy\"\nowner = \"nobody\"\n[source]\nkind = \"file\"\n[schedule]\nevery = \"1h\"\n\
                 [[object]]\nname = \"PAY\"\nfiles = \"*.csv\"\nformat = \"csv\"\nkey = [\"NO\"]\ndatasets = [\"allowance\"]\n";
-    let program = "number = string!(.NO)\n. = [{ \"dataset\": \"allowance\", \"op\": .OP, \"key\": number, \"division\": \"220105000000\", \
+    let program = "number = string!(.NO)\n. = [{ \"dataset\": \"allowance\", \"op\": .OP, \"key\": number, \"division\": .QH, \
                    \"occurred_at\": \"2017-07-03T09:00:00+08:00\", \"sequence\": to_int!(.SEQ), \
                    \"record\": { \"payment_no\": number, \"amount\": .JE, \"payee_name\": \"张伟\" } }]\n";
     std::fs::write(folder.join("adapter.toml"), spec).unwrap();

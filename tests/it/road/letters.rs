@@ -14,6 +14,8 @@ use crate::store::{Db, on_both};
 
 on_both! {
     refused_rows_and_records_tell_every_fault
+    a_replay_does_not_undo_a_correction_of_the_same_moment
+    what_an_agreement_covers_no_more_holds_its_key
     without_an_agreement_records_wait_in_order
     a_refused_delivery_holds_its_key_until_it_is_replayed
     a_refused_delivery_that_is_given_up_lets_the_next_pass
@@ -38,6 +40,33 @@ async fn refused_rows_and_records_tell_every_fault(db: Db) {
     road.settle().await;
     assert_eq!(road.books().await, "4 received, 2 delivered, 2 rejected");
     assert_eq!((road.letters("replayed").await.len(), road.letters("rejected").await.len()), (1, 2));
+}
+
+async fn a_replay_does_not_undo_a_correction_of_the_same_moment(db: Db) {
+    let mut road = Road::new(db, &["bank"]).await;
+    // Corrected in its batch, in a later one, and itself the last of three.
+    let all = [(1, "one"), (1, "1.00"), (2, "one"), (3, "1.00"), (3, "two"), (3, "three"), (2, "2.00")];
+    let all = all.map(|(key, amount)| said(["P000001", "P000002", "P000003"][key - 1], 1, amount));
+    road.run(&all[..6]).await;
+    road.run(&all).await;
+    road.take_any_amount();
+    assert_eq!(road.replay(Filter::default()).await, 4);
+    road.settle().await;
+    let amounts: Vec<_> = road.receiver("bank").newest.lock().unwrap().values().map(|record| record["amount"].clone()).collect();
+    assert_eq!(amounts, ["1.00", "2.00", "three"]);
+}
+
+async fn what_an_agreement_covers_no_more_holds_its_key(db: Db) {
+    let mut road = Road::new(db, &["bank"]).await;
+    road.read(&[said("P000001", 1, "1.00"), Said { division: "220202000000", ..said("P000001", 2, "2.00") }]).await;
+    road.route().await;
+    road.agree_on(&["bank"], "2202").await;
+    road.settle().await;
+    assert_eq!(road.codes("parked").await, "CH-5115 CH-6502");
+    road.agree(&["bank"]).await;
+    assert_eq!(road.replay(code("CH-5115")).await, 1);
+    road.settle().await;
+    assert_eq!(road.receiver("bank").log(), "P000001/1 P000001/2");
 }
 
 async fn without_an_agreement_records_wait_in_order(db: Db) {

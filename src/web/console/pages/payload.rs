@@ -77,8 +77,11 @@ pub(super) async fn held(console: &Console, event: &str, object: &str, steps: &[
     }
     let received = steps.iter().find(|step| step.what == "received").map(|step| step.proof.clone()).unwrap_or_default();
     let object = &if object.is_empty() { object_in(console, event, steps).unwrap_or_default() } else { object.to_owned() };
-    let latest =
-        latest::of(store, keys, std::slice::from_ref(object)).await?.into_iter().filter(|latest| latest.id.as_str() == event);
+    // Of a repeat the record is kept as it came first.
+    let sql = "SELECT event_id FROM fence WHERE object_id = $1 AND event_id = $2";
+    let is_last = !store.read(sql, &[object.as_str().into(), event.into()]).await?.is_empty();
+    let latest = latest::of(store, keys, std::slice::from_ref(object)).await?;
+    let latest = latest.into_iter().filter(|latest| is_last || latest.id.as_str() == event);
     held.extend(latest.map(|latest| Payload {
         side: Side::Before,
         step: received.clone(),
