@@ -82,7 +82,7 @@ impl Kind {
 }
 
 /// The columns that every table has, before those of the record; `ingest_date` follows them.
-pub(super) const EVENT_COLUMNS: [(&str, Kind); 10] = [
+pub(super) const EVENT_COLUMNS: [(&str, Kind); 11] = [
     ("event_id", Kind::Text),
     ("delivery_id", Kind::Text),
     ("system", Kind::Text),
@@ -92,6 +92,8 @@ pub(super) const EVENT_COLUMNS: [(&str, Kind); 10] = [
     ("sequence", Kind::Long),
     ("division", Kind::Text),
     ("quality", Kind::Json),
+    // Tells apart two versions of one sequence: a source that dates by the month has them with every correction.
+    ("row_taken_at", Kind::Time),
     // Fields that the schema of this process does not know (a newer adapter's): kept, not lost.
     ("extra", Kind::Json),
 ];

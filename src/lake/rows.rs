@@ -19,7 +19,7 @@ use super::{
     columns::{Columns, EVENT_COLUMNS, Kind, MONEY},
     error::MISFIT,
 };
-use base::{envelope::Delivery, error::Fault};
+use base::{clock, envelope::Delivery, error::Fault};
 
 /// Julian day of 1970-01-01.
 const EPOCH: i32 = 2_440_588;
@@ -41,12 +41,14 @@ pub(super) struct Rows<'c> {
     columns: &'c Columns,
     builders: Vec<Builder>,
     rows: usize,
+    /// Microseconds since 1970 of the first row. Making a row takes longer than one, so those of the next file are later.
+    began: i64,
 }
 
 impl<'c> Rows<'c> {
     pub(super) fn new(columns: &'c Columns, capacity: usize) -> Self {
         let builders = columns.all().map(|(_, kind)| Builder::new(kind, capacity)).collect();
-        Self { columns, builders, rows: 0 }
+        Self { columns, builders, rows: 0, began: i64::try_from(clock::now().unix_timestamp_nanos() / 1_000).unwrap_or_default() }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -67,7 +69,7 @@ impl<'c> Rows<'c> {
         })?;
         let mut misfits = Misfits::default();
         let mut cells = Vec::with_capacity(self.builders.len());
-        event_cells(delivery, &mut cells, &mut misfits);
+        event_cells(delivery, self.began + self.rows as i64, &mut cells, &mut misfits);
         let extra = record_cells(self.columns, &record, &mut cells, &mut misfits);
         // `extra` is the last event column; what it holds is known only after the record was read.
         if let (Some(extra), Some(cell)) = (extra, cells.get_mut(EVENT_COLUMNS.len() - 1)) {
@@ -114,7 +116,7 @@ impl Misfits {
 }
 
 /// The cells of [`EVENT_COLUMNS`], in their order.
-fn event_cells<'a>(delivery: &'a Delivery, cells: &mut Vec<Cell<'a>>, misfits: &mut Misfits) {
+fn event_cells<'a>(delivery: &'a Delivery, taken: i64, cells: &mut Vec<Cell<'a>>, misfits: &mut Misfits) {
     let event = &delivery.event;
     // `merged` and `split` of a person's key are no operation on a record, and yet what happened to the row.
     let op = event.kind.rsplit_once('.').map_or("", |(_, op)| op);
@@ -136,6 +138,7 @@ fn event_cells<'a>(delivery: &'a Delivery, cells: &mut Vec<Cell<'a>>, misfits: &
         Cell::Long(event.sequence),
         Cell::Text(&event.division),
         if quality.is_empty() { Cell::Null } else { serde_json::to_string(quality).map_or(Cell::Null, Cell::Json) },
+        Cell::Time(taken),
         Cell::Null,
     ]);
 }

@@ -165,6 +165,19 @@ fn what_does_not_fit_is_named_but_not_quoted() {
 }
 
 #[test]
+fn a_later_row_is_taken_later() {
+    let columns = all_kinds();
+    let mut rows = Rows::new(&columns, 2);
+    for id in ["d1", "d2"] {
+        rows.push(&Delivery::new(DeliveryId::from(id), event(json!({})))).unwrap();
+    }
+    let files = [rows.finish().unwrap(), one_row(&columns, json!({}))];
+    let taken = files.iter().map(|file| file.column_by_name("row_taken_at").unwrap().as_primitive::<TimestampMicrosecondType>());
+    let taken: Vec<i64> = taken.flat_map(|times| times.values().to_vec()).collect();
+    assert!(taken.len() == 3 && taken.is_sorted_by(|one, next| one < next), "{taken:?}");
+}
+
+#[test]
 fn statistics_hold_nothing_of_the_record() {
     let row = one_row(&all_kinds(), json!({ "name": "王某某", "amount": "1.00" }));
     let mut stats = file::Stats::default();
