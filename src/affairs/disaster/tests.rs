@@ -127,6 +127,10 @@ fn one_place_in_two_events_that_are_one_counts_once() {
     other.event_no = "0104002017071322022101".to_owned();
     let reports = [report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100 })), other];
     assert_eq!(at(&reports, COUNTY, "13T22:00:00").totals["A02"], 120);
+    let nothing_new = report(TOWN, 2, "ZERO", "14T00:00:00", json!({}));
+    assert_eq!(at(&[&reports[..], &[nothing_new]].concat(), COUNTY, "14T08:00:00").totals["A02"], 120);
+    let nothing = report(TOWN, 1, "ZERO", "14T00:00:00", json!({}));
+    assert_eq!(at(&[nothing, reports[1].clone()], COUNTY, "14T08:00:00").totals["A02"], 120);
 }
 
 #[test]
@@ -278,6 +282,36 @@ fn the_ministry_is_told_what_is_verified() {
     let told = upward::of(EVENT, &reports, COUNTY, now);
     assert!(told.may && told.ready.len() == 1 && told.ready[0].division == OTHER);
     assert!(!act::lies_with(&reports[2], Act::Report, "220200000000") && act::lies_with(&reports[2], Act::Check, "220200000000"));
+}
+
+#[test]
+fn that_nothing_is_new_does_not_hide_figures_that_wait() {
+    let verified = |report: Report| Report { status: "PROV_CHECKED".to_owned(), ..report };
+    let reports = [
+        verified(report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A03": 0 }))),
+        report(TOWN, 2, "CONTINUING", "14T00:00:00", json!({ "A03": 12 })),
+        verified(report(TOWN, 3, "ZERO", "15T00:00:00", json!({}))),
+    ];
+    let told = upward::of(EVENT, &reports, "220000000000", millis("2017-07-15T08:00:00+08:00"));
+    assert_eq!(told.left_out[0], (TOWN.to_owned(), Some(&reports[1])));
+}
+
+#[tokio::test]
+async fn the_dead_of_two_events_that_are_one_make_a_direct_report() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
+    store.migrate().await.unwrap();
+    let one = report(TOWN, 1, "INITIAL", "13T19:00:00", json!({}));
+    let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
+               revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
+               VALUES ($1, $1, $2, 1, 'INITIAL', '010200', $3, $4, $4, 1, 'COUNTY_CHECKED', '{\"A03\": 6}', '', 0, 0, 0, 0, 0, '')";
+    for (event, place) in [("a", TOWN), ("b", OTHER)] {
+        store.write(sql, &[event.into(), place.into(), one.occurred_at.into(), one.as_of.into()]).await.unwrap();
+    }
+    let step = Step { act: Act::Report, office: COUNTY, reason: "", at: one.as_of + 1, officer: None };
+    assert_eq!(act::take(&store, "a", &step).await.unwrap_err().code, super::BELOW_THRESHOLD);
+    store.write("INSERT INTO disaster_merge (event_no, into_event, reason, at) VALUES ('a', 'b', '', 0)", &[]).await.unwrap();
+    assert_eq!(act::take(&store, "a", &step).await.unwrap().status, "REPORTED");
 }
 
 #[tokio::test]

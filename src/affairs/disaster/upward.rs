@@ -42,8 +42,12 @@ pub fn of<'a>(event_no: &str, reports: &'a [Report], office: &str, at: i64) -> U
     };
     let waits = |report: &&Report| report.division.starts_with(stem(office)) && !states.contains(&report.status.as_str());
     let silent = all.places.silent.iter().map(|place| (place.clone(), None));
-    let mut left_out: Vec<(String, Option<&Report>)> =
-        newest(reports).into_iter().filter(waits).map(|report| (report.division.clone(), Some(report))).chain(silent).collect();
+    let mut left_out: Vec<(String, Option<&Report>)> = newest(reports, states)
+        .into_iter()
+        .filter(waits)
+        .map(|report| (report.division.clone(), Some(report)))
+        .chain(silent)
+        .collect();
     // Those with which an office can do something now stand first.
     left_out.sort_by(|one, other| (one.1.is_none(), &one.0).cmp(&(other.1.is_none(), &other.0)));
     Upward {
@@ -64,12 +68,19 @@ fn only(reports: &[Report], states: &[&str]) -> Vec<Report> {
     reports.iter().map(one).collect()
 }
 
-/// The last report of each place; reports come in the order of places and numbers.
-fn newest(reports: &[Report]) -> Vec<&Report> {
+/// The last report of each place; reports come in the order of places and numbers. That nothing is new does not hide figures
+/// which are in none of these states.
+fn newest<'a>(reports: &'a [Report], states: &[&str]) -> Vec<&'a Report> {
     let mut last: Vec<&Report> = Vec::new();
     for report in reports {
         match last.last_mut() {
-            Some(known) if known.division == report.division => *known = report,
+            Some(known) if known.division == report.division => {
+                let waits = known.report_type != "ZERO" && !states.contains(&known.status.as_str());
+                let is_later = known.event_no == report.event_no || known.as_of <= report.as_of;
+                if is_later && !(waits && report.report_type == "ZERO") {
+                    *known = report;
+                }
+            }
             _ => last.push(report),
         }
     }

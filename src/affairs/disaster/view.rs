@@ -118,6 +118,16 @@ struct Counted<'a> {
     figures: BTreeMap<String, Decimal>,
 }
 
+impl Counted<'_> {
+    /// The newer report, with the newer figures: that nothing is new in one event takes nothing from the other.
+    fn or_newer(self, other: Self) -> Self {
+        let time = |report: &Report| (report.as_of, report.submitted_at);
+        let stated = |one: &Self| (one.stated.report_type != "ZERO", time(one.stated));
+        let report = if time(self.report) < time(other.report) { other.report } else { self.report };
+        Self { report, ..if stated(&self) < stated(&other) { other } else { self } }
+    }
+}
+
 /// Rolls up the reports of an event for a division at a time.
 pub fn roll_up(event_no: &str, reports: &[Report], of: &str, at: i64) -> View {
     let mut places = Places::default();
@@ -165,10 +175,11 @@ fn newest<'a>(reports: &[&'a Report], at: i64, places: &mut Places) -> BTreeMap<
         chain.sort_by_key(|report| report.seq);
         let Some(counted) = last_of(&chain, at, places) else { continue };
         // One place in two events that are one counts once.
-        let known = newest.get(place).map(|known| (known.report.as_of, known.report.submitted_at));
-        if known.is_none_or(|known| known < (counted.report.as_of, counted.report.submitted_at)) {
-            newest.insert(place.to_owned(), counted);
-        }
+        let counted = match newest.remove(place) {
+            Some(known) => known.or_newer(counted),
+            None => counted,
+        };
+        newest.insert(place.to_owned(), counted);
     }
     newest
 }
