@@ -60,5 +60,8 @@ fn is_amount(text: &str) -> bool {
 pub(super) fn hotline(text: &str) -> Option<&str> {
     let good = (5..=14).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
     // A mobile number is somebody's own.
-    (good && !(text.len() == 11 && text.starts_with('1'))).then_some(text)
+    let is_mobile = |number: &str| number.len() == 11 && number.starts_with('1');
+    let digits = text.replace('-', "");
+    let bare = digits.trim_start_matches('0');
+    (good && !is_mobile(bare) && !bare.strip_prefix("86").is_some_and(is_mobile)).then_some(text)
 }

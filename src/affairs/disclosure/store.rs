@@ -83,7 +83,7 @@ fn notice(keys: &Keys, row: &Row) -> Result<Notice, Error> {
         division: row.text(2),
         from: row.text(3),
         to: some(row.text(4)),
-        hotline: some(row.text(5)),
+        hotline: item::hotline(row.str(5)).map(str::to_owned),
         items,
     })
 }

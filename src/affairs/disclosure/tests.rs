@@ -141,6 +141,7 @@ fn what_only_looks_like_a_name_is_withheld() {
         ["0431-88880001", "12345", "13800000000", "220171197001010053", "王"].map(super::item::hotline),
         [Some("0431-88880001"), Some("12345"), None, None, None]
     );
+    assert_eq!(["138-0000-0000", "013800000000", "86-13800000000"].map(super::item::hotline), [None; 3]);
 }
 
 proptest! {

@@ -253,6 +253,13 @@ mod tests {
         assert_eq!(task(&store, "a").await.unwrap().officer, "li.wei");
         act(&store, &keys, &first, &doing(Deed::Hand, "220105001")).await.unwrap();
         assert_eq!(of("220105001").await, ["a"], "the township sees what was handed to it");
+        let handed = async |division: &str| {
+            let found = store::facts::alert::Alert { id: "a".to_owned(), division: division.to_owned(), ..Default::default() };
+            let mut tx = store.begin().await.unwrap();
+            store::facts::alert::file(&mut tx, &[found]).await.unwrap();
+            tx.read("SELECT handed FROM alert WHERE id = 'a'", &[]).await.unwrap()[0].text(0)
+        };
+        assert_eq!([handed("220105002000").await, handed("220202000000").await], ["220105001", ""], "but not of another county");
         act(&store, &keys, &first, &doing(Deed::Close, "")).await.unwrap();
         let fault = act(&store, &keys, &first, &doing(Deed::Close, "")).await.unwrap_err();
         assert_eq!(fault.code, OVER, "the same form twice");

@@ -8,7 +8,7 @@ use crate::{Error, Row, Store, Tx};
 use base::{clock, domain::workday, envelope::unlike_numbers};
 
 /// One finding. Holds keys and codes; no personal data.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct Alert {
     pub id: String,
     pub rule: String,
@@ -96,6 +96,8 @@ pub async fn file(tx: &mut Tx, alerts: &[Alert]) -> Result<(), Error> {
          CAST(value ->> 13 AS BIGINT), '', value ->> 14 FROM {rows} WHERE true \
          ON CONFLICT (id) DO UPDATE SET event_id = excluded.event_id, evidence = excluded.evidence, amount = excluded.amount, \
          due_on = CASE WHEN alert.severity = excluded.severity THEN alert.due_on ELSE excluded.due_on END, \
+         handed = CASE WHEN substr(alert.division, 1, 6) = substr(excluded.division, 1, 6) THEN alert.handed ELSE '' END, \
+         officer = CASE WHEN substr(alert.division, 1, 6) = substr(excluded.division, 1, 6) THEN alert.officer ELSE '' END, \
          severity = excluded.severity, owner = excluded.owner, division = excluded.division, person_key = excluded.person_key, \
          state = CASE alert.state WHEN 'gone' THEN 'open' ELSE alert.state END",
         [Value::Array(rows).to_string().into()],
