@@ -267,6 +267,9 @@ async fn a_difference_is_disputed_and_decided(db: Db) {
     assert_eq!(desk.query(&key("v1")).await.unwrap().unwrap().status, "REVERSED");
     assert_eq!(desk.issue("2017-07").await.unwrap()[0].payable, "1200.00");
     assert_eq!(code(desk.decide("220105H00001-none-1", Right::Hub, "x").await), NO_DIFFERENCE);
+    // What is paid is taken back by an adjustment, and a decision that it cannot carry out says so.
+    store.write("UPDATE settlement SET status = 'CLEARED' WHERE idem_key = $1", &[key("v2").into()]).await.unwrap();
+    assert_eq!(code(desk.decide(&key("v2"), Right::Site, "a paper was found").await), NOT_REVERSIBLE);
 }
 
 /// A record of the hub, as rules and the window see it.

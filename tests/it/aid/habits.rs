@@ -21,6 +21,12 @@ async fn a_diagnosis_of_the_insurance_is_admitted(db: Db) {
     let admission = json!({ "visit_no": "Z1", "id_number": number(0), "service": "inpatient", "admit_date": "2017-07-03", "icd10": "I10.x00x002" });
     assert_eq!(side.post(FIRST, "/v1/aid/visits", admission, "v").await.0, 201);
     let bill = json!({ "visit_no": "Z1", "total": "900.00", "in_scope": "900.00", "icd10": "E11.201+N08.3*" });
+    for (field, value) in [("service", "outpatient_chronic"), ("admit_date", "2018-01-02")] {
+        let mut other = bill.clone();
+        other[field] = value.into();
+        let (status, told) = side.post(FIRST, "/v1/aid/settlements", other, field).await;
+        assert!(status == 422 && told.to_string().contains(&format!("/{field}")), "{status} {told}");
+    }
     assert_eq!(side.post(FIRST, "/v1/aid/presettlements", bill.clone(), "p").await.0, 200);
     assert_eq!(side.post(FIRST, "/v1/aid/settlements", bill, "s").await.0, 201);
     let sql = "SELECT object_id FROM fact WHERE dataset = 'medical-settlement'";

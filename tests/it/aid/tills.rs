@@ -82,6 +82,11 @@ async fn a_pharmacy_sells_without_a_line(db: Db) {
     assert_eq!(year, 30_000);
     let desk = side.running.hub.store.read("SELECT COUNT(*) FROM aid_sale WHERE loss > 0", &[]).await.unwrap();
     assert_eq!(desk[0].int(0), 2, "both losses wait for the statement");
+    let back = format!("/v1/aid/settlements/{}/reverse", of(&left, 2)["settle_no"].as_str().unwrap());
+    let (status, told) = side.post(PHARMACY, &back, json!({ "reason": "退药" }), "t5").await;
+    assert!(status < 300, "{told}");
+    let desk = side.running.hub.store.read("SELECT seq FROM aid_sale WHERE loss > 0 AND clearing_no = ''", &[]).await.unwrap();
+    assert!(matches!(&desk[..], [sale] if sale.int(0) == 8), "that of a sale that is taken back does not");
     side.running.stop().await;
 }
 

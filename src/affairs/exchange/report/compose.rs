@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rust_decimal::Decimal;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::exchange::{
     Subject,
@@ -101,7 +101,10 @@ impl Found {
 
 pub(super) fn compose(books: &Books, head: &Row, queries: &[&Row]) -> Result<Value, Error> {
     let members: Vec<Subject> = books.open(&head.text(1))?;
-    let told: Value = books.open(&head.text(2))?;
+    let mut told: Value = books.open(&head.text(2))?;
+    if let Some(declared) = told.get_mut("declared").and_then(Value::as_object_mut) {
+        *declared = by_code(std::mem::take(declared));
+    }
     let (mut found, mut missing, mut answered) = (Found::default(), BTreeMap::<String, Vec<Value>>::new(), 0);
     for row in queries {
         let (provider, member) = (row.text(0), row.int(1));
@@ -150,6 +153,18 @@ pub(super) fn compose(books: &Books, head: &Row, queries: &[&Row]) -> Result<Val
     }))
 }
 
+/// A household's `存款` is its `DEPOSIT`.
+fn by_code(declared: Map<String, Value>) -> Map<String, Value> {
+    let kinds = CodeLists::embedded().get("query_kind");
+    let mut coded = Map::new();
+    for (kind, said) in declared {
+        let code = kinds.and_then(|kinds| kinds.find(&kind)).map_or(kind, |entry| entry.code.clone());
+        let both = coded.get(&code).and_then(amount).zip(amount(&said));
+        coded.insert(code, both.map_or(said, |(one, other)| format!("{:.2}", one + other).into()));
+    }
+    coded
+}
+
 fn limit(told: &Value) -> Option<Decimal> {
     Some(amount(&told["standard_month"])? * Decimal::from(STANDARDS))
 }
@@ -172,7 +187,9 @@ fn discrepancies(found: &Found, told: &Value) -> Vec<Value> {
     }
     for (kind, (_, worth)) in found.things.iter().filter(|(kind, _)| *kind != DEATH) {
         let said = declared.get(kind).and_then(amount).unwrap_or_default();
-        if said.is_zero() {
+        if worth.is_some_and(|worth| worth.is_zero()) && FINANCIAL.contains(&kind.as_str()) {
+            // An empty account with a broker is no more of an asset than one with a bank.
+        } else if said.is_zero() {
             list.push(json!({ "kind": "UNDECLARED_ASSET", "asset": kind }));
         } else if worth.is_some_and(|worth| worth > said) {
             list.push(json!({ "kind": "UNDERSTATED", "asset": kind }));
@@ -184,6 +201,15 @@ fn discrepancies(found: &Found, told: &Value) -> Vec<Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn what_is_declared_in_words_is_declared_and_an_empty_depot_is_nothing() {
+        let said = json!({ "存款": "300", "deposit": "200.00" });
+        let told = json!({ "declared": by_code(said.as_object().unwrap().clone()) });
+        let things = [("SECURITY", Some(Decimal::ZERO)), ("VEHICLE", None)].map(|(kind, worth)| (kind.to_owned(), (1, worth)));
+        let found = Found { by_kind: [("DEPOSIT", 500.into())].into(), things: things.into(), ..Found::default() };
+        assert_eq!(discrepancies(&found, &told), [json!({ "kind": "UNDECLARED_ASSET", "asset": "VEHICLE" })]);
+    }
 
     #[test]
     fn a_joint_account_is_the_households_once() {

@@ -85,7 +85,8 @@ impl Desk {
         let was_there = before.result != "SITE_ONLY";
         // Safe to repeat: whoever dies after it decides again, and finds the same twin.
         // A twin is not taken back: where the site knows of no reversal, it settles the visit again.
-        let holds = |line: &Settlement| line.reverses.is_empty() && matches!(line.status.as_str(), "SETTLED" | "RECONCILED");
+        let holds =
+            |line: &Settlement| line.reverses.is_empty() && matches!(line.status.as_str(), "SETTLED" | "RECONCILED" | "CLEARED");
         let holds = self.query(idem_key).await?.filter(|line| was_there && holds(line));
         if let (Right::Site, Some(line)) = (right, &holds) {
             self.reverse(&line.settle_no, reason, true).await?;

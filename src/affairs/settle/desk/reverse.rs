@@ -65,6 +65,9 @@ impl Desk {
             may(&original.text(3), true, right)?;
         }
         add(&mut tx, &key, -original.int(5), -original.int(9)).await?;
+        // Nor does the county bear what a till gave beyond the policy.
+        let sql = "UPDATE aid_sale SET clearing_no = 'VOID' WHERE loss > 0 AND clearing_no = '' AND settle_no = $1";
+        tx.execute(sql, &[settle_no.into()]).await?;
         // The visit may be settled again, and then otherwise.
         for change in ["DELETE FROM presettlement", "UPDATE aid_visit SET state = 'REVERSED'"] {
             let visit = "WHERE (institution, visit_no) IN (SELECT institution, visit_no FROM settlement WHERE settle_no = $1)";

@@ -110,6 +110,14 @@ impl Window {
             if number.is_some_and(|number| number != visit.number) {
                 return Err(bad("id_number", "the patient of the registered visit, or none").into());
             }
+            // Another visit under the same number would be paid by the rules, and from the year, of this one.
+            let said = |field: &str| given.get(field).and_then(Value::as_str).map(str::trim).filter(|text| !text.is_empty());
+            if said("service").is_some_and(|service| service != visit.service) {
+                return Err(bad("service", "that of the registered visit, or none").into());
+            }
+            if said("admit_date").is_some() && day_or_today(given, "admit_date")?.year() != visit.admitted.year() {
+                return Err(bad("admit_date", "that of the registered visit, or none").into());
+            }
             return Ok(visit);
         }
         let one_step = given.get("service").and_then(Value::as_str).is_some_and(|service| !service.starts_with("inpatient"));
