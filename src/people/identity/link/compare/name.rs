@@ -54,7 +54,7 @@ struct Pairs {
 
 /// Nothing, when too little is known of one, or the two are written in scripts that do not tell of one another.
 pub(super) fn compare(one: &Name, other: &Name) -> Option<Level> {
-    if one.kin != other.kin {
+    if one.kin != other.kin || (one.order != other.order && one.order.min(other.order) > 0) {
         return Some(NONE);
     }
     if one.term == other.term {

@@ -33,7 +33,7 @@ fn of_two_days(one: Day, other: Day) -> Level {
         1
     } else if same_year && (one.month, one.day) == (other.day, other.month) {
         2
-    } else if are_near(one.packed().into(), other.packed().into()) {
+    } else if are_near(one.packed().into(), other.packed().into()) && !are_years_apart(one, other) {
         3
     } else if same_year && (one.is_vague() || other.is_vague()) {
         VAGUE
@@ -44,6 +44,11 @@ fn of_two_days(one: Day, other: Day) -> Level {
     } else {
         7
     }
+}
+
+/// Of two years alone a digit is not one of eight: 1941 and 1981 are father and son.
+fn are_years_apart(one: Day, other: Day) -> bool {
+    one.is_vague() && other.is_vague() && one.year.abs_diff(other.year) >= 10
 }
 
 /// Days of two calendars that are not exactly each other's, or a birthday in a neighbouring year.

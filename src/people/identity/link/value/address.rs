@@ -18,7 +18,7 @@ pub struct Address {
     pub city: u16,
     /// Town of a village. Many a village of another town has the same name, and many a source leaves the town out.
     pub town: u16,
-    /// Room in a large house.
+    /// Room in a large house, or house of a village's group.
     pub room: u16,
 }
 
@@ -62,7 +62,9 @@ impl Address {
         let mut digits = numbers.split(|c: char| !c.is_ascii_alphanumeric()).filter(|digits| !digits.is_empty());
         let value = |digits: &str| hash(digits.trim_start_matches('0'));
         let door = digits.next().filter(|_| place != 0).map_or(0, |digits| join(place, value(digits)));
-        let room = digits.next_back().filter(|digits| digits.len() >= 3).map_or(0, |digits| short(value(digits)));
+        // In a village the first number is that of a group of houses.
+        let is_group = numbers.trim_start_matches(|c: char| c.is_ascii_digit()).starts_with(['组', '社', '队']);
+        let room = digits.next_back().filter(|digits| is_group || digits.len() >= 3).map_or(0, |digits| short(value(digits)));
         let large: usize = parts.iter().take_while(|part| is_district(part)).map(|part| part.len()).sum();
         // 13栋201 is not 1栋3201.
         let whole = rest.get(large..).unwrap_or_default().split(HOUSE).filter(|part| !part.is_empty());

@@ -87,9 +87,9 @@ fn in_digits(text: &str) -> Option<(u32, u32, u32)> {
     let mut groups: Vec<(u32, usize)> = Vec::with_capacity(3);
     let mut open = false;
     for c in text.chars().map(half_width) {
-        // What follows the day is the time of day.
+        // What follows the day is the time of day, or the age.
         let is_whole = groups.len() == 3 || matches!(groups[..], [(_, 8)]);
-        if c == 'T' || (c == ' ' && is_whole) {
+        if c == 'T' || (is_whole && !c.is_ascii_digit()) {
             break;
         }
         match (c.to_digit(10), open) {

@@ -34,6 +34,8 @@ pub struct Name {
     ends: u32,
     /// Whom the name means: its bearer, or a relative who is described by it.
     pub kin: Kin,
+    /// Which of several of this name a register means; 0 if it does not say.
+    pub order: u16,
     /// What a title says of its bearer: 王女士 is not 王建国.
     pub sex: Option<&'static str>,
     in_letters: bool,
@@ -47,6 +49,7 @@ impl Name {
             IsNormalized::Yes => fold(text.chars()),
             _ => fold(text.chars().map(dotted).nfkc()),
         };
+        let order = kin::order(&folded);
         let (titled, kin) = kin::read(folded);
         let chars = without_title(&titled);
         let sex = sex_of(&titled).filter(|_| kin.is_own() && chars.len() < titled.len());
@@ -55,7 +58,7 @@ impl Name {
         }
         let letters = chars.iter().all(|c| c.is_ascii_alphabetic() || matches!(c, ' ' | '·'));
         let name = if letters { Self::in_letters(chars) } else { Self::in_characters(chars) };
-        Some(Self { sex, ..name }.meant(kin))
+        Some(Self { sex, order: if kin.is_own() { order } else { 0 }, ..name }.meant(kin))
     }
 
     fn in_letters(folded: &[char]) -> Self {
@@ -64,7 +67,7 @@ impl Name {
         let sounds: SmallVec<[u16; 8]> = runs.flat_map(characters::syllables).take(LONGEST).collect();
         let chars = folded.iter().copied().filter(char::is_ascii_alphabetic).collect();
         let (term, sorted) = (hash(&("letters", &sounds[..])), sorted(&sounds));
-        Self { chars, sounds, term, sorted, ends: 0, kin: Kin::OWN, sex: None, in_letters: true }
+        Self { chars, sounds, term, sorted, ends: 0, kin: Kin::OWN, order: 0, sex: None, in_letters: true }
     }
 
     fn in_characters(folded: &[char]) -> Self {
@@ -73,7 +76,7 @@ impl Name {
         let term = if is_heard { hash(&(&chars, &sounds)) } else { hash(&chars) };
         let sorted = if sounds.contains(&UNREAD) { 0 } else { sorted(&sounds) };
         let (chars, sounds) = (SmallVec::from_slice(&chars), SmallVec::from_slice(&sounds));
-        Self { chars, sounds, term, sorted, ends, kin: Kin::OWN, sex: None, in_letters: false }
+        Self { chars, sounds, term, sorted, ends, kin: Kin::OWN, order: 0, sex: None, in_letters: false }
     }
 
     /// The same as the name of a relative.

@@ -14,6 +14,8 @@ const WEIGHTS: [u32; 17] = [7, 9, 10, 5, 8, 4, 2, 1, 6, 3, 7, 9, 10, 5, 8, 4, 2]
 const LONGEST: usize = 20;
 /// Shorter ones are those of other documents, if any.
 const SHORTEST: usize = 12;
+/// So many equal or counting digits are no number's.
+const FILLING: usize = 9;
 /// Stands for a digit that the source hides.
 pub const HIDDEN: u8 = b'*';
 /// The form of a number that stands beside a relative's name.
@@ -88,7 +90,11 @@ impl Number {
         if length < SHORTEST || placeholder || (starts_with_letter && length < 15) {
             return None;
         }
-        Some(if length == 15 { Self::of_15(chars) } else { Self::of_any(chars, length) })
+        let number = if length == 15 { Self::of_15(chars) } else { Self::of_any(chars, length) };
+        // What clerks write behind the county where a form wants a number: a whole family has it.
+        let goes_by = |run: &[u8], step: u8| run.windows(2).all(|pair| pair[0] != HIDDEN && pair[0] + step == pair[1]);
+        let is_filled = || chars[..length].windows(FILLING).any(|run| goes_by(run, 0) || goes_by(run, 1));
+        (number.class != Class::Bad || !is_filled()).then_some(number)
     }
 
     fn of_any(mut chars: [u8; LONGEST], length: usize) -> Self {

@@ -19,8 +19,7 @@ const SINGLE: &str = "婴父母夫妻孩妈爸婿媳孙B";
 /// What a name says: the characters of who is named, and who is meant. Brackets are `(` and `)`, whatever they were.
 pub(super) fn read(mut chars: Vec<char>) -> (Vec<char>, Kin) {
     chars.truncate(LONGEST);
-    // 王丽之女(大), 王丽之女(2): twins.
-    let order = chars.split(|c| *c == '(').skip(1).map(order_in).find(|order| *order > 0).unwrap_or(0);
+    let order = order(&chars);
     while let Some(start) = chars.iter().position(|c| *c == '(') {
         let inside = chars[start + 1..].split(|c| *c == ')').next().unwrap_or_default();
         let end = chars.len().min(start + inside.len() + 2);
@@ -32,6 +31,11 @@ pub(super) fn read(mut chars: Vec<char>) -> (Vec<char>, Kin) {
     chars.retain(|c| *c != ')');
     let (name, kin) = if chars.iter().all(char::is_ascii) { in_letters(chars) } else { in_words(chars) };
     (name, kin.counted(order))
+}
+
+/// 王丽之女(大), 王秀英(2): which of twins, or of a village's namesakes; 0 if it is not said.
+pub(super) fn order(chars: &[char]) -> u16 {
+    chars[..chars.len().min(LONGEST)].split(|c| *c == '(').skip(1).map(order_in).find(|order| *order > 0).unwrap_or(0)
 }
 
 /// Which of several children a remark begins with; 0 for any other remark.
@@ -54,7 +58,8 @@ fn around_brackets(before: &[char], inside: &[char], after: Vec<char>) -> Option
         ['男'] => Some(Kin(SEX | SON)),
         ['女'] => Some(Kin(SEX | DAUGHTER)),
         ['之', word @ ..] if !word.is_empty() => described(inside).or_else(|| Some(unheard_of(word))),
-        _ => described(inside),
+        // 王丽(男婴,早产): what else a ward notes.
+        _ => described(inside).or_else(|| is_of_newborn(inside).then_some(Kin(CHILD))),
     };
     match meant {
         // 李国强(妻)王芳: her own name stands behind.
@@ -63,6 +68,12 @@ fn around_brackets(before: &[char], inside: &[char], after: Vec<char>) -> Option
         Some(kin) => Some((ended(before).to_vec(), kin)),
         None => described(before).filter(|_| count(inside) >= 2).map(|kin| (inside.to_vec(), kin)),
     }
+}
+
+fn is_of_newborn(remark: &[char]) -> bool {
+    let remark: String = remark.iter().collect();
+    !remark.contains(['母', '妇', '父'])
+        && ["新生儿", "男婴", "女婴", "早产儿", "足月儿"].iter().any(|word| remark.contains(word))
 }
 
 /// What stands outside brackets.
@@ -165,7 +176,8 @@ mod tests {
             assert_eq!(of(text), ("王丽".to_owned(), son), "{text}");
         }
         let others = "王丽之女 王丽女儿 王丽之婴 王丽婴儿 王丽小孩 王丽长子 王丽之次子 王丽之子2 王丽幼女 王丽母亲 王丽之父 王丽丈夫 王丽(妻) 王丽(爱人) 王丽家属 \
-            王丽外孙女 王丽BB 王丽大儿子 王丽之双胞胎 王丽胎儿 王丽(死胎) 王丽大宝 王丽之小双 王丽遗孀 王丽(表妹) 王丽之友 王丽(之友) 王丽(已故)(夫)";
+            王丽外孙女 王丽BB 王丽大儿子 王丽之双胞胎 王丽胎儿 王丽(死胎) 王丽大宝 王丽之小双 王丽遗孀 王丽(表妹) 王丽之友 王丽(之友) 王丽(已故)(夫) \
+            王丽(男婴,早产) 王丽(新生儿女) 王丽(男婴3200g)";
         for text in others.split_whitespace() {
             let (name, kin) = of(text);
             assert_eq!(name, "王丽", "{text}");
