@@ -26,7 +26,7 @@ use base::{
     clock,
     envelope::{Delivery, Event, Outcome, Target},
     error::{Code, Fault},
-    govern::partner::QueryEndpoint,
+    govern::{ENDED, partner::QueryEndpoint},
 };
 use store::{Arg, Error, restored};
 
@@ -68,6 +68,10 @@ impl Folder {
         let sql = "SELECT name, body FROM partner_file WHERE name IN (SELECT value ->> 0 FROM {rows}) AND (state || '') = 'MADE' AND tries = 0 \
                    ORDER BY day, seq";
         self.put(sql, Arg::rows(names.values().collect::<BTreeSet<_>>())).await?;
+        // At the end of a day another task may have given one up meanwhile.
+        if self.known(batch).await.map_err(|error| error.fault())? != names {
+            return Err(Fault::new(ENDED, "a file was given up before it was put").hint("it is made anew"));
+        }
         Ok(names)
     }
 
@@ -80,7 +84,10 @@ impl Folder {
             let bytes = store::sealed::open(&self.hub.keys, file.str(1))?;
             if bytes.split(|byte| *byte == b'\n').any(|line| self.is_outdated(line)) {
                 let (mut tx, name) = (store.begin().await?, [file.text(0).into()]);
-                tx.execute("UPDATE partner_file SET state = 'VOID', body = '', deliveries = 0 WHERE name = $1", &name).await?;
+                let sql = "UPDATE partner_file SET state = 'VOID', body = '', deliveries = 0 WHERE name = $1 AND state = 'MADE' AND tries = 0";
+                if tx.execute(sql, &name).await? == 0 {
+                    continue;
+                }
                 let sql = "DELETE FROM partner_file_item WHERE name = $1 AND at >= (SELECT at FROM partner_file WHERE name = $1)";
                 tx.execute(sql, &name).await?;
                 tx.commit().await?;

@@ -235,9 +235,10 @@ impl<R> Event<R> {
         self.division.get(..6).filter(|_| self.op() != Some(Op::Delete)).and_then(|digits| digits.parse().ok()).unwrap_or(0)
     }
 
-    /// Whether it puts its object into another county than a word before it: other partners may have to get it.
+    /// Whether it puts its object into another county than a word before it: other partners may have to get it. The province alone
+    /// is what a source says that does not know the county.
     pub fn moves_from(&self, county: i64) -> bool {
-        county != 0 && ![0, county].contains(&self.county())
+        county != 0 && self.county() != county && self.county() % 10_000 != 0
     }
 
     pub fn op(&self) -> Option<Op> {

@@ -20,12 +20,12 @@ on_both! {
 
 async fn a_corrected_county_is_news(db: Db) {
     let road = Road::new(db, &["bank"]).await;
-    let all = [(1, "220000000000"), (2, "220202000000"), (3, "220202000000"), (3, "220105000000")];
+    let all = [(1, "220000000000"), (2, "220202000000"), (3, "220202000000"), (3, "220000000000"), (3, "220105000000")];
     let all = all.map(|(sequence, division)| Said { division, ..said("P000001", sequence, "1.00") });
     road.run(&all[..1]).await;
     road.run(&all).await;
     assert_eq!(road.receiver("bank").log(), "P000001/1 P000001/2 P000001/3");
-    assert_eq!(road.books().await, "4 received, 3 delivered, 1 duplicate");
+    assert_eq!(road.books().await, "5 received, 3 delivered, 2 duplicate");
 }
 
 async fn repeats_old_news_and_deletions(db: Db) {
