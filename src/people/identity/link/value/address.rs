@@ -64,7 +64,8 @@ impl Address {
         let door = digits.next().filter(|_| place != 0).map_or(0, |digits| join(place, value(digits)));
         // In a village the first number is that of a group of houses.
         let is_group = numbers.trim_start_matches(|c: char| c.is_ascii_digit()).starts_with(['组', '社', '队']);
-        let room = digits.next_back().filter(|digits| is_group || digits.len() >= 3).map_or(0, |digits| short(value(digits)));
+        let room = if is_group { digits.next() } else { digits.next_back().filter(|digits| digits.len() >= 3) };
+        let room = room.map_or(0, |digits| short(value(digits)));
         let large: usize = parts.iter().take_while(|part| is_district(part)).map(|part| part.len()).sum();
         // 13栋201 is not 1栋3201.
         let whole = rest.get(large..).unwrap_or_default().split(HOUSE).filter(|part| !part.is_empty());

@@ -58,22 +58,25 @@ fn around_brackets(before: &[char], inside: &[char], after: Vec<char>) -> Option
         ['男'] => Some(Kin(SEX | SON)),
         ['女'] => Some(Kin(SEX | DAUGHTER)),
         ['之', word @ ..] if !word.is_empty() => described(inside).or_else(|| Some(unheard_of(word))),
-        // 王丽(男婴,早产): what else a ward notes.
-        _ => described(inside).or_else(|| is_of_newborn(inside).then_some(Kin(CHILD))),
+        _ => described(inside),
     };
     match meant {
         // 李国强(妻)王芳: her own name stands behind.
         Some(_) if !before.is_empty() && count(&after) >= 2 => Some((after, Kin::OWN)),
         Some(kin) if before.is_empty() => Some((after, kin)),
         Some(kin) => Some((ended(before).to_vec(), kin)),
+        // 王丽(男婴,早产)已转院: all else is what a ward notes.
+        None if !before.is_empty() && is_of_newborn(inside) => Some((ended(before).to_vec(), Kin(CHILD))),
         None => described(before).filter(|_| count(inside) >= 2).map(|kin| (inside.to_vec(), kin)),
     }
 }
 
 fn is_of_newborn(remark: &[char]) -> bool {
     let remark: String = remark.iter().collect();
-    !remark.contains(['母', '妇', '父'])
-        && ["新生儿", "男婴", "女婴", "早产儿", "足月儿"].iter().any(|word| remark.contains(word))
+    // 新生儿科 is a ward, 新生儿黄疸 a diagnosis.
+    let is_alone = |rest: &str| !rest.starts_with(|c| is_ideograph(c) && !"男女".contains(c));
+    let says = |word: &&str| remark.split_once(word).is_some_and(|(_, rest)| is_alone(rest));
+    !remark.contains(['母', '妇', '父']) && ["新生儿", "男婴", "女婴", "早产儿", "足月儿"].iter().any(says)
 }
 
 /// What stands outside brackets.
@@ -177,7 +180,7 @@ mod tests {
         }
         let others = "王丽之女 王丽女儿 王丽之婴 王丽婴儿 王丽小孩 王丽长子 王丽之次子 王丽之子2 王丽幼女 王丽母亲 王丽之父 王丽丈夫 王丽(妻) 王丽(爱人) 王丽家属 \
             王丽外孙女 王丽BB 王丽大儿子 王丽之双胞胎 王丽胎儿 王丽(死胎) 王丽大宝 王丽之小双 王丽遗孀 王丽(表妹) 王丽之友 王丽(之友) 王丽(已故)(夫) \
-            王丽(男婴,早产) 王丽(新生儿女) 王丽(男婴3200g)";
+            王丽(男婴,早产) 王丽(新生儿女) 王丽(男婴3200g)已转院";
         for text in others.split_whitespace() {
             let (name, kin) = of(text);
             assert_eq!(name, "王丽", "{text}");
@@ -210,9 +213,13 @@ mod tests {
             let expected = if text == "刘之女子涵" { "子涵" } else { text };
             assert_eq!(of(text), (expected.to_owned(), Kin::OWN), "{text}");
         }
-        for (text, own) in
-            [("王丽之子张小宝", "张小宝"), ("李国强(妻)王芳", "王芳"), ("王芳(户主)", "王芳"), ("王丽(已故)(大)", "王丽")]
-        {
+        for (text, own) in [
+            ("王丽之子张小宝", "张小宝"),
+            ("李国强(妻)王芳", "王芳"),
+            ("王芳(户主)", "王芳"),
+            ("王芳(新生儿科)", "王芳"),
+            ("王丽(已故)(大)", "王丽"),
+        ] {
             assert_eq!(of(text), (own.to_owned(), Kin::OWN), "{text}");
         }
     }
