@@ -7,5 +7,5 @@ CREATE TABLE restored (at BIGINT NOT NULL, day TEXT NOT NULL, seq BIGINT NOT NUL
 -- Cursors of a mailbox that were passed over at restores, and not acknowledged by anybody.
 ALTER TABLE mailbox_head ADD COLUMN skipped BIGINT NOT NULL DEFAULT 0;
 -- The county of an object's last word, 0 if it is not known; and its turn among the letters of its key, 0 if it came before all.
-ALTER TABLE fence ADD COLUMN county INTEGER NOT NULL DEFAULT 0;
+ALTER TABLE fence ADD COLUMN county BIGINT NOT NULL DEFAULT 0;
 ALTER TABLE fence ADD COLUMN turn BIGINT NOT NULL DEFAULT 0;
