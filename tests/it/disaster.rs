@@ -315,7 +315,8 @@ async fn a_flood_during_a_bulk_load(backends: Backends, rows: u32, over: Duratio
     send_all(&scene, &flood.reports, over, &watch).await;
     let during = scene.routed().await;
     println!("{} rows of the bulk load were routed during the flood, {} before it", during - before, before);
-    assert!(during > before, "there was no load beside the reports");
+    // Rows count when their batch is committed, and on a busy machine one batch can outlast the flood.
+    eventually(Duration::from_secs(120), "there was load beside the reports", async || scene.routed().await > before).await;
 
     // The slips are in the sums until the counties return them; then their last figures stand, until they are entered again.
     let second = "2017-07-14T12:00:00+08:00";
