@@ -22,6 +22,7 @@ const WHOLE: &[(&str, &str)] = &[
     ("cli/bundle.rs", "dead"),
     ("store/facts/alert.rs", "alert"),
     ("web/api/status.rs", "dead"),
+    ("web/console/pages/checks.rs", "verification"),
     // Once a month, at a start, before a backfill, in a verification.
     ("affairs/settle/desk/clearing.rs", "aid_sale settlement"),
     ("people/identity/prepare.rs", "source_record statement_moved"),
