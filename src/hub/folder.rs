@@ -104,10 +104,6 @@ impl Folder {
         !matches!(serde_json::from_str(&Value::Object(event).to_string()).map(permit), Ok(Ok(None)))
     }
 
-    fn line(&self, delivery: &Delivery) -> Vec<u8> {
-        [self.hub.agreements.attributes(&self.partner).bytes(&delivery.event).as_slice(), b"\r\n"].concat()
-    }
-
     async fn known(&self, batch: &[Delivery]) -> Result<BTreeMap<String, String>, Error> {
         let ids: Vec<Value> = batch.iter().map(|delivery| json!([delivery.id.as_str()])).collect();
         let sql = "SELECT delivery_id, name FROM partner_file_item WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})";
@@ -124,7 +120,9 @@ impl Folder {
         let next = tx.read(sql, &[self.partner.as_str().into(), day.as_str().into()]).await.map_err(failed)?;
         let seq = restored::number(&mut tx, &day, next.first().map_or(1, |row| row.int(0))).await.map_err(failed)?;
         let name = Name { bank: self.partner.clone(), day, seq };
-        let details: Vec<Vec<u8>> = fresh.iter().map(|delivery| self.line(delivery)).collect();
+        let attributes = self.hub.agreements.attributes(&self.partner);
+        let line = |delivery: &&Delivery| [attributes.bytes(&delivery.event).as_slice(), b"\r\n"].concat();
+        let details: Vec<Vec<u8>> = fresh.iter().map(line).collect();
         let bytes = pack::pack(Form::Csv, &name, &details, |content| self.files.sign(content))?;
         let stem = format!("JLSJ_{}_{}_{:04}", name.bank, name.day, name.seq);
         let sql = "INSERT INTO partner_file (name, partner, day, seq, state, deliveries, tries, body, at) VALUES ($1, $2, $3, $4, 'MADE', $5, 0, $6, $7)";

@@ -72,14 +72,17 @@ async fn deliveries_travel_in_files_that_are_acknowledged_or_put_again() {
     side.running.stop().await;
 }
 
+/// The file of a partner in whose folder nothing can be put.
+fn blocked(folder: &std::path::Path) -> String {
+    std::fs::write(folder.join("out"), "in the way").unwrap();
+    PARTNER.replace("kind = \"mailbox\"\n", &format!("kind = \"file\"\nurl = \"file://{}\"\nlinger = \"1s\"\n", folder.display()))
+}
+
 /// The file was made while the folder was away, and put as it was when that came back: without a receipt, or a row in the ledger.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_could_not_be_put_does_not_outlive_its_agreement() {
     let folder = tempfile::tempdir().unwrap();
-    let out = folder.path().join("out");
-    std::fs::write(&out, "in the way").unwrap();
-    let transport = format!("kind = \"file\"\nurl = \"file://{}\"\nlinger = \"1s\"\n", folder.path().display());
-    let text = PARTNER.replace("kind = \"mailbox\"\n", &transport);
+    let (text, out) = (blocked(folder.path()), folder.path().join("out"));
     let side = side(Algorithm::Ed25519, &text).await;
     side.publish("220171UD2017070100000001").await;
     let is_made = async || !side.running.hub.store.read("SELECT name FROM partner_file", &[]).await.unwrap().is_empty();
@@ -97,10 +100,7 @@ async fn a_file_that_could_not_be_put_does_not_outlive_its_agreement() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_could_not_be_put_is_kept_as_long_as_it_may_leave() {
     let folder = tempfile::tempdir().unwrap();
-    let out = folder.path().join("out");
-    std::fs::write(&out, "in the way").unwrap();
-    let transport = format!("kind = \"file\"\nurl = \"file://{}\"\nlinger = \"1s\"\n", folder.path().display());
-    let text = PARTNER.replace("kind = \"mailbox\"\n", &transport);
+    let text = blocked(folder.path());
     let side = side(Algorithm::Ed25519, &text).await;
     super::late::say(&side.running.hub, (1..=3).map(|number| super::late::payment(number, 1, Some("1.00")))).await;
     let count = async |hub: &Hub, which: &str| {
