@@ -2,7 +2,7 @@
 
 use super::Level;
 use crate::identity::link::value::{
-    kin::may_mean_another,
+    kin::{hints_at_another, may_mean_another},
     name::{Name, WILD, has_other_sound, is_pinyin, is_rare, look_alike, parts_of},
 };
 
@@ -200,6 +200,7 @@ fn of_two_lengths(one: &Name, other: &Name) -> Option<Level> {
             rest if may_mean_another(rest) => NONE,
             // A father's or clan name behind the own one is often left out, and a narrow column cuts.
             _ if long.ends_after(length) || length >= CUT => DROPPED,
+            rest if hints_at_another(&short.chars, rest) => SURNAME,
             [missing] => missing_one(*missing),
             // 斯琴 and 斯琴高娃 are two names, and sisters may have them.
             _ => ONE_CHARACTER,
@@ -363,6 +364,14 @@ mod tests {
         check("王丽", "王丽子", Some("surname"));
         check("王丽", "王丽婴", Some("none"));
         check("王丽", "王丽B", Some("none"));
+        check("王丽", "王丽_婴", Some("none"));
+        for text in ["王丽华宝", "王丽华毛", "王丽华监护人", "王丽华家长", "王丽华脐血", "王丽华一胎"]
+        {
+            check("王丽华", text, Some("surname"));
+        }
+        check("王丽", "王丽宝", Some("dropped"));
+        check("王春生", "王春生王春生", Some("one-character"));
+        check("王丽", "王丽已迁出", Some("one-character"));
         check("王丽", "王丽华", Some("dropped"));
     }
 

@@ -1,5 +1,7 @@
 //! Days, as sources write them.
 
+use std::ops::RangeInclusive;
+
 use time::{Date, Month, OffsetDateTime};
 
 use super::{half_width, lunar};
@@ -104,12 +106,17 @@ fn in_digits(text: &str) -> Option<(u32, u32, u32)> {
     }
     Some(match groups[..] {
         [(value, 8)] => (value / 10_000, value / 100 % 100, value % 100),
+        [(value @ 320_000.., 6)] => (1900 + value / 10_000, value / 100 % 100, value % 100),
         [(value, 6)] => (value / 100, value % 100, 0),
         [(year, 4)] => (year, 0, 0),
         [(year, 4), (month, _)] => (year, month, 0),
         [(year, 4), (month, _), (day, _)] => (year, month, day),
         // Which is the month cannot be told up to the twelfth; comparing forgives it.
         [(day @ 13.., _), (month, _), (year, 4)] | [(month, _), (day, _), (year, 4)] => (year, month, day),
+        // Two digits that can be no day are a year of the last century; of others neither place nor century is known.
+        [(year @ 32.., 2), (month, _), (day, _)]
+        | [(day @ 13.., _), (month, _), (year @ 32.., 2)]
+        | [(month, _), (day, _), (year @ 32.., 2)] => (1900 + year, month, day),
         _ => return None,
     })
 }
@@ -120,8 +127,9 @@ fn in_words(text: &str) -> Option<(u32, u32, u32)> {
     let is_month = |word: &str, month: &str| word.get(..3).is_some_and(|start| start.eq_ignore_ascii_case(month));
     let mut named = words().filter(|word| word.starts_with(|c: char| c.is_ascii_alphabetic()));
     let month = named.find_map(|word| (1..).zip(MONTHS).find(|(_, month)| is_month(word, month)))?.0;
-    let number = |lengths: &[usize]| words().filter(|word| lengths.contains(&word.len())).find_map(|word| word.parse().ok());
-    Some((number(&[4])?, month, number(&[1, 2]).unwrap_or(0)))
+    let number = |range: RangeInclusive<u32>| words().filter_map(|word| word.parse().ok()).find(|number| range.contains(number));
+    let year = number(1000..=9999).or_else(|| Some(1900 + number(32..=99)?))?;
+    Some((year, month, number(1..=31).unwrap_or(0)))
 }
 
 /// Milliseconds since 1970 or before it, of a whole hour.
@@ -160,6 +168,10 @@ mod tests {
             "1953-08-04T16:00:00.000Z",
             "8/5/1953",
             "05-AUG-1953",
+            "05-AUG-53",
+            "53-08-05",
+            "530805",
+            "8/5/53",
             "Wed Aug 05 00:00:00 CST 1953",
             "19576",
             "-517824000000",
@@ -170,7 +182,7 @@ mod tests {
         assert_eq!(Day::read("25.08.1953").unwrap().packed(), 19_530_825);
         assert_eq!(Day::read("19482025").unwrap().packed(), 19_482_025);
         assert!(Day::read("0000-00-00").is_none() && Day::read("1900-01-01").is_none() && Day::read("9999-12-31").is_none());
-        assert!(Day::read("unknown").is_none() && Day::read("5.8.53").is_none());
+        assert!(Day::read("unknown").is_none() && Day::read("5.8.23").is_none() && Day::read("05-AUG-23").is_none());
     }
 
     #[test]

@@ -43,7 +43,8 @@ pub(super) fn read(text: &str) -> Option<Document> {
         (0, 0, 8) if !is_day(&plain) && !is_count(&digits) => 8,
         (0, 0, 9) if !is_count(&digits) => 9,
         // Taiwan: how often the permit was issued stands behind its number.
-        (0, 0, 10) => 8,
+        (0, 0, 10) if may_be_issued(&plain) => 8,
+        (0, 0, 10) => 10,
         (0, 1, 11) if plain.starts_with(|c: char| c.is_ascii_digit()) => 8,
         // Hong Kong and Macao: the same.
         (0, 1, 11) if plain.starts_with(['H', 'M']) => 9,
@@ -66,6 +67,12 @@ fn unlabelled(text: &str) -> &str {
         Some((code, rest)) if code.len() == 3 && code.chars().all(|c| c.is_ascii_alphabetic()) && rest.len() == PASSPORT => rest,
         _ => text,
     }
+}
+
+/// Whether ten digits may be a permit with its count. An office's own numbers begin with the year or the province, and neighbours
+/// differ in their last digits only.
+fn may_be_issued(digits: &str) -> bool {
+    !["19", "20", "22"].iter().any(|start| digits.starts_with(start)) && &digits[8..] < "20"
 }
 
 /// A birth date in the wrong column.
@@ -99,6 +106,8 @@ mod tests {
             ("01234567", "01234567"),
             ("0123456701", "01234567"),
             ("0123456701(B)", "01234567"),
+            ("0123456747", "0123456747"),
+            ("2019000112", "2019000112"),
             ("CAN110085120101", "CAN110085120101"),
             ("军字第1234567号", "军1234567"),
             ("Q220123456", "Q220123456"),

@@ -5,7 +5,7 @@ mod relation;
 
 pub use relation::Kin;
 
-use super::title::is_compound;
+use super::{name::WILD, title::is_compound};
 use base::domain::text::is_ideograph;
 use relation::{CHILD, DAUGHTER, ENDS, SEX, SON, described, ended, numbered, unheard_of};
 
@@ -15,6 +15,10 @@ const LONGEST: usize = 200;
 const JAPANESE: &str = "介助进丞";
 /// Words of one character that an own name may end with, too: only the same name without it tells what they mean.
 const SINGLE: &str = "婴父母夫妻孩妈爸婿媳孙B";
+/// Behind a whole name these speak of kinship, birth or care, in whatever word they stand.
+const TELLING: &str = "子女男儿婴孩毛崽父母爸妈夫妻胎脐生长亲友属护陪办承";
+/// What wards write before a name, which is the mother's.
+const NEWBORN: [&str; 5] = ["新生儿", "婴儿", "男婴", "女婴", "早产儿"];
 
 /// What a name says: the characters of who is named, and who is meant. Brackets are `(` and `)`, whatever they were.
 pub(super) fn read(mut chars: Vec<char>) -> (Vec<char>, Kin) {
@@ -110,6 +114,9 @@ fn in_words(chars: Vec<char>) -> (Vec<char>, Kin) {
             return (ended(&chars[..at]).to_vec(), unheard_of(rest));
         }
     }
+    if let Some((name, kin)) = behind_a_newborn(&chars) {
+        return (name.to_vec(), kin);
+    }
     if !chars.last().is_some_and(|last| ENDS.contains(*last)) {
         return (chars, Kin::OWN);
     }
@@ -121,6 +128,14 @@ fn in_words(chars: Vec<char>) -> (Vec<char>, Kin) {
         }
     }
     (chars, Kin::OWN)
+}
+
+/// 新生儿王丽, 女婴-王丽.
+fn behind_a_newborn(chars: &[char]) -> Option<(&[char], Kin)> {
+    let is_first = |word: &&&str| word.chars().eq(chars.iter().copied().take(word.chars().count()));
+    let (word, name) = chars.split_at(NEWBORN.iter().find(is_first)?.chars().count());
+    let name = name.strip_prefix(&['·']).unwrap_or(name);
+    Some((name, described(word)?)).filter(|_| count(name) >= 2)
 }
 
 /// `BABY OF WANG LI`, `B/O WANG LI`, `WANG LI BABY`.
@@ -158,7 +173,16 @@ pub fn names_a_relative(text: &str) -> bool {
 
 /// Whether what a longer name has behind a shorter one may name a relative of its bearer: 王丽婴 beside 王丽.
 pub fn may_mean_another(rest: &[char]) -> bool {
-    rest.first().is_some_and(|c| SINGLE.contains(*c))
+    // A line below, as in 王丽_婴, is read as a character that is missing.
+    rest.iter().find(|c| **c != WILD).is_some_and(|c| SINGLE.contains(*c))
+}
+
+/// Whether what stands behind a name is no rest of it, nor a remark about its bearer: 王丽监护人, 王丽华宝. 王丽宝 is a name.
+pub fn hints_at_another(name: &[char], rest: &[char]) -> bool {
+    match rest {
+        [last] => name.len() > 2 && (*last == '宝' || TELLING.contains(*last)),
+        _ => rest != name && rest.iter().any(|c| TELLING.contains(*c)),
+    }
 }
 
 #[cfg(test)]
@@ -180,7 +204,7 @@ mod tests {
         }
         let others = "王丽之女 王丽女儿 王丽之婴 王丽婴儿 王丽小孩 王丽长子 王丽之次子 王丽之子2 王丽幼女 王丽母亲 王丽之父 王丽丈夫 王丽(妻) 王丽(爱人) 王丽家属 \
             王丽外孙女 王丽BB 王丽大儿子 王丽之双胞胎 王丽胎儿 王丽(死胎) 王丽大宝 王丽之小双 王丽遗孀 王丽(表妹) 王丽之友 王丽(之友) 王丽(已故)(夫) \
-            王丽(男婴,早产) 王丽(新生儿女) 王丽(男婴3200g)已转院";
+            王丽(男婴,早产) 王丽(新生儿女) 王丽(男婴3200g)已转院 新生儿王丽 婴儿王丽 女婴·王丽 王丽新生儿女 王丽小毛头 王丽囡囡 王丽他妈 王丽她爸";
         for text in others.split_whitespace() {
             let (name, kin) = of(text);
             assert_eq!(name, "王丽", "{text}");

@@ -8,9 +8,9 @@ pub struct Kin(pub(super) u16);
 
 /// Words by relation. The first two may also be about the sex of who is named: `王丽(女)`.
 const WORDS: [&str; 39] = [
-    "子 儿子 儿 男婴 男孩 男孩子 男宝 男宝宝 小子 公子 男童 男孩儿",
-    "女 女儿 女婴 女孩 女孩子 女宝 女宝宝 千金 闺女 姑娘 丫头 女童 女孩儿",
-    "婴 婴儿 婴孩 孩 孩子 小孩 小孩子 小孩儿 宝宝 宝贝 毛毛 新生儿 幼儿 小儿 娃 娃娃 子女 胎 胎儿 死胎 死婴 双胎 \
+    "子 儿子 儿 男婴 男孩 男孩子 男宝 男宝宝 小子 公子 男童 男孩儿 新生儿男 婴儿男",
+    "女 女儿 女婴 女孩 女孩子 女宝 女宝宝 千金 闺女 姑娘 丫头 女童 女孩儿 新生儿女 婴儿女 囡囡",
+    "婴 婴儿 婴孩 孩 孩子 小孩 小孩子 小孩儿 宝宝 宝贝 毛毛 毛头 毛毛头 小毛头 新生儿 幼儿 小儿 娃 娃娃 子女 胎 胎儿 死胎 死婴 双胎 \
      双胞胎 龙凤胎 早产儿 足月儿 BB BABY NB INFANT NEWBORN CHILD",
     "妻 妻子 老婆 媳妇 内人 爱妻 夫人 太太 遗孀 WIFE",
     "夫 丈夫 老公 HUSBAND",
@@ -79,7 +79,7 @@ const BEFORE: [(&str, u16); 12] = [
     ("双", 12),
 ];
 /// In one of these every word above ends, or the number behind it.
-pub(super) const ENDS: &str = "金子女儿婴孩宝贝毛生娃BYCDTNRE婆妻妇人夫公偶伴象侣父亲爸爹母妈娘兄哥长弟姐妹孙甥侄爷奶姥姑媳婿嫂叔伯舅姨婶属戚孤胎双123456789A甲乙丙一二三大小童头丫太孀";
+pub(super) const ENDS: &str = "金子女儿婴孩宝贝毛生娃BYCDTNRE婆妻妇人夫公偶伴象侣父亲爸爹母妈娘兄哥长弟姐妹孙甥侄爷奶姥姑媳婿嫂叔伯舅姨婶属戚孤胎双123456789A甲乙丙一二三大小童头丫太孀男囡";
 
 impl Kin {
     /// Whoever is meant is the one who is named.
@@ -118,7 +118,7 @@ impl Kin {
 
 /// The relation that the characters name, if they name nothing else.
 pub(super) fn described(chars: &[char]) -> Option<Kin> {
-    let start = chars.iter().position(|c| !matches!(c, '之' | '的' | '其' | '·' | ' ')).unwrap_or(chars.len());
+    let start = chars.iter().position(|c| !matches!(c, '之' | '的' | '其' | '他' | '她' | '·' | ' ')).unwrap_or(chars.len());
     let chars = &chars[start..];
     // What wards call twins. 长宝 and 三宝 are names.
     if let [which @ ('大' | '二' | '小'), '宝' | '毛' | '双'] = chars {
