@@ -88,8 +88,8 @@ impl Heard {
                         heard.doubted.insert(name.clone());
                     }
                     let (own, bare) = (!matches!(kind, "word" | "bare"), kind == "bare");
-                    let (at, county) = if own { (row.int(4), 0) } else { (0, row.int(4)) };
-                    heard.word(name, Word { said: row.text(2), sequence: row.int(3), at, own, bare, county });
+                    let (at, area) = if own { (row.int(4), 0) } else { (0, row.int(4)) };
+                    heard.word(name, Word { said: row.text(2), sequence: row.int(3), at, own, bare, area });
                 }
             }
         }
@@ -164,8 +164,7 @@ impl Heard {
     pub fn goes_on(&mut self, object: &str, event: &Event, fate: Fate, at: i64) {
         match fate {
             Fate::News => {
-                let word =
-                    Word { sequence: event.sequence, said: event.said(), own: true, at, bare: false, county: event.county() };
+                let word = Word { sequence: event.sequence, said: event.said(), own: true, at, bare: false, area: event.area() };
                 self.words.insert(object.to_owned(), word);
             }
             Fate::Doubt => drop(self.doubted.insert(object.to_owned())),

@@ -16,14 +16,14 @@ pub struct Word {
     pub own: bool,
     /// The hub has a hash of it only.
     pub bare: bool,
-    /// Its county; 0 if unknown.
-    pub county: i64,
+    /// Its area; 0 if unknown.
+    pub area: i64,
 }
 
 impl Word {
     /// Whether a record says nothing else.
     pub fn is_repeated_by(&self, event: &Event) -> bool {
-        self.said == event.said() && !event.moves_from(self.county)
+        self.said == event.said() && !event.moves_from(self.area)
     }
 }
 
@@ -53,7 +53,7 @@ pub struct Beside {
     pub filed: Option<i64>,
     /// What has not changed is delivered again too.
     pub deliver: bool,
-    /// It lies in another county than the last word.
+    /// It lies in another area than the last word.
     pub moved: bool,
     /// The hub has nothing but a hash of its last word.
     pub bare: bool,

@@ -222,7 +222,7 @@ impl Reader {
             mended: letter.is_some() || !rejected.is_empty(),
             filed,
             deliver: self.deliver,
-            moved: last.is_some_and(|last| event.moves_from(last.county)),
+            moved: last.is_some_and(|last| event.moves_from(last.area)),
             bare: last.is_some_and(|last| last.bare) && latest::keeps(event),
         };
         item.fate = match heard.has_arrived(event.occurrence.as_str()) {

@@ -230,15 +230,17 @@ impl<R> Event<R> {
         [self.op().map_or("event", Op::as_str), ":", self.contenthash.as_str()].concat()
     }
 
-    /// The county of its division as a number; 0 of a deletion, which often does not know it.
-    pub fn county(&self) -> i64 {
-        self.division.get(..6).filter(|_| self.op() != Some(Op::Delete)).and_then(|digits| digits.parse().ok()).unwrap_or(0)
+    /// Its division as a number; 0 of a deletion, which often does not know it.
+    pub fn area(&self) -> i64 {
+        Some(&self.division).filter(|_| self.op() != Some(Op::Delete)).and_then(|digits| digits.parse().ok()).unwrap_or(0)
     }
 
-    /// Whether it puts its object into another county than a word before it: other partners may have to get it. The province alone
-    /// is what a source says that does not know the county.
-    pub fn moves_from(&self, county: i64) -> bool {
-        county != 0 && self.county() != county && self.county() % 10_000 != 0
+    /// Whether it puts its object into another [area](Self::area) than a word before it: other partners and offices may have to get
+    /// it. A division around the one before is what a source says that knows no better.
+    pub fn moves_from(&self, before: i64) -> bool {
+        let area = self.area();
+        let level = [10_000_000_000, 100_000_000, 1_000_000, 1_000].into_iter().find(|level| area % level == 0).unwrap_or(1);
+        before != 0 && area != 0 && area / level != before / level
     }
 
     pub fn op(&self) -> Option<Op> {

@@ -22,7 +22,7 @@ use store::{
 struct Word {
     sequence: i64,
     said: String,
-    county: i64,
+    area: i64,
     turn: i64,
 }
 
@@ -62,7 +62,7 @@ pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<Known, Erro
                 known.states.extend(cases::Known::read(row.str(4)).map(|state| (row.text(1), state)));
                 known
                     .said
-                    .insert(row.text(1), Word { sequence: row.int(3), said: row.text(2), county: row.int(5), turn: row.int(6) });
+                    .insert(row.text(1), Word { sequence: row.int(3), said: row.text(2), area: row.int(5), turn: row.int(6) });
             }
             _ => (letters, known.newest) = (row.int(6) >= 0, row.int(6).max(0)),
         }
@@ -158,21 +158,22 @@ impl Known {
 
     /// Whether nothing else was said of its object since: a repeat goes to nobody.
     fn is_last(&self, Item { event, object, .. }: &Item) -> bool {
-        self.said.get(object).is_some_and(|word| word.said == event.said() && !event.moves_from(word.county))
+        self.said.get(object).is_some_and(|word| word.said == event.said() && !event.moves_from(word.area))
     }
 
     /// The fate, and whether the object had said something before.
     fn judge(&mut self, Item { event, object, letter, turn, .. }: &Item) -> (Fate, bool) {
-        let news = Word { sequence: event.sequence, said: event.said(), county: event.county(), turn: turn.unwrap_or(0) };
+        let news = Word { sequence: event.sequence, said: event.said(), area: event.area(), turn: turn.unwrap_or(0) };
         let before = self.said.get(object);
         let renews = before.is_some();
         let fate = match before {
-            Some(last) if last.said == news.said && !event.moves_from(last.county) => {
+            Some(last) if last.said == news.said && !event.moves_from(last.area) => {
                 // Said again, and later: what is older than this is old news too. The same of which only a hash is known is kept now.
+                let area = last.area;
                 let later = news.sequence > last.sequence
                     || news.sequence == last.sequence && self.bare.remove(object) && latest::keeps(event);
                 if later {
-                    self.said.insert(object.clone(), news);
+                    self.said.insert(object.clone(), Word { area, ..news });
                 }
                 Fate::Duplicate { later }
             }

@@ -10,6 +10,7 @@ use store::{
     latest::{self, Packer},
 };
 
+/// `county` holds all twelve digits of the division.
 const ADD: &str = "INSERT INTO fence (object_id, sequence, said, event_id, state, pack, slot, county, turn) \
      SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2, value ->> 3, COALESCE(value ->> 4, ''), \
      CAST(value ->> 5 AS BIGINT), CAST(value ->> 6 AS BIGINT), CAST(value ->> 7 AS BIGINT), CAST(value ->> 8 AS BIGINT) \
@@ -93,7 +94,7 @@ async fn raise_fence(tx: &mut Tx, keys: &Keys, packer: &mut Packer, raising: &[&
             event.said(),
             &event.id,
             state,
-            (place.pack, place.slot, event.county(), turn.unwrap_or(0)),
+            (place.pack, place.slot, event.area(), turn.unwrap_or(0)),
         ));
     }
     for (rows, or_else) in [(first, ""), (later, OR_RAISE)].into_iter().filter(|(rows, _)| !rows.is_empty()) {

@@ -13,6 +13,7 @@ on_both! {
     repeats_old_news_and_deletions
     a_repeat_raises_the_fence_and_keeps_no_second_copy
     a_corrected_county_is_news
+    a_corrected_township_is_news
     a_source_that_is_read_again_counts_once
     a_lane_may_be_quicker_than_the_router
     a_delivery_that_was_parked_before_a_crash_counts_once
@@ -26,6 +27,15 @@ async fn a_corrected_county_is_news(db: Db) {
     road.run(&all).await;
     assert_eq!(road.receiver("bank").log(), "P000001/1 P000001/2 P000001/3");
     assert_eq!(road.books().await, "5 received, 3 delivered, 2 duplicate");
+}
+
+async fn a_corrected_township_is_news(db: Db) {
+    let road = Road::new(db, &["bank"]).await;
+    let all = ["220105001000", "220105000000", "220105001000", "220105002000", "220100000000"];
+    let all: Vec<Said> =
+        (1..).zip(all).map(|(sequence, division)| Said { division, ..said("P000001", sequence, "1.00") }).collect();
+    road.run(&all).await;
+    assert_eq!(road.receiver("bank").log(), "P000001/1 P000001/4");
 }
 
 async fn repeats_old_news_and_deletions(db: Db) {
