@@ -61,7 +61,9 @@ impl Found {
                 self.foreign.insert(currency.to_owned());
                 continue;
             }
-            let amount = |text: &Option<String>| text.as_deref().and_then(|text| text.parse().ok()).unwrap_or(Decimal::ZERO);
+            // The limit is one of assets: what is owed on one account hides nothing on another.
+            let held = |text: &str| text.parse::<Decimal>().ok().filter(Decimal::is_sign_positive);
+            let amount = |text: &Option<String>| text.as_deref().and_then(held).unwrap_or(Decimal::ZERO);
             let (deposit, wealth) = (amount(&account.balance), amount(&account.wealth_value));
             *self.by_kind.entry("DEPOSIT").or_default() += deposit;
             *self.by_kind.entry("WEALTH").or_default() += wealth;
@@ -225,5 +227,7 @@ mod tests {
         found.add("ABC", 1, &answer(json!([account(true, "4567")])));
         assert_eq!(found.total(), Decimal::from(2500));
         assert_eq!(found.by_bank["ICBC"][0], Decimal::from(2000));
+        found.add("ABC", 0, &answer(json!([{ "account_tail4": "0002", "balance": "-2400.00" }])));
+        assert_eq!(found.total(), Decimal::from(2500), "a debt is no asset, and takes none away");
     }
 }
