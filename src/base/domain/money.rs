@@ -16,7 +16,7 @@ const LONGEST: usize = 40;
 /// Whole fen (hundredths of a yuan) as yuan: `48000` is `480.00`.
 pub fn fen(value: &str) -> Result<String, Refusal> {
     const EXPECTED: &str = "a whole number of fen, such as 48000";
-    let digits = text::compact_upper(value, LONGEST);
+    let digits = figure(value);
     let unsigned = digits.strip_prefix(['-', '+']).unwrap_or(&digits);
     if unsigned.is_empty() || !unsigned.bytes().all(|c| c.is_ascii_digit()) {
         return Err(Refusal::new(MONEY, "the amount is not a whole number of fen", EXPECTED));
@@ -29,8 +29,14 @@ pub fn fen(value: &str) -> Result<String, Refusal> {
 /// thousands: `12,50` may be twelve yuan and a half, or a slip.
 pub fn yuan(value: &str) -> Result<String, Refusal> {
     const EXPECTED: &str = "an amount in yuan with at most two decimals, such as 480.00";
-    let mut digits = text::compact_upper(value, LONGEST);
-    digits.retain(|c| !matches!(c, '¥' | '￥' | '元'));
+    let mut digits = figure(value.trim().trim_end_matches('元'));
+    if let Some(at) = digits.find(['¥', '￥']).filter(|at| *at <= 1) {
+        digits = format!("{}{}", &digits[..at], digits[at..].trim_start_matches(['¥', '￥', ' ']));
+    }
+    // Before decimals, spaces stand between thousands.
+    if digits.split_once('.').is_some_and(|(whole, _)| whole.contains(' ')) {
+        digits = digits.replace(' ', ",");
+    }
     if !groups(&digits) {
         return Err(Refusal::new(MONEY, "the amount has a comma that is not between thousands", EXPECTED));
     }
@@ -45,6 +51,24 @@ pub fn yuan(value: &str) -> Result<String, Refusal> {
         return Err(Refusal::new(MONEY, "the amount has more than two decimals", EXPECTED));
     }
     render(amount, EXPECTED)
+}
+
+/// Half width, and without spaces but those between two digits: `300 200` may be two amounts in one cell.
+fn figure(value: &str) -> String {
+    let mut figure = String::new();
+    let mut gap = None;
+    for c in value.trim().chars().map(text::half_width) {
+        if figure.len() > LONGEST {
+            break;
+        }
+        if c.is_whitespace() {
+            gap = Some(if c == '\n' || gap.is_some() { '\n' } else { ' ' });
+            continue;
+        }
+        figure.extend(gap.take().filter(|_| c.is_ascii_digit() && figure.ends_with(|last: char| last.is_ascii_digit())));
+        figure.push(c);
+    }
+    figure
 }
 
 /// Whether behind each comma there are three digits, and the end, a point or another comma.
@@ -78,7 +102,7 @@ mod tests {
         ] {
             assert_eq!(fen(from).unwrap(), to);
         }
-        for bad in ["", "1.5", "4a", "-", "--1", "1000000000000", &"9".repeat(10_000)] {
+        for bad in ["", "1.5", "4a", "300 200", "-", "--1", "1000000000000", &"9".repeat(10_000)] {
             assert!(fen(bad).is_err(), "{bad}");
         }
     }
@@ -95,6 +119,9 @@ mod tests {
             ("-12.30", "-12.30"),
             (".00", "0.00"),
             ("-.5", "-0.50"),
+            ("- ¥ 480 元", "-480.00"),
+            ("¥-480", "-480.00"),
+            ("1\u{a0}480.00", "1480.00"),
         ] {
             if to.is_empty() {
                 assert!(yuan(from).is_err());
@@ -116,6 +143,11 @@ mod tests {
             "1.2,3",
             ",480",
             "480,",
+            "300 200",
+            "300\n200.00",
+            "300元 50元",
+            "12元5",
+            "300¥200",
             &"1".repeat(1_000_000),
         ] {
             assert!(yuan(bad).is_err(), "{bad}");

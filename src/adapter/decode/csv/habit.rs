@@ -21,6 +21,8 @@ pub struct Habit {
     begins: u16,
     /// Amounts may have a comma that is a delimiter, too.
     commas: bool,
+    /// Rows have one field too many only where that may be half an amount, and others have none.
+    splits: bool,
 }
 
 impl Habit {
@@ -31,15 +33,18 @@ impl Habit {
     pub fn of(records: &mut Records, delimiter: u8) -> io::Result<Self> {
         let mut habit = Self { commas: delimiter == b',', ..Self::default() };
         let mut counts: BTreeMap<usize, usize> = BTreeMap::new();
+        let mut has_spare = false;
         for _ in 0..ROWS {
             let Some(record) = records.next()? else { break };
             let Ok(text) = records.charset.decode(&record.bytes) else { continue };
             let fields = record::fields(text.into_owned(), delimiter, records.width);
             *counts.entry(fields.len()).or_default() += 1;
+            has_spare |= fields.len() > records.width && !has_thousands(&fields);
             if fields.len() >= records.width {
                 habit.see(&fields);
             }
         }
+        habit.splits = !has_spare && counts.contains_key(&records.width);
         habit.usual = counts.into_iter().max_by_key(|(_, rows)| *rows).map_or(0, |(fields, _)| fields);
         Ok(habit)
     }
@@ -54,10 +59,16 @@ impl Habit {
         self.begins == 0 || self.begins & begin(fields) != 0
     }
 
+    /// Whether rows have their empty fields at the end, too.
+    pub fn is_full(&self, width: usize) -> bool {
+        self.usual >= width
+    }
+
     /// Whether the fields behind the last column are empty, and no comma of an amount has pushed the others there.
     pub fn has_empty_end(&self, fields: &Texts, width: usize) -> bool {
         let empty = |text: Option<&str>| text.is_none_or(|text| text.trim().is_empty());
-        fields.iter().skip(width).all(empty) && (fields.len() == self.usual || !(self.commas && has_thousands(fields)))
+        fields.iter().skip(width).all(empty)
+            && (fields.len() == self.usual && !self.splits || !(self.commas && has_thousands(fields)))
     }
 }
 

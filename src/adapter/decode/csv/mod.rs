@@ -200,7 +200,7 @@ impl Rows<'_> {
         let mut fields = record::fields(text.into_owned(), self.delimiter, self.columns.len());
         if fields.len() == self.columns.len() {
             self.habit.see(&fields);
-        } else if self.is_whole(&fields)? {
+        } else if self.is_whole(&fields, record.open_line)? {
             fields.fit(self.columns.len());
         } else {
             let fault = Fault::new(FIELD_COUNT, format!("the row has {} fields", fields.len()));
@@ -210,10 +210,14 @@ impl Rows<'_> {
     }
 
     /// Whether nothing but empty fields at its end is missing, or is too much: spreadsheets leave them out or add one.
-    fn is_whole(&mut self, fields: &Texts) -> Result<bool, Fault> {
+    fn is_whole(&mut self, fields: &Texts, open_line: bool) -> Result<bool, Fault> {
         let width = self.columns.len();
         if fields.len() > width {
             return Ok(self.habit.has_empty_end(fields, width));
+        }
+        // A transfer that broke off: its last field may be the beginning of an amount.
+        if open_line && self.habit.is_full(width) {
+            return Ok(false);
         }
         // A field that stands alone is a remark below the table.
         if (fields.len() == 1 && width > 2) || !self.habit.begins_a_row(fields) {

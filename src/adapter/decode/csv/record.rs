@@ -23,6 +23,8 @@ pub struct Record {
     pub too_long: bool,
     /// It ends inside a quoted field.
     pub open_quote: bool,
+    /// The file ends where its line would.
+    pub open_line: bool,
 }
 
 /// Reads records; blank lines are left out, and so is the control line, which is kept in `trailer`.
@@ -183,7 +185,8 @@ impl<'a> Records<'a> {
 }
 
 fn single(line: Line) -> Record {
-    Record { number: line.number, offset: line.offset, bytes: line.bytes, too_long: line.too_long, open_quote: false }
+    let Line { number, offset, bytes, too_long, ending, .. } = line;
+    Record { number, offset, bytes, too_long, open_quote: false, open_line: ending == 0 }
 }
 
 /// The fields of a record, about `count` of them. `="2201…"` and `'2201…`, by which Excel keeps long numbers as text, are

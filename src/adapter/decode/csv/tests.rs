@@ -186,6 +186,8 @@ fn a_row_that_lost_more_than_empty_fields_is_refused() {
     let refused = |line: u64| Err((line, FIELD_COUNT));
     assert_eq!(read("R3,王\n五,480.00,139,无\nR4,赵六\n"), [refused(4), refused(5), Ok(())]);
     assert_eq!(read("R3,王五,1,200.00,139,\n"), [refused(4)]);
+    assert_eq!(read(&"R3,王五,1,200.00,139,\n".repeat(3)), [refused(4), refused(5), refused(6)], "as most rows are");
+    assert_eq!(read("R3,王五,4"), [refused(4)], "cut off");
     assert_eq!(read("制表人：李明\n"), [refused(4)]);
     assert_eq!(read("R3,王五,480.00,139,无,有\n"), [refused(4)]);
 }

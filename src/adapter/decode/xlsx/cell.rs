@@ -56,7 +56,8 @@ fn number(value: f64, kind: Kind, is_1904: bool) -> Result<String, Fault> {
     if value.fract() == 0.0 && value.abs() >= most {
         return Err(no_digits());
     }
-    if kind == Kind::Date && (1.0..END_OF_TIME).contains(&value) {
+    // A year, 2017.7 and 30 days are typed into such columns, too, and are no days of 1900 to 1905.
+    if kind == Kind::Date && (2200.0..END_OF_TIME).contains(&value) {
         return Ok(moment(&ExcelDateTime::new(value, ExcelDateTimeType::DateTime, is_1904)));
     }
     // What Excel shows: 480.1, not the 480.10000000000002 of the file.

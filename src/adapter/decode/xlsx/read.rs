@@ -6,7 +6,7 @@ use calamine::{Cell, CellErrorType, DataRef, Reader, SheetType, SheetVisible, St
 
 use super::{
     BROKEN, Plan, SHEET, Which, old, old_codes,
-    scan::scan,
+    scan::{is_uncomputed, scan},
     table::Table,
     thread::{Out, Stop},
     web,
@@ -42,6 +42,7 @@ pub fn read(bytes: Vec<u8>, plan: &Plan, scanned: bool, out: &mut Out<'_>) -> Re
     if !scanned {
         scan(&bytes, &plan.limits)?;
     }
+    let is_uncomputed = is_uncomputed(&bytes, &plan.limits);
     let mut book = Xlsx::new(Cursor::new(bytes)).map_err(|error| library(&error))?;
     let is_1904 = book.has_1904_epoch();
     let mut found = Found::default();
@@ -61,7 +62,9 @@ pub fn read(bytes: Vec<u8>, plan: &Plan, scanned: bool, out: &mut Out<'_>) -> Re
                 _ => {}
             }
             at = Some(cell.pos.0);
-            row.push(Cell::new(cell.pos, value(cell.value, cell.formula.is_some(), zeros.get(&cell.pos))));
+            let is_unknown =
+                cell.formula.is_some() && (cell.value == DataRef::Empty || is_uncomputed && cell.value == DataRef::Float(0.0));
+            row.push(Cell::new(cell.pos, value(cell.value, is_unknown, zeros.get(&cell.pos))));
         }
         if let Some(last) = at {
             table.row(last, &row, out)?;
@@ -72,10 +75,10 @@ pub fn read(bytes: Vec<u8>, plan: &Plan, scanned: bool, out: &mut Out<'_>) -> Re
 }
 
 /// What a cell shows. Programs that write workbooks leave it to Excel to compute their formulas: until then nobody knows.
-fn value<'a>(value: DataRef<'a>, has_formula: bool, zeros: Option<&Arc<Zeros>>) -> DataRef<'a> {
+fn value<'a>(value: DataRef<'a>, is_unknown: bool, zeros: Option<&Arc<Zeros>>) -> DataRef<'a> {
     match zeros.and_then(|zeros| zeros.shown(&value)) {
+        _ if is_unknown => DataRef::Error(CellErrorType::GettingData),
         Some(text) => DataRef::String(text),
-        None if has_formula && matches!(value, DataRef::Empty) => DataRef::Error(CellErrorType::GettingData),
         None => value,
     }
 }

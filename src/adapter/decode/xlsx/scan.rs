@@ -45,6 +45,15 @@ pub fn scan(bytes: &[u8], limits: &Limits) -> Result<(), Fault> {
     Ok(())
 }
 
+/// Whether the workbook asks whoever opens it to compute all formulas: its writer has not, and may have put 0 for their results.
+pub fn is_uncomputed(bytes: &[u8], limits: &Limits) -> bool {
+    let book = || {
+        let mut archive = inflate::open(Cursor::new(bytes), &limits.container).ok()?;
+        Budget::new(limits.container).inflate(&mut archive.by_name("xl/workbook.xml").ok()?).ok()
+    };
+    book().is_some_and(|book| memchr::memmem::find(&book, br#"fullCalcOnLoad="1""#).is_some())
+}
+
 fn text_before(bytes: &[u8], end: usize) -> &str {
     std::str::from_utf8(&bytes[..end]).unwrap_or_default()
 }

@@ -263,6 +263,23 @@ fn a_formula_without_its_result_is_unknown() {
     assert_eq!(read("columns = ['A']", &raw(&sheet(rows), &[])), expected);
 }
 
+/// XlsxWriter, here its sister in Rust, puts 0 for every result: 58 residents were none.
+#[test]
+fn a_result_of_zero_is_believed_of_a_program_that_computes() {
+    let mut book = rust_xlsxwriter::Workbook::new();
+    book.add_worksheet().write(0, 0, "A").unwrap().write_formula(1, 0, "=50+8").unwrap().write(2, 0, 0).unwrap();
+    assert_eq!(read("columns = ['A']", &book.save_to_buffer().unwrap()), [Err((2, vec![CELL_ERROR])), Ok(json!({"A": "0"}))]);
+    let computed = sheet(r#"<row r="2"><c r="A2"><f>8-8</f><v>0</v></c></row>"#);
+    assert_eq!(read("columns = ['A']", &raw(&computed, &[])), [Ok(json!({"A": "0"}))]);
+}
+
+#[test]
+fn a_year_or_a_count_of_days_is_no_day() {
+    let rows = r#"<row r="2"><c r="A2"><v>2017.7</v></c></row><row r="3"><c r="A3"><v>30</v></c></row><row r="4"><c r="A4"><v>9000</v></c></row>"#;
+    let expected = ["2017.7", "30", "1924-08-21"].map(|text| Ok(json!({"A": text})));
+    assert_eq!(read("columns = ['A']\ndates = ['A']", &raw(&sheet(rows), &[])), expected);
+}
+
 /// One sheet after another, with the number of the sheet before that of the row.
 #[test]
 fn a_pattern_reads_many_sheets_as_one() {
@@ -345,6 +362,7 @@ fn a_record_that_looks_like_a_total_is_kept() {
         ["丙乡", "C", "90", "61", "王五"],
         ["", "C", "60", "41", "王五"],
         ["丙乡", "C", "", "", ""],
+        ["丙乡", "C", "", "注：新建", ""],
         ["县统计局", "C", "45", "7", "王五"],
         ["王平均", "C", "45", "7", "王五"],
     ] {

@@ -113,8 +113,13 @@ impl Totals {
             column.is_key && column.kinds != 0 && text.is_some_and(|text| column.kinds & kinds(text) == 0)
         };
         let alone = !whole_key && texts.iter().flatten().count() == 1;
-        let strange = sparse && (sum || no_key || alone || remark);
-        if strange || sum && self.columns.iter().zip(texts).any(odd) { Is::Open } else { Is::Record }
+        let has_odd_key = self.columns.iter().zip(texts).any(odd);
+        // A record may have a remark of its own, anywhere but in its key.
+        let keys = self.columns.iter().zip(texts).filter(|(column, _)| column.is_key).map(|(_, text)| *text);
+        let is_keyed =
+            !key.is_empty() && whole_key && self.records[0] > 0 && !has_odd_key && !is_remark(&keys.collect::<Vec<_>>());
+        let strange = sparse && (sum || no_key || alone || remark && !is_keyed);
+        if strange || sum && has_odd_key { Is::Open } else { Is::Record }
     }
 
     /// Whether the row lacks half of the texts that all records have. Above the first record that is half of all columns, or a third

@@ -51,7 +51,11 @@ impl Zeros {
                 _ => return None,
             }
         }
-        (pieces.iter().filter(|piece| **piece == Piece::Zero).count() > 1).then_some(Self(pieces))
+        // `0\.0000` shows yuan as ten thousands of them.
+        let has_point = pieces.iter().position(|piece| *piece == Piece::Text('.'));
+        let zeros = |pieces: &[Piece]| pieces.iter().filter(|piece| **piece == Piece::Zero).count();
+        let is_amount = has_point.is_some_and(|at| zeros(&pieces[..at]) <= 1 && zeros(&pieces[at..]) == 4);
+        (zeros(&pieces) > 1 && !is_amount).then_some(Self(pieces))
     }
 
     /// What a cell of this format shows; nothing for what is no whole number.
@@ -100,7 +104,21 @@ mod tests {
         ] {
             assert_eq!(shown(format, number).as_deref(), Some(expected), "{format}");
         }
-        for format in ["General", "0", "0.00", "#,##0", "0%", "yyyy-mm-dd", "[<=9999999]0000000", "[h]:mm", "@", "0.00E+00", ""] {
+        for format in [
+            "General",
+            "0",
+            "0.00",
+            "#,##0",
+            "0%",
+            "yyyy-mm-dd",
+            "[<=9999999]0000000",
+            "[h]:mm",
+            "@",
+            "0.00E+00",
+            "",
+            "0\\.0000",
+            "0!.0000万",
+        ] {
             assert_eq!(Zeros::of(format), None, "{format}");
         }
         assert_eq!((shown("000", 1.5), shown("000", -1.0), shown("0000", 1e15)), (None, None, None));
