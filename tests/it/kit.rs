@@ -11,6 +11,7 @@ use super::support::program;
 mod live;
 mod play;
 mod quirks;
+mod rows;
 mod saved;
 mod spelled;
 mod walk;

@@ -1,0 +1,68 @@
+//! Rows of which an adapter once made the wrong record. `tests/fixtures/rows/<system>.ndjson` has a line for each: how it differs from
+//! the first good row of the samples of its object, and what must come of it.
+
+use std::{collections::BTreeMap, fs, path::Path};
+
+use adapter::spec::AdapterSpec;
+use base::schema::SchemaRegistry;
+use map::{Mapped, Row};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::spelled::{registry, said};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Case {
+    about: String,
+    object: String,
+    /// Fields that the row has otherwise.
+    with: BTreeMap<String, Value>,
+    /// Values by their pointers into the list of outputs, null for none. Without it the row is refused.
+    gives: Option<BTreeMap<String, Value>>,
+    /// Pointers to what is as it is of the sample.
+    #[serde(default)]
+    keeps: Vec<String>,
+}
+
+/// What is wrong with the outputs of a case.
+fn judge(spec: &AdapterSpec, registry: &SchemaRegistry, case: &Case) -> Vec<String> {
+    let object = spec.object(&case.object).unwrap();
+    let outputs = |row: &Row| {
+        let whole = |output: &Mapped| {
+            let mut whole = output.to_json();
+            whole["sequence"] = json!(output.sequence);
+            whole
+        };
+        said(object, registry, row).map(|(outputs, _)| outputs.iter().map(whole).collect::<Value>())
+    };
+    let mut rows = kit::fields::samples(spec, object).into_iter().flat_map(|sample| sample.rows);
+    let mut row =
+        rows.find(|row| outputs(row).is_some_and(|all| all[0]["op"].as_str().is_some_and(|op| op != "delete"))).unwrap();
+    let before = outputs(&row).unwrap();
+    row.data.as_object_mut().unwrap().extend(case.with.clone());
+    match (outputs(&row), &case.gives) {
+        (None, None) => Vec::new(),
+        (None, Some(_)) => vec!["refused".to_owned()],
+        (Some(_), None) => vec!["taken".to_owned()],
+        (Some(now), Some(gives)) => {
+            let kept = case.keeps.iter().map(|pointer| (pointer, before.pointer(pointer).unwrap()));
+            let found =
+                gives.iter().chain(kept).map(|(pointer, right)| (pointer, right, now.pointer(pointer).unwrap_or_default()));
+            found.filter(|(_, right, found)| right != found).map(|(pointer, _, found)| format!("{pointer} is {found}")).collect()
+        }
+    }
+}
+
+#[test]
+fn rows_that_went_wrong_give_the_right_record() {
+    let (registry, mut wrong) = (registry(), Vec::new());
+    for file in fs::read_dir("tests/fixtures/rows").unwrap().map(|entry| entry.unwrap().path()) {
+        let spec = AdapterSpec::load(&Path::new("adapters").join(file.file_stem().unwrap())).unwrap();
+        for line in fs::read_to_string(&file).unwrap().lines() {
+            let case: Case = serde_json::from_str(line).unwrap();
+            wrong.extend(judge(&spec, &registry, &case).into_iter().map(|why| format!("{}: {}: {why}", spec.slug, case.about)));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
