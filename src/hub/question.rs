@@ -156,7 +156,8 @@ impl Hub {
         let mut shown = Vec::new();
         for part in rest.chunks(limit.max(USUAL) + 1) {
             let named = self.router().with_persons(latest::of(&self.store, &self.keys, part).await?).await?;
-            for (event, _) in named.into_iter().filter(|(_, keys)| about(keys)) {
+            let is_open = |event: &Event| !affairs::service::partners::is_anothers(&self.agreements, partner, event);
+            for (event, _) in named.into_iter().filter(|(event, keys)| about(keys) && is_open(event)) {
                 let event = Event { occurrence: Occurrence::derive(&event.id, id), ..event };
                 shown.extend(self.agreements.under(partner, agreement, &event, clock::today()));
             }

@@ -3,6 +3,7 @@
 mod departments;
 mod held_up;
 mod matters;
+mod strangers;
 
 use std::{collections::BTreeMap, path::Path, process::Command, sync::Arc, time::Duration};
 
@@ -36,7 +37,9 @@ const STATISTICS: &str = "slug = \"statistics\"\nname = \"测试\"\n[transport]\
      dataset = \"service-request\"\npurpose = \"statistics\"\nlegal_basis = \"test\"\nvalid_from = \"2017-07-01\"\nvalid_to = \"2099-12-31\"\n\
      divisions = [\"22\"]\nkey = [\"request_no\"]\n[agreement.fields]\nrequest_no = \"plain\"\n[[agreement]]\nid = \"cases\"\n\
      dataset = \"assistance-case\"\npurpose = \"statistics\"\nlegal_basis = \"test\"\nvalid_from = \"2017-07-01\"\nvalid_to = \"2099-12-31\"\n\
-     divisions = [\"22\"]\nkey = [\"case_no\"]\n[agreement.fields]\ncase_no = \"plain\"\n";
+     divisions = [\"22\"]\nkey = [\"case_no\"]\n[agreement.fields]\ncase_no = \"plain\"\n[[agreement]]\nid = \"entitlements\"\n\
+     dataset = \"welfare-entitlement\"\npurpose = \"statistics\"\nlegal_basis = \"test\"\nvalid_from = \"2017-07-01\"\nvalid_to = \"2099-12-31\"\n\
+     divisions = [\"22\"]\nkey = [\"entitlement_no\"]\n[agreement.fields]\nentitlement_no = \"plain\"\n";
 
 /// A hub with the partner files of the repository, of which the test takes matters on by itself.
 struct World {

@@ -148,6 +148,11 @@ pub(super) fn apply(keys: &Keys, matter: &mut Matter, who: &Who, said: &Said) ->
         let fault = Fault::new(OVERTAKEN, "a later step is known already").at_pointer("/at");
         return Err(fault.expected(format!("a time from {} on", super::matter::moment(last.at))));
     }
+    // A wrong year would stop the clock for a year. Who knows the day only says midnight.
+    if said.at > 0 && said.at < matter.opened_at - 86_400_000 {
+        let fault = Fault::new(OVERTAKEN, "the step lies before its matter").at_pointer("/at");
+        return Err(fault.expected(format!("a time from {} on", super::matter::moment(matter.opened_at))));
+    }
     let at = if said.at > 0 { said.at } else { clock::millis() };
     check(matter, said)?;
     let note = if said.reason.is_empty() { String::new() } else { keys.seal(said.reason.as_bytes()) };
@@ -182,7 +187,9 @@ fn check(matter: &Matter, said: &Said) -> Result<(), Fault> {
     }
     let known = items::department(&said.dept);
     let needed = said.step == "dispatch" && matter.dept.is_empty();
-    let gives_back = |no: &String| matter.returned.contains(no) || said.step == "wrong_dept" && *no == matter.dept;
+    // An officer may overrule a department.
+    let gives_back =
+        |no: &String| said.step != "dispatch" && matter.returned.contains(no) || said.step == "wrong_dept" && *no == matter.dept;
     if !said.dept.is_empty() && known.is_none_or(|one| gives_back(&one.no)) || needed && said.dept.is_empty() {
         let fault = Fault::new(NO_DEPARTMENT, "the department is none that can get the matter").at_pointer("/dept");
         return Err(fault.expected("a number from 01 to 11, or a slug, of one that has not given it back"));

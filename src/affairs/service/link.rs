@@ -38,6 +38,7 @@ pub(super) fn place(work: &mut Work<'_>, id: &str) {
     let Some(request) = work.requests.get(id).cloned() else { return };
     if request.link == FIRST {
         rename(work, &request);
+        relocate(work, &request);
     }
     hear(work, &request);
 }
@@ -62,6 +63,16 @@ fn rename(work: &mut Work<'_>, request: &Request) {
     work.matters.insert(matter.id.clone(), matter);
 }
 
+/// A later word corrects the division: until the work is begun, the office of the right one gets it.
+fn relocate(work: &mut Work<'_>, request: &Request) {
+    let is_elsewhere = |one: &&mut Matter| one.is_open() && !one.is_begun() && one.division != request.division;
+    let Some(matter) = work.matters.get_mut(&request.matter).filter(is_elsewhere) else { return };
+    request.division.clone_into(&mut matter.division);
+    if matter.state == "DISPATCHED" {
+        matter.partner.clear();
+    }
+}
+
 /// The matter of a request whose number this one states, or that states the number of this one.
 fn stated(work: &Work<'_>, request: &Request) -> Option<String> {
     let other = work.requests.values().find(|one| !one.matter.is_empty() && are_stated(request, one))?;
@@ -69,9 +80,12 @@ fn stated(work: &Work<'_>, request: &Request) -> Option<String> {
     (!decided).then(|| other.matter.clone())
 }
 
+/// A number that is mistyped, or that two platforms give out, names what another citizen asked, of another item or in another county.
 pub(super) fn are_stated(one: &Request, other: &Request) -> bool {
     let names = |from: &Request, to: &Request| !from.origin_no.is_empty() && from.origin_no == to.request_no;
-    one.object_id != other.object_id && (names(one, other) || names(other, one))
+    let are_two = !one.person.is_empty() && !other.person.is_empty() && one.person != other.person;
+    let is_mistaken = || are_two && (one.item != other.item || one.division.get(..6) != other.division.get(..6));
+    one.object_id != other.object_id && (names(one, other) || names(other, one)) && !is_mistaken()
 }
 
 /// The oldest matter of the same citizen and item that was open when this was asked, and that the platform has no part in.

@@ -202,5 +202,22 @@ pub async fn of_platform(desk: &Desk, partner: &str, number: &str) -> Result<(St
     let found = request::numbered(&desk.store, "", number).await.map_err(failed)?.into_iter().find(own);
     let request = found.ok_or_else(|| Fault::new(super::NO_REQUEST, "there is no request of this number"))?;
     let matter = find(&desk.store, &[&request.matter]).await.map_err(failed)?.into_iter().next();
+    if matter.as_ref().is_some_and(|matter| !is_agreed(desk, partner, matter)) {
+        return Err(Fault::new(super::NO_REQUEST, "no agreement in force covers the request"));
+    }
     Ok((request.status, matter))
+}
+
+/// Whether an agreement of the partner that is in force covers the matter.
+pub fn is_agreed(desk: &Desk, partner: &str, matter: &Matter) -> bool {
+    super::tell::agreed(desk, partner, matter, None).is_some()
+}
+
+/// As much of the result as the agreement of the partner shows.
+///
+/// # Errors
+/// It cannot be opened.
+pub fn agreed_result(desk: &Desk, partner: &str, matter: &Matter) -> Result<Option<Value>, Error> {
+    let record = super::tell::agreed(desk, partner, matter, super::tell::result(&desk.keys, matter)?);
+    Ok(record.and_then(|mut record| record.get_mut("result").map(Value::take)))
 }

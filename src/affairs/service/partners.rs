@@ -2,7 +2,10 @@
 
 use time::Date;
 
-use base::govern::{Agreements, partner::Partner};
+use base::{
+    envelope::Event,
+    govern::{Agreements, partner::Partner},
+};
 
 /// In `may` of a department that works on items; `codes` are the numbers of departments.
 pub const WORK: &str = "service-work";
@@ -26,6 +29,14 @@ pub(super) fn served(agreements: &Agreements, today: Date) -> impl Iterator<Item
         let stems = agreed.flat_map(|one| &one.divisions);
         stems.flat_map(move |stem| partner.codes.iter().map(move |no| (partner, no.as_str(), stem.as_str())))
     })
+}
+
+/// Whether a record is a request of another platform than the partner is: its agreement is one about its own.
+pub fn is_anothers(agreements: &Agreements, partner: &str, event: &Event) -> bool {
+    let number = event.data.record["request_no"].as_str().unwrap_or_default();
+    event.dataset_name() == "service-request"
+        && agreements.partner(partner).is_some_and(|one| may(one, PLATFORM))
+        && platform(agreements, event.system_name(), number).is_none_or(|own| own.slug != partner)
 }
 
 /// The platform that has this number of a system, if it hears how far its requests are.

@@ -213,8 +213,24 @@ const CASES: &str = "WITH named AS (SELECT value, value ->> 'p' AS k FROM {rows}
      SELECT value ->> 'id', m.id, value ->> 'sys', value ->> 'set', value ->> 'no', value ->> 'st', CAST(value ->> 'at' AS BIGINT), \
      CAST(value ->> 'seq' AS BIGINT), 1 FROM named n CROSS JOIN service_matter m WHERE m.person = n.k AND m.system = value ->> 'sys' \
      AND m.ended_at = 0 AND m.opened_at < CAST(value ->> 'until' AS BIGINT) \
+     AND (value ->> 'items' = '' OR value ->> 'items' LIKE '%' || m.item || '%') \
      ON CONFLICT (object_id, matter) DO UPDATE SET status = excluded.status, said_at = excluded.said_at, sequence = excluded.sequence, \
      news = 1 WHERE excluded.sequence >= service_case.sequence";
+
+/// The items to which an entitlement of a kind is the answer: one system has several. Empty: every item of its system.
+fn answered_by(kind: &str) -> &'static str {
+    match kind {
+        "SENIOR" => "01016 01017",
+        "SENIOR_SERVICE" => "01021",
+        "ORPHAN" => "01022",
+        "CHILD_DIFFICULTY" => "01023",
+        "DIS_LIVING" => "01025",
+        "DIS_CARE" => "01026",
+        "VETERAN" => "01029",
+        "EX_SERVICE" => "01031",
+        _ => "",
+    }
+}
 
 /// A case of a citizen, as far as matters follow it. `until` is the end of the day, or month, from which it is.
 fn case(object: String, event: &Event) -> Option<(String, Value)> {
@@ -230,6 +246,6 @@ fn case(object: String, event: &Event) -> Option<(String, Value)> {
     };
     let until = (day.next_day()?.midnight().assume_offset(clock::CHINA)).unix_timestamp() * 1000;
     let row = json!({ "id": object, "sys": event.system_name(), "set": dataset.as_str(), "no": number, "p": person,
-        "st": text("status"), "at": millis(&json!(event.time)), "seq": event.sequence, "until": until });
+        "st": text("status"), "at": millis(&json!(event.time)), "seq": event.sequence, "until": until, "items": answered_by(text("kind")) });
     Some((object, row))
 }

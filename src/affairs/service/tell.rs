@@ -70,13 +70,15 @@ pub(super) fn of(work: &Work<'_>, before: Option<&Matter>, matter: &Matter) -> R
         partner: partner.to_owned(),
         said,
     };
-    if !had.is_empty() && had != matter.partner {
-        let record = json!({ "request_no": matter.number, "dept": before.map(|before| &before.dept) });
-        tellings.push(telling(had, "gone", said(matter, "delete", record)));
+    if let Some(before) = before.filter(|_| !had.is_empty() && had != matter.partner) {
+        let gone = said(matter, "delete", json!({ "request_no": matter.number, "dept": before.dept }));
+        tellings.push(telling(had, "gone", Said { division: before.division.clone(), ..gone }));
     }
     let by = matter.course.last().map_or("", |step| step.by.as_str());
     let ended = !matter.is_open() && before.is_some_and(Matter::is_open) && by != matter.partner;
-    if !matter.partner.is_empty() && (had != matter.partner || ended) {
+    let corrected =
+        matter.is_open() && before.is_some_and(|was| (&was.person, &was.division) != (&matter.person, &matter.division));
+    if !matter.partner.is_empty() && (had != matter.partner || ended || corrected) {
         tellings.push(telling(&matter.partner, "work", said(matter, "upsert", whole(work, matter)?)));
     }
     // Not by its length: a long course grows no more.
@@ -136,6 +138,13 @@ fn answer(keys: &Keys, matter: &Matter, request: &Request) -> Result<Value, Erro
 fn over(mut record: Map<String, Value>, matter: &Matter) -> Value {
     record.extend(matter.status().as_object().cloned().unwrap_or_default());
     Value::Object(record)
+}
+
+/// What the agreement of a partner shows of the state of a matter today; nothing if none covers it.
+pub(super) fn agreed(desk: &Desk, partner: &str, matter: &Matter, result: Option<Value>) -> Option<Value> {
+    let record = over(result.map(|result| ("result".to_owned(), result)).into_iter().collect(), matter);
+    let event = event(&matter.id, &said(matter, "upsert", record));
+    desk.agreements.on_request(partner, &event, clock::today()).map(|copy| copy.event.data.record)
 }
 
 /// Decision and document of a matter, in plain.

@@ -116,6 +116,7 @@ fn steps_need_their_words_and_their_order() {
     assert_eq!(code(Said { decision: "字".repeat(201), ..said("complete", 0) }), NO_WORDS);
     assert_eq!(code(said("suspend", at(4, 9))), OVERTAKEN);
     let mut matter = dispatched("02001");
+    assert_eq!(apply(&keys, &mut matter, &hrss(), &said("take", at(1, 9))).unwrap_err().code, OVERTAKEN, "before it was asked");
     let mut back = |dept: &str| apply(&keys, &mut matter, &hrss(), &Said { dept: dept.to_owned(), ..said("wrong_dept", 0) });
     assert_eq!(back("12").unwrap_err().code, NO_DEPARTMENT);
     assert!(back("health").unwrap());
@@ -124,6 +125,9 @@ fn steps_need_their_words_and_their_order() {
         (matter.state.as_str(), matter.dept.as_str(), matter.returned.as_slice()),
         ("ACCEPTED", "03", &["02".to_owned()][..])
     );
+    let again = Said { dept: "02".to_owned(), ..said("dispatch", 0) };
+    assert!(apply(&keys, &mut matter, &Who::Office("office".to_owned()), &again).unwrap());
+    assert_eq!(matter.dept, "02");
 }
 
 #[test]

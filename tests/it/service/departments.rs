@@ -52,3 +52,38 @@ async fn a_department_cannot_give_a_matter_back_to_itself() {
     assert_eq!((status, &problem["pointer"]), (422, &json!("/dept")), "{problem}");
     world.end().await;
 }
+
+/// The office of the old city had the citizen and that of the new one nothing; and either decided about who was named first.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_corrected_division_and_applicant_reach_who_does_the_work() {
+    let one_city = |slug: &str, text: String| if slug == "dept-housing" { text.replace("[\"22\"]", "[\"2201\"]") } else { text };
+    let world = World::with(None, one_city).await;
+    let another = json!({ "applicant_name": "王芳", "applicant_id_number": "220171197001010280", "applicant_ref": "person:2" });
+    let mut moved = another.clone();
+    moved["division_code"] = json!("220202001000");
+    for (hour, change) in (0..).zip([json!({}), another, moved]) {
+        world.say("community-platform", "SQ1", "04001", (hour, "ACCEPTED"), change).await;
+        world.settle().await;
+    }
+    let mail = world.mail("dept-housing", 3).await;
+    let names: Vec<_> = mail.iter().map(|one| one["data"]["record"]["applicant_name"].as_str()).collect();
+    assert_eq!((names, &mail[2]["type"]), (vec![Some("王建国"), Some("王芳"), None], &json!("service-request.delete")));
+    let matter = world.matters().await.remove(0);
+    assert_eq!((matter.division.as_str(), matter.partner.as_str()), ("220202001000", ""));
+    world.end().await;
+}
+
+/// It went on reading and rejecting matters of a city that was taken from it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_matter_that_no_agreement_covers_is_not_the_departments() {
+    let world = World::new(None).await;
+    world.say("community-platform", "SQ1", "04001", (0, "ACCEPTED"), json!({})).await;
+    world.settle().await;
+    let elsewhere = Matter { division: "230102000000".to_owned(), ..world.matters().await.remove(0) };
+    world.hub.store.write("UPDATE service_matter SET body = $1", &[json!(elsewhere).to_string().into()]).await.unwrap();
+    assert_eq!(world.get("dept-housing", "/v1/matters").await.1["matters"], json!([]));
+    assert_eq!(world.get("dept-housing", &format!("/v1/matters/{}", elsewhere.id)).await.0, 404);
+    assert_eq!(world.step("dept-housing", &elsewhere.id, json!({ "step": "take" }), "t1").await.0, 404);
+    assert_eq!(world.get("platform-community", "/v1/service-requests/SQ1").await.0, 404);
+    world.end().await;
+}

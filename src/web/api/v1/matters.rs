@@ -60,7 +60,8 @@ pub async fn list(
     let range = (page.from.unwrap_or(i64::MIN), page.to.unwrap_or(i64::MAX));
     let found = list::of_partner(&api.hub.store, &caller.partner, (at, &id), range, i64::from(page.limit) + 1).await?;
     let (matters, next) = page::cut(&found, page.limit, |last| page::cursor(last.opened_at, &last.id));
-    let lines: Vec<Value> = matters.iter().map(list::shown).collect();
+    let desk = api.hub.services();
+    let lines: Vec<Value> = matters.iter().filter(|one| list::is_agreed(&desk, &caller.partner, one)).map(list::shown).collect();
     Ok(Json(json!({ "matters": lines, "next": next })).into_response())
 }
 
@@ -71,7 +72,7 @@ pub async fn show(
     Path(id): Path<String>,
 ) -> Result<Response, Problem> {
     let matter = list::one(&api.hub.store, &id).await.map_err(told)?;
-    if matter.partner != caller.partner {
+    if matter.partner != caller.partner || !list::is_agreed(&api.hub.services(), &caller.partner, &matter) {
         return Err(NOT_FOUND.into());
     }
     Ok(Json(shown(&api, &caller, &matter)?).into_response())
@@ -115,6 +116,10 @@ pub async fn step(
     let Answer { decision, document_no } = asked.result;
     let said = Said { step: asked.step, at, reason: asked.reason, dept: asked.dept, decision, document_no, score: 0 };
     let who = Who::Department(caller.partner.clone());
+    let matter = list::one(&api.hub.store, &id).await.map_err(told)?;
+    if matter.partner == caller.partner && !list::is_agreed(&api.hub.services(), &caller.partner, &matter) {
+        return Err(NOT_FOUND.into());
+    }
     let done = act(&api.hub.services(), &id, &who, &said).await.map_err(told)?;
     // What it has given back is nothing that it may look at any more.
     let mut answer = if done.matter.partner == caller.partner {

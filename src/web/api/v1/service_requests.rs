@@ -119,7 +119,7 @@ pub async fn show(
     // One that nobody has looked at yet is as the platform said.
     let mut answer = matter.as_ref().map_or_else(|| json!({ "status": status }), list::shown);
     answer["request_no"] = json!(number);
-    answer["result"] = json!(matter.map(|matter| list::result(&desk, &matter)).transpose()?);
+    answer["result"] = json!(matter.map(|matter| list::agreed_result(&desk, &caller.partner, &matter)).transpose()?);
     Ok(Json(answer).into_response())
 }
 

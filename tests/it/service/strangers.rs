@@ -1,0 +1,60 @@
+//! What belongs to another citizen, item or platform stays there.
+
+use std::time::Duration;
+
+use base::clock;
+use serde_json::json;
+
+use super::{World, backends};
+use crate::support::eventually;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_platform_that_asks_hears_of_its_own_requests_only() {
+    let world = World::new(None).await;
+    world.say("assist-hall", "SL1", "01008", (0, "ACCEPTED"), json!({})).await;
+    let person = json!({ "name": "王建国", "id_number": "220171197001010053" });
+    let asked = json!({ "operator": "窗口", "reason": "查询", "person": person });
+    for (platform, records) in [("platform-hall", 1), ("platform-dongzhan", 0)] {
+        let (status, answer) = world.call(platform, "POST", "/v1/queries/service-request", &asked, "q1").await;
+        assert_eq!((status, answer["records"].as_array().map(Vec::len)), (200, Some(records)), "{platform}: {answer}");
+    }
+    world.end().await;
+}
+
+/// The second citizen was told the result of the first, and her department never heard of her.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mistyped_number_of_origin_joins_no_two_citizens() {
+    let world = World::new(None).await;
+    world.say("assist-hall", "SL1", "01008", (0, "ACCEPTED"), json!({})).await;
+    let other = json!({ "applicant_name": "王芳", "applicant_id_number": "220171197001010280", "origin_no": "SL1" });
+    world.say("community-platform", "SQ1", "02001", (1, "ACCEPTED"), other).await;
+    world.settle().await;
+    assert_eq!(world.mail("dept-hrss", 1).await[0]["data"]["record"]["applicant_name"], "王芳");
+    world.end().await;
+}
+
+/// The subsidy for living was told as the approval of that for care, too.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_entitlement_answers_the_item_of_its_kind() {
+    for backend in backends().await {
+        let world = World::new(backend).await;
+        world.say("community-platform", "SQ1", "01025", (0, "ACCEPTED"), json!({})).await;
+        world.say("community-platform", "SQ2", "01026", (0, "ACCEPTED"), json!({})).await;
+        world.settle().await;
+        let example = include_str!("../../../schemas/welfare-entitlement/examples/valid/disability-by-number-alone.json");
+        let mut record: serde_json::Value = serde_json::from_str(example).unwrap();
+        let month = clock::iso_date(clock::today())[..7].replace('-', "");
+        let own = json!({ "kind": "DIS_LIVING", "person_name": "王建国", "person_id_number": "220171197001010053", "from_month": month });
+        record.as_object_mut().unwrap().extend(own.as_object().unwrap().clone());
+        world.publish("disability-subsidy", "welfare-entitlement", ("E1", 1), &clock::rfc3339(clock::now()), record).await;
+        eventually(Duration::from_secs(20), "the case is noted", async || {
+            !world.hub.store.read("SELECT 1 FROM service_case", &[]).await.unwrap().is_empty()
+        })
+        .await;
+        world.settle().await;
+        let mut states: Vec<String> = world.matters().await.iter().map(|one| format!("{} {}", one.item, one.state)).collect();
+        states.sort();
+        assert_eq!(states, ["01025 COMPLETED", "01026 DISPATCHED"]);
+        world.end().await;
+    }
+}
