@@ -21,6 +21,8 @@ on_both! {
     two_hospitals_race_for_one_cap_through_both_faces
     an_answer_that_never_came_is_asked_for
     soap_refuses_by_code_whatever_is_sent
+    soap_ends_with_the_agreement
+    soap_asks_for_the_agreed_certificate
     a_claim_under_newer_keys_is_not_denied
 }
 
@@ -220,6 +222,27 @@ async fn an_answer_that_never_came_is_asked_for(db: Db) {
     let sql = "SELECT COUNT(*), COUNT(DISTINCT visit_no) FROM settlement";
     let row = &side.running.hub.store.read(sql, &[]).await.unwrap()[0];
     assert_eq!((row.int(0), row.int(1)), (13, 13));
+    side.running.stop().await;
+}
+
+async fn refusal(side: &Side, asked: &str) -> String {
+    let (_, _, bytes) = side.raw("text/xml; charset=utf-8", side.envelope(FIRST, "checkIdentity", asked).into_bytes()).await;
+    String::from_utf8(bytes).unwrap()
+}
+
+/// It went on telling who is poor, and paying, when JSON did not.
+async fn soap_ends_with_the_agreement(db: Db) {
+    let side = Side::with(&db, 1, |text| text.replace("valid_to = \"2027", "valid_to = \"2018")).await;
+    let asked = format!("<request><idCard>{}</idCard><date>2017-07-03</date></request>", number(0));
+    let told = refusal(&side, &asked).await;
+    assert!(told.contains("has run out") && !told.contains("category"), "{told}");
+    side.running.stop().await;
+}
+
+async fn soap_asks_for_the_agreed_certificate(db: Db) {
+    let side = Side::with(&db, 0, |text| format!("client_certificates = [\"{}\"]\n{text}", "3a".repeat(32))).await;
+    let told = refusal(&side, "<request/>").await;
+    assert!(told.contains("none of the certificates"), "{told}");
     side.running.stop().await;
 }
 

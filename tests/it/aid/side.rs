@@ -53,6 +53,11 @@ pub(crate) fn number(serial: usize) -> String {
 impl Side {
     /// A hub on this store that knows `people` households with dibao.
     pub async fn start(db: &Db, people: usize) -> Self {
+        Self::with(db, people, |text| text).await
+    }
+
+    /// `change` may give the file of the hospitals another form.
+    pub async fn with(db: &Db, people: usize, change: fn(String) -> String) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
         let mut config = Config::load(None, Some(dir.path())).unwrap();
@@ -67,6 +72,8 @@ impl Side {
         for name in ["bigdata-platform.toml", "hospitals.toml", "pharmacies.toml"] {
             std::fs::copy(root.join("config/partners").join(name), config.paths.partners.join(name)).unwrap();
         }
+        let hospitals = config.paths.partners.join("hospitals.toml");
+        std::fs::write(&hospitals, change(std::fs::read_to_string(&hospitals).unwrap())).unwrap();
         let hub = Hub::open(config, None).await.unwrap();
         let running = Running::start(&hub, Role::All).await.unwrap();
         let base = format!("http://{}", running.listen.unwrap()).parse().unwrap();

@@ -69,7 +69,8 @@ async fn take(State(api): State<Api>, request: Request) -> Response {
         Ok(asked) => asked,
         Err((blame, fault)) => return speech.fault(blame, &fault),
     };
-    let caller = match sign::admit(&api, &asked, peer).await {
+    let certificate = parts.extensions.get::<ConnectInfo<Peer>>().and_then(|peer| peer.0.certificate.as_deref());
+    let caller = match sign::admit(&api, &asked, peer, certificate).await {
         Ok(caller) => caller,
         Err(Error::Refused(fault)) => return speech.fault(Blame::Sender, &fault),
         Err(Error::Unknown(_)) => return speech.answer(&asked.operation, &names::document(&unknown())),

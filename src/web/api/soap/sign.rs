@@ -21,7 +21,7 @@ use base::{clock, error::Fault, govern::network::Network};
 const WINDOW: i64 = 300;
 
 /// Who it is, or why not. Without the right MAC nobody learns what else is wrong.
-pub(super) async fn admit(api: &Api, asked: &Asked, peer: Option<IpAddr>) -> Result<Caller, Error> {
+pub(super) async fn admit(api: &Api, asked: &Asked, peer: Option<IpAddr>, certificate: Option<&str>) -> Result<Caller, Error> {
     let sites = Sites { store: api.hub.store.clone(), keys: api.hub.keys.clone() };
     let site = sites.find(&asked.institution).await?;
     // Told that its signature is wrong, a hospital would not try again.
@@ -49,6 +49,18 @@ pub(super) async fn admit(api: &Api, asked: &Asked, peer: Option<IpAddr>) -> Res
     }
     if may_settle(api, &site.partner).is_err() {
         return Err(refused("the agreement under which the hospital takes part has no settlement").into());
+    }
+    let partner = api.hub.agreements.partner(&site.partner);
+    if !partner.is_some_and(|partner| partner.agreements.iter().any(|agreement| agreement.is_valid(clock::today()))) {
+        return Err(refused("the agreement under which the hospital takes part has run out")
+            .hint("ask the department to renew it")
+            .into());
+    }
+    let agreed = partner.map_or(&[][..], |partner| &partner.client_certificates);
+    if !agreed.is_empty() && !agreed.iter().any(|one| Some(one.as_str()) == certificate) {
+        return Err(refused("the connection shows none of the certificates that were agreed")
+            .hint("call the address with TLS")
+            .into());
     }
     Ok(Caller { institution: site.institution, partner: site.partner })
 }
