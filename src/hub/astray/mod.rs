@@ -4,7 +4,11 @@
 
 mod search;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use tokio_util::sync::CancellationToken;
 
@@ -42,19 +46,19 @@ async fn step(hub: &Hub, window: &mut Window, cancel: &CancellationToken) -> Res
     if window.looks < LOOKS {
         return Ok(());
     }
-    let (mut missing, idle, open) = window.end();
-    owed::sum_up(&hub.store, idle).await?;
+    let (mut missing, quiet, open) = window.end();
+    owed::sum_up(&hub.store, &quiet.iter().flatten().collect::<Vec<_>>()).await?;
     let (heads, now) = (window.before.as_ref().map(|look| look.heads.clone()).unwrap_or_default(), clock::millis());
     // Who is so far behind loses nothing by waiting, and each search would go through all that waits for it.
     missing.retain(|receiver, _| heads.get(receiver).is_none_or(|head| now - head < TURN_MS));
-    if idle {
-        search::letters(&hub.store).await?;
+    if let Some(quiet) = &quiet {
+        search::letters(&hub.store, quiet).await?;
     }
     if !missing.is_empty() && turn(&hub.store, "", TURN_MS).await? {
         return search::search(hub, missing, &heads, cancel).await;
     }
     // A store from before deliveries were counted by receiver.
-    if idle && open > 0 && turn(&hub.store, "*", DAY_MS).await? {
+    if quiet.is_some_and(|quiet| quiet.len() == receivers.len()) && open > 0 && turn(&hub.store, "*", DAY_MS).await? {
         let all = receivers.iter().map(|receiver| (receiver.as_str().to_owned(), i64::MAX)).collect();
         return search::search(hub, all, &heads, cancel).await;
     }
@@ -115,8 +119,10 @@ struct Window {
     before: Option<Look>,
     /// Fewest messages that the queue of each receiver lacked.
     missing: Option<BTreeMap<String, i64>>,
-    /// Nothing was on any queue, in no look.
-    busy: bool,
+    /// Records were on their way to the router, in some look.
+    routing: bool,
+    /// Receivers for whom something waited, in some look.
+    busy: BTreeSet<String>,
     /// Fewest records that were open.
     open: Option<i64>,
 }
@@ -139,18 +145,22 @@ impl Window {
                     least.into_iter().filter_map(still).collect()
                 }
             });
-            self.busy |= look.records > 0 || look.queued.values().any(|messages| *messages > 0);
+            self.routing |= look.records > 0;
+            self.busy.extend(look.queued.iter().filter(|(_, messages)| **messages > 0).map(|(receiver, _)| receiver.clone()));
             self.open = Some(self.open.map_or(look.open, |open| open.min(look.open)));
             self.looks += 1;
         }
         self.before = Some(look.clone());
     }
 
-    /// What was missing all the time, whether the queues were empty all the time, and how many records were open; a new one begins.
-    fn end(&mut self) -> (BTreeMap<String, i64>, bool, i64) {
+    /// What was missing all the time, whose queues were empty all the time if those of the router were, and how many records were open;
+    /// a new one begins.
+    fn end(&mut self) -> (BTreeMap<String, i64>, Option<BTreeSet<String>>, i64) {
         let ended = std::mem::take(self);
+        let receivers = ended.before.iter().flat_map(|look| look.owed.keys());
+        let quiet = (!ended.routing).then(|| receivers.filter(|receiver| !ended.busy.contains(*receiver)).cloned().collect());
         self.before = ended.before;
-        (ended.missing.unwrap_or_default(), !ended.busy, ended.open.unwrap_or_default())
+        (ended.missing.unwrap_or_default(), quiet, ended.open.unwrap_or_default())
     }
 }
 
@@ -193,9 +203,20 @@ mod tests {
     fn a_window_that_ends_hands_on_its_last_look() {
         let mut window = Window::default();
         [(3, 0), (3, 0)].iter().for_each(|(owed, queued)| window.look(&look(*owed, *queued)));
-        assert_eq!(window.end(), (BTreeMap::from([("bank".to_owned(), 3)]), true, 3));
+        assert_eq!(window.end(), (BTreeMap::from([("bank".to_owned(), 3)]), Some(["bank".to_owned()].into()), 3));
         assert_eq!((window.looks, window.before.is_some()), (0, true));
         window.look(&look(3, 1));
-        assert_eq!(window.end(), (BTreeMap::from([("bank".to_owned(), 2)]), false, 3));
+        assert_eq!(window.end(), (BTreeMap::from([("bank".to_owned(), 2)]), Some(BTreeSet::new()), 3));
+    }
+
+    /// One partner that was away kept the letters of all others from going again.
+    #[test]
+    fn a_receiver_is_quiet_whatever_waits_for_another() {
+        let of = |bank, lake| BTreeMap::from([("bank".to_owned(), bank), ("lake".to_owned(), lake)]);
+        for (records, quiet) in [(0, Some(["lake".to_owned()].into())), (1, None)] {
+            let (mut window, look) = (Window::default(), Look { owed: of(9, 0), queued: of(9, 0), records, ..Look::default() });
+            (0..2).for_each(|_| window.look(&look));
+            assert_eq!(window.end().1, quiet);
+        }
     }
 }

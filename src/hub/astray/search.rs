@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 use crate::Hub;
 use base::{
     clock,
-    envelope::{Dataset, DeliveryId, Event, Occurrence, PartitionKey, SubscriptionId, object_of, without_groups},
+    envelope::{Dataset, DeliveryId, Event, Occurrence, Op, PartitionKey, SubscriptionId, object_of, without_groups},
     error::{Code, Fault},
 };
 use bus::{
@@ -62,14 +62,19 @@ enum Way {
     Lost,
 }
 
-/// Dead letters on their way again that no queue has go once more.
-pub(super) async fn letters(store: &Store) -> Result<(), Error> {
-    let mut tx = store.begin().await?;
-    let sql = "UPDATE dead SET state = 'replaying' WHERE state = 'underway' RETURNING stage, subscription";
-    let again = tx.read(sql, &[]).await?;
-    let again = again.iter().filter(|row| row.text(0) == "deliver").map(|row| (row.text(1), -1));
-    owed::add(&mut tx, &again.collect::<Vec<_>>()).await?;
-    tx.commit().await
+/// Dead letters on their way again that no queue has go once more: those for the router, whose queues are empty, and for `quiet` receivers.
+pub(super) async fn letters(store: &Store, quiet: &BTreeSet<String>) -> Result<(), Error> {
+    let underway = store.read("SELECT DISTINCT stage, subscription FROM dead WHERE state = 'underway'", &[]).await?;
+    for row in underway.iter().filter(|row| row.str(0) != "deliver" || quiet.contains(row.str(1))) {
+        let mut tx = store.begin().await?;
+        let sql = "UPDATE dead SET state = 'replaying' WHERE state = 'underway' AND stage = $1 AND subscription = $2";
+        let again = tx.execute(sql, &[row.str(0).into(), row.str(1).into()]).await?;
+        if row.str(0) == "deliver" {
+            owed::add(&mut tx, &[(row.str(1), -i64::try_from(again).unwrap_or_default())]).await?;
+        }
+        tx.commit().await?;
+    }
+    Ok(())
 }
 
 /// Looks for so many deliveries of each receiver, the newest first, and takes care of them. `heads` says when the oldest message of
@@ -94,17 +99,23 @@ pub(super) async fn search(
         let sql =
             "SELECT chain, seq FROM ledger_head WHERE chain NOT LIKE 'deliver.%' AND chain NOT LIKE 'adapter.%' ORDER BY chain";
         for chain in hub.store.read(sql, &[]).await? {
-            let (chain, mut below) = (chain.text(0), chain.int(1) + 1);
+            let (chain, mut below, mut pages) = (chain.text(0), chain.int(1) + 1, Vec::new());
             while missing.values().any(|messages| *messages > 0) && !cancel.is_cancelled() {
                 let page = page::before(&hub.store, &chain, below, PAGE).await?;
                 let Some(last) = page.last() else { break };
-                below = last.seq;
                 let missed = missed(hub, &page, &missing, before).await?;
+                pages.extend((!missed.is_empty()).then(|| (below, missing.clone())));
                 missed.iter().filter_map(|one| missing.get_mut(&one.to).map(|left| *left -= 1)).for_each(drop);
-                take_care(hub, missed, cancel).await?;
+                below = last.seq;
                 if clock::day_of(last.at) < since {
                     break;
                 }
+            }
+            // They go in the order in which they came.
+            for (below, wanted) in pages.into_iter().rev().take_while(|_| !cancel.is_cancelled()) {
+                let mut page = page::before(&hub.store, &chain, below, PAGE).await?;
+                page.reverse();
+                take_care(hub, missed(hub, &page, &wanted, before).await?, cancel).await?;
             }
         }
     }
@@ -245,6 +256,10 @@ async fn take_care(hub: &Hub, missed: Vec<Missed>, cancel: &CancellationToken) -
         }
     }
     let (ones, events): (Vec<Missed>, Vec<Event>) = again.into_iter().unzip();
+    let deletions = events.iter().filter(|event| event.op() == Some(Op::Delete)).count();
+    if deletions > 0 {
+        tracing::warn!(records = deletions, "deletions are sent again with their subject and without their key fields");
+    }
     let named = hub.router().with_persons(events).await?;
     let (mut messages, mut sent) = (Vec::new(), Vec::new());
     for (one, (event, _)) in ones.into_iter().zip(named) {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::{Error, Store, Tx};
+use crate::{Arg, Error, Store, Tx};
 
 /// Adds to what receivers are still to get; part of the transaction that counts the same deliveries in the books.
 ///
@@ -25,18 +25,17 @@ pub async fn add<S: AsRef<str> + Sync>(tx: &mut Tx, changes: &[(S, i64)]) -> Res
     tx.put(sql, [(&rows).into()]).await
 }
 
-/// Makes one row of those of each receiver. While all queues are `empty` nobody is owed less than nothing: deliveries from before they
+/// Makes one row of those of each receiver. Who is `quiet`, with nothing on its way, is not owed less than nothing: deliveries from before they
 /// were counted leave such a number, behind which as many lost ones would hide.
 ///
 /// # Errors
 /// The store failed.
-pub async fn sum_up(store: &Store, empty: bool) -> Result<(), Error> {
+pub async fn sum_up(store: &Store, quiet: &[&String]) -> Result<(), Error> {
+    let quiet = Arg::rows(quiet);
     let mut tx = store.begin().await?;
     let rows = tx.read("DELETE FROM owed RETURNING subscription, messages", &[]).await?;
     let rows: Vec<(String, i64)> = rows.iter().map(|row| (row.text(0), row.int(1))).collect();
     add(&mut tx, &rows).await?;
-    if empty {
-        tx.execute("DELETE FROM owed WHERE messages < 0", &[]).await?;
-    }
+    tx.execute("DELETE FROM owed WHERE messages < 0 AND subscription IN (SELECT value ->> 0 FROM {rows})", &[quiet]).await?;
     tx.commit().await
 }

@@ -3,6 +3,7 @@
 use std::{fs, time::Duration};
 
 use lapin::{Connection, ConnectionProperties, options::QueuePurgeOptions};
+use serde_json::{Value, json};
 
 use super::{Province, Stub, all_is_well, drain, ends_well, hub, province::name};
 use crate::support::{
@@ -55,6 +56,21 @@ async fn deliveries_are_found(backends: Backends) {
     drain(&hub).await;
     let books = all_is_well(&hub, &stub).await;
     assert_eq!(total(&books, "delivered"), waiting, "{books:?}");
+    went_in_order(&hub).await;
+}
+
+/// They were sent as they were found, the newest first.
+async fn went_in_order(hub: &HubFolder) {
+    let export = String::from_utf8(hub.run(&["ledger", "export"]).await.stdout).unwrap();
+    let lines: Vec<Value> = export.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let events = |chain: &Value| -> Vec<&Value> {
+        lines.iter().filter(|line| line["chain"] == *chain).map(|line| &line["event_id"]).collect()
+    };
+    let again = events(&json!("astray"));
+    let partition = &lines.iter().find(|line| line["kind"] == "received" && line["event_id"] == *again[0]).unwrap()["chain"];
+    let came: Vec<&Value> = events(partition).into_iter().filter(|event| again.contains(event)).collect();
+    assert!(came.len() > 1);
+    assert_eq!(again[..came.len()], came);
 }
 
 #[tokio::test(flavor = "multi_thread")]
