@@ -182,6 +182,22 @@ mod tests {
         assert_eq!(aside.filter(|name| name.starts_with("bus.damaged-")).count(), 1, "it is kept for who wants to look");
     }
 
+    /// One bit in the checksum of the last commit cost all that was in the journal.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_damaged_commit_leaves_those_before_it() {
+        let data = tempfile::tempdir().unwrap();
+        let folder = data.path().join("bus");
+        filled(&folder, 1_500).await;
+        let journal = folder.join("0.jnl");
+        let mut bytes = std::fs::read(&journal).unwrap();
+        let end = memchr::memmem::rfind(&bytes, b"FJL\x03").unwrap();
+        bytes[end - 1] ^= 1;
+        std::fs::write(&journal, bytes).unwrap();
+        let bus = Lasting::open(&folder).unwrap();
+        assert!((1_000..=1_500).contains(&bus.depth(&Queue::Deliver("bank".into())).await.unwrap().ready));
+        bus.close().await;
+    }
+
     #[tokio::test(flavor = "multi_thread")]
     async fn a_folder_that_does_not_open_any_more_stops_nobody() {
         let data = tempfile::tempdir().unwrap();

@@ -4,7 +4,7 @@
 //! read again.
 
 use std::{
-    fs,
+    fs, io,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -22,6 +22,8 @@ use base::clock;
 
 /// Runs that are written with one commit.
 const COMMIT: usize = 100;
+/// With these bytes fjall ends each commit in its journal.
+const COMMITTED: &[u8] = b"FJL\x03";
 
 /// As [`EmbeddedBus::open`], also where the folder is damaged.
 pub(super) fn open(dir: &Path) -> Result<Arc<EmbeddedBus>, Error> {
@@ -65,7 +67,14 @@ fn renamed(from: &Path, to: &Path) -> Result<(), Error> {
 /// How many messages were whole, and how many were not, if anything tells.
 fn copy(old: &Path, new: &Path) -> Result<(u64, Option<u64>), Error> {
     let new = Storage::open(new)?;
-    let Ok(old) = Storage::open(old) else { return Ok((0, None)) };
+    let (old, is_cut) = match Storage::open(old) {
+        Ok(old) => (old, false),
+        Err(Error::Damaged(_)) => match without_the_end(old).map_err(|error| Error::Storage(error.to_string()))? {
+            Some(old) => (old, true),
+            None => return Ok((0, None)),
+        },
+        Err(error) => return Err(error),
+    };
     let (mut whole, mut lost) = (0, 0);
     for entry in old.messages.prefix(QUEUE_PREFIX) {
         let Ok((name, value)) = entry.into_inner() else { return Ok((whole, None)) };
@@ -80,7 +89,27 @@ fn copy(old: &Path, new: &Path) -> Result<(u64, Option<u64>), Error> {
         new.messages.insert(PARTITIONS_KEY, partitions).map_err(|error| failed(&error))?;
     }
     new.database.persist(PersistMode::SyncAll).map_err(|error| failed(&error))?;
-    Ok((whole, Some(lost)))
+    Ok((whole, Some(lost).filter(|_| !is_cut)))
+}
+
+/// One bad commit in the journal keeps the folder from opening: it is opened as it was before that one. The journal stays beside it as
+/// it was found.
+fn without_the_end(dir: &Path) -> io::Result<Option<Storage>> {
+    let files = fs::read_dir(dir)?.filter_map(|entry| Some(entry.ok()?.path()));
+    let number = |path: &PathBuf| path.file_name()?.to_str()?.strip_suffix(".jnl")?.parse::<u64>().ok();
+    let Some(journal) = files.filter(|path| number(path).is_some()).max_by_key(number) else { return Ok(None) };
+    let bytes = fs::read(&journal)?;
+    fs::write(journal.with_extension("found"), &bytes)?;
+    let ends: Vec<usize> = memchr::memmem::find_iter(&bytes, COMMITTED).map(|at| at + COMMITTED.len()).collect();
+    // Further back with each try: a journal has thousands of commits.
+    for dropped in (0..usize::BITS).map(|power| 1_usize << power).take_while(|dropped| dropped / 2 < ends.len()) {
+        let end = ends.len().checked_sub(dropped + 1).map_or(0, |last| ends[last]);
+        fs::write(&journal, &bytes[..end])?;
+        if let Ok(storage) = Storage::open(dir) {
+            return Ok(Some(storage));
+        }
+    }
+    Ok(None)
 }
 
 /// Copies the runs of a queue and answers what is left in them. Each sequence is asked for by itself: a damaged block ends the reading

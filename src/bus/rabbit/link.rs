@@ -25,7 +25,9 @@ use crate::{Error, Topology};
 
 /// First pause before dialling again; doubles up to [`LONGEST_PAUSE`], each with up to half of it added at random.
 const FIRST_PAUSE: Duration = Duration::from_millis(200);
-const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+/// What one of many nodes gets at least of the time for connecting.
+const LEAST_SHARE: Duration = Duration::from_secs(3);
 /// How often the state of a quiet connection is looked at.
 const GLANCE: Duration = Duration::from_secs(1);
 
@@ -41,6 +43,8 @@ pub(super) struct Live {
     pub(super) blocked: watch::Receiver<bool>,
     /// Rung by who has reason to think that the connection hangs.
     suspect: Notify,
+    /// It was given up: nobody waits for its answers any longer.
+    pub(super) lost: CancellationToken,
     call_limit: Duration,
     /// Channels with confirms, each for one batch at a time; made when first used and replaced when in doubt. As many as
     /// there are partitions by default: a batch rarely waits for another.
@@ -172,6 +176,9 @@ async fn supervise(dial: Dial, restore: Option<Restore>, stop: CancellationToken
                 state.send_replace(State::Live(Arc::clone(&live)));
                 let reason = watch_over(&live, &blocked, &stop).await;
                 state.send_replace(State::Down(reason));
+                if !stop.is_cancelled() {
+                    live.lost.cancel();
+                }
                 retire(live, &stop, dial.call_limit).await;
             }
             Err(error) => {
@@ -247,14 +254,14 @@ pub(super) async fn connect(dial: &Dial, from: usize, greet_first: bool) -> Resu
 /// After a failure a cheap greeting comes first: a stopped broker would hold a thread of lapin for as long as it is stopped.
 async fn connect_to(dial: &Dial, node: usize, greet_first: bool) -> Result<(Live, watch::Sender<bool>), Error> {
     let uri = &dial.nodes[node];
+    // The nodes share the time: one that is silent, or greets and then stalls as one does that starts, must not keep us from the next.
+    let share = dial.connect_limit / u32::try_from(dial.nodes.len()).unwrap_or(u32::MAX);
     if greet_first && uri.scheme == AMQPScheme::AMQP {
-        // The nodes share the time: one that is silent must not keep us from the next.
-        let share = dial.connect_limit / u32::try_from(dial.nodes.len()).unwrap_or(u32::MAX);
         greet(uri, share).await.map_err(|error| Error::Unreachable(error.to_string()))?;
     }
     let properties = ConnectionProperties::default().with_connection_name(dial.name.as_str().into());
     let runtime = lapin::runtime::default_runtime().map_err(|error| explain(&error))?;
-    let (limit, tls) = (dial.connect_limit, dial.tls.clone());
+    let (limit, tls) = (share.max(LEAST_SHARE).min(dial.connect_limit), dial.tls.clone());
     let dialled = Connection::connector(
         uri.clone(),
         runtime,
@@ -267,10 +274,8 @@ async fn connect_to(dial: &Dial, node: usize, greet_first: bool) -> Result<(Live
     // The handshake gets a little longer than the dialling inside it.
     let connection = Opaque::new(limited(limit + limit / 2, dialled).await?);
     let (changed, blocked) = watch::channel(false);
-    Ok((
-        Live { connection, node, blocked, suspect: Notify::new(), call_limit: dial.call_limit, publishing: Default::default() },
-        changed,
-    ))
+    let (suspect, lost, publishing) = Default::default();
+    Ok((Live { connection, node, blocked, suspect, lost, call_limit: dial.call_limit, publishing }, changed))
 }
 
 /// Sends the protocol header and waits for the first byte of the answer.

@@ -150,7 +150,8 @@ impl RabbitBus {
             Err(_) => return all(Confirm::TimedOut),
         };
         let Some(channel) = publishing.channel() else { return all(Confirm::Closed) };
-        let confirms = publish::publish(channel, &self.names, batch, deadline).boxed().await;
+        let sent = publish::publish(channel, &self.names, batch, deadline).boxed();
+        let confirms = live.lost.run_until_cancelled(sent).await.unwrap_or_else(|| all(Confirm::Closed));
         // After a time-out answers may still come for this channel, and nobody waits for them any more. And a channel that was
         // opened while a queue had lost its leader may refuse everything for that queue for as long as the old leader's node is
         // away (RabbitMQ 3.10 asks that node first): a new channel knows the new leader.

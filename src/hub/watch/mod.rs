@@ -100,7 +100,6 @@ impl Watch {
             }
             looks = looks.wrapping_add(1);
             if looks.is_multiple_of(DECLARE_EVERY)
-                && hub.config.bus.kind == BusKind::Rabbitmq
                 && let Err(error) = hub.bus.declare(&hub.topology()).await
             {
                 tracing::debug!(%error, "the queues could not be declared again");
