@@ -85,7 +85,12 @@ fn roots(file: &Path) -> Result<Vec<Root>, Fault> {
             fault.expected("lines as `civilhub ledger root` prints them")
         })
     };
-    lines.map(read).collect()
+    let roots: Vec<Root> = lines.map(read).collect::<Result<_, _>>()?;
+    if roots.is_empty() {
+        let fault = Fault::new(ROOT_UNREADABLE, "the file has no root").in_file(&place);
+        return Err(fault.expected("lines as `civilhub ledger root` prints them"));
+    }
+    Ok(roots)
 }
 
 /// All rows of all chains in their order, those of the archive first.

@@ -36,6 +36,10 @@ on_both! {
     a_delivery_on_its_way_holds_its_day_and_later_ones
     what_leaves_the_store_during_a_verification_is_no_fault
     a_changed_and_a_missing_part_are_named
+    a_part_that_is_cut_or_another_one_is_named
+    what_stands_beside_a_part_is_verified
+    an_event_opens_its_own_parts_only
+    an_occurrence_without_a_delivery_is_found_by_its_day
     an_export_goes_on_behind_a_changed_part
     a_store_that_no_newer_program_has_opened_is_read
 }
@@ -186,7 +190,7 @@ async fn a_delivery_on_its_way_holds_its_day_and_later_ones(db: Db) {
 async fn a_store_that_no_newer_program_has_opened_is_read(db: Db) {
     let store = db.open().await;
     deliver(&store, 0..3).await;
-    for table in ["ledger_near", "ledger_part", "ledger_shelf"] {
+    for table in ["ledger_mark", "ledger_near", "ledger_part", "ledger_shelf"] {
         store.write(&format!("DROP TABLE {table}"), &[]).await.unwrap();
     }
     assert_eq!((verified(&store).await.rows, verified(&store).await.faults.len()), (6, 0));
@@ -216,6 +220,67 @@ async fn a_changed_and_a_missing_part_are_named(db: Db) {
     assert_eq!(report.rows, 2_499 + 10, "all others are verified");
     let error = trace::trace(&store, ids(5).0.as_str()).await.unwrap_err();
     assert!(error.to_string().contains("CH-8105"), "silence would be a wrong answer: {error}");
+}
+
+async fn faults(store: &Store) -> String {
+    verified(store).await.faults.iter().map(|fault| format!("{fault}\n")).collect()
+}
+
+/// Both were verified without a fault, and the deliveries in them were not told any more.
+async fn a_part_that_is_cut_or_another_one_is_named(db: Db) {
+    let (store, folder) = with_a_past(&db).await;
+    keep_400_days(&store).await.unwrap();
+    let parts = archive::parts(&store).await.unwrap();
+    let [lane, router] = [0, 1].map(|at| folder.path().join("archive").join(&parts[at].file));
+    let text = zstd::decode_all(std::fs::read(&lane).unwrap().as_slice()).unwrap();
+    let first = text.split_inclusive(|byte| *byte == b'\n').next().unwrap();
+    for (bytes, code) in [(zstd::encode_all(first, 1).unwrap(), "CH-8105"), (std::fs::read(router).unwrap(), "CH-8101")] {
+        std::fs::write(&lane, bytes).unwrap();
+        let faults = faults(&store).await;
+        assert!(faults.contains(code) && faults.contains("deliver.bank"), "{faults}");
+        assert!(trace::trace(&store, ids(5).0.as_str()).await.unwrap_err().to_string().contains("CH-8105"));
+    }
+}
+
+/// Each would add a receiver to what a citizen is told, or take one away.
+async fn what_stands_beside_a_part_is_verified(db: Db) {
+    let (store, _folder) = with_a_past(&db).await;
+    keep_400_days(&store).await.unwrap();
+    let row = |seq: i64| {
+        format!(
+            "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
+             VALUES ('deliver.bank', {seq}, 0, 'delivered', 'e', 's', 'd', 'd', '{{}}', '00')"
+        )
+    };
+    let deleted = [
+        "DELETE FROM ledger_shelf WHERE chain = 'deliver.bank'",
+        "DELETE FROM ledger_mark WHERE chain = 'router.0' AND place = 3",
+    ];
+    for (count, sql) in (1..).zip([row(0).as_str(), row(5).as_str()].into_iter().chain(deleted)) {
+        store.write(sql, &[]).await.unwrap();
+        assert_eq!(faults(&store).await.matches("CH-8101").count(), count, "{sql}");
+    }
+}
+
+/// Neighbours of an event stand in nearly every part: for a record of today all years were read.
+async fn an_event_opens_its_own_parts_only(db: Db) {
+    let (store, folder) = with_a_past(&db).await;
+    keep_400_days(&store).await.unwrap();
+    std::fs::remove_dir_all(folder.path().join("archive")).unwrap();
+    for n in 2_500..2_505 {
+        assert_eq!(trace::trace(&store, ids(n).0.as_str()).await.unwrap().len(), 2);
+    }
+    store.write("UPDATE ledger_part SET mark_rows = 0", &[]).await.unwrap();
+    assert!(trace::trace(&store, ids(2_501).0.as_str()).await.is_err(), "a part without marks is read");
+}
+
+async fn an_occurrence_without_a_delivery_is_found_by_its_day(db: Db) {
+    let (store, _folder) = with_a_past(&db).await;
+    let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) VALUES ($1, 'fund-payment', $2, 'duplicate', 0, 0)";
+    store.write(sql, &[ids(2_503).1.as_str().into(), clock::iso_date(clock::today()).into()]).await.unwrap();
+    assert_eq!(trace::trace(&store, ids(2_503).1.as_str()).await.unwrap().len(), 2);
+    keep_400_days(&store).await.unwrap();
+    assert!(trace::trace(&store, &ids(7).1.as_str()[..12]).await.unwrap().is_empty(), "the beginning of an id is none");
 }
 
 async fn an_export_goes_on_behind_a_changed_part(db: Db) {

@@ -263,6 +263,7 @@ impl Config {
     fn senseless(&self, file: Option<&Path>) -> Vec<Fault> {
         let brief = |time: Option<Duration>| time.is_some_and(|time| time < DAY);
         let strange = self.hub.roles.iter().any(|role| !ROLES.contains(&role.as_str()));
+        let is_spread = self.bus.kind == BusKind::Rabbitmq && self.retention.ledger.is_some();
         let rules = [
             (strange, "hub.roles", "adapters, router, deliver, exchange, api"),
             (self.bus.partitions == 0, "bus.partitions", "1 or more"),
@@ -272,6 +273,12 @@ impl Config {
             (self.lake.batch == 0, "lake.batch", "1 or more"),
             (self.router.batch == 0, "router.batch", "1 or more"),
             (brief(self.retention.ledger), "retention.ledger", "1d or longer, or nothing"),
+            // The folder of one process may be that of a pod, and gone with it.
+            (
+                is_spread && self.retention.archive.is_empty(),
+                "retention.archive",
+                "s3://bucket/folder, or a lasting folder that all processes share",
+            ),
             (brief(self.retention.dead_letters), "retention.dead_letters", "1d or longer, or nothing"),
             (brief(self.retention.files), "retention.files", "1d or longer, or nothing"),
             (brief(self.retention.lake_versions), "retention.lake_versions", "1d or longer, or nothing"),

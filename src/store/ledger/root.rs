@@ -62,7 +62,12 @@ impl Root {
         }
         let mut faults = Vec::new();
         for end in &self.chains {
-            let fault = match hash_at(store, &end.chain, end.seq).await? {
+            let found = match hash_at(store, &end.chain, end.seq).await {
+                // The verification of the chain names the part, and must get to tell of the others.
+                Err(Error::Unfit(_)) => continue,
+                found => found?,
+            };
+            let fault = match found {
                 Some(hash) if hash == end.hash => continue,
                 Some(_) => Fault::new(BROKEN, format!("the row is not the one that stood here at {}", self.at)),
                 None => Fault::new(CUT, format!("the chain had this row at {} and has it no more", self.at)),

@@ -5,9 +5,15 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{archive, line, receipt};
+use super::{archive, line, page, receipt};
 use crate::{Error, Store};
-use base::envelope::{DeliveryId, is_derived};
+use base::{
+    clock,
+    envelope::{DeliveryId, is_derived},
+};
+
+/// Milliseconds from the beginning of its day in the books within which a record is looked for in the chains of the routers.
+const ROUTED_WITHIN: i64 = 3 * 86_400_000;
 
 /// One step of a record's life.
 #[derive(Debug, Clone, Serialize)]
@@ -104,6 +110,24 @@ async fn by_delivery(store: &Store, id: &str) -> Result<Option<String>, Error> {
     for chain in chains.iter().filter(|chain| !["router.", "deliver.", "adapter."].iter().any(|road| chain.starts_with(road))) {
         if let Some(row) = store.read(sql, &[chain.as_str().into(), id.into()]).await?.first() {
             return Ok(Some(row.text(0)));
+        }
+    }
+    by_arrival(store, id, chains.iter().filter(|chain| chain.starts_with("router.")).collect()).await
+}
+
+/// The event behind an occurrence that no receiver has: a repeat, old news, one on its way. The books know its day.
+async fn by_arrival(store: &Store, id: &str, chains: Vec<&String>) -> Result<Option<String>, Error> {
+    let day = store.read("SELECT bookdate FROM arrival WHERE occurrence = $1", &[id.into()]).await?;
+    let Some(since) = day.first().and_then(|row| clock::beginning_of(row.str(0))) else { return Ok(None) };
+    for chain in chains {
+        let mut seq = page::first_since(store, chain, since).await? - 1;
+        loop {
+            let lines = page::behind(store, chain, seq, page::LINES).await?;
+            if let Some(line) = lines.iter().find(|line| line.body.contains(id)) {
+                return Ok(Some(line.event_id.clone()));
+            }
+            let Some(last) = lines.last().filter(|last| last.at < since + ROUTED_WITHIN) else { break };
+            seq = last.seq;
         }
     }
     Ok(None)

@@ -12,10 +12,11 @@ use ed25519_dalek::{Signature, Verifier, VerifyingKey};
 use serde::Serialize;
 
 use super::{
-    archive::Part,
+    archive::{Part, index::Index},
     chain::{GENESIS, head_text},
     line::Line,
     near::Near,
+    page,
     whole::{self, Piece},
 };
 use crate::{Error, Row, Store};
@@ -114,7 +115,7 @@ impl Walk<'_> {
         let mut hashes: Vec<String> = self.before.iter().map(|hash| line.hash_behind(hash, expected)).collect();
         self.seq = line.seq;
         let marked = self.marks.0.get(&line.seq).is_none_or(|mark| *mark == line.hash);
-        if line.seq == expected && marked && hashes.contains(&line.hash) {
+        if line.chain == self.chain && line.seq == expected && marked && hashes.contains(&line.hash) {
             report.rows += 1;
             report.faults.extend(self.broken.take().map(|broken| broken.fault(self.chain)));
             self.before = vec![line.hash.clone()];
@@ -128,7 +129,16 @@ impl Walk<'_> {
     /// What left the store. Behind a part that is not there the chain goes on as the store says that it ended.
     async fn archived(&mut self, store: &Store, part: &Part, report: &mut Report) -> Result<(), Error> {
         match part.lines_behind(store, self.seq).await {
-            Ok(lines) => lines.iter().for_each(|line| self.step(line, report)),
+            Ok((lines, is_changed)) => {
+                let (from, before) = (self.seq, report.rows);
+                lines.iter().for_each(|line| self.step(line, report));
+                if report.rows - before == part.last - from && !is_changed {
+                    report.faults.extend(beside(store, part, &lines).await?);
+                } else if usize::try_from(report.rows - before) == Ok(lines.len()) {
+                    // No row that it has is at fault.
+                    report.faults.push(part.changed().fault());
+                }
+            }
             Err(Error::Unfit(fault)) => report.faults.push(*fault),
             Err(error) => return Err(error),
         }
@@ -139,9 +149,37 @@ impl Walk<'_> {
     }
 }
 
+/// What the store has beside whole lines of a part: the way to them, and copies that have not left it yet.
+async fn beside(store: &Store, part: &Part, lines: &[Line]) -> Result<Vec<Fault>, Error> {
+    let (mut faults, mut index) = (Vec::new(), Index::default());
+    lines.iter().for_each(|line| index.add(line));
+    // Of a part that was closed a moment ago only the end is at hand.
+    if lines.first().is_some_and(|line| line.seq == part.first) && !index.is_kept(store, part).await? {
+        faults.push(hidden(&part.chain, part.last, "`ledger_shelf` or `ledger_mark`"));
+    }
+    let mut seq = lines.first().map_or(part.last, |line| line.seq - 1);
+    while seq < part.last {
+        let mut copies = page::behind(store, &part.chain, seq, page::LINES).await?;
+        copies.retain(|copy| copy.seq <= part.last);
+        seq = copies.last().map_or(part.last, |copy| copy.seq);
+        let is_whole = |copy: &&Line| lines.binary_search_by_key(&copy.seq, |line| line.seq).is_ok_and(|at| lines[at] == **copy);
+        faults.extend(copies.iter().find(|copy| !is_whole(copy)).map(|copy| stray(&part.chain, copy.seq)));
+    }
+    Ok(faults)
+}
+
+/// Readers would show it.
+fn stray(chain: &str, seq: i64) -> Fault {
+    Fault::new(BROKEN, format!("the store has a row {seq} that is none of the chain"))
+        .in_file(chain)
+        .hint("it was inserted or changed")
+}
+
 async fn verify_chain(store: &Store, chain: &str, marks: &Marks, report: &mut Report) -> Result<(), Error> {
     let end = marks.0.last_key_value().map_or(0, |(end, _)| *end);
     let mut walk = Walk { chain, marks, seq: 0, before: vec![GENESIS.to_owned()], broken: None };
+    let first = page::rows(store, chain, i64::MIN, 1).await?;
+    report.faults.extend(first.first().filter(|row| row.seq < 1).map(|row| stray(chain, row.seq)));
     loop {
         let (mut lines, near) = match whole::piece(store, chain, walk.seq).await? {
             Piece::Stored(rows) => Near::unpack(rows),
@@ -155,7 +193,7 @@ async fn verify_chain(store: &Store, chain: &str, marks: &Marks, report: &mut Re
             break;
         }
         lines.iter().for_each(|line| walk.step(line, report));
-        report.faults.extend(near.lacking(store, chain).await?.into_iter().map(|seq| hidden(chain, seq)));
+        report.faults.extend(near.lacking(store, chain).await?.into_iter().map(|seq| hidden(chain, seq, "`ledger_near`")));
     }
     report.faults.extend(walk.broken.take().map(|broken| broken.fault(chain)));
     if walk.seq != end {
@@ -168,10 +206,13 @@ async fn verify_chain(store: &Store, chain: &str, marks: &Marks, report: &mut Re
     unsigned(store, chain, report).await
 }
 
-/// Who asks for an event of this pack would not be told of it.
-fn hidden(chain: &str, seq: i64) -> Fault {
+/// Who asks for an event of this pack or part would not be told of it.
+fn hidden(chain: &str, seq: i64, table: &str) -> Fault {
     let fault = Fault::new(BROKEN, "the rows that end here are whole, but not all of them are found by their events");
-    fault.in_file(chain).at_row(seq.unsigned_abs()).hint("rows of `ledger_near` were changed or removed: take them from a backup")
+    fault
+        .in_file(chain)
+        .at_row(seq.unsigned_abs())
+        .hint(format!("rows of {table} were changed or removed: take them from a backup"))
 }
 
 /// Rows beyond the head. Rows and head are written in one transaction: one statement sees both or neither.

@@ -40,7 +40,7 @@ pub async fn chains(store: &Store) -> Result<BTreeSet<String>, Error> {
 /// The store failed, or a part of the archive cannot be read.
 pub async fn behind(store: &Store, chain: &str, seq: i64) -> Result<Option<(Vec<Line>, i64)>, Error> {
     match piece(store, chain, seq).await? {
-        Piece::Archived(part) => Ok(Some((part.lines_behind(store, seq).await?, part.last))),
+        Piece::Archived(part) => Ok(Some((part.lines_behind(store, seq).await?.0, part.last))),
         Piece::Stored(rows) => {
             let lines: Vec<Line> = rows.into_iter().flat_map(unpacked).filter(|line| line.seq > seq).collect();
             Ok(lines.last().map(|line| line.seq).map(|last| (lines, last)))

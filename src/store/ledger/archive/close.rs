@@ -1,16 +1,18 @@
 //! Closing parts: rows that are old enough go to a file, and leave the store when the file has been read back.
 
-use std::collections::BTreeSet;
-
 use ed25519_dalek::SigningKey;
+use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 
-use super::{Part, SHELF, file::Writer};
+use super::{
+    Part,
+    file::Writer,
+    index::{self, Index},
+};
 use crate::{
-    Arg, Error, Store,
+    Error, Store,
     ledger::{
         chain::{GENESIS, sign},
-        line::Line,
         near::Near,
         page::{self, at, first_since},
     },
@@ -21,8 +23,6 @@ use base::clock;
 const MOST: i64 = 100_000;
 /// What is less is kept together for so long.
 const MONTH: i64 = 30 * 86_400_000;
-/// Shelves that are noted in one go: others write meanwhile.
-const SHELVES: usize = 2_000;
 
 /// The chains of the road, which hold nearly all rows. What people decided and saw stays in the store.
 const CHAINS: &str = "SELECT chain FROM ledger_head WHERE chain LIKE 'router.%' OR chain LIKE 'deliver.%' ORDER BY chain";
@@ -101,7 +101,7 @@ async fn last_of_next(store: &Store, chain: &str, end: i64, before: i64) -> Resu
 /// Writes the next part of a chain and notes it. None where the chain is broken: its rows are evidence and stay.
 async fn next(store: &Store, key: &SigningKey, chain: &str, end: &End, last: i64) -> Result<Option<i64>, Error> {
     let failed = |error: std::io::Error| Error::Failed(format!("a part of the ledger cannot be written: {}", error.kind()));
-    let (mut file, mut shelves) = (Writer::begin().map_err(failed)?, BTreeSet::new());
+    let (mut file, mut index) = (Writer::begin().map_err(failed)?, Index::default());
     let (mut seq, mut hash, mut times) = (end.last, end.hash.clone(), None);
     while seq < last {
         let mut page = page::behind(store, chain, seq, page::LINES).await?;
@@ -115,7 +115,7 @@ async fn next(store: &Store, key: &SigningKey, chain: &str, end: &End, last: i64
             }
             let signature = (line.seq == last).then(|| sign(key, chain, line.seq, &line.hash));
             file.add(&line, signature.as_deref()).map_err(failed)?;
-            shelves.extend(ids(&line).iter().filter_map(|id| id.get(..SHELF)).map(str::to_owned));
+            index.add(&line);
             times = Some((times.map_or(line.at, |(since, _)| since), line.at));
             (seq, hash) = (line.seq, line.hash);
         }
@@ -132,9 +132,11 @@ async fn next(store: &Store, key: &SigningKey, chain: &str, end: &End, last: i64
         until,
         file: format!("{chain}/{:012}-{last:012}.ndjson.zst", end.last + 1),
         bytes: i64::try_from(bytes.len()).unwrap_or(i64::MAX),
+        digest: hex::encode(Sha256::digest(&bytes)),
+        mark_rows: index::mark_rows(last - end.last),
     };
     put(store, &part, bytes).await?;
-    shelve(store, &part, shelves).await?;
+    index.write(store, &part).await?;
     note(store, &part).await?;
     Ok(Some(part.rows()))
 }
@@ -144,24 +146,17 @@ fn broken() -> Option<i64> {
     None
 }
 
-/// The ids by which one may ask for a row.
-fn ids(line: &Line) -> Vec<String> {
-    let said = line.said();
-    let named = ["occurrence", "delivery"].iter().filter_map(|name| Some(said[*name].as_str()?.to_owned()));
-    named.chain([line.event_id.clone()]).collect()
-}
-
 /// A file that does not come back as it went takes nothing out of the store.
 async fn put(store: &Store, part: &Part, bytes: Vec<u8>) -> Result<(), Error> {
     let files = store.archive.as_ref().ok_or_else(|| part.away("this program was not told where the archive is"))?;
     let refused = |error: std::io::Error| part.away(&error.kind().to_string());
     files.put(&part.file, bytes.clone()).await.map_err(refused)?;
-    if files.get(&part.file).await.map_err(refused)? == bytes { Ok(()) } else { Err(part.away("it is not what was written")) }
+    if files.get(&part.file).await.map_err(refused)? == bytes { Ok(()) } else { Err(part.changed()) }
 }
 
 async fn note(store: &Store, part: &Part) -> Result<(), Error> {
-    let sql = "INSERT INTO ledger_part (chain, first, last, before, hash, since, until, file, bytes) \
-               VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9) ON CONFLICT DO NOTHING";
+    let sql = "INSERT INTO ledger_part (chain, first, last, before, hash, since, until, file, bytes, digest, mark_rows) \
+               VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11) ON CONFLICT DO NOTHING";
     let args = [
         part.chain.as_str().into(),
         part.first.into(),
@@ -172,20 +167,11 @@ async fn note(store: &Store, part: &Part) -> Result<(), Error> {
         part.until.into(),
         part.file.as_str().into(),
         part.bytes.into(),
+        part.digest.as_str().into(),
+        part.mark_rows.into(),
     ];
     if store.write(sql, &args).await? != 1 {
         return Err(Error::Taken(format!("another process archives the chain `{}`", part.chain)));
-    }
-    Ok(())
-}
-
-/// Notes of which ids a part speaks, a page at a time: where ids are no neighbours there are three for each row. Without their part,
-/// after a death, they lead nowhere.
-async fn shelve(store: &Store, part: &Part, shelves: BTreeSet<String>) -> Result<(), Error> {
-    let sql = "INSERT INTO ledger_shelf (shelf, chain, first) SELECT value ->> 0, $2, CAST($3 AS BIGINT) FROM {rows} \
-               WHERE true ON CONFLICT DO NOTHING";
-    for page in Vec::from_iter(shelves).chunks(SHELVES) {
-        store.write(sql, &[Arg::rows(page), part.chain.as_str().into(), part.first.into()]).await?;
     }
     Ok(())
 }

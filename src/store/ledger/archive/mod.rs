@@ -7,12 +7,13 @@ pub mod close;
 mod file;
 mod folder;
 pub mod forget;
+pub(super) mod index;
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use async_trait::async_trait;
 use serde::Serialize;
-use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
 
 pub use folder::Folder;
 
@@ -22,9 +23,6 @@ use base::error::{Code, Fault};
 
 /// A part of the archive is not there, or cannot be read.
 pub const AWAY: Code = Code::new(8105);
-
-/// So many characters of an id its neighbours have too (`base/envelope/place.rs`).
-const SHELF: usize = 8;
 
 /// Where the parts lie.
 #[async_trait]
@@ -51,9 +49,15 @@ pub struct Part {
     pub until: i64,
     pub file: String,
     pub bytes: i64,
+    /// SHA-256 of the file; empty if it was not noted.
+    #[serde(skip)]
+    pub digest: String,
+    /// Rows that [`index`] has of its events; 0 if none were noted.
+    #[serde(skip)]
+    pub mark_rows: i64,
 }
 
-const COLUMNS: &str = "p.chain, p.first, p.last, p.before, p.hash, p.since, p.until, p.file, p.bytes";
+const COLUMNS: &str = "p.chain, p.first, p.last, p.before, p.hash, p.since, p.until, p.file, p.bytes, p.digest, p.mark_rows";
 
 impl Part {
     fn of(row: &Row) -> Self {
@@ -67,6 +71,8 @@ impl Part {
             until: row.int(6),
             file: row.text(7),
             bytes: row.int(8),
+            digest: row.text(9),
+            mark_rows: row.int(10),
         }
     }
 
@@ -87,16 +93,42 @@ impl Part {
         self.pick(store, |_| true).await
     }
 
-    /// Those behind a row that was read elsewhere. By their places in the file: their numbers may have been changed.
-    pub(super) async fn lines_behind(&self, store: &Store, seq: i64) -> Result<Vec<Line>, Error> {
+    /// Those behind a row that was read elsewhere. By their places in the file: their numbers may have been changed. And whether
+    /// the file was.
+    pub(super) async fn lines_behind(&self, store: &Store, seq: i64) -> Result<(Vec<Line>, bool), Error> {
         let known = usize::try_from(seq.saturating_sub(self.first - 1)).unwrap_or_default();
-        Ok(self.lines(store).await?.into_iter().skip(known).collect())
+        let bytes = self.fetch(store).await?;
+        let is_changed = self.is_changed(&bytes);
+        Ok((self.read(bytes, |_| true).await?.into_iter().skip(known).collect(), is_changed))
     }
 
-    /// Those rows of which a line of the file says what is wanted.
+    /// Those rows of which a line of the file says what is wanted. A file that was changed would give a wrong answer.
     async fn pick(&self, store: &Store, wanted: impl Fn(&file::Glance<'_>) -> bool + Send + 'static) -> Result<Vec<Line>, Error> {
+        let bytes = self.fetch(store).await?;
+        if self.is_changed(&bytes) {
+            return Err(self.changed());
+        }
+        self.read(bytes, wanted).await
+    }
+
+    pub(super) fn changed(&self) -> Error {
+        self.away("it is not what was written")
+    }
+
+    fn is_changed(&self, bytes: &[u8]) -> bool {
+        !self.digest.is_empty() && self.digest != hex::encode(Sha256::digest(bytes))
+    }
+
+    async fn fetch(&self, store: &Store) -> Result<Vec<u8>, Error> {
         let files = store.archive.as_ref().ok_or_else(|| self.away("this program was not told where the archive is"))?;
-        let bytes = files.get(&self.file).await.map_err(|error| self.away(&error.kind().to_string()))?;
+        files.get(&self.file).await.map_err(|error| self.away(&error.kind().to_string()))
+    }
+
+    async fn read(
+        &self,
+        bytes: Vec<u8>,
+        wanted: impl Fn(&file::Glance<'_>) -> bool + Send + 'static,
+    ) -> Result<Vec<Line>, Error> {
         let read = tokio::task::spawn_blocking(move || file::read(&bytes, wanted)).await;
         match read {
             Ok(Ok(lines)) => Ok(lines),
@@ -137,21 +169,10 @@ async fn found(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<Part>, Erro
     Ok(store.read_if_there("ledger_part", sql, args).await?.iter().map(Part::of).collect())
 }
 
-/// Parts that may speak of ids, the oldest first.
-async fn about(store: &Store, ids: impl Iterator<Item = &str>) -> Result<Vec<Part>, Error> {
-    let shelves: BTreeSet<&str> = ids.filter_map(|id| id.get(..SHELF)).collect();
-    let asked: Value = shelves.iter().map(|shelf| json!([shelf])).collect();
-    let sql = format!(
-        "SELECT {COLUMNS} FROM ledger_part p JOIN (SELECT DISTINCT chain, first FROM ledger_shelf \
-         WHERE shelf IN (SELECT value ->> 0 FROM {{rows}})) s ON s.chain = p.chain AND s.first = p.first ORDER BY p.since, p.chain"
-    );
-    found(store, &sql, &[(&asked).into()]).await
-}
-
 /// What the archive says of events.
 pub(super) async fn of_events(store: &Store, events: BTreeSet<String>) -> Result<Vec<Line>, Error> {
     let (mut lines, events) = (Vec::new(), Arc::new(events));
-    for part in about(store, events.iter().map(String::as_str)).await? {
+    for part in index::about(store, events.iter().map(String::as_str)).await? {
         let events = Arc::clone(&events);
         lines.extend(part.pick(store, move |row| events.contains(row.event_id.as_ref())).await?);
     }
@@ -160,9 +181,12 @@ pub(super) async fn of_events(store: &Store, events: BTreeSet<String>) -> Result
 
 /// The event behind an event, occurrence or delivery id.
 pub(super) async fn event_of(store: &Store, id: &str) -> Result<Option<String>, Error> {
-    for part in about(store, std::iter::once(id)).await? {
-        let id = id.to_owned();
-        let found = part.pick(store, move |row| row.event_id == id || row.body.get().contains(&id)).await?;
+    if !of_events(store, [id.to_owned()].into()).await?.is_empty() {
+        return Ok(Some(id.to_owned()));
+    }
+    for part in index::near(store, id).await? {
+        let quoted = format!("\"{id}\"");
+        let found = part.pick(store, move |row| row.body.get().contains(&quoted)).await?;
         if let Some(line) = found.into_iter().next() {
             return Ok(Some(line.event_id));
         }
