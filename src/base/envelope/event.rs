@@ -243,6 +243,13 @@ impl<R> Event<R> {
         before != 0 && area != 0 && area / level != before / level
     }
 
+    /// Whether it is a deletion in another county than an [area](Self::area): who moves is struck off there in the same moment.
+    pub fn is_struck_off_beside(&self, area: i64) -> bool {
+        let county = self.division.get(..6).and_then(|digits| digits.parse::<i64>().ok()).unwrap_or(0);
+        let are_counties = [county, area / 1_000_000].iter().all(|code| code % 100 != 0);
+        self.op() == Some(Op::Delete) && are_counties && county != area / 1_000_000
+    }
+
     pub fn op(&self) -> Option<Op> {
         self.kind.rsplit_once('.').and_then(|(_, op)| Op::parse(op))
     }

@@ -178,6 +178,7 @@ impl Known {
                 Fate::Duplicate { later }
             }
             Some(last) if last.sequence > news.sequence => Fate::Superseded,
+            Some(last) if last.sequence == news.sequence && event.is_struck_off_beside(last.area) => Fate::Superseded,
             // It was set aside before the last word came.
             Some(last) if last.sequence == news.sequence && letter.is_some() && last.turn > news.turn => Fate::Superseded,
             // An equal sequence with other content is a second change within the source's clock tick: the later one holds.

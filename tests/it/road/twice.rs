@@ -13,6 +13,7 @@ on_both! {
     repeats_old_news_and_deletions
     a_repeat_raises_the_fence_and_keeps_no_second_copy
     a_corrected_county_is_news
+    who_moves_is_not_deleted_by_the_old_county
     a_corrected_township_is_news
     a_source_that_is_read_again_counts_once
     a_lane_may_be_quicker_than_the_router
@@ -27,6 +28,16 @@ async fn a_corrected_county_is_news(db: Db) {
     road.run(&all).await;
     assert_eq!(road.receiver("bank").log(), "P000001/1 P000001/2 P000001/3");
     assert_eq!(road.books().await, "5 received, 3 delivered, 2 duplicate");
+}
+
+async fn who_moves_is_not_deleted_by_the_old_county(db: Db) {
+    let road = Road::new(db, &["bank"]).await;
+    let all = [("upsert", "220104000000"), ("delete", "220105000000"), ("delete", "220104000000")];
+    let all = all.map(|(op, division)| Said { op, division, ..said("P000001", 1, "1.00") });
+    road.run(&all[..2]).await;
+    assert_eq!(road.books().await, "2 received, 1 delivered, 1 superseded");
+    road.run(&all).await;
+    assert_eq!(road.books().await, "3 received, 2 delivered, 1 superseded");
 }
 
 async fn a_corrected_township_is_news(db: Db) {
