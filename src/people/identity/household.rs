@@ -55,8 +55,8 @@ const FIND: &str = "WITH asked AS (SELECT value ->> 0 AS s, value ->> 1 AS m FRO
      keys AS (SELECT m AS k FROM asked UNION SELECT r.old_key FROM asked a CROSS JOIN person_redirect r WHERE r.new_key = a.m), \
      near AS (SELECT DISTINCT f.household_key FROM keys CROSS JOIN household_member h CROSS JOIN household_source f \
         WHERE h.person_key = keys.k AND f.source_id = h.source_id) \
-     SELECT 's' AS what, f.source_id AS a, f.household_key AS b FROM asked a JOIN household_source f ON f.source_id = a.s \
-     UNION ALL SELECT DISTINCT 'm', f.household_key, COALESCE(r.new_key, h.person_key) FROM near \
+     SELECT 's' AS what, f.source_id AS a, f.household_key AS b, f.system AS c FROM asked a JOIN household_source f ON f.source_id = a.s \
+     UNION ALL SELECT DISTINCT 'm', f.household_key, COALESCE(r.new_key, h.person_key), f.system FROM near \
         CROSS JOIN household_source f CROSS JOIN household_member h LEFT JOIN person_redirect r ON r.old_key = h.person_key \
         WHERE f.household_key = near.household_key AND h.source_id = f.source_id";
 const PUT_HOUSEHOLDS: &str = "INSERT INTO household (household_key, division, head_key, changed_at) \
@@ -121,6 +121,8 @@ struct Known {
     homes: FxHashMap<PersonKey, BTreeSet<String>>,
     /// How many persons each household has.
     sizes: FxHashMap<String, usize>,
+    /// The systems that describe each.
+    systems: FxHashMap<String, BTreeSet<System>>,
 }
 
 impl Known {
@@ -133,6 +135,7 @@ impl Known {
                 known.sources.insert(row.text(1), row.text(2));
             } else {
                 known.join(row.str(1), row.str(2).into());
+                known.systems.entry(row.text(1)).or_default().insert(row.str(3).into());
             }
         }
         Ok(known)
@@ -148,19 +151,27 @@ impl Known {
     fn place(&mut self, keys: &IdentityKeys, source: &str, family: &Family) -> String {
         let members: BTreeSet<&PersonKey> = family.members.iter().map(|(member, _)| member).collect();
         let known = self.sources.get(source).cloned();
-        let key = known.or_else(|| self.like(&members)).unwrap_or_else(|| uuid(keys.hash(b"household", &[source])));
+        let key =
+            known.or_else(|| self.like(&members, &family.system)).unwrap_or_else(|| uuid(keys.hash(b"household", &[source])));
         self.sources.insert(source.to_owned(), key.clone());
+        self.systems.entry(key.clone()).or_default().insert(family.system.clone());
         members.into_iter().for_each(|member| self.join(&key, member.clone()));
         key
     }
 
     /// Only the households of its members are looked at: a batch has thousands of others.
-    fn like(&self, members: &BTreeSet<&PersonKey>) -> Option<String> {
+    fn like(&self, members: &BTreeSet<&PersonKey>, system: &System) -> Option<String> {
         let mut shared: BTreeMap<&String, usize> = BTreeMap::new();
         for household in members.iter().filter_map(|member| self.homes.get(*member)).flatten() {
             *shared.entry(household).or_default() += 1;
         }
-        let near = shared.into_iter().filter(|(key, shared)| overlaps(*shared, members.len(), self.sizes[*key]));
+        // A second family of one system with just half of the first is what a couple that separates leaves.
+        let has_left = |key: &String, shared: usize| {
+            shared * 2 == self.sizes[key] && self.systems.get(key).is_some_and(|all| all.contains(system))
+        };
+        let near = shared
+            .into_iter()
+            .filter(|(key, shared)| overlaps(*shared, members.len(), self.sizes[*key]) && !has_left(key, *shared));
         near.max_by_key(|(key, shared)| (*shared, std::cmp::Reverse(*key))).map(|(key, _)| key.clone())
     }
 }
@@ -264,6 +275,25 @@ mod tests {
         assert_eq!(of_person(&store, &"new".into()).await.unwrap().len(), 1);
     }
 
+    /// He saw her new community as that of his household.
+    #[test]
+    fn who_leaves_a_family_of_two_has_a_household_of_her_own() {
+        let keys = IdentityKeys::new([1; 32], [2; 32]);
+        let family = |system: &str, members: &[&str]| Family {
+            system: system.into(),
+            reference: String::new(),
+            division: String::new(),
+            head: members[0].into(),
+            members: members.iter().map(|member| ((*member).into(), String::new())).collect(),
+            event: "e".into(),
+        };
+        for (system, members, is_same) in [("a", &["she"][..], false), ("a", &["she", "he"], true), ("b", &["she"], true)] {
+            let mut known = Known::default();
+            let couple = known.place(&keys, "1", &family("a", &["he", "she"]));
+            assert_eq!(known.place(&keys, "2", &family(system, members)) == couple, is_same, "{system} {members:?}");
+        }
+    }
+
     #[test]
     fn a_family_joins_the_household_with_which_it_shares_most() {
         let mut known = Known::default();
@@ -274,7 +304,7 @@ mod tests {
             [("b c d", Some("h2")), ("b c", Some("h1")), ("e f", None), ("e f g x", Some("h3")), ("x", None)]
         {
             let keys: Vec<PersonKey> = members.split(' ').map(PersonKey::from).collect();
-            assert_eq!(known.like(&keys.iter().collect()).as_deref(), expected, "{members}");
+            assert_eq!(known.like(&keys.iter().collect(), &"a".into()).as_deref(), expected, "{members}");
         }
     }
 }

@@ -370,8 +370,11 @@ mod tests {
             check("王丽华", text, Some("surname"));
         }
         check("王丽", "王丽宝", Some("dropped"));
-        check("王春生", "王春生王春生", Some("one-character"));
-        check("王丽", "王丽已迁出", Some("one-character"));
+        check("欧阳金", "欧阳金宝", Some("dropped"));
+        check("葛建国", "葛建国 男", Some("dropped"));
+        for remark in ["王子涵", "已迁出", "已办", "学生", "组长", "孤儿"] {
+            check("王子涵", &format!("王子涵{remark}"), Some("one-character"));
+        }
         check("王丽", "王丽华", Some("dropped"));
     }
 

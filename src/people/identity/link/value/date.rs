@@ -106,7 +106,9 @@ fn in_digits(text: &str) -> Option<(u32, u32, u32)> {
     }
     Some(match groups[..] {
         [(value, 8)] => (value / 10_000, value / 100 % 100, value % 100),
-        [(value @ 320_000.., 6)] => (1900 + value / 10_000, value / 100 % 100, value % 100),
+        [(value @ 320_000.., 6)] if (1..=12).contains(&(value / 100 % 100)) => {
+            (1900 + value / 10_000, value / 100 % 100, value % 100)
+        }
         [(value, 6)] => (value / 100, value % 100, 0),
         [(year, 4)] => (year, 0, 0),
         [(year, 4), (month, _)] => (year, month, 0),
@@ -116,7 +118,11 @@ fn in_digits(text: &str) -> Option<(u32, u32, u32)> {
         // Two digits that can be no day are a year of the last century; of others neither place nor century is known.
         [(year @ 32.., 2), (month, _), (day, _)]
         | [(day @ 13.., _), (month, _), (year @ 32.., 2)]
-        | [(month, _), (day, _), (year @ 32.., 2)] => (1900 + year, month, day),
+        | [(month, _), (day, _), (year @ 32.., 2)]
+            if month <= 12 && day <= 31 =>
+        {
+            (1900 + year, month, day)
+        }
         _ => return None,
     })
 }
@@ -127,9 +133,12 @@ fn in_words(text: &str) -> Option<(u32, u32, u32)> {
     let is_month = |word: &str, month: &str| word.get(..3).is_some_and(|start| start.eq_ignore_ascii_case(month));
     let mut named = words().filter(|word| word.starts_with(|c: char| c.is_ascii_alphabetic()));
     let month = named.find_map(|word| (1..).zip(MONTHS).find(|(_, month)| is_month(word, month)))?.0;
-    let number = |range: RangeInclusive<u32>| words().filter_map(|word| word.parse().ok()).find(|number| range.contains(number));
-    let year = number(1000..=9999).or_else(|| Some(1900 + number(32..=99)?))?;
-    Some((year, month, number(1..=31).unwrap_or(0)))
+    let number = |range: RangeInclusive<u32>, first| {
+        words().take(first).filter_map(|word| word.parse().ok()).find(|number| range.contains(number))
+    };
+    // Behind the third word the time of day may stand.
+    let year = number(1000..=9999, usize::MAX).or_else(|| Some(1900 + number(32..=99, 3)?))?;
+    Some((year, month, number(1..=31, usize::MAX).unwrap_or(0)))
 }
 
 /// Milliseconds since 1970 or before it, of a whole hour.
@@ -182,6 +191,7 @@ mod tests {
         assert_eq!(Day::read("25.08.1953").unwrap().packed(), 19_530_825);
         assert_eq!(Day::read("19482025").unwrap().packed(), 19_482_025);
         assert!(Day::read("0000-00-00").is_none() && Day::read("1900-01-01").is_none() && Day::read("9999-12-31").is_none());
+        assert!(["999999", "99-99-99", "999912"].iter().all(|text| Day::read(text).is_none()));
         assert!(Day::read("unknown").is_none() && Day::read("5.8.23").is_none() && Day::read("05-AUG-23").is_none());
     }
 

@@ -16,7 +16,7 @@ const JAPANESE: &str = "介助进丞";
 /// Words of one character that an own name may end with, too: only the same name without it tells what they mean.
 const SINGLE: &str = "婴父母夫妻孩妈爸婿媳孙B";
 /// Behind a whole name these speak of kinship, birth or care, in whatever word they stand.
-const TELLING: &str = "子女男儿婴孩毛崽父母爸妈夫妻胎脐生长亲友属护陪办承";
+const TELLING: &str = "子女儿婴孩毛崽父母爸妈夫妻胎脐亲友属护陪承";
 /// What wards write before a name, which is the mother's.
 const NEWBORN: [&str; 5] = ["新生儿", "婴儿", "男婴", "女婴", "早产儿"];
 
@@ -180,7 +180,9 @@ pub fn may_mean_another(rest: &[char]) -> bool {
 /// Whether what stands behind a name is no rest of it, nor a remark about its bearer: 王丽监护人, 王丽华宝. 王丽宝 is a name.
 pub fn hints_at_another(name: &[char], rest: &[char]) -> bool {
     match rest {
-        [last] => name.len() > 2 && (*last == '宝' || TELLING.contains(*last)),
+        [last] => name.len() > 2 && !is_compound(&name[..2]) && (*last == '宝' || TELLING.contains(*last)),
+        ['孤', '儿'] => false,
+        ['家', '长', ..] | ['代' | '经', '办', ..] | ['新', '生', ..] => true,
         _ => rest != name && rest.iter().any(|c| TELLING.contains(*c)),
     }
 }
