@@ -39,7 +39,8 @@ impl Habit {
             let Ok(text) = records.charset.decode(&record.bytes) else { continue };
             let fields = record::fields(text.into_owned(), delimiter, records.width);
             *counts.entry(fields.len()).or_default() += 1;
-            has_spare |= fields.len() > records.width && !has_thousands(&fields);
+            // Too many fields without such a pair, or such a pair in a whole row: it is two columns.
+            has_spare |= fields.len() >= records.width && (fields.len() > records.width) != has_thousands(&fields);
             if fields.len() >= records.width {
                 habit.see(&fields);
             }

@@ -170,6 +170,10 @@ fn empty_fields_at_the_end_of_a_row_do_not_count() {
         ("R1,张三,480.00,139,无,\nR1,张三,480.00,,,,\n", vec![row("139", "无"), row("", "")]),
         // Every row has one more: two whole numbers beside one another are no amount then.
         ("R1,张三,480.00,13,900,\nR1,张三,480.00,,无,\n", vec![row("13", "900"), row("", "无")]),
+        (
+            "R1,张三,480.00,2,660,\nR1,张三,480.00,3,900,\nR1,张三,480.00,1,300\n",
+            vec![row("2", "660"), row("3", "900"), row("1", "300")],
+        ),
     ] {
         assert_eq!(read("encoding = 'UTF-8'", format!("{head}{rows}").as_bytes()), expected, "{rows}");
     }

@@ -42,7 +42,7 @@ pub fn read(bytes: Vec<u8>, plan: &Plan, scanned: bool, out: &mut Out<'_>) -> Re
     if !scanned {
         scan(&bytes, &plan.limits)?;
     }
-    let is_uncomputed = is_uncomputed(&bytes, &plan.limits);
+    let mut is_uncomputed = is_uncomputed(&bytes, &plan.limits);
     let mut book = Xlsx::new(Cursor::new(bytes)).map_err(|error| library(&error))?;
     let is_1904 = book.has_1904_epoch();
     let mut found = Found::default();
@@ -62,6 +62,8 @@ pub fn read(bytes: Vec<u8>, plan: &Plan, scanned: bool, out: &mut Out<'_>) -> Re
                 _ => {}
             }
             at = Some(cell.pos.0);
+            // Some compute, and ask for it again.
+            is_uncomputed &= !(cell.formula.is_some() && matches!(cell.value, DataRef::Float(result) if result != 0.0));
             let is_unknown =
                 cell.formula.is_some() && (cell.value == DataRef::Empty || is_uncomputed && cell.value == DataRef::Float(0.0));
             row.push(Cell::new(cell.pos, value(cell.value, is_unknown, zeros.get(&cell.pos))));
