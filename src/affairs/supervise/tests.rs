@@ -32,6 +32,7 @@ impl World {
         event.source = format!("/systems/{system}");
         event.kind = format!("{dataset}.upsert");
         event.subject = subject.to_owned();
+        "2017-07-01T00:00:00+08:00".clone_into(&mut event.time);
         event.division = "220105004001".to_owned();
         event.data.record = record;
         let persons: Vec<String> = persons.iter().map(|person| (*person).to_owned()).collect();
@@ -312,6 +313,38 @@ async fn the_status_of_the_day_of_admission_counts() {
         world.tell("med-aid", "medical-settlement", subject, &[person], stay(category)).await;
     }
     assert_eq!(world.open().await, ["R5 at-discharge", "R5 below"]);
+}
+
+/// Its system begins every case in 2006: what had been right for years before was called wrong.
+#[tokio::test]
+async fn a_case_without_a_beginning_counts_from_its_record() {
+    let world = World::new().await;
+    let mut case = case("TK", "IN_BENEFIT");
+    case["quality"] = json!([{ "rule": "apply-date-unknown", "level": "warn", "field": "apply_date" }]);
+    world.tell("tekun", "assistance-case", "tk", &["p1"], case).await;
+    for (subject, day, month) in [("before", "2017-03-01", "201703"), ("since", "2017-07-03", "201707")] {
+        let stay = json!({ "category": "LI", "status": "SETTLED", "admit_date": day, "aid_pay": "12.34" });
+        world.tell("med-aid", "medical-settlement", subject, &["p1"], stay).await;
+        let care = json!({ "kind": "DIS_CARE", "status": "active", "to_month": month, "amount_month": "100.00" });
+        world.tell("disability-subsidy", "welfare-entitlement", subject, &["p1"], care).await;
+    }
+    assert_eq!(world.open().await, ["R3 since", "R5 since"]);
+}
+
+#[tokio::test]
+async fn a_living_subsidy_is_wrong_where_it_outlasts_a_benefit() {
+    let world = World::new().await;
+    for (person, status, to) in [("p1", "TERMINATED", "201702"), ("p2", "TERMINATED", "201612"), ("p3", "REJECTED", "201702")] {
+        world.tell("urban-dibao", "assistance-case", person, &[person], case("UD", status)).await;
+        let living = json!({ "kind": "DIS_LIVING", "status": "active", "to_month": to, "amount_month": "100.00" });
+        world.tell("disability-subsidy", "welfare-entitlement", person, &[person], living).await;
+    }
+    assert_eq!(world.open().await, ["R3-living p1"]);
+    // When it comes back it is not overdue from its first day.
+    world.store.write("UPDATE alert SET state = 'gone', due_on = '2017-01-01'", &[]).await.unwrap();
+    world.store.write("UPDATE fact SET due = 1", &[]).await.unwrap();
+    assert_eq!(world.open().await, ["R3-living p1"]);
+    assert_ne!(world.texts("SELECT due_on FROM alert").await, ["2017-01-01"]);
 }
 
 /// It judged each retired key by itself.

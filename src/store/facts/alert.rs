@@ -95,7 +95,7 @@ pub async fn file(tx: &mut Tx, alerts: &[Alert]) -> Result<(), Error> {
          value ->> 8, value ->> 9, value ->> 10, value ->> 11, CAST(value ->> 12 AS BIGINT), CAST(value ->> 13 AS BIGINT), \
          CAST(value ->> 13 AS BIGINT), '', value ->> 14 FROM {rows} WHERE true \
          ON CONFLICT (id) DO UPDATE SET event_id = excluded.event_id, evidence = excluded.evidence, amount = excluded.amount, \
-         due_on = CASE WHEN alert.severity = excluded.severity THEN alert.due_on ELSE excluded.due_on END, \
+         due_on = CASE WHEN alert.severity = excluded.severity AND alert.state <> 'gone' THEN alert.due_on ELSE excluded.due_on END, \
          handed = CASE WHEN substr(alert.division, 1, 6) = substr(excluded.division, 1, 6) THEN alert.handed ELSE '' END, \
          officer = CASE WHEN substr(alert.division, 1, 6) = substr(excluded.division, 1, 6) THEN alert.officer ELSE '' END, \
          severity = excluded.severity, owner = excluded.owner, division = excluded.division, person_key = excluded.person_key, \

@@ -52,10 +52,15 @@ pub(super) fn is_kept(dataset: &str, record: &Value) -> bool {
     dataset != "asset-query" || record["kinds"].as_array().is_none_or(|kinds| kinds.iter().any(asked))
 }
 
-/// What only the remarks beside a record tell: whether the period of a payment is the last month of a quarter that it is for.
+/// What only the remarks beside a record tell: whether the period of a payment is the last month of a quarter that it is for, and
+/// from which day a case is known whose day of application is a stand-in.
 pub(super) fn remarked(event: &Event) -> Option<(&'static str, Cow<'_, Value>)> {
-    let is_quarter = || event.data.quality.iter().any(|remark| remark.rule == "period-is-a-quarter");
-    (event.dataset_name() == "assistance-payment").then(|| ("quarter", Cow::Owned(is_quarter().into())))
+    let has = |rule: &str| event.data.quality.iter().any(|remark| remark.rule == rule);
+    match event.dataset_name() {
+        "assistance-payment" => Some(("quarter", Cow::Owned(has("period-is-a-quarter").into()))),
+        "assistance-case" if has("apply-date-unknown") => Some(("known_from", Cow::Owned(event.time.get(..10)?.into()))),
+        _ => None,
+    }
 }
 
 /// The fields that are kept of a dataset.
