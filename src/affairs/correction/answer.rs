@@ -117,8 +117,10 @@ pub async fn waive(books: &Books, id: &str, receiver: &str, reason: &str) -> Res
     words(reason, "--reason")?;
     let dispute = list::find(&books.store, id).await?;
     let mut tx = books.store.begin().await.map_err(failed)?;
-    let sql = "UPDATE dispute_receiver SET state = 'waived', at = $3 WHERE dispute_id = $1 AND subscription = $2 AND state IN ('due', 'sent')";
-    if tx.execute(sql, &[id.into(), receiver.into(), clock::millis().into()]).await.map_err(failed)? == 0 {
+    let sql = "UPDATE dispute_receiver SET state = 'waived', at = $3, reason = $4 \
+               WHERE dispute_id = $1 AND subscription = $2 AND state IN ('due', 'sent')";
+    let sealed = books.seal(&json!({ "reason": reason }));
+    if tx.execute(sql, &[id.into(), receiver.into(), clock::millis().into(), sealed.into()]).await.map_err(failed)? == 0 {
         let fault = Fault::new(ANSWERED, "this receiver of the dispute is not waited for");
         return Err(fault.hint("`civilhub dispute show ID` lists the receivers"));
     }

@@ -16,7 +16,10 @@ use super::{
 };
 use base::{
     envelope::{Event, Op},
-    govern::{Agreements, form::Form},
+    govern::{
+        Agreements,
+        form::{Form, may_be_made_in},
+    },
 };
 use store::Error;
 
@@ -27,6 +30,9 @@ pub(super) struct Said {
     pub plain: Option<String>,
     /// What each receiver has, in which form.
     pub by: BTreeMap<String, (String, String)>,
+    /// How long the lists are in which it stands: where one has grown or shrunk, its place may be another member's.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lists: Vec<usize>,
 }
 
 /// What a comparison says.
@@ -49,7 +55,21 @@ pub(super) struct Field<'a> {
 
 impl Field<'_> {
     fn hash(&self, books: &Books, copy: &Event) -> String {
-        books.hash(self.dispute, copy.data.record.pointer(self.pointer).unwrap_or(&Value::Null))
+        books.hash(self.dispute, self.value(copy))
+    }
+
+    fn value<'a>(&self, copy: &'a Event) -> &'a Value {
+        copy.data.record.pointer(self.pointer).unwrap_or(&Value::Null)
+    }
+
+    fn lists(&self, copy: &Event) -> Vec<usize> {
+        let around = self.pointer.match_indices('/').filter_map(|(at, _)| copy.data.record.pointer(&self.pointer[..at]));
+        around.filter_map(Value::as_array).map(Vec::len).collect()
+    }
+
+    /// The agreement may have changed since a copy was made.
+    fn is_in(&self, form: Form, copy: &Event) -> bool {
+        may_be_made_in(form, &dotted(self.pointer), self.value(copy))
     }
 }
 
@@ -75,7 +95,13 @@ pub(super) async fn said(books: &Books, agreements: &Agreements, field: &Field<'
     let mut said = Said::default();
     for to in &version.to {
         let Some((form, copy)) = form(agreements, to, field.pointer).zip(copies.get(&to.delivery())) else { continue };
+        // So may a field that it lacks have been added.
+        let is_lacking = field.value(copy).is_null();
+        if !field.is_in(form, copy) || is_lacking && copies.values().any(|other| !field.value(other).is_null()) {
+            continue;
+        }
         let hash = field.hash(books, copy);
+        said.lists = field.lists(copy);
         if form == Form::Plain {
             said.plain = Some(hash.clone());
         }
@@ -98,14 +124,24 @@ pub(super) async fn judge(
     let deliveries: Vec<String> = version.to.iter().map(To::delivery).collect();
     let copies = versions::copies(books, &deliveries).await?;
     let receipts = versions::receipts(&books.store, &deliveries).await?;
+    let sql = "SELECT subscription FROM dead WHERE event_id = $1 AND stage = 'deliver' AND state = 'discarded'";
+    let given_up: Vec<String> =
+        books.store.read(sql, &[version.event_id.as_str().into()]).await?.iter().map(|row| row.text(0)).collect();
     let (mut same, mut pending) = (false, false);
     for to in &version.to {
         let Some(form) = form(agreements, to, field.pointer) else { continue };
         let delivery = to.delivery();
         let Some(copy) = copies.get(&delivery) else {
-            pending |= comparable(said, form, to) && !to.is_proven && !receipts.contains_key(&delivery);
+            pending |= comparable(said, form, to)
+                && !to.is_proven
+                && !receipts.contains_key(&delivery)
+                && !given_up.contains(&to.subscription);
             continue;
         };
+        let has_shifted = !said.lists.is_empty() && field.lists(copy) != said.lists;
+        if copy.op() != Some(Op::Delete) && (has_shifted || !field.is_in(form, copy)) {
+            continue;
+        }
         match one(said, form, to, copy.op() == Some(Op::Delete), &field.hash(books, copy)) {
             Some(true) => return Ok(Verdict::Changed(if form == Form::Plain { field.hash(books, copy) } else { String::new() })),
             Some(false) => same = true,

@@ -222,6 +222,10 @@ pub async fn plain(books: &Books, id: &str, why: &str) -> Result<Value, Fault> {
     let dispute = find(&books.store, id).await?;
     let mut said = books.open(&dispute.body).map_err(failed)?;
     said["rejected_because"] = json!(reason(books, &dispute).map_err(failed)?);
+    let sql = "SELECT subscription, reason FROM dispute_receiver WHERE dispute_id = $1 AND reason <> ''";
+    for row in books.store.read(sql, &[id.into()]).await.map_err(failed)? {
+        said["waived_because"][row.str(0)] = books.open(row.str(1)).map_err(failed)?["reason"].take();
+    }
     let mut tx = books.store.begin().await.map_err(failed)?;
     let seen = entry(Kind::Seen, dispute.about(), json!({ "dispute": id, "what": "claim", "reason": blank_numbers(why) }));
     books.note(&mut tx, &[seen]).await.map_err(failed)?;

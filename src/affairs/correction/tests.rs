@@ -112,14 +112,18 @@ fn pointers_as_agreements_write_fields() {
 
 #[tokio::test]
 async fn what_a_newer_word_says_in_each_form() {
+    let (one, other) = ("ab".repeat(32), "cd".repeat(32));
     // Who disputes, what it had and has now, and what that proves.
     for (slug, before, now, expected) in [
         ("p", "张伟", "张玮", "changed"),
         ("p", "张伟", "张伟", "unchanged"),
         ("m", "张*", "李*", "changed"),
         ("m", "张*", "张*", "unknown"),
-        ("h", "ab", "cd", "changed"),
-        ("h", "ab", "ab", "unchanged"),
+        ("h", &one, &other, "changed"),
+        ("h", &one, &one, "unchanged"),
+        // Its agreement had another form when the first copy was made.
+        ("p", "张*", "张伟", "unknown"),
+        ("m", "张伟", "张*", "unknown"),
         ("c", "60-69", "70-79", "unknown"),
         ("e", "AAAA", "BBBB", "unknown"),
     ] {
@@ -143,6 +147,40 @@ async fn a_plain_copy_of_anybody_tells_and_one_on_its_way_is_waited_for() {
     copy.data.record = json!({ "name": "张玮" });
     world.deliver("e2", "p", &copy).await;
     assert_eq!(world.verdict(&id).await, "changed");
+}
+
+#[tokio::test]
+async fn a_copy_that_was_discarded_is_not_waited_for() {
+    let world = World::new().await;
+    world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+    let id = world.open("p").await;
+    world.word("e2", 2, &["p"], &[]).await;
+    let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, faults, body, at, note, place) \
+               VALUES ('l', 'discarded', 'deliver', 'p', 'k', 'e2', 'o-e2', 's', 'd', 'd', '', '[]', '', 0, '', 1)";
+    world.books.store.write(sql, &[]).await.unwrap();
+    assert_eq!(world.verdict(&id).await, "unknown");
+}
+
+/// A member died, the next took the place, and her name counted as corrected.
+#[tokio::test]
+async fn another_member_in_the_disputed_place_is_no_correction() {
+    let world = World::new().await;
+    let field = Field { dispute: "d", pointer: "/name/1" };
+    let mut said = None;
+    let words = [json!(["甲", "乙", "丙"]), json!(["乙", "丙"]), json!(["甲", "丁", "丙"])];
+    for ((sequence, names), is_changed) in (1..).zip(words).zip([false, false, true]) {
+        let (event, mut copy) = (format!("e{sequence}"), stand_in(b""));
+        world.word(&event, sequence, &["p"], &[]).await;
+        copy.data.record = json!({ "name": names });
+        world.deliver(&event, "p", &copy).await;
+        let object = object_of("", "/systems/tekun", "person/v1", "k1");
+        let word = versions::of(&world.books.store, &object, None).await.unwrap().pop().unwrap();
+        if said.is_none() {
+            said = Some(super::compare::said(&world.books, &world.agreements, &field, &word).await.unwrap());
+        }
+        let verdict = judge(&world.books, &world.agreements, &field, said.as_ref().unwrap(), &word).await.unwrap();
+        assert_eq!(matches!(verdict, Verdict::Changed(_)), is_changed, "{sequence}: {verdict:?}");
+    }
 }
 
 #[tokio::test]

@@ -207,6 +207,15 @@ fn borders() -> impl Iterator<Item = u64> {
     (2..8).flat_map(|power| [1, 2, 5].map(|step| step * 10_u64.pow(power)))
 }
 
+/// Whether a value of a copy may have been made in the form that its field has today.
+pub fn may_be_made_in(form: Form, field: &str, value: &Value) -> bool {
+    let is_in = |form: Form| value.is_string() && looks_like(form, Kind::of(field), value);
+    match form {
+        Form::Plain => !(is_in(Form::Hashed) || is_in(Form::Masked) && value.as_str().is_some_and(|text| text.contains('*'))),
+        form => looks_like(form, Kind::of(field), value),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use time::macros::date;
