@@ -287,6 +287,7 @@ impl Running {
         let intake = PushIntake::start(&specs, &shared, &mut self.tasks).await.map_err(|error| vec![error.fault()])?;
         let mailboxes =
             mailbox::routes::routes(hub.mailboxes(), Tokens::new(hub.agreements.partners()), Arc::clone(&hub.agreements));
+        let mailboxes = mailboxes.layer(axum::middleware::map_request(with_certificate));
         let app = web::routes(Arc::clone(hub)).merge(mailboxes).merge(http_push::routes(sources, Arc::new(intake)));
         self.secure(app.clone()).await.map_err(|fault| vec![fault])?;
         self.listen(app).await.map_err(|error| failed(format!("cannot listen on `{}`: {error}", self.hub.config.http.listen)))
@@ -407,6 +408,15 @@ impl Running {
             tracing::info!(duration_ms = took, "the hub has drained");
         }
     }
+}
+
+/// Tells the mailboxes what TLS knows of a caller.
+async fn with_certificate(mut request: axum::extract::Request) -> axum::extract::Request {
+    let peer = request.extensions().get::<axum::extract::ConnectInfo<Peer>>();
+    if let Some(shown) = peer.and_then(|peer| peer.0.certificate.clone()) {
+        request.extensions_mut().insert(mailbox::routes::Certificate(shown));
+    }
+    request
 }
 
 /// Tells why a system is not read; `civilhub doctor` finds the same.

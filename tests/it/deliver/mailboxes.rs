@@ -9,6 +9,7 @@ use axum::Router;
 use base::{
     config::keys::Keys,
     envelope::{Delivery, DeliveryId, Ids, Outcome, Target},
+    govern::{Agreements, keys::GovernKeys},
 };
 use pipeline::deliver::mailbox::{self, Acknowledged, Mailbox, Mailboxes, routes};
 use serde_json::{Value, json};
@@ -216,13 +217,13 @@ async fn a_page_is_bounded_in_bytes() {
     }
 }
 
-async fn api(store: &Store, partner: &str) -> String {
+async fn api(store: &Store, partner: &str, agreements: Agreements) -> String {
     let mut tokens = routes::Tokens::default();
     tokens.insert(partner, "old-token");
     // SHA-256 of `next-token`.
     let hash = hex::encode(<sha2::Sha256 as sha2::Digest>::digest(b"next-token"));
     tokens.insert(partner, &format!("sha256:{hash}"));
-    let app: Router = routes::routes(boxes(store), tokens, Arc::default());
+    let app: Router = routes::routes(boxes(store), tokens, Arc::new(agreements));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/v1/mailbox", listener.local_addr().unwrap());
     tokio::spawn(async move { axum::serve(listener, app).await });
@@ -234,7 +235,7 @@ async fn a_partner_fetches_and_acknowledges_over_http() {
     for (store, _dir) in stores().await {
         let (partner, batch) = fresh(5);
         boxes(&store).append(&partner, &batch, 100).await.unwrap();
-        let url = api(&store, &partner).await;
+        let url = api(&store, &partner, Agreements::default()).await;
         let http = http::builder().timeout(Duration::from_secs(10)).build().unwrap();
         let get = async |path: &str, token: &str| {
             let answer = http.get(format!("{url}/{path}")).bearer_auth(token).send().await.unwrap();
@@ -275,6 +276,28 @@ async fn a_partner_fetches_and_acknowledges_over_http() {
             let (got, kind, problem) = get(&path, token).await;
             assert_eq!((got, kind.as_str(), &problem["code"]), (status, "application/problem+json", &json!(code)), "{path}");
         }
+    }
+}
+
+/// The page was empty, its end was acknowledged, and a renewal a day later found nothing.
+#[tokio::test]
+async fn what_waits_for_a_renewal_is_not_acknowledged_unseen() {
+    let ((store, _dir), dir) = (stores().await.remove(0), tempfile::tempdir().unwrap());
+    let (partner, batch) = fresh(2);
+    boxes(&store).append(&partner, &batch, 100).await.unwrap();
+    let agreement = |dataset: &str, to: &str| {
+        format!(
+            "[[agreement]]\nid = \"{dataset}\"\ndataset = \"{dataset}\"\npurpose = \"test\"\nlegal_basis = \"x\"\nvalid_from = \"2017-07-01\"\n\
+             valid_to = \"{to}\"\ndivisions = [\"22\"]\n[agreement.fields]\nname = \"plain\"\n"
+        )
+    };
+    let ended = agreement(batch[0].event.dataset_name(), "2018-01-01");
+    for (more, status, withheld) in [(String::new(), 403, Value::Null), (agreement("other", "2099-12-31"), 200, json!([1, 2]))] {
+        let text = format!("slug = \"{partner}\"\nname = \"x\"\n[transport]\nkind = \"mailbox\"\n{ended}{more}");
+        std::fs::write(dir.path().join(format!("{partner}.toml")), text).unwrap();
+        let url = api(&store, &partner, Agreements::load(dir.path(), &GovernKeys::new([7; 32])).unwrap()).await;
+        let answer = http::client().get(format!("{url}/{partner}/events")).bearer_auth("old-token").send().await.unwrap();
+        assert_eq!((answer.status().as_u16(), &answer.json::<Value>().await.unwrap()["withheld"]), (status, &withheld));
     }
 }
 

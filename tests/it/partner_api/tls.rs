@@ -14,6 +14,8 @@ fn client(dir: &Path, authority: &str, own: Option<&str>) -> reqwest::Client {
     builder.build().unwrap()
 }
 
+const TOKEN: &str = "the-token-of-the-mailbox-of-finance";
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_partner_bound_to_its_certificate_is_heard_with_it_alone_and_new_files_need_no_restart() {
     let dir = tempfile::tempdir().unwrap();
@@ -22,12 +24,14 @@ async fn a_partner_bound_to_its_certificate_is_heard_with_it_alone_and_new_files
     }
     let own = openssl(dir.path(), "x509 -noout -fingerprint -sha256 -in bank.pem");
     let own = own.trim().split('=').nth(1).unwrap();
-    let text = format!("client_certificates = [\"{own}\"]\n{PARTNER}");
+    let text =
+        format!("client_certificates = [\"{own}\"]\n{}", PARTNER.replace("[transport]", "[transport]\ntoken = \"${TOKEN}\""));
     let side = side_with(Algorithm::Ed25519, &text, |config| {
         config.tls.listen = "127.0.0.1:0".to_owned();
         config.tls.certificate = dir.path().join("server.pem");
         config.tls.key = dir.path().join("server.key");
         config.tls.client_ca = dir.path().join("bank-ca.pem");
+        config.env.insert("TOKEN".to_owned(), TOKEN.to_owned());
     })
     .await;
     let plain = side.signed("GET", "/v1/keys", "", &[]).send().await;
@@ -43,6 +47,10 @@ async fn a_partner_bound_to_its_certificate_is_heard_with_it_alone_and_new_files
     assert_eq!(get(client(dir.path(), "server", Some("bank"))).await, Ok(200));
     assert_eq!(get(client(dir.path(), "server", None)).await, Ok(401), "no certificate");
     assert_eq!(get(client(dir.path(), "server", Some("other"))).await, Err(()), "of an authority that nobody knows");
+    for (shown, status) in [(Some("bank"), 200), (None, 401)] {
+        let asked = client(dir.path(), "server", shown).get(base.join("/v1/mailbox/finance/events").unwrap());
+        assert_eq!(asked.bearer_auth(TOKEN).send().await.unwrap().status(), status, "a token is heard with it alone, too");
+    }
     let metrics = reqwest::get(side.base.join("/metrics").unwrap()).await.unwrap().text().await.unwrap();
     // Ten whole days are left in the second in which it is made.
     assert!(["9", "10"].iter().any(|days| metrics.contains(&format!("civilhub_certificate_days_left {days}"))), "it ends soon");

@@ -7,7 +7,7 @@
 use std::{sync::Arc, time::Duration};
 
 use axum::{
-    Json, Router,
+    Extension, Json, Router,
     body::Bytes,
     extract::{DefaultBodyLimit, Path, RawQuery, State, rejection::BytesRejection},
     http::{HeaderMap, StatusCode, header},
@@ -28,7 +28,7 @@ use base::{
     envelope::{Event, SubscriptionId},
     error::{Code, Fault},
     govern::{
-        Agreements,
+        Agreements, ENDED,
         partner::{Partner, Transport},
     },
 };
@@ -87,6 +87,10 @@ fn hash(token: &str) -> Hash {
     Sha256::digest(token.as_bytes()).into()
 }
 
+/// The fingerprint of the certificate that a caller has shown, as an extension of its request.
+#[derive(Clone)]
+pub struct Certificate(pub String);
+
 struct Api {
     boxes: Mailboxes,
     agreements: Arc<Agreements>,
@@ -107,27 +111,35 @@ async fn events(
     State(api): State<Arc<Api>>,
     Path(partner): Path<String>,
     RawQuery(query): RawQuery,
+    shown: Option<Extension<Certificate>>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    authorize(&api, &partner, &headers)?;
+    authorize(&api, &partner, &headers, shown.as_deref())?;
     let (after, limit) = page(query.as_deref().unwrap_or_default())?;
     let page = api.boxes.read(&partner, after, limit).await.map_err(|error| Problem::unavailable(error.fault()))?;
     let next = page.letters.last().map_or(after, |letter| letter.cursor);
     let (mut events, attributes) = (Vec::with_capacity(page.letters.len()), api.agreements.attributes(&partner));
+    let mut withheld = Vec::new();
     for letter in page.letters {
         let event = serde_json::from_str::<Event>(&letter.body).map_err(|_| Problem::damaged())?;
         // What lies here longer than its agreement held is not shown.
-        let Ok(less) = api.agreements.permit(&SubscriptionId::from(partner.as_str()), &event, clock::today()) else { continue };
+        let Ok(less) = api.agreements.permit(&SubscriptionId::from(partner.as_str()), &event, clock::today()) else {
+            withheld.push(letter.cursor);
+            continue;
+        };
         let event = attributes.value(&less.unwrap_or(event));
         events.push(LetterBody { cursor: letter.cursor, event });
     }
-    let body = Events { events, next, more: page.more };
+    let body = Events { events, withheld, next, more: page.more };
     Ok(([(header::CACHE_CONTROL, "no-store")], Json(body)).into_response())
 }
 
 #[derive(serde::Serialize)]
 struct Events {
     events: Vec<LetterBody>,
+    /// Cursors of what no agreement in force covers: who acknowledges them gives it up.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    withheld: Vec<i64>,
     /// To be given as `after` next time, and to acknowledge what this page holds.
     next: i64,
     more: bool,
@@ -148,10 +160,11 @@ struct Ack {
 async fn acknowledge(
     State(api): State<Arc<Api>>,
     Path(partner): Path<String>,
+    shown: Option<Extension<Certificate>>,
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Response, Problem> {
-    authorize(&api, &partner, &headers)?;
+    authorize(&api, &partner, &headers, shown.as_deref())?;
     let body = body.map_err(|rejection| Problem { status: rejection.status(), ..unreadable() })?;
     let ack: Ack = serde_json::from_slice(&body).map_err(|_| unreadable())?;
     match api.boxes.acknowledge(&partner, ack.cursor).await {
@@ -168,13 +181,23 @@ fn unreadable() -> Problem {
     Problem::bad_request("the body cannot be read", "a JSON object like {\"cursor\": 42}")
 }
 
-fn authorize(api: &Api, partner: &str, headers: &HeaderMap) -> Result<(), Problem> {
-    if api.tokens.admit(partner, headers) {
-        return Ok(());
+fn authorize(api: &Api, partner: &str, headers: &HeaderMap, shown: Option<&Certificate>) -> Result<(), Problem> {
+    let unauthorized = |message: &'static str, expected: &'static str| {
+        Err(Problem { status: StatusCode::UNAUTHORIZED, fault: Fault::new(UNAUTHORIZED, message).expected(expected) })
+    };
+    if !api.tokens.admit(partner, headers) {
+        return unauthorized("the bearer token does not fit this mailbox", "`authorization: Bearer <token>` of this partner");
     }
-    let fault = Fault::new(UNAUTHORIZED, "the bearer token does not fit this mailbox")
-        .expected("`authorization: Bearer <token>` of this partner");
-    Err(Problem { status: StatusCode::UNAUTHORIZED, fault })
+    let Some(Partner { client_certificates: agreed, agreements, .. }) = api.agreements.partner(partner) else { return Ok(()) };
+    if !agreed.is_empty() && !shown.is_some_and(|shown| agreed.contains(&shown.0)) {
+        return unauthorized("the connection shows none of the certificates that were agreed", "TLS with one of them");
+    }
+    // It would see an empty page, acknowledge it, and lose what a renewal would have shown.
+    if !agreements.iter().any(|agreement| agreement.is_valid(clock::today())) {
+        let fault = Fault::new(ENDED, "no agreement is in force").hint("ask the department to renew it: the deliveries wait");
+        return Err(Problem { status: StatusCode::FORBIDDEN, fault });
+    }
+    Ok(())
 }
 
 /// Reads `after` and `limit`; anything else is refused, so that a misspelt name is noticed.
