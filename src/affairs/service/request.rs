@@ -218,14 +218,16 @@ const CASES: &str = "WITH named AS (SELECT value, value ->> 'p' AS k FROM {rows}
      news = 1 WHERE excluded.sequence >= service_case.sequence";
 
 /// The items to which an entitlement of a kind is the answer: one system has several. Empty: every item of its system.
-fn answered_by(kind: &str) -> &'static str {
-    match kind {
+fn answered_by(record: &Value) -> &'static str {
+    match record["kind"].as_str().unwrap_or_default() {
         "SENIOR" => "01016 01017",
         "SENIOR_SERVICE" => "01021",
         "ORPHAN" => "01022",
         "CHILD_DIFFICULTY" => "01023",
         "DIS_LIVING" => "01025",
         "DIS_CARE" => "01026",
+        // The family of a conscript.
+        "VETERAN" if record["basis"]["veteran_type"] == "91" => "01030",
         "VETERAN" => "01029",
         "EX_SERVICE" => "01031",
         _ => "",
@@ -246,6 +248,6 @@ fn case(object: String, event: &Event) -> Option<(String, Value)> {
     };
     let until = (day.next_day()?.midnight().assume_offset(clock::CHINA)).unix_timestamp() * 1000;
     let row = json!({ "id": object, "sys": event.system_name(), "set": dataset.as_str(), "no": number, "p": person,
-        "st": text("status"), "at": millis(&json!(event.time)), "seq": event.sequence, "until": until, "items": answered_by(text("kind")) });
+        "st": text("status"), "at": millis(&json!(event.time)), "seq": event.sequence, "until": until, "items": answered_by(record) });
     Some((object, row))
 }

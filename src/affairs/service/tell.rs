@@ -142,8 +142,10 @@ fn over(mut record: Map<String, Value>, matter: &Matter) -> Value {
 
 /// What the agreement of a partner shows of the state of a matter today; nothing if none covers it.
 pub(super) fn agreed(desk: &Desk, partner: &str, matter: &Matter, result: Option<Value>) -> Option<Value> {
+    // Where nothing is to be shown it is judged as a deletion is: a `where` on what only the request says does not speak against it.
+    let op = if result.is_some() { "upsert" } else { "delete" };
     let record = over(result.map(|result| ("result".to_owned(), result)).into_iter().collect(), matter);
-    let event = event(&matter.id, &said(matter, "upsert", record));
+    let event = event(&matter.id, &said(matter, op, record));
     desk.agreements.on_request(partner, &event, clock::today()).map(|copy| copy.event.data.record)
 }
 
