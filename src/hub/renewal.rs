@@ -11,6 +11,7 @@ use std::{
 use adapter::{
     again::options_of,
     source::{self, SourceContext},
+    spec::AdapterSpec,
 };
 use base::error::{Fault, Faults};
 
@@ -85,7 +86,10 @@ fn renewed(hub: &Hub) -> Result<Hub, Vec<Fault>> {
     let plans = Plans::changed(&hub.config, &hub.keys)?;
     let adapters = connected(plans.adapters, &hub.config.hub.systems, hub.file.as_deref())?;
     let context = SourceContext { store: hub.store.clone(), inbox: hub.config.inbox(), env: hub.config.env.clone() };
-    let opened = adapters.iter().map(|spec| source::open(&spec.slug, &spec.source, &options_of(spec), &context));
+    let open = |spec: &AdapterSpec| source::open(&spec.slug, &spec.source, &options_of(spec), &context);
+    // One that was left out at the start, for want of its secret, must not keep an agreement from ending.
+    let was_left_out = |spec: &AdapterSpec| hub.adapters.iter().any(|old| old.slug == spec.slug && open(old).is_err());
+    let opened = adapters.iter().filter(|spec| !was_left_out(spec)).map(|spec| open(spec));
     let faults: Vec<Fault> = opened.filter_map(Result::err).flatten().collect();
     if !faults.is_empty() {
         return Err(faults);

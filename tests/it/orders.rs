@@ -20,8 +20,12 @@ async fn a_running_hub_hears_orders_and_takes_up_what_changes() {
     let stub = serve(Router::new().route("/hook", post(|| async { "" }))).await + "/hook";
     let dibao = dir.path().join("none.db");
     let hub = HubFolder::write(Plan { dir: dir.path(), backends: Backends::Embedded, dibao: &dibao, stub, rate: 0 });
+    // This source is left out, and holds up no change.
+    let config = dir.path().join("civilhub.toml");
+    fs::write(&config, fs::read_to_string(&config).unwrap().replace("URBAN_DIBAO_URL", "UNUSED")).unwrap();
     let _running = hub.start(&["serve"]);
     hub.listen().await;
+    assert_eq!(hub.log_lines("the source is left out"), 1);
     let run = async |arguments: &[&str]| {
         let output = hub.run(arguments).await;
         assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));

@@ -267,6 +267,16 @@ fn datasets_are_checked_and_suggested() {
     assert!(Agreements::load(Path::new("/nonexistent"), &keys()).is_err());
 }
 
+/// Nothing of the bank's left, and the deletions of all others did.
+#[test]
+fn a_misspelt_field_of_where_is_told() {
+    let (_guard, dir) = folder(&[("bank-jlbank.toml", BANK)]);
+    let known =
+        Known { datasets: Vec::new(), fields: &|_| Some(vec!["bank".to_owned()]), required: Vec::new(), schemas: String::new() };
+    let faults = Agreements::load_checked(&dir, &keys(), &known).unwrap_err();
+    assert!(faults.iter().any(|fault| fault.message.starts_with("`where` names `bank_code`")), "{faults:?}");
+}
+
 #[test]
 fn a_missing_variable_and_a_missing_token_are_states_unless_the_partner_must_be_reachable() {
     let mailbox = "slug = \"m\"\nname = \"m\"\n[transport]\nkind = \"mailbox\"\n";

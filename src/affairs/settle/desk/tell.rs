@@ -17,7 +17,7 @@ use super::yuan;
 use base::{
     clock,
     config::keys::Keys,
-    domain::{division, resident_id::ResidentId},
+    domain::{division, keyed_hash::KeyedHash, resident_id::ResidentId},
     envelope::{
         ContentHash, Event, EventId, PartitionKey,
         event::{Quality, QualityLevel},
@@ -60,8 +60,9 @@ pub async fn tell(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<usize, Er
     if rows.is_empty() {
         return if has_any { Err(store::sealed::shut()) } else { Ok(0) };
     }
+    let hash = KeyedHash::new(&keys.hmac);
     let (sent, messages): (BTreeSet<String>, Vec<Message>) =
-        rows.iter().zip(&bodies).filter_map(|(row, body)| Some((row.text(0), message(row, body)?))).unzip();
+        rows.iter().zip(&bodies).filter_map(|(row, body)| Some((row.text(0), message(row, body, &hash)?))).unzip();
     if bus.publish(messages).await.iter().any(|confirm| *confirm != Confirm::Stored) {
         return Err(Error::Unreachable("the bus has not confirmed the settlements".to_owned()));
     }
@@ -86,13 +87,14 @@ async fn mark(store: &Store, rows: &[Row], sent: &BTreeSet<String>) -> Result<()
 }
 
 /// The row as an event; none for rows of tests and of older versions, which lack what a record needs.
-fn message(row: &Row, body: &[u8]) -> Option<Message> {
+fn message(row: &Row, body: &[u8], hash: &KeyedHash) -> Option<Message> {
     let body: Value = serde_json::from_slice(body).ok()?;
     ResidentId::parse(body["person"].as_str()?).ok()?;
     body.get("in_scope")?;
     let (record, quality) = record(row, &body);
     let (number, institution) = (row.text(0), row.text(2));
-    let content = ContentHash::of(&record);
+    // Keyed: receivers see the id, and could try out the diagnosis that is withheld from them.
+    let content = ContentHash::new(hash.hex(ContentHash::of(&record).as_str()));
     // States follow one another in this order.
     let rank = ["SETTLED", "RECONCILED", "CLEARED", "REVERSED"].iter().position(|state| *state == row.text(6)).unwrap_or(0);
     let sequence = row.int(13) * 8 + i64::try_from(rank).unwrap_or(0) * 2 + i64::from(!row.text(9).is_empty());

@@ -84,13 +84,12 @@ fn agreement(section: &Section<'_>, known: &Known<'_>) -> Option<Agreement> {
     }
     let filter = filter(section);
     let (when, division_digits, own) = (when(section), division_digits(section), section.optional_text("own"));
-    if let (Some(own), Some(listed)) = (&own, &listed)
-        && !listed.contains(own)
-    {
+    let named = own.iter().map(|field| ("own", field)).chain(filter.iter().map(|(field, _)| ("where", field)));
+    for (key, field) in named.filter(|(_, field)| listed.as_ref().is_some_and(|listed| !listed.contains(field))) {
         section.wrong(
             UNKNOWN_FIELD,
-            "own",
-            format!("`own` names `{own}`, which the dataset does not have"),
+            key,
+            format!("`{key}` names `{field}`, which the dataset does not have"),
             "a field of the dataset",
         );
     }
