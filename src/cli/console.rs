@@ -5,7 +5,7 @@ use std::{io::Read, path::PathBuf, process::ExitCode};
 use serde_json::json;
 
 use super::{Global, output, trace::moment};
-use base::{config::keys::Keys, error::Fault};
+use base::error::Fault;
 use store::Store;
 use web::console::{
     BAD_ACCOUNT, Role,
@@ -81,20 +81,20 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let by = super::control::user();
     match command {
         User::Add { name, role, division, secret } => {
-            let (keys, password) = (Keys::load(&config.key_file())?, secret.read()?);
+            let (keys, password) = (crate::cli::keys_of(&config, &store).await?, secret.read()?);
             let new = New { name: &name, role, division: &division, password: &password };
             told(&name, &account::add(&store, &keys, &new, &by).await?, secret.format)?;
         }
         User::Reset { name, secret } => {
-            let (keys, password) = (Keys::load(&config.key_file())?, secret.read()?);
+            let (keys, password) = (crate::cli::keys_of(&config, &store).await?, secret.read()?);
             told(&name, &account::reset(&store, &keys, &name, &password, &by).await?, secret.format)?;
         }
         User::Disable { name } => {
-            account::disable(&store, &Keys::load(&config.key_file())?, &name, &by).await?;
+            account::disable(&store, &crate::cli::keys_of(&config, &store).await?, &name, &by).await?;
             output::say!("`{name}` is closed, its sessions have ended");
         }
         User::Enable { name } => {
-            account::enable(&store, &Keys::load(&config.key_file())?, &name, &by).await?;
+            account::enable(&store, &crate::cli::keys_of(&config, &store).await?, &name, &by).await?;
             output::say!("`{name}` is open again");
         }
         User::List(format) => list(&store, format).await?,

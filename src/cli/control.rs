@@ -48,7 +48,7 @@ pub(super) struct Decision {
 pub(super) async fn decide(global: &Global, subject: Subject, decision: &Decision, pause: bool) -> anyhow::Result<ExitCode> {
     let (config, store) = global.store().await?;
     store.migrate().await.map_err(|error| error.fault())?;
-    let (key, name) = (Keys::load(&config.key_file())?.ledger, decision.name.as_str());
+    let (key, name) = (crate::cli::keys_of(&config, &store).await?.ledger, decision.name.as_str());
     let who = decision.by.who();
     let by = (who.as_str(), decision.reason.as_str());
     let done = match pause {

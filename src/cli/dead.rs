@@ -99,7 +99,7 @@ impl Which {
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     let (config, store) = global.store().await?;
-    let keys = Keys::load(&config.key_file())?;
+    let keys = crate::cli::keys_of(&config, &store).await?;
     match args.command {
         Command::List { which, limit, format } => list(&store, which.filter(limit), format).await,
         Command::Groups { division, limit, format } => groups(&store, &division, limit, format).await,

@@ -18,7 +18,7 @@ use affairs::disaster::{
     view::{self, View},
     whole,
 };
-use base::{clock, config::keys::Keys, domain::division, error::Fault};
+use base::{clock, domain::division, error::Fault};
 use store::Store;
 
 #[derive(clap::Args)]
@@ -111,7 +111,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::View { event, division, as_of, format } => show(&store, &event, &division, as_of.as_deref(), format).await?,
         Command::Reports { event, division, format } => reports(&store, &event, &division, format).await?,
         Command::Ledger { report, full, reason, format } => {
-            let keys = Keys::load(&config.key_file())?;
+            let keys = crate::cli::keys_of(&config, &store).await?;
             lists(&ledger::read(&store, &keys, &report, full, &reason).await?, format)?;
         }
         Command::Check(doing) => return all(&store, Act::Check, &doing).await,

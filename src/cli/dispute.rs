@@ -125,7 +125,7 @@ impl Desk {
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     let (config, store) = global.store().await?;
-    let keys = Keys::load(&config.key_file())?;
+    let keys = crate::cli::keys_of(&config, &store).await?;
     store.migrate().await.map_err(|error| error.fault())?;
     let desk = Desk { config, books: Books { store, keys: keys.clone() }, keys };
     match args.command {

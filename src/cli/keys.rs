@@ -13,6 +13,9 @@ use store::{process, reseal};
 /// The change of the keys cannot go on yet.
 pub const NOT_ROTATED: Code = Code::new(1044);
 
+/// A process that is silent for less may be held up, and go on.
+const GONE_MS: i64 = 300_000;
+
 #[derive(clap::Args)]
 pub(super) struct Args {
     #[command(subcommand)]
@@ -46,7 +49,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         }
         keys.next()?.replace(&out)?;
         output::say!(
-            "{}: new keys for sealing and signing. Start all processes again, one by one; then `civilhub keys rotate --finish`",
+            "{}: new keys for sealing and signing. Copy the file to every machine and to where the keys are kept, start all processes again, one by one; then `civilhub keys rotate --finish`",
             out.display()
         );
         return Ok(ExitCode::SUCCESS);
@@ -57,10 +60,16 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     store.migrate().await.map_err(|error| error.fault())?;
     let running = process::list(&store).await.map_err(|error| error.fault())?;
     let here = hub::digests(&config, &keys);
-    if let Some(other) = running.iter().find(|process| process.lives() && process.plans.get(hub::KEYS) != here.get(hub::KEYS)) {
+    let has_these = |process: &process::Process| process.plans.get(hub::KEYS) == here.get(hub::KEYS);
+    if let Some(other) = running.iter().find(|process| !process.ended && process.silent_ms < GONE_MS && !has_these(process)) {
         let fault =
             Fault::new(NOT_ROTATED, format!("a process runs with other keys: `{}` on {}, {}", other.role, other.host, other.pid));
-        return Err(fault.hint("start it again first: what it seals with the old key could not be read any more").into());
+        return Err(fault.hint("start it again first: what it seals with the old key could not be read any more. One that was killed counts for five minutes").into());
+    }
+    // The file that a move has left behind would be sealed anew, and the key of the store in use thrown away.
+    if !running.iter().any(has_these) {
+        let fault = Fault::new(NOT_ROTATED, "no process has run on this store with the new keys");
+        return Err(fault.hint("start the hub again first; is `store.url` that of the service?").into());
     }
     let tell = |table: &str, texts: u64| {
         if texts > 0 {
@@ -69,9 +78,12 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     };
     let sealed = reseal::reseal(&store, &keys, &PURPOSES, &tell).await.map_err(|error| error.fault())?;
     let signed = reseal::sign_anew(&store, &keys).await.map_err(|error| error.fault())?;
+    let both = out.with_extension(format!("until-{}.toml", base::clock::millis()));
+    keys.replace(&both)?;
     Keys { before: None, ..keys }.replace(&out)?;
     output::say!(
-        "{sealed} texts and {signed} signatures are made anew; the old keys are needed for copies of the store from before only"
+        "{sealed} texts and {signed} signatures are made anew. {} opens copies of the store from before: take it to where the keys are kept",
+        both.display()
     );
     Ok(ExitCode::SUCCESS)
 }

@@ -119,6 +119,13 @@ impl Global {
     }
 }
 
+/// The keys of the configuration, for a command that seals or signs: a machine may have kept a file from before their change.
+pub(crate) async fn keys_of(config: &Config, store: &Store) -> Result<Keys, Fault> {
+    let keys = Keys::load(&config.key_file())?;
+    people::identity::IdentityKeys::of(&keys).fit(store).await.map_err(|error| error.fault())?;
+    Ok(keys)
+}
+
 impl Global {
     /// The desk over the store of the configuration, its tables up to date.
     pub(crate) async fn desk(&self) -> anyhow::Result<Desk> {

@@ -81,7 +81,7 @@ pub(super) async fn audit(global: &Global, dir: &Path, args: AuditArgs) -> anyho
         return Err(fault.hint("ask the sender for its own count, and compare it with `civilhub books`").into());
     }
     store.migrate().await.map_err(|error| error.fault())?;
-    let keys = Keys::load(&config.key_file())?;
+    let keys = crate::cli::keys_of(&config, &store).await?;
     let context = SourceContext { store: store.clone(), inbox: config.inbox(), env: config.env.clone() };
     let sights = adapter::again::audit::audit(&spec, args.object, &store, &keys, &context).await.map_err(Faults)?;
     show(&sights, args.format)?;
@@ -92,7 +92,7 @@ pub(super) async fn run(global: &Global, dir: &Path, args: Args) -> anyhow::Resu
     let (config, store) = global.store().await?;
     let spec = Arc::new(find(dir, &args.system)?);
     store.migrate().await.map_err(|error| error.fault())?;
-    let keys = Keys::load(&config.key_file())?;
+    let keys = crate::cli::keys_of(&config, &store).await?;
     let Which { object, since, file, deliver, deletions } = args.which;
     let asked = Asked { object, since, file, deliver, deletions };
     if args.dry_run {

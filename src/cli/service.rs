@@ -14,7 +14,6 @@ use affairs::service::{
 };
 use base::{
     clock,
-    config::keys::Keys,
     domain::workday,
     error::{Fault, Faults},
 };
@@ -134,7 +133,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
     let (config, store) = global.store().await?;
     store.migrate().await.map_err(|error| error.fault())?;
-    let keys = Keys::load(&config.key_file())?;
+    let keys = crate::cli::keys_of(&config, &store).await?;
     let registry = hub::registry(&config).map_err(Faults)?;
     let agreements = Arc::new(hub::agreements(&config, &keys, Secrets::Optional, &registry).map_err(Faults)?);
     let desk = Desk { store, keys, agreements };

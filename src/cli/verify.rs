@@ -109,7 +109,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
     let (config, store) = global.store().await?;
     store.migrate().await.map_err(|error| error.fault())?;
-    let keys = base::config::keys::Keys::load(&config.key_file())?;
+    let keys = crate::cli::keys_of(&config, &store).await?;
     // Only who asks needs to know whom; the rest works without partner files.
     let roll = if matches!(args.command, Command::Request { .. } | Command::Decide { .. }) {
         let registry = hub::registry(&config).map_err(Faults)?;

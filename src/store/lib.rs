@@ -247,7 +247,10 @@ impl Store {
     }
 
     /// The same of a table that a store lacks until a newer program has brought it up to date: commands that only look do not.
-    async fn read_if_there(&self, table: &str, sql: &str, args: &[Arg]) -> Result<Vec<Row>, Error> {
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn read_if_there(&self, table: &str, sql: &str, args: &[Arg]) -> Result<Vec<Row>, Error> {
         let named = match self.backend {
             Backend::Sqlite => "SELECT name FROM sqlite_master WHERE name = $1",
             Backend::Postgres => "SELECT $1 WHERE to_regclass($1) IS NOT NULL",

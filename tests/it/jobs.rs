@@ -214,7 +214,7 @@ async fn keys_are_changed_beside_a_hub_that_goes_on() {
     machine.follow("systemctl start civilhub", &[]);
     let old = Keys::load(&data.join("keys.toml")).unwrap();
     let before = machine.books();
-    machine.follow("civilhub ledger root > roots.ndjson", &[]);
+    machine.follow("civilhub ledger root > roots.ndjson\ncp data/keys.toml old.toml", &[]);
     let told = machine.follow(&job("keys.md", "keys"), &[]);
     assert!(
         machine.follow("civilhub ledger verify --root roots.ndjson", &[]).contains(" 0 faults"),
@@ -242,6 +242,18 @@ async fn keys_are_changed_beside_a_hub_that_goes_on() {
     assert!(left.is_empty() && sealed > 1_000, "{sealed} are sealed with the new key; with the old one: {left:?}");
     assert_eq!(machine.books(), before);
     machine.follow("civilhub keys rotate --finish && exit 1 || true", &[]);
+    // Both commands wrote over the file: copies of the store from before had no key any more.
+    let kept = std::fs::read_dir(&data)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .find(|path| path.to_string_lossy().contains("until-"));
+    assert_eq!(Keys::load(&kept.unwrap()).unwrap().before.map(|before| before.aes), Some(reads.aes));
+    // A machine that has kept the old file signs nothing; and no change is finished on a store that no hub uses.
+    let refused = machine.follow("CIVILHUB__KEYS__FILE=old.toml civilhub adapter pause funeral --reason x 2>&1 || true", &[]);
+    assert!(refused.contains("CH-5002"), "{refused}");
+    let refused =
+        machine.follow("systemctl stop civilhub\ncivilhub keys rotate\ncivilhub keys rotate --finish 2>&1 || true", &[]);
+    assert!(refused.contains("no process has run on this store"), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -171,7 +171,9 @@ impl Keys {
     /// # Errors
     /// The file cannot be written; the old one stays.
     pub fn replace(&self, path: &Path) -> Result<(), Fault> {
-        let written = write_beside(path, &self.text()).and_then(|fresh| fs::rename(fresh, path));
+        // A link stays one: others read the file behind it.
+        let real = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+        let written = write_beside(&real, &self.text()).and_then(|fresh| fs::rename(fresh, &real));
         written.map_err(|error| fault(path, &error.to_string()))
     }
 
@@ -236,7 +238,7 @@ impl Keys {
 /// Written under another name first: the file is never seen half-written. What root writes belongs to the user of the hub, who could
 /// not read it otherwise: to the owner of the file that is there, or of its folder.
 fn write_beside(path: &Path, text: &str) -> std::io::Result<PathBuf> {
-    use std::os::unix::fs::{MetadataExt, OpenOptionsExt, chown};
+    use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, chown};
     if let Some(folder) = path.parent() {
         fs::create_dir_all(folder)?;
     }
@@ -247,6 +249,10 @@ fn write_beside(path: &Path, text: &str) -> std::io::Result<PathBuf> {
     let owner = fs::metadata(path).or_else(|_| fs::metadata(folder));
     if let (0, Ok(owner)) = (file.metadata()?.uid(), owner) {
         chown(&fresh, Some(owner.uid()), Some(owner.gid()))?;
+    }
+    // The service may read it by its group.
+    if let Ok(old) = fs::metadata(path) {
+        file.set_permissions(fs::Permissions::from_mode(old.mode() & 0o640))?;
     }
     file.sync_all()?;
     Ok(fresh)
@@ -302,6 +308,19 @@ mod tests {
         let (file, folder) = (dir.path().join("keys.toml"), dir.path().metadata().unwrap());
         Keys::load_or_create(&file).unwrap();
         assert_eq!((file.metadata().unwrap().uid(), file.metadata().unwrap().gid()), (folder.uid(), folder.gid()));
+    }
+
+    #[test]
+    fn new_keys_are_where_the_old_ones_were_read() {
+        use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+        let dir = tempfile::tempdir().unwrap();
+        let (shared, link) = (dir.path().join("shared.toml"), dir.path().join("keys.toml"));
+        let old = Keys::load_or_create(&shared).unwrap();
+        fs::set_permissions(&shared, fs::Permissions::from_mode(0o640)).unwrap();
+        symlink(&shared, &link).unwrap();
+        old.next().unwrap().replace(&link).unwrap();
+        assert!(Keys::load(&shared).unwrap().before.is_some() && link.is_symlink());
+        assert_eq!(shared.metadata().unwrap().mode() & 0o777, 0o640);
     }
 
     #[test]

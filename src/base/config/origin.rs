@@ -144,6 +144,10 @@ pub fn without_secrets(text: &str) -> String {
     let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
     // The last `@`: a password may hold one that is not escaped.
     let at = rest.rfind('@').filter(|at| *at < end || rest[..*at].contains(':'));
+    // Behind a `?` it may as well stand in the password of a parameter.
+    if at.is_some_and(|at| rest[..at].contains('?')) {
+        return format!("{scheme}://{HIDDEN}");
+    }
     let (user, place) = at.map_or((None, rest), |at| (Some(&rest[..at]), &rest[at + 1..]));
     let user = user.map(|user| match user.split_once(':') {
         Some((name, _)) => format!("{name}:{HIDDEN}@"),
@@ -164,6 +168,7 @@ mod tests {
             ("postgres://u@h/db", "postgres://u@h/db"),
             ("postgres://h/db?password=x&user=u", "postgres://h/db?(hidden)"),
             ("postgres://u:p@ss/w@h/db", "postgres://u:(hidden)@h/db"),
+            ("postgres://h:5432/db?user=u&password=ab@cd", "postgres://(hidden)"),
             ("sqlite://data/hub.db", "sqlite://data/hub.db"),
             ("127.0.0.1:8080", "127.0.0.1:8080"),
             ("", ""),

@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 use super::{Global, no_such_partner, output, plans};
 use crate::cli::{control::By, trace::moment};
 use base::{
-    config::keys::Keys,
     error::{Code, Fault},
     govern::agreement::When,
 };
@@ -53,7 +52,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         let orders = backfill::list(&store, Some(slug)).await.map_err(|error| error.fault())?;
         return status(&orders, args.format);
     }
-    let (keys, plans) = (Keys::load(&config.key_file())?, plans(&config)?);
+    let (keys, plans) = (crate::cli::keys_of(&config, &store).await?, plans(&config)?);
     let partner = plans.agreements.partner(slug).ok_or_else(|| no_such_partner(slug, &plans.agreements))?;
     let known: Vec<&str> =
         partner.agreements.iter().filter(|one| one.when == When::Recorded).map(|one| one.id.as_str()).collect();

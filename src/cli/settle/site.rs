@@ -8,7 +8,6 @@ use super::super::{Global, output};
 use affairs::settle::site::Sites;
 use base::{
     clock,
-    config::keys::Keys,
     error::{Code, Fault, Faults},
     govern::network::Network,
     signature::algorithm,
@@ -51,7 +50,7 @@ enum Command {
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     let (config, store) = global.store().await?;
     store.migrate().await.map_err(|error| error.fault())?;
-    let keys = Keys::load(&config.key_file())?;
+    let keys = crate::cli::keys_of(&config, &store).await?;
     let sites = Sites { store, keys };
     match args.command {
         Command::Connect { institution, partner, network, public } => {

@@ -91,6 +91,16 @@ impl IdentityKeys {
         self.aes.seal(purpose.as_bytes(), plain.as_bytes()).ok_or_else(|| wrong_key("encrypted"))
     }
 
+    /// Whether they open what the store holds, if it holds anything yet. It is only read.
+    ///
+    /// # Errors
+    /// They do not, or the store failed.
+    pub async fn fit(&self, store: &store::Store) -> Result<(), store::Error> {
+        let sql = "SELECT sealed FROM identity_key_check WHERE name = 'aes'";
+        let rows = store.read_if_there("identity_key_check", sql, &[]).await?;
+        rows.iter().try_for_each(|row| self.open(super::index::CHECK, row.str(0)).map(drop))
+    }
+
     /// Opens what [`Self::seal`] made.
     pub(super) fn open(&self, purpose: &str, sealed: &str) -> Result<String, store::Error> {
         let with = |key: &Cipher| key.open(purpose.as_bytes(), sealed);
