@@ -123,7 +123,9 @@ impl Record {
         }
         let derived = match kind {
             Kind::Date => number.birth.map(|birth| Value::Date(Day::of(birth))),
-            Kind::Category => number.sex().and_then(|sex| Value::read(Kind::Category, sex)),
+            Kind::Category => {
+                number.sex().filter(|_| number.class != Class::Odd).and_then(|sex| Value::read(Kind::Category, sex))
+            }
             _ => None,
         };
         if derives && self.values[place].is_none() && derived.is_some() {

@@ -121,8 +121,10 @@ impl Judge {
     /// The best pair of values.
     fn field(&self, place: usize, field: &Field, one: &impl Holds, other: &impl Holds) -> Option<(Level, f32)> {
         let mut best: Option<(Level, f32)> = None;
-        for left in telling(place, one) {
-            for right in telling(place, other) {
+        // Where both have a whole name a part says nothing: 刘 is as like the son's as the father's, and would hide that they differ.
+        let is_hiding = |name: &Value| is_part(name) && !one.each(place).all(is_part) && !other.each(place).all(is_part);
+        for left in telling(place, one).filter(|left| !is_hiding(left)) {
+            for right in telling(place, other).filter(|right| !is_hiding(right)) {
                 let Some(mut level) = self.compare(field.kind, left, right) else { continue };
                 if let Some(partner) = field.swap_with.filter(|_| level > compare::SWAPPED && field.kind == Kind::Text)
                     && is_swapped(place, partner, one, other)
@@ -300,6 +302,10 @@ fn telling(place: usize, one: &impl Holds) -> impl Iterator<Item = &Value> {
         day.is_vague() && one.each(place).any(|other| matches!(other, Value::Date(other) if is_real(other)))
     };
     one.each(place).filter(move |value| !matches!(value, Value::Date(day) if is_filling(day)))
+}
+
+fn is_part(value: &Value) -> bool {
+    matches!(value, Value::Name(name) if name.is_surname() || name.is_partial())
 }
 
 fn is_swapped(place: usize, partner: usize, one: &impl Holds, other: &impl Holds) -> bool {

@@ -47,6 +47,17 @@ fn slips_do_not_part_a_person() {
 }
 
 #[test]
+fn a_surname_under_his_number_does_not_make_father_and_son_one() {
+    let number = "220171197001010053";
+    for part in ["刘", "刘*", "刘先生"] {
+        let raws =
+            [("刘祎", "1970-01-01"), ("刘龙君", ""), (part, "")].map(|(name, born)| raw(name, [name, number, born, "", "", ""]));
+        let ids = cluster(&raws).ids(&raws);
+        assert_ne!(ids[0], ids[1], "{part}");
+    }
+}
+
+#[test]
 fn another_name_tells_two_apart_unless_their_number_is_one() {
     let clusters = cluster(&[]);
     let judge = &clusters.engine.judge;

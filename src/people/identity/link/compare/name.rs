@@ -344,6 +344,7 @@ mod tests {
     #[test]
     fn characters_with_two_readings() {
         check("王长英", "王常英", Some("homophone"));
+        check("热依汗·阿不都拉", "热依汗·阿卜都拉", Some("homophone"));
         check("王朝英", "王昭英", Some("homophone"));
         check("WANG CHANGYING", "王长英", Some("letters"));
     }

@@ -36,7 +36,10 @@ const PARTS: &str = "喆吉吉 堃方方土 龑龙天 玥王月 珺王君 璟王
      昶永日 旻日文 晟日成 烨火华 炜火韦 燚火火火火";
 
 /// Characters of given names that are read in two ways, with the less common one.
-const SECOND_READINGS: [(char, &str); 14] = [
+const SECOND_READINGS: [(char, &str); 17] = [
+    ('卜', "bu"),
+    ('逊', "sun"),
+    ('合', "ha"),
     ('晟', "sheng"),
     ('晟', "cheng"),
     ('隽', "jun"),

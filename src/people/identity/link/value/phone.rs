@@ -31,6 +31,10 @@ impl Phone {
     }
 
     fn digits(text: &str) -> Option<u64> {
+        // What is left of a masked one would be another number.
+        if text.contains("**") || text.contains("＊＊") {
+            return None;
+        }
         // An extension follows.
         let digits = text
             .chars()
@@ -105,6 +109,7 @@ mod tests {
         for text in fillers {
             assert!(Phone::read(text).is_none(), "{text}");
         }
+        assert!(Phone::read("139****7722").is_none());
         assert_eq!(Phone::read("13800000000 / 14000001234"), Phone::read("14000001234"));
         for text in ["13800001111", "13800138001", "13912345670", "14000000001", "0431-88888888", "0431-87654321"] {
             assert!(Phone::read(text).is_some(), "{text}");

@@ -180,7 +180,9 @@ pub fn may_mean_another(rest: &[char]) -> bool {
 /// Whether what stands behind a name is no rest of it, nor a remark about its bearer: 王丽监护人, 王丽华宝. 王丽宝 is a name.
 pub fn hints_at_another(name: &[char], rest: &[char]) -> bool {
     match rest {
-        [last] => name.len() > 2 && !is_compound(&name[..2]) && (*last == '宝' || TELLING.contains(*last)),
+        [last] => {
+            name.len() > 2 + usize::from(name.get(..2).is_some_and(is_compound)) && (*last == '宝' || TELLING.contains(*last))
+        }
         ['孤', '儿'] => false,
         ['家', '长', ..] | ['代' | '经', '办', ..] | ['新', '生', ..] => true,
         _ => rest != name && rest.iter().any(|c| TELLING.contains(*c)),
