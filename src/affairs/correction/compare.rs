@@ -138,11 +138,12 @@ pub(super) async fn judge(
                 && !given_up.contains(&to.subscription);
             continue;
         };
-        let has_shifted = !said.lists.is_empty() && field.lists(copy) != said.lists;
-        if copy.op() != Some(Op::Delete) && (has_shifted || !field.is_in(form, copy)) {
+        let is_deleted = copy.op() == Some(Op::Delete);
+        if !is_deleted && !field.is_in(form, copy) {
             continue;
         }
-        match one(said, form, to, copy.op() == Some(Op::Delete), &field.hash(books, copy)) {
+        match one(said, form, to, is_deleted, &field.hash(books, copy)) {
+            Some(true) if !is_deleted && !said.lists.is_empty() && field.lists(copy) != said.lists => {}
             Some(true) => return Ok(Verdict::Changed(if form == Form::Plain { field.hash(books, copy) } else { String::new() })),
             Some(false) => same = true,
             None => {}
