@@ -164,7 +164,8 @@ fn chinese_utf8(bytes: &[u8]) -> bool {
 
 /// UTF-8 with quotation marks, dashes or rare characters, perhaps cut at its end: no witness for either charset.
 fn other_utf8(bytes: &[u8]) -> bool {
-    std::str::from_utf8(Charset::Utf8.trim_cut(bytes).0).is_ok_and(|text| text.chars().any(|c| c.len_utf8() > 2))
+    let (whole, is_cut) = Charset::Utf8.trim_cut(bytes.trim_ascii_end());
+    std::str::from_utf8(whole).is_ok_and(|text| is_cut || text.chars().any(|c| c.len_utf8() > 2))
 }
 
 #[cfg(test)]
@@ -188,7 +189,8 @@ mod tests {
         let mut watch = Watch::default();
         watch.row(Charset::Gb18030, 1, b"a,b");
         watch.row(Charset::Gb18030, 2, "李四,吉林".as_bytes());
-        for row in ["“五保”户".as_bytes(), "刘䶮".as_bytes(), "—".as_bytes(), &"长春市".as_bytes()[..8]] {
+        for row in ["“五保”户".as_bytes(), "刘䶮".as_bytes(), "—".as_bytes(), &"长春市".as_bytes()[..8], &"男".as_bytes()[..2]]
+        {
             watch.row(Charset::Gb18030, 3, row);
         }
         assert_eq!(watch.verdict(Charset::Gb18030).unwrap().place.row, Some(2));

@@ -1,6 +1,6 @@
 //! JSON files: one document with an array of rows, or one document per line (NDJSON).
 
-use std::{io::Read, vec::IntoIter};
+use std::{collections::BTreeMap, io::Read, vec::IntoIter};
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -51,32 +51,50 @@ impl Json {
     /// Every unknown or wrong option.
     pub fn new(table: &toml::Table) -> Result<Self, Vec<Fault>> {
         let given: Options = options::read(table)?;
-        let limits = Limits { bytes: given.limit.unwrap_or(16 << 20), memory: 64 << 20, ..Limits::default() };
+        let limits = Limits { bytes: given.limit.unwrap_or(16 << 20), memory: 64 << 20, faults: 1_000, ..Limits::default() };
         Ok(Self { items: given.items.unwrap_or_default(), limits })
     }
 
-    fn load(&self, input: &mut dyn Input) -> Result<Vec<Value>, Vec<Fault>> {
+    fn load(&self, input: &mut dyn Input) -> Result<Items, Vec<Fault>> {
         let read_error = |error: std::io::Error| vec![unreadable(&error)];
         let (input, _) = mark::open(input, false).map_err(read_error)?;
         let mut bytes = Vec::new();
         input.take(self.limits.bytes as u64 + 4).read_to_end(&mut bytes).map_err(read_error)?;
-        items(json::strict(bytes.strip_prefix(mark::UTF8).unwrap_or(&bytes), &self.limits)?, &self.items)
-            .map_err(|fault| vec![fault])
+        let (document, found) = json::salvage(bytes.strip_prefix(mark::UTF8).unwrap_or(&bytes), &self.limits)?;
+        let is_list = document.pointer(&self.items).is_some_and(Value::is_array);
+        let (mut faults, mut outside) = (BTreeMap::<u64, Vec<Fault>>::new(), Vec::new());
+        for fault in found {
+            match self.place_of(&fault).filter(|_| is_list) {
+                Some(place) => faults.entry(place + 1).or_default().push(fault),
+                None => outside.push(fault),
+            }
+        }
+        if !outside.is_empty() {
+            return Err(outside);
+        }
+        Ok(Items { rows: items(document, &self.items).map_err(|fault| vec![fault])?.into_iter(), faults, number: 0 })
+    }
+
+    /// In which row a fault lies, from 0.
+    fn place_of(&self, fault: &Fault) -> Option<u64> {
+        fault.place.pointer.as_deref()?.strip_prefix(&self.items)?.strip_prefix('/')?.split('/').next()?.parse().ok()
     }
 }
 
 impl Format for Json {
     fn verify(&self, input: &mut dyn Input) -> Result<u64, Vec<Fault>> {
-        self.load(input).map(|rows| rows.len() as u64)
+        self.load(input).map(|items| items.rows.len() as u64)
     }
 
     fn rows(&self, mut input: Box<dyn Input>) -> Result<Box<dyn RowReader>, Vec<Fault>> {
-        Ok(Box::new(Items { rows: self.load(&mut *input)?.into_iter(), number: 0 }))
+        Ok(Box::new(self.load(&mut *input)?))
     }
 }
 
 struct Items {
     rows: IntoIter<Value>,
+    /// By the number of their row: a value that cannot be read stops only that.
+    faults: BTreeMap<u64, Vec<Fault>>,
     number: u64,
 }
 
@@ -84,6 +102,9 @@ impl RowReader for Items {
     fn next(&mut self) -> Option<Result<Decoded, BadRow>> {
         let data = self.rows.next()?;
         self.number += 1;
+        if let Some(faults) = self.faults.remove(&self.number) {
+            return Some(Err(BadRow::new(self.number, faults, &[])));
+        }
         Some(row(data, self.number).map_err(|fault| BadRow::new(self.number, vec![fault], &[])))
     }
 }
@@ -202,6 +223,9 @@ mod tests {
         let format = Json::new(&"items = '/data/list'".parse().unwrap()).unwrap();
         let rows = read(&format, br#"{"data":{"list":[{"a":1},2]}}"#);
         assert_eq!(rows, [Ok(json!({"a": 1})), Err((2, SHAPE))]);
+        let rows = read(&format, br#"{"data":{"list":[{"a":"\ud842"},{"a":2}]}}"#);
+        assert!(matches!(&rows[..], [Err((1, _)), Ok(_)]), "one bad value refused the file: {rows:?}");
+        assert!(format.verify(&mut Cursor::new(r#"{"x":"\ud842","data":{"list":[]}}"#)).is_err());
         let faults = format.verify(&mut Cursor::new(r#"{"data":{}}"#)).unwrap_err();
         assert_eq!(faults[0].code, SHAPE);
     }

@@ -27,6 +27,7 @@ pub fn cn_date(value: &str) -> Result<Date, Refusal> {
     if let Some(day) = serial(&text) {
         return Ok(day);
     }
+    not_a_span(&text, EXPECTED_DATE)?;
     let day = |text: &str| parse_time(text).map(|moment| if has_zone(text) { day_of(moment) } else { moment.date() });
     let day = day(&text).or_else(|| day(&spelled::plain(value)?));
     day.ok_or_else(|| refuse(&text, "the date has a wrong form or does not exist", EXPECTED_DATE))
@@ -43,9 +44,20 @@ pub fn day_of(moment: OffsetDateTime) -> Date {
 /// A moment; without a zone it is China Standard Time, a date alone is its midnight.
 pub fn cn_time(value: &str) -> Result<OffsetDateTime, Refusal> {
     let text = tidy(value);
+    not_a_span(&text, EXPECTED_TIME)?;
     let moment = unix(&text).or_else(|| serial_time(&text)).or_else(|| parse_time(&text));
     let moment = moment.or_else(|| parse_time(&spelled::plain(value)?));
     moment.ok_or_else(|| refuse(&text, "the time has a wrong form or does not exist", EXPECTED_TIME))
+}
+
+/// In `9:00-11:00` the second time would be taken for a zone, in which it is the next day in China.
+fn not_a_span(text: &str, expected: &'static str) -> Result<(), Refusal> {
+    let from = text.split_once(' ').and_then(|(_, clock)| clock.split_once('-')).map_or("", |(from, _)| from.trim());
+    let is_hour = from.contains(':') && from.trim_end_matches(':').split(':').count() <= 2;
+    if is_hour && from.bytes().all(|byte| byte.is_ascii_digit() || byte == b':') {
+        return Err(Refusal::new(DATE, "the time is a span of hours", expected));
+    }
+    Ok(())
 }
 
 /// `3/7/2017` and `03-JUL-17` are not guessed at.

@@ -40,7 +40,9 @@ fn looks_like_latin(text: &str) -> bool {
 
 fn from_latin(text: &str) -> Option<String> {
     let bytes = latin_bytes(text)?;
-    if let Ok(utf8) = std::str::from_utf8(&bytes) {
+    // The two bytes of a character in GBK may be a letter of some alphabet in UTF-8: those of 郑伟 are.
+    let may_be_gbk = |utf8: &str| bytes.len() >= 4 && utf8.chars().all(|c| c.len_utf8() == 2 || c == ' ');
+    if let Some(utf8) = std::str::from_utf8(&bytes).ok().filter(|utf8| !may_be_gbk(utf8)) {
         return is_chinese(utf8).then(|| utf8.to_owned());
     }
     let decoded = GB18030.decode_without_bom_handling_and_without_replacement(&bytes)?;
@@ -102,7 +104,7 @@ mod tests {
 
     #[test]
     fn every_accident_is_undone() {
-        for text in ["吉林省", "金哲洙", "长春市二道区东站街道", "王喆", "救灾棉被200床"] {
+        for text in ["吉林省", "金哲洙", "长春市二道区东站街道", "王喆", "郑伟", "救灾棉被200床"] {
             let gbk = GBK.encode(text).0.into_owned();
             let latin: String = gbk.iter().map(|byte| char::from(*byte)).collect();
             let cp1252 = WINDOWS_1252.decode_without_bom_handling(&gbk).0.into_owned();

@@ -202,6 +202,12 @@ pub(super) fn with_text<T>(value: &Value, use_text: impl FnOnce(&str) -> T) -> O
         Value::Timestamp(moment) => {
             convert::timestamp(moment.timestamp(), moment.timestamp_subsec_millis()).ok().map(|text| use_text(&text))
         }
+        // An element of XML with attributes, such as `xsi:type`.
+        Value::Object(members) if members.keys().all(|name| name.starts_with(['@', '#'])) => match members.get("#text")? {
+            Value::String(text) => Some(use_text(text)),
+            Value::Bytes(bytes) => std::str::from_utf8(bytes).ok().map(use_text),
+            _ => None,
+        },
         _ => None,
     }
 }
@@ -317,7 +323,9 @@ fn holds(value: &Value, is_it: fn(&str) -> bool) -> bool {
     match value {
         Value::Null => true,
         Value::Array(items) => items.is_empty(),
-        Value::Object(fields) => fields.is_empty(),
+        Value::Object(fields) => {
+            with_text(value, is_it).unwrap_or_else(|| fields.keys().all(|name| name == "@type" || name == "@space"))
+        }
         value => with_text(value, is_it).unwrap_or(false),
     }
 }

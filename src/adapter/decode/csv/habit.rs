@@ -4,7 +4,7 @@
 //! its midst, that a line end cut in two, or in which the comma of an amount made two fields of one, is not. Their numbers of fields are the
 //! same: what the other rows look like tells them apart.
 
-use std::{collections::BTreeMap, io};
+use std::{cmp::Ordering, collections::BTreeMap, io};
 
 use super::record::{self, Records};
 use map::data::Texts;
@@ -33,18 +33,23 @@ impl Habit {
     pub fn of(records: &mut Records, delimiter: u8) -> io::Result<Self> {
         let mut habit = Self { commas: delimiter == b',', ..Self::default() };
         let mut counts: BTreeMap<usize, usize> = BTreeMap::new();
-        let mut has_spare = false;
+        // Where a whole row has such a pair, it is two columns.
+        let (mut columns, mut longer) = (Vec::new(), Vec::new());
         for _ in 0..ROWS {
             let Some(record) = records.next()? else { break };
             let Ok(text) = records.charset.decode(&record.bytes) else { continue };
             let fields = record::fields(text.into_owned(), delimiter, records.width);
             *counts.entry(fields.len()).or_default() += 1;
-            // Too many fields without such a pair, or such a pair in a whole row: it is two columns.
-            has_spare |= fields.len() >= records.width && (fields.len() > records.width) != has_thousands(&fields);
+            match fields.len().cmp(&records.width) {
+                Ordering::Equal => columns.extend(thousands(&fields)),
+                Ordering::Greater => longer.push(thousands(&fields)),
+                Ordering::Less => {}
+            }
             if fields.len() >= records.width {
                 habit.see(&fields);
             }
         }
+        let has_spare = longer.iter().any(|places| places.iter().all(|place| columns.contains(place)));
         habit.splits = !has_spare && counts.contains_key(&records.width);
         habit.usual = counts.into_iter().max_by_key(|(_, rows)| *rows).map_or(0, |(fields, _)| fields);
         Ok(habit)
@@ -69,7 +74,7 @@ impl Habit {
     pub fn has_empty_end(&self, fields: &Texts, width: usize) -> bool {
         let empty = |text: Option<&str>| text.is_none_or(|text| text.trim().is_empty());
         fields.iter().skip(width).all(empty)
-            && (fields.len() == self.usual && !self.splits || !(self.commas && has_thousands(fields)))
+            && (fields.len() == self.usual && !self.splits || !self.commas || thousands(fields).is_empty())
     }
 }
 
@@ -88,11 +93,11 @@ pub fn kinds(text: &str) -> u16 {
     1 << text.bytes().fold(0_u16, |kinds, byte| kinds | kind(byte))
 }
 
-/// `1` and `200.00` beside one another may be 1,200.00.
-fn has_thousands(fields: &Texts) -> bool {
+/// Places of fields like `1` before one like `200.00`: the two may be 1,200.00.
+fn thousands(fields: &Texts) -> Vec<usize> {
     let digits = |text: &str, least: usize| (least..=3).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
     let texts: Vec<&str> = fields.iter().map(Option::unwrap_or_default).collect();
     let head = |text: &str| digits(text.trim_start_matches('-'), 1);
     let tail = |text: &str| digits(text.split_once('.').map_or(text, |(whole, _)| whole), 3);
-    texts.windows(2).any(|pair| head(pair[0].trim()) && tail(pair[1].trim()))
+    (1..texts.len()).filter(|at| head(texts[at - 1].trim()) && tail(texts[*at].trim())).collect()
 }

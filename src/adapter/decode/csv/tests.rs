@@ -191,6 +191,8 @@ fn a_row_that_lost_more_than_empty_fields_is_refused() {
     assert_eq!(read("R3,王\n五,480.00,139,无\nR4,赵六\n"), [refused(4), refused(5), Ok(())]);
     assert_eq!(read("R3,王五,1,200.00,139,\n"), [refused(4)]);
     assert_eq!(read(&"R3,王五,1,200.00,139,\n".repeat(3)), [refused(4), refused(5), refused(6)], "as most rows are");
+    let beside_a_count = format!("R3,2,960.00,139,\n{}", "R4,王五,1,440.00,无,\n".repeat(4));
+    assert_eq!(read(&beside_a_count)[..2], [Ok(()), refused(5)], "a pair in other columns excuses none");
     assert_eq!(read("R3,王五,4"), [refused(4)], "cut off");
     assert_eq!(read("制表人：李明\n"), [refused(4)]);
     assert_eq!(read("R3,王五,480.00,139,无,有\n"), [refused(4)]);

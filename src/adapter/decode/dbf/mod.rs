@@ -131,6 +131,10 @@ impl Dbf {
         for needed in self.columns.iter().filter(|needed| !known.contains(&needed.as_str())) {
             faults.push(options::unknown(super::csv::COLUMNS, "column", needed, &known).at_column(needed.clone()));
         }
+        for twice in self.columns.iter().filter(|needed| known.iter().filter(|name| *name == needed).count() > 1) {
+            let fault = Fault::new(HEADER, "two fields have this name").at_column(twice.clone());
+            faults.push(fault.hint("a name is cut to ten bytes: rename one of them"));
+        }
         if faults.is_empty() { Ok(header) } else { Err(faults) }
     }
 }

@@ -92,6 +92,15 @@ fn lying_headers_and_cut_files_are_refused() {
 }
 
 #[test]
+fn a_column_that_two_fields_are_called_is_neither() {
+    let mut twice = sample();
+    twice.copy_within(32..43, 64);
+    let name = String::from_utf8_lossy(&twice[32..43]).trim_end_matches('\0').to_owned();
+    let format = Dbf::new(&format!("columns = ['{name}']").parse().unwrap()).unwrap();
+    assert_eq!(format.verify(&mut Cursor::new(twice)).unwrap_err()[0].code, HEADER);
+}
+
+#[test]
 fn a_damaged_record_stops_only_itself() {
     let mut bytes = sample();
     let start = 32 + 3 * 32 + 1;

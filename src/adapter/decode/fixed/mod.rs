@@ -52,13 +52,21 @@ impl Format for Fixed {
     fn verify(&self, input: &mut dyn Input) -> Result<u64, Vec<Fault>> {
         let mut lines = Lines::new(input, self.layout.longest());
         let mut totals = Totals::default();
-        let mut watch = Watch::default();
+        let (mut watch, mut by_characters, mut is_wider) = (Watch::default(), true, false);
         while let Some(line) = written(&mut lines).map_err(|error| vec![unreadable(&error)])? {
+            let fills = |text: std::borrow::Cow<'_, str>| text.chars().count() == self.layout.content();
+            by_characters = by_characters && self.layout.charset.decode(&line.bytes).is_ok_and(fills);
+            is_wider |= line.bytes.len() > self.layout.content() + 2;
             watch.row(self.layout.charset, line.number, &line.bytes);
             totals.add(&self.layout, &line).map_err(|fault| vec![fault.at_row(line.number)])?;
         }
         if lines.number() == 0 {
             return Err(vec![Fault::new(EMPTY, "the file is empty").expected("fixed-width records")]);
+        }
+        // Behind a name all fields would be read too early, and their ends be taken for blanks.
+        if by_characters && is_wider {
+            let fault = Fault::new(RECORD_LENGTH, "the fields are padded by characters").expected("widths in bytes");
+            return Err(vec![fault.hint("have the file written with each field filled to its length in bytes")]);
         }
         let mut faults = totals.compare(&self.layout);
         faults.extend(watch.verdict(self.layout.charset));

@@ -150,3 +150,11 @@ fn amounts_with_a_point_are_added_up_too() {
     let file = |sum: &str| format!("HB000010002{sum:>8}\r\nD0001A        480.50\r\nD0002B      0000.250\r\n").into_bytes();
     assert_eq!([verify(file("480.75")), verify(file("480.76"))], [Ok(2), Err(vec![CONTROL_TOTAL])]);
 }
+
+/// As Java and Python pad: 480.50 came as 4.80.
+#[test]
+fn fields_that_are_padded_by_characters_refuse_the_file() {
+    let record = format!("D0001{:7}{:08}{:10}\r\n", "王小明", 48_050, "");
+    let faults = fixed().verify(&mut Cursor::new([head(1, 48_050), GBK.encode(&record).0.into_owned()].concat())).unwrap_err();
+    assert!(faults[0].message.contains("padded by characters"), "{faults:?}");
+}

@@ -170,5 +170,10 @@ fn utf_16_is_read_by_its_own_word() {
 fn rows_in_another_case_are_no_empty_list() {
     let rules = Rules::new(&"rows = 'list/item'".parse().unwrap()).unwrap();
     assert_eq!(document(b"<list><ITEM><a>1</a></ITEM></list>", &rules).unwrap_err().code, PATH);
+    assert_eq!(
+        document(b"<list><all><item><a>1</a></item></all></list>", &rules).unwrap_err().code,
+        PATH,
+        "nor those a level down"
+    );
     assert!(document(b"<list><count>0</count></list>", &rules).unwrap().rows.is_empty());
 }
