@@ -4,7 +4,7 @@ use super::{
     compare::Level,
     profile::Holds,
     rules::Speaks,
-    score::{Judge, Score, proven, two_numbers},
+    score::{Judge, Score, is_part, proven, two_numbers},
     value::{Kind, Value},
 };
 
@@ -190,7 +190,7 @@ impl Judge {
         let is_same_sex = self.level(score, Kind::Category).is_none_or(|level| level == 0);
         let is_same = is(Kind::Number, 1) && is_same_sex && (is(Kind::Phone, 0) || is(Kind::Address, PLACE));
         let (Some(name), Some(date)) = (self.rules.of_kind(Kind::Name), self.rules.of_kind(Kind::Date)) else { return false };
-        let is_known = is(Kind::Name, ONE_CHARACTER) || (is(Kind::Name, SURNAME) && one.times(name).max(other.times(name)) > 1);
+        let is_known = is(Kind::Name, ONE_CHARACTER) || (is(Kind::Name, SURNAME) && named(name, one).max(named(name, other)) > 1);
         is_same && is_known && one.stated(date).any(|left| other.stated(date).any(|right| left == right))
     }
 
@@ -299,6 +299,11 @@ impl Judge {
         let is_same = || one.each(name).any(|left| other.each(name).any(|right| left == right));
         least(name) == Some(WILD) && !is_same() && vouching.iter().all(|place| least(*place) != Some(0))
     }
+}
+
+/// How many records give a name, but for those that give a part of one: they may be the other's.
+fn named(place: usize, one: &impl Holds) -> u32 {
+    one.each(place).filter(|name| is_part(name)).fold(one.times(place), |times, _| times.saturating_sub(1))
 }
 
 /// Whether so many years lie between any birthday of the one and any of the other.

@@ -304,7 +304,7 @@ fn telling(place: usize, one: &impl Holds) -> impl Iterator<Item = &Value> {
     one.each(place).filter(move |value| !matches!(value, Value::Date(day) if is_filling(day)))
 }
 
-fn is_part(value: &Value) -> bool {
+pub(super) fn is_part(value: &Value) -> bool {
     matches!(value, Value::Name(name) if name.is_surname() || name.is_partial())
 }
 

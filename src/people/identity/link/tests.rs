@@ -54,6 +54,12 @@ fn a_surname_under_his_number_does_not_make_father_and_son_one() {
             [("刘祎", "1970-01-01"), ("刘龙君", ""), (part, "")].map(|(name, born)| raw(name, [name, number, born, "", "", ""]));
         let ids = cluster(&raws).ids(&raws);
         assert_ne!(ids[0], ids[1], "{part}");
+        // One by one the father's short record joins the son, and must not vouch for a changed name then.
+        let rules = Rules::built_in().unwrap();
+        let mut engine = Engine::new(rules.clone(), Weights::new(&rules, &Model::built_in().unwrap()).unwrap());
+        let persons = [("刘龙君", ""), (part, "1970-01-01"), ("刘祎", "1970-01-01")]
+            .map(|(name, born)| engine.link(&Record::of(&rules, &raw("", [name, number, born, "男", HOME, ""]).texts)).person);
+        assert_ne!(engine.root(persons[0]), engine.root(persons[2]), "{part}");
     }
 }
 
