@@ -172,8 +172,7 @@ impl Judge {
         }
         // Who lives together does not bear one name, however frequent it is; nor do two sisters answer to one sound.
         let is = |kind: Kind, worst: Level| self.is_within(score, kind, worst);
-        let is_heard = is(Kind::Name, HOMOPHONE) || self.level(score, Kind::Name) == Some(LETTERS);
-        let is_called_so = is(Kind::Name, 0) || (is_heard && is(Kind::Category, 0));
+        let is_called_so = is(Kind::Name, 0) || (is(Kind::Name, HOMOPHONE) && is(Kind::Category, 0));
         if is_called_so && (is(Kind::Address, DOOR) || is(Kind::Address, PLACE) && is(Kind::Phone, 0)) {
             score.person = score.person.max(self.rules.decide.person);
         }
