@@ -251,7 +251,9 @@ fn write_beside(path: &Path, text: &str) -> std::io::Result<PathBuf> {
         chown(&fresh, Some(owner.uid()), Some(owner.gid()))?;
     }
     // The service may read it by its group.
-    if let Ok(old) = fs::metadata(path) {
+    if let Ok(old) = fs::metadata(path)
+        && chown(&fresh, None, Some(old.gid())).is_ok()
+    {
         file.set_permissions(fs::Permissions::from_mode(old.mode() & 0o640))?;
     }
     file.sync_all()?;
