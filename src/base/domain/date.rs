@@ -52,8 +52,9 @@ pub fn cn_time(value: &str) -> Result<OffsetDateTime, Refusal> {
 
 /// In `9:00-11:00` the second time would be taken for a zone, in which it is the next day in China.
 fn not_a_span(text: &str, expected: &'static str) -> Result<(), Refusal> {
-    let from = text.split_once(' ').and_then(|(_, clock)| clock.split_once('-')).map_or("", |(from, _)| from.trim());
-    let is_hour = from.contains(':') && from.trim_end_matches(':').split(':').count() <= 2;
+    let (from, to) = text.split_once(' ').and_then(|(_, clock)| clock.split_once('-')).unwrap_or_default();
+    let from = from.trim();
+    let is_hour = digits(to) != Some(4) && from.contains(':') && from.trim_end_matches(':').split(':').count() <= 2;
     if is_hour && from.bytes().all(|byte| byte.is_ascii_digit() || byte == b':') {
         return Err(Refusal::new(DATE, "the time is a span of hours", expected));
     }

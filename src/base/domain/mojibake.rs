@@ -41,7 +41,9 @@ fn looks_like_latin(text: &str) -> bool {
 fn from_latin(text: &str) -> Option<String> {
     let bytes = latin_bytes(text)?;
     // The two bytes of a character in GBK may be a letter of some alphabet in UTF-8: those of 郑伟 are.
-    let may_be_gbk = |utf8: &str| bytes.len() >= 4 && utf8.chars().all(|c| c.len_utf8() == 2 || c == ' ');
+    // Only common characters are believed: Иван would give four rare ones.
+    let is_common = |c: char| matches!(c.encode_utf8(&mut [0; 4]).as_bytes(), [0xc2..=0xd7, 0xa1..=0xfe] | [b' ']);
+    let may_be_gbk = |utf8: &str| bytes.len() >= 4 && utf8.chars().all(is_common);
     if let Some(utf8) = std::str::from_utf8(&bytes).ok().filter(|utf8| !may_be_gbk(utf8)) {
         return is_chinese(utf8).then(|| utf8.to_owned());
     }
@@ -125,6 +127,14 @@ mod tests {
         for text in ["", "abc", "吉林省", "联通", "José", "Müller", "阿不都·热合曼", "5°", "𠮷田", "10m²", "½"]
         {
             assert_eq!(repair(text).unwrap(), text);
+        }
+    }
+
+    #[test]
+    fn other_scripts_do_not_become_chinese() {
+        for text in ["Иван", "××"] {
+            let broken: String = text.bytes().map(char::from).collect();
+            assert_eq!(repair(&broken).unwrap(), broken);
         }
     }
 

@@ -175,5 +175,7 @@ fn rows_in_another_case_are_no_empty_list() {
         PATH,
         "nor those a level down"
     );
+    let added = Rules::new(&"rows = 'all/added/item'".parse().unwrap()).unwrap();
+    assert!(document(b"<all><added/><removed><item/></removed></all>", &added).unwrap().rows.is_empty());
     assert!(document(b"<list><count>0</count></list>", &rules).unwrap().rows.is_empty());
 }

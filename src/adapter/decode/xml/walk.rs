@@ -180,7 +180,7 @@ impl Walker {
         let wanted = self.rules.path.get(self.depth).filter(|_| self.matched == self.depth);
         self.nearly |= wanted.is_some_and(|name| name != local.as_ref() && name.eq_ignore_ascii_case(local.as_ref()));
         let is_row = self.rules.path.last().is_some_and(|row| row.eq_ignore_ascii_case(local.as_ref()));
-        self.nearly |= is_row && wanted.is_none_or(|name| name != local.as_ref());
+        self.nearly |= is_row && self.matched + 1 == self.rules.path.len() && wanted.is_none_or(|name| name != local.as_ref());
         if wanted.is_some_and(|name| name == local.as_ref()) {
             self.matched += 1;
             self.parent_seen |= self.matched + 1 == self.rules.path.len();
