@@ -40,6 +40,11 @@ pub fn items(mut document: Value, pointer: &str) -> Result<Vec<Value>, Fault> {
     }
 }
 
+/// In which row of the array at `items` a fault lies, from 0.
+pub fn row_of(fault: &Fault, items: &str) -> Option<usize> {
+    fault.place.pointer.as_deref()?.strip_prefix(items)?.strip_prefix('/')?.split('/').next()?.parse().ok()
+}
+
 /// The format `json`: a whole document. Options: `items`, `limit` in bytes (16 MiB; the document is held in memory).
 pub struct Json {
     items: String,
@@ -64,8 +69,8 @@ impl Json {
         let is_list = document.pointer(&self.items).is_some_and(Value::is_array);
         let (mut faults, mut outside) = (BTreeMap::<u64, Vec<Fault>>::new(), Vec::new());
         for fault in found {
-            match self.place_of(&fault).filter(|_| is_list) {
-                Some(place) => faults.entry(place + 1).or_default().push(fault),
+            match row_of(&fault, &self.items).filter(|_| is_list) {
+                Some(place) => faults.entry(place as u64 + 1).or_default().push(fault),
                 None => outside.push(fault),
             }
         }
@@ -73,11 +78,6 @@ impl Json {
             return Err(outside);
         }
         Ok(Items { rows: items(document, &self.items).map_err(|fault| vec![fault])?.into_iter(), faults, number: 0 })
-    }
-
-    /// In which row a fault lies, from 0.
-    fn place_of(&self, fault: &Fault) -> Option<u64> {
-        fault.place.pointer.as_deref()?.strip_prefix(&self.items)?.strip_prefix('/')?.split('/').next()?.parse().ok()
     }
 }
 

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, num::NonZeroU32, path::PathBuf, time::Duration};
 
 use secrecy::SecretString;
+use time::Date;
 
 use super::{agreement::Agreement, network::Network};
 use crate::envelope::Attributes;
@@ -110,6 +111,16 @@ impl Endpoint {
 }
 
 impl Partner {
+    /// Whether any of its agreements holds on a day.
+    pub fn is_in_force(&self, day: Date) -> bool {
+        self.agreements.iter().any(|agreement| agreement.is_valid(day))
+    }
+
+    /// Whether it is heard on a connection that shows this certificate, or none.
+    pub fn is_heard_with(&self, shown: Option<&str>) -> bool {
+        self.client_certificates.is_empty() || self.client_certificates.iter().any(|agreed| Some(agreed.as_str()) == shown)
+    }
+
     /// How it is reached.
     pub fn endpoint(&self) -> Endpoint {
         match &self.transport {

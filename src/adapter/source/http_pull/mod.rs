@@ -259,8 +259,7 @@ impl Endpoint {
         let mut of_rows = BTreeMap::<usize, Vec<Fault>>::new();
         for fault in faults {
             let pointer = fault.place.pointer.clone().unwrap_or_default();
-            let inside = pointer.strip_prefix(&self.items).and_then(|rest| rest.strip_prefix('/'));
-            match inside.and_then(|rest| rest.split('/').next()?.parse().ok()) {
+            match jsonfile::row_of(&fault, &self.items) {
                 Some(row) => of_rows.entry(row).or_default().push(fault),
                 // The array of rows itself is in doubt.
                 None if format!("{}/", self.items).starts_with(&format!("{pointer}/")) => {

@@ -188,12 +188,12 @@ fn authorize(api: &Api, partner: &str, headers: &HeaderMap, shown: Option<&Certi
     if !api.tokens.admit(partner, headers) {
         return unauthorized("the bearer token does not fit this mailbox", "`authorization: Bearer <token>` of this partner");
     }
-    let Some(Partner { client_certificates: agreed, agreements, .. }) = api.agreements.partner(partner) else { return Ok(()) };
-    if !agreed.is_empty() && !shown.is_some_and(|shown| agreed.contains(&shown.0)) {
+    let Some(partner) = api.agreements.partner(partner) else { return Ok(()) };
+    if !partner.is_heard_with(shown.map(|shown| shown.0.as_str())) {
         return unauthorized("the connection shows none of the certificates that were agreed", "TLS with one of them");
     }
     // It would see an empty page, acknowledge it, and lose what a renewal would have shown.
-    if !agreements.iter().any(|agreement| agreement.is_valid(clock::today())) {
+    if !partner.is_in_force(clock::today()) {
         let fault = Fault::new(ENDED, "no agreement is in force").hint("ask the department to renew it: the deliveries wait");
         return Err(Problem { status: StatusCode::FORBIDDEN, fault });
     }

@@ -1,7 +1,6 @@
 //! Closing parts: rows that are old enough go to a file, and leave the store when the file has been read back.
 
 use ed25519_dalek::SigningKey;
-use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -17,7 +16,7 @@ use crate::{
         page::{self, at, first_since},
     },
 };
-use base::clock;
+use base::{clock, sha::sha256};
 
 /// Rows of a part at most.
 const MOST: i64 = 100_000;
@@ -132,7 +131,7 @@ async fn next(store: &Store, key: &SigningKey, chain: &str, end: &End, last: i64
         until,
         file: format!("{chain}/{:012}-{last:012}.ndjson.zst", end.last + 1),
         bytes: i64::try_from(bytes.len()).unwrap_or(i64::MAX),
-        digest: hex::encode(Sha256::digest(&bytes)),
+        digest: hex::encode(sha256(&bytes)),
         mark_rows: index::mark_rows(last - end.last),
     };
     put(store, &part, bytes).await?;

@@ -5,10 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sha2::{Digest, Sha256};
-
 use super::{COLUMNS, Part, found};
 use crate::{Arg, Error, Store, ledger::line::Line};
+use base::sha::sha256;
 
 /// So many characters of an id its neighbours have too (`base/envelope/place.rs`).
 const SHELF: usize = 8;
@@ -26,7 +25,7 @@ pub(in crate::ledger) struct Index {
 
 /// The number that chooses the row of an event, and its mark.
 fn mark(event: &str) -> (i64, String) {
-    let hash = Sha256::digest(event);
+    let hash = sha256(event.as_bytes());
     (i64::from(u32::from_be_bytes([0, hash[0], hash[1], hash[2]])), hex::encode(&hash[3..6]))
 }
 

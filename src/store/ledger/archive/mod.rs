@@ -13,13 +13,15 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use async_trait::async_trait;
 use serde::Serialize;
-use sha2::{Digest, Sha256};
 
 pub use folder::Folder;
 
 use super::line::Line;
 use crate::{Arg, Error, Row, Store};
-use base::error::{Code, Fault};
+use base::{
+    error::{Code, Fault},
+    sha::sha256,
+};
 
 /// A part of the archive is not there, or cannot be read.
 pub const AWAY: Code = Code::new(8105);
@@ -116,7 +118,7 @@ impl Part {
     }
 
     fn is_changed(&self, bytes: &[u8]) -> bool {
-        !self.digest.is_empty() && self.digest != hex::encode(Sha256::digest(bytes))
+        !self.digest.is_empty() && self.digest != hex::encode(sha256(bytes))
     }
 
     async fn fetch(&self, store: &Store) -> Result<Vec<u8>, Error> {

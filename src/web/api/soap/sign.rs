@@ -51,13 +51,12 @@ pub(super) async fn admit(api: &Api, asked: &Asked, peer: Option<IpAddr>, certif
         return Err(refused("the agreement under which the hospital takes part has no settlement").into());
     }
     let partner = api.hub.agreements.partner(&site.partner);
-    if !partner.is_some_and(|partner| partner.agreements.iter().any(|agreement| agreement.is_valid(clock::today()))) {
+    if !partner.is_some_and(|partner| partner.is_in_force(clock::today())) {
         return Err(refused("the agreement under which the hospital takes part has run out")
             .hint("ask the department to renew it")
             .into());
     }
-    let agreed = partner.map_or(&[][..], |partner| &partner.client_certificates);
-    if !agreed.is_empty() && !agreed.iter().any(|one| Some(one.as_str()) == certificate) {
+    if !partner.is_some_and(|partner| partner.is_heard_with(certificate)) {
         return Err(refused("the connection shows none of the certificates that were agreed")
             .hint("call the address with TLS")
             .into());

@@ -136,7 +136,7 @@ async fn admit(api: &Api, parts: &mut Parts, body: Body) -> Result<(Caller, Byte
     let today = clock::today();
     // Of its own keys and agreements a partner may always ask.
     let always = path.starts_with("/v1/meta") || path.starts_with("/v1/keys");
-    if !always && !partner.is_some_and(|partner| partner.agreements.iter().any(|agreement| agreement.is_valid(today))) {
+    if !always && !partner.is_some_and(|partner| partner.is_in_force(today)) {
         return Err(ENDED.into());
     }
     Ok((caller, bytes))
@@ -174,9 +174,9 @@ async fn authenticate(api: &Api, parts: &Parts, body: &[u8]) -> Result<Caller, P
 
 /// A partner whose file names certificates is heard over connections that show one of them.
 fn bound(api: &Api, parts: &Parts, caller: &Caller) -> Result<(), Problem> {
-    let agreed = api.hub.agreements.partner(caller.slug()).map_or(&[][..], |partner| &partner.client_certificates);
-    let shown = parts.extensions.get::<ConnectInfo<Peer>>().and_then(|peer| peer.0.certificate.as_ref());
-    if agreed.is_empty() || shown.is_some_and(|shown| agreed.contains(shown)) { Ok(()) } else { Err(CERTIFICATE.into()) }
+    let partner = api.hub.agreements.partner(caller.slug());
+    let shown = parts.extensions.get::<ConnectInfo<Peer>>().and_then(|peer| peer.0.certificate.as_deref());
+    if partner.is_none_or(|partner| partner.is_heard_with(shown)) { Ok(()) } else { Err(CERTIFICATE.into()) }
 }
 
 /// A request that was signed for another host, a sandbox perhaps, is none for this one.
