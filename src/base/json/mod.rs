@@ -75,6 +75,15 @@ pub fn strict(bytes: &[u8], limits: &Limits) -> Result<Value, Vec<Fault>> {
 /// # Errors
 /// Faults that end the reading, and all faults when there are more than `limits.faults`.
 pub fn salvage(bytes: &[u8], limits: &Limits) -> Result<(Value, Vec<Fault>), Vec<Fault>> {
+    salvage_rows(bytes, limits, "")
+}
+
+/// As [`salvage`], where the records stand at the configured JSON pointer `items`. Its names are structure in whatever script:
+/// the pointers of faults keep them, and so tell a record from what stands beside the records.
+///
+/// # Errors
+/// As [`salvage`].
+pub fn salvage_rows(bytes: &[u8], limits: &Limits, items: &str) -> Result<(Value, Vec<Fault>), Vec<Fault>> {
     if bytes.len() > limits.bytes {
         let message = format!("the JSON text has {} bytes", bytes.len());
         return Err(vec![Fault::new(TOO_LARGE, message).expected(format!("at most {} bytes", limits.bytes))]);
@@ -83,7 +92,7 @@ pub fn salvage(bytes: &[u8], limits: &Limits) -> Result<(Value, Vec<Fault>), Vec
         let fault = Fault::new(UTF8, "the bytes are not UTF-8").hint("send UTF-8 without a byte order mark");
         vec![place(fault, bytes, error.valid_up_to())]
     })?;
-    let mut parser = Parser { text, bytes, at: 0, limits, stack: Vec::new(), faults: Vec::new(), memory: 0 };
+    let mut parser = Parser { text, bytes, at: 0, limits, items, stack: Vec::new(), faults: Vec::new(), memory: 0 };
     match parser.document() {
         Ok(value) => Ok((value, parser.faults)),
         Err(Stop::Fault(fault)) => {
@@ -113,6 +122,8 @@ struct Parser<'a> {
     bytes: &'a [u8],
     at: usize,
     limits: &'a Limits,
+    /// The pointer whose names are no content.
+    items: &'a str,
     stack: Vec<Frame>,
     faults: Vec<Fault>,
     /// Taken by the values so far, roughly.
@@ -295,7 +306,10 @@ impl Parser<'_> {
             match frame {
                 Frame::Array(items) => pointer.push_str(&items.len().to_string()),
                 Frame::Object(_, name) if structural(name) => pointer.push_str(name),
-                Frame::Object(..) => pointer.push('*'),
+                Frame::Object(_, name) => {
+                    let known = self.items.split('/').find(|part| part.replace("~1", "/").replace("~0", "~") == *name);
+                    pointer.push_str(known.unwrap_or("*"));
+                }
             }
         }
         pointer

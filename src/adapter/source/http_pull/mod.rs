@@ -235,7 +235,7 @@ impl Endpoint {
         }
         let Some(bytes) = bytes else { return Verdict::Done(Page::Spoiled(vec![too_large()])) };
         let limits = Limits { bytes: BODY_LIMIT, faults: FAULTS_OF_A_PAGE, memory: PAGE_MEMORY, ..Limits::default() };
-        Verdict::Done(match json::salvage(&bytes, &limits) {
+        Verdict::Done(match json::salvage_rows(&bytes, &limits, &self.items) {
             Ok((document, _)) if !first && self.cursor.is_some() && self.has_code(&document, &self.expired) => Page::Expired,
             Ok((document, _)) if !self.good.is_empty() && !self.has_code(&document, &self.good) => {
                 let fault = Fault::new(super::soap::RETURN_CODE, "the answer has no return code of success");
@@ -306,5 +306,25 @@ pub fn rows_of(object: &ObjectOptions, bytes: &[u8]) -> Result<Vec<Result<Value,
         Verdict::Done(Page::Spoiled(faults)) => Err(faults),
         Verdict::Done(Page::Expired | Page::Beyond) => Ok(Vec::new()),
         Verdict::Lasting(fault) | Verdict::Passing(fault) => Err(vec![fault]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The pointers said `*` for the name of the array: no row had the fault, and one of two amounts went on as if it were the only one.
+    #[test]
+    fn a_fault_costs_its_row_under_a_chinese_name_too() {
+        let options = toml::from_str("path = 'list'\nupdated = 'at'\nitems = '/数据'").unwrap();
+        let object = ObjectOptions { options, ..ObjectOptions::default() };
+        let read = |page: &str| rows_of(&object, page.as_bytes());
+        let rows = read(r#"{"数据": [{"金额": 1}, {"金额": 1, "金额": 2}]}"#).unwrap();
+        assert!(rows[0].is_ok());
+        let fault = &rows[1].as_ref().unwrap_err()[0];
+        assert_eq!((fault.code, fault.place.pointer.as_deref()), (json::DUPLICATE_KEY, Some("/数据/1/*")));
+        assert_eq!(read(r#"{"数据": [{}], "数据": []}"#).unwrap_err()[0].code, json::DUPLICATE_KEY, "which are the rows?");
+        let beside = read(r#"{"消息": 1, "消息": 2, "其他": [{"a": 1, "a": 2}], "数据": [{}]}"#).unwrap();
+        assert!(beside[0].is_ok(), "what stands beside the rows costs none");
     }
 }
