@@ -5,7 +5,9 @@ use std::sync::LazyLock;
 use serde_json::json;
 
 use super::{
-    Desk, ILLEGAL_STEP, NO_DEPARTMENT, NO_MATTER, NO_SCORE, NO_WORDS, OVER, OVERTAKEN, TRIES, items, link::busy, matter::Matter,
+    Desk, ILLEGAL_STEP, NO_DEPARTMENT, NO_MATTER, NO_SCORE, NO_WORDS, OVER, OVERTAKEN, TRIES, items,
+    link::busy,
+    matter::{Matter, Step},
     work::Work,
 };
 use base::{cases, clock, config::keys::Keys, error::Fault};
@@ -144,6 +146,9 @@ pub(super) fn apply(keys: &Keys, matter: &mut Matter, who: &Who, said: &Said) ->
         }
         return Err(refusal(matter, &legal));
     }
+    if last.as_ref().is_some_and(|step| step.state == from && is_same_progress(keys, step, said)) {
+        return Ok(false);
+    }
     if let Some(last) = last.filter(|last| said.at > 0 && said.at < last.at) {
         let fault = Fault::new(OVERTAKEN, "a later step is known already").at_pointer("/at");
         return Err(fault.expected(format!("a time from {} on", super::matter::moment(last.at))));
@@ -164,6 +169,12 @@ pub(super) fn apply(keys: &Keys, matter: &mut Matter, who: &Who, said: &Said) ->
         None => matter.note("progress", by, at, note),
     }
     Ok(true)
+}
+
+/// Progress leads to no other state and stays legal: without a time of its own a repeat is known by its words.
+fn is_same_progress(keys: &Keys, last: &Step, said: &Said) -> bool {
+    let is_again = said.at == 0 && said.step == "progress" && last.act == "progress";
+    is_again && keys.open(&last.note).is_some_and(|reason| reason == said.reason.as_bytes())
 }
 
 fn refusal(matter: &Matter, legal: &[String]) -> Fault {

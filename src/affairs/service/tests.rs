@@ -177,6 +177,25 @@ fn platforms_are_believed_until_the_department_speaks() {
     assert_eq!((matter.state.as_str(), matter.due_on.as_str()), ("NOT_ACCEPTED", ""));
 }
 
+/// Each repeat was a step of the course, and the platforms were told of each.
+#[test]
+fn the_same_progress_again_without_a_time_is_a_repeat() {
+    let (keys, mut matter) = (keys(), dispatched("02001"));
+    for (step, reason, when, is_news) in [
+        ("take", "", at(4, 9), true),
+        ("progress", "已入户", at(4, 10), true),
+        ("progress", "已入户", 0, false),
+        ("progress", "已入户", at(5, 10), true),
+        ("progress", "已评议", 0, true),
+        ("progress", "已评议", 0, false),
+        ("progress", "已入户", 0, true),
+    ] {
+        let (steps, word) = (matter.course.len(), Said { reason: reason.to_owned(), ..said(step, when) });
+        assert_eq!(apply(&keys, &mut matter, &hrss(), &word).unwrap(), is_news, "{reason} {when}");
+        assert_eq!(matter.course.len(), steps + usize::from(is_news));
+    }
+}
+
 #[test]
 fn a_course_without_end_stays_short() {
     let mut matter = dispatched("02001");
