@@ -11,6 +11,8 @@ use store::{
     },
 };
 
+mod later;
+
 /// A store with facts of invented persons.
 struct World {
     store: Store,
@@ -32,7 +34,7 @@ impl World {
         event.source = format!("/systems/{system}");
         event.kind = format!("{dataset}.upsert");
         event.subject = subject.to_owned();
-        "2017-07-01T00:00:00+08:00".clone_into(&mut event.time);
+        record["time"].as_str().unwrap_or("2017-07-01T00:00:00+08:00").clone_into(&mut event.time);
         event.division = "220105004001".to_owned();
         event.data.record = record;
         let persons: Vec<String> = persons.iter().map(|person| (*person).to_owned()).collect();

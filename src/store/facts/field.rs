@@ -43,6 +43,9 @@ pub const FIELDS: [(&str, &[&str]); 13] = [
     ("institution", &["type", "division_code", "designated", "contract_from", "contract_to", "status"]),
 ];
 
+/// The field with the day from which a case without a beginning is known.
+pub(super) const KNOWN_FROM: &str = "known_from";
+
 /// Kinds of questions whose answers ask for a review of a case: most answers are of banks, and no rule looks at them.
 const REVIEWED: [&str; 2] = ["WAGE", "VEHICLE"];
 
@@ -58,7 +61,7 @@ pub(super) fn remarked(event: &Event) -> Option<(&'static str, Cow<'_, Value>)> 
     let has = |rule: &str| event.data.quality.iter().any(|remark| remark.rule == rule);
     match event.dataset_name() {
         "assistance-payment" => Some(("quarter", Cow::Owned(has("period-is-a-quarter").into()))),
-        "assistance-case" if has("apply-date-unknown") => Some(("known_from", Cow::Owned(event.time.get(..10)?.into()))),
+        "assistance-case" if has("apply-date-unknown") => Some((KNOWN_FROM, Cow::Owned(event.time.get(..10)?.into()))),
         _ => None,
     }
 }

@@ -7,6 +7,7 @@
 
 pub mod alert;
 mod field;
+mod undated;
 
 use std::{borrow::Borrow, collections::BTreeMap};
 
@@ -35,6 +36,8 @@ pub struct Fact {
     pub deleted: bool,
     /// The fields that are kept, as JSON.
     pub body: Vec<u8>,
+    /// Of a case without a beginning: the day of this record, as the body has it.
+    pub known_from: Option<String>,
     /// Kind and value.
     pub links: Vec<(&'static str, String)>,
     /// Its object had said nothing when it was looked up: it has no row and no links. If it has by now, the transaction is
@@ -67,6 +70,7 @@ impl Fact {
             sequence: event.sequence,
             deleted: event.op() == Some(Op::Delete),
             body: serde_json::to_vec(&body).unwrap_or_default(),
+            known_from: body.get(field::KNOWN_FROM).and_then(|day| day.as_str()).map(str::to_owned),
             links: links(event, persons, hash),
             is_first: false,
         })
@@ -115,9 +119,11 @@ const LOSE_LINKS: &str = "UPDATE fact_link SET gone = 1 WHERE gone = 0 AND objec
 /// # Errors
 /// When the store fails.
 pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[impl Borrow<Fact> + Sync]) -> Result<(), Error> {
+    let facts: Vec<&Fact> = facts.iter().map(Borrow::<Fact>::borrow).collect();
+    let earlier = undated::known_earlier(tx, keys, &facts).await?;
     let mut last = BTreeMap::new();
     for fact in facts {
-        let fact: &Fact = fact.borrow();
+        let fact = earlier.get(&fact.object_id).unwrap_or(fact);
         last.insert(fact.object_id.as_str(), fact);
     }
     if last.is_empty() {
