@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use super::judge::Found;
 use super::{
+    causes,
     gather::{Batch, around, due_beside, gather},
     judge::judge_unit,
     pages::Pages,
@@ -95,7 +96,8 @@ impl Engine {
         let due = due_beside(&self.store, first).await?;
         let objects: Vec<String> = due.keys().cloned().collect();
         let batch = around(&self.store, &self.keys, &objects).await?;
-        let found = self.judge(&batch);
+        let mut found = self.judge(&batch);
+        let reopened = causes::follow(&self.store, &self.rules, &batch, &mut found).await?;
         let gone = self.gone(&batch, &objects, &found).await?;
         // What cannot be judged goes to the end of the line, and stops only itself.
         let now = clock::millis();
@@ -106,6 +108,7 @@ impl Engine {
             tracing::warn!(code = %fault.code, object = rule.as_str(), "a rule fails: `civilhub supervise backtest` tells where");
         }
         let mut tx = self.store.begin().await?;
+        alert::outdate(&mut tx, reopened).await?;
         alert::file(&mut tx, &found.alerts.into_values().collect::<Vec<_>>()).await?;
         alert::gone(&mut tx, &gone).await?;
         // What changed meanwhile has another time, and stays due.

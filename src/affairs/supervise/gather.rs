@@ -154,7 +154,7 @@ async fn facts(
     ids: &BTreeSet<&String>,
     links: &FxHashMap<String, Vec<Link>>,
 ) -> Result<Vec<Seen>, Error> {
-    let sql = "SELECT object_id, dataset, system, subject, division, event_id, body, deleted FROM fact \
+    let sql = "SELECT object_id, dataset, system, subject, division, event_id, body, deleted, at, due FROM fact \
                WHERE object_id IN (SELECT value ->> 0 FROM {rows}) ORDER BY object_id";
     let read = store.read(sql, &[Arg::rows(ids.iter().copied())]).await?;
     let seen = |row: &store::Row| {
@@ -171,6 +171,8 @@ async fn facts(
             event_id: row.text(5),
             body,
             deleted: row.int(7) != 0,
+            at: row.int(8),
+            is_new: row.int(9) == row.int(8),
         }
     };
     Ok(read.iter().map(seen).collect())

@@ -7,6 +7,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::{Value, json};
 
 use super::{
+    causes,
     gather::Batch,
     rule::Rule,
     unit::{Seen, Tie, Unit},
@@ -62,7 +63,10 @@ pub(super) fn judge_unit(rules: &[&Rule], batch: &Batch, unit: &Unit, runtime: &
             };
             if let Some(evidence) = evidence {
                 let alert = alert_of(rule, fact, unit, evidence.clone());
-                found.alerts.entry(alert.id.clone()).or_insert(alert);
+                let first = found.alerts.entry(alert.id.clone()).or_insert(alert);
+                if rule.form.reopens {
+                    causes::join(&mut first.evidence, evidence);
+                }
             }
         }
     }

@@ -66,6 +66,9 @@ pub struct Form {
     /// The field with the money concerned.
     #[serde(default)]
     pub amount: Option<String>,
+    /// Each fact of the evidence is a cause of its own: a new one opens an alert again that was closed.
+    #[serde(default, skip_serializing)]
+    pub reopens: bool,
     /// The condition, in VRL: `true`, or the list of facts that show it.
     #[serde(skip_serializing)]
     pub when: String,

@@ -18,6 +18,10 @@ pub(super) struct Seen {
     pub division: String,
     pub event_id: String,
     pub deleted: bool,
+    /// When its last record was stored, in milliseconds.
+    pub at: i64,
+    /// The rules have not looked at that record yet.
+    pub is_new: bool,
     /// Its body cannot be opened.
     pub is_shut: bool,
     pub body: Value,
@@ -112,6 +116,8 @@ mod tests {
             division: String::new(),
             event_id: String::new(),
             deleted: false,
+            at: 0,
+            is_new: false,
             is_shut: false,
             body: Value::Null,
         };

@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::{Error, Row, Store, Tx};
+use crate::{Error, Row, Rows, Store, Tx};
 use base::{clock, domain::workday, envelope::unlike_numbers};
 
 /// One finding. Holds keys and codes; no personal data.
@@ -117,6 +117,16 @@ pub async fn gone(tx: &mut Tx, ids: &[String]) -> Result<(), Error> {
     let sql = "UPDATE alert SET state = 'gone', changed_at = $2 WHERE state = 'open' AND id IN (SELECT value ->> 0 FROM {rows})";
     tx.execute(sql, &[Value::Array(rows).to_string().into(), clock::millis().into()]).await?;
     Ok(())
+}
+
+/// Closed alerts that have a new cause: what was closed is gone, so that [`file()`] opens them again, with a new last day.
+///
+/// # Errors
+/// When the store fails.
+pub async fn outdate(tx: &mut Tx, ids: Rows) -> Result<(), Error> {
+    let sql = "UPDATE alert SET state = 'gone', reason = '', changed_at = $2 \
+               WHERE state = 'closed' AND id IN (SELECT value ->> 0 FROM {rows})";
+    if ids.is_empty() { Ok(()) } else { tx.put(sql, [ids.into(), clock::millis().into()]).await }
 }
 
 /// Which alerts are listed.

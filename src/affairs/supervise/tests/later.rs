@@ -3,6 +3,66 @@
 use serde_json::json;
 
 use super::{World, case};
+use crate::supervise::work::{self, Deed, Doing};
+use base::config::keys::Keys;
+
+/// A case of a household of five, two of whom have died.
+async fn bereaved() -> World {
+    let world = World::new().await;
+    let mut urban = case("UD", "IN_BENEFIT");
+    urban["household_ref"] = json!("family:7");
+    world.tell("urban-dibao", "assistance-case", "ud", &["p1"], urban).await;
+    world.tell("urban-dibao", "household", "h", &["p1", "p2", "p3", "p4", "p5"], json!({ "household_ref": "family:7" })).await;
+    dies(&world, "p2").await;
+    dies(&world, "p3").await;
+    assert_eq!(world.open().await, ["review-death ud"]);
+    world
+}
+
+async fn dies(world: &World, person: &str) {
+    world.tell("funeral", "funeral-record", person, &[person], json!({ "died_on": "2017-06-02" })).await;
+}
+
+/// An officer does something about the one alert.
+async fn decide(world: &World, deed: Deed) {
+    let task = work::task(&world.store, &world.texts("SELECT id FROM alert").await[0]).await.unwrap();
+    let doing = Doing { deed, officer: "li.wei", to: "", note: "已复核" };
+    work::act(&world.store, &Keys::dry_run(), &task, &doing).await.unwrap();
+}
+
+/// After the first death of a household was answered, no other raised an alert.
+#[tokio::test]
+async fn a_closed_review_is_opened_by_a_new_cause_and_by_no_old_one() {
+    let world = bereaved().await;
+    let stays_closed = async |persons: &[&str]| {
+        for person in persons {
+            dies(&world, person).await;
+            assert!(world.open().await.is_empty(), "another record of the death of {person}");
+        }
+    };
+    decide(&world, Deed::Close).await;
+    stays_closed(&["p2", "p3"]).await;
+    world.store.write("UPDATE alert SET due_on = '2017-01-01'", &[]).await.unwrap();
+    dies(&world, "p4").await;
+    assert_eq!(world.open().await, ["review-death ud"]);
+    assert_ne!(world.texts("SELECT due_on FROM alert").await, ["2017-01-01"]);
+    decide(&world, Deed::Close).await;
+    stays_closed(&["p2", "p3", "p4"]).await;
+    decide(&world, Deed::OpenAgain).await;
+    decide(&world, Deed::SetAside).await;
+    dies(&world, "p5").await;
+    assert!(world.open().await.is_empty(), "what is set aside stays so");
+}
+
+#[tokio::test]
+async fn a_closed_review_that_does_not_name_all_its_old_causes_stays_closed() {
+    let world = bereaved().await;
+    decide(&world, Deed::Close).await;
+    world.store.write("UPDATE alert SET evidence = '[]'", &[]).await.unwrap();
+    world.store.write("UPDATE fact SET at = 1", &[]).await.unwrap();
+    world.engine(None).again().await.unwrap();
+    assert_eq!(world.texts("SELECT state FROM alert").await, ["closed"]);
+}
 
 /// `known_from` moved to the day of the change, and the alerts were gone.
 #[tokio::test]
