@@ -182,7 +182,10 @@ impl World {
             assert_eq!(rows.iter().map(|row| row.text(0)).collect::<String>(), "");
             let (_, page) = self.call(who, "GET", "/v1/events", "", "").await;
             events = page["events"].as_array().unwrap().iter().map(|one| one["event"].clone()).collect();
-            events.len() >= count
+            // The books come a moment behind the mailbox, and a step of the disputes goes by them.
+            let behind = "SELECT delivery_id FROM mailbox WHERE delivery_id NOT IN (SELECT delivery_id FROM receipt) \
+                          UNION ALL SELECT occurrence FROM arrival WHERE state = 'early'";
+            events.len() >= count && self.hub.store.read(behind, &[]).await.unwrap().is_empty()
         })
         .await;
         assert_eq!(events.len(), count, "{events:?}");

@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use base::error::Code;
 
+mod ahead;
 pub mod answer;
 mod book;
 mod compare;
@@ -38,6 +39,8 @@ pub const NO_WORDS: Code = Code::new(7604);
 pub const NO_DISPUTE: Code = Code::new(7605);
 /// The dispute is answered, or the receiver needs no waiver.
 pub const ANSWERED: Code = Code::new(7606);
+/// The partner has the delivery, and the books do not say so yet.
+pub const NOT_NOTED: Code = Code::new(7607);
 
 /// Longest text of a claim or a reason, in characters.
 pub const LONGEST: usize = 1000;

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    Books, Claim, LONGEST, NO_COPY, NO_FIELD, NO_WORDS, NOT_RECEIVED, What, Who,
+    Books, Claim, LONGEST, NO_COPY, NO_FIELD, NO_WORDS, NOT_RECEIVED, What, Who, ahead,
     book::{TRIES, entry, failed},
     compare::{self, Field, Said},
     dotted,
@@ -68,6 +68,9 @@ pub async fn open(
     workdays: u16,
 ) -> Result<Opened, Fault> {
     check(claim)?;
+    if let Who::Partner(partner) = who {
+        ahead::wait(books, partner, what).await?;
+    }
     let object = find(books, who, what).await?;
     let also = object.event.as_ref().map(|(event, sequence)| (event.as_str(), *sequence));
     // An event that was only named is no proof that it is one of this object.

@@ -14,7 +14,7 @@ use base::{
     clock,
     config::keys::Keys,
     domain::workday,
-    envelope::{DeliveryId, Event, Occurrence, SubscriptionId, event::stand_in, object_of},
+    envelope::{DeliveryId, Event, Occurrence, Place, SubscriptionId, event::stand_in, object_of},
     govern::{Agreements, keys::GovernKeys},
 };
 use bus::{Bus, Confirm, Consumer, Depth, Message, Queue, Topology};
@@ -233,6 +233,35 @@ async fn a_receipt_that_the_store_has_forgotten_is_proven_by_the_ledger() {
         async |who: &str| open::open(&world.books, &world.agreements, &Who::Partner(who.to_owned()), &named, &claim, 10).await;
     assert!(ask("p").await.unwrap().fresh);
     assert_eq!(ask("m").await.unwrap_err().code, NOT_RECEIVED, "it was sent, and has not arrived");
+}
+
+/// A mailbox shows a delivery, and a webhook is called, before the lane writes the receipt; the router may be later still.
+#[tokio::test]
+async fn a_partner_that_is_quicker_than_the_books_waits_for_them() {
+    let occurrence = Occurrence::at(&Place::of_row("file#1").unwrap(), &"e1".into(), "file#1");
+    let placed = DeliveryId::derive(&occurrence, &"p".into()).to_string();
+    let arrival =
+        "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) VALUES ($1, 'tekun', 'd', 'routed', 1, 0)";
+    let mailbox = "INSERT INTO mailbox (partner, cursor, delivery_id, at, size, body) VALUES ('p', 1, $1, $2, 1, '')";
+    let (world, id) = (World::new().await, delivery("e1", "p"));
+    let store = &world.books.store;
+    store.write(arrival, &[occurrence.as_str().into()]).await.unwrap();
+    store.write(mailbox, &[id.as_str().into(), clock::millis().into()]).await.unwrap();
+    let claim = Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None };
+    let ask = async |who: &str, id: &str| {
+        let (who, what) = (Who::Partner(who.to_owned()), What::Delivery(id.to_owned()));
+        open::open(&world.books, &world.agreements, &who, &what, &claim, 10)
+            .await
+            .map(|opened| opened.fresh)
+            .map_err(|fault| fault.code)
+    };
+    assert_eq!([ask("m", &id).await, ask("m", &placed).await], [Err(NOT_RECEIVED); 2], "somebody else's");
+    assert_eq!(tokio::join!(ask("p", &id), ask("p", &placed)), (Err(NOT_NOTED), Err(NOT_NOTED)));
+    let late = async {
+        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+        world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+    };
+    assert_eq!(tokio::join!(ask("p", &id), late).0, Ok(true));
 }
 
 #[tokio::test]

@@ -21,7 +21,7 @@ pub(super) struct To {
     pub subscription: String,
     pub agreement: String,
     pub purpose: String,
-    occurrence: String,
+    pub occurrence: String,
     /// The ledger proves that it has it, also when the store has forgotten the receipt.
     pub is_proven: bool,
 }

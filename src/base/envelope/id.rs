@@ -155,6 +155,11 @@ impl DeliveryId {
         let parts: [&[u8]; 3] = [b"delivery", occurrence.as_str().as_bytes(), subscription.as_str().as_bytes()];
         Self::new(derive_at(place_of(occurrence.as_str()), &parts))
     }
+
+    /// How it begins, and its occurrence too, on a hub whose ids have places.
+    pub fn place(&self) -> Option<&str> {
+        place_of(self.as_str())
+    }
 }
 
 impl Occurrence {

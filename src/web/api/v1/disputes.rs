@@ -15,7 +15,7 @@ use super::{
     problem::{INVALID, NO_COPY, NO_FIELD, NO_WORDS, NOT_FOUND, NOT_RECEIVED, Problem, UNAVAILABLE},
 };
 use affairs::correction::{
-    Claim, NO_DISPUTE, What, Who,
+    Claim, NO_DISPUTE, NOT_NOTED, What, Who,
     list::{self, Dispute},
     open::{self, Opened},
 };
@@ -53,6 +53,7 @@ impl From<Fault> for Problem {
                 fault.place.pointer.into_iter().fold(problem, Self::at)
             }
             None if fault.code == NO_DISPUTE => NOT_FOUND.into(),
+            None if fault.code == NOT_NOTED => Self::from(UNAVAILABLE).detail(&fault.message).retry_after(2),
             None => {
                 tracing::warn!(code = %fault.code, "a dispute cannot be worked on");
                 Self::from(UNAVAILABLE).retry_after(5)

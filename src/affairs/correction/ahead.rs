@@ -1,0 +1,74 @@
+//! A receiver may be quicker than the books: it has a delivery before the lane has written the receipt, and perhaps before the router
+//! has noted the record. To tell it then that it was delivered nothing would be wrong, and final.
+
+use std::time::{Duration, Instant};
+
+use super::{Books, NOT_NOTED, What, book::failed, versions};
+use base::{
+    clock,
+    envelope::{DeliveryId, Occurrence, SubscriptionId, object_of},
+    error::Fault,
+};
+use store::Error;
+
+/// A webhook that disputes before it answers waits for itself: it is told to come again before its own call runs out.
+const PATIENCE: Duration = Duration::from_secs(3);
+const PAUSE: Duration = Duration::from_millis(50);
+/// Milliseconds after which a row of a mailbox without a receipt is one whose receipt has been forgotten.
+const LATELY: i64 = 3_600_000;
+
+/// Returns once the books have caught up with what a partner names, at once if they are not behind.
+pub(super) async fn wait(books: &Books, partner: &str, what: &What) -> Result<(), Fault> {
+    let Some(named) = named(books, partner, what).await.map_err(failed)? else { return Ok(()) };
+    let began = Instant::now();
+    while is_ahead(books, partner, &named).await.map_err(failed)? {
+        if began.elapsed() > PATIENCE {
+            return Err(Fault::new(NOT_NOTED, "the delivery is not in the books yet").hint("send the same again in some seconds"));
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    Ok(())
+}
+
+/// A delivery, and how its occurrence begins. An id that is a hash alone says nothing of that.
+struct Named {
+    delivery: String,
+    begins: Option<String>,
+}
+
+async fn named(books: &Books, partner: &str, what: &What) -> Result<Option<Named>, Error> {
+    match what {
+        What::Delivery(id) => {
+            Ok(Some(Named { delivery: id.clone(), begins: DeliveryId::from(id.as_str()).place().map(str::to_owned) }))
+        }
+        What::Record { event: None, .. } => Ok(None),
+        What::Record { source, dataschema, subject, event: Some(event) } => {
+            let words = versions::of(&books.store, &object_of(event, source, dataschema, subject), None).await?;
+            let to = words.iter().find(|word| word.event_id == *event).and_then(|word| word.to(partner));
+            Ok(to.map(|to| Named { delivery: to.delivery(), begins: Some(to.occurrence.clone()) }))
+        }
+    }
+}
+
+async fn is_ahead(books: &Books, partner: &str, named: &Named) -> Result<bool, Error> {
+    let (store, delivery) = (&books.store, named.delivery.as_str());
+    let sql = "SELECT at FROM receipt WHERE delivery_id = $1 AND subscription = $2";
+    if !store.read(sql, &[delivery.into(), partner.into()]).await?.is_empty() {
+        let Some(copy) = versions::copies(books, &[delivery.to_owned()]).await?.remove(delivery) else { return Ok(false) };
+        let sql = "SELECT open FROM arrival WHERE occurrence = $1 AND state = 'early'";
+        return Ok(!store.read(sql, &[copy.occurrence.as_str().into()]).await?.is_empty());
+    }
+    let sql = "SELECT at FROM mailbox WHERE delivery_id = $1 AND partner = $2 AND at > $3";
+    let args = [delivery.into(), partner.into(), (clock::millis() - LATELY).into()];
+    Ok(!store.read(sql, &args).await?.is_empty() || is_open(books, partner, named).await?)
+}
+
+/// Whether the lane has this delivery still before it or in its hands.
+async fn is_open(books: &Books, partner: &str, named: &Named) -> Result<bool, Error> {
+    let Some(place) = named.begins.as_deref() else { return Ok(false) };
+    let sql = "SELECT occurrence FROM arrival WHERE occurrence >= $1 AND occurrence < $2 AND open > 0 \
+               AND NOT EXISTS (SELECT 1 FROM dead WHERE dead.occurrence = arrival.occurrence AND dead.subscription = $3) LIMIT 1000";
+    let rows = books.store.read(sql, &[place.into(), format!("{place}z").into(), partner.into()]).await?;
+    let partner = SubscriptionId::from(partner);
+    Ok(rows.iter().any(|row| DeliveryId::derive(&Occurrence::from(row.str(0)), &partner).as_str() == named.delivery))
+}
