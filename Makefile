@@ -19,19 +19,23 @@
 # make backfill   a partner that comes late gets 100,000 records, beside live ones
 # make verifications, make exchange-kills   the long forms of the verification tests
 # make browser    the console in Debian's Chromium, with screenshots, and its first page over a million events
+# make races      the suite while one write in four comes late: shows who counts on being the quicker
 # make failover   nodes of the broker killed and cut off, the database failed over, ten times each
 # make rolling    every role replaced ten times under load
 # make soak       an hour at half of the top speed, on PostgreSQL: memory, descriptors, books
 # make province   all systems of a simulated province through one hub, on PostgreSQL: rate, memory, books
 # make kills      that province killed forty times, on one server: memory, time of the recovery, books
 # make alerts     the alert rules and their cases, with promtool
-.PHONY: advisories demo test check lint fmt bench bench-identity bench-adapters bench-peers fuzz crash servers-up servers-down chart image-smoke package alerts schemathesis verifications exchange-kills settle browser failover rolling soak province kills sources backfill lake brokers upgrade
+.PHONY: advisories demo test check lint fmt bench bench-identity bench-adapters bench-peers fuzz crash servers-up servers-down chart image-smoke package alerts schemathesis verifications exchange-kills settle browser failover rolling soak province kills sources backfill lake brokers upgrade races
 
 demo:
 	cargo run -- demo
 
 test:
 	scripts/test.sh
+
+races:
+	LATE_WRITES=$${LATE_WRITES:-120} scripts/test.sh
 
 sources:
 	scripts/sources.sh

@@ -39,6 +39,8 @@ impl Tx {
         if self.running.is_some() {
             return Ok(());
         }
+        #[cfg(feature = "faults")]
+        be_late().await;
         let began = Instant::now();
         let writer = match self.store.backend {
             Backend::Sqlite => Some(self.store.writer.take(self.store.hurried).await),
@@ -121,5 +123,16 @@ impl Tx {
 
     pub fn backend(&self) -> Backend {
         self.store.backend
+    }
+}
+
+/// Holds one write in four up for as many milliseconds as `LATE_WRITES` says: `make races`. Tests keep variables that begin with the
+/// name of the program from it.
+#[cfg(feature = "faults")]
+async fn be_late() {
+    use std::hash::{BuildHasher, RandomState};
+    static LATE: std::sync::LazyLock<Option<u64>> = std::sync::LazyLock::new(|| std::env::var("LATE_WRITES").ok()?.parse().ok());
+    if let Some(millis) = LATE.filter(|_| RandomState::new().hash_one(()).is_multiple_of(4)) {
+        tokio::time::sleep(std::time::Duration::from_millis(millis)).await;
     }
 }
