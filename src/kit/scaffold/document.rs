@@ -47,7 +47,7 @@ pub(super) fn toml(wish: &Wish<'_>, parts: &[(&Part<'_>, &Draft<'_>)]) -> String
     if !left.is_empty() {
         text.push_str("\n# Columns that are not mapped yet. Map them, or say here why nobody needs them.\n[ignore]\n");
         for path in left {
-            let _ = writeln!(text, "# {} = \"\"", quote(&path));
+            let _ = writeln!(text, "# {} = \"\"", serde_json::Value::from(path));
         }
     }
     text

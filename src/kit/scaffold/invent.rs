@@ -10,7 +10,7 @@ use crate::{
     flow::ANY,
     sniff::columns::{BIRTH, Column, NAME, SEX, Sort},
 };
-use base::domain::{codes::CodeLists, division};
+use base::domain::{codes::CodeLists, division, uscc};
 
 const NAMES: [&str; 8] = ["李明", "王芳", "张伟", "刘洋", "陈静", "赵强", "孙丽", "周涛"];
 /// Weights and check digits of GB 11643.
@@ -54,6 +54,8 @@ impl Person {
 /// The row with every value replaced.
 pub(super) fn row(real: &Value, columns: &[Column], person: &Person) -> Value {
     let mut invented = real.clone();
+    // What has no name is no column, and would stay as it is.
+    invented.as_object_mut().map(|fields| fields.remove(""));
     for column in columns {
         replace(&mut invented, &column.path.parts, &mut |value| {
             let text = match &*value {
@@ -97,6 +99,10 @@ fn text_of(real: &str, column: &Column, person: &Person) -> String {
         Sort::Code("sex") => sex_like(real, column, person),
         Sort::Code(list) if CodeLists::embedded().get(list).is_some_and(|list| list.find(real).is_some()) => real.to_owned(),
         _ if column.hints(SEX) => real.chars().take(1).collect(),
+        // Most values make the sort of a column; the others may say anything.
+        Sort::Money | Sort::Integer if has_words(real) => digits_like("100", person.place),
+        Sort::Date | Sort::Time if has_words(real) => text_of("2017-06-01", column, person),
+        Sort::Month if has_words(real) => text_of("2017-06", column, person),
         Sort::Date | Sort::Time | Sort::Month if column.hints(BIRTH) => like_date(real, person.birth),
         Sort::Date | Sort::Time | Sort::Month => {
             like_date(real, date!(2017 - 06 - 01) + Duration::days((person.place % 28) as i64))
@@ -104,10 +110,20 @@ fn text_of(real: &str, column: &Column, person: &Person) -> String {
         Sort::Division => county(real),
         Sort::Mobile => format!("{PHONE}{:04}", 1 + person.place),
         Sort::BankCard => card(person.place),
-        Sort::Uscc => format!("{}{}", "9122010100000000", real.len() % 10),
+        Sort::Uscc => credit_code(person.place),
         Sort::Money | Sort::Integer => digits_like(real, person.place),
         Sort::Code(_) | Sort::Key | Sort::Blank | Sort::Text => plain(real, person.place),
     }
+}
+
+/// Whether a figure has more beside its digits than units and marks.
+fn has_words(figure: &str) -> bool {
+    figure.chars().any(|c| c.is_alphabetic() && !"年月日时分秒元TZ".contains(c))
+}
+
+fn credit_code(place: usize) -> String {
+    let mut codes = ('0'..='9').chain('A'..='Y').map(|check| format!("51220171MJ{:07}{check}", place + 1));
+    codes.find(|code| uscc::uscc(code).is_ok()).unwrap_or_default()
 }
 
 /// The value for the person's sex as the column writes it.
@@ -186,6 +202,10 @@ fn plain(real: &str, place: usize) -> String {
     if !real.is_ascii() {
         return format!("样本{}", place + 1);
     }
+    if !real.contains(|c: char| c.is_ascii_digit()) {
+        // It may be a name in letters.
+        return format!("TEXT{}", place + 1);
+    }
     let head: String = real.chars().take_while(|c| c.is_ascii_uppercase() || *c == '-').take(6).collect();
     let width = real.len().saturating_sub(head.len()).clamp(1, 12);
     format!("{head}{:0width$}", place + 1)
@@ -203,7 +223,7 @@ mod tests {
             let person = Person::new(place);
             let number = ResidentId::parse(&person.number).unwrap();
             assert!(person.number.starts_with("220171") && number.sex() == person.sex());
-            assert!(bank::card(&card(place)).is_ok());
+            assert!(bank::card(&card(place)).is_ok() && uscc::uscc(&credit_code(place)).is_ok());
         }
     }
 
@@ -222,6 +242,18 @@ mod tests {
         }
         assert_eq!(invented["RZSJ"], "2017-06-01 09:30");
         assert_eq!(invented["HKDM"], "220104000000");
+    }
+
+    #[test]
+    fn words_among_figures_and_fields_with_odd_names_are_not_kept() {
+        let usual = serde_json::json!({ "CSRQ": "1980-03-15", "JE": "12.50", "PY": "LI", "_source": { "XM": "王五" } });
+        let odd = serde_json::json!({ "CSRQ": "一九八〇年", "JE": "由其子代领", "PY": "MARY", "_source": { "XM": "郭建军" }, "": "已故" });
+        let columns = columns::of(&[vec![usual; 4], vec![odd.clone()]].concat());
+        let invented = row(&odd, &columns, &Person::new(0));
+        assert_eq!(
+            invented,
+            serde_json::json!({ "CSRQ": "1940-01-05", "JE": "100", "PY": "TEXT1", "_source": { "XM": "李明" } })
+        );
     }
 
     #[test]

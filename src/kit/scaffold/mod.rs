@@ -13,12 +13,14 @@ use super::{
 };
 use adapter::{golden, sample, source::live::Sight};
 use base::{
+    domain::{phone, resident_id::ResidentId},
     error::{Code, Fault, nearest},
     schema::{DatasetSchema, SchemaRegistry},
 };
 
 mod document;
 mod invent;
+mod key;
 mod live;
 mod program;
 mod propose;
@@ -38,6 +40,8 @@ pub const LEAK: Code = Code::new(3570);
 
 /// Rows of the golden case with typical rows.
 const TYPICAL: usize = 5;
+
+const MYRIADS: &str = "amounts in 万元 and the like are not mapped: records have yuan (`social-org/org_base.vrl` converts them)";
 
 /// What is asked for.
 pub struct Wish<'a> {
@@ -122,6 +126,7 @@ pub fn make(adapters: &FilePath, registry: &SchemaRegistry, wish: &Wish<'_>) -> 
     if let From::Live(sight) = wish.from {
         parts.iter_mut().zip(&sight.objects).for_each(|(part, shown)| live::settle(part, shown));
     }
+    parts.iter_mut().filter(|part| part.key.is_empty()).for_each(key::settle);
     let drafts: Vec<Draft<'_>> = parts.iter().map(|part| Draft::new(wish.slug, part)).collect();
     let all: Vec<(&Part<'_>, &Draft<'_>)> = parts.iter().zip(&drafts).collect();
     // Everything is made and looked at before anything is written.
@@ -180,6 +185,10 @@ fn in_file(wish: &Wish<'_>, path: &FilePath, bytes: &[u8]) -> Result<Vec<Found>,
 fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Found) -> Result<Part<'a>, Fault> {
     let Found { object, mut form, rows, key } = found;
     let mut columns = columns::of(&rows);
+    let is_personal = |name: &String| ResidentId::parse(name).is_ok() || phone::mobile(name).is_ok();
+    if columns.iter().any(|column| column.path.parts.iter().any(is_personal)) {
+        return Err(Fault::new(LEAK, "names of fields are numbers of persons").hint("give the rows as a list"));
+    }
     // A row is a set of names: the order of the columns is the file's.
     let header = &form.header;
     columns.sort_by_key(|column| header.iter().position(|name| *name == column.path.to_string()).unwrap_or(usize::MAX));
@@ -193,7 +202,8 @@ fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Found) -> Resu
     propose::settle_codes(schema, &mut columns);
     let place = |name: &String| columns.iter().position(|column| column.path.to_string() == *name);
     let key = key.iter().map(place).collect::<Option<Vec<usize>>>().unwrap_or_default();
-    Ok(Part { object, form, rows, columns, schema, key, to_do: Vec::new() })
+    let to_do = columns.iter().any(|column| column.hints(columns::MYRIADS)).then_some(MYRIADS).into_iter().collect();
+    Ok(Part { object, form, rows, columns, schema, key, to_do })
 }
 
 fn write(dir: &FilePath, files: &[(String, Vec<u8>)]) -> Result<(), Fault> {

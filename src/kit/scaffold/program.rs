@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     flow::{ANY, Path},
-    sniff::columns::{BIRTH, CHANGED, CREATED, Column, HUKOU, PHONE, Sort, UPDATED},
+    sniff::columns::{BIRTH, CHANGED, CREATED, Column, DELETED, HUKOU, MYRIADS, Sort, UPDATED},
 };
 use base::{
     envelope::event::PROVINCE,
@@ -25,13 +25,15 @@ pub(super) struct Draft<'a> {
     pub(super) columns: &'a [Column],
     pub(super) pairs: BTreeMap<String, Pair>,
     pub(super) key: Vec<usize>,
+    /// Deleted rows stay in the file, with a mark.
+    has_marks: bool,
 }
 
 impl<'a> Draft<'a> {
     pub(super) fn new(slug: &'a str, part: &'a Part<'_>) -> Self {
         let (schema, columns) = (part.schema, &part.columns[..]);
-        let key = if part.key.is_empty() { key(columns) } else { part.key.clone() };
-        Self { slug, schema, columns, pairs: propose::pairs(schema, columns), key }
+        let has_marks = part.form.format == "dbf";
+        Self { slug, schema, columns, pairs: propose::pairs(schema, columns), key: part.key.clone(), has_marks }
     }
 
     /// Places of columns that no field and no key takes.
@@ -69,9 +71,13 @@ impl<'a> Draft<'a> {
             }
         }
         let dataset = &self.schema.dataset;
+        let op = if self.has_marks { "op" } else { "\"upsert\"" };
+        if self.has_marks {
+            let _ = write!(text, "\nop = \"upsert\"\nif .{DELETED} == true {{ op = \"delete\" }}\n");
+        }
         let _ = write!(
             text,
-            "\n. = [{{\n  \"dataset\": \"{dataset}\", \"op\": \"upsert\", \"key\": key, \"division\": division, \"occurred_at\": occurred_at,\n  \"record\": record, \"quality\": quality\n}}]\n"
+            "\n. = [{{\n  \"dataset\": \"{dataset}\", \"op\": {op}, \"key\": key, \"division\": division, \"occurred_at\": occurred_at,\n  \"record\": record, \"quality\": quality\n}}]\n"
         );
         text
     }
@@ -192,23 +198,12 @@ pub(super) fn changed(columns: &[Column]) -> Option<&Column> {
 /// Whether a program names a path as a whole.
 fn mentions(text: &str, path: &str) -> bool {
     let ends = |rest: &str| !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_');
-    text.match_indices(path).any(|(at, _)| text.get(at + path.len()..).is_some_and(ends))
+    text.match_indices(path).any(|(at, _)| text[..at].ends_with(['(', ' ']) && text.get(at + path.len()..).is_some_and(ends))
 }
 
 /// Not inside of a list.
-fn is_of_row(column: &Column) -> bool {
+pub(super) fn is_of_row(column: &Column) -> bool {
     !column.path.parts.iter().any(|part| part == ANY)
-}
-
-/// A column with unique keys; else the number of a person; else other unique numbers; else the first two columns.
-fn key(columns: &[Column]) -> Vec<usize> {
-    let unique = |column: &Column, sort: &Sort| column.sort == *sort && column.unique && is_of_row(column);
-    let lasting = |column: &Column| !column.is_line_number() && !column.hints(PHONE);
-    let place = |sort: &Sort| columns.iter().position(|column| unique(column, sort) && lasting(column));
-    place(&Sort::Key)
-        .or_else(|| place(&Sort::Identity))
-        .or_else(|| place(&Sort::Integer))
-        .map_or_else(|| (0..columns.len()).filter(|place| lasting(&columns[*place])).take(2).collect(), |one| vec![one])
 }
 
 /// The column in the program: `.SFZH`, `."金额 元"`, `.applicant.name`.
@@ -216,18 +211,22 @@ fn path(column: &Column) -> String {
     let plain = |part: &String| {
         part.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') && !part.starts_with(|c: char| c.is_ascii_digit())
     };
-    let part = |part: &String| if plain(part) { format!(".{part}") } else { format!(".\"{}\"", part.replace('"', "\\\"")) };
+    let escaped = |part: &str| part.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r");
+    let part = |part: &String| if plain(part) { format!(".{part}") } else { format!(".\"{}\"", escaped(part)) };
     column.path.parts.iter().map(part).collect()
 }
 
+/// For a comment, which a line break in the name would end.
 fn said(column: &Column) -> String {
-    format!("{} holds {} ({} % of {})", column.path.last(), column.sort.text(), column.share, column.values.len())
+    let name = column.path.last().replace(char::is_control, " ");
+    format!("{name} holds {} ({} % of {})", column.sort.text(), column.share, column.values.len())
 }
 
 fn expression(field: &Field, column: &Column) -> Option<String> {
     let at = path(column);
     Some(match (&field.kind, &column.sort) {
         (Kind::Code(list), _) => format!("code!(\"{list}\", {at})"),
+        (Kind::Money, _) if column.hints(MYRIADS) => return None,
         (Kind::Money, _) => format!("yuan!({at})"),
         (Kind::Date, _) => format!("cn_date!({at})"),
         (Kind::DateTime, _) => format!("cn_time!({at})"),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::sniff::columns::{ADDRESS, BIRTH, Column, NATION, PHONE, Sort};
+use crate::sniff::columns::{ADDRESS, BIRTH, Column, HUKOU, NATION, PHONE, Sort};
 use base::{
     domain::{codes::CodeLists, text},
     schema::{DatasetSchema, Field, Kind, PersonSlot, SchemaRegistry},
@@ -12,6 +12,10 @@ use base::{
 const MIN_SCORE: i32 = 4;
 /// What a demanded field without a column costs a dataset: with one missing, no record is valid.
 const MISSING: i32 = 12;
+
+/// Who else stands in the row of a person.
+const OTHERS: [&str; 14] =
+    ["户主", "监护", "配偶", "经办", "代理", "联系人", "父", "母", "jhr", "jbr", "hzxm", "guardian", "spouse", "agent"];
 
 /// A column for a field, and how sure it is.
 #[derive(Debug, Clone)]
@@ -74,7 +78,8 @@ pub fn pairs(schema: &DatasetSchema, columns: &[Column]) -> BTreeMap<String, Pai
         }
     }
     all.retain(|pair| pair.score >= MIN_SCORE);
-    all.sort_by_key(|pair| -pair.score);
+    // Of two divisions one is where somebody is registered, the other where they live.
+    all.sort_by_key(|pair| (-pair.score, columns[pair.column].hints(HUKOU) != pair.pointer.starts_with("/hukou")));
     let (mut used, mut found) = (BTreeSet::new(), BTreeMap::new());
     for pair in all {
         if !used.contains(&pair.column) && !found.contains_key(&pair.pointer) {
@@ -117,7 +122,7 @@ fn score(schema: &DatasetSchema, field: &Field, column: &Column) -> i32 {
         _ => 0,
     });
     if by_person > 0 {
-        return by_person;
+        return by_person - if is_of_another(field, column) { 5 } else { 0 };
     }
     let spoken = spoken(field, column);
     let form = match (&field.kind, &column.sort) {
@@ -135,6 +140,12 @@ fn score(schema: &DatasetSchema, field: &Field, column: &Column) -> i32 {
     };
     let nation = i32::from(column.hints(NATION) && name == "ethnicity" || column.hints(PHONE) && name == "mobile");
     form + spoken + nation * 2
+}
+
+/// Whether a column tells of somebody beside the person of the record.
+fn is_of_another(field: &Field, column: &Column) -> bool {
+    let path = column.path.to_string().to_lowercase();
+    OTHERS.iter().any(|word| path.contains(word) && !field.name_zh.contains(word) && !field.name().contains(word))
 }
 
 /// How much the two names say the same.

@@ -25,22 +25,33 @@ fn fill<const N: usize>(book: &mut Workbook, name: &str, rows: &[[&str; N]]) {
     }
 }
 
-/// The folder that is made from a workbook of two sheets that have little in common.
-fn made() -> (tempfile::TempDir, Made) {
+fn made_from(from: &FilePath, dataset: &str) -> Result<Made, Vec<Fault>> {
     let codes = |list: &str, code: &str| {
         CodeLists::embedded().get(list).map(|list| list.find(code).is_some_and(|entry| entry.code == code))
     };
     let schemas = FilePath::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../schemas"));
     let registry = SchemaRegistry::load(schemas, Arc::new(codes)).unwrap();
+    let wish = Wish { slug: "new", from: From::File(from), name: None, owner: None, dataset: Some(dataset), fixed: None };
+    make(from.parent().unwrap(), &registry, &wish)
+}
+
+/// The program that is made from a text, and what is left to do.
+fn draft(text: impl AsRef<[u8]>, dataset: &str) -> Result<(String, Vec<&'static str>), Vec<Fault>> {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("a.txt"), text).unwrap();
+    let mut made = made_from(&dir.path().join("a.txt"), dataset)?;
+    Ok((fs::read_to_string(made.dir.join("a.vrl")).unwrap(), made.objects.remove(0).to_do))
+}
+
+/// The folder that is made from a workbook of two sheets that have little in common.
+fn made() -> (tempfile::TempDir, Made) {
     let dir = tempfile::tempdir().unwrap();
     let mut book = Workbook::new();
     fill(&mut book, "申请", &GRANTS);
     fill(&mut book, "走访", &VISITS);
     let from = dir.path().join("jz20170703.xlsx");
     book.save(&from).unwrap();
-    let wish =
-        Wish { slug: "two-sheets", from: From::File(&from), name: None, owner: None, dataset: Some("person"), fixed: None };
-    let made = make(dir.path(), &registry, &wish).unwrap();
+    let made = made_from(&from, "person").unwrap();
     (dir, made)
 }
 
@@ -81,4 +92,61 @@ fn a_sheet_that_no_object_reads_is_told() {
     assert!(told(&spec).is_empty());
     spec.objects.truncate(1);
     assert_eq!(told(&spec), ["sheet 2"]);
+}
+
+const NUMBERS: [&str; 2] = [GRANTS[1][3], GRANTS[2][3]];
+
+#[test]
+fn each_field_gets_the_column_that_means_it() {
+    let [a, b] = NUMBERS;
+    let list = format!(
+        "邮箱,监护人姓名,户主身份证号,姓名,身份证号,JZDQH,HKDM\n\
+         a@b.cn,郭建军,{b},何秀兰,{a},220602,220104\nc@d.cn,郭建军,{b},马志强,{b},220602,220104\n"
+    );
+    let (program, to_do) = draft(list, "person").unwrap();
+    for line in [
+        "key = resident_id!(.\"身份证号\")",
+        "record.name = nfkc(.\"姓名\")",
+        "record.id_number = resident_id!(.\"身份证号\")",
+        "record.hukou_division = division!(.HKDM",
+        "record.residence_division = division!(.JZDQH",
+    ] {
+        assert!(program.contains(line) && to_do.is_empty(), "{line}\n{program}");
+    }
+}
+
+#[test]
+fn a_key_that_rows_share_is_not_proposed_without_a_word() {
+    let [a, b] = NUMBERS;
+    let list = |last: &str| format!("乡镇,村,姓名,身份证号\n永春镇,长岭村,郭建军,{a}\n永春镇,长岭村,何秀兰,{b}\n{last}\n");
+    let (program, to_do) = draft(list("合计,,,"), "person").unwrap();
+    assert!(program.contains("key = resident_id!(") && to_do.is_empty(), "{program}");
+    assert!(draft(list(&format!("永春镇,长岭村,郭建军,{a}")), "person").unwrap().1[0].contains("share the key"));
+    let (program, _) = draft(format!("业务单号,身份证号\nFF001,{a}\nFF002,{b}\n"), "assistance-payment").unwrap();
+    assert!(program.contains("key = strip_whitespace(to_string!(.\"业务单号\"))"), "{program}");
+}
+
+#[test]
+fn ten_thousands_of_yuan_are_no_yuan() {
+    let (program, to_do) = draft("捐赠编号,金额（万元）\nJZ001,1.50\nJZ002,20.00\n", "donation").unwrap();
+    assert!(!program.contains("yuan!(") && to_do == [MYRIADS], "{program}");
+}
+
+#[test]
+fn the_name_of_a_column_stays_a_name() {
+    let [a, b] = NUMBERS;
+    for name in ["\"电话\nabort #\"", "电话\\手机"] {
+        let list = format!("编号,姓名,身份证号,{name},\"备\n注\"\nR1,郭建军,{a},13843112345,无\nR2,何秀兰,{b},13843112346,无\n");
+        let (program, _) = draft(list, "person").unwrap();
+        assert!(program.contains("mobile(.") && !program.contains("\nabort"), "{program}");
+    }
+    let by_number = format!("{{\n\"data\": {{\n\"{a}\": {{ \"name\": \"郭建军\" }} }}\n}}");
+    assert_eq!(draft(by_number, "person").unwrap_err()[0].code, LEAK);
+}
+
+#[test]
+fn a_row_that_a_dbf_has_deleted_is_a_deletion() {
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../../adapters/funeral/samples/hh.170703.dbf");
+    let (program, _) = draft(fs::read(sample).unwrap(), "person").unwrap();
+    assert!(program.contains("if ._deleted == true { op = \"delete\" }") && program.contains("\"op\": op"), "{program}");
 }

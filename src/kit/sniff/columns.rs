@@ -11,6 +11,8 @@ use base::domain::{bank, codes::CodeLists, date, division, money, phone, residen
 const ENOUGH: usize = 80;
 /// Most different values of a column of codes.
 const MAX_CODES: usize = 40;
+/// What the decoder of a DBF says of each row beside its fields.
+pub const DELETED: &str = "_deleted";
 /// Surnames of nearly everybody.
 const SURNAMES: &str = "王李张刘陈杨赵黄周吴徐孙胡朱高林何郭马罗梁宋郑谢韩唐冯于董萧程曹袁邓许傅沈曾彭吕苏卢蒋蔡贾丁魏薛叶阎余潘杜戴夏钟汪田任姜范方石姚谭廖邹熊金陆郝孔白崔康毛邱秦江史顾侯邵孟龙万段雷钱汤尹黎易常武乔贺赖龚文朴";
 
@@ -106,6 +108,7 @@ pub const CREATED: Hint = Hint(&["CREATE", "CJSJ", "LRSJ", "DJSJ", "INSERT", "�
 pub const KEY: Hint = Hint(&["BH", "ID", "NO", "编号", "序号", "主键", "流水号", "BIANHAO", "XUHAO"], &["BH", "ID", "NO", "XH"]);
 pub const NATION: Hint = Hint(&["MZ", "NATION", "ETHNIC", "民族", "MINZU"], &["MZ"]);
 pub const ADDRESS: Hint = Hint(&["DZ", "ADDRESS", "住址", "地址", "DIZHI", "ZHUZHI"], &["DZ"]);
+pub const MYRIADS: Hint = Hint(&["万元", "亿元", "千元", "(万)", "（万）", "WANYUAN"], &["_WY"]);
 const DAY: Hint = Hint(&["RQ", "DATE", "日期", "RIQI"], &["RQ"]);
 const LINE: Hint = Hint(&["序号", "行号", "顺序号", "XUHAO"], &[]);
 const PERHAPS_LINE: Hint = Hint(&["XH", "NO", "#"], &[]);
@@ -130,7 +133,7 @@ fn paths_of(value: &Value, path: &Path, found: &mut Vec<Path>) {
     match value {
         Value::Object(fields) => fields.iter().for_each(|(name, value)| paths_of(value, &path.join(name), found)),
         Value::Array(items) => items.iter().for_each(|item| paths_of(item, &path.join(ANY), found)),
-        _ if found.contains(path) || path.parts.first().is_some_and(|part| part.starts_with('_') || part.is_empty()) => {}
+        _ if found.contains(path) || path.parts.first().is_some_and(|part| part == DELETED || part.is_empty()) => {}
         _ => found.push(path.clone()),
     }
 }

@@ -1,6 +1,6 @@
 //! What a file is: encoding, format, delimiter, and what its columns hold. Nothing is certain: everything is a guess with a reason.
 
-use std::{io::Cursor, sync::Arc};
+use std::{collections::BTreeSet, io::Cursor, sync::Arc};
 
 use serde_json::Value;
 use toml::Value as Toml;
@@ -10,7 +10,7 @@ use adapter::{
     source::file::files_of,
 };
 use base::{
-    domain::text::is_ideograph,
+    domain::{resident_id::ResidentId, text::is_ideograph},
     error::{Code, Fault},
 };
 
@@ -154,16 +154,34 @@ fn dbf(bytes: &[u8]) -> Option<Form> {
     Some(if known { form } else { form.with("code_page", "ignore") })
 }
 
-/// Names of columns have letters and no long numbers, each is there once, and most columns have one.
+/// The rows above the first that tells of a person. No header is looked for from there on: a later row of words alone would be taken
+/// for it, its words be printed, and the rows above it be passed over. A 女 above a number heads a column that counts women.
+fn above_persons(rows: &[Vec<String>]) -> &[Vec<String>] {
+    let is_word = |cell: &String| cell.chars().any(is_ideograph);
+    let tells = |row: usize| {
+        let is_sex = |at: usize| rows.get(row + 1).is_none_or(|below| below.get(at).is_some_and(is_word));
+        let mut cells = rows[row].iter().enumerate();
+        cells.any(|(at, cell)| ResidentId::parse(cell).is_ok() || matches!(cell.as_str(), "男" | "女") && is_sex(at))
+    };
+    &rows[..(0..rows.len()).position(tells).unwrap_or(rows.len())]
+}
+
+/// How many different names a row has.
+fn distinct(cells: &[String]) -> usize {
+    cells.iter().filter(|cell| !cell.is_empty()).collect::<BTreeSet<_>>().len()
+}
+
+/// Names of columns have letters and no long numbers, and most columns have one of their own: of one that stands twice the decoder
+/// tells. `填报单位：…` is a line above the table.
 fn is_header(cells: &[String]) -> bool {
     let names: Vec<&String> = cells.iter().filter(|cell| !cell.is_empty()).collect();
     let named = |cell: &String| {
         let long = cell.split(|c: char| !c.is_ascii_digit()).any(|digits| digits.len() >= DIGITS);
         !long && cell.len() <= 256 && cell.chars().any(|c| c.is_ascii_alphabetic() || is_ideograph(c))
     };
-    names.len() * 2 > cells.len()
+    distinct(cells) * 2 > cells.len()
         && names.iter().all(|cell| named(cell))
-        && names.iter().enumerate().all(|(place, cell)| !names[..place].contains(cell))
+        && names.iter().filter(|cell| cell.trim_end_matches('：').contains('：')).count() * 2 <= names.len()
 }
 
 /// A layout such as `XH:8,HM:30`, in bytes.
@@ -243,5 +261,17 @@ mod tests {
         assert_eq!(sniff(tree, None).unwrap().option("rows"), Some("q/body/r"));
         let records = "00000001LI MING   20170703\r\n00000002WANG FANG 20170704\r\n";
         assert!(sniff(records.as_bytes(), None).unwrap_err().hint.unwrap().contains("26 bytes"));
+    }
+
+    #[test]
+    fn neither_a_person_nor_a_line_above_the_table_is_the_header() {
+        let rows = "R1,郭建军,220171197001010053,,\nR2,何秀兰,无,聋哑,低保\n";
+        let header = |above: &str| sniff(format!("{above}{rows}").as_bytes(), None).unwrap().header.join(",");
+        assert_eq!(header(""), "F1,F2,F3,F4,F5");
+        assert_eq!(header("填报单位：永春镇,,填报人：王德福,日期：2017年7月,\n编号,姓名,号码,男,女\n"), "编号,姓名,号码,男,女");
+        assert_eq!(header("基本,基本,证件,甲,乙\n编号：,姓名：,号码：,甲：,女\n"), "编号：,姓名：,号码：,甲：,女");
+        let twice = format!("编号,姓名,号码,备注,备注\n{rows}");
+        let faults = sniff(twice.as_bytes(), None).unwrap().rows(twice.as_bytes()).unwrap_err();
+        assert!(faults[0].message.contains("`备注` twice"), "{faults:?}");
     }
 }

@@ -5,7 +5,7 @@ use std::io::{Cursor, Read};
 use toml::Value as Toml;
 use zip::ZipArchive;
 
-use super::{Form, LIMIT, is_header, sniff, text::text};
+use super::{Form, LIMIT, above_persons, distinct, is_header, sniff, text::text};
 use adapter::decode::{
     inflate,
     xlsx::look::{is_page, look},
@@ -77,7 +77,7 @@ fn header(rows: &[Vec<String>]) -> Option<Vec<String>> {
     let filled = |row: &[String]| row.iter().filter(|cell| !cell.is_empty()).count();
     let mut best: Option<Vec<String>> = None;
     let mut above: &[String] = &[];
-    for row in rows {
+    for row in above_persons(rows) {
         let both: Vec<String> = (0..row.len().max(above.len()))
             .map(|at| {
                 [row.get(at), above.get(at)].into_iter().flatten().find(|cell| !cell.is_empty()).cloned().unwrap_or_default()
@@ -86,7 +86,7 @@ fn header(rows: &[Vec<String>]) -> Option<Vec<String>> {
         // A title is alone in its row: it is no part of a header.
         let two = Some(both).filter(|_| filled(above) > 1 && filled(row) > 0);
         for names in [Some(row.clone()), two].into_iter().flatten().filter(|names| filled(names) > 1 && is_header(names)) {
-            if best.as_ref().is_none_or(|best| filled(best) < filled(&names)) {
+            if best.as_ref().is_none_or(|best| distinct(best) < distinct(&names)) {
                 best = Some(names);
             }
         }

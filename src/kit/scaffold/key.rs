@@ -1,0 +1,35 @@
+//! Which columns tell the rows of a sample apart. Rows that share a key overwrite each other.
+
+use std::collections::BTreeSet;
+
+use super::{Part, program::is_of_row, render};
+use crate::sniff::columns::{Column, KEY, PHONE, Sort};
+
+const SHARED: &str =
+    "rows of the sample share the key and would overwrite each other: name another `key`, here and in the program";
+
+/// Proposes the key of a part whose source tells none.
+pub(super) fn settle(part: &mut Part<'_>) {
+    part.key = proposed(&part.columns, part.schema.dataset.as_str() == "person");
+    let of = |row| part.key.iter().map(|place| render::cell(row, &part.columns[*place].path)).collect::<Vec<_>>();
+    // A row without a key is refused, and stops only itself.
+    let keys: Vec<_> = part.rows.iter().map(of).filter(|key| !key.contains(&String::new())).collect();
+    if BTreeSet::from_iter(&keys).len() < keys.len() {
+        part.to_do.push(SHARED);
+    }
+}
+
+/// A column that is called a key and is one; in a list of persons their numbers; else whatever differs in each row, a number of a
+/// person last, for the next payment has the same; else the first two columns.
+fn proposed(columns: &[Column], of_persons: bool) -> Vec<usize> {
+    let lasting = |column: &Column| !column.is_line_number() && !column.hints(PHONE);
+    let first = |fits: &dyn Fn(&Column) -> bool| columns.iter().position(|one| is_of_row(one) && lasting(one) && fits(one));
+    // The row of totals has no number.
+    let differ = |column: &Column| BTreeSet::from_iter(&column.values).len() == column.values.len();
+    first(&|column| column.sort == Sort::Key && column.hints(KEY))
+        .or_else(|| first(&|column| of_persons && column.sort == Sort::Identity && column.unique))
+        .or_else(|| first(&|column| column.sort == Sort::Key && !column.values.iter().any(|value| value.contains('@'))))
+        .or_else(|| first(&|column| column.sort == Sort::Identity && differ(column)))
+        .or_else(|| first(&|column| column.sort == Sort::Integer && column.unique))
+        .map_or_else(|| (0..columns.len()).filter(|place| lasting(&columns[*place])).take(2).collect(), |one| vec![one])
+}
