@@ -58,7 +58,8 @@ pub fn infer(spec: &AdapterSpec, object: &ObjectSpec, input: &FilePath) -> Resul
     let mut drifts = Vec::new();
     let declared = object.options.get("format").and_then(toml::Value::as_str);
     let guessed = spec.kind == SourceKind::File && matches!(declared, Some("csv" | "dbf" | "json" | "ndjson"));
-    let rows = if !guessed || object.options.contains_key("archive") {
+    let has_no_header = object.options.get("header").and_then(toml::Value::as_bool) == Some(false);
+    let rows = if !guessed || has_no_header || object.options.contains_key("archive") {
         // Widths, and which sheet or which elements are meant, cannot be guessed, and a sample of a database or a web
         // system is JSON: the declared form is taken.
         let (rows, bad) = sample::rows_of(spec, object, input)?;
@@ -194,7 +195,12 @@ fn compare_columns(spec: &AdapterSpec, one: &Studied<'_>, rows: &[Value], drifts
     let of_row = |path: &&Path| !path.meta && path.parts.first().is_some_and(|part| !part.starts_with('_'));
     let found = columns::of(rows);
     let near = |path: &Path, other: &Path| path.meets(other);
-    for path in known.keys().filter(of_row).filter(|path| !found.iter().any(|column| near(path, &column.path))) {
+    let lacks = |columns: &[columns::Column], path: &Path| !columns.iter().any(|column| near(path, &column.path));
+    // What one of the golden samples lacks may be left out, as in JSON.
+    let each = samples.iter().map(|sample| columns::of(&Vec::from_iter(sample.rows.iter().map(|row| Value::clone(&row.data)))));
+    let each: Vec<_> = each.filter(|columns| !columns.is_empty()).collect();
+    for path in known.keys().filter(of_row).filter(|path| lacks(&found, path) && !each.iter().any(|columns| lacks(columns, path)))
+    {
         drifts.push(Drift::new(format!("column {path}"), Some("is there"), None));
     }
     let is_known =

@@ -140,6 +140,24 @@ fn lint_names_the_place_and_the_nearest_name() {
 }
 
 #[test]
+fn a_trimmed_column_is_not_mapped_and_a_misspelt_dataset_is_none() {
+    let toml = TOML.replace("encodng", "encoding").replace("\"persn\", ", "");
+    let program = PROGRAM.replace(".BHH", ".BH").replace("\"person\"", "\"persons\"");
+    let program = format!(". = map_values(.) -> |value| {{ strip_whitespace(to_string!(value)) }}\n{program}");
+    let sample = "BH,XM,SFZH,ZZ\nR1,张三,220171197001010053,某路\n";
+    let dir = room(&[("adapter.toml", &toml), ("rz.vrl", &program), ("samples/rz.a.csv", sample)]);
+    let (code, said) = run_in(dir.path(), &["adapter", "coverage", "shelter"]);
+    assert!(code == Some(1) && said.contains("ZZ") && !said.contains("SFZH"), "{said}");
+    let (_, said) = run_in(dir.path(), &["adapter", "lint", "shelter"]);
+    assert!(said.contains("there is no dataset `persons`") && said.contains("did you mean `person`?"), "{said}");
+}
+
+#[test]
+fn a_field_that_may_be_left_out_is_no_drift() {
+    program::expect(0, &["adapter", "infer", "hotline", "--input", "adapters/hotline/samples/event.received.json"]);
+}
+
+#[test]
 fn a_careless_mapping_does_not_pass() {
     let toml = TOML.replace("encodng", "encoding").replace("\"persn\", ", "");
     let careless = r#". = [{ "dataset": "person", "op": "upsert", "key": string(.BH) ?? "none", "division": "220171000000", "occurred_at": cn_time!(%today),

@@ -309,7 +309,8 @@ impl Walker {
         let whole = arguments.first().map(|(_, shape, _)| shape.clone()).unwrap_or_default();
         let value = if whole.items.is_empty() { whole.field(ANY) } else { whole.item() };
         let hidden: Vec<_> = names.iter().map(|name| (name.clone(), self.variables.remove(name))).collect();
-        let mut made = Shape::default();
+        let (mut made, every) = (Shape::default(), Path::row(vec![ANY.to_owned()]));
+        let was_read = self.flow.reads.contains_key(&every);
         // Twice: what one turn leaves is there in the next.
         for _ in 0..2 {
             let before = self.variables.clone();
@@ -329,6 +330,10 @@ impl Walker {
         }
         match name {
             "map_values" => {
+                // To trim every field is to use none.
+                if !was_read {
+                    self.flow.reads.remove(&every);
+                }
                 let mut shape = whole;
                 shape.push(made);
                 shape

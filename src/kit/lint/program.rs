@@ -5,7 +5,9 @@ use std::{
     ops::Range,
 };
 
-use super::{File, Finding, NEVER_WRITTEN, UNKNOWN_FIELD, UNKNOWN_SOURCE, WARNING, document::place_fault, spec::meant};
+use super::{
+    File, Finding, NEVER_WRITTEN, UNKNOWN_DATASET, UNKNOWN_FIELD, UNKNOWN_SOURCE, WARNING, document::place_fault, spec::meant,
+};
 use crate::{
     Studied,
     fields::Origin,
@@ -32,7 +34,22 @@ pub(super) fn records(one: &Studied<'_>, registry: &SchemaRegistry) -> Vec<Findi
     let mut found = Vec::new();
     let datasets: BTreeSet<&String> = one.flow.outputs.iter().flat_map(|output| &output.datasets).collect();
     for dataset in datasets {
-        let Some(schema) = registry.latest(&dataset.as_str().into()) else { continue };
+        let Some(schema) = registry.latest(&dataset.as_str().into()) else {
+            let span = one
+                .flow
+                .outputs
+                .iter()
+                .filter(|output| output.datasets.contains(dataset))
+                .find_map(|output| span_of(&output.shape, "dataset"));
+            let declared: Vec<&str> = one.object.datasets.iter().map(base::envelope::Dataset::as_str).collect();
+            let fault = Fault::new(UNKNOWN_DATASET, format!("there is no dataset `{dataset}`"));
+            found.push(Finding::at(
+                &file,
+                span.unwrap_or_default(),
+                fault.hint(meant(dataset, &declared, "see `civilhub schema list`")),
+            ));
+            continue;
+        };
         let mut whole = Shape::default();
         let mut place = 0..0;
         // An output that may be of several datasets tells nothing of one.

@@ -48,7 +48,7 @@ fn shown(spec: &AdapterSpec, object: &ObjectSpec, file: &Path) -> Value {
     let bytes = fs::read(file).ok().filter(|_| small && is_text(spec, object));
     let text = bytes.and_then(|bytes| match encoding_of(spec, object) {
         "UTF-8" => String::from_utf8(bytes).ok(),
-        _ => Some(GB18030.decode_without_bom_handling(&bytes).0.into_owned()),
+        _ => Some(GB18030.decode(&bytes).0.into_owned()),
     });
     json!({ "name": name, "text": text })
 }
@@ -61,10 +61,11 @@ fn is_text(spec: &AdapterSpec, object: &ObjectSpec) -> bool {
     spec.kind != SourceKind::File || matches!(option(object, "format"), Some("csv" | "fixed" | "json" | "ndjson" | "xml"))
 }
 
-/// JSON is UTF-8; other text is in the declared encoding, or GB18030.
+/// JSON is UTF-8; other text is in the declared encoding, else XML in UTF-8 and the rest in GB18030.
 fn encoding_of<'a>(spec: &AdapterSpec, object: &'a ObjectSpec) -> &'a str {
     let json = spec.kind != SourceKind::File || matches!(option(object, "format"), Some("json" | "ndjson"));
-    let named = option(object, "encoding").unwrap_or("GB18030");
+    let named =
+        option(object, "encoding").unwrap_or_else(|| if option(object, "format") == Some("xml") { "UTF-8" } else { "GB18030" });
     if json || named.to_ascii_uppercase().starts_with("UTF") { "UTF-8" } else { named }
 }
 
