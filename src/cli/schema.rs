@@ -110,12 +110,15 @@ fn validate(registry: &SchemaRegistry, schema: &str, file: &Path) -> anyhow::Res
 
 fn diff(global: &Global, old: &Path, new: &Path, format: output::Format) -> anyhow::Result<ExitCode> {
     let read = |path: &Path| -> anyhow::Result<Value> {
-        Ok(json::strict(&input::bytes(path).map_err(|error| unreadable(path, &error))?, &Limits::default())
+        let text = input::bytes(path).and_then(|bytes| base::written::text(&bytes)).map_err(|error| unreadable(path, &error))?;
+        Ok(json::strict(text.as_bytes(), &Limits::default())
             .map_err(|faults| Faults(faults.into_iter().map(|fault| fault.in_file(path.display().to_string())).collect()))?)
     };
     let (before, after) = (read(old)?, read(new)?);
-    let changes = schema::diff(&before, &after);
     let dataset = before["$id"].as_str().and_then(|id| id.split('/').next()).unwrap_or_default().to_owned();
+    let folder = global.config()?.paths.schemas;
+    let whole = |file: Value| if dataset == "common" { file } else { schema::inline::inlined(&folder, file) };
+    let changes = schema::diff(&whole(before), &whole(after));
     let touched = touched(&plans(global)?, &dataset);
     if format.is_json() {
         output::json(&json!({ "dataset": dataset, "changes": changes, "adapters": touched.0, "partners": touched.1 }))?;
@@ -128,7 +131,7 @@ fn diff(global: &Global, old: &Path, new: &Path, format: output::Format) -> anyh
     if changes.iter().all(|change| change.compatible) {
         return Ok(ExitCode::SUCCESS);
     }
-    let hint = "make it a new major version: a released schema never changes";
+    let hint = "make it a dataset of another name: a released schema never changes, and adapters write version 1";
     output::report(&[Fault::new(INCOMPATIBLE, "the new schema refuses what the old one accepted").hint(hint)]);
     Ok(ExitCode::FAILURE)
 }

@@ -232,6 +232,7 @@ fn scalar_kind(property: &Value) -> Kind {
         "string" if text("format") == "date-time" => Kind::Time,
         "string" if is_money(text("pattern")) => Kind::Money,
         "string" => Kind::Text,
+        "" if property.get("const").is_some_and(Value::is_string) => Kind::Text,
         "" if property.get("enum").and_then(Value::as_array).is_some_and(|values| values.iter().all(Value::is_string)) => {
             Kind::Text
         }

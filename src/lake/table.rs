@@ -163,7 +163,7 @@ impl Table {
                     let message =
                         format!("column `{}` of the table of `{}` is `{}`", field.name(), self.dataset, found.data_type());
                     let fault = Fault::new(INCOMPATIBLE, message).in_file(self.delta.table_url().path()).at_column(field.name());
-                    let hint = "a change of type needs a new major version of the dataset, or a table rewritten by hand";
+                    let hint = "a change of type needs a dataset of another name, or a table rewritten by hand";
                     faults.push(fault.expected(field.data_type().to_string()).hint(hint));
                 }
             }

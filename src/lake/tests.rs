@@ -64,6 +64,11 @@ fn every_kind_has_its_column() {
 }
 
 #[test]
+fn the_one_text_of_a_field_is_text() {
+    assert_eq!(columns(json!({ "kind": { "const": "A" } })).record[0].kind, Kind::Text);
+}
+
+#[test]
 fn references_and_choices_are_followed() {
     let other = ("another/v1".to_owned(), json!({ "$defs": { "paid": { "type": "integer" } } }));
     let shared = BTreeMap::from([

@@ -81,6 +81,10 @@ const COMBINATIONS: [&str; 16] = [
 pub fn diff(old: &Value, new: &Value) -> Vec<Change> {
     let mut changes = Vec::new();
     schema(old, new, "", &mut changes);
+    // Of a file that others refer to.
+    for (name, before) in old["$defs"].as_object().into_iter().flatten() {
+        schema(before, new["$defs"].get(name).unwrap_or(&Value::Bool(false)), &format!("/$defs/{name}"), &mut changes);
+    }
     changes
 }
 
@@ -101,7 +105,8 @@ fn schema(old: &Value, new: &Value, pointer: &str, changes: &mut Vec<Change>) {
     bounds(old, new, &mut note);
     closed(old, new, &mut note);
     let same = |keyword: &str| old.get(keyword) == new.get(keyword);
-    let fixed: [(&[&str], ChangeKind); 7] = [
+    let fixed: [(&[&str], ChangeKind); 8] = [
+        (&["$ref"], ChangeKind::TypeChanged),
         (&["x-codes"], ChangeKind::CodesChanged),
         (&["pattern"], ChangeKind::PatternChanged),
         (&["format"], ChangeKind::FormatChanged),
@@ -153,7 +158,8 @@ fn types(old: &Map<String, Value>, new: &Map<String, Value>, note: &mut impl FnM
     if before == after {
         return;
     }
-    let wider = !before.is_empty() && (after.is_empty() || before.is_subset(&after));
+    // A column of the lake has one type, and so has the field of a receiver's program.
+    let wider = !before.is_empty() && before.is_subset(&after) && after.difference(&before).all(|kind| *kind == "null");
     note(if wider { ChangeKind::TypeWidened } else { ChangeKind::TypeChanged });
 }
 
@@ -269,6 +275,7 @@ mod tests {
         check("/properties/a/pattern", json!("^b"), &[("/a", K::PatternChanged, false)]);
         check("/properties/a/type", json!(["string", "null"]), &[("/a", K::TypeWidened, true)]);
         check("/properties/a/type", json!("integer"), &[("/a", K::TypeChanged, false)]);
+        check("/properties/a/type", json!(["string", "integer"]), &[("/a", K::TypeChanged, false)]);
         check("/properties/b/enum", json!(["1", "2", "3"]), &[("/b", K::ValuesWidened, true)]);
         check("/properties/b/enum", json!(["1", "3"]), &[("/b", K::ValuesNarrowed, false)]);
         check("/properties/list/items/properties/c/minimum", json!(1), &[("/list/*/c", K::BoundTightened, false)]);
