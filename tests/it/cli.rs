@@ -407,6 +407,27 @@ fn schemas_list_validate_and_compare() {
     assert!(value["adapters"].is_array() && value["partners"].is_array() && value["dataset"] == "person", "{value}");
 }
 
+/// The shipped schemas say most of what they demand by references.
+#[test]
+fn a_change_behind_a_reference_is_a_change() {
+    let dir = tempfile::tempdir().unwrap();
+    let new = dir.path().join("new.json");
+    for (schema, before, after) in [("donation", "moneyNonNegative", "date"), ("common", "\"pattern\": \"^", "\"pattern\": \"^x")]
+    {
+        let old = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("schemas/{schema}/v1.json"));
+        std::fs::write(&new, std::fs::read_to_string(&old).unwrap().replace(before, after)).unwrap();
+        let output = civilhub(&["schema", "diff", old.to_str().unwrap(), new.to_str().unwrap()]);
+        assert!(output.status.code() == Some(1) && err(&output).contains("CH-1010"), "{schema}: {}", out(&output));
+    }
+}
+
+/// In January the year is easily that of today, and all that is open would go into next December's statements for good.
+#[test]
+fn no_statement_is_issued_for_a_month_to_come() {
+    let output = civilhub(&["settle", "clearing", "--month", "2099-12", "--issue"]);
+    assert!(output.status.code() == Some(1) && err(&output).contains("has not begun"), "{}", err(&output));
+}
+
 #[test]
 fn completions_for_every_shell() {
     for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {

@@ -119,6 +119,10 @@ fn differences(found: &[dispute::Difference]) -> comfy_table::Table {
 }
 
 pub(super) async fn clearing(global: &Global, args: &Clearing) -> anyhow::Result<ExitCode> {
+    if args.issue && Some(args.month.as_str()) > base::clock::iso_date(base::clock::today()).get(..7) {
+        let fault = base::error::Fault::new(affairs::settle::BAD_DAY, "the month has not begun");
+        return Err(fault.hint("look at the year: a statement that is issued never changes").into());
+    }
     let desk = open(global).await?;
     let found = if args.issue { desk.issue(&args.month).await } else { desk.clearing(&args.month).await };
     show(&found.map_err(|error| error.fault())?, args.format)
