@@ -350,7 +350,8 @@ impl Config {
 
 /// A value that files name and do not have: of `[env]`, else of the environment.
 pub fn variable(env: &BTreeMap<String, String>, name: &str) -> Option<String> {
-    env.get(name).cloned().or_else(|| std::env::var(name).ok())
+    // `CIVILHUB__ENV__NAME` arrives in lower case, and lies over the file.
+    env.get(&name.to_lowercase()).or_else(|| env.get(name)).cloned().or_else(|| std::env::var(name).ok())
 }
 
 /// All layers but the flags, one over the other.

@@ -140,12 +140,17 @@ fn shown(key: &str, value: serde_json::Value) -> serde_json::Value {
 
 /// A URL with its password hidden, and every parameter: they hold passwords in some dialects.
 pub fn without_secrets(text: &str) -> String {
-    let Some((scheme, rest)) = text.split_once("://") else { return text.to_owned() };
+    // Who sends the settings of a hub that does not start may have written the address in any form.
+    let is_named = |text: &str| ["password", "pwd="].iter().any(|word| text.to_lowercase().contains(word));
+    let Some((scheme, rest)) = text.split_once("://").filter(|(scheme, _)| !is_named(scheme)) else {
+        let has_password = is_named(text) || text.rsplit_once('@').is_some_and(|(user, _)| user.contains(':'));
+        return if has_password { HIDDEN } else { text }.to_owned();
+    };
     let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
     // The last `@`: a password may hold one that is not escaped.
     let at = rest.rfind('@').filter(|at| *at < end || rest[..*at].contains(':'));
     // Behind a `?` it may as well stand in the password of a parameter.
-    if at.is_some_and(|at| rest[..at].contains('?')) {
+    if at.is_some_and(|at| rest[..at].contains('?') || rest[..at].contains(';') && is_named(&rest[..at])) {
         return format!("{scheme}://{HIDDEN}");
     }
     let (user, place) = at.map_or((None, rest), |at| (Some(&rest[..at]), &rest[at + 1..]));
@@ -153,7 +158,7 @@ pub fn without_secrets(text: &str) -> String {
         Some((name, _)) => format!("{name}:{HIDDEN}@"),
         None => format!("{user}@"),
     });
-    let place = place.split_once('?').map_or_else(|| place.to_owned(), |(place, _)| format!("{place}?{HIDDEN}"));
+    let place = place.split_once(['?', ';']).map_or_else(|| place.to_owned(), |(place, _)| format!("{place}?{HIDDEN}"));
     format!("{scheme}://{}{place}", user.unwrap_or_default())
 }
 
@@ -171,6 +176,10 @@ mod tests {
             ("postgres://h:5432/db?user=u&password=ab@cd", "postgres://(hidden)"),
             ("sqlite://data/hub.db", "sqlite://data/hub.db"),
             ("127.0.0.1:8080", "127.0.0.1:8080"),
+            ("host=h user=u password=x", "(hidden)"),
+            ("postgres:/u:p@h/db", "(hidden)"),
+            ("mysql://h:3306;user=u;password=x", "mysql://h:3306?(hidden)"),
+            ("mysql://h:3306;user=u;password=x@y", "mysql://(hidden)"),
             ("", ""),
         ] {
             assert_eq!(without_secrets(url), expected);

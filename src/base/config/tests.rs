@@ -62,12 +62,14 @@ fn variables_mean_what_is_written() {
         ("CIVILHUB__OIDC__CLIENT_SECRET", "0123"),
         ("CIVILHUB__HUB__SYSTEMS", "12345"),
         ("CIVILHUB__ROUTER__BATCH", "64"),
+        ("CIVILHUB__ENV__BANK_URL", "a"),
     ];
     let set = set.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     let layers = config::Config::builder().add_source(File::from_str(DEFAULTS, FileFormat::Toml));
     let merged = layers.add_source(environment().source(Some(set))).build().unwrap();
     let config = Config::read(merged.cache, None, None).unwrap();
     assert_eq!((config.bus.prefix.as_str(), config.router.batch), ("2.", 64));
+    assert_eq!(config.variable("BANK_URL").as_deref(), Some("a"));
     assert_eq!((config.oidc.client_secret.expose_secret(), config.hub.systems), ("0123", vec!["12345".to_owned()]));
 }
 
