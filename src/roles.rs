@@ -264,7 +264,13 @@ impl Running {
                     let poller = Poller { objects, spec: Arc::clone(&spec), shared, every, idle, again };
                     self.tasks.spawn_on(poller.run(), &self.bulk.handle);
                 }
-                Err(found) => left_out(&spec, &found),
+                Err(found) => {
+                    // Who names a system expects it to be read: the alert of a source that never is goes by its schedule.
+                    if !self.hub.config.hub.systems.is_empty() && spec.kind != SourceKind::HttpPush {
+                        record::source_schedule(&spec.slug, spec.every);
+                    }
+                    left_out(&spec, &found);
+                }
             }
         }
     }
@@ -381,7 +387,10 @@ impl Running {
         drop(self);
         hub.bus.declare(&hub.topology()).await.map_err(|error| vec![error.fault()])?;
         match Self::start(&at(hub, places), role).await {
-            Ok(running) => Ok(running),
+            Ok(running) => {
+                label::forget(before.slugs().filter(|slug| hub.slugs().all(|now| now != *slug)));
+                Ok(running)
+            }
             Err(faults) => {
                 tracing::error!(error = %Faults(faults), "the changed adapters and partners do not start; the hub goes on with those it had");
                 Self::start(&at(&before, places), role).await

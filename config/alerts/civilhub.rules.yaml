@@ -73,6 +73,8 @@ groups:
         expr: |
           sum by (system) (rate(civilhub_records_routed_total{outcome="rejected"}[15m]))
             / sum by (system) (rate(civilhub_records_routed_total[15m])) > 0.2
+          or sum by (system) (rate(civilhub_rows_refused_total[15m]))
+            / sum by (system) (rate(civilhub_rows_read_total[15m])) > 0.2
         for: 10m
         labels:
           severity: page

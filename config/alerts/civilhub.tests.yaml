@@ -195,6 +195,23 @@ tests:
             exp_annotations:
               runbook_url: 'docs/alerts.md#civilhubmanyrejected'
               summary: '30% of the records of funeral are rejected'
+  - name: CivilhubManyRejected by the adapter
+    interval: 1m
+    input_series:
+      - series: 'civilhub_rows_refused_total{system="funeral",stage="map"}'
+        values: '0+100x60'
+      - series: 'civilhub_rows_read_total{system="funeral"}'
+        values: '0+100x60'
+    alert_rule_test:
+      - eval_time: 40m
+        alertname: CivilhubManyRejected
+        exp_alerts:
+          - exp_labels:
+              system: funeral
+              severity: page
+            exp_annotations:
+              runbook_url: 'docs/alerts.md#civilhubmanyrejected'
+              summary: '100% of the records of funeral are rejected'
   - name: CivilhubParkedLettersStand
     interval: 1m
     input_series:

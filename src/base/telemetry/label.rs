@@ -69,6 +69,21 @@ pub fn know(slugs: impl IntoIterator<Item = String>) {
     KNOWN.write().unwrap_or_else(PoisonError::into_inner).extend(slugs);
 }
 
+/// The configuration names these no more: nobody will set their gauges again.
+pub fn forget(slugs: impl IntoIterator<Item = String>) {
+    let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
+    for slug in slugs {
+        known.remove(&slug);
+    }
+}
+
+/// Whether a label as it is shown names a slug that was forgotten.
+pub(super) fn is_forgotten(name: &str, text: &str) -> bool {
+    [Label::System, Label::Subscription, Label::Queue].iter().any(|label| label.name() == name)
+        && text != OTHER
+        && !KNOWN.read().unwrap_or_else(PoisonError::into_inner).contains(text)
+}
+
 /// One label with its value. Made from words of the program or from known slugs, never from data.
 #[derive(Debug, Clone)]
 pub(super) struct Value {

@@ -94,6 +94,11 @@ pub fn init(config: &Log) -> Result<(), Fault> {
     Ok(())
 }
 
+/// Why logging would not start.
+pub fn fault(config: &Log) -> Option<Fault> {
+    subscriber(config, std::io::sink, false).err()
+}
+
 /// Starts logging into a file, for a program that has the terminal for something else.
 pub fn init_into(config: &Log, file: std::fs::File) -> Result<(), Fault> {
     let _ = subscriber(config, std::sync::Mutex::new(file), false)?.try_init();
@@ -116,9 +121,9 @@ where
     }
     // Libraries are quiet by default: their debug lines may quote what they carry.
     let levels = target::levels(&config.level);
-    let filter = EnvFilter::try_new(format!("warn,civilhub={levels},{SILENT}"))
-        .or_else(|_| EnvFilter::try_new(format!("warn,{levels},{SILENT}")))
-        .map_err(|_| bad("level"))?;
+    let own = |part: &str| if part.contains('=') { part.to_owned() } else { format!("civilhub={part}") };
+    let levels = levels.split(',').filter(|part| !part.is_empty()).map(own).collect::<Vec<_>>().join(",");
+    let filter = EnvFilter::try_new(format!("warn,{levels},{SILENT}")).map_err(|_| bad("level"))?;
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer).with_ansi(ansi);
     // A reader of the log that is gone must not end a thread of the hub.
     let builder = builder.log_internal_errors(false);

@@ -12,7 +12,7 @@ use opentelemetry::{
 use opentelemetry_sdk::metrics::SdkMeterProvider;
 
 use super::{
-    label::Value,
+    label::{self, Value},
     metric::{Kind, Metric},
     process,
 };
@@ -100,7 +100,12 @@ pub(super) fn observe(metric: Metric, values: Vec<Value>, time: std::time::Durat
 /// All metrics of this process in the text format of Prometheus 0.0.4.
 pub fn text() -> Result<String, Fault> {
     process::look();
-    let families = METERS.registry.gather();
+    let mut families = METERS.registry.gather();
+    // The last word on a partner that is gone would keep its alerts alive.
+    for family in families.iter_mut().filter(|family| family.get_field_type() == prometheus::proto::MetricType::GAUGE) {
+        family.mut_metric().retain(|series| !series.get_label().iter().any(|one| label::is_forgotten(one.name(), one.value())));
+    }
+    families.retain(|family| !family.get_metric().is_empty());
     prometheus::TextEncoder::new()
         .encode_to_string(&families)
         .map_err(|_| Fault::new(NO_METRICS, "the metrics could not be put into text").hint("a fault of the hub: report it"))

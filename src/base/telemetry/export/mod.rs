@@ -119,18 +119,26 @@ pub fn start(traces: &Traces, role: &str) -> Result<(), Fault> {
         );
         return Ok(());
     }
-    let bad = |_| {
-        Fault::new(BAD_COLLECTOR, "`traces.url` is no URL")
-            .expected("http://collector:4318")
-            .hint("leave it empty to export no traces")
-    };
-    let url = url::Url::parse(&url).map_err(bad)?;
+    let url = parsed(&url)?;
     let (spans, orders) = mpsc::channel(WAITING);
     let below = (traces.share.clamp(0.0, 1.0) * u64::MAX as f64) as u64;
     if EXPORTER.set(Exporter { spans, below }).is_ok() {
         tokio::spawn(sender::run(url, otel::headers(), otel::resource(role), orders));
     }
     Ok(())
+}
+
+/// Why the export would not start.
+pub fn fault(traces: &Traces) -> Option<Fault> {
+    parsed(&collector(&traces.url).filter(|_| !otel::is_disabled() && otel::foreign_protocol().is_none())?).err()
+}
+
+fn parsed(url: &str) -> Result<url::Url, Fault> {
+    url::Url::parse(url).map_err(|_| {
+        Fault::new(BAD_COLLECTOR, "`traces.url` is no URL")
+            .expected("http://collector:4318")
+            .hint("leave it empty to export no traces")
+    })
 }
 
 /// The address for traces: ours, else that of the standard variables.

@@ -157,3 +157,15 @@ fn a_level_for_one_module_is_for_it_alone() {
     let text = String::from_utf8(buffer.0.lock().unwrap().clone()).unwrap();
     assert!(text.contains(": heard") && text.contains("the usual") && !text.contains("not heard"), "{text}");
 }
+
+#[test]
+fn a_level_behind_that_of_a_module_wakes_no_library() {
+    let buffer = Buffer::default();
+    let (writer, config) = (buffer.clone(), Log { level: "civilhub::bus=info,debug".to_owned(), format: "text".to_owned() });
+    tracing::subscriber::with_default(subscriber(&config, move || writer.clone(), false).unwrap(), || {
+        tracing::debug!(target: "sqlx::query", "theirs");
+        tracing::debug!(target: "civilhub_store", "ours");
+    });
+    let text = String::from_utf8(buffer.0.lock().unwrap().clone()).unwrap();
+    assert!(text.contains("ours") && !text.contains("theirs"), "{text}");
+}

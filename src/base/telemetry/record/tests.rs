@@ -93,3 +93,13 @@ fn a_source_that_calls_itself_by_a_number_makes_no_series() {
     assert!(!text.contains("2201711970"), "{text}");
     assert!(text.contains("civilhub_records_routed_total{outcome=\"rejected\",system=\"other\"}"), "{text}");
 }
+
+#[test]
+fn the_gauges_of_who_is_gone_are_gone() {
+    let slugs = ["gone-test"].map(str::to_owned);
+    label::know(slugs.clone());
+    records_missing(&System::from("gone-test"), 3);
+    assert!(text().unwrap().contains("gone-test"));
+    label::forget(slugs);
+    assert!(!text().unwrap().contains("gone-test"));
+}
