@@ -1,7 +1,7 @@
 //! `civilhub bundle`: what support needs to see, and nothing about a citizen.
 //!
 //! Only counts, codes and names of the configuration go in; of a dead letter not even its faults, whose places may hold the name
-//! of a file. Every text passes the rule that blanks numbers of persons.
+//! of a file. Every text but the metrics passes the rule that blanks numbers of persons.
 
 use std::{fs::File, io::Write, os::unix::fs::OpenOptionsExt, path::PathBuf, process::ExitCode, time::Duration};
 
@@ -34,17 +34,19 @@ pub(super) struct Args {
 
 /// Most of a log that goes in.
 const LOG_BYTES: usize = 2 << 20;
+const METRICS: &str = "metrics.txt";
 const LIMIT: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     let mut entries = vec![("program.json", pretty(&program()))];
     let findings = doctor::examine(global.config.as_deref(), global.data.as_deref(), false).await;
+    let findings: Vec<_> = findings.into_iter().map(doctor::impersonal).collect();
     entries.push(("doctor.json", pretty(&json!(findings))));
     if let Ok(values) = origin::entries(global.config.as_deref(), global.data.as_deref()) {
         entries.push(("config.json", pretty(&json!(values))));
     }
     if let Ok(config) = global.config() {
-        entries.push(("metrics.txt", metrics(&config).await));
+        entries.push((METRICS, metrics(&config).await));
         entries.push(("plans.json", pretty(&plans(&config))));
         entries.push(("migrations.json", pretty(&migrations(&config).await)));
     }
@@ -67,7 +69,8 @@ fn write(out: &PathBuf, entries: &[(&str, String)]) -> anyhow::Result<()> {
     let mut archive = ZipWriter::new(file);
     for (name, text) in entries {
         archive.start_file(*name, SimpleFileOptions::default())?;
-        archive.write_all(blank_numbers(text).as_bytes())?;
+        // The long fractions of metrics are no numbers of persons, and their labels come from closed sets.
+        archive.write_all(if *name == METRICS { text.into() } else { blank_numbers(text) }.as_bytes())?;
     }
     archive.finish()?.sync_all()?;
     Ok(())

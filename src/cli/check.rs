@@ -5,25 +5,19 @@ use std::process::ExitCode;
 use serde_json::json;
 
 use super::{Global, output};
-use affairs::{settle::policy::Policy, supervise::rule};
 use base::{
     clock,
     config::keys::Keys,
     error::Fault,
     govern::partner::{Partner, Transport},
 };
-use hub::{Plans, Secrets};
-use people::identity::link::Model;
+use hub::{Plans, Secrets, doctor};
 use pipeline::deliver::webhook::Webhook;
 
-/// Faults of the policy, the model, the rules and the console's logins.
+/// Faults of the policy, the model, the rules, log and traces, and the console's logins.
 fn tables(global: &Global) -> Vec<Fault> {
     let Ok(config) = global.config() else { return Vec::new() };
-    let mut faults = rule::load(&config.paths.rules).err().unwrap_or_default();
-    faults.extend(hub::oidc::faults(&config));
-    faults.extend(Policy::load(&config.paths.policies.join("medical-aid.json")).err());
-    faults.extend(Model::of_hub(&config.paths.policies).err());
-    faults
+    [doctor::lames(&config), hub::oidc::faults(&config), doctor::stops(&config)].concat()
 }
 
 pub(super) fn run(global: &Global, format: output::Format) -> anyhow::Result<ExitCode> {
@@ -35,7 +29,12 @@ pub(super) fn run(global: &Global, format: output::Format) -> anyhow::Result<Exi
             Err(faults) => (json!({}), faults),
             Ok(plans) => {
                 warnings = self::warnings(&plans);
-                let doors = doors(&plans);
+                let mut doors = doors(&plans);
+                doors.extend(
+                    hub::connected(plans.adapters.clone(), &config.hub.systems, global.config.as_deref())
+                        .err()
+                        .unwrap_or_default(),
+                );
                 let counts = json!({ "schemas": plans.registry.iter().count(), "adapters": plans.adapters.len(), "partners": plans.agreements.partners().len() });
                 (counts, doors)
             }
@@ -71,8 +70,11 @@ fn about(fault: Fault, slug: &str) -> Fault {
     if fault.place.file.is_some() { fault } else { fault.in_file(format!("{slug}.toml")) }
 }
 
-/// What is no fault yet: agreements that run out, partners that nothing reaches.
+/// What is no fault yet: agreements that run out, partners that nothing reaches, schemas that nothing writes.
 fn warnings(plans: &Plans) -> Vec<String> {
     let (today, partners) = (clock::today(), plans.agreements.partners());
-    partners.iter().flat_map(|partner| super::partner::warnings(partner, today)).collect()
+    let later = plans.registry.iter().filter(|schema| schema.major > 1);
+    let later =
+        later.map(|schema| format!("`{}`: adapters write version 1 only; give a changed dataset another name", schema.id()));
+    partners.iter().flat_map(|partner| super::partner::warnings(partner, today)).chain(later).collect()
 }

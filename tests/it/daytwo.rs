@@ -222,6 +222,8 @@ async fn nothing_of_a_citizen_survives_in_a_bundle() {
     let log = dir.path().join("hub.log");
     let spoiled: String = secrets.iter().map(|text| format!("2026-11-24T00:00:00+08:00 INFO civilhub: {text}\n")).collect();
     fs::write(&log, fs::read_to_string(&log).unwrap() + &spoiled + "civilhub: 13812345678\n").unwrap();
+    let why = secrets.iter().find(|text| !text.is_ascii()).unwrap();
+    assert_eq!(hub(dir.path(), &["adapter", "pause", "funeral", "--by", why, "--reason", why]).code, Some(0));
     let out = dir.path().join("bundle.zip");
     let done = hub(dir.path(), &["bundle", "--out", out.to_str().unwrap(), "--log", log.to_str().unwrap()]);
     assert_eq!(done.code, Some(0), "{}", done.stderr);

@@ -106,6 +106,40 @@ const LOCAL: &[Case] = &[
         spoil: |site| site.partner_url("http://127.0.0.1:9/events"),
     },
     Case {
+        name: "secret of another kind",
+        code: "CH-6022",
+        category: "partners",
+        hint: "",
+        spoil: |site| site.replace_in_partner("\"ed25519\"", "\"hmac-sha256\""),
+    },
+    Case {
+        name: "keys of another hub",
+        code: "CH-5002",
+        category: "keys",
+        hint: "key file",
+        spoil: |site| {
+            fs::remove_file(site.data().join("keys.toml")).unwrap();
+            base::config::keys::Keys::load_or_create(&site.data().join("keys.toml")).unwrap();
+        },
+    },
+    Case {
+        name: "no level",
+        code: "CH-1006",
+        category: "configuration",
+        hint: "",
+        spoil: |site| site.add("[log]\nlevel = \"warning\"\n"),
+    },
+    Case {
+        name: "source that is left out",
+        code: "CH-2004",
+        category: "sources",
+        hint: "",
+        spoil: |site| {
+            let file = site.path("adapters/funeral/adapter.toml");
+            fs::write(&file, fs::read_to_string(&file).unwrap().replace("\"GBK\"", "\"GBKK\"")).unwrap();
+        },
+    },
+    Case {
         name: "unreachable source",
         code: "CH-8271",
         category: "sources",
@@ -169,6 +203,17 @@ async fn a_sound_set_up_is_sound() {
         keys.sort_unstable();
         assert_eq!(keys, ["category", "code", "hint", "message", "status"]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bad_partner_file_hides_no_other_and_a_failing_source_is_told() {
+    let mut site = Site::new().await;
+    site.partner_url("http://127.0.0.1:9/events");
+    fs::write(site.path("partners/x.toml"), "slug = \"x").unwrap();
+    site.sql("INSERT INTO source_turn VALUES ('urban-dibao', 1, 1, 'CH-2071 no table'), ('gone', 1, 1, 'long ago')");
+    let (_, findings, text) = site.doctor(&[]).await;
+    assert_eq!(fails(&findings), ["CH-5101", "CH-8261"], "{text}");
+    assert!(text.contains("`urban-dibao` failed: CH-2071") && !text.contains("long ago"), "{text}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -277,7 +322,7 @@ async fn certificates_are_looked_at() {
     site.partner_url(&format!("https://{address}/events"));
     check(&site, "expired", "CH-8231", "certificate", "renewed").await;
 
-    let (pem, key) = (site.path("soon.pem"), site.path("soon.key.pem"));
+    let (pem, key) = (site.path("partners/soon.pem"), site.path("soon.key.pem"));
     let made = std::process::Command::new("openssl")
         .args([
             "req",
@@ -291,6 +336,10 @@ async fn certificates_are_looked_at() {
             "5",
             "-subj",
             "/CN=localhost",
+            "-addext",
+            "subjectAltName=IP:127.0.0.1",
+            "-addext",
+            "basicConstraints=critical,CA:FALSE",
             "-keyout",
         ])
         .arg(&key)
@@ -301,6 +350,8 @@ async fn certificates_are_looked_at() {
     assert!(made.status.success());
     let address = tls(&fs::read(&pem).unwrap(), &fs::read(&key).unwrap()).await;
     site.partner_url(&format!("https://{address}/events"));
+    check(&site, "of nobody's authority", "CH-6002", "partners", "ca_file").await;
+    site.replace_in_partner("[transport]\n", "[transport]\nca_file = \"soon.pem\"\n");
     let (code, findings, text) = site.doctor(&[]).await;
     assert_eq!((code, fails(&findings)), (Some(0), vec![]), "{text}");
     let soon = findings.iter().find(|finding| finding["code"] == "CH-8232").unwrap();

@@ -1,12 +1,13 @@
-//! The key file: there, readable by its owner only, understood.
+//! The key file: there, readable by its owner only, understood, and that of the store.
 
 use std::{os::unix::fs::PermissionsExt, path::Path};
 
-use super::{Category::Keys, Check, Finding};
+use super::{Category::Keys, Check, Finding, orders};
 use base::{
     config::{BusKind, Config, keys},
     error::Code,
 };
+use people::identity::IdentityKeys;
 
 /// The key file is not there.
 pub const NO_KEYS: Code = Code::new(8241);
@@ -17,6 +18,22 @@ pub(super) fn check(config: &Config, pre: bool) -> Check {
     let (path, given) = (config.key_file(), !config.keys.file.as_os_str().is_empty());
     let shared = config.bus.kind == BusKind::Rabbitmq;
     Check::local(Keys, "the key file", move || look(&path, given, shared, pre))
+}
+
+/// A key file or a store that cannot be read is the finding of its own check.
+pub(super) fn fit(config: &Config) -> Check {
+    let (path, url) = (config.key_file(), config.store_url());
+    let look = async move {
+        let keys = IdentityKeys::of(&keys::Keys::load(&path).ok()?);
+        let store = orders::opened(&url).await.ok()??;
+        let fits = keys.fit(&store).await;
+        store.close().await;
+        let Err(store::Error::Unfit(fault)) = fits else { return None };
+        Some(Finding::fault(Keys, &fault))
+    };
+    Check::new(Keys, "the keys of the store", 15, async {
+        Vec::from_iter(tokio::time::timeout(orders::LIMIT, look).await.ok().flatten())
+    })
 }
 
 fn look(path: &Path, given: bool, shared: bool, pre: bool) -> Finding {
@@ -33,7 +50,7 @@ fn look(path: &Path, given: bool, shared: bool, pre: bool) -> Finding {
         );
     }
     match keys::Keys::load(path) {
-        Ok(_) => Finding::ok(Keys, format!("`{shown}` holds the hub's keys")),
+        Ok(_) => Finding::ok(Keys, format!("`{shown}` holds keys of a hub")),
         Err(fault) => Finding::fault(Keys, &fault),
     }
 }

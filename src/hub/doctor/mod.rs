@@ -19,6 +19,7 @@ mod processes;
 mod reach;
 mod shelf;
 mod sources;
+mod start;
 mod wire;
 
 use std::{future::Future, path::Path, pin::Pin, time::Duration};
@@ -35,7 +36,9 @@ use base::{
 pub use advice::{title, what_to_do};
 pub use clocks::Reading;
 pub use history::has_records;
+pub use orders::impersonal;
 pub use pem::look as certificates;
+pub use start::{lames, stops};
 
 /// Nothing is wrong with what a check looked at.
 pub const IN_ORDER: Code = Code::new(8200);
@@ -228,6 +231,7 @@ fn checks(config: &Config, file: Option<&Path>, pre: bool) -> Vec<Check> {
     if !pre {
         checks.push(processes::check(config));
     }
+    checks.extend([keys::fit(config), start::check(config)]);
     checks.extend(http::secured(config, pre));
     checks.extend(http::login(config));
     checks.extend(folders::checks(config, pre));
@@ -236,7 +240,7 @@ fn checks(config: &Config, file: Option<&Path>, pre: bool) -> Vec<Check> {
     checks.extend(broker::check(config, &plans.queues(config), pre));
     checks.extend(reach::checks(&plans.partners));
     checks.extend(sources::checks(config, &plans.adapters));
-    checks.extend((!pre).then(|| orders::check(config)));
+    checks.extend((!pre).then(|| orders::check(config, &plans.adapters)));
     checks.extend((!pre).then(|| history::check(config)));
     checks.extend((!pre).then(|| history::lake(config)));
     checks.push(pem::check(config, &plans.partners));

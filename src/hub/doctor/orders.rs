@@ -1,12 +1,12 @@
-//! What operators have paused, and what of a source never arrived: from the store, if there is one.
+//! What operators have paused, which source fails, and what of one never arrived: from the store, if there is one.
 
-use std::{path::Path, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use super::{
     Category::{Partners, Sources},
     Check, Finding,
 };
-use adapter::again::audit;
+use adapter::{again::audit, spec::AdapterSpec};
 use base::{config::Config, error::Code};
 use store::{
     Store,
@@ -17,14 +17,16 @@ use store::{
 pub const PAUSED: Code = Code::new(8274);
 /// Records of a source never arrived.
 pub const MISSING: Code = Code::new(8275);
+/// The last turn of a source was in vain.
+pub const FAILS: Code = Code::new(8276);
 
-const LIMIT: Duration = Duration::from_secs(5);
+pub(super) const LIMIT: Duration = Duration::from_secs(5);
 
-pub(super) fn check(config: &Config) -> Check {
-    let url = config.store_url();
+pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>]) -> Check {
+    let (url, adapters) = (config.store_url(), adapters.to_vec());
     Check::new(Sources, "pauses and audits", 15, async move {
         // A store that is away, not there or older than the program is a finding of its own check.
-        let looked = tokio::time::timeout(LIMIT, look(&url)).await;
+        let looked = tokio::time::timeout(LIMIT, look(&url, &adapters)).await;
         looked.ok().and_then(Result::ok).unwrap_or_default()
     })
 }
@@ -38,11 +40,29 @@ pub(super) async fn opened(url: &str) -> Result<Option<Store>, store::Error> {
     Store::open(url).await.map(Some)
 }
 
-async fn look(url: &str) -> Result<Vec<Finding>, store::Error> {
+/// A finding without what an operator typed or a source said, which may name a citizen.
+pub fn impersonal(mut finding: Finding) -> Finding {
+    if [PAUSED, MISSING, FAILS].contains(&finding.code) {
+        finding.message.truncate([" by ", ": "].iter().filter_map(|end| finding.message.find(end)).min().unwrap_or(usize::MAX));
+    }
+    finding
+}
+
+async fn look(url: &str, adapters: &[Arc<AdapterSpec>]) -> Result<Vec<Finding>, store::Error> {
     let Some(store) = opened(url).await? else { return Ok(Vec::new()) };
     let (paused, found) = (control::look(&store).await, audit::found(&store).await);
+    let failed = store.read("SELECT system, reason FROM source_turn WHERE reason <> ''", &[]).await;
     store.close().await;
     let mut findings = Vec::new();
+    for row in failed?.iter().filter(|row| adapters.iter().any(|spec| spec.slug.as_str() == row.str(0))) {
+        let message = format!("the last turn of source `{}` failed: {}", row.str(0), row.str(1));
+        findings.push(Finding::warn(
+            Sources,
+            FAILS,
+            message,
+            "see the page of the code that it names; the hub tries again by itself",
+        ));
+    }
     for ((subject, name), pause) in paused?.paused {
         let (category, what) = if subject == Subject::Adapter { (Sources, "source") } else { (Partners, "partner") };
         let why = if pause.why.is_empty() { "without a reason" } else { &pause.why };

@@ -92,7 +92,8 @@ fn named_in(folder: &Path) -> Vec<PathBuf> {
             collect(&toml::Value::Table(table), &mut found);
         }
     }
-    found
+    // As the hub reads them: beside the partner's file.
+    found.into_iter().map(|path| folder.join(path)).collect()
 }
 
 fn collect(value: &toml::Value, found: &mut Vec<PathBuf>) {

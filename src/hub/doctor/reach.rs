@@ -4,14 +4,20 @@ use url::Url;
 
 use super::{
     Category::Partners,
-    Check, Finding, Seen,
+    Check, Finding, Seen, Status,
     wire::{self, Door},
 };
 use base::{
-    error::Code,
+    error::{Code, Fault},
     govern::partner::{Partner, Transport, Webhook},
 };
-use pipeline::deliver::guard::address::{check_url, permit};
+use pipeline::deliver::{
+    self,
+    guard::{
+        self,
+        address::{check_url, permit},
+    },
+};
 
 /// A partner cannot be reached.
 pub const UNREACHABLE: Code = Code::new(8261);
@@ -36,9 +42,14 @@ pub(super) fn door(url: &Url, default_port: u16) -> Option<Door> {
 }
 
 async fn look(slug: &str, webhook: &Webhook) -> Seen {
+    let in_file = |fault: Fault| Finding::fault(Partners, &fault.in_file(format!("{slug}.toml")));
     let url = match check_url(&webhook.url, &webhook.allow) {
         Ok(url) => url,
-        Err(fault) => return Finding::fault(Partners, &fault.in_file(format!("{slug}.toml"))).into(),
+        Err(fault) => return in_file(fault).into(),
+    };
+    let lane = match deliver::webhook::Webhook::new(webhook) {
+        Ok(lane) => lane,
+        Err(faults) => return Vec::from_iter(faults.into_iter().map(in_file)).into(),
     };
     let Some(door) = door(&url, 443) else { return Seen::default() };
     let place = format!("partner `{slug}` at {}:{}", door.host, door.port);
@@ -57,7 +68,13 @@ async fn look(slug: &str, webhook: &Webhook) -> Seen {
             .into();
     }
     match wire::knock(&door, &allowed).await {
-        Ok(sight) => seen(sight, Finding::ok(Partners, format!("{place} opens")), &place),
+        Ok(sight) => {
+            let mut seen = seen(sight, Finding::ok(Partners, format!("{place} opens")), &place);
+            if door.tls && seen.findings.iter().all(|finding| finding.status != Status::Fail) && lane.distrusts().await {
+                seen.findings = vec![in_file(guard::Error::Untrusted.fault())];
+            }
+            seen
+        }
         Err(closed) => Finding::fail(Partners, UNREACHABLE, format!("{place}: {}", closed.why()), hint).into(),
     }
 }

@@ -11,10 +11,14 @@ use super::{
     wire::{self, Door},
 };
 use adapter::{
-    source::{self, ObjectOptions, Position, SourceContext, secrets},
-    spec::{AdapterSpec, ObjectSpec, SourceKind},
+    again::options_of,
+    source::{self, Position, SourceContext, secrets},
+    spec::{AdapterSpec, SourceKind},
 };
-use base::{config::Config, error::Code};
+use base::{
+    config::Config,
+    error::{Code, Fault},
+};
 use store::{
     Store,
     health::{self, Trouble},
@@ -41,8 +45,9 @@ pub(super) fn checks(config: &Config, adapters: &[Arc<AdapterSpec>]) -> Vec<Chec
 }
 
 async fn look(spec: &AdapterSpec, env: &BTreeMap<String, String>, inbox: &Path) -> Seen {
-    let source = match secrets::resolve(&spec.source, env) {
-        Ok(source) => source,
+    let opened = async { Ok::<_, Vec<Fault>>((secrets::resolve(&spec.source, env)?, opened(spec, env, inbox).await?)) };
+    let (source, mut sources) = match opened.await {
+        Ok(both) => both,
         Err(faults) => {
             let named = faults
                 .into_iter()
@@ -53,7 +58,7 @@ async fn look(spec: &AdapterSpec, env: &BTreeMap<String, String>, inbox: &Path) 
     let text = |key: &str| source.get(key).and_then(toml::Value::as_str).unwrap_or_default().to_owned();
     let slug = spec.slug.as_str();
     match spec.kind {
-        SourceKind::Sql if text("url").starts_with("odbc:") => driver(spec, &source, env, inbox).await.into(),
+        SourceKind::Sql if text("url").starts_with("odbc:") => driver(slug, &mut sources).await.into(),
         SourceKind::Sql => database(slug, &text("url")).await.into(),
         SourceKind::HttpPull => service(slug, &text("base")).await,
         SourceKind::Soap => service(slug, &text("url")).await,
@@ -61,6 +66,12 @@ async fn look(spec: &AdapterSpec, env: &BTreeMap<String, String>, inbox: &Path) 
         SourceKind::File => folder(slug, &inbox.join(slug)).into(),
         SourceKind::HttpPush => Finding::ok(Sources, format!("source `{slug}` calls the hub; there is nothing to reach")).into(),
     }
+}
+
+/// As the hub opens it, or leaves it out. Nothing is connected to.
+async fn opened(spec: &AdapterSpec, env: &BTreeMap<String, String>, inbox: &Path) -> Result<source::Sources, Vec<Fault>> {
+    let store = Store::open("sqlite::memory:").await.map_err(|error| vec![error.fault()])?;
+    source::open(&spec.slug, &spec.source, &options_of(spec), &SourceContext { store, inbox: inbox.to_owned(), env: env.clone() })
 }
 
 async fn database(slug: &str, url: &str) -> Finding {
@@ -80,23 +91,7 @@ async fn database(slug: &str, url: &str) -> Finding {
 }
 
 /// Whether the program has ODBC, the driver is there and the first table can be read: a row of it is read, as the hub would.
-async fn driver(spec: &AdapterSpec, table: &toml::Table, env: &BTreeMap<String, String>, inbox: &Path) -> Finding {
-    let slug = spec.slug.as_str();
-    let object = |object: &ObjectSpec| ObjectOptions {
-        name: object.name.clone(),
-        key: object.key.clone(),
-        options: object.options.clone(),
-    };
-    let objects: Vec<ObjectOptions> = spec.objects.iter().take(1).map(object).collect();
-    let store = match Store::open("sqlite::memory:").await {
-        Ok(store) => store,
-        Err(error) => return Finding::fault(Sources, &error.fault()),
-    };
-    let context = SourceContext { store, inbox: inbox.to_owned(), env: env.clone() };
-    let mut sources = match source::open(&spec.slug, table, &objects, &context) {
-        Ok(sources) => sources,
-        Err(faults) => return faults.first().map_or_else(|| unread(slug), |fault| Finding::fault(Sources, fault)),
-    };
+async fn driver(slug: &str, sources: &mut source::Sources) -> Finding {
     let Some((_, first)) = sources.first_mut() else { return unread(slug) };
     match tokio::time::timeout(DRIVER_LIMIT, first.read(&Position::default(), 1)).await {
         Ok(Ok(_)) => Finding::ok(Sources, format!("source `{slug}` is read through ODBC")),

@@ -85,6 +85,9 @@ pub enum Error {
     /// Refused, reset, no route, or TLS failed.
     #[error("no connection to the partner")]
     NoConnection,
+    /// It shows one for another name, or of an authority that is not trusted.
+    #[error("the partner's certificate is not trusted")]
+    Untrusted,
     /// One of the time limits ran out; whether the partner has acted is not known.
     #[error("the partner did not answer within the time limit")]
     TimedOut,
@@ -99,6 +102,7 @@ impl Error {
         let (code, hint) = match self {
             Self::AddressRefused => (ADDRESS_REFUSED, "compare `allow` of the partner with the addresses of its name"),
             Self::NoConnection => (NO_CONNECTION, "check the partner's service, the route to it and its certificate"),
+            Self::Untrusted => (NO_CONNECTION, "name the authority that signed it in `ca_file`, and use the name that it bears"),
             Self::TimedOut => (TIMED_OUT, "check the partner's service, or raise `timeout` of the partner"),
             Self::BrokenAnswer => (BROKEN_ANSWER, "the partner's service or a proxy before it closes connections early"),
         };
@@ -168,6 +172,11 @@ impl Client {
         self.exchange(self.http.get(self.url.clone())).await
     }
 
+    /// One `HEAD /`, with nothing in it.
+    pub async fn knock(&self) -> Result<Answer, Error> {
+        self.exchange(self.http.head(self.url.join("/").map_err(|_| Error::NoConnection)?)).await
+    }
+
     async fn exchange(&self, request: reqwest::RequestBuilder) -> Result<Answer, Error> {
         let exchange = async {
             let mut response = request.send().await.map_err(|error| classify(&error))?;
@@ -192,6 +201,10 @@ fn classify(error: &reqwest::Error) -> Error {
     while let Some(inner) = cause {
         if inner.is::<Refused>() {
             return Error::AddressRefused;
+        }
+        // Wrapped in an error of the system, which gives its words alone.
+        if inner.to_string().contains("invalid peer certificate") {
+            return Error::Untrusted;
         }
         cause = inner.source();
     }

@@ -84,6 +84,11 @@ impl Webhook {
         }
     }
 
+    /// Whether a delivery would be held back from whoever answers there, for the certificate.
+    pub async fn distrusts(&self) -> bool {
+        matches!(self.client.knock().await, Err(guard::Error::Untrusted))
+    }
+
     /// Signs for the endpoint of this name.
     #[must_use]
     pub fn at(mut self, endpoint: &str) -> Self {
