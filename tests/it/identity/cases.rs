@@ -244,3 +244,10 @@ fn fields_that_a_hub_does_not_compare_are_refused_one_by_one() {
     let done = program::run(&["identity", "match", "--input", file.path().to_str().unwrap(), "--output", "-", "--one-by-one"]);
     assert!(done.stderr.contains("CH-5403") && done.stdout.is_empty(), "{}", done.stderr);
 }
+
+/// One by one these depend on who comes first, or have a birthday that no dataset takes.
+#[test]
+fn what_only_a_whole_file_shows() {
+    let cases: Vec<Case> = serde_json::from_str(include_str!("../../fixtures/same_person_whole.json")).unwrap();
+    assert_eq!(wrong(&cases, &matched(&cases, &[])), "");
+}

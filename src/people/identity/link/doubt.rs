@@ -3,7 +3,7 @@
 use super::{
     compare::Level,
     engine::{Engine, Verdict},
-    guard::{DOOR, DROPPED, ELSEWHERE, NEAR, ONE_CHARACTER, PLACE, SURNAME},
+    guard::{DOOR, DROPPED, ELSEWHERE, NEAR, ONE_CHARACTER, PLACE, SURNAME, length},
     people::PersonNo,
     profile::Holds,
     score::Score,
@@ -50,7 +50,10 @@ impl Engine {
         let doubt = match score.levels[name] {
             None if has_one_birthday && self.is_at_home(&score) => Doubt::TwoScripts,
             Some(..DROPPED) if is_alike => Doubt::Namesake { elsewhere },
-            Some(DROPPED) if is_alike => Doubt::Shortened { elsewhere },
+            // Clerks drop characters and add none: 高飞敏 is the sister of a 高敏 whom several records know, unless a birthday tells.
+            Some(DROPPED) if is_alike && (judge.level(&score, Kind::Date).is_some() || !is_longer(name, one, known)) => {
+                Doubt::Shortened { elsewhere }
+            }
             // A slip is in one record.
             Some(level @ ONE_CHARACTER..=SURNAME) if has_one_birthday && one.times(name) == 1 && known.times(name) > 1 => {
                 Doubt::Twin {
@@ -86,6 +89,12 @@ impl Engine {
             None => self.is_at_home(score),
         }
     }
+}
+
+fn is_longer(name: usize, one: &impl Holds, known: &impl Holds) -> bool {
+    let longest = known.each(name).map(length).max().unwrap_or_default();
+    let is_it = |value: &Value| length(value) > longest && !matches!(value, Value::Name(it) if it.has_parts());
+    longest > 0 && known.times(name) > 1 && one.each(name).any(is_it)
 }
 
 fn end_differently(one: &Value, other: &Value) -> bool {

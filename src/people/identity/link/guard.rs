@@ -75,10 +75,12 @@ impl Judge {
         self.check_needs(score, one, other);
     }
 
-    /// Whether another person fits nearly as well as the best. A twin does not, where the name is read in full and is not the twin's.
+    /// Whether another person fits nearly as well as the best. A twin does not, where the name is read in full and is not the twin's; nor does
+    /// the relative whose number was given, where name and home are another's.
     pub(super) fn is_rival(&self, best: &Score, other: &Score) -> bool {
         let is_named = self.level(best, Kind::Name).is_some_and(|level| level <= 1);
-        best.bits - other.bits < self.rules.decide.rival && !(is_named && other.other_veto && !self.has_number_for_it(other))
+        let is_other = !self.has_number_for_it(other) || (best.at_home && self.level(other, Kind::Name) >= Some(SURNAME));
+        best.bits - other.bits < self.rules.decide.rival && !(is_named && other.other_veto && is_other)
     }
 
     /// Whether those who look like this are two as good as always, so that nobody needs to be asked.
@@ -315,7 +317,7 @@ fn are_years_apart(place: usize, one: &impl Holds, other: &impl Holds, years: u1
 }
 
 /// Characters of a name, if they are all known.
-fn length(value: &Value) -> usize {
+pub(super) fn length(value: &Value) -> usize {
     match value {
         Value::Name(name) if !name.is_partial() && !name.is_in_letters() => name.chars.len(),
         _ => 0,

@@ -294,14 +294,18 @@ fn telling_more(kind: Kind, one: (Level, f32), other: (Level, f32)) -> (Level, f
 }
 
 /// The values of a field, but for a filling or a month where the real birthday is known: strangers have the same, and it would hide that
-/// their birthdays differ.
+/// their birthdays differ. So would a sex that one record gives against three.
 fn telling(place: usize, one: &impl Holds) -> impl Iterator<Item = &Value> {
     let is_filling = move |day: &Day| {
         let is_real =
             |other: &Day| if day.is_epoch() { other.year != day.year } else { other.day != 0 && day.shares_month(*other) };
         day.is_vague() && one.each(place).any(|other| matches!(other, Value::Date(other) if is_real(other)))
     };
-    one.each(place).filter(move |value| !matches!(value, Value::Date(day) if is_filling(day)))
+    let is_outvoted = move |value: &Value| {
+        let is_usual = |other: &Value| one.givers(place, other) > 2;
+        matches!(value, Value::Category(_)) && one.givers(place, value) == 1 && one.each(place).any(is_usual)
+    };
+    one.each(place).filter(move |value| !matches!(value, Value::Date(day) if is_filling(day)) && !is_outvoted(value))
 }
 
 pub(super) fn is_part(value: &Value) -> bool {

@@ -54,7 +54,10 @@ fn are_years_apart(one: Day, other: Day) -> bool {
 /// Days of two calendars that are not exactly each other's, or a birthday in a neighbouring year.
 fn is_near(one: Day, other: Day) -> bool {
     let is_close = || one.date().zip(other.date()).is_some_and(|(one, other)| (one - other).whole_days().abs() <= FAR_DAYS);
-    one.year.abs_diff(other.year) <= 2 && ((one.month, one.day) == (other.month, other.day) || is_close())
+    // The twelfth month of the lunar year lies in the next one.
+    let months = |day: Day| u32::from(day.year) * 12 + u32::from(day.month);
+    let is_next = one.day.min(other.day) == 0 && one.month.min(other.month) > 0 && months(one).abs_diff(months(other)) <= 2;
+    one.year.abs_diff(other.year) <= 2 && ((one.month, one.day) == (other.month, other.day) || is_close() || is_next)
 }
 
 pub(super) fn addresses(one: &Address, other: &Address) -> Option<Level> {

@@ -107,6 +107,30 @@ fn a_few_cases_and_those_of_another_kind_decide_nothing() {
 }
 
 #[test]
+fn a_character_is_dropped_and_none_is_added() {
+    let undated = |one: &Somebody, name: &[char], with_number: bool| {
+        let mut texts = one.says(with_number);
+        (texts[0], texts[2]) = (Some(name.iter().collect()), None);
+        texts
+    };
+    let short = |one: &Somebody| [one.name[0], one.name[2]];
+    let joins = |known: &[char], doubtful: &[char]| {
+        let four = |one: Somebody| [one.says(true), one.says(true), one.says(false), undated(&one, &short(&one), true)];
+        let (first, mut all) = (Somebody::at(0), Vec::from_iter((1..200).map(Somebody::at).flat_map(four)));
+        let mut own = first.says(true);
+        own[0] = Some(known.iter().collect());
+        all.extend((200..220).map(|place| Somebody::at(place).says(false)));
+        all.extend([own.clone(), own, undated(&first, doubtful, false)]);
+        let raws: Vec<Raw> =
+            all.into_iter().enumerate().map(|(id, texts)| Raw { id: id.to_string(), texts, ..Raw::default() }).collect();
+        let persons = batch::cluster(&Rules::built_in().unwrap(), &Model::built_in().unwrap(), &raws).unwrap().persons;
+        persons[raws.len() - 1] == persons[raws.len() - 2]
+    };
+    let (long, short) = (['邝', '飞', '岚'], ['邝', '岚']);
+    assert_eq!((joins(&long, &short), joins(&short, &long)), (true, false));
+}
+
+#[test]
 fn a_name_alone_is_never_enough() {
     let bare = |one: &Somebody| Somebody { born: String::new(), ..one.living("") };
     let texts = |one: &Somebody| [one.says(true), one.says(true), one.says(false)];
