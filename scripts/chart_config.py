@@ -4,7 +4,8 @@ reads it there. Then what only manifests and files together can show:
 
 - every ${NAME} of a connected adapter and of a partner has a variable in the pods that need it, every file that is named is mounted;
 - the network is open to each webhook partner, and to no other address than its file allows;
-- there are no more routers than partitions.
+- there are no more routers than partitions;
+- archive, lake and drop folders lie on volumes that outlast a pod.
 
 Datasets that no partner receives are told as a note: their records would be set aside.
 
@@ -23,7 +24,7 @@ from typing import NamedTuple
 import yaml
 
 from chart_partners import missing_of_partners, openings, unclaimed
-from chart_pod import SHARE, Manifest, Pod, Wrong, environment, lay_out, missing, moved, names, read
+from chart_pod import SHARE, UNKNOWN, Manifest, Pod, Wrong, environment, lay_out, missing, moved, names, read
 
 # The loader in C where there is one: the same, and ten times as fast.
 LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
@@ -72,6 +73,15 @@ def routers(pod: Pod, root: Path, manifests: list[Manifest], sources: Path) -> I
         yield f"up to {most} routers, but `bus.partitions` is {partitions}: the others would never work"
 
 
+def fleeting(pod: Pod, root: Path, sources: Path) -> Iterator[str]:
+    """Places that the settings name for what must stay, and that would go with the pod."""
+    for section, key, role in [("retention", "archive", "deliver"), ("lake", "url", "deliver"), ("paths", "inbox", "adapters")]:
+        written = layers(pod, root, sources)[-1].get(section, {}).get(key, "")
+        place = pod.variables().get(f"CIVILHUB__{section}__{key}".upper(), written).removeprefix("file://")
+        if pod.role == role and place not in ("", UNKNOWN) and "://" not in place and not pod.keeps(place):
+            yield f"{pod.name}: `{section}.{key}` is on no volume that outlasts the pod: see `extraVolumes`"
+
+
 class Report(NamedTuple):
     """What was found in one release."""
 
@@ -96,6 +106,7 @@ def examine(manifests: list[Manifest], binary: str | None, sources: Path) -> Rep
                     faults.extend(check(pod, root, binary))
                 for lack in credentials(pod, root, manifests, sources):
                     lacks.setdefault(lack, []).append(pod.name)
+                faults.extend(fleeting(pod, root, sources))
                 if pod.role == "deliver":
                     faults.extend(openings(pod, root, manifests))
                 if pod.role == "router":

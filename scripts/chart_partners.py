@@ -51,7 +51,7 @@ def calls(partner: dict[str, Any], given: set[str] | None) -> tuple[set[Network]
     networks, ports = set(map(ipaddress.ip_network, partner.get("endpoint_networks", []))), set()
     for endpoint in (partner.get("transport", {}), partner.get("query", {})):
         url = endpoint.get("url", "")
-        if not url or (given is not None and not variables(endpoint) <= given):
+        if not url or url.startswith("file:") or (given is not None and not variables(endpoint) <= given):
             continue
         networks |= {ipaddress.ip_network(network) for network in endpoint.get("allow", [])}
         if "${" not in url:
@@ -70,7 +70,11 @@ def openings(pod: Pod, root: Path, manifests: list[Manifest]) -> Iterator[str]:
         cidrs = {ipaddress.ip_network(to["ipBlock"]["cidr"]) for rule in rules for to in rule["to"]}
         for network in sorted(allowed - cidrs, key=str):
             yield f"{file.stem}: `allow` names {network}, which no network policy opens: see `network.egress` of the partner"
-        for network in sorted(cidrs - calls(read(file), None)[0], key=str):
+        # The server of a folder or a lake stands in no `allow`.
+        is_store = read(file).get("transport", {}).get("kind") in ("file", "lake")
+        if is_store and ports and not rules:
+            yield f"{file.stem}: no network policy opens its server: see `network.egress` of the partner"
+        for network in sorted(() if is_store else cidrs - calls(read(file), None)[0], key=str):
             yield f"{file.stem}: the network is open to {network}, which `allow` of its file does not name"
         for port in sorted(ports - {port["port"] for rule in rules for port in rule["ports"]} if rules else ()):
             yield f"{file.stem}: port {port} of its address is not open"

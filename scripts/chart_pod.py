@@ -42,6 +42,11 @@ class Pod:
                 found[name] = ADDRESSES.get(name, UNKNOWN)
         return found
 
+    def keeps(self, place: str) -> bool:
+        """Whether what is written there is still there in the next pod."""
+        over = [mount for mount in self.container["volumeMounts"] if Path(place).is_relative_to(mount["mountPath"])]
+        return bool(over) and "emptyDir" not in self.volumes[max(over, key=lambda mount: len(mount["mountPath"]))["name"]]
+
     def files(self) -> dict[str, str | None]:
         """Path in the pod to text; None for a folder that is only there."""
         found: dict[str, str | None] = {}

@@ -48,7 +48,7 @@ spec:
       {{- include "civilhub.podSecurity" $root | nindent 6 }}
       terminationGracePeriodSeconds: {{ $root.Values.drain.gracePeriodSeconds }}
       {{- with $values.priorityClassName }}
-      priorityClassName: {{ . }}
+      priorityClassName: {{ . | quote }}
       {{- end }}
       {{- with $values.nodeSelector }}
       nodeSelector:
@@ -76,6 +76,19 @@ spec:
             limits: {memory: 256Mi}
           volumeMounts:
             {{- include "civilhub.mounts.store" $root | nindent 12 }}
+        {{- if eq $role "router" }}
+        # A new pod knows no last good version of a partner's file, and records would pass that partner by: the old pods go on.
+        - name: partners
+          {{- include "civilhub.container" $root | nindent 10 }}
+          args: [partner, list]
+          env:
+            {{- include "civilhub.env" (dict "root" $root "role" $role) | nindent 12 }}
+          resources:
+            requests: {cpu: 50m, memory: 64Mi}
+            limits: {memory: 256Mi}
+          volumeMounts:
+            {{- include "civilhub.mounts" (dict "root" $root "role" $role) | nindent 12 }}
+        {{- end }}
       containers:
         - name: {{ $role }}
           {{- include "civilhub.container" $root | nindent 10 }}
@@ -106,7 +119,7 @@ enableServiceLinks: false
 {{- with concat (.Values.image.pullSecrets | default list) (dig "imagePullSecrets" list .Values.global) | uniq }}
 imagePullSecrets:
   {{- range . }}
-  - name: {{ . | quote }}
+  - name: {{ if kindIs "map" . }}{{ .name | quote }}{{ else }}{{ . | quote }}{{ end }}
   {{- end }}
 {{- end }}
 securityContext:
@@ -299,7 +312,7 @@ readinessProbe:
       {{- range $root.Values.partners }}
       {{- if .existingConfigMap }}
       - configMap:
-          name: {{ .existingConfigMap }}
+          name: {{ .existingConfigMap | quote }}
           items: [{key: {{ .slug }}.toml, path: {{ .slug }}.toml}]
       {{- end }}
       {{- end }}
@@ -326,7 +339,7 @@ readinessProbe:
 {{- if .adapter }}
 - name: {{ include "civilhub.adapterVolume" . }}
   configMap:
-    name: {{ default (include "civilhub.named" (dict "root" $root "suffix" (printf "adapter-%s" .slug))) .adapter.existingConfigMap }}
+    name: {{ default (include "civilhub.named" (dict "root" $root "suffix" (printf "adapter-%s" .slug))) .adapter.existingConfigMap | quote }}
 {{- end }}
 {{- end }}
 {{- if eq .role "adapters" }}
@@ -364,7 +377,7 @@ readinessProbe:
 {{- define "civilhub.claim" -}}
 - name: {{ .name }}
 {{- if .values.existingClaim }}
-  persistentVolumeClaim: {claimName: {{ .values.existingClaim }}}
+  persistentVolumeClaim: {claimName: {{ .values.existingClaim | quote }}}
 {{- else if .values.enabled }}
   persistentVolumeClaim: {claimName: {{ include "civilhub.named" (dict "root" .root "suffix" .name) }}}
 {{- else }}

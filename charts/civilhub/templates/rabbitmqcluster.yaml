@@ -15,7 +15,7 @@ spec:
   persistence:
     storage: {{ $broker.storage.size }}
     {{- with $broker.storage.className }}
-    storageClassName: {{ . }}
+    storageClassName: {{ . | quote }}
     {{- end }}
   rabbitmq:
     # Partitions of `records` are a consistent-hash exchange.

@@ -13,7 +13,7 @@ metadata:
 spec:
   accessModes: {{ toJson .values.accessModes }}
   {{- with .values.storageClassName }}
-  storageClassName: {{ . }}
+  storageClassName: {{ . | quote }}
   {{- end }}
   resources:
     requests: {storage: {{ .values.size }}}

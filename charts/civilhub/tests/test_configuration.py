@@ -104,6 +104,22 @@ class Checked(unittest.TestCase):
         for part in ("names 10.1.0.0/16", "open to 10.9.0.0/16", "port 8443"):
             self.assertIn(part, told)
 
+    def test_a_partner_that_takes_files(self):
+        def told(url, more=""):
+            return faults("minimal", f"partners: [{{slug: p, file: \"[transport]\\nkind = 'file'\\nurl = '{url}'\"{more}}}]")
+
+        self.assertEqual(told("file:///mnt/p"), [])
+        self.assertIn("no network policy opens its server", "\n".join(told("sftp://hub@10.1.0.7/drop")))
+        self.assertEqual(told("sftp://hub@10.1.0.7/drop", ", network: {egress: [{cidrs: [10.1.0.7/32], ports: [22]}]}"), [])
+
+    def test_an_archive_that_would_go_with_the_pod(self):
+        def told(place):
+            return faults("minimal", f"configuration: {{file: \"[retention]\\narchive = '{place}'\"}}")
+
+        for place in ("/var/lib/civilhub/archive", "/mnt/nowhere"):
+            self.assertIn("`retention.archive` is on no volume", "\n".join(told(place)))
+        self.assertEqual(told("s3://civil/archive"), [])
+
     def test_more_routers_than_partitions(self):
         self.assertIn("`bus.partitions` is 4", "\n".join(faults("minimal", "router: {replicas: 9}")))
 

@@ -113,6 +113,10 @@ class Secrets(unittest.TestCase):
             "partners: [{slug: a, file: \"url = 'https://u:Geheim1$x@b/x'\"}]": "`partners[0].file`",
             "partners: [{slug: a, file: \"token = 'Geheim1Geheim1'\"}]": "`partners[0].file`",
             "configuration: {file: \"[oidc]\\nclient_secret = 'Geheim1'\"}": "`configuration.file`",
+            "configuration: {file: \"[env]\\nAWS_SECRET_ACCESS_KEY = 'Geheim1'\"}": "`configuration.file`",
+            "configuration: {file: \"[env]\\nA_URL = 'odbc:DSN=a;PWD=Geheim1'\"}": "`configuration.file`",
+            "configuration: {file: \"[store]\\nurl = 'postgres://db/x?user=a&password=Geheim1'\"}": "`configuration.file`",
+            "extraEnv: [{name: CIVILHUB__OIDC__CLIENT_SECRET, value: Geheim1}]": "`extraEnv`",
             "router: {extraEnv: [{name: CIVILHUB__BUS__URL, value: 'amqp://u:Geheim1@h/v'}]}": "`router.extraEnv`",
         }
         for values, place in cases.items():
@@ -122,6 +126,8 @@ class Secrets(unittest.TestCase):
             self.assertNotIn("R2VoZWlt", told)
 
     def test_what_only_looks_like_a_secret_is_taken(self):
+        for name, value in [("A_URL", "odbc:DSN=a;PWD={$(P)}"), ("A_TOKEN", "Bearer $(T)"), ("A_TOKEN", "/run/secrets/a")]:
+            render("minimal", values=f"extraEnv: [{{name: {name}, value: '{value}'}}]")
         reference = (SOURCES / "config/civilhub.toml").read_text()
         texts = (reference, "token = '${A_TOKEN}'", f"token = 'sha256:{'0a' * 32}'", "secret_file = '/run/x'", "url = 'amqp://${U}:${P}@h/v'")
         for text in texts:
