@@ -39,7 +39,8 @@ completions fish fish/vendor_completions.d/civilhub.fish
 
 units=$tree/usr/lib/systemd/system
 install -D -m 644 -t "$units" packaging/civilhub.service
-sed -e 1d -e 's/^Description=.*/&, role %i/' -e 's/^ExecStart=.*/& %i/' packaging/civilhub.service >"$units/civilhub@.service"
+sed -e 1d -e 's/^Description=.*/&, role %i/' -e 's/^ExecStart=.*/& %i/' \
+  -e 's|^EnvironmentFile=.*|&\nEnvironmentFile=-/etc/civilhub/%i.env|' packaging/civilhub.service >"$units/civilhub@.service"
 
 # The folder `examples` is no configuration: it follows the program.
 install -d -m 750 "$tree/etc/civilhub"
