@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Books, NOT_NOTED, What, book::failed, versions};
+use super::{Books, NOT_NOTED, NOT_RECEIVED, What, book::failed, versions};
 use base::{
     clock,
     envelope::{DeliveryId, Occurrence, SubscriptionId, object_of},
@@ -13,12 +13,30 @@ use store::Error;
 
 /// A webhook that disputes before it answers waits for itself: it is told to come again before its own call runs out.
 const PATIENCE: Duration = Duration::from_secs(3);
+/// Before the router's commit nothing in the store tells of a call to a webhook, or leads from an event to its delivery.
+const SECOND_LOOK: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(50);
 /// Milliseconds after which a row of a mailbox without a receipt is one whose receipt has been forgotten.
 const LATELY: i64 = 3_600_000;
 
+/// What `look` finds when the books have caught up.
+pub(super) async fn patiently<T, F: Future<Output = Result<T, Fault>>>(
+    books: &Books,
+    partner: &str,
+    what: &What,
+    look: impl Fn() -> F,
+) -> Result<T, Fault> {
+    wait(books, partner, what).await?;
+    match look().await {
+        Err(fault) if fault.code == NOT_RECEIVED => tokio::time::sleep(SECOND_LOOK).await,
+        found => return found,
+    }
+    wait(books, partner, what).await?;
+    look().await
+}
+
 /// Returns once the books have caught up with what a partner names, at once if they are not behind.
-pub(super) async fn wait(books: &Books, partner: &str, what: &What) -> Result<(), Fault> {
+async fn wait(books: &Books, partner: &str, what: &What) -> Result<(), Fault> {
     let Some(named) = named(books, partner, what).await.map_err(failed)? else { return Ok(()) };
     let began = Instant::now();
     while is_ahead(books, partner, &named).await.map_err(failed)? {

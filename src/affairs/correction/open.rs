@@ -68,20 +68,11 @@ pub async fn open(
     workdays: u16,
 ) -> Result<Opened, Fault> {
     check(claim)?;
-    if let Who::Partner(partner) = who {
-        ahead::wait(books, partner, what).await?;
-    }
-    let object = find(books, who, what).await?;
-    let also = object.event.as_ref().map(|(event, sequence)| (event.as_str(), *sequence));
-    // An event that was only named is no proof that it is one of this object.
-    let proven = if matches!(what, What::Delivery(_)) { also } else { None };
-    let words = versions::of(&books.store, &object.id, proven).await.map_err(failed)?;
-    let version = match also {
-        Some((event, _)) => words.into_iter().find(|version| version.event_id == event),
-        None => words.into_iter().next_back(),
+    let meant = || meant(books, agreements, who, what, claim);
+    let (object, version) = match who {
+        Who::Partner(partner) => ahead::patiently(books, partner, what, meant).await?,
+        Who::Office => meant().await?,
     };
-    let version = version.ok_or_else(not_received)?;
-    received(books, agreements, who, &version, claim).await?;
     let id = id(who, &object.id, &version.event_id, &claim.pointer);
     let field = Field { dispute: &id, pointer: &claim.pointer };
     let said = compare::said(books, agreements, &field, &version).await.map_err(failed)?;
@@ -93,6 +84,28 @@ pub async fn open(
             Err(_) => tries += 1,
         }
     }
+}
+
+/// The word that is disputed, if it was received.
+async fn meant(
+    books: &Books,
+    agreements: &Agreements,
+    who: &Who,
+    what: &What,
+    claim: &Claim,
+) -> Result<(Object, Version), Fault> {
+    let object = find(books, who, what).await?;
+    let also = object.event.as_ref().map(|(event, sequence)| (event.as_str(), *sequence));
+    // An event that was only named is no proof that it is one of this object.
+    let proven = if matches!(what, What::Delivery(_)) { also } else { None };
+    let words = versions::of(&books.store, &object.id, proven).await.map_err(failed)?;
+    let version = match also {
+        Some((event, _)) => words.into_iter().find(|version| version.event_id == event),
+        None => words.into_iter().next_back(),
+    };
+    let version = version.ok_or_else(not_received)?;
+    received(books, agreements, who, &version, claim).await?;
+    Ok((object, version))
 }
 
 fn check(claim: &Claim) -> Result<(), Fault> {

@@ -265,6 +265,26 @@ async fn a_partner_that_is_quicker_than_the_books_waits_for_them() {
 }
 
 #[tokio::test]
+async fn an_event_that_the_router_has_not_noted_yet_is_looked_for_again() {
+    let world = World::new().await;
+    let (source, dataschema) = ("/systems/tekun".to_owned(), "person/v1".to_owned());
+    let named = What::Record { source, dataschema, subject: "k1".to_owned(), event: Some("e1".to_owned()) };
+    let (who, claim) =
+        (Who::Partner("p".to_owned()), Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None });
+    // The word comes at the end of the first look, however slow the machine is.
+    let looks = AtomicUsize::new(0);
+    let look = || async {
+        let found = versions::of(&world.books.store, &object_of("", "/systems/tekun", "person/v1", "k1"), None).await.unwrap();
+        if looks.fetch_add(1, Ordering::Relaxed) == 0 {
+            world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+        }
+        found.into_iter().find(|word| word.event_id == "e1").ok_or_else(|| base::error::Fault::new(NOT_RECEIVED, ""))
+    };
+    assert!(ahead::patiently(&world.books, "p", &named, look).await.is_ok());
+    assert!(open::open(&world.books, &world.agreements, &who, &named, &claim, 10).await.unwrap().fresh);
+}
+
+#[tokio::test]
 async fn the_value_is_kept_as_a_hash_of_this_dispute_only() {
     let world = World::new().await;
     world.word("e1", 1, &["p", "h"], &[("p", "张伟"), ("h", "张伟")]).await;
