@@ -4,8 +4,8 @@
 
 use serde_json::Value;
 
-use super::{gather::Batch, judge::Found, rule::Rule};
-use store::{Error, Rows, Store};
+use super::{gather::Batch, judge::Found, rule::Rule, unit::Seen};
+use store::{Error, Rows, Store, facts::alert::Alert};
 
 /// Causes that one alert names, at most.
 const MOST: usize = 50;
@@ -41,21 +41,33 @@ pub(super) async fn follow(store: &Store, rules: &[Rule], batch: &Batch, found: 
             }
             // It goes on naming what was answered.
             "closed" => alert.evidence = before,
-            _ => join(&mut alert.evidence, &before),
+            _ => join(&mut alert.evidence, &each(&before).filter(|cause| !is_withdrawn(batch, cause)).cloned().collect()),
         }
     }
     Ok(reopened)
 }
 
 fn reopening(rules: &[Rule], found: &Found) -> Rows {
-    let reopens = |id: &str| rules.iter().any(|rule| rule.form.reopens && rule.form.id == id);
-    found.alerts.values().filter(|alert| reopens(&alert.rule)).map(|alert| &alert.id).collect()
+    found.alerts.values().filter(|alert| gathers(rules, alert)).map(|alert| &alert.id).collect()
+}
+
+/// Whether an alert is of such a rule.
+pub(super) fn gathers(rules: &[Rule], alert: &Alert) -> bool {
+    rules.iter().any(|rule| rule.form.reopens && rule.form.id == alert.rule)
 }
 
 /// Whether the rules cannot have shown its record by then. Alerts of earlier versions do not name all causes that they had.
 fn came_since(batch: &Batch, cause: &Value, closed_at: i64) -> bool {
     let mut since = batch.facts.iter().filter(|fact| fact.is_new || fact.at > closed_at);
-    since.any(|fact| cause["subject"] == fact.subject && cause["system"] == fact.system && cause["dataset"] == fact.dataset)
+    since.any(|fact| is_of(cause, fact))
+}
+
+fn is_withdrawn(batch: &Batch, cause: &Value) -> bool {
+    batch.facts.iter().any(|fact| fact.deleted && is_of(cause, fact))
+}
+
+fn is_of(cause: &Value, fact: &Seen) -> bool {
+    cause["subject"] == fact.subject && cause["system"] == fact.system && cause["dataset"] == fact.dataset
 }
 
 /// A cause is an object of a source, whatever its newest record is.

@@ -98,7 +98,7 @@ impl Engine {
         let batch = around(&self.store, &self.keys, &objects).await?;
         let mut found = self.judge(&batch);
         let reopened = causes::follow(&self.store, &self.rules, &batch, &mut found).await?;
-        let gone = self.gone(&batch, &objects, &found).await?;
+        let gone = self.gone(&batch, &objects, &mut found).await?;
         // What cannot be judged goes to the end of the line, and stops only itself.
         let now = clock::millis();
         let done = Arg::rows(due.iter().map(|(object, at)| (object, at, if batch.shut.contains(object) { now } else { 0 })));
@@ -155,7 +155,7 @@ impl Engine {
     }
 
     /// Open alerts on the facts of a batch that no rule finds any more, whoever's facts it is held against.
-    async fn gone(&self, batch: &Batch, objects: &[String], found: &Found) -> Result<Vec<String>, Error> {
+    async fn gone(&self, batch: &Batch, objects: &[String], found: &mut Found) -> Result<Vec<String>, Error> {
         let sql = "SELECT id, rule, object_id FROM alert WHERE state = 'open' AND object_id IN (SELECT value ->> 0 FROM {rows})";
         let looked = batch.facts.iter().map(|fact| &fact.object_id).chain(objects);
         let open = self.store.read(sql, &[Arg::rows(looked)]).await?;
@@ -167,6 +167,10 @@ impl Engine {
             let objects: Vec<String> = over.iter().map(|row| row.text(2)).collect();
             let all = around(&self.store, &self.keys, &objects).await?;
             let again = self.judge(&all);
+            // One that holds by other causes names those from now on.
+            let holding =
+                over.iter().filter_map(|row| again.alerts.get(row.str(0))).filter(|alert| causes::gathers(&self.rules, alert));
+            found.alerts.extend(holding.map(|alert| (alert.id.clone(), alert.clone())));
             over.retain(|row| {
                 !again.alerts.contains_key(row.str(0)) && !again.failed.contains_key(row.str(1)) && !all.shut.contains(row.str(2))
             });

@@ -32,7 +32,7 @@ impl World {
         let mut event = stand_in(b"");
         event.data.quality = serde_json::from_value(record["quality"].clone()).unwrap_or_default();
         event.source = format!("/systems/{system}");
-        event.kind = format!("{dataset}.upsert");
+        event.kind = format!("{dataset}.{}", record["op"].as_str().unwrap_or("upsert"));
         event.subject = subject.to_owned();
         record["time"].as_str().unwrap_or("2017-07-01T00:00:00+08:00").clone_into(&mut event.time);
         event.division = "220105004001".to_owned();

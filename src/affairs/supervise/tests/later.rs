@@ -55,6 +55,15 @@ async fn a_closed_review_is_opened_by_a_new_cause_and_by_no_old_one() {
 }
 
 #[tokio::test]
+async fn a_death_that_was_a_mistake_is_no_evidence() {
+    let world = bereaved().await;
+    world.tell("funeral", "funeral-record", "p2", &["p2"], json!({ "op": "delete" })).await;
+    assert_eq!(world.open().await, ["review-death ud"]);
+    let evidence = &world.texts("SELECT evidence FROM alert").await[0];
+    assert!(evidence.contains("\"p3\"") && !evidence.contains("\"p2\""), "{evidence}");
+}
+
+#[tokio::test]
 async fn a_closed_review_that_does_not_name_all_its_old_causes_stays_closed() {
     let world = bereaved().await;
     decide(&world, Deed::Close).await;
