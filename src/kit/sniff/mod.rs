@@ -155,11 +155,12 @@ fn dbf(bytes: &[u8]) -> Option<Form> {
 }
 
 /// The rows above the first that tells of a person. No header is looked for from there on: a later row of words alone would be taken
-/// for it, its words be printed, and the rows above it be passed over. A 女 above a number heads a column that counts women.
+/// for it, its words be printed, and the rows above it be passed over. A 女 above a number, or beside a 男, heads a column that counts.
 fn above_persons(rows: &[Vec<String>]) -> &[Vec<String>] {
     let is_word = |cell: &String| cell.chars().any(is_ideograph);
     let tells = |row: usize| {
-        let is_sex = |at: usize| rows.get(row + 1).is_none_or(|below| below.get(at).is_some_and(is_word));
+        let has_both = ["男", "女"].iter().all(|sex| rows[row].iter().any(|cell| cell == sex));
+        let is_sex = |at: usize| !has_both && rows.get(row + 1).is_none_or(|below| below.get(at).is_some_and(is_word));
         let mut cells = rows[row].iter().enumerate();
         cells.any(|(at, cell)| ResidentId::parse(cell).is_ok() || matches!(cell.as_str(), "男" | "女") && is_sex(at))
     };
@@ -171,15 +172,21 @@ fn distinct(cells: &[String]) -> usize {
     cells.iter().filter(|cell| !cell.is_empty()).collect::<BTreeSet<_>>().len()
 }
 
-/// Names of columns have letters and no long numbers, and most columns have one of their own: of one that stands twice the decoder
-/// tells. `填报单位：…` is a line above the table.
+/// Whether a row has a word that most headers have, and no value does.
+fn has_usual_name(cells: &[String]) -> bool {
+    cells.iter().any(|cell| ["姓名", "名称", "编号", "序号"].iter().any(|word| cell.ends_with(word)))
+}
+
+/// Names of columns have letters and no long numbers, and most columns have one. Each is there once, or the row is plainly a header, of
+/// which the decoder tells. `填报单位：…` is a line above the table.
 fn is_header(cells: &[String]) -> bool {
     let names: Vec<&String> = cells.iter().filter(|cell| !cell.is_empty()).collect();
     let named = |cell: &String| {
         let long = cell.split(|c: char| !c.is_ascii_digit()).any(|digits| digits.len() >= DIGITS);
         !long && cell.len() <= 256 && cell.chars().any(|c| c.is_ascii_alphabetic() || is_ideograph(c))
     };
-    distinct(cells) * 2 > cells.len()
+    names.len() * 2 > cells.len()
+        && (distinct(cells) == names.len() || has_usual_name(cells))
         && names.iter().all(|cell| named(cell))
         && names.iter().filter(|cell| cell.trim_end_matches('：').contains('：')).count() * 2 <= names.len()
 }
@@ -270,6 +277,8 @@ mod tests {
         assert_eq!(header(""), "F1,F2,F3,F4,F5");
         assert_eq!(header("填报单位：永春镇,,填报人：王德福,日期：2017年7月,\n编号,姓名,号码,男,女\n"), "编号,姓名,号码,男,女");
         assert_eq!(header("基本,基本,证件,甲,乙\n编号：,姓名：,号码：,甲：,女\n"), "编号：,姓名：,号码：,甲：,女");
+        assert_eq!(header("乡镇,总人数,户数,男,女\n单位,人,户,人,人\n"), "乡镇,总人数,户数,男,女");
+        assert_eq!(header("填报人,王德福,号码,220171197211050029,\n编号,姓名,号码,甲,乙\n"), "编号,姓名,号码,甲,乙");
         let twice = format!("编号,姓名,号码,备注,备注\n{rows}");
         let faults = sniff(twice.as_bytes(), None).unwrap().rows(twice.as_bytes()).unwrap_err();
         assert!(faults[0].message.contains("`备注` twice"), "{faults:?}");

@@ -5,7 +5,7 @@ use std::io::{Cursor, Read};
 use toml::Value as Toml;
 use zip::ZipArchive;
 
-use super::{Form, LIMIT, above_persons, distinct, is_header, sniff, text::text};
+use super::{Form, LIMIT, above_persons, distinct, has_usual_name, is_header, sniff, text::text};
 use adapter::decode::{
     inflate,
     xlsx::look::{is_page, look},
@@ -77,10 +77,19 @@ fn header(rows: &[Vec<String>]) -> Option<Vec<String>> {
     let filled = |row: &[String]| row.iter().filter(|cell| !cell.is_empty()).count();
     let mut best: Option<Vec<String>> = None;
     let mut above: &[String] = &[];
-    for row in above_persons(rows) {
+    let first_person = above_persons(rows).len();
+    for (at, row) in rows.iter().enumerate() {
+        if at >= first_person && (best.is_some() || !has_usual_name(row)) {
+            continue;
+        }
         let both: Vec<String> = (0..row.len().max(above.len()))
-            .map(|at| {
-                [row.get(at), above.get(at)].into_iter().flatten().find(|cell| !cell.is_empty()).cloned().unwrap_or_default()
+            .map(|column| {
+                [row.get(column), above.get(column)]
+                    .into_iter()
+                    .flatten()
+                    .find(|cell| !cell.is_empty())
+                    .cloned()
+                    .unwrap_or_default()
             })
             .collect();
         // A title is alone in its row: it is no part of a header.

@@ -3,7 +3,7 @@
 use encoding_rs::{Encoding, UTF_16LE};
 use toml::Value as Toml;
 
-use super::{Form, MAX_LINES, above_persons, distinct, is_header};
+use super::{Form, MAX_LINES, above_persons, has_usual_name, is_header};
 use adapter::decode::{
     charset::Charset,
     mark::{UTF8, wide},
@@ -114,13 +114,9 @@ pub fn table(bytes: &[u8]) -> Option<Form> {
     if trailer {
         form = form.with("trailer", "count-md5");
     }
-    let (above, is_it) = (above_persons(&table.records), |record: &Vec<String>| record.len() == table.width && is_header(record));
-    // A line that repeats names may stand for groups of the columns below it.
-    let groups = |at: usize| {
-        let has_repeats = distinct(&above[at]) < above[at].iter().filter(|cell| !cell.is_empty()).count();
-        has_repeats && above.get(at + 1).is_some_and(|below| is_it(below) && distinct(below) > distinct(&above[at]))
-    };
-    let header = above.iter().position(is_it).map(|at| at + usize::from(groups(at)));
+    let is_it = |record: &Vec<String>| record.len() == table.width && is_header(record);
+    let plainly = || table.records.iter().position(|record| is_it(record) && has_usual_name(record));
+    let header = above_persons(&table.records).iter().position(is_it).or_else(plainly);
     form.header = match header {
         Some(at) => table.records[at].clone(),
         None => (1..=table.width).map(|place| format!("F{place}")).collect(),
