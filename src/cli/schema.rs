@@ -117,8 +117,10 @@ fn diff(global: &Global, old: &Path, new: &Path, format: output::Format) -> anyh
     let (before, after) = (read(old)?, read(new)?);
     let dataset = before["$id"].as_str().and_then(|id| id.split('/').next()).unwrap_or_default().to_owned();
     let folder = global.config()?.paths.schemas;
-    let whole = |file: Value| if dataset == "common" { file } else { schema::inline::inlined(&folder, file) };
-    let changes = schema::diff(&whole(before), &whole(after));
+    let whole = |file: &Value| schema::inline::inlined(&folder, file).filter(|_| dataset != "common");
+    // Both or neither: the new one may refer to what comes with the same change.
+    let changes =
+        whole(&before).zip(whole(&after)).map_or_else(|| schema::diff(&before, &after), |(old, new)| schema::diff(&old, &new));
     let touched = touched(&plans(global)?, &dataset);
     if format.is_json() {
         output::json(&json!({ "dataset": dataset, "changes": changes, "adapters": touched.0, "partners": touched.1 }))?;

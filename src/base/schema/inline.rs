@@ -38,13 +38,13 @@ const LIST: [&str; 4] = ["allOf", "anyOf", "oneOf", "prefixItems"];
 /// Keywords whose value is a map from names to schemas.
 const MAP: [&str; 3] = ["dependentSchemas", "patternProperties", "properties"];
 
-/// A schema that is not in the folder, as it would be there. What refers to nothing that is there is left as it is.
-pub fn inlined(dir: &Path, schema: Value) -> Value {
+/// A schema that is not in the folder, as it would be there. None, if it refers to something that is not there.
+pub fn inlined(dir: &Path, schema: &Value) -> Option<Value> {
     const NAME: &str = "-/v1.json";
     let (mut folder, mut faults) = (Folder::read(dir, &mut Vec::new()), Vec::new());
     folder.files.insert(NAME.to_owned(), schema.clone());
     let whole = folder.inline(NAME, &mut faults);
-    if faults.is_empty() { whole } else { schema }
+    faults.is_empty().then_some(whole)
 }
 
 /// Every JSON file under the schema folder except examples, by its path relative to the folder.
