@@ -65,7 +65,7 @@ impl Json {
         let (input, _) = mark::open(input, false).map_err(read_error)?;
         let mut bytes = Vec::new();
         input.take(self.limits.bytes as u64 + 4).read_to_end(&mut bytes).map_err(read_error)?;
-        let (document, found) = json::salvage(bytes.strip_prefix(mark::UTF8).unwrap_or(&bytes), &self.limits)?;
+        let (document, found) = json::salvage_rows(bytes.strip_prefix(mark::UTF8).unwrap_or(&bytes), &self.limits, &self.items)?;
         let is_list = document.pointer(&self.items).is_some_and(Value::is_array);
         let (mut faults, mut outside) = (BTreeMap::<u64, Vec<Fault>>::new(), Vec::new());
         for fault in found {
@@ -198,6 +198,13 @@ mod tests {
         std::iter::from_fn(|| rows.next())
             .map(|row| row.map(|row| row.data.into_json()).map_err(|bad| (bad.number, bad.faults[0].code)))
             .collect()
+    }
+
+    #[test]
+    fn a_bad_row_under_a_chinese_name_stops_only_itself() {
+        let format = Json::new(&"items = '/数据'".parse().unwrap()).unwrap();
+        let rows = read(&format, r#"{"数据": [{"a": 1, "a": 2}, {"b": 2}]}"#.as_bytes());
+        assert_eq!(rows, [Err((1, json::DUPLICATE_KEY)), Ok(json!({"b": 2}))]);
     }
 
     #[test]
