@@ -17,7 +17,7 @@ use pipeline::deliver::webhook::Webhook;
 /// Faults of the policy, the model, the rules, log and traces, and the console's logins.
 fn tables(global: &Global) -> Vec<Fault> {
     let Ok(config) = global.config() else { return Vec::new() };
-    [doctor::lames(&config), hub::oidc::faults(&config), doctor::stops(&config)].concat()
+    [doctor::impairs(&config), hub::oidc::faults(&config), doctor::stops(&config)].concat()
 }
 
 pub(super) fn run(global: &Global, format: output::Format) -> anyhow::Result<ExitCode> {

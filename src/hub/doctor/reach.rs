@@ -70,7 +70,8 @@ async fn look(slug: &str, webhook: &Webhook) -> Seen {
     match wire::knock(&door, &allowed).await {
         Ok(sight) => {
             let mut seen = seen(sight, Finding::ok(Partners, format!("{place} opens")), &place);
-            if door.tls && seen.findings.iter().all(|finding| finding.status != Status::Fail) && lane.distrusts().await {
+            let is_valid = door.tls && seen.findings.iter().all(|finding| finding.status != Status::Fail);
+            if is_valid && tokio::time::timeout(wire::LIMIT, lane.distrusts()).await == Ok(true) {
                 seen.findings = vec![in_file(guard::Error::Untrusted.fault())];
             }
             seen

@@ -18,7 +18,7 @@ pub fn stops(config: &Config) -> Vec<Fault> {
 }
 
 /// What a hub starts with, and then has no supervision or no settlement.
-pub fn lames(config: &Config) -> Vec<Fault> {
+pub fn impairs(config: &Config) -> Vec<Fault> {
     let mut faults = rule::load(&config.paths.rules).err().unwrap_or_default();
     faults.extend(Policy::load(&config.paths.policies.join("medical-aid.json")).err());
     faults
@@ -31,6 +31,6 @@ pub(super) fn check(config: &Config) -> Check {
         let archive = config.archive_url().starts_with("s3:").then(|| crate::retention::archive(&config).err()).flatten();
         let fail = |fault: Fault| Finding::fault(Configuration, &fault);
         let warn = |fault: Fault| Finding { status: Status::Warn, ..fail(fault) };
-        stops(&config).into_iter().chain(archive).map(fail).chain(lames(&config).into_iter().map(warn)).collect::<Vec<_>>()
+        stops(&config).into_iter().chain(archive).map(fail).chain(impairs(&config).into_iter().map(warn)).collect::<Vec<_>>()
     })
 }

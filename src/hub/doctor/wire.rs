@@ -26,7 +26,7 @@ use crate::validity::Validity;
 use base::clock;
 
 /// Longest wait for a connection, for the handshake, for an answer.
-const LIMIT: Duration = Duration::from_secs(5);
+pub(super) const LIMIT: Duration = Duration::from_secs(5);
 
 /// Where to knock.
 #[derive(Debug, Clone)]
