@@ -147,8 +147,7 @@ impl Hub {
             lists.iter().map(|list| program::expect(0, &[&list[..], &[self.data().to_str().unwrap()]].concat()).stdout).collect();
         texts.push(self.running.log());
         for text in texts {
-            let number = text.split(|c: char| !c.is_ascii_digit()).find(|run| run.len() >= 17);
-            assert_eq!(number, None);
+            assert_eq!(crate::support::numbers::first(&text).map(|at| &text[at..at + 18]), None);
             assert!(!text.contains("王建国"));
         }
     }

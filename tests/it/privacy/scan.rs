@@ -2,6 +2,8 @@
 
 use std::{collections::HashSet, path::Path};
 
+use crate::support::numbers;
+
 /// Names and numbers of everybody in the truth of a simulation.
 pub struct Scan {
     numbers: HashSet<String>,
@@ -26,11 +28,11 @@ impl Scan {
         (self.names.iter().min().unwrap().clone(), self.numbers.iter().min().unwrap().clone())
     }
 
-    /// Every place of a text with `\d{17}[\dXx]` or with a name; the finding says where, with what stands around it.
+    /// Every place of a text with an identity number or with a name; the finding says where, with what stands around it.
     pub fn find(&self, what: &str, text: &str) -> Vec<String> {
         let mut found = Vec::new();
         for line in text.lines() {
-            if let Some(at) = identity_number(line.as_bytes()) {
+            if let Some(at) = numbers::first(line) {
                 found.push(format!("{what}: a number in `{}`", around(line, at)));
             }
             if let Some(name) = self.name_in(line) {
@@ -42,12 +44,8 @@ impl Scan {
 
     /// How often numbers and names of the truth stand in bytes, as UTF-8.
     pub fn count(&self, bytes: &[u8]) -> (usize, usize) {
-        let (mut numbers, mut at) = (0, 0);
-        while let Some(place) = identity_number(&bytes[at..]) {
-            let number = String::from_utf8_lossy(&bytes[at + place..at + place + 18]).to_ascii_uppercase();
-            numbers += usize::from(self.numbers.contains(&number));
-            at += place + 1;
-        }
+        let known = |at: &usize| self.numbers.contains(&String::from_utf8_lossy(&bytes[*at..at + 18]).to_ascii_uppercase());
+        let numbers = numbers::runs(bytes).filter(known).count();
         let text = String::from_utf8_lossy(bytes);
         (numbers, text.split(|c: char| !ideograph(c)).filter(|run| self.name_in(run).is_some()).count())
     }
@@ -71,18 +69,6 @@ impl Scan {
 /// Ideographs, those beyond U+FFFF too, and the dot of names of other peoples.
 fn ideograph(c: char) -> bool {
     matches!(c, '\u{3400}'..='\u{9fff}' | '\u{20000}'..='\u{3ffff}' | '·')
-}
-
-/// Where `\d{17}[\dXx]` stands first.
-fn identity_number(bytes: &[u8]) -> Option<usize> {
-    let mut run = 0;
-    for (at, byte) in bytes.iter().enumerate() {
-        if run >= 17 && (byte.is_ascii_digit() || matches!(byte, b'X' | b'x')) {
-            return Some(at - 17);
-        }
-        run = if byte.is_ascii_digit() { run + 1 } else { 0 };
-    }
-    None
 }
 
 fn around(line: &str, at: usize) -> String {

@@ -18,6 +18,7 @@ pub mod described;
 pub mod http;
 pub mod hub;
 pub mod mariadb;
+pub mod numbers;
 pub mod postgres;
 pub mod program;
 pub mod proxy;
