@@ -10,8 +10,8 @@ on_both! {
 /// A sale as a till reports it.
 pub(crate) fn sale(seq: i64, person: usize, aid: &str, hours_ago: i64) -> Value {
     let (now, ago) = (clock::now(), time::Duration::hours(hours_ago));
-    // A cap is that of a year: in its first hours the sales of today stay in it.
-    let is_new_year = hours_ago < 24 && (now - ago).year() != now.year();
+    // A cap is that of a year: on its first day the sales of today stay in it, all alike, so that they keep their order.
+    let is_new_year = hours_ago < 24 && now.ordinal() == 1;
     let sold_at = clock::rfc3339(now - if is_new_year { time::Duration::seconds(hours_ago) } else { ago });
     json!({ "seq": seq, "sold_at": sold_at, "id_number": number(person), "total": aid, "in_scope": aid, "aid_pay": aid })
 }
