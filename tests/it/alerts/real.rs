@@ -85,8 +85,7 @@ async fn a_healthy_hub_is_left_alone_and_each_fault_of_data_and_receivers_is_tol
             parts.collect::<Vec<_>>().join("[[agreement]]")
         });
     }
-    let faulty = hub.start(&["serve"]);
-    let address = new_address(&hub, &address).await;
+    let (faulty, address) = start_anew(&hub).await;
     let mut story = Story::default();
     story.look(&address).await;
     hand_in(&hub, &dir, "funeral", "hh.170703.dbf", "HH170703.DBF");
@@ -117,7 +116,7 @@ async fn a_healthy_hub_is_left_alone_and_each_fault_of_data_and_receivers_is_tol
     let fired = story.fired_in_a_day();
     assert!(fired.is_superset(&expected), "{fired:?}");
     drop(faulty);
-    a_process_that_dies(&dir, &hub, address).await;
+    a_process_that_dies(&dir, &hub).await;
 }
 
 /// A hub that holds memory for nothing, beside one of another version.
@@ -149,29 +148,27 @@ async fn a_leak_and_an_upgrade_that_stopped_half_way_are_told() {
     assert!(fired.is_superset(&names(["Memory", "VersionsDiffer"])), "{fired:?}");
 }
 
-/// Where the hub listens after a start, as another port than before.
-async fn new_address(hub: &HubFolder, former: &str) -> String {
-    let mut address = former.to_owned();
-    eventually(LIMIT, "it listens anew", async || {
-        address = hub.listen().await;
-        address != former && shows(&address, "civilhub_role_silent", 0.0).await
-    })
-    .await;
-    address
+/// Starts the hub again; the process, and where it listens. That may be where the one before did.
+async fn start_anew(hub: &HubFolder) -> (tokio::process::Child, String) {
+    let before = hub.log_lines("the hub is ready");
+    let process = hub.start(&["serve"]);
+    eventually(LIMIT, "it listens anew", async || hub.log_lines("the hub is ready") > before).await;
+    let address = hub.listen().await;
+    until(&address, "civilhub_role_silent", 0.0).await;
+    (process, address)
 }
 
 /// Restarts, too few descriptors, and records that a source has and the hub does not.
-async fn a_process_that_dies(dir: &TempDir, hub: &HubFolder, mut address: String) {
+async fn a_process_that_dies(dir: &TempDir, hub: &HubFolder) {
     let mut story = Story::default();
-    let mut process = None;
+    let mut process: Option<(tokio::process::Child, String)> = None;
     for _ in 0..5 {
         drop(process.take());
-        process = Some(hub.start(&["serve"]));
-        address = new_address(hub, &address).await;
-        story.look(&address).await;
+        let (_, address) = process.insert(start_anew(hub).await);
+        story.look(address).await;
     }
     assert!(story.fired().contains("CivilhubRestarts"));
-    let process = process.unwrap();
+    let (process, address) = process.unwrap();
     let id = process.id().unwrap().to_string();
     let open = fs::read_dir(Path::new("/proc").join(&id).join("fd")).unwrap().count() + 4;
     let limited =
@@ -190,8 +187,7 @@ async fn a_process_that_dies(dir: &TempDir, hub: &HubFolder, mut address: String
     }
     store.close().await;
     assert_eq!(hub.run(&["adapter", "audit", "funeral"]).await.status.code(), Some(1));
-    let _hub = hub.start(&["serve"]);
-    let address = new_address(hub, &address).await;
+    let (_hub, address) = start_anew(hub).await;
     until(&address, "civilhub_source_missing_records{system=\"funeral\"}", 1.0).await;
     let mut story = Story::default();
     story.look(&address).await;
