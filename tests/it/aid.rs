@@ -193,12 +193,16 @@ async fn an_answer_that_never_came_is_asked_for(db: Db) {
     let began = std::time::Instant::now();
     assert_eq!(side.post(FIRST, "/v1/aid/settlements", bill_of(12), "whole").await.0, 201);
     let whole = began.elapsed();
-    let (mut lost, mut found) = (0, 0);
+    let (mut lost, mut found, mut usual) = (0, 0, whole);
     for visit in 0..12 {
         let bill = bill_of(visit);
         let (key, asked) = (format!("t{visit}"), (FIRST, "POST", "/v1/aid/settlements"));
-        let patience = whole * u32::try_from(visit + 1).unwrap() / 12;
+        let patience = usual * u32::try_from(visit + 1).unwrap() / 12;
         if side.call_within(patience, asked, &bill, &key).await.is_some() {
+            // The first call was the slowest by far: it also compiled the description, and the machine may have been busier.
+            if found == 0 {
+                usual /= 3;
+            }
             continue;
         }
         lost += 1;
