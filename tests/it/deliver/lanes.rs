@@ -14,7 +14,7 @@ use pipeline::deliver::{
     webhook::{self, answer},
 };
 
-use super::{code, delivered, deliveries, partner, receiver::Mood};
+use super::{code, delivered, deliveries, partner, receiver::Mood, settings};
 
 fn lane_settings() -> lane::Settings {
     let pauses = Pauses { first: Duration::from_millis(200), most: Duration::from_secs(2) };
@@ -64,7 +64,11 @@ async fn the_lane_keeps_to_the_rate_and_holds_keys_across_chunks() {
 
 #[tokio::test]
 async fn a_slow_partner_does_not_slow_another() {
-    let (_, slow) = partner(Mood::Hang).await;
+    let (silent, _) = partner(Mood::Hang).await;
+    // Longer than a hundred calls take on a busy machine.
+    let mut patient = settings(&silent.url);
+    patient.timeout = Duration::from_secs(8);
+    let slow = webhook::Webhook::new(&patient).unwrap();
     let (receiver, quick) = partner(Mood::Ok).await;
     let slow = Lane::new("slow".into(), Box::new(slow), lane_settings());
     let quick = Lane::new("quick".into(), Box::new(quick), lane_settings());
