@@ -2,7 +2,6 @@
 
 use std::{
     fs,
-    net::TcpListener,
     path::{Path, PathBuf},
     process::Command,
     time::Duration,
@@ -12,6 +11,7 @@ use base::config::keys::Keys;
 use people::identity::keys::PURPOSES;
 use store::Store;
 use tempfile::TempDir;
+use tokio::net::TcpSocket;
 
 use crate::support::{eventually, mariadb::MariaDb, postgres::Postgres, program, script};
 
@@ -27,16 +27,26 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
+/// A port for a program that starts later. The socket does not listen, so the program may; as long as it is kept, nobody who asks for
+/// any free port gets this one.
+pub fn reserved_port() -> TcpSocket {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    socket
+}
+
 /// A server with one hub.
 struct Machine {
     dir: TempDir,
     listen: String,
+    _port: TcpSocket,
 }
 
 impl Machine {
     fn new() -> Self {
-        let listen = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
-        Self { dir: tempfile::tempdir().unwrap(), listen }
+        let port = reserved_port();
+        Self { dir: tempfile::tempdir().unwrap(), listen: port.local_addr().unwrap().to_string(), _port: port }
     }
 
     /// With the service of docs/install.md, and a partner for every record.
