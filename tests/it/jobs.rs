@@ -298,6 +298,8 @@ async fn a_file_with_another_header_is_read_when_the_adapter_follows() {
         .unwrap();
     machine.follow("civilhub adapter read-now night-shelter", &[]);
     machine.arrives([1, 0, 1, 0]).await;
+    let refused = machine.home().join("data/inbox/night-shelter/.quarantine/rz20170704.csv");
+    eventually(Duration::from_secs(60), "the file is put away", async || refused.is_file()).await;
     let told = machine.follow(&job("adapters.md", "header"), &[]);
     assert!(told.contains("- column SFZH") && told.contains("+ column ZJHM"), "{told}");
     machine.arrives([3, 3, 0, 0]).await;

@@ -129,7 +129,7 @@ async fn names(hub: &mut Hub) {
     ];
     for (name, bytes, expected) in cases {
         hub.takes(SYSTEM, name, &bytes, &[expected], 0).await;
-        assert!(hub.inbox(SYSTEM).join(".quarantine").join(name).is_file(), "{name}");
+        hub.quarantines(SYSTEM, name).await;
     }
 }
 

@@ -132,8 +132,8 @@ async fn files(hub: &mut Hub) {
     ];
     for (name, bytes, expected) in cases {
         hub.takes(SYSTEM, name, &bytes, &[expected], 0).await;
-        let folder = hub.inbox(SYSTEM).join(".quarantine");
-        assert!(folder.join(name).is_file() && folder.join(format!("{name}.fault.json")).is_file(), "{name}");
+        hub.quarantines(SYSTEM, name).await;
+        assert!(hub.inbox(SYSTEM).join(".quarantine").join(format!("{name}.fault.json")).is_file(), "{name}");
     }
     // Moved back by hand, a refused file is refused again, and still counts once.
     let name = "GL_full_count.csv";

@@ -12,6 +12,7 @@ use tempfile::TempDir;
 
 use super::{pull::Server, soap::Service};
 use crate::support::{
+    eventually,
     program::{self, Running, command},
     rest_after,
 };
@@ -88,6 +89,12 @@ impl Hub {
         let folder = self.inbox(system);
         fs::write(folder.join(format!(".{name}.tmp")), bytes).unwrap();
         fs::rename(folder.join(format!(".{name}.tmp")), folder.join(name)).unwrap();
+    }
+
+    /// Waits until a refused file is put away: that comes after its dead letter.
+    pub async fn quarantines(&self, system: &str, name: &str) {
+        let path = self.inbox(system).join(".quarantine").join(name);
+        eventually(LIMIT, &format!("{name} is in quarantine"), async || path.is_file()).await;
     }
 
     /// What a file of a source must lead to: exactly these faults in the dead letters, and so many records delivered.
