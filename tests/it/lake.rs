@@ -425,11 +425,14 @@ async fn child_of_the_kill_test() {
     let root = folder.join("lake");
     let target =
         LakeTarget::open(root.to_str().unwrap(), open_store(&folder).await, &schemas(), LakeOptions::default()).await.unwrap();
-    println!("ready");
     for round in 0.. {
         let batch = people(round * 7..round * 7 + 7);
         if delivered(&target.deliver(&batch).await) != batch.len() {
             break;
+        }
+        // Not before: on a busy machine the first batch may take longer than the child is let live.
+        if round == 0 {
+            println!("ready");
         }
     }
 }
