@@ -17,7 +17,10 @@ async fn a_delivery_is_fetched_acknowledged_disputed_billed_and_sent_again() {
     assert_eq!(record, &json!({ "payment_no": "220171UD2017070100000001", "amount": "480.00" }));
     assert_eq!(side.post("/v1/events/ack", json!({ "cursor": 1 }), "ack").await.0, 200);
     assert_eq!(side.post("/v1/events/ack", json!({ "cursor": 7 }), "ack7").await.0, 409);
-    let delivery = side.get("/v1/deliveries").await["deliveries"][0].clone();
+    // The receipt is written after the mailbox, in a transaction of its own.
+    let listed = async || side.get("/v1/deliveries").await["deliveries"][0].clone();
+    eventually(Duration::from_secs(20), "it has a receipt", async || !listed().await.is_null()).await;
+    let delivery = listed().await;
     assert_eq!((&delivery["dataset"], &delivery["resendable"]), (&json!("assistance-payment"), &json!(true)), "{delivery}");
     let id = delivery["id"].as_str().unwrap();
     let (status, resend) = side.post(&format!("/v1/deliveries/{id}/resend"), json!({}), "r1").await;
