@@ -3,13 +3,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers outside `#[test]` functions are tests too")]
 
-use std::{
-    collections::HashSet,
-    sync::{
-        Arc,
-        atomic::{AtomicU32, Ordering},
-    },
-};
+use std::{collections::HashSet, sync::Arc};
 
 use base::envelope::PersonKey;
 use people::identity::{Evidence, IdentityKeys, PersonIndex, PersonQuery, Resolution, StoreIndex};
@@ -28,8 +22,7 @@ impl Database {
     }
 
     async fn postgres(server: &str) -> Self {
-        static COUNT: AtomicU32 = AtomicU32::new(0);
-        let name = format!("identity_{}_{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
+        let name = crate::support::unique("identity_");
         let admin = sqlx_admin(server, &format!("CREATE DATABASE {name}")).await;
         admin.unwrap();
         let (base, query) = server.split_once('?').map_or((server, String::new()), |(base, query)| (base, format!("?{query}")));
