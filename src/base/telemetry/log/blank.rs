@@ -1,5 +1,7 @@
 //! Numbers of persons in free text: in a library's message, or in the reason that an officer types.
 
+use crate::domain::resident_id::ResidentId;
+
 /// Identity numbers, cards and mobile numbers as they are printed and dictated; `#` is a digit, `?` a digit or X.
 const GROUPED: [&str; 6] = [
     "###### ######## ###?",
@@ -18,7 +20,7 @@ pub fn blank_numbers(text: &str) -> String {
     while !rest.is_empty() {
         let word = rest.find(|c: char| !c.is_alphanumeric()).unwrap_or(rest.len());
         let gap = rest[word..].find(char::is_alphanumeric).map_or(rest.len(), |start| word + start);
-        if is_id(&rest[..word]) {
+        if is_id(&rest[..word], &out) {
             out.push_str(&rest[..word])
         } else {
             blank_word(&rest[..word], &mut out)
@@ -29,11 +31,43 @@ pub fn blank_numbers(text: &str) -> String {
     blank_groups(&out)
 }
 
-/// 32 or 64 lower-case hex digits with a letter among them: a derived id or a hash.
-fn is_id(word: &str) -> bool {
-    matches!(word.len(), 32 | 64)
-        && word.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
-        && word.bytes().any(|byte| byte.is_ascii_lowercase())
+/// Whether a word is an id of the hub, or the end of one that `before` begins. Each has lower-case hex with a letter in it.
+fn is_id(word: &str, before: &str) -> bool {
+    match word.len() {
+        // A derived id or a hash.
+        32 | 64 => is_lettered(word),
+        // Of an alert, a dispute or a query.
+        24 => is_short_hash(word),
+        26 => is_settlement(word),
+        12 => is_lettered(word) && ends_with_four_groups(before),
+        _ => false,
+    }
+}
+
+fn is_hex(byte: u8) -> bool {
+    matches!(byte, b'0'..=b'9' | b'a'..=b'f')
+}
+
+fn is_lettered(word: &str) -> bool {
+    word.bytes().all(is_hex) && word.bytes().any(|byte| byte.is_ascii_lowercase())
+}
+
+/// As the hub makes them: never with 15 digits in a row.
+fn is_short_hash(word: &str) -> bool {
+    is_lettered(word) && word.split(|c: char| !c.is_ascii_digit()).all(|run| run.len() < 15)
+}
+
+/// `JS`, a day and a hash: the digits of the day run on into those of the hash.
+fn is_settlement(word: &str) -> bool {
+    let Some((day, hash)) = word.strip_prefix("JS20").and_then(|rest| rest.split_at_checked(6)) else { return false };
+    let holds = |length: usize| (2..10).filter_map(|at| word.get(at..at + length)).any(|run| ResidentId::parse(run).is_ok());
+    day.bytes().all(|byte| byte.is_ascii_digit()) && is_short_hash(hash) && !holds(18) && !holds(15)
+}
+
+/// All of a UUID but its last group, which alone is long enough for a mobile number.
+fn ends_with_four_groups(text: &str) -> bool {
+    let fits = |(at, byte): (usize, &u8)| if matches!(at, 8 | 13 | 18 | 23) { *byte == b'-' } else { is_hex(*byte) };
+    text.as_bytes().last_chunk::<24>().is_some_and(|groups| groups.iter().enumerate().all(fits))
 }
 
 fn blank_word(word: &str, out: &mut String) {

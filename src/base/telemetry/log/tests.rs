@@ -136,6 +136,32 @@ fn identity_numbers_are_blanked() {
     assert_eq!(blank_numbers(""), "");
 }
 
+/// One number of a settlement in 27 lost its middle, one id of an alert in 1,000, and one key of a person in 3,000.
+#[test]
+fn ids_of_the_hub_stay_whatever_digits_they_have() {
+    for id in [
+        "JS202612301234567abc0def12",
+        "JS202612301234567abc0def12-R",
+        "ds_ab13904310000cdef0123abc",
+        "3f2ac139-0431-8000-a000-13904310000a",
+        "3f2ac139-0431-8000-a000-a13904310000",
+    ] {
+        let text = format!("见 {id}。");
+        assert_eq!(blank_numbers(&text), text);
+    }
+    for (text, blanked) in [
+        ("JS220171197001010053abcdef", "JS***abcdef"),
+        ("JS20220171197001010053abcd", "JS***abcd"),
+        ("JS20261230220171700101005a", "JS***a"),
+        ("abc220171197001010053def", "abc***def"),
+        ("13904310000a", "***a"),
+        ("0431-8000-a000-13904310000a", "0431-8000-a000-***a"),
+        ("3f2ac139-0431-8000-a000-13904310000", "3f2ac139-0431-8000-a000-***"),
+    ] {
+        assert_eq!(blank_numbers(text), blanked);
+    }
+}
+
 #[test]
 fn a_line_names_its_module_as_settings_do() {
     let [text, json] = both(|| tracing::info!(target: "civilhub_bus::rabbit", "connected"));
