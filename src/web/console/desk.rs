@@ -98,6 +98,18 @@ pub(super) fn shown_key(key: &str) -> String {
     if has_identity_number(key) || key.starts_with("hash:") { "***".to_owned() } else { in_groups(key) }
 }
 
+/// How events may say a key: one with a long number is hidden. What hides it is 64 hex digits, and may by chance have such a run itself.
+fn subjects(key: &str, hash: &KeyedHash) -> Vec<String> {
+    if !has_identity_number(key) {
+        return vec![key.to_owned()];
+    }
+    let mut subjects = vec![hash.hex(key)];
+    if key.len() == 64 && key.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        subjects.push(key.to_owned());
+    }
+    subjects
+}
+
 /// Whether a search word is a value of a person: an identity number, or a mobile number.
 pub(super) fn is_personal(word: &str) -> bool {
     let word = text::compact_upper(word, word.len());
@@ -194,14 +206,15 @@ impl Console {
 
     /// The newest word of each object that a source calls so.
     async fn by_subject(&self, key: &str) -> Result<Vec<Hit>, store::Error> {
-        // As the events say it: a key with a long number is hidden.
-        let subject = if has_identity_number(key) { KeyedHash::new(&self.hub.keys.hmac).hex(key) } else { key.to_owned() };
+        let subjects = subjects(key, &KeyedHash::new(&self.hub.keys.hmac));
         let mut objects = BTreeMap::new();
         for spec in &self.hub.adapters {
             for dataset in spec.objects.iter().flat_map(|object| &object.datasets) {
                 let Some(schema) = self.hub.registry.latest(dataset) else { continue };
-                for id in objects_of(&format!("/systems/{}", spec.slug), &schema.id(), &subject) {
-                    objects.insert(id, (spec.slug.to_string(), dataset.to_string()));
+                for subject in &subjects {
+                    for id in objects_of(&format!("/systems/{}", spec.slug), &schema.id(), subject) {
+                        objects.insert(id, (spec.slug.to_string(), dataset.to_string(), subject.clone()));
+                    }
                 }
             }
         }
@@ -210,8 +223,8 @@ impl Console {
         let found = self.hub.store.read(sql, &[(&rows).into()]).await?;
         let hit = |row: &store::Row| {
             let (object_id, event_id) = (row.text(0), row.text(1));
-            let (system, dataset) = objects.get(&object_id).cloned().unwrap_or_default();
-            Hit { event_id, object_id, system, dataset, subject: subject.clone(), ..Hit::default() }
+            let (system, dataset, subject) = objects.get(&object_id).cloned().unwrap_or_default();
+            Hit { event_id, object_id, system, dataset, subject, ..Hit::default() }
         };
         Ok(found.iter().map(hit).collect())
     }
@@ -288,5 +301,15 @@ mod tests {
         for word in ["HD2017062000000001", "5500027", "SQ22017100000001", "11000012345", "123456789012345678", "张伟", ""] {
             assert!(!is_personal(word), "{word}");
         }
+    }
+
+    /// One hidden key in 130 was hidden once more, and its record was not found.
+    #[test]
+    fn a_hidden_key_is_looked_for_as_it_stands() {
+        let (hash, key) = (KeyedHash::new(b"test"), "tk-220171197001010053");
+        let hidden = format!("a123456789012345{}", "b".repeat(48));
+        assert_eq!(subjects(&hidden, &hash), [hash.hex(&hidden), hidden.clone()]);
+        assert_eq!(subjects(key, &hash), [hash.hex(key)]);
+        assert_eq!(subjects("R1", &hash), ["R1"]);
     }
 }
