@@ -234,7 +234,7 @@ class Suite:
         assert page.locator(f"main a[href*='{event}']").count() == 0, "a part of a number finds nothing"
         answer = self.go(page, "/records?q=220171197001010053")
         assert answer.status == 422 and "CH-8309" in page.locator("main").inner_text()
-        assert "2201" not in page.url, "a number of a person leaves the address line"
+        assert "2201" not in page.url.removeprefix(self.hub.address), "a number of a person leaves the address line"
 
     def a_failure_is_replayed(self):
         page = self.login("ops")
