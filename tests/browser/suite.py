@@ -608,6 +608,8 @@ class Suite:
         return "; ".join(told)
 
     def plain_values_need_a_reason(self):
+        # Before the look: midnight may come between it and the search.
+        today = time.strftime("%Y-%m-%d", time.gmtime(time.time() + 8 * 3600))
         letter = next(one for one in self.hub.json("dead", "list", "--limit", "1000") if one["stage"] == "route")
         path = "/records/" + letter["event_id"]
         page = self.login("ops")
@@ -629,7 +631,6 @@ class Suite:
         self.go(page, path)
         assert "查看" in page.locator("ol.steps").inner_text()
         self.go(page, "/ledger")
-        today = time.strftime("%Y-%m-%d", time.gmtime(time.time() + 8 * 3600))
         for by, found in [("aud", True), ("rev", False)]:
             page.get_by_label("开始日期").fill(today)
             page.get_by_label("操作人").fill(by)
