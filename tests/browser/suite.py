@@ -696,6 +696,9 @@ class Suite:
         tab_to("password")
         page.keyboard.type(PASSWORD)
         tab_to("code")
+        # A code is good once, and an earlier case has logged in with this account.
+        while int(time.time()) // 30 <= self.entered.get("keys", 0):
+            time.sleep(0.5)
         page.keyboard.type(code(self.hub.secrets["keys"]))
         page.keyboard.press("Enter")
         page.wait_for_url(self.hub.address + "/console")
