@@ -13,11 +13,14 @@ pub const ILL_SET: Code = Code::new(8210);
 /// Locks are taken in order to see what others have committed since; and a message is acked because its commit is on the disk.
 const SESSION: &str = "SET default_transaction_isolation = 'read committed'; \
      SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off'";
-/// `fence` is made by the first step, and all texts are ordered like its key. One of another schema is somebody else's.
+/// `fence` is made by the first step, and all texts are ordered like its key. One of another schema is somebody else's; but a
+/// ledger that the user finds further along its search path, and may write, is that of a store which a new one would hide.
 const ASK: &str = "SELECT current_setting('server_encoding'), current_setting('fsync') = 'on', CAST('B' AS TEXT) < 'a', \
      (SELECT c.collname = 'default' FROM pg_attribute a JOIN pg_collation c ON c.oid = a.attcollation \
       WHERE a.attrelid = to_regclass(quote_ident(current_schema()) || '.fence') AND a.attname = 'object_id'), \
-     CAST(current_setting('server_version_num') AS BIGINT) / 10000";
+     CAST(current_setting('server_version_num') AS BIGINT) / 10000, \
+     (SELECT CAST(n.nspname AS TEXT) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace \
+      WHERE c.oid = to_regclass('ledger_head') AND n.nspname <> current_schema() AND has_table_privilege(c.oid, 'INSERT'))";
 /// The oldest version that understands all statements of the hub.
 const OLDEST: i64 = 12;
 
@@ -44,6 +47,8 @@ pub struct Setup {
     is_plain: bool,
     /// None while there are no tables.
     tables: Option<Order>,
+    /// The schema of a store that lies behind the first one of the search path.
+    behind: Option<String>,
 }
 
 impl Setup {
@@ -56,6 +61,7 @@ impl Setup {
             syncs: row.try_get(1)?,
             is_plain: row.try_get(2)?,
             tables,
+            behind: row.try_get(5)?,
         })
     }
 
@@ -73,6 +79,13 @@ impl Setup {
         if self.version < OLDEST {
             let message = format!("the server is PostgreSQL {}, and the hub needs {OLDEST} or later", self.version);
             return Some(Fault::new(ILL_SET, message).hint("bring the server up to date, or name another in `store.url`"));
+        }
+        if let Some(schema) = &self.behind {
+            let message = format!("the hub's tables are in the schema `{schema}`, and `search_path` now begins with another");
+            let cure = format!(
+                "`ALTER ROLE … SET search_path = {schema}` leads back to them; for a second hub name only its own schema"
+            );
+            return Some(Fault::new(ILL_SET, message).hint(cure));
         }
         let message = format!("the database has the encoding {}: one character that it lacks stops a whole batch", self.encoding);
         let cure = "make one with `CREATE DATABASE … ENCODING 'UTF8' TEMPLATE template0`; `pg_dump` takes along what is there";
@@ -100,7 +113,8 @@ mod tests {
 
     #[test]
     fn a_server_that_is_too_old_is_named() {
-        let of = |version| Setup { version, encoding: "UTF8".to_owned(), syncs: true, is_plain: true, tables: None };
+        let of =
+            |version| Setup { version, encoding: "UTF8".to_owned(), syncs: true, is_plain: true, tables: None, behind: None };
         assert!(of(11).unfit().unwrap().message.contains("PostgreSQL 11"));
         assert!(of(12).unfit().is_none());
     }

@@ -113,3 +113,15 @@ async fn the_defaults_of_a_server_take_no_guarantee_away() {
     }
     assert!(matches!(&drawbacks(server.url()).await[..], [only] if only.contains("fsync")));
 }
+
+/// The search path begins with the schema that is named like the user, once there is one. A second, empty store was made in it.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_empty_store_is_made_in_front_of_the_one_in_use() {
+    let url = Postgres::database().await;
+    migrated(&url).await.write("CREATE SCHEMA AUTHORIZATION CURRENT_USER", &[]).await.unwrap();
+    let store = Store::open(&url).await.unwrap();
+    let fault = store.migrate().await.unwrap_err().fault();
+    assert_eq!(fault.code, ILL_SET);
+    assert!(fault.message.contains("`public`"), "{fault}");
+    assert_eq!(count(&store, "SELECT COUNT(*) FROM pg_tables WHERE tablename = 'fence'").await, 1);
+}
