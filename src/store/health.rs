@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, path::Path, str::FromStr, time::Duration};
 
 use sqlx::{AnyConnection, Connection, Row as _, any::AnyConnectOptions};
 
-use super::{setup::Setup, steps};
+use super::{rights::Rights, setup::Setup, steps};
 use base::servers;
 
 /// What a step of the tables goes through on two cores that have other work too.
@@ -81,6 +81,8 @@ pub struct Look {
     pub steps: Vec<Step>,
     /// Of a PostgreSQL.
     pub setup: Option<Setup>,
+    /// Of a PostgreSQL.
+    pub rights: Option<Rights>,
 }
 
 /// A connection, opened and proven; of several servers to the one that takes writes, else to one that answers.
@@ -141,7 +143,8 @@ pub async fn look(url: &str, limit: Duration) -> Result<Look, Trouble> {
         let clock = if postgres { clock(&mut connection).await? } else { None };
         let applied = applied(&mut connection, postgres).await?;
         let setup = if postgres { Some(Setup::of(&mut connection).await?) } else { None };
-        Ok(Look { clock, steps: compare(applied, setup.as_ref()), setup })
+        let rights = if postgres { Some(Rights::of(&mut connection).await?) } else { None };
+        Ok(Look { clock, steps: compare(applied, setup.as_ref()), setup, rights })
     };
     let seen = tokio::time::timeout(limit, seen).await.unwrap_or(Err(Trouble::Unreachable));
     let _ = tokio::time::timeout(limit, connection.close()).await;

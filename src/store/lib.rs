@@ -31,6 +31,7 @@ pub mod process;
 mod register;
 pub mod reseal;
 pub mod restored;
+pub mod rights;
 mod rows;
 pub mod sealed;
 pub mod setup;

@@ -35,6 +35,12 @@ pub(super) fn of(postgres: Option<&Setup>) -> Migrator {
     Migrator::with_migrations(STEPS.iter().map(step).collect())
 }
 
+/// The names of all tables that a step makes.
+pub(super) fn tables() -> Vec<&'static str> {
+    let lines = STEPS.iter().flat_map(|step| step.2.lines());
+    lines.filter_map(|line| line.strip_prefix("CREATE TABLE ")?.split(' ').next()).collect()
+}
+
 /// Waits for steps. A start that is silent for minutes would be taken for one that hangs.
 pub(super) async fn telling<T>(steps: impl Future<Output = T>) -> T {
     let (began, mut steps) = (Instant::now(), pin!(steps));

@@ -2,6 +2,7 @@
 //! blamed. The servers are real.
 
 mod doors;
+mod rights;
 mod site;
 
 use std::{fs, os::unix::fs::PermissionsExt};

@@ -50,6 +50,10 @@ async fn look(url: &str, pre: bool) -> Seen {
             let clocks = look.clock.map(|there| Reading { of: "the database".to_owned(), ahead: here - there, own: true });
             let mut findings = tables(&look.steps, &shown, pre);
             findings.extend(look.setup.iter().flat_map(settings));
+            if let Some(rights) = &look.rights {
+                let steps_to_do = look.steps.iter().any(|step| step.state == State::Pending);
+                findings.extend(rights.lack(steps_to_do).map(|fault| Finding::fault(Database, &fault)));
+            }
             Seen { findings, clocks: clocks.into_iter().collect() }
         }
     }

@@ -1,0 +1,46 @@
+//! What a PostgreSQL lets the hub's user do. Others may have made the tables, and keep the right to change them.
+
+use sqlx::{AnyConnection, Row as _};
+
+use super::{setup::ILL_SET, steps};
+use base::error::Fault;
+
+/// The schema may hold tables of others too: `$1` names the hub's. Without a schema that the user may use there is no current one.
+const ASK: &str = "SELECT current_setting('transaction_read_only') = 'off', \
+     COALESCE(has_schema_privilege(current_schema(), 'CREATE'), false), \
+     (SELECT MIN(CAST(c.relname AS TEXT)) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace \
+      WHERE n.nspname = current_schema() AND c.relkind = 'r' AND CAST(c.relname AS TEXT) = ANY (string_to_array($1, ',')) \
+      AND NOT (has_table_privilege(c.oid, 'SELECT') AND has_table_privilege(c.oid, 'INSERT') \
+      AND has_table_privilege(c.oid, 'UPDATE') AND has_table_privilege(c.oid, 'DELETE')))";
+
+/// What the user may do.
+#[derive(Debug, Clone)]
+pub struct Rights {
+    writes: bool,
+    pub(super) makes_tables: bool,
+    /// A table whose rows it may not read and change.
+    closed: Option<String>,
+}
+
+impl Rights {
+    pub(super) async fn of(connection: &mut AnyConnection) -> Result<Self, sqlx::Error> {
+        let tables = steps::tables().join(",");
+        let row = sqlx::query(ASK).bind(tables).fetch_one(connection).await?;
+        Ok(Self { writes: row.try_get(0)?, makes_tables: row.try_get(1)?, closed: row.try_get(2)? })
+    }
+
+    /// Why no hub can work as this user. Tables are made only while there are `steps_to_do`.
+    pub fn lack(&self, steps_to_do: bool) -> Option<Fault> {
+        if !self.writes {
+            let cure = "name the primary in `store.url`, or turn `default_transaction_read_only` off";
+            return Some(Fault::new(ILL_SET, "the database takes no writes: it is a standby, or set to be read only").hint(cure));
+        }
+        if let Some(table) = &self.closed {
+            let cure = "as its owner: `GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA … TO …`";
+            return Some(Fault::new(ILL_SET, format!("the user may not read and change the table `{table}`")).hint(cure));
+        }
+        let message = "the tables are not up to date, and the user has no schema in which it may make tables";
+        let cure = "`GRANT USAGE, CREATE ON SCHEMA … TO …`, or run `civilhub migrate` as the owner of the schema";
+        (steps_to_do && !self.makes_tables).then(|| Fault::new(ILL_SET, message).hint(cure))
+    }
+}

@@ -1,0 +1,44 @@
+//! Servers that let the hub in, and do not let it do all that it needs.
+
+use sqlx::AssertSqlSafe;
+use store::Store;
+
+use super::site::Site;
+use crate::support::{postgres::Postgres, unique};
+
+async fn run(url: &str, sql: String) {
+    let pool = sqlx::PgPool::connect(url).await.unwrap();
+    sqlx::raw_sql(AssertSqlSafe(sql)).execute(&pool).await.unwrap();
+    pool.close().await;
+}
+
+/// A new database, a role that may do nothing in it, and a site with that role.
+async fn stranger() -> (String, String, Site) {
+    let (url, role) = (Postgres::database().await, unique("hub"));
+    run(&url, format!("CREATE ROLE {role} LOGIN; REVOKE CREATE ON SCHEMA public FROM PUBLIC")).await;
+    let mut site = Site::new().await;
+    site.store(&url.replacen("postgres@", &format!("{role}@"), 1));
+    (url, role, site)
+}
+
+/// Status and message of what is found about the settings of the database.
+async fn told(site: &Site) -> String {
+    let (_, findings, _) = site.doctor(&["--pre"]).await;
+    let found = findings.iter().filter(|finding| finding["code"] == "CH-8210");
+    found.map(|finding| format!("{} {}", finding["status"], finding["message"])).collect::<Vec<_>>().join("\n")
+}
+
+/// Each of these was said to be well, and no hub could work there.
+#[tokio::test(flavor = "multi_thread")]
+async fn what_the_user_of_the_database_may_not_do_is_found() {
+    let (url, role, site) = stranger().await;
+    let fails_with = |text: String, words: &str| assert!(text.starts_with("\"fail\"") && text.contains(words), "{words}: {text}");
+    fails_with(told(&site).await, "may make tables");
+    Store::open(&url).await.unwrap().migrate().await.unwrap();
+    run(&url, format!("GRANT SELECT ON ALL TABLES IN SCHEMA public TO {role}")).await;
+    fails_with(told(&site).await, "may not read and change");
+    run(&url, format!("GRANT ALL ON ALL TABLES IN SCHEMA public TO {role}; CREATE TABLE of_others (id BIGINT)")).await;
+    assert_eq!(told(&site).await, "");
+    run(&url, format!("ALTER ROLE {role} SET default_transaction_read_only = on")).await;
+    fails_with(told(&site).await, "takes no writes");
+}
