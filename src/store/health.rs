@@ -194,7 +194,7 @@ async fn clock(connection: &mut AnyConnection) -> Result<Option<i64>, Trouble> {
 /// What the database has: version to description, success and checksum.
 type Applied = BTreeMap<i64, (String, bool, String)>;
 
-async fn applied(connection: &mut AnyConnection, postgres: bool) -> Result<Applied, Trouble> {
+async fn applied(connection: &mut AnyConnection, postgres: bool) -> Result<Applied, sqlx::Error> {
     let (exists, checksum) = if postgres {
         (
             "SELECT CAST(COUNT(*) AS BIGINT) FROM information_schema.tables WHERE table_name = '_sqlx_migrations' AND table_schema = current_schema()",
@@ -216,6 +216,12 @@ async fn applied(connection: &mut AnyConnection, postgres: bool) -> Result<Appli
         (row.try_get(0).unwrap_or_default(), (text(1), row.try_get::<i64, _>(2).is_ok_and(|good| good == 1), text(3)))
     };
     Ok(rows.iter().map(row).collect())
+}
+
+/// Whether a PostgreSQL has all steps of this program, and no others.
+pub(super) async fn is_up_to_date(connection: &mut AnyConnection, setup: &Setup) -> Result<bool, sqlx::Error> {
+    let applied = applied(connection, true).await?;
+    Ok(compare(applied, Some(setup)).iter().all(|step| step.state == State::Applied))
 }
 
 fn compare(mut applied: Applied, postgres: Option<&Setup>) -> Vec<Step> {

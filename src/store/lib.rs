@@ -211,6 +211,11 @@ impl Store {
         if let Some(fault) = setup.as_ref().filter(|setup| !setup.has_tables()).and_then(setup::Setup::unfit) {
             return Err(Error::Unfit(Box::new(fault)));
         }
+        if let Some(setup) = &setup
+            && Box::pin(self.is_kept_by_others(setup)).await?
+        {
+            return Ok(());
+        }
         let (steps, mut tries) = (steps::of(setup.as_ref()), 1);
         loop {
             match steps::telling(steps.run(&self.pool)).await {
@@ -222,6 +227,20 @@ impl Store {
             }
             tries += 1;
         }
+    }
+
+    /// Whether the user may make no tables, and need not. PostgreSQL refuses it even `CREATE TABLE IF NOT EXISTS` of one that is
+    /// there, with which every migration begins.
+    async fn is_kept_by_others(&self, setup: &setup::Setup) -> Result<bool, Error> {
+        let mut connection = limited(self.pool.acquire()).await?;
+        let rights = limited(rights::Rights::of(&mut connection)).await?;
+        if rights.makes_tables {
+            return Ok(false);
+        }
+        if limited(health::is_up_to_date(&mut connection, setup)).await? {
+            return Ok(true);
+        }
+        rights.lack(true).map_or(Ok(false), |fault| Err(Error::Unfit(Box::new(fault))))
     }
 
     /// With what left the store before.

@@ -125,3 +125,20 @@ async fn no_empty_store_is_made_in_front_of_the_one_in_use() {
     assert!(fault.message.contains("`public`"), "{fault}");
     assert_eq!(count(&store, "SELECT COUNT(*) FROM pg_tables WHERE tablename = 'fence'").await, 1);
 }
+
+/// Every start began by making a table that was there, and was told to run `civilhub migrate`.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_user_who_may_only_change_rows_works_with_the_tables_of_their_owner() {
+    let (url, role) = (Postgres::database().await, unique("hub"));
+    let owner = Store::open(&url).await.unwrap();
+    owner.write(&format!("CREATE ROLE {role} LOGIN"), &[]).await.unwrap();
+    owner.write("REVOKE CREATE ON SCHEMA public FROM PUBLIC", &[]).await.unwrap();
+    let store = Store::open(&url.replacen("postgres@", &format!("{role}@"), 1)).await.unwrap();
+    assert_eq!(store.migrate().await.unwrap_err().fault().code, ILL_SET);
+    owner.migrate().await.unwrap();
+    owner.write(&format!("GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO {role}"), &[]).await.unwrap();
+    store.migrate().await.unwrap();
+    store.write("INSERT INTO push_counted (occurrence, at) VALUES ('a', 1)", &[]).await.unwrap();
+    owner.write("DELETE FROM _sqlx_migrations WHERE version = 2", &[]).await.unwrap();
+    assert_eq!(store.migrate().await.unwrap_err().fault().code, ILL_SET, "steps that are not done are not passed over");
+}
