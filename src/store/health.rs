@@ -26,6 +26,8 @@ pub enum Trouble {
     Credentials,
     #[error("the server has no database of that name")]
     NoDatabase,
+    #[error("it has no connection left for this user")]
+    Full,
     /// With the database's code.
     #[error("it refuses (code {0})")]
     Refused(String),
@@ -42,6 +44,7 @@ impl From<sqlx::Error> for Trouble {
             Some("28") => Self::Credentials,
             // MariaDB's unknown database is 42000, with its own number in the message only.
             Some("3D") => Self::NoDatabase,
+            Some("53") if code == "53300" => Self::Full,
             Some("08" | "57" | "53") => Self::Unreachable,
             _ => Self::Refused(code.into_owned()),
         }

@@ -2,7 +2,7 @@
 
 use sqlx::{AnyConnection, Row as _};
 
-use super::{setup::ILL_SET, steps};
+use super::{pool, setup::ILL_SET, steps};
 use base::error::Fault;
 
 /// The schema may hold tables of others too: `$1` names the hub's. Without a schema that the user may use there is no current one.
@@ -11,7 +11,11 @@ const ASK: &str = "SELECT current_setting('transaction_read_only') = 'off', \
      (SELECT MIN(CAST(c.relname AS TEXT)) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace \
       WHERE n.nspname = current_schema() AND c.relkind = 'r' AND CAST(c.relname AS TEXT) = ANY (string_to_array($1, ',')) \
       AND NOT (has_table_privilege(c.oid, 'SELECT') AND has_table_privilege(c.oid, 'INSERT') \
-      AND has_table_privilege(c.oid, 'UPDATE') AND has_table_privilege(c.oid, 'DELETE')))";
+      AND has_table_privilege(c.oid, 'UPDATE') AND has_table_privilege(c.oid, 'DELETE'))), \
+     (SELECT CAST(LEAST(CAST(current_setting('max_connections') AS INTEGER), CASE WHEN NOT r.rolsuper THEN \
+      LEAST(NULLIF(r.rolconnlimit, -1), NULLIF(d.datconnlimit, -1), CAST(current_setting('max_connections') AS INTEGER) \
+      - CAST(current_setting('superuser_reserved_connections') AS INTEGER)) END) AS BIGINT) \
+      FROM pg_roles r, pg_database d WHERE r.rolname = session_user AND d.datname = current_database())";
 
 /// What the user may do.
 #[derive(Debug, Clone)]
@@ -20,13 +24,25 @@ pub struct Rights {
     pub(super) makes_tables: bool,
     /// A table whose rows it may not read and change.
     closed: Option<String>,
+    /// How many it may have at most, by the limits of server, database and role.
+    connections: i64,
 }
 
 impl Rights {
     pub(super) async fn of(connection: &mut AnyConnection) -> Result<Self, sqlx::Error> {
         let tables = steps::tables().join(",");
         let row = sqlx::query(ASK).bind(tables).fetch_one(connection).await?;
-        Ok(Self { writes: row.try_get(0)?, makes_tables: row.try_get(1)?, closed: row.try_get(2)? })
+        Ok(Self { writes: row.try_get(0)?, makes_tables: row.try_get(1)?, closed: row.try_get(2)?, connections: row.try_get(3)? })
+    }
+
+    /// Who is refused a connection waits for a new one until its time is up, although others of the pool are free by then.
+    pub fn too_few_connections(&self) -> Option<Fault> {
+        let (allowed, needed) = (self.connections, i64::from(pool::CONNECTIONS + pool::HURRIED));
+        let message =
+            format!("the user may have {allowed} connections, and one process opens up to {needed}: under load it stalls");
+        let cure =
+            format!("raise `max_connections`, or the `CONNECTION LIMIT` of role and database, to {needed} for each process");
+        (allowed < needed).then(|| Fault::new(ILL_SET, message).hint(cure))
     }
 
     /// Why no hub can work as this user. Tables are made only while there are `steps_to_do`.

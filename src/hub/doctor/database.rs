@@ -53,6 +53,7 @@ async fn look(url: &str, pre: bool) -> Seen {
             if let Some(rights) = &look.rights {
                 let steps_to_do = look.steps.iter().any(|step| step.state == State::Pending);
                 findings.extend(rights.lack(steps_to_do).map(|fault| Finding::fault(Database, &fault)));
+                findings.extend(rights.too_few_connections().as_ref().map(warning));
             }
             Seen { findings, clocks: clocks.into_iter().collect() }
         }
@@ -60,9 +61,12 @@ async fn look(url: &str, pre: bool) -> Seen {
 }
 
 fn settings(setup: &Setup) -> Vec<Finding> {
-    let warn = |fault: Fault| Finding { status: Status::Warn, ..Finding::fault(Database, &fault) };
     let unfit = setup.unfit().map(|fault| Finding::fault(Database, &fault));
-    unfit.into_iter().chain(setup.drawbacks().into_iter().map(warn)).collect()
+    unfit.into_iter().chain(setup.drawbacks().iter().map(warning)).collect()
+}
+
+fn warning(fault: &Fault) -> Finding {
+    Finding { status: Status::Warn, ..Finding::fault(Database, fault) }
 }
 
 fn refused(trouble: &Trouble, shown: &str) -> Finding {
@@ -74,6 +78,7 @@ fn refused(trouble: &Trouble, shown: &str) -> Finding {
         Trouble::Unreachable => {
             (UNREACHABLE, "check host and port of `store.url`, that the server runs, and that no network policy is between")
         }
+        Trouble::Full => (UNREACHABLE, "raise `max_connections`, or the `CONNECTION LIMIT` of role and database"),
         Trouble::Certificate(_) => (
             NOT_TRUSTED,
             "name the file of its authority in `store.url` (`sslrootcert=`), and the host as the certificate has it",

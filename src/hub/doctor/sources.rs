@@ -80,7 +80,7 @@ async fn database(slug: &str, url: &str) -> Finding {
             let _ = tokio::time::timeout(LIMIT, connection.close()).await;
             Finding::ok(Sources, format!("the database of source `{slug}` lets the hub in"))
         }
-        Err(trouble @ (Trouble::Unreachable | Trouble::NoFile | Trouble::Url)) => {
+        Err(trouble @ (Trouble::Unreachable | Trouble::Full | Trouble::NoFile | Trouble::Url)) => {
             Finding::fail(Sources, UNREACHABLE, format!("the database of source `{slug}`: {trouble}"), HINT)
         }
         Err(trouble) => {

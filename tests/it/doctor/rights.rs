@@ -1,7 +1,9 @@
 //! Servers that let the hub in, and do not let it do all that it needs.
 
+use std::time::Duration;
+
 use sqlx::AssertSqlSafe;
-use store::Store;
+use store::{Store, health};
 
 use super::site::Site;
 use crate::support::{postgres::Postgres, unique};
@@ -41,4 +43,16 @@ async fn what_the_user_of_the_database_may_not_do_is_found() {
     assert_eq!(told(&site).await, "");
     run(&url, format!("ALTER ROLE {role} SET default_transaction_read_only = on")).await;
     fails_with(told(&site).await, "takes no writes");
+}
+
+/// With ten connections a hub routed nothing, and all was said to be well; with none left the network was blamed.
+#[tokio::test(flavor = "multi_thread")]
+async fn too_few_connections_are_found() {
+    let (url, role, site) = stranger().await;
+    run(&url, format!("GRANT CREATE ON SCHEMA public TO {role}; ALTER ROLE {role} CONNECTION LIMIT 23")).await;
+    let text = told(&site).await;
+    assert!(text.starts_with("\"warn\"") && text.contains("23 connections"), "{text}");
+    run(&url, format!("ALTER ROLE {role} CONNECTION LIMIT 0")).await;
+    let trouble = health::look(&url.replacen("postgres@", &format!("{role}@"), 1), Duration::from_secs(30)).await.unwrap_err();
+    assert!(trouble.to_string().contains("no connection left"), "{trouble}");
 }
