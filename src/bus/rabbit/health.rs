@@ -36,7 +36,7 @@ pub enum Trouble {
     Vhost,
     #[error("the plugin `rabbitmq_consistent_hash_exchange` is not enabled")]
     Plugin,
-    #[error("the user may not declare exchanges and queues in the vhost")]
+    #[error("the user may not declare, write and read exchanges and queues in the vhost")]
     Permission,
     #[error("it takes no messages: too little memory or disk")]
     Blocked,
@@ -82,8 +82,19 @@ async fn examine(live: &Live, names: &Names, queues: &[Queue], limit: Duration) 
             missing.push(queue.name());
         }
     }
+    may_write_and_read(live, &names.queue(&Queue::Dead), limit).await?;
     try_out(live, &names.queue(&Queue::Dead), limit).await?;
     Ok(missing)
+}
+
+/// Takes away a binding that was never made. That changes nothing, and the broker first asks for the right to write the queue
+/// and to read the exchange, which have the same name.
+async fn may_write_and_read(live: &Live, dead: &str, limit: Duration) -> Result<(), Trouble> {
+    let channel = live.channel().await.map_err(|_| Trouble::Unreachable)?;
+    match limited(limit, channel.queue_unbind(dead.into(), dead.into(), "doctor".into(), FieldTable::default())).await {
+        Err(Error::Refused(text)) if text.starts_with("ACCESS_REFUSED") => Err(Trouble::Permission),
+        _ => Ok(()),
+    }
 }
 
 /// Makes a hash exchange, sends one message into the void and waits for objections.

@@ -5,8 +5,8 @@ use std::time::Duration;
 use sqlx::AssertSqlSafe;
 use store::{Store, health};
 
-use super::site::Site;
-use crate::support::{postgres::Postgres, unique};
+use super::{check, site::Site};
+use crate::support::{broker::Broker, postgres::Postgres, unique};
 
 async fn run(url: &str, sql: String) {
     let pool = sqlx::PgPool::connect(url).await.unwrap();
@@ -55,4 +55,15 @@ async fn too_few_connections_are_found() {
     run(&url, format!("ALTER ROLE {role} CONNECTION LIMIT 0")).await;
     let trouble = health::look(&url.replacen("postgres@", &format!("{role}@"), 1), Duration::from_secs(30)).await.unwrap_err();
     assert!(trouble.to_string().contains("no connection left"), "{trouble}");
+}
+
+/// Only the right to declare was tried.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_user_of_the_broker_who_may_not_write_or_read_is_found() {
+    let (broker, mut site) = (Broker::private().await, Site::new().await);
+    site.broker(broker.url());
+    for (name, write, read) in [("no writing", "^$", ".*"), ("no reading", ".*", "^$")] {
+        broker.ctl(&["set_permissions", "-p", "/", "guest", ".*", write, read]).await;
+        check(&site, name, "CH-8217", "broker", "set_permissions").await;
+    }
 }
