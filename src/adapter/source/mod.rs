@@ -164,7 +164,7 @@ pub fn open(
     match source.get("kind").and_then(toml::Value::as_str).unwrap_or_default() {
         "sql" => sql::open(system, &source, objects),
         "file" => file::open(system, &source, objects, context),
-        "http_pull" => http_pull::open(system, &source, objects),
+        "http_pull" => http_pull::open(system, &source, objects, &context.env),
         "soap" => soap::open(system, &source, objects),
         "http_push" => http_push::open(system, &source, objects, context).map(|_| Vec::new()),
         other => Err(vec![options::unknown(UNKNOWN_KIND, "source kind", other, &KINDS)]),

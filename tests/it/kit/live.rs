@@ -2,7 +2,12 @@
 
 use std::fs;
 
-use axum::{Json, Router, extract::Query, http::HeaderMap, routing::get};
+use axum::{
+    Json, Router,
+    extract::Query,
+    http::{HeaderMap, StatusCode},
+    routing::get,
+};
 use serde_json::{Value, json};
 use sqlx::{AnyPool, AssertSqlSafe};
 
@@ -95,4 +100,30 @@ async fn an_interface_gives_them_too() {
     assert!(text.contains("${SHELTER_KEY}") && !text.contains("hush"), "{text}");
     let (code, said) = run_in(dir.path(), &["adapter", "run", "shelters", "--live"]);
     assert_eq!((code, said.lines().count()), (Some(0), PEOPLE.len()), "{said}");
+}
+
+/// An interface that wants `access_token=hush` among the parameters.
+async fn guarded() -> String {
+    let answer = |Query(query): Query<Vec<(String, String)>>| async move {
+        let is_known = query.iter().any(|(name, value)| name == "access_token" && value == "hush");
+        let rows = PEOPLE.map(|row| json!({ "no": row[0], "name": row[1], "idCard": row[2], "updateTime": row[4] }));
+        (if is_known { StatusCode::OK } else { StatusCode::FORBIDDEN }, Json(json!({ "list": rows })))
+    };
+    let base = serve(Router::new().route("/people", get(answer))).await;
+    format!("{base}/people?page=1&size=10&access_token=")
+}
+
+/// The server was sent `${KEY}` itself, so the token had to stand in the file, and from there it came into every fault.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_variable_in_a_path_is_filled_in_and_not_shown() {
+    let (dir, address) = (room(&[]), guarded().await + "hush");
+    let (code, said) = run_in(dir.path(), &["adapter", "new", "shelters", "--from", &address, "--dataset", "person"]);
+    assert_eq!(code, Some(0), "{said}");
+    let file = dir.path().join("adapters/shelters/adapter.toml");
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace("hush", "${SHELTERS_ACCESS_TOKEN}")).unwrap();
+    for (token, expected) in [("hush", 0), ("run-out", 1)] {
+        fs::write(dir.path().join("civilhub.toml"), format!("[env]\nSHELTERS_ACCESS_TOKEN = \"{token}\"\n")).unwrap();
+        let (code, said) = run_in(dir.path(), &["adapter", "run", "shelters", "--live"]);
+        assert!(code == Some(expected) && !said.contains(token), "{said}");
+    }
 }

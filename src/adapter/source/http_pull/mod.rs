@@ -11,7 +11,7 @@ use serde_json::Value;
 use url::Url;
 
 use super::{
-    Error, ObjectOptions, Source, Sources, each, source_options,
+    Error, ObjectOptions, Source, Sources, each, secrets, source_options,
     watermark::Kind,
     web::{
         client::{Ask, BODY_LIMIT, Client, Line, Verdict, address, of_no_use, too_large},
@@ -104,7 +104,12 @@ fn first_page() -> u64 {
 ///
 /// # Errors
 /// Every unknown or wrong option.
-pub fn open(system: &System, source: &toml::Table, objects: &[ObjectOptions]) -> Result<Sources, Vec<Fault>> {
+pub fn open(
+    system: &System,
+    source: &toml::Table,
+    objects: &[ObjectOptions],
+    env: &BTreeMap<String, String>,
+) -> Result<Sources, Vec<Fault>> {
     let given: Options = source_options(source)?;
     let base = address("base", &given.base).map_err(|fault| vec![fault])?;
     let line = Line::new(given.timeout.as_deref()).map_err(|fault| vec![fault])?;
@@ -123,7 +128,10 @@ pub fn open(system: &System, source: &toml::Table, objects: &[ObjectOptions]) ->
         let loads = Loads::of_table(&object.name, &mut table)?;
         let endpoint: Endpoint = options::read(&table)?;
         let mut faults = Vec::new();
-        let url = base.join(&endpoint.path).ok().filter(|url| url.origin() == base.origin());
+        // Faults and logs name the path as it is written: a variable in it may be a token.
+        let real = secrets::resolve(&toml::Table::from_iter([("path".to_owned(), endpoint.path.as_str().into())]), env)?;
+        let path = real.get("path").and_then(toml::Value::as_str).unwrap_or_default();
+        let url = base.join(path).ok().filter(|url| url.origin() == base.origin());
         if url.is_none() {
             faults.push(options::bad("path", "must be a path below `base`"));
         }
