@@ -64,12 +64,14 @@ pub(super) async fn new(global: &Global, dir: &Path, args: &NewArgs) -> anyhow::
         fixed: args.fixed.as_deref(),
     };
     let made = scaffold::make(dir, &registry(global)?, &wish).map_err(Faults)?;
+    let variables = sight.map(|sight| sight.variables).unwrap_or_default();
     if args.format.is_json() {
         let objects: Vec<_> = made.objects.iter().map(object).collect();
         let mut whole = objects.first().cloned().unwrap_or_default();
         whole["folder"] = json!(made.dir);
         whole["no_sample"] = json!(made.no_sample);
-        whole["variable"] = json!(sight.and_then(|sight| sight.variable));
+        whole["variable"] = json!(variables.first());
+        whole["variables"] = json!(variables);
         whole["objects"] = objects.into();
         output::json(&whole)?;
         return Ok(ExitCode::SUCCESS);
@@ -89,7 +91,7 @@ pub(super) async fn new(global: &Global, dir: &Path, args: &NewArgs) -> anyhow::
         }
         object.to_do.iter().for_each(|to_do| output::say!("to do: {to_do}"));
     }
-    if let Some(variable) = sight.and_then(|sight| sight.variable) {
+    for variable in &variables {
         output::say!(
             "to do: the password is written nowhere: set `{variable}` in `[env]` of the configuration or in the environment"
         );

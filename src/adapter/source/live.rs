@@ -3,10 +3,14 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use url::Url;
+use url::{Url, form_urlencoded};
 
 use super::{Error, http_pull, secrets, sql, web::client::address};
 use base::error::Fault;
+
+/// How the names of parameters with a secret end, and how those begin that only seem so: `sslkey`, `sortKey`, `pageToken`.
+const SECRETS: [&str; 9] = ["password", "passwd", "pwd", "secret", "token", "key", "ticket", "sign", "signature"];
+const NO_SECRETS: [&str; 5] = ["ssl", "sort", "order", "page", "next"];
 
 /// What is looked at.
 #[derive(Debug, Clone, Copy)]
@@ -28,8 +32,8 @@ pub struct Wanted<'a> {
 pub struct Sight {
     /// The table `[source]` of the adapter, with variables in place of secrets.
     pub source: toml::Table,
-    /// A variable that holds what was typed as a password.
-    pub variable: Option<String>,
+    /// Variables that hold what was typed as a password or a token.
+    pub variables: Vec<String>,
     pub objects: Vec<Shown>,
 }
 
@@ -65,9 +69,7 @@ pub fn is_address(text: &str) -> bool {
 /// The address is none, its source does not answer, or it is not said which table is meant.
 pub async fn look(wanted: &Wanted<'_>, env: &BTreeMap<String, String>) -> Result<Sight, Vec<Fault>> {
     let own = |fault: Fault| vec![fault];
-    let variable = format!("{}_PASSWORD", wanted.slug.to_uppercase().replace('-', "_"));
-    let hidden = without_password(wanted.address, &variable);
-    let shown = hidden.clone().unwrap_or_else(|| wanted.address.to_owned());
+    let (shown, variables) = without_secrets(wanted.address, wanted.slug);
     let mut given = toml::Table::from_iter([("url".to_owned(), wanted.address.into())]);
     given.extend(wanted.token.map(|name| ("token".to_owned(), format!("${{{name}}}").into())));
     let given = secrets::resolve(&given, env)?;
@@ -76,7 +78,11 @@ pub async fn look(wanted: &Wanted<'_>, env: &BTreeMap<String, String>) -> Result
     let mut source = toml::Table::new();
     let objects = if url.starts_with("http:") || url.starts_with("https:") {
         let url = address("--from", url).map_err(own)?;
-        let seen = http_pull::live::look(&url, wanted.token_header, text("token")).await.map_err(|error| own(fault(error)))?;
+        let mut seen =
+            http_pull::live::look(&url, wanted.token_header, text("token")).await.map_err(|error| own(fault(error)))?;
+        if let Some(toml::Value::String(path)) = seen.options.get_mut("path") {
+            *path = with_variables(path, &shown);
+        }
         source.insert("kind".to_owned(), "http_pull".into());
         source.insert("base".to_owned(), base_of(&shown, &url).into());
         source.extend(wanted.token_header.map(|header| ("token_header".to_owned(), header.into())));
@@ -90,7 +96,7 @@ pub async fn look(wanted: &Wanted<'_>, env: &BTreeMap<String, String>) -> Result
         real.insert("url".to_owned(), url.into());
         sql::live::look(&real, wanted.tables).await?
     };
-    Ok(Sight { source, variable: hidden.map(|_| variable), objects })
+    Ok(Sight { source, variables, objects })
 }
 
 fn fault(error: Error) -> Fault {
@@ -103,6 +109,44 @@ fn base_of(typed: &str, url: &Url) -> String {
     let host = typed.find("://").map_or(0, |at| at + 3);
     let end = typed[host..].find(['/', '?', '#']).map_or(typed.len(), |at| host + at);
     if host == 0 { url.origin().ascii_serialization() } else { typed[..end].to_owned() }
+}
+
+/// The address with variables in place of the secrets that were typed, and their names.
+fn without_secrets(address: &str, slug: &str) -> (String, Vec<String>) {
+    let variable = |name: &str| format!("{slug}_{name}").to_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+    let hidden = without_password(address, &variable("password"));
+    let mut variables: Vec<String> = hidden.iter().map(|_| variable("password")).collect();
+    let address = hidden.as_deref().unwrap_or(address);
+    let Some((place, query)) = address.split_once('?') else { return (address.to_owned(), variables) };
+    let mut pairs = Vec::new();
+    for pair in query.split('&') {
+        match pair.split_once('=') {
+            Some((name, value)) if is_secret(name) && !value.is_empty() && !value.contains("${") => {
+                pairs.push(format!("{name}=${{{}}}", variable(name)));
+                variables.push(variable(name));
+            }
+            _ => pairs.push(pair.to_owned()),
+        }
+    }
+    (format!("{place}?{}", pairs.join("&")), variables)
+}
+
+fn is_secret(parameter: &str) -> bool {
+    let name = parameter.to_lowercase();
+    SECRETS.iter().any(|end| name.ends_with(end)) && !NO_SECRETS.iter().any(|start| name.starts_with(start))
+}
+
+/// A path that was asked for, with the variables of the address again in place of their values among the parameters.
+fn with_variables(path: &str, address: &str) -> String {
+    let (Some((place, query)), Some((_, typed))) = (path.split_once('?'), address.split_once('?')) else {
+        return path.to_owned();
+    };
+    let name = |pair: &str| form_urlencoded::parse(pair.as_bytes()).next().map(|(name, _)| name.into_owned());
+    let mut pairs = Vec::new();
+    for pair in query.split('&') {
+        pairs.push(typed.split('&').find(|other| other.contains("${") && name(other) == name(pair)).unwrap_or(pair));
+    }
+    format!("{place}?{}", pairs.join("&"))
 }
 
 /// The address with a variable in place of the password, if one was typed.
@@ -156,5 +200,14 @@ mod tests {
         {
             assert_eq!(is_address(text), is, "{text}");
         }
+    }
+
+    #[test]
+    fn a_secret_among_the_parameters_is_written_nowhere() {
+        let (shown, variables) = without_secrets("postgres://db/dibao?user=u&password=hush&sslkey=/a.key", "di-bao");
+        assert_eq!(shown, "postgres://db/dibao?user=u&password=${DI_BAO_PASSWORD}&sslkey=/a.key");
+        assert_eq!(variables, ["DI_BAO_PASSWORD"]);
+        assert_eq!(without_secrets("mysql://u:hush@db/a", "a").1, ["A_PASSWORD"]);
+        assert_eq!(with_variables("/list?type=A&k=hush", "http://host/list?page=1&type=A&k=${K}"), "/list?type=A&k=${K}");
     }
 }

@@ -127,3 +127,17 @@ async fn a_variable_in_a_path_is_filled_in_and_not_shown() {
         assert!(code == Some(expected) && !said.contains(token), "{said}");
     }
 }
+
+/// It stood in `path`, even where a variable had been given for it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_token_in_the_address_stays_out_of_the_draft() {
+    let (dir, address) = (room(&[]), guarded().await);
+    fs::write(dir.path().join("civilhub.toml"), "[env]\nOWN = \"hush\"\n").unwrap();
+    for (slug, typed, written) in [("typed", "hush", "${TYPED_ACCESS_TOKEN}"), ("named", "${OWN}", "${OWN}")] {
+        let from = format!("{address}{typed}");
+        let (code, said) = run_in(dir.path(), &["adapter", "new", slug, "--from", &from, "--dataset", "person"]);
+        assert!(code == Some(0) && said.contains("TYPED_ACCESS_TOKEN") == (slug == "typed"), "{said}");
+        let text = fs::read_to_string(dir.path().join("adapters").join(slug).join("adapter.toml")).unwrap();
+        assert!(text.contains(written) && !text.contains("hush"), "{text}");
+    }
+}
