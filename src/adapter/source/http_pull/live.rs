@@ -60,14 +60,25 @@ fn paging(url: &Url) -> toml::Table {
 
 /// The pointer to the number of all rows.
 fn total(value: &Value, pointer: &str, deeper: usize) -> Option<String> {
-    let fields = value.as_object()?;
+    let (fields, rows) = (value.as_object()?, longest_list(value));
     let here = fields.iter().find(|(name, value)| {
         let plain = name.to_lowercase().replace('_', "");
-        value.is_u64() && TOTALS.contains(&plain.as_str())
+        // `count` may as well be the rows of this page, after which the hub would ask for no more.
+        let is_of_page = plain == "count" && value.as_u64() == Some(rows as u64);
+        value.is_u64() && TOTALS.contains(&plain.as_str()) && !is_of_page
     });
     let at = |name: &str| format!("{pointer}/{}", name.replace('~', "~0").replace('/', "~1"));
     here.map(|(name, _)| at(name))
         .or_else(|| fields.iter().filter(|_| deeper > 0).find_map(|(name, value)| total(value, &at(name), deeper - 1)))
+}
+
+/// The length of the longest list that is in no other.
+fn longest_list(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => items.len(),
+        Value::Object(fields) => fields.values().map(longest_list).max().unwrap_or_default(),
+        _ => 0,
+    }
 }
 
 #[cfg(test)]
@@ -91,5 +102,13 @@ mod tests {
             Some("/data/total_count")
         );
         assert_eq!(total(&json!([{ "total": 7 }]), "", 3), None);
+    }
+
+    /// Of a server that gives fewer rows than it is asked for, the first page alone was read.
+    #[test]
+    fn the_rows_of_one_page_are_no_total() {
+        assert_eq!(total(&json!({ "count": 2, "total": 7, "list": [{}, {}] }), "", 3).as_deref(), Some("/total"));
+        assert_eq!(total(&json!({ "count": 2, "data": { "list": [{}, {}] } }), "", 3), None);
+        assert_eq!(total(&json!({ "count": 7, "results": [{}, {}] }), "", 3).as_deref(), Some("/count"));
     }
 }
