@@ -3,7 +3,7 @@
 use super::{Found, Part, program};
 use crate::sniff::{
     self, Form, UNKNOWN_FORM,
-    columns::{CREATED, Sort},
+    columns::{CREATED, Sort, UPDATED},
 };
 use adapter::source::live::{Rows, Shown};
 use base::error::Fault;
@@ -12,6 +12,9 @@ use base::error::Fault;
 const NO_TIME: &str = "no column tells when a row was changed: name one in `watermark` (tables) or `updated` (pages)";
 const ONLY_NEW: &str =
     "no column tells when a row was changed: the hub sees new rows, and changed ones only if another column is named";
+/// What is said where a guess, if it is wrong, leaves rows out without a fault.
+const GUESSED: &str = "`watermark` is a guess: a row that is added or changed without raising this column may never be read";
+const NO_PAGE: &str = "the address names no page: the hub sends `page=1`, `page=2` and so on. Set `page` if it is called otherwise, and `first_page = 0` if pages count from 0, or the first is never read";
 
 /// The rows that a source showed.
 pub(super) fn found(shown: &Shown) -> Result<Found, Vec<Fault>> {
@@ -52,14 +55,20 @@ pub(super) fn settle(part: &mut Part<'_>, shown: &Shown) {
         if let Some(format) = written(&column.values).filter(|_| is_table) {
             put("watermark_format", format);
         }
+        if is_table && !column.hints(UPDATED) {
+            part.to_do.push(GUESSED);
+        }
     } else if let Some(counter) =
         part.columns.iter().find(|column| column.sort == Sort::Integer && column.unique).filter(|_| is_table)
     {
         put(name, &counter.path.to_string());
         put("watermark_format", "integer");
-        part.to_do.push(ONLY_NEW);
+        part.to_do.extend([ONLY_NEW, GUESSED]);
     } else {
         part.to_do.push(NO_TIME);
+    }
+    if !is_table && !shown.options.contains_key("page") {
+        part.to_do.push(NO_PAGE);
     }
 }
 

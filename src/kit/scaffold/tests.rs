@@ -3,6 +3,7 @@ use std::sync::Arc;
 use rust_xlsxwriter::Workbook;
 
 use super::*;
+use adapter::source::live::{Rows, Shown};
 use base::domain::codes::CodeLists;
 
 const GRANTS: [[&str; 7]; 3] = [
@@ -26,13 +27,17 @@ fn fill<const N: usize>(book: &mut Workbook, name: &str, rows: &[[&str; N]]) {
 }
 
 fn made_from(from: &FilePath, dataset: &str) -> Result<Made, Vec<Fault>> {
+    made_in(from.parent().unwrap(), From::File(from), dataset)
+}
+
+fn made_in(dir: &FilePath, from: From<'_>, dataset: &str) -> Result<Made, Vec<Fault>> {
     let codes = |list: &str, code: &str| {
         CodeLists::embedded().get(list).map(|list| list.find(code).is_some_and(|entry| entry.code == code))
     };
     let schemas = FilePath::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../schemas"));
     let registry = SchemaRegistry::load(schemas, Arc::new(codes)).unwrap();
-    let wish = Wish { slug: "new", from: From::File(from), name: None, owner: None, dataset: Some(dataset), fixed: None };
-    make(from.parent().unwrap(), &registry, &wish)
+    let wish = Wish { slug: "new", from, name: None, owner: None, dataset: Some(dataset), fixed: None };
+    make(dir, &registry, &wish)
 }
 
 /// The program that is made from a text, and what is left to do.
@@ -149,4 +154,29 @@ fn a_row_that_a_dbf_has_deleted_is_a_deletion() {
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../../adapters/funeral/samples/hh.170703.dbf");
     let (program, _) = draft(fs::read(sample).unwrap(), "person").unwrap();
     assert!(program.contains("if ._deleted == true { op = \"delete\" }") && program.contains("\"op\": op"), "{program}");
+}
+
+/// The program that is made from what a system shows, and what is left to do.
+fn live_draft(source: &str, options: &str, key: &[&str], rows: Rows) -> (String, Vec<&'static str>) {
+    let key = key.iter().map(ToString::to_string).collect();
+    let shown = Shown { name: "a".to_owned(), options: options.parse().unwrap(), key, version: None, rows };
+    let sight = Sight { source: source.parse().unwrap(), variables: Vec::new(), objects: vec![shown] };
+    let dir = tempfile::tempdir().unwrap();
+    let mut made = made_in(dir.path(), From::Live(&sight), "person").unwrap();
+    (fs::read_to_string(made.dir.join("a.vrl")).unwrap(), made.objects.remove(0).to_do)
+}
+
+const SQL: &str = "kind = 'sql'\nurl = 'sqlite://a.db'";
+
+/// A day of application became the watermark, and page 1 the first of pages that count from 0: rows never came, and nothing said so.
+#[test]
+fn a_guess_that_may_leave_rows_out_is_told() {
+    let rows = |time: &str| vec![serde_json::json!({ "BH": "R1", "XM": "郭建军", "SFZH": NUMBERS[0], time: "2017-07-03" })];
+    let table = |time: &str| live_draft(SQL, "table = 'a'", &["BH"], Rows::Table(Vec::new(), rows(time))).1;
+    assert!(table("GXRQ").is_empty() && table("SQRQ").concat().contains("`watermark` is a guess"));
+    let pages = |options: &str| {
+        let answer = Rows::Document(serde_json::to_vec(&rows("GXRQ")).unwrap());
+        live_draft("kind = 'http_pull'\nbase = 'http://127.0.0.1'", options, &[], answer).1
+    };
+    assert!(pages("path = '/a'\npage = 'p'").is_empty() && pages("path = '/a'").concat().contains("`first_page = 0`"));
 }
