@@ -91,7 +91,11 @@ impl<'a> Draft<'a> {
                 _ => format!("strip_whitespace(to_string!({}))", path(column)),
             }
         };
-        self.key.iter().map(part).collect::<Vec<_>>().join(" + \"-\" + ")
+        // With a hyphen between them `A-1` and `2` have the key of `A` and `1-2`.
+        let is_free =
+            |mark: &char| self.key.iter().all(|place| self.columns[*place].values.iter().all(|value| !value.contains(*mark)));
+        let mark = ['-', '_', '.', ':'].into_iter().find(is_free).unwrap_or('~');
+        self.key.iter().map(part).collect::<Vec<_>>().join(&format!(" + \"{mark}\" + "))
     }
 
     fn division(&self) -> String {

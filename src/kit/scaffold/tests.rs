@@ -180,3 +180,14 @@ fn a_guess_that_may_leave_rows_out_is_told() {
     };
     assert!(pages("path = '/a'\npage = 'p'").is_empty() && pages("path = '/a'").concat().contains("`first_page = 0`"));
 }
+
+/// Two rows of a table had the key `A-1-2`, and one person took the place of the other.
+#[test]
+fn the_parts_of_a_key_stay_apart() {
+    let program = |keys: [[&str; 2]; 2]| {
+        let rows = keys.map(|[hh, seq]| serde_json::json!({ "hh": hh, "seq": seq, "XM": "郭建军", "SFZH": NUMBERS[0] }));
+        live_draft(SQL, "table = 'a'", &["hh", "seq"], Rows::Table(Vec::new(), rows.to_vec())).0
+    };
+    assert!(program([["A-1", "2"], ["A", "1-2"]]).contains("(.hh)) + \"_\" + "));
+    assert!(program([["A", "1"], ["A", "2"]]).contains("(.hh)) + \"-\" + "));
+}
