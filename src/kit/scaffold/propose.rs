@@ -113,6 +113,10 @@ fn score(schema: &DatasetSchema, field: &Field, column: &Column) -> i32 {
     let name = field.name();
     let is = |of: &Option<String>| of.as_deref() == Some(name);
     let slot = person(schema).map(|slot| &slot.fields);
+    // A reference has its system in front, as in `shelter:12`: a bare `person_id` is none, however alike the names are.
+    if slot.is_some_and(|of| is(&of.reference)) && !column.values.iter().any(|value| value.contains(':')) {
+        return 0;
+    }
     let by_person = slot.map_or(0, |of| match &column.sort {
         Sort::Identity if is(&of.number) => 12,
         Sort::Name if is(&of.name) => 10,

@@ -191,3 +191,11 @@ fn the_parts_of_a_key_stay_apart() {
     assert!(program([["A-1", "2"], ["A", "1-2"]]).contains("(.hh)) + \"_\" + "));
     assert!(program([["A", "1"], ["A", "2"]]).contains("(.hh)) + \"-\" + "));
 }
+
+/// It was copied into `person_ref` for its name, and the schema refused every row.
+#[test]
+fn a_column_person_id_is_no_reference() {
+    let [a, b] = NUMBERS;
+    let (program, _) = draft(format!("PersonId,姓名,身份证号\n1,郭建军,{a}\n2,何秀兰,{b}\n"), "person").unwrap();
+    assert!(program.contains("record.person_ref = \"new:\" + key"), "{program}");
+}
