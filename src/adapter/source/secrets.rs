@@ -19,6 +19,13 @@ pub fn resolve(table: &Table, env: &BTreeMap<String, String>) -> Result<Table, V
     if faults.is_empty() { Ok(resolved) } else { Err(faults) }
 }
 
+/// A text with its variables filled in; none if one of them is not set.
+pub(super) fn filled(text: &str, env: &BTreeMap<String, String>) -> Option<String> {
+    let mut faults = Vec::new();
+    let value = expand("", text, env, &mut faults);
+    value.as_str().filter(|_| faults.is_empty()).map(str::to_owned)
+}
+
 fn resolve_table(table: &Table, env: &BTreeMap<String, String>, faults: &mut Vec<Fault>) -> Table {
     table.iter().map(|(name, value)| (name.clone(), resolve_value(name, value, env, faults))).collect()
 }

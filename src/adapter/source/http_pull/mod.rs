@@ -129,8 +129,11 @@ pub fn open(
         let endpoint: Endpoint = options::read(&table)?;
         let mut faults = Vec::new();
         // Faults and logs name the path as it is written: a variable in it may be a token.
-        let real = secrets::resolve(&toml::Table::from_iter([("path".to_owned(), endpoint.path.as_str().into())]), env)?;
-        let path = real.get("path").and_then(toml::Value::as_str).unwrap_or_default();
+        let real = secrets::filled(&endpoint.path, env);
+        if real.is_none() {
+            tracing::warn!(system = %system, object = %object.name, "`path` names a variable that is not set; it is sent as it is written");
+        }
+        let path = real.as_deref().unwrap_or(&endpoint.path);
         let url = base.join(path).ok().filter(|url| url.origin() == base.origin());
         if url.is_none() {
             faults.push(options::bad("path", "must be a path below `base`"));
@@ -334,5 +337,14 @@ mod tests {
         assert_eq!(read(r#"{"数据": [{}], "数据": []}"#).unwrap_err()[0].code, json::DUPLICATE_KEY, "which are the rows?");
         let beside = read(r#"{"消息": 1, "消息": 2, "其他": [{"a": 1, "a": 2}], "数据": [{}]}"#).unwrap();
         assert!(beside[0].is_ok(), "what stands beside the rows costs none");
+    }
+
+    /// A server's own `${…}` was taken for a missing secret, and a source that had been read was not opened any more.
+    #[test]
+    fn a_path_may_hold_what_only_looks_like_a_variable() {
+        let source = toml::from_str("base = 'http://127.0.0.1'").unwrap();
+        let options = toml::from_str("path = '/list?$top=5&unit=${hub.no.such}'\nupdated = 'at'").unwrap();
+        let object = ObjectOptions { name: "a".to_owned(), key: vec!["no".to_owned()], options };
+        assert_eq!(open(&"shelter".into(), &source, &[object], &BTreeMap::new()).err(), None);
     }
 }
