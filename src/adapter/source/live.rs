@@ -133,7 +133,8 @@ fn without_secrets(address: &str, slug: &str) -> (String, Vec<String>) {
 
 fn is_secret(parameter: &str) -> bool {
     let name = parameter.to_lowercase();
-    SECRETS.iter().any(|end| name.ends_with(end)) && !NO_SECRETS.iter().any(|start| name.starts_with(start))
+    let only_seems = NO_SECRETS.iter().any(|start| name.starts_with(start)) && !name.ends_with("password");
+    SECRETS.iter().any(|end| name.ends_with(end)) && !only_seems
 }
 
 /// A path that was asked for, with the variables of the address again in place of their values among the parameters.
@@ -208,6 +209,7 @@ mod tests {
         assert_eq!(shown, "postgres://db/dibao?user=u&password=${DI_BAO_PASSWORD}&sslkey=/a.key");
         assert_eq!(variables, ["DI_BAO_PASSWORD"]);
         assert_eq!(without_secrets("mysql://u:hush@db/a", "a").1, ["A_PASSWORD"]);
+        assert_eq!(without_secrets("postgres://db/a?sslpassword=hush", "a").0, "postgres://db/a?sslpassword=${A_SSLPASSWORD}");
         assert_eq!(with_variables("/list?type=A&k=hush", "http://host/list?page=1&type=A&k=${K}"), "/list?type=A&k=${K}");
     }
 }
