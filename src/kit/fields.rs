@@ -71,7 +71,10 @@ pub fn of_object(studied: &Studied<'_>, samples: &[Sample]) -> BTreeMap<Path, Or
     for path in in_samples.iter().filter(|path| !whole(path)) {
         add(path.clone(), Origin::Sample);
     }
-    let known: Vec<Path> = key_and_clock.map(|name| Path::row(vec![name.clone()])).collect();
+    // A key such as `meta.no` that the samples have within a field is no field beside it.
+    let is_within = |name: &str| in_samples.iter().any(|path| !path.meta && path.parts.len() > 1 && path.to_string() == name);
+    let known: Vec<Path> =
+        key_and_clock.filter(|name| !is_within(name.as_str())).map(|name| Path::row(vec![name.clone()])).collect();
     for path in studied.flow.reads.keys().filter(|path| !path.parts.is_empty()).chain(&known) {
         add(path.clone(), Origin::Program);
     }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::Load;
+use crate::source::field;
 use base::{
     clock,
     config::keys::Keys,
@@ -67,12 +68,23 @@ impl Notes {
 
     /// A row that could not be mapped: what it became before is not gone.
     pub fn unmapped(&mut self, hash: &KeyedHash, key: &[String], data: &Value) {
-        self.unmapped.push(row_id(hash, key, data));
+        let id = row_id(hash, key, data);
+        // Earlier versions saw no field within another: what they noted is found by the id that they gave it.
+        let earlier = id_of(hash, key.iter().map(|column| data.get(column)));
+        if earlier != id {
+            self.unmapped.push(earlier);
+        }
+        self.unmapped.push(id);
     }
 }
 
 fn row_id(hash: &KeyedHash, key: &[String], data: &Value) -> String {
-    let values: Vec<&Value> = key.iter().map(|column| &data[column.as_str()]).collect();
+    id_of(hash, key.iter().map(|column| field(data, column)))
+}
+
+/// A value that is missing counts as null.
+fn id_of<'a>(hash: &KeyedHash, values: impl Iterator<Item = Option<&'a Value>>) -> String {
+    let values: Vec<Option<&Value>> = values.collect();
     hash.hex(&format!("row\n{}", json!(values)))
 }
 
@@ -199,5 +211,23 @@ impl Book<'_> {
 
     fn keys_name(&self) -> Arg {
         self.load.keys.as_str().into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// All rows had one id, that of null.
+    #[test]
+    fn a_key_may_lie_within_a_field() {
+        let (hash, key) = (KeyedHash::new(b"key"), ["meta.no".to_owned()]);
+        let of = |values: &str| hash.hex(&format!("row\n{values}"));
+        let row = json!({ "meta": { "no": 1 } });
+        assert_eq!(row_id(&hash, &key, &row), of("[1]"));
+        assert_eq!(row_id(&hash, &key, &json!({ "meta.no": 2, "meta": { "no": 1 } })), of("[2]"));
+        let mut notes = Notes::default();
+        notes.unmapped(&hash, &key, &row);
+        assert_eq!(notes.unmapped, [of("[null]"), of("[1]")], "what an earlier version noted is not gone");
     }
 }

@@ -19,7 +19,7 @@ use crate::{
     decode::jsonfile,
     load::Loads,
     source::{
-        BadRow, Batch, Error, Position, Source,
+        BadRow, Batch, Error, Position, Source, field,
         watermark::Kind,
         window::{Window, fingerprint},
     },
@@ -325,11 +325,11 @@ impl<P: Pages> Sweep<P> {
         if !data.is_object() {
             return Err(shape("the row is not an object"));
         }
-        let updated = scalar(data.get(&self.plan.updated))
+        let updated = scalar(field(&data, &self.plan.updated))
             .ok_or_else(|| shape("the row has no time of change").at_column(&self.plan.updated))?;
         let mut parts = Vec::new();
         for name in &self.plan.key {
-            parts.push(scalar(data.get(name)).ok_or_else(|| shape("the row has no key").at_column(name))?);
+            parts.push(scalar(field(&data, name)).ok_or_else(|| shape("the row has no key").at_column(name))?);
         }
         let key = parts.join("\u{1f}");
         let print = fingerprint(&key, &data);
