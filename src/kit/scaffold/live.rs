@@ -1,9 +1,11 @@
 //! What a database or an interface shows, and how the hub will ask it for what has changed.
 
+use serde_json::Value;
+
 use super::{Found, Part, program};
 use crate::sniff::{
     self, Form, UNKNOWN_FORM,
-    columns::{CREATED, Sort, UPDATED},
+    columns::{self, CREATED, Sort, UPDATED},
 };
 use adapter::source::live::{Rows, Shown};
 use base::error::Fault;
@@ -16,6 +18,10 @@ const ONLY_NEW: &str =
 const GUESSED: &str = "`watermark` is a guess: a row that is added or changed without raising this column may never be read";
 const NO_PAGE: &str = "the address names no page: the hub sends `page=1`, `page=2` and so on. Set `page` if it is called otherwise, and `first_page = 0` if pages count from 0, or the first is never read";
 
+/// What interfaces call the code of an answer, and what else they say of how it went; in small letters, without `_`.
+const CODES: [&str; 7] = ["code", "errcode", "errorcode", "retcode", "resultcode", "statuscode", "status"];
+const REMARKS: [&str; 9] = ["msg", "message", "errmsg", "errormsg", "errormessage", "error", "errors", "success", "total"];
+
 /// The rows that a source showed.
 pub(super) fn found(shown: &Shown) -> Result<Found, Vec<Fault>> {
     let (form, rows) = match &shown.rows {
@@ -24,6 +30,9 @@ pub(super) fn found(shown: &Shown) -> Result<Found, Vec<Fault>> {
             (form, rows.clone())
         }
         Rows::Document(bytes) => {
+            if let Some(fault) = only_envelope(bytes) {
+                return Err(vec![fault]);
+            }
             let form = sniff::sniff(bytes, None).map_err(|fault| vec![fault])?;
             if !matches!(form.format.as_str(), "json" | "ndjson") {
                 let fault = Fault::new(UNKNOWN_FORM, format!("the interface answers with `{}`", form.format));
@@ -38,6 +47,42 @@ pub(super) fn found(shown: &Shown) -> Result<Found, Vec<Fault>> {
         return Err(vec![fault.hint("name a table with rows, or give a file with --from")]);
     }
     Ok(Found { object: shown.name.clone(), form, rows, key: shown.key.clone() })
+}
+
+/// The fault of an answer that has nothing but what stands around rows. Its words are not repeated: they may quote a token.
+fn only_envelope(bytes: &[u8]) -> Option<Fault> {
+    let answer: Value = serde_json::from_str(String::from_utf8_lossy(bytes).trim_start_matches('\u{feff}')).ok()?;
+    let is_of_record = |column: &columns::Column| matches!(column.sort, Sort::Identity | Sort::Uscc | Sort::Name);
+    if has_list(&answer, |items| items.first().is_some_and(Value::is_object))
+        || columns::of(std::slice::from_ref(&answer)).iter().any(is_of_record)
+    {
+        return None;
+    }
+    let named = |names: &[&str]| {
+        let found = answer.as_object()?.iter().find(|(name, _)| names.contains(&name.to_lowercase().replace('_', "").as_str()));
+        found.map(|(_, value)| value.to_string())
+    };
+    let code = named(&CODES);
+    let (what, hint) = if has_list(&answer, <[Value]>::is_empty) {
+        ("an empty list", "ask for a page that has rows: check the parameters of the address, and the token")
+    } else if code.is_some() || named(&REMARKS).is_some() {
+        ("no list of rows", "it may tell of a failure: check the token (--token) and the parameters of the address")
+    } else {
+        return None;
+    };
+    let number = code.and_then(|code| code.trim_matches('"').parse::<i32>().ok());
+    let code = number.map(|number| format!(" and the code {number}")).unwrap_or_default();
+    let fault = Fault::new(UNKNOWN_FORM, format!("the interface answers with {what}{code}"));
+    Some(fault.expected("rows to learn from").hint(hint))
+}
+
+/// Whether there is such a list outside of other lists; one of `errors` has no rows.
+fn has_list(value: &Value, fits: fn(&[Value]) -> bool) -> bool {
+    match value {
+        Value::Array(items) => fits(items),
+        Value::Object(fields) => fields.iter().any(|(name, value)| name != "errors" && has_list(value, fits)),
+        _ => false,
+    }
 }
 
 /// Says how the object is asked for, and by which column.

@@ -199,3 +199,24 @@ fn a_column_person_id_is_no_reference() {
     let (program, _) = draft(format!("PersonId,姓名,身份证号\n1,郭建军,{a}\n2,何秀兰,{b}\n"), "person").unwrap();
     assert!(program.contains("record.person_ref = \"new:\" + key"), "{program}");
 }
+
+/// A refusal with status 200 became a draft with the columns `code` and `msg`.
+#[test]
+fn an_answer_without_rows_gives_no_draft() {
+    let refusal = |answer: &str| {
+        let rows = Rows::Document(answer.as_bytes().to_vec());
+        let shown = Shown { name: "a".to_owned(), options: toml::Table::new(), key: Vec::new(), version: None, rows };
+        live::found(&shown).err().map(|faults| faults[0].message.clone())
+    };
+    for (answer, cause) in [
+        (r#"{"code":401,"msg":"hush has run out"}"#, "no list of rows and the code 401"),
+        (r#"{"errors":[{"message":"who?"}]}"#, "no list of rows"),
+        (r#"{"data":{"total":0,"list":[]}}"#, "an empty list"),
+        ("[]", "an empty list"),
+    ] {
+        assert_eq!(refusal(answer), Some(format!("the interface answers with {cause}")));
+    }
+    let record = format!(r#"{{"code":"R1","XM":"郭建军","SFZH":"{}","tags":[]}}"#, NUMBERS[0]);
+    assert_eq!((refusal(&record), refusal(r#"{"code":0,"list":[{"a":1}]}"#)), (None, None));
+    assert!(draft(&record, "person").is_ok(), "a file may have one record");
+}
