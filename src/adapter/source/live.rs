@@ -78,10 +78,11 @@ pub async fn look(wanted: &Wanted<'_>, env: &BTreeMap<String, String>) -> Result
     let mut source = toml::Table::new();
     let objects = if url.starts_with("http:") || url.starts_with("https:") {
         let url = address("--from", url).map_err(own)?;
+        let place = shown_path(wanted.address, &url, env);
         let mut seen =
-            http_pull::live::look(&url, wanted.token_header, text("token")).await.map_err(|error| own(fault(error)))?;
+            http_pull::live::look(&url, &place, wanted.token_header, text("token")).await.map_err(|error| own(fault(error)))?;
         if let Some(toml::Value::String(path)) = seen.options.get_mut("path") {
-            *path = with_variables(path, &shown);
+            *path = with_variables(path, &place, &shown);
         }
         source.insert("kind".to_owned(), "http_pull".into());
         source.insert("base".to_owned(), base_of(&shown, &url).into());
@@ -137,17 +138,35 @@ fn is_secret(parameter: &str) -> bool {
     SECRETS.iter().any(|end| name.ends_with(end)) && !only_seems
 }
 
-/// A path that was asked for, with the variables of the address again in place of their values among the parameters.
-fn with_variables(path: &str, address: &str) -> String {
-    let (Some((place, query)), Some((_, typed))) = (path.split_once('?'), address.split_once('?')) else {
-        return path.to_owned();
-    };
-    let name = |pair: &str| form_urlencoded::parse(pair.as_bytes()).next().map(|(name, _)| name.into_owned());
-    let mut pairs = Vec::new();
-    for pair in query.split('&') {
-        pairs.push(typed.split('&').find(|other| other.contains("${") && name(other) == name(pair)).unwrap_or(pair));
+/// The path and the parameters of an address, as they were typed.
+fn target_of(typed: &str) -> (&str, &str) {
+    let rest = typed.split_once("://").map_or("", |(_, rest)| rest);
+    let rest = rest.split_once('#').map_or(rest, |(before, _)| before);
+    let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
+    (place.find('/').map_or("", |at| &place[at..]), query)
+}
+
+/// The path of an address with its variables, not their values.
+fn shown_path(typed: &str, url: &Url, env: &BTreeMap<String, String>) -> String {
+    let (place, _) = target_of(typed);
+    if !place.contains("${") {
+        return url.path().to_owned();
     }
-    format!("{place}?{}", pairs.join("&"))
+    // A variable that stands for the host may bring the beginning of the path with it.
+    let base = secrets::filled(&base_of(typed, url), env).and_then(|base| Url::parse(&base).ok());
+    format!("{}{place}", base.as_ref().map_or("", |base| base.path().trim_end_matches('/')))
+}
+
+/// The `path` of the draft: `place`, and of the parameters that were typed those that `asked` has kept, with their variables.
+fn with_variables(asked: &str, place: &str, address: &str) -> String {
+    let (kept, (_, typed)) = (asked.split_once('?').map_or("", |(_, query)| query), target_of(address));
+    let name = |pair: &str| form_urlencoded::parse(pair.as_bytes()).next().map(|(name, _)| name.into_owned());
+    let stays = |pair: &&str| {
+        name(pair).is_some_and(|own| own.contains("${") || kept.split('&').any(|other| name(other).as_ref() == Some(&own)))
+    };
+    let has_variables = typed.contains("${") || place.contains("${");
+    let query = if has_variables { typed.split('&').filter(stays).collect::<Vec<_>>().join("&") } else { kept.to_owned() };
+    if query.is_empty() { place.to_owned() } else { format!("{place}?{query}") }
 }
 
 /// The address with a variable in place of the password, if one was typed.
@@ -210,6 +229,9 @@ mod tests {
         assert_eq!(variables, ["DI_BAO_PASSWORD"]);
         assert_eq!(without_secrets("mysql://u:hush@db/a", "a").1, ["A_PASSWORD"]);
         assert_eq!(without_secrets("postgres://db/a?sslpassword=hush", "a").0, "postgres://db/a?sslpassword=${A_SSLPASSWORD}");
-        assert_eq!(with_variables("/list?type=A&k=hush", "http://host/list?page=1&type=A&k=${K}"), "/list?type=A&k=${K}");
+        let path = |asked: &str, query: &str| with_variables(asked, "/list", &format!("http://host/list?page=1&{query}"));
+        assert_eq!(path("/list?type=A&k=hush", "type=A&k=${K}"), "/list?type=A&k=${K}");
+        assert_eq!(path("/list?k=A&k=hush", "k=A&k=${K}#top"), "/list?k=A&k=${K}");
+        assert_eq!(path("/list?k=hush", "${PAIR}"), "/list?${PAIR}");
     }
 }

@@ -159,3 +159,21 @@ async fn key_and_time_may_lie_within_a_field() {
     let (code, said) = run_in(dir.path(), &["adapter", "run", "shelters", "--live"]);
     assert_eq!((code, said.lines().count()), (Some(0), PEOPLE.len()), "{said}");
 }
+
+/// Its value stood in `path`, in the name of the object and in faults.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_variable_in_a_part_of_the_path_stays_one() {
+    let answer =
+        || async { Json(PEOPLE.map(|row| json!({ "no": row[0], "name": row[1], "idCard": row[2], "updateTime": row[4] }))) };
+    let (dir, base) = (room(&[]), serve(Router::new().route("/people/hush", get(answer))).await);
+    fs::write(dir.path().join("civilhub.toml"), "[env]\nOWN = \"hush\"\n").unwrap();
+    for (path, expected) in [("/nobody/${OWN}", 1), ("/people/${OWN}?page=1", 0)] {
+        let from = format!("{base}{path}");
+        let (code, said) = run_in(dir.path(), &["adapter", "new", "shelters", "--from", &from, "--dataset", "person"]);
+        assert!(code == Some(expected) && !said.contains("hush"), "{said}");
+    }
+    let text = fs::read_to_string(dir.path().join("adapters/shelters/adapter.toml")).unwrap();
+    assert!(text.contains("path = \"/people/${OWN}\"") && !text.contains("hush"), "{text}");
+    let (code, said) = run_in(dir.path(), &["adapter", "run", "shelters", "--live"]);
+    assert_eq!((code, said.lines().count()), (Some(0), PEOPLE.len()), "{said}");
+}

@@ -15,21 +15,21 @@ const TOTALS: [&str; 7] = ["total", "totalcount", "totalrows", "totalelements", 
 /// How deep it is looked for.
 const DEEPEST: usize = 3;
 
-/// Asks once, as the address says.
+/// Asks once, as the address says. `shown` is its path with variables in place of their values: faults and the object are named by it.
 ///
 /// # Errors
 /// There is no answer, or one that is of no use.
-pub async fn look(url: &Url, header: Option<&str>, token: Option<&str>) -> Result<Shown, Error> {
+pub async fn look(url: &Url, shown: &str, header: Option<&str>, token: Option<&str>) -> Result<Shown, Error> {
     let refused = |fault: Fault| Error::Refused(fault);
     let key = token.map(|token| Token::new(header, token)).transpose().map_err(refused)?.map_or(Key::None, Key::Fixed);
     let client = Client::new(Line::new(None).map_err(refused)?, key);
-    let ask = Ask { url: url.clone(), shown: url.path(), post: None, reads: &[200] };
+    let ask = Ask { url: url.clone(), shown, post: None, reads: &[200] };
     let read = |_: u16, bytes: Option<Vec<u8>>| bytes.map_or_else(|| Verdict::Lasting(too_large()), Verdict::Done);
     let body = client.fetch(&ask, &read).await?;
     let mut options = paging(url);
     let document = serde_json::from_slice(&body).unwrap_or_default();
     options.extend(total(&document, "", DEEPEST).map(|pointer| ("total".to_owned(), pointer.into())));
-    let name = url.path_segments().and_then(|parts| parts.rev().find(|part| !part.is_empty())).unwrap_or("rows").to_owned();
+    let name = shown.rsplit('/').find(|part| !part.is_empty() && !part.contains("${")).unwrap_or("rows");
     let name: String = name.chars().map(|c| if c.is_alphanumeric() || c == '_' { c } else { '-' }).collect();
     Ok(Shown { name, options, key: Vec::new(), version: None, rows: Rows::Document(body) })
 }
