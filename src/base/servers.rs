@@ -13,6 +13,39 @@ pub fn each(url: &str) -> Vec<String> {
     servers.split(',').map(|server| format!("{scheme}://{user}{}{path}", server.trim())).collect()
 }
 
+/// What to do about an address of which [`has_bare_password`] holds.
+pub const ENCODE_PASSWORD: &str = "percent-encode user and password: `#` is `%23`, `/` is `%2F`, `?` is `%3F`, `@` is `%40`";
+
+/// Whether a `#`, `/` or `?` in the password ends the servers of an address too early: `postgres://reader:12#cd@db/a` would lead
+/// to port 12 of a host `reader`. An `@` that may as well belong to a name or to the value of a parameter is let through.
+pub fn has_bare_password(url: &str) -> bool {
+    let Some((scheme, rest)) = url.split_once("://").filter(|(scheme, _)| !scheme.contains(':') && *scheme != "sqlite") else {
+        return false;
+    };
+    let (authority, tail) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+    let Some((before, after)) = tail.rsplit_once('@') else { return false };
+    let servers = authority.rsplit_once('@').map_or(authority, |(_, servers)| servers);
+    let has_no_port = |server: &str| {
+        server
+            .trim()
+            .rsplit_once(':')
+            .is_some_and(|(_, port)| !port.is_empty() && !port.ends_with(']') && port.parse::<u16>().is_err())
+    };
+    if servers.split(',').any(has_no_port) {
+        return true;
+    }
+    // The paths of interfaces hold anything.
+    if scheme.starts_with("http") && tail.starts_with('/') {
+        return false;
+    }
+    before.contains('#')
+        || authority.contains(':')
+            && match before.split_once('?') {
+                Some((_, query)) => !query.contains('='),
+                None => after.split('?').next().is_some_and(|server| server.contains(['/', ':', '.'])),
+            }
+}
+
 /// Why the certificate of a server was not accepted, if an error of the connection says so.
 pub fn distrust(error: &str) -> Option<&str> {
     error.split_once("invalid peer certificate: ").map(|(_, why)| why)
@@ -35,6 +68,27 @@ mod tests {
     fn one_server_stays_as_it_is() {
         for url in ["amqp://u:p,w@a:5672/v", "postgres:///db,x", "sqlite:///a,b/hub.db", "a,b", ""] {
             assert_eq!(each(url), [url]);
+        }
+    }
+
+    /// The user was taken for the host, and the beginning of the password for its port.
+    #[test]
+    fn a_password_that_cuts_its_address_is_seen() {
+        for password in ["12#cd", "12/cd", "12?cd", "ab#cd", "ab/cd", "ab?c=d", "#cd", "/cd", "a@b#c", "a@b/c"] {
+            assert!(has_bare_password(&format!("postgres://reader:{password}@127.0.0.1/db")), "{password}");
+        }
+        assert!(has_bare_password("amqp://u:12/cd@a:5672,b:5672") && has_bare_password("https://u:12#cd@host/list"));
+        for url in [
+            "postgres://reader:12%23cd@127.0.0.1/db",
+            "mysql://reader:hu@sh@db/a",
+            "postgres://a:5432,[::1]/db?user=me@example.org&password=a@b/c",
+            "postgres://u:p@db:5432/a@b?sslrootcert=/a.pem",
+            "postgres:///db?host=/run/a@b",
+            "http://host:8080/@a/list?mail=a@example.org",
+            "sqlite://c:/a@b/hub.db",
+            "odbc:Server=tcp://a:b/c;PWD=d@e.f",
+        ] {
+            assert!(!has_bare_password(url), "{url}");
         }
     }
 }

@@ -93,6 +93,9 @@ pub struct Look {
 /// # Errors
 /// Why there is none: what the last server said.
 pub async fn connect(url: &str, limit: Duration) -> Result<AnyConnection, Trouble> {
+    if servers::has_bare_password(url) {
+        return Err(Trouble::Url);
+    }
     let mut found = Err(Trouble::Url);
     for server in servers::each(url) {
         match dial(&server, limit).await {
@@ -271,5 +274,15 @@ mod tests {
         let found = connect("postgres://u@127.0.0.1:9/db", Duration::from_secs(5)).await;
         assert_eq!(found.map(|_| ()).unwrap_err(), Trouble::Unreachable);
         assert_eq!(connect("postgres://[", Duration::from_secs(5)).await.map(|_| ()).unwrap_err(), Trouble::Url);
+    }
+
+    /// The user was taken for the host. Here it is named so that even then no other machine is asked.
+    #[tokio::test]
+    async fn a_password_that_is_not_encoded_is_refused() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("postgres://{}#hush@127.0.0.1/db", listener.local_addr().unwrap());
+        assert_eq!(connect(&url, Duration::from_secs(1)).await.map(|_| ()).unwrap_err(), Trouble::Url);
+        let said = crate::Store::open(&url).await.err().unwrap().to_string();
+        assert!(said.contains("%23") && !said.contains("hush"), "{said}");
     }
 }

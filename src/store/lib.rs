@@ -179,6 +179,9 @@ impl Store {
             Some("postgres" | "postgresql") => Backend::Postgres,
             _ => return Err(Error::Unreachable("the URL begins with neither `sqlite:` nor `postgres:`".to_owned())),
         };
+        if servers::has_bare_password(url) {
+            return Err(Error::Unreachable(format!("the URL cannot be read; {}", servers::ENCODE_PASSWORD)));
+        }
         if let servers @ [_, _, ..] = servers::each(url).as_slice()
             && backend == Backend::Postgres
         {

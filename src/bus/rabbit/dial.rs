@@ -29,6 +29,8 @@ pub(super) struct Dial {
 pub(super) enum Wrong {
     #[error("the URL is not of the form `amqp://user:password@host:port/vhost`")]
     Url,
+    #[error("the URL cannot be read; {}", servers::ENCODE_PASSWORD)]
+    Password,
     #[error("the file that `{0}` names cannot be read")]
     File(&'static str),
 }
@@ -41,6 +43,9 @@ impl From<Wrong> for Error {
 
 impl Dial {
     pub(super) fn new(url: &str, name: String, connect_limit: Duration, call_limit: Duration) -> Result<Self, Wrong> {
+        if servers::has_bare_password(url) {
+            return Err(Wrong::Password);
+        }
         let each = servers::each(url);
         let nodes = each.iter().map(|url| url.parse()).collect::<Result<_, String>>().map_err(|_| Wrong::Url)?;
         Ok(Self { nodes, tls: certificates(each.first().ok_or(Wrong::Url)?)?, name, connect_limit, call_limit })
@@ -83,5 +88,12 @@ mod tests {
         assert!(dial(&format!("?certfile={file}&keyfile={file}")).unwrap().identity.is_some());
         assert_eq!(dial(&format!("?certfile={file}")), Err(Wrong::File("keyfile")));
         assert_eq!(dial("?cacertfile=/no/such/file"), Err(Wrong::File("cacertfile")));
+    }
+
+    /// It was read as port 12 of a host `hub`.
+    #[test]
+    fn a_password_that_is_not_encoded_is_refused() {
+        let dial = Dial::new("amqp://hub:12#cd@127.0.0.1/v", String::new(), Duration::ZERO, Duration::ZERO);
+        assert!(dial.err().unwrap().to_string().contains("%23"));
     }
 }

@@ -48,7 +48,7 @@ pub enum Trouble {
 /// What is wrong with it.
 pub async fn look(url: &str, prefix: &str, queues: &[Queue], limit: Duration) -> Result<Vec<String>, Trouble> {
     let dial = Dial::new(url, "civilhub doctor".to_owned(), limit, limit).map_err(|wrong| match wrong {
-        Wrong::Url => Trouble::Url,
+        Wrong::Url | Wrong::Password => Trouble::Url,
         Wrong::File(key) => Trouble::File(key),
     })?;
     let (live, _blocked) = connect(&dial, 0, true).await.map_err(|error| refusal(&error))?;

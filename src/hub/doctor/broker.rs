@@ -40,7 +40,9 @@ pub(super) fn check(config: &Config, queues: &[Queue], pre: bool) -> Vec<Check> 
     let (url, prefix, queues) =
         (config.bus.url.clone(), config.bus.prefix.clone(), if pre { Vec::new() } else { queues.to_vec() });
     let mut checks = vec![Check::new(Broker, "the broker", 40, async move { look(&url, &prefix, &queues).await })];
-    checks.extend(servers::each(&config.bus.url).iter().filter_map(|url| certificate(url)));
+    if !servers::has_bare_password(&config.bus.url) {
+        checks.extend(servers::each(&config.bus.url).iter().filter_map(|url| certificate(url)));
+    }
     checks
 }
 
@@ -79,7 +81,7 @@ fn advice(trouble: &Trouble) -> (Code, &'static str) {
     match trouble {
         Trouble::Url => (
             UNREACHABLE,
-            "write `bus.url` as `amqp://user:password@host:5672/vhost`, several nodes as `host1:5672,host2:5672`; the vhost `/` is `%2f`",
+            "write `bus.url` as `amqp://user:password@host:5672/vhost`, several nodes as `host1:5672,host2:5672`; the vhost `/` is `%2f`; percent-encode `#`, `/` and `?` in the password",
         ),
         Trouble::File(_) => (NOT_TRUSTED, "give the hub's user a PEM file that it may read"),
         Trouble::Certificate(_) => (

@@ -15,7 +15,7 @@ use crate::{
     decode::options,
     source::{Error, UNREACHABLE},
 };
-use base::error::Fault;
+use base::{error::Fault, servers};
 use map::data::Texts;
 
 /// Longest wait for a connection, and for one statement.
@@ -57,6 +57,9 @@ impl Connection {
             let fault = options::bad("dialect", "is not spoken by a database of such a `url`");
             return Err(fault
                 .expected("`kingbase`, `opengauss` with `postgres:`, `mysql-5.1`, `oceanbase` with `mysql:`, any with `odbc:`"));
+        }
+        if servers::has_bare_password(url) {
+            return Err(options::bad("url", "has `#`, `/` or `?` in its password").hint(servers::ENCODE_PASSWORD));
         }
         // The text of a parse error may quote the URL with its password.
         let native = Native::new(url, dialect).ok_or_else(|| options::bad("url", "cannot be read").expected(KNOWN))?;
@@ -142,4 +145,18 @@ fn unnumbered(sql: &str) -> String {
 /// The fault of a database that may answer later.
 pub fn unreachable(message: String) -> Error {
     Error::Unreachable(Fault::new(UNREACHABLE, message).hint("check `url`, the network and that the database runs"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// It was read as port 12 of a host `reader`.
+    #[test]
+    fn a_password_that_is_not_encoded_is_refused() {
+        let fault = Connection::new("postgres://reader:12#hush@127.0.0.1/db", None).err().unwrap();
+        let said = format!("{fault:?}");
+        assert!(said.contains("%23") && !said.contains("hush"), "{said}");
+        assert!(Connection::new("postgres://reader:12%23hush@127.0.0.1/db", None).is_ok());
+    }
 }

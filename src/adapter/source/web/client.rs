@@ -19,6 +19,7 @@ use crate::{
 use base::{
     clock,
     error::{Code, Fault},
+    servers,
 };
 
 /// The server answered with a status that no retry mends.
@@ -275,6 +276,9 @@ async fn body(mut response: reqwest::Response) -> Result<Option<Vec<u8>>, reqwes
 
 /// An address of options.
 pub fn address(option: &str, text: &str) -> Result<Url, Fault> {
+    if servers::has_bare_password(text) {
+        return Err(options::bad(option, "has `#`, `/` or `?` in its password").hint(servers::ENCODE_PASSWORD));
+    }
     let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https") && url.host().is_some());
     url.ok_or_else(|| options::bad(option, "is no address").expected("a URL with `http` or `https`"))
 }
@@ -290,5 +294,10 @@ mod tests {
         let pause = asked_pause(&until.replace("+0000", "GMT")).unwrap();
         assert!((88..=90).contains(&pause.as_secs()), "{pause:?}");
         assert_eq!((asked_pause("Wed, 21 Oct 2015 07:28:00 GMT"), asked_pause("soon")), (Some(Duration::ZERO), None));
+    }
+
+    #[test]
+    fn a_password_that_is_not_encoded_is_refused() {
+        assert!(address("base", "http://reader:12#cd@127.0.0.1/").unwrap_err().hint.unwrap().contains("%23"));
     }
 }
