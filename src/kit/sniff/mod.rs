@@ -194,10 +194,14 @@ fn is_header(cells: &[String]) -> bool {
 /// A layout such as `XH:8,HM:30`, in bytes.
 fn fixed_width(bytes: &[u8], layout: &str) -> Result<Form, Fault> {
     let wrong = || Fault::new(UNKNOWN_FORM, "the layout is not understood").expected("--fixed NAME:BYTES,NAME:BYTES");
-    let (mut offset, mut fields) = (1_i64, Vec::new());
+    let (mut offset, mut fields, mut names) = (1_i64, Vec::new(), BTreeSet::new());
     for part in layout.split(',') {
         let (name, length) = part.split_once(':').ok_or_else(wrong)?;
         let length: i64 = length.trim().parse().ok().filter(|length| *length > 0).ok_or_else(wrong)?;
+        if !names.insert(name.trim()) {
+            let fault = Fault::new(UNKNOWN_FORM, format!("the layout names `{}` twice", name.trim()));
+            return Err(fault.hint("give each field of --fixed a name of its own, fillers too: a row keeps one value for a name"));
+        }
         let mut field = toml::Table::new();
         field.insert("name".to_owned(), name.trim().into());
         field.insert("offset".to_owned(), offset.into());
@@ -282,5 +286,12 @@ mod tests {
         let twice = format!("编号,姓名,号码,备注,备注\n{rows}");
         let faults = sniff(twice.as_bytes(), None).unwrap().rows(twice.as_bytes()).unwrap_err();
         assert!(faults[0].message.contains("`备注` twice"), "{faults:?}");
+    }
+
+    /// One of the two fields was lost without a word.
+    #[test]
+    fn a_layout_names_no_field_twice() {
+        let fault = sniff(b"01AB\n02CD\n", Some("XH:2, XH:2")).unwrap_err();
+        assert!(fault.message.contains("`XH` twice"), "{fault:?}");
     }
 }
