@@ -6,7 +6,7 @@ use rand::{Rng, SeedableRng, rngs::StdRng};
 use sqlx::{AnyPool, AssertSqlSafe, any::AnyPoolOptions};
 
 use super::*;
-use crate::support::{mariadb::MariaDb, postgres::Postgres, unique};
+use crate::support::{eventually, mariadb::MariaDb, postgres::Postgres, unique};
 
 /// How a database is reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -403,6 +403,12 @@ async fn postgres_reads_transactions_only_below_those_that_are_open() {
     let (mut source, mut position) = (db.source(&place, object), Position::default());
     assert_eq!(drain(&mut *source, &mut position).await.0.len(), 0, "a later row must not hide an earlier one");
     open.commit().await.unwrap();
+    // Transactions are counted for the whole server: an older one in the database of another test holds the bound back as well.
+    let held = "SELECT COUNT(*) FROM t WHERE x >= txid_snapshot_xmin(txid_current_snapshot())";
+    eventually(Duration::from_secs(120), "older transactions have ended", async || {
+        sqlx::query_scalar::<_, i64>(held).fetch_one(&db.pool).await.unwrap() == 0
+    })
+    .await;
     let rows = drain(&mut *source, &mut position).await.0;
     assert_eq!(rows.iter().map(|row| &row["id"]).collect::<Vec<_>>(), ["1", "2"]);
     let faults = place.open("kind = 'sql'\nurl = 'sqlite:x'", object).err().unwrap();
