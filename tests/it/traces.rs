@@ -28,6 +28,17 @@ fn way_back<'a>(receipt: &'a Span, by_id: &BTreeMap<(&str, &str), &'a Span>) -> 
     way
 }
 
+fn by_id(spans: &[Span]) -> BTreeMap<(&str, &str), &Span> {
+    spans.iter().map(|span| ((span.trace.as_str(), span.id.as_str()), span)).collect()
+}
+
+/// Whether there are receipts, and all spans before them: each process sends its own in its own time.
+fn is_whole(spans: &[Span]) -> bool {
+    let by_id = by_id(spans);
+    let receipts: Vec<&Span> = spans.iter().filter(|span| span.name == "receipt").collect();
+    receipts.len() >= 3 && receipts.iter().all(|receipt| way_back(receipt, &by_id).len() >= ROAD.len())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn one_trace_spans_three_processes() {
     let (dir, collector) = (tempfile::tempdir().unwrap(), Collector::start().await);
@@ -52,11 +63,14 @@ async fn one_trace_spans_three_processes() {
         processes.push(hub.start(&["serve", role]));
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
-    let receipts = || collector.spans().iter().filter(|span| span.name == "receipt").count();
-    eventually(Duration::from_secs(60), "receipts are told of", async || receipts() >= 3).await;
+    let mut spans = Vec::new();
+    eventually(Duration::from_secs(60), "receipts are told of, with their way from the row", async || {
+        spans = collector.spans();
+        is_whole(&spans)
+    })
+    .await;
 
-    let spans = collector.spans();
-    let by_id: BTreeMap<(&str, &str), &Span> = spans.iter().map(|span| ((span.trace.as_str(), span.id.as_str()), span)).collect();
+    let by_id = by_id(&spans);
     for receipt in spans.iter().filter(|span| span.name == "receipt") {
         let way = way_back(receipt, &by_id);
         assert_eq!(way.iter().map(|span| span.name.as_str()).collect::<Vec<_>>(), ROAD, "{}", hub.log_tail());
