@@ -169,25 +169,34 @@ async fn a_file_that_changes_while_it_is_read_is_noticed() {
     assert_eq!(rows, [json!({"A": "7"}), json!({"A": "8"})]);
 }
 
+/// Adds rows to a table of two columns for as long as one reading takes, which must give none of them; how many were added.
+pub async fn read_while_it_grows(source: &mut dyn Source, path: &Path) -> usize {
+    use std::io::Write as _;
+    let (mut file, position) = (fs::OpenOptions::new().append(true).open(path).unwrap(), Position::default());
+    let mut reading = source.read(&position, 100);
+    for rows in 1..600 {
+        file.write_all(format!("{rows},x\n").as_bytes()).unwrap();
+        tokio::select! {
+            // However long the machine has paused, the file grows before the reading goes on.
+            biased;
+            () = tokio::time::sleep(Duration::from_millis(100)) => {}
+            batch = &mut reading => {
+                assert!(batch.unwrap().rows.is_empty(), "the half-written file was read");
+                return rows;
+            }
+        }
+    }
+    panic!("the reading waits until the file is whole");
+}
+
 #[tokio::test]
 async fn a_file_that_still_grows_waits() {
     let place = Place::new().await;
     let path = place.drop_folder().join("a.csv");
+    fs::write(&path, "A,B\n").unwrap();
     let mut source = place.open("kind = 'file'\nsettle = '300ms'", CSV).unwrap();
-    let writer = tokio::spawn(async move {
-        let mut text = "A\n".to_owned();
-        for row in 0..5 {
-            text.push_str(&format!("{row}\n"));
-            fs::write(&path, &text).unwrap();
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-    });
-    tokio::time::sleep(Duration::from_millis(50)).await;
-    let mut position = Position::default();
-    let batch = source.read(&position, 100).await.unwrap();
-    assert!(batch.rows.is_empty() && !writer.is_finished(), "the half-written file was read");
-    writer.await.unwrap();
-    assert_eq!(drain(&mut *source, &mut position).await.0.len(), 5);
+    let rows = read_while_it_grows(&mut *source, &path).await;
+    assert_eq!(drain(&mut *source, &mut Position::default()).await.0.len(), rows);
 }
 
 /// The writer pauses for longer than `settle`, and writes on when its file has been read and put away.

@@ -2,7 +2,7 @@
 
 use adapter::source::file::remote;
 
-use super::*;
+use super::{file::read_while_it_grows, *};
 use crate::support::sshd::Sshd;
 
 const OBJECT: &str = "files = 'k*.csv'\nformat = 'csv'\nencoding = 'UTF-8'\nkey = ['A']";
@@ -41,22 +41,9 @@ async fn a_file_that_still_grows_on_the_server_waits() {
     let (place, server) = (Place::new().await, Sshd::start().await);
     let path = server.files().join("k1.csv");
     fs::write(&path, "A,B\n").unwrap();
-    let writer = {
-        let path = path.clone();
-        tokio::spawn(async move {
-            use std::io::Write;
-            for row in 0..20 {
-                let mut file = fs::OpenOptions::new().append(true).open(&path).unwrap();
-                writeln!(file, "{row},x").unwrap();
-                tokio::time::sleep(Duration::from_millis(100)).await;
-            }
-        })
-    };
-    let (mut source, mut position) = (open(&place, &server.source()), Position::default());
-    let batch = source.read(&position, 100).await.unwrap();
-    assert!(batch.rows.is_empty(), "half a file is no file");
-    writer.await.unwrap();
-    assert_eq!(drain(&mut *source, &mut position).await.0.len(), 20);
+    let mut source = open(&place, &server.source());
+    let rows = read_while_it_grows(&mut *source, &path).await;
+    assert_eq!(drain(&mut *source, &mut Position::default()).await.0.len(), rows);
 }
 
 #[tokio::test(flavor = "multi_thread")]
