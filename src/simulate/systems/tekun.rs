@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 
 use super::{Start, System};
-use crate::status::{self, Tekun as Support};
+use crate::status::{self, Planted, Tekun as Support};
 use crate::{
     Error,
     calendar::{Month, compact},
@@ -67,6 +67,8 @@ impl Tekun {
         let (table, memos) = self.counties.entry(county).or_insert_with(|| (Table::new(&FIELDS), Memos::default()));
         let remark = random.pick(&REMARKS);
         let memo = if remark.is_empty() { String::new() } else { memos.push(remark) };
+        // A case without a day says nothing of the time before its first list, in which the planted stay may lie.
+        let is_dated = support.housed || status::planted(self.start.seed, family, self.start.today) == Some(Planted::Settled);
         let values = [
             recorded.name.clone(),
             if person.who.man { "男" } else { "女" }.to_owned(),
@@ -76,7 +78,7 @@ impl Tekun {
             support.self_care.to_string(),
             if support.housed { home } else { String::new() },
             format!("{}.00", support.yuan),
-            if support.housed { compact(support.since) } else { String::new() },
+            if is_dated { compact(support.since) } else { String::new() },
             if kind == Some(Kind::UnknownDivision) { "229999001" } else { family.place.township() }.to_owned(),
             memo,
         ];
