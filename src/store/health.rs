@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, path::Path, str::FromStr, time::Duration};
 use sqlx::{AnyConnection, Connection, Row as _, any::AnyConnectOptions};
 
 use super::{rights::Rights, setup::Setup, steps};
-use base::servers;
+use base::{clock, servers};
 
 /// What a step of the tables goes through on two cores that have other work too.
 const ROWS_A_SECOND: u64 = 200_000;
@@ -79,8 +79,8 @@ pub struct Step {
 /// What a look has seen.
 #[derive(Debug, Clone, Default)]
 pub struct Look {
-    /// The database's clock, milliseconds since 1970; a file has none of its own.
-    pub clock: Option<i64>,
+    /// Milliseconds that the clock here is ahead of the database's; a file has none of its own.
+    pub ahead: Option<i64>,
     pub steps: Vec<Step>,
     /// Of a PostgreSQL.
     pub setup: Option<Setup>,
@@ -146,11 +146,11 @@ pub async fn look(url: &str, limit: Duration) -> Result<Look, Trouble> {
     let postgres = url.starts_with("postgres");
     let mut connection = connect(url, limit).await?;
     let seen = async {
-        let clock = if postgres { clock(&mut connection).await? } else { None };
+        let ahead = if postgres { ahead(&mut connection).await? } else { None };
         let applied = applied(&mut connection, postgres).await?;
         let setup = if postgres { Some(Setup::of(&mut connection).await?) } else { None };
         let rights = if postgres { Some(Rights::of(&mut connection).await?) } else { None };
-        Ok(Look { clock, steps: compare(applied, setup.as_ref()), setup, rights })
+        Ok(Look { ahead, steps: compare(applied, setup.as_ref()), setup, rights })
     };
     let seen = tokio::time::timeout(limit, seen).await.unwrap_or(Err(Trouble::Unreachable));
     let _ = tokio::time::timeout(limit, connection.close()).await;
@@ -191,10 +191,12 @@ pub fn fresh() -> Vec<Step> {
     compare(BTreeMap::new(), None)
 }
 
-async fn clock(connection: &mut AnyConnection) -> Result<Option<i64>, Trouble> {
+/// Measured around this one question: the login before it may take a second, which is no difference of the clocks.
+async fn ahead(connection: &mut AnyConnection) -> Result<Option<i64>, Trouble> {
     let sql = "SELECT CAST(EXTRACT(EPOCH FROM clock_timestamp()) * 1000 AS BIGINT)";
+    let before = clock::millis();
     let row = sqlx::query(sql).fetch_one(connection).await?;
-    Ok(row.try_get::<i64, _>(0).ok())
+    Ok(row.try_get::<i64, _>(0).ok().map(|there| before.midpoint(clock::millis()) - there))
 }
 
 /// What the database has: version to description, success and checksum.

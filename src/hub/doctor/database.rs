@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use super::{Category::Database, Check, Finding, Reading, Seen, Status};
 use base::{
-    clock,
     config::{Config, origin::without_secrets},
     error::{Code, Fault},
 };
@@ -39,15 +38,13 @@ pub(super) fn check(config: &Config, pre: bool) -> Check {
 
 async fn look(url: &str, pre: bool) -> Seen {
     let shown = without_secrets(url);
-    let before = clock::millis();
     match health::look(url, LIMIT).await {
         Err(Trouble::NoFile) if pre => {
             Finding::ok(Database, format!("there is no `{shown}` yet; the first start makes it")).into()
         }
         Err(trouble) => refused(&trouble, &shown).into(),
         Ok(look) => {
-            let here = before.midpoint(clock::millis());
-            let clocks = look.clock.map(|there| Reading { of: "the database".to_owned(), ahead: here - there, own: true });
+            let clocks = look.ahead.map(|ahead| Reading { of: "the database".to_owned(), ahead, own: true });
             let mut findings = tables(&look.steps, &shown, pre);
             findings.extend(look.setup.iter().flat_map(settings));
             if let Some(rights) = &look.rights {
