@@ -52,9 +52,9 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             }
         }
         BusKind::Rabbitmq => {
-            eprintln!("showing what comes into `{}` from now on", args.queue);
+            let begun = || eprintln!("showing what comes into `{}` from now on", args.queue);
             let print = |id: &str, body: bytes::Bytes| show(id, &body, args.masked);
-            let tapped = tap::tap(&config.bus.url, &config.bus.prefix, &queue, args.count, args.time, print);
+            let tapped = tap::tap(&config.bus.url, &config.bus.prefix, &queue, args.count, args.time, begun, print);
             shown = tapped.await.map_err(|error| error.fault())?;
         }
     }

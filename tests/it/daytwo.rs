@@ -3,9 +3,9 @@
 use std::{
     collections::BTreeSet,
     fs,
-    io::Read,
+    io::{BufRead, BufReader, Read},
     path::{Path, PathBuf},
-    process::Command,
+    process::{Command, Stdio},
 };
 
 use bus::{
@@ -129,8 +129,11 @@ async fn a_tap_on_the_broker_copies_and_takes_nothing() {
     let mut tap = Command::new(PROGRAM);
     tap.args(["tap", "deliver.bank", "--masked", "--count", "2", "--for", "20s"]);
     tap.env("CIVILHUB__BUS__KIND", "rabbitmq").env("CIVILHUB__BUS__URL", &url).env("CIVILHUB__BUS__PREFIX", &prefix);
-    let tapping = tokio::task::spawn_blocking(move || tap.output().unwrap());
-    tokio::time::sleep(std::time::Duration::from_secs(4)).await;
+    let mut tap = tap.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    // It once said so before it was true.
+    let mut said = BufReader::new(tap.stderr.take().unwrap()).lines();
+    assert!(said.any(|line| line.unwrap().contains("from now on")));
+    let tapping = tokio::task::spawn_blocking(move || tap.wait_with_output().unwrap());
     bus.publish(vec![message("m1"), message("m2")]).await;
     let output = tapping.await.unwrap();
     let lines: Vec<Value> =

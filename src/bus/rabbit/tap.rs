@@ -27,7 +27,8 @@ const MOST: i32 = 1000;
 /// Longest wait for an answer of the broker.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// Shows what comes into a queue until so many messages or so much time have passed; the number shown.
+/// Shows what comes into a queue until so many messages or so much time have passed; the number shown. `begun` is called once
+/// nothing that comes in can be missed.
 ///
 /// # Errors
 /// The broker is away, refuses, or has no such queue.
@@ -37,6 +38,7 @@ pub async fn tap(
     queue: &Queue,
     most: usize,
     time: Duration,
+    begun: impl FnOnce(),
     mut show: impl FnMut(&str, Bytes),
 ) -> Result<usize, Error> {
     let dial = Dial::new(url, "civilhub tap".to_owned(), LIMIT, LIMIT)?;
@@ -62,6 +64,7 @@ pub async fn tap(
     let options = BasicConsumeOptions { no_ack: true, exclusive: true, ..BasicConsumeOptions::default() };
     let mut consumer =
         limited(LIMIT, channel.basic_consume(copy.name().clone(), "tap".into(), options, FieldTable::default())).await?;
+    begun();
     let (deadline, mut shown) = (Instant::now() + time, 0);
     while shown < most {
         let Ok(Some(delivery)) = timeout_at(deadline, consumer.next()).await else { break };
