@@ -15,8 +15,10 @@ import struct
 import subprocess
 import tempfile
 import time
+from collections.abc import Callable
 from datetime import date, timedelta
 from pathlib import Path
+from typing import Any
 
 from provider import CLIENT, SECRET
 
@@ -196,9 +198,9 @@ class Hub:
         file.write_text(json.dumps(request, ensure_ascii=False))
         self.run("verify", "request", "--input", str(file))
 
-    def cremation(self, day: int, serial: str, number: str) -> None:
-        """The crematory's sample, with this serial and identity number in its first row, until the hub has read it."""
-        sample = Path("adapters/funeral/samples/hh.170703.dbf").read_bytes()
+    def cremation(self, day: int, serial: str, number: str, name: str = "孙玉兰") -> None:
+        """The crematory's sample, with this serial, identity number and name in its first row, until the hub has read it."""
+        sample = Path("adapters/funeral/samples/hh.170703.dbf").read_bytes().replace("孙玉兰".encode("gbk"), name.encode("gbk"))
         file = self.data / "inbox" / "funeral" / f"HH1707{day:02}.DBF"
         file.write_bytes(sample.replace(b"220171000001", b"220171" + serial.encode()).replace(b"220171193506200081", number.encode()))
         until = time.time() + 60
@@ -211,10 +213,20 @@ class Hub:
         """The question that comes of a cremation whose identity number is changed the day after."""
         self.cremation(day, serial, "220171193506200081")
         self.cremation(day + 1, serial, "220171193506200065")
+        return self.question(lambda one: not one["fields"])
+
+    def namesakes(self) -> str:
+        """The question that comes of two cremations with one name and birthday, and two numbers."""
+        self.cremation(11, "000911", "220171193503140028", "郗凤琴")
+        self.cremation(12, "000912", "220171193503140044", "郗凤琴")
+        return self.question(lambda one: bool(one["fields"]) and one["person_key"] != one["other_key"])
+
+    def question(self, fits: Callable[[dict[str, Any]], bool]) -> str:
+        """Waits for such an open question about a record of the crematory."""
         until = time.time() + 60
         while True:
             for one in self.json("identity", "review", "list"):
-                if one["system"] == "funeral" and not one["fields"]:
+                if one["system"] == "funeral" and fits(one):
                     return one["id"]
             assert time.time() < until, "nobody is asked"
             time.sleep(0.2)

@@ -288,10 +288,8 @@ class Suite:
 
     def a_merge_is_taken_back(self):
         """From the question to the merge, and back: both are named before anything happens."""
-        open_ones = self.hub.json("identity", "review", "list", "--state", "open")
-        item = next((one["id"] for one in open_ones if one["person_key"] != one["other_key"] and one["fields"]), None)
-        if item is None:
-            return "no question about two persons is open in this province"
+        self.hub.settled()
+        item = self.hub.namesakes()
         page = self.login("rev")
         self.go(page, "/reviews/" + item)
         page.locator("form", has=page.get_by_role("button", name="暂缓处理")).get_by_label("理由").fill("浏览器测试：误认为同一人")
