@@ -374,7 +374,8 @@ fn an_engineer_follows_the_page() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let page = std::fs::read_to_string(root.join("docs/settlement.md")).unwrap();
     let block = page.split("<!-- engineer -->\n```sh\n").nth(1).unwrap().split("```").next().unwrap();
-    let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let reserved = crate::support::reserved_port();
+    let port = reserved.local_addr().unwrap().port();
     let block = block.replace("127.0.0.1:8091", &format!("127.0.0.1:{port}"));
     let dir = tempfile::tempdir().unwrap();
     for name in ["schemas", "config"] {

@@ -3,7 +3,6 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
-    net::TcpListener,
     path::{Path, PathBuf},
     process::{Command, Stdio},
     time::{Duration, Instant},
@@ -288,7 +287,8 @@ fn examples_are_commands_of_the_program() {
 fn the_household_of_the_page_is_verified() {
     let dir = std::env::temp_dir().join(format!("civilhub-household-{}", std::process::id()));
     fs::create_dir_all(&dir).unwrap();
-    let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let reserved = crate::support::reserved_port();
+    let port = reserved.local_addr().unwrap().port();
     let civilhub = |arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_civilhub"));
         command.args(arguments).current_dir(&dir).env("CIVILHUB__HTTP__LISTEN", format!("127.0.0.1:{port}"));

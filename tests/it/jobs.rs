@@ -13,7 +13,7 @@ use store::Store;
 use tempfile::TempDir;
 use tokio::net::TcpSocket;
 
-use crate::support::{eventually, mariadb::MariaDb, postgres::Postgres, program, script};
+use crate::support::{eventually, mariadb::MariaDb, postgres::Postgres, program, reserved_port, script};
 
 /// The lines of the block behind the mark `<!-- job: NAME -->` of a page.
 fn job(page: &str, name: &str) -> String {
@@ -25,15 +25,6 @@ fn job(page: &str, name: &str) -> String {
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
-}
-
-/// A port for a program that starts later. The socket does not listen, so the program may; as long as it is kept, nobody who asks for
-/// any free port gets this one.
-pub fn reserved_port() -> TcpSocket {
-    let socket = TcpSocket::new_v4().unwrap();
-    socket.set_reuseaddr(true).unwrap();
-    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-    socket
 }
 
 /// A server with one hub.

@@ -354,7 +354,8 @@ impl Pooler {
     async fn start(server: &str, mode: &str) -> (Self, String) {
         script("install.sh", &["pgbouncer"]).await;
         let dir = tempfile::tempdir().unwrap();
-        let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let reserved = crate::support::reserved_port();
+        let port = reserved.local_addr().unwrap().port();
         let (host, name) = server.trim_start_matches("postgres://postgres@127.0.0.1:").split_once('/').unwrap();
         let users = dir.path().join("users");
         let settings = format!(

@@ -7,7 +7,6 @@
 
 use std::{
     collections::BTreeSet,
-    net::TcpListener,
     path::Path,
     sync::{
         Arc, Mutex,
@@ -50,7 +49,8 @@ struct Process {
 impl Process {
     /// Starts a role and waits until it says that it is ready.
     async fn start(hub: &HubFolder, role: &'static str) -> Self {
-        let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+        let reserved = crate::support::reserved_port();
+        let address = reserved.local_addr().unwrap().to_string();
         let mut own = hub.clone();
         own.set("CIVILHUB__HTTP__LISTEN", &address);
         let child = own.start(&["serve", role]);

@@ -12,7 +12,7 @@ fn a_newcomer_follows_the_page() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let page = std::fs::read_to_string(root.join("docs/partners.md")).unwrap();
     let block = page.split("<!-- newcomer -->\n```sh\n").nth(1).unwrap().split("```").next().unwrap();
-    let reserved = crate::jobs::reserved_port();
+    let reserved = crate::support::reserved_port();
     let port = reserved.local_addr().unwrap().port();
     let block = block.replace("127.0.0.1:8090", &format!("127.0.0.1:{port}"));
     // With nothing but the program.

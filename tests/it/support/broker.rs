@@ -1,6 +1,6 @@
 //! RabbitMQ: the one of the suite, or a private one that a test may kill, freeze and starve.
 
-use std::{fs::OpenOptions, io::Write, net::TcpListener, path::Path, time::Duration};
+use std::{fs::OpenOptions, io::Write, path::Path, time::Duration};
 
 use tempfile::TempDir;
 use tokio::{net::TcpStream, sync::OnceCell};
@@ -46,7 +46,8 @@ impl Broker {
 
     /// Lets it speak TLS on another port as well, and ask who comes for a certificate; the address, without files.
     pub async fn secure(&self, authority: &Path, certificate: &Path, key: &Path) -> String {
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let reserved = super::reserved_port();
+        let port = reserved.local_addr().unwrap().port();
         let lines = format!(
             "listeners.ssl.1 = 127.0.0.1:{port}\nssl_options.cacertfile = {}\nssl_options.certfile = {}\nssl_options.keyfile = {}\n\
              ssl_options.verify = verify_peer\nssl_options.fail_if_no_peer_cert = true\n",

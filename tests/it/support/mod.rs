@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant, UNIX_EPOCH},
 };
 
-use tokio::process::Command;
+use tokio::{net::TcpSocket, process::Command};
 
 pub mod broker;
 pub mod certificates;
@@ -30,6 +30,15 @@ pub fn unique(what: &str) -> String {
     // The number of a process comes again within one run of the suite.
     let moment = UNIX_EPOCH.elapsed().unwrap().as_secs() % 100_000;
     format!("{what}{}x{moment}x{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed))
+}
+
+/// A port for a program that starts later. The socket does not listen, so the program may; as long as it is kept, nobody who asks for
+/// any free port gets this one.
+pub fn reserved_port() -> TcpSocket {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    socket
 }
 
 /// Shows the program's log on standard error when `RUST_LOG` is set; for a look at a failing test.
