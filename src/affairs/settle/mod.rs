@@ -27,7 +27,7 @@ pub const UNKNOWN_CODE: Code = Code::new(7205);
 pub const NO_RULE: Code = Code::new(7206);
 /// The division is unknown, or not of this province.
 pub const BAD_DIVISION: Code = Code::new(7207);
-/// The admission day is not a date, or lies after the discharge.
+/// The admission day is not a date, lies after the discharge, or is too long ago.
 pub const BAD_DAY: Code = Code::new(7208);
 /// The institution is not known, or not under contract on the day.
 pub const NO_CONTRACT: Code = Code::new(7220);

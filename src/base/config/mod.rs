@@ -52,6 +52,7 @@ pub struct Config {
     pub keys: KeyFile,
     pub router: Router,
     pub exchange: Exchange,
+    pub settlement: Settlement,
     pub retention: Retention,
     pub log: Log,
     pub traces: Traces,
@@ -179,6 +180,14 @@ pub struct KeyFile {
 pub struct Exchange {
     pub detail_days: u16,
     pub dispute_workdays: u16,
+}
+
+/// The window of medical assistance.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Settlement {
+    /// 0: no limit.
+    pub bill_days: u16,
 }
 
 #[derive(Debug, Clone, Deserialize)]

@@ -81,6 +81,8 @@ fn prepare(config: &mut Config, args: &Args) -> anyhow::Result<()> {
         std::fs::copy(config.paths.partners.join(name), partners.join(name)).map_err(|error| failed(&error))?;
     }
     config.hub.systems.clear();
+    // The examples are of 2017.
+    config.settlement.bill_days = 0;
     config.http.listen.clone_from(&args.listen);
     (config.paths.adapters, config.paths.partners) = (adapters, partners);
     Ok(())

@@ -2,9 +2,13 @@
 
 use std::time::Duration;
 
+use base::clock;
 use serde_json::json;
 
-use super::side::{FIRST, Side, number, tag};
+use super::{
+    side::{FIRST, PHARMACY, Side, number, tag},
+    tills::sale,
+};
 use crate::{
     store::{Db, on_both},
     support::eventually,
@@ -14,6 +18,7 @@ on_both! {
     a_diagnosis_of_the_insurance_is_admitted
     lines_are_sent_again_in_other_pieces
     a_day_without_patients_is_checked_by_soap
+    a_bill_may_be_late_but_not_of_any_day
 }
 
 async fn a_diagnosis_of_the_insurance_is_admitted(db: Db) {
@@ -69,5 +74,36 @@ async fn a_day_without_patients_is_checked_by_soap(db: Db) {
         let told = side.soap(FIRST, "checkDay", &format!("<request><date>20170703</date>{lines}</request>")).await;
         assert_eq!(tag(&told, "returnCode") == "00000", is_good, "{told}");
     }
+    side.running.stop().await;
+}
+
+/// A buyer whose cap was used up was paid from that of an earlier year.
+async fn a_bill_may_be_late_but_not_of_any_day(db: Db) {
+    let side = Side::configured(&db, 1, |text| text, |config| config.settlement.bill_days = 45).await;
+    let ago = |days: i64| clock::iso_date(clock::today() - time::Duration::days(days));
+    for (days, expected) in [(40, 201), (50, 422), (400, 422)] {
+        let bill = json!({ "visit_no": format!("P{days}"), "id_number": number(0), "service": "pharmacy", "admit_date": ago(days),
+            "total": "10.00", "in_scope": "10.00" });
+        let (status, told) = side.post(PHARMACY, "/v1/aid/settlements", bill, &format!("p{days}")).await;
+        assert!(status == expected && (status == 201 || told["code"] == "CH-7208"), "{days}: {status} {told}");
+    }
+    let sales = json!({ "sales": [sale(1, 0, "10.00", 50 * 24), sale(2, 0, "10.00", 40 * 24)] });
+    let (_, told) = side.post(PHARMACY, "/v1/aid/till", sales, "t").await;
+    let state = |seq: i64| told["results"].as_array().unwrap().iter().find(|line| line["seq"] == seq).unwrap()["state"].clone();
+    assert_eq!([state(1), state(2)], ["refused", "settled"], "{told}");
+
+    let register = async |visit: &str, service: &str, day: &str, key: &str| {
+        let admission = json!({ "visit_no": visit, "id_number": number(0), "service": service, "admit_date": day });
+        side.post(FIRST, "/v1/aid/visits", admission, key).await
+    };
+    assert_eq!(register("Z1", "inpatient", "2017-07-03", "v1").await.0, 201, "a stay may be long");
+    assert_eq!(register("M1", "outpatient_chronic", "2017-07-03", "v2").await.0, 422);
+    // One that came in time, long ago.
+    assert_eq!(register("M1", "outpatient_chronic", &ago(1), "v3").await.0, 201);
+    let sql = "UPDATE aid_visit SET admit_date = '2017-07-03' WHERE visit_no = 'M1'";
+    side.running.hub.store.write(sql, &[]).await.unwrap();
+    assert_eq!(register("M1", "outpatient_chronic", "2017-07-03", "v4").await.1["repeated"], true);
+    let bill = json!({ "visit_no": "M1", "total": "60.00", "in_scope": "60.00" });
+    assert_eq!(side.post(FIRST, "/v1/aid/settlements", bill, "s").await.0, 201);
     side.running.stop().await;
 }

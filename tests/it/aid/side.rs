@@ -58,6 +58,11 @@ impl Side {
 
     /// `change` may give the file of the hospitals another form.
     pub async fn with(db: &Db, people: usize, change: fn(String) -> String) -> Self {
+        Self::configured(db, people, change, |_| {}).await
+    }
+
+    /// `set` may change the settings too.
+    pub async fn configured(db: &Db, people: usize, change: fn(String) -> String, set: fn(&mut Config)) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
         let mut config = Config::load(None, Some(dir.path())).unwrap();
@@ -66,6 +71,7 @@ impl Side {
         config.paths.schemas = root.join("schemas");
         config.http.listen = "127.0.0.1:0".to_owned();
         config.store.url.clone_from(&db.url);
+        set(&mut config);
         for folder in [&config.paths.adapters, &config.paths.partners] {
             std::fs::create_dir_all(folder).unwrap();
         }

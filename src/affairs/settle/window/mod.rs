@@ -95,16 +95,23 @@ pub struct Caller {
 #[derive(Clone)]
 pub struct Window {
     pub desk: Desk,
+    bill_days: u16,
     contracts: Cache<String, Arc<Option<Contract>>>,
     /// Lists for tills, by county: all pharmacies of a county ask in the same hour.
     lists: Cache<String, Arc<Value>>,
 }
 
 impl Window {
-    pub fn new(desk: Desk) -> Self {
+    /// A bill of one step must first come within `bill_days` of its day; 0 is no limit.
+    pub fn new(desk: Desk, bill_days: u16) -> Self {
         let contracts = Cache::builder().max_capacity(20_000).time_to_live(BOUND).build();
         let lists = Cache::builder().max_capacity(8).time_to_live(BOUND * 10).build();
-        Self { desk, contracts, lists }
+        Self { desk, bill_days, contracts, lists }
+    }
+
+    /// The day of a bill chooses the cap and the entitlement, and only the institution knows it.
+    fn is_too_old(&self, day: Date) -> bool {
+        self.bill_days > 0 && (clock::today() - day).whole_days() > i64::from(self.bill_days)
     }
 
     /// Does what is asked.

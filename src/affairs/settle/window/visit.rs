@@ -93,6 +93,9 @@ impl Window {
         if admitted > clock::today() {
             return Err(Fault::new(BAD_DAY, "the admission lies in the future").at_pointer("/admit_date").into());
         }
+        if !service.starts_with("inpatient") {
+            self.in_time(caller, &visit_no, admitted).await?;
+        }
         if (service == "pharmacy") != contract.pharmacy {
             return Err(bad("service", "`pharmacy` for a pharmacy, any other for a hospital").into());
         }
@@ -116,6 +119,16 @@ impl Window {
         };
         let (visit, repeated) = self.keep(caller, visit).await?;
         Ok((visit, snapshot, repeated))
+    }
+
+    /// A visit that is known came in time, however long ago that is: the same again gets the same answer.
+    async fn in_time(&self, caller: &Caller, visit_no: &str, admitted: Date) -> Result<(), Error> {
+        if !self.is_too_old(admitted) || self.visit(caller, visit_no).await?.is_some_and(|visit| visit.state != "CANCELLED") {
+            return Ok(());
+        }
+        let fault = Fault::new(BAD_DAY, "the day of the bill is too long ago").at_pointer("/admit_date");
+        let fault = fault.expected(format!("a day at most {} days before today", self.bill_days));
+        Err(fault.hint("ask the county's bureau of civil affairs").into())
     }
 
     async fn keep(&self, caller: &Caller, visit: Visit) -> Result<(Visit, bool), Error> {

@@ -102,7 +102,7 @@ kinds! {
     /// The home of the patient.
     AID_DIVISION = settle::BAD_DIVISION, UNPROCESSABLE_ENTITY false "the home county is not known" "行政区划有误" "ask the department: the patient's record has to be put right" "请联系民政部门更正该人员的信息";
     /// A day.
-    AID_DAY = settle::BAD_DAY, UNPROCESSABLE_ENTITY false "the day cannot be right" "日期有误" "yyyy-mm-dd; nothing lies in the future, no discharge before the admission" "格式为 yyyy-mm-dd；不得晚于今天，出院不得早于入院";
+    AID_DAY = settle::BAD_DAY, UNPROCESSABLE_ENTITY false "the day cannot be right" "日期有误" "yyyy-mm-dd; nothing lies in the future, no discharge before the admission, no bill after its time limit" "格式为 yyyy-mm-dd；不得晚于今天，出院不得早于入院，账单不得超过报送期限";
     /// The key of a settlement is used.
     AID_KEY = desk::KEY_REUSED, CONFLICT false "the key was used for another settlement" "幂等键已用于其他结算" "ask by the key; a new settlement of the visit needs a reversal and the next seq" "用该幂等键查询；再次结算须先冲正，并使用下一个 seq";
     /// Not as pre-settled.

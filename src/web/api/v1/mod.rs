@@ -90,7 +90,10 @@ fn slug(holder: &str) -> &str {
 /// The window of medical assistance; callers wait for its answers.
 fn window(hub: &Hub) -> Option<Window> {
     match Policy::load(&hub.config.paths.policies.join("medical-aid.json")) {
-        Ok(policy) => Some(Window::new(Desk::new(hub.store.hurried(), hub.keys.clone(), Arc::new(policy)))),
+        Ok(policy) => {
+            let desk = Desk::new(hub.store.hurried(), hub.keys.clone(), Arc::new(policy));
+            Some(Window::new(desk, hub.config.settlement.bill_days))
+        }
         Err(error) => {
             tracing::error!(%error, "no settlement: the policy of medical assistance has a fault");
             None

@@ -245,6 +245,8 @@ impl Window {
             heard.iter().filter(|(sold, at, _)| *sold <= sale.sold_at && *at > sale.sold_at).map(|(.., aid)| aid).sum();
         if !till.contract.holds(sale.sold_on) {
             Some("not under contract on this day")
+        } else if self.is_too_old(sale.sold_on) {
+            Some("the day of the sale is too long ago")
         } else if sale.given > fen(rules.max_per_sale) {
             Some("above the limit of one sale")
         } else if open + sale.given > fen(rules.max_unsynced_per_person) {
