@@ -119,14 +119,30 @@ pub async fn gone(tx: &mut Tx, ids: &[String]) -> Result<(), Error> {
     Ok(())
 }
 
-/// Closed alerts that have a new cause: what was closed is gone, so that [`file()`] opens them again, with a new last day.
+/// The act of no officer in the history of an alert: a new cause has opened it again.
+pub const NEW_CAUSE: &str = "new-cause";
+
+/// Closed alerts that have a new cause: what was closed is gone, so that [`file()`] opens them again, with a new last day. Their
+/// history says so.
 ///
 /// # Errors
 /// When the store fails.
 pub async fn outdate(tx: &mut Tx, ids: Rows) -> Result<(), Error> {
+    if ids.is_empty() {
+        return Ok(());
+    }
+    // The alert first: of two who find the same cause, one changes it and writes the act.
     let sql = "UPDATE alert SET state = 'gone', reason = '', changed_at = $2 \
-               WHERE state = 'closed' AND id IN (SELECT value ->> 0 FROM {rows})";
-    if ids.is_empty() { Ok(()) } else { tx.put(sql, [ids.into(), clock::millis().into()]).await }
+               WHERE state = 'closed' AND id IN (SELECT value ->> 0 FROM {rows}) RETURNING id";
+    let changed = tx.read(sql, &[ids.into(), clock::millis().into()]).await?;
+    if changed.is_empty() {
+        return Ok(());
+    }
+    let sql = "INSERT INTO alert_act (alert_id, seq, at, officer, act, note) \
+               SELECT id, (SELECT COALESCE(MAX(seq), 0) + 1 FROM alert_act WHERE alert_id = alert.id), changed_at, '', $2, '' \
+               FROM alert WHERE id IN (SELECT value ->> 0 FROM {rows})";
+    let ids: Rows = changed.iter().map(|row| row.str(0)).collect();
+    tx.put(sql, [ids.into(), NEW_CAUSE.into()]).await
 }
 
 /// Which alerts are listed.

@@ -54,6 +54,21 @@ async fn a_closed_review_is_opened_by_a_new_cause_and_by_no_old_one() {
     assert!(world.open().await.is_empty(), "what is set aside stays so");
 }
 
+/// The last line of its history said that it was closed.
+#[tokio::test]
+async fn the_history_says_that_a_new_cause_opened_it() {
+    let world = bereaved().await;
+    decide(&world, Deed::Close).await;
+    for person in ["p4", "p5"] {
+        dies(&world, person).await;
+        assert_eq!(world.open().await, ["review-death ud"]);
+    }
+    decide(&world, Deed::Close).await;
+    let acts = work::acts(&world.store, &Keys::dry_run(), &world.texts("SELECT id FROM alert").await[0]).await.unwrap();
+    let acts: Vec<_> = acts.iter().map(|act| (act.act.as_str(), act.officer.as_str())).collect();
+    assert_eq!(acts, [("closed", "li.wei"), ("new-cause", ""), ("closed", "li.wei")]);
+}
+
 #[tokio::test]
 async fn a_death_that_was_a_mistake_is_no_evidence() {
     let world = bereaved().await;

@@ -274,6 +274,7 @@ fn done(lang: Lang, act: &str) -> &'static str {
         "handed" => lang.t("转办乡镇（街道）", "handed on"),
         "closed" => lang.t("办结", "closed"),
         "suppressed" => lang.t("忽略", "set aside"),
+        store::facts::alert::NEW_CAUSE => lang.t("出现新线索，自动重新打开", "opened again by a new cause"),
         _ => lang.t("重新打开", "opened again"),
     }
 }
