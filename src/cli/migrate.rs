@@ -83,6 +83,7 @@ async fn plan(url: &str, format: output::Format) -> anyhow::Result<ExitCode> {
     let steps = match health::look(url, LIMIT).await {
         Ok(look) => look.steps,
         Err(Trouble::NoFile) => health::fresh(),
+        Err(Trouble::Hindered(hindrance)) => return Err(hindrance.fault().into()),
         Err(trouble) => {
             let fault = Fault::new(store::UNREACHABLE, format!("`{}`: {trouble}", without_secrets(url)));
             return Err(fault.hint("`civilhub doctor` says more").into());

@@ -1,7 +1,8 @@
 //! Why the store failed, by the code of its database. The words of a database may quote values of rows: they stay inside.
 
-use sqlx::migrate::MigrateError;
+use sqlx::{error::DatabaseError, migrate::MigrateError, postgres::PgDatabaseError};
 
+use super::setup::ILL_SET;
 use base::error::{Code, Fault};
 
 /// The store could not be reached or did not answer in time.
@@ -14,7 +15,7 @@ pub const TAKEN: Code = Code::new(8003);
 /// The store has no room to write, or its disk fails. Nothing was kept; the same works again when the disk is well.
 pub const NO_ROOM: Code = Code::new(8004);
 
-/// Something between hub and database gives each transaction another connection.
+/// Something between hub and database gives each transaction another connection, or refuses how the hub logs in.
 pub const POOLED: Code = Code::new(8006);
 
 /// Why the store failed.
@@ -59,13 +60,15 @@ impl From<sqlx::Error> for Error {
             | sqlx::Error::WorkerCrashed => Self::Unreachable(error.to_string()),
             // The detail of a database error may quote row values: only its code and constraint leave this module.
             sqlx::Error::Database(database) => {
+                if let Some(hindrance) = Hindrance::of(&**database) {
+                    return Self::Unfit(Box::new(hindrance.fault()));
+                }
                 let code = database.code().unwrap_or_default();
                 let text = format!("code {code}, constraint {}", database.constraint().unwrap_or("none"));
                 match &*code {
                     code if is_away(code) => Self::Unreachable(text),
                     code if is_taken(code) || database.is_unique_violation() => Self::Taken(text),
                     code if is_no_room(code) => Self::NoRoom(text),
-                    code if is_pooled(code) => Self::Unfit(Box::new(pooled())),
                     _ => Self::Failed(text),
                 }
             }
@@ -102,15 +105,49 @@ fn is_no_room(code: &str) -> bool {
     }
 }
 
-/// A prepared statement that is there already, or is there no more: each connection has its own.
-fn is_pooled(code: &str) -> bool {
-    matches!(code, "42P05" | "26000")
+/// What keeps the hub from a PostgreSQL that runs, until somebody changes one setting.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Hindrance {
+    #[error("a connection pooler between the hub and PostgreSQL gives each transaction another connection")]
+    Pooler,
+    #[error("a connection pooler between the hub and PostgreSQL refuses the parameter `extra_float_digits`")]
+    Parameter,
+    #[error("the user has no right to connect to the database")]
+    NoRight,
 }
 
-fn pooled() -> Fault {
-    let text = "a connection pooler between the hub and PostgreSQL gives each transaction another connection";
-    Fault::new(POOLED, text)
-        .hint("set `pool_mode = session` in PgBouncer for the hub's database, or name the server itself in `store.url`")
+impl Hindrance {
+    pub(super) fn of(error: &dyn DatabaseError) -> Option<Self> {
+        match error.code().as_deref()? {
+            // A prepared statement that is there already, or is there no more: each connection has its own.
+            "42P05" | "26000" => Some(Self::Pooler),
+            // PgBouncer has one code for all that it refuses.
+            "08P01" if error.message().contains("extra_float_digits") => Some(Self::Parameter),
+            "42501" if routine(error) == Some("CheckMyDatabase") => Some(Self::NoRight),
+            _ => None,
+        }
+    }
+
+    /// With its cure.
+    pub fn fault(self) -> Fault {
+        let (code, cure) = match self {
+            Self::Pooler => (
+                POOLED,
+                "set `pool_mode = session` in PgBouncer for the hub's database, or name the server itself in `store.url`",
+            ),
+            Self::Parameter => (
+                POOLED,
+                "set `ignore_startup_parameters = extra_float_digits` in PgBouncer, or name the server itself in `store.url`",
+            ),
+            Self::NoRight => (ILL_SET, "as its owner: `GRANT CONNECT ON DATABASE … TO …`"),
+        };
+        Fault::new(code, self.to_string()).hint(cure)
+    }
+}
+
+/// Where in PostgreSQL an error was raised: unlike its words, that is the same in every language.
+pub(super) fn routine(error: &dyn DatabaseError) -> Option<&str> {
+    error.try_downcast_ref::<PgDatabaseError>()?.routine()
 }
 
 /// SQLite's 14 (the file cannot be opened), and the SQLSTATE classes of PostgreSQL that speak of the connection, not of the statement: no connection (08), who are you (28),

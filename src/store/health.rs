@@ -5,7 +5,12 @@ use std::{collections::BTreeMap, path::Path, str::FromStr, time::Duration};
 
 use sqlx::{AnyConnection, Connection, Row as _, any::AnyConnectOptions};
 
-use super::{rights::Rights, setup::Setup, steps};
+use super::{
+    error::{Hindrance, routine},
+    rights::Rights,
+    setup::Setup,
+    steps,
+};
 use base::{clock, servers};
 
 /// What a step of the tables goes through on two cores that have other work too.
@@ -28,6 +33,8 @@ pub enum Trouble {
     NoDatabase,
     #[error("it has no connection left for this user")]
     Full,
+    #[error("{0}")]
+    Hindered(Hindrance),
     /// With the database's code.
     #[error("it refuses (code {0})")]
     Refused(String),
@@ -39,8 +46,13 @@ impl From<sqlx::Error> for Trouble {
             let text = error.to_string();
             return servers::distrust(&text).map_or(Self::Unreachable, |why| Self::Certificate(why.to_owned()));
         };
+        if let Some(hindrance) = Hindrance::of(&**database) {
+            return Self::Hindered(hindrance);
+        }
         let code = database.code().unwrap_or_default();
         match code.get(..2) {
+            // The arguments of a question met another's prepared statement of the same name.
+            Some("08") if routine(&**database) == Some("exec_bind_message") => Self::Hindered(Hindrance::Pooler),
             Some("28") => Self::Credentials,
             // MariaDB's unknown database is 42000, with its own number in the message only.
             Some("3D") => Self::NoDatabase,

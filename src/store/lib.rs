@@ -40,7 +40,7 @@ pub mod transfer;
 mod turns;
 mod tx;
 
-pub use error::{Error, FAILED, NO_ROOM, POOLED, TAKEN, UNREACHABLE};
+pub use error::{Error, FAILED, Hindrance, NO_ROOM, POOLED, TAKEN, UNREACHABLE};
 pub use register::Register;
 pub use rows::{Cells, Rows};
 pub use tx::Tx;

@@ -345,13 +345,19 @@ async fn texts_of_every_sort_of_table_are_sealed_anew(db: Db) {
 }
 
 /// PgBouncer before the server of the suite; it ends with the test.
-struct Pooler {
+pub(crate) struct Pooler {
     _dir: TempDir,
     _child: tokio::process::Child,
 }
 
 impl Pooler {
     async fn start(server: &str, mode: &str) -> (Self, String) {
+        let own = format!("pool_mode = {mode}\ndefault_pool_size = 30\nignore_startup_parameters = extra_float_digits");
+        Self::with(server, &own).await
+    }
+
+    /// With these lines in its settings.
+    pub async fn with(server: &str, own: &str) -> (Self, String) {
         script("install.sh", &["pgbouncer"]).await;
         let dir = tempfile::tempdir().unwrap();
         let reserved = crate::support::reserved_port();
@@ -360,8 +366,7 @@ impl Pooler {
         let users = dir.path().join("users");
         let settings = format!(
             "[databases]\n{name} = host=127.0.0.1 port={host}\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\n\
-             auth_type = trust\nauth_file = {}\npool_mode = {mode}\ndefault_pool_size = 30\nunix_socket_dir =\n\
-             ignore_startup_parameters = extra_float_digits\n",
+             auth_type = trust\nauth_file = {}\nunix_socket_dir =\n{own}\n",
             users.display()
         );
         std::fs::write(&users, "\"postgres\" \"\"\n").unwrap();

@@ -8,7 +8,8 @@ use base::{
     error::{Code, Fault},
 };
 use store::{
-    health::{self, State, Step, Trouble},
+    Hindrance,
+    health::{self, Look, State, Step, Trouble},
     setup::Setup,
 };
 
@@ -30,6 +31,7 @@ pub const REFUSED: Code = Code::new(8207);
 pub const NOT_TRUSTED: Code = Code::new(8208);
 
 const LIMIT: Duration = Duration::from_secs(8);
+const SECOND_LOOK: Duration = Duration::from_secs(3);
 
 pub(super) fn check(config: &Config, pre: bool) -> Check {
     let url = config.store_url();
@@ -38,7 +40,7 @@ pub(super) fn check(config: &Config, pre: bool) -> Check {
 
 async fn look(url: &str, pre: bool) -> Seen {
     let shown = without_secrets(url);
-    match health::look(url, LIMIT).await {
+    match look_twice(url).await {
         Err(Trouble::NoFile) if pre => {
             Finding::ok(Database, format!("there is no `{shown}` yet; the first start makes it")).into()
         }
@@ -57,6 +59,18 @@ async fn look(url: &str, pre: bool) -> Seen {
     }
 }
 
+/// A pooler that nobody has used yet shows itself only to the second who comes: that one meets the statements of the first.
+async fn look_twice(url: &str) -> Result<Look, Trouble> {
+    let first = health::look(url, LIMIT).await?;
+    if first.setup.is_none() {
+        return Ok(first);
+    }
+    match tokio::time::timeout(SECOND_LOOK, Box::pin(health::look(url, LIMIT))).await {
+        Ok(Err(trouble @ Trouble::Hindered(Hindrance::Pooler))) => Err(trouble),
+        _ => Ok(first),
+    }
+}
+
 fn settings(setup: &Setup) -> Vec<Finding> {
     let unfit = setup.unfit().map(|fault| Finding::fault(Database, &fault));
     unfit.into_iter().chain(setup.drawbacks().iter().map(warning)).collect()
@@ -68,6 +82,7 @@ fn warning(fault: &Fault) -> Finding {
 
 fn refused(trouble: &Trouble, shown: &str) -> Finding {
     let (code, hint) = match trouble {
+        Trouble::Hindered(hindrance) => return Finding::fault(Database, &hindrance.fault()),
         Trouble::Url => {
             (UNREACHABLE, "write `store.url` as `postgres://user:password@host:5432/database`; escape special characters with %")
         }

@@ -6,7 +6,10 @@ use sqlx::AssertSqlSafe;
 use store::{Store, health};
 
 use super::{check, site::Site};
-use crate::support::{broker::Broker, postgres::Postgres, unique};
+use crate::{
+    store::Pooler,
+    support::{broker::Broker, postgres::Postgres, unique},
+};
 
 async fn run(url: &str, sql: String) {
     let pool = sqlx::PgPool::connect(url).await.unwrap();
@@ -55,6 +58,39 @@ async fn too_few_connections_are_found() {
     run(&url, format!("ALTER ROLE {role} CONNECTION LIMIT 0")).await;
     let trouble = health::look(&url.replacen("postgres@", &format!("{role}@"), 1), Duration::from_secs(30)).await.unwrap_err();
     assert!(trouble.to_string().contains("no connection left"), "{trouble}");
+}
+
+/// The doctor finds a fault of the database with this code and cure.
+async fn is_named(site: &Site, code: &str, cure: &str) {
+    let (_, findings, text) = site.doctor(&["--pre"]).await;
+    let mut failed = findings.iter().filter(|finding| finding["category"] == "database" && finding["status"] == "fail");
+    assert!(failed.any(|finding| finding["code"] == code && finding["hint"].as_str().unwrap().contains(cure)), "{cure}: {text}");
+}
+
+/// The right to make tables was blamed, and the disk.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_user_who_may_not_connect_is_told_so() {
+    let (url, role, site) = stranger().await;
+    run(&url, format!("REVOKE CONNECT ON DATABASE \"{}\" FROM PUBLIC", url.rsplit_once('/').unwrap().1)).await;
+    is_named(&site, "CH-8210", "GRANT CONNECT").await;
+    let error = Store::open(&url.replacen("postgres@", &format!("{role}@"), 1)).await.err().unwrap();
+    assert!(error.fault().to_string().contains("no right to connect"), "{error}");
+}
+
+/// All was said to be well, or the network was blamed, or the right to make tables.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pooler_that_is_set_wrongly_is_named() {
+    let (server, mut site) = (Postgres::database().await, Site::new().await);
+    // With one connection to the server, everybody meets the statements of those before.
+    let own = "pool_mode = transaction\ndefault_pool_size = 1\nignore_startup_parameters = extra_float_digits";
+    let (_by_transaction, url) = Pooler::with(&server, own).await;
+    site.store(&url);
+    is_named(&site, "CH-8006", "pool_mode = session").await;
+
+    let (_strict, url) = Pooler::with(&server, "pool_mode = session").await;
+    site.store(&url);
+    is_named(&site, "CH-8006", "ignore_startup_parameters").await;
+    assert_eq!(Store::open(&url).await.err().unwrap().fault().code, store::POOLED);
 }
 
 /// Only the right to declare was tried.
