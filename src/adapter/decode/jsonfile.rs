@@ -185,6 +185,11 @@ impl RowReader for Documents {
     }
 }
 
+/// The field of a row that `key` or `updated` names: `meta.no` is the field of that very name, else `no` within `meta`.
+pub(crate) fn field<'a>(row: &'a Value, name: &str) -> Option<&'a Value> {
+    row.get(name).or_else(|| name.match_indices('.').find_map(|(at, _)| field(row.get(&name[..at])?, &name[at + 1..])))
+}
+
 #[cfg(test)]
 mod tests {
     use std::io::Cursor;

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::Load;
-use crate::source::field;
+use crate::decode::jsonfile::field;
 use base::{
     clock,
     config::keys::Keys,

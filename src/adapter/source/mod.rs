@@ -171,11 +171,6 @@ pub fn open(
     }
 }
 
-/// The field of a row that `key` or `updated` names: `meta.no` is the field of that very name, else `no` within `meta`.
-pub(crate) fn field<'a>(row: &'a Value, name: &str) -> Option<&'a Value> {
-    row.get(name).or_else(|| name.match_indices('.').find_map(|(at, _)| field(row.get(&name[..at])?, &name[at + 1..])))
-}
-
 /// Milliseconds since 1970 of a day, or of a day and time with or without a zone.
 pub fn moment(text: &str) -> Option<i64> {
     watermark::Kind::Timestamp.units(text)

@@ -16,10 +16,10 @@ use serde_json::Value;
 
 use super::{end::End, plan::Plan};
 use crate::{
-    decode::jsonfile,
+    decode::jsonfile::{self, field},
     load::Loads,
     source::{
-        BadRow, Batch, Error, Position, Source, field,
+        BadRow, Batch, Error, Position, Source,
         watermark::Kind,
         window::{Window, fingerprint},
     },
