@@ -69,10 +69,8 @@ fn write(file: &Path, content: &[u8]) -> std::io::Result<()> {
     File::create_new(file)?.write_all(content)
 }
 
-/// What a new hub has otherwise than one that exists: that keeps the rights of its accounts and all that it has stored, and
-/// takes bills of any day.
-const NEW: [(&str, &str); 6] = [
-    ("bill_days = 0", "bill_days = 45"),
+/// What a new hub has otherwise than one that exists: that keeps the rights of its accounts, and all that it has stored.
+const NEW: [(&str, &str); 5] = [
     ("separate_duties = false", "separate_duties = true"),
     ("ledger = \"\"", "ledger = \"400d\""),
     ("receipts = \"\"", "receipts = \"400d\""),
@@ -106,7 +104,7 @@ mod tests {
         let args = Args { dir: dir.path().join("hub"), all: true };
         run(&args).unwrap();
         let config = Config::load(Some(&args.dir.join("civilhub.toml")), None).unwrap();
-        assert_eq!((config.bus.partitions, config.console.separate_duties, config.settlement.bill_days), (2, true, 45));
+        assert_eq!((config.bus.partitions, config.console.separate_duties), (2, true));
         let year = Some(std::time::Duration::from_secs(400 * 86_400));
         let kept = config.retention;
         assert_eq!([kept.ledger, kept.receipts, kept.dead_letters, kept.files], [year; 4]);
