@@ -161,7 +161,7 @@ pub async fn look(url: &str, limit: Duration) -> Result<Look, Trouble> {
         let ahead = if postgres { ahead(&mut connection).await? } else { None };
         let applied = applied(&mut connection, postgres).await?;
         let setup = if postgres { Some(Setup::of(&mut connection).await?) } else { None };
-        let rights = if postgres { Some(Rights::of(&mut connection).await?) } else { None };
+        let rights = if postgres { Some(Rights::of(&mut connection).await?.with_limits(&mut connection).await) } else { None };
         Ok(Look { ahead, steps: compare(applied, setup.as_ref()), setup, rights })
     };
     let seen = tokio::time::timeout(limit, seen).await.unwrap_or(Err(Trouble::Unreachable));

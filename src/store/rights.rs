@@ -11,11 +11,12 @@ const ASK: &str = "SELECT current_setting('transaction_read_only') = 'off', \
      (SELECT MIN(CAST(c.relname AS TEXT)) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace \
       WHERE n.nspname = current_schema() AND c.relkind = 'r' AND CAST(c.relname AS TEXT) = ANY (string_to_array($1, ',')) \
       AND NOT (has_table_privilege(c.oid, 'SELECT') AND has_table_privilege(c.oid, 'INSERT') \
-      AND has_table_privilege(c.oid, 'UPDATE') AND has_table_privilege(c.oid, 'DELETE'))), \
-     (SELECT CAST(LEAST(CAST(current_setting('max_connections') AS INTEGER), CASE WHEN NOT r.rolsuper THEN \
+      AND has_table_privilege(c.oid, 'UPDATE') AND has_table_privilege(c.oid, 'DELETE')))";
+/// Some servers hide these two catalogues from their users.
+const LIMITS: &str = "SELECT CAST(LEAST(CAST(current_setting('max_connections') AS INTEGER), CASE WHEN NOT r.rolsuper THEN \
       LEAST(NULLIF(r.rolconnlimit, -1), NULLIF(d.datconnlimit, -1), CAST(current_setting('max_connections') AS INTEGER) \
       - CAST(current_setting('superuser_reserved_connections') AS INTEGER)) END) AS BIGINT) \
-      FROM pg_roles r, pg_database d WHERE r.rolname = session_user AND d.datname = current_database())";
+      FROM pg_roles r, pg_database d WHERE r.rolname = session_user AND d.datname = current_database()";
 
 /// What the user may do.
 #[derive(Debug, Clone)]
@@ -24,20 +25,26 @@ pub struct Rights {
     pub(super) makes_tables: bool,
     /// A table whose rows it may not read and change.
     closed: Option<String>,
-    /// How many it may have at most, by the limits of server, database and role.
-    connections: i64,
+    /// How many it may have at most, by the limits of server, database and role; if that was asked and told.
+    connections: Option<i64>,
 }
 
 impl Rights {
     pub(super) async fn of(connection: &mut AnyConnection) -> Result<Self, sqlx::Error> {
         let tables = steps::tables().join(",");
         let row = sqlx::query(ASK).bind(tables).fetch_one(connection).await?;
-        Ok(Self { writes: row.try_get(0)?, makes_tables: row.try_get(1)?, closed: row.try_get(2)?, connections: row.try_get(3)? })
+        Ok(Self { writes: row.try_get(0)?, makes_tables: row.try_get(1)?, closed: row.try_get(2)?, connections: None })
+    }
+
+    /// With the limit of its connections, where the user may see it: a hub runs without knowing.
+    pub(super) async fn with_limits(self, connection: &mut AnyConnection) -> Self {
+        let row = sqlx::query(LIMITS).fetch_one(connection).await.ok();
+        Self { connections: row.and_then(|row| row.try_get::<i64, _>(0).ok()), ..self }
     }
 
     /// Who is refused a connection waits for a new one until its time is up, although others of the pool are free by then.
     pub fn too_few_connections(&self) -> Option<Fault> {
-        let (allowed, needed) = (self.connections, i64::from(pool::CONNECTIONS + pool::HURRIED));
+        let (allowed, needed) = (self.connections?, i64::from(pool::CONNECTIONS + pool::HURRIED));
         let message =
             format!("the user may have {allowed} connections, and one process opens up to {needed}: under load it stalls");
         let cure =

@@ -60,6 +60,18 @@ async fn too_few_connections_are_found() {
     assert!(trouble.to_string().contains("no connection left"), "{trouble}");
 }
 
+/// The question for the limit of connections failed, and with it every start.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_may_hide_its_roles_and_databases() {
+    let (url, role) = (Postgres::database().await, unique("hub"));
+    let hide = "REVOKE SELECT ON pg_roles, pg_database FROM PUBLIC";
+    run(&url, format!("CREATE ROLE {role} LOGIN; GRANT CREATE ON SCHEMA public TO {role}; {hide}")).await;
+    let own = url.replacen("postgres@", &format!("{role}@"), 1);
+    Store::open(&own).await.unwrap().migrate().await.unwrap();
+    let rights = health::look(&own, Duration::from_secs(30)).await.unwrap().rights.unwrap();
+    assert!(rights.lack(true).is_none() && rights.too_few_connections().is_none(), "{rights:?}");
+}
+
 /// The doctor finds a fault of the database with this code and cure.
 async fn is_named(site: &Site, code: &str, cure: &str) {
     let (_, findings, text) = site.doctor(&["--pre"]).await;
