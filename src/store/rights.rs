@@ -6,12 +6,13 @@ use super::{pool, setup::ILL_SET, steps};
 use base::error::Fault;
 
 /// The schema may hold tables of others too: `$1` names the hub's. Without a schema that the user may use there is no current one.
+/// The ledger may be kept from being changed: the hub adds to it, and only an archive takes rows away.
 const ASK: &str = "SELECT current_setting('transaction_read_only') = 'off', \
      COALESCE(has_schema_privilege(current_schema(), 'CREATE'), false), \
      (SELECT MIN(CAST(c.relname AS TEXT)) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace \
       WHERE n.nspname = current_schema() AND c.relkind = 'r' AND CAST(c.relname AS TEXT) = ANY (string_to_array($1, ',')) \
       AND NOT (has_table_privilege(c.oid, 'SELECT') AND has_table_privilege(c.oid, 'INSERT') \
-      AND has_table_privilege(c.oid, 'UPDATE') AND has_table_privilege(c.oid, 'DELETE')))";
+      AND (c.relname = 'ledger' OR has_table_privilege(c.oid, 'UPDATE') AND has_table_privilege(c.oid, 'DELETE'))))";
 /// Some servers hide these two catalogues from their users.
 const LIMITS: &str = "SELECT CAST(LEAST(CAST(current_setting('max_connections') AS INTEGER), CASE WHEN NOT r.rolsuper THEN \
       LEAST(NULLIF(r.rolconnlimit, -1), NULLIF(d.datconnlimit, -1), CAST(current_setting('max_connections') AS INTEGER) \

@@ -44,6 +44,8 @@ async fn what_the_user_of_the_database_may_not_do_is_found() {
     fails_with(told(&site).await, "may not read and change");
     run(&url, format!("GRANT ALL ON ALL TABLES IN SCHEMA public TO {role}; CREATE TABLE of_others (id BIGINT)")).await;
     assert_eq!(told(&site).await, "");
+    run(&url, format!("REVOKE UPDATE, DELETE ON ledger FROM {role}")).await;
+    assert_eq!(told(&site).await, "", "a ledger that only grows is no fault");
     run(&url, format!("ALTER ROLE {role} SET default_transaction_read_only = on")).await;
     fails_with(told(&site).await, "takes no writes");
 }
