@@ -44,9 +44,16 @@ async fn session(bus: &dyn Bus, store: &Store, keys: &Keys, cancel: &Cancellatio
         if batch.is_empty() {
             continue;
         }
-        set_aside(store, keys, &batch).await.map_err(|error| error.to_string())?;
-        let acks: Vec<_> = batch.iter().map(|received| (received.tag, Settle::Ack)).collect();
-        consumer.settle(&acks).await.map_err(|error| error.to_string())?;
+        // The consumer stays while the store is away. One that goes costs each message a delivery, and RabbitMQ 4 throws away
+        // what this queue has handed out twenty times.
+        let filed = set_aside(store, keys, &batch).await;
+        let verdict = if filed.is_ok() { Settle::Ack } else { Settle::Requeue };
+        let verdicts: Vec<_> = batch.iter().map(|received| (received.tag, verdict)).collect();
+        consumer.settle(&verdicts).await.map_err(|error| error.to_string())?;
+        if let Err(error) = filed {
+            tracing::warn!(records = batch.len(), %error, "what the broker gave up is filed later");
+            base::clock::pause(PAUSE, cancel).await;
+        }
     }
     Ok(())
 }
@@ -74,4 +81,66 @@ async fn set_aside(store: &Store, keys: &Keys, batch: &[Received]) -> Result<(),
     let changes: Vec<arrival::Change<'_>> = fresh.iter().map(|(event, letter)| (event, (open(letter), 1))).collect();
     arrival::add(&mut tx, &changes).await?;
     tx.commit().await
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+
+    use async_trait::async_trait;
+    use bus::{Confirm, Consumer, Depth, Message, Tag, Topology};
+
+    use super::*;
+
+    /// A queue with one message; the first verdict about it stops the task.
+    #[derive(Clone, Default)]
+    struct One {
+        verdicts: Arc<Mutex<Vec<(Tag, Settle)>>>,
+        cancel: CancellationToken,
+    }
+
+    #[async_trait]
+    impl Bus for One {
+        async fn declare(&self, _: &Topology) -> Result<(), bus::Error> {
+            Ok(())
+        }
+
+        async fn publish(&self, _: Vec<Message>) -> Vec<Confirm> {
+            Vec::new()
+        }
+
+        async fn consume(&self, _: &Queue, _: u16) -> Result<Box<dyn Consumer>, bus::Error> {
+            Ok(Box::new(self.clone()))
+        }
+
+        async fn depth(&self, _: &Queue) -> Result<Depth, bus::Error> {
+            Ok(Depth::default())
+        }
+
+        async fn close(&self) {}
+    }
+
+    #[async_trait]
+    impl Consumer for One {
+        async fn next(&mut self, _: usize, _: Duration) -> Result<Vec<Received>, bus::Error> {
+            Ok(vec![Received { tag: Tag(1), id: "a".to_owned(), body: b"{}".as_slice().into(), redelivered: false }])
+        }
+
+        async fn settle(&mut self, verdicts: &[(Tag, Settle)]) -> Result<(), bus::Error> {
+            self.verdicts.lock().unwrap().extend_from_slice(verdicts);
+            self.cancel.cancel();
+            Ok(())
+        }
+    }
+
+    /// The consumer went away every five seconds: after two minutes RabbitMQ 4 had thrown away all that it had held.
+    #[tokio::test]
+    async fn a_store_that_fails_costs_no_delivery() {
+        let dir = tempfile::tempdir().unwrap();
+        // It has no tables.
+        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+        let one = One::default();
+        assert_eq!(session(&one, &store, &Keys::dry_run(), &one.cancel).await, Ok(()));
+        assert_eq!(*one.verdicts.lock().unwrap(), [(Tag(1), Settle::Requeue)]);
+    }
 }
