@@ -230,6 +230,16 @@ async fn a_linger_that_fills_the_lake_with_files_is_told() {
     assert!(told.len() == 1 && told[0]["code"] == "CH-8219" && text.contains("`person` of the lake had 10000 commits"), "{text}");
 }
 
+/// A policy of the broker had thrown away every record, and the doctor found all in order.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_gap_in_the_books_of_the_last_days_is_told() {
+    let mut site = Site::new().await;
+    site.sql("INSERT INTO handed_over VALUES ('funeral', date('now', '-2 days'), 6, 0), ('funeral', '2017-07-01', 5, 0)");
+    let (_, findings, text) = site.doctor(&[]).await;
+    let told: Vec<&Value> = findings.iter().filter(|finding| finding["status"] != "ok").collect();
+    assert!(told.len() == 1 && told[0]["code"] == "CH-8277" && text.contains("6 records of `funeral`"), "{text}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn local_faults_are_found() {
     for case in LOCAL {

@@ -1,20 +1,29 @@
-//! What fills store and lake though nobody has asked for it.
+//! What fills store and lake though nobody has asked for it, and what the books of the last days lack.
 
 use std::time::Duration;
 
 use super::{
-    Category::{Database, Disk},
+    Category::{Database, Disk, Sources},
     Check, Finding,
     orders::opened,
 };
 use base::{clock, config::Config, error::Code};
-use store::{Store, ledger::archive::close};
+use store::{
+    Store,
+    ledger::{
+        archive::close,
+        books::{self, Line},
+    },
+};
 
 /// Old rows of the ledger fill the store.
 pub const FILLS: Code = Code::new(8209);
 
 /// A table of the lake gets so many commits that their files cost more than its rows.
 pub const COMMITS: Code = Code::new(8219);
+
+/// Records were handed over to the bus and never came to a router.
+pub const GAP: Code = Code::new(8277);
 
 const LIMIT: Duration = Duration::from_secs(10);
 /// As new hubs have it.
@@ -26,6 +35,8 @@ const ROW: i64 = 290;
 const DAY_MS: i64 = 86_400_000;
 /// Commits of a day beyond what a first load and the hub's own pace make.
 const MANY_COMMITS: i64 = 10_000;
+/// So long a gap is told. It stays in the books of its day for ever, also when the source was read again.
+const GAP_MS: i64 = 7 * DAY_MS;
 
 pub(super) fn check(config: &Config) -> Check {
     let (url, kept) = (config.store_url(), config.retention.ledger.is_none());
@@ -47,6 +58,24 @@ pub(super) fn lake(config: &Config) -> Check {
         let busiest = ask(&url, |store| async move { lake::busiest(&store, clock::millis() - DAY_MS).await }).await;
         busiest.flatten().and_then(too_often).into_iter().collect()
     })
+}
+
+pub(super) fn gaps(config: &Config) -> Check {
+    let url = config.store_url();
+    Check::new(Sources, "the books", 20, async move {
+        let lines = ask(&url, |store| async move { books::look(&store, None).await }).await.unwrap_or_default();
+        let since = clock::day_of(clock::millis() - GAP_MS);
+        lines.iter().filter(|line| line.gap > 0 && line.date >= since).map(lost).collect::<Vec<_>>()
+    })
+}
+
+fn lost(line: &Line) -> Finding {
+    let Line { gap, system, date, .. } = line;
+    let message = format!("the books of {date} have a gap: {gap} records of `{system}` were read and are on no queue");
+    let hint = format!(
+        "`civilhub adapter reread {system}`, unless that was done; look for a purged queue, or a policy of the broker with `message-ttl`"
+    );
+    Finding::warn(Sources, GAP, message, hint)
 }
 
 fn too_often((dataset, commits): (String, i64)) -> Option<Finding> {

@@ -243,6 +243,7 @@ fn checks(config: &Config, file: Option<&Path>, pre: bool) -> Vec<Check> {
     checks.extend((!pre).then(|| orders::check(config, &plans.adapters)));
     checks.extend((!pre).then(|| history::check(config)));
     checks.extend((!pre).then(|| history::lake(config)));
+    checks.extend((!pre).then(|| history::gaps(config)));
     checks.push(pem::check(config, &plans.partners));
     checks.push(Check::new(Category::Schemas, "schemas, adapters and agreements", 20, std::future::ready(plans.findings)));
     checks
