@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use lapin::{
     BasicProperties, ExchangeKind,
-    options::{BasicPublishOptions, ExchangeDeclareOptions, ExchangeDeleteOptions, QueueDeclareOptions},
+    options::{BasicPublishOptions, ConfirmSelectOptions, ExchangeDeclareOptions, ExchangeDeleteOptions, QueueDeclareOptions},
     types::FieldTable,
 };
 
@@ -18,6 +18,8 @@ use base::servers;
 
 /// How long a broker that takes no messages has to say so after a first one.
 const OBJECTION: Duration = Duration::from_millis(500);
+/// Bytes of a message that the broker should take: a row of a source may have 1 MiB, and grows as JSON.
+const LARGE: usize = 4 << 20;
 
 /// What is wrong with a broker.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -40,6 +42,8 @@ pub enum Trouble {
     Permission,
     #[error("it takes no messages: too little memory or disk")]
     Blocked,
+    #[error("it takes no message of 4 MiB: one record above its limit would hold up all behind it")]
+    Small,
 }
 
 /// Looks at the broker; the answer names the queues that are not there. One exchange is made for the time of the look.
@@ -122,6 +126,20 @@ async fn try_out(live: &Live, prefix: &str, limit: Duration) -> Result<(), Troub
     if live.is_blocked() {
         return Err(Trouble::Blocked);
     }
+    let small = refuses_large(live, &name, limit).await;
     let _ = limited(limit, channel.exchange_delete(name.as_str().into(), ExchangeDeleteOptions::default())).await;
-    Ok(())
+    if small { Err(Trouble::Small) } else { Ok(()) }
+}
+
+/// The protocol does not tell `max_message_size`: it is tried, on a channel that the broker may close over it.
+async fn refuses_large(live: &Live, exchange: &str, limit: Duration) -> bool {
+    let Ok(channel) = live.channel().await else { return false };
+    let body = vec![0_u8; LARGE];
+    let sent = async {
+        channel.confirm_select(ConfirmSelectOptions::default()).await?;
+        let (options, properties) = (BasicPublishOptions::default(), BasicProperties::default());
+        channel.basic_publish(exchange.into(), "".into(), options, &body, properties).await?.await
+    };
+    let answer = limited(limit, sent).await;
+    matches!(answer, Err(Error::Refused(text)) if text.contains("message size"))
 }

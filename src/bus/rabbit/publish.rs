@@ -39,10 +39,19 @@ pub(super) async fn publish(channel: &Channel, names: &Names, batch: &[Message],
         });
     }
     let mut confirms = Vec::with_capacity(batch.len());
-    let mut returned = FxHashSet::default();
+    let (mut returned, mut refusal) = (FxHashSet::default(), None);
     for future in leaving {
         let answer = timeout_at(deadline, async { future.await?.await }).await;
+        if let Ok(Err(error)) = &answer
+            && refusal.is_none()
+        {
+            refusal = Some(explain(error)).filter(|error| matches!(error, Error::Refused(_)));
+        }
         confirms.push(answer.map_or(Confirm::TimedOut, |answer| read(answer, &mut returned)));
+    }
+    // Publishing again does not help then, and only the broker's words tell why: a message above its limit, a missing right.
+    if let Some(error) = refusal {
+        tracing::warn!(%error, "the broker closed the channel of a batch");
     }
     for (confirm, message) in confirms.iter_mut().zip(batch) {
         if returned.contains(message.id.as_str()) {

@@ -29,6 +29,8 @@ pub const BLOCKED: Code = Code::new(8216);
 pub const NO_PERMISSION: Code = Code::new(8217);
 /// The certificates of the broker and of this hub do not fit.
 pub const NOT_TRUSTED: Code = Code::new(8218);
+/// The broker takes only small messages.
+pub const SMALL: Code = Code::new(8222);
 
 const LIMIT: Duration = Duration::from_secs(8);
 
@@ -72,7 +74,9 @@ async fn look_at(url: &str, prefix: &str, queues: &[Queue]) -> Finding {
         }
         Err(trouble) => {
             let (code, hint) = advice(&trouble);
-            Finding::fail(Broker, code, format!("`{shown}`: {trouble}"), hint)
+            // Most records have a few thousand bytes: a hub may never meet the limit.
+            let status = if trouble == Trouble::Small { Status::Warn } else { Status::Fail };
+            Finding::new(Broker, status, code, format!("`{shown}`: {trouble}"), hint)
         }
     }
 }
@@ -101,6 +105,7 @@ fn advice(trouble: &Trouble) -> (Code, &'static str) {
         ),
         Trouble::Plugin => (NO_PLUGIN, "rabbitmq-plugins enable rabbitmq_consistent_hash_exchange"),
         Trouble::Permission => (NO_PERMISSION, "rabbitmqctl set_permissions -p VHOST USER '.*' '.*' '.*'"),
+        Trouble::Small => (SMALL, "set `max_message_size = 16777216` or more in `rabbitmq.conf` of each node"),
         Trouble::Blocked => {
             (BLOCKED, "give the broker memory or disk; `rabbitmqctl status` names the alarm. Nothing is lost meanwhile")
         }

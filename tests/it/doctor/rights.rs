@@ -107,11 +107,16 @@ async fn a_pooler_that_is_set_wrongly_is_named() {
     assert_eq!(Store::open(&url).await.err().unwrap().fault().code, store::POOLED);
 }
 
-/// Only the right to declare was tried.
+/// Only the right to declare was tried, and only a message of six bytes.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_user_of_the_broker_who_may_not_write_or_read_is_found() {
+async fn a_broker_that_takes_only_small_messages_and_a_user_who_may_not_write_or_read_are_found() {
     let (broker, mut site) = (Broker::private().await, Site::new().await);
     site.broker(broker.url());
+    // Where the broker keeps it depends on its version.
+    let small = "application:set_env(rabbit, max_message_size, 1000), persistent_term:put(max_message_size, 1000).";
+    broker.ctl(&["eval", small]).await;
+    let (code, findings, text) = site.doctor(&[]).await;
+    assert!(code == Some(0) && findings.iter().any(|finding| finding["code"] == "CH-8222"), "{text}");
     for (name, write, read) in [("no writing", "^$", ".*"), ("no reading", ".*", "^$")] {
         broker.ctl(&["set_permissions", "-p", "/", "guest", ".*", write, read]).await;
         check(&site, name, "CH-8217", "broker", "set_permissions").await;
