@@ -68,6 +68,7 @@ impl Error {
             Self::Refused(text) | Self::Unreachable(text) if text.contains("exchange type") => {
                 (REFUSED, "enable the plugin of the broker: `rabbitmq-plugins enable rabbitmq_consistent_hash_exchange`")
             }
+            Self::Refused(text) if is_limit(text) => (REFUSED, RAISE_LIMIT),
             Self::Unreachable(_) => (UNREACHABLE, "check `bus.url` and that the broker runs"),
             Self::Refused(_) => (REFUSED, "check the user's permissions on the vhost"),
             Self::Blocked(_) => {
@@ -78,6 +79,14 @@ impl Error {
         };
         Fault::new(code, self.to_string()).hint(hint)
     }
+}
+
+/// What to do about a limit of connections or queues.
+pub const RAISE_LIMIT: &str = "raise the limit (`rabbitmqctl list_vhost_limits`, `list_user_limits`): each process needs two connections, the hub a queue for each partner and partition and two more";
+
+/// Whether the broker's words are of such a limit: `connection limit (1) is reached`, `queue limit in vhost 'v' (3) is reached`.
+fn is_limit(text: &str) -> bool {
+    text.contains(" limit ") && text.contains("is reached")
 }
 
 /// Where a message goes.

@@ -13,7 +13,7 @@ use super::{
     link::{Live, connect, limited},
     topology::Names,
 };
-use crate::{Error, Queue};
+use crate::{Error, Queue, is_limit};
 use base::servers;
 
 /// How long a broker that takes no messages has to say so after a first one.
@@ -36,6 +36,8 @@ pub enum Trouble {
     Credentials,
     #[error("it has no such vhost, or the user has no access to it")]
     Vhost,
+    #[error("it allows the vhost or the user no more connections")]
+    Limit,
     #[error("the plugin `rabbitmq_consistent_hash_exchange` is not enabled")]
     Plugin,
     #[error("the user may not declare, write and read exchanges and queues in the vhost")]
@@ -66,6 +68,8 @@ fn refusal(error: &Error) -> Trouble {
     let text = error.to_string();
     if let Some(why) = servers::distrust(&text) {
         Trouble::Certificate(why.to_owned())
+    } else if is_limit(&text) {
+        Trouble::Limit
     } else if text.contains("ACCESS_REFUSED") || text.contains("Login was refused") {
         Trouble::Credentials
     } else if text.contains("vhost") || text.contains("NOT_ALLOWED") {
@@ -142,4 +146,24 @@ async fn refuses_large(live: &Live, exchange: &str, limit: Duration) -> bool {
     };
     let answer = limited(limit, sent).await;
     matches!(answer, Err(Error::Refused(text)) if text.contains("message size"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The vhost was said not to be there, and permissions were blamed. The words are those of versions 3.10 and 4.2.
+    #[test]
+    fn a_limit_is_no_missing_vhost_or_right() {
+        let refused = |text: &str| Error::Refused(text.to_owned());
+        for text in [
+            "NOT_ALLOWED - access to vhost 'v' refused for user 'hub': connection limit (1) is reached",
+            "NOT_ALLOWED - connection refused for user 'hub': user connection limit (0) is reached",
+        ] {
+            assert_eq!(refusal(&refused(text)), Trouble::Limit);
+        }
+        assert_eq!(refusal(&refused("NOT_ALLOWED - access to vhost 'v' refused for user 'hub'")), Trouble::Vhost);
+        let queues = refused("PRECONDITION_FAILED - cannot declare queue 'dead': queue limit in vhost 'v' (3) is reached");
+        assert!(queues.fault().to_string().contains("list_vhost_limits"));
+    }
 }

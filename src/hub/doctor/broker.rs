@@ -31,6 +31,8 @@ pub const NO_PERMISSION: Code = Code::new(8217);
 pub const NOT_TRUSTED: Code = Code::new(8218);
 /// The broker takes only small messages.
 pub const SMALL: Code = Code::new(8222);
+/// The broker allows no more connections.
+pub const NO_CONNECTION: Code = Code::new(8223);
 
 const LIMIT: Duration = Duration::from_secs(8);
 
@@ -103,6 +105,7 @@ fn advice(trouble: &Trouble) -> (Code, &'static str) {
             NO_VHOST,
             "make the vhost (`rabbitmqctl add_vhost`), give the user access (`rabbitmqctl set_permissions`), or correct its name in `bus.url`",
         ),
+        Trouble::Limit => (NO_CONNECTION, bus::RAISE_LIMIT),
         Trouble::Plugin => (NO_PLUGIN, "rabbitmq-plugins enable rabbitmq_consistent_hash_exchange"),
         Trouble::Permission => (NO_PERMISSION, "rabbitmqctl set_permissions -p VHOST USER '.*' '.*' '.*'"),
         Trouble::Small => (SMALL, "set `max_message_size = 16777216` or more in `rabbitmq.conf` of each node"),
