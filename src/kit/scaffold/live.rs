@@ -16,7 +16,7 @@ const ONLY_NEW: &str =
     "no column tells when a row was changed: the hub sees new rows, and changed ones only if another column is named";
 /// What is said where a guess, if it is wrong, leaves rows out without a fault.
 const GUESSED: &str = "`watermark` is a guess: a row that is added or changed without raising this column may never be read";
-const NO_PAGE: &str = "the address names no page: the hub sends `page=1`, `page=2` and so on. Set `page` if it is called otherwise, and `first_page = 0` if pages count from 0, or the first is never read";
+const NO_PAGE: &str = "the address names no page: the hub sends `page=1`, `page=2` and so on. Set `page` if it is called otherwise, `offset` if rows are counted, and `first_page = 0` if pages count from 0, or the first is never read";
 
 /// What interfaces call the code of an answer, and what else they say of how it went; in small letters, without `_`.
 const CODES: [&str; 7] = ["code", "errcode", "errorcode", "retcode", "resultcode", "statuscode", "status"];
@@ -112,7 +112,7 @@ pub(super) fn settle(part: &mut Part<'_>, shown: &Shown) {
     } else {
         part.to_do.push(NO_TIME);
     }
-    if !is_table && !shown.options.contains_key("page") {
+    if !is_table && !shown.options.contains_key("page") && !shown.options.contains_key("offset") {
         part.to_do.push(NO_PAGE);
     }
 }

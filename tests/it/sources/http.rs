@@ -185,6 +185,25 @@ async fn the_end_of_the_pages_is_confirmed_and_never_guessed() {
     }
 }
 
+/// Such pages could not be asked for. Where the server caps them, no row may lie between two.
+#[tokio::test]
+async fn pages_by_offset_bring_every_row() {
+    let place = Place::new().await;
+    for (cap, total) in [(9, ""), (3, ""), (3, "total = '/data/total'")] {
+        let answer = move |Query(query): Query<BTreeMap<String, String>>| async move {
+            let (offset, size): (usize, usize) = (query["skip"].parse().unwrap(), query["size"].parse().unwrap());
+            let all = (0..10).map(|n| row(&format!("A{n}"), "2017-07-03 09:00:00"));
+            let list: Vec<Value> = all.skip(offset).take(size.min(cap)).collect();
+            axum::Json(json!({ "data": { "list": list, "total": 10 } }))
+        };
+        let base = serve(Router::new().route("/api/accept", get(answer))).await;
+        let object = format!("{PULL}\noffset = 'skip'\n{total}");
+        let mut pull = place.open(&format!("kind = 'http_pull'\nbase = '{base}'"), &object).unwrap();
+        let (rows, faults) = drain(&mut *pull, &mut Position::default()).await;
+        assert_eq!((rows.len(), faults), (10, vec![]), "{cap} {total}");
+    }
+}
+
 /// On a server that caps its pages each is short, and any refusal was taken for the end: the older rows were never asked for again.
 #[tokio::test]
 async fn a_refusal_between_capped_pages_loses_no_row() {

@@ -14,6 +14,11 @@ use base::error::Fault;
 const TOTALS: [&str; 7] = ["total", "totalcount", "totalrows", "totalelements", "totalrecords", "recordcount", "count"];
 /// How deep it is looked for.
 const DEEPEST: usize = 3;
+/// Parts of the names of the parameter for the size of a page, and whole names that mean it where there is no such one.
+const SIZES: [&str; 4] = ["size", "limit", "rows", "perpage"];
+const LENGTHS: [&str; 4] = ["length", "per", "take", "maxresultcount"];
+/// Names of the parameter for the rows that are passed over. `start` may as well be a day, unless it is 0.
+const OFFSETS: [&str; 3] = ["offset", "skip", "skipcount"];
 
 /// Asks once, as the address says. `shown` is its path with variables in place of their values: faults and the object are named by it.
 ///
@@ -36,26 +41,44 @@ pub async fn look(url: &Url, shown: &str, header: Option<&str>, token: Option<&s
 
 /// The path, and what the parameters of the address say of pages.
 fn paging(url: &Url) -> toml::Table {
-    let (mut options, mut rest) = (toml::Table::new(), url.clone());
-    rest.set_query(None);
-    let mut put = |name: &str, value: toml::Value| options.insert(name.to_owned(), value).is_none();
-    for (name, value) in url.query_pairs() {
-        let (lower, number) = (name.to_lowercase(), value.parse::<i64>().ok());
-        let is_size = ["size", "limit", "rows", "per"].iter().any(|word| lower.contains(word));
-        match number {
-            Some(size @ 1..=1000) if is_size && put("size", name.as_ref().into()) => drop(put("page_size", size.into())),
-            Some(first) if !is_size && lower.contains("page") && put("page", name.as_ref().into()) => {
-                // Who looks at the third page all the same wants all of them.
-                if first == 0 {
-                    put("first_page", 0.into());
-                }
-            }
-            _ => drop(rest.query_pairs_mut().append_pair(&name, &value)),
+    let mut pairs: Vec<(String, String)> = url.query_pairs().into_owned().collect();
+    let is_size = |name: &str| SIZES.iter().any(|word| name.contains(word));
+    let size = take(&mut pairs, |name, size| is_size(name) && (1..=1000).contains(&size))
+        .or_else(|| take(&mut pairs, |name, size| LENGTHS.contains(&name) && (1..=1000).contains(&size)));
+    let page = take(&mut pairs, |name, _| name.contains("page") && !is_size(name))
+        .or_else(|| take(&mut pairs, |name, _| name == "current"));
+    let is_offset = |name: &str, rows: i64| OFFSETS.contains(&name) || (name == "start" && rows == 0 && size.is_some());
+    let mut options = toml::Table::new();
+    if let Some((name, first)) = page {
+        options.insert("page".to_owned(), name.into());
+        // Who looks at the third page all the same wants all of them.
+        if first == 0 {
+            options.insert("first_page".to_owned(), 0.into());
         }
+    } else if let Some((name, _)) = take(&mut pairs, is_offset) {
+        options.insert("offset".to_owned(), name.into());
+    }
+    if let Some((name, rows)) = size {
+        options.insert("size".to_owned(), name.into());
+        options.insert("page_size".to_owned(), rows.into());
+    }
+    let mut rest = url.clone();
+    rest.set_query(None);
+    for (name, value) in &pairs {
+        rest.query_pairs_mut().append_pair(name, value);
     }
     let query = rest.query().map(|query| format!("?{query}")).unwrap_or_default();
     options.insert("path".to_owned(), format!("{}{query}", rest.path()).into());
     options
+}
+
+/// Takes out the first parameter whose name, in small letters and without `_`, and whose number fit.
+fn take(pairs: &mut Vec<(String, String)>, fits: impl Fn(&str, i64) -> bool) -> Option<(String, i64)> {
+    let (at, number) = pairs.iter().enumerate().find_map(|(at, (name, value))| {
+        let number: i64 = value.parse().ok()?;
+        fits(&name.to_lowercase().replace(['_', '-'], ""), number).then_some((at, number))
+    })?;
+    Some((pairs.remove(at).0, number))
 }
 
 /// The pointer to the number of all rows.
@@ -93,6 +116,22 @@ mod tests {
         let expected = "first_page = 0\npage = 'pageNo'\npage_size = 50\npath = '/api/list?type=A'\nsize = 'pageSize'";
         assert_eq!(options, expected.parse().unwrap());
         assert_eq!(paging(&"http://host/list".parse().unwrap()), "path = '/list'".parse().unwrap());
+    }
+
+    /// They stayed in the path, and every page was the first.
+    #[test]
+    fn current_and_offsets_are_known() {
+        for (query, expected) in [
+            ("personType=1&current=1&size=20", "path = '/a?personType=1'\npage = 'current'\nsize = 'size'"),
+            ("current=1&length=3&pageNo=1&size=20", "path = '/a?current=1&length=3'\npage = 'pageNo'\nsize = 'size'"),
+            ("offset=40&limit=20", "path = '/a'\noffset = 'offset'\nsize = 'limit'"),
+            ("start=0&length=20", "path = '/a'\noffset = 'start'\nsize = 'length'"),
+            ("SkipCount=0&MaxResultCount=20", "path = '/a'\noffset = 'SkipCount'\nsize = 'MaxResultCount'"),
+            ("start=20170703&limit=20", "path = '/a?start=20170703'\nsize = 'limit'"),
+        ] {
+            let expected: toml::Table = format!("{expected}\npage_size = 20").parse().unwrap();
+            assert_eq!(paging(&format!("http://host/a?{query}").parse().unwrap()), expected);
+        }
     }
 
     #[test]

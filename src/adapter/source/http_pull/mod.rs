@@ -30,6 +30,7 @@ use base::{
     error::Fault,
     json::{self, Limits},
 };
+use map::data::weight;
 
 pub mod live;
 
@@ -65,6 +66,8 @@ struct Endpoint {
     page: String,
     #[serde(default = "size")]
     size: String,
+    /// Name of the parameter that says how many rows are passed over; it is sent in place of `page`.
+    offset: Option<String>,
     since: Option<String>,
     #[serde(default = "page_size")]
     page_size: u64,
@@ -99,7 +102,7 @@ fn first_page() -> u64 {
 
 /// HTTP sources of one system. Source options: `base` (URL), `timeout` (`60s`), `token`, `token_header` (`authorization`,
 /// with `Bearer`), or `token_url`, `client_id`, `client_secret`, `client_auth` (`basic` or `body`), `scope`. Object options:
-/// `path`, `items` (JSON pointer to the array), `updated` (field), `updated_format`, `page`, `size`, `since` (names of the parameters),
+/// `path`, `items` (JSON pointer to the array), `updated` (field), `updated_format`, `page` or `offset`, `size`, `since` (names of the parameters),
 /// `page_size` (100), `first_page` (1), `total` (JSON pointer), `overlap` (`5m`), `code`, `good`, and for cursors `cursor`, `next`, `expired`.
 ///
 /// # Errors
@@ -154,6 +157,9 @@ fn cursors(endpoint: &Endpoint, faults: &mut Vec<Fault>) {
     if endpoint.cursor.is_some() != endpoint.next.is_some() {
         faults.push(options::bad("cursor", "and `next` belong together").expected("a parameter and a JSON pointer"));
     }
+    if endpoint.cursor.is_some() && endpoint.offset.is_some() {
+        faults.push(options::bad("offset", "and `cursor` are two ways to ask for pages").expected("one of them"));
+    }
     if endpoint.code.is_some() == (endpoint.expired.is_empty() && endpoint.good.is_empty()) {
         let list = if endpoint.good.is_empty() { "expired" } else { "good" };
         faults.push(options::bad(list, "and `code` belong together").expected("a JSON pointer and a list of codes"));
@@ -199,9 +205,20 @@ struct Json {
 #[async_trait]
 impl Pages for Json {
     async fn page(&self, since: Option<&str>, mark: &Mark) -> Result<Page, Error> {
+        let endpoint = &self.endpoint;
+        let (place, first) = match (mark, &endpoint.offset) {
+            (Mark::Number(page), Some(name)) => return self.by_offset(since, name, *page).await,
+            (Mark::Number(page), None) => (Some((endpoint.page.as_str(), page.to_string())), *page == endpoint.first_page),
+            (Mark::Cursor(cursor), _) => (endpoint.cursor.as_deref().zip(cursor.clone()), cursor.is_none()),
+        };
+        self.ask(self.page_url(since, place, endpoint.page_size), first).await
+    }
+}
+
+impl Json {
+    async fn ask(&self, url: Url, first: bool) -> Result<Page, Error> {
         let reads: &[u16] = if self.endpoint.cursor.is_some() { &[200, 204, 400, 410] } else { &[200, 204, 404] };
-        let ask = Ask { url: self.page_url(since, mark), shown: &self.endpoint.path, post: None, reads };
-        let first = matches!(mark, Mark::Cursor(None)) || *mark == Mark::Number(self.endpoint.first_page);
+        let ask = Ask { url, shown: &self.endpoint.path, post: None, reads };
         let read = |status: u16, bytes: Option<Vec<u8>>| self.endpoint.read(status, bytes, first);
         let page = self.client.fetch(&ask, &read).await?;
         // Some servers say with status 200 that a token has run out.
@@ -210,21 +227,42 @@ impl Pages for Json {
         }
         Ok(page)
     }
-}
 
-impl Json {
-    fn page_url(&self, since: Option<&str>, mark: &Mark) -> Url {
-        let mut url = self.url.clone();
-        let mut query = url.query_pairs_mut();
-        match mark {
-            Mark::Number(page) => drop(query.append_pair(&self.endpoint.page, &page.to_string())),
-            Mark::Cursor(cursor) => {
-                if let (Some(name), Some(cursor)) = (&self.endpoint.cursor, cursor) {
-                    query.append_pair(name, cursor);
-                }
+    /// The rows that a page of this number has. A server that gives fewer than it is asked for is asked for the rest: the next
+    /// page begins behind them.
+    async fn by_offset(&self, since: Option<&str>, name: &str, page: u64) -> Result<Page, Error> {
+        let size = self.endpoint.page_size;
+        let mut at = page.saturating_sub(self.endpoint.first_page).saturating_mul(size);
+        let end = at.saturating_add(size);
+        let (mut rows, mut bytes) = (Vec::<PageRow>::new(), 0_usize);
+        loop {
+            let url = self.page_url(since, Some((name, at.to_string())), end - at);
+            let (more, total) = match self.ask(url, at == 0).await? {
+                Page::Rows(more, Next::Numbered { total }) => (more, total),
+                Page::Beyond if !rows.is_empty() => (Vec::new(), None),
+                other => return Ok(other),
+            };
+            at = at.saturating_add(more.len() as u64);
+            let is_whole = more.is_empty() || at >= end || total.is_some_and(|total| at >= total);
+            bytes += more.iter().filter_map(|(_, row)| row.as_ref().ok()).map(weight).sum::<usize>();
+            rows.extend(more);
+            if is_whole {
+                return Ok(Page::Rows(rows, Next::Numbered { total }));
+            }
+            if bytes > PAGE_MEMORY {
+                return Ok(Page::Spoiled(vec![too_large()]));
             }
         }
-        query.append_pair(&self.endpoint.size, &self.endpoint.page_size.to_string());
+    }
+
+    /// `place` is the parameter that says where the page begins.
+    fn page_url(&self, since: Option<&str>, place: Option<(&str, String)>, size: u64) -> Url {
+        let mut url = self.url.clone();
+        let mut query = url.query_pairs_mut();
+        if let Some((name, value)) = place {
+            query.append_pair(name, &value);
+        }
+        query.append_pair(&self.endpoint.size, &size.to_string());
         if let (Some(name), Some(since)) = (&self.endpoint.since, since) {
             query.append_pair(name, since);
         }
