@@ -18,6 +18,8 @@ const WEIGHTS: [u32; 17] = [7, 9, 10, 5, 8, 4, 2, 1, 6, 3, 7, 9, 10, 5, 8, 4, 2]
 const CHECKS: [char; 11] = ['1', '0', 'X', '9', '8', '7', '6', '5', '4', '3', '2'];
 /// Texts as short as this are codes or marks.
 const SHORT: usize = 2;
+/// 2017-06-01 09:30 in China, in seconds since 1970.
+const JUNE: usize = 1_496_280_600;
 
 /// Beginning of every invented phone number and card.
 const PHONE: &str = "1390000";
@@ -99,6 +101,10 @@ fn text_of(real: &str, column: &Column, person: &Person) -> String {
         Sort::Code("sex") => sex_like(real, column, person),
         Sort::Code(list) if CodeLists::embedded().get(list).is_some_and(|list| list.find(real).is_some()) => real.to_owned(),
         _ if column.hints(SEX) => real.chars().take(1).collect(),
+        Sort::Time if column.epoch().is_some() => {
+            let seconds = JUNE + person.place % 28 * 86_400;
+            if column.epoch() == Some("unix") { seconds.to_string() } else { format!("{seconds}000") }
+        }
         // Most values make the sort of a column; the others may say anything.
         Sort::Money | Sort::Integer if has_words(real) => digits_like("100", person.place),
         Sort::Date | Sort::Time if has_words(real) => text_of("2017-06-01", column, person),

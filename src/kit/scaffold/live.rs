@@ -99,6 +99,8 @@ pub(super) fn settle(part: &mut Part<'_>, shown: &Shown) {
         put(name, &column.path.to_string());
         if let Some(format) = written(&column.values).filter(|_| is_table) {
             put("watermark_format", format);
+        } else if let Some(format) = column.epoch() {
+            put(if is_table { "watermark_format" } else { "updated_format" }, format);
         }
         if is_table && !column.hints(UPDATED) {
             part.to_do.push(GUESSED);

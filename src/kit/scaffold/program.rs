@@ -232,6 +232,7 @@ fn expression(field: &Field, column: &Column) -> Option<String> {
         (Kind::Code(list), _) => format!("code!(\"{list}\", {at})"),
         (Kind::Money, _) if column.hints(MYRIADS) => return None,
         (Kind::Money, _) => format!("yuan!({at})"),
+        (Kind::Date, _) if column.epoch().is_some() => format!("cn_date!(cn_time!({at}))"),
         (Kind::Date, _) => format!("cn_date!({at})"),
         (Kind::DateTime, _) => format!("cn_time!({at})"),
         (Kind::Integer, _) => format!("to_int!({at})"),

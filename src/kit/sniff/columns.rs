@@ -82,6 +82,18 @@ impl Column {
             || at.1.iter().any(|hint| name.ends_with(hint))
     }
 
+    /// `unix` or `unix_ms` if it holds times that count from 1970. Only the name tells them from the number of a user in `updateBy`.
+    pub fn epoch(&self) -> Option<&'static str> {
+        if self.values.is_empty() || !self.hints(MOMENT) || self.hints(BIRTH) {
+            return None;
+        }
+        let have = |length: usize| {
+            let fits = |value: &&String| value.len() == length && value.starts_with('1') && value.parse::<u64>().is_ok();
+            self.values.iter().filter(fits).count() * 100 >= self.values.len() * ENOUGH
+        };
+        [(10, "unix"), (13, "unix_ms")].into_iter().find(|(length, _)| have(*length)).map(|(_, format)| format)
+    }
+
     /// Whether it only counts the lines: the next file gives the number to another row.
     pub fn is_line_number(&self) -> bool {
         let counts = || self.values.iter().zip(1_usize..).all(|(value, line)| value.parse() == Ok(line));
@@ -110,6 +122,8 @@ pub const NATION: Hint = Hint(&["MZ", "NATION", "ETHNIC", "民族", "MINZU"], &[
 pub const ADDRESS: Hint = Hint(&["DZ", "ADDRESS", "住址", "地址", "DIZHI", "ZHUZHI"], &["DZ"]);
 pub const MYRIADS: Hint = Hint(&["万元", "亿元", "千元", "(万)", "（万）", "WANYUAN"], &["_WY"]);
 const DAY: Hint = Hint(&["RQ", "DATE", "日期", "RIQI"], &["RQ"]);
+const MOMENT: Hint =
+    Hint(&["TIME", "GMT", "时间", "日期", "SHIJIAN"], &["SJ", "RQ", "DATE", "EDAT", "_AT", "MODIFIED", "UPDATED", "CREATED"]);
 const LINE: Hint = Hint(&["序号", "行号", "顺序号", "XUHAO"], &[]);
 const PERHAPS_LINE: Hint = Hint(&["XH", "NO", "#"], &[]);
 const NUMBER: Hint = Hint(&["SFZ", "IDCARD", "ID_CARD", "ID_NO", "ID_NUM", "身份证", "身份号", "证件号", "SHENFEN"], &["ZJHM"]);
@@ -210,6 +224,9 @@ fn by_name(column: &Column, share: &dyn Fn(Fits<'_>) -> usize) -> (Sort, usize) 
     if column.hints(NUMBER) && share(&identity_like) >= ENOUGH {
         // Wrong ones among them are to be refused, not to be taken for something else.
         return (Sort::Identity, share(&|value| ResidentId::parse(value).is_ok()));
+    }
+    if column.epoch().is_some() {
+        return (Sort::Time, share(&|value| date::cn_time(value).is_ok()));
     }
     let sexes = share(&|value| matches!(value, "男" | "女"));
     if sexes >= ENOUGH {

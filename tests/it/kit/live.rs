@@ -1,6 +1,6 @@
 //! An adapter for a system that can be asked, from its address alone.
 
-use std::fs;
+use std::{fs, path::Path};
 
 use axum::{
     Json, Router,
@@ -176,4 +176,29 @@ async fn a_variable_in_a_part_of_the_path_stays_one() {
     assert!(text.contains("path = \"/people/${OWN}\"") && !text.contains("hush"), "{text}");
     let (code, said) = run_in(dir.path(), &["adapter", "run", "shelters", "--live"]);
     assert_eq!((code, said.lines().count()), (Some(0), PEOPLE.len()), "{said}");
+}
+
+/// The exit code of `adapter new` for an interface with these rows, and what it says.
+async fn draft_of(dir: &Path, rows: [Value; 3], query: &str) -> (Option<i32>, String) {
+    let answer = move || std::future::ready(Json(json!({ "list": rows })));
+    let address = serve(Router::new().route("/people", get(answer))).await + "/people?page=1" + query;
+    run_in(dir, &["adapter", "new", "shelters", "--from", &address, "--dataset", "person"])
+}
+
+/// They were taken for whole numbers, and the draft had no `updated`.
+#[tokio::test(flavor = "multi_thread")]
+async fn times_may_count_from_1970() {
+    for (time, format) in [(1_499_043_600_000_u64, "unix_ms"), (1_499_043_600, "unix")] {
+        let dir = room(&[]);
+        let rows = PEOPLE
+            .map(|row| json!({ "no": row[0], "name": row[1], "idCard": row[2], "updateBy": 1_000_000_001, "updateTime": time }));
+        let (code, said) = draft_of(dir.path(), rows, "").await;
+        assert_eq!(code, Some(0), "{said}");
+        let read = |name: &str| fs::read_to_string(dir.path().join("adapters/shelters").join(name)).unwrap();
+        let text = read("adapter.toml");
+        assert!(text.contains(&format!("updated = \"updateTime\"\nupdated_format = \"{format}\"")), "{text}");
+        assert!(read("samples/people.first.expected.ndjson").contains("2017-06-02T09:30:00+08:00"));
+        let (code, said) = run_in(dir.path(), &["adapter", "run", "shelters", "--live"]);
+        assert!(code == Some(0) && said.contains("\"time\":\"2017-07-03T09:00:00+08:00\""), "{said}");
+    }
 }
