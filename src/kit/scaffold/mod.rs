@@ -13,7 +13,6 @@ use super::{
 };
 use adapter::{golden, sample, source::live::Sight};
 use base::{
-    domain::{phone, resident_id::ResidentId},
     error::{Code, Fault, nearest},
     schema::{DatasetSchema, SchemaRegistry},
 };
@@ -21,6 +20,7 @@ use base::{
 mod document;
 mod invent;
 mod key;
+mod keyed;
 mod live;
 mod program;
 mod propose;
@@ -183,11 +183,13 @@ fn in_file(wish: &Wish<'_>, path: &FilePath, bytes: &[u8]) -> Result<Vec<Found>,
 }
 
 fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Found) -> Result<Part<'a>, Fault> {
-    let Found { object, mut form, rows, key } = found;
+    let Found { object, mut form, mut rows, key } = found;
+    let emptied = form.format.ends_with("json") && keyed::empty(rows.iter_mut().collect());
     let mut columns = columns::of(&rows);
-    let is_personal = |name: &String| ResidentId::parse(name).is_ok() || phone::mobile(name).is_ok();
-    if columns.iter().any(|column| column.path.parts.iter().any(is_personal)) {
-        return Err(Fault::new(LEAK, "names of fields are numbers of persons").hint("give the rows as a list"));
+    let is_all = emptied && columns.iter().all(|column| column.values.is_empty());
+    let within = columns.iter().flat_map(|column| &column.path.parts).any(|name| keyed::has_number(name));
+    if is_all || within || keyed::are_keyed(&rows) || form.option("items").is_some_and(keyed::has_number) {
+        return Err(Fault::new(LEAK, "names of fields are names or numbers of persons").hint("give the rows as a list"));
     }
     // A row is a set of names: the order of the columns is the file's.
     let header = &form.header;
@@ -202,7 +204,8 @@ fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Found) -> Resu
     propose::settle_codes(schema, &mut columns);
     let place = |name: &String| columns.iter().position(|column| column.path.to_string() == *name);
     let key = key.iter().map(place).collect::<Option<Vec<usize>>>().unwrap_or_default();
-    let to_do = columns.iter().any(|column| column.hints(columns::MYRIADS)).then_some(MYRIADS).into_iter().collect();
+    let to_do = columns.iter().any(|column| column.hints(columns::MYRIADS)).then_some(MYRIADS);
+    let to_do = to_do.into_iter().chain(emptied.then_some(keyed::EMPTIED)).collect();
     Ok(Part { object, form, rows, columns, schema, key, to_do })
 }
 

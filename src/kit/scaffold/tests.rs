@@ -220,3 +220,28 @@ fn an_answer_without_rows_gives_no_draft() {
     assert_eq!((refusal(&record), refusal(r#"{"code":0,"list":[{"a":1}]}"#)), (None, None));
     assert!(draft(&record, "person").is_ok(), "a file may have one record");
 }
+
+/// They stood in the samples, in `adapter.toml` and in the list of columns.
+#[test]
+fn keys_that_are_data_are_not_kept() {
+    for keys in
+        [["郭小军", "郭小军"], ["guoxiaojun", "hexiulan"], ["tel_13843112345", "tel_13843112345"], ["13843112345", "other"]]
+    {
+        let row = |at: usize| {
+            let (key, usual) = (keys[at], serde_json::json!({ "金额": "1.50", "_widget_1432728651402": "a" }));
+            serde_json::json!({ "BH": format!("R{at}"), "SFZH": NUMBERS[at], "list": [{ "by": { key: { "n": 1 } } }], "usual": usual })
+        };
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("a.json"), serde_json::json!([row(0), row(1)]).to_string()).unwrap();
+        let made = made_from(&dir.path().join("a.json"), "person").unwrap();
+        let names: Vec<String> = made.objects[0].columns.iter().map(|column| column.path.to_string()).collect();
+        assert!(["list[].by", "usual.金额"].iter().all(|name| names.iter().any(|known| known == name)), "{names:?}");
+        assert_eq!(made.objects[0].to_do, [keyed::EMPTIED]);
+        for file in ["adapter.toml", "a.vrl", "samples/a.first.json"] {
+            assert!(!fs::read_to_string(made.dir.join(file)).unwrap().contains(keys[0]), "{file}");
+        }
+    }
+    for whole in [r#"[{"郭小军":{"n":1}},{"何秀兰":{"n":2}}]"#, r#"{"13843112345":[{"n":1}]}"#] {
+        assert_eq!(draft(whole, "person").unwrap_err()[0].code, LEAK);
+    }
+}

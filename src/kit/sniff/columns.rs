@@ -272,7 +272,8 @@ fn identity_like(value: &str) -> bool {
     matches!(value.len(), 15 | 18) && value.strip_suffix('X').unwrap_or(&value).bytes().all(|byte| byte.is_ascii_digit())
 }
 
-fn is_name(value: &str) -> bool {
+/// Whether a text looks like the name of a person.
+pub fn is_name(value: &str) -> bool {
     let length = value.chars().count();
     let first = value.chars().next().is_some_and(|first| SURNAMES.contains(first));
     (2..=4).contains(&length) && first && value.chars().all(text::is_ideograph) || value.contains('·')

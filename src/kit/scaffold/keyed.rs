@@ -1,0 +1,94 @@
+//! Objects of JSON whose keys are data, as in `{"byName": {"李明": …}}`. Names of fields are printed and kept in samples: these must not be.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use crate::sniff::columns::is_name;
+use base::domain::{phone, resident_id::ResidentId};
+
+/// What is said where there were some.
+pub(super) const EMPTIED: &str =
+    "a field whose keys are data, such as names or numbers of persons, is null in the samples: map it by hand if it is needed";
+/// Digits of the shortest identity number; makers of forms name their fields by thirteen.
+const LONG: usize = 15;
+
+/// Whether a name is or holds the number of a person.
+pub(super) fn has_number(name: &str) -> bool {
+    let mut runs = name.split(|c: char| !c.is_ascii_digit());
+    ResidentId::parse(name).is_ok()
+        || phone::mobile(name).is_ok()
+        || runs.any(|digits| digits.len() >= LONG || phone::mobile(digits).is_ok())
+}
+
+/// Whether the rows themselves are such objects. One sign is not enough here: 金额 begins like a name, and kinds of rows may be mixed.
+pub(super) fn are_keyed(rows: &[Value]) -> bool {
+    let keys = Keys::of(rows.iter());
+    keys.have_numbers() || (keys.are_names() && keys.differ())
+}
+
+/// Makes null of every such object within the rows; says whether there was one.
+pub(super) fn empty(rows: Vec<&mut Value>) -> bool {
+    let mut fields = BTreeMap::<String, Vec<&mut Value>>::new();
+    for (name, value) in rows.into_iter().filter_map(Value::as_object_mut).flatten() {
+        objects_of(value, fields.entry(name.clone()).or_default());
+    }
+    let mut found = false;
+    for objects in fields.into_values() {
+        let keys = Keys::of(objects.iter().map(|object| &**object));
+        if keys.have_numbers() || keys.are_names() || keys.differ() {
+            for object in objects {
+                *object = Value::Null;
+            }
+            found = true;
+        } else {
+            found |= empty(objects);
+        }
+    }
+    found
+}
+
+/// The value if it is an object, or the objects in its lists.
+fn objects_of<'a>(value: &'a mut Value, found: &mut Vec<&'a mut Value>) {
+    if value.is_object() {
+        found.push(value);
+    } else if let Some(items) = value.as_array_mut() {
+        for item in items {
+            objects_of(item, found);
+        }
+    }
+}
+
+/// The keys of the objects at one place of all rows.
+struct Keys {
+    /// How many objects have each.
+    counts: BTreeMap<String, usize>,
+    /// Objects that have any.
+    objects: usize,
+}
+
+impl Keys {
+    fn of<'a>(values: impl Iterator<Item = &'a Value>) -> Self {
+        let mut keys = Self { counts: BTreeMap::new(), objects: 0 };
+        for fields in values.filter_map(Value::as_object).filter(|fields| !fields.is_empty()) {
+            keys.objects += 1;
+            for name in fields.keys() {
+                *keys.counts.entry(name.clone()).or_default() += 1;
+            }
+        }
+        keys
+    }
+
+    fn have_numbers(&self) -> bool {
+        self.counts.keys().any(|name| has_number(name))
+    }
+
+    fn are_names(&self) -> bool {
+        self.objects > 0 && self.counts.keys().all(|name| is_name(name))
+    }
+
+    /// None is in most of the objects.
+    fn differ(&self) -> bool {
+        self.objects > 0 && self.counts.values().all(|count| count * 2 <= self.objects)
+    }
+}
