@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use serde_json::json;
 
 use super::{Global, output};
+use adapter::spec::AdapterSpec;
 use base::{
     clock,
     config::keys::Keys,
@@ -12,7 +13,9 @@ use base::{
     govern::partner::{Partner, Transport},
 };
 use hub::{Plans, Secrets, doctor};
+use kit::lint;
 use pipeline::deliver::webhook::Webhook;
+use store::Store;
 
 /// Faults of the policy, the model, the rules, log and traces, and the console's logins.
 fn tables(global: &Global) -> Vec<Fault> {
@@ -20,7 +23,8 @@ fn tables(global: &Global) -> Vec<Fault> {
     [doctor::impairs(&config), hub::oidc::faults(&config), doctor::stops(&config)].concat()
 }
 
-pub(super) fn run(global: &Global, format: output::Format) -> anyhow::Result<ExitCode> {
+pub(super) async fn run(global: &Global, format: output::Format) -> anyhow::Result<ExitCode> {
+    let store = Store::open("sqlite::memory:").await.map_err(|error| error.fault())?;
     let mut warnings = Vec::new();
     let (summary, faults) = match global.config() {
         Err(faults) => (json!({}), faults.0),
@@ -30,11 +34,10 @@ pub(super) fn run(global: &Global, format: output::Format) -> anyhow::Result<Exi
             Ok(plans) => {
                 warnings = self::warnings(&plans);
                 let mut doors = doors(&plans);
-                doors.extend(
-                    hub::connected(plans.adapters.clone(), &config.hub.systems, global.config.as_deref())
-                        .err()
-                        .unwrap_or_default(),
-                );
+                match hub::connected(plans.adapters.clone(), &config.hub.systems, global.config.as_deref()) {
+                    Ok(adapters) => warnings.extend(adapters.iter().flat_map(|spec| left_out(spec, &store))),
+                    Err(faults) => doors.extend(faults),
+                }
                 let counts = json!({ "schemas": plans.registry.iter().count(), "adapters": plans.adapters.len(), "partners": plans.agreements.partners().len() });
                 (counts, doors)
             }
@@ -52,6 +55,11 @@ pub(super) fn run(global: &Global, format: output::Format) -> anyhow::Result<Exi
         warnings.iter().for_each(|warning| eprintln!("warning {warning}"));
     }
     Ok(output::findings(!faults.is_empty()))
+}
+
+/// Why a source would not be read. It is no fault of the whole: the hub starts, and reads the others.
+fn left_out(spec: &AdapterSpec, store: &Store) -> Vec<String> {
+    lint::unopened(spec, store).iter().map(|fault| format!("`{}` will not be read: {fault}", spec.slug)).collect()
 }
 
 /// Partners whose address, keys or certificates a running hub would not use.

@@ -252,7 +252,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
         Command::Demo(args) => demo::run(&global, args).await,
         Command::Serve(args) => serve::run(&global, args).await,
         Command::Init(args) => init::run(&args),
-        Command::Check(format) => check::run(&global, format),
+        Command::Check(format) => check::run(&global, format).await,
         Command::Adapter(args) => adapter::run(&global, args).await,
         Command::Schema(args) => schema::run(&global, args),
         Command::Partner(args) => partner::run(&global, args).await,

@@ -85,6 +85,12 @@ impl Finding {
     }
 }
 
+/// Faults of options for which a hub would not open the source, whatever its secrets are. `store` is any store.
+pub fn unopened(adapter: &AdapterSpec, store: &Store) -> Vec<Fault> {
+    let found = spec::options(adapter, &File::read(&adapter.dir.join("adapter.toml")), store);
+    found.into_iter().map(|finding| finding.fault).filter(|fault| !spec::is_of_secret(adapter, fault)).collect()
+}
+
 /// Every finding of one adapter folder. `store` is any store: sources are opened to read their options, not to work.
 pub fn lint(dir: &FilePath, registry: &SchemaRegistry, store: &Store) -> Vec<Finding> {
     let loaded = match AdapterSpec::load(dir) {

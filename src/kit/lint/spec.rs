@@ -40,6 +40,12 @@ pub(super) fn options(spec: &AdapterSpec, file: &File, store: &Store) -> Vec<Fin
     faults.into_iter().map(|fault| Finding::at(file, option_span(spec, file, &fault), fault)).collect()
 }
 
+/// Whether a fault is about an option of the source whose real value was not looked at.
+pub(super) fn is_of_secret(spec: &AdapterSpec, fault: &Fault) -> bool {
+    let named = fault.message.split('`').nth(1).unwrap_or_default();
+    stand_in(&spec.source, spec.kind).get(named) != spec.source.get(named)
+}
+
 /// The table with something in the place of every secret.
 fn stand_in(table: &toml::Table, kind: SourceKind) -> toml::Table {
     let value = |name: &str| {

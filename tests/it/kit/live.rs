@@ -202,3 +202,15 @@ async fn times_may_count_from_1970() {
         assert!(code == Some(0) && said.contains("\"time\":\"2017-07-03T09:00:00+08:00\""), "{said}");
     }
 }
+
+/// It said `good` and nothing else, and `serve` left the source out.
+#[tokio::test(flavor = "multi_thread")]
+async fn check_tells_of_a_draft_that_cannot_be_opened() {
+    let dir = room(&[]);
+    let rows = PEOPLE.map(|row| json!({ "no": row[0], "name": row[1], "idCard": row[2] }));
+    let (code, said) = draft_of(dir.path(), rows, "").await;
+    assert_eq!(code, Some(0), "{said}");
+    let (code, said) = run_in(dir.path(), &["check"]);
+    assert!(code == Some(0) && said.contains("warning `shelters` will not be read: CH-2004"), "{said}");
+    assert!(said.contains("missing field `updated`"), "{said}");
+}
