@@ -92,8 +92,9 @@ pub(super) async fn new(global: &Global, dir: &Path, args: &NewArgs) -> anyhow::
         object.to_do.iter().for_each(|to_do| output::say!("to do: {to_do}"));
     }
     for variable in &variables {
+        let what = if variable.ends_with("PASSWORD") { "password" } else { "token or key" };
         output::say!(
-            "to do: the password is written nowhere: set `{variable}` in `[env]` of the configuration or in the environment"
+            "to do: the {what} is written nowhere: set `{variable}` in `[env]` of the configuration or in the environment"
         );
     }
     if let Some(fault) = &made.no_sample {

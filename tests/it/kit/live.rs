@@ -214,3 +214,12 @@ async fn check_tells_of_a_draft_that_cannot_be_opened() {
     assert!(code == Some(0) && said.contains("warning `shelters` will not be read: CH-2004"), "{said}");
     assert!(said.contains("missing field `updated`"), "{said}");
 }
+
+/// It was called a password, of which the developer had given none.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_token_is_called_a_token() {
+    let dir = room(&[]);
+    let rows = PEOPLE.map(|row| json!({ "no": row[0], "name": row[1], "idCard": row[2], "updateTime": row[4] }));
+    let (_, said) = draft_of(dir.path(), rows, "&access_token=hush").await;
+    assert!(said.contains("the token or key is written nowhere: set `SHELTERS_ACCESS_TOKEN`"), "{said}");
+}
