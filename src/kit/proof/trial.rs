@@ -28,7 +28,11 @@ pub(super) fn wanted(one: &Studied<'_>, registry: &SchemaRegistry) -> BTreeSet<(
     for (path, functions) in &one.flow.calls {
         wanted.extend(functions.iter().filter_map(|name| of_function(name)).map(|spoil| (path.clone(), spoil)));
     }
-    wanted.extend(one.object.key.iter().map(|name| (Path::row(vec![name.clone()]), Spoil::Key)));
+    for name in &one.object.key {
+        // `meta.no` is a field of that very name, or `no` within `meta`: what a row does not have is not spoiled.
+        let within: Vec<String> = name.split('.').map(str::to_owned).collect();
+        wanted.extend([vec![name.clone()], within].map(|parts| (Path::row(parts), Spoil::Key)));
+    }
     // A fact of the hub, such as the name of the file, is no field.
     wanted.retain(|(path, _)| !path.parts.is_empty() && (!path.meta || path.parts.first().is_some_and(|part| part == "header")));
     wanted

@@ -223,3 +223,19 @@ async fn a_token_is_called_a_token() {
     let (_, said) = draft_of(dir.path(), rows, "&access_token=hush").await;
     assert!(said.contains("the token or key is written nowhere: set `SHELTERS_ACCESS_TOKEN`"), "{said}");
 }
+
+/// `meta.no` was looked for beside `meta`, so a program that gave all rows without it one key passed.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_within_a_field_is_spoiled_too() {
+    let dir = room(&[]);
+    let rows = PEOPLE.map(|row| json!({ "meta": { "no": row[0] }, "name": row[1], "idCard": row[2], "updateTime": row[4] }));
+    let (code, said) = draft_of(dir.path(), rows, "").await;
+    assert_eq!(code, Some(0), "{said}");
+    let (code, said) = run_in(dir.path(), &["adapter", "test", "shelters"]);
+    assert_eq!(code, Some(0), "{said}");
+    let file = dir.path().join("adapters/shelters/people.vrl");
+    let program = fs::read_to_string(&file).unwrap();
+    fs::write(file, program.replace("strip_whitespace(to_string!(.meta.no))", "string(.meta.no) ?? \"R0\"")).unwrap();
+    let (code, said) = run_in(dir.path(), &["adapter", "test", "shelters"]);
+    assert!(code == Some(1) && said.contains("a missing key in `meta.no`"), "{said}");
+}
