@@ -23,12 +23,27 @@ fn province(data: &Path) -> std::path::PathBuf {
     entries.into_iter().find(|path| path.join("truth/alerts.csv").is_file()).expect("the demo keeps its province")
 }
 
+/// A seed with which a case of each of the ten rules is planted. Payments are drawn by the month, and in some months so small a
+/// province has none to another's account.
+fn seed_with_every_rule() -> String {
+    let has_all = |seed: &String| {
+        let dir = tempfile::tempdir().unwrap();
+        let out = dir.path().join("province");
+        let (code, _, err) = civilhub(&["simulate", "--persons", PERSONS, "--seed", seed, "--out", out.to_str().unwrap()]);
+        assert_eq!(code, Some(0), "{err}");
+        let alerts = std::fs::read_to_string(out.join("truth/alerts.csv")).unwrap();
+        (1..=10).all(|rule| alerts.contains(&format!("\nR{rule},")))
+    };
+    (1..=20).map(|seed: u8| seed.to_string()).find(has_all).expect("every rule is planted now and then")
+}
+
 #[test]
 fn each_rule_finds_what_was_planted_and_nothing_else() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("hub");
     let data_text = data.to_str().unwrap();
-    let (code, out, err) = civilhub(&["demo", "--persons", PERSONS, "--once", "--data", data_text]);
+    let seed = seed_with_every_rule();
+    let (code, out, err) = civilhub(&["demo", "--persons", PERSONS, "--seed", &seed, "--once", "--data", data_text]);
     assert_eq!(code, Some(0), "{out}\n{err}");
     let (code, _, err) = civilhub(&["supervise", "run", "--data", data_text]);
     assert_eq!(code, Some(0), "{err}");
