@@ -215,10 +215,12 @@ class Hub:
         self.cremation(day + 1, serial, "220171193506200065")
         return self.question(lambda one: not one["fields"])
 
-    def namesakes(self) -> str:
+    def namesakes(self, day: int, name: str) -> str:
         """The question that comes of two cremations with one name and birthday, and two numbers."""
-        self.cremation(11, "000911", "220171193503140028", "郗凤琴")
-        self.cremation(12, "000912", "220171193503140044", "郗凤琴")
+        for at, serial in enumerate(["002", "004"]):
+            digits = f"220171193503{day:02}{serial}"
+            check = "10X98765432"[sum(int(digit) * 2 ** (17 - place) for place, digit in enumerate(digits)) % 11]
+            self.cremation(day + at, f"0009{day + at:02}", digits + check, name)
         return self.question(lambda one: bool(one["fields"]) and one["person_key"] != one["other_key"])
 
     def question(self, fits: Callable[[dict[str, Any]], bool]) -> str:

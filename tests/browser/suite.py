@@ -260,8 +260,10 @@ class Suite:
         return f"{count} letters"
 
     def a_review_is_decided(self):
-        before = self.hub.json("identity", "review", "list", "--state", "open")
-        assert before, "the province has no question"
+        self.hub.settled()
+        # Whether the province has a question of its own depends on the day.
+        if not self.hub.json("identity", "review", "list", "--state", "open"):
+            self.hub.namesakes(11, "邰桂英")
         page = self.login("rev")
         self.go(page, "/reviews")
         link = page.get_by_role("region", name="疑似重复人员").get_by_role("row").nth(1).get_by_role("link").first
@@ -289,7 +291,7 @@ class Suite:
     def a_merge_is_taken_back(self):
         """From the question to the merge, and back: both are named before anything happens."""
         self.hub.settled()
-        item = self.hub.namesakes()
+        item = self.hub.namesakes(13, "郗凤琴")
         page = self.login("rev")
         self.go(page, "/reviews/" + item)
         page.locator("form", has=page.get_by_role("button", name="暂缓处理")).get_by_label("理由").fill("浏览器测试：误认为同一人")
