@@ -20,13 +20,14 @@
 # make verifications, make exchange-kills   the long forms of the verification tests
 # make browser    the console in Debian's Chromium, with screenshots, and its first page over a million events
 # make races      the suite while one write in four comes late: shows who counts on being the quicker
+# make later      the tests that depend on the calendar, as they will run in CIVILHUB_DAYS days
 # make failover   nodes of the broker killed and cut off, the database failed over, ten times each
 # make rolling    every role replaced ten times under load
 # make soak       an hour at half of the top speed, on PostgreSQL: memory, descriptors, books
 # make province   all systems of a simulated province through one hub, on PostgreSQL: rate, memory, books
 # make kills      that province killed forty times, on one server: memory, time of the recovery, books
 # make alerts     the alert rules and their cases, with promtool
-.PHONY: advisories demo test check lint fmt bench bench-identity bench-adapters bench-peers fuzz crash servers-up servers-down chart image-smoke package alerts schemathesis verifications exchange-kills settle browser failover rolling soak province kills sources backfill lake brokers upgrade races
+.PHONY: advisories demo test check lint fmt bench bench-identity bench-adapters bench-peers fuzz crash servers-up servers-down chart image-smoke package alerts schemathesis verifications exchange-kills settle browser failover rolling soak province kills sources backfill lake brokers upgrade races later
 
 demo:
 	cargo run -- demo
@@ -36,6 +37,9 @@ test:
 
 races:
 	LATE_WRITES=$${LATE_WRITES:-120} scripts/test.sh
+
+later:
+	scripts/later.sh $${CIVILHUB_DAYS:-7 35 100}
 
 sources:
 	scripts/sources.sh
