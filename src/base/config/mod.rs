@@ -162,6 +162,14 @@ impl Paths {
             }
         }
     }
+
+    /// The same where the working folder may not be entered, as that of root after `sudo -u`. A policy would be unreadable there
+    /// instead of missing, which is a fault; in this folder it is missing, and the built-in one holds.
+    fn look_only_in(&mut self, folder: &Path) {
+        if self.policies == Path::new("config/policies") {
+            self.policies = folder.join("policies");
+        }
+    }
 }
 
 /// The configuration file that holds when none is named: that of the working folder, then that of the machine.
@@ -263,6 +271,9 @@ impl Config {
             config.hub.data = data.to_owned();
         }
         config.paths.look_in(Path::new(SYSTEM));
+        if !Path::new(".").exists() {
+            config.paths.look_only_in(Path::new(SYSTEM));
+        }
         let mut faults = config.senseless(file);
         faults.extend(workday::load(&config.paths.workdays).err().into_iter().flatten());
         if faults.is_empty() { Ok(config) } else { Err(faults) }

@@ -73,6 +73,18 @@ fn variables_mean_what_is_written() {
     assert_eq!((config.oidc.client_secret.expose_secret(), config.hub.systems), ("0123", vec!["12345".to_owned()]));
 }
 
+/// `sudo -u civilhub civilhub doctor` failed in the home folder of root. `make package` does just that.
+#[test]
+fn policies_are_not_looked_for_in_a_working_folder_that_is_shut() {
+    let policies = |text: &str| {
+        let mut paths = load(text).unwrap().paths;
+        paths.look_only_in(Path::new("/machine"));
+        paths.policies
+    };
+    assert_eq!(policies(""), Path::new("/machine/policies"));
+    assert_eq!(policies("[paths]\npolicies = \"own\""), Path::new("own"));
+}
+
 #[test]
 fn a_fault_of_the_syntax_has_its_line_and_quotes_nothing() {
     let faults = load("[bus]\nurl = \"amqp://u:geheim@h/v\n").unwrap_err();
