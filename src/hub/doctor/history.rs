@@ -14,6 +14,7 @@ use store::{
         archive::close,
         books::{self, Line},
     },
+    process,
 };
 
 /// Old rows of the ledger fill the store.
@@ -63,10 +64,20 @@ pub(super) fn lake(config: &Config) -> Check {
 pub(super) fn gaps(config: &Config) -> Check {
     let url = config.store_url();
     Check::new(Sources, "the books", 20, async move {
-        let lines = ask(&url, |store| async move { books::look(&store, None).await }).await.unwrap_or_default();
+        let lines = ask(&url, counted).await.unwrap_or_default();
         let since = clock::day_of(clock::millis() - GAP_MS);
         lines.iter().filter(|line| line.gap > 0 && line.date >= since).map(lost).collect::<Vec<_>>()
     })
+}
+
+/// The books; none where the process that was heard last died: what it had just handed over is on queues that nobody has counted since.
+async fn counted(store: Store) -> Result<Vec<Line>, store::Error> {
+    let processes = process::list(&store).await.unwrap_or_default();
+    let last = processes.iter().min_by_key(|process| process.silent_ms);
+    if last.is_some_and(|last| !last.ended && !last.lives()) {
+        return Ok(Vec::new());
+    }
+    books::look(&store, None).await
 }
 
 fn lost(line: &Line) -> Finding {
