@@ -237,11 +237,13 @@ impl Json {
         let (mut rows, mut bytes) = (Vec::<PageRow>::new(), 0_usize);
         loop {
             let url = self.page_url(since, Some((name, at.to_string())), end - at);
-            let (more, total) = match self.ask(url, at == 0).await? {
+            let (mut more, total) = match self.ask(url, at == 0).await? {
                 Page::Rows(more, Next::Numbered { total }) => (more, total),
                 Page::Beyond if !rows.is_empty() => (Vec::new(), None),
                 other => return Ok(other),
             };
+            // What a server gives beyond the size is of the next page, which would else seem to repeat this one.
+            more.truncate(usize::try_from(end - at).unwrap_or(usize::MAX));
             at = at.saturating_add(more.len() as u64);
             let is_whole = more.is_empty() || at >= end || total.is_some_and(|total| at >= total);
             bytes += more.iter().filter_map(|(_, row)| row.as_ref().ok()).map(weight).sum::<usize>();
