@@ -18,7 +18,12 @@ pub(super) fn has_number(name: &str) -> bool {
     let mut runs = name.split(|c: char| !c.is_ascii_digit());
     ResidentId::parse(name).is_ok()
         || phone::mobile(name).is_ok()
-        || runs.any(|digits| digits.len() >= LONG || phone::mobile(digits).is_ok())
+        || runs.any(|digits| (digits.len() >= LONG && !is_serial(digits)) || phone::mobile(digits).is_ok())
+}
+
+/// A time or a drawn id, by which a form names a field: no identity number or bank card begins so.
+fn is_serial(digits: &str) -> bool {
+    digits.starts_with("20") || (digits.len() == 19 && digits.starts_with('1'))
 }
 
 /// Whether the rows themselves are such objects. One sign is not enough here: 金额 begins like a name, and kinds of rows may be mixed.

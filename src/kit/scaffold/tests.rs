@@ -245,3 +245,11 @@ fn keys_that_are_data_are_not_kept() {
         assert_eq!(draft(whole, "person").unwrap_err()[0].code, LEAK);
     }
 }
+
+/// The whole file was refused.
+#[test]
+fn a_field_may_be_named_by_a_time_or_a_drawn_id() {
+    let row = serde_json::json!({ "BH": "R1", "XM": "郭建军", "SFZH": NUMBERS[0], "field_20170703093000123": "a", "f1541815603606036480": "b" });
+    assert!(draft(format!("[{row}]"), "person").is_ok());
+    assert!(keyed::has_number(&format!("id_{}", NUMBERS[0])));
+}
