@@ -13,6 +13,9 @@ pub(super) const EMPTIED: &str =
 /// Digits of the shortest identity number; makers of forms name their fields by thirteen.
 const LONG: usize = 15;
 
+/// Last characters of words that begin like a name: 金额, 方式, 周期, 常住地址, 文化程度.
+const WORDS: [char; 12] = ['额', '式', '期', '址', '度', '位', '别', '码', '号', '称', '型', '数'];
+
 /// Whether a name is or holds the number of a person.
 pub(super) fn has_number(name: &str) -> bool {
     let mut runs = name.split(|c: char| !c.is_ascii_digit());
@@ -89,7 +92,7 @@ impl Keys {
     }
 
     fn are_names(&self) -> bool {
-        self.objects > 0 && self.counts.keys().all(|name| is_name(name))
+        self.objects > 0 && self.counts.keys().all(|name| is_name(name) && !name.ends_with(WORDS))
     }
 
     /// None is in most of the objects.

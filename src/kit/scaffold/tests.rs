@@ -253,3 +253,10 @@ fn a_field_may_be_named_by_a_time_or_a_drawn_id() {
     assert!(draft(format!("[{row}]"), "person").is_ok());
     assert!(keyed::has_number(&format!("id_{}", NUMBERS[0])));
 }
+
+/// 金 and 方 are surnames: the field was null in the samples.
+#[test]
+fn words_that_begin_like_names_are_kept() {
+    let mut row = serde_json::json!({ "pay": { "金额": "1.50", "方式": "现金" } });
+    assert!(!keyed::empty(vec![&mut row]));
+}
