@@ -38,12 +38,15 @@ pub(super) fn are_keyed(rows: &[Value]) -> bool {
 /// Makes null of every such object within the rows; says whether there was one.
 pub(super) fn empty(rows: Vec<&mut Value>) -> bool {
     let mut fields = BTreeMap::<String, Vec<&mut Value>>::new();
+    let most = rows.len().max(2);
     for (name, value) in rows.into_iter().filter_map(Value::as_object_mut).flatten() {
         objects_of(value, fields.entry(name.clone()).or_default());
     }
     let mut found = false;
     for objects in fields.into_values() {
-        let keys = Keys::of(objects.iter().map(|object| &**object));
+        let mut keys = Keys::of(objects.iter().map(|object| &**object));
+        // A list may have items of several kinds: a key that most rows have in some item is no datum.
+        keys.objects = keys.objects.min(most);
         if keys.have_numbers() || keys.are_names() || keys.differ() {
             for object in objects {
                 *object = Value::Null;

@@ -260,3 +260,10 @@ fn words_that_begin_like_names_are_kept() {
     let mut row = serde_json::json!({ "pay": { "金额": "1.50", "方式": "现金" } });
     assert!(!keyed::empty(vec![&mut row]));
 }
+
+/// No key was in most of the items, and all were null in the samples.
+#[test]
+fn a_list_may_have_items_of_several_kinds() {
+    let mut rows = [0, 1, 2].map(|at| serde_json::json!({ "reach": [{ "phone": at }, { "email": at }] }));
+    assert!(!keyed::empty(rows.iter_mut().collect()));
+}
