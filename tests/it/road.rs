@@ -6,6 +6,7 @@ mod old;
 mod order;
 mod outcome;
 mod race;
+mod scope;
 mod twice;
 
 use std::{

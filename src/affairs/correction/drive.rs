@@ -206,9 +206,10 @@ async fn wrong<'a>(
 }
 
 fn receiver(version: &Version, to: &To, fix: &Version) -> Value {
-    let (kind, state, delivery) = match fix.to(&to.subscription) {
-        Some(to) => ("version", "sent", to.delivery()),
-        None => ("withdrawal", "due", String::new()),
+    let (kind, state, delivery) = match (fix.to(&to.subscription), fix.withdrawn.get(&to.subscription)) {
+        (Some(to), _) => ("version", "sent", to.delivery()),
+        (None, Some(delivery)) => ("withdrawal", "sent", delivery.clone()),
+        (None, None) => ("withdrawal", "due", String::new()),
     };
     json!({ "s": to.subscription, "a": to.agreement, "p": to.purpose, "e": version.event_id, "w": to.delivery(), "k": kind, "t": state, "d": delivery })
 }

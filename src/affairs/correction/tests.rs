@@ -369,3 +369,18 @@ async fn a_withdrawal_gives_way_to_a_newer_record_unless_it_may_be_on_its_way() 
         assert_eq!(broker.0.load(Ordering::SeqCst), published);
     }
 }
+
+#[tokio::test]
+async fn what_the_router_has_withdrawn_is_not_withdrawn_again() {
+    let world = World::new().await;
+    world.word("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
+    let id = world.open("p").await;
+    world.word("e2", 2, &["p"], &[("p", "张玮")]).await;
+    let sql = "UPDATE ledger SET body = json_set(body, '$.withdrawn.m', 'd1') WHERE event_id = 'e2'";
+    world.books.store.write(sql, &[]).await.unwrap();
+    answer::answer(&world.books, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
+    let broker = Broker(AtomicUsize::new(0), Confirm::Stored);
+    drive::step(&broker, &world.books, &world.agreements).await.unwrap();
+    let told = list::receivers(&world.books.store, &id).await.unwrap().remove(0);
+    assert_eq!((told.kind.as_str(), told.delivery_id.as_str(), broker.0.load(Ordering::SeqCst)), ("withdrawal", "d1", 0));
+}

@@ -46,6 +46,8 @@ pub(super) struct Version {
     at: i64,
     pub to: Vec<To>,
     pub persons: Vec<String>,
+    /// Who was told with it that the object is gone, and by which delivery.
+    pub withdrawn: BTreeMap<String, String>,
 }
 
 impl Version {
@@ -97,6 +99,7 @@ fn receive(version: &mut Version, at: i64, body: &Value) {
             is_proven: false,
         });
     }
+    version.withdrawn.extend(body["withdrawn"].as_object().into_iter().flatten().map(|(to, id)| (to.clone(), text(id))));
     version.persons = body["persons"].as_array().into_iter().flatten().map(text).collect();
 }
 

@@ -27,6 +27,8 @@ pub struct Agreement {
     pub when: When,
     /// Whether the partner names an authorisation of the person when it asks.
     pub authorisation: bool,
+    /// Whether the partner is told when a record that it was sent leaves the agreement, and of no other deletion.
+    pub withdraw: bool,
     /// How often on a day the partner may ask about somebody.
     pub questions_per_day: u32,
     /// The field that must hold one of the partner's own codes.
@@ -128,9 +130,12 @@ impl Agreement {
     /// A deletion often names nothing but its key: a field of `where` that it does not have counts as fitting, since a
     /// partner that keeps a deleted record is worse than one that hears of a key it does not know.
     pub fn judge(&self, event: &Event, today: Date) -> Verdict {
-        let dataset = event.dataset_name();
-        let deleted = event.op() == Some(Op::Delete);
-        if dataset != self.dataset {
+        self.judge_partial(event, event.op() == Some(Op::Delete), today)
+    }
+
+    /// The same; of a record that is `partial`, a field that it does not have counts as fitting.
+    pub(super) fn judge_partial(&self, event: &Event, partial: bool, today: Date) -> Verdict {
+        if event.dataset_name() != self.dataset {
             Verdict::OtherDataset
         } else if today < self.valid_from {
             Verdict::NotYetValid
@@ -138,9 +143,9 @@ impl Agreement {
             Verdict::Expired
         } else if !self.divisions.iter().any(|prefix| event.division.starts_with(prefix.as_str())) {
             Verdict::OtherDivision
-        } else if !self.filter.iter().all(|(field, wanted)| fits(&event.data.record, field, wanted).unwrap_or(deleted)) {
+        } else if !self.filter.iter().all(|(field, wanted)| fits(&event.data.record, field, wanted).unwrap_or(partial)) {
             Verdict::FilteredOut
-        } else if !self.is_own(&event.data.record, deleted) {
+        } else if !self.is_own(&event.data.record, partial) {
             Verdict::NotOwn
         } else if self.when == When::Requested {
             Verdict::OnRequest
@@ -149,10 +154,10 @@ impl Agreement {
         }
     }
 
-    fn is_own(&self, record: &Value, deleted: bool) -> bool {
+    fn is_own(&self, record: &Value, partial: bool) -> bool {
         let Some(field) = &self.own else { return true };
         let found: Vec<Option<bool>> = self.codes.iter().map(|code| fits(record, field, &Value::from(code.as_str()))).collect();
-        found.contains(&Some(true)) || deleted && !found.is_empty() && found.iter().all(Option::is_none)
+        found.contains(&Some(true)) || partial && !found.is_empty() && found.iter().all(Option::is_none)
     }
 }
 

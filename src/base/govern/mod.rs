@@ -30,6 +30,7 @@ pub mod plan;
 #[cfg(test)]
 mod tests;
 mod waiting;
+mod withdraw;
 
 pub use waiting::ENDED;
 

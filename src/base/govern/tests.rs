@@ -350,6 +350,14 @@ fn what_is_given_on_request_never_goes_out_by_itself() {
 }
 
 #[test]
+fn what_is_given_on_request_is_not_withdrawn() {
+    let text = BANK.replacen("key = [", "when = \"requested\"\nwithdraw = true\nkey = [", 1);
+    let (_guard, dir) = folder(&[("bank-jlbank.toml", &text)]);
+    let faults = Agreements::load(&dir, &keys()).unwrap_err();
+    assert!(faults.iter().any(|fault| fault.message.contains("not withdrawn")), "{faults:?}");
+}
+
+#[test]
 fn own_records_only() {
     let agreements = bank_with("own = \"payment_no\"");
     let mut own = event("upsert", record());

@@ -52,6 +52,8 @@ struct Missed {
     object: String,
     /// What is known of it without a copy.
     stands: Event,
+    /// It takes back what its receiver has, whatever the object says now.
+    withdraws: bool,
 }
 
 /// What is to be done about it.
@@ -187,7 +189,7 @@ fn one(hub: &Hub, line: &Line, body: &Value, to: &str) -> Missed {
         backfill: body["backfill"].as_str().map(str::to_owned),
         ..event
     };
-    Missed { to: to.to_owned(), delivery, object, stands }
+    Missed { to: to.to_owned(), delivery, object, stands, withdraws: body["withdraws"].is_string() }
 }
 
 /// The last word of an object.
@@ -229,7 +231,7 @@ impl Known {
             return Way::Past;
         }
         let stands = one.stands.clone();
-        let record = if last.is_deleted {
+        let record = if last.is_deleted || one.withdraws {
             // Its subject says what is gone.
             Some(Event { kind: format!("{}.delete", stands.dataset()), sequence: last.sequence, ..stands.clone() })
         } else {
@@ -331,5 +333,16 @@ mod tests {
     #[test]
     fn what_is_younger_than_the_head_of_its_queue_is_not_missed() {
         assert_eq!([None, Some(99_000), Some(20_000)].map(|head| settled(head, 100_000)), [70_000, 70_000, 15_000]);
+    }
+
+    #[test]
+    fn a_withdrawal_goes_again_as_a_deletion_unless_its_record_came_back() {
+        let stands = Event::new("tekun", "w1".into(), "person", json!({}));
+        let one = Missed { to: "bank".to_owned(), delivery: "d1".into(), object: "o1".to_owned(), stands, withdraws: true };
+        let last = Last { event: "e2".to_owned(), sequence: 2, is_deleted: false };
+        let mut known = Known { last: [("o1".to_owned(), last)].into(), went: BTreeSet::new(), records: BTreeMap::new() };
+        assert!(matches!(known.way(&one), Way::Again(event) if event.op() == Some(Op::Delete)));
+        known.went.insert(("e2".to_owned(), "bank".to_owned()));
+        assert!(matches!(known.way(&one), Way::Past));
     }
 }

@@ -1,5 +1,7 @@
 //! Commit: counts, fence, dead letters and ledger of a batch, in one transaction of a few statements.
 
+use std::collections::BTreeMap;
+
 use super::{Fate, Item, Router, proof, supervise, versions};
 use crate::replay;
 use base::envelope::Event;
@@ -8,7 +10,7 @@ use store::{
     Arg, Error, Tx,
     dead::{self, Letter},
     latest::Packer,
-    ledger::{Entry, chain::Chain, owed},
+    ledger::{Entry, chain::Chain, handed_over, owed},
 };
 
 /// Makes the fates of a batch durable, whose persons were `asked_at` some moment. Nothing is acked before this returns.
@@ -48,8 +50,9 @@ async fn try_commit(
         decided.iter().flat_map(|item| item.copies()).map(|copy| (copy.subscription.as_str(), 1)).collect();
     owed::add(&mut tx, &sent).await?;
     name_persons(&mut tx, &decided).await?;
-    // What one receiver gets late is known already.
-    let news: Vec<&Item> = decided.iter().copied().filter(|item| item.event.backfill.is_none()).collect();
+    // What one receiver gets late is known already, and a withdrawal is no word of its object.
+    let news: Vec<&Item> =
+        decided.iter().copied().filter(|item| item.event.backfill.is_none() && item.withdraws.is_none()).collect();
     versions::remember(&mut tx, keys, packer, &news).await?;
     supervise::note(&mut tx, keys, &news).await?;
     let passed = news.iter().filter(|item| matches!(item.fate, Fate::Dispatched(_)));
@@ -67,7 +70,20 @@ async fn try_commit(
     let followers = close_letters(&mut tx, &decided).await?;
     chain.append(&mut tx, &followers).await?;
     late::note(&mut tx, decided.iter().flat_map(|item| &item.persons).map(String::as_str).collect(), asked_at).await?;
+    hand_over_withdrawals(&mut tx, &decided).await?;
     tx.commit().await
+}
+
+/// No source has counted them.
+async fn hand_over_withdrawals(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> {
+    let mut days: BTreeMap<(&str, &str), i64> = BTreeMap::new();
+    for item in decided.iter().filter(|item| item.withdraws.is_some()) {
+        *days.entry((item.event.system_name(), item.event.bookdate.as_str())).or_default() += 1;
+    }
+    for ((system, day), records) in days {
+        handed_over::add(tx, system, day, (records, 0)).await?;
+    }
+    Ok(())
 }
 
 /// Letters that came by again are through: they are counted under their new occurrence, and what waited behind them follows.

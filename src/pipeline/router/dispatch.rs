@@ -5,7 +5,7 @@ use std::hash::{Hash, Hasher};
 use rustc_hash::{FxHashSet, FxHasher};
 use time::Date;
 
-use super::{Fate, Item, NO_AGREEMENT, Router, fence::behind, supervise};
+use super::{Fate, Item, NO_AGREEMENT, Router, fence::behind, supervise, withdraw::Holdings};
 use base::{
     envelope::{PartitionKey, SubscriptionId},
     error::Fault,
@@ -24,7 +24,7 @@ pub(crate) struct Copy {
 
 /// Decides the receivers of every open record; gives the messages for them, in order. One without a receiver holds back the rest
 /// of its key, in this batch as in the next.
-pub(crate) fn dispatch(items: &mut [Item], router: &Router, today: Date) -> Vec<Ordered> {
+pub(crate) fn dispatch(items: &mut [Item], router: &Router, holdings: &mut Holdings, today: Date) -> Vec<Ordered> {
     let mut held: FxHashSet<PartitionKey> = FxHashSet::default();
     let mut messages = Vec::with_capacity(items.len());
     for item in items.iter_mut().filter(|item| matches!(item.fate, Fate::Open)) {
@@ -32,22 +32,35 @@ pub(crate) fn dispatch(items: &mut [Item], router: &Router, today: Date) -> Vec<
             item.fate = behind();
             continue;
         }
+        let mut all = router.agreements.outgoing(&item.event, today);
+        let mut is_covered = !all.is_empty();
+        match holdings.withdraw(item, &mut all, &router.agreements, today) {
+            Ok(mut withdrawals) => {
+                is_covered |= !withdrawals.is_empty();
+                messages.extend(withdrawals.iter_mut().map(message));
+            }
+            Err(fault) => {
+                held.insert(item.event.partitionkey.clone());
+                item.fate = Fate::Parked(fault);
+                continue;
+            }
+        }
         // Not collected: that would keep the room of the whole events.
         let mut copies = Vec::new();
-        for mut outgoing in router.agreements.outgoing(&item.event, today) {
+        for mut outgoing in all {
             messages.push(message(&mut outgoing));
             copies.push(Copy { subscription: outgoing.subscription, agreement: outgoing.agreement, purpose: outgoing.purpose });
         }
-        item.fate = if copies.is_empty() && item.event.backfill.is_some() {
+        item.fate = if is_covered {
+            put_away(item, router);
+            Fate::Dispatched(copies)
+        } else if item.event.backfill.is_some() {
             // Its agreement ended a moment ago.
             Fate::Superseded
-        } else if copies.is_empty() {
+        } else {
             held.insert(item.event.partitionkey.clone());
             let fault = Fault::new(NO_AGREEMENT, format!("no agreement in force covers `{}`", item.event.dataset()));
             Fate::Parked(fault.hint("add one under config/partners, then `civilhub dead replay`"))
-        } else {
-            put_away(item, router);
-            Fate::Dispatched(copies)
         };
     }
     messages

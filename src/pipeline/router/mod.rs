@@ -15,8 +15,9 @@ mod proof;
 mod reconcile;
 mod supervise;
 mod versions;
+mod withdraw;
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use tokio_util::sync::CancellationToken;
 
@@ -25,7 +26,7 @@ use base::{
     cases,
     config::keys::Keys,
     domain::keyed_hash::KeyedHash,
-    envelope::{Disposition, Event},
+    envelope::{DeliveryId, Disposition, Event},
     error::{Code, Fault},
     govern::Agreements,
     schema::SchemaRegistry,
@@ -121,6 +122,10 @@ pub(crate) struct Item {
     pub flags: Vec<cases::Flag>,
     /// What rules may ask of it, once it is dispatched.
     pub fact: Option<Fact>,
+    /// Partners that withdraw and are told that its object is gone, each with the delivery that says so.
+    pub withdrawn: BTreeMap<String, DeliveryId>,
+    /// Of a withdrawal, which no source gave: the event that it takes back.
+    pub withdraws: Option<String>,
 }
 
 impl Item {
@@ -142,6 +147,8 @@ impl Item {
             was_bare: false,
             flags,
             fact: None,
+            withdrawn: BTreeMap::new(),
+            withdraws: None,
         }
     }
 

@@ -5,7 +5,7 @@ use std::{ops::Range, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 use futures_util::FutureExt;
 use tokio_util::sync::CancellationToken;
 
-use super::{Fate, Item, Router, check::check, commit::commit, dispatch, fence, measure, reconcile};
+use super::{Fate, Item, Router, check::check, commit::commit, dispatch, fence, measure, reconcile, withdraw};
 use crate::attempt::{Trial, Watch};
 use base::{
     clock,
@@ -121,11 +121,16 @@ async fn handle(
     drop(known);
     let asked_at = clock::millis();
     reconcile::reconcile((&mut items, reconcile::Records::News), &router.registry, router.index.as_ref(), &router.hash).await?;
-    let messages = dispatch::dispatch(&mut items, router, clock::today());
+    let today = clock::today();
+    let mut holdings = withdraw::look_up(router, &items, today).await?;
+    let messages = dispatch::dispatch(&mut items, router, &mut holdings, today);
     if !publish_all(router.bus.as_ref(), messages, cancel).await {
         return Err(Error::Unreachable("stopped before the bus confirmed the deliveries".to_owned()));
     }
+    // Withdrawals are counted like records, and are none of the bus.
+    items.append(&mut holdings.made);
     commit(router, &mut writing.chain, &mut writing.packer, (&mut items, asked_at)).await?;
+    items.truncate(part.len());
     measure::routed(&items);
     measure::traced(&items, lap.end());
     trial.forget(batch, &part).await?;

@@ -1,10 +1,12 @@
 //! What the ledger says of a routed record.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 
 use super::{Fate, Item};
 use base::{
-    envelope::in_groups,
+    envelope::{DeliveryId, in_groups},
     error::{Code, Fault},
     telemetry::trace::Context,
 };
@@ -25,6 +27,10 @@ pub(super) enum Body<'a> {
         to: Vec<[&'a str; 3]>,
         #[serde(skip_serializing_if = "Option::is_none")]
         trace: Option<String>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        withdrawn: Option<&'a BTreeMap<String, DeliveryId>>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        withdraws: Option<&'a str>,
     },
     Coded {
         codes: Vec<String>,
@@ -46,6 +52,8 @@ pub(super) fn entries(item: &Item) -> impl Iterator<Item = Entry<Body<'_>>> {
         subject: in_groups(&event.subject),
         to: item.copies().iter().map(|copy| [copy.subscription.as_str(), &copy.agreement, &copy.purpose]).collect(),
         trace: Context::of(event).map(|context| context.trace_id().to_owned()),
+        withdrawn: (!item.withdrawn.is_empty()).then_some(&item.withdrawn),
+        withdraws: item.withdraws.as_deref(),
     };
     let code = |fault: &Fault| fault.code;
     let fate = match &item.fate {

@@ -8,6 +8,7 @@ pub mod arrival;
 pub mod books;
 pub mod chain;
 pub mod handed_over;
+pub mod holders;
 pub mod line;
 mod near;
 pub mod owed;

@@ -30,7 +30,7 @@ pub const DUPLICATE: Code = Code::new(5111);
 /// A field that holds an object is listed under its own name.
 pub const STRUCTURE: Code = Code::new(5113);
 
-const AGREEMENT_KEYS: [&str; 15] = [
+const AGREEMENT_KEYS: [&str; 16] = [
     "id",
     "dataset",
     "purpose",
@@ -44,6 +44,7 @@ const AGREEMENT_KEYS: [&str; 15] = [
     "questions_per_day",
     "own",
     "division_digits",
+    "withdraw",
     "key",
     "fields",
 ];
@@ -93,6 +94,7 @@ fn agreement(section: &Section<'_>, known: &Known<'_>) -> Option<Agreement> {
             "a field of the dataset",
         );
     }
+    let withdraw = withdraw(section, when);
     let (valid_from, valid_to) = validity?;
     let plan = Plan::new(&fields, &key);
     Some(Agreement {
@@ -104,6 +106,7 @@ fn agreement(section: &Section<'_>, known: &Known<'_>) -> Option<Agreement> {
         valid_to,
         when,
         authorisation: section.flag("authorisation"),
+        withdraw,
         questions_per_day: section.number("questions_per_day", 0..=1_000_000, QUESTIONS_PER_DAY),
         own,
         codes: Vec::new(),
@@ -124,6 +127,19 @@ fn when(section: &Section<'_>) -> When {
             When::Requested
         }
     }
+}
+
+fn withdraw(section: &Section<'_>, when: When) -> bool {
+    let withdraw = section.flag("withdraw");
+    if withdraw && when == When::Requested {
+        section.wrong(
+            INVALID,
+            "withdraw",
+            "what is given on request is not withdrawn",
+            "`withdraw` with `when = \"recorded\"` only",
+        );
+    }
+    withdraw
 }
 
 fn division_digits(section: &Section<'_>) -> usize {

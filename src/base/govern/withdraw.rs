@@ -1,0 +1,56 @@
+//! Agreements with `withdraw = true`: the partner is told when a record that it was sent is not for it any more, and hears of no
+//! other deletion. Who was sent what is the router's to know.
+
+use time::Date;
+
+use super::{
+    Agreements, Outgoing,
+    agreement::{Agreement, Verdict},
+    project,
+};
+use crate::envelope::{Event, Op};
+
+impl Agreements {
+    /// Whether any agreement withdraws.
+    pub fn withdraws(&self) -> bool {
+        self.partners.iter().flat_map(|partner| &partner.agreements).any(|agreement| agreement.withdraw)
+    }
+
+    /// Whether the agreement under which a copy goes does.
+    pub fn withdraws_under(&self, copy: &Outgoing) -> bool {
+        self.of(copy.subscription.as_str()).any(|agreement| agreement.withdraw && agreement.id == copy.agreement)
+    }
+
+    /// The partners that withdraw in the dataset of an event, and are not to have its object after it.
+    pub fn left_out(&self, event: &Event, today: Date) -> Vec<&str> {
+        let mut left = Vec::new();
+        for (index, numbers) in self.by_dataset.get(event.dataset_name()).into_iter().flatten() {
+            let partner = &self.partners[*index];
+            let mut agreements = numbers.iter().map(|number| &partner.agreements[*number]);
+            let is_left = agreements.clone().any(|agreement| agreement.withdraw)
+                && match event.op() {
+                    Some(Op::Delete) => true,
+                    Some(Op::Upsert) => !agreements.any(|agreement| agreement.judge(event, today) == Verdict::Applies),
+                    _ => false,
+                };
+            left.extend(is_left.then_some(partner.slug.as_str()));
+        }
+        left
+    }
+
+    /// Whether an agreement of a partner that withdraws may cover a version. As it is kept it lacks what the router fills in.
+    pub fn may_cover(&self, slug: &str, version: &Event, today: Date) -> bool {
+        self.of(slug).any(|agreement| agreement.withdraw && agreement.judge_partial(version, true, today) == Verdict::Applies)
+    }
+
+    /// A partner's copy of the deletion of a version that it was sent for a purpose; `None` unless the agreement withdraws.
+    pub fn withdrawal(&self, slug: &str, purpose: &str, deletion: &Event, today: Date) -> Option<Outgoing> {
+        let receiver = self.receivers.iter().find(|receiver| receiver.subscription.as_str() == slug)?;
+        let agreement = self.of(slug).find(|one| one.purpose == purpose && one.judge(deletion, today) == Verdict::Applies)?;
+        agreement.withdraw.then(|| project(deletion, agreement, receiver, today))
+    }
+
+    fn of(&self, slug: &str) -> std::slice::Iter<'_, Agreement> {
+        self.partner(slug).map(|partner| partner.agreements.iter()).unwrap_or_default()
+    }
+}

@@ -1,0 +1,194 @@
+//! Withdraw: under an agreement that says so, who was sent a record and is not to have its next word is told that it is gone, and
+//! nobody else is.
+//!
+//! A withdrawal is a record of its own, made of the version that its receiver has: of the word that causes it, it tells the sequence
+//! alone. Its ids follow from that word, and it is published and committed with it. Nothing is kept for this: the last version tells
+//! whether a record may be leaving somebody, and only then the ledger is asked who has it.
+
+use std::collections::BTreeSet;
+
+use rustc_hash::FxHashMap;
+use serde_json::json;
+use time::Date;
+
+use super::{Fate, Item, Router, dispatch};
+use base::{
+    envelope::{Event, EventId, Occurrence, Op, PartitionKey},
+    error::Fault,
+    govern::{Agreements, Outgoing},
+};
+use store::{
+    Error, latest,
+    ledger::holders::{self, Holder, Holders},
+};
+
+/// What is known of one object.
+#[derive(Default)]
+struct Holding {
+    /// Its latest version as it came; none if it is deleted.
+    last: Option<Event>,
+    holders: Holders,
+    /// Why they are not known.
+    fault: Option<Fault>,
+}
+
+/// The objects of a batch that somebody may lose, kept up to date while it is dispatched.
+#[derive(Default)]
+pub(crate) struct Holdings {
+    objects: FxHashMap<String, Holding>,
+    /// The withdrawals that were made, to be committed with the batch.
+    pub made: Vec<Item>,
+}
+
+/// Asks the store nothing unless a record that was there before passes by a partner that withdraws.
+pub(crate) async fn look_up(router: &Router, items: &[Item], today: Date) -> Result<Holdings, Error> {
+    let (mut holdings, mut known) = (Holdings::default(), Vec::new());
+    if !router.agreements.withdraws() {
+        return Ok(holdings);
+    }
+    for item in items {
+        if is_news(item) && (item.renews || is_deletion(item)) && !router.agreements.left_out(&item.event, today).is_empty() {
+            holdings.objects.entry(item.object.clone()).or_default();
+            known.extend(item.renews.then(|| item.object.clone()));
+        }
+    }
+    if known.is_empty() {
+        return Ok(holdings);
+    }
+    for version in latest::of(&router.store, &router.keys, &known).await? {
+        let holding = holdings.objects.entry(version.object_id()).or_default();
+        holding.last = Some(version);
+    }
+    let leaving = holdings.leaving(items, &router.agreements, today);
+    if leaving.is_empty() {
+        return Ok(holdings);
+    }
+    let mut found = Box::pin(holders::of(&router.store, &leaving)).await?;
+    for object in leaving {
+        match &mut found {
+            Ok(found) => {
+                let holders = found.remove(&object).unwrap_or_default();
+                holdings.objects.entry(object).or_default().holders = holders;
+            }
+            Err(fault) => holdings.objects.entry(object).or_default().fault = Some(fault.clone()),
+        }
+    }
+    Ok(holdings)
+}
+
+impl Holdings {
+    /// The objects whose holders are needed. Of one with several words they are asked for in any case: a batch that comes again is
+    /// cut otherwise, and must make the same withdrawals.
+    fn leaving(&self, items: &[Item], agreements: &Agreements, today: Date) -> Vec<String> {
+        let (mut met, mut leaving) = (BTreeSet::new(), BTreeSet::new());
+        for item in items.iter().filter(|item| is_news(item)) {
+            let Some(holding) = self.objects.get(&item.object) else { continue };
+            let is_leaving = |slug: &str| holding.may_leave(item, slug, agreements, today);
+            if !met.insert(&item.object) || item.renews && agreements.left_out(&item.event, today).into_iter().any(is_leaving) {
+                leaving.insert(item.object.clone());
+            }
+        }
+        leaving.into_iter().collect()
+    }
+
+    /// Takes from the copies of a deletion those for partners that do not have the record, and gives the withdrawals that a record
+    /// causes. Fails if it is not known who has it.
+    pub fn withdraw(
+        &mut self,
+        item: &mut Item,
+        copies: &mut Vec<Outgoing>,
+        agreements: &Agreements,
+        today: Date,
+    ) -> Result<Vec<Outgoing>, Fault> {
+        let mut withdrawals = Vec::new();
+        let Some(holding) = self.objects.get_mut(&item.object) else { return Ok(withdrawals) };
+        let is_covered = !copies.is_empty();
+        let mut left = agreements.left_out(&item.event, today);
+        left.retain(|slug| is_news(item) && holding.may_leave(item, slug, agreements, today));
+        if let Some(fault) = holding.fault.as_ref().filter(|_| !left.is_empty()) {
+            return Err(fault.clone());
+        }
+        for slug in left {
+            let place = copies.iter().position(|copy| copy.subscription.as_str() == slug);
+            match (holding.holders.get(slug), place) {
+                (None, Some(place)) if agreements.withdraws_under(&copies[place]) => {
+                    copies.remove(place);
+                }
+                (_, Some(place)) => {
+                    item.withdrawn.insert(slug.to_owned(), copies[place].delivery.clone());
+                }
+                (Some(holder), None) => {
+                    let event = deletion(item, slug, holder, holding.last.as_ref());
+                    let Some(copy) = agreements.withdrawal(slug, &holder.purpose, &event, today) else { continue };
+                    item.withdrawn.insert(slug.to_owned(), copy.delivery.clone());
+                    self.made.push(counted(event, &copy, holder));
+                    withdrawals.push(copy);
+                }
+                (None, None) => {}
+            }
+        }
+        if is_covered || !withdrawals.is_empty() {
+            holding.follow(item, copies);
+        }
+        Ok(withdrawals)
+    }
+}
+
+impl Holding {
+    /// Whether a word may take the object from a partner that it leaves out.
+    fn may_leave(&self, item: &Item, slug: &str, agreements: &Agreements, today: Date) -> bool {
+        is_deletion(item) || self.last.as_ref().is_some_and(|last| agreements.may_cover(slug, last, today))
+    }
+
+    /// What the store will say once a word is committed.
+    fn follow(&mut self, item: &Item, copies: &[Outgoing]) {
+        let Event { id, division, .. } = &item.event;
+        for copy in copies {
+            let holder = Holder { event: id.to_string(), division: division.clone(), purpose: copy.purpose.clone() };
+            self.holders.insert(copy.subscription.to_string(), holder);
+        }
+        self.holders.retain(|slug, _| !item.withdrawn.contains_key(slug));
+        if is_news(item) {
+            self.last = serde_json::from_slice::<Event>(&item.body).ok().filter(latest::keeps);
+        }
+    }
+}
+
+/// What one receiver gets late changes nothing for the others.
+fn is_news(item: &Item) -> bool {
+    matches!(item.fate, Fate::Open) && item.event.backfill.is_none()
+}
+
+fn is_deletion(item: &Item) -> bool {
+    item.event.op() == Some(Op::Delete)
+}
+
+/// The deletion of the version that a partner has. Unless that is the last one the hub has it no more, and the subject says what is gone.
+fn deletion(Item { event: cause, object, .. }: &Item, slug: &str, holder: &Holder, last: Option<&Event>) -> Event {
+    // Derived like an occurrence, so that it begins as the other ids of its object do.
+    let id = EventId::new(Occurrence::derive(&cause.id, &format!("withdrawal/{}/{slug}", cause.occurrence)).as_str());
+    let had = last.filter(|last| last.id.as_str() == holder.event);
+    let record = had.map_or_else(|| json!({}), |had| had.data.record.clone());
+    Event {
+        kind: format!("{}.delete", cause.dataset_name()),
+        subject: cause.subject.clone(),
+        // The time of the cause may be that of a move or a death.
+        time: format!("{}T00:00:00+08:00", cause.bookdate),
+        dataschema: cause.dataschema.clone(),
+        division: holder.division.clone(),
+        sequence: cause.sequence,
+        partitionkey: had.map_or_else(|| PartitionKey::new(object.as_str()), |had| had.partitionkey.clone()),
+        bookdate: cause.bookdate.clone(),
+        ..Event::new(cause.system_name(), id, cause.dataset_name(), record)
+    }
+}
+
+/// A withdrawal as books and ledger have it.
+fn counted(event: Event, copy: &Outgoing, holder: &Holder) -> Item {
+    let to = dispatch::Copy {
+        subscription: copy.subscription.clone(),
+        agreement: copy.agreement.clone(),
+        purpose: copy.purpose.clone(),
+    };
+    Item { withdraws: Some(holder.event.clone()), ..Item::new(event, &bytes::Bytes::new(), Fate::Dispatched(vec![to])) }
+}

@@ -1,0 +1,53 @@
+//! Who has an object: the receivers of its versions, as far as they have not been told since that it is gone.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::{archive::AWAY, line, verify::BROKEN};
+use crate::{Arg, Error, Store};
+use base::error::Fault;
+
+const VERSIONS: &str = "SELECT event_id, object_id FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 0 \
+     UNION ALL SELECT event_id, object_id FROM {rows} CROSS JOIN object_past WHERE object_id = value ->> 0";
+
+/// The last version that a receiver was sent.
+#[derive(Debug)]
+pub struct Holder {
+    pub event: String,
+    pub division: String,
+    pub purpose: String,
+}
+
+/// Those of one object, by receiver.
+pub type Holders = BTreeMap<String, Holder>;
+
+/// The holders by object; or why the ledger cannot tell, which trying again will not mend.
+///
+/// # Errors
+/// The store failed.
+pub async fn of(store: &Store, objects: &[String]) -> Result<Result<BTreeMap<String, Holders>, Fault>, Error> {
+    let rows = store.read(VERSIONS, &[Arg::rows(objects)]).await?;
+    let versions: BTreeMap<String, String> = rows.iter().map(|row| (row.text(0), row.text(1))).collect();
+    let events: Vec<String> = versions.keys().cloned().collect();
+    let lines = match line::received(store, events).await {
+        Err(Error::Unfit(fault)) if [AWAY, BROKEN].contains(&fault.code) => return Ok(Err(*fault)),
+        lines => lines?,
+    };
+    let mut found: BTreeMap<String, Holders> = BTreeMap::new();
+    for line in &lines {
+        if let Some(object) = versions.get(&line.event_id) {
+            follow(found.entry(object.clone()).or_default(), &line.event_id, &line.said());
+        }
+    }
+    Ok(Ok(found))
+}
+
+fn follow(holders: &mut Holders, event: &str, said: &Value) {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    for to in said["to"].as_array().into_iter().flatten() {
+        holders
+            .insert(text(&to[0]), Holder { event: event.to_owned(), division: text(&said["division"]), purpose: text(&to[2]) });
+    }
+    holders.retain(|receiver, _| said["withdrawn"].get(receiver).is_none());
+}
