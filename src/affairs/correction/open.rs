@@ -51,7 +51,9 @@ impl Object {
                 found.first().map_or(hashed, |row| row.text(0))
             }
         };
-        Ok(Self { source: source.to_owned(), dataschema: dataschema.to_owned(), subject: subject.to_owned(), id, event })
+        // Not the version that the asker names: others may be told it.
+        let dataschema = base::envelope::id::first_version(dataschema).into_owned();
+        Ok(Self { source: source.to_owned(), dataschema, subject: subject.to_owned(), id, event })
     }
 }
 
