@@ -133,7 +133,7 @@ fn diff(global: &Global, old: &Path, new: &Path, format: output::Format) -> anyh
     if changes.iter().all(|change| change.compatible) {
         return Ok(ExitCode::SUCCESS);
     }
-    let hint = "make it a dataset of another name: a released schema never changes, and adapters write version 1";
+    let hint = schema::registry::ONLY_WIDER;
     output::report(&[Fault::new(INCOMPATIBLE, "the new schema refuses what the old one accepted").hint(hint)]);
     Ok(ExitCode::FAILURE)
 }

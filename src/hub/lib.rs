@@ -27,6 +27,7 @@ pub mod retention;
 pub mod role;
 pub mod sandbox;
 pub mod statistics;
+mod tables;
 pub mod tls;
 pub mod upkeep;
 mod validity;

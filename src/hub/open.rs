@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use super::{alive, retention, sandbox::Sandbox};
+use super::{alive, retention, sandbox::Sandbox, tables};
 use adapter::spec::{self, AdapterSpec};
 use base::{
     config::{BAD_CONFIG, BusKind, Config, keys::Keys},
@@ -126,12 +126,14 @@ fn keep_away(agreements: Agreements, faults: &[Fault]) -> Agreements {
     agreements
 }
 
-/// The schemas, checked against the code lists of the program.
+/// The schemas, checked against the code lists of the program and the columns of the lake.
 pub fn registry(config: &Config) -> Result<SchemaRegistry, Vec<Fault>> {
     let codes = |list: &str, code: &str| {
         CodeLists::embedded().get(list).map(|list| list.find(code).is_some_and(|entry| entry.code == code))
     };
-    SchemaRegistry::load(&config.paths.schemas, Arc::new(codes))
+    let registry = SchemaRegistry::load(&config.paths.schemas, Arc::new(codes))?;
+    let faults = tables::faults(&registry);
+    if faults.is_empty() { Ok(registry) } else { Err(faults) }
 }
 
 /// The adapters of the systems that the configuration names; all of them if it names none.
@@ -280,7 +282,7 @@ pub fn good_agreements(
         Secrets::Required => config.hub.partners.iter().map(String::as_str).collect(),
         Secrets::Optional => Vec::new(),
     };
-    let datasets = registry.iter().map(|schema| schema.dataset.as_str()).collect();
+    let datasets = registry.newest().map(|schema| schema.dataset.as_str()).collect();
     let known = Known { datasets, fields: &fields, required, schemas: config.schemas_url() };
     let (agreements, faults) = Agreements::load_good(&config.paths.partners, &govern, &known, kept);
     if !config.paths.partners.is_dir() {

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use affairs::{correction, registers, service};
 use base::{config::BusKind, domain::keyed_hash::KeyedHash, error::Fault};
 use bus::{Depth, Queue, Topology};
-use lake::{LakeOptions, LakeSchema, LakeTarget};
+use lake::{LakeOptions, LakeTarget};
 use people::identity::StoreIndex;
 use pipeline::router::Router;
 use store::process;
@@ -58,8 +58,7 @@ impl Hub {
     /// # Errors
     /// As [`LakeTarget::open`].
     pub async fn lake(&self, options: LakeOptions) -> Result<LakeTarget, Fault> {
-        let schemas: Vec<LakeSchema> =
-            self.registry.iter().map(|schema| LakeSchema::new(schema.dataset.as_str(), schema.inlined.clone())).collect();
+        let schemas = crate::tables::schemas(&self.registry);
         // Hubs with stores of their own may write to one lake, and must not take one another's transactions for theirs.
         let writer = format!("hub-{}", hex::encode(&self.keys.derive("lake writer")[..4]));
         let storage = lake::access(|name| self.config.variable(name));

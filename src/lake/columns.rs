@@ -22,7 +22,10 @@ use deltalake_core::{
 };
 use serde_json::Value;
 
-use super::{LakeSchema, error::SCHEMA};
+use super::{
+    LakeSchema,
+    error::{INCOMPATIBLE, SCHEMA},
+};
 use base::error::Fault;
 
 /// Name of the partition column: the day (China) on which the lake took the record.
@@ -148,6 +151,16 @@ impl Columns {
             }
         }
         if faults.is_empty() { Ok(Self { record }) } else { Err(faults) }
+    }
+
+    /// Faults ([`INCOMPATIBLE`]) for the columns that a later version of the schema would name or fill otherwise.
+    pub fn changed_by(&self, later: &Self) -> Vec<Fault> {
+        let fault = |column: &Column| {
+            Fault::new(INCOMPATIBLE, format!("column `{}` of the lake would change its name or type", column.name))
+                .at_pointer(format!("/properties/{}", column.field))
+                .hint("keep the type of the field, and let no new name differ from it in case alone")
+        };
+        self.record.iter().filter(|column| !later.record.contains(column)).map(fault).collect()
     }
 
     /// Name and kind of every column but the partition, in the order of the table.

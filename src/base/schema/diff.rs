@@ -11,6 +11,8 @@ use rust_decimal::Decimal;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
+use super::field::is_money;
+
 /// One difference.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Change {
@@ -105,10 +107,12 @@ fn schema(old: &Value, new: &Value, pointer: &str, changes: &mut Vec<Change>) {
     bounds(old, new, &mut note);
     closed(old, new, &mut note);
     let same = |keyword: &str| old.get(keyword) == new.get(keyword);
-    let fixed: [(&[&str], ChangeKind); 8] = [
+    if !same("pattern") {
+        note(if has_more_choices(old, new) { ChangeKind::ValuesWidened } else { ChangeKind::PatternChanged });
+    }
+    let fixed: [(&[&str], ChangeKind); 7] = [
         (&["$ref"], ChangeKind::TypeChanged),
         (&["x-codes"], ChangeKind::CodesChanged),
-        (&["pattern"], ChangeKind::PatternChanged),
         (&["format"], ChangeKind::FormatChanged),
         (&["x-sensitivity"], ChangeKind::SensitivityChanged),
         (&["x-person", "x-filled-by"], ChangeKind::PersonChanged),
@@ -123,6 +127,13 @@ fn schema(old: &Value, new: &Value, pointer: &str, changes: &mut Vec<Change>) {
     properties(old, new, pointer, changes);
     let [old, new] = [old, new].map(|list| list.get("items").unwrap_or(&Value::Bool(true)));
     schema(old, new, &format!("{pointer}/*"), changes);
+}
+
+/// Whether the new pattern is the old one, `|` and more: of no other is it plain that it takes all that the old one took.
+/// Money is known by its pattern, so that one stays.
+fn has_more_choices(old: &Map<String, Value>, new: &Map<String, Value>) -> bool {
+    let [Some(old), Some(new)] = [old, new].map(|schema| schema.get("pattern").and_then(Value::as_str)) else { return false };
+    new.strip_prefix(old).is_some_and(|more| more.starts_with('|')) && !is_money(old) && !is_money(new)
 }
 
 fn properties(old: &Map<String, Value>, new: &Map<String, Value>, pointer: &str, changes: &mut Vec<Change>) {
@@ -273,6 +284,9 @@ mod tests {
         check("/properties/a/maxLength", json!(20), &[("/a", K::BoundLoosened, true)]);
         check("/properties/a/maxLength", json!(5), &[("/a", K::BoundTightened, false)]);
         check("/properties/a/pattern", json!("^b"), &[("/a", K::PatternChanged, false)]);
+        check("/properties/a/pattern", json!("^a|^b"), &[("/a", K::ValuesWidened, true)]);
+        check("/properties/a/pattern", json!("^ab"), &[("/a", K::PatternChanged, false)]);
+        check("/properties/a/pattern", json!(r"^a|^\d\.\d{2}$"), &[("/a", K::PatternChanged, false)]);
         check("/properties/a/type", json!(["string", "null"]), &[("/a", K::TypeWidened, true)]);
         check("/properties/a/type", json!("integer"), &[("/a", K::TypeChanged, false)]);
         check("/properties/a/type", json!(["string", "integer"]), &[("/a", K::TypeChanged, false)]);

@@ -113,10 +113,15 @@ impl<'a> Layers<'a> {
             (Some("date"), _) => Kind::Date,
             (Some("date-time"), _) => Kind::DateTime,
             (Some("money"), _) => Kind::Money,
-            (_, Some(pattern)) if pattern.ends_with(r"\.\d{2}$") || pattern.ends_with(r"\.[0-9]{2}$") => Kind::Money,
+            (_, Some(pattern)) if is_money(pattern) => Kind::Money,
             _ => Kind::String,
         }
     }
+}
+
+/// Whether a pattern ends with two decimals.
+pub(super) fn is_money(pattern: &str) -> bool {
+    pattern.ends_with(r"\.\d{2}$") || pattern.ends_with(r"\.[0-9]{2}$")
 }
 
 fn collect<'a>(schema: &'a Value, layers: &mut Vec<&'a Map<String, Value>>) {

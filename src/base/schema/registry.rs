@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, path::Path, sync::Arc};
 
 use serde_json::Value;
 
-use super::{codes::CodeSource, dataset::DatasetSchema, inline::Folder, meta::MetaSchema};
+use super::{codes::CodeSource, dataset::DatasetSchema, diff::diff, inline::Folder, meta::MetaSchema};
 use crate::{
     envelope::Dataset,
     error::{Code, Fault},
@@ -12,8 +12,13 @@ use crate::{
 
 /// A schema file is not at `<dataset>/v<major>.json` or `common/<name>.json`.
 pub const MISPLACED: Code = Code::new(4005);
+/// A version of a dataset does not go on from the one before it.
+pub const NO_SUCCESSOR: Code = Code::new(4009);
 /// An event names a schema that the hub does not have.
 pub const UNKNOWN_SCHEMA: Code = Code::new(4100);
+
+/// What to do about a change that is not compatible.
+pub const ONLY_WIDER: &str = "a new version may add optional fields, values, and choices of a pattern (`old|more`); all else needs a dataset of another name";
 
 /// Folder of the shared definitions; not a dataset.
 const COMMON: &str = "common";
@@ -42,7 +47,33 @@ impl SchemaRegistry {
                 schemas.insert(schema.id(), schema);
             }
         }
-        if faults.is_empty() { Ok(Self { schemas }) } else { Err(faults) }
+        let registry = Self { schemas };
+        // A file with a fault would look like a missing version.
+        if faults.is_empty() {
+            faults.extend(registry.iter().filter(|schema| schema.major > 1).flat_map(|schema| registry.breaks(schema)));
+        }
+        if faults.is_empty() { Ok(registry) } else { Err(faults) }
+    }
+
+    /// Versions travel side by side, under the same agreements and into the same table: each only widens the one before.
+    fn breaks(&self, schema: &DatasetSchema) -> Vec<Fault> {
+        let (file, before) = (format!("{}.json", schema.id()), schema.major - 1);
+        let Some(old) = self.version(&schema.dataset, before) else {
+            let fault = Fault::new(NO_SUCCESSOR, format!("version {before} is missing")).in_file(file);
+            return vec![fault.hint("count versions from 1 and keep them all: stored records name theirs")];
+        };
+        let broken = diff(&old.inlined, &schema.inlined).into_iter().filter(|change| !change.compatible);
+        let faults = broken.map(|change| {
+            let kind = serde_json::to_value(change.kind).unwrap_or_default();
+            let message = format!("not compatible with version {before}: `{}`", kind.as_str().unwrap_or_default());
+            Fault::new(NO_SUCCESSOR, message).in_file(file.as_str()).at_pointer(change.pointer).hint(ONLY_WIDER)
+        });
+        faults.collect()
+    }
+
+    /// One version of a dataset.
+    pub fn version(&self, dataset: &Dataset, major: u32) -> Option<&DatasetSchema> {
+        self.get(&format!("{dataset}/v{major}"))
     }
 
     /// The schema an event names in `dataschema`, e.g. `person/v1`.
@@ -63,9 +94,15 @@ impl SchemaRegistry {
         })
     }
 
-    /// The highest version of a dataset.
+    /// The highest version of a dataset. It has every field of the others, with the same kind and sensitivity, so it describes
+    /// a record of any. It is not the one to judge a record by: that is the version which the record travels as.
     pub fn latest(&self, dataset: &Dataset) -> Option<&DatasetSchema> {
         self.schemas.values().filter(|schema| schema.dataset == *dataset).max_by_key(|schema| schema.major)
+    }
+
+    /// The highest version of every dataset.
+    pub fn newest(&self) -> impl Iterator<Item = &DatasetSchema> {
+        self.iter().filter(|schema| self.latest(&schema.dataset).is_some_and(|latest| latest.major == schema.major))
     }
 
     /// Every schema, ordered by its name.

@@ -240,7 +240,7 @@ fn broken_files_are_all_reported_at_once() {
 /// `excused` are listed in the files but not looked for.
 fn walk_examples(dir: &Path, registry: &SchemaRegistry, excused: &[&str]) -> usize {
     let mut files = 0;
-    for schema in registry.iter() {
+    for schema in registry.newest() {
         let examples = dir.join(schema.dataset.as_str()).join("examples");
         for path in json_files(&examples.join("valid")) {
             let faults = schema.validate(&read(&path));
@@ -310,4 +310,25 @@ fn examples_of_the_shipped_schemas_are_as_they_say() {
 fn a_person_with_father_and_mother_is_refused_at_once() {
     let person = object(json!({"father": {"$ref": "#"}, "mother": {"$ref": "#"}}));
     assert_eq!(load(&[("a/v1.json", person)]).err().unwrap()[0].code, inline::BAD_REFERENCE);
+}
+
+#[test]
+fn a_version_only_widens_the_one_before() {
+    let first = || ("a/v1.json", object(json!({"a": leaf()})));
+    let mut required = object(json!({"a": leaf(), "b": leaf()}));
+    required["required"] = json!(["b"]);
+    // The console would show in plain what version 1 calls internal.
+    let public = object(json!({"a": {"type": "string", "x-sensitivity": 0}}));
+    for second in [object(json!({"b": leaf()})), required, public] {
+        check_refused(&[first(), ("a/v2.json", second)], &[registry::NO_SUCCESSOR]);
+    }
+    check_refused(&[first(), ("a/v3.json", first().1)], &[registry::NO_SUCCESSOR]);
+    check_refused(&[first(), ("a/v2.json", object(json!({"a": leaf(), "b": leaf()})))], &[]);
+}
+
+#[test]
+fn the_tenth_version_is_newer_than_the_ninth() {
+    let names: Vec<String> = (1..=10).map(|major| format!("a/v{major}.json")).collect();
+    let files: Vec<(&str, Value)> = names.iter().map(|name| (name.as_str(), object(json!({"a": leaf()})))).collect();
+    assert_eq!(load(&files).unwrap().newest().map(DatasetSchema::id).collect::<Vec<_>>(), ["a/v10"]);
 }
