@@ -54,7 +54,7 @@ impl EventMaker {
             kind: format!("{}.{}", mapped.dataset, mapped.op.as_str()),
             subject,
             time: mapped.occurred_at,
-            dataschema: format!("{}/v1", mapped.dataset),
+            dataschema: format!("{}/v{}", mapped.dataset, mapped.version),
             datacontenttype: "application/json".to_owned(),
             division: mapped.division,
             sequence: mapped.sequence,
@@ -114,6 +114,7 @@ mod tests {
     fn mapped(key: &str) -> Mapped {
         Mapped {
             dataset: "person".into(),
+            version: 1,
             op: Op::Upsert,
             key: key.into(),
             division: "220105000000".into(),

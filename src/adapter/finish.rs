@@ -159,7 +159,10 @@ async fn delete(hand_over: &mut HandOver, object: &str, load: &Ended) -> Result<
         };
         after.clone_from(&last.id);
         let bookdate = clock::iso_date(clock::today());
-        let events = gone.iter().map(|key| hand_over.maker.make(mapped(load, key), &row(object, load, &key.id), &bookdate));
+        let events = gone.iter().map(|key| {
+            let version = hand_over.spec.object(object).map_or(1, |object| object.version(&key.gone.dataset.as_str().into()));
+            hand_over.maker.make(mapped(load, key, version), &row(object, load, &key.id), &bookdate)
+        });
         let events = events.collect();
         if !hand_over.publish(events).await? {
             return Ok(false);
@@ -196,7 +199,7 @@ async fn vanished(hand_over: &HandOver, load: &Ended, after: &str) -> Result<Vec
     rows.iter().map(open).collect()
 }
 
-fn mapped(load: &Ended, Key { gone, sequence, .. }: &Key) -> Mapped {
+fn mapped(load: &Ended, Key { gone, sequence, .. }: &Key, version: u32) -> Mapped {
     // What a list does not have is gone, however new its last news was.
     let sequence = match load.sequence {
         i64::MAX if gone.is_counted => sequence.saturating_add(1),
@@ -205,6 +208,7 @@ fn mapped(load: &Ended, Key { gone, sequence, .. }: &Key) -> Mapped {
     };
     Mapped {
         dataset: gone.dataset.as_str().into(),
+        version,
         op: Op::Delete,
         key: gone.key.clone(),
         division: gone.division.clone(),

@@ -78,11 +78,8 @@ fn about(fault: Fault, slug: &str) -> Fault {
     if fault.place.file.is_some() { fault } else { fault.in_file(format!("{slug}.toml")) }
 }
 
-/// What is no fault yet: agreements that run out, partners that nothing reaches, schemas that nothing writes.
+/// What is no fault yet: agreements that run out, partners that nothing reaches.
 fn warnings(plans: &Plans) -> Vec<String> {
     let (today, partners) = (clock::today(), plans.agreements.partners());
-    let later = plans.registry.iter().filter(|schema| schema.major > 1);
-    let later =
-        later.map(|schema| format!("`{}`: adapters write version 1 only; give a changed dataset another name", schema.id()));
-    partners.iter().flat_map(|partner| super::partner::warnings(partner, today)).chain(later).collect()
+    partners.iter().flat_map(|partner| super::partner::warnings(partner, today)).collect()
 }

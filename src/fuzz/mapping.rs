@@ -141,7 +141,8 @@ pub fn programs(bytes: &[u8]) {
         }
         Ok(outputs) => {
             let maker = EventMaker::new(spec.slug.clone(), KeyedHash::new(b"fuzz"));
-            let context = MapContext { datasets: object.datasets.clone(), ..MapContext::default() };
+            let context =
+                MapContext { datasets: object.datasets.clone(), versions: object.versions.clone(), ..MapContext::default() };
             outputs.into_iter().for_each(|output| survives(output, &row, &maker, &context));
         }
     }

@@ -22,6 +22,9 @@ use store::{Error, Row as Found};
 
 const EVERY: Duration = Duration::from_secs(1);
 
+/// The version of a dataset in which partners hand records in: a manifest names none.
+pub const BATCH_VERSION: u32 = 1;
+
 /// Runs until cancelled.
 pub async fn run(hub: Arc<Hub>, cancel: CancellationToken) {
     let allowed: Vec<Value> = hub
@@ -94,6 +97,7 @@ fn events(hub: &Hub, batch: &Found, bytes: &[u8], day: &str) -> Vec<Event> {
         let division = ["division_code", "division", "office_division"].iter().find_map(|field| record[*field].as_str());
         let mapped = Mapped {
             dataset: dataset.as_str().into(),
+            version: BATCH_VERSION,
             op: Op::Upsert,
             key: name,
             division: division.unwrap_or(PROVINCE).to_owned(),

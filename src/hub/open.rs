@@ -99,7 +99,11 @@ impl Plans {
             read.map_err(|found| faults.extend(found)).ok()
         });
         let systems = if leaves_out { &config.hub.systems[..] } else { &[] };
-        let (adapters, found) = spec::load_named(&config.paths.adapters, systems);
+        let (mut adapters, mut found) = spec::load_named(&config.paths.adapters, systems);
+        if let Some(registry) = &registry {
+            found.extend(adapters.iter().flat_map(|spec| spec.unknown_versions(registry)));
+            adapters.retain(|spec| spec.unknown_versions(registry).is_empty());
+        }
         if leaves_out && !adapters.is_empty() {
             // In a hub that runs an unfinished adapter stops nobody but itself.
             found.iter().for_each(|fault| tracing::error!(reason = %fault, "an adapter is left out"));

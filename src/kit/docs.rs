@@ -15,7 +15,7 @@ use super::{
 use adapter::spec::AdapterSpec;
 use base::{
     govern::{Agreements, partner::Transport},
-    schema::{Field, Kind, SchemaRegistry},
+    schema::{DatasetSchema, Field, Kind, SchemaRegistry},
 };
 
 /// What a level of sensitivity means, by its number.
@@ -131,7 +131,7 @@ fn catalogue(specs: &[AdapterSpec], registry: &SchemaRegistry, agreements: &Agre
     let mut text = "# Catalogue\n\nMade by `civilhub adapter docs`: do not edit.\n\n## Datasets\n\n".to_owned();
     text.push_str("| dataset | name | fields | highest sensitivity | sources | receivers |\n|---|---|---|---|---|---|\n");
     for schema in registry.iter() {
-        let sources = specs.iter().filter(|spec| writes(spec, schema.dataset.as_str()));
+        let sources = specs.iter().filter(|spec| writes(spec, schema));
         let sources: Vec<String> = sources.map(|spec| format!("[`{0}`]({0}.md)", spec.slug)).collect();
         let receivers = agreements
             .partners()
@@ -193,6 +193,6 @@ fn catalogue(specs: &[AdapterSpec], registry: &SchemaRegistry, agreements: &Agre
     text
 }
 
-fn writes(spec: &AdapterSpec, dataset: &str) -> bool {
-    spec.objects.iter().any(|object| object.datasets.iter().any(|name| name.as_str() == dataset))
+fn writes(spec: &AdapterSpec, schema: &DatasetSchema) -> bool {
+    spec.objects.iter().any(|object| object.datasets.contains(&schema.dataset) && object.version(&schema.dataset) == schema.major)
 }

@@ -79,6 +79,8 @@ pub struct MapContext {
     pub system: String,
     /// Datasets the object may produce; empty allows any.
     pub datasets: Vec<Dataset>,
+    /// The version of those that are not written in version 1.
+    pub versions: BTreeMap<Dataset, u32>,
     /// The adapter's own code tables; they hide lists of the hub with the same name.
     pub codes: BTreeMap<String, Arc<CodeList>>,
 }

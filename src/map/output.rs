@@ -36,6 +36,8 @@ const FIELDS: &[&str] = &[
 #[derive(Debug, Clone, PartialEq)]
 pub struct Mapped {
     pub dataset: Dataset,
+    /// Of the dataset's schema.
+    pub version: u32,
     pub op: Op,
     /// The source's own key; may be an identity number.
     pub key: String,
@@ -165,6 +167,7 @@ impl Reader {
             return Err(self.faults);
         }
         Ok(Mapped {
+            version: context.versions.get(&dataset).copied().unwrap_or(1),
             dataset,
             op,
             key,

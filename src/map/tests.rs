@@ -48,7 +48,12 @@ fn runtime() -> MapRuntime {
 
 fn context() -> MapContext {
     let list = CodeList::translation("XB", [("男".into(), "1".into()), ("女".into(), "2".into())]);
-    MapContext { system: "tekun".into(), datasets: vec!["person".into()], codes: [("XB".to_owned(), Arc::new(list))].into() }
+    MapContext {
+        system: "tekun".into(),
+        datasets: vec!["person".into()],
+        codes: [("XB".to_owned(), Arc::new(list))].into(),
+        ..MapContext::default()
+    }
 }
 
 fn compile(text: &str) -> Mapper {

@@ -55,3 +55,4 @@ mod tidy;
 mod traces;
 mod upkeep;
 mod v1;
+mod versions;

@@ -8,6 +8,7 @@ mod outcome;
 mod race;
 mod scope;
 mod twice;
+mod versions;
 
 use std::{
     collections::BTreeMap,

@@ -29,6 +29,7 @@ use rustc_hash::FxHasher;
 mod folders;
 mod program;
 mod reader;
+mod versions;
 
 pub use folders::{list_all, load_all, load_named};
 use program::Compiled;
@@ -92,6 +93,8 @@ pub struct ObjectSpec {
     pub key: Vec<String>,
     /// Datasets its program may produce.
     pub datasets: Vec<Dataset>,
+    /// The version of those that it does not write in version 1.
+    pub versions: BTreeMap<Dataset, u32>,
     /// Column that grows with every change, if the object has one.
     pub sequence: Option<String>,
     /// Keys that belong to the kind of source, raw.
@@ -181,7 +184,7 @@ fn build(reader: &mut Reader<'_>, dir: &Path, when: Compiled) -> Option<AdapterS
     let audited = audited(reader, &root);
     let codes = codes(reader, &root);
     let ignore = reader.texts_of(&root, "ignore");
-    let context = MapContext { system: slug.clone(), datasets: vec![], codes };
+    let context = MapContext { system: slug.clone(), codes, ..MapContext::default() };
     let mut objects = objects(reader, &root, dir, &context, when);
     objects.iter_mut().for_each(|object| tell_ignored(object, &ignore));
     Some(AdapterSpec {
@@ -327,8 +330,7 @@ fn object(
 ) -> Option<ObjectSpec> {
     let name = reader.text(table, "name");
     let key = reader.list(table, "key");
-    let datasets: Option<Vec<Dataset>> =
-        reader.list(table, "datasets").map(|names| names.into_iter().map(Dataset::from).collect());
+    let written = versions::read(reader, table);
     let sequence = reader.optional_text(table, "sequence");
     let program = reader.optional_text(table, "program");
     let mut options = reader::raw(table);
@@ -346,9 +348,10 @@ fn object(
         return None;
     }
     let program = dir.join(&file);
-    let mapper =
-        compile(reader, table, &program, MapContext { datasets: datasets.clone().unwrap_or_default(), ..context.clone() }, when);
-    Some(ObjectSpec { name, program, key: key?, datasets: datasets?, sequence, options, mapper: mapper? })
+    let (datasets, versions) = written.clone().unwrap_or_default();
+    let mapper = compile(reader, table, &program, MapContext { datasets, versions, ..context.clone() }, when);
+    let (datasets, versions) = written?;
+    Some(ObjectSpec { name, program, key: key?, datasets, versions, sequence, options, mapper: mapper? })
 }
 
 fn compile(

@@ -59,6 +59,20 @@ fn a_good_folder() {
 }
 
 #[test]
+fn an_object_writes_one_version_of_a_dataset() {
+    let version = |datasets: &str| {
+        let (_root, dir) = folder("funeral", &TOML.replace("[\"funeral-record\"]", datasets), &[("hh.vrl", PROGRAM)]);
+        let spec = AdapterSpec::load(&dir).map_err(|faults| faults[0].code);
+        spec.map(|spec| spec.objects[0].version(&"funeral-record".into()))
+    };
+    assert_eq!(version(r#"["funeral-record", "person/v2"]"#), Ok(1));
+    assert_eq!(version(r#"["funeral-record/v2"]"#), Ok(2));
+    for wrong in [r#"["funeral-record/2"]"#, r#"["funeral-record/v0"]"#, r#"["funeral-record", "funeral-record/v2"]"#] {
+        assert_eq!(version(wrong), Err(SPEC_VALUE), "{wrong}");
+    }
+}
+
+#[test]
 fn every_fault_with_its_line() {
     let toml = TOML
         .replace("slug = \"funeral\"", "slug = \"funerals\"")

@@ -174,7 +174,8 @@ fn receivers(body: &Value) -> impl Iterator<Item = &str> {
 fn one(hub: &Hub, line: &Line, body: &Value, to: &str) -> Missed {
     let text = |name: &str| body[name].as_str().unwrap_or_default();
     let (system, dataset, subject) = (&line.system, &line.dataset, without_groups(text("subject")));
-    let schema = hub.registry.latest(&Dataset::from(dataset.as_str())).map(|schema| schema.id()).unwrap_or_default();
+    // The ledger does not say the version, and every receiver knows the first.
+    let schema = hub.registry.version(&Dataset::from(dataset.as_str()), 1).map(|schema| schema.id()).unwrap_or_default();
     let object = object_of(&line.event_id, &format!("/systems/{system}"), &schema, &subject);
     let occurrence = Occurrence::from(text("occurrence"));
     let delivery = DeliveryId::derive(&occurrence, &SubscriptionId::from(to));

@@ -14,6 +14,7 @@ use crate::{
     flow::{Path, Shape},
 };
 use base::{
+    envelope::Dataset,
     error::Fault,
     schema::{DatasetSchema, Kind, SchemaRegistry},
 };
@@ -34,14 +35,16 @@ pub(super) fn records(one: &Studied<'_>, registry: &SchemaRegistry) -> Vec<Findi
     let mut found = Vec::new();
     let datasets: BTreeSet<&String> = one.flow.outputs.iter().flat_map(|output| &output.datasets).collect();
     for dataset in datasets {
-        let Some(schema) = registry.latest(&dataset.as_str().into()) else {
+        let name = Dataset::from(dataset.as_str());
+        // A version that does not exist is a finding of `adapter.toml`.
+        let Some(schema) = registry.version(&name, one.object.version(&name)).or_else(|| registry.latest(&name)) else {
             let span = one
                 .flow
                 .outputs
                 .iter()
                 .filter(|output| output.datasets.contains(dataset))
                 .find_map(|output| span_of(&output.shape, "dataset"));
-            let declared: Vec<&str> = one.object.datasets.iter().map(base::envelope::Dataset::as_str).collect();
+            let declared: Vec<&str> = one.object.datasets.iter().map(Dataset::as_str).collect();
             let fault = Fault::new(UNKNOWN_DATASET, format!("there is no dataset `{dataset}`"));
             found.push(Finding::at(
                 &file,

@@ -78,7 +78,12 @@ pub(super) fn run(dir: &Path, registry: &SchemaRegistry, run: &Run) -> Result<Va
     let spec = AdapterSpec::load(dir)?;
     let object = object_of(&spec, &run.object)?;
     let file = sample_file(dir, &run.sample)?;
-    let context = MapContext { system: spec.slug.to_string(), datasets: object.datasets.clone(), codes: spec.codes.clone() };
+    let context = MapContext {
+        system: spec.slug.to_string(),
+        datasets: object.datasets.clone(),
+        versions: object.versions.clone(),
+        codes: spec.codes.clone(),
+    };
     let name = object.program.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let mapper = match Mapper::compile(&run.program, &name, &context) {
         Ok(mapper) => mapper,
@@ -105,7 +110,7 @@ pub(super) fn run(dir: &Path, registry: &SchemaRegistry, run: &Run) -> Result<Va
                 let faults: Vec<Fault> = outputs
                     .iter()
                     .filter(|output| output.op != Op::Delete)
-                    .filter_map(|output| registry.latest(&output.dataset).map(|schema| schema.validate(&output.record)))
+                    .filter_map(|output| Some(registry.version(&output.dataset, output.version)?.validate(&output.record)))
                     .flatten()
                     .collect();
                 line["outputs"] = outputs.iter().map(|output| output.to_json()).collect();
@@ -138,7 +143,12 @@ pub(super) fn save(dir: &Path, object: &str, program: &str) -> Result<String, Ve
     }
     let file = &object.program;
     // A program that does not compile would leave an adapter that cannot be loaded, here or in the hub.
-    let context = MapContext { system: spec.slug.to_string(), datasets: object.datasets.clone(), codes: spec.codes.clone() };
+    let context = MapContext {
+        system: spec.slug.to_string(),
+        datasets: object.datasets.clone(),
+        versions: object.versions.clone(),
+        codes: spec.codes.clone(),
+    };
     Mapper::compile(program, &file.display().to_string(), &context)?;
     // A link would lead out of the folder.
     let linked = fs::symlink_metadata(file).is_ok_and(|data| data.file_type().is_symlink());

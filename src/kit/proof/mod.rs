@@ -90,8 +90,11 @@ pub fn enough(spec: &AdapterSpec) -> Check {
 
 /// Faults for which the router would reject an output.
 pub fn faults_of(registry: &SchemaRegistry, output: &Mapped) -> Vec<Fault> {
-    let Some(schema) = registry.latest(&output.dataset) else {
-        return vec![Fault::new(NO_SCHEMA, format!("there is no schema of the dataset `{}`", output.dataset))];
+    let Some(schema) = registry.version(&output.dataset, output.version) else {
+        return vec![Fault::new(
+            NO_SCHEMA,
+            format!("there is no schema of the dataset `{}` in version {}", output.dataset, output.version),
+        )];
     };
     if output.op == Op::Delete { vec![] } else { schema.validate(&output.record) }
 }

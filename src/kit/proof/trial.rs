@@ -16,7 +16,8 @@ use map::{Mapped, Row};
 pub(super) fn wanted(one: &Studied<'_>, registry: &SchemaRegistry) -> BTreeSet<(Path, Spoil)> {
     let mut wanted = BTreeSet::new();
     for ((dataset, pointer), sources) in one.flow.lineage() {
-        let schema = registry.latest(&dataset.as_str().into());
+        let dataset = base::envelope::Dataset::from(dataset.as_str());
+        let schema = registry.version(&dataset, one.object.version(&dataset));
         let spoil = schema.and_then(|schema| Some((schema, field_at(schema, &pointer)?))).and_then(|(s, f)| of_field(s, f));
         wanted.extend(spoil.into_iter().flat_map(|spoil| sources.iter().map(move |path| (path.clone(), spoil))));
     }

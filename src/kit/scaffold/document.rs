@@ -70,7 +70,8 @@ fn object(text: &mut String, wish: &Wish<'_>, part: &Part<'_>, draft: &Draft<'_>
         let _ = writeln!(text, "# TODO: {to_do}");
     }
     let key: Vec<String> = draft.key.iter().map(|place| quote(&draft.columns[*place].path.to_string())).collect();
-    let _ = writeln!(text, "key = [{}]\ndatasets = [{}]", key.join(", "), quote(draft.schema.dataset.as_str()));
+    let dataset = if draft.schema.major > 1 { draft.schema.id() } else { draft.schema.dataset.to_string() };
+    let _ = writeln!(text, "key = [{}]\ndatasets = [{}]", key.join(", "), quote(&dataset));
     for record in tables(form.options.get("record")) {
         text.push_str("\n[[object.record]]\nrole = \"detail\"\nfields = [\n");
         for field in tables(record.get("fields")) {

@@ -259,7 +259,7 @@ fn choose<'a>(
     dataset: Option<&str>,
     columns: &[columns::Column],
 ) -> Result<&'a DatasetSchema, Fault> {
-    let known: Vec<&str> = registry.iter().map(|schema| schema.dataset.as_str()).collect();
+    let known: Vec<&str> = registry.newest().map(|schema| schema.dataset.as_str()).collect();
     let found = match dataset {
         Some(name) => registry.latest(&name.into()),
         None => propose::dataset(registry, columns),

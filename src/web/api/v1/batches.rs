@@ -162,7 +162,8 @@ pub async fn upload(
 
 /// Every fault of every row, up to a bound.
 fn check(api: &Api, caller: &Caller, manifest: &Manifest, bytes: &[u8]) -> Result<Vec<Value>, Problem> {
-    let Some(schema) = api.hub.registry.latest(&Dataset::from(manifest.dataset.as_str())) else { return Err(NOT_FOUND.into()) };
+    let dataset = Dataset::from(manifest.dataset.as_str());
+    let Some(schema) = api.hub.registry.version(&dataset, hub::batches::BATCH_VERSION) else { return Err(NOT_FOUND.into()) };
     let lines: Vec<&[u8]> = bytes.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty()).collect();
     if lines.len() as u64 != manifest.rows {
         let detail = format!("the manifest speaks of {} rows, the file has {}", manifest.rows, lines.len());

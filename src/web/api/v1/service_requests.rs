@@ -67,6 +67,7 @@ fn event(api: &Api, caller: &Caller, mut record: Map<String, Value>) -> Result<E
     check(api, &record)?;
     let mapped = Mapped {
         dataset: "service-request".into(),
+        version: 1,
         op: Op::Upsert,
         key: number,
         division,
@@ -99,7 +100,7 @@ fn system(api: &Api, caller: &Caller, number: &str) -> Result<String, Problem> {
 
 /// The first fault with its place; how many there are.
 fn check(api: &Api, record: &Value) -> Result<(), Problem> {
-    let Some(schema) = api.hub.registry.latest(&"service-request".into()) else { return Err(NOT_FOUND.into()) };
+    let Some(schema) = api.hub.registry.version(&"service-request".into(), 1) else { return Err(NOT_FOUND.into()) };
     let faults = schema.validate(record);
     let Some(first) = faults.first() else { return Ok(()) };
     let all: Vec<String> =

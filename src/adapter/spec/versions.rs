@@ -1,0 +1,57 @@
+//! Which version of a dataset an object writes: `datasets = ["person/v2"]`, and version 1 where it does not say.
+
+use std::collections::BTreeMap;
+
+use base::{
+    envelope::Dataset,
+    error::Fault,
+    schema::{SchemaRegistry, registry::UNKNOWN_SCHEMA},
+};
+
+use super::{
+    AdapterSpec, ObjectSpec, SPEC_VALUE,
+    reader::{Reader, Table},
+};
+
+/// The datasets of an object, and the versions of those that name one.
+pub(super) fn read(reader: &mut Reader<'_>, table: &Table<'_>) -> Option<(Vec<Dataset>, BTreeMap<Dataset, u32>)> {
+    let (mut datasets, mut versions) = (Vec::new(), BTreeMap::new());
+    for written in reader.list(table, "datasets")? {
+        let (name, version) = written.split_once('/').unwrap_or((written.as_str(), "v1"));
+        let dataset = Dataset::from(name);
+        match version.strip_prefix('v').and_then(|major| major.parse::<u32>().ok()) {
+            Some(major @ 1..) if *versions.entry(dataset.clone()).or_insert(major) == major => {}
+            _ => {
+                let expected = "one version of each dataset, such as `person` or `person/v2`";
+                reader.fault_at(table, "datasets", SPEC_VALUE, format!("`{written}` has a wrong version"), expected);
+            }
+        }
+        datasets.push(dataset);
+    }
+    versions.retain(|_, major| *major > 1);
+    Some((datasets, versions))
+}
+
+impl ObjectSpec {
+    /// The version in which it writes a dataset.
+    pub fn version(&self, dataset: &Dataset) -> u32 {
+        self.versions.get(dataset).copied().unwrap_or(1)
+    }
+}
+
+impl AdapterSpec {
+    /// Later versions that it names and the hub does not have: the router would reject every such record.
+    pub fn unknown_versions(&self, registry: &SchemaRegistry) -> Vec<Fault> {
+        let mut faults = Vec::new();
+        for object in &self.objects {
+            for (dataset, major) in object.versions.iter().filter(|(dataset, major)| registry.version(dataset, **major).is_none())
+            {
+                let fault =
+                    Fault::new(UNKNOWN_SCHEMA, format!("`{}` writes `{dataset}/v{major}`, which has no schema", object.name));
+                let file = self.dir.join("adapter.toml").display().to_string();
+                faults.push(fault.in_file(file).hint("`civilhub schema list` shows the known ones"));
+            }
+        }
+        faults
+    }
+}
