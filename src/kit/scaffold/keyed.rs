@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::sniff::columns::is_name;
+use crate::sniff::persons::is_person;
 use base::domain::{phone, resident_id::ResidentId};
 
 /// What is said where there were some.
@@ -12,9 +12,6 @@ pub(super) const EMPTIED: &str =
     "a field whose keys are data, such as names or numbers of persons, is null in the samples: map it by hand if it is needed";
 /// Digits of the shortest identity number; makers of forms name their fields by thirteen.
 const LONG: usize = 15;
-
-/// Last characters of words that begin like a name: 金额, 方式, 周期, 常住地址, 文化程度.
-const WORDS: [char; 12] = ['额', '式', '期', '址', '度', '位', '别', '码', '号', '称', '型', '数'];
 
 /// Whether a name is or holds the number of a person.
 pub(super) fn has_number(name: &str) -> bool {
@@ -95,7 +92,7 @@ impl Keys {
     }
 
     fn are_names(&self) -> bool {
-        self.objects > 0 && self.counts.keys().all(|name| is_name(name) && !name.ends_with(WORDS))
+        self.objects > 0 && self.counts.keys().all(|name| is_person(name))
     }
 
     /// None is in most of the objects.

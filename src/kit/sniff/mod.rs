@@ -10,12 +10,13 @@ use adapter::{
     source::file::files_of,
 };
 use base::{
-    domain::{resident_id::ResidentId, text::is_ideograph},
+    domain::text::is_ideograph,
     error::{Code, Fault},
 };
 
 pub mod columns;
 mod packed;
+pub mod persons;
 mod text;
 mod tree;
 
@@ -152,19 +153,6 @@ fn dbf(bytes: &[u8]) -> Option<Form> {
     // Writers outside of China put the code page of their own Windows there.
     let known = matches!(bytes.get(29)?, 0x00 | 0x4d | 0x7a);
     Some(if known { form } else { form.with("code_page", "ignore") })
-}
-
-/// The rows above the first that tells of a person. No header is looked for from there on: a later row of words alone would be taken
-/// for it, its words be printed, and the rows above it be passed over. A 女 above a number, or beside a 男, heads a column that counts.
-fn above_persons(rows: &[Vec<String>]) -> &[Vec<String>] {
-    let is_word = |cell: &String| cell.chars().any(is_ideograph);
-    let tells = |row: usize| {
-        let has_both = ["男", "女"].iter().all(|sex| rows[row].iter().any(|cell| cell == sex));
-        let is_sex = |at: usize| !has_both && rows.get(row + 1).is_none_or(|below| below.get(at).is_some_and(is_word));
-        let mut cells = rows[row].iter().enumerate();
-        cells.any(|(at, cell)| ResidentId::parse(cell).is_ok() || matches!(cell.as_str(), "男" | "女") && is_sex(at))
-    };
-    &rows[..(0..rows.len()).position(tells).unwrap_or(rows.len())]
 }
 
 /// How many different names a row has.

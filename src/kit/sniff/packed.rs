@@ -5,7 +5,7 @@ use std::io::{Cursor, Read};
 use toml::Value as Toml;
 use zip::ZipArchive;
 
-use super::{Form, LIMIT, above_persons, distinct, has_usual_name, is_header, sniff, text::text};
+use super::{Form, LIMIT, distinct, has_usual_name, is_header, persons::above_persons, sniff, text::text};
 use adapter::decode::{
     inflate,
     xlsx::look::{is_page, look},

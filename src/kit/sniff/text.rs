@@ -3,7 +3,7 @@
 use encoding_rs::{Encoding, UTF_16LE};
 use toml::Value as Toml;
 
-use super::{Form, MAX_LINES, above_persons, has_usual_name, is_header};
+use super::{Form, MAX_LINES, has_usual_name, is_header, persons::above_persons};
 use adapter::decode::{
     charset::Charset,
     mark::{UTF8, wide},

@@ -1,0 +1,78 @@
+//! What stands where a name of a field is expected, and is a person's. Names of fields are printed and kept in drafts.
+
+use super::{columns::is_name, has_usual_name, is_header};
+use base::domain::{
+    resident_id::ResidentId,
+    text::{is_ideograph, nfkc},
+};
+
+/// Last characters of words that begin like a name: 金额, 方式, 周期, 常住地址, 文化程度, 曾用名, 高龄津贴.
+const WORDS: &str = "额式期址度位别码号称型数名贴围案务地间因态级类况员费证化";
+
+/// Whether a text looks like the name of a person, and not like a word.
+pub fn is_person(text: &str) -> bool {
+    is_name(text) && !text.ends_with(|last: char| WORDS.contains(last))
+}
+
+/// Whether it has such a name, as `郭小军(子)` and `/data/郭小军` do.
+pub fn has_person(text: &str) -> bool {
+    text.split(|c: char| !is_ideograph(c) && c != '·').any(is_person)
+}
+
+/// The rows above the first that tells of a person. No header is looked for from there on: a later row of words alone would be taken
+/// for it, its words be printed, and the rows above it be passed over. A 女 above a number, or beside a 男, heads a column that counts.
+pub(super) fn above_persons(rows: &[Vec<String>]) -> &[Vec<String>] {
+    let is_word = |cell: &String| cell.chars().any(is_ideograph);
+    let tells = |row: usize| {
+        let has_both = ["男", "女"].iter().all(|sex| rows[row].iter().any(|cell| cell == sex));
+        let is_sex = |at: usize| !has_both && rows.get(row + 1).is_none_or(|below| below.get(at).is_some_and(is_word));
+        let mut cells = rows[row].iter().enumerate();
+        cells.any(|(at, cell)| ResidentId::parse(cell).is_ok() || matches!(cell.as_str(), "男" | "女") && is_sex(at))
+            || is_header(&rows[row]) && !has_usual_name(&rows[row]) && is_like_others(&rows[row], rows)
+    };
+    &rows[..(0..rows.len()).position(tells).unwrap_or(rows.len())]
+}
+
+/// Whether a row of words has a cell like the others of its column: a name among names, `A001` among `A002`, or a value that comes again.
+fn is_like_others(row: &[String], rows: &[Vec<String>]) -> bool {
+    let shape = |cell: &str| cell.replace(|c: char| c.is_ascii_digit(), "0");
+    row.iter().enumerate().any(|(at, cell)| {
+        // A header may be repeated on each page.
+        let others = rows.iter().filter(|other| other.as_slice() != row).filter_map(|other| other.get(at));
+        let column: Vec<&str> = others.map(String::as_str).filter(|other| !other.is_empty()).collect();
+        let count = |fits: &dyn Fn(&str) -> bool| column.iter().filter(|other| fits(other)).count();
+        let is_half = |count: usize| count > 0 && count * 2 >= column.len();
+        is_person(&nfkc(cell)) && is_half(count(&|other| is_person(&nfkc(other))))
+            || cell.contains(|c: char| c.is_ascii_digit()) && is_half(count(&|other| shape(other) == shape(cell)))
+            || count(&|other| other == cell.as_str()) > 1
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::sniff::sniff;
+
+    fn header(list: &str) -> String {
+        sniff(list.as_bytes(), None).unwrap().header.join(",")
+    }
+
+    /// Name and number of the first person became names of columns.
+    #[test]
+    fn a_list_of_words_has_no_header() {
+        for list in [
+            "郭建军,东村,低保\n何秀兰,西村,五保\n",
+            "欧阳建国,tel 138 4311 2345,低保\n何秀兰,tel 138 4311 2346,五保\n",
+            "欧阳建国,东村,低保\n何秀兰,西村,低保\n马志强,南村,低保\n",
+            "R1,郭建军,220171197001010054\nR2,何秀兰,无\n",
+        ] {
+            assert_eq!(header(list), "F1,F2,F3", "{list}");
+        }
+        assert_eq!(header("郭建军\n何秀兰\n"), "F1");
+    }
+
+    #[test]
+    fn a_header_may_begin_like_a_name_and_come_again() {
+        let page = "户主,曾用名,任职\n郭建军,郭小军,会计\n";
+        assert_eq!(header(&page.repeat(3)), "户主,曾用名,任职");
+    }
+}
