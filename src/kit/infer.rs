@@ -10,7 +10,8 @@ use super::{
     coverage::ignore_key,
     fields,
     flow::Path,
-    scaffold, sniff,
+    scaffold::{self, keyed},
+    sniff,
     sniff::columns::{self, Sort},
     study,
 };
@@ -25,6 +26,9 @@ use store::Store;
 
 /// A file differs from what its adapter declares.
 pub const DRIFT: Code = Code::new(1024);
+
+/// Stands for a name that is a person's.
+const HIDDEN: &str = "***";
 
 /// One line of the difference.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -178,7 +182,7 @@ fn options(object: &ObjectSpec, form: &sniff::Form, bytes: &[u8], drifts: &mut V
     for (name, default) in [("delimiter", Some(",")), ("trailer", None), ("items", None)] {
         let (declared, found) = (declared(name).filter(|value| *value != "none").or(default), form.option(name).or(default));
         if declared != found {
-            drifts.push(Drift::new(name, declared, found));
+            drifts.push(Drift::new(name, declared, found.map(|found| if keyed::is_personal(found) { HIDDEN } else { found })));
         }
     }
     let header = |value: Option<&toml::Value>| value.and_then(toml::Value::as_bool).unwrap_or(true);
@@ -205,8 +209,13 @@ fn compare_columns(spec: &AdapterSpec, one: &Studied<'_>, rows: &[Value], drifts
     }
     let is_known =
         |path: &Path| known.keys().any(|known| near(known, path)) || ignore_key(&spec.ignore, &one.object.name, path).is_some();
+    let format = one.object.options.get("format").and_then(toml::Value::as_str);
+    let harmless = if matches!(format, Some("csv" | "dbf" | "fixed" | "xlsx")) { found.clone() } else { without_data(rows) };
     for column in found.iter().filter(|column| of_row(&&column.path) && !is_known(&column.path)) {
-        drifts.push(Drift::new(format!("column {}", column.path), None, Some(&column.sort.text())));
+        let drift = Drift::new(format!("column {}", shown(&column.path, &harmless)), None, Some(&column.sort.text()));
+        if !drifts.contains(&drift) {
+            drifts.push(drift);
+        }
     }
     let before: Vec<Value> = samples.iter().flat_map(|sample| &sample.rows).map(|row| Value::clone(&row.data)).collect();
     for old in columns::of(&before).iter().filter(|column| is_strict(&column.sort)) {
@@ -215,6 +224,26 @@ fn compare_columns(spec: &AdapterSpec, one: &Studied<'_>, rows: &[Value], drifts
             drifts.push(Drift::new(format!("column {}", old.path), Some(&old.sort.text()), Some(&now.sort.text())));
         }
     }
+}
+
+/// The columns that are left when keys that are data are taken out.
+fn without_data(rows: &[Value]) -> Vec<columns::Column> {
+    let mut rows = rows.to_vec();
+    keyed::empty(rows.iter_mut().collect());
+    keyed::strip(rows.iter_mut().collect());
+    columns::of(&rows)
+}
+
+/// A path as far as it is that of a harmless column.
+fn shown(path: &Path, harmless: &[columns::Column]) -> Path {
+    let shared = |other: &columns::Column| {
+        path.parts.iter().zip(&other.path.parts).take_while(|(own, other)| own == other && !keyed::has_number(own)).count()
+    };
+    let mut parts = path.parts[..harmless.iter().map(shared).max().unwrap_or_default()].to_vec();
+    if parts.len() < path.parts.len() {
+        parts.push(HIDDEN.to_owned());
+    }
+    Path::row(parts)
 }
 
 /// Sorts that are known by the values alone.

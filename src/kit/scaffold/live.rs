@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{Found, Part, program};
+use super::{Found, Part, keyed, program};
 use crate::sniff::{
     self, Form, UNKNOWN_FORM,
     columns::{self, CREATED, Sort, UPDATED},
@@ -89,6 +89,9 @@ fn has_list(value: &Value, fits: fn(&[Value]) -> bool) -> bool {
 pub(super) fn settle(part: &mut Part<'_>, shown: &Shown) {
     let is_table = matches!(shown.rows, Rows::Table(..));
     part.form.options.extend(shown.options.clone());
+    if part.form.option("total").is_some_and(keyed::is_personal) {
+        part.form.options.remove("total");
+    }
     let changed = program::changed(&part.columns).filter(|column| !column.hints(CREATED));
     let mut put = |name: &str, value: &str| part.form.options.insert(name.to_owned(), value.into());
     let name = if is_table { "watermark" } else { "updated" };

@@ -20,7 +20,7 @@ use base::{
 mod document;
 mod invent;
 mod key;
-mod keyed;
+pub(crate) mod keyed;
 mod live;
 mod program;
 mod propose;
@@ -184,12 +184,18 @@ fn in_file(wish: &Wish<'_>, path: &FilePath, bytes: &[u8]) -> Result<Vec<Found>,
 
 fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Found) -> Result<Part<'a>, Fault> {
     let Found { object, mut form, mut rows, key } = found;
-    let emptied = form.format.ends_with("json") && keyed::empty(rows.iter_mut().collect());
+    let is_json = form.format.ends_with("json");
+    let is_keyed =
+        keyed::are_keyed(&rows) || ["items", "rows"].iter().filter_map(|name| form.option(name)).any(keyed::is_personal);
+    let mut emptied = is_json && keyed::empty(rows.iter_mut().collect());
+    // The columns of a table are no data.
+    emptied |= (is_json || form.format == "xml") && form.header.is_empty() && keyed::strip(rows.iter_mut().collect());
     let mut columns = columns::of(&rows);
     let is_all = emptied && columns.iter().all(|column| column.values.is_empty());
     let within = columns.iter().flat_map(|column| &column.path.parts).any(|name| keyed::has_number(name));
-    if is_all || within || keyed::are_keyed(&rows) || form.option("items").is_some_and(keyed::has_number) {
-        return Err(Fault::new(LEAK, "names of fields are names or numbers of persons").hint("give the rows as a list"));
+    if is_all || within || is_keyed {
+        let fault = Fault::new(LEAK, "names of fields are names or numbers of persons");
+        return Err(fault.hint("give the rows as a list, under a name that does not look like a person's"));
     }
     // A row is a set of names: the order of the columns is the file's.
     let header = &form.header;

@@ -267,3 +267,29 @@ fn a_list_may_have_items_of_several_kinds() {
     let mut rows = [0, 1, 2].map(|at| serde_json::json!({ "reach": [{ "phone": at }, { "email": at }] }));
     assert!(!keyed::empty(rows.iter_mut().collect()));
 }
+
+/// They stood in the draft, and `infer` printed them.
+#[test]
+fn names_beside_fields_and_on_the_way_to_the_rows_are_not_kept() {
+    let dir = tempfile::tempdir().unwrap();
+    let (file, names) = (dir.path().join("a.json"), ["郭小军(子)", "欧阳兰"]);
+    let row = |at: usize| {
+        let name = names[at];
+        serde_json::json!({ "BH": format!("R{at}"), "SFZH": NUMBERS[at], "任职": "无", name: 1, "kin": { "n": 1, name: { "age": 3 } } })
+    };
+    let rows = serde_json::json!([row(0), row(1)]);
+    fs::write(&file, rows.to_string()).unwrap();
+    let made = made_from(&file, "person").unwrap();
+    let kept: Vec<String> = made.objects[0].columns.iter().map(|column| column.path.to_string()).collect();
+    assert!(kept.len() == 4 && kept.iter().any(|name| name == "任职"), "{kept:?}");
+    assert_eq!(made.objects[0].to_do, [keyed::EMPTIED]);
+    fs::write(&file, serde_json::json!({ "郭建军": rows }).to_string()).unwrap();
+    let spec = adapter::spec::AdapterSpec::load(&made.dir).unwrap();
+    let told = format!("{:?}", crate::infer::infer(&spec, &spec.objects[0], &file).unwrap());
+    assert!(told.contains("items") && told.contains("column kin.***") && !told.contains(['郭', '欧']), "{told}");
+    assert_eq!(draft(fs::read(&file).unwrap(), "person").unwrap_err()[0].code, LEAK);
+    let xml = "<a><r><BH>R1</BH><郭小军>1</郭小军></r><r><BH>R2</BH></r></a>";
+    assert_eq!(draft(xml, "person").unwrap().1, [keyed::EMPTIED]);
+    let mut spelled = ["guo", "he", "ma", "li", "wu"].map(|name| serde_json::json!({ "n": 1, name: 2 }));
+    assert!(keyed::strip(spelled.iter_mut().collect()) && spelled[0] == serde_json::json!({ "n": 1 }));
+}
