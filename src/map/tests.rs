@@ -129,7 +129,18 @@ fn functions_do_what_they_say() {
     for (expression, value, expected) in cases {
         assert_eq!(eval(expression, json!({"x": value})).unwrap(), expected, "{expression}");
     }
-    assert_eq!(functions::catalogue().len(), 25);
+    assert_eq!(functions::catalogue().len(), 27);
+}
+
+#[test]
+fn birthdays_may_count_from_1970() {
+    let day = |unit: &str, count: Json| eval(&format!("cn_date!({unit}!(.x))"), json!({ "x": count })).ok();
+    assert_eq!(day("unix", json!(-315_648_000)), Some(json!("1960-01-01")));
+    assert_eq!(day("unix_ms", json!("631123200000")), Some(json!("1990-01-01")));
+    assert_eq!(day("unix_ms", json!(583_858_800_000_i64)), Some(json!("1988-07-03")), "a midnight of summer time");
+    for none in [json!(0), json!(null), json!(""), json!(631_123_200_000_i64), json!(i64::MIN)] {
+        assert_eq!(day("unix", none), None);
+    }
 }
 
 #[test]

@@ -50,6 +50,19 @@ pub fn cn_time(value: &str) -> Result<OffsetDateTime, Refusal> {
     moment.ok_or_else(|| refuse(&text, "the time has a wrong form or does not exist", EXPECTED_TIME))
 }
 
+/// A moment that is counted from 1970 in units of so many milliseconds. The number does not show its unit: 631123200 seconds end in
+/// 1990, as many milliseconds in 1970.
+pub fn since_1970(value: &str, unit: i64) -> Result<OffsetDateTime, Refusal> {
+    let refuse = |message: &'static str| Refusal::new(DATE, message, "a whole number, counted from 1970");
+    let count: i64 = tidy(value).parse().map_err(|_| refuse("the time is no whole number"))?;
+    if count == 0 {
+        return Err(refuse("the time is 0, which stands for none"));
+    }
+    let nanos = count.checked_mul(unit).map(|millis| i128::from(millis) * 1_000_000);
+    let moment = nanos.and_then(|nanos| OffsetDateTime::from_unix_timestamp_nanos(nanos).ok()?.checked_to_offset(CHINA));
+    moment.filter(|moment| (1800..2200).contains(&moment.year())).ok_or_else(|| refuse("the time is centuries away"))
+}
+
 /// In `9:00-11:00` the second time would be taken for a zone, in which it is the next day in China.
 fn not_a_span(text: &str, expected: &'static str) -> Result<(), Refusal> {
     let (from, to) = text.split_once(' ').and_then(|(_, clock)| clock.split_once('-')).unwrap_or_default();

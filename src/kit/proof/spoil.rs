@@ -73,8 +73,9 @@ fn impossible(text: &str) -> Option<String> {
     let compact = text.bytes().all(|byte| byte.is_ascii_digit());
     Some(match (compact, digits) {
         (true, 14) => "20170230090000".to_owned(),
+        // Among counts from 1970 any number is a time.
+        (true, 10 | 13) | (false, 9..) => "2017-02-30 09:00:00".to_owned(),
         (true, _) => "20170230".to_owned(),
-        (false, 9..) => "2017-02-30 09:00:00".to_owned(),
         (false, _) => "2017-02-30".to_owned(),
     })
 }

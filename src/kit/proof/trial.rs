@@ -59,7 +59,7 @@ fn of_field(schema: &DatasetSchema, field: &Field) -> Option<Spoil> {
 fn of_function(name: &str) -> Option<Spoil> {
     match name {
         "resident_id" | "resident_id_birth" | "resident_id_sex" | "resident_id_upgrade" => Some(Spoil::CheckDigit),
-        "cn_date" | "cn_time" => Some(Spoil::Date),
+        "cn_date" | "cn_time" | "unix" | "unix_ms" => Some(Spoil::Date),
         "division" => Some(Spoil::Division),
         "code" => Some(Spoil::Code),
         "fen" | "yuan" => Some(Spoil::Number),

@@ -10,7 +10,10 @@ use crate::{
     flow::ANY,
     sniff::columns::{BIRTH, Column, NAME, SEX, Sort},
 };
-use base::domain::{codes::CodeLists, division, uscc};
+use base::{
+    clock::CHINA,
+    domain::{codes::CodeLists, division, uscc},
+};
 
 const NAMES: [&str; 8] = ["李明", "王芳", "张伟", "刘洋", "陈静", "赵强", "孙丽", "周涛"];
 /// Weights and check digits of GB 11643.
@@ -19,7 +22,7 @@ const CHECKS: [char; 11] = ['1', '0', 'X', '9', '8', '7', '6', '5', '4', '3', '2
 /// Texts as short as this are codes or marks.
 const SHORT: usize = 2;
 /// 2017-06-01 09:30 in China, in seconds since 1970.
-const JUNE: usize = 1_496_280_600;
+const JUNE: i64 = 1_496_280_600;
 
 /// Beginning of every invented phone number and card.
 const PHONE: &str = "1390000";
@@ -46,6 +49,14 @@ impl Person {
         let sum: u32 = head.bytes().zip(WEIGHTS).map(|(digit, weight)| u32::from(digit - b'0') * weight).sum();
         let number = format!("{head}{}", CHECKS[(sum % 11) as usize]);
         Self { place, birth, number }
+    }
+
+    /// The time for a column, counted from 1970.
+    fn seconds(&self, column: &Column) -> i64 {
+        if column.hints(BIRTH) {
+            return self.birth.midnight().assume_offset(CHINA).unix_timestamp();
+        }
+        JUNE + i64::try_from(self.place % 28).unwrap_or_default() * 86_400
     }
 
     fn sex(&self) -> &'static str {
@@ -101,9 +112,10 @@ fn text_of(real: &str, column: &Column, person: &Person) -> String {
         Sort::Code("sex") => sex_like(real, column, person),
         Sort::Code(list) if CodeLists::embedded().get(list).is_some_and(|list| list.find(real).is_some()) => real.to_owned(),
         _ if column.hints(SEX) => real.chars().take(1).collect(),
-        Sort::Time if column.epoch().is_some() => {
-            let seconds = JUNE + person.place % 28 * 86_400;
-            if column.epoch() == Some("unix") { seconds.to_string() } else { format!("{seconds}000") }
+        Sort::Time if column.epoch() == Some("unix") => person.seconds(column).to_string(),
+        Sort::Time if column.epoch().is_some() => format!("{}000", person.seconds(column)),
+        Sort::Date | Sort::Time if real.starts_with("/Date(") => {
+            format!("/Date({}000{})/", person.seconds(column), if real.contains('+') { "+0800" } else { "" })
         }
         // Most values make the sort of a column; the others may say anything.
         Sort::Money | Sort::Integer if has_words(real) => digits_like("100", person.place),

@@ -226,15 +226,20 @@ fn said(column: &Column) -> String {
     format!("{name} holds {} ({} % of {})", column.sort.text(), column.share, column.values.len())
 }
 
+/// The time in a column. `cn_time` knows counts from 1970 by their length, which those of birthdays do not have.
+fn moment(column: &Column) -> String {
+    format!("{}!({})", column.epoch().filter(|_| column.hints(BIRTH)).unwrap_or("cn_time"), path(column))
+}
+
 fn expression(field: &Field, column: &Column) -> Option<String> {
     let at = path(column);
     Some(match (&field.kind, &column.sort) {
         (Kind::Code(list), _) => format!("code!(\"{list}\", {at})"),
         (Kind::Money, _) if column.hints(MYRIADS) => return None,
         (Kind::Money, _) => format!("yuan!({at})"),
-        (Kind::Date, _) if column.epoch().is_some() => format!("cn_date!(cn_time!({at}))"),
+        (Kind::Date, _) if column.epoch().is_some() => format!("cn_date!({})", moment(column)),
         (Kind::Date, _) => format!("cn_date!({at})"),
-        (Kind::DateTime, _) => format!("cn_time!({at})"),
+        (Kind::DateTime, _) => moment(column),
         (Kind::Integer, _) => format!("to_int!({at})"),
         (Kind::String, Sort::Identity) => format!("resident_id!({at})"),
         (Kind::String, Sort::Division) if column.hints(HUKOU) => format!("division!({at}, foreign: true)"),

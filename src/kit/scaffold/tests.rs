@@ -293,3 +293,16 @@ fn names_beside_fields_and_on_the_way_to_the_rows_are_not_kept() {
     let mut spelled = ["guo", "he", "ma", "li", "wu"].map(|name| serde_json::json!({ "n": 1, name: 2 }));
     assert!(keyed::strip(spelled.iter_mut().collect()) && spelled[0] == serde_json::json!({ "n": 1 }));
 }
+
+/// The birthday was not mapped, and the sample had another form of time than the source.
+#[test]
+fn times_of_programs_keep_their_form() {
+    let dir = tempfile::tempdir().unwrap();
+    let row = serde_json::json!({ "BH": "R1", "XM": "郭建军", "SFZH": NUMBERS[0], "birthday": -28_800_000, "gxsj": "/Date(1490000000000+0800)/" });
+    fs::write(dir.path().join("a.json"), format!("[{row}]")).unwrap();
+    let made = made_from(&dir.path().join("a.json"), "person").unwrap();
+    let read = |name: &str| fs::read_to_string(made.dir.join(name)).unwrap();
+    assert!(read("a.vrl").contains("record.birth_date = cn_date!(unix_ms!(.birthday))"));
+    assert!(read("samples/a.first.json").contains("/Date(1496280600000+0800)/"));
+    assert!(read("samples/a.first.expected.ndjson").contains("1940-01-05"));
+}

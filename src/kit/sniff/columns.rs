@@ -84,14 +84,21 @@ impl Column {
 
     /// `unix` or `unix_ms` if it holds times that count from 1970. Only the name tells them from the number of a user in `updateBy`.
     pub fn epoch(&self) -> Option<&'static str> {
-        if self.values.is_empty() || !self.hints(MOMENT) || self.hints(BIRTH) {
-            return None;
-        }
-        let have = |length: usize| {
-            let fits = |value: &&String| value.len() == length && value.starts_with('1') && value.parse::<u64>().is_ok();
-            self.values.iter().filter(fits).count() * 100 >= self.values.len() * ENOUGH
+        let have = |fits: &dyn Fn(&str) -> bool| {
+            !self.values.is_empty() && self.values.iter().filter(|value| fits(value)).count() * 100 >= self.values.len() * ENOUGH
         };
-        [(10, "unix"), (13, "unix_ms")].into_iter().find(|(length, _)| have(*length)).map(|(_, format)| format)
+        if self.hints(BIRTH) {
+            let units = [(3_600_000, "unix_ms"), (3_600, "unix")];
+            return units.into_iter().find(|(hour, _)| have(&|value| is_midnight(value, *hour))).map(|(_, format)| format);
+        }
+        let counts =
+            |length: usize| have(&|value| value.len() == length && value.starts_with('1') && value.parse::<u64>().is_ok());
+        let is_change = self.hints(UPDATED) || self.hints(CREATED);
+        match () {
+            () if !self.hints(MOMENT) || self.hints(DURATION) => None,
+            () if counts(13) => Some("unix_ms"),
+            () => (counts(10) && (is_change || !self.hints(TIME_OR_PHONE))).then_some("unix"),
+        }
     }
 
     /// Whether it only counts the lines: the next file gives the number to another row.
@@ -124,6 +131,9 @@ pub const MYRIADS: Hint = Hint(&["万元", "亿元", "千元", "(万)", "（万�
 const DAY: Hint = Hint(&["RQ", "DATE", "日期", "RIQI"], &["RQ"]);
 const MOMENT: Hint =
     Hint(&["TIME", "GMT", "时间", "日期", "SHIJIAN"], &["SJ", "RQ", "DATE", "EDAT", "_AT", "MODIFIED", "UPDATED", "CREATED"]);
+const DURATION: Hint = Hint(&["TIMEOUT"], &["RUNTIME", "RUN_TIME", "LIFETIME", "COSTTIME", "COST_TIME", "TIMES"]);
+/// 时间 and 手机 have the same initials.
+const TIME_OR_PHONE: Hint = Hint(&[], &["SJ"]);
 const LINE: Hint = Hint(&["序号", "行号", "顺序号", "XUHAO"], &[]);
 const PERHAPS_LINE: Hint = Hint(&["XH", "NO", "#"], &[]);
 const NUMBER: Hint = Hint(&["SFZ", "IDCARD", "ID_CARD", "ID_NO", "ID_NUM", "身份证", "身份号", "证件号", "SHENFEN"], &["ZJHM"]);
@@ -226,7 +236,7 @@ fn by_name(column: &Column, share: &dyn Fn(Fits<'_>) -> usize) -> (Sort, usize) 
         return (Sort::Identity, share(&|value| ResidentId::parse(value).is_ok()));
     }
     if column.epoch().is_some() {
-        return (Sort::Time, share(&|value| date::cn_time(value).is_ok()));
+        return (Sort::Time, share(&|value| value.parse::<i64>().is_ok()));
     }
     let sexes = share(&|value| matches!(value, "男" | "女"));
     if sexes >= ENOUGH {
@@ -260,6 +270,13 @@ fn by_name(column: &Column, share: &dyn Fn(Fits<'_>) -> usize) -> (Sort, usize) 
         return (Sort::Key, 100);
     }
     if whole >= ENOUGH { (Sort::Integer, whole) } else { (Sort::Text, 100) }
+}
+
+/// Whether a number is a midnight of China or Greenwich, counted from 1970 with so many units to the hour. A birthday has any number of
+/// digits, and so has the number of a birth certificate.
+fn is_midnight(value: &str, hour: i64) -> bool {
+    let fits = |count: i64| count != 0 && count % hour == 0 && matches!((count / hour).rem_euclid(24), 0 | 15 | 16);
+    value.parse::<i64>().is_ok_and(fits) && date::cn_date(value).is_err()
 }
 
 fn division_like(value: &str) -> bool {
@@ -325,6 +342,23 @@ mod tests {
         for (name, values, expected) in cases {
             let rows = values.map(|value| json!({ name: value }));
             assert_eq!(of(&rows)[0].sort, expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn counts_from_1970_are_told_from_other_numbers() {
+        for (name, values, expected) in [
+            ("birthday", ["-28800000", "631123200000"], Some("unix_ms")),
+            ("CSRQ", ["-315648000", "631123200"], Some("unix")),
+            ("CSRQ", ["19600101", "19900101"], None),
+            ("birthNo", ["220123456", "220123457"], None),
+            ("GXSJ", ["1499043605", "1499043606"], Some("unix")),
+            ("addtime", ["1499043605", "1499043606"], Some("unix")),
+            ("LXSJ", ["1384311234", "1384311235"], None),
+            ("runtime", ["1234567890", "1034567891"], None),
+        ] {
+            let column = of(&values.map(|value| json!({ name: value }))).remove(0);
+            assert_eq!((column.epoch(), column.sort == Sort::Time), (expected, expected.is_some()), "{name}");
         }
     }
 }

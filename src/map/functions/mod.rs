@@ -113,6 +113,18 @@ const UNARY: &[Unary] = &[
         code: date::DATE,
         call: |x| Ok(clock::rfc3339(date::cn_time(x)?)),
     },
+    Unary {
+        name: "unix",
+        usage: "Seconds since 1970, or before it, as RFC 3339 with +08:00.",
+        code: date::DATE,
+        call: |x| Ok(clock::rfc3339(date::since_1970(x, 1000)?)),
+    },
+    Unary {
+        name: "unix_ms",
+        usage: "Milliseconds since 1970, or before it, as RFC 3339 with +08:00.",
+        code: date::DATE,
+        call: |x| Ok(clock::rfc3339(date::since_1970(x, 1)?)),
+    },
     Unary { name: "yyyymm", usage: "A month in any usual form, as `yyyymm`.", code: date::DATE, call: date::yyyymm },
     Unary { name: "fen", usage: "Whole fen as yuan with two decimals.", code: money::MONEY, call: money::fen },
     Unary { name: "yuan", usage: "Yuan with two decimals.", code: money::MONEY, call: money::yuan },
