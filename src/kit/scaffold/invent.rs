@@ -8,7 +8,7 @@ use time::{Date, Duration, macros::date};
 
 use crate::{
     flow::ANY,
-    sniff::columns::{BIRTH, Column, NAME, SEX, Sort},
+    sniff::columns::{BIRTH, Column, NAME, SEX, Sort, ZERO_DATE},
 };
 use base::{
     clock::CHINA,
@@ -104,6 +104,9 @@ fn text_of(real: &str, column: &Column, person: &Person) -> String {
     if real.is_empty() {
         return String::new();
     }
+    if real.starts_with(ZERO_DATE) && real.chars().all(|c| "0-:. ".contains(c)) {
+        return real.to_owned();
+    }
     let name = NAMES[person.place % NAMES.len()];
     match &column.sort {
         Sort::Identity => person.number.clone(),
@@ -129,6 +132,8 @@ fn text_of(real: &str, column: &Column, person: &Person) -> String {
         Sort::Mobile => format!("{PHONE}{:04}", 1 + person.place),
         Sort::BankCard => card(person.place),
         Sort::Uscc => credit_code(person.place),
+        // A flag has no third value.
+        Sort::Integer if column.values.iter().all(|value| value == "0" || value == "1") => (person.place % 2).to_string(),
         Sort::Money | Sort::Integer => digits_like(real, person.place),
         Sort::Code(_) | Sort::Key | Sort::Blank | Sort::Text => plain(real, person.place),
     }

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     flow::{ANY, Path},
-    sniff::columns::{BIRTH, CHANGED, CREATED, Column, DELETED, HUKOU, MYRIADS, Sort, UPDATED},
+    sniff::columns::{BIRTH, CHANGED, CREATED, Column, DELETED, HUKOU, MYRIADS, Sort, UPDATED, ZERO_DATE},
 };
 use base::{
     envelope::event::PROVINCE,
@@ -119,6 +119,13 @@ impl<'a> Draft<'a> {
 
     fn occurred_at(&self) -> String {
         match changed(self.columns) {
+            // A row that was never changed.
+            Some(column) if column.zeros > 0 => {
+                let is_made = |other: &&Column| other.sort == Sort::Time && other.hints(CREATED) && other.zeros == 0;
+                let made = self.columns.iter().filter(is_made).find(|other| is_of_row(other) && self.is_full(other));
+                let (own, other) = (moment(column), made.map_or_else(|| "cn_time!(%read_at)".to_owned(), moment));
+                format!("occurred_at = if {} {{ {own} }} else {{ {other} }}  # {}, or a zero date", has_date(column), said(column))
+            }
             Some(column) => format!("occurred_at = cn_time!({})  # {}: is it the time of the last change?", path(column), said(column)),
             None => "# No column has a time. The time of reading changes when a file is read again: look for a better one.\noccurred_at = cn_time!(%read_at)".to_owned(),
         }
@@ -138,6 +145,13 @@ impl<'a> Draft<'a> {
             return Some(doubtful_mobile(name, &path(column), &comment));
         }
         let write = format!("record.{name} = {value}");
+        if column.zeros > 0 {
+            let otherwise = self.derived(field);
+            if otherwise.is_some() || !field.required {
+                let otherwise = otherwise.map(|line| format!(" else {{ {line} }}")).unwrap_or_default();
+                return Some(format!("if {} {{ {write} }}{otherwise}  {comment}\n", has_date(column)));
+            }
+        }
         Some(if field.required {
             format!("{write}  {comment}\n")
         } else {
@@ -181,7 +195,13 @@ fn doubtful_mobile(name: &str, at: &str, comment: &str) -> String {
 
 /// Whether a column has as many values as any other.
 fn is_full(columns: &[Column], column: &Column) -> bool {
-    columns.iter().filter(|other| is_of_row(other)).all(|other| other.values.len() <= column.values.len())
+    let filled = |column: &Column| column.values.len() + column.zeros;
+    columns.iter().filter(|other| is_of_row(other)).all(|other| filled(other) <= filled(column))
+}
+
+/// The condition that a column with zero dates has a date.
+fn has_date(column: &Column) -> String {
+    format!("!blank({at}) && !starts_with(to_string!({at}), \"{ZERO_DATE}\")", at = path(column))
 }
 
 /// The column that tells when a row was last changed, or at least when something happened.

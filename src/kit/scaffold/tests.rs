@@ -306,3 +306,20 @@ fn times_of_programs_keep_their_form() {
     assert!(read("samples/a.first.json").contains("/Date(1496280600000+0800)/"));
     assert!(read("samples/a.first.expected.ndjson").contains("1940-01-05"));
 }
+
+/// A column of MySQL with some was a text or a key: the birthday was not mapped, and no change of a row was ever read.
+#[test]
+fn zero_dates_are_no_dates() {
+    let rows = [("1970-01-01", "2017-07-03 09:00:00"), ("0000-00-00", "0000-00-00 00:00:00")];
+    let row = |at: usize| {
+        let (born, changed) = rows[at];
+        serde_json::json!({ "id": at, "xm": "郭建军", "sfzh": NUMBERS[at], "csrq": born, "cjsj": "2017-07-01 09:00:00", "gxsj": changed })
+    };
+    let (program, to_do) = live_draft(SQL, "table = 'a'", &["id"], Rows::Table(Vec::new(), vec![row(0), row(1)]));
+    for line in [
+        "{ cn_time!(.gxsj) } else { cn_time!(.cjsj) }",
+        "cn_date!(.csrq) } else { record.birth_date = resident_id_birth!(.sfzh) }",
+    ] {
+        assert!(program.contains(line) && to_do.is_empty(), "{to_do:?}\n{program}");
+    }
+}

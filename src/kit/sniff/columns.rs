@@ -13,6 +13,8 @@ const ENOUGH: usize = 80;
 const MAX_CODES: usize = 40;
 /// What the decoder of a DBF says of each row beside its fields.
 pub const DELETED: &str = "_deleted";
+/// How the date begins that MySQL has where none was given.
+pub const ZERO_DATE: &str = "0000-00-00";
 /// Surnames of nearly everybody.
 const SURNAMES: &str = "王李张刘陈杨赵黄周吴徐孙胡朱高林何郭马罗梁宋郑谢韩唐冯于董萧程曹袁邓许傅沈曾彭吕苏卢蒋蔡贾丁魏薛叶阎余潘杜戴夏钟汪田任姜范方石姚谭廖邹熊金陆郝孔白崔康毛邱秦江史顾侯邵孟龙万段雷钱汤尹黎易常武乔贺赖龚文朴";
 
@@ -69,6 +71,8 @@ pub struct Column {
     pub share: usize,
     /// Values that are not blank.
     pub values: Vec<String>,
+    /// Zero dates, which are not among them.
+    pub zeros: usize,
     /// Every row has a value, all different.
     pub unique: bool,
 }
@@ -181,10 +185,10 @@ pub fn values(value: &Value, parts: &[String], found: &mut Vec<String>) {
 fn column(path: Path, rows: &[Value]) -> Column {
     let mut all = Vec::new();
     rows.iter().for_each(|row| values(row, &path.parts, &mut all));
-    let distinct: BTreeSet<&String> = all.iter().filter(|value| !text::is_blank(value)).collect();
-    let unique = !all.is_empty() && distinct.len() == all.len();
-    let values: Vec<String> = all.iter().filter(|value| !text::is_blank(value)).cloned().collect();
-    let mut column = Column { path, sort: Sort::Text, share: 100, values, unique };
+    let (zeros, values): (Vec<String>, Vec<String>) =
+        all.iter().filter(|value| !text::is_blank(value)).cloned().partition(|value| value.starts_with(ZERO_DATE));
+    let unique = !all.is_empty() && values.iter().collect::<BTreeSet<_>>().len() == all.len();
+    let mut column = Column { path, sort: Sort::Text, share: 100, values, zeros: zeros.len(), unique };
     (column.sort, column.share) = sort(&column);
     column
 }

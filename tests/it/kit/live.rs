@@ -35,6 +35,9 @@ async fn a_database_gives_the_draft_and_its_first_events() {
     let address = format!("sqlite://{}", file.display());
     let (code, said) = run_in(dir.path(), &["adapter", "new", "night-shelter", "--from", &address]);
     assert!(code == Some(1) && said.contains("--table") && said.contains("T_LOG, T_RZ"), "{said}");
+    // It gave a draft that could never be read.
+    let (code, said) = run_in(dir.path(), &["adapter", "new", "night-shelter", "--from", &address, "--table", "T RZ"]);
+    assert!(code == Some(1) && said.contains("CH-2070"), "{said}");
     let new = ["adapter", "new", "night-shelter", "--from", &address, "--table", "T_RZ", "--dataset", "person"];
     let (code, said) = run_in(dir.path(), &new);
     assert_eq!(code, Some(0), "{said}");

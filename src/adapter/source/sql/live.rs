@@ -1,6 +1,6 @@
 //! Tables that nobody has described yet: their names, keys and some rows.
 
-use super::{Options, TABLE, catalogue, connection::Connection, query};
+use super::{Options, TABLE, catalogue, check_name, connection::Connection, query};
 use crate::source::{
     Error,
     live::{Rows, Shown},
@@ -46,6 +46,9 @@ async fn only(connection: &Connection) -> Result<String, Error> {
 }
 
 async fn table(connection: &Connection, name: &str) -> Result<Shown, Error> {
+    if let Some(fault) = check_name("table", name, true) {
+        return Err(Error::Refused(fault.hint("make a view with such a name")));
+    }
     let table = connection.table(name).await?;
     let key = connection.key(name).await?;
     let answer = connection.fetch(query::some(&table, ROWS), table.columns.len()).await?;
