@@ -16,7 +16,9 @@ const ONLY_NEW: &str =
     "no column tells when a row was changed: the hub sees new rows, and changed ones only if another column is named";
 /// What is said where a guess, if it is wrong, leaves rows out without a fault.
 const GUESSED: &str = "`watermark` is a guess: a row that is added or changed without raising this column may never be read";
-const NO_PAGE: &str = "the address names no page: the hub sends `page=1`, `page=2` and so on. Set `page` if it is called otherwise, `offset` if rows are counted, and `first_page = 0` if pages count from 0, or the first is never read";
+const NO_PAGE: &str = "the address names no page: the hub sends `page=1`, `page=2` and so on. Set `page` if it is called otherwise, `offset` if rows are counted (from 1: `first_offset = 1`), and `first_page = 0` if pages count from 0, or the first is never read";
+const FROM_ONE: &str =
+    "the address counts rows from 1: take `first_offset` out if the server counts from 0, or its first row is never read";
 
 /// What interfaces call the code of an answer, and what else they say of how it went; in small letters, without `_`.
 const CODES: [&str; 7] = ["code", "errcode", "errorcode", "retcode", "resultcode", "statuscode", "status"];
@@ -119,6 +121,9 @@ pub(super) fn settle(part: &mut Part<'_>, shown: &Shown) {
     }
     if !is_table && !shown.options.contains_key("page") && !shown.options.contains_key("offset") {
         part.to_do.push(NO_PAGE);
+    }
+    if shown.options.contains_key("first_offset") {
+        part.to_do.push(FROM_ONE);
     }
 }
 

@@ -179,6 +179,7 @@ fn a_guess_that_may_leave_rows_out_is_told() {
         live_draft("kind = 'http_pull'\nbase = 'http://127.0.0.1'", options, &[], answer).1
     };
     assert!(pages("path = '/a'\npage = 'p'").is_empty() && pages("path = '/a'").concat().contains("`first_page = 0`"));
+    assert!(pages("path = '/a'\noffset = 'o'\nfirst_offset = 1").concat().contains("take `first_offset` out"));
 }
 
 /// Two rows of a table had the key `A-1-2`, and one person took the place of the other.

@@ -18,7 +18,7 @@ const DEEPEST: usize = 3;
 const SIZES: [&str; 4] = ["size", "limit", "rows", "perpage"];
 const LENGTHS: [&str; 4] = ["length", "per", "take", "maxresultcount"];
 /// Names of the parameter for the rows that are passed over. `start` may as well be a day, unless it is 0.
-const OFFSETS: [&str; 3] = ["offset", "skip", "skipcount"];
+const OFFSETS: [&str; 5] = ["offset", "skip", "skipcount", "startrow", "startindex"];
 
 /// Asks once, as the address says. `shown` is its path with variables in place of their values: faults and the object are named by it.
 ///
@@ -55,7 +55,11 @@ fn paging(url: &Url) -> toml::Table {
         if first == 0 {
             options.insert("first_page".to_owned(), 0.into());
         }
-    } else if let Some((name, _)) = take(&mut pairs, is_offset) {
+    } else if let Some((name, first)) = take(&mut pairs, is_offset) {
+        // Who skips one row has not begun with the first.
+        if first == 1 && !name.to_lowercase().starts_with("skip") {
+            options.insert("first_offset".to_owned(), 1.into());
+        }
         options.insert("offset".to_owned(), name.into());
     }
     if let Some((name, rows)) = size {
@@ -125,6 +129,8 @@ mod tests {
             ("personType=1&current=1&size=20", "path = '/a?personType=1'\npage = 'current'\nsize = 'size'"),
             ("current=1&length=3&pageNo=1&size=20", "path = '/a?current=1&length=3'\npage = 'pageNo'\nsize = 'size'"),
             ("offset=40&limit=20", "path = '/a'\noffset = 'offset'\nsize = 'limit'"),
+            ("startRow=1&limit=20", "path = '/a'\noffset = 'startRow'\nfirst_offset = 1\nsize = 'limit'"),
+            ("skip=1&limit=20", "path = '/a'\noffset = 'skip'\nsize = 'limit'"),
             ("start=0&length=20", "path = '/a'\noffset = 'start'\nsize = 'length'"),
             ("SkipCount=0&MaxResultCount=20", "path = '/a'\noffset = 'SkipCount'\nsize = 'MaxResultCount'"),
             ("start=20170703&limit=20", "path = '/a?start=20170703'\nsize = 'limit'"),

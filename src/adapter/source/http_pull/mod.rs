@@ -68,6 +68,9 @@ struct Endpoint {
     size: String,
     /// Name of the parameter that says how many rows are passed over; it is sent in place of `page`.
     offset: Option<String>,
+    /// The offset of the first row.
+    #[serde(default)]
+    first_offset: u64,
     since: Option<String>,
     #[serde(default = "page_size")]
     page_size: u64,
@@ -103,7 +106,7 @@ fn first_page() -> u64 {
 /// HTTP sources of one system. Source options: `base` (URL), `timeout` (`60s`), `token`, `token_header` (`authorization`,
 /// with `Bearer`), or `token_url`, `client_id`, `client_secret`, `client_auth` (`basic` or `body`), `scope`. Object options:
 /// `path`, `items` (JSON pointer to the array), `updated` (field), `updated_format`, `page` or `offset`, `size`, `since` (names of the parameters),
-/// `page_size` (100), `first_page` (1), `total` (JSON pointer), `overlap` (`5m`), `code`, `good`, and for cursors `cursor`, `next`, `expired`.
+/// `page_size` (100), `first_page` (1), `first_offset` (0), `total` (JSON pointer), `overlap` (`5m`), `code`, `good`, and for cursors `cursor`, `next`, `expired`.
 ///
 /// # Errors
 /// Every unknown or wrong option.
@@ -159,6 +162,9 @@ fn cursors(endpoint: &Endpoint, faults: &mut Vec<Fault>) {
     }
     if endpoint.cursor.is_some() && endpoint.offset.is_some() {
         faults.push(options::bad("offset", "and `cursor` are two ways to ask for pages").expected("one of them"));
+    }
+    if endpoint.first_offset > u64::from(endpoint.offset.is_some()) {
+        faults.push(options::bad("first_offset", "says where `offset` begins").expected("0 or 1, together with `offset`"));
     }
     if endpoint.code.is_some() == (endpoint.expired.is_empty() && endpoint.good.is_empty()) {
         let list = if endpoint.good.is_empty() { "expired" } else { "good" };
@@ -236,7 +242,7 @@ impl Json {
         let end = at.saturating_add(size);
         let (mut rows, mut bytes) = (Vec::<PageRow>::new(), 0_usize);
         loop {
-            let url = self.page_url(since, Some((name, at.to_string())), end - at);
+            let url = self.page_url(since, Some((name, at.saturating_add(self.endpoint.first_offset).to_string())), end - at);
             let (mut more, total) = match self.ask(url, at == 0).await? {
                 Page::Rows(more, Next::Numbered { total }) => (more, total),
                 Page::Beyond if !rows.is_empty() => (Vec::new(), None),
