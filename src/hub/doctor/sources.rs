@@ -60,12 +60,32 @@ async fn look(spec: &AdapterSpec, env: &BTreeMap<String, String>, inbox: &Path) 
     match spec.kind {
         SourceKind::Sql if text("url").starts_with("odbc:") => driver(slug, &mut sources).await.into(),
         SourceKind::Sql => database(slug, &text("url")).await.into(),
-        SourceKind::HttpPull => service(slug, &text("base")).await,
+        SourceKind::HttpPull => {
+            let mut seen = service(slug, &text("base")).await;
+            seen.findings.extend(unset_in_paths(spec, env));
+            seen
+        }
         SourceKind::Soap => service(slug, &text("url")).await,
         SourceKind::File if source.contains_key("sftp") => service(slug, &text("sftp")).await,
         SourceKind::File => folder(slug, &inbox.join(slug)).into(),
         SourceKind::HttpPush => Finding::ok(Sources, format!("source `{slug}` calls the hub; there is nothing to reach")).into(),
     }
+}
+
+/// Such a path is sent as it is written, for the server may want it so; a server that takes it for a filter gives no rows, and no fault.
+fn unset_in_paths(spec: &AdapterSpec, env: &BTreeMap<String, String>) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for object in &spec.objects {
+        let mut path = object.options.clone();
+        path.retain(|name, _| name == "path");
+        for fault in secrets::resolve(&path, env).err().unwrap_or_default() {
+            let message = format!("source `{}`, object `{}`: {}", spec.slug, object.name, fault.message);
+            let hint =
+                "set it in `[env]` of the configuration or in the environment; until then the path is sent as it is written";
+            findings.push(Finding::warn(Sources, fault.code, message, hint));
+        }
+    }
+    findings
 }
 
 /// As the hub opens it, or leaves it out. Nothing is connected to.
@@ -132,5 +152,20 @@ fn folder(slug: &str, folder: &Path) -> Finding {
             let message = format!("the drop folder `{}` of source `{slug}` cannot be read: {}", folder.display(), error.kind());
             Finding::fail(Sources, NO_INBOX, message, "give the user of the hub the right to read and write there")
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The server opened, and all was well.
+    #[test]
+    fn a_variable_that_a_path_lacks_is_told() {
+        let mut spec = AdapterSpec::load(Path::new("../../adapters/eldercare")).unwrap();
+        spec.objects[0].options.insert("path".to_owned(), "/list?area=${HUB_NO_SUCH_AREA}".into());
+        let found = unset_in_paths(&spec, &BTreeMap::new());
+        assert!(found.len() == 1 && found[0].message.contains("`HUB_NO_SUCH_AREA`"), "{found:?}");
+        assert_eq!(unset_in_paths(&spec, &BTreeMap::from([("HUB_NO_SUCH_AREA".to_owned(), "22".to_owned())])), []);
     }
 }
