@@ -68,14 +68,19 @@ impl Dialect {
         }
     }
 
-    /// Quotes an identifier that has passed [`valid_identifier`]; a schema before a dot is quoted by itself.
+    /// Quotes the name of a table; a schema before a dot is quoted by itself.
+    pub fn quote_table(self, name: &str) -> String {
+        name.split('.').map(|part| self.quote(part)).collect::<Vec<_>>().join(".")
+    }
+
+    /// Quotes one name. Those of columns come from the catalogue, and may have any character.
     pub fn quote(self, name: &str) -> String {
         let (open, close) = match self {
             Self::MySql | Self::OldMySql => ('`', '`'),
             Self::Mssql => ('[', ']'),
             _ => ('"', '"'),
         };
-        name.split('.').map(|part| format!("{open}{part}{close}")).collect::<Vec<_>>().join(".")
+        format!("{open}{}{close}", name.replace(close, &format!("{close}{close}")))
     }
 
     /// A query that gives at most so many rows.
@@ -332,6 +337,11 @@ mod tests {
     fn values_become_text_in_the_database() {
         assert_eq!(Dialect::Postgres.as_text("m", "money"), "CAST(CAST(\"m\" AS NUMERIC) AS TEXT)");
         assert_eq!(Dialect::MySql.as_text("b", "BLOB"), "LOWER(HEX(`b`))");
+        assert_eq!(
+            Dialect::MySql.as_text("No.`1", "int"),
+            "CAST(`No.``1` AS CHAR)",
+            "a dot kept the whole table from being read"
+        );
         assert_eq!(Dialect::MySql.typed("?", "bigint"), "CAST(? AS DECIMAL(65, 0))");
         assert_eq!(Dialect::MySql.typed("?", "binary"), "UNHEX(?)");
         assert_eq!(Dialect::Postgres.typed("$1", "bytea"), "decode($1, 'hex')");

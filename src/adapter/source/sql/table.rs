@@ -46,13 +46,13 @@ impl Table {
 
     /// What a statement reads from: the table, with the columns called as here.
     pub fn relation(&self) -> String {
-        let quote = |name: &str| self.dialect.quote(name);
+        let (table, quote) = (self.dialect.quote_table(&self.name), |name: &str| self.dialect.quote(name));
         if !self.folded {
-            return format!("{} {SOURCE}", quote(&self.name));
+            return format!("{table} {SOURCE}");
         }
         let column = |column: &Column| format!("{} AS {}", quote(&column.name.to_lowercase()), quote(&column.name));
         let columns: Vec<String> = self.columns.iter().map(column).collect();
-        format!("(SELECT {} FROM {}) {SOURCE}", columns.join(", "), quote(&self.name))
+        format!("(SELECT {} FROM {table}) {SOURCE}", columns.join(", "))
     }
 
     /// A column of [`Self::relation`], not of what the statement selects: there it is text, and PostgreSQL would sort by that,
