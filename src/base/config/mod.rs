@@ -146,7 +146,10 @@ pub struct Paths {
 
 impl Paths {
     /// Takes from this folder what is left at its default and is not in the working folder.
-    fn look_in(&mut self, folder: &Path) {
+    ///
+    /// In a working folder that `is_shut`, as that of root after `sudo -u`, a policy would be unreadable, which is a fault; in this
+    /// folder it is missing at worst, and the built-in one holds.
+    fn look_in(&mut self, folder: &Path, is_shut: bool) {
         let defaults = [
             (&mut self.adapters, "adapters"),
             (&mut self.schemas, "schemas"),
@@ -157,17 +160,10 @@ impl Paths {
         ];
         for (path, default) in defaults {
             let there = folder.join(default.trim_start_matches("config/"));
-            if path.as_path() == Path::new(default) && !path.exists() && there.is_dir() {
+            let is_better = there.is_dir() || is_shut && default == "config/policies";
+            if path.as_path() == Path::new(default) && !path.exists() && is_better {
                 *path = there;
             }
-        }
-    }
-
-    /// The same where the working folder may not be entered, as that of root after `sudo -u`. A policy would be unreadable there
-    /// instead of missing, which is a fault; in this folder it is missing, and the built-in one holds.
-    fn look_only_in(&mut self, folder: &Path) {
-        if self.policies == Path::new("config/policies") {
-            self.policies = folder.join("policies");
         }
     }
 }
@@ -270,10 +266,7 @@ impl Config {
         if let Some(data) = data {
             config.hub.data = data.to_owned();
         }
-        config.paths.look_in(Path::new(SYSTEM));
-        if !Path::new(".").exists() {
-            config.paths.look_only_in(Path::new(SYSTEM));
-        }
+        config.paths.look_in(Path::new(SYSTEM), !Path::new(".").exists());
         let mut faults = config.senseless(file);
         faults.extend(workday::load(&config.paths.workdays).err().into_iter().flatten());
         if faults.is_empty() { Ok(config) } else { Err(faults) }

@@ -34,7 +34,7 @@ fn folders_of_the_machine_stand_in_for_those_of_the_working_folder() {
     std::fs::create_dir(machine.path().join("partners")).unwrap();
     let mut paths = Config::load(None, None).unwrap().paths;
     paths.adapters = "elsewhere".into();
-    paths.look_in(machine.path());
+    paths.look_in(machine.path(), false);
     assert_eq!(paths.partners, machine.path().join("partners"));
     assert_eq!((paths.adapters, paths.rules), ("elsewhere".into(), "config/rules".into()), "one is named, one is nowhere");
 }
@@ -78,7 +78,7 @@ fn variables_mean_what_is_written() {
 fn policies_are_not_looked_for_in_a_working_folder_that_is_shut() {
     let policies = |text: &str| {
         let mut paths = load(text).unwrap().paths;
-        paths.look_only_in(Path::new("/machine"));
+        paths.look_in(Path::new("/machine"), true);
         paths.policies
     };
     assert_eq!(policies(""), Path::new("/machine/policies"));

@@ -148,12 +148,9 @@ async fn a_token_in_the_address_stays_out_of_the_draft() {
 /// The draft named `meta.no` and `meta.updateTime`, and the source refused every row for want of them.
 #[tokio::test(flavor = "multi_thread")]
 async fn key_and_time_may_lie_within_a_field() {
-    let answer = || async {
-        let rows = PEOPLE.map(|row| json!({ "meta": { "no": row[0], "updateTime": row[4] }, "name": row[1], "idCard": row[2] }));
-        Json(json!({ "list": rows }))
-    };
-    let (dir, address) = (room(&[]), serve(Router::new().route("/people", get(answer))).await + "/people?page=1");
-    let (code, said) = run_in(dir.path(), &["adapter", "new", "shelters", "--from", &address, "--dataset", "person"]);
+    let dir = room(&[]);
+    let rows = PEOPLE.map(|row| json!({ "meta": { "no": row[0], "updateTime": row[4] }, "name": row[1], "idCard": row[2] }));
+    let (code, said) = draft_of(dir.path(), rows, "").await;
     assert_eq!(code, Some(0), "{said}");
     let text = fs::read_to_string(dir.path().join("adapters/shelters/adapter.toml")).unwrap();
     assert!(text.contains("key = [\"meta.no\"]") && text.contains("updated = \"meta.updateTime\""), "{text}");
