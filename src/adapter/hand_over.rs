@@ -36,7 +36,7 @@ use base::{
 };
 use bus::{
     Bus, Message,
-    send::{Ordered, publish_all},
+    send::{self, Ordered, Sent},
 };
 use map::{MapRuntime, Row};
 use store::{
@@ -120,7 +120,7 @@ impl HandOver {
         self.measure(batch, &mapped);
         self.columns.look(&batch.rows);
         let publish = Lap::begin();
-        if !self.send(std::mem::take(&mut mapped.messages)).await {
+        if !self.send(std::mem::take(&mut mapped.messages)).await? {
             return Ok(false);
         }
         export::mapped(&self.spec.slug, batch.rows.len(), &mapped.events, read, map, publish.end());
@@ -138,16 +138,17 @@ impl HandOver {
     /// Publishes events that no row gave. `false` if cancelled before.
     pub(super) async fn publish(&self, mut events: Vec<Event>) -> Result<bool, Error> {
         trace::stamp(&mut events);
-        Ok(self.send(events.iter().map(ordered).collect()).await)
+        self.send(events.iter().map(ordered).collect()).await
     }
 
-    async fn send(&self, messages: Vec<Ordered>) -> bool {
+    async fn send(&self, messages: Vec<Ordered>) -> Result<bool, Error> {
         let records = messages.len();
-        let sent = publish_all(self.shared.bus.as_ref(), messages, &self.shared.cancel).await;
+        let Shared { bus, store, keys, cancel, .. } = &self.shared;
+        let sent = publish_records(bus.as_ref(), store, keys, messages, cancel).await?;
         if sent {
             record::records_published(&self.spec.slug, records);
         }
-        sent
+        Ok(sent)
     }
 
     fn measure(&self, batch: &Batch, mapped: &Mapped) {
@@ -257,6 +258,28 @@ impl HandOver {
             body: bad.raw.clone().into_bytes(),
             place: None,
         }
+    }
+}
+
+/// Publishes records; one that is too large for the bus becomes a dead letter, and counts as handed over. `false` if cancelled before.
+pub async fn publish_records(
+    bus: &dyn Bus,
+    store: &Store,
+    keys: &Keys,
+    mut messages: Vec<Ordered>,
+    cancel: &CancellationToken,
+) -> Result<bool, Error> {
+    loop {
+        let (limit, left) = match send::publish(bus, messages, cancel).await {
+            Sent::All => return Ok(true),
+            Sent::Stopped => return Ok(false),
+            Sent::TooLarge { limit, left } => (limit, left),
+        };
+        // Before the rest goes: the router notes which words came after a letter, so that its replay undoes none of them.
+        let large = left.iter().filter(|one| !one.fits(limit)).map(|one| &one.message.body[..]);
+        let large: Vec<_> = large.map(|body| (body, bus::too_large(body.len(), limit))).collect();
+        dead::unsent::reject(store, keys, large).await?;
+        messages = left.into_iter().filter(|one| one.fits(limit)).collect();
     }
 }
 

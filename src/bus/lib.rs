@@ -1,7 +1,8 @@
 //! The bus: durable queues with publisher confirms, in batches. Two backends, one trait, one test suite.
 //!
 //! Only [`Confirm::Stored`] is success. A nack, a returned message, a time-out and a closed channel are failures
-//! and the caller publishes again; ids are derived, so a repeat does no harm.
+//! and the caller publishes again; ids are derived, so a repeat does no harm. Only what is [`Confirm::TooLarge`] is
+//! not published again: the caller sets it aside.
 //!
 //! Two kinds of queue: the partitions `records.<n>`, chosen by the hash of the partition key and consumed by one
 //! active consumer each, and one `deliver.<subscription>` per receiver, addressed by name. A partition of its own,
@@ -41,6 +42,9 @@ pub const BLOCKED: Code = Code::new(7004);
 /// What the embedded bus has written is damaged.
 pub const DAMAGED: Code = Code::new(7005);
 
+/// A message is larger than the broker allows.
+pub const TOO_LARGE: Code = Code::new(7006);
+
 /// Why a call on the bus failed as a whole.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -79,6 +83,13 @@ impl Error {
         };
         Fault::new(code, self.to_string()).hint(hint)
     }
+}
+
+/// The fault of a message of `size` bytes at a broker that takes `limit`.
+pub fn too_large(size: usize, limit: usize) -> Fault {
+    Fault::new(TOO_LARGE, format!("the broker takes no message of {size} bytes"))
+        .expected(format!("at most {limit} bytes"))
+        .hint("raise `max_message_size` in `rabbitmq.conf` of each node, then `civilhub dead replay --code CH-7006`")
 }
 
 /// What to do about a limit of connections or queues.
@@ -140,6 +151,8 @@ pub enum Confirm {
     TimedOut,
     /// The connection or channel went away before the answer came.
     Closed,
+    /// It has more bytes than the broker's `limit`. Nothing that follows it in its batch is stored.
+    TooLarge { limit: usize },
 }
 
 impl Confirm {
@@ -151,7 +164,13 @@ impl Confirm {
             Self::Nacked => Some("nacked"),
             Self::TimedOut => Some("timed_out"),
             Self::Closed => Some("closed"),
+            Self::TooLarge { .. } => Some("too_large"),
         }
+    }
+
+    /// The broker's limit in bytes, if the message is above it.
+    pub fn limit(&self) -> Option<usize> {
+        if let Self::TooLarge { limit } = self { Some(*limit) } else { None }
     }
 }
 

@@ -18,21 +18,46 @@ pub struct Ordered {
     pub order: u64,
 }
 
-/// Publishes all messages; repeats what was not confirmed, and what followed it in its key, until everything is stored.
-///
-/// Returns `false` when cancelled before that: the caller must then treat nothing of the batch as published.
-pub async fn publish_all(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationToken) -> bool {
+impl Ordered {
+    /// Whether a broker with this limit takes it.
+    pub fn fits(&self, limit: usize) -> bool {
+        self.message.body.len() <= limit
+    }
+}
+
+/// How the publishing of a batch ended.
+#[derive(Debug)]
+pub enum Sent {
+    /// The bus has everything.
+    All,
+    /// Cancelled before that: the caller must treat nothing of the batch as published.
+    Stopped,
+    /// Some of what is `left` has more than `limit` bytes. The caller sets that aside and publishes the rest.
+    TooLarge { limit: usize, left: Vec<Ordered> },
+}
+
+/// Publishes all messages; repeats what was not confirmed, and what followed it in its key, until everything is stored or the broker
+/// says that something never will be.
+pub async fn publish(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationToken) -> Sent {
     Step::new(Stage::Publish).records(batch.len()).run(until_stored(bus, batch, cancel)).await
 }
 
-async fn until_stored(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationToken) -> bool {
+/// The same for who has no place to set a message aside; whether the bus has everything.
+pub async fn publish_all(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationToken) -> bool {
+    matches!(publish(bus, batch, cancel).await, Sent::All)
+}
+
+async fn until_stored(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationToken) -> Sent {
     let mut pause = PAUSE.0;
     let mut left = batch;
     loop {
         let confirms = bus.publish(left.iter().map(|ordered| ordered.message.clone()).collect()).await;
         left = unconfirmed(left, &confirms);
         if left.is_empty() {
-            return true;
+            return Sent::All;
+        }
+        if let Some(limit) = confirms.iter().find_map(Confirm::limit) {
+            return Sent::TooLarge { limit, left };
         }
         tracing::warn!(
             records = left.len(),
@@ -40,7 +65,7 @@ async fn until_stored(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationT
             "the bus has not confirmed part of a batch, publishing it again"
         );
         tokio::select! {
-            () = cancel.cancelled() => return false,
+            () = cancel.cancelled() => return Sent::Stopped,
             () = tokio::time::sleep(pause) => pause = (pause * 2).min(PAUSE.1),
         }
     }

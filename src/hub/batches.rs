@@ -10,12 +10,14 @@ use time::OffsetDateTime;
 use tokio_util::sync::CancellationToken;
 
 use super::Hub;
-use adapter::{event::EventMaker, hand_over::ordered};
+use adapter::{
+    event::EventMaker,
+    hand_over::{ordered, publish_records},
+};
 use base::{
     clock,
     envelope::{Event, Op, System, event::PROVINCE},
 };
-use bus::send::publish_all;
 use map::{Mapped, Row};
 use store::ledger::handed_over;
 use store::{Error, Row as Found};
@@ -64,7 +66,7 @@ async fn step(hub: &Hub, allowed: &str, cancel: &CancellationToken) -> Result<bo
 async fn hand_over(hub: &Hub, row: &Found, bytes: &[u8], cancel: &CancellationToken) -> Result<bool, Error> {
     let day = clock::day_of(row.int(4));
     let events = events(hub, row, bytes, &day);
-    if !publish_all(hub.bus.as_ref(), events.iter().map(ordered).collect(), cancel).await {
+    if !publish_records(hub.bus.as_ref(), &hub.store, &hub.keys, events.iter().map(ordered).collect(), cancel).await? {
         return Ok(false);
     }
     let mut tx = hub.store.begin().await?;

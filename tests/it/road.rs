@@ -1,6 +1,7 @@
 //! The road of a record in one process: a scripted source, the router, scripted receivers, on the embedded bus and both stores.
 
 mod ends;
+mod large;
 mod letters;
 mod old;
 mod order;
@@ -125,8 +126,12 @@ impl Road {
 
     /// Reads the source to its end. `said` is all that it says, from the beginning of the test.
     async fn read(&self, said: &[Said]) {
+        self.read_on(self.bus.clone(), said).await;
+    }
+
+    /// The same on what stands for the bus.
+    async fn read_on(&self, bus: Arc<dyn Bus>, said: &[Said]) {
         let cancel = CancellationToken::new();
-        let bus: Arc<dyn Bus> = Arc::<EmbeddedBus>::clone(&self.bus);
         let shared = Shared {
             bus,
             store: self.store.clone(),

@@ -195,6 +195,7 @@ const MAY: &[(&str, &str)] = &[
     ("store::rights", "pool setup steps"),
     ("store::health", "error rights setup steps"),
     ("store::copies", "pack sealed"),
+    ("store::dead", "ledger"),
     ("store::facts", "sealed"),
     ("store::latest", "pack"),
     ("store::ledger", "pack process"),

@@ -82,7 +82,7 @@ metrics! {
     Replayed = Counter "civilhub_dead_letters_replayed_total" [Stage] "Dead letters that an operator sent on their way again and that the bus has confirmed";
     Redeliveries = Counter "civilhub_redeliveries_total" [Stage] "Messages that the bus handed out a second time: a consumer died or gave them back";
     BatchesRepeated = Counter "civilhub_batches_repeated_total" [Stage] "Batches that failed as a whole (store or bus away, or a panic) and are tried again";
-    ConfirmsFailed = Counter "civilhub_confirms_failed_total" [Outcome] "Messages that the bus did not confirm and that are published again: returned, nacked, timed_out or closed";
+    ConfirmsFailed = Counter "civilhub_confirms_failed_total" [Outcome] "Messages that the bus did not confirm and that are published again: returned, nacked, timed_out or closed; too_large ones are set aside";
     BatchSeconds = Histogram "civilhub_batch_seconds" [Stage] "Time of one batch in one stage; route holds the publish within it";
     TransactionSeconds = Histogram "civilhub_store_transaction_seconds" [] "Time from the start of a write transaction to the end of its commit, with the wait for the writer";
     QueueMessages = Gauge "civilhub_queue_messages" [Queue] "Messages in a queue, waiting or handed out and not settled";

@@ -31,7 +31,7 @@ const OPEN: [(Stage, &str); 6] = [
 /// What becomes of a record in the router, and of a delivery; why a message was not confirmed.
 const FATES: [&str; 6] = ["dispatched", "rejected", "parked", "superseded", "duplicate", "seen"];
 const OUTCOMES: [&str; 3] = ["delivered", "refused", "unavailable"];
-const FAILURES: [&str; 4] = ["returned", "nacked", "timed_out", "closed"];
+const FAILURES: [&str; 5] = ["returned", "nacked", "timed_out", "closed", "too_large"];
 
 /// Shows every counter whose labels are known at 0. What a counter begins with is no growth to who scrapes it, so one that is
 /// first seen at 500 raises no alarm.

@@ -44,7 +44,7 @@ pub enum Trouble {
     Permission,
     #[error("it takes no messages: too little memory or disk")]
     Blocked,
-    #[error("it takes no message of 4 MiB: one record above its limit would hold up all behind it")]
+    #[error("it takes no message of 4 MiB: a record above its limit becomes a dead letter")]
     Small,
 }
 

@@ -50,15 +50,24 @@ pub(super) async fn publish(channel: &Channel, names: &Names, batch: &[Message],
         confirms.push(answer.map_or(Confirm::TimedOut, |answer| read(answer, &mut returned)));
     }
     // Publishing again does not help then, and only the broker's words tell why: a message above its limit, a missing right.
+    let limit = refusal.as_ref().and_then(size_limit);
     if let Some(error) = refusal {
         tracing::warn!(%error, "the broker closed the channel of a batch");
     }
     for (confirm, message) in confirms.iter_mut().zip(batch) {
         if returned.contains(message.id.as_str()) {
             *confirm = Confirm::Returned;
+        } else if let Some(limit) = limit.filter(|limit| message.body.len() > *limit) {
+            *confirm = Confirm::TooLarge { limit };
         }
     }
     confirms
+}
+
+/// `max_message_size`, which the protocol tells in no other way than by the last word of such a refusal.
+fn size_limit(error: &Error) -> Option<usize> {
+    let Error::Refused(text) = error else { return None };
+    text.split_once("message size ")?.1.split_once("max size ")?.1.trim().parse().ok()
 }
 
 /// Tries whether the broker takes messages, with one that goes nowhere.
@@ -105,4 +114,20 @@ fn read(answer: lapin::Result<Confirmation>, returned: &mut FxHashSet<String>) -
     let id = back.and_then(|back| back.properties.message_id().as_ref().map(ToString::to_string));
     returned.extend(id);
     confirm
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_is_read_from_the_refusal() {
+        for (text, limit) in [
+            ("PRECONDITION_FAILED - message size 2000 is larger than configured max size 1500", Some(1500)),
+            ("PRECONDITION_FAILED - message size 536870913 is larger than max size 536870912", Some(512 << 20)),
+            ("ACCESS_REFUSED - access to exchange 'records' in vhost '/' refused for user 'hub'", None),
+        ] {
+            assert_eq!(size_limit(&Error::Refused(text.to_owned())), limit, "{text}");
+        }
+    }
 }

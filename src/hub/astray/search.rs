@@ -13,7 +13,7 @@ use base::{
 };
 use bus::{
     Message,
-    send::{Ordered, publish_all},
+    send::{self, Ordered, Sent},
 };
 use store::{
     Error, Row, Store,
@@ -264,7 +264,7 @@ async fn take_care(hub: &Hub, missed: Vec<Missed>, cancel: &CancellationToken) -
         tracing::warn!(records = deletions, "deletions are sent again with their subject and without their key fields");
     }
     let named = hub.router().with_persons(events).await?;
-    let (mut messages, mut sent) = (Vec::new(), Vec::new());
+    let (mut messages, mut sent) = (Vec::new(), Vec::<Missed>::new());
     for (one, (event, _)) in ones.into_iter().zip(named) {
         let copies = hub.agreements.outgoing(&event, clock::today());
         match copies.into_iter().find(|copy| copy.subscription.as_str() == one.to) {
@@ -275,10 +275,17 @@ async fn take_care(hub: &Hub, missed: Vec<Missed>, cancel: &CancellationToken) -
             None => lost.push(one),
         }
     }
-    if !publish_all(hub.bus.as_ref(), messages, cancel).await {
-        return Ok(());
+    loop {
+        let (limit, left) = match send::publish(hub.bus.as_ref(), messages, cancel).await {
+            Sent::All => return write_down(hub, &sent, &past, &lost).await,
+            Sent::Stopped => return Ok(()),
+            Sent::TooLarge { limit, left } => (limit, left),
+        };
+        // The router says why when the source is read again.
+        let large: BTreeSet<String> = left.iter().filter(|one| !one.fits(limit)).map(|one| one.message.id.clone()).collect();
+        lost.extend(sent.extract_if(.., |one| large.contains(one.delivery.as_str())));
+        messages = left.into_iter().filter(|one| one.fits(limit)).collect();
     }
-    write_down(hub, &sent, &past, &lost).await
 }
 
 /// Ledger, books and dead letters, in one transaction. What was sent again is owed as before.

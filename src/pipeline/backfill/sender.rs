@@ -19,7 +19,7 @@ use base::{
 };
 use bus::{Bus, Confirm, Message};
 use store::{
-    Error, Store, latest,
+    Error, Store, dead, latest,
     ledger::handed_over,
     process::{self, Process},
 };
@@ -225,10 +225,7 @@ impl Sender {
             going.extend(event.filter(|event| !self.agreements.outgoing(event, clock::today()).is_empty()));
         }
         let began = Instant::now();
-        let confirms = self.bus.publish(going.iter().map(Message::record).collect()).await;
-        if confirms.iter().any(|confirm| *confirm != Confirm::Stored) {
-            return Err(Error::Unreachable("the bus has not confirmed the records".to_owned()));
-        }
+        self.publish(going.iter().map(Message::record).collect()).await?;
         let sent = i64::try_from(going.len()).unwrap_or(i64::MAX);
         pace.mine = self.advance(&order, next, [seen, sent], false).await?.then_some(next);
         pace.open = pace.mine.map(|_| open);
@@ -236,6 +233,22 @@ impl Sender {
             pace.under_way = Some((began, going.into_iter().map(|event| event.occurrence).collect()));
         }
         Ok(Step::On)
+    }
+
+    /// A record that is too large for the bus becomes a dead letter.
+    async fn publish(&self, mut messages: Vec<Message>) -> Result<(), Error> {
+        let mut confirms = self.bus.publish(messages.clone()).await;
+        if let Some(limit) = confirms.iter().find_map(Confirm::limit) {
+            let large = messages.iter().map(|message| &message.body[..]).filter(|body| body.len() > limit);
+            let large: Vec<_> = large.map(|body| (body, bus::too_large(body.len(), limit))).collect();
+            dead::unsent::reject(&self.store, &self.keys, large).await?;
+            messages.retain(|message| message.body.len() <= limit);
+            confirms = self.bus.publish(messages).await;
+        }
+        if confirms.iter().any(|confirm| *confirm != Confirm::Stored) {
+            return Err(Error::Unreachable("the bus has not confirmed the records".to_owned()));
+        }
+        Ok(())
     }
 
     /// An order begins when every router knows the agreement: from then on what is new reaches the partner by itself.

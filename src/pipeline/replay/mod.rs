@@ -124,8 +124,8 @@ async fn send_some(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<(), Erro
     for (row, confirm) in sendable.into_iter().zip(bus.publish(messages).await) {
         match confirm {
             Confirm::Stored => sent.push(row),
-            // There is no such queue: the receiver is gone.
-            Confirm::Returned => back.push(row),
+            // There is no such queue: the receiver is gone. Or the broker's limit is still too low.
+            Confirm::Returned | Confirm::TooLarge { .. } => back.push(row),
             Confirm::Nacked | Confirm::TimedOut | Confirm::Closed => refused += 1,
         }
     }

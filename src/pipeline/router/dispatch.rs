@@ -1,18 +1,25 @@
 //! Govern and dispatch: one copy for each receiver, with only the fields of its agreement.
 
-use std::hash::{Hash, Hasher};
+use std::{
+    cmp::Reverse,
+    hash::{Hash, Hasher},
+};
 
-use rustc_hash::{FxHashSet, FxHasher};
+use rustc_hash::{FxHashMap, FxHashSet, FxHasher};
 use time::Date;
+use tokio_util::sync::CancellationToken;
 
 use super::{Fate, Item, NO_AGREEMENT, Router, fence::behind, supervise, withdraw::Holdings};
 use base::{
-    envelope::{PartitionKey, SubscriptionId},
+    envelope::{DeliveryId, PartitionKey, SubscriptionId},
     error::Fault,
     govern::Outgoing,
     telemetry::trace,
 };
-use bus::{Message, send::Ordered};
+use bus::{
+    Bus, Message,
+    send::{self, Ordered, Sent},
+};
 
 /// Who gets a copy of a record, and by what right.
 #[derive(Debug, Clone)]
@@ -20,20 +27,21 @@ pub(crate) struct Copy {
     pub subscription: SubscriptionId,
     pub agreement: String,
     pub purpose: String,
+    pub delivery: DeliveryId,
 }
 
 /// Decides the receivers of every open record; gives the messages for them, in order. One without a receiver holds back the rest
 /// of its key, in this batch as in the next.
 pub(crate) fn dispatch(items: &mut [Item], router: &Router, holdings: &mut Holdings, today: Date) -> Vec<Ordered> {
     let mut held: FxHashSet<PartitionKey> = FxHashSet::default();
-    let mut messages = Vec::with_capacity(items.len());
+    let mut messages: Vec<Ordered> = Vec::with_capacity(items.len());
     for item in items.iter_mut().filter(|item| matches!(item.fate, Fate::Open)) {
         if item.event.backfill.is_none() && held.contains(&item.event.partitionkey) {
             item.fate = behind();
             continue;
         }
         let mut all = router.agreements.outgoing(&item.event, today);
-        let mut is_covered = !all.is_empty();
+        let (mut is_covered, first) = (!all.is_empty(), messages.len());
         match holdings.withdraw(item, &mut all, &router.agreements, today) {
             Ok(mut withdrawals) => {
                 is_covered |= !withdrawals.is_empty();
@@ -49,8 +57,11 @@ pub(crate) fn dispatch(items: &mut [Item], router: &Router, holdings: &mut Holdi
         let mut copies = Vec::new();
         for mut outgoing in all {
             messages.push(message(&mut outgoing));
-            copies.push(Copy { subscription: outgoing.subscription, agreement: outgoing.agreement, purpose: outgoing.purpose });
+            let Outgoing { subscription, agreement, purpose, delivery, .. } = outgoing;
+            copies.push(Copy { subscription, agreement, purpose, delivery });
         }
+        // The largest first: a broker that refuses it stores none of the others, and the record can be set aside as a whole.
+        messages[first..].sort_by_key(|one| Reverse(one.message.body.len()));
         item.fate = if is_covered {
             put_away(item, router);
             Fate::Dispatched(copies)
@@ -64,6 +75,57 @@ pub(crate) fn dispatch(items: &mut [Item], router: &Router, holdings: &mut Holdi
         };
     }
     messages
+}
+
+/// Publishes the copies of a batch, but for records of which one is too large for the bus. `false` if cancelled before.
+pub(crate) async fn publish(
+    bus: &dyn Bus,
+    (items, withdrawals): (&mut [Item], &mut Vec<Item>),
+    mut messages: Vec<Ordered>,
+    cancel: &CancellationToken,
+) -> bool {
+    loop {
+        messages = match send::publish(bus, messages, cancel).await {
+            Sent::All => return true,
+            Sent::Stopped => return false,
+            Sent::TooLarge { limit, left } => set_aside(items, withdrawals, left, limit),
+        };
+    }
+}
+
+/// Parks the records that have a copy above the limit, and the rest of their keys behind them; gives the messages of the others.
+fn set_aside(items: &mut [Item], withdrawals: &mut Vec<Item>, mut left: Vec<Ordered>, limit: usize) -> Vec<Ordered> {
+    let large: FxHashMap<String, usize> =
+        left.iter().filter(|one| !one.fits(limit)).map(|one| (one.message.id.clone(), one.message.body.len())).collect();
+    let mut held: FxHashSet<PartitionKey> = FxHashSet::default();
+    let mut unsent: FxHashSet<String> = FxHashSet::default();
+    for item in items {
+        let size = deliveries(item).filter_map(|delivery| large.get(delivery).copied()).max();
+        // What one receiver gets late neither holds a key nor waits for one.
+        let is_live = item.event.backfill.is_none();
+        // The fence has judged it by a word that is not said after all.
+        let is_judged = matches!(item.fate, Fate::Dispatched(_) | Fate::Duplicate { .. } | Fate::Superseded);
+        let fate = match size {
+            _ if is_live && is_judged && held.contains(&item.event.partitionkey) => behind(),
+            Some(size) if is_live => {
+                held.insert(item.event.partitionkey.clone());
+                Fate::Parked(bus::too_large(size, limit))
+            }
+            Some(size) => Fate::Rejected(vec![bus::too_large(size, limit)]),
+            None => continue,
+        };
+        unsent.extend(deliveries(item).map(str::to_owned));
+        item.withdrawn.clear();
+        item.fate = fate;
+    }
+    withdrawals.retain(|withdrawal| deliveries(withdrawal).all(|delivery| !unsent.contains(delivery)));
+    left.retain(|one| !unsent.contains(&one.message.id));
+    left
+}
+
+/// Its copies, and the withdrawals that it causes.
+fn deliveries(item: &Item) -> impl Iterator<Item = &str> {
+    item.copies().iter().map(|copy| &copy.delivery).chain(item.withdrawn.values()).map(DeliveryId::as_str)
 }
 
 /// Takes what the commit needs of a record while it is in the processor's cache. As a tree it weighs several times its bytes, and would

@@ -20,7 +20,7 @@ use base::{
         stage::{self, Stage, Step},
     },
 };
-use bus::{Consumer, Queue, Received, Settle, Tag, gather::Gather, send::publish_all};
+use bus::{Consumer, Queue, Received, Settle, Tag, gather::Gather};
 use store::{Error, latest::Packer, ledger::chain::Chain};
 
 /// Pause before a broken consumer or a failed batch is tried again.
@@ -124,7 +124,7 @@ async fn handle(
     let today = clock::today();
     let mut holdings = withdraw::look_up(router, &items, today).await?;
     let messages = dispatch::dispatch(&mut items, router, &mut holdings, today);
-    if !publish_all(router.bus.as_ref(), messages, cancel).await {
+    if !dispatch::publish(router.bus.as_ref(), (&mut items, &mut holdings.made), messages, cancel).await {
         return Err(Error::Unreachable("stopped before the bus confirmed the deliveries".to_owned()));
     }
     // Withdrawals are counted like records, and are none of the bus.

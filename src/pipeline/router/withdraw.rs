@@ -189,6 +189,7 @@ fn counted(event: Event, copy: &Outgoing, holder: &Holder) -> Item {
         subscription: copy.subscription.clone(),
         agreement: copy.agreement.clone(),
         purpose: copy.purpose.clone(),
+        delivery: copy.delivery.clone(),
     };
     Item { withdraws: Some(holder.event.clone()), ..Item::new(event, &bytes::Bytes::new(), Fate::Dispatched(vec![to])) }
 }

@@ -2,6 +2,10 @@
 
 use std::time::Duration;
 
+use bus::{
+    Bus, Confirm, Message, Route, Topology,
+    rabbit::{RabbitBus, RabbitOptions},
+};
 use sqlx::AssertSqlSafe;
 use store::{Store, health};
 
@@ -117,8 +121,21 @@ async fn a_broker_that_takes_only_small_messages_and_a_user_who_may_not_write_or
     broker.ctl(&["eval", small]).await;
     let (code, findings, text) = site.doctor(&[]).await;
     assert!(code == Some(0) && findings.iter().any(|finding| finding["code"] == "CH-8222"), "{text}");
+    the_bus_names_the_limits(&broker).await;
     for (name, write, read) in [("no writing", "^$", ".*"), ("no reading", ".*", "^$")] {
         broker.ctl(&["set_permissions", "-p", "/", "guest", ".*", write, read]).await;
         check(&site, name, "CH-8217", "broker", "set_permissions").await;
     }
+}
+
+/// Of a broker that takes 1,000 bytes.
+async fn the_bus_names_the_limits(broker: &Broker) {
+    let options = RabbitOptions { prefix: "limits.".to_owned(), ..RabbitOptions::new(broker.url()) };
+    let bus = RabbitBus::connect(options).await.unwrap();
+    bus.declare(&Topology { partitions: 0, subscriptions: vec!["bank".into()] }).await.unwrap();
+    let message =
+        |size: usize| Message { route: Route::Deliver("bank".into()), id: size.to_string(), body: vec![0_u8; size].into() };
+    assert_eq!(bus.publish(vec![message(1001), message(1)]).await, [Confirm::TooLarge { limit: 1000 }, Confirm::Closed]);
+    assert_eq!(bus.publish(vec![message(1000)]).await, [Confirm::Stored]);
+    bus.close().await;
 }

@@ -1,0 +1,53 @@
+//! Records that the bus will never take. Whoever has them rejects them as the router would have: to books, ledger and `dead replay`
+//! they are like any other that it rejected, and they hold no key.
+
+use rustc_hash::FxHashSet;
+use serde_json::json;
+
+use super::{Letter, State};
+use crate::{
+    Arg, Error, Store,
+    ledger::{Entry, Kind, chain},
+};
+use base::{
+    config::keys::Keys,
+    envelope::{
+        Event,
+        event::{attributes_of, stand_in},
+        in_groups,
+    },
+    error::Fault,
+};
+
+/// Rejects the events with these bodies, in a transaction of its own. One that is counted already stays what it is.
+pub async fn reject(store: &Store, keys: &Keys, records: Vec<(&[u8], Fault)>) -> Result<(), Error> {
+    let events: Vec<Event> = records.iter().map(|(body, _)| attributes_of(body).unwrap_or_else(|| stand_in(body))).collect();
+    let mut rows: Vec<_> = events.iter().map(|event| (&event.occurrence, event.account(), &event.bookdate)).collect();
+    // In the order that [`crate::ledger::arrival`] asks for.
+    rows.sort_unstable();
+    let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
+               SELECT value ->> 0, value ->> 1, value ->> 2, 'rejected', 0, 0 FROM {rows} WHERE true ON CONFLICT DO NOTHING RETURNING occurrence";
+    let mut tx = store.begin().await?;
+    let mut fresh: FxHashSet<String> = tx.read(sql, &[Arg::rows(rows)]).await?.iter().map(|row| row.text(0)).collect();
+    let (mut letters, mut entries) = (Vec::new(), Vec::new());
+    for (event, (body, fault)) in events.iter().zip(records) {
+        if fresh.remove(event.occurrence.as_str()) {
+            entries.extend(proof(event, &fault));
+            letters.push(Letter::of_event(event, "route", "", State::Rejected, vec![fault], body));
+        }
+    }
+    super::file(&mut tx, keys, &letters).await?;
+    chain::note(&keys.ledger, &mut tx, "unsent", &entries).await?;
+    tx.commit().await
+}
+
+fn proof(event: &Event, fault: &Fault) -> [Entry; 2] {
+    let (occurrence, subject) = (event.occurrence.as_str(), in_groups(&event.subject));
+    let mut received =
+        json!({ "division": event.division, "occurrence": occurrence, "persons": [], "subject": subject, "to": [] });
+    if let Some(backfill) = &event.backfill {
+        received["backfill"] = backfill.as_str().into();
+    }
+    let rejected = json!({ "codes": [fault.code.to_string()], "occurrence": occurrence });
+    [Entry::of(Kind::Received, event, received), Entry::of(Kind::Rejected, event, rejected)]
+}

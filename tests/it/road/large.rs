@@ -1,0 +1,81 @@
+//! A message above the broker's limit was published again for ever, and its source or its partition waited behind it.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bus::{Bus, Confirm, Consumer, Depth, Message, Queue, Topology, embedded::EmbeddedBus};
+
+use super::{Road, ends::said, outcome::code};
+use crate::store::{Db, on_both};
+
+on_both! {
+    a_record_that_the_bus_does_not_take_is_rejected_alone
+    a_record_with_a_copy_that_the_bus_does_not_take_is_parked_whole
+}
+
+const LARGE: &str = "1234567.00";
+
+/// Takes one byte less than the largest message with the amount [`LARGE`] has. As a broker, it stores nothing behind what it refuses.
+struct Narrow(Arc<EmbeddedBus>);
+
+#[async_trait]
+impl Bus for Narrow {
+    async fn publish(&self, messages: Vec<Message>) -> Vec<Confirm> {
+        let marked = messages.iter().filter(|message| String::from_utf8_lossy(&message.body).contains(LARGE));
+        let limit = marked.map(|message| message.body.len() - 1).max().unwrap_or(usize::MAX);
+        let taken = messages.iter().take_while(|message| message.body.len() <= limit).count();
+        let mut confirms = self.0.publish(messages[..taken].to_vec()).await;
+        for message in &messages[taken..] {
+            confirms.push(if message.body.len() > limit { Confirm::TooLarge { limit } } else { Confirm::Closed });
+        }
+        confirms
+    }
+
+    async fn declare(&self, topology: &Topology) -> Result<(), bus::Error> {
+        self.0.declare(topology).await
+    }
+
+    async fn consume(&self, queue: &Queue, prefetch: u16) -> Result<Box<dyn Consumer>, bus::Error> {
+        self.0.consume(queue, prefetch).await
+    }
+
+    async fn depth(&self, queue: &Queue) -> Result<Depth, bus::Error> {
+        self.0.depth(queue).await
+    }
+
+    async fn close(&self) {
+        self.0.close().await;
+    }
+}
+
+async fn a_record_that_the_bus_does_not_take_is_rejected_alone(db: Db) {
+    let road = Road::new(db, &["bank"]).await;
+    let all = [said("P000001", 1, "1.00"), said("P000001", 2, LARGE), said("P000001", 3, "3.00"), said("P000002", 1, LARGE)];
+    road.read_on(Arc::new(Narrow(Arc::clone(&road.bus))), &all).await;
+    road.settle().await;
+    assert_eq!(road.codes("rejected").await, "CH-7006 CH-7006");
+    assert_eq!(road.books().await, "4 received, 2 delivered, 2 rejected");
+    assert_eq!(road.replay(code("CH-7006")).await, 2);
+    road.settle().await;
+    assert_eq!(road.receiver("bank").log(), "P000001/1 P000001/3 P000002/1", "what is older stays away");
+    assert_eq!(road.books().await, "4 received, 3 delivered, 1 superseded");
+}
+
+async fn a_record_with_a_copy_that_the_bus_does_not_take_is_parked_whole(db: Db) {
+    // Only the copy for the second is too large.
+    let receivers = ["bank", "bank-of-a-longer-name"];
+    let road = Road::new(db, &receivers).await;
+    road.read(&[said("P000001", 1, "1.00"), said("P000001", 2, LARGE), said("P000001", 3, "3.00"), said("P000002", 1, "1.00")])
+        .await;
+    road.route_on(Arc::new(Narrow(Arc::clone(&road.bus)))).await;
+    road.deliver().await;
+    assert_eq!(road.books().await, "4 received, 2 delivered, 2 parked");
+    assert_eq!(road.replay(code("CH-7006")).await, 1);
+    road.settle().await;
+    for receiver in receivers {
+        let log = road.receiver(receiver).log();
+        let of_key: Vec<&str> = log.split(' ').filter(|word| word.starts_with("P000001")).collect();
+        assert_eq!(of_key, ["P000001/1", "P000001/2", "P000001/3"], "{receiver}");
+    }
+    assert_eq!(road.books().await, "4 received, 4 delivered");
+}
