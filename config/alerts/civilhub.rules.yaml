@@ -130,6 +130,18 @@ groups:
           summary: "records of {{ $labels.system }} never arrived"
           runbook_url: docs/alerts.md#civilhubrecordsmissing
 
+      - alert: CivilhubBooksGap
+        # A gap stays in the books for ever: what counts is what has come to the one of yesterday.
+        expr: |
+          min(civilhub_books_gap_records)
+            - (quantile_over_time(0.5, min(civilhub_books_gap_records)[1d:5m] offset 12h) or vector(0)) > 0
+        for: 15m
+        labels:
+          severity: page
+        annotations:
+          summary: "{{ $value }} records were handed over to the bus and are in no queue"
+          runbook_url: docs/alerts.md#civilhubbooksgap
+
       - alert: CivilhubConfirmsFail
         expr: sum by (outcome) (rate(civilhub_confirms_failed_total[5m])) > 0
         for: 10m

@@ -310,6 +310,35 @@ tests:
       - eval_time: 20m
         alertname: CivilhubRecordsMissing
         exp_alerts: []
+  - name: CivilhubBooksGap
+    interval: 5m
+    input_series:
+      # A moment's doubt, a gap that stays, and a second one when the first is old.
+      - series: 'civilhub_books_gap_records{instance="a"}'
+        values: '0x2 900 0x3 40x180 47x12'
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: CivilhubBooksGap
+        exp_alerts: []
+      - eval_time: 1h
+        alertname: CivilhubBooksGap
+        exp_alerts:
+          - exp_labels:
+              severity: page
+            exp_annotations:
+              runbook_url: 'docs/alerts.md#civilhubbooksgap'
+              summary: '40 records were handed over to the bus and are in no queue'
+      - eval_time: 15h
+        alertname: CivilhubBooksGap
+        exp_alerts: []
+      - eval_time: 16h30m
+        alertname: CivilhubBooksGap
+        exp_alerts:
+          - exp_labels:
+              severity: page
+            exp_annotations:
+              runbook_url: 'docs/alerts.md#civilhubbooksgap'
+              summary: '7 records were handed over to the bus and are in no queue'
   - name: CivilhubConfirmsFail
     interval: 1m
     input_series:

@@ -163,6 +163,11 @@ pub fn dead_letters_open(counts: &BTreeMap<(Stage, &str), u64>) {
     }
 }
 
+/// How many records the books lack.
+pub fn books_gap(records: u64) {
+    set(Metric::BooksGap, Vec::new(), records as f64);
+}
+
 /// How much memory the person index takes.
 pub fn person_index(bytes: usize) {
     set(Metric::PersonIndexBytes, Vec::new(), bytes as f64);

@@ -2,6 +2,7 @@
 //! status page and the metrics; now and then makes sure that the queues are all there.
 
 mod doubt;
+mod gap;
 
 use std::{
     collections::BTreeMap,
@@ -14,7 +15,7 @@ use time::Date;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use self::doubt::Doubts;
+use self::{doubt::Doubts, gap::Unrouted};
 use super::{Hub, alive, hours, parts::own_depths};
 use adapter::spec::SourceKind;
 use base::{
@@ -70,10 +71,15 @@ impl Watch {
     }
 
     pub async fn run(mut self, cancel: CancellationToken) {
-        let (mut looks, mut warned) = (0u32, None);
+        let (mut looks, mut warned, mut unrouted) = (0u32, None, None::<Unrouted>);
         while !cancel.is_cancelled() {
             self.look().await;
             let hub = &self.hub;
+            if let Some(before) = unrouted.take()
+                && let Ok(waiting) = books::waiting(&hub.store).await
+            {
+                record::books_gap(before.gap(waiting));
+            }
             if looks.is_multiple_of(DEAD_EVERY) {
                 count_dead_letters(hub).await;
                 count_alerts(hub).await;
@@ -92,6 +98,9 @@ impl Watch {
                 && let Err(error) = hours::note(&hub.store).await
             {
                 tracing::debug!(%error, "the hour could not be noted");
+            }
+            if looks.is_multiple_of(SUM_EVERY) {
+                unrouted = Unrouted::count(&hub.store).await.ok();
             }
             if looks.is_multiple_of(FORGET_EVERY)
                 && let Err(error) = process::forget(&hub.store).await
