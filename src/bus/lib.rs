@@ -45,6 +45,9 @@ pub const DAMAGED: Code = Code::new(7005);
 /// A message is larger than the broker allows.
 pub const TOO_LARGE: Code = Code::new(7006);
 
+/// A queue of the broker refuses messages.
+pub const QUEUE_REFUSES: Code = Code::new(7007);
+
 /// Why a call on the bus failed as a whole.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -63,6 +66,9 @@ pub enum Error {
     /// It answers, and what is published to it waits.
     #[error("{BLOCKED}: the bus takes no messages for now: {0}")]
     Blocked(String),
+    /// The queues of these names refuse what is published to them.
+    #[error("{QUEUE_REFUSES}: the broker refuses messages for {0}: the queue is full or has no leader")]
+    Queue(String),
 }
 
 impl Error {
@@ -77,6 +83,9 @@ impl Error {
             Self::Refused(_) => (REFUSED, "check the user's permissions on the vhost"),
             Self::Blocked(_) => {
                 (BLOCKED, "give the broker memory or disk (`rabbitmqctl status` names the alarm); the hub goes on by itself")
+            }
+            Self::Queue(_) => {
+                (QUEUE_REFUSES, "take `max-length` and `max-length-bytes` out of the broker's policies, or start its nodes")
             }
             Self::Damaged(_) => (DAMAGED, "look at the disk; `civilhub serve` goes on with what is whole"),
             Self::Storage(_) => (STORAGE, "check space and permissions of the data folder; one process may use it at a time"),
@@ -275,6 +284,11 @@ pub trait Bus: Send + Sync {
     /// Whether a message would be kept now. Cheap enough to be asked every second: it tries only what nobody has done lately.
     async fn takes_messages(&self) -> Result<(), Error> {
         self.depth(&Queue::Records(0)).await.map(drop)
+    }
+
+    /// Why a message was last [`Confirm::Nacked`].
+    fn refusal(&self) -> Error {
+        Error::Blocked("a message was refused a moment ago".to_owned())
     }
 
     /// Settles what is buffered and disconnects.

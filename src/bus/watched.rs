@@ -88,7 +88,7 @@ impl Bus for Watched {
         self.inner.depth(&Queue::Records(0)).await?;
         match self.publishing.word(FRESH) {
             Word::Works => return Ok(()),
-            Word::Refuses => return Err(Error::Blocked("a message was refused a moment ago".to_owned())),
+            Word::Refuses => return Err(self.inner.refusal()),
             Word::Unknown => {}
         }
         let tried = self.inner.takes_messages().await;

@@ -186,9 +186,11 @@ async fn supervise(dial: Dial, restore: Option<Restore>, stop: CancellationToken
                 tracing::warn!(connection = dial.name, %error, "the broker is not reachable");
                 state.send_replace(match error {
                     Error::Refused(reason) => State::Refused(reason),
-                    Error::Unreachable(reason) | Error::Storage(reason) | Error::Damaged(reason) | Error::Blocked(reason) => {
-                        State::Down(reason)
-                    }
+                    Error::Unreachable(reason)
+                    | Error::Storage(reason)
+                    | Error::Damaged(reason)
+                    | Error::Blocked(reason)
+                    | Error::Queue(reason) => State::Down(reason),
                 });
             }
         }

@@ -4,6 +4,7 @@
 //! that publish; acks on the same connection would be stuck with them, and the memory would never be freed.
 
 use std::{
+    collections::BTreeSet,
     sync::{
         Arc, Mutex, PoisonError, Weak,
         atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
@@ -18,7 +19,7 @@ use secrecy::{ExposeSecret, SecretString};
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use super::{Bus, Confirm, Consumer, Depth, Error, Message, Queue, Topology};
+use super::{Bus, Confirm, Consumer, Depth, Error, Message, PRIORITY, Queue, Route, Topology};
 
 mod consumer;
 mod dial;
@@ -86,6 +87,8 @@ pub struct RabbitBus {
     closing: TaskTracker,
     /// One repair at a time.
     repairing: Arc<AtomicBool>,
+    /// The queues that refused messages last.
+    refusing: Mutex<String>,
 }
 
 impl RabbitBus {
@@ -116,6 +119,7 @@ impl RabbitBus {
             supervisors,
             closing: TaskTracker::new(),
             repairing: Arc::default(),
+            refusing: Mutex::default(),
         };
         bus.publishing.live(bus.within(bus.options.connect_timeout)).await?;
         bus.consuming.live(bus.within(bus.options.connect_timeout)).await?;
@@ -181,6 +185,23 @@ impl RabbitBus {
         });
     }
 
+    /// A nack is the word of one queue. A broker that is short of memory or disk says nothing at all.
+    fn note_refusal(&self, batch: &[Message], confirms: &[Confirm]) {
+        let mut queues = BTreeSet::new();
+        for (message, _) in batch.iter().zip(confirms).filter(|(_, confirm)| **confirm == Confirm::Nacked) {
+            let name = match &message.route {
+                Route::Deliver(subscription) => Queue::Deliver(subscription.clone()).name(),
+                Route::Records { .. } if message.route.is_priority() => Queue::Records(PRIORITY).name(),
+                // The broker chooses the partition.
+                Route::Records { .. } => "records.<n>".to_owned(),
+            };
+            queues.insert(format!("`{name}`"));
+        }
+        let queue = queues.into_iter().collect::<Vec<_>>().join(", ");
+        tracing::warn!(code = %crate::QUEUE_REFUSES, queue = queue.as_str(), "a queue refuses messages: it is full or has no leader");
+        *self.refusing.lock().unwrap_or_else(PoisonError::into_inner) = queue;
+    }
+
     fn count_for(&self, queue: &str) -> Arc<AtomicU64> {
         let count = Arc::new(AtomicU64::new(0));
         let mut counts = self.unsettled.lock().unwrap_or_else(PoisonError::into_inner);
@@ -220,6 +241,9 @@ impl Bus for RabbitBus {
         let confirms = self.publish_once(&batch, self.within(self.options.confirm_timeout)).await;
         if confirms.contains(&Confirm::Returned) {
             self.repair();
+        }
+        if confirms.contains(&Confirm::Nacked) {
+            self.note_refusal(&batch, &confirms);
         }
         confirms
     }
@@ -262,6 +286,10 @@ impl Bus for RabbitBus {
             publishing.forget();
         }
         if live.is_blocked() { Err(blocked()) } else { answer }
+    }
+
+    fn refusal(&self) -> Error {
+        Error::Queue(self.refusing.lock().unwrap_or_else(PoisonError::into_inner).clone())
     }
 
     async fn close(&self) {

@@ -16,6 +16,10 @@ use hub::Hub;
 /// A dependency that takes longer counts as away: a record would wait for it too.
 const LIMIT: Duration = Duration::from_secs(2);
 
+/// Reasons for a no; the error itself stays inside, for the page needs no key.
+const NO_ROOM: &str = "it answers and keeps nothing: its memory or disk is full";
+const AWAY: &str = "it refuses or cannot be reached";
+
 /// The text format of Prometheus.
 const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -31,8 +35,20 @@ pub fn routes(hub: Arc<Hub>) -> Router {
 /// Ready means that store and bus keep what is written now, each told within the limit; both are asked at once. Neither writes for
 /// it while something was written lately.
 async fn ready(State(hub): State<Arc<Hub>>) -> (StatusCode, String) {
-    let store = async { hub.store.takes_writes().await.map_err(|error| matches!(error, store::Error::NoRoom(_))) };
-    let bus = async { hub.bus.takes_messages().await.map_err(|error| matches!(error, bus::Error::Blocked(_))) };
+    let store = async {
+        hub.store.takes_writes().await.map_err(|error| match error {
+            store::Error::NoRoom(_) => NO_ROOM.to_owned(),
+            _ => AWAY.to_owned(),
+        })
+    };
+    let bus = async {
+        hub.bus.takes_messages().await.map_err(|error| match error {
+            bus::Error::Blocked(_) => NO_ROOM.to_owned(),
+            // Names of queues, as `/metrics` has them.
+            bus::Error::Queue(_) => error.to_string(),
+            _ => AWAY.to_owned(),
+        })
+    };
     let (store, bus) = tokio::join!(answer(store), answer(bus));
     let (mut status, mut text) = (StatusCode::OK, String::new());
     for (name, answer) in [("store", store), ("bus", bus)] {
@@ -40,7 +56,7 @@ async fn ready(State(hub): State<Arc<Hub>>) -> (StatusCode, String) {
         if answer.is_err() {
             status = StatusCode::SERVICE_UNAVAILABLE;
         }
-        text.push_str(&format!("{name}: {}\n", answer.err().unwrap_or("ready")));
+        text.push_str(&format!("{name}: {}\n", answer.err().as_deref().unwrap_or("ready")));
     }
     // Or an upgrade would end the routers that work before this one does.
     if hub.index.is_preparing() {
@@ -50,14 +66,8 @@ async fn ready(State(hub): State<Arc<Hub>>) -> (StatusCode, String) {
     (status, text)
 }
 
-/// Why there is no answer, or a no for want of room; the error itself stays inside, for the page needs no key.
-async fn answer(question: impl Future<Output = Result<(), bool>>) -> Result<(), &'static str> {
-    match tokio::time::timeout(LIMIT, question).await {
-        Ok(Ok(())) => Ok(()),
-        Ok(Err(true)) => Err("it answers and keeps nothing: its memory or disk is full"),
-        Ok(Err(false)) => Err("it refuses or cannot be reached"),
-        Err(_) => Err("no answer within 2 s"),
-    }
+async fn answer(question: impl Future<Output = Result<(), String>>) -> Result<(), String> {
+    tokio::time::timeout(LIMIT, question).await.unwrap_or_else(|_| Err("no answer within 2 s".to_owned()))
 }
 
 async fn metrics() -> Response {

@@ -1,10 +1,11 @@
 //! Servers that let the hub in, and do not let it do all that it needs.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use bus::{
     Bus, Confirm, Message, Route, Topology,
     rabbit::{RabbitBus, RabbitOptions},
+    watched::Watched,
 };
 use sqlx::AssertSqlSafe;
 use store::{Store, health};
@@ -12,7 +13,7 @@ use store::{Store, health};
 use super::{check, site::Site};
 use crate::{
     store::Pooler,
-    support::{broker::Broker, postgres::Postgres, unique},
+    support::{broker::Broker, eventually, postgres::Postgres, unique},
 };
 
 async fn run(url: &str, sql: String) {
@@ -131,11 +132,17 @@ async fn a_broker_that_takes_only_small_messages_and_a_user_who_may_not_write_or
 /// Of a broker that takes 1,000 bytes.
 async fn the_bus_names_the_limits(broker: &Broker) {
     let options = RabbitOptions { prefix: "limits.".to_owned(), ..RabbitOptions::new(broker.url()) };
-    let bus = RabbitBus::connect(options).await.unwrap();
+    let bus = Watched::new(RabbitBus::connect(options).await.unwrap(), Arc::default());
     bus.declare(&Topology { partitions: 0, subscriptions: vec!["bank".into()] }).await.unwrap();
     let message =
         |size: usize| Message { route: Route::Deliver("bank".into()), id: size.to_string(), body: vec![0_u8; size].into() };
     assert_eq!(bus.publish(vec![message(1001), message(1)]).await, [Confirm::TooLarge { limit: 1000 }, Confirm::Closed]);
     assert_eq!(bus.publish(vec![message(1000)]).await, [Confirm::Stored]);
+    // Memory or disk were blamed.
+    broker.ctl(&["set_policy", "short", "^limits", r#"{"max-length":1}"#]).await;
+    eventually(Duration::from_secs(30), "the queue is full", async || bus.publish(vec![message(1)]).await == [Confirm::Nacked])
+        .await;
+    let fault = bus.takes_messages().await.unwrap_err().fault();
+    assert!(fault.code == bus::QUEUE_REFUSES && fault.to_string().contains("`deliver.bank`"), "{fault}");
     bus.close().await;
 }
