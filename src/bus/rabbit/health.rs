@@ -5,7 +5,7 @@ use std::time::Duration;
 use lapin::{
     BasicProperties, ExchangeKind,
     options::{BasicPublishOptions, ConfirmSelectOptions, ExchangeDeclareOptions, ExchangeDeleteOptions, QueueDeclareOptions},
-    types::FieldTable,
+    types::{AMQPValue, FieldTable},
 };
 
 use super::{
@@ -44,15 +44,22 @@ pub enum Trouble {
     Permission,
     #[error("it takes no messages: too little memory or disk")]
     Blocked,
-    #[error("it takes no message of 4 MiB: a record above its limit becomes a dead letter")]
-    Small,
 }
 
-/// Looks at the broker; the answer names the queues that are not there. One exchange is made for the time of the look.
+/// What a broker that serves may still lack.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Lacks {
+    /// Names of the queues that are not there.
+    pub queues: Vec<String>,
+    /// It takes no message of 4 MiB.
+    pub small: bool,
+}
+
+/// Looks at the broker. One exchange is made for the time of the look.
 ///
 /// # Errors
 /// What is wrong with it.
-pub async fn look(url: &str, prefix: &str, queues: &[Queue], limit: Duration) -> Result<Vec<String>, Trouble> {
+pub async fn look(url: &str, prefix: &str, queues: &[Queue], limit: Duration) -> Result<Lacks, Trouble> {
     let dial = Dial::new(url, "civilhub doctor".to_owned(), limit, limit).map_err(|wrong| match wrong {
         Wrong::Url | Wrong::Password => Trouble::Url,
         Wrong::File(key) => Trouble::File(key),
@@ -61,6 +68,31 @@ pub async fn look(url: &str, prefix: &str, queues: &[Queue], limit: Duration) ->
     let seen = examine(&live, &Names::new(prefix), queues, limit).await;
     live.close().await;
     seen
+}
+
+/// How many more queues the vhost takes, if that is fewer than `wanted`. The protocol does not tell `max-queues`: it is tried, with
+/// queues that end with the connection.
+pub async fn room(url: &str, prefix: &str, wanted: usize, limit: Duration) -> Option<usize> {
+    let dial = Dial::new(url, "civilhub doctor".to_owned(), limit, limit).ok()?;
+    let (live, _blocked) = connect(&dial, 0, true).await.ok()?;
+    let room = fill(&live, &Names::new(prefix).queue(&Queue::Dead), wanted, limit).await;
+    live.close().await;
+    room
+}
+
+async fn fill(live: &Live, prefix: &str, wanted: usize, limit: Duration) -> Option<usize> {
+    let channel = live.channel().await.ok()?;
+    for made in 0..wanted {
+        let name = format!("{prefix}.doctor-{}-{made}", std::process::id());
+        let options = QueueDeclareOptions { exclusive: true, ..QueueDeclareOptions::default() };
+        // Whatever type the vhost has for its default: no other can be exclusive.
+        let mut arguments = FieldTable::default();
+        arguments.insert("x-queue-type".into(), AMQPValue::LongString("classic".into()));
+        if let Err(error) = limited(limit, channel.queue_declare(name.as_str().into(), options, arguments)).await {
+            return is_limit(&error.to_string()).then_some(made);
+        }
+    }
+    None
 }
 
 /// Why a connection was refused; the broker's words for it have not changed in ten years.
@@ -79,7 +111,7 @@ fn refusal(error: &Error) -> Trouble {
     }
 }
 
-async fn examine(live: &Live, names: &Names, queues: &[Queue], limit: Duration) -> Result<Vec<String>, Trouble> {
+async fn examine(live: &Live, names: &Names, queues: &[Queue], limit: Duration) -> Result<Lacks, Trouble> {
     let mut missing = Vec::new();
     for queue in queues {
         // A passive declaration of what is not there ends its channel.
@@ -91,8 +123,8 @@ async fn examine(live: &Live, names: &Names, queues: &[Queue], limit: Duration) 
         }
     }
     may_write_and_read(live, &names.queue(&Queue::Dead), limit).await?;
-    try_out(live, &names.queue(&Queue::Dead), limit).await?;
-    Ok(missing)
+    let small = try_out(live, &names.queue(&Queue::Dead), limit).await?;
+    Ok(Lacks { queues: missing, small })
 }
 
 /// Takes away a binding that was never made. That changes nothing, and the broker first asks for the right to write the queue
@@ -105,8 +137,8 @@ async fn may_write_and_read(live: &Live, dead: &str, limit: Duration) -> Result<
     }
 }
 
-/// Makes a hash exchange, sends one message into the void and waits for objections.
-async fn try_out(live: &Live, prefix: &str, limit: Duration) -> Result<(), Trouble> {
+/// Makes a hash exchange, sends one message into the void and waits for objections; says whether a large one is refused.
+async fn try_out(live: &Live, prefix: &str, limit: Duration) -> Result<bool, Trouble> {
     let channel = live.channel().await.map_err(|_| Trouble::Unreachable)?;
     let name = format!("{prefix}.doctor-{}", std::process::id());
     let kind = ExchangeKind::Custom("x-consistent-hash".into());
@@ -132,7 +164,7 @@ async fn try_out(live: &Live, prefix: &str, limit: Duration) -> Result<(), Troub
     }
     let small = refuses_large(live, &name, limit).await;
     let _ = limited(limit, channel.exchange_delete(name.as_str().into(), ExchangeDeleteOptions::default())).await;
-    if small { Err(Trouble::Small) } else { Ok(()) }
+    Ok(small)
 }
 
 /// The protocol does not tell `max_message_size`: it is tried, on a channel that the broker may close over it.

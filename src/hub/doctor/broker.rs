@@ -10,7 +10,7 @@ use base::{
 };
 use bus::{
     Queue,
-    rabbit::health::{self, Trouble},
+    rabbit::health::{self, Lacks, Trouble},
 };
 
 /// The broker cannot be reached.
@@ -31,7 +31,7 @@ pub const NO_PERMISSION: Code = Code::new(8217);
 pub const NOT_TRUSTED: Code = Code::new(8218);
 /// The broker takes only small messages.
 pub const SMALL: Code = Code::new(8222);
-/// The broker allows no more connections.
+/// The broker allows no more connections, or too few queues.
 pub const NO_CONNECTION: Code = Code::new(8223);
 
 const LIMIT: Duration = Duration::from_secs(8);
@@ -41,9 +41,8 @@ pub(super) fn check(config: &Config, queues: &[Queue], pre: bool) -> Vec<Check> 
         let fine = Finding::ok(Broker, "the bus is embedded: there is no broker");
         return vec![Check::new(Broker, "the broker", 5, std::future::ready(fine))];
     }
-    let (url, prefix, queues) =
-        (config.bus.url.clone(), config.bus.prefix.clone(), if pre { Vec::new() } else { queues.to_vec() });
-    let mut checks = vec![Check::new(Broker, "the broker", 40, async move { look(&url, &prefix, &queues).await })];
+    let (url, prefix, queues) = (config.bus.url.clone(), config.bus.prefix.clone(), queues.to_vec());
+    let mut checks = vec![Check::new(Broker, "the broker", 40, async move { look(&url, &prefix, &queues, pre).await })];
     if !servers::has_bare_password(&config.bus.url) {
         checks.extend(servers::each(&config.bus.url).iter().filter_map(|url| certificate(url)));
     }
@@ -51,36 +50,53 @@ pub(super) fn check(config: &Config, queues: &[Queue], pre: bool) -> Vec<Check> 
 }
 
 /// Every node of the broker by itself. As long as one serves, another that does not is no more than a warning.
-async fn look(url: &str, prefix: &str, queues: &[Queue]) -> Seen {
+async fn look(url: &str, prefix: &str, queues: &[Queue], pre: bool) -> Seen {
     let nodes = servers::each(url);
-    let looks = nodes.iter().map(|node| look_at(node, prefix, queues));
-    let mut findings = futures_util::future::join_all(looks).await;
-    if findings.iter().any(|finding| finding.status != Status::Fail) {
-        findings.iter_mut().filter(|finding| finding.status == Status::Fail).for_each(|finding| finding.status = Status::Warn);
+    let looks = futures_util::future::join_all(nodes.iter().map(|node| health::look(node, prefix, queues, LIMIT))).await;
+    let status = if looks.iter().any(Result::is_ok) { Status::Warn } else { Status::Fail };
+    let (mut findings, mut serving) = (Vec::new(), None);
+    for (node, look) in nodes.iter().zip(&looks) {
+        let shown = without_secrets(node);
+        match look {
+            Ok(lacks) => {
+                serving = Some((node, lacks.queues.len()));
+                findings.extend(lacking(&shown, lacks, pre));
+            }
+            Err(trouble) => {
+                let (code, hint) = advice(trouble);
+                findings.push(Finding::new(Broker, status, code, format!("`{shown}`: {trouble}"), hint));
+            }
+        }
+    }
+    // At one node only: the limit is that of the vhost.
+    if let Some((node, wanted @ 1..)) = serving
+        && let Some(room) = health::room(node, prefix, wanted, LIMIT).await
+    {
+        let message = format!("the vhost has room for {room} more queues, and the hub needs {wanted}");
+        findings.retain(|finding| finding.status != Status::Ok);
+        findings.push(Finding::fail(Broker, NO_CONNECTION, message, bus::RAISE_LIMIT));
     }
     findings.into()
 }
 
-async fn look_at(url: &str, prefix: &str, queues: &[Queue]) -> Finding {
-    let shown = without_secrets(url);
-    match health::look(url, prefix, queues, LIMIT).await {
-        Ok(missing) if missing.is_empty() => Finding::ok(Broker, format!("`{shown}` answers and can do what the hub needs")),
-        Ok(missing) => {
-            let message = format!("{} queues are not there: {}", missing.len(), missing.join(", "));
-            Finding::warn(
-                Broker,
-                NO_QUEUES,
-                message,
-                "the next start of a role declares them; in a running hub, look who removed them",
-            )
-        }
-        Err(trouble) => {
-            let (code, hint) = advice(&trouble);
-            // Most records have a few thousand bytes: a hub may never meet the limit.
-            let status = if trouble == Trouble::Small { Status::Warn } else { Status::Fail };
-            Finding::new(Broker, status, code, format!("`{shown}`: {trouble}"), hint)
-        }
+/// What is said of a node that serves. Before the hub is installed its queues need not be there.
+fn lacking(shown: &str, lacks: &Lacks, pre: bool) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    if !pre && !lacks.queues.is_empty() {
+        let message = format!("{} queues are not there: {}", lacks.queues.len(), lacks.queues.join(", "));
+        let hint = "the next start of a role declares them; in a running hub, look who removed them";
+        findings.push(Finding::warn(Broker, NO_QUEUES, message, hint));
     }
+    // Most records have a few thousand bytes: a hub may never meet the limit.
+    if lacks.small {
+        let message = format!("`{shown}`: it takes no message of 4 MiB: a record above its limit becomes a dead letter");
+        let hint = "set `max_message_size = 16777216` or more in `rabbitmq.conf` of each node";
+        findings.push(Finding::warn(Broker, SMALL, message, hint));
+    }
+    if findings.is_empty() {
+        findings.push(Finding::ok(Broker, format!("`{shown}` answers and can do what the hub needs")));
+    }
+    findings
 }
 
 fn advice(trouble: &Trouble) -> (Code, &'static str) {
@@ -108,7 +124,6 @@ fn advice(trouble: &Trouble) -> (Code, &'static str) {
         Trouble::Limit => (NO_CONNECTION, bus::RAISE_LIMIT),
         Trouble::Plugin => (NO_PLUGIN, "rabbitmq-plugins enable rabbitmq_consistent_hash_exchange"),
         Trouble::Permission => (NO_PERMISSION, "rabbitmqctl set_permissions -p VHOST USER '.*' '.*' '.*'"),
-        Trouble::Small => (SMALL, "set `max_message_size = 16777216` or more in `rabbitmq.conf` of each node"),
         Trouble::Blocked => {
             (BLOCKED, "give the broker memory or disk; `rabbitmqctl status` names the alarm. Nothing is lost meanwhile")
         }

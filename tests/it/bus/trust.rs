@@ -27,7 +27,7 @@ async fn an_authority_is_trusted_when_the_address_names_it() {
     let trusted = format!("{url}?cacertfile={}", file("broker-ca.pem").display());
     assert!(look(&trusted).await.is_err(), "the broker wants to see a certificate");
     let whole = format!("{trusted}&certfile={}&keyfile={}", file("hub.pem").display(), file("hub.key").display());
-    assert_eq!(look(&whole).await, Ok(Vec::new()));
+    assert_eq!(look(&whole).await, Ok(health::Lacks::default()));
     let traffic = Traffic::start(RabbitBus::connect(options(&whole)).await.unwrap()).await;
     traffic.flows().await;
     traffic.finish().await;

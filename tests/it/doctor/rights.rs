@@ -122,7 +122,11 @@ async fn a_broker_that_takes_only_small_messages_and_a_user_who_may_not_write_or
     broker.ctl(&["eval", small]).await;
     let (code, findings, text) = site.doctor(&[]).await;
     assert!(code == Some(0) && findings.iter().any(|finding| finding["code"] == "CH-8222"), "{text}");
+    assert!(findings.iter().any(|finding| finding["code"] == "CH-8215"), "one warning hid the other: {text}");
     the_bus_names_the_limits(&broker).await;
+    broker.ctl(&["set_vhost_limits", "-p", "/", r#"{"max-queues":3}"#]).await;
+    let (code, findings, text) = site.doctor(&["--pre"]).await;
+    assert!(code == Some(1) && findings.iter().any(|finding| finding["code"] == "CH-8223"), "{text}");
     for (name, write, read) in [("no writing", "^$", ".*"), ("no reading", ".*", "^$")] {
         broker.ctl(&["set_permissions", "-p", "/", "guest", ".*", write, read]).await;
         check(&site, name, "CH-8217", "broker", "set_permissions").await;
