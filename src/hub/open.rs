@@ -101,8 +101,12 @@ impl Plans {
         let systems = if leaves_out { &config.hub.systems[..] } else { &[] };
         let (mut adapters, mut found) = spec::load_named(&config.paths.adapters, systems);
         if let Some(registry) = &registry {
-            found.extend(adapters.iter().flat_map(|spec| spec.unknown_versions(registry)));
-            adapters.retain(|spec| spec.unknown_versions(registry).is_empty());
+            adapters.retain(|spec| {
+                let wrong = tables::version_faults(spec, registry);
+                let is_good = wrong.is_empty();
+                found.extend(wrong);
+                is_good
+            });
         }
         if leaves_out && !adapters.is_empty() {
             // In a hub that runs an unfinished adapter stops nobody but itself.
@@ -130,14 +134,12 @@ fn keep_away(agreements: Agreements, faults: &[Fault]) -> Agreements {
     agreements
 }
 
-/// The schemas, checked against the code lists of the program and the columns of the lake.
+/// The schemas, checked against the code lists of the program.
 pub fn registry(config: &Config) -> Result<SchemaRegistry, Vec<Fault>> {
     let codes = |list: &str, code: &str| {
         CodeLists::embedded().get(list).map(|list| list.find(code).is_some_and(|entry| entry.code == code))
     };
-    let registry = SchemaRegistry::load(&config.paths.schemas, Arc::new(codes))?;
-    let faults = tables::faults(&registry);
-    if faults.is_empty() { Ok(registry) } else { Err(faults) }
+    SchemaRegistry::load(&config.paths.schemas, Arc::new(codes))
 }
 
 /// The adapters of the systems that the configuration names; all of them if it names none.

@@ -134,7 +134,7 @@ const MAY: &[(&str, &str)] = &[
     ("fuzz::texts", "check shelf"),
     ("fuzz::web", "check shelf"),
     ("hub::alive", "digest"),
-    ("hub::doctor", "alive digest oidc open retention tls validity"),
+    ("hub::doctor", "alive digest oidc open retention tables tls validity"),
     ("hub::exchange", "boxes query_xml"),
     ("hub::flow", "alive"),
     ("hub::folder", "boxes exchange"),

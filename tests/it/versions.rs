@@ -24,16 +24,16 @@ fn commands_judge_an_adapter_by_the_version_that_it_names() {
     let paths = format!("schemas = '{at}/schemas'\nadapters = '{at}/adapters'\npartners = '{at}/config/partners'");
     fs::write(&config, format!("[hub]\ndata = '{at}/data'\n[paths]\n{paths}\n")).unwrap();
     let run = |code: i32, arguments: &[&str]| expect(code, &[arguments, &["--config", config.to_str().unwrap()]].concat());
-    let add = |field: &str| {
+    let add = |field: &str, is_required: bool| {
         let mut schema: Value = serde_json::from_slice(&fs::read(dir.join("schemas/donation/v1.json")).unwrap()).unwrap();
         schema["$id"] = json!("donation/v2");
         schema["properties"][field] = json!({ "type": "string", "x-name": "渠道", "x-sensitivity": 2 });
+        schema["required"].as_array_mut().unwrap().extend(is_required.then(|| json!(field)));
         fs::write(dir.join("schemas/donation/v2.json"), schema.to_string()).unwrap();
     };
-    // It would take the column of `amount`.
-    add("Amount");
-    assert!(run(1, &["check"]).stderr.contains("CH-6302"));
-    add("channel");
+    // While no adapter writes it, a version may be as it likes.
+    add("channel", true);
+    run(0, &["check"]);
 
     let adapter = dir.join("adapters/relief-donation");
     replace(&adapter.join("jz_donation.vrl"), "\"anonymous\": false", "\"anonymous\": false, \"channel\": \"bank\"");
@@ -44,6 +44,11 @@ fn commands_judge_an_adapter_by_the_version_that_it_names() {
     run(1, &map);
 
     replace(&adapter.join("adapter.toml"), "[\"donation\"]", "[\"donation/v2\"]");
+    assert!(run(1, &["check"]).stderr.contains("CH-4009"));
+    // It would take the column of `amount`.
+    add("Amount", false);
+    assert!(run(1, &["check"]).stderr.contains("CH-6302"));
+    add("channel", false);
     run(0, &lint);
     assert!(run(0, &map).stdout.contains("\"donation/v2\""));
     run(0, &["check"]);

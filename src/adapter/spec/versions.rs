@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use base::{
     envelope::Dataset,
     error::Fault,
-    schema::{SchemaRegistry, registry::UNKNOWN_SCHEMA},
+    schema::{
+        SchemaRegistry,
+        registry::{NO_SUCCESSOR, ONLY_WIDER, UNKNOWN_SCHEMA},
+    },
 };
 
 use super::{
@@ -40,18 +43,23 @@ impl ObjectSpec {
 }
 
 impl AdapterSpec {
-    /// Later versions that it names and the hub does not have: the router would reject every such record.
-    pub fn unknown_versions(&self, registry: &SchemaRegistry) -> Vec<Fault> {
+    /// Later versions that it names and must not write: the hub does not have them, or they do not merely widen the first.
+    pub fn version_faults(&self, registry: &SchemaRegistry) -> Vec<Fault> {
         let mut faults = Vec::new();
         for object in &self.objects {
-            for (dataset, major) in object.versions.iter().filter(|(dataset, major)| registry.version(dataset, **major).is_none())
-            {
-                let fault =
-                    Fault::new(UNKNOWN_SCHEMA, format!("`{}` writes `{dataset}/v{major}`, which has no schema", object.name));
-                let file = self.dir.join("adapter.toml").display().to_string();
-                faults.push(fault.in_file(file).hint("`civilhub schema list` shows the known ones"));
+            for (dataset, major) in &object.versions {
+                let writes = format!("`{}` writes `{dataset}/v{major}`", object.name);
+                let Some(schema) = registry.version(dataset, *major) else {
+                    let fault = Fault::new(UNKNOWN_SCHEMA, format!("{writes}, which has no schema"));
+                    faults.push(fault.hint("`civilhub schema list` shows the known ones"));
+                    continue;
+                };
+                for why in registry.breaks(schema) {
+                    faults.push(Fault::new(NO_SUCCESSOR, format!("{writes}, but {why}")).hint(ONLY_WIDER));
+                }
             }
         }
-        faults
+        let file = self.dir.join("adapter.toml").display().to_string();
+        faults.into_iter().map(|fault| fault.in_file(file.as_str())).collect()
     }
 }

@@ -12,7 +12,7 @@ use crate::{
 
 /// A schema file is not at `<dataset>/v<major>.json` or `common/<name>.json`.
 pub const MISPLACED: Code = Code::new(4005);
-/// A version of a dataset does not go on from the one before it.
+/// An adapter writes a version of a dataset that does not merely widen the first.
 pub const NO_SUCCESSOR: Code = Code::new(4009);
 /// An event names a schema that the hub does not have.
 pub const UNKNOWN_SCHEMA: Code = Code::new(4100);
@@ -47,28 +47,39 @@ impl SchemaRegistry {
                 schemas.insert(schema.id(), schema);
             }
         }
-        let registry = Self { schemas };
-        // A file with a fault would look like a missing version.
-        if faults.is_empty() {
-            faults.extend(registry.iter().filter(|schema| schema.major > 1).flat_map(|schema| registry.breaks(schema)));
-        }
-        if faults.is_empty() { Ok(registry) } else { Err(faults) }
+        if faults.is_empty() { Ok(Self { schemas }) } else { Err(faults) }
     }
 
-    /// Versions travel side by side, under the same agreements and into the same table: each only widens the one before.
-    fn breaks(&self, schema: &DatasetSchema) -> Vec<Fault> {
-        let (file, before) = (format!("{}.json", schema.id()), schema.major - 1);
-        let Some(old) = self.version(&schema.dataset, before) else {
-            let fault = Fault::new(NO_SUCCESSOR, format!("version {before} is missing")).in_file(file);
-            return vec![fault.hint("count versions from 1 and keep them all: stored records name theirs")];
-        };
-        let broken = diff(&old.inlined, &schema.inlined).into_iter().filter(|change| !change.compatible);
-        let faults = broken.map(|change| {
-            let kind = serde_json::to_value(change.kind).unwrap_or_default();
-            let message = format!("not compatible with version {before}: `{}`", kind.as_str().unwrap_or_default());
-            Fault::new(NO_SUCCESSOR, message).in_file(file.as_str()).at_pointer(change.pointer).hint(ONLY_WIDER)
-        });
-        faults.collect()
+    /// The versions of a dataset, the highest last.
+    pub fn versions(&self, dataset: &Dataset) -> Vec<&DatasetSchema> {
+        let mut versions: Vec<&DatasetSchema> = self.iter().filter(|schema| schema.dataset == *dataset).collect();
+        versions.sort_by_key(|schema| schema.major);
+        versions
+    }
+
+    /// Why a version does not merely widen the first, step by step. Then no adapter may write it: its records would take the
+    /// place of those that receivers have. Who publishes on the bus may name it all the same.
+    pub fn breaks(&self, schema: &DatasetSchema) -> Vec<String> {
+        let mut breaks = Vec::new();
+        for step in self.versions(&schema.dataset).into_iter().filter(|step| (2..=schema.major).contains(&step.major)) {
+            let before = step.major - 1;
+            let Some(old) = self.version(&step.dataset, before) else {
+                breaks.push(format!("version {before} is missing"));
+                continue;
+            };
+            for change in diff(&old.inlined, &step.inlined).into_iter().filter(|change| !change.compatible) {
+                let kind = serde_json::to_value(change.kind).unwrap_or_default();
+                let (kind, place) = (kind.as_str().unwrap_or_default(), change.pointer.trim_start_matches('/'));
+                breaks.push(format!("version {} is not compatible with {before} (`{kind}` at `/{place}`)", step.major));
+            }
+        }
+        breaks
+    }
+
+    /// The version for a new adapter: the highest that it may write, or else the lowest.
+    pub fn writable(&self, dataset: &Dataset) -> Option<&DatasetSchema> {
+        let versions = self.versions(dataset);
+        versions.iter().copied().rfind(|schema| self.breaks(schema).is_empty()).or_else(|| versions.first().copied())
     }
 
     /// One version of a dataset.
@@ -94,8 +105,8 @@ impl SchemaRegistry {
         })
     }
 
-    /// The highest version of a dataset. It has every field of the others, with the same kind and sensitivity, so it describes
-    /// a record of any. It is not the one to judge a record by: that is the version which the record travels as.
+    /// The highest version of a dataset, which describes it to people and agreements. A record is judged by the version that it
+    /// travels as.
     pub fn latest(&self, dataset: &Dataset) -> Option<&DatasetSchema> {
         self.schemas.values().filter(|schema| schema.dataset == *dataset).max_by_key(|schema| schema.major)
     }

@@ -313,17 +313,24 @@ fn a_person_with_father_and_mother_is_refused_at_once() {
 }
 
 #[test]
-fn a_version_only_widens_the_one_before() {
-    let first = || ("a/v1.json", object(json!({"a": leaf()})));
-    let mut required = object(json!({"a": leaf(), "b": leaf()}));
+fn every_version_is_loaded_and_only_a_wider_one_is_for_adapters() {
+    let (first, wider) = (object(json!({"a": leaf()})), object(json!({"a": leaf(), "b": leaf()})));
+    // Whether the highest version merely widens, and which one a new adapter writes.
+    let judged = |files: &[(&str, Value)]| {
+        let (registry, dataset) = (load(files).unwrap(), crate::envelope::Dataset::from("a"));
+        (registry.breaks(registry.latest(&dataset).unwrap()).is_empty(), registry.writable(&dataset).unwrap().major)
+    };
+    let mut required = wider.clone();
     required["required"] = json!(["b"]);
-    // The console would show in plain what version 1 calls internal.
     let public = object(json!({"a": {"type": "string", "x-sensitivity": 0}}));
     for second in [object(json!({"b": leaf()})), required, public] {
-        check_refused(&[first(), ("a/v2.json", second)], &[registry::NO_SUCCESSOR]);
+        assert_eq!(judged(&[("a/v1.json", first.clone()), ("a/v2.json", second.clone())]), (false, 1));
+        assert_eq!(judged(&[("a/v1.json", first.clone()), ("a/v2.json", second.clone()), ("a/v3.json", second)]), (false, 1));
     }
-    check_refused(&[first(), ("a/v3.json", first().1)], &[registry::NO_SUCCESSOR]);
-    check_refused(&[first(), ("a/v2.json", object(json!({"a": leaf(), "b": leaf()})))], &[]);
+    assert_eq!(judged(&[("a/v2.json", first.clone())]), (false, 2));
+    assert_eq!(judged(&[("a/v1.json", first.clone()), ("a/v3.json", first.clone())]), (false, 1));
+    assert_eq!(judged(&[("a/v1.json", first.clone()), ("a/v2.json", wider.clone())]), (true, 2));
+    assert_eq!(judged(&[("a/v1.json", first.clone()), ("a/v2.json", wider), ("a/v3.json", first)]), (false, 2));
 }
 
 #[test]

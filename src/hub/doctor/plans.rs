@@ -9,7 +9,7 @@ use super::{
     Category::{Adapters, Agreements, Schemas},
     Finding,
 };
-use crate::Secrets;
+use crate::{Secrets, tables};
 use adapter::spec::{self, AdapterSpec};
 use base::{
     clock,
@@ -55,8 +55,8 @@ pub(super) fn read(config: &Config, file: Option<&Path>) -> Plans {
     let registry = schemas(config, &mut plans.findings);
     adapters(config, file, &mut plans);
     if let Some(registry) = registry {
-        let unknown = plans.adapters.iter().flat_map(|spec| spec.unknown_versions(&registry));
-        plans.findings.extend(unknown.map(|fault| Finding::fault(Adapters, &fault)));
+        let wrong = plans.adapters.iter().flat_map(|spec| tables::version_faults(spec, &registry));
+        plans.findings.extend(wrong.map(|fault| Finding::fault(Adapters, &fault)));
         partners(config, &registry, &mut plans);
     }
     plans

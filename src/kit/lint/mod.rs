@@ -108,7 +108,7 @@ pub fn lint(dir: &FilePath, registry: &SchemaRegistry, store: &Store) -> Vec<Fin
     let sources: Vec<_> = studied.iter().zip(&samples).map(|(one, samples)| fields::of_object(one, samples)).collect();
     let mut found = spec::options(&loaded, &file, store);
     found.extend(spec::datasets(&loaded, &file, registry));
-    found.extend(loaded.unknown_versions(registry).into_iter().map(document::place_fault));
+    found.extend(loaded.version_faults(registry).into_iter().map(document::place_fault));
     found.extend(spec::codes(&loaded, &file, &studied));
     found.extend(spec::ignore(&loaded, &file, &studied, &sources));
     for (place, one) in studied.iter().enumerate() {

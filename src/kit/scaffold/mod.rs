@@ -267,7 +267,7 @@ fn choose<'a>(
 ) -> Result<&'a DatasetSchema, Fault> {
     let known: Vec<&str> = registry.newest().map(|schema| schema.dataset.as_str()).collect();
     let found = match dataset {
-        Some(name) => registry.latest(&name.into()),
+        Some(name) => registry.writable(&name.into()),
         None => propose::dataset(registry, columns),
     };
     found.ok_or_else(|| {

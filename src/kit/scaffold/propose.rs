@@ -39,7 +39,7 @@ impl Pair {
 
 /// The dataset with the best pairs.
 pub fn dataset<'a>(registry: &'a SchemaRegistry, columns: &[Column]) -> Option<&'a DatasetSchema> {
-    registry.newest().max_by_key(|schema| worth(schema, columns))
+    registry.newest().filter_map(|schema| registry.writable(&schema.dataset)).max_by_key(|schema| worth(schema, columns))
 }
 
 fn worth(schema: &DatasetSchema, columns: &[Column]) -> i32 {
