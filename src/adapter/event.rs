@@ -55,6 +55,7 @@ impl EventMaker {
             subject,
             time: mapped.occurred_at,
             dataschema: format!("{}/v{}", mapped.dataset, mapped.version),
+            widens: mapped.version > 1,
             datacontenttype: "application/json".to_owned(),
             division: mapped.division,
             sequence: mapped.sequence,

@@ -14,7 +14,7 @@ use affairs::exchange::{
 use base::{
     clock,
     domain::keyed_hash::KeyedHash,
-    envelope::{Dataset, Event, Occurrence, PersonKey, objects_of, without_groups},
+    envelope::{Event, Occurrence, PersonKey, without_groups},
     error::{Code, Fault},
     govern::{
         Outgoing,
@@ -244,12 +244,6 @@ impl Hub {
         let linked = self.store.read(sql, &[case.into(), dataset.into()]).await?;
         objects.extend(linked.iter().map(|row| row.text(0)));
         Ok(objects)
-    }
-
-    /// Either name that the object may have.
-    fn objects(&self, system: &str, dataset: &str, subject: &str) -> [String; 2] {
-        let schema = self.registry.latest(&Dataset::from(dataset)).map(|schema| schema.id()).unwrap_or_default();
-        objects_of(&format!("/systems/{system}"), &schema, subject)
     }
 
     /// One row for each record that is shown, one for a question to which there is nothing.

@@ -44,6 +44,7 @@ fn delivery(number: usize, key: &str) -> Delivery {
         subject: format!("P{number:04}"),
         time: "2017-07-03T09:00:00+08:00".to_owned(),
         dataschema: "assistance-payment/v1".to_owned(),
+        widens: false,
         datacontenttype: "application/json".to_owned(),
         division: "220102003001".to_owned(),
         sequence: number as i64,

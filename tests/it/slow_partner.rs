@@ -51,6 +51,7 @@ fn event(number: usize) -> Event {
         subject: format!("P{number}"),
         time: "2017-07-10T09:00:00+08:00".to_owned(),
         dataschema: format!("{dataset}/v1"),
+        widens: false,
         datacontenttype: "application/json".to_owned(),
         division: "220171000000".to_owned(),
         sequence: 1,

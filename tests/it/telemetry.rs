@@ -80,6 +80,7 @@ fn request(number: u32, source: &str) -> Event {
         subject: format!("JZ{number:04}"),
         time: "2017-07-03T09:00:00+08:00".to_owned(),
         dataschema: "service-request/v1".to_owned(),
+        widens: false,
         datacontenttype: "application/json".to_owned(),
         division: "220171001001".to_owned(),
         sequence: 1,

@@ -61,7 +61,8 @@ async fn named(books: &Books, partner: &str, what: &What) -> Result<Option<Named
         }
         What::Record { event: None, .. } => Ok(None),
         What::Record { source, dataschema, subject, event: Some(event) } => {
-            let words = versions::of(&books.store, &object_of(event, source, dataschema, subject), None).await?;
+            let schema = versions::naming(&books.store, (source, dataschema, subject), Some(event.as_str())).await?;
+            let words = versions::of(&books.store, &object_of(event, source, &schema, subject), None).await?;
             let to = words.iter().find(|word| word.event_id == *event).and_then(|word| word.to(partner));
             Ok(to.map(|to| Named { delivery: to.delivery(), begins: Some(to.occurrence.clone()) }))
         }

@@ -51,9 +51,7 @@ impl Object {
                 found.first().map_or(hashed, |row| row.text(0))
             }
         };
-        // Not the version that the asker names: others may be told it.
-        let dataschema = base::envelope::id::first_version(dataschema).into_owned();
-        Ok(Self { source: source.to_owned(), dataschema, subject: subject.to_owned(), id, event })
+        Ok(Self { source: source.to_owned(), dataschema: dataschema.to_owned(), subject: subject.to_owned(), id, event })
     }
 }
 
@@ -137,7 +135,8 @@ fn not_received() -> Fault {
 async fn find(books: &Books, who: &Who, what: &What) -> Result<Object, Fault> {
     match what {
         What::Record { source, dataschema, subject, event } => {
-            Object::find(books, (source, dataschema, subject), event.clone().map(|event| (event, 0))).await
+            let schema = versions::naming(&books.store, (source, dataschema, subject), event.as_deref()).await.map_err(failed)?;
+            Object::find(books, (source, &schema, subject), event.clone().map(|event| (event, 0))).await
         }
         What::Delivery(id) => {
             let copies = versions::copies(books, std::slice::from_ref(id)).await.map_err(failed)?;
@@ -146,7 +145,8 @@ async fn find(books: &Books, who: &Who, what: &What) -> Result<Object, Fault> {
             };
             if let Some(copy) = copies.get(id).filter(own) {
                 let event = Some((copy.id.as_str().to_owned(), copy.sequence));
-                return Object::find(books, (&copy.source, &copy.dataschema, &copy.subject), event).await;
+                let schema = copy.object_schema().into_owned();
+                return Object::find(books, (&copy.source, &schema, &copy.subject), event).await;
             }
             let sql = "SELECT subscription FROM receipt WHERE delivery_id = $1";
             let rows = books.store.read(sql, &[id.as_str().into()]).await.map_err(failed)?;

@@ -235,6 +235,22 @@ async fn a_receipt_that_the_store_has_forgotten_is_proven_by_the_ledger() {
     assert_eq!(ask("m").await.unwrap_err().code, NOT_RECEIVED, "it was sent, and has not arrived");
 }
 
+#[tokio::test]
+async fn a_later_version_names_its_own_object_or_that_of_the_first() {
+    let world = World::new().await;
+    world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+    let claim = Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None };
+    let (source, dataschema) = ("/systems/tekun".to_owned(), "person/v2".to_owned());
+    let named = What::Record { source, dataschema, subject: "k1".to_owned(), event: Some("e1".to_owned()) };
+    for schema in ["person/v1", "person/v2"] {
+        let object = object_of("", "/systems/tekun", schema, "k1");
+        world.books.store.write("UPDATE fence SET object_id = $1", &[object.as_str().into()]).await.unwrap();
+        let opened = open::open(&world.books, &world.agreements, &Who::Office, &named, &claim, 10).await.unwrap();
+        let dispute = list::find(&world.books.store, &opened.id).await.unwrap();
+        assert_eq!((dispute.object_id, dispute.dataschema.as_str()), (object, schema));
+    }
+}
+
 /// A mailbox shows a delivery, and a webhook is called, before the lane writes the receipt; the router may be later still.
 #[tokio::test]
 async fn a_partner_that_is_quicker_than_the_books_waits_for_them() {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::Books;
-use base::envelope::{DeliveryId, Event, Occurrence, SubscriptionId};
+use base::envelope::{DeliveryId, Event, Occurrence, SubscriptionId, id::first_version, objects_of};
 use store::{
     Error, Store,
     copies::Kept,
@@ -83,6 +83,25 @@ pub(super) async fn of(store: &Store, object: &str, also: Option<(&str, i64)>) -
     let mut versions: Vec<Version> = found.into_values().filter(|version| !version.to.is_empty()).collect();
     versions.sort_by_key(|version| (version.newest, version.sequence, version.at));
     Ok(versions)
+}
+
+/// The schema that names an object of which somebody says the version. A later version has objects of its own, unless its events
+/// [widen](Event::widens) the first: it is meant if the store knows the object, and the event if there is one, under it.
+pub(super) async fn naming(
+    store: &Store,
+    (source, dataschema, subject): (&str, &str, &str),
+    event: Option<&str>,
+) -> Result<String, Error> {
+    let first = first_version(dataschema).into_owned();
+    if first != dataschema {
+        for object in objects_of(source, dataschema, subject) {
+            let words = store.read(EVENTS, &[object.into()]).await?;
+            if words.iter().any(|word| event.is_none_or(|event| word.str(0) == event)) {
+                return Ok(dataschema.to_owned());
+            }
+        }
+    }
+    Ok(first)
 }
 
 /// A record that was set aside and came again has a second row; a later one counts.

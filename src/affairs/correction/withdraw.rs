@@ -91,6 +91,7 @@ fn withdrawal(agreements: &Agreements, dispute: &Dispute, to: &Receiver, wrong: 
         subject: dispute.subject.clone(),
         time: clock::rfc3339(at),
         dataschema: wrong.map_or(&dispute.dataschema, |wrong| &wrong.dataschema).clone(),
+        widens: wrong.is_some_and(|wrong| wrong.widens),
         division: wrong.map_or_else(|| PROVINCE.to_owned(), |wrong| wrong.division.clone()),
         sequence: dispute.fix_sequence,
         partitionkey: wrong.map_or_else(|| PartitionKey::new(dispute.object_id.as_str()), |wrong| wrong.partitionkey.clone()),

@@ -1,12 +1,13 @@
 //! [`Event`]: a CloudEvents 1.0 record with the hub's extension attributes.
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, value::RawValue};
 
 use super::id::{
-    ContentHash, Dataset, DeliveryId, EventId, Occurrence, PartitionKey, SubscriptionId, System, bytes_of, object_of,
+    ContentHash, Dataset, DeliveryId, EventId, Occurrence, PartitionKey, SubscriptionId, System, bytes_of, first_version,
+    object_of,
 };
 use crate::clock;
 
@@ -80,6 +81,9 @@ pub struct Event<R = Value> {
     pub time: String,
     /// `<dataset>/v<major>`.
     pub dataschema: String,
+    /// Its version merely widens the first, and its object is that of the first. Without it each version has objects of its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub widens: bool,
     pub datacontenttype: String,
     /// Twelve digits.
     pub division: String,
@@ -133,6 +137,7 @@ impl Event {
             subject: String::new(),
             time: clock::rfc3339(clock::now()),
             dataschema: format!("{dataset}/v1"),
+            widens: false,
             datacontenttype: "application/json".to_owned(),
             division: PROVINCE.to_owned(),
             sequence: 1,
@@ -171,6 +176,7 @@ impl<R> Event<R> {
             subject: self.subject,
             time: self.time,
             dataschema: self.dataschema,
+            widens: self.widens,
             datacontenttype: self.datacontenttype,
             division: self.division,
             sequence: self.sequence,
@@ -193,7 +199,12 @@ impl<R> Event<R> {
 impl<R> Event<R> {
     /// Identity of the source object that it speaks of.
     pub fn object_id(&self) -> String {
-        object_of(self.id.as_str(), &self.source, &self.dataschema, &self.subject)
+        object_of(self.id.as_str(), &self.source, &self.object_schema(), &self.subject)
+    }
+
+    /// The schema that names its object.
+    pub fn object_schema(&self) -> Cow<'_, str> {
+        if self.widens { first_version(&self.dataschema) } else { Cow::Borrowed(self.dataschema.as_str()) }
     }
 
     /// Slug of the system that said this.
@@ -327,6 +338,18 @@ mod tests {
         let odd: Event = serde_json::from_slice(&body(json!({ "type": "person", "source": "x", "division": "22" }))).unwrap();
         assert_eq!((odd.system().as_str(), odd.dataset().as_str(), odd.op()), ("x", "person", None));
         assert_eq!(odd.routing_key(), "person.000000.event");
+    }
+
+    /// Stores hold objects under the later version that their publisher named.
+    #[test]
+    fn only_a_version_that_widens_speaks_of_the_object_of_the_first() {
+        let event = |change: Value| serde_json::from_slice::<Event>(&body(change)).unwrap();
+        let hashed = |schema: &str| hex::encode(&crate::envelope::id::digest(["/systems/tekun", schema, "k1"])[..16]);
+        let (own, wider) =
+            (event(json!({ "dataschema": "person/v2" })), event(json!({ "dataschema": "person/v10", "widens": true })));
+        assert_eq!([own.object_id(), wider.object_id()], [hashed("person/v2"), hashed("person/v1")]);
+        assert!(!String::from_utf8(own.to_bytes()).unwrap().contains("widens"));
+        assert_eq!(serde_json::from_slice::<Event>(&wider.to_bytes()).unwrap(), wider);
     }
 
     #[test]

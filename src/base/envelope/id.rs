@@ -188,13 +188,13 @@ pub fn bytes_of(value: &impl Serialize) -> Vec<u8> {
     bytes
 }
 
-/// Identity of a source object by its parts: `/systems/<slug>`, `<dataset>/v<any>` and the source's own key. What was last
+/// Identity of a source object by its parts: `/systems/<slug>`, the schema that names it and the source's own key. What was last
 /// said of an object is kept under it. `event` is the id of an event about it: both begin with a place, or none does.
 pub fn object_of(event: &str, source: &str, dataschema: &str, subject: &str) -> String {
     object_by(if place_of(event).is_some() { Ids::Placed } else { Ids::Hashed }, source, dataschema, subject)
 }
 
-/// `person/v1` of `person/v2`: an object stays the same when its adapter goes over to another version of the dataset.
+/// `person/v1` of `person/v2`.
 pub fn first_version(dataschema: &str) -> Cow<'_, str> {
     let is_later = |last: &str| last != "v1" && last.strip_prefix('v').is_some_and(|major| major.parse::<u32>().is_ok());
     match dataschema.rsplit_once('/') {
@@ -204,8 +204,6 @@ pub fn first_version(dataschema: &str) -> Cow<'_, str> {
 }
 
 fn object_by(ids: Ids, source: &str, dataschema: &str, subject: &str) -> String {
-    let first = first_version(dataschema);
-    let dataschema: &str = &first;
     let digest = digest([source, dataschema, subject]);
     match ids {
         Ids::Hashed => hexed(&digest[..16]),
@@ -248,15 +246,6 @@ mod tests {
         let occurrence = Occurrence::derive(&event, "file#1/0");
         assert_eq!(occurrence.as_str(), "5b7294ad542c399b3bdc07b0dc19f5ac");
         assert_eq!(DeliveryId::derive(&occurrence, &"bank-jlbank".into()).as_str(), "968559d541da40220cb1376416aa68c1");
-    }
-
-    #[test]
-    fn an_object_is_the_same_in_every_version() {
-        let of = |dataschema: &str| objects_of("/systems/tekun", dataschema, "k1");
-        assert_eq!(of("person/v1")[0], hexed(&digest(["/systems/tekun", "person/v1", "k1"])[..16]));
-        assert_eq!([of("person/v2"), of("person/v10")], [of("person/v1"), of("person/v1")]);
-        assert_ne!(of("household/v2"), of("person/v2"));
-        assert_ne!(of("person/vx"), of("person/v1"));
     }
 
     #[test]

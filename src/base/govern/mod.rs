@@ -279,6 +279,7 @@ fn project(event: &Event, agreement: &Agreement, receiver: &Receiver, today: Dat
         subject: event.subject.clone(),
         time: event.time.clone(),
         dataschema: event.dataschema.clone(),
+        widens: event.widens,
         datacontenttype: event.datacontenttype.clone(),
         division: shortened(&event.division, agreement.division_digits),
         sequence: event.sequence,

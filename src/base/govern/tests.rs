@@ -85,6 +85,7 @@ fn event(op: &str, record: Value) -> Event {
         subject: "P1".to_owned(),
         time: "2017-07-03T09:00:00+08:00".to_owned(),
         dataschema: "assistance-payment/v1".to_owned(),
+        widens: false,
         datacontenttype: "application/json".to_owned(),
         division: "220102003001".to_owned(),
         sequence: 1,

@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 use crate::Hub;
 use base::{
     clock,
-    envelope::{Dataset, DeliveryId, Event, Occurrence, Op, PartitionKey, SubscriptionId, object_of, without_groups},
+    envelope::{DeliveryId, Event, Occurrence, Op, PartitionKey, SubscriptionId, without_groups},
     error::{Code, Fault},
 };
 use bus::{
@@ -149,7 +149,7 @@ async fn missed(
     for line in page.iter().filter(|line| line.is(Kind::Received)) {
         let body = line.said();
         for to in receivers(&body).filter(|to| missing.get(*to).is_some_and(|left| *left > 0) && line.at < before(to)) {
-            missed.push(one(hub, line, &body, to));
+            missed.push(one(line, &body, to));
         }
     }
     if missed.is_empty() {
@@ -167,30 +167,40 @@ async fn missed(
     Ok(missed)
 }
 
+/// Gives each its object, and the schema that names it.
+async fn name(hub: &Hub, missed: &mut [Missed]) -> Result<(), Error> {
+    let mut said = Vec::new();
+    for Missed { stands, .. } in &*missed {
+        said.push([stands.id.as_str(), stands.system_name(), stands.dataset_name(), stands.subject.as_str()]);
+    }
+    let schemas = hub.naming(&said).await?;
+    for (one, schema) in missed.iter_mut().zip(schemas) {
+        one.stands.dataschema = schema;
+        one.object = one.stands.object_id();
+        one.stands.partitionkey = PartitionKey::new(one.object.as_str());
+    }
+    Ok(())
+}
+
 fn receivers(body: &Value) -> impl Iterator<Item = &str> {
     body["to"].as_array().into_iter().flatten().filter_map(|to| to[0].as_str())
 }
 
-fn one(hub: &Hub, line: &Line, body: &Value, to: &str) -> Missed {
+fn one(line: &Line, body: &Value, to: &str) -> Missed {
     let text = |name: &str| body[name].as_str().unwrap_or_default();
     let (system, dataset, subject) = (&line.system, &line.dataset, without_groups(text("subject")));
-    // The ledger does not say the version, and every receiver knows the first.
-    let schema = hub.registry.version(&Dataset::from(dataset.as_str()), 1).map(|schema| schema.id()).unwrap_or_default();
-    let object = object_of(&line.event_id, &format!("/systems/{system}"), &schema, &subject);
     let occurrence = Occurrence::from(text("occurrence"));
     let delivery = DeliveryId::derive(&occurrence, &SubscriptionId::from(to));
     let event = Event::new(system, line.event_id.as_str().into(), dataset, json!({}));
     let stands = Event {
         subject,
-        dataschema: schema,
         division: text("division").to_owned(),
-        partitionkey: PartitionKey::new(object.as_str()),
         occurrence,
         bookdate: line.bookdate.clone(),
         backfill: body["backfill"].as_str().map(str::to_owned),
         ..event
     };
-    Missed { to: to.to_owned(), delivery, object, stands, withdraws: body["withdraws"].is_string() }
+    Missed { to: to.to_owned(), delivery, object: String::new(), stands, withdraws: body["withdraws"].is_string() }
 }
 
 /// The last word of an object.
@@ -245,10 +255,11 @@ impl Known {
     }
 }
 
-async fn take_care(hub: &Hub, missed: Vec<Missed>, cancel: &CancellationToken) -> Result<(), Error> {
+async fn take_care(hub: &Hub, mut missed: Vec<Missed>, cancel: &CancellationToken) -> Result<(), Error> {
     if missed.is_empty() {
         return Ok(());
     }
+    name(hub, &mut missed).await?;
     let known = Known::of(hub, &missed).await?;
     let (mut again, mut past, mut lost) = (Vec::new(), Vec::new(), Vec::new());
     for one in missed {

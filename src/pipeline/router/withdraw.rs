@@ -175,6 +175,7 @@ fn deletion(Item { event: cause, object, .. }: &Item, slug: &str, holder: &Holde
         // The time of the cause may be that of a move or a death.
         time: format!("{}T00:00:00+08:00", cause.bookdate),
         dataschema: cause.dataschema.clone(),
+        widens: cause.widens,
         division: holder.division.clone(),
         sequence: cause.sequence,
         partitionkey: had.map_or_else(|| PartitionKey::new(object.as_str()), |had| had.partitionkey.clone()),

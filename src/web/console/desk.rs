@@ -18,7 +18,7 @@ use base::{
         resident_id::{ResidentId, has_identity_number},
         text,
     },
-    envelope::{in_groups, objects_of, without_groups},
+    envelope::{in_groups, without_groups},
     error::Fault,
     telemetry::log::blank_numbers,
 };
@@ -210,9 +210,8 @@ impl Console {
         let mut objects = BTreeMap::new();
         for spec in &self.hub.adapters {
             for dataset in spec.objects.iter().flat_map(|object| &object.datasets) {
-                let Some(schema) = self.hub.registry.latest(dataset) else { continue };
                 for subject in &subjects {
-                    for id in objects_of(&format!("/systems/{}", spec.slug), &schema.id(), subject) {
+                    for id in self.hub.objects(spec.slug.as_str(), dataset.as_str(), subject) {
                         objects.insert(id, (spec.slug.to_string(), dataset.to_string(), subject.clone()));
                     }
                 }

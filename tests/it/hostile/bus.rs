@@ -36,6 +36,7 @@ fn event(number: usize) -> Event {
         subject: format!("E{number}"),
         time: "2017-07-13T19:30:00+08:00".to_owned(),
         dataschema: "disaster-report/v1".to_owned(),
+        widens: false,
         datacontenttype: "application/json".to_owned(),
         division: "220221100000".to_owned(),
         sequence: i64::try_from(number).unwrap(),

@@ -31,7 +31,6 @@ use affairs::supervise::{
 };
 use base::{
     domain::{division, money},
-    envelope::objects_of,
     error::Fault,
 };
 use hub::role::Right;
@@ -289,10 +288,8 @@ async fn evidence(console: &Console, lang: Lang, id: &str) -> Result<Part, Fault
     let shown: Vec<Value> = serde_json::from_str(&row.text(1)).unwrap_or_default();
     for one in &shown {
         let text = |name: &str| one[name].as_str().unwrap_or_default();
-        if let Some(schema) = console.hub.registry.latest(&text("dataset").into()) {
-            let both = objects_of(&format!("/systems/{}", text("system")), &schema.id(), text("subject"));
-            objects.extend(both.iter().map(|object| json!([object])));
-        }
+        let names = console.hub.objects(text("system"), text("dataset"), text("subject"));
+        objects.extend(names.iter().map(|object| json!([object])));
     }
     let sql =
         "SELECT object_id, dataset, system, event_id, body, at FROM fact WHERE object_id IN (SELECT value ->> 0 FROM {rows})";

@@ -76,7 +76,7 @@ pub(super) async fn held(console: &Console, event: &str, object: &str, steps: &[
         held.extend(letter(console, &row, bytes));
     }
     let received = steps.iter().find(|step| step.what == "received").map(|step| step.proof.clone()).unwrap_or_default();
-    let object = &if object.is_empty() { object_in(console, event, steps).unwrap_or_default() } else { object.to_owned() };
+    let object = &if object.is_empty() { object_in(console, event, steps).await? } else { object.to_owned() };
     // Of a repeat the record is kept as it came first.
     let sql = "SELECT event_id FROM fence WHERE object_id = $1 AND event_id = $2";
     let is_last = !store.read(sql, &[object.as_str().into(), event.into()]).await?.is_empty();
@@ -109,10 +109,12 @@ pub(super) async fn held(console: &Console, event: &str, object: &str, steps: &[
 }
 
 /// The object that a record speaks of, by what the ledger has of it.
-fn object_in(console: &Console, event: &str, steps: &[Step]) -> Option<String> {
-    let step = steps.iter().find(|step| step.what == "received")?;
-    let schema = console.hub.registry.latest(&step.dataset.as_str().into())?;
-    Some(object_of(event, &format!("/systems/{}", step.system), &schema.id(), &without_groups(step.detail["subject"].as_str()?)))
+async fn object_in(console: &Console, event: &str, steps: &[Step]) -> Result<String, Error> {
+    let Some(step) = steps.iter().find(|step| step.what == "received") else { return Ok(String::new()) };
+    let subject = without_groups(step.detail["subject"].as_str().unwrap_or_default());
+    let said = [[event, step.system.as_str(), step.dataset.as_str(), subject.as_str()]];
+    let schema = console.hub.naming(&said).await?.pop().unwrap_or_default();
+    Ok(object_of(event, &format!("/systems/{}", step.system), &schema, &subject))
 }
 
 /// A letter with what each receiver would get of it.
