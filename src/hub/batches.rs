@@ -16,7 +16,8 @@ use adapter::{
 };
 use base::{
     clock,
-    envelope::{Event, Op, System, event::PROVINCE},
+    envelope::{Dataset, Event, Op, System, event::PROVINCE},
+    schema::{DatasetSchema, SchemaRegistry},
 };
 use map::{Mapped, Row};
 use store::ledger::handed_over;
@@ -24,8 +25,13 @@ use store::{Error, Row as Found};
 
 const EVERY: Duration = Duration::from_secs(1);
 
-/// The version of a dataset in which partners hand records in: a manifest names none.
-pub const BATCH_VERSION: u32 = 1;
+/// The version of a dataset in which the rows of a batch are passed on: a manifest names none.
+const VERSION: u32 = 1;
+
+/// What judges the rows of a batch: the version that they travel as, and the highest if they are only kept.
+pub fn schema<'a>(registry: &'a SchemaRegistry, dataset: &Dataset, is_passed_on: bool) -> Option<&'a DatasetSchema> {
+    if is_passed_on { registry.version(dataset, VERSION) } else { registry.latest(dataset) }
+}
 
 /// Runs until cancelled.
 pub async fn run(hub: Arc<Hub>, cancel: CancellationToken) {
@@ -99,7 +105,7 @@ fn events(hub: &Hub, batch: &Found, bytes: &[u8], day: &str) -> Vec<Event> {
         let division = ["division_code", "division", "office_division"].iter().find_map(|field| record[*field].as_str());
         let mapped = Mapped {
             dataset: dataset.as_str().into(),
-            version: BATCH_VERSION,
+            version: VERSION,
             op: Op::Upsert,
             key: name,
             division: division.unwrap_or(PROVINCE).to_owned(),
@@ -115,4 +121,25 @@ fn events(hub: &Hub, batch: &Found, bytes: &[u8], day: &str) -> Vec<Event> {
         maker.make(mapped, &place, day)
     };
     records.enumerate().map(event).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_batch_that_is_only_kept_is_judged_by_the_highest_version() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("a")).unwrap();
+        let text =
+            r#"{"type": "object", "additionalProperties": false, "properties": {"a": {"type": "string", "x-sensitivity": 1}}}"#;
+        for file in ["a/v1.json", "a/v2.json"] {
+            fs::write(dir.path().join(file), text).unwrap();
+        }
+        let registry = SchemaRegistry::load(dir.path(), Arc::new(|_: &str, _: &str| Some(true))).unwrap();
+        let major = |is_passed_on: bool| schema(&registry, &Dataset::from("a"), is_passed_on).unwrap().major;
+        assert_eq!((major(false), major(true)), (2, 1));
+    }
 }

@@ -53,7 +53,7 @@ pub async fn create(
     if !is_hash(&manifest.sha256) || manifest.sm3.as_deref().is_some_and(|sm3| !is_hash(sm3)) {
         return Err(Problem::from(INVALID).at("/sha256").detail("a digest is 64 hexadecimal digits"));
     }
-    if api.hub.registry.latest(&Dataset::from(manifest.dataset.as_str())).is_none() {
+    if schema_of(&api, &caller, &manifest.dataset).is_none() {
         return Err(Problem::from(INVALID).at("/dataset").detail("there is no such dataset"));
     }
     let today = clock::today();
@@ -160,10 +160,15 @@ pub async fn upload(
     Ok(Json(shown(&find(&api, &caller, &id).await?)).into_response())
 }
 
+/// What the caller's rows of a dataset are judged by.
+fn schema_of<'a>(api: &'a Api, caller: &Caller, dataset: &str) -> Option<&'a DatasetSchema> {
+    let is_passed_on = api.hub.agreements.partner(&caller.partner).is_some_and(|partner| partner.sends.contains_key(dataset));
+    hub::batches::schema(&api.hub.registry, &Dataset::from(dataset), is_passed_on)
+}
+
 /// Every fault of every row, up to a bound.
 fn check(api: &Api, caller: &Caller, manifest: &Manifest, bytes: &[u8]) -> Result<Vec<Value>, Problem> {
-    let dataset = Dataset::from(manifest.dataset.as_str());
-    let Some(schema) = api.hub.registry.version(&dataset, hub::batches::BATCH_VERSION) else { return Err(NOT_FOUND.into()) };
+    let Some(schema) = schema_of(api, caller, &manifest.dataset) else { return Err(NOT_FOUND.into()) };
     let lines: Vec<&[u8]> = bytes.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty()).collect();
     if lines.len() as u64 != manifest.rows {
         let detail = format!("the manifest speaks of {} rows, the file has {}", manifest.rows, lines.len());
