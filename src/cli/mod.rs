@@ -114,7 +114,7 @@ impl Global {
             return Err(fault.into());
         }
         let archive = hub::retention::archive(&config)?;
-        let store = Store::open(&url).await.map_err(|error| error.fault())?.with_archive(archive);
+        let store = Store::open_with(&url, config.store.connections).await.map_err(|error| error.fault())?.with_archive(archive);
         Ok((config, store))
     }
 }

@@ -186,7 +186,8 @@ impl Hub {
             return Err(faults);
         }
         let archive = retention::archive(&config).map_err(|fault| vec![fault])?;
-        let store = Store::open(&config.store_url()).await.map_err(|error| vec![error.fault()])?.with_archive(archive);
+        let store = Store::open_with(&config.store_url(), config.store.connections).await;
+        let store = store.map_err(|error| vec![error.fault()])?.with_archive(archive);
         store.migrate().await.map_err(|error| vec![error.fault()])?;
         let there = partitions(&store).await.map_err(|error| vec![error.fault()])?;
         if there > config.bus.partitions {

@@ -173,6 +173,12 @@ impl Store {
     /// Opens `sqlite:///path/hub.db` (made if missing) or `postgres://user@host/db`; does not migrate. A database with
     /// standbys is written `postgres://user@host1,host2/db`: the one that takes writes is found and followed.
     pub async fn open(url: &str) -> Result<Self, Error> {
+        Self::open_with(url, pool::CONNECTIONS).await
+    }
+
+    /// The same with at most so many connections to a PostgreSQL, two or more. They must be allowed: who is refused one by the server
+    /// asks it again until the time is up, and takes none of those that have become free meanwhile.
+    pub async fn open_with(url: &str, connections: u16) -> Result<Self, Error> {
         sqlx::any::install_default_drivers();
         let backend = match url.split_once(':').map(|(scheme, _)| scheme) {
             Some("sqlite") => Backend::Sqlite,
@@ -185,7 +191,7 @@ impl Store {
         if let servers @ [_, _, ..] = servers::each(url).as_slice()
             && backend == Backend::Postgres
         {
-            let [pool, reserved] = primary::pools(servers, [pool::CONNECTIONS, pool::HURRIED]).await?;
+            let [pool, reserved] = primary::pools(servers, pool::shares(connections)).await?;
             return Ok(Self::over(backend, [pool.clone(), pool], Some(reserved)));
         }
         let url = if backend == Backend::Sqlite && !url.contains('?') { format!("{url}?mode=rwc") } else { url.to_owned() };
@@ -193,7 +199,7 @@ impl Store {
         let (pools, reserved) = match backend {
             Backend::Sqlite => (pool::sqlite(&options).await?, None),
             Backend::Postgres => {
-                let [pool, reserved] = pool::postgres(options).await?;
+                let [pool, reserved] = pool::postgres(options, pool::shares(connections)).await?;
                 ([pool.clone(), pool], Some(reserved))
             }
         };

@@ -10,9 +10,8 @@ use sqlx::{
 
 use super::{TIME_LIMIT, setup};
 
-/// Connections to PostgreSQL, and further ones for [hurried](super::Store::hurried) work, which then waits for no bulk load.
-pub(super) const CONNECTIONS: u32 = 16;
-pub(super) const HURRIED: u32 = 8;
+/// Connections to PostgreSQL where no configuration says how many.
+pub(super) const CONNECTIONS: u16 = 24;
 
 /// Pages in SQLite's log (256 MiB) before they are written into the database. Most pages are changed again and again by then, and
 /// written once: with a log of 32 MiB a record of a store with many others cost half as much again.
@@ -46,11 +45,18 @@ pub(super) fn lean(options: AnyPoolOptions) -> AnyPoolOptions {
     })
 }
 
+/// How many of the connections to PostgreSQL are for everybody, and how many for [hurried](super::Store::hurried) work, which then
+/// waits for no bulk load. One of each is enough: who holds a transaction never asks for a second connection.
+pub(super) fn shares(connections: u16) -> [u32; 2] {
+    let hurried = (connections / 3).max(1);
+    [connections.saturating_sub(hurried).max(1), hurried].map(u32::from)
+}
+
 /// Connections for everybody, and those for who is in a hurry.
-pub(super) async fn postgres(server: AnyConnectOptions) -> Result<[AnyPool; 2], sqlx::Error> {
+pub(super) async fn postgres(server: AnyConnectOptions, [common, hurried]: [u32; 2]) -> Result<[AnyPool; 2], sqlx::Error> {
     let options = |connections| lean(options(connections)).after_connect(|connection, _| Box::pin(setup::session(connection)));
-    let pool = options(CONNECTIONS).connect_with(server.clone()).await?;
-    Ok([pool, options(HURRIED).connect_lazy_with(server)])
+    let pool = options(common).connect_with(server.clone()).await?;
+    Ok([pool, options(hurried).connect_lazy_with(server)])
 }
 
 /// The readers of an SQLite file and its writer. A reader forgets its pages whenever anything was written: they serve one statement.

@@ -2,7 +2,7 @@
 
 use sqlx::{AnyConnection, Row as _};
 
-use super::{pool, setup::ILL_SET, steps};
+use super::{setup::ILL_SET, steps};
 use base::error::Fault;
 
 /// The schema may hold tables of others too: `$1` names the hub's. Without a schema that the user may use there is no current one.
@@ -44,12 +44,11 @@ impl Rights {
     }
 
     /// Who is refused a connection waits for a new one until its time is up, although others of the pool are free by then.
-    pub fn too_few_connections(&self) -> Option<Fault> {
-        let (allowed, needed) = (self.connections?, i64::from(pool::CONNECTIONS + pool::HURRIED));
-        let message =
-            format!("the user may have {allowed} connections, and one process opens up to {needed}: under load it stalls");
-        let cure =
-            format!("raise `max_connections`, or the `CONNECTION LIMIT` of role and database, to {needed} for each process");
+    pub fn too_few_connections(&self, processes: usize, each: u32) -> Option<Fault> {
+        let (allowed, needed) = (self.connections?, i64::try_from(processes).ok()? * i64::from(each));
+        let who = if processes == 1 { "one process opens".to_owned() } else { format!("{processes} processes open") };
+        let message = format!("the user may have {allowed} connections, and {who} up to {needed}: under load the hub stalls");
+        let cure = "lower `store.connections`, or raise `max_connections` or the `CONNECTION LIMIT` of role and database";
         (allowed < needed).then(|| Fault::new(ILL_SET, message).hint(cure))
     }
 

@@ -43,7 +43,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 pub struct Config {
     pub hub: Hub,
     pub bus: Bus,
-    pub store: Url,
+    pub store: Store,
     pub lake: Lake,
     pub http: Http,
     pub console: Console,
@@ -94,8 +94,9 @@ pub struct Bus {
 
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Url {
+pub struct Store {
     pub url: String,
+    pub connections: u16,
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -283,6 +284,8 @@ impl Config {
             (self.bus.prefetch == 0, "bus.prefetch", "1 or more"),
             (self.bus.confirm_timeout.is_zero(), "bus.confirm_timeout", "longer than nothing, such as 30s"),
             (self.bus.kind == BusKind::Rabbitmq && self.bus.url.is_empty(), "bus.url", "amqp://user:password@host:5672/vhost"),
+            // With fewer, two long statements would keep a process from saying that it lives.
+            (self.store.connections < 4, "store.connections", "4 or more"),
             (self.lake.batch == 0, "lake.batch", "1 or more"),
             (self.router.batch == 0, "router.batch", "1 or more"),
             (brief(self.retention.ledger), "retention.ledger", "1d or longer, or nothing"),

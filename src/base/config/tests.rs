@@ -53,6 +53,7 @@ fn every_unknown_key_and_every_senseless_value_is_named() {
     let faults =
         load("[bus]\npartitions = 0\nprefetch = 0\nkind = \"rabbitmq\"\n[router]\nbatch = 0\n[lake]\nbatch = 0").unwrap_err();
     assert_eq!(faults.len(), 5, "{faults:?}");
+    assert!(load("[store]\nconnections = 3").is_err() && load("[store]\nconnections = 4").is_ok());
 }
 
 #[test]

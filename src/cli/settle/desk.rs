@@ -66,7 +66,7 @@ pub(super) async fn open(global: &Global) -> anyhow::Result<Desk> {
     let config = global.config()?;
     std::fs::create_dir_all(&config.hub.data).with_context(|| config.hub.data.display().to_string())?;
     let keys = Keys::load_or_create(&config.key_file())?;
-    let store = Store::open(&config.store_url()).await.map_err(|error| error.fault())?;
+    let store = Store::open_with(&config.store_url(), config.store.connections).await.map_err(|error| error.fault())?;
     store.migrate().await.map_err(|error| error.fault())?;
     Ok(Desk::new(store, keys, Arc::new(policy(global)?)))
 }

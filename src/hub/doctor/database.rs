@@ -6,10 +6,12 @@ use super::{Category::Database, Check, Finding, Reading, Seen, Status};
 use base::{
     config::{Config, origin::without_secrets},
     error::{Code, Fault},
+    servers,
 };
 use store::{
     Hindrance,
     health::{self, Look, State, Step, Trouble},
+    process,
     setup::Setup,
 };
 
@@ -35,10 +37,12 @@ const SECOND_LOOK: Duration = Duration::from_secs(3);
 
 pub(super) fn check(config: &Config, pre: bool) -> Check {
     let url = config.store_url();
-    Check::new(Database, "the database", 20, async move { look(&url, pre).await })
+    // Of several servers each is watched by a connection of its own.
+    let connections = u32::from(config.store.connections) + u32::from(servers::each(&url).len() > 1);
+    Check::new(Database, "the database", 20, async move { look(&url, connections, pre).await })
 }
 
-async fn look(url: &str, pre: bool) -> Seen {
+async fn look(url: &str, connections: u32, pre: bool) -> Seen {
     let shown = without_secrets(url);
     match look_twice(url).await {
         Err(Trouble::NoFile) if pre => {
@@ -52,10 +56,19 @@ async fn look(url: &str, pre: bool) -> Seen {
             if let Some(rights) = &look.rights {
                 let steps_to_do = look.steps.iter().any(|step| step.state == State::Pending);
                 findings.extend(rights.lack(steps_to_do).map(|fault| Finding::fault(Database, &fault)));
-                findings.extend(rights.too_few_connections().as_ref().map(warning));
+                let processes = Box::pin(running(url)).await.max(1);
+                findings.extend(rights.too_few_connections(processes, connections).as_ref().map(warning));
             }
             Seen { findings, clocks: clocks.into_iter().collect() }
         }
+    }
+}
+
+/// How many processes of the hub live; none if that is not told soon.
+async fn running(url: &str) -> usize {
+    match tokio::time::timeout(SECOND_LOOK, process::look(url, LIMIT)).await {
+        Ok(Ok(processes)) => processes.iter().filter(|process| process.lives()).count(),
+        _ => 0,
     }
 }
 
@@ -90,7 +103,9 @@ fn refused(trouble: &Trouble, shown: &str) -> Finding {
         Trouble::Unreachable => {
             (UNREACHABLE, "check host and port of `store.url`, that the server runs, and that no network policy is between")
         }
-        Trouble::Full => (UNREACHABLE, "raise `max_connections`, or the `CONNECTION LIMIT` of role and database"),
+        Trouble::Full => {
+            (UNREACHABLE, "lower `store.connections`, or raise `max_connections` or the `CONNECTION LIMIT` of role and database")
+        }
         Trouble::Certificate(_) => (
             NOT_TRUSTED,
             "name the file of its authority in `store.url` (`sslrootcert=`), and the host as the certificate has it",

@@ -8,7 +8,10 @@ use bus::{
     watched::Watched,
 };
 use sqlx::AssertSqlSafe;
-use store::{Store, health};
+use store::{
+    Store, health,
+    process::{self, Process},
+};
 
 use super::{check, site::Site};
 use crate::{
@@ -58,10 +61,24 @@ async fn what_the_user_of_the_database_may_not_do_is_found() {
 /// With ten connections a hub routed nothing, and all was said to be well; with none left the network was blamed.
 #[tokio::test(flavor = "multi_thread")]
 async fn too_few_connections_are_found() {
-    let (url, role, site) = stranger().await;
+    let (url, role, mut site) = stranger().await;
     run(&url, format!("GRANT CREATE ON SCHEMA public TO {role}; ALTER ROLE {role} CONNECTION LIMIT 23")).await;
     let text = told(&site).await;
     assert!(text.starts_with("\"warn\"") && text.contains("23 connections"), "{text}");
+    // It follows the address, in the same section.
+    site.add("connections = 12\n");
+    assert_eq!(told(&site).await, "");
+    let store = Store::open(&url.replacen("postgres@", &format!("{role}@"), 1)).await.unwrap();
+    store.migrate().await.unwrap();
+    let mut tx = store.begin().await.unwrap();
+    for id in ["a", "b"] {
+        process::beat(&mut tx, &Process { id: id.to_owned(), role: "router".to_owned(), ..Process::default() }).await.unwrap();
+    }
+    // They live however long the doctor takes.
+    tx.execute("UPDATE process SET seen_at = seen_at + 3600000", &[]).await.unwrap();
+    tx.commit().await.unwrap();
+    let text = told(&site).await;
+    assert!(text.contains("2 processes open up to 24"), "{text}");
     run(&url, format!("ALTER ROLE {role} CONNECTION LIMIT 0")).await;
     let trouble = health::look(&url.replacen("postgres@", &format!("{role}@"), 1), Duration::from_secs(30)).await.unwrap_err();
     assert!(trouble.to_string().contains("no connection left"), "{trouble}");
@@ -76,7 +93,7 @@ async fn a_server_may_hide_its_roles_and_databases() {
     let own = url.replacen("postgres@", &format!("{role}@"), 1);
     Store::open(&own).await.unwrap().migrate().await.unwrap();
     let rights = health::look(&own, Duration::from_secs(30)).await.unwrap().rights.unwrap();
-    assert!(rights.lack(true).is_none() && rights.too_few_connections().is_none(), "{rights:?}");
+    assert!(rights.lack(true).is_none() && rights.too_few_connections(1, 24).is_none(), "{rights:?}");
 }
 
 /// The doctor finds a fault of the database with this code and cure.

@@ -142,3 +142,14 @@ async fn a_user_who_may_only_change_rows_works_with_the_tables_of_their_owner() 
     owner.write("DELETE FROM _sqlx_migrations WHERE version = 2", &[]).await.unwrap();
     assert_eq!(store.migrate().await.unwrap_err().fault().code, ILL_SET, "steps that are not done are not passed over");
 }
+
+/// Who was refused a connection waited for it in vain, and a hub with ten did not start.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_store_keeps_within_the_connections_that_it_is_given() {
+    let store = Store::open_with(&Postgres::database().await, 4).await.unwrap();
+    let ask = "SELECT CAST(pg_backend_pid() AS BIGINT) FROM pg_sleep(0.02)";
+    let stores = [store.hurried(), store];
+    let asked = stores.iter().cycle().take(24).map(|store| count(store, ask));
+    let used: std::collections::BTreeSet<i64> = futures_util::future::join_all(asked).await.into_iter().collect();
+    assert!(used.len() <= 4, "{used:?}");
+}
