@@ -76,6 +76,8 @@ impl World {
         config.paths.schemas = Path::new(env!("CARGO_MANIFEST_DIR")).join("schemas");
         config.http.listen = "127.0.0.1:0".to_owned();
         config.store.url = url.clone().unwrap_or_default();
+        // One in each pool: a dispute was closed in a transaction that waited for a second connection.
+        config.store.connections = 2;
         for folder in [&config.paths.adapters, &config.paths.partners] {
             std::fs::create_dir_all(folder).unwrap();
         }

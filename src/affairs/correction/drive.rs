@@ -255,7 +255,7 @@ async fn close(books: &Books, dispute: &Dispute) -> Result<bool, Error> {
     if tx.execute(sql, &[dispute.id.as_str().into(), clock::millis().into()]).await? == 0 {
         return Ok(false);
     }
-    let receivers = list::receivers(&books.store, &dispute.id).await?;
+    let receivers = list::receivers_in(&mut tx, &dispute.id).await?;
     let to: Vec<Value> = receivers.iter().map(|one| json!([one.subscription, one.kind, one.state, one.delivery_id])).collect();
     let body = json!({ "dispute": dispute.id, "outcome": dispute.outcome, "to": to });
     books.note(&mut tx, &[entry(Kind::Closed, dispute.about(), body)]).await?;

@@ -9,7 +9,7 @@ use super::{
     compare::Said,
 };
 use base::{clock, domain::workday, error::Fault, telemetry::log::blank_numbers};
-use store::{Arg, Error, Row, Store, ledger::Kind};
+use store::{Arg, Error, Row, Store, Tx, ledger::Kind};
 
 /// One dispute. What people said of it is sealed.
 #[derive(Debug, Clone, Serialize)]
@@ -139,9 +139,19 @@ pub async fn find(store: &Store, id: &str) -> Result<Dispute, Fault> {
 /// # Errors
 /// The store fails.
 pub async fn receivers(store: &Store, id: &str) -> Result<Vec<Receiver>, Error> {
-    let sql = "SELECT subscription, agreement, purpose, kind, state, delivery_id, receipt, at, wrong_event, wrong_delivery \
-               FROM dispute_receiver WHERE dispute_id = $1 ORDER BY subscription";
-    let one = |row: &Row| Receiver {
+    Ok(store.read(RECEIVERS, &[id.into()]).await?.iter().map(receiver).collect())
+}
+
+/// The same inside a transaction.
+pub(super) async fn receivers_in(tx: &mut Tx, id: &str) -> Result<Vec<Receiver>, Error> {
+    Ok(tx.read(RECEIVERS, &[id.into()]).await?.iter().map(receiver).collect())
+}
+
+const RECEIVERS: &str = "SELECT subscription, agreement, purpose, kind, state, delivery_id, receipt, at, wrong_event, wrong_delivery \
+                         FROM dispute_receiver WHERE dispute_id = $1 ORDER BY subscription";
+
+fn receiver(row: &Row) -> Receiver {
+    Receiver {
         subscription: row.text(0),
         agreement: row.text(1),
         purpose: row.text(2),
@@ -152,8 +162,7 @@ pub async fn receivers(store: &Store, id: &str) -> Result<Vec<Receiver>, Error> 
         at: row.int(7),
         wrong_event: row.text(8),
         wrong_delivery: row.text(9),
-    };
-    Ok(store.read(sql, &[id.into()]).await?.iter().map(one).collect())
+    }
 }
 
 /// Which disputes a list shows.

@@ -147,7 +147,7 @@ async fn reopen(books: &Books, tx: &mut Tx, row: &Row) -> Result<Result<usize, F
     let subjects: Vec<Subject> = books.open(&row.text(7))?;
     let kinds: Value = serde_json::from_str(&row.text(6)).unwrap_or_default();
     let kinds: Vec<String> = serde_json::from_value(kinds["kinds"].clone()).unwrap_or_default();
-    let stored = authorisation::get(books, &row.text(4)).await?;
+    let stored = authorisation::get_in(books, tx, &row.text(4)).await?;
     let wanted = Wanted { division: &row.text(5), kinds: &kinds, subjects: &subjects, today: clock::today() };
     if let Err(Refusal(code, text)) = authorisation::judge(stored.as_ref(), &wanted) {
         return Ok(Err(Fault::new(code, text)));

@@ -13,7 +13,7 @@ use base::{
     domain::{codes::CodeLists, name, resident_id::ResidentId},
     error::{Code, Fault},
 };
-use store::{Arg, Error, ledger::Kind};
+use store::{Arg, Error, Row, Tx, ledger::Kind};
 
 /// From this age on a person signs for itself.
 const ADULT: i32 = 18;
@@ -127,9 +127,18 @@ pub async fn put(books: &Books, authorisation: &Authorisation) -> Result<Result<
 
 /// The stored authorisation of this number.
 pub async fn get(books: &Books, no: &str) -> Result<Option<Stored>, Error> {
-    let sql =
-        "SELECT no, division, signed_at, valid_to, scope, image_sha256, members, revoked_at FROM authorisation WHERE no = $1";
-    let rows = books.store.read(sql, &[no.into()]).await?;
+    first(books, &books.store.read(GET, &[no.into()]).await?)
+}
+
+/// The same inside a transaction.
+pub(super) async fn get_in(books: &Books, tx: &mut Tx, no: &str) -> Result<Option<Stored>, Error> {
+    first(books, &tx.read(GET, &[no.into()]).await?)
+}
+
+const GET: &str =
+    "SELECT no, division, signed_at, valid_to, scope, image_sha256, members, revoked_at FROM authorisation WHERE no = $1";
+
+fn first(books: &Books, rows: &[Row]) -> Result<Option<Stored>, Error> {
     let Some(row) = rows.first() else { return Ok(None) };
     let authorisation = Authorisation {
         no: row.text(0),

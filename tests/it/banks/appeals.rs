@@ -48,3 +48,13 @@ async fn a_reason_is_measured_in_characters(db: Db) {
         assert_eq!(asked.is_ok(), is_taken);
     }
 }
+
+/// It held the ledger and waited for a second connection, which those had who waited for the ledger.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_decision_needs_one_connection() {
+    let db = Db::new(store::Backend::Postgres).await;
+    let (books, numbers) = reported(&db, 1).await;
+    let books = Books { store: store::Store::open_with(&db.url, 2).await.unwrap(), ..books };
+    let id = appeal::ask(&books, &numbers[0], "ICBC", Word { by: "clerk", reason: "no answer" }).await.unwrap();
+    assert!(appeal::decide(&books, &id, "head", true).await.unwrap() > 0);
+}
