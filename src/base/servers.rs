@@ -51,6 +51,18 @@ pub fn distrust(error: &str) -> Option<&str> {
     error.split_once("invalid peer certificate: ").map(|(_, why)| why)
 }
 
+/// What is known of an error of which [`is_unreadable`] holds.
+pub const UNREADABLE: &str = "the server refuses in words that are not UTF-8";
+/// What to do about it.
+pub const READ_THE_LOG: &str = "the server's log says why: mostly user, password, name of the database or a limit of connections; \
+                                with `lc_messages = 'C'` there the hub can tell";
+
+/// Whether an error of the PostgreSQL client stands for one of the server that it could not read, and so has no code. Until a login
+/// has succeeded a server speaks in the encoding of its own locale, as GBK. The words that are looked for are the client's.
+pub fn is_unreadable(error: &str) -> bool {
+    error.contains("non-UTF-8 string for its error message")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

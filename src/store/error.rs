@@ -3,7 +3,10 @@
 use sqlx::{error::DatabaseError, migrate::MigrateError, postgres::PgDatabaseError};
 
 use super::setup::ILL_SET;
-use base::error::{Code, Fault};
+use base::{
+    error::{Code, Fault},
+    servers,
+};
 
 /// The store could not be reached or did not answer in time.
 pub const UNREACHABLE: Code = Code::new(8001);
@@ -39,6 +42,9 @@ pub enum Error {
 impl Error {
     pub fn fault(&self) -> Fault {
         match self {
+            Self::Unreachable(why) if why == servers::UNREADABLE => {
+                Fault::new(UNREACHABLE, self.to_string()).hint(servers::READ_THE_LOG)
+            }
             Self::Unreachable(_) => Fault::new(UNREACHABLE, self.to_string()).hint("check `store.url` and that the server runs"),
             Self::Taken(_) => Fault::new(TAKEN, self.to_string()).hint("try again"),
             Self::NoRoom(_) => {
@@ -58,6 +64,7 @@ impl From<sqlx::Error> for Error {
             | sqlx::Error::PoolTimedOut
             | sqlx::Error::PoolClosed
             | sqlx::Error::WorkerCrashed => Self::Unreachable(error.to_string()),
+            sqlx::Error::Protocol(text) if servers::is_unreadable(text) => Self::Unreachable(servers::UNREADABLE.to_owned()),
             // The detail of a database error may quote row values: only its code and constraint leave this module.
             sqlx::Error::Database(database) => {
                 if let Some(hindrance) = Hindrance::of(&**database) {

@@ -33,6 +33,8 @@ pub enum Trouble {
     NoDatabase,
     #[error("it has no connection left for this user")]
     Full,
+    #[error("{}", servers::UNREADABLE)]
+    Unreadable,
     #[error("{0}")]
     Hindered(Hindrance),
     /// With the database's code.
@@ -44,6 +46,9 @@ impl From<sqlx::Error> for Trouble {
     fn from(error: sqlx::Error) -> Self {
         let sqlx::Error::Database(database) = &error else {
             let text = error.to_string();
+            if servers::is_unreadable(&text) {
+                return Self::Unreadable;
+            }
             return servers::distrust(&text).map_or(Self::Unreachable, |why| Self::Certificate(why.to_owned()));
         };
         if let Some(hindrance) = Hindrance::of(&**database) {
@@ -288,6 +293,24 @@ mod tests {
         let found = connect("postgres://u@127.0.0.1:9/db", Duration::from_secs(5)).await;
         assert_eq!(found.map(|_| ()).unwrap_err(), Trouble::Unreachable);
         assert_eq!(connect("postgres://[", Duration::from_secs(5)).await.map(|_| ()).unwrap_err(), Trouble::Url);
+    }
+
+    /// The network was blamed, or the tables and the disk.
+    #[tokio::test]
+    async fn a_refusal_in_gbk_is_a_refusal() {
+        use std::io::{Read, Write};
+        const REFUSAL: &[u8] = b"E\0\0\0\x1fS\xb4\xed\xce\xf3\0VFATAL\0C28P01\0M\xb4\xed\xce\xf3\0\0";
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("postgres://hub@{}/hub?sslmode=disable", listener.local_addr().unwrap());
+        std::thread::spawn(move || {
+            for mut client in listener.incoming().flatten().take(2) {
+                client.write_all(REFUSAL).unwrap();
+                let _ = client.read_to_end(&mut Vec::new());
+            }
+        });
+        assert_eq!(connect(&url, Duration::from_secs(30)).await.map(|_| ()).unwrap_err(), Trouble::Unreadable);
+        let fault = crate::Store::open(&url).await.err().unwrap().fault();
+        assert!(fault.code == crate::UNREACHABLE && fault.to_string().contains("lc_messages"), "{fault}");
     }
 
     /// The user was taken for the host. Here it is named so that even then no other machine is asked.

@@ -11,7 +11,8 @@ use base::error::{Code, Fault};
 pub const ILL_SET: Code = Code::new(8210);
 
 /// Locks are taken in order to see what others have committed since; and a message is acked because its commit is on the disk.
-const SESSION: &str = "SET default_transaction_isolation = 'read committed'; \
+/// Nobody reads notices, and one in GBK from a database in `SQL_ASCII` fails its statement.
+const SESSION: &str = "SET default_transaction_isolation = 'read committed'; SET client_min_messages = error; \
      SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off'";
 /// `fence` is made by the first step, and all texts are ordered like its key. One of another schema is somebody else's; but a
 /// ledger that the user finds further along its search path, and may write, is that of a store which a new one would hide.

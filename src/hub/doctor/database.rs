@@ -113,6 +113,7 @@ fn refused(trouble: &Trouble, shown: &str) -> Finding {
         Trouble::Credentials => {
             (CREDENTIALS, "check user and password in `store.url` (CIVILHUB__STORE__URL) and the server's pg_hba.conf")
         }
+        Trouble::Unreadable => (REFUSED, servers::READ_THE_LOG),
         Trouble::NoDatabase => (NO_DATABASE, "make the database (`createdb`), or correct its name in `store.url`"),
         Trouble::Refused(_) if shown.starts_with("sqlite") => {
             (REFUSED, "check free space and rights of its folder; if those are well the file is damaged: restore its copy")

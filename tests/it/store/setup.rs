@@ -153,3 +153,11 @@ async fn a_store_keeps_within_the_connections_that_it_is_given() {
     let used: std::collections::BTreeSet<i64> = futures_util::future::join_all(asked).await.into_iter().collect();
     assert!(used.len() <= 4, "{used:?}");
 }
+
+/// With messages in GBK every start but the first failed: at the notice that the table of steps is there already.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_notice_that_is_not_utf8_fails_nothing() {
+    let url = made_with("ENCODING 'SQL_ASCII' LOCALE_PROVIDER libc LOCALE 'C' TEMPLATE template0").await;
+    let notice = "DO $$ BEGIN RAISE NOTICE '%', convert_from(decode('d2e2', 'hex'), 'SQL_ASCII'); END $$";
+    Store::open(&url).await.unwrap().write(notice, &[]).await.unwrap();
+}

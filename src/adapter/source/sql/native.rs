@@ -20,7 +20,7 @@ use super::{
     query::Query,
     table::{Answer, NOT_UTF8_TEXT},
 };
-use crate::source::{BATCH_BYTES, Error, REFUSED};
+use crate::source::{BATCH_BYTES, Error, REFUSED, UNREACHABLE};
 use base::{error::Fault, servers};
 use map::data::Texts;
 
@@ -204,6 +204,10 @@ fn classify(error: &sqlx::Error) -> Error {
             Some(why) => format!("the certificate of the server is not accepted: {why}"),
             None => format!("the connection failed: {}", error.kind()),
         }),
+        // It may be starting, or full.
+        sqlx::Error::Protocol(text) if servers::is_unreadable(text) => {
+            Error::Unreachable(Fault::new(UNREACHABLE, servers::UNREADABLE).hint(servers::READ_THE_LOG))
+        }
         sqlx::Error::Tls(_) => unreachable("the TLS connection failed".to_owned()),
         sqlx::Error::ColumnDecode { .. } | sqlx::Error::Decode(_) => {
             Error::Refused(Fault::new(REFUSED, "a value of the database is not text").hint("leave the column out by `columns`"))
@@ -217,6 +221,13 @@ mod tests {
     use sqlx::Connection;
 
     use super::*;
+
+    /// The client was said to have failed.
+    #[test]
+    fn a_refusal_in_gbk_leads_to_the_log_of_the_server() {
+        let error = sqlx::Error::Protocol("Postgres returned a non-UTF-8 string for its error message.".to_owned());
+        assert!(matches!(classify(&error), Error::Unreachable(fault) if fault.message == servers::UNREADABLE));
+    }
 
     #[tokio::test]
     async fn lists_of_parents_are_not_kept_prepared() {
