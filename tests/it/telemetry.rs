@@ -300,6 +300,17 @@ async fn a_hub_whose_store_is_gone_lives_but_is_not_ready() {
     assert!(metrics.contains("civilhub_dependency_up{dependency=\"store\"}"), "{metrics}");
 }
 
+/// It was shown as well until a write had waited for it in vain, unless somebody asked `/readyz`.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_store_that_is_locked_is_soon_shown_as_away() {
+    let folder = tempfile::tempdir().unwrap();
+    let hub = open(folder.path(), "telemetry-locked").await;
+    let _lock = hub.store.begin().await.unwrap();
+    tokio::spawn(hub::watch::Watch::new(&hub, "api").run(tokio_util::sync::CancellationToken::new()));
+    let away = async || base::telemetry::text().unwrap().contains("civilhub_dependency_up{dependency=\"store\"} 0");
+    crate::support::eventually(Duration::from_secs(18), "the store is shown as away", away).await;
+}
+
 /// `make soak` does it for an hour, and holds the growth of memory against a limit: here the hub is still warming up.
 #[test]
 fn a_short_soak_at_half_of_the_top_speed() {

@@ -6,6 +6,7 @@ mod gap;
 
 use std::{
     collections::BTreeMap,
+    convert::Infallible,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -30,7 +31,7 @@ use base::{
 };
 use bus::Depth;
 use store::{
-    Error, Row,
+    Error, Row, Store,
     facts::alert,
     ledger::books,
     process::{self, Process},
@@ -48,6 +49,15 @@ const DECLARE_EVERY: u32 = 10;
 const SUM_EVERY: u32 = 60;
 /// Processes that are long gone are forgotten once in so many looks.
 const FORGET_EVERY: u32 = 3600;
+
+/// Tells how the store is also while the watch waits for it, behind all others that do. As `/readyz` does: it costs nothing while
+/// writes work, and a store that takes those of others is busy and not away.
+async fn meanwhile(store: &Store) -> Infallible {
+    loop {
+        tokio::time::sleep(LIMIT).await;
+        record::dependency("store", timeout(LIMIT, store.takes_writes()).await.is_ok_and(|taken| taken.is_ok()));
+    }
+}
 
 /// The watch of one process.
 pub struct Watch {
@@ -70,7 +80,15 @@ impl Watch {
         Self { hub: Arc::clone(hub), me, ages: Ages::default(), doubts: Doubts::default(), exact }
     }
 
-    pub async fn run(mut self, cancel: CancellationToken) {
+    pub async fn run(self, cancel: CancellationToken) {
+        let store = self.hub.store.clone();
+        tokio::select! {
+            () = Box::pin(self.keep_looking(cancel)) => {}
+            never = Box::pin(meanwhile(&store)) => match never {},
+        }
+    }
+
+    async fn keep_looking(mut self, cancel: CancellationToken) {
         let (mut looks, mut warned, mut unrouted) = (0u32, None, None::<Unrouted>);
         while !cancel.is_cancelled() {
             self.look().await;
