@@ -16,7 +16,7 @@ pub struct Address {
     pub district: u16,
     /// Prefecture, of a county in Jilin even if it is not said.
     pub city: u16,
-    /// Town of a village. Many a village of another town has the same name, and many a source leaves the town out.
+    /// Town around the place. Many a village, street or home of another town has the same name, and many a source leaves the town out.
     pub town: u16,
     /// Room in a large house, or house of a village's group.
     pub room: u16,
@@ -37,11 +37,13 @@ const HOUSE: [char; 10] = ['号', '栋', '幢', '楼', '座', '单', '元', '室
 const DIGITS: [char; 11] = ['零', '一', '二', '三', '四', '五', '六', '七', '八', '九', '十'];
 /// What numbers in an address count.
 const COUNTED: &str = "号栋幢楼座单组社队委";
+/// A village's group of houses, in full.
+const GROUPS: [&str; 5] = ["村民小组", "居民小组", "村民组", "居民组", "小组"];
 
 impl Address {
     /// Reads an address. Nothing, when it is shorter than two characters.
     pub fn read(text: &str) -> Option<Self> {
-        let chars: String = numerals(text.chars().map(half_width).filter_map(plain).collect());
+        let chars: String = without_ordinals(numerals(groups(text.chars().map(half_width).filter_map(plain).collect())));
         // A postal code may stand first.
         let mut rest = chars
             .split_at_checked(6)
@@ -50,6 +52,7 @@ impl Address {
         for part in COUNTRY {
             rest = rest.strip_prefix(part).unwrap_or(rest);
         }
+        rest = place::behind_province(rest);
         rest.chars().nth(1)?;
         let (county, rest) = place::spoken(rest).map_or((None, rest), |(county, rest)| (Some(county), rest));
         let (names, numbers) = rest.split_at(rest.find(|c: char| c.is_ascii_alphanumeric()).unwrap_or(rest.len()));
@@ -79,6 +82,24 @@ impl Address {
         let county = number.text().get(..6).filter(|_| number.form == 0).and_then(division::find);
         county.is_some_and(|county| self.district == short(hash(place::stem(county.name))))
     }
+}
+
+/// 三村民小组 is 三组.
+fn groups(text: String) -> String {
+    match GROUPS.iter().find(|group| text.contains(**group)) {
+        Some(group) => text.replace(*group, "组"),
+        None => text,
+    }
+}
+
+/// 第3组 is 3组: else 第 would be the name of a place, and that of every village.
+fn without_ordinals(mut text: String) -> String {
+    let is_ordinal = |text: &str, at: usize| text[at + '第'.len_utf8()..].starts_with(|c: char| c.is_ascii_digit());
+    let ordinals: Vec<usize> = text.rmatch_indices('第').map(|(at, _)| at).filter(|at| is_ordinal(&text, *at)).collect();
+    for at in ordinals {
+        text.remove(at);
+    }
+    text
 }
 
 /// Numbers in characters before the word for what they count: 十二号, 三组. 二道区 and 三道街 are names.
@@ -155,22 +176,29 @@ fn within<'a>(parts: &[&'a str]) -> (Option<&'a str>, Option<&'a str>) {
     (city.or_else(around), last.filter(|part| !place::is_zone(part)).map(|part| place::stem(part)))
 }
 
-/// The last named part, since the subdistrict or town around it is left out as often as not; and that town, if it is a village's.
+/// The last named part, since the subdistrict or town around it is left out as often as not; and that town.
 /// A town with no house in it is no place: tens of thousands live there.
 fn place_of(parts: &[&str], has_house: bool) -> (u64, u16) {
     let (last, before) = match parts {
         // 前进村委会 is 前进村.
         [before @ .., village, "委会" | "民委员会"] => (village, before),
+        // Every large estate has a 二期.
+        [before @ .., estate, stage] if stage.ends_with('期') && stage.chars().count() <= 2 => (estate, before),
         [before @ .., last] => (last, before),
         [] => return (0, 0),
     };
     if is_district(last) || (!has_house && TOWNS.iter().any(|end| last.ends_with(end))) {
         return (0, 0);
     }
-    let town = before.iter().rev().find(|part| part.ends_with(['镇', '乡']) && last.ends_with(['村', '屯', '组']));
+    let town = before.iter().rev().find(|part| part.ends_with(['镇', '乡']));
     let name = last.strip_suffix("小区").filter(|name| name.chars().nth(1).is_some()).unwrap_or(last);
-    // Many a township has become a town.
-    (hash(name), town.map_or(0, |town| short(hash(town.trim_end_matches(['镇', '乡'])))))
+    (hash(name), town.map_or(0, |town| town_of(town)))
+}
+
+/// By the last two characters of its name: many a township has become a town, and a county may stand before it without its 县.
+fn town_of(part: &str) -> u16 {
+    let mut name = part.trim_end_matches(['镇', '乡']).chars().rev();
+    short(hash(&[name.next(), name.next()]))
 }
 
 /// Cuts after each ending; a name has two characters at least, so that `大街`, `街道` and `社区` end once.
@@ -265,6 +293,27 @@ mod tests {
         same("辽宁省沈阳市和平区太原街3号", "沈阳市和平区太原街3号");
         same("梨树县太平镇A座1201", "梨树县太平镇A栋1201");
         assert_eq!(read("二道区三道街5号").place, read("三道街9号").place);
+    }
+
+    #[test]
+    fn the_province_without_its_kind() {
+        for text in ["吉林长春农安县民康路244号", "吉林长春市农安县民康路244号", "吉林农安县民康路244号"]
+        {
+            assert_eq!(read(text), read("吉林省长春市农安县民康路244号"), "{text}");
+        }
+        assert_eq!(read("吉林吉林永吉县青年路133号"), read("吉林市永吉县青年路133号"));
+        assert_ne!(read("吉林长春路3号").place, read("长春路3号").place);
+    }
+
+    /// 民小组, 第 and 二期 were places, so that all villages and estates of a county were one.
+    #[test]
+    fn words_that_every_place_has() {
+        for group in ["第三村民小组", "第3村民小组", "三村民组", "第三组", "第3组", "3小组"] {
+            assert_eq!(read(&format!("榆树市大岭镇双井村{group}")), read("榆树市大岭镇双井村3组"), "{group}");
+        }
+        assert_eq!(read("南关区阳光小区二期3栋501").door, read("南关区阳光小区3栋501").door);
+        assert_ne!(read("榆树市大岭镇敬老院").town, read("榆树市新立镇敬老院").town);
+        assert_eq!(read("榆树五棵树镇中心街3号").town, read("榆树市五棵树乡中心街3号").town);
     }
 
     #[test]

@@ -102,6 +102,15 @@ pub(super) fn around(county: &str) -> Option<&'static str> {
     places().around.get(county).copied()
 }
 
+/// What follows 吉林 where that is the province, as before a prefecture; any other address as it is. 吉林长春路 is a street of the city.
+pub(super) fn behind_province(address: &str) -> &str {
+    let is_prefecture_first = |rest: &&str| {
+        let behind = places().today.iter().find_map(|prefecture| rest.strip_prefix(*prefecture));
+        behind.is_some_and(|behind| !STREETS.split(' ').any(|street| behind.starts_with(street)))
+    };
+    address.strip_prefix("吉林").filter(is_prefecture_first).unwrap_or(address)
+}
+
 /// The county behind a prefecture, each with or without the word for its kind, and what follows.
 pub(super) fn spoken(address: &str) -> Option<(&'static str, &str)> {
     let places = places();
