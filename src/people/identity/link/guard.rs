@@ -8,6 +8,8 @@ use super::{
     value::{Kind, Value},
 };
 
+/// The level of two identity numbers of which one at least is damaged or not believed.
+const DIFFERS: Level = 3;
 /// The level from which two identity numbers are two persons'.
 const CONFLICT: Level = 4;
 /// The level of two good numbers of one birthplace and birthday.
@@ -70,7 +72,9 @@ impl Judge {
             number != Some(0) && (self.are_two_birthdays(score, one, other) || self.may_be_namesakes(score, one, other));
         // A record with a number never leaves its person again, and one document says nothing of another kind.
         let by_documents = number.is_none() && !score.at_home && self.have_two_documents(one, other);
-        score.vetoed = by_number || by_documents || is_hidden || unread || by_name || by_birthday || self.may_be_kin(score);
+        let by_namesake = number == Some(DIFFERS) && !score.at_home && self.has_a_namesakes_number(score, one, other);
+        score.vetoed =
+            by_number || by_namesake || by_documents || is_hidden || unread || by_name || by_birthday || self.may_be_kin(score);
         score.idle = self.is_idle(score, one, other);
         self.check_needs(score, one, other);
     }
@@ -132,6 +136,20 @@ impl Judge {
         let is_good = |value: &&Value| matches!(value, Value::Number(number) if number.class.is_evidence());
         let levels = |left| other.each(place).filter(is_good).filter_map(move |right| self.compare(Kind::Number, left, right));
         one.each(place).filter(is_good).flat_map(levels).min() == Some(CONFLICT)
+    }
+
+    /// Whether two numbers have one birthday in them, and another county or home goes with it. A damaged number, or one that somebody
+    /// else holds, says little as a rule; but a slip changes less, a relative has another birthday, and a twin the same county and home.
+    fn has_a_namesakes_number(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(place) = self.number else { return false };
+        let has_other_home = self.level(score, Kind::Address).is_some_and(|level| level > PLACE);
+        let mut pairs = one.each(place).flat_map(|left| other.each(place).map(move |right| (left, right)));
+        pairs.any(|pair| match pair {
+            (Value::Number(left), Value::Number(right)) if left.birth.is_some() && left.birth == right.birth => {
+                has_other_home || left.chars().get(..6) != right.chars().get(..6)
+            }
+            _ => false,
+        })
     }
 
     fn have_two_documents(&self, one: &impl Holds, other: &impl Holds) -> bool {

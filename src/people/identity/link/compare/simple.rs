@@ -110,6 +110,7 @@ mod tests {
         assert_eq!(level("1953-08-05", "1953-05-08"), "swapped");
         assert_eq!(level("1953-08-05", "1958-08-05"), "one-digit");
         assert_eq!(level("1953-08-05", "1953-01-01"), "vague");
+        assert_eq!([level("1953-11-25", "1953-07-01"), level("1953-07-01", "1953-07-01")], ["vague"; 2]);
         assert_eq!(level("1953-08-05", "1953-08"), "vague", "a day that is left out is no wrong digit");
         assert_eq!(level("1953-08-25", "1953-09-11"), "near");
         assert_eq!(level("1953-08-25", "1953-12-11"), "year");

@@ -56,9 +56,9 @@ impl Day {
         u32::from(self.year) * 10_000 + u32::from(self.month) * 100 + u32::from(self.day)
     }
 
-    /// Only the year is known, or a register's filling for that.
+    /// Only the year is known, or a register's filling for that: the first day of the year, or its middle.
     pub fn is_vague(self) -> bool {
-        self.day == 0 || (self.month, self.day) == (1, 1)
+        self.day == 0 || matches!((self.month, self.day), (1 | 7, 1))
     }
 
     /// Whether one of the two is a month without its day, and the other lies in it.

@@ -93,14 +93,19 @@ impl Number {
         let number = if length == 15 { Self::of_15(chars) } else { Self::of_any(chars, length) };
         // What clerks write behind the county where a form wants a number: a whole family has it.
         let goes_by = |run: &[u8], step: u8| run.windows(2).all(|pair| pair[0] != HIDDEN && pair[0] + step == pair[1]);
-        let is_filled = || chars[..length].windows(FILLING).any(|run| goes_by(run, 0) || goes_by(run, 1));
+        let has_run = || chars[..length].windows(FILLING).any(|run| goes_by(run, 0) || goes_by(run, 1));
+        // Or a birthday between zeros.
+        let is_filled = || has_run() || (length == 18 && chars.starts_with(b"000000"));
         (number.class != Class::Bad || !is_filled()).then_some(number)
     }
 
     fn of_any(mut chars: [u8; LONGEST], length: usize) -> Self {
         // A spreadsheet that took the number for a quantity has kept fifteen digits of it. One good number in a thousand looks so.
         if length == 18 && chars.ends_with(b"000\0\0") {
-            chars[15..18].fill(HIDDEN);
+            // Four zeros behind a birthday are what clerks write who know no more.
+            let is_filled = chars[14] == b'0' && chars[..14].iter().all(u8::is_ascii_digit) && date(&chars).is_some();
+            let known = if is_filled { 14 } else { 15 };
+            chars[known..18].fill(HIDDEN);
         }
         let digits = length == 18 && chars[..17].iter().all(u8::is_ascii_digit);
         let birth = if digits { date(&chars) } else { None };
@@ -241,7 +246,7 @@ mod tests {
         for text in ["M12345678", "L12345678", "X1234567", "H01234567", "01234567"] {
             check_class(text, Class::Document);
         }
-        for text in ["13904310001", "19880506", "2.20171E+17"] {
+        for text in ["13904310001", "19880506", "2.20171E+17", "000000198805060000"] {
             assert!(Number::read(text).is_none(), "{text}");
         }
     }
