@@ -3,7 +3,7 @@
 use super::Level;
 use crate::identity::link::value::{
     kin::{hints_at_another, may_mean_another},
-    name::{Name, WILD, has_other_sound, is_pinyin, is_rare, look_alike, parts_of},
+    name::{Name, UNREAD, WILD, has_other_sound, is_pinyin, is_rare, look_alike, parts_of},
 };
 
 /// Levels of names.
@@ -64,6 +64,10 @@ pub(super) fn compare(one: &Name, other: &Name) -> Option<Level> {
         }
         // A partly unknown name equals another one by chance, and a whole family has the surname.
         return (!one.is_surname()).then(|| if one.is_partial() { PARTLY_UNKNOWN } else { EQUAL });
+    }
+    // As good as the same, and guarded as names are that are only alike.
+    if one.former == other.term || other.former == one.term {
+        return Some(HOMOPHONE);
     }
     match (one.is_in_letters(), other.is_in_letters()) {
         (false, false) if one.is_surname() && other.is_surname() => (one.sounds != other.sounds).then_some(NONE),
@@ -185,7 +189,9 @@ fn of_two_lengths(one: &Name, other: &Name) -> Option<Level> {
         // A surname alone: what was behind it could not be written.
         return match long.chars[1..] {
             _ if short.chars[0] == WILD => None,
-            _ if short.chars[0] != long.chars[0] => Some(NONE),
+            _ if short.chars[0] != long.chars[0] => {
+                (long.sounds[0] != UNREAD && long.sounds[0] != short.sounds[0]).then_some(NONE)
+            }
             [missing] if missing != WILD && is_rare(missing) => Some(PARTLY_UNKNOWN),
             _ => None,
         };
@@ -255,14 +261,18 @@ fn missing_one(missing: char) -> Level {
     if missing != WILD && is_rare(missing) { HOMOPHONE } else { DROPPED }
 }
 
-/// One sign may stand for two characters. Nothing, when neither name has one or the rest differs.
+/// One sign may stand for two characters; for more at the start of a name or in a long one with parts, and then little is left to
+/// compare. Behind a short name more would be a word for a relative. Nothing, when neither name has a sign or the rest sounds otherwise.
 fn around_a_gap(short: &Name, long: &Name) -> Option<Option<Level>> {
     let gap = short.chars.iter().zip(&short.sounds).position(|(c, sound)| *c == WILD && !is_pinyin(*sound))?;
     let behind = short.chars.len() - gap - 1;
-    let is_around = long.chars.len() == short.chars.len() + 1
-        && short.chars[..gap] == long.chars[..gap]
-        && short.chars[gap + 1..] == long.chars[long.chars.len() - behind..];
-    is_around.then_some((gap + behind >= 2).then_some(PARTLY_UNKNOWN))
+    let is_two = long.chars.len() == short.chars.len() + 1;
+    let is_same =
+        |mine: usize, theirs: usize| short.chars[mine] == long.chars[theirs] || short.sounds[mine] == long.sounds[theirs];
+    let is_around = (is_two || gap == 0 || long.has_parts())
+        && (0..gap).all(|at| is_same(at, at))
+        && (1..=behind).all(|back| is_same(short.chars.len() - back, long.chars.len() - back));
+    is_around.then_some((is_two && gap + behind >= 2).then_some(PARTLY_UNKNOWN))
 }
 
 /// The place of the one sound that the shorter name lacks, if that is all.
@@ -342,7 +352,26 @@ mod tests {
     }
 
     #[test]
+    fn a_mask_contradicts_only_by_what_it_shows() {
+        check("萧**", "肖金超", None);
+        check("阎某", "闫娟", None);
+        check("史某某", "*英", None);
+        check("****格", "乌兰其其格", None);
+        check("阿**", "阿依古丽·买买提", None);
+        check("****花", "乌兰其其格", Some("none"));
+        check("王**", "王丽监护人", Some("surname"));
+    }
+
+    #[test]
+    fn a_former_name_that_the_record_gives() {
+        check("李婷(曾用名:李淑兰)", "李淑兰", Some("homophone"));
+        check("李婷（原名李淑兰）", "李婷", Some("equal"));
+        check("李婷(曾用名李淑兰)", "李淑兰之女", Some("none"));
+    }
+
+    #[test]
     fn characters_with_two_readings() {
+        check("CENG GUOQIANG", "曾国强", Some("letters"));
         check("王长英", "王常英", Some("homophone"));
         check("热依汗·阿不都拉", "热依汗·阿卜都拉", Some("homophone"));
         check("王朝英", "王昭英", Some("homophone"));

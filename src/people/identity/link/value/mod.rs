@@ -11,6 +11,7 @@ pub mod name;
 pub mod number;
 pub mod phone;
 mod place;
+mod remark;
 pub mod text;
 mod title;
 

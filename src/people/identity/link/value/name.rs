@@ -8,9 +8,10 @@ use super::{
     escaped::unescaped,
     hash, join,
     kin::{self, Kin},
+    remark::{former, without_remarks},
     title::{sex_of, without_title},
 };
-use base::domain::{private_use, text::is_dot};
+use base::domain::{private_use, text::is_dot, unnamed::unnamed};
 
 /// Stands for a character that a source could not write.
 pub const WILD: char = '?';
@@ -30,6 +31,8 @@ pub struct Name {
     pub term: u64,
     /// Equal for names of the same syllables in any order; 0 when a character is unknown.
     pub sorted: u64,
+    /// The term of the name that the bearer had before; 0 if the source does not say.
+    pub former: u64,
     /// After which characters a dot stands, as bits.
     ends: u32,
     /// Whom the name means: its bearer, or a relative who is described by it.
@@ -44,13 +47,22 @@ pub struct Name {
 impl Name {
     /// Standardises. Nothing, when no character can be read.
     pub fn read(text: &str) -> Option<Self> {
-        let text = unescaped(text);
+        let mut text = unescaped(text);
+        // So the zone of a passport that machines read parts the words.
+        if text.is_ascii() && text.contains("<<") && !text.contains('>') {
+            text = text.replace('<', " ").into();
+        }
         let folded = match is_nfkc_quick(text.chars()) {
             IsNormalized::Yes => fold(text.chars()),
             _ => fold(text.chars().map(dotted).nfkc()),
         };
-        let order = kin::order(&folded);
-        let (titled, kin) = kin::read(folded);
+        let bare = without_remarks(&folded);
+        if bare.len() < folded.len() && unnamed(&bare.iter().collect::<String>()).is_some() {
+            return None;
+        }
+        let order = kin::order(bare);
+        let former = former(bare).map_or(0, |name| Self::in_characters(name).term);
+        let (titled, kin) = kin::read(bare.to_vec());
         let chars = without_title(&titled);
         let sex = sex_of(&titled).filter(|_| kin.is_own() && chars.len() < titled.len());
         if !chars.iter().any(|c| !matches!(*c, WILD | ' ' | '·')) {
@@ -58,7 +70,7 @@ impl Name {
         }
         let letters = chars.iter().all(|c| c.is_ascii_alphabetic() || matches!(c, ' ' | '·'));
         let name = if letters { Self::in_letters(chars) } else { Self::in_characters(chars) };
-        Some(Self { sex, order: if kin.is_own() { order } else { 0 }, ..name }.meant(kin))
+        Some(Self { former, sex, order: if kin.is_own() { order } else { 0 }, ..name }.meant(kin))
     }
 
     fn in_letters(folded: &[char]) -> Self {
@@ -67,7 +79,7 @@ impl Name {
         let sounds: SmallVec<[u16; 8]> = runs.flat_map(characters::syllables).take(LONGEST).collect();
         let chars = folded.iter().copied().filter(char::is_ascii_alphabetic).collect();
         let (term, sorted) = (hash(&("letters", &sounds[..])), sorted(&sounds));
-        Self { chars, sounds, term, sorted, ends: 0, kin: Kin::OWN, order: 0, sex: None, in_letters: true }
+        Self { chars, sounds, term, sorted, former: 0, ends: 0, kin: Kin::OWN, order: 0, sex: None, in_letters: true }
     }
 
     fn in_characters(folded: &[char]) -> Self {
@@ -76,7 +88,7 @@ impl Name {
         let term = if is_heard { hash(&(&chars, &sounds)) } else { hash(&chars) };
         let sorted = if sounds.contains(&UNREAD) { 0 } else { sorted(&sounds) };
         let (chars, sounds) = (SmallVec::from_slice(&chars), SmallVec::from_slice(&sounds));
-        Self { chars, sounds, term, sorted, ends, kin: Kin::OWN, order: 0, sex: None, in_letters: false }
+        Self { chars, sounds, term, sorted, former: 0, ends, kin: Kin::OWN, order: 0, sex: None, in_letters: false }
     }
 
     /// The same as the name of a relative.
@@ -149,11 +161,13 @@ impl Name {
 
     /// Whether these letters spell a name, the surname first or last, however they fall into syllables: JINGAI is 京爱 and 金盖.
     pub fn spells(&self, other: &Self) -> bool {
-        let Some((surname, given)) = other.sounds.split_at_checked(1) else { return false };
-        let [Some(all), Some(surname), Some(given)] = [&self.sounds[..], surname, given].map(characters::letters) else {
-            return false;
-        };
-        all.strip_prefix(&surname) == Some(&given) || all.strip_suffix(&surname) == Some(&given)
+        let (Some(first), Some((surname, given))) = (other.chars.first(), other.sounds.split_first()) else { return false };
+        let [Some(all), Some(given)] = [&self.sounds[..], given].map(characters::letters) else { return false };
+        // Programs read a surname as they read the character anywhere: 曾 as CENG, 单 as DAN.
+        let readings = [*surname, characters::sound(*first, false)];
+        readings.into_iter().filter_map(|sound| characters::letters(&[sound])).any(|surname| {
+            [all.strip_prefix(surname.as_str()), all.strip_suffix(surname.as_str())].contains(&Some(given.as_str()))
+        })
     }
 
     /// Whether a father's or clan name stands behind a dot.

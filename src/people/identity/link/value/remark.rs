@@ -1,0 +1,69 @@
+//! What clerks and programs write around a name without brackets: `12床王丽`, `王丽-自费`, `MR KIM MINJUN`; and the name that somebody had before.
+
+/// Labels before a name.
+const LABELS: [&str; 3] = ["姓名", "患者", "申请人"];
+/// Forms of address before a name in letters. MRS JOHN SMITH is his wife.
+const TITLES: [&str; 3] = ["MR ", "MS ", "MISS "];
+/// Remarks behind a name that are about its bearer, the longer first. 户主 and 家属 may mean another.
+const REMARKS: [&str; 12] =
+    ["本人", "自费", "医保", "低保户", "低保", "五保户", "特困", "已故", "已死亡", "死亡", "已注销", "注销"];
+/// What stands before a former name in its brackets.
+const FORMER: [&str; 2] = ["曾用名", "原名"];
+
+/// A folded name without label, bed, form of address and remark. Two characters at least stay.
+pub(super) fn without_remarks(chars: &[char]) -> &[char] {
+    let is_name = |rest: &&[char]| rest.len() >= 2;
+    let digits = chars.iter().take_while(|c| c.is_ascii_digit()).count();
+    let bed = || behind(&chars[digits..], "床").filter(|_| digits > 0);
+    let label = || LABELS.iter().find_map(|label| behind(chars, label));
+    // Before one word it may be a part of the name.
+    let title = || TITLES.iter().find_map(|title| behind(chars, title)).filter(|rest| trimmed(rest).contains(&' '));
+    let name = bed().or_else(label).or_else(title).map(trimmed).filter(is_name).unwrap_or(chars);
+    REMARKS.iter().find_map(|remark| before(name, remark)).map(trimmed).filter(is_name).unwrap_or(name)
+}
+
+/// The former name in 李婷(曾用名李淑兰).
+pub(super) fn former(chars: &[char]) -> Option<&[char]> {
+    let mut remarks = chars.split(|c| *c == '(').skip(1).filter_map(|rest| rest.split(|c| *c == ')').next());
+    remarks.find_map(|remark| FORMER.iter().find_map(|word| behind(remark, word))).map(trimmed).filter(|name| name.len() >= 2)
+}
+
+fn behind<'a>(chars: &'a [char], word: &str) -> Option<&'a [char]> {
+    word.chars().try_fold(chars, |rest, c| rest.strip_prefix(&[c]))
+}
+
+fn before<'a>(chars: &'a [char], word: &str) -> Option<&'a [char]> {
+    word.chars().rev().try_fold(chars, |rest, c| rest.strip_suffix(&[c]))
+}
+
+fn trimmed(mut chars: &[char]) -> &[char] {
+    while let [' ' | '·', rest @ ..] | [rest @ .., ' ' | '·'] = chars {
+        chars = rest;
+    }
+    chars
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::identity::link::value::Name;
+
+    #[test]
+    fn a_name_among_remarks() {
+        for text in ["12床王丽", "患者：王丽", "姓名:王丽", "王丽 低保", "王丽-自费", "王丽/本人", "患者王丽已死亡"]
+        {
+            assert_eq!(Name::read(text), Name::read("王丽"), "{text}");
+        }
+        assert_eq!(Name::read("3床王丽之子-自费"), Name::read("王丽之子"));
+        for text in ["MR KIM MINJUN", "Mr. Kim Minjun", "KIM<<MINJUN<<<<"] {
+            assert_eq!(Name::read(text), Name::read("KIM MINJUN"), "{text}");
+        }
+    }
+
+    #[test]
+    fn what_is_no_remark() {
+        assert_ne!(Name::read("MRS JOHN SMITH"), Name::read("JOHN SMITH"));
+        assert_ne!(Name::read("王丽户主"), Name::read("王丽"));
+        assert_eq!(Name::read("王医保").unwrap().chars.len(), 3);
+        assert!(Name::read("姓名:不详").is_none() && Name::read("患者家属").is_none());
+    }
+}
