@@ -10,9 +10,10 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
 
 use super::{
+    columns::put_right,
     record::Raw,
     rules::{MOST_FIELDS, Rules},
-    value::hash,
+    value::{Kind, hash},
 };
 use base::error::{Code, Fault};
 
@@ -37,7 +38,8 @@ const IDS: [&str; 5] = ["id", "rec_id", "recid", "unique_id", "编号"];
 pub struct Names {
     /// The field, and how much the name is worth: of two names of one field the better one counts.
     slots: FxHashMap<String, (Slot, u8)>,
-    fields: usize,
+    /// Of each field of the rules.
+    kinds: Vec<Kind>,
 }
 
 /// What a name stands for.
@@ -54,7 +56,7 @@ impl Names {
     /// # Errors
     /// A pair without `=`, or an unknown field.
     pub fn new(rules: &Rules, mapping: Option<&str>) -> Result<Self, Fault> {
-        let mut names = Self { slots: FxHashMap::default(), fields: rules.fields.len() };
+        let mut names = Self { slots: FxHashMap::default(), kinds: rules.fields.iter().map(|field| field.kind).collect() };
         names.add(Slot::System, ["system"].into_iter());
         for (place, field) in rules.fields.iter().enumerate() {
             names.add(Slot::Field(place), std::iter::once(&field.name).chain(&field.called).map(String::as_str));
@@ -101,6 +103,7 @@ impl Names {
         if raw.id.is_empty() {
             raw.id = format!("line-{number}");
         }
+        put_right(&self.kinds, &mut raw.texts);
         Ok(raw)
     }
 
@@ -215,7 +218,7 @@ impl<'de> Visitor<'de> for RawSeed<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Raw, A::Error> {
-        let mut raw = Raw { texts: vec![None; self.0.fields], ..Raw::default() };
+        let mut raw = Raw { texts: vec![None; self.0.kinds.len()], ..Raw::default() };
         let (mut id, mut system) = (None, None);
         // How much the name is worth under which a value came.
         let mut worths = [u8::MAX; MOST_FIELDS + 2];

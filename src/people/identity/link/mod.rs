@@ -14,6 +14,7 @@
 mod back;
 pub mod batch;
 pub mod blocks;
+mod columns;
 pub mod compare;
 pub mod dispute;
 mod doubt;
