@@ -11,7 +11,11 @@ use super::{
     remark::{former, without_remarks},
     title::{sex_of, without_title},
 };
-use base::domain::{private_use, text::is_dot, unnamed::unnamed};
+use base::domain::{
+    private_use,
+    text::is_dot,
+    unnamed::{Unnamed, unnamed},
+};
 
 /// Stands for a character that a source could not write.
 pub const WILD: char = '?';
@@ -57,9 +61,12 @@ impl Name {
             _ => fold(text.chars().map(dotted).nfkc()),
         };
         let bare = without_remarks(&folded);
-        if bare.len() < folded.len() && unnamed(&bare.iter().collect::<String>()).is_some() {
-            return None;
-        }
+        let bare = match (bare.len() < folded.len()).then(|| unnamed(&bare.iter().collect::<String>())).flatten() {
+            Some(Unnamed::Unknown) => return None,
+            // Without any name the record would be that of who has the number.
+            Some(Unnamed::Somebody) => folded.as_slice(),
+            None => bare,
+        };
         let order = kin::order(bare);
         let former = former(bare).map_or(0, |name| Self::in_characters(name).term);
         let (titled, kin) = kin::read(bare.to_vec());

@@ -1,5 +1,7 @@
 //! What clerks and programs write around a name without brackets: `12床王丽`, `王丽-自费`, `MR KIM MINJUN`; and the name that somebody had before.
 
+use super::kin;
+
 /// Labels before a name.
 const LABELS: [&str; 3] = ["姓名", "患者", "申请人"];
 /// Forms of address before a name in letters. MRS JOHN SMITH is his wife.
@@ -18,7 +20,9 @@ pub(super) fn without_remarks(chars: &[char]) -> &[char] {
     let label = || LABELS.iter().find_map(|label| behind(chars, label));
     // Before one word it may be a part of the name.
     let title = || TITLES.iter().find_map(|title| behind(chars, title)).filter(|rest| trimmed(rest).contains(&' '));
-    let name = bed().or_else(label).or_else(title).map(trimmed).filter(is_name).unwrap_or(chars);
+    // 患者妈妈 is the relative of somebody who is not named.
+    let is_named = |rest: &&[char]| kin::read(chars.to_vec()).0.len() > chars.len() - rest.len();
+    let name = bed().or_else(label).or_else(title).filter(is_named).map(trimmed).filter(is_name).unwrap_or(chars);
     REMARKS.iter().find_map(|remark| before(name, remark)).map(trimmed).filter(is_name).unwrap_or(name)
 }
 
@@ -64,6 +68,9 @@ mod tests {
         assert_ne!(Name::read("MRS JOHN SMITH"), Name::read("JOHN SMITH"));
         assert_ne!(Name::read("王丽户主"), Name::read("王丽"));
         assert_eq!(Name::read("王医保").unwrap().chars.len(), 3);
-        assert!(Name::read("姓名:不详").is_none() && Name::read("患者家属").is_none());
+        assert!(Name::read("姓名:不详").is_none());
+        for text in ["患者家属", "患者之子", "12床之女"] {
+            assert!(!Name::read(text).unwrap().kin.is_own(), "{text}");
+        }
     }
 }
