@@ -61,6 +61,7 @@ start() {
   wait_port "$port" 60 "$server" || {
     tail -n 40 "$dir/log" >&2
     echo "mariadb.sh: the server did not start" >&2
+    stop "$server" TERM 10
     exit 1
   }
 }

@@ -43,7 +43,7 @@ ready() {
   for _ in $(seq 150); do
     put lake >/dev/null
     if commit ready; then
-      [ "$server" = minio-server ] || { sleep 2; commit locked; }
+      [ "$server" = minio-server ] || { sleep 2; commit locked; } || break
       return
     fi
     alive "$(cat "$dir/pid")" || break
@@ -51,6 +51,7 @@ ready() {
   done
   tail -n 40 "$dir/log" >&2
   echo "objects.sh: the server did not start" >&2
+  stop "$(cat "$dir/pid")" TERM 5
   exit 1
 }
 

@@ -69,6 +69,7 @@ start() {
   done
   tail -n 40 "$dir/log" >&2
   echo "postgres.sh: the server did not start" >&2
+  stop "$server" INT 10
   exit 1
 }
 

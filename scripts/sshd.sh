@@ -37,6 +37,7 @@ CONF
   wait_port "$port" 10 "$(cat "$dir/sshd.pid")" || {
     tail -n 20 "$dir/log" >&2
     echo "sshd.sh: the server did not start" >&2
+    stop "$(cat "$dir/sshd.pid")" TERM 2
     exit 1
   }
 }
