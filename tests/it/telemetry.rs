@@ -191,14 +191,14 @@ async fn the_oldest_message_grows_old_while_nobody_takes_it() {
     // A hub that starts later still knows how long it has stood there.
     tokio::time::sleep(Duration::from_secs(2)).await;
     let hub = open(folder.path(), "telemetry-age").await;
+    let again = Instant::now();
     let running = Running::start(&hub, Role::Api).await.unwrap();
-    tokio::time::sleep(Duration::from_millis(2500)).await;
-    let metrics = get(&running, "/metrics").await.1;
-    assert!(sample(&metrics, age) >= 5.0, "the age of the first run is lost: {}", sample(&metrics, age));
+    // More than this run has lasted, and than the gauge of the first one still shows.
+    wait_for(&running, |text| sample(text, age) >= (again.elapsed().as_secs_f64() + 2.5).max(5.0)).await;
     // With a worker it goes: what is no delivery is parked, and the queue is empty.
     let worker = Running::start(&hub, Role::Deliver).await.unwrap();
-    let metrics = wait_for(&running, |text| sample(text, messages) == 0.0 && sample(text, age) == 0.0).await;
-    assert!(sample(&metrics, r#"civilhub_dead_letters_total{code="CH-6501",stage="deliver"}"#) >= 1.0);
+    let parked = r#"civilhub_dead_letters_total{code="CH-6501",stage="deliver"}"#;
+    wait_for(&running, |text| sample(text, messages) == 0.0 && sample(text, age) == 0.0 && sample(text, parked) >= 1.0).await;
     running.stop().await;
     drop(worker);
 }

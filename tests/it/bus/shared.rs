@@ -123,15 +123,22 @@ async fn a_partition_keeps_its_order_when_its_consumer_dies(bus: &dyn Bus) {
         consumers.push(bus.consume(&Queue::Records(partition), 5).await.unwrap());
     }
     let mut found = None;
-    for (partition, consumer) in consumers.iter_mut().enumerate() {
-        let received = consumer.next(5, SHORT).await.unwrap();
-        if !received.is_empty() {
-            assert_eq!(ids(&received), ["case:1:0", "case:1:1", "case:1:2", "case:1:3", "case:1:4"]);
-            found = Some((partition, received));
+    eventually(WAIT, "one partition has the key", async || {
+        for (partition, consumer) in consumers.iter_mut().enumerate() {
+            let received = consumer.next(5, SHORT / 10).await.unwrap();
+            if !received.is_empty() {
+                found = Some((partition, received));
+                return true;
+            }
         }
-    }
-    let (partition, received) = found.expect("one partition has the key");
+        false
+    })
+    .await;
+    let (partition, mut received) = found.unwrap();
     let mut first = consumers.swap_remove(partition);
+    let missing = 5 - received.len();
+    received.extend(receive(&mut *first, missing).await);
+    assert_eq!(ids(&received), ["case:1:0", "case:1:1", "case:1:2", "case:1:3", "case:1:4"]);
     let mut second = bus.consume(&Queue::Records(u16::try_from(partition).unwrap()), 50).await.unwrap();
     assert!(second.next(5, SHORT).await.unwrap().is_empty(), "the first is active");
 

@@ -36,10 +36,9 @@ async fn deliveries_are_found(backends: Backends) {
     let files: Vec<_> = province.files("fund-payment", "PAY").into_iter().take(3).collect();
     files.iter().for_each(|file| hub.hand_in("fund-payment", file));
     eventually(Duration::from_secs(60), "all of it waits for the stub", async || {
-        files.iter().all(|file| hub.has_put_away("fund-payment", &name(file))) && total(&hub.books().await, "in_flight") > 0
+        files.iter().all(|file| hub.has_put_away("fund-payment", &name(file))) && only_the_stub_is_left(&hub).await
     })
     .await;
-    tokio::time::sleep(Duration::from_secs(3)).await;
     signal("-TERM", &child.id().unwrap().to_string()).await;
     ends_well(&hub, &mut child).await;
     let waiting = total(&hub.books().await, "in_flight");
@@ -59,10 +58,22 @@ async fn deliveries_are_found(backends: Backends) {
     went_in_order(&hub).await;
 }
 
+async fn ledger(hub: &HubFolder) -> Vec<Value> {
+    let export = String::from_utf8(hub.run(&["ledger", "export"]).await.stdout).unwrap();
+    export.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+/// Every record has passed the router and is in the lake: one that has not is in no table, and would be lost with the bus.
+async fn only_the_stub_is_left(hub: &HubFolder) -> bool {
+    let lines = ledger(hub).await;
+    let in_lake = i64::try_from(lines.iter().filter(|line| line["kind"] == "delivered").count()).unwrap();
+    let books = hub.books().await;
+    in_lake > 0 && total(&books, "in_flight") == in_lake && total(&books, "gap") == 0
+}
+
 /// They were sent as they were found, the newest first.
 async fn went_in_order(hub: &HubFolder) {
-    let export = String::from_utf8(hub.run(&["ledger", "export"]).await.stdout).unwrap();
-    let lines: Vec<Value> = export.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let lines = ledger(hub).await;
     let events = |chain: &Value| -> Vec<&Value> {
         lines.iter().filter(|line| line["chain"] == *chain).map(|line| &line["event_id"]).collect()
     };

@@ -22,6 +22,19 @@ fn lane_settings() -> lane::Settings {
 }
 
 #[tokio::test]
+async fn an_open_circuit_sends_nothing() {
+    let (receiver, target) = partner(Mood::Status(500)).await;
+    // No machine stands still for so long.
+    let pauses = Pauses { first: Duration::from_secs(3600), most: Duration::from_secs(3600) };
+    let lane = Lane::new("bank-jlbank".into(), Box::new(target), lane::Settings { pauses, ..lane_settings() });
+    let batch = deliveries(20, 20);
+    lane.deliver(&batch).await;
+    let calls = receiver.calls();
+    assert_eq!(code(&lane.deliver(&batch).await[0]), Some(lane::OPEN));
+    assert_eq!(receiver.calls(), calls);
+}
+
+#[tokio::test]
 async fn the_circuit_opens_probes_with_one_and_closes() {
     let (receiver, target) = partner(Mood::Status(500)).await;
     let lane = Lane::new("bank-jlbank".into(), Box::new(target), lane_settings());
@@ -32,8 +45,6 @@ async fn the_circuit_opens_probes_with_one_and_closes() {
     assert!(*pause >= Duration::from_millis(100) && *pause <= Duration::from_millis(200));
     assert!(matches!(lane.state(), State::Open { .. }));
     let calls = receiver.calls();
-    assert_eq!(code(&lane.deliver(&batch).await[0]), Some(lane::OPEN));
-    assert_eq!(receiver.calls(), calls, "open: nothing is sent");
     tokio::time::sleep(*pause).await;
     assert_eq!(code(&lane.deliver(&batch).await[0]), Some(answer::SERVER_ERROR));
     assert_eq!(receiver.calls(), calls + 1, "half-open: one probe");

@@ -1,6 +1,6 @@
 //! `senior-allowance`: CSV in GB18030 with a control line.
 
-use std::{fs, os::unix::fs::symlink, process::Command, time::Duration};
+use std::{fs, io::Write, os::unix::fs::symlink, process::Command, time::Duration};
 
 use adapter::decode::{self, csv};
 use base::domain::money::MONEY;
@@ -68,11 +68,13 @@ fn stays_out(hub: &Hub) {
 /// A sender that writes under the final name, with pauses shorter than the settling time.
 async fn half_written(hub: &mut Hub) {
     let whole = file(&[row(1), row(2)], 2);
-    let path = hub.inbox(SYSTEM).join("GL_full_slow.csv");
-    for part in 1..=8 {
-        fs::write(&path, &whole[..whole.len() * part / 8]).unwrap();
-        tokio::time::sleep(Duration::from_millis(200)).await;
+    let mut growing = fs::File::create(hub.inbox(SYSTEM).join("GL_full_slow.csv")).unwrap();
+    // Longer in all than from one look of the hub to the next, in steps far below the settling time.
+    for part in whole.chunks(whole.len() / 100) {
+        growing.write_all(part).unwrap();
+        tokio::time::sleep(Duration::from_millis(15)).await;
     }
+    drop(growing);
     hub.comes(SYSTEM, "GL_full_slow.csv", &[], 2 * PER_ROW).await;
 }
 

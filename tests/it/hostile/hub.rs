@@ -1,14 +1,16 @@
 //! A hub in a process of its own, whose sources are polled every second.
 
 use std::{
+    collections::HashSet,
     fs,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
 
-use base::error::Code;
+use base::{clock, error::Code};
 use serde_json::Value;
 use tempfile::TempDir;
+use time::Date;
 
 use super::{pull::Server, soap::Service};
 use crate::support::{
@@ -30,11 +32,12 @@ pub struct Hub {
     pub url: String,
     pub server: Server,
     pub service: Service,
+    began: Date,
 }
 
 impl Hub {
     pub async fn start() -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let (folder, began) = (tempfile::tempdir().unwrap(), clock::today());
         let at = |name: &str| folder.path().join(name);
         eager_adapters(&at("adapters"));
         fs::create_dir(at("partners")).unwrap();
@@ -67,7 +70,7 @@ impl Hub {
         }
         let mut running = Running::start(command, &at("hub.log"));
         let listen = running.wait_for("listen=", Duration::from_secs(60));
-        Self { url: format!("http://{listen}"), folder, running, server, service }
+        Self { url: format!("http://{listen}"), folder, running, server, service, began }
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -134,9 +137,14 @@ impl Hub {
     fn faults(&self, system: &str, file: &str) -> Vec<Value> {
         let letters = program::dead(&self.data());
         let of = letters.into_iter().filter(|letter| letter["system"] == system);
-        of.filter_map(|letter| letter["faults"].as_array()?.first().cloned())
-            .filter(|fault| fault["file"].as_str().is_some_and(|name| name == file))
-            .collect()
+        let first = of.filter_map(|letter| letter["faults"].as_array()?.first().cloned());
+        let mut faults: Vec<Value> = first.filter(|fault| fault["file"].as_str().is_some_and(|name| name == file)).collect();
+        // A page that cannot be read is told again on each day.
+        if file.contains("?page=") && clock::today() != self.began {
+            let mut codes = HashSet::new();
+            faults.retain(|fault| codes.insert(fault["code"].to_string()));
+        }
+        faults
     }
 
     pub fn delivered(&self, system: &str) -> i64 {

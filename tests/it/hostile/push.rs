@@ -68,7 +68,7 @@ async fn answered(hub: &mut Hub) {
         ("gbk", GBK.encode(&report(1, "")).0.into_owned(), 400, json::UTF8, "column"),
         ("cut", report(1, "").into_bytes()[..200].to_vec(), 400, json::SYNTAX, "column"),
         ("bomb", format!("[{}{{}}]", "{\"a\":0},".repeat(120_000)).into_bytes(), 400, json::TOO_LARGE, "column"),
-        ("large", report(1, &format!(",\"A03\":\"{}\"", "x".repeat(2 << 20))).into_bytes(), 413, json::TOO_LARGE, ""),
+        ("large", http::too_long(report(1, "").into_bytes()), 413, json::TOO_LARGE, ""),
         ("rows", format!("[{}{{}}]", "{},".repeat(2_000)).into_bytes(), 413, http_push::TOO_MANY_ROWS, ""),
     ];
     for (name, body, expected, code, place) in cases {

@@ -66,7 +66,7 @@ async fn answered(hub: &mut Hub) {
         ([gbk("")[..utf8 - 9].to_vec(), b"<EVENT>\xff\xff</EVENT></EVENTS>".to_vec()].concat(), 400, decode::ENCODING),
         (b"<LIST/>".to_vec(), 400, xml::PATH),
         (gbk(&"<EVENT/>".repeat(1001)), 413, http_push::TOO_MANY_ROWS),
-        (gbk(&event(5, &"x".repeat(2 << 20))), 413, base::json::TOO_LARGE),
+        (http::too_long(gbk(&event(5, ""))), 413, base::json::TOO_LARGE),
     ];
     for (number, (body, expected, code)) in cases.into_iter().enumerate() {
         let started = std::time::Instant::now();

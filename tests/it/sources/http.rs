@@ -413,7 +413,6 @@ async fn nothing_is_confirmed_that_is_not_durable() {
 #[tokio::test]
 async fn bad_deliveries_get_a_coded_problem() {
     let door = Door::new().await;
-    let large = format!("{{\"a\":\"{}\"}}", "x".repeat(1 << 20));
     let many = format!("[{}{{}}]", "{},".repeat(1000));
     let cases: [(Vec<u8>, i64, u16, &str); 7] = [
         (b"{}".to_vec(), 400, 401, "CH-2092"),
@@ -421,7 +420,7 @@ async fn bad_deliveries_get_a_coded_problem() {
         (br#"{"a":1,"a":2}"#.to_vec(), 0, 400, "CH-2052"),
         (br#"{"a":"\u0000"}"#.to_vec(), 0, 400, "CH-2053"),
         (b"[1]".to_vec(), 0, 400, "CH-2059"),
-        (large.into_bytes(), 0, 413, "CH-2057"),
+        (crate::support::http::too_long(b"{}".to_vec()), 0, 413, "CH-2057"),
         (many.into_bytes(), 0, 413, "CH-2096"),
     ];
     for (body, late, expected, code) in cases {

@@ -101,12 +101,14 @@ async fn one_token_serves_until_it_runs_out() {
     assert_eq!(server.granted.load(Ordering::SeqCst), 1);
     // Two seconds, of which the last fifth is not used.
     server.life.store(2, Ordering::SeqCst);
-    let mut pull = place.open(&source, PULL).unwrap();
+    let (mut pull, began) = (place.open(&source, PULL).unwrap(), std::time::Instant::now());
     pull.read(&Position::default(), 99).await.unwrap();
     let after = server.granted.load(Ordering::SeqCst);
+    assert!(after == 2 || began.elapsed() >= Duration::from_millis(1600), "{after} tokens before the first ran out");
+    server.life.store(3600, Ordering::SeqCst);
     tokio::time::sleep(Duration::from_millis(1700)).await;
     pull.read(&Position::default(), 99).await.unwrap();
-    assert_eq!((after, server.granted.load(Ordering::SeqCst)), (2, 3));
+    assert_eq!(server.granted.load(Ordering::SeqCst), after + 1);
 }
 
 #[tokio::test]

@@ -13,3 +13,10 @@ pub fn client() -> Client {
 pub async fn get(url: impl IntoUrl) -> reqwest::Result<Response> {
     client().get(url).send().await
 }
+
+/// The body with spaces behind it, one byte more than a delivery may have. Of a longer one the server leaves some unread when it
+/// answers, and the reset of the connection may reach the sender before the answer.
+pub fn too_long(mut body: Vec<u8>) -> Vec<u8> {
+    body.resize(base::json::Limits::default().bytes + 1, b' ');
+    body
+}
