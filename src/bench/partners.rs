@@ -71,7 +71,7 @@ pub async fn prepare(config: &mut Config, folder: &Path) -> Result<(), Fault> {
     for bank in banks() {
         let name = format!("bank-{}.toml", bank.code.to_ascii_lowercase());
         let from = config.paths.partners.join(&name);
-        std::fs::copy(&from, partners.join(&name)).map_err(|error| {
+        base::govern::example::copy(&from, partners.join(&name)).map_err(|error| {
             failed(&error)
                 .in_file(from.display().to_string())
                 .hint("the banks are those of `paths.partners`: call it where that folder is")

@@ -22,9 +22,6 @@ pub const SECRET: &str = "whsk_ZGVtby1iYW5rLXNpZ25pbmcta2V5LTMyYnl0ZXMhISE=";
 /// The partner that the stub stands for.
 const PARTNER: &str = "bank-jlbank.toml";
 
-/// The year with which the shipped agreements end.
-const TERM: i32 = 2027;
-
 /// Nobody empties the mailboxes of a demo.
 const BOTTOMLESS: &str = "kind = \"mailbox\"\ncapacity = 100_000_000";
 
@@ -37,16 +34,10 @@ pub fn partners(from: &Path, data: &Path, stub: SocketAddr) -> std::io::Result<P
         if entry.path().extension().is_none_or(|ending| ending != "toml") {
             continue;
         }
-        let text = renewed(&std::fs::read_to_string(entry.path())?, base::clock::today().year());
+        let text = base::govern::example::renewed(&std::fs::read_to_string(entry.path())?);
         std::fs::write(to.join(entry.file_name()), for_the_demo(&text, (entry.file_name() == PARTNER).then_some(stub)))?;
     }
     Ok(to)
-}
-
-/// The shipped agreements have a term, as real ones have. The demo of a later year goes on to deliver, to partners that are none.
-fn renewed(file: &str, year: i32) -> String {
-    let until = |year: i32| format!("valid_to = \"{year}-12-31\"");
-    file.replace(&until(TERM), &until(TERM.max(year + 1)))
 }
 
 /// What was agreed with a partner is no limit of a stub, or of a mailbox that nobody asks for: the records of a whole province
@@ -107,16 +98,6 @@ async fn receive(State(bank): State<Arc<Mutex<Bank>>>, headers: HeaderMap, body:
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_shipped_agreements_do_not_run_out_in_a_demo() {
-        let shipped = include_str!("../../config/partners/bank-jlbank.toml");
-        assert_eq!(renewed(shipped, TERM - 1), shipped);
-        let later = renewed(shipped, 2040);
-        let ends: Vec<&str> = later.lines().filter(|line| line.starts_with("valid_to")).collect();
-        assert!(!ends.is_empty() && ends.iter().all(|line| line.contains("2041-12-31")), "{ends:?}");
-        assert_eq!(renewed("valid_to = \"2018-12-31\"", 2040), "valid_to = \"2018-12-31\"");
-    }
 
     /// The service halls take fifty a second, and the end of a demo waited for them.
     #[test]

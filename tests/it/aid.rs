@@ -236,7 +236,7 @@ async fn refusal(side: &Side, asked: &str) -> String {
 
 /// It went on telling who is poor, and paying, when JSON did not.
 async fn soap_ends_with_the_agreement(db: Db) {
-    let side = Side::with(&db, 1, |text| text.replace("valid_to = \"2027", "valid_to = \"2018")).await;
+    let side = Side::with(&db, 1, |text| text.replace("valid_to = ", "valid_to = \"2018-12-31\" # ")).await;
     let asked = format!("<request><idCard>{}</idCard><date>2017-07-03</date></request>", number(0));
     let told = refusal(&side, &asked).await;
     assert!(told.contains("has run out") && !told.contains("category"), "{told}");

@@ -187,8 +187,7 @@ fn hub(dir: &Path, arguments: &[&str]) -> Done {
 fn partners(dir: &Path) -> PathBuf {
     let folder = dir.join("partners");
     fs::create_dir_all(&folder).unwrap();
-    fs::copy(concat!(env!("CARGO_MANIFEST_DIR"), "/config/partners/bigdata-platform.toml"), folder.join("bigdata-platform.toml"))
-        .unwrap();
+    crate::support::partners::put("bigdata-platform.toml", &folder);
     folder
 }
 

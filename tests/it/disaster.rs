@@ -155,7 +155,7 @@ impl Scene {
             }
         }
         fs::create_dir_all(at("partners")).unwrap();
-        fs::copy(root.join("config/partners/bigdata-platform.toml"), at("partners").join("bigdata-platform.toml")).unwrap();
+        crate::support::partners::put("bigdata-platform.toml", &at("partners"));
         let (servers, store) = match backends {
             Backends::Embedded => (String::new(), format!("sqlite://{}", at("data").join("hub.db").display())),
             Backends::Servers { amqp, prefix, postgres } => (

@@ -296,7 +296,8 @@ fn the_household_of_the_page_is_verified() {
         command
     };
     assert!(civilhub(&["init", "."]).status().unwrap().success());
-    fs::rename(dir.join("config/partners/examples/bank-icbc.toml"), dir.join("config/partners/bank-icbc.toml")).unwrap();
+    base::govern::example::copy(dir.join("config/partners/examples/bank-icbc.toml"), dir.join("config/partners/bank-icbc.toml"))
+        .unwrap();
     let (_, blocks) = parts(&fs::read_to_string(root().join("docs/verification.md")).unwrap());
     for (name, what) in [("paper.json", "signed_at"), ("request.json", "request_no")] {
         fs::write(dir.join(name), blocks.iter().find(|block| block.contains(what)).unwrap()).unwrap();

@@ -75,7 +75,7 @@ impl World {
         for entry in std::fs::read_dir(root.join("config/partners")).unwrap() {
             let slug = entry.unwrap().path().file_stem().unwrap().to_str().unwrap().to_owned();
             if ["dept-", "platform-", "internet-plus"].iter().any(|part| slug.starts_with(part)) {
-                let text = std::fs::read_to_string(root.join(format!("config/partners/{slug}.toml"))).unwrap();
+                let text = crate::support::partners::text(&format!("{slug}.toml"));
                 let text = change(&slug, text.replace("[transport]", "requests_per_second = 1000\n[transport]"));
                 std::fs::write(config.paths.partners.join(format!("{slug}.toml")), text).unwrap();
                 slugs.push(slug);

@@ -35,7 +35,7 @@ async fn open(dir: &Path, partner: &str) -> Arc<Hub> {
         std::fs::create_dir_all(folder).unwrap();
     }
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let platform = std::fs::read_to_string(root.join("config/partners/internet-plus.toml")).unwrap();
+    let platform = crate::support::partners::text("internet-plus.toml");
     // As records come, not only of its own requests.
     let platform = platform.replace("when = \"requested\"\n", "");
     let file = platform.replace("slug = \"internet-plus\"", &format!("slug = \"{partner}\""));

@@ -33,7 +33,8 @@ async fn desk() -> Desk {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(&format!("sqlite://{}/hub.db", dir.path().display())).await.unwrap();
     store.migrate().await.unwrap();
-    let partners = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/partners");
+    let partners = dir.path().join("partners");
+    base::govern::example::copy_all(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/partners"), &partners).unwrap();
     let agreements = Agreements::load(&partners, &GovernKeys::new([7; 32]).with_lookup(|_| None)).unwrap();
     Desk { books: Books { store, keys: Keys::dry_run(), roll: Roll::new(&agreements) }, agreements, _dir: dir }
 }

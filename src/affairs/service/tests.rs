@@ -211,7 +211,8 @@ async fn news_that_another_process_has_placed_meanwhile_is_not_placed_again() {
     let dir = tempfile::tempdir().unwrap();
     let store = store::Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
     store.migrate().await.unwrap();
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/partners");
+    let folder = dir.path().join("partners");
+    base::govern::example::copy_all(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/partners"), &folder).unwrap();
     let desk = Desk { store, keys: keys(), agreements: Agreements::load(&folder, &GovernKeys::new([7; 32])).unwrap().into() };
     let say = async |system: &str, number: &str| {
         let record = serde_json::json!({ "request_no": number, "item_code": "01008", "division_code": "220171001001",

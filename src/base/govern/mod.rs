@@ -20,6 +20,7 @@ use crate::{
 };
 
 pub mod agreement;
+pub mod example;
 pub mod file;
 pub mod form;
 pub mod kept;

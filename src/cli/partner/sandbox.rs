@@ -81,7 +81,7 @@ fn gather(config: &Config, partners: &Path, args: &mut Args) -> anyhow::Result<(
         all.push(file);
     }
     for file in all {
-        let mut text = base::written::read(&file).map_err(|error| failed(&error))?;
+        let mut text = base::govern::example::renewed(&base::written::read(&file).map_err(|error| failed(&error))?);
         let own = file.file_stem().is_some_and(|stem| stem == args.partner.as_str());
         if own && !text.contains("\nmay = ") {
             text = format!("may = [\"verification\"]\n{text}");

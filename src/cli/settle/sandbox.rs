@@ -78,7 +78,7 @@ fn prepare(config: &mut Config, args: &Args) -> anyhow::Result<()> {
         std::fs::create_dir_all(folder).map_err(|error| failed(&error))?;
     }
     for name in ["bigdata-platform.toml", "hospitals.toml", "pharmacies.toml"] {
-        std::fs::copy(config.paths.partners.join(name), partners.join(name)).map_err(|error| failed(&error))?;
+        base::govern::example::copy(config.paths.partners.join(name), partners.join(name)).map_err(|error| failed(&error))?;
     }
     config.hub.systems.clear();
     // The examples are of 2017.

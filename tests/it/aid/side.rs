@@ -76,7 +76,7 @@ impl Side {
             std::fs::create_dir_all(folder).unwrap();
         }
         for name in ["bigdata-platform.toml", "hospitals.toml", "pharmacies.toml"] {
-            std::fs::copy(root.join("config/partners").join(name), config.paths.partners.join(name)).unwrap();
+            crate::support::partners::put(name, &config.paths.partners);
         }
         let hospitals = config.paths.partners.join("hospitals.toml");
         std::fs::write(&hospitals, change(std::fs::read_to_string(&hospitals).unwrap())).unwrap();

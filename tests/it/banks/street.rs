@@ -45,7 +45,10 @@ impl Banks {
         let mut config = Config::load(None, Some(&self.dir.path().join("data"))).unwrap();
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
         config.paths.adapters = self.dir.path().join("adapters");
-        config.paths.partners = root.join("config/partners");
+        config.paths.partners = self.dir.path().join("shipped");
+        if !config.paths.partners.exists() {
+            crate::support::partners::put_all(&config.paths.partners);
+        }
         config.paths.schemas = root.join("schemas");
         config.hub.systems.clear();
         config.env.extend(self.urls.clone());

@@ -42,7 +42,7 @@ impl Hub {
         eager_adapters(&at("adapters"));
         fs::create_dir(at("partners")).unwrap();
         for partner in ["bigdata-platform.toml", "internet-plus.toml"] {
-            fs::copy(repository().join("config/partners").join(partner), at("partners").join(partner)).unwrap();
+            crate::support::partners::put(partner, &at("partners"));
         }
         let config = format!(
             "[http]\nlisten = \"127.0.0.1:0\"\n[paths]\nadapters = \"{}\"\npartners = \"{}\"\n[log]\nlevel = \"debug\"\n",

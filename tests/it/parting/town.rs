@@ -78,7 +78,7 @@ impl Town {
     pub(super) async fn new(db: Db) -> Self {
         let (root, dir, keys) = (Path::new(env!("CARGO_MANIFEST_DIR")), tempfile::tempdir().unwrap(), Keys::dry_run());
         let file = format!("{RECEIVER}.toml");
-        std::fs::copy(root.join("config/partners").join(&file), dir.path().join(file)).unwrap();
+        base::govern::example::copy(root.join("config/partners").join(&file), dir.path().join(file)).unwrap();
         let agreements = Arc::new(Agreements::load(dir.path(), &GovernKeys::new([1; 32])).unwrap());
         let (store, bus) = (db.open().await, EmbeddedBus::open(&dir.path().join("bus")).unwrap());
         bus.declare(&Topology { partitions: 1, subscriptions: agreements.subscriptions() }).await.unwrap();

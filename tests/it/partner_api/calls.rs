@@ -106,10 +106,9 @@ async fn an_endpoint_lies_in_the_agreed_networks_only_and_gets_deliveries() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_partner_hands_in_an_authorisation_asks_under_it_and_takes_it_back() {
-    let bank = include_str!("../../../config/partners/bank-icbc.toml");
     let with_bank = |config: &mut Config| {
         std::fs::create_dir_all(&config.paths.partners).unwrap();
-        std::fs::write(config.paths.partners.join("bank-icbc.toml"), bank).unwrap();
+        crate::support::partners::put("bank-icbc.toml", &config.paths.partners);
     };
     let side = side_with(Algorithm::Ed25519, PARTNER, with_bank).await;
     let member = json!({ "name": "王建国", "id_number": "220171197001010053", "signed": true });

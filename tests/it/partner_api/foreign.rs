@@ -17,8 +17,6 @@ use crate::{
 };
 
 const SEED: &str = "whsk_AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
-/// Gets every record, so that none is without an agreement.
-const LAKE: &str = include_str!("../../../config/partners/bigdata-platform.toml");
 const SHARED: &str = "whsec_AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
 
 /// A program in another language: what starts it.
@@ -52,7 +50,9 @@ async fn heard(foreign: &Foreign, words: &[&str], secret: &str, called: (&str, &
     let asking = PARTNER.replace("[\"verification\"]", &format!("[\"settlement\"]\ncodes = [\"med-aid:{FIRST}\"]"));
     let dir = tempfile::tempdir().unwrap();
     let with_secret = |config: &mut Config| drop(config.env.insert("SEED".to_owned(), secret.to_owned()));
-    let partners = [("called", receiving.as_str()), ("finance", &asking), ("bigdata-platform", LAKE)];
+    // Gets every record, so that none is without an agreement.
+    let lake = crate::support::partners::text("bigdata-platform.toml");
+    let partners = [("called", receiving.as_str()), ("finance", &asking), ("bigdata-platform", &lake)];
     let (hub, running) = start_with(dir.path(), &partners, with_secret).await;
     let (secret, public) = algorithm::generate(Algorithm::Ed25519).unwrap();
     let keyid = keys::add(&hub.store, "finance", public.as_ref(), "test").await.unwrap().unwrap().id();

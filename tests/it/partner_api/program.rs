@@ -43,7 +43,7 @@ fn department(dir: &Path, program: &Path, certificate: &Value) {
     let partners = dir.join("partners");
     std::fs::create_dir(&partners).unwrap();
     std::fs::create_dir(dir.join("adapters")).unwrap();
-    let text = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("config/partners/bank-icbc.toml")).unwrap();
+    let text = crate::support::partners::text("bank-icbc.toml");
     let text = format!("conformance = {}\n{text}", certificate["signed_by"]);
     std::fs::write(partners.join("bank-icbc.toml"), text).unwrap();
     let migrated =
@@ -139,7 +139,8 @@ fn explain_tells_what_leaves_and_why_the_rest_stays() {
         assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
         serde_json::from_slice::<Value>(&output.stdout).unwrap()
     };
-    let own = explain("bank-icbc", &[]);
+    let within = ["--on", "2027-12-31"];
+    let own = explain("bank-icbc", &within);
     assert_eq!(
         (&own["dataset"], &own["leaves"], own["fields"].as_array().unwrap().len()),
         (&json!("asset-query"), &json!(true), 5),
@@ -147,7 +148,7 @@ fn explain_tells_what_leaves_and_why_the_rest_stays() {
     );
     let purpose = own["withheld"].as_array().unwrap().iter().find(|field| field["field"] == "purpose").unwrap();
     assert_eq!(purpose["reason"], "agreement `bank-icbc-query` does not list it");
-    let other = explain("bank-abc", &[]);
+    let other = explain("bank-abc", &within);
     assert!(
         other["leaves"] == false && other["reason"].as_str().unwrap().contains("`where`") && other["record"].is_null(),
         "{other}"
@@ -158,6 +159,6 @@ fn explain_tells_what_leaves_and_why_the_rest_stays() {
     assert_eq!(none["reason"], "the partner has no agreement on `person`");
     let output = civilhub(&["partner", "explain", "bank-icb", "--record", file.to_str().unwrap()]);
     assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("did you mean `bank-icbc`?"));
-    let text = civilhub(&["partner", "explain", "bank-icbc", "--record", file.to_str().unwrap()]);
+    let text = civilhub(&["partner", "explain", "bank-icbc", "--record", file.to_str().unwrap(), within[0], within[1]]);
     assert!(String::from_utf8_lossy(&text.stdout).contains("on a request only"));
 }

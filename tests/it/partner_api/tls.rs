@@ -80,7 +80,7 @@ async fn a_bank_with_an_authority_of_its_own_is_asked_and_may_answer_in_gbk() {
     let bank = axum::Router::new().fallback(async |_: String| encoding_rs::GBK.encode("\"王建国\"").0.into_owned());
     tokio::spawn(axum::serve(listener, bank).into_future());
     for (authority, expected) in [("bank", Some(json!("王建国"))), ("other", None)] {
-        let file = std::fs::read_to_string("config/partners/bank-icbc.toml").unwrap();
+        let file = crate::support::partners::text("bank-icbc.toml");
         let file = file.replace("${BANK_ICBC_QUERY_URL}", &format!("{url}\"\nca_file = \"../{authority}-ca.pem"));
         let (hub, running) = start_with(dir.path(), &[("bank-icbc", &file)], |_| {}).await;
         let query = Event::new("exchange", "1".into(), "asset-query", json!({ "query_no": "Q-1" }));

@@ -96,7 +96,8 @@ impl HubFolder {
     /// The lake and the stub, each with the agreements of the big-data platform: every dataset goes to both. Holds from
     /// the next start on.
     pub fn set_partners(&self, stub: &str, rate: u32) {
-        let lake = fs::read_to_string(root().join("config/partners/bigdata-platform.toml")).unwrap();
+        let lake =
+            base::govern::example::renewed(&fs::read_to_string(root().join("config/partners/bigdata-platform.toml")).unwrap());
         let transport = format!(
             "kind = \"webhook\"\nurl = \"{stub}\"\nallow = [\"127.0.0.0/8\"]\nsigning = \"ed25519\"\nsecret = \"${{STUB_SECRET}}\"\nrate_per_second = {rate}\n"
         );

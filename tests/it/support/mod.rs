@@ -19,6 +19,7 @@ pub mod http;
 pub mod hub;
 pub mod mariadb;
 pub mod numbers;
+pub mod partners;
 pub mod postgres;
 pub mod program;
 pub mod proxy;
