@@ -4,7 +4,11 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{archive::AWAY, line, verify::BROKEN};
+use super::{
+    archive::AWAY,
+    line::{self, Line},
+    verify::BROKEN,
+};
 use crate::{Arg, Error, Store};
 use base::error::Fault;
 
@@ -35,12 +39,26 @@ pub async fn of(store: &Store, objects: &[String]) -> Result<Result<BTreeMap<Str
         lines => lines?,
     };
     let mut found: BTreeMap<String, Holders> = BTreeMap::new();
-    for line in &lines {
+    for line in &in_order(lines) {
         if let Some(object) = versions.get(&line.event_id) {
             follow(found.entry(object.clone()).or_default(), &line.event_id, &line.said());
         }
     }
     Ok(Ok(found))
+}
+
+/// As they were written: the clock may have been set back, so it only says how chains lie to one another.
+fn in_order(mut lines: Vec<Line>) -> Vec<Line> {
+    lines.sort_by(|one, other| (&one.chain, one.seq).cmp(&(&other.chain, other.seq)));
+    for chain in lines.chunk_by_mut(|one, other| one.chain == other.chain) {
+        let mut latest = 0;
+        for line in chain {
+            latest = line.at.max(latest);
+            line.at = latest;
+        }
+    }
+    lines.sort_by_key(|line| line.at);
+    lines
 }
 
 fn follow(holders: &mut Holders, event: &str, said: &Value) {
@@ -50,4 +68,20 @@ fn follow(holders: &mut Holders, event: &str, said: &Value) {
             .insert(text(&to[0]), Holder { event: event.to_owned(), division: text(&said["division"]), purpose: text(&to[2]) });
     }
     holders.retain(|receiver, _| said["withdrawn"].get(receiver).is_none());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_clock_that_was_set_back_does_not_change_what_came_last() {
+        let line = |(chain, seq, at): (&str, i64, i64)| {
+            let [kind, event_id, system, bookdate, dataset, body, hash]: [String; 7] = Default::default();
+            Line { chain: chain.to_owned(), seq, at, kind, event_id, system, bookdate, dataset, body, hash }
+        };
+        let by_time = [("b", 1, 5), ("a", 3, 10), ("a", 1, 20), ("a", 2, 30), ("b", 2, 40)];
+        let places: Vec<String> = in_order(by_time.map(line).into()).iter().map(Line::proof).collect();
+        assert_eq!(places, ["b#1", "a#1", "a#2", "a#3", "b#2"]);
+    }
 }
