@@ -22,6 +22,7 @@ use store::{
     ledger::{
         Entry, Kind, arrival,
         chain::note,
+        holders,
         line::{self, Line},
         owed, page,
     },
@@ -200,7 +201,8 @@ fn one(line: &Line, body: &Value, to: &str) -> Missed {
         backfill: body["backfill"].as_str().map(str::to_owned),
         ..event
     };
-    Missed { to: to.to_owned(), delivery, object: String::new(), stands, withdraws: body["withdraws"].is_string() }
+    let withdraws = body["withdraws"].is_string() || body["withdrawn"][to].is_string();
+    Missed { to: to.to_owned(), delivery, object: String::new(), stands, withdraws }
 }
 
 /// The last word of an object.
@@ -216,6 +218,8 @@ struct Known {
     /// Last words with those to whom they went: a repeat goes to nobody.
     went: BTreeSet<(String, String)>,
     records: BTreeMap<String, Event>,
+    /// Whether a withdrawal is the last that went of an object to a receiver.
+    gone: BTreeMap<(String, String), bool>,
 }
 
 impl Known {
@@ -233,12 +237,18 @@ impl Known {
             went.extend(receivers(&line.said()).map(|to| (line.event_id.clone(), to.to_owned())));
         }
         let records = latest::of(&hub.store, &hub.keys, &objects).await?;
-        Ok(Self { last, went, records: records.into_iter().map(|event| (event.object_id(), event)).collect() })
+        let withdraws = hub.agreements.withdraws() || missed.iter().any(|one| one.withdraws);
+        let gone = if withdraws { holders::gone(&hub.store, &objects).await? } else { BTreeMap::new() };
+        Ok(Self { last, went, gone, records: records.into_iter().map(|event| (event.object_id(), event)).collect() })
     }
 
     fn way(&self, one: &Missed) -> Way {
         let Some(last) = self.last.get(&one.object) else { return Way::Lost };
         if last.event != one.stands.id.as_str() && self.went.contains(&(last.event.clone(), one.to.clone())) {
+            return Way::Past;
+        }
+        // A version that was withdrawn since, or a withdrawal of what has come back.
+        if self.gone.get(&(one.object.clone(), one.to.clone())).is_some_and(|is_gone| *is_gone != one.withdraws) {
             return Way::Past;
         }
         let stands = one.stands.clone();
@@ -359,9 +369,16 @@ mod tests {
         let stands = Event::new("tekun", "w1".into(), "person", json!({}));
         let one = Missed { to: "bank".to_owned(), delivery: "d1".into(), object: "o1".to_owned(), stands, withdraws: true };
         let last = Last { event: "e2".to_owned(), sequence: 2, is_deleted: false };
-        let mut known = Known { last: [("o1".to_owned(), last)].into(), went: BTreeSet::new(), records: BTreeMap::new() };
+        let last = [("o1".to_owned(), last)].into();
+        let mut known = Known { last, went: BTreeSet::new(), records: BTreeMap::new(), gone: BTreeMap::new() };
+        let key = ("o1".to_owned(), "bank".to_owned());
+        known.gone.insert(key.clone(), true);
         assert!(matches!(known.way(&one), Way::Again(event) if event.op() == Some(Op::Delete)));
-        known.went.insert(("e2".to_owned(), "bank".to_owned()));
+        // Its last word is a repeat, which went to nobody.
+        known.gone.insert(key.clone(), false);
         assert!(matches!(known.way(&one), Way::Past));
+        // The version before it was written off as lost, and the withdrawal waited behind that letter.
+        known.gone.insert(key, true);
+        assert!(matches!(known.way(&Missed { withdraws: false, ..one }), Way::Past));
     }
 }

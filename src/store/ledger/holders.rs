@@ -1,10 +1,11 @@
 //! Who has an object: the receivers of its versions, as far as they have not been told since that it is gone.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
 use super::{
+    Kind,
     archive::AWAY,
     line::{self, Line},
     verify::BROKEN,
@@ -31,8 +32,7 @@ pub type Holders = BTreeMap<String, Holder>;
 /// # Errors
 /// The store failed.
 pub async fn of(store: &Store, objects: &[String]) -> Result<Result<BTreeMap<String, Holders>, Fault>, Error> {
-    let rows = store.read(VERSIONS, &[Arg::rows(objects)]).await?;
-    let versions: BTreeMap<String, String> = rows.iter().map(|row| (row.text(0), row.text(1))).collect();
+    let versions = versions(store, objects).await?;
     let events: Vec<String> = versions.keys().cloned().collect();
     let lines = match line::received(store, events).await {
         Err(Error::Unfit(fault)) if [AWAY, BROKEN].contains(&fault.code) => return Ok(Err(*fault)),
@@ -45,6 +45,34 @@ pub async fn of(store: &Store, objects: &[String]) -> Result<Result<BTreeMap<Str
         }
     }
     Ok(Ok(found))
+}
+
+/// Whether the last that a receiver was told of an object is that it is gone, by object and receiver. The archive is not asked.
+///
+/// # Errors
+/// The store failed.
+pub async fn gone(store: &Store, objects: &[String]) -> Result<BTreeMap<(String, String), bool>, Error> {
+    let versions = versions(store, objects).await?;
+    let events: BTreeSet<String> = versions.keys().cloned().collect();
+    let lines = in_order(line::stored(store, &events, line::counts).await?);
+    let mut gone = BTreeMap::new();
+    for line in lines.iter().filter(|line| line.is(Kind::Received)) {
+        let Some(object) = versions.get(&line.event_id) else { continue };
+        let said = line.said();
+        for to in said["to"].as_array().into_iter().flatten().filter_map(|to| to[0].as_str()) {
+            gone.insert((object.clone(), to.to_owned()), false);
+        }
+        for (to, _) in said["withdrawn"].as_object().into_iter().flatten() {
+            gone.insert((object.clone(), to.clone()), true);
+        }
+    }
+    Ok(gone)
+}
+
+/// The events that these objects have had, each with its object.
+async fn versions(store: &Store, objects: &[String]) -> Result<BTreeMap<String, String>, Error> {
+    let rows = store.read(VERSIONS, &[Arg::rows(objects)]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
 }
 
 /// As they were written: the clock may have been set back, so it only says how chains lie to one another.

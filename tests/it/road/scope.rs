@@ -68,6 +68,11 @@ async fn who_has_a_record_hears_once_that_it_is_gone_and_nobody_else(db: Db) {
     }
     assert_eq!([heard("county", "P000003/"), road.receiver("bank").log()], ["", ""]);
     assert_eq!(road.books().await, "17 received, 17 delivered");
+    let objects: Vec<String> =
+        road.store.read("SELECT object_id FROM fence", &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
+    let gone = store::ledger::holders::gone(&road.store, &objects).await.unwrap();
+    let gone: Vec<&str> = gone.iter().filter(|(_, is_gone)| **is_gone).map(|((_, to), _)| to.as_str()).collect();
+    assert_eq!(gone, ["county", "county"]);
 }
 
 async fn a_withdrawal_tells_nothing_new_and_is_the_same_after_a_death(db: Db) {
