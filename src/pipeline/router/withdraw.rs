@@ -172,8 +172,8 @@ fn deletion(Item { event: cause, object, .. }: &Item, slug: &str, holder: &Holde
     Event {
         kind: format!("{}.delete", cause.dataset_name()),
         subject: cause.subject.clone(),
-        // The time of the cause may be that of a move or a death.
-        time: format!("{}T00:00:00+08:00", cause.bookdate),
+        // The time of the cause may be that of a move or a death. Any other would decide among words of one sequence, as in the lake.
+        time: had.map_or_else(|| format!("{}T00:00:00+08:00", cause.bookdate), |had| had.time.clone()),
         dataschema: cause.dataschema.clone(),
         widens: cause.widens,
         division: holder.division.clone(),

@@ -92,6 +92,7 @@ async fn a_withdrawal_tells_nothing_new_and_is_the_same_after_a_death(db: Db) {
     }
     drop(consumer);
     assert_eq!((waiting[1].division.as_str(), &waiting[1].data.record), (HERE, &json!({ "payment_no": "P000001" })));
+    assert_eq!(waiting[1].time, waiting[0].time);
     // The router died after the bus had the deliveries and before it committed: both words come again, and together.
     for table in "arrival fence object_past ledger ledger_head ledger_checkpoint position handed_over".split(' ') {
         road.store.write(&format!("DELETE FROM {table}"), &[]).await.unwrap();
