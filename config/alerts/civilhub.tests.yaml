@@ -339,6 +339,16 @@ tests:
             exp_annotations:
               runbook_url: 'docs/alerts.md#civilhubbooksgap'
               summary: '7 records were handed over to the bus and are in no queue'
+  - name: CivilhubBooksGap is silent about an old gap on a quiet night
+    interval: 5m
+    input_series:
+      # While records flow, less of it is seen.
+      - series: 'civilhub_books_gap_records{instance="a"}'
+        values: '40x11 0x275 40x12'
+    alert_rule_test:
+      - eval_time: 25h
+        alertname: CivilhubBooksGap
+        exp_alerts: []
   - name: CivilhubConfirmsFail
     interval: 1m
     input_series:

@@ -131,10 +131,11 @@ groups:
           runbook_url: docs/alerts.md#civilhubrecordsmissing
 
       - alert: CivilhubBooksGap
-        # A gap stays in the books for ever: what counts is what has come to the one of yesterday.
+        # A gap stays in the books for ever: what counts is what has come to the one of yesterday. Records that flow hide a
+        # part of it, so that is the largest that stood for a while.
         expr: |
           min(civilhub_books_gap_records)
-            - (quantile_over_time(0.5, min(civilhub_books_gap_records)[1d:5m] offset 12h) or vector(0)) > 0
+            - (max_over_time(min(min_over_time(civilhub_books_gap_records[10m]))[1d:5m] offset 12h) or vector(0)) > 0
         for: 15m
         labels:
           severity: page
