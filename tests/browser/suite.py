@@ -59,7 +59,7 @@ class Suite:
             page = self.fresh(**options)
             page.goto(self.hub.address + "/console")
             assert page.url.endswith("/console/login"), page.url
-            page.get_by_label("用户名").fill(name)
+            page.get_by_label("用户名").fill("".join(chr(ord(letter) + 0xFEE0) for letter in name))  # in full width
             page.get_by_label("密码").fill(PASSWORD)
             self.entered[name] = int(time.time()) // 30
             page.get_by_label("验证码").fill(code(self.hub.secrets[name]))

@@ -9,7 +9,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-use super::{Console, NOT_THERE, PERSONAL_WORD, fetch, session::Viewer};
+use super::{Console, NOT_THERE, PERSONAL_WORD, fetch, form::typed, session::Viewer};
 use affairs::supervise::work;
 use base::{
     clock,
@@ -138,6 +138,12 @@ impl Console {
     /// # Errors
     /// The word is a personal value: matching would tell who is in the hub.
     pub(super) async fn find(&self, viewer: &Viewer, key: &str) -> Result<Vec<Hit>, Fault> {
+        // A source's own key may be in full width: it is tried as it stands first.
+        let (hits, meant) = (self.find_exactly(viewer, key).await?, typed(key));
+        if hits.is_empty() && meant != key && !meant.is_empty() { self.find_exactly(viewer, &meant).await } else { Ok(hits) }
+    }
+
+    async fn find_exactly(&self, viewer: &Viewer, key: &str) -> Result<Vec<Hit>, Fault> {
         refuse_personal(key)?;
         let mut hits = self.by_subject(key).await.map_err(|error| error.fault())?;
         // As it stood on a page of ours.

@@ -11,7 +11,15 @@ use axum::{
 use subtle::ConstantTimeEq;
 
 use super::{Console, FOREIGN_FORM, NO_REASON, session::Viewer, view};
-use base::error::Fault;
+use base::{
+    domain::text::{half_width, is_blank},
+    error::Fault,
+};
+
+/// A number or a name as it was meant: a Chinese keyboard types in full width, and what is pasted brings spaces, also unseen ones.
+pub(super) fn typed(text: &str) -> String {
+    text.chars().filter(|c| !is_blank(c.encode_utf8(&mut [0; 4]))).map(half_width).collect()
+}
 
 /// The fields of a form or of a query.
 #[derive(Debug, Default)]
@@ -102,5 +110,13 @@ mod tests {
         let with = |value: &'static str| HeaderMap::from_iter([("sec-fetch-site".parse().unwrap(), value.parse().unwrap())]);
         assert!(is_own(&HeaderMap::new()) && is_own(&with("same-origin")) && is_own(&with("none")));
         assert!(!is_own(&with("cross-site")) && !is_own(&with("same-site")));
+    }
+
+    #[test]
+    fn what_is_typed_or_pasted_takes_one_form() {
+        for text in ["UD20260901", "ＵＤ２０２６\u{3000}０９０１", "UD2026\u{a0}0901\u{200b}"] {
+            assert_eq!(typed(text), "UD20260901");
+        }
+        assert_eq!(typed("ｌｉ．ｗｅｉ"), "li.wei");
     }
 }

@@ -7,6 +7,7 @@ use axum::response::Response;
 
 use super::{
     files::{self, figure},
+    form::typed,
     parts::{Cell, Part, Table, Tools, thousands},
     session::Viewer,
     words::Lang,
@@ -124,8 +125,8 @@ pub(super) fn arrange(viewer: &Viewer, parts: &mut [Part]) -> Option<Response> {
         }
         let many = table.of.unwrap_or(table.rows.len()) > FEW || !wish.find.is_empty();
         if !wish.find.is_empty() && whole && !table.found {
-            let find = wish.find.to_lowercase();
-            table.rows.retain(|row| row.iter().any(|cell| cell.text.to_lowercase().contains(&find)));
+            let find = typed(&wish.find).to_lowercase();
+            table.rows.retain(|row| row.iter().any(|cell| typed(&cell.text).to_lowercase().contains(&find)));
         }
         if !wish.file.is_empty() {
             return Some(files::table(table, &wish.file));

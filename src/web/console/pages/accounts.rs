@@ -10,7 +10,7 @@ use axum::{
 use super::super::{
     Console, FORBIDDEN,
     account::{self, Account, New},
-    form::{Act, foreign},
+    form::{Act, foreign, typed},
     session::Viewer,
     view::{self, Cell, Form, Input, Page, Part, moment, place, show},
     words::{Lang, word},
@@ -86,7 +86,7 @@ fn sheet(lang: Lang, accounts: &[Account]) -> Page {
 /// `POST /console/accounts`
 pub(in super::super) async fn change(State(console): State<Arc<Console>>, act: Act) -> Response {
     match changed(&console, &act).await {
-        Ok(Some(secret)) => show(&act.viewer, Ok(told(act.viewer.lang, act.fields.get("name"), &secret))),
+        Ok(Some(secret)) => show(&act.viewer, Ok(told(act.viewer.lang, &typed(act.fields.get("name")), &secret))),
         Ok(None) => Redirect::to("/console/accounts").into_response(),
         Err(fault) => view::fault(&act.viewer, &fault),
     }
@@ -96,7 +96,8 @@ pub(in super::super) async fn change(State(console): State<Arc<Console>>, act: A
 async fn changed(console: &Console, act: &Act) -> Result<Option<String>, Fault> {
     act.viewer.need(Right::Manage)?;
     let (store, keys, fields) = (&console.hub.store, &console.hub.keys, &act.fields);
-    let (name, deed) = (fields.get("name"), fields.get("deed"));
+    let (name, division) = (typed(fields.get("name")), typed(fields.get("division")));
+    let (name, deed) = (name.as_str(), fields.get("deed"));
     if name == act.viewer.name && deed == "disable" {
         return Err(Fault::new(FORBIDDEN, "nobody closes the own account"));
     }
@@ -104,7 +105,7 @@ async fn changed(console: &Console, act: &Act) -> Result<Option<String>, Fault> 
     match deed {
         "add" => {
             let role = Role::named(fields.get("role")).ok_or_else(foreign)?;
-            account::add(store, keys, &New { name, role, division: fields.get("division"), password }, by).await.map(Some)
+            account::add(store, keys, &New { name, role, division: &division, password }, by).await.map(Some)
         }
         "reset" => account::reset(store, keys, name, password, by).await.map(Some),
         "disable" => account::disable(store, keys, name, by).await.map(|()| None),

@@ -13,7 +13,7 @@ use super::{
     super::{
         Console,
         desk::not_there,
-        form::{Act, Fields, foreign},
+        form::{Act, Fields, foreign, typed},
         masked,
         session::Viewer,
         tables,
@@ -190,18 +190,18 @@ async fn chosen(console: &Console, viewer: &Viewer, choice: &Choice) -> Result<(
 
 /// Where a word stands in what a list of alerts shows, but for the names of persons.
 async fn found(console: &Console, lang: Lang, word: &str) -> Result<Found, store::Error> {
-    let lower = word.to_lowercase();
-    let has = |text: &str| text.to_lowercase().contains(&lower);
+    let lower = typed(word).to_lowercase();
+    let has = |text: &str| typed(text).to_lowercase().contains(&lower);
     let accounts = console.hub.store.read("SELECT name FROM console_user", &[]).await?;
-    let is_day = word.len() >= "2017".len() && word.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
+    let is_day = lower.len() >= "2017".len() && lower.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
     let severities = SEVERITIES.iter().filter(|severity| has(&self::word(lang, severity)));
     Ok(Found {
         rules: console.rules_called(lang, &has),
         severities: severities.map(|severity| (*severity).to_owned()).collect(),
         divisions: places_called(word),
         officers: accounts.iter().map(|row| row.text(0)).filter(|name| has(name)).collect(),
-        due: if is_day { word.to_owned() } else { String::new() },
-        amount: amount(word),
+        due: if is_day { lower.clone() } else { String::new() },
+        amount: amount(&lower),
     })
 }
 

@@ -14,7 +14,7 @@ use super::{
         Console,
         desk::{Sight, divisions, is_personal, not_there, refusal, shown_key},
         fetch,
-        form::{Act, Fields},
+        form::{Act, Fields, typed},
         masked, names,
         session::Viewer,
         view::{self, Cell, Form, Input, Page, Part, moment, show, span},
@@ -92,7 +92,8 @@ async fn found(console: &Console, act: &Act) -> Result<Page, Fault> {
     if let Some(key) = fields.some("key") {
         return file(console, viewer, &key, Some(reason)).await;
     }
-    let (index, who, failed) = (&console.desk()?.index, fields.get("who"), |error: store::Error| error.fault());
+    let who = typed(fields.get("who"));
+    let (index, who, failed) = (&console.desk()?.index, who.as_str(), |error: store::Error| error.fault());
     let keys = match name_and_end(who) {
         Some((name, end)) => index.by_name(&name, &end).await.map_err(failed)?,
         None => index.by_number(who).await.map_err(failed)?.into_iter().collect(),

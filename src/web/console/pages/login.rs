@@ -11,7 +11,7 @@ use axum::{
 use super::super::{
     Console,
     account::{self, Account},
-    form::{Act, Fields, foreign, is_own},
+    form::{Act, Fields, foreign, is_own, typed},
     guard::{cookie, secure},
     password,
     session::{self, COOKIE, LANGUAGE, LIFE_SECONDS, Viewer},
@@ -101,7 +101,7 @@ async fn attempt(console: &Console, fields: &Fields) -> Result<Account, Fault> {
     let secret = if secret.chars().count() > password::LONGEST { "" } else { secret };
     // Authenticators show it in two groups, and a Chinese keyboard may type it in full width.
     let code = compact_upper(fields.get("code"), 6);
-    account::login(&console.hub.store, &console.hub.keys, fields.get("name"), secret, &code).await
+    account::login(&console.hub.store, &console.hub.keys, &typed(fields.get("name")), secret, &code).await
 }
 
 /// Gives the browser its session and the page that was asked for.

@@ -10,7 +10,7 @@ use axum::{
 use super::super::{
     Console,
     desk::{Hit, is_personal, refusal},
-    form::{Act, Fields},
+    form::{Act, Fields, typed},
     session::Viewer,
     view::{self, Cell, Form, Input, Page, moment, place, show},
     words::{Lang, word},
@@ -60,7 +60,7 @@ pub(super) async fn look(console: &Console, viewer: &Viewer, key: &str) -> Respo
         Err(fault) => return view::fault(viewer, &fault),
     };
     if hits.is_empty()
-        && let Ok(Some(event)) = trace::by_index(&console.hub.store, key).await
+        && let Ok(Some(event)) = trace::by_index(&console.hub.store, &typed(key)).await
     {
         return Redirect::to(&format!("/console/records/{event}")).into_response();
     }
