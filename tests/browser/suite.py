@@ -119,7 +119,7 @@ class Suite:
         page.get_by_role("button", name="登录").click()
         assert "不正确" in page.get_by_role("alert").inner_text()
         answer = page.request.post(self.hub.address + "/console/failures/replay", form={"reason": "none at all", "count": "1"})
-        assert answer.url.endswith("/console/login"), answer.url
+        assert "/console/login?" in answer.url and "没有保存" in answer.text(), answer.url
 
     def by_the_provider(self, page, path):
         """Asks for a page and logs in with the department's account."""

@@ -138,7 +138,7 @@ fn page_of(path: &str) -> &str {
     match path {
         "/console/logout" => "/console/login",
         "/console/requests" => "/console/failures",
-        "/console/find" => "/console",
+        "/console/find" | "/console/filter" => "/console",
         _ if path.starts_with("/console/sights") || path.starts_with("/console/failures/") => "/console/failures",
         _ => path.strip_suffix("/unmask").unwrap_or(path),
     }
@@ -146,13 +146,17 @@ fn page_of(path: &str) -> &str {
 
 /// To the login, and from there back to the page that was asked for.
 fn to_login(parts: &Parts) -> Response {
-    let page = parts.uri.path_and_query().map_or("", |path| path.as_str());
-    let location = if parts.method != Method::GET || page == "/console" {
-        "/console/login".to_owned()
-    } else {
-        format!("/console/login?page={}", url::form_urlencoded::byte_serialize(page.as_bytes()).collect::<String>())
-    };
+    let location = login_for(&Viewer::nobody(parts).path, parts.method == Method::POST);
     (StatusCode::SEE_OTHER, [(header::LOCATION, location)]).into_response()
+}
+
+/// Who has sent a form from that page is told that nothing came of it.
+fn login_for(page: &str, sent: bool) -> String {
+    if page == "/console/login" || page == "/console" {
+        return "/console/login".to_owned();
+    }
+    let page: String = url::form_urlencoded::byte_serialize(page.as_bytes()).collect();
+    format!("/console/login?page={page}{}", if sent { "&lost=1" } else { "" })
 }
 
 fn hash(word: &str) -> String {
@@ -220,6 +224,15 @@ mod tests {
             ("/console/logout", "/console/login"),
         ] {
             assert_eq!(page_of(form), page);
+        }
+    }
+
+    #[test]
+    fn a_form_that_came_too_late_leads_back_to_its_page() {
+        assert_eq!(login_for("/console/alerts/1", true), "/console/login?page=%2Fconsole%2Falerts%2F1&lost=1");
+        assert_eq!(login_for("/console/alerts/1", false), "/console/login?page=%2Fconsole%2Falerts%2F1");
+        for form in ["/console/logout", "/console/find", "/console/filter"] {
+            assert_eq!(login_for(page_of(form), true), "/console/login");
         }
     }
 }

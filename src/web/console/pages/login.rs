@@ -27,7 +27,15 @@ pub(in super::super) async fn page(State(console): State<Arc<Console>>, request:
     let fields = Fields::parse(parts.uri.query().unwrap_or_default().as_bytes());
     let provider = console.provider.is_some();
     let none = !provider && !account::any(&console.hub.store).await.unwrap_or(true);
-    render(&viewer, &sheet(viewer.lang, &back(fields.get("page")), provider, none, false), StatusCode::OK)
+    let mut page = sheet(viewer.lang, &back(fields.get("page")), provider, none, false);
+    if fields.some("lost").is_some() {
+        let text = viewer.lang.t(
+            "登录已失效，刚才提交的内容没有保存。请重新登录后再次提交。",
+            "The session has ended, and what you sent was not taken. Log in and send it again.",
+        );
+        page.parts.insert(0, Part::Note { look: "bad", text: text.to_owned() });
+    }
+    render(&viewer, &page, StatusCode::OK)
 }
 
 /// `then` is the page that was asked for.
