@@ -23,6 +23,7 @@ use super::{
         view::{self, Cell, Form, Health, Input, Page, Part, moment, place, show},
         words::{Lang, word},
     },
+    decisions,
     payload::{Payload, Side, held},
     sights::leaves,
 };
@@ -161,7 +162,9 @@ fn lines(console: &Console, lang: Lang, step: &Step) -> Vec<String> {
         "subscription" => console.receiver(lang, value),
         "purpose" => names::purpose(lang, value),
         "code" => faults::title(lang, value),
-        "stage" | "what" | "decision" => word(lang, value),
+        "stage" | "what" => word(lang, value),
+        "decision" => decisions::what(lang, value, detail),
+        "reason" => decisions::reason(lang, value),
         _ => value.to_owned(),
     };
     let shown = [

@@ -6,6 +6,7 @@ mod books;
 mod changes;
 mod checks;
 mod citizens;
+mod decisions;
 mod disasters;
 mod disputes;
 mod failures;

@@ -8,14 +8,17 @@ use axum::{
 };
 use serde_json::Value;
 
-use super::super::{
-    Console,
-    desk::CHAIN,
-    form::{Act, Fields},
-    session::Viewer,
-    tables::MOST_FILE,
-    view::{self, Cell, Form, Input, Page, moment, show, thousands},
-    words::{Lang, word},
+use super::{
+    super::{
+        Console,
+        desk::CHAIN,
+        form::{Act, Fields, typed},
+        session::Viewer,
+        tables::MOST_FILE,
+        view::{self, Cell, Form, Input, Page, moment, show, thousands},
+        words::{Lang, word},
+    },
+    decisions,
 };
 use base::{clock, domain::date, error::Fault};
 use hub::role::Right;
@@ -80,11 +83,10 @@ async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
     let page = part(lang, page.table(caption, &heads, sights.collect()), sights_of);
     let rows = decided.iter().map(|row| {
         let body: Value = serde_json::from_str(&row.body).unwrap_or_default();
-        let what = body["decision"].as_str().unwrap_or(&row.kind);
-        let reason = body["reason"].as_str().unwrap_or_default();
-        let by = body["by"].as_str().or_else(|| reason.split_once(": ").map(|(by, _)| by)).unwrap_or_default();
-        let what = decision(lang, what) + &account(lang, &body).unwrap_or_default();
-        vec![moment(row.at).into(), by.into(), what.into(), reason.into(), Cell::code(row.proof.as_str())]
+        let about = decisions::about(console, lang, &row.system, &body).unwrap_or_default();
+        let what = decisions::what(lang, &row.kind, &body) + &about;
+        let reason = decisions::reason(lang, body["reason"].as_str().unwrap_or_default());
+        vec![moment(row.at).into(), decisions::by(&body).into(), what.into(), reason.into(), Cell::code(row.proof.as_str())]
     });
     let heads = lang.t("时间|操作人|决定|理由|凭证", "at|by|what|reason|proof");
     let caption = lang.t("人工决定（最近的在前）", "Decisions of people, the newest first");
@@ -103,7 +105,7 @@ struct Chosen {
     console: (i64, i64),
     operator: (i64, i64),
     /// How the row of this officer looks, in both chains; empty for all.
-    by: [String; 2],
+    by: [String; 3],
 }
 
 impl Chosen {
@@ -117,15 +119,19 @@ impl Chosen {
             };
             Ok::<_, store::Error>((before(from, i64::MIN).await?, before(to, i64::MAX).await?))
         };
-        // As names of accounts are written: nothing else has a meaning in the pattern.
-        let name: String = fields.get("by").chars().filter(|c| c.is_ascii_alphanumeric() || "._-@".contains(*c)).collect();
-        let by = if name.is_empty() {
-            Default::default()
-        } else {
-            [format!("%\"by\":\"{name}\"%"), format!("%\"reason\":\"{name}: %")]
-        };
+        let by = patterns(fields.get("by"));
         Ok(Self { console: range(CHAIN).await?, operator: range("operator").await?, by })
     }
+}
+
+/// How the rows of an officer look; empty for all.
+fn patterns(name: &str) -> [String; 3] {
+    // What has a meaning in a pattern stands in no name. Left out, a word that is nobody's would find everybody.
+    let name = typed(name).replace(['%', '\\', '"'], "?");
+    if name.is_empty() {
+        return Default::default();
+    }
+    [format!("%\"by\":\"{name}\"%"), format!("%\"reason\":\"{name}: %"), format!("%\"who\":\"{name}\"%")]
 }
 
 /// The last row of a chain before a moment.
@@ -138,6 +144,7 @@ struct Written {
     at: i64,
     event_id: String,
     kind: String,
+    system: String,
     body: String,
     /// Chain and place.
     proof: String,
@@ -155,8 +162,8 @@ async fn rows(
     let most = if asked.file { MOST_FILE } else { MOST };
     let newest = |chain: &str, (from, to): (i64, i64)| {
         format!(
-            "SELECT * FROM (SELECT at, kind, event_id, body, chain, seq FROM ledger WHERE chain = '{chain}' \
-             AND seq > {from} AND seq <= {to} AND ($1 = '' OR body LIKE $1 OR body LIKE $2) ORDER BY seq DESC LIMIT {most}) AS {chain}"
+            "SELECT * FROM (SELECT at, kind, event_id, body, chain, seq, system FROM ledger WHERE chain = '{chain}' \
+             AND seq > {from} AND seq <= {to} AND ($1 = '' OR body LIKE $1 OR body LIKE $2 OR body LIKE $3) ORDER BY seq DESC LIMIT {most}) AS {chain}"
         )
     };
     let is_sight = format!("chain = '{CHAIN}' AND kind = '{}'", Kind::Seen.as_str());
@@ -168,44 +175,15 @@ async fn rows(
     let whole = asked.column.is_some() || !asked.find.is_empty() || asked.file;
     let (places, of) = if whole { (0..count, None) } else { (asked.places(count), Some(count)) };
     let sql = format!(
-        "SELECT at, kind, event_id, body, chain, seq {log} ORDER BY at DESC, seq DESC LIMIT {} OFFSET {}",
+        "SELECT at, kind, event_id, body, chain, seq, system {log} ORDER BY at DESC, seq DESC LIMIT {} OFFSET {}",
         places.len(),
         places.start
     );
     let written = |row: &store::Row| {
-        let [kind, event_id, body, chain] = [1, 2, 3, 4].map(|column| row.text(column));
-        Written { at: row.int(0), kind, event_id, body, proof: format!("{chain}#{}", row.int(5)) }
+        let [kind, event_id, body, chain, system] = [1, 2, 3, 4, 6].map(|column| row.text(column));
+        Written { at: row.int(0), kind, system, event_id, body, proof: format!("{chain}#{}", row.int(5)) }
     };
     Ok((store.read(&sql, &by).await?.iter().map(written).collect(), of))
-}
-
-/// Which account was changed, with its role and division where the row has them.
-fn account(lang: Lang, body: &Value) -> Option<String> {
-    let role = body["role"].as_str().filter(|role| !role.is_empty()).map(|role| word(lang, role));
-    let place = |code: &str| if code.is_empty() { lang.t("全省", "the province").to_owned() } else { view::place(code) };
-    let parts = [Some(body["account"].as_str()?.to_owned()), role, body["division"].as_str().map(place)];
-    Some(format!("{}{}", lang.t("：", ": "), parts.into_iter().flatten().collect::<Vec<_>>().join(lang.t("，", ", "))))
-}
-
-fn decision(lang: Lang, what: &str) -> String {
-    let zh = match what {
-        "taken" => "接办预警",
-        "handed" => "转办预警",
-        "closed" => "办结预警",
-        "suppressed" => "忽略预警",
-        "opened" => "重新打开预警",
-        "reminded" => "催办核对",
-        "disaster-check" => "审核灾情报告",
-        "disaster-return" => "退回灾情报告",
-        "disaster-report" => "灾情报送民政部",
-        "account-add" => "新建账号",
-        "account-reset" => "重置账号",
-        "account-disable" => "停用账号",
-        "account-enable" => "启用账号",
-        "rejected" => "认定为非同一人",
-        _ => return word(lang, what),
-    };
-    lang.t(zh, what).to_owned()
 }
 
 /// Whether nothing was changed, in words; the rows are looked at behind the page.
@@ -256,6 +234,7 @@ pub(in super::super) async fn check(State(console): State<Arc<Console>>, act: Ac
 fn about(lang: Lang, row: &Written) -> Cell {
     let body: Value = serde_json::from_str(&row.body).unwrap_or_default();
     match body["what"].as_str() {
+        _ if row.event_id.is_empty() => lang.t("未查到", "nobody was found").into(),
         Some("record") => Cell::link(lang.t("数据记录", "a record"), format!("/console/records/{}", row.event_id)),
         Some("citizen" | "review") => {
             Cell::link(lang.t("服务对象", "a person"), format!("/console/citizens?key={}", row.event_id))
@@ -277,7 +256,20 @@ pub(super) fn sight(lang: Lang, at: i64, body: &str, proof: &str) -> Vec<Cell> {
         text("by").into(),
         word(lang, &text("role")).into(),
         word(lang, &text("what")).into(),
-        text("reason").into(),
+        decisions::reason(lang, &text("reason")).into(),
         Cell::code(proof),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_word_that_is_nobodys_name_does_not_find_everybody() {
+        assert!(patterns("").iter().all(String::is_empty));
+        assert_eq!(patterns("ｌｉ"), patterns("li"));
+        assert_eq!(patterns("王芳")[2], r#"%"who":"王芳"%"#);
+        assert_eq!(patterns("%")[0], r#"%"by":"?"%"#);
+    }
 }

@@ -13,7 +13,7 @@ use super::super::{
     form::{Act, foreign},
     session::Viewer,
     view::{self, Button, Cell, Form, Input, Page, Part, Side, moment, show},
-    words::{Lang, word},
+    words::Lang,
 };
 use base::error::Fault;
 use hub::role::Right;
@@ -176,7 +176,7 @@ fn summary(lang: Lang, item: &Item) -> Part {
     let rows = [
         (lang.t("问题", "About"), Cell::from(about(lang, &item.reason))),
         (lang.t("匹配程度", "Likeness"), likeness(lang, item.bits)),
-        (lang.t("状态", "State"), word(lang, state).into()),
+        (lang.t("状态", "State"), super::decisions::answered(lang, state, item.is_about_one()).into()),
         (lang.t("数据记录", "Record"), Cell::link(lang.t("查看", &item.event_id), format!("/console/records/{}", item.event_id))),
     ];
     let rows = rows.into_iter().map(|(name, cell)| (name.to_owned(), cell)).collect();

@@ -1,0 +1,103 @@
+//! What people decided, in words: who, what and why, from the rows of the ledger.
+
+use serde_json::Value;
+
+use super::super::{
+    Console, view,
+    words::{Lang, word},
+};
+
+/// Who it was. The command line says `who`, and decisions about persons have the officer before the reason.
+pub(super) fn by(body: &Value) -> &str {
+    let before = || body["reason"].as_str()?.split_once(": ").map(|(by, _)| by);
+    body["by"].as_str().or_else(|| body["who"].as_str()).or_else(before).unwrap_or_default()
+}
+
+/// A reason, and the second person if one was needed.
+pub(super) fn reason(lang: Lang, text: &str) -> String {
+    text.replace("; approved by ", lang.t("；批准人：", "; approved by "))
+}
+
+/// What was decided in a row of that kind.
+pub(super) fn what(lang: Lang, kind: &str, body: &Value) -> String {
+    let what = body["decision"].as_str().unwrap_or(kind);
+    let zh = match what {
+        "taken" => "接办预警",
+        "handed" => "转办预警",
+        "closed" => "办结预警",
+        "suppressed" => "忽略预警",
+        "opened" => "重新打开预警",
+        "reminded" => "催办核对",
+        "disaster-check" => "审核灾情报告",
+        "disaster-return" => "退回灾情报告",
+        "disaster-report" => "灾情报送民政部",
+        "account-add" => "新建账号",
+        "account-reset" => "重置账号",
+        "account-disable" => "停用账号",
+        "account-enable" => "启用账号",
+        "waived" => "不再等待对接单位",
+        "replayed" if body["backfill"].is_string() => "历史数据补发",
+        _ if body["review"].is_string() => return answered(lang, what, body["persons"][0] == body["persons"][1]),
+        _ => return word(lang, what),
+    };
+    lang.t(zh, what).to_owned()
+}
+
+/// How a question about two persons has ended, or one about a record of one person.
+pub(super) fn answered(lang: Lang, decision: &str, about_one: bool) -> String {
+    let zh = match (decision, about_one) {
+        ("accepted", false) => "认定为同一人",
+        ("accepted", true) => "认定记录正确",
+        ("rejected", false) => "认定为非同一人",
+        ("rejected", true) => "认定记录有误",
+        ("corrected", _) => "认定原证件号有误",
+        ("joined", _) => "两人已合并",
+        ("parted", _) => "后续记录表明非同一人",
+        _ => return word(lang, decision),
+    };
+    lang.t(zh, decision).to_owned()
+}
+
+/// The account, system or receiver that a row is about, to stand behind what was decided; `system` is that of the row.
+pub(super) fn about(console: &Console, lang: Lang, system: &str, body: &Value) -> Option<String> {
+    let name = if body["who"].is_null() {
+        account(lang, body)?
+    } else if system.is_empty() {
+        console.receiver(lang, body["partner"].as_str().or_else(|| body["name"].as_str())?)
+    } else {
+        console.system(lang, system)
+    };
+    Some(format!("{}{name}", lang.t("：", ": ")))
+}
+
+/// Which account was changed, with its role and division where the row has them.
+fn account(lang: Lang, body: &Value) -> Option<String> {
+    let role = body["role"].as_str().filter(|role| !role.is_empty()).map(|role| word(lang, role));
+    let place = |code: &str| if code.is_empty() { lang.t("全省", "the province").to_owned() } else { view::place(code) };
+    let parts = [Some(body["account"].as_str()?.to_owned()), role, body["division"].as_str().map(place)];
+    Some(parts.into_iter().flatten().collect::<Vec<_>>().join(lang.t("，", ", ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn whoever_paused_a_system_is_named() {
+        assert_eq!(by(&json!({ "who": "ops.li", "reason": "ticket: 7" })), "ops.li");
+        assert_eq!(by(&json!({ "reason": "li.wei: 已核实" })), "li.wei");
+        assert_eq!(by(&json!({})), "");
+    }
+
+    #[test]
+    fn a_decision_is_called_what_it_was() {
+        let review = |other: &str| json!({ "decision": "rejected", "review": "1", "persons": ["a", other] });
+        assert_eq!(what(Lang::Zh, "decided", &review("b")), "认定为非同一人");
+        assert_eq!(what(Lang::Zh, "decided", &review("a")), "认定记录有误");
+        assert_eq!(what(Lang::Zh, "replayed", &json!({ "backfill": "1" })), "历史数据补发");
+        assert_eq!(what(Lang::Zh, "replayed", &json!({})), "已重新推送");
+        assert_eq!(reason(Lang::Zh, "信访核查; approved by li"), "信访核查；批准人：li");
+    }
+}
