@@ -428,16 +428,35 @@ class Suite:
         page = self.login("rev")
         self.go(page, "/records/" + event)
         form = page.locator("form", has=page.get_by_role("button", name="提交"))
+        form.locator("select").select_option("/amount")
         form.get_by_label("理由").fill("浏览器测试：与档案不一致")
         form.get_by_role("button", name="提交").click()
         page.wait_for_load_state()
         assert "/disputes/" in page.url, page.locator("main").inner_text()
         self.check(page, "dispute")
         self.both(page, "dispute")
+        stale = self.login("rev")
+        stale.goto(page.url)
+        page.get_by_label("理由").fill("浏览器测试：确有出入")
+        page.get_by_role("button", name="确有错误").click()
+        page.get_by_text("等待来源系统更正").wait_for()
+        stale.get_by_label("理由").fill("浏览器测试：另一个窗口")
+        stale.get_by_role("button", name="原值无误").click()
+        assert "CH-8003" in stale.get_by_role("alert").inner_text(), "an answer that it has not seen is not overturned"
         page.get_by_label("理由").fill("浏览器测试：已与档案核对")
         page.get_by_role("button", name="原值无误").click()
         page.wait_for_load_state()
         assert not page.get_by_role("button", name="原值无误").count(), "it is answered"
+        self.go(page, "/records/" + event)
+        assert "@office" not in page.locator("main").inner_text()
+        form.locator("select").select_option("/amount")
+        form.get_by_label("理由").fill("浏览器测试：再次申请")
+        form.get_by_role("button", name="提交").click()
+        assert "未另行登记" in page.get_by_role("alert").inner_text()
+        auditor = self.login("aud")
+        self.go(auditor, "/ledger?by=rev")
+        log = auditor.locator("main").inner_text()
+        assert all(reason in log for reason in ("与档案不一致", "确有出入", "已与档案核对")), log
 
     def a_household_is_checked(self):
         """A row a household, a line a bank; who has not answered is reminded."""

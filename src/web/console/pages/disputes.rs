@@ -10,7 +10,7 @@ use axum::{
 use super::{
     super::{
         Console,
-        desk::{divisions, not_there},
+        desk::{CHAIN, divisions, not_there},
         form::{Act, Fields, foreign},
         names,
         session::Viewer,
@@ -25,9 +25,9 @@ use affairs::correction::{
     list::{self, Dispute, Filter, Receiver},
     open,
 };
-use base::{envelope::without_groups, error::Fault};
+use base::{clock, envelope::without_groups, error::Fault, telemetry::log::blank_numbers};
 use hub::role::Right;
-use store::ledger::line;
+use store::ledger::{Entry, Kind, chain, line};
 
 const MOST: i64 = 1_000;
 
@@ -53,7 +53,7 @@ pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: 
             vec![
                 Cell::link(field(&console, lang, one), format!("/console/disputes/{}", one.id)),
                 console.system(lang, &one.system).into(),
-                asked_by(&console, lang, one).into(),
+                asked_by(&console, lang, &one.opened_by).into(),
                 word(lang, &one.state).into(),
                 one.due_on.as_str().into(),
                 Cell::number(left).look(if one.is_overdue() { "number bad" } else { "number" }),
@@ -82,12 +82,8 @@ fn field(console: &Console, lang: Lang, one: &Dispute) -> String {
     format!("{} · {}", console.dataset(lang, &one.dataset), name(lang, schema, &one.pointer))
 }
 
-fn asked_by(console: &Console, lang: Lang, one: &Dispute) -> String {
-    if one.opened_by == Who::Office.as_str() {
-        lang.t("民政部门", "the department").to_owned()
-    } else {
-        console.receiver(lang, &one.opened_by)
-    }
+pub(super) fn asked_by(console: &Console, lang: Lang, who: &str) -> String {
+    if who == Who::Office.as_str() { lang.t("民政部门", "the department").to_owned() } else { console.receiver(lang, who) }
 }
 
 async fn find(console: &Console, viewer: &Viewer, id: &str) -> Result<Dispute, Fault> {
@@ -98,26 +94,33 @@ async fn find(console: &Console, viewer: &Viewer, id: &str) -> Result<Dispute, F
 }
 
 /// `GET /console/disputes/{id}`
-pub(in super::super) async fn one(State(console): State<Arc<Console>>, viewer: Viewer, Path(id): Path<String>) -> Response {
-    show(&viewer, sheet(&console, &viewer, &id).await)
+pub(in super::super) async fn one(
+    State(console): State<Arc<Console>>,
+    viewer: Viewer,
+    Path(id): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Response {
+    let known = Fields::parse(query.unwrap_or_default().as_bytes()).some("known").is_some();
+    show(&viewer, sheet(&console, &viewer, &id, known).await)
 }
 
-async fn sheet(console: &Console, viewer: &Viewer, id: &str) -> Result<Page, Fault> {
+/// `known`: the viewer has just asked for it once more.
+async fn sheet(console: &Console, viewer: &Viewer, id: &str, known: bool) -> Result<Page, Fault> {
     let (lang, one) = (viewer.lang, find(console, viewer, id).await?);
     let receivers = list::receivers(&console.hub.store, id).await.map_err(|error| error.fault())?;
     let record = format!("/console/records/{}", one.event_id);
-    let outcome = match one.outcome.as_str() {
-        "corrected" => lang.t("已更正", "corrected"),
-        "rejected" => lang.t("原值无误", "the value is right"),
-        _ => "–",
-    };
-    let page = Page::new(&field(console, lang, &one)).pairs(
+    let again = lang.t(
+        "这条记录的该字段已申请过更正，本次提交未另行登记。以下是原申请。",
+        "This field of this record was disputed before: nothing new was taken. This is that dispute.",
+    );
+    let again = known.then(|| Part::Note { look: "bad", text: again.to_owned() });
+    let page = Page::new(&field(console, lang, &one)).with_some(again).pairs(
         lang.t("概要", "In short"),
         [
             (lang.t("状态", "State"), word(lang, &one.state).into()),
-            (lang.t("结果", "Outcome"), outcome.into()),
+            (lang.t("结果", "Outcome"), outcome(lang, &one).into()),
             (lang.t("来源系统", "System"), console.system(lang, &one.system).into()),
-            (lang.t("申请单位", "Asked by"), asked_by(console, lang, &one).into()),
+            (lang.t("申请单位", "Asked by"), asked_by(console, lang, &one.opened_by).into()),
             (lang.t("期限", "Until"), one.due_on.as_str().into()),
             (lang.t("数据记录", "Record"), Cell::link(lang.t("查看", "Look"), record)),
         ],
@@ -144,32 +147,62 @@ async fn sheet(console: &Console, viewer: &Viewer, id: &str) -> Result<Page, Fau
         receivers.iter().map(row).collect(),
         none,
     );
-    if !viewer.may(Right::Decide) || !matches!(one.state.as_str(), "opened" | "sent") {
-        return Ok(page);
+    let waits = viewer.may(Right::Decide) && matches!(one.state.as_str(), "opened" | "sent");
+    Ok(page.with_some(waits.then(|| answers(lang, &one))))
+}
+
+fn outcome(lang: Lang, one: &Dispute) -> &'static str {
+    match one.outcome.as_str() {
+        "corrected" => lang.t("已更正", "corrected"),
+        "rejected" => lang.t("原值无误", "the value is right"),
+        _ if one.promised_at > 0 => lang.t("确有错误，等待来源系统更正", "it is wrong, the corrected record is awaited"),
+        _ => "–",
     }
+}
+
+fn answers(lang: Lang, one: &Dispute) -> Part {
     let button = |value, label: &str| Button { name: "answer", value, label: label.to_owned() };
     let buttons = vec![
         button("uphold", lang.t("确有错误，由来源系统更正", "It is wrong: its system corrects it")),
         button("reject", lang.t("原值无误", "It is right")),
     ];
-    let (caption, action) = (lang.t("答复", "Answer").to_owned(), format!("/console/disputes/{id}"));
-    Ok(page.with(Part::Form(Form { caption, action, method: "post", inputs: vec![Input::reason(lang)], buttons })))
+    let (caption, action) = (lang.t("答复", "Answer").to_owned(), format!("/console/disputes/{}", one.id));
+    let inputs = vec![Input::hidden("upheld", if one.promised_at > 0 { "yes" } else { "" }), Input::reason(lang)];
+    Part::Form(Form { caption, action, method: "post", inputs, buttons })
+}
+
+/// The officer and the reason, for the audit log: the dispute's own rows have no reason, and of its opening only the office.
+async fn note(console: &Console, act: &Act, id: &str, decision: &str) -> Result<(), Fault> {
+    let failed = |error: store::Error| error.fault();
+    let one = list::find(&console.hub.store, id).await?;
+    let body = serde_json::json!({ "decision": decision, "by": act.viewer.name, "reason": blank_numbers(act.fields.reason()?) });
+    let bookdate = clock::iso_date(clock::today());
+    let entry = Entry { kind: Kind::Decided, event_id: one.id, system: one.system, bookdate, dataset: one.dataset, body };
+    let _turn = console.writing.lock().await;
+    let mut tx = console.hub.store.begin().await.map_err(failed)?;
+    chain::note(&console.hub.keys.ledger, &mut tx, CHAIN, &[entry]).await.map_err(failed)?;
+    tx.commit().await.map_err(failed)
 }
 
 /// `POST /console/disputes/{id}`
 pub(in super::super) async fn reply(State(console): State<Arc<Console>>, Path(id): Path<String>, act: Act) -> Response {
     let done = async {
         act.viewer.need(Right::Decide)?;
-        let said = match act.fields.get("answer") {
-            "uphold" => Answer::Upheld,
-            "reject" => Answer::Rejected,
+        let (said, decision) = match act.fields.get("answer") {
+            "uphold" => (Answer::Upheld, "dispute-uphold"),
+            "reject" => (Answer::Rejected, "dispute-reject"),
             _ => return Err(foreign()),
         };
-        find(&console, &act.viewer, &id).await?;
-        answer::answer(&books(&console), &console.hub.agreements, &id, said, &act.viewer.name, act.fields.reason()?).await
+        let one = find(&console, &act.viewer, &id).await?;
+        // Nobody overturns an answer that his page has not shown.
+        if said == Answer::Rejected && one.promised_at > 0 && act.fields.get("upheld").is_empty() {
+            return Err(Fault::new(store::TAKEN, "it has been upheld meanwhile").hint("open the page again"));
+        }
+        answer::answer(&books(&console), &console.hub.agreements, &id, said, &act.viewer.name, act.fields.reason()?).await?;
+        note(&console, &act, &id, decision).await
     };
     match done.await {
-        Ok(_) => Redirect::to(&format!("/console/disputes/{id}")).into_response(),
+        Ok(()) => Redirect::to(&format!("/console/disputes/{id}")).into_response(),
         Err(fault) => view::fault(&act.viewer, &fault),
     }
 }
@@ -191,11 +224,12 @@ pub(super) fn form(console: &Console, lang: Lang, event: &str, dataset: &str) ->
 /// `POST /console/disputes`
 pub(in super::super) async fn begin(State(console): State<Arc<Console>>, act: Act) -> Response {
     match begun(&console, &act).await {
-        Ok(id) => Redirect::to(&format!("/console/disputes/{id}")).into_response(),
+        Ok(page) => Redirect::to(&page).into_response(),
         Err(fault) => view::fault(&act.viewer, &fault),
     }
 }
 
+/// The page of the dispute.
 async fn begun(console: &Console, act: &Act) -> Result<String, Fault> {
     act.viewer.need(Right::Decide)?;
     let event = act.fields.get("event");
@@ -217,5 +251,10 @@ async fn begun(console: &Console, act: &Act) -> Result<String, Fault> {
     let proposed = act.fields.some("proposed").map(serde_json::Value::String);
     let claim = Claim { pointer: act.fields.get("field").to_owned(), problem: act.fields.reason()?.to_owned(), proposed };
     let days = console.hub.config.exchange.dispute_workdays;
-    Ok(open::open(&books(console), &console.hub.agreements, &Who::Office, &what, &claim, days).await?.id)
+    let opened = open::open(&books(console), &console.hub.agreements, &Who::Office, &what, &claim, days).await?;
+    if !opened.fresh {
+        return Ok(format!("/console/disputes/{}?known=1", opened.id));
+    }
+    note(console, act, &opened.id, "dispute-open").await?;
+    Ok(format!("/console/disputes/{}", opened.id))
 }

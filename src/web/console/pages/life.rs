@@ -164,6 +164,7 @@ fn lines(console: &Console, lang: Lang, step: &Step) -> Vec<String> {
         "code" => faults::title(lang, value),
         "stage" | "what" => word(lang, value),
         "decision" => decisions::what(lang, value, detail),
+        "by" if step.what == "disputed" => super::disputes::asked_by(console, lang, value),
         "reason" => decisions::reason(lang, value),
         _ => value.to_owned(),
     };
