@@ -331,6 +331,10 @@ class Suite:
         assert page.locator("ol.steps li").count() >= 1, "it says why"
         self.check(page, "alert")
         self.both(page, "alert")
+        page.get_by_label("理由").fill("浏览器测试：未选乡镇")
+        page.get_by_role("button", name="转办", exact=True).click()
+        assert "请先选择" in page.get_by_role("alert").inner_text()
+        page.goto(page.url)
         for deed, told in [("由我办理", "接办"), ("办结", "办结")]:
             page.get_by_label("理由").fill("浏览器测试：已核查")
             page.get_by_role("button", name=deed, exact=True).click()

@@ -287,4 +287,13 @@ mod tests {
         }
         assert_eq!(["220100", "220104000000", "220000"].map(|code| seen_from(code).ok()), [Some("2201"), Some("220104"), None]);
     }
+
+    #[test]
+    fn a_chinese_page_says_what_is_wrong_with_an_account() {
+        use super::super::{view::zh, words::Lang};
+        let faults = [stored("short").unwrap_err(), seen_from("2201x").unwrap_err(), check_name("王芳").unwrap_err()];
+        for (fault, word) in faults.iter().zip(["密码", "行政区划", "用户名"]) {
+            assert!(zh(Lang::Zh, fault).is_some_and(|text| text.contains(word)), "{word}");
+        }
+    }
 }

@@ -12,12 +12,13 @@ pub(super) use super::parts::{
     Bar, Button, Card, Cell, Curve, Dot, Edge, Form, Health, Input, Node, Page, Part, Side, Step, Table, Tile, Work, thousands,
 };
 use super::{
-    COUNT_CHANGED, FORBIDDEN, FOREIGN_FORM, FOUR_EYES, LOGIN, NOT_THERE, TOO_MANY, WRONG_ACCOUNT, faults, help, oidc,
+    BAD_ACCOUNT, COUNT_CHANGED, FORBIDDEN, FOREIGN_FORM, FOUR_EYES, LOGIN, NOT_THERE, TOO_MANY, WRONG_ACCOUNT, faults, help,
+    oidc,
     session::Viewer,
     tables,
     words::{Lang, word},
 };
-use affairs::disaster;
+use affairs::{correction, disaster};
 use base::{clock, error::Fault};
 use hub::role::Right;
 use people::identity::{self, hand};
@@ -164,6 +165,10 @@ pub(super) fn fault(viewer: &Viewer, fault: &Fault) -> Response {
 /// What a fault of the console says in Chinese; others are shown as the command line shows them.
 pub(super) fn zh(lang: Lang, fault: &Fault) -> Option<&'static str> {
     let text = match fault.code {
+        BAD_ACCOUNT | FORBIDDEN | NOT_THERE if exactly(fault).is_some() => exactly(fault)?,
+        correction::NO_FIELD => "该字段没有推送给任何对接单位，请选择已推送的字段",
+        correction::NO_WORDS => "理由不能超过 1,000 字",
+        correction::NOT_RECEIVED => "这条记录没有推送给任何对接单位，不能在此申请更正",
         LOGIN => "用户名、密码或验证码不正确，或账号已锁定",
         FORBIDDEN => "您的角色无权进行此操作",
         FOREIGN_FORM => "表单不是来自本次会话的页面，请重新打开页面后再提交",
@@ -196,6 +201,20 @@ pub(super) fn zh(lang: Lang, fault: &Fault) -> Option<&'static str> {
         _ => return None,
     };
     (lang == Lang::Zh).then_some(text)
+}
+
+/// Where one code stands for several mistakes, the one that was made.
+fn exactly(fault: &Fault) -> Option<&'static str> {
+    Some(match fault.message.as_str() {
+        "the two new passwords differ" => "两次输入的新密码不一致",
+        "the password is too short or too long" => "密码过短或过长，至少须 12 位",
+        "the name cannot be used" => "用户名须为 2 至 32 位，以小写字母开头，只含小写字母、数字和 - . _",
+        "there is no such division" => "没有这个行政区划：请填写 4、6、9 或 12 位代码，全省留空",
+        "nobody closes the own account" => "不能停用本人的账号",
+        "this is the work of an account of the province" => "此项工作须由省级账号办理",
+        "no township was chosen" => "请先选择要转办的乡镇（街道）",
+        _ => return None,
+    })
 }
 
 fn status(fault: &Fault) -> StatusCode {
