@@ -49,6 +49,17 @@ fn is_shown(field: &Field, text: &str) -> bool {
     number || (field.sensitivity <= SHOWN || measure) && is_closed(&field.kind, text)
 }
 
+/// A text for those who have given a reason: all of it, and a code with what it stands for.
+pub(super) fn plain(lang: Lang, schema: Option<&DatasetSchema>, pointer: &str, text: &str) -> String {
+    let field = schema.and_then(|schema| schema.fields.iter().find(|field| field.pointer == pointer));
+    field.map_or_else(|| text.to_owned(), |field| explained(lang, &field.kind, text))
+}
+
+fn explained(lang: Lang, kind: &Kind, text: &str) -> String {
+    let name = named(lang, kind, text.to_owned());
+    if name == text { name } else { format!("{name}（{text}）") }
+}
+
 /// A code by what it stands for.
 pub(super) fn named(lang: Lang, kind: &Kind, text: String) -> String {
     let Kind::Code(list) = kind else { return text };
@@ -138,5 +149,12 @@ mod tests {
     #[test]
     fn without_a_schema_nothing_is_shown() {
         assert_eq!(value(Lang::En, None, "/amount", &Value::from("1.00")), "*** (4 characters)");
+    }
+
+    #[test]
+    fn a_code_in_plain_comes_with_its_name() {
+        let sex = Kind::Code("sex".into());
+        assert!(explained(Lang::Zh, &sex, "1").starts_with('男'));
+        assert_eq!([explained(Lang::En, &sex, "1"), explained(Lang::Zh, &Kind::String, "1")], ["1", "1"]);
     }
 }

@@ -155,6 +155,7 @@ fn lines(console: &Console, lang: Lang, step: &Step) -> Vec<String> {
     for to in detail["to"].as_array().into_iter().flatten() {
         lines.push(format!("→ {} · {}", console.receiver(lang, &text(&to[0])), names::purpose(lang, &text(&to[2]))));
     }
+    lines.extend(withdrawals(lang, detail, |slug| console.receiver(lang, slug)));
     let found: Vec<Fault> = serde_json::from_value(detail["faults"].clone()).unwrap_or_default();
     let schema = console.hub.registry.latest(&step.dataset.as_str().into());
     lines.extend(found.iter().map(|fault| faults::told(lang, schema, fault)));
@@ -188,6 +189,14 @@ fn lines(console: &Console, lang: Lang, step: &Step) -> Vec<String> {
     lines
 }
 
+/// Whom a record has made give up an earlier version; or that it is itself such a notice, and no data of a source.
+fn withdrawals(lang: Lang, detail: &Value, receiver: impl Fn(&str) -> String) -> Vec<String> {
+    let told = detail["withdrawn"].as_object().into_iter().flat_map(serde_json::Map::keys);
+    let told = told.map(|slug| format!("{}{}", lang.t("撤回此前推送的数据：", "withdrawn from "), receiver(slug)));
+    let notice = lang.t("本条是撤回通知：该记录已不在共享协议范围内", "a withdrawal: the record has left the agreement");
+    told.chain(detail["withdraws"].is_string().then(|| notice.to_owned())).collect()
+}
+
 /// Field by field: what the source said, and what each receiver has of it or would get.
 fn compare(console: &Console, lang: Lang, page: Page, schema: Option<&DatasetSchema>, payloads: &[Payload], plain: bool) -> Page {
     let caption = lang.t("字段对照", "Before and after, field by field");
@@ -219,7 +228,7 @@ fn compare(console: &Console, lang: Lang, page: Page, schema: Option<&DatasetSch
                 return lang.t("同来源", "the same").into();
             }
             let shown = values.iter().map(|value| match value {
-                Value::String(text) if plain => text.clone(),
+                Value::String(text) if plain => masked::plain(lang, schema, pointer, text),
                 value if plain => value.to_string(),
                 value => masked::value(lang, schema, pointer, value),
             });
@@ -246,4 +255,17 @@ pub(in super::super) fn name(lang: Lang, schema: Option<&DatasetSchema>, pointer
     let field = schema.and_then(|schema| schema.fields.iter().find(|field| field.pointer == pointer));
     let zh = field.filter(|field| lang == Lang::Zh && !field.name_zh.is_empty());
     zh.map_or_else(|| pointer.trim_start_matches('/').to_owned(), |field| field.name_zh.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_withdrawal_is_told_from_a_delivery() {
+        let lines = |detail: Value| withdrawals(Lang::En, &detail, str::to_uppercase);
+        assert_eq!(lines(serde_json::json!({ "withdrawn": { "finance": "1" } })), ["withdrawn from FINANCE"]);
+        assert_eq!(lines(serde_json::json!({ "withdraws": "1" })).len(), 1);
+        assert!(lines(serde_json::json!({ "to": [] })).is_empty());
+    }
 }
