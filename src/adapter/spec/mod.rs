@@ -187,6 +187,7 @@ fn build(reader: &mut Reader<'_>, dir: &Path, when: Compiled) -> Option<AdapterS
     let context = MapContext { system: slug.clone(), codes, ..MapContext::default() };
     let mut objects = objects(reader, &root, dir, &context, when);
     objects.iter_mut().for_each(|object| tell_ignored(object, &ignore));
+    objects.iter_mut().for_each(tell_named);
     Some(AdapterSpec {
         slug: System::from(slug),
         name: name?,
@@ -208,6 +209,13 @@ fn tell_ignored(object: &mut ObjectSpec, ignore: &[(String, String)]) {
     if object.options.get("format").and_then(toml::Value::as_str) == Some("xlsx") {
         let columns: Vec<&str> = ignore.iter().filter_map(|(key, _)| ignored_of(key, &object.name)).collect();
         object.options.insert("ignore".to_owned(), columns.into());
+    }
+}
+
+/// Where a program takes a day or a county from the name of a file, the same content says something else under another name.
+fn tell_named(object: &mut ObjectSpec) {
+    if object.options.contains_key("files") && object.mapper.reads_file_name() {
+        object.options.insert("name_counts".to_owned(), true.into());
     }
 }
 

@@ -50,6 +50,11 @@ impl Program {
         self.mapper()?.run(runtime, row)
     }
 
+    /// Whether the name of a file may count for what its rows become.
+    pub(super) fn reads_file_name(&self) -> bool {
+        self.0.text.contains("%file")
+    }
+
     /// What the compiler found suspicious, such as results that nobody uses.
     pub fn warnings(&self) -> &[Fault] {
         self.mapper().map_or(&[], Mapper::warnings)

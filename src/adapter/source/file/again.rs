@@ -160,7 +160,9 @@ impl Again {
     async fn begin(&mut self, entry: &Entry) -> Result<Picked, Error> {
         let (folder, name) = (self.turn_to(entry), entry.name.clone());
         let found = blocking(VERIFY_LIMIT, move || Ok(reader::identify(&folder, &name).ok())).await?;
-        let Some((stamp, digest)) = found else { return Ok(Picked::Nothing) };
+        let Some((stamp, content)) = found else { return Ok(Picked::Nothing) };
+        let own = own_name(Path::new(&entry.name));
+        let digest = self.files.seen.digest(&own, &content).await.map_err(|error| unreachable(&error))?;
         let turns = self.files.seen.turns(&digest).await.map_err(|error| unreachable(&error))?;
         if turns.is_none() && !self.asked.look {
             let (folder, name) = (self.files.folder.clone(), entry.name.clone());

@@ -23,10 +23,10 @@ impl FileSource {
         }
         self.seen.add(&read).await.map_err(|error| unreachable(&error))?;
         let mut done = Vec::new();
-        for State { file, digest, .. } in read {
-            if !self.is_wanted(&file, &digest).await? {
-                self.note_sheets(&file).await?;
-                done.push((file, digest));
+        for state in read {
+            if !self.is_wanted(&state.file, state.content()).await? {
+                self.note_sheets(&state.file).await?;
+                done.push((state.file, state.digest));
             }
         }
         self.put_away(done, DONE).await
@@ -65,7 +65,7 @@ impl FileSource {
         if state.stage != Stage::Read || known >= Some(state.turn) {
             return Ok(false);
         }
-        let (folder, file, digest) = (self.folder.clone(), state.file.clone(), state.digest.clone());
+        let (folder, file, digest) = (self.folder.clone(), state.file.clone(), state.content().to_owned());
         let same = move || Ok(reader::identify(&folder, &file).is_ok_and(|(_, found)| found == digest));
         blocking(VERIFY_LIMIT, same).await
     }

@@ -52,6 +52,9 @@ pub const FOLDER: Code = Code::new(2061);
 const DONE: &str = ".done";
 pub const QUARANTINE: &str = ".quarantine";
 
+/// The option that an object gets whose program reads `%file`.
+const NAME_COUNTS: &str = "name_counts";
+
 /// A whole file is read for its digest and its control totals: time for a gigabyte on a slow disk.
 const VERIFY_LIMIT: Duration = Duration::from_secs(600);
 /// Time for one batch of rows, one scan or one move.
@@ -122,7 +125,8 @@ fn folders(
             settle,
             again: false,
         });
-        let seen = Seen { store: context.store.clone(), system: system.clone(), object: object.name.clone() };
+        let name_counts = table.contains_key(NAME_COUNTS);
+        let seen = Seen { store: context.store.clone(), system: system.clone(), object: object.name.clone(), name_counts };
         Ok(FileSource {
             folder,
             seen,
@@ -139,8 +143,14 @@ fn folders(
             away: Away::default(),
         })
     })?;
-    let all: Vec<(String, Vec<String>)> =
-        made.iter().map(|(name, source)| (name.clone(), source.folder.globs().to_vec())).collect();
+    acquaint(&mut made, objects);
+    Ok(made)
+}
+
+/// Tells the objects of a system of one another: they share a folder.
+fn acquaint(made: &mut [(String, FileSource)], objects: &[ObjectOptions]) {
+    let all: Vec<(Seen, Vec<String>)> =
+        made.iter().map(|(_, source)| (source.seen.clone(), source.folder.globs().to_vec())).collect();
     let workbooks: Vec<sheets::Reading> = objects
         .iter()
         .zip(&all)
@@ -148,15 +158,14 @@ fn folders(
         .filter(|(object, _)| !object.options.contains_key("archive"))
         .map(|(object, (_, globs))| sheets::Reading { globs: globs.clone(), sheet: object.options.get("sheet").cloned() })
         .collect();
-    for (name, source) in &mut made {
+    for (name, source) in &mut *made {
         source.workbooks.clone_from(&workbooks);
-        source.others = all.iter().filter(|(other, _)| other != name).cloned().collect();
+        source.others = all.iter().filter(|(other, _)| other.object != *name).cloned().collect();
     }
     let globs: Vec<String> = made.iter().flat_map(|(_, source)| source.folder.all_globs()).collect();
     if let Some((_, first)) = made.first_mut() {
         first.folder.count_strays(globs);
     }
-    Ok(made)
 }
 
 /// What the options of an object say about its files.
@@ -185,6 +194,7 @@ pub fn files_of(table: &toml::Table) -> Result<Files, Vec<Fault>> {
     let Some(files) = files else {
         return Err(vec![options::bad("files", "is missing").expected("a file name with `*` and `?`")]);
     };
+    table.remove(NAME_COUNTS);
     let key = table.remove("key");
     let name = table.remove("format").and_then(|format| format.as_str().map(str::to_owned)).unwrap_or_default();
     // Other formats leave it to the program whether a row has a key.
@@ -203,8 +213,8 @@ pub fn files_of(table: &toml::Table) -> Result<Files, Vec<Fault>> {
 struct FileSource {
     folder: Folder,
     seen: Seen,
-    /// Name and globs of the system's other objects: a workbook with several sheets is a file of several objects.
-    others: Vec<(String, Vec<String>)>,
+    /// What the system's other objects have read, and their globs: a workbook with several sheets is a file of several objects.
+    others: Vec<(Seen, Vec<String>)>,
     workbooks: Vec<sheets::Reading>,
     format: Arc<dyn Format>,
     loads: Option<Loads>,

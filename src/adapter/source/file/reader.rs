@@ -31,7 +31,7 @@ pub fn identify(folder: &Folder, name: &str) -> io::Result<(Stamp, String)> {
 /// Opens the file of `state` again and skips the rows already handed over.
 pub fn resume(folder: &Folder, format: &dyn Format, state: State) -> io::Result<Open> {
     let (stamp, digest) = identify(folder, &state.file)?;
-    if digest != state.digest {
+    if digest != state.content() {
         return Err(io::Error::from(io::ErrorKind::InvalidData));
     }
     let (file, _) = folder.input(&state.file)?;

@@ -27,7 +27,7 @@ pub enum Stage {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct State {
     pub file: String,
-    /// SHA-256 of the content.
+    /// SHA-256 of the content, or what [`Seen::digest`] makes of it.
     pub digest: String,
     /// Which file exactly, see `Stamp`.
     pub stamp: String,
@@ -76,6 +76,11 @@ impl State {
         Position(serde_json::to_value(self).unwrap_or_default())
     }
 
+    /// SHA-256 of the content alone.
+    pub fn content(&self) -> &str {
+        self.digest.split_once('/').map_or(self.digest.as_str(), |(_, content)| content)
+    }
+
     /// What a full load of this file is known by.
     pub fn load(&self) -> String {
         match self.turn {
@@ -122,9 +127,21 @@ pub struct Seen {
     pub store: Store,
     pub system: System,
     pub object: String,
+    /// The object's program reads the names of files.
+    pub name_counts: bool,
 }
 
 impl Seen {
+    /// What a file is known by: the digest of its content. Where names count and that content first came under another one, the
+    /// digest of name and content stands before it.
+    pub async fn digest(&self, file: &str, content: &str) -> Result<String, Error> {
+        let sql = "SELECT file FROM file_seen WHERE system = $1 AND object = $2 AND digest = $3";
+        if self.name_counts && self.store.read(sql, &self.key(content)).await?.iter().any(|first| first.str(0) != file) {
+            return Ok(format!("{}/{content}", hex::encode(Sha256::digest(format!("{content} {file}")))));
+        }
+        Ok(content.to_owned())
+    }
+
     /// How often a content has come back; none if it was never read.
     pub async fn turns(&self, digest: &str) -> Result<Option<u32>, Error> {
         let sql = "SELECT turns FROM file_seen WHERE system = $1 AND object = $2 AND digest = $3";

@@ -4,7 +4,7 @@ use std::{path::Path, time::Duration};
 
 use super::{
     DONE, Error, FileSource, Folder, Picked, STEP_LIMIT, VERIFY_LIMIT, away, blocking, reader,
-    state::{Known, Seen, State},
+    state::{Known, State},
     unreachable,
 };
 use crate::glob;
@@ -43,14 +43,15 @@ impl FileSource {
                 continue;
             };
             // One that has changed settles first.
-            let Some((stamp, digest)) = found else { continue };
+            let Some((stamp, content)) = found else { continue };
+            let digest = self.seen.digest(&name, &content).await.map_err(|error| unreachable(&error))?;
             if batch.iter().any(|state| state.digest == digest) {
                 self.waiting.push_front(name);
                 return Ok(None);
             }
             let known = self.seen.known(&name, &digest).await.map_err(|error| unreachable(&error))?;
             if known == Known::Repeat {
-                if !self.is_wanted(&name, &digest).await? {
+                if !self.is_wanted(&name, &content).await? {
                     tracing::info!(system = %self.seen.system, object = %self.seen.object, digest = &digest[..16], "file came again");
                     self.put_away(vec![(name, digest.clone())], DONE).await?;
                     self.seen.repeat(&digest).await.map_err(|error| unreachable(&error))?;
@@ -73,11 +74,11 @@ impl FileSource {
     }
 
     /// Whether another object of the system still has to read the file.
-    pub(super) async fn is_wanted(&mut self, name: &str, digest: &str) -> Result<bool, Error> {
-        for (object, globs) in &self.others {
+    pub(super) async fn is_wanted(&mut self, name: &str, content: &str) -> Result<bool, Error> {
+        for (seen, globs) in &self.others {
             if globs.iter().any(|glob| glob::matches(glob, name)) {
-                let seen = Seen { object: object.clone(), ..self.seen.clone() };
-                if seen.known(name, digest).await.map_err(|error| unreachable(&error))? != Known::Repeat {
+                let digest = seen.digest(name, content).await.map_err(|error| unreachable(&error))?;
+                if seen.known(name, &digest).await.map_err(|error| unreachable(&error))? != Known::Repeat {
                     return Ok(true);
                 }
             }
