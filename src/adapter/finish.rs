@@ -67,6 +67,7 @@ async fn ended(hand_over: &HandOver, object: &str) -> Result<Vec<Ended>, Error> 
 
 /// Compares a load with what was known. Gives it back when its deletions may be made.
 async fn decide(hand_over: &mut HandOver, object: &str, load: &Ended) -> Result<Option<Ended>, Error> {
+    let is_undated = load.sequence == i64::MIN;
     let (sequence, occurred_at) = match load.sequence {
         // A file without a row has no time of its own.
         i64::MIN => (clock::millis(), clock::rfc3339(clock::now().to_offset(clock::CHINA))),
@@ -76,13 +77,15 @@ async fn decide(hand_over: &mut HandOver, object: &str, load: &Ended) -> Result<
     let (known, vanished) = count(hand_over, &load).await?;
     let few = load.max_drop > 0 && vanished <= FEW && vanished * 2 <= known;
     let too_many = !few && i128::from(vanished) * 1_000_000 > i128::from(load.max_drop) * i128::from(known);
-    let state = match (vanished, too_many || load.unread > 0) {
+    // It has rows and no time: nobody knows which keys are newer than it.
+    let is_refused = is_undated && vanished < known;
+    let state = match (vanished, too_many || is_refused || load.unread > 0) {
         (0, _) => "done",
         (_, true) => "held",
         (_, false) => "deleting",
     };
     if state == "held" {
-        let halt = Batch { bad: vec![alert(object, &load, known, vanished)], ..Batch::default() };
+        let halt = Batch { bad: vec![alert(object, &load, (known, vanished), is_refused)], ..Batch::default() };
         if !hand_over.batch(&halt, None).await? {
             return Ok(None);
         }
@@ -132,8 +135,9 @@ async fn settle(
     tx.commit().await
 }
 
-fn alert(object: &str, load: &Ended, known: i64, vanished: i64) -> BadRow {
+fn alert(object: &str, load: &Ended, (known, vanished): (i64, i64), is_refused: bool) -> BadRow {
     let why = match load.unread {
+        0 if is_refused => ", and no row could be mapped".to_owned(),
         0 => String::new(),
         unread => format!(", and {unread} rows could not be read"),
     };

@@ -246,6 +246,13 @@ async fn a_file_that_is_not_whole_deletes_nothing(db: Db) {
     cards_of.read().await;
     assert!(cards_of.deleted().await.is_empty());
     assert_eq!(cards_of.loads("held").await[0].vanished, 40);
+    // One whose rows are all refused has no day either: it counted as of today, and deleted the card of a later delta.
+    cards_of.put("delta20170606.csv", ["C00100,100,A".to_owned()]);
+    cards_of.read().await;
+    cards_of.put("full20170605.csv", cards(0..20).iter().map(|row| row.replace(",100,", ",much,")));
+    cards_of.read().await;
+    assert!(cards_of.deleted().await.is_empty());
+    assert_eq!(cards_of.loads("held").await[0].vanished, 2);
 }
 
 async fn deletions_that_are_made_again_are_the_same(db: Db) {
