@@ -62,10 +62,10 @@ pub fn read(bytes: Vec<u8>, plan: &Plan, scanned: bool, out: &mut Out<'_>) -> Re
                 _ => {}
             }
             at = Some(cell.pos.0);
+            let is_zero = cell.formula.as_ref().and_then(|_| number(&cell.value)).map(|result| result == 0.0);
             // Some compute, and ask for it again.
-            is_uncomputed &= !(cell.formula.is_some() && matches!(cell.value, DataRef::Float(result) if result != 0.0));
-            let is_unknown =
-                cell.formula.is_some() && (cell.value == DataRef::Empty || is_uncomputed && cell.value == DataRef::Float(0.0));
+            is_uncomputed &= is_zero != Some(false);
+            let is_unknown = cell.formula.is_some() && cell.value == DataRef::Empty || is_uncomputed && is_zero == Some(true);
             row.push(Cell::new(cell.pos, value(cell.value, is_unknown, zeros.get(&cell.pos))));
         }
         if let Some(last) = at {
@@ -74,6 +74,15 @@ pub fn read(bytes: Vec<u8>, plan: &Plan, scanned: bool, out: &mut Out<'_>) -> Re
         found.note(table.finish(out)?, plan)?;
     }
     found.end()
+}
+
+/// The number in a cell, whether or not it is shown as a time.
+fn number(value: &DataRef<'_>) -> Option<f64> {
+    match value {
+        DataRef::Float(number) => Some(*number),
+        DataRef::DateTime(moment) => Some(moment.as_f64()),
+        _ => None,
+    }
 }
 
 /// What a cell shows. Programs that write workbooks leave it to Excel to compute their formulas: until then nobody knows.

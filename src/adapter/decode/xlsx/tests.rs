@@ -269,6 +269,9 @@ fn a_result_of_zero_is_believed_of_a_program_that_computes() {
     let mut book = rust_xlsxwriter::Workbook::new();
     book.add_worksheet().write(0, 0, "A").unwrap().write_formula(1, 0, "=50+8").unwrap().write(2, 0, 0).unwrap();
     assert_eq!(read("columns = ['A']", &book.save_to_buffer().unwrap()), [Err((2, vec![CELL_ERROR])), Ok(json!({"A": "0"}))]);
+    let (mut days, day) = (rust_xlsxwriter::Workbook::new(), rust_xlsxwriter::Format::new().set_num_format("yyyy-mm-dd"));
+    days.add_worksheet().write(0, 0, "A").unwrap().write_formula_with_format(1, 0, "=DATE(2017,7,3)", &day).unwrap();
+    assert_eq!(read("columns = ['A']", &days.save_to_buffer().unwrap()), [Err((2, vec![CELL_ERROR]))], "it was 00:00:00");
     let computed = sheet(r#"<row r="2"><c r="A2"><f>8-8</f><v>0</v></c></row>"#);
     assert_eq!(read("columns = ['A']", &raw(&computed, &[])), [Ok(json!({"A": "0"}))]);
 }
