@@ -28,6 +28,9 @@ const PLAIN: &[&str] = &[
     "receipt",
     "tally",
 ];
+/// Tables into which the hub copies sealed texts of others as they are. They come last: a copy that is made before its origin is
+/// sealed anew is there by then.
+const COPIES: &[&str] = &["verification_earlier"];
 
 const SQLITE: &str = "SELECT m.name, c.name, CAST(c.pk AS BIGINT), CAST(c.type <> 'TEXT' AS BIGINT) FROM sqlite_master m, pragma_table_info(m.name) c \
      WHERE m.type = 'table' AND m.name NOT GLOB 'sqlite_*' AND m.name NOT GLOB '_sqlx_*' ORDER BY m.name, c.cid";
@@ -89,7 +92,10 @@ async fn tables(store: &Store) -> Result<Vec<Table>, Error> {
         let key = if key.is_empty() { vec![keyless.clone()] } else { key.into_values().collect() };
         Table { name, key, texts }
     });
-    Ok(tables.filter(|table| !table.texts.is_empty() && !PLAIN.contains(&table.name.as_str())).collect())
+    let mut tables: Vec<Table> =
+        tables.filter(|table| !table.texts.is_empty() && !PLAIN.contains(&table.name.as_str())).collect();
+    tables.sort_by_key(|table| COPIES.contains(&table.name.as_str()));
+    Ok(tables)
 }
 
 /// Seals everything anew that the keys before have sealed; how many texts there were. `purposes` are those that are authenticated

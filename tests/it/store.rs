@@ -333,7 +333,12 @@ async fn texts_of_every_sort_of_table_are_sealed_anew(db: Db) {
     ] {
         store.write(sql, &[sealed(name, 5_000)]).await.unwrap();
     }
-    assert_eq!(reseal::reseal(&store, &new, &[], &|_, _| {}).await.unwrap(), 15_000);
+    let order = std::sync::Mutex::new(Vec::new());
+    let tell = |table: &str, _: u64| order.lock().unwrap().push(table.to_owned());
+    assert_eq!(reseal::reseal(&store, &new, &[], &tell).await.unwrap(), 15_000);
+    let order = order.into_inner().unwrap();
+    let turn = |name: &str| order.iter().position(|table| table == name).unwrap();
+    assert!(turn("verification_query") < turn("verification_earlier"), "an answer that is corrected meanwhile is copied there");
     let new = Keys { before: None, ..new };
     for (table, column, key) in
         [("latest", "body", "pack"), ("review_item", "evidence", "id"), ("person_identifier", "number", "number_hash")]
