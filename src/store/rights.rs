@@ -13,10 +13,12 @@ const ASK: &str = "SELECT current_setting('transaction_read_only') = 'off', \
       WHERE n.nspname = current_schema() AND c.relkind = 'r' AND CAST(c.relname AS TEXT) = ANY (string_to_array($1, ',')) \
       AND NOT (has_table_privilege(c.oid, 'SELECT') AND has_table_privilege(c.oid, 'INSERT') \
       AND (c.relname = 'ledger' OR has_table_privilege(c.oid, 'UPDATE') AND has_table_privilege(c.oid, 'DELETE'))))";
-/// Some servers hide these two catalogues from their users.
+/// Some servers hide these two catalogues from their users. `reserved_connections` and its role are there from PostgreSQL 16 on.
 const LIMITS: &str = "SELECT CAST(LEAST(CAST(current_setting('max_connections') AS INTEGER), CASE WHEN NOT r.rolsuper THEN \
       LEAST(NULLIF(r.rolconnlimit, -1), NULLIF(d.datconnlimit, -1), CAST(current_setting('max_connections') AS INTEGER) \
-      - CAST(current_setting('superuser_reserved_connections') AS INTEGER)) END) AS BIGINT) \
+      - CAST(current_setting('superuser_reserved_connections') AS INTEGER) \
+      - CASE WHEN EXISTS (SELECT 1 FROM pg_roles g WHERE g.rolname = 'pg_use_reserved_connections' AND pg_has_role(r.oid, g.oid, 'USAGE')) \
+      THEN 0 ELSE COALESCE(CAST(current_setting('reserved_connections', true) AS INTEGER), 0) END) END) AS BIGINT) \
       FROM pg_roles r, pg_database d WHERE r.rolname = session_user AND d.datname = current_database()";
 
 /// What the user may do.

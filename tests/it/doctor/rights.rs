@@ -84,6 +84,19 @@ async fn too_few_connections_are_found() {
     assert!(trouble.to_string().contains("no connection left"), "{trouble}");
 }
 
+/// A server before 16 has no such setting, and a later one takes it only at its start: a function in front of its own tells it.
+#[tokio::test(flavor = "multi_thread")]
+async fn connections_that_are_reserved_for_others_do_not_count() {
+    let (url, role) = (Postgres::database().await, unique("hub"));
+    let all_but_five = "CREATE FUNCTION current_setting(text, boolean) RETURNS text LANGUAGE sql AS $$ \
+        SELECT CASE $1 WHEN 'reserved_connections' THEN (pg_catalog.current_setting('max_connections')::int \
+        - pg_catalog.current_setting('superuser_reserved_connections')::int - 5)::text ELSE pg_catalog.current_setting($1, $2) END $$";
+    run(&url, format!("CREATE ROLE {role} LOGIN; ALTER ROLE {role} SET search_path = public, pg_catalog; {all_but_five}")).await;
+    let own = url.replacen("postgres@", &format!("{role}@"), 1);
+    let rights = health::look(&own, Duration::from_secs(30)).await.unwrap().rights.unwrap();
+    assert!(rights.too_few_connections(1, 5).is_none() && rights.too_few_connections(1, 6).is_some(), "{rights:?}");
+}
+
 /// The question for the limit of connections failed, and with it every start.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_may_hide_its_roles_and_databases() {
