@@ -427,6 +427,8 @@ async fn bad_deliveries_get_a_coded_problem() {
         let (status, problem) = door.send(body, None, late).await;
         assert_eq!((status, problem["code"].as_str()), (expected, Some(code)), "{problem}");
     }
+    let answer = crate::support::http::far_too_long(&door.base, "/in/sample/report").await;
+    assert!(answer.starts_with("HTTP/1.1 413") && answer.contains("CH-2057"), "{answer}");
     let url = format!("{}/in/sample/report", door.base);
     let forged = door
         .http

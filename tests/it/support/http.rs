@@ -14,9 +14,21 @@ pub async fn get(url: impl IntoUrl) -> reqwest::Result<Response> {
     client().get(url).send().await
 }
 
-/// The body with spaces behind it, one byte more than a delivery may have. Of a longer one the server leaves some unread when it
-/// answers, and the reset of the connection may reach the sender before the answer.
+/// The body with spaces behind it, one byte more than a delivery may have.
 pub fn too_long(mut body: Vec<u8>) -> Vec<u8> {
     body.resize(base::json::Limits::default().bytes + 1, b' ');
     body
+}
+
+/// The answer to far more than a body may have, for a client that reads only when it has sent all, as `urllib` of Python.
+pub async fn far_too_long(base: &str, path: &str) -> String {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    let (host, body) = (base.trim_start_matches("http://"), vec![b' '; 32 << 20]);
+    let head = format!("POST {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n", body.len());
+    let mut stream = tokio::net::TcpStream::connect(host).await.unwrap();
+    stream.write_all(head.as_bytes()).await.unwrap();
+    stream.write_all(&body).await.unwrap();
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).await.unwrap();
+    answer
 }

@@ -30,12 +30,14 @@ use base::{
 };
 use store::Store;
 
+pub mod body;
 mod dialect;
 mod seen;
 mod signature;
 
 pub use dialect::xml_options;
 
+use self::body::{Unread, within};
 use dialect::Dialect;
 
 /// No such system or object takes deliveries here.
@@ -203,9 +205,9 @@ impl PushSource {
         let object = dialect.object.as_str();
         let limits = Limits::default();
         let _reading = turn(&READING, 1).await?;
-        let body = match tokio::time::timeout(BODY_TIME, axum::body::to_bytes(body, limits.bytes)).await {
+        let body = match tokio::time::timeout(BODY_TIME, within(body, limits.bytes)).await {
             Ok(Ok(body)) => body,
-            Ok(Err(error)) => return Err(unread(&error, &limits)),
+            Ok(Err(why)) => return Err(unread(why, &limits)),
             Err(_) => {
                 return Err(Problem::one(StatusCode::REQUEST_TIMEOUT, Fault::new(BROKEN_OFF, "the body did not arrive in time")));
             }
@@ -251,10 +253,8 @@ async fn turn(places: &'static Semaphore, needed: usize) -> Result<SemaphorePerm
     tokio::time::timeout(INTAKE_TIME, places).await.ok().and_then(Result::ok).ok_or_else(busy)
 }
 
-fn unread(error: &axum::Error, limits: &Limits) -> Problem {
-    use std::error::Error as _;
-    let too_large = error.source().is_some_and(|source| source.to_string().contains("length limit"));
-    if too_large {
+fn unread(why: Unread, limits: &Limits) -> Problem {
+    if why == Unread::TooLarge {
         let fault = Fault::new(json::TOO_LARGE, "the body is too large").expected(format!("at most {} bytes", limits.bytes));
         return Problem::one(StatusCode::PAYLOAD_TOO_LARGE, fault.hint("send fewer rows in one delivery"));
     }

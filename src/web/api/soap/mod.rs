@@ -13,7 +13,6 @@ use std::net::SocketAddr;
 
 use axum::{
     Router,
-    body::to_bytes,
     extract::{ConnectInfo, Request, State},
     http::{StatusCode, header, uri::Authority},
     response::{IntoResponse, Response},
@@ -22,6 +21,7 @@ use axum::{
 use serde_json::{Map, Value, json};
 
 use super::v1::{Api, problem::KINDS};
+use adapter::source::http_push::body::within;
 use affairs::settle::{desk::Error, window::Call};
 use base::error::{Code, Fault};
 use envelope::{Blame, Speech};
@@ -60,7 +60,7 @@ async fn take(State(api): State<Api>, request: Request) -> Response {
     let secured = || parts.extensions.get::<ConnectInfo<Peer>>().map(|peer| peer.0.address);
     let peer = parts.extensions.get::<ConnectInfo<SocketAddr>>().map(|peer| peer.0).or_else(secured);
     let peer = peer.map(|address| address.ip().to_canonical());
-    let Ok(bytes) = to_bytes(body, LONGEST).await else {
+    let Ok(bytes) = within(body, LONGEST).await else {
         let fault = Fault::new(MESSAGE, "the message is too long").expected(format!("at most {LONGEST} bytes"));
         return Speech::of(&parts.headers, b"").fault(Blame::Sender, &fault);
     };

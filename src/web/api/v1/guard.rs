@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeSet, io::Write, num::NonZeroU32};
 
+use adapter::source::http_push::body::within;
 use axum::{
     body::{Body, Bytes, HttpBody, to_bytes},
     extract::{ConnectInfo, MatchedPath, Request, State},
@@ -125,7 +126,7 @@ async fn admit(api: &Api, parts: &mut Parts, body: Body) -> Result<(Caller, Byte
         return Err(METHOD.into());
     }
     let limit = if path.ends_with("/file") { LONGEST_FILE } else { LONGEST };
-    let bytes = to_bytes(body, limit).await.map_err(|_| Problem::from(TOO_LARGE))?;
+    let bytes = within(body, limit).await.map_err(|_| Problem::from(TOO_LARGE))?;
     let caller = authenticate(api, parts, &bytes).await?;
     bound(api, parts, &caller)?;
     rate(api, &caller)?;
