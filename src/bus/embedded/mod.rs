@@ -17,6 +17,7 @@ use super::{Bus, Confirm, Consumer, Depth, Error, Message, Queue, Topology};
 
 mod consumer;
 mod core;
+mod journal;
 pub mod lasting;
 mod layout;
 mod left;

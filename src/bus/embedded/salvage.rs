@@ -13,6 +13,7 @@ use fjall::PersistMode;
 
 use super::{
     EmbeddedBus,
+    journal::{COMMITTED, Journal},
     layout::{self, PARTITIONS_KEY, QUEUE_PREFIX, QueueRecord},
     left::Left,
     storage::{Storage, failed, run_of},
@@ -22,8 +23,6 @@ use base::clock;
 
 /// Runs that are written with one commit.
 const COMMIT: usize = 100;
-/// With these bytes fjall ends each commit in its journal.
-const COMMITTED: &[u8] = b"FJL\x03";
 
 /// As [`EmbeddedBus::open`], also where the folder is damaged.
 pub(super) fn open(dir: &Path) -> Result<Arc<EmbeddedBus>, Error> {
@@ -32,7 +31,12 @@ pub(super) fn open(dir: &Path) -> Result<Arc<EmbeddedBus>, Error> {
         // It died between the two names.
         renamed(&fresh, dir)?;
     }
-    match EmbeddedBus::open(dir) {
+    let journals = Journal::all(dir);
+    let opened = EmbeddedBus::open(dir);
+    for journal in &journals {
+        journal.tell();
+    }
+    match opened {
         Err(Error::Damaged(reason)) => mend(dir, &reason).and_then(|()| EmbeddedBus::open(dir)),
         opened => opened,
     }

@@ -137,6 +137,23 @@ async fn a_run_that_is_missing_is_damage_and_costs_only_itself() {
 }
 
 #[tokio::test]
+async fn what_is_cut_off_a_journal_is_known_and_its_empty_room_is_no_loss() {
+    let dir = tempfile::tempdir().unwrap();
+    let bus = open(dir.path()).await;
+    bus.publish(messages(0, 2, 10)).await;
+    bus.close().await;
+    let path = dir.path().join("0.jnl");
+    let cases: [(&[u8], u64, bool); 3] = [(b"", 0, true), (b"\xff\xff", 2, false), (b"\xffFJL\x03", 5, true)];
+    for (tail, cut, is_committed) in cases {
+        let whole = std::fs::read(&path).unwrap();
+        std::fs::write(&path, [whole.as_slice(), tail].concat()).unwrap();
+        let journals = journal::Journal::all(dir.path());
+        drop(Storage::open(dir.path()).unwrap());
+        assert_eq!((journals[0].cut(), journals[0].is_committed), (cut, is_committed));
+    }
+}
+
+#[tokio::test]
 async fn the_ends_of_a_lease_need_its_holder() {
     let dir = tempfile::tempdir().unwrap();
     let bus = open(dir.path()).await;

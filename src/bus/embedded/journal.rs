@@ -1,0 +1,71 @@
+//! What fjall cuts off a journal when it opens the folder: everything from the first entry that it cannot read, without a word.
+
+use std::{
+    fs::{self, File},
+    io::{self, Read, Seek, SeekFrom},
+    path::{Path, PathBuf},
+};
+
+/// With these bytes fjall ends each commit in its journal.
+pub(super) const COMMITTED: &[u8] = b"FJL\x03";
+/// Bytes that are looked at in one go.
+const BLOCK: u64 = 1 << 16;
+
+/// A journal as it is before the folder is opened.
+pub(super) struct Journal {
+    path: PathBuf,
+    /// Its length without the zeros that wait to be written over.
+    written: u64,
+    /// It ends as a commit does: no write broke off there.
+    pub(super) is_committed: bool,
+}
+
+impl Journal {
+    /// Those of a folder that can be read.
+    pub(super) fn all(dir: &Path) -> Vec<Self> {
+        let paths = fs::read_dir(dir).into_iter().flatten().filter_map(|entry| Some(entry.ok()?.path()));
+        paths.filter(|path| path.extension().is_some_and(|end| end == "jnl")).filter_map(|path| Self::at(path).ok()).collect()
+    }
+
+    fn at(path: PathBuf) -> io::Result<Self> {
+        let mut file = File::open(&path)?;
+        let mut written = file.metadata()?.len();
+        while written > 0 {
+            let block = before(&mut file, written, BLOCK)?;
+            let zeros = if block == vec![0; block.len()] {
+                block.len()
+            } else {
+                block.iter().rev().take_while(|byte| **byte == 0).count()
+            };
+            written -= zeros as u64;
+            if zeros < block.len() {
+                break;
+            }
+        }
+        let is_committed = before(&mut file, written, COMMITTED.len() as u64)? == COMMITTED;
+        Ok(Self { path, written, is_committed })
+    }
+
+    /// Bytes that were written and are there no more. A journal that is gone is in the tables.
+    pub(super) fn cut(&self) -> u64 {
+        fs::metadata(&self.path).map_or(0, |now| self.written.saturating_sub(now.len()))
+    }
+
+    /// Tells the log what opening the folder has cut off.
+    pub(super) fn tell(&self) {
+        let (bytes, path) = (self.cut(), self.path.display());
+        if bytes > 0 && self.is_committed {
+            tracing::error!(bytes, %path, "the journal of the embedded bus was damaged and is cut: messages may be lost, see `civilhub books`");
+        } else if bytes > 0 {
+            tracing::warn!(bytes, %path, "the journal of the embedded bus broke off in a write: its end is cut");
+        }
+    }
+}
+
+/// Up to `most` bytes that end at `end`.
+fn before(file: &mut File, end: u64, most: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; usize::try_from(end.min(most)).map_err(io::Error::other)?];
+    file.seek(SeekFrom::Start(end.saturating_sub(most)))?;
+    file.read_exact(&mut bytes)?;
+    Ok(bytes)
+}
