@@ -122,6 +122,22 @@ async fn a_server_is_asked_as_it_writes_its_times() {
     }
 }
 
+#[tokio::test]
+async fn a_server_with_the_times_of_dot_net_is_asked_in_the_form_that_its_adapter_names() {
+    let place = Place::new().await;
+    for (format, time, expected) in [
+        ("", "/Date(1499043600000)/", None),
+        ("updated_format = 'unix_ms'", "/Date(1499043600000)/", Some("1499043300000")),
+        ("updated_format = 'timestamp'", "/Date(1499043600000+0800)/", Some("2017-07-03 08:55:00")),
+    ] {
+        let (legacy, source) = legacy().await;
+        legacy.rows.lock().unwrap().push(row("A", time));
+        let (mut pull, mut position) = (place.open(&source, &format!("{PULL}\n{format}")).unwrap(), Position::default());
+        assert_eq!(numbers(&drain(&mut *pull, &mut position).await.0), ["A"], "{format}");
+        assert_eq!(position.0["since"].as_str(), expected, "{format}");
+    }
+}
+
 /// It says with status 200 that it has failed, and has no rows then.
 #[tokio::test]
 async fn a_failure_in_the_answer_is_no_empty_page() {

@@ -147,7 +147,7 @@ pub fn open(
         let overlap = Plan::check(endpoint.overlap.as_deref(), endpoint.page_size, &object.key, &mut faults);
         cursors(&endpoint, &mut faults);
         if endpoint.updated_format.is_some_and(|kind| kind.counts() || kind == Kind::Text) {
-            faults.push(options::bad("updated_format", "is no time").expected("`unix` or `unix_ms`"));
+            faults.push(options::bad("updated_format", "is no time").expected("`unix`, `unix_ms` or `timestamp`"));
         }
         let (true, Some(url)) = (faults.is_empty(), url) else { return Err(faults) };
         Ok(Sweep::new(Plan { loads, ..plan(system, object, &endpoint, overlap) }, Json { endpoint, url, client: client.clone() }))

@@ -32,6 +32,12 @@ impl Plan {
         self.kind.unwrap_or_else(|| if Kind::Digits.units(updated).is_some() { Kind::Digits } else { Kind::Timestamp })
     }
 
+    /// The place of a time of change. One of .NET has a place only where the adapter names a form: it does not show in which one the
+    /// server takes `since`.
+    pub fn units(&self, updated: &str) -> Option<i64> {
+        self.kind.and_then(|_| of_dot_net(updated)).or_else(|| self.kind_of(updated).units(updated))
+    }
+
     /// Faults of options that every paged source has; the overlap in milliseconds.
     pub fn check(overlap: Option<&str>, page_size: u64, key: &[String], faults: &mut Vec<Fault>) -> i64 {
         if page_size == 0 || page_size > 1000 {
@@ -45,4 +51,10 @@ impl Plan {
             0
         })
     }
+}
+
+/// The milliseconds of `/Date(1499065445000+0800)/`; the zone behind them does not change the moment.
+fn of_dot_net(text: &str) -> Option<i64> {
+    let inner = text.strip_prefix("/Date(")?.strip_suffix(")/")?;
+    inner.parse().ok().or_else(|| inner.rsplit_once(['+', '-'])?.0.parse().ok())
 }

@@ -333,7 +333,7 @@ impl<P: Pages> Sweep<P> {
         }
         let key = parts.join("\u{1f}");
         let print = fingerprint(&key, &data);
-        Ok(Item { units: self.plan.kind_of(&updated).units(&updated), updated, key, print, data })
+        Ok(Item { units: self.plan.units(&updated), updated, key, print, data })
     }
 
     fn row(&self, item: Item) -> Row {
