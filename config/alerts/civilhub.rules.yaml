@@ -204,6 +204,42 @@ groups:
           summary: "{{ $labels.instance }} has started {{ $value }} times within half an hour"
           runbook_url: docs/alerts.md#civilhubrestarts
 
+      - alert: CivilhubAgreementEnds
+        expr: min by (subscription) (civilhub_agreement_days_left) >= 0 < 30
+        for: 1h
+        labels:
+          severity: ticket
+        annotations:
+          summary: "an agreement of {{ $labels.subscription }} runs out in {{ $value }} days"
+          runbook_url: docs/alerts.md#civilhubagreementends
+
+      - alert: CivilhubCertificateEnds
+        expr: min(civilhub_certificate_days_left) >= 3 < 30
+        for: 1h
+        labels:
+          severity: ticket
+        annotations:
+          summary: "the certificate of the partner API expires in {{ $value }} days"
+          runbook_url: docs/alerts.md#civilhubcertificateends
+
+      - alert: CivilhubCertificateExpires
+        expr: min(civilhub_certificate_days_left) < 3
+        for: 5m
+        labels:
+          severity: page
+        annotations:
+          summary: the certificate of the partner API expires within three days, or has expired
+          runbook_url: docs/alerts.md#civilhubcertificateexpires
+
+      - alert: CivilhubWorkdaysEnd
+        expr: min(civilhub_workdays_days_left) < 30
+        for: 1h
+        labels:
+          severity: ticket
+        annotations:
+          summary: the known workdays end within thirty days, or have ended
+          runbook_url: docs/alerts.md#civilhubworkdaysend
+
       - alert: CivilhubVersionsDiffer
         expr: count(count by (version) (civilhub_build_info)) > 1
         for: 1h

@@ -533,3 +533,77 @@ tests:
             exp_annotations:
               runbook_url: 'docs/alerts.md#civilhubtracesdropped'
               summary: 'the collector does not take all traces'
+  - name: CivilhubAgreementEnds
+    interval: 1m
+    input_series:
+      - series: 'civilhub_agreement_days_left{instance="a",subscription="bank"}'
+        values: '30x70 29x70'
+      - series: 'civilhub_agreement_days_left{instance="a",subscription="ended"}'
+        values: '-1x140'
+    alert_rule_test:
+      - eval_time: 70m
+        alertname: CivilhubAgreementEnds
+        exp_alerts: []
+      - eval_time: 140m
+        alertname: CivilhubAgreementEnds
+        exp_alerts:
+          - exp_labels:
+              severity: ticket
+              subscription: bank
+            exp_annotations:
+              runbook_url: 'docs/alerts.md#civilhubagreementends'
+              summary: 'an agreement of bank runs out in 29 days'
+  - name: CivilhubCertificateEnds
+    interval: 1m
+    input_series:
+      - series: 'civilhub_certificate_days_left{instance="a"}'
+        values: '30x70 29x70 2x10'
+    alert_rule_test:
+      - eval_time: 70m
+        alertname: CivilhubCertificateEnds
+        exp_alerts: []
+      - eval_time: 150m
+        alertname: CivilhubCertificateEnds
+        exp_alerts: []
+      - eval_time: 140m
+        alertname: CivilhubCertificateEnds
+        exp_alerts:
+          - exp_labels:
+              severity: ticket
+            exp_annotations:
+              runbook_url: 'docs/alerts.md#civilhubcertificateends'
+              summary: 'the certificate of the partner API expires in 29 days'
+  - name: CivilhubCertificateExpires
+    interval: 1m
+    input_series:
+      - series: 'civilhub_certificate_days_left{instance="a"}'
+        values: '3x10 2x10 -1x10'
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: CivilhubCertificateExpires
+        exp_alerts: []
+      - eval_time: 24m
+        alertname: CivilhubCertificateExpires
+        exp_alerts:
+          - exp_labels:
+              severity: page
+            exp_annotations:
+              runbook_url: 'docs/alerts.md#civilhubcertificateexpires'
+              summary: 'the certificate of the partner API expires within three days, or has expired'
+  - name: CivilhubWorkdaysEnd
+    interval: 1m
+    input_series:
+      - series: 'civilhub_workdays_days_left{instance="a"}'
+        values: '30x70 29x70'
+    alert_rule_test:
+      - eval_time: 70m
+        alertname: CivilhubWorkdaysEnd
+        exp_alerts: []
+      - eval_time: 140m
+        alertname: CivilhubWorkdaysEnd
+        exp_alerts:
+          - exp_labels:
+              severity: ticket
+            exp_annotations:
+              runbook_url: 'docs/alerts.md#civilhubworkdaysend'
+              summary: 'the known workdays end within thirty days, or have ended'

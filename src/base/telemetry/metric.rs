@@ -91,6 +91,7 @@ metrics! {
     CircuitState = Gauge "civilhub_circuit_state" [Subscription] "Circuit of a receiver: 0 closed, 1 half-open, 2 open";
     AgreementDays = Gauge "civilhub_agreement_days_left" [Subscription] "Days until the first agreement of a partner runs out: 0 on its last day, -1 when all are over; worry below 30";
     CertificateDays = Gauge "civilhub_certificate_days_left" [] "Days until the certificate of the partner API expires, below 0 when it has; nothing without `tls.listen`; worry below 30";
+    WorkdaysDays = Gauge "civilhub_workdays_days_left" [] "Days until the known workdays end, below 0 in a year without its notice; worry below 30";
     DependencyUp = Gauge "civilhub_dependency_up" [Dependency] "1 if store or bus answered within two seconds at the last look, else 0";
     RoleSilent = Gauge "civilhub_role_silent_seconds" [Role] "Seconds since a process of a role was last heard; 0 while one has it. For the roles of `hub.roles` and for those whose process vanished; each process tells it of all";
     SpansDropped = Counter "civilhub_trace_spans_dropped_total" [] "Spans of traces that the collector did not take in time and that were given up; no record is touched by it";

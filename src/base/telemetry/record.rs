@@ -150,6 +150,11 @@ pub fn certificate_days(days: i64) {
     set(Metric::CertificateDays, Vec::new(), days as f64);
 }
 
+/// Days until the known workdays end.
+pub fn workdays_days(days: i64) {
+    set(Metric::WorkdaysDays, Vec::new(), days as f64);
+}
+
 /// A record was set aside.
 pub fn dead_letter(stage: Stage, code: Code) {
     add(Metric::DeadLetters, vec![stage.label(), Value::code(code)], 1);

@@ -22,6 +22,7 @@ use adapter::spec::SourceKind;
 use base::{
     clock,
     config::BusKind,
+    domain::workday,
     envelope::{SubscriptionId, System},
     telemetry::{
         age::{Ages, Look},
@@ -102,6 +103,7 @@ impl Watch {
                 count_dead_letters(hub).await;
                 count_alerts(hub).await;
                 agreements(hub, &mut warned);
+                record::workdays_days(workday::days_left(clock::today()));
                 record::person_index(hub.index.bytes());
                 if !self.me.covers("adapters") {
                     sources(hub).await;

@@ -62,7 +62,8 @@ impl Story {
         for series in shown {
             let (instance, of_it) = series.split_once(' ').unwrap();
             let (name, labels) = of_it.split_once('{').unwrap_or((of_it, "}"));
-            if !text.contains(name) {
+            // The calendar runs out in a healthy hub too.
+            if !text.contains(name) || name == "civilhub_workdays_days_left" {
                 continue;
             }
             let comma = if labels == "}" { "" } else { "," };

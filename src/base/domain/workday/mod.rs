@@ -84,6 +84,13 @@ pub fn missing(today: Date) -> Option<i32> {
     (today.year()..=last).find(|year| !is_noticed(*year))
 }
 
+/// Days until the last one of the years that have a notice, from this year on: 0 on that day, below in a year without one.
+pub fn days_left(today: Date) -> i64 {
+    let unknown = (today.year()..=Date::MAX.year()).find(|year| !is_noticed(*year));
+    let first = unknown.and_then(|year| Date::from_calendar_date(year, Month::January, 1).ok());
+    (first.unwrap_or(Date::MAX) - today).whole_days() - 1
+}
+
 /// A last day in words: `2028-01-05`, and that it is provisional where it is.
 pub fn said(today: Date, last: &str) -> String {
     if is_provisional(today, last) {
@@ -119,6 +126,7 @@ mod tests {
         assert_eq!(said(date!(2026 - 12 - 30), "2027-01-05"), "2027-01-05");
         assert_eq!(missing(date!(2027 - 10 - 31)), None);
         assert_eq!(missing(date!(2027 - 11 - 01)), Some(2028));
+        assert_eq!([date!(2026 - 12 - 31), date!(2027 - 12 - 31), date!(2028 - 01 - 02)].map(days_left), [365, 0, -2]);
     }
 
     #[test]

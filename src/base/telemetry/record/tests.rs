@@ -20,6 +20,7 @@ fn everything(system: &System, subscription: &SubscriptionId) {
     circuit(subscription, 2);
     agreement_days(subscription, 12);
     certificate_days(40);
+    workdays_days(300);
     dead_letter(Stage::Route, Code::new(5303));
     dead_letters_open(&BTreeMap::from([((Stage::Route, "parked"), 3)]));
     held("store", 1);
