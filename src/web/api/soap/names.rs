@@ -48,26 +48,44 @@ pub(super) fn given(payload: &str) -> Result<Map<String, Value>, Fault> {
 }
 
 fn fields(element: &Map<String, Value>) -> Map<String, Value> {
-    let field = |(name, value): (&String, &Value)| {
-        let value = match value {
-            // A day without patients.
-            _ if name == "lines" && (value.is_null() || value.as_str().is_some_and(|text| text.trim().is_empty())) => {
-                Value::Array(Vec::new())
-            }
-            Value::String(text) if text.trim().is_empty() => return None,
-            Value::String(text) => text.trim().into(),
-            Value::Object(inner) => match (inner.get("line"), inner.get("#text")) {
-                (Some(Value::Array(lines)), _) => lines.iter().filter_map(Value::as_object).map(fields).collect(),
-                (_, Some(text)) => text.clone(),
-                _ => return None,
-            },
-            _ => return None,
-        };
+    let mut fields = Map::new();
+    for (name, value) in element.iter().filter(|(name, _)| !name.starts_with('@')) {
         let name = snake(name);
-        let known = SERVICES.iter().find(|(number, _)| name == "service" && value == *number);
-        Some((name, known.map_or(value, |(_, service)| (*service).into())))
-    };
-    element.iter().filter(|(name, _)| !name.starts_with('@')).filter_map(field).collect()
+        let Some(value) = field(&name, value) else { continue };
+        // Two names of one field that disagree are like an element that comes twice.
+        let other = fields.remove(&name).filter(|other| *other != value);
+        let value = match other {
+            Some(other) => Value::Array(vec![other, value]),
+            None => value,
+        };
+        fields.insert(name, value);
+    }
+    fields
+}
+
+/// What is not one text goes on as it is, for the window to refuse: an amount that is left out makes the aid greater.
+fn field(name: &str, value: &Value) -> Option<Value> {
+    if let Some(Value::Array(lines)) = value.get("line") {
+        return Some(lines.iter().filter_map(Value::as_object).map(fields).collect());
+    }
+    if is_empty(value) {
+        // A day without patients.
+        return (name == "lines" && !value.is_object() && !value.is_array()).then(|| Value::Array(Vec::new()));
+    }
+    let Some(text) = value.get("#text").unwrap_or(value).as_str().map(str::trim) else { return Some(value.clone()) };
+    let known = SERVICES.iter().find(|(number, _)| name == "service" && text == *number);
+    Some(known.map_or(text, |(_, service)| *service).into())
+}
+
+/// Whether an element says nothing. Its attributes tell how it is written, unless one is a number.
+fn is_empty(value: &Value) -> bool {
+    let is_number = |value: &Value| value.as_str().is_some_and(|text| text.starts_with(|c: char| c.is_ascii_digit()));
+    match value {
+        Value::String(text) => text.trim().is_empty(),
+        Value::Array(all) => all.iter().all(is_empty),
+        Value::Object(all) => all.iter().all(|(name, one)| if name.starts_with('@') { !is_number(one) } else { is_empty(one) }),
+        _ => true,
+    }
 }
 
 /// The answer as a document.
@@ -148,6 +166,26 @@ mod tests {
         let ours = "<request><idNumber>1</idNumber><admitDate>20170703</admitDate><service>inpatient</service><total>5.00</total>\
                     <note>n</note><lines><line><code>a</code><inScope>1</inScope></line></lines></request>";
         assert_eq!(Value::Object(given(ours).unwrap()), expected);
+    }
+
+    /// Each of these counted as nothing paid by the insurance.
+    #[test]
+    fn an_amount_that_is_not_one_text_is_refused() {
+        let paid = |more: &str| {
+            let bill = format!("<request><totalExpense>90</totalExpense><insuranceExpense>80</insuranceExpense>{more}</request>");
+            affairs::settle::case::Amounts::of_bill(&given(&bill).unwrap(), &[]).map(|amounts| amounts.basic_pay)
+        };
+        for more in [
+            "<insurancePay>50</insurancePay><insurancePay>10</insurancePay>",
+            "<insurancePay>0</insurancePay><basicPay>60</basicPay>",
+            "<insurancePay><value>60</value></insurancePay>",
+            "<insurancePay value='60'/>",
+            "<pay><insurancePay>60</insurancePay></pay>",
+        ] {
+            assert!(paid(more).is_err(), "{more}");
+        }
+        let good = "<insurancePay>60</insurancePay><basicPay>60</basicPay><specialPay type='string'/><more><note/></more>";
+        assert_eq!(paid(good).unwrap(), 60.into());
     }
 
     #[test]
