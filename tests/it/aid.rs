@@ -101,6 +101,8 @@ async fn a_stay_from_its_admission_to_its_statement(db: Db) {
     }
     let reverse = format!("/v1/aid/settlements/{number_of}/reverse");
     assert_eq!(side.post(SECOND, &reverse, json!({ "reason": "not ours" }), "r0").await.0, 404);
+    let part = json!({ "reason": "one item", "amount": "100.00" });
+    assert_eq!(side.post(FIRST, &reverse, part, "r-part").await.1["pointer"], "/amount");
     assert_eq!(side.get(SECOND, "/v1/events").await.1["code"], "CH-6640");
     let foreign = json!({ "institution": FIRST, "id_number": number(0) });
     assert_eq!(side.post(SECOND, "/v1/aid/eligibility", foreign, "e3").await.1["code"], "CH-6640");

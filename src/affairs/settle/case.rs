@@ -49,7 +49,7 @@ impl Amounts {
     /// A missing or misspelt field, a wrong form, a wrong sign.
     pub fn read(input: &Map<String, Value>, at: &str, reversal: bool) -> Result<Self, Fault> {
         misspelt(input, at)?;
-        Self::of(input, at, reversal)
+        Self::of(&[input], at, reversal)
     }
 
     /// Reads the amounts of a bill for which money moves: what is neither an amount nor one of the fields that may stand
@@ -60,7 +60,8 @@ impl Amounts {
     pub fn of_bill(bill: &Map<String, Value>, beside: &[&str]) -> Result<Self, Fault> {
         let (input, at) = match bill.get("input") {
             Some(Value::Object(input)) => (input, "/input"),
-            _ => (bill, ""),
+            Some(Value::Null) | None => (bill, ""),
+            Some(_) => return Err(no_object()),
         };
         let amounts: Vec<&str> = FIELDS.iter().flat_map(|(name, alias, ..)| [*name, *alias]).collect();
         let known = [&amounts[..], beside].concat();
@@ -78,21 +79,20 @@ impl Amounts {
                 "docs/settlement.md lists the fields",
             ));
         }
-        // Amounts beside `input` count too.
-        let given = bill.iter().chain(input).filter(|(_, value)| !value.is_null());
-        let mut input: Map<_, _> = given.map(|(name, value)| (name.clone(), value.clone())).collect();
-        // What was used of the year is the desk's own knowledge, and not taken from the caller.
-        input.retain(|name, _| !name.ends_with("_ytd"));
-        Self::of(&input, at, false)
+        // Amounts beside `input` count too. What was used of the year is the desk's own knowledge, and not taken from the caller.
+        let [mut bill, mut input] = [bill.clone(), input.clone()];
+        for given in [&mut bill, &mut input] {
+            given.retain(|name, _| !name.ends_with("_ytd"));
+        }
+        Self::of(&[&bill, &input], at, false)
     }
 
-    fn of(input: &Map<String, Value>, at: &str, reversal: bool) -> Result<Self, Fault> {
+    fn of(inputs: &[&Map<String, Value>], at: &str, reversal: bool) -> Result<Self, Fault> {
         let mut values = [Decimal::ZERO; FIELDS.len()];
         for (value, (name, alias, required, turns)) in values.iter_mut().zip(FIELDS) {
-            let given = [name, alias].into_iter().find_map(|key| input.get(key).filter(|value| !value.is_null()));
             let pointer = format!("{at}/{name}");
-            *value = match given {
-                Some(given) => amount(given, &pointer, reversal && turns)?,
+            *value = match agreed(inputs, [name, alias], &pointer, reversal && turns)? {
+                Some(given) => given,
                 None if required => {
                     return Err(Fault::new(MISSING, "a needed amount is missing")
                         .at_pointer(pointer)
@@ -207,11 +207,7 @@ impl Case {
         let (input, at) = match case.get("input") {
             Some(Value::Object(input)) => (input, "/input"),
             Some(Value::Null) | None => (case, ""),
-            Some(_) => {
-                return Err(Fault::new(BAD_CASE, "the amounts are not an object")
-                    .at_pointer("/input")
-                    .expected("an object of amounts"));
-            }
+            Some(_) => return Err(no_object()),
         };
         let either = |names: &[&str]| {
             names.iter().find_map(|name| case.get(*name).or_else(|| input.get(*name)).filter(|value| !value.is_null()))
@@ -305,6 +301,25 @@ fn day(value: Option<&Value>, pointer: &str) -> Result<Option<Date>, Fault> {
     date::cn_date(&text)
         .map(Some)
         .map_err(|refusal| Fault::new(BAD_DAY, refusal.message).at_pointer(pointer.to_owned()).expected(refusal.expected))
+}
+
+fn no_object() -> Fault {
+    Fault::new(BAD_CASE, "the amounts are not an object").at_pointer("/input").expected("an object of amounts")
+}
+
+/// One amount, wherever and under whichever of its names it stands.
+fn agreed(inputs: &[&Map<String, Value>], names: [&str; 2], pointer: &str, turned: bool) -> Result<Option<Decimal>, Fault> {
+    let mut found = None;
+    for input in inputs {
+        for given in names.into_iter().filter_map(|name| input.get(name)).filter(|given| !given.is_null()) {
+            let this = amount(given, pointer, turned)?;
+            if found.replace(this).is_some_and(|other| other != this) {
+                let fault = Fault::new(BAD_AMOUNT, "the amount is given twice, and differently").at_pointer(pointer);
+                return Err(fault.expected("each amount once"));
+            }
+        }
+    }
+    Ok(found)
 }
 
 /// An amount as number or text, exact to the fen; `turned` takes a negative one and gives it without the sign.

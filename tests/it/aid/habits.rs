@@ -26,9 +26,11 @@ async fn a_diagnosis_of_the_insurance_is_admitted(db: Db) {
     let admission = json!({ "visit_no": "Z1", "id_number": number(0), "service": "inpatient", "admit_date": "2017-07-03", "icd10": "I10.x00x002" });
     assert_eq!(side.post(FIRST, "/v1/aid/visits", admission, "v").await.0, 201);
     let bill = json!({ "visit_no": "Z1", "total": "900.00", "in_scope": "900.00", "icd10": "E11.201+N08.3*" });
-    for (field, value) in [("service", "outpatient_chronic"), ("admit_date", "2018-01-02")] {
+    let stranger = json!(220_171_197_001_019_015_i64);
+    for (field, value) in [("service", json!("outpatient_chronic")), ("admit_date", json!("2018-01-02")), ("id_number", stranger)]
+    {
         let mut other = bill.clone();
-        other[field] = value.into();
+        other[field] = value;
         let (status, told) = side.post(FIRST, "/v1/aid/settlements", other, field).await;
         assert!(status == 422 && told.to_string().contains(&format!("/{field}")), "{status} {told}");
     }
@@ -45,6 +47,14 @@ fn an_amount_beside_the_others_counts() {
     let bill = json!({ "basic_pay": "500.00", "input": { "total": "1000.00", "in_scope": "1000.00" } });
     let amounts = affairs::settle::case::Amounts::of_bill(bill.as_object().unwrap(), &[]).unwrap();
     assert_eq!([amounts.basic_pay, amounts.total], [500.into(), 1000.into()]);
+    // Nobody can say which of two amounts holds.
+    for (field, value) in
+        [("hifp_pay", json!("0.00")), ("input", json!({ "basic_pay": 0 })), ("input", json!([{ "basic_pay": 500 }]))]
+    {
+        let mut bill = json!({ "total": "1000.00", "in_scope": "1000.00", "basic_pay": "500.00" });
+        bill[field] = value;
+        assert!(affairs::settle::case::Amounts::of_bill(bill.as_object().unwrap(), &["input"]).is_err(), "{bill}");
+    }
 }
 
 async fn lines_are_sent_again_in_other_pieces(db: Db) {

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::settle::{
     BAD_DAY,
-    case::Amounts,
+    case::{Amounts, amount},
     desk::{
         Error, NOT_FOUND, Request, Settlement,
         request::{bad, seq, text},
@@ -54,6 +54,7 @@ impl Window {
 
     pub(super) async fn reverse(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
         let settlement = self.own(caller, given, "settle_no").await?;
+        whole(given, &settlement)?;
         Ok(shown(&self.desk.reverse(&settlement.settle_no, &words(given, "reason")?, false).await?))
     }
 
@@ -74,6 +75,11 @@ impl Window {
     /// The bill of a visit, with what the registration knows of the patient.
     async fn request(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Request, Error> {
         let (amounts, seq) = (Amounts::of_bill(given, &BESIDE)?, seq(given)?);
+        // As anything but a text they would not be held against the visit.
+        let is_odd = |field: &&str| given.get(*field).is_some_and(|value| !value.is_null() && !value.is_string());
+        if let Some(field) = ["id_number", "service", "admit_date", "discharge_date"].into_iter().find(is_odd) {
+            return Err(bad(field, "one text").into());
+        }
         let visit = self.registered(caller, given).await?;
         // What is said at the discharge is newer than the admission.
         let mut details = visit.details;
@@ -130,6 +136,19 @@ impl Window {
         self.disclosed(caller, &snapshot).await?;
         Ok(visit)
     }
+}
+
+/// Who names a part of a settlement does not mean to take all of it back.
+fn whole(given: &Map<String, Value>, settlement: &Settlement) -> Result<(), Fault> {
+    for field in ["amount", "total", "aid_pay"] {
+        let Some(value) = given.get(field).filter(|value| !value.is_null()) else { continue };
+        let said = amount(value, &format!("/{field}"), false)?.abs();
+        if !said.is_zero() && ![&settlement.total, &settlement.aid_pay].contains(&&format!("{said:.2}")) {
+            let fault = bad(field, "no amount: a settlement is reversed as a whole");
+            return Err(fault.hint("reverse it, then settle what remains with the next seq"));
+        }
+    }
+    Ok(())
 }
 
 /// A pharmacy does not see by which rule a buyer is treated.
