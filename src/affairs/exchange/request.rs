@@ -14,7 +14,7 @@ use super::{
 };
 use base::{
     clock,
-    domain::{money, name, workday::add_workdays},
+    domain::{codes::CodeLists, money, name, workday::add_workdays},
     envelope::id::{digest, unlike_numbers},
     error::Fault,
     govern::partner::Within,
@@ -115,6 +115,10 @@ impl Request {
         }
         if !self.declared.values().all(amount) {
             return wrong("/declared", "amounts like 1000.00, by kind");
+        }
+        let kinds = CodeLists::embedded().get("query_kind");
+        if !self.declared.keys().all(|kind| kinds.is_none_or(|list| list.find(kind).is_some())) {
+            return wrong("/declared", "kinds of query, like DEPOSIT");
         }
         if let Some(at) = self.providers.iter().position(|provider| roll.find(provider).is_none()) {
             return wrong(&format!("/providers/{at}"), "codes of providers, like ICBC");

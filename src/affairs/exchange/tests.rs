@@ -4,6 +4,7 @@ mod answers;
 mod asked;
 mod consent;
 mod reports;
+mod verdicts;
 
 use std::{
     collections::BTreeMap,

@@ -18,7 +18,11 @@ use super::{
     BAD_ANSWER, SECOND_ANSWER, Subject, WRONG_SUBJECT,
     book::{Books, TRIES, entry},
 };
-use base::{clock, domain::keyed_hash::KeyedHash, error::Fault};
+use base::{
+    clock,
+    domain::{date, keyed_hash::KeyedHash},
+    error::Fault,
+};
 use store::{Error, Tx, ledger::Kind};
 use write::{Refused, Work};
 
@@ -138,6 +142,8 @@ struct Query {
     asked: Option<Subject>,
     /// Kinds that the household has signed for and the request named.
     kinds: Value,
+    /// The day that was asked about.
+    as_of: String,
     /// The answer that is there, as it is stored.
     sealed: String,
     answer: Option<Answer>,
@@ -171,7 +177,8 @@ async fn try_take(books: &Books, provider: &str, values: &[Value], told_at: i64)
 }
 
 async fn known(books: &Books, tx: &mut Tx, provider: &str, values: &[Value]) -> Result<BTreeMap<String, Query>, Error> {
-    let sql = "SELECT q.query_no, q.request_no, q.member, q.state, q.answer, v.members, v.state, v.kinds FROM verification_query q \
+    let sql = "SELECT q.query_no, q.request_no, q.member, q.state, q.answer, v.members, v.state, v.kinds, \
+               CASE q.as_of WHEN '' THEN v.as_of ELSE q.as_of END FROM verification_query q \
                JOIN verification v ON v.request_no = q.request_no \
                WHERE q.provider = $2 AND q.query_no IN (SELECT value ->> 0 FROM {rows})";
     let numbers: Vec<Value> = values.iter().map(|value| json!([value["query_no"].as_str().unwrap_or_default()])).collect();
@@ -183,6 +190,7 @@ async fn known(books: &Books, tx: &mut Tx, provider: &str, values: &[Value]) -> 
         let query = Query {
             request_no: row.text(1),
             kinds: serde_json::from_str::<Value>(&row.text(7)).unwrap_or_default()["kinds"].clone(),
+            as_of: row.text(8),
             asked: asked.map(|member| subjects.swap_remove(member)),
             answer: if row.text(4).is_empty() { None } else { Some(books.open(&row.text(4))?) },
             sealed: row.text(4),
@@ -204,6 +212,10 @@ fn judged(query: &Query, value: &Value, own: &[String]) -> Result<Answer, Fault>
         return Err(Fault::new(WRONG_SUBJECT, "the answer is about another person").at_pointer("/subject"));
     }
     let mut answer = read::read(value, own)?;
+    let day = value["as_of"].as_str().and_then(|day| date::cn_date(day).ok());
+    if day.is_some_and(|day| clock::iso_date(day) != query.as_of) {
+        return Err(fields::wrong("/as_of".to_owned(), "the day of the query"));
+    }
     read::cut(&mut answer, &query.kinds);
     let newest = query.answer.as_ref().and_then(|before| before.answered_at);
     if answer.answered_at.zip(newest).is_some_and(|(this, newest)| this < newest) {

@@ -11,7 +11,7 @@ use super::{
     item,
 };
 use crate::exchange::{Subject, resident, roll::means};
-use base::error::Fault;
+use base::{domain::date, error::Fault};
 
 /// Fields of an answer. Those behind `answers` are attributes of the dataset `asset-query` that a provider may repeat.
 const ANSWER: [&str; 10] =
@@ -74,9 +74,9 @@ pub(super) fn read(value: &Value, own: &[String]) -> Result<Answer, Fault> {
     })
 }
 
-/// Milliseconds.
+/// Milliseconds. Without a zone it is China's time.
 fn moment(text: &str) -> Option<i64> {
-    let moment = OffsetDateTime::parse(text, &Rfc3339).ok()?;
+    let moment = OffsetDateTime::parse(text, &Rfc3339).ok().or_else(|| date::cn_time(text).ok())?;
     i64::try_from(moment.unix_timestamp_nanos() / 1_000_000).ok()
 }
 
@@ -96,8 +96,9 @@ fn account(value: &Value, at: usize) -> Result<Account, Fault> {
     let tail: Vec<char> = number.chars().rev().take(4).collect();
     let account_type = fields.code("account_type", "account_type")?.unwrap_or_default();
     let (mut balance, mut wealth_value) = (fields.amount("balance")?, fields.amount("wealth_value")?);
-    // The balance of a wealth product is what it is worth.
-    if account_type == WEALTH_PRODUCT && is_nothing(wealth_value.as_ref()) && !is_nothing(balance.as_ref()) {
+    // The balance of a wealth product is what it is worth; told in both fields it is there once.
+    let is_one = is_nothing(wealth_value.as_ref()) || wealth_value == balance;
+    if account_type == WEALTH_PRODUCT && is_one && !is_nothing(balance.as_ref()) {
         wealth_value = balance.take();
     }
     if wealth_value.as_ref().is_some_and(|amount| amount.starts_with('-')) {
@@ -164,22 +165,37 @@ fn totals(value: &Value, accounts: &[Account]) -> Result<(), Fault> {
         return Ok(());
     }
     let fields = Fields::of(value, "/totals".to_owned(), &["deposit_total", "wealth_total"])?;
-    let (Some(deposit), Some(wealth)) = (fields.amount("deposit_total")?, fields.amount("wealth_total")?) else { return Ok(()) };
-    let sum =
-        |amounts: &mut dyn Iterator<Item = &String>| amounts.filter_map(|text| text.parse::<Decimal>().ok()).sum::<Decimal>();
-    let found = sum(&mut accounts.iter().flat_map(|one| one.balance.iter().chain(&one.wealth_value)));
-    let is_foreign = accounts.iter().any(|account| account.currency != super::yuan());
-    if is_foreign || sum(&mut [deposit, wealth].iter()) == found {
+    let (deposit, wealth) = (fields.amount("deposit_total")?, fields.amount("wealth_total")?);
+    let number = |text: &String| text.parse::<Decimal>().ok();
+    let stated: Decimal = deposit.iter().chain(&wealth).filter_map(number).sum();
+    let found = accounts.iter().flat_map(|one| one.balance.iter().chain(&one.wealth_value)).filter_map(number);
+    let fits = if deposit.is_some() && wealth.is_some() {
+        stated == found.sum::<Decimal>()
+    } else {
+        // One alone tells at least that no money is left out.
+        stated <= found.filter(Decimal::is_sign_positive).sum::<Decimal>()
+    };
+    if fits || accounts.iter().any(|account| account.currency != super::yuan()) {
         return Ok(());
     }
-    Err(fields.wrong("deposit_total", "both totals together as the accounts have it"))
+    let field = if deposit.is_some() { "deposit_total" } else { "wealth_total" };
+    Err(fields.wrong(field, "both totals together as the accounts have it"))
 }
 
 /// Leaves out what was not asked for. Authorisation and request may name it as people do.
 pub(super) fn cut(answer: &mut Answer, kinds: &Value) {
     let (deposit, wealth) = (is_asked(kinds, "DEPOSIT"), is_asked(kinds, "WEALTH"));
     answer.items.retain(|item| is_asked(kinds, &item.kind));
+    answer.answers.retain(|account| {
+        let is_product = account.account_type == WEALTH_PRODUCT;
+        let has_wealth = is_product || !is_nothing(account.wealth_value.as_ref());
+        let has_deposit = !is_product || !is_nothing(account.balance.as_ref());
+        (wealth && has_wealth) || (deposit && has_deposit)
+    });
     for account in &mut answer.answers {
+        if !deposit {
+            account.large_outflows.clear();
+        }
         account.balance = account.balance.take().filter(|_| deposit);
         account.wealth_value = account.wealth_value.take().filter(|_| wealth);
     }

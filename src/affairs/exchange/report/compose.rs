@@ -9,6 +9,7 @@ use crate::exchange::{
     Subject,
     answer::{Account, Answer, item::DEATH},
     book::Books,
+    roll::means,
 };
 use base::domain::{codes::CodeLists, money};
 use store::{Error, Row};
@@ -42,10 +43,13 @@ impl Found {
             if item.kind == DEATH {
                 self.mismatches.push(json!({ "provider": provider, "member": member, "kind": "DECEASED" }));
             }
-            let (count, worth) = self.things.entry(item.kind.clone()).or_default();
-            *count += 1;
-            if let Some(value) = item.value.as_deref().and_then(|value| value.parse::<Decimal>().ok()) {
-                *worth = Some(worth.unwrap_or_default() + value);
+            let value = item.value.as_deref().and_then(|value| value.parse::<Decimal>().ok());
+            let held = value.map(|value| value.max(Decimal::ZERO));
+            match item.kind.as_str() {
+                // A product that a bank tells by its name is money like one that it tells as an account.
+                "DEPOSIT" => self.bank(provider, held.unwrap_or_default(), Decimal::ZERO),
+                "WEALTH" => self.bank(provider, Decimal::ZERO, held.unwrap_or_default()),
+                kind => self.thing(kind, if FINANCIAL.contains(&kind) { held } else { value }),
             }
         }
         for account in &answer.answers {
@@ -64,13 +68,31 @@ impl Found {
             // The limit is one of assets: what is owed on one account hides nothing on another.
             let held = |text: &str| text.parse::<Decimal>().ok().filter(Decimal::is_sign_positive);
             let amount = |text: &Option<String>| text.as_deref().and_then(held).unwrap_or(Decimal::ZERO);
-            let (deposit, wealth) = (amount(&account.balance), amount(&account.wealth_value));
-            *self.by_kind.entry("DEPOSIT").or_default() += deposit;
-            *self.by_kind.entry("WEALTH").or_default() += wealth;
-            let bank = self.by_bank.entry(provider.to_owned()).or_default();
-            bank[0] += deposit;
-            bank[1] += wealth;
+            self.bank(provider, amount(&account.balance), amount(&account.wealth_value));
         }
+    }
+
+    fn bank(&mut self, provider: &str, deposit: Decimal, wealth: Decimal) {
+        *self.by_kind.entry("DEPOSIT").or_default() += deposit;
+        *self.by_kind.entry("WEALTH").or_default() += wealth;
+        let bank = self.by_bank.entry(provider.to_owned()).or_default();
+        bank[0] += deposit;
+        bank[1] += wealth;
+    }
+
+    fn thing(&mut self, kind: &str, value: Option<Decimal>) {
+        let (count, worth) = self.things.entry(kind.to_owned()).or_default();
+        *count += 1;
+        if let Some(value) = value {
+            *worth = Some(worth.unwrap_or_default() + value);
+        }
+    }
+
+    /// Of a kind that was not asked for nobody can say that there is nothing. `request` is the column `kinds`.
+    fn only_asked(&mut self, request: &str) {
+        let request: Value = serde_json::from_str(request).unwrap_or_default();
+        let Some(asked) = request["kinds"].as_array() else { return };
+        self.by_kind.retain(|code, sum| !sum.is_zero() || asked.iter().filter_map(Value::as_str).any(|kind| means(kind, code)));
     }
 
     /// A joint account stands in the answers about each of its owners, and is the household's only once.
@@ -123,6 +145,7 @@ pub(super) fn compose(books: &Books, head: &Row, queries: &[&Row]) -> Result<Val
             missing.entry(provider).or_default().push(why);
         }
     }
+    found.only_asked(&head.text(4));
     let missing: Vec<Value> =
         missing.into_iter().map(|(provider, members)| json!({ "provider": provider, "queries": members })).collect();
     // Taken back before it was answered: the household's word did not hold.
@@ -168,7 +191,8 @@ fn by_code(declared: Map<String, Value>) -> Map<String, Value> {
 }
 
 fn limit(told: &Value) -> Option<Decimal> {
-    Some(amount(&told["standard_month"])? * Decimal::from(STANDARDS))
+    // Programs write 0 for a figure that they do not have.
+    Some(amount(&told["standard_month"]).filter(|standard| !standard.is_zero())? * Decimal::from(STANDARDS))
 }
 
 /// An amount as people write it: `1,480.5` too.

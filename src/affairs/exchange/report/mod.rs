@@ -58,7 +58,7 @@ async fn issue(books: &Books, request_no: &str, version: i64) -> Result<bool, Er
         return Ok(false);
     }
     let head = tx
-        .read("SELECT as_of, members, declared, division FROM verification WHERE request_no = $1", &[request_no.into()])
+        .read("SELECT as_of, members, declared, division, kinds FROM verification WHERE request_no = $1", &[request_no.into()])
         .await?;
     let sql = "SELECT provider, member, state, outcome, answer, fault, turn FROM verification_query WHERE request_no = $1 ORDER BY provider, member, turn";
     let queries = tx.read(sql, &[request_no.into()]).await?;

@@ -1,0 +1,98 @@
+//! Answers and requests as other people's programs write them, and the verdicts that follow. The limit is 11,520 yuan.
+
+use base::clock;
+use serde_json::{Value, json};
+
+use super::{
+    super::{
+        Reply, Subject,
+        answer::{self, Taken},
+        authorisation,
+        drive::pass,
+        report,
+        request::{begin, query_no},
+    },
+    Desk, Street, WIFE, ask, desk, paper,
+};
+
+/// A desk that asks one provider again and again.
+struct Trial {
+    desk: Desk,
+    count: usize,
+}
+
+impl Trial {
+    async fn new() -> Self {
+        let desk = desk().await;
+        authorisation::put(&desk.books, &paper(json!({ "scope": ["DEPOSIT", "WEALTH", "SECURITY"] }))).await.unwrap().unwrap();
+        Self { desk, count: 0 }
+    }
+
+    /// The report after these answers, or the place of the first refusal.
+    async fn report(&mut self, provider: &str, mut change: Value, answers: &[Value]) -> Result<Value, String> {
+        self.count += 1;
+        let (books, number) = (&self.desk.books, format!("HD{}", self.count));
+        change["request_no"] = json!(number);
+        change["providers"] = json!([provider]);
+        begin(books, &ask(change), "operator").await.map_err(|fault| fault.place.pointer.unwrap())?;
+        let subject = Subject::resident("王建国", WIFE);
+        for more in answers {
+            let mut value = json!({ "query_no": query_no(&number, &subject, provider), "subject": subject, "outcome": "FOUND" });
+            value.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+            if let Taken::Refused(fault) = answer::take(books, provider, &value).await.unwrap() {
+                return Err(fault.place.pointer.unwrap());
+            }
+        }
+        let street = Street::new(&[("CMB", |_| Reply::Acknowledged)]);
+        pass(books, &self.desk.agreements, &street.providers(), clock::millis()).await.unwrap();
+        Ok(report::newest(books, &number).await.unwrap().unwrap())
+    }
+}
+
+fn has(account: Value) -> Value {
+    json!({ "answers": [account] })
+}
+
+#[tokio::test]
+async fn money_counts_once_however_it_is_told() {
+    let mut trial = Trial::new().await;
+    for (answer, result, total) in [
+        (has(json!({ "kind": "WEALTH", "name": "稳利", "value": "1000000.00" })), "EXCEED", "1000000.00"),
+        (has(json!({ "account_type": "4", "balance": "8000.00", "wealth_value": "8000.00" })), "WITHIN", "8000.00"),
+        (json!({ "as_of": "20170630", "totals": { "deposit_total": "5" }, "answers": [{ "balance": "5" }] }), "WITHIN", "5.00"),
+    ] {
+        let report = trial.report("CMB", json!({ "declared": {} }), &[answer]).await.unwrap();
+        assert_eq!((&report["result"], &report["total"]), (&json!(result), &json!(total)), "{report}");
+    }
+    let depots = json!({ "answers": [{ "value": "90000.00" }, { "value": "-85000.00" }] });
+    let report = trial.report("securities", json!({ "kinds": ["SECURITY"] }), &[depots]).await.unwrap();
+    assert_eq!(report["total"], "90000.00", "a debt takes no asset away");
+}
+
+#[tokio::test]
+async fn what_would_hide_money_is_refused() {
+    let mut trial = Trial::new().await;
+    let with = |field: &str, value: &str, balance: &str| json!({ field: value, "answers": [{ "balance": balance }] });
+    let stale = vec![with("answered_at", "2017-07-03T10:00:00", "90000"), with("answered_at", "2017-07-03T09:00:00", "1")];
+    for (answers, pointer) in [
+        (vec![has(json!({ "kind": "WEALTH", "name": "稳利" }))], "/answers/0/value"),
+        (vec![json!({ "outcome": "NONE", "totals": { "deposit_total": "1000000.00" } })], "/totals/deposit_total"),
+        (vec![with("as_of", "2017-07-31", "1")], "/as_of"),
+        (stale, "/answered_at"),
+    ] {
+        assert_eq!(trial.report("CMB", json!({}), &answers).await.unwrap_err(), pointer);
+    }
+    assert_eq!(trial.report("CMB", json!({ "declared": { "DEPOSITS": "1000.00" } }), &[]).await.unwrap_err(), "/declared");
+}
+
+#[tokio::test]
+async fn a_report_says_nothing_of_what_was_not_asked_or_given() {
+    let mut trial = Trial::new().await;
+    let deposit = json!({ "balance": "500.00", "large_outflows": [{ "amount": "50000.00" }] });
+    let all = [json!({ "answers": [deposit, { "currency": "USD", "balance": "5" }, { "account_type": "4", "balance": "70" }] })];
+    let report = trial.report("CMB", json!({ "kinds": ["WEALTH"] }), &all).await.unwrap();
+    assert_eq!(report["by_kind"], json!([{ "kind": "WEALTH", "found": "70.00", "declared": null }]));
+    assert_eq!((&report["large_outflows"], &report["foreign_currencies"]), (&json!(0), &json!([])));
+    let report = trial.report("CMB", json!({ "standard_month": "0", "declared": {} }), &all).await.unwrap();
+    assert_eq!((&report["result"], &report["total"]), (&Value::Null, &json!("570.00")));
+}
