@@ -100,9 +100,14 @@ impl Heard {
         let is_tie = |one: &&Question<'_>| {
             heard.last(one.object).is_some_and(|last| last.sequence == one.event.sequence && !last.is_repeated_by(one.event))
         };
-        let ties: Vec<&str> = questions.iter().filter(|one| one.is_out_of_turn).filter(is_tie).map(|one| one.object).collect();
-        if !ties.is_empty() {
-            heard.moments(store, ties).await?;
+        let ties: Vec<&Question<'_>> = questions.iter().filter(is_tie).collect();
+        // One whose arrival is forgotten would be taken for the later word.
+        let unheard =
+            ties.iter().filter(|one| !heard.has_arrived(one.first)).map(|one| one.event.id.as_str().to_owned()).collect();
+        heard.arrived.extend(line::arrived_long_ago(store, unheard).await?);
+        let out_of_turn: Vec<&str> = ties.iter().filter(|one| one.is_out_of_turn).map(|one| one.object).collect();
+        if !out_of_turn.is_empty() {
+            heard.moments(store, out_of_turn).await?;
         }
         Ok(heard)
     }

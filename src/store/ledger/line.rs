@@ -121,6 +121,19 @@ pub async fn received<S: AsRef<str>>(store: &Store, events: impl IntoIterator<It
     Ok(lines)
 }
 
+/// The occurrences under which events came whose arrivals the store may have forgotten: those that the archive has.
+///
+/// # Errors
+/// The store failed, or a part of the archive that speaks of them cannot be read.
+pub async fn arrived_long_ago(store: &Store, events: BTreeSet<String>) -> Result<Vec<String>, Error> {
+    if events.is_empty() {
+        return Ok(Vec::new());
+    }
+    let lines = archive::of_events(store, events).await?;
+    let received = lines.iter().filter(|line| line.is(Kind::Received));
+    Ok(received.filter_map(|line| line.said()["occurrence"].as_str().map(str::to_owned)).collect())
+}
+
 /// What the ledger says of the events that speak of persons, under these keys of theirs; the oldest first.
 ///
 /// # Errors

@@ -3,7 +3,11 @@
 use std::{fs, io::Write, time::SystemTime};
 
 use adapter::again::{order::Asked, run::Again};
-use store::control::Orders;
+use base::clock;
+use store::{
+    control::Orders,
+    ledger::archive::{close::close, forget::forget},
+};
 use tokio_util::sync::CancellationToken;
 
 use super::{FAULTY, FILES, MENDED, Place, ROWS, Said, csv};
@@ -11,6 +15,7 @@ use crate::store::{Db, on_both};
 
 on_both! {
     an_older_word_stays_behind_a_later_one_of_the_same_moment
+    an_older_word_whose_arrival_is_forgotten_is_no_news
     a_later_file_that_is_not_read_behind_it_holds
     what_an_older_store_does_not_know
     unchanged_records_are_delivered_when_asked_for
@@ -46,6 +51,24 @@ async fn an_older_word_stays_behind_a_later_one_of_the_same_moment(db: Db) {
     place.run().await;
     assert_eq!(place.amounts(), "2.00");
     assert!(!place.road.books().await.contains("gap"), "{}", place.road.books().await);
+}
+
+/// After `retention.receipts` every word of one moment was delivered again, the outdated ones too.
+async fn an_older_word_whose_arrival_is_forgotten_is_no_news(db: Db) {
+    let place = Place::new(db, FILES).await;
+    fs::create_dir_all(place.inbox()).unwrap();
+    let rows = ["1.00", "2.00"].map(|amount| Said("P000001", "2017-07-03 09:00:00", amount, ""));
+    fs::write(place.inbox().join("a.csv"), csv(&rows)).unwrap();
+    place.run().await;
+    assert_eq!(place.delivered(), "P000001 P000001");
+    let (store, cancel) = (&place.road.store, CancellationToken::new());
+    let far_ahead = clock::millis() + 400 * 86_400_000;
+    close(store, &place.road.keys.ledger, far_ahead, &cancel).await.unwrap();
+    assert_eq!(forget(store, far_ahead, &cancel).await.unwrap(), 2);
+    assert_eq!(place.look().await.changed, 0);
+    place.ask(Asked::default()).await.unwrap();
+    place.run().await;
+    assert_eq!((place.amounts().as_str(), place.delivered().as_str()), ("2.00", ""));
 }
 
 /// The list of a day said "alive", the changes of that day "dead", and the list was read again.
