@@ -126,10 +126,10 @@ pub(super) fn words(text: &str, place: &str) -> Result<(), Fault> {
 }
 
 fn not_received() -> Fault {
-    // The same words whether it is unknown or somebody else's.
+    // The same words whether it is unknown, somebody else's, or so old that its receipt is forgotten.
     Fault::new(NOT_RECEIVED, "nothing like this was delivered to you")
         .at_pointer("/delivery_id")
-        .hint("GET /v1/deliveries lists what was")
+        .hint("GET /v1/deliveries lists what was; of a delivery that is too old for that list, name the record instead")
 }
 
 async fn find(books: &Books, who: &Who, what: &What) -> Result<Object, Fault> {

@@ -208,6 +208,8 @@ async fn a_copy_that_is_gone_is_told_apart_and_the_event_can_be_named() {
     let gone = What::Delivery(delivery("e1", "p"));
     assert_eq!(ask("p", gone.clone(), &claim).await.unwrap_err().code, NO_COPY);
     assert_eq!(ask("m", gone, &claim).await.unwrap_err().code, NOT_RECEIVED, "somebody else's");
+    let forgotten = ask("p", What::Delivery(delivery("e0", "p")), &claim).await.unwrap_err();
+    assert!(forgotten.hint.is_some_and(|hint| hint.contains("name the record")), "no receipt is left of an old delivery");
     let named = What::Record {
         source: "/systems/tekun".to_owned(),
         dataschema: "person/v1".to_owned(),

@@ -134,7 +134,7 @@ kinds! {
     /// The connection does not show the certificate that is agreed.
     CERTIFICATE = Code::new(6904), UNAUTHORIZED false "the connection shows no certificate of yours" "连接未出示约定的客户端证书" "connect to the TLS address with the client certificate whose fingerprint you gave the department" "用已向主管部门提供指纹的客户端证书连接 TLS 地址";
     /// What is disputed was not delivered to the caller.
-    NOT_RECEIVED = correction::NOT_RECEIVED, UNPROCESSABLE_ENTITY false "nothing like this was delivered to you" "该数据未交付给贵方" "GET /v1/deliveries lists what was" "GET /v1/deliveries 列出已交付的数据";
+    NOT_RECEIVED = correction::NOT_RECEIVED, UNPROCESSABLE_ENTITY false "nothing like this was delivered to you" "该数据未交付给贵方" "GET /v1/deliveries lists what was; of a delivery that is too old for that list, name the record instead" "GET /v1/deliveries 列出已交付的数据；交付过早、已不在列表中的，改为指明记录";
     /// The copy of the disputed delivery is gone.
     NO_COPY = correction::NO_COPY, UNPROCESSABLE_ENTITY false "the copy of this delivery is no longer kept" "交付副本已不再保存" "name the event instead: id, source, dataschema and subject as you received them" "改用收到的事件属性：id、source、dataschema 和 subject";
     /// The disputed field was not received.
