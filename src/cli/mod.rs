@@ -105,11 +105,10 @@ impl Global {
     pub(crate) async fn store(&self) -> anyhow::Result<(Config, Store)> {
         let config = self.config()?;
         let url = config.store_url();
-        let file = url.strip_prefix("sqlite:").and_then(|path| path.trim_start_matches("//").split('?').next());
-        if let Some(path) = file
-            && !std::path::Path::new(path).is_file()
+        if let Some(file) = settings::sqlite::file(&url)
+            && !file.is_file()
         {
-            let fault = Fault::new(output::NO_STORE, format!("there is no store at `{path}`"))
+            let fault = Fault::new(output::NO_STORE, format!("there is no store at `{}`", file.display()))
                 .hint("give the folder of a hub with --data, or start one with `civilhub demo`");
             return Err(fault.into());
         }

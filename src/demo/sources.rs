@@ -34,7 +34,7 @@ pub async fn start(dir: &Path) -> Result<(Vec<Mock>, Vec<(String, String)>), Err
     for (slug, file) in DATABASES {
         let path = dir.join(slug).join(file);
         let path = std::path::absolute(&path).map_err(Error::file(&path))?;
-        values.push((variable(slug, "URL"), format!("sqlite://{}", path.display())));
+        values.push((variable(slug, "URL"), base::config::sqlite::url(&path)));
     }
     let mut mocks = Vec::new();
     for system in [ASSIST_HALL, ELDERCARE, VOLUNTEER] {

@@ -1,7 +1,7 @@
 //! A look at a database from outside: can it be reached, does it let us in, how far are its tables, what time is it there.
 //! Nothing is changed, and no tables are needed.
 
-use std::{collections::BTreeMap, path::Path, str::FromStr, time::Duration};
+use std::{collections::BTreeMap, str::FromStr, time::Duration};
 
 use sqlx::{AnyConnection, Connection, Row as _, any::AnyConnectOptions};
 
@@ -11,7 +11,7 @@ use super::{
     setup::Setup,
     steps,
 };
-use base::{clock, servers};
+use base::{clock, config::sqlite, servers};
 
 /// What a step of the tables goes through on two cores that have other work too.
 const ROWS_A_SECOND: u64 = 200_000;
@@ -139,12 +139,11 @@ async fn is_primary(connection: &mut AnyConnection, limit: Duration) -> bool {
 async fn dial(url: &str, limit: Duration) -> Result<AnyConnection, Trouble> {
     sqlx::any::install_default_drivers();
     let mut url = url.to_owned();
-    if let Some(path) = url.strip_prefix("sqlite:") {
-        let path = path.trim_start_matches("//");
-        if !Path::new(path.split('?').next().unwrap_or_default()).is_file() {
+    if let Some(file) = sqlite::file(&url) {
+        if !file.is_file() {
             return Err(Trouble::NoFile);
         }
-        if !path.contains('?') {
+        if !url.contains('?') {
             url.push_str("?mode=rw");
         }
     }

@@ -3,6 +3,7 @@
 pub mod keys;
 pub mod origin;
 mod retention;
+pub mod sqlite;
 mod unknown;
 
 use std::{
@@ -308,11 +309,7 @@ impl Config {
 
     /// URL of the store, with the default filled in.
     pub fn store_url(&self) -> String {
-        if self.store.url.is_empty() {
-            format!("sqlite://{}", self.hub.data.join("hub.db").display())
-        } else {
-            self.store.url.clone()
-        }
+        if self.store.url.is_empty() { sqlite::url(&self.hub.data.join("hub.db")) } else { self.store.url.clone() }
     }
 
     /// Folder or URL of the lake, with the default filled in.

@@ -24,7 +24,7 @@ pub(super) async fn run(rules: &Rules, model: &Model, raws: &[Raw], output: &Pat
         return Err(fault.hint("leave `--one-by-one` out").into());
     }
     let folder = tempfile::tempdir().map_err(|error| fault(&std::env::temp_dir(), &error))?;
-    let url = format!("sqlite://{}", folder.path().join("index.db").display());
+    let url = base::config::sqlite::url(&folder.path().join("index.db"));
     let store = Store::open(&url).await.map_err(|error| error.fault())?;
     let Rehearsal { persons, questions } = rehearse(&store, rules, model, raws).await?;
     store.close().await;

@@ -38,7 +38,7 @@ pub(in crate::cli) async fn run(global: &Global, args: &Args) -> anyhow::Result<
     let folder = std::env::temp_dir().join(format!("civilhub-bench-settle-{}", std::process::id()));
     std::fs::create_dir_all(&folder)?;
     let url = match args.store.as_str() {
-        "sqlite" => format!("sqlite://{}", folder.join("hub.db").display()),
+        "sqlite" => base::config::sqlite::url(&folder.join("hub.db")),
         url => url.to_owned(),
     };
     let store = Store::open(&url).await.map_err(|error| error.fault())?;

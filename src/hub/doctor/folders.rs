@@ -34,9 +34,8 @@ pub(super) fn checks(config: &Config, pre: bool) -> Vec<Check> {
     if !config.lake_url().contains("://") {
         folders.push(("lake", PathBuf::from(config.lake_url())));
     }
-    if let Some(file) = config.store_url().strip_prefix("sqlite://") {
-        let file = file.split('?').next().unwrap_or_default();
-        folders.push(("folder of the store", Path::new(file).parent().map(Path::to_owned).unwrap_or_default()));
+    if let Some(file) = base::config::sqlite::file(&config.store_url()) {
+        folders.push(("folder of the store", file.parent().map(Path::to_owned).unwrap_or_default()));
     }
     let (data, inbox, keys) = (config.hub.data.clone(), config.inbox(), config.key_file());
     let mut checks = vec![

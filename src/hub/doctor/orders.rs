@@ -1,6 +1,6 @@
 //! What operators have paused, which source fails, and what of one never arrived: from the store, if there is one.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use super::{
     Category::{Partners, Sources},
@@ -33,8 +33,7 @@ pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>]) -> Check {
 
 /// The store, if there is one: none is made.
 pub(super) async fn opened(url: &str) -> Result<Option<Store>, store::Error> {
-    let file = url.strip_prefix("sqlite:").and_then(|path| path.trim_start_matches("//").split('?').next());
-    if file.is_some_and(|file| !Path::new(file).is_file()) {
+    if base::config::sqlite::file(url).is_some_and(|file| !file.is_file()) {
         return Ok(None);
     }
     Store::open(url).await.map(Some)
