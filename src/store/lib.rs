@@ -427,6 +427,16 @@ mod tests {
         }
     }
 
+    /// After half a minute it was said to be a server that does not run.
+    #[tokio::test]
+    async fn a_damaged_file_is_called_so() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("hub.db");
+        std::fs::write(&file, [7_u8; 8_192]).unwrap();
+        let fault = Store::open(&base::config::sqlite::url(&file)).await.err().unwrap().fault();
+        assert!(fault.code == FAILED && fault.to_string().contains("damaged"), "{fault}");
+    }
+
     /// SQLite rolls back by itself when it finds no room, and refuses the ROLLBACK that follows. The connection was then taken
     /// for one inside a transaction, and nothing could be written until the process ended.
     #[tokio::test]

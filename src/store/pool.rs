@@ -4,11 +4,13 @@
 use std::time::Duration;
 
 use sqlx::{
-    AnyPool, AssertSqlSafe, Connection,
+    AnyConnection, AnyPool, AssertSqlSafe, Connection,
     any::{AnyConnectOptions, AnyPoolOptions},
+    error::DatabaseError,
 };
 
-use super::{TIME_LIMIT, setup};
+use super::{Error, FAILED, TIME_LIMIT, setup};
+use base::error::Fault;
 
 /// Connections to PostgreSQL where no configuration says how many.
 pub(super) const CONNECTIONS: u16 = 24;
@@ -23,6 +25,9 @@ const READERS: u32 = 3;
 /// A connection answers when it comes back. Only one that has rested since may have been cut off, and is asked again before it is given
 /// out: asked each time, it made two trips of every statement.
 const RESTED: Duration = Duration::from_secs(1);
+
+/// A file that has not opened by then is asked why.
+const SLOW: Duration = Duration::from_secs(1);
 
 fn options(connections: u32) -> AnyPoolOptions {
     let options = AnyPoolOptions::new().max_connections(connections).acquire_timeout(TIME_LIMIT);
@@ -60,9 +65,32 @@ pub(super) async fn postgres(server: AnyConnectOptions, [common, hurried]: [u32;
 }
 
 /// The readers of an SQLite file and its writer. A reader forgets its pages whenever anything was written: they serve one statement.
-pub(super) async fn sqlite(file: &AnyConnectOptions) -> Result<[AnyPool; 2], sqlx::Error> {
+pub(super) async fn sqlite(file: &AnyConnectOptions) -> Result<[AnyPool; 2], Error> {
+    let mut readers = Box::pin(cached(READERS, 2).connect_with(file.clone()));
+    let readers = if let Ok(readers) = tokio::time::timeout(SLOW, &mut readers).await {
+        readers?
+    } else {
+        Box::pin(is_usable(file)).await?;
+        readers.await?
+    };
     // Each connection reads the description of all tables, and most commands write nothing.
-    Ok([cached(READERS, 2).connect_with(file.clone()).await?, cached(1, 32).connect_lazy_with(file.clone())])
+    Ok([readers, cached(1, 32).connect_lazy_with(file.clone())])
+}
+
+/// A pool tries again whatever fails, and tells in the end only that its time is up. A file that is merely busy is waited for.
+async fn is_usable(file: &AnyConnectOptions) -> Result<(), Error> {
+    let mut connection = AnyConnection::connect_with(file).await?;
+    let tried = sqlx::query("PRAGMA journal_mode = WAL").execute(&mut connection).await;
+    let _ = connection.close().await;
+    let Err(error) = tried else { return Ok(()) };
+    if matches!(error.as_database_error().and_then(DatabaseError::code).as_deref(), Some("11" | "26")) {
+        let fault = Fault::new(FAILED, "the file of the store is damaged, cut short or no database");
+        return Err(Error::Unfit(Box::new(fault.hint("restore a whole copy of it"))));
+    }
+    match Error::from(error) {
+        error @ Error::NoRoom(_) => Err(error),
+        _ => Ok(()),
+    }
 }
 
 /// A pool on an SQLite file, each connection with a page cache of so many MiB.
