@@ -66,6 +66,7 @@ async fn transfer(from: &str, to: &str) -> anyhow::Result<ExitCode> {
     let failed = |error: store::Error| error.fault();
     // A file that is not there is not made.
     let from = if from.contains('?') { from.to_owned() } else { format!("{from}?mode=rw") };
+    Box::pin(transfer::nobody_has(&from)).await.map_err(failed)?;
     let old = Store::open(&from).await.map_err(failed)?;
     let new = Store::open(to).await.map_err(failed)?;
     let rows = transfer::to_postgres(&old, &new).await.map_err(failed)?;
@@ -75,7 +76,10 @@ async fn transfer(from: &str, to: &str) -> anyhow::Result<ExitCode> {
     }
     let (received, gap) = after.iter().fold((0, 0), |(received, gap), line| (received + line.received, gap + line.gap));
     output::say!("{rows} rows are moved; the books are the same: {received} records received, gap {gap}");
-    output::say!("Set `store.url` to the new database and start the hub. The old file has stayed as it was.");
+    if let Err(error) = transfer::leave(&from) {
+        eprintln!("the old store cannot be marked as moved ({}): see that no hub starts on it", error.kind());
+    }
+    output::say!("Set `store.url` to the new database and start the hub. The old file keeps its records.");
     Ok(ExitCode::SUCCESS)
 }
 

@@ -185,6 +185,7 @@ impl Store {
             Some("postgres" | "postgresql") => Backend::Postgres,
             _ => return Err(Error::Unreachable("the URL begins with neither `sqlite:` nor `postgres:`".to_owned())),
         };
+        transfer::not_left(url)?;
         if servers::has_bare_password(url) {
             return Err(Error::Unreachable(format!("the URL cannot be read; {}", servers::ENCODE_PASSWORD)));
         }

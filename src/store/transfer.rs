@@ -1,16 +1,25 @@
 //! Moves a store from SQLite to PostgreSQL: a pilot on one machine becomes the hub of a province. It is done whole or not at all, in
 //! one transaction of the new database, and the old one takes no writes meanwhile and keeps what it has.
 
-use base::error::{Code, Fault};
+use std::{path::PathBuf, time::Duration};
+
+use sqlx::Connection;
+
+use base::{
+    config::sqlite,
+    error::{Code, Fault},
+};
 
 use crate::{
-    Backend, Error, Store, Tx,
+    Backend, Error, Store, Tx, health,
     process::{self, Process},
 };
 
-/// The store cannot be moved as it was asked; nothing was.
+/// The store cannot be moved as it was asked, and nothing was; or it has moved already.
 pub const NOT_MOVED: Code = Code::new(8005);
 
+/// Longest wait for the old file to open.
+const LIMIT: Duration = Duration::from_secs(30);
 /// Rows that travel at once.
 const ROWS: i64 = 256;
 /// What a new store has of itself.
@@ -21,6 +30,51 @@ const TABLES: &str =
     "SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT GLOB 'sqlite_*' AND name NOT GLOB '_sqlx_*' ORDER BY name";
 const COLUMNS: &str = "SELECT CAST(column_name AS TEXT), CAST(data_type AS TEXT) FROM information_schema.columns \
      WHERE table_schema = current_schema() AND table_name = $1 ORDER BY ordinal_position";
+
+/// Before the old store is opened: a hub of the released version has no heartbeat, and one that hangs is not heard.
+///
+/// # Errors
+/// Somebody has the file open. Whatever else is wrong with it is told when it is opened.
+pub async fn nobody_has(from: &str) -> Result<(), Error> {
+    if sqlite::file(from).is_none() {
+        return Ok(());
+    }
+    let Ok(mut connection) = health::connect(from, LIMIT).await else { return Ok(()) };
+    let alone = "PRAGMA busy_timeout = 1000; PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE; COMMIT";
+    let tried = sqlx::query(alone).execute(&mut connection).await;
+    let _ = connection.close().await;
+    match tried.map_err(Error::from) {
+        Err(Error::Taken(_)) => Err(unfit("a hub or another program has the old store open", "stop it first")),
+        _ => Ok(()),
+    }
+}
+
+/// The file that lies beside a store that has moved.
+fn mark(url: &str) -> Option<PathBuf> {
+    let file = sqlite::file(url)?;
+    let mut name = file.canonicalize().ok()?.into_os_string();
+    name.push(".moved");
+    Some(name.into())
+}
+
+/// Marks the old store. A hub that went on with it would read files and put them away, of which the new one never learns.
+///
+/// # Errors
+/// The mark cannot be written.
+pub fn leave(from: &str) -> std::io::Result<()> {
+    let text = "This store has moved to PostgreSQL. No hub opens it while this file is here.\n";
+    mark(from).map_or(Ok(()), |mark| std::fs::write(mark, text))
+}
+
+/// Refuses a store that [`leave`] has marked.
+///
+/// # Errors
+/// It has moved.
+pub fn not_left(url: &str) -> Result<(), Error> {
+    let Some(mark) = mark(url).filter(|mark| mark.exists()) else { return Ok(()) };
+    let hint = format!("set `store.url` to the new database; to go back to the old store, remove `{}`", mark.display());
+    Err(unfit("this store has moved to PostgreSQL", &hint))
+}
 
 /// Moves everything and says how many rows there were.
 ///

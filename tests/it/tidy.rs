@@ -206,7 +206,7 @@ const MAY: &[(&str, &str)] = &[
     ("store::tx", "turns"),
     ("store::control", "ledger"),
     ("store::reseal", "ledger"),
-    ("store::transfer", "process"),
+    ("store::transfer", "health process"),
     ("web::console", "api"),
 ];
 

@@ -75,8 +75,17 @@ async fn a_pilot_moves_to_postgresql_and_goes_on_there() {
     };
     let missing = program::run(&["migrate", "--from", "sqlite:///no/such/hub.db", "--to", &new]);
     assert!(missing.code == Some(1) && missing.stderr.contains("CH-8001"), "{}", missing.stderr);
+    // As a hub of the first version: it has the file open, and says nowhere that it lives.
+    let running = store::Store::open(&old).await.unwrap();
+    running.read("SELECT system FROM handed_over LIMIT 1", &[]).await.unwrap();
+    let early = expect(1, &["migrate", "--from", &old, "--to", &new]).stderr;
+    assert!(early.contains("has the old store open"), "{early}");
+    running.close().await;
     let moved = expect(0, &["migrate", "--from", &old, "--to", &new]).stdout;
     assert!(moved.contains("the books are the same"), "{moved}");
+    let forgotten = expect(1, &["books", "--data", data.to_str().unwrap()]).stderr;
+    assert!(forgotten.contains("has moved to PostgreSQL"), "{forgotten}");
+    std::fs::remove_file(data.join("hub.db.moved")).unwrap();
     let again = program::run(&["migrate", "--from", &old, "--to", &new]);
     assert!(again.code == Some(1) && again.stderr.contains("CH-8005"), "{}", again.stderr);
 

@@ -43,6 +43,9 @@ pub(super) fn check(config: &Config, pre: bool) -> Check {
 }
 
 async fn look(url: &str, connections: u32, pre: bool) -> Seen {
+    if let Err(error) = store::transfer::not_left(url) {
+        return Finding::fault(Database, &error.fault()).into();
+    }
     let shown = without_secrets(url);
     match look_twice(url).await {
         Err(Trouble::NoFile) if pre => {
