@@ -35,5 +35,5 @@ mod validity;
 pub mod watch;
 
 pub use digest::{KEYS, plans as digests};
-pub use open::{Hub, Plans, Secrets, agreements, connected, good_agreements, person_index, registry};
+pub use open::{Hub, Plans, Secrets, agreements, connected, good_agreements, own_keys, person_index, registry};
 pub use parts::depths;

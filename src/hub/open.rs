@@ -22,7 +22,7 @@ use bus::{
     rabbit::{RabbitBus, RabbitOptions},
     watched::{Departures, Watched},
 };
-use people::identity::{IdentityKeys, StoreIndex, link::Model};
+use people::identity::{IdentityKeys, StoreIndex, keys::WRONG_KEY, link::Model};
 use pipeline::attempt::probe::{Child, TIME_LIMIT};
 use store::{Store, process::Process};
 
@@ -171,7 +171,7 @@ impl Hub {
     /// Opens and migrates the store, connects the bus and declares its queues.
     pub async fn open(mut config: Config, file: Option<&Path>) -> Result<Arc<Self>, Vec<Fault>> {
         private::keep(&config.hub.data, &config.inbox()).map_err(|error| vec![unusable(&config.hub.data, &error)])?;
-        let keys = Keys::load_or_create(&config.key_file()).map_err(|fault| vec![fault])?;
+        let keys = Box::pin(own_keys(&config)).await.map_err(|fault| vec![fault])?;
         let mut plans = Plans::load(&config, &keys, Secrets::Required)?;
         let left_out = |name: &String| {
             let loaded = plans.adapters.iter().any(|spec| spec.slug.as_str() == name);
@@ -218,6 +218,22 @@ impl Hub {
             sandbox: OnceLock::new(),
         }))
     }
+}
+
+/// The keys of a hub; fresh ones for a new store alone. Beside an old one they would be taken for its own, and copied over the good copy.
+///
+/// # Errors
+/// The key file cannot be read or made, or is missing and the store was made with one.
+pub async fn own_keys(config: &Config) -> Result<Keys, Fault> {
+    let file = config.key_file();
+    if matches!(file.try_exists(), Ok(false)) && store::health::has_keys(&config.store_url(), Duration::from_secs(5)).await {
+        // Another process of a new hub may have made both meanwhile.
+        return Keys::load(&file).map_err(|_| {
+            let fault = Fault::new(WRONG_KEY, "there is no key file, and the store was made with one");
+            fault.in_file(file.display().to_string()).hint("restore it from its copy, or give `keys.file`")
+        });
+    }
+    Keys::load_or_create(&file)
 }
 
 fn unusable(data: &Path, error: &std::io::Error) -> Fault {

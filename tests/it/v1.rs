@@ -29,6 +29,12 @@ async fn a_hub_of_the_first_version_goes_on_where_it_was_killed() {
     let folder = data.to_str().unwrap();
     let before = program::run(&["books", "-o", "json", "--data", folder]);
     assert!(before.stdout.contains("received"), "a store that nobody has migrated yet: {}{}", before.stdout, before.stderr);
+    // A lost key file was made anew, and looked like the right one from then on.
+    let (keys, away) = (data.join("keys.toml"), dir.path().join("keys.toml"));
+    std::fs::rename(&keys, &away).unwrap();
+    let refused = expect(1, &["serve", "--once", "--data", folder]).stderr;
+    assert!(refused.contains("CH-5002") && !keys.exists(), "{refused}");
+    std::fs::rename(&away, &keys).unwrap();
 
     expect(0, &["demo", "--persons", "400", "--seed", "7", "--once", "--data", folder]);
     let books = program::books(&data);

@@ -15,7 +15,6 @@ use affairs::settle::{
     policy::Policy,
 };
 use base::{
-    config::keys::Keys,
     domain::date,
     error::{Fault, Faults},
     json::{self, Limits},
@@ -65,7 +64,7 @@ pub(super) fn policy(global: &Global) -> anyhow::Result<Policy> {
 pub(super) async fn open(global: &Global) -> anyhow::Result<Desk> {
     let config = global.config()?;
     std::fs::create_dir_all(&config.hub.data).with_context(|| config.hub.data.display().to_string())?;
-    let keys = Keys::load_or_create(&config.key_file())?;
+    let keys = Box::pin(hub::own_keys(&config)).await?;
     let store = Store::open_with(&config.store_url(), config.store.connections).await.map_err(|error| error.fault())?;
     store.migrate().await.map_err(|error| error.fault())?;
     Ok(Desk::new(store, keys, Arc::new(policy(global)?)))
