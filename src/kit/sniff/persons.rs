@@ -8,10 +8,16 @@ use base::domain::{
 
 /// Last characters of words that begin like a name: 金额, 方式, 周期, 常住地址, 文化程度, 曾用名, 高龄津贴.
 const WORDS: &str = "额式期址度位别码号称型数名贴围案务地间因态级类况员费证化";
+/// Words that are no name, alone or before a second one: 高龄老人, 常住人口. With one character more they may be: 孙子涵.
+const FIRST_WORDS: &str = "高龄 常住 常用 金融 金额 余额 万元 康复 任职 周岁 文化 文件 方言 顾问 孙子 孙女";
+/// Ends of what heads a column of names, in capitals: 申请人, 户主, 救助对象.
+const CAPTIONS: [&str; 10] = ["人", "主", "者", "员", "对象", "儿童", "名字", "XM", "NAME", "XINGMING"];
 
 /// Whether a text looks like the name of a person, and not like a word.
 pub fn is_person(text: &str) -> bool {
-    is_name(text) && !text.ends_with(|last: char| WORDS.contains(last))
+    let is_word =
+        || text.chars().count() != 3 && !text.contains('·') && FIRST_WORDS.split(' ').any(|word| text.starts_with(word));
+    is_name(text) && !text.ends_with(|last: char| WORDS.contains(last)) && !is_word()
 }
 
 /// Whether it has such a name, as `郭小军(子)` and `/data/郭小军` do.
@@ -28,9 +34,23 @@ pub(super) fn above_persons(rows: &[Vec<String>]) -> &[Vec<String>] {
         let is_sex = |at: usize| !has_both && rows.get(row + 1).is_none_or(|below| below.get(at).is_some_and(is_word));
         let mut cells = rows[row].iter().enumerate();
         cells.any(|(at, cell)| ResidentId::parse(cell).is_ok() || matches!(cell.as_str(), "男" | "女") && is_sex(at))
-            || is_header(&rows[row]) && !has_usual_name(&rows[row]) && is_like_others(&rows[row], rows)
+            || is_header(&rows[row])
+                && !has_usual_name(&rows[row])
+                && !heads_names(&rows[row], &rows[row + 1..])
+                && is_like_others(&rows[row], rows)
     };
     &rows[..(0..rows.len()).position(tells).unwrap_or(rows.len())]
+}
+
+/// Whether a row has a word for a person above the first column of names. In a later one it may be a value: 本人 among agents.
+fn heads_names(row: &[String], below: &[Vec<String>]) -> bool {
+    let has_names = |at: usize| {
+        let column = below.iter().filter_map(|other| other.get(at)).filter(|other| !other.is_empty());
+        column.clone().filter(|other| is_person(&nfkc(other))).count() * 2 >= column.count().max(1)
+    };
+    let Some(first) = (0..row.len()).position(has_names) else { return false };
+    let is_named = row[..=first].iter().any(|cell| is_person(&nfkc(cell)));
+    !is_named && CAPTIONS.iter().any(|caption| row[first].to_uppercase().ends_with(caption))
 }
 
 /// Whether a row of words has a cell like the others of its column: a name among names, `A001` among `A002`, or a value that comes again.
@@ -50,6 +70,7 @@ fn is_like_others(row: &[String], rows: &[Vec<String>]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use super::has_person;
     use crate::sniff::sniff;
 
     fn header(list: &str) -> String {
@@ -63,11 +84,34 @@ mod tests {
             "郭建军,东村,低保\n何秀兰,西村,五保\n",
             "欧阳建国,tel 138 4311 2345,低保\n何秀兰,tel 138 4311 2346,五保\n",
             "欧阳建国,东村,低保\n何秀兰,西村,低保\n马志强,南村,低保\n",
+            "欧阳建国,本人,低保\n何秀兰,李明,低保\n马志强,王芳,低保\n",
             "R1,郭建军,220171197001010054\nR2,何秀兰,无\n",
         ] {
             assert_eq!(header(list), "F1,F2,F3", "{list}");
         }
         assert_eq!(header("郭建军\n何秀兰\n"), "F1");
+    }
+
+    /// One cell like those below it made a row of the header.
+    #[test]
+    fn a_header_may_have_a_cell_like_its_column() {
+        for list in [
+            "申请人,低保,五保\n郭建军,低保,\n何秀兰,低保,\n马志强,,五保\n",
+            "老人,常住村,1月\n郭建军,王家村,1月\n何秀兰,李家村,2月\n",
+            "ID,XM,T1\n1,郭建军,T1\n2,何秀兰,T2\n",
+            "单位,金融机构\n东村,江苏银行\n西村,江苏银行\n",
+        ] {
+            assert_eq!(header(list), list.lines().next().unwrap());
+        }
+    }
+
+    /// Such a field was left out of a draft, and rows under it were refused.
+    #[test]
+    fn words_of_civil_affairs_are_no_persons() {
+        for text in ["/data/高龄老人", "常住人口", "任职", "补贴(万元)"] {
+            assert!(!has_person(text), "{text}");
+        }
+        assert!(has_person("孙子涵") && has_person("张王丽娜"));
     }
 
     #[test]
