@@ -97,11 +97,10 @@ impl Column {
         }
         let counts =
             |length: usize| have(&|value| value.len() == length && value.starts_with('1') && value.parse::<u64>().is_ok());
-        let is_change = self.hints(UPDATED) || self.hints(CREATED);
         match () {
             () if !self.hints(MOMENT) || self.hints(DURATION) => None,
             () if counts(13) => Some("unix_ms"),
-            () => (counts(10) && (is_change || !self.hints(TIME_OR_PHONE))).then_some("unix"),
+            () => (counts(10) && !self.hints(MOBILE)).then_some("unix"),
         }
     }
 
@@ -136,8 +135,8 @@ const DAY: Hint = Hint(&["RQ", "DATE", "日期", "RIQI"], &["RQ"]);
 const MOMENT: Hint =
     Hint(&["TIME", "GMT", "时间", "日期", "SHIJIAN"], &["SJ", "RQ", "DATE", "EDAT", "_AT", "MODIFIED", "UPDATED", "CREATED"]);
 const DURATION: Hint = Hint(&["TIMEOUT"], &["RUNTIME", "RUN_TIME", "LIFETIME", "COSTTIME", "COST_TIME", "TIMES"]);
-/// 时间 and 手机 have the same initials.
-const TIME_OR_PHONE: Hint = Hint(&[], &["SJ"]);
+/// 手机 has the initials of 时间: here behind 联系, 联系人 and 本人.
+const MOBILE: Hint = Hint(&[], &["LXSJ", "LXRSJ", "BRSJ"]);
 const LINE: Hint = Hint(&["序号", "行号", "顺序号", "XUHAO"], &[]);
 const PERHAPS_LINE: Hint = Hint(&["XH", "NO", "#"], &[]);
 const NUMBER: Hint = Hint(&["SFZ", "IDCARD", "ID_CARD", "ID_NO", "ID_NUM", "身份证", "身份号", "证件号", "SHENFEN"], &["ZJHM"]);
@@ -357,6 +356,7 @@ mod tests {
             ("CSRQ", ["19600101", "19900101"], None),
             ("birthNo", ["220123456", "220123457"], None),
             ("GXSJ", ["1499043605", "1499043606"], Some("unix")),
+            ("SWSJ", ["1499043605", "1499043606"], Some("unix")),
             ("addtime", ["1499043605", "1499043606"], Some("unix")),
             ("LXSJ", ["1384311234", "1384311235"], None),
             ("runtime", ["1234567890", "1034567891"], None),
