@@ -18,7 +18,8 @@ const DEEPEST: usize = 3;
 const SIZES: [&str; 4] = ["size", "limit", "rows", "perpage"];
 const LENGTHS: [&str; 4] = ["length", "per", "take", "maxresultcount"];
 /// Names of the parameter for the rows that are passed over. `start` may as well be a day, unless it is 0.
-const OFFSETS: [&str; 5] = ["offset", "skip", "skipcount", "startrow", "startindex"];
+const OFFSETS: [&str; 3] = ["offset", "skip", "skipcount"];
+const STARTS: [&str; 2] = ["startrow", "startindex"];
 
 /// Asks once, as the address says. `shown` is its path with variables in place of their values: faults and the object are named by it.
 ///
@@ -47,7 +48,9 @@ fn paging(url: &Url) -> toml::Table {
         .or_else(|| take(&mut pairs, |name, size| LENGTHS.contains(&name) && (1..=1000).contains(&size)));
     let page = take(&mut pairs, |name, _| name.contains("page") && !is_size(name))
         .or_else(|| take(&mut pairs, |name, _| name == "current"));
-    let is_offset = |name: &str, rows: i64| OFFSETS.contains(&name) || (name == "start" && rows == 0 && size.is_some());
+    // Without a size a start goes with an end, which would stay in the path: all behind the first page would be empty.
+    let is_start = |name: &str, rows: i64| size.is_some() && (STARTS.contains(&name) || (name == "start" && rows == 0));
+    let is_offset = |name: &str, rows: i64| OFFSETS.contains(&name) || is_start(name, rows);
     let mut options = toml::Table::new();
     if let Some((name, first)) = page {
         options.insert("page".to_owned(), name.into());
@@ -138,6 +141,7 @@ mod tests {
             let expected: toml::Table = format!("{expected}\npage_size = 20").parse().unwrap();
             assert_eq!(paging(&format!("http://host/a?{query}").parse().unwrap()), expected);
         }
+        assert!(!paging(&"http://host/a?startRow=1&endRow=20".parse().unwrap()).contains_key("offset"));
     }
 
     #[test]
