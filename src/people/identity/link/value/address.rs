@@ -64,7 +64,9 @@ impl Address {
         let (place, town) = place_of(&parts, !numbers.is_empty());
         let mut digits = numbers.split(|c: char| !c.is_ascii_alphanumeric()).filter(|digits| !digits.is_empty());
         let value = |digits: &str| hash(digits.trim_start_matches('0'));
-        let door = digits.next().filter(|_| place != 0).map_or(0, |digits| join(place, value(digits)));
+        // Each stage of an estate counts its houses from 1.
+        let houses = parts.last().filter(|part| is_stage(part)).map_or(place, |stage| join(place, hash(*stage)));
+        let door = digits.next().filter(|_| place != 0).map_or(0, |digits| join(houses, value(digits)));
         // In a village the first number is that of a group of houses.
         let is_group = numbers.trim_start_matches(|c: char| c.is_ascii_digit()).starts_with(['组', '社', '队']);
         let room = if is_group { digits.next() } else { digits.next_back().filter(|digits| digits.len() >= 3) };
@@ -182,8 +184,7 @@ fn place_of(parts: &[&str], has_house: bool) -> (u64, u16) {
     let (last, before) = match parts {
         // 前进村委会 is 前进村.
         [before @ .., village, "委会" | "民委员会"] => (village, before),
-        // Every large estate has a 二期.
-        [before @ .., estate, stage] if stage.ends_with('期') && stage.chars().count() <= 2 => (estate, before),
+        [before @ .., estate, stage] if is_stage(stage) => (estate, before),
         [before @ .., last] => (last, before),
         [] => return (0, 0),
     };
@@ -195,10 +196,14 @@ fn place_of(parts: &[&str], has_house: bool) -> (u64, u16) {
     (hash(name), town.map_or(0, |town| town_of(town)))
 }
 
-/// By the last two characters of its name: many a township has become a town, and a county may stand before it without its 县.
+/// Many a township has become a town, and a county may stand before it without its 县.
 fn town_of(part: &str) -> u16 {
-    let mut name = part.trim_end_matches(['镇', '乡']).chars().rev();
-    short(hash(&[name.next(), name.next()]))
+    short(hash(place::behind_county(part.trim_end_matches(['镇', '乡']))))
+}
+
+/// 二期: every large estate has one.
+fn is_stage(part: &str) -> bool {
+    part.ends_with('期') && part.chars().count() <= 2
 }
 
 /// Cuts after each ending; a name has two characters at least, so that `大街`, `街道` and `社区` end once.
@@ -311,7 +316,9 @@ mod tests {
         for group in ["第三村民小组", "第3村民小组", "三村民组", "第三组", "第3组", "3小组"] {
             assert_eq!(read(&format!("榆树市大岭镇双井村{group}")), read("榆树市大岭镇双井村3组"), "{group}");
         }
-        assert_eq!(read("南关区阳光小区二期3栋501").door, read("南关区阳光小区3栋501").door);
+        assert_eq!(read("南关区阳光小区二期3栋501").place, read("南关区阳光小区3栋501").place);
+        assert_ne!(read("南关区阳光小区二期3栋501").door, read("南关区阳光小区一期3栋501").door);
+        assert_ne!(read("梨树县孤家子镇新立村").town, read("梨树县三家子镇新立村").town);
         assert_ne!(read("榆树市大岭镇敬老院").town, read("榆树市新立镇敬老院").town);
         assert_eq!(read("榆树五棵树镇中心街3号").town, read("榆树市五棵树乡中心街3号").town);
     }

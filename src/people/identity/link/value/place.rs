@@ -111,6 +111,12 @@ pub(super) fn behind_province(address: &str) -> &str {
     address.strip_prefix("吉林").filter(is_prefecture_first).unwrap_or(address)
 }
 
+/// The name of a town without the county that stands before it: 五棵树 of 榆树五棵树. 榆树沟 is a name by itself.
+pub(super) fn behind_county(town: &str) -> &str {
+    let mut counties = first_two(town).and_then(|start| places().counties.get(start)).into_iter().flatten();
+    counties.find_map(|county| town.strip_prefix(*county)).filter(|rest| rest.chars().nth(1).is_some()).unwrap_or(town)
+}
+
 /// The county behind a prefecture, each with or without the word for its kind, and what follows.
 pub(super) fn spoken(address: &str) -> Option<(&'static str, &str)> {
     let places = places();
