@@ -34,7 +34,7 @@ pub(super) const VAGUE: Level = 4;
 /// The worst level at which two dates may be one day that was written down wrongly.
 pub(super) const NEAR: Level = 5;
 /// The level of dates that have the year in common.
-const YEAR: Level = 6;
+pub(super) const YEAR: Level = 6;
 /// The level of dates that have nothing in common.
 const FAR: Level = 7;
 /// The level of addresses with one house number.

@@ -2,12 +2,12 @@
 
 use super::{
     compare::{self, Level, SWAPPED, compare, levels},
-    guard::{DROPPED, HOMOPHONE, LETTERS, LOOK_ALIKE, ONE_CHARACTER, VAGUE},
+    guard::{DROPPED, HOMOPHONE, LETTERS, LOOK_ALIKE, NEAR, ONE_CHARACTER, VAGUE, YEAR},
     model::Weights,
     profile::Holds,
     rules::{Field, MOST_FIELDS, Rules, Speaks},
     terms::Terms,
-    value::{Day, Kind, Value},
+    value::{Day, Kind, Value, date::FAR_DAYS},
 };
 use crate::identity::number::Class;
 
@@ -139,6 +139,9 @@ impl Judge {
                 {
                     level = 0;
                 }
+                if level == VAGUE {
+                    level = self.against_midyear([left, right], one, other).unwrap_or(level);
+                }
                 let level = field.fold[usize::from(level)];
                 let own =
                     || if field.kind == Kind::Name { [one.givers(place, left), other.givers(place, right)] } else { [0; 2] };
@@ -156,6 +159,15 @@ impl Judge {
             _ => false,
         };
         self.number.is_some_and(|number| one.each(number).any(gives) || other.each(number).any(gives))
+    }
+
+    /// The level of two days of one year, if one is a 1 July that a number gives: that is no filling, and the other is another day.
+    fn against_midyear(&self, [left, right]: [&Value; 2], one: &impl Holds, other: &impl Holds) -> Option<Level> {
+        let (Value::Date(first), Value::Date(second)) = (left, right) else { return None };
+        let (given, vague, exact) = if first.is_vague() { (left, first, second) } else { (right, second, first) };
+        let days = (vague.date()? - exact.date()?).whole_days().abs();
+        let is_real = vague.month == 7 && !exact.is_vague() && self.is_born(given, one, other);
+        is_real.then_some(if days <= FAR_DAYS { NEAR } else { YEAR })
     }
 
     /// Whether a good number has the birthday that somebody without a number gives, whatever stands beside it: often the lunar day.
