@@ -183,9 +183,9 @@ async fn what_vanished_is_deleted_and_nothing_newer(db: Db) {
     // Read again, nothing more comes.
     cards_of.read().await;
     assert_eq!(cards_of.events().await.len(), events.len());
-    // The bytes of an earlier file under the name of another day were passed over. Once more under that name they are a repeat.
-    for _ in 0..2 {
-        cards_of.put("delta20170703.csv", ["C00100,100,A".to_owned(), "C00003,100,D".to_owned()]);
+    // The bytes of an earlier file under the name of another day were passed over. Once more, or as a copy, they are a repeat.
+    for name in ["delta20170703.csv", "delta20170703.csv", "delta20170703 (1).csv", "delta_copy.csv"] {
+        cards_of.put(name, ["C00100,100,A".to_owned(), "C00003,100,D".to_owned()]);
         cards_of.read().await;
         assert_eq!(cards_of.events().await.len(), events.len() + 4);
     }

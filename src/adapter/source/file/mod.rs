@@ -30,6 +30,7 @@ pub mod archive;
 mod away;
 mod finish;
 pub mod folder;
+mod name;
 mod reader;
 pub mod remote;
 pub mod sheets;

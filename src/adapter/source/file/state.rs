@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::folder::Stamp;
+use super::{folder::Stamp, name};
 use crate::source::Position;
 use base::{clock, envelope::System, error::Fault};
 use store::{Arg, Error, Store};
@@ -84,7 +84,7 @@ impl State {
     /// What a full load of this file is known by.
     pub fn load(&self) -> String {
         match self.turn {
-            0 => self.digest.clone(),
+            0 => self.digest.split('/').next().unwrap_or_default().to_owned(),
             turn => hex::encode(Sha256::digest(format!("{}~{turn}", self.digest))),
         }
     }
@@ -132,14 +132,15 @@ pub struct Seen {
 }
 
 impl Seen {
-    /// What a file is known by: the digest of its content. Where names count and that content first came under another one, the
-    /// digest of name and content stands before it.
+    /// What a file is known by: the digest of its content. Where names count and that content first came under the name of another
+    /// day or place, the digest of both stands before it.
     pub async fn digest(&self, file: &str, content: &str) -> Result<String, Error> {
         let sql = "SELECT file FROM file_seen WHERE system = $1 AND object = $2 AND digest = $3";
-        if self.name_counts && self.store.read(sql, &self.key(content)).await?.iter().any(|first| first.str(0) != file) {
-            return Ok(format!("{}/{content}", hex::encode(Sha256::digest(format!("{content} {file}")))));
-        }
-        Ok(content.to_owned())
+        let first = if self.name_counts { self.store.read(sql, &self.key(content)).await? } else { Vec::new() };
+        Ok(match first.first().and_then(|first| name::news(file, first.str(0))) {
+            Some(news) => format!("{}/{content}", hex::encode(Sha256::digest(format!("{content} {news}")))),
+            None => content.to_owned(),
+        })
     }
 
     /// How often a content has come back; none if it was never read.

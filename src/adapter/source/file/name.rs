@@ -1,0 +1,56 @@
+//! What the name of a file says beside its content: days, weeks, months and counties, which are numbers of six digits or more.
+//! Whatever else differs between two names is how a copy is called, and a program may date that by the day on which it is read.
+
+/// The numbers by which a name tells of another day or place than the `first` name of the same content; none for a copy.
+pub(super) fn news(name: &str, first: &str) -> Option<String> {
+    let (mut own, first) = (numbers(name), numbers(first));
+    if !first.is_empty() {
+        // What is added behind them is the time of copying.
+        own.truncate(first.len());
+    }
+    (!first.starts_with(&own)).then(|| own.join(" "))
+}
+
+/// `2017-07-01` and `2017年7月1日` are `20170701`; the counters of `201707_1` and `2017-07(1)` are no days.
+fn numbers(name: &str) -> Vec<String> {
+    let name = name.replace(['(', '（'], "  ");
+    let (mut numbers, mut number, mut is_parted) = (Vec::new(), String::new(), false);
+    for part in name.split(|sign: char| !sign.is_ascii_digit()) {
+        is_parted = matches!((number.len(), part.len(), is_parted), (4, 1 | 2, _) | (6, 2, _) | (6, 1, true));
+        if !is_parted {
+            numbers.push(std::mem::take(&mut number));
+        } else if part.len() == 1 {
+            number.push('0');
+        }
+        number.push_str(part);
+    }
+    numbers.push(number);
+    numbers.retain(|number| number.len() >= 6);
+    numbers
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_says_nothing_new() {
+        for first in ["GL_delta", "GL_delta20170701", "GL_delta_2017-07", "JC_220102_201707"] {
+            for end in [".CSV", " (1).csv", "(12).csv", "_copy.csv", " - 副本 (2).csv"] {
+                assert_eq!(news(&format!("{first}{end}"), &format!("{first}.csv")), None, "{first}{end}");
+            }
+        }
+        for name in ["gl_201707.csv", "GL_201707_1.csv", "GL_2017-07.csv", "GL_201707_20170805.csv", "GL_again.csv"] {
+            assert_eq!(news(name, "GL_201707.csv"), None, "{name}");
+        }
+    }
+
+    #[test]
+    fn another_day_or_county_is_news_however_it_is_written() {
+        for name in ["d20170703.csv", "d20170703 (1).csv", "d2017-07-03.csv", "2017年7月3日.csv", "d20170703_153012.csv"] {
+            assert_eq!(news(name, "d20170701.csv").as_deref(), Some("20170703"), "{name}");
+        }
+        assert_eq!(news("JC_220103_201707.xls", "JC_220102_201707.xls").as_deref(), Some("220103 201707"));
+        assert_eq!(news("d20170703.csv", "d.csv").as_deref(), Some("20170703"), "the name was mended");
+    }
+}
