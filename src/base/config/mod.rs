@@ -270,6 +270,7 @@ impl Config {
         }
         config.paths.look_in(Path::new(SYSTEM), !Path::new(".").exists());
         let mut faults = config.senseless(file);
+        faults.extend(config.misplaced_store());
         faults.extend(workday::load(&config.paths.workdays).err().into_iter().flatten());
         if faults.is_empty() { Ok(config) } else { Err(faults) }
     }
@@ -305,6 +306,14 @@ impl Config {
         ];
         let wrong = rules.into_iter().filter(|(wrong, ..)| *wrong);
         wrong.map(|(_, key, expected)| bad(&format!("`{key}` does not make sense"), file).expected(expected)).collect()
+    }
+
+    /// A hub would begin anew beside its old keys and bus.
+    fn misplaced_store(&self) -> Option<Fault> {
+        let there = sqlite::misplaced(&self.hub.data.join("hub.db")).filter(|_| self.store.url.is_empty())?;
+        let what = format!("the data folder has no store: an earlier version put it at `{}`", there.display());
+        let hint = "stop the hub and move it into the data folder, with its `-wal` file; if it is another hub's, name the data folder without `..` and `%`";
+        Some(Fault::new(BAD_CONFIG, what).hint(hint))
     }
 
     /// URL of the store, with the default filled in.

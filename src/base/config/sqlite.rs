@@ -31,6 +31,13 @@ pub fn file(url: &str) -> Option<PathBuf> {
     String::from_utf8(bytes).ok().map(PathBuf::from)
 }
 
+/// The store that the released version made elsewhere for a `missing` file, whose path it read as a URL.
+pub(super) fn misplaced(missing: &Path) -> Option<PathBuf> {
+    let read = ::url::Url::parse(&format!("sqlite://{}", missing.display())).ok()?;
+    // In this order: mostly both are one file, which another process may be making.
+    file(read.as_str()).filter(|there| there.is_file() && !missing.exists())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

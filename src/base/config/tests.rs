@@ -12,6 +12,21 @@ fn load(text: &str) -> Result<Config, Vec<Fault>> {
     Config::load(Some(&path), None)
 }
 
+/// The hub started on an empty store.
+#[test]
+fn a_store_that_an_earlier_version_put_elsewhere_is_not_left_behind() {
+    let dir = tempfile::tempdir().unwrap();
+    let (data, there) = (dir.path().join("a%20b"), dir.path().join("a b"));
+    std::fs::create_dir(&data).unwrap();
+    std::fs::create_dir(&there).unwrap();
+    assert!(Config::load(None, Some(&data)).is_ok());
+    std::fs::write(there.join("hub.db"), "").unwrap();
+    let faults = Config::load(None, Some(&data)).unwrap_err();
+    assert!(faults[0].to_string().contains("a b/hub.db"), "{faults:?}");
+    std::fs::write(data.join("hub.db"), "").unwrap();
+    assert!(Config::load(None, Some(&data)).is_ok());
+}
+
 #[test]
 fn a_file_lies_over_the_defaults_and_a_flag_over_the_file() {
     let config = load("[hub]\ndata = \"from-file\"\n[router]\nlinger = \"1s\"\n[env]\nBANK_SECRET = \"s\"").unwrap();
