@@ -52,7 +52,8 @@ pub async fn nobody_has(from: &str) -> Result<(), Error> {
 /// The file that lies beside a store that has moved.
 fn mark(url: &str) -> Option<PathBuf> {
     let file = sqlite::file(url)?;
-    let mut name = file.canonicalize().ok()?.into_os_string();
+    // The mark outlasts the file.
+    let mut name = file.canonicalize().unwrap_or(file).into_os_string();
     name.push(".moved");
     Some(name.into())
 }

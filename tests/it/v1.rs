@@ -91,6 +91,9 @@ async fn a_pilot_moves_to_postgresql_and_goes_on_there() {
     assert!(moved.contains("the books are the same"), "{moved}");
     let forgotten = expect(1, &["books", "--data", data.to_str().unwrap()]).stderr;
     assert!(forgotten.contains("has moved to PostgreSQL"), "{forgotten}");
+    // Once the old file was cleared away, an empty one was made in its place.
+    std::fs::write(data.join("gone.db.moved"), "").unwrap();
+    assert!(store::Store::open(&base::config::sqlite::url(&data.join("gone.db"))).await.is_err());
     std::fs::remove_file(data.join("hub.db.moved")).unwrap();
     let again = program::run(&["migrate", "--from", &old, "--to", &new]);
     assert!(again.code == Some(1) && again.stderr.contains("CH-8005"), "{}", again.stderr);
