@@ -9,7 +9,7 @@ use std::{
 use super::{alive, retention, sandbox::Sandbox, tables};
 use adapter::spec::{self, AdapterSpec};
 use base::{
-    config::{BAD_CONFIG, BusKind, Config, keys::Keys},
+    config::{BAD_CONFIG, BusKind, Config, keys::Keys, sqlite},
     domain::codes::CodeLists,
     error::{Code, Fault},
     govern::{Agreements, Known, kept::Kept, keys::GovernKeys},
@@ -223,10 +223,10 @@ impl Hub {
 /// The keys of a hub; fresh ones for a new store alone. Beside an old one they would be taken for its own, and copied over the good copy.
 ///
 /// # Errors
-/// The key file cannot be read or made, or is missing and the store was made with one.
+/// The key file cannot be read or made, or is missing and the store was made with one or cannot be asked.
 pub async fn own_keys(config: &Config) -> Result<Keys, Fault> {
     let file = config.key_file();
-    if matches!(file.try_exists(), Ok(false)) && store::health::has_keys(&config.store_url(), Duration::from_secs(5)).await {
+    if matches!(file.try_exists(), Ok(false)) && has_keys(&config.store_url()).await.map_err(|error| error.fault())? {
         // Another process of a new hub may have made both meanwhile.
         return Keys::load(&file).map_err(|_| {
             let fault = Fault::new(WRONG_KEY, "there is no key file, and the store was made with one");
@@ -234,6 +234,17 @@ pub async fn own_keys(config: &Config) -> Result<Keys, Fault> {
         });
     }
     Keys::load_or_create(&file)
+}
+
+/// Whether a hub has settled its keys in the store; none is made for the question.
+async fn has_keys(url: &str) -> Result<bool, store::Error> {
+    if sqlite::file(url).is_some_and(|file| !file.is_file()) {
+        return Ok(false);
+    }
+    let store = Store::open(url).await?;
+    let rows = store.read_if_there("identity_key_check", "SELECT name FROM identity_key_check WHERE name = 'hmac'", &[]).await;
+    store.close().await;
+    Ok(!rows?.is_empty())
 }
 
 fn unusable(data: &Path, error: &std::io::Error) -> Fault {

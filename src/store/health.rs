@@ -185,12 +185,6 @@ pub(super) async fn ask(url: &str, sql: String, limit: Duration) -> Result<Vec<s
     }
 }
 
-/// Whether a hub has settled its keys in the store; no if that cannot be told.
-pub async fn has_keys(url: &str, limit: Duration) -> bool {
-    let sql = "SELECT name FROM identity_key_check WHERE name = 'hmac'".to_owned();
-    ask(url, sql, limit).await.is_ok_and(|rows| !rows.is_empty())
-}
-
 /// About how long steps take that are not done yet: by the rows that they go through, as the database guesses them.
 ///
 /// # Errors

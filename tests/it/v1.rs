@@ -34,6 +34,12 @@ async fn a_hub_of_the_first_version_goes_on_where_it_was_killed() {
     std::fs::rename(&keys, &away).unwrap();
     let refused = expect(1, &["serve", "--once", "--data", folder]).stderr;
     assert!(refused.contains("CH-5002") && !keys.exists(), "{refused}");
+    // So it was where the store could not be asked.
+    let damaged = dir.path().join("damaged");
+    std::fs::create_dir(&damaged).unwrap();
+    std::fs::write(damaged.join("hub.db"), [7_u8; 8_192]).unwrap();
+    let refused = expect(1, &["serve", "--once", "--data", damaged.to_str().unwrap()]).stderr;
+    assert!(refused.contains("CH-8002") && !damaged.join("keys.toml").exists(), "{refused}");
     std::fs::rename(&away, &keys).unwrap();
 
     expect(0, &["demo", "--persons", "400", "--seed", "7", "--once", "--data", folder]);
