@@ -9,6 +9,7 @@ use tempfile::TempDir;
 
 use crate::support::{eventually, postgres::Postgres, script};
 
+mod due;
 mod expiry;
 mod packs;
 mod rows;

@@ -20,7 +20,7 @@ use super::{
 use base::{clock, config::keys::Keys, domain::keyed_hash::KeyedHash};
 use map::MapRuntime;
 use store::{
-    Arg, Error, Rows, Store,
+    Arg, Backend, Error, Rows, Store,
     facts::{alert, look_again},
     ledger::books,
     sealed,
@@ -37,6 +37,14 @@ const LONGEST_REST: Duration = Duration::from_secs(30);
 /// Milliseconds back in which splits of persons are looked for: at the start, and then, as a transaction may end after its time.
 const SPLIT_BEFORE: i64 = 7 * 86_400_000;
 const SPLIT_LATELY: i64 = 600_000;
+/// What changed meanwhile has another time, and stays due.
+const DONE: &str = "UPDATE fact SET due = CAST(value ->> 2 AS BIGINT) FROM {rows} \
+     WHERE fact.object_id = value ->> 0 AND fact.due = CAST(value ->> 1 AS BIGINT)";
+/// So does what a router is changing now, on PostgreSQL: it locks facts in another order and alerts after them, and each would wait
+/// for the other.
+const UNLESS_HELD: &str = " AND EXISTS (SELECT 1 FROM fact f WHERE f.object_id = value ->> 0 FOR NO KEY UPDATE SKIP LOCKED)";
+/// Pause after a batch of which everything stays due.
+const HELD: Duration = Duration::from_millis(100);
 
 /// The rules, and what they need to run.
 pub struct Engine {
@@ -111,11 +119,12 @@ impl Engine {
         alert::outdate(&mut tx, reopened).await?;
         alert::file(&mut tx, &found.alerts.into_values().collect::<Vec<_>>()).await?;
         alert::gone(&mut tx, &gone).await?;
-        // What changed meanwhile has another time, and stays due.
-        let sql = "UPDATE fact SET due = CAST(value ->> 2 AS BIGINT) FROM {rows} \
-                   WHERE fact.object_id = value ->> 0 AND fact.due = CAST(value ->> 1 AS BIGINT)";
-        tx.execute(sql, &[done]).await?;
+        let unless = if tx.backend() == Backend::Postgres { UNLESS_HELD } else { "" };
+        let marked = tx.execute(&format!("{DONE}{unless}"), &[done]).await?;
         tx.commit().await?;
+        if marked == 0 {
+            tokio::time::sleep(HELD).await;
+        }
         if is_whole { Ok(true) } else { Err(sealed::shut()) }
     }
 

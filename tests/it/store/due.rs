@@ -1,0 +1,37 @@
+//! Supervision beside a router, on PostgreSQL.
+
+use std::time::Duration;
+
+use affairs::supervise::engine::Engine;
+use base::{config::keys::Keys, domain::keyed_hash::KeyedHash, envelope::event::stand_in};
+use store::{
+    Backend,
+    facts::{self, Fact},
+};
+
+use super::Db;
+use crate::support::eventually;
+
+/// It waited for the row while it held others, which the router needed next.
+#[tokio::test(flavor = "multi_thread")]
+async fn supervision_passes_over_a_fact_that_a_router_holds() {
+    let db = Db::new(Backend::Postgres).await;
+    let (store, keys, mut event) = (db.open().await, Keys::dry_run(), stand_in(b""));
+    "funeral-record.upsert".clone_into(&mut event.kind);
+    let fact = |object: &str| Fact::of(&event, object, &[object.to_owned()], &KeyedHash::new(b"key")).unwrap();
+    let mut tx = store.begin().await.unwrap();
+    facts::store(&mut tx, &keys, &[fact("a"), fact("b")]).await.unwrap();
+    tx.commit().await.unwrap();
+    let mut router = store.begin().await.unwrap();
+    facts::store(&mut router, &keys, &[fact("b")]).await.unwrap();
+    let engine = Engine::new(store.clone(), Keys::dry_run(), Vec::new());
+    let due = async || store.read("SELECT object_id FROM fact WHERE due > 0", &[]).await.unwrap().len();
+    let goes_on = async {
+        eventually(Duration::from_secs(20), "the free fact is done", async || due().await == 1).await;
+        facts::store(&mut router, &keys, &[fact("a")]).await.unwrap();
+        router.commit().await.unwrap();
+    };
+    let (drained, ()) = tokio::join!(engine.drain(), goes_on);
+    drained.unwrap();
+    assert_eq!(due().await, 0);
+}
