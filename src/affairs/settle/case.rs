@@ -60,8 +60,8 @@ impl Amounts {
     pub fn of_bill(bill: &Map<String, Value>, beside: &[&str]) -> Result<Self, Fault> {
         let (input, at) = match bill.get("input") {
             Some(Value::Object(input)) => (input, "/input"),
-            Some(Value::Null) | None => (bill, ""),
-            Some(_) => return Err(no_object()),
+            Some(other) if has_figure(other) => return Err(no_object()),
+            _ => (bill, ""),
         };
         let amounts: Vec<&str> = FIELDS.iter().flat_map(|(name, alias, ..)| [*name, *alias]).collect();
         let known = [&amounts[..], beside].concat();
@@ -307,13 +307,25 @@ fn no_object() -> Fault {
     Fault::new(BAD_CASE, "the amounts are not an object").at_pointer("/input").expected("an object of amounts")
 }
 
-/// One amount, wherever and under whichever of its names it stands.
+/// Whether there may be money in it: programs write 0, or nothing, into the fields that they do not use.
+pub(super) fn has_figure(value: &Value) -> bool {
+    value.to_string().contains(|c: char| c.is_numeric() && c != '0')
+}
+
+/// One amount, wherever and under whichever of its names it stands. A 0 or a blank beside a figure says nothing.
 fn agreed(inputs: &[&Map<String, Value>], names: [&str; 2], pointer: &str, turned: bool) -> Result<Option<Decimal>, Fault> {
+    let all = inputs.iter().flat_map(|input| names.into_iter().filter_map(move |name| input.get(name)));
+    let mut all: Vec<&Value> = all.filter(|given| !given.is_null()).collect();
+    if !all.iter().copied().all(blank) {
+        all.retain(|given| !blank(given));
+    }
     let mut found = None;
-    for input in inputs {
-        for given in names.into_iter().filter_map(|name| input.get(name)).filter(|given| !given.is_null()) {
-            let this = amount(given, pointer, turned)?;
-            if found.replace(this).is_some_and(|other| other != this) {
+    for given in all {
+        let this = amount(given, pointer, turned)?;
+        match found.filter(|other: &Decimal| !other.is_zero()) {
+            None => found = Some(this),
+            Some(other) if this.is_zero() || this == other => {}
+            Some(_) => {
                 let fault = Fault::new(BAD_AMOUNT, "the amount is given twice, and differently").at_pointer(pointer);
                 return Err(fault.expected("each amount once"));
             }

@@ -26,15 +26,23 @@ async fn a_diagnosis_of_the_insurance_is_admitted(db: Db) {
     let admission = json!({ "visit_no": "Z1", "id_number": number(0), "service": "inpatient", "admit_date": "2017-07-03", "icd10": "I10.x00x002" });
     assert_eq!(side.post(FIRST, "/v1/aid/visits", admission, "v").await.0, 201);
     let bill = json!({ "visit_no": "Z1", "total": "900.00", "in_scope": "900.00", "icd10": "E11.201+N08.3*" });
-    let stranger = json!(220_171_197_001_019_015_i64);
-    for (field, value) in [("service", json!("outpatient_chronic")), ("admit_date", json!("2018-01-02")), ("id_number", stranger)]
-    {
+    let stranger = json!(220_171_197_001_010_053_i64);
+    for (field, value) in [
+        ("service", json!("outpatient_chronic")),
+        ("admit_date", json!("2018-01-02")),
+        ("admit_date", json!(20_180_102)),
+        ("id_number", stranger),
+    ] {
         let mut other = bill.clone();
+        let key = format!("{field}-{}", value.is_string());
         other[field] = value;
-        let (status, told) = side.post(FIRST, "/v1/aid/settlements", other, field).await;
+        let (status, told) = side.post(FIRST, "/v1/aid/settlements", other, &key).await;
         assert!(status == 422 && told.to_string().contains(&format!("/{field}")), "{status} {told}");
     }
-    assert_eq!(side.post(FIRST, "/v1/aid/presettlements", bill.clone(), "p").await.0, 200);
+    let mut numbers = bill.clone();
+    numbers["admit_date"] = json!(20_170_703);
+    numbers["discharge_date"] = json!(20_170_710);
+    assert_eq!(side.post(FIRST, "/v1/aid/presettlements", numbers, "p").await.0, 200);
     assert_eq!(side.post(FIRST, "/v1/aid/settlements", bill, "s").await.0, 201);
     let sql = "SELECT object_id FROM fact WHERE dataset = 'medical-settlement'";
     let is_record = async || side.running.hub.store.read(sql, &[]).await.unwrap().len() == 1;
@@ -47,13 +55,20 @@ fn an_amount_beside_the_others_counts() {
     let bill = json!({ "basic_pay": "500.00", "input": { "total": "1000.00", "in_scope": "1000.00" } });
     let amounts = affairs::settle::case::Amounts::of_bill(bill.as_object().unwrap(), &[]).unwrap();
     assert_eq!([amounts.basic_pay, amounts.total], [500.into(), 1000.into()]);
-    // Nobody can say which of two amounts holds.
-    for (field, value) in
-        [("hifp_pay", json!("0.00")), ("input", json!({ "basic_pay": 0 })), ("input", json!([{ "basic_pay": 500 }]))]
-    {
+    // Nobody can say which of two figures holds; what is 0 or blank beside a figure is none.
+    for (field, value, taken) in [
+        ("hifp_pay", json!("400.00"), false),
+        ("input", json!({ "basic_pay": 400 }), false),
+        ("input", json!([{ "basic_pay": 500 }]), false),
+        ("hifp_pay", json!("0.00"), true),
+        ("hifp_pay", json!(""), true),
+        ("input", json!({ "basic_pay": 0 }), true),
+        ("input", json!([]), true),
+    ] {
         let mut bill = json!({ "total": "1000.00", "in_scope": "1000.00", "basic_pay": "500.00" });
         bill[field] = value;
-        assert!(affairs::settle::case::Amounts::of_bill(bill.as_object().unwrap(), &["input"]).is_err(), "{bill}");
+        let read = affairs::settle::case::Amounts::of_bill(bill.as_object().unwrap(), &["input"]);
+        assert_eq!(read.ok().map(|amounts| amounts.basic_pay), taken.then_some(amounts.basic_pay), "{bill}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! Pre-settling, settling, reversing and asking, by visit.
 
+use rust_decimal::Decimal;
 use serde_json::{Map, Value, json};
 
 use super::{
@@ -9,7 +10,7 @@ use super::{
 };
 use crate::settle::{
     BAD_DAY,
-    case::{Amounts, amount},
+    case::{Amounts, amount, has_figure, plain},
     desk::{
         Error, NOT_FOUND, Request, Settlement,
         request::{bad, seq, text},
@@ -75,11 +76,6 @@ impl Window {
     /// The bill of a visit, with what the registration knows of the patient.
     async fn request(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Request, Error> {
         let (amounts, seq) = (Amounts::of_bill(given, &BESIDE)?, seq(given)?);
-        // As anything but a text they would not be held against the visit.
-        let is_odd = |field: &&str| given.get(*field).is_some_and(|value| !value.is_null() && !value.is_string());
-        if let Some(field) = ["id_number", "service", "admit_date", "discharge_date"].into_iter().find(is_odd) {
-            return Err(bad(field, "one text").into());
-        }
         let visit = self.registered(caller, given).await?;
         // What is said at the discharge is newer than the admission.
         let mut details = visit.details;
@@ -113,7 +109,8 @@ impl Window {
         let number = given.get("id_number").and_then(Value::as_str).map(standard).transpose()?;
         let known = self.visit(caller, &text(given, "visit_no")?).await?.filter(|visit| visit.state != "CANCELLED");
         if let Some(visit) = known {
-            if number.is_some_and(|number| number != visit.number) {
+            let is_stranger = odd(given, "id_number").iter().any(|said| is_another(said, &visit.number));
+            if is_stranger || number.is_some_and(|number| number != visit.number) {
                 return Err(bad("id_number", "the patient of the registered visit, or none").into());
             }
             // Another visit under the same number would be paid by the rules, and from the year, of this one.
@@ -121,7 +118,11 @@ impl Window {
             if said("service").is_some_and(|service| service != visit.service) {
                 return Err(bad("service", "that of the registered visit, or none").into());
             }
-            if said("admit_date").is_some() && day_or_today(given, "admit_date")?.year() != visit.admitted.year() {
+            let mut days: Vec<_> = odd(given, "admit_date").iter().filter_map(|day| date::cn_date(day).ok()).collect();
+            if said("admit_date").is_some() {
+                days.push(day_or_today(given, "admit_date")?);
+            }
+            if days.iter().any(|day| day.year() != visit.admitted.year()) {
                 return Err(bad("admit_date", "that of the registered visit, or none").into());
             }
             return Ok(visit);
@@ -138,12 +139,29 @@ impl Window {
     }
 }
 
+/// What a field holds that is not one text: a number, or a list. It is held against the visit as far as it can be read.
+fn odd(given: &Map<String, Value>, field: &str) -> Vec<String> {
+    match given.get(field) {
+        Some(Value::Number(number)) => vec![plain(number)],
+        Some(Value::Array(all)) => all.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Whether these digits are not the patient's. Floating point spoils the end of a number, and leaves place and birthday.
+fn is_another(said: &str, patient: &str) -> bool {
+    let is_spoilt = said == "0" || said.get(..14) == patient.get(..14);
+    standard(said).map_or(!is_spoilt, |number| number != patient)
+}
+
 /// Who names a part of a settlement does not mean to take all of it back.
 fn whole(given: &Map<String, Value>, settlement: &Settlement) -> Result<(), Fault> {
+    let figure = |text: &str| text.parse::<Decimal>().unwrap_or_default();
+    let (total, shares) = (figure(&settlement.total), [figure(&settlement.aid_pay), figure(&settlement.personal_pay)]);
     for field in ["amount", "total", "aid_pay"] {
-        let Some(value) = given.get(field).filter(|value| !value.is_null()) else { continue };
+        let Some(value) = given.get(field).filter(|value| has_figure(value)) else { continue };
         let said = amount(value, &format!("/{field}"), false)?.abs();
-        if !said.is_zero() && ![&settlement.total, &settlement.aid_pay].contains(&&format!("{said:.2}")) {
+        if !said.is_zero() && said < total && !shares.contains(&said) {
             let fault = bad(field, "no amount: a settlement is reversed as a whole");
             return Err(fault.hint("reverse it, then settle what remains with the next seq"));
         }
@@ -162,4 +180,43 @@ fn within(mut answer: Value, service: &str) -> Value {
         answer["state"] = json!("PRESETTLED");
     }
     answer
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_patients_own_number_may_be_a_number() {
+        let patient = "220171197001010053";
+        for (said, another) in [
+            (json!(220_171_197_001_010_053_i64), false),
+            (json!(220_171_197_001_010_050_i64), false),
+            (json!(0), false),
+            (json!(220_171_197_001_010_280_i64), true),
+            (json!([patient, "220171198001010050"]), true),
+        ] {
+            let given = Map::from_iter([("id_number".to_owned(), said.clone())]);
+            assert_eq!(odd(&given, "id_number").iter().any(|said| is_another(said, patient)), another, "{said}");
+        }
+    }
+
+    #[test]
+    fn a_reversal_may_name_the_whole() {
+        let settlement = Settlement {
+            settle_no: String::new(),
+            idem_key: String::new(),
+            institution: String::new(),
+            status: String::new(),
+            total: "900.00".to_owned(),
+            aid_pay: "630.00".to_owned(),
+            personal_pay: "270.00".to_owned(),
+            settled_on: String::new(),
+            reverses: String::new(),
+            repeated: false,
+        };
+        let is_whole = |said: Value| whole(&Map::from_iter([("amount".to_owned(), said)]), &settlement).is_ok();
+        assert!([json!(""), json!("ALL"), json!(0), json!(-900), json!("630"), json!("270.00")].into_iter().all(is_whole));
+        assert!(!is_whole(json!("100.00")));
+    }
 }
