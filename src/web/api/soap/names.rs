@@ -5,7 +5,10 @@ use serde_json::{Map, Value};
 
 use super::MESSAGE;
 use adapter::decode::xml::{self, Rules};
-use base::error::Fault;
+use base::{
+    domain::{date, money},
+    error::Fault,
+};
 
 /// Elements that have another name than their field in camel case.
 const NAMES: [(&str, &str); 16] = [
@@ -31,6 +34,19 @@ const NAMES: [(&str, &str); 16] = [
 const SERVICES: [(&str, &str); 4] =
     [("1", "inpatient"), ("2", "inpatient_major"), ("3", "outpatient_chronic"), ("4", "pharmacy")];
 
+/// Fields of a bill, each by its names, that change the aid if they are left out.
+const DECIDING: [&[&str]; 6] = [
+    &["basic_pay", "hifp_pay"],
+    &["critical_pay", "hifmi_pay"],
+    &["commercial_pay"],
+    &["hospital_discount"],
+    &["special_pay"],
+    &["admit_date"],
+];
+
+/// Other fields whose absence means something: the first settlement, today, the whole.
+const TELLING: [&str; 8] = ["id_number", "seq", "date", "first", "amount", "total", "in_scope", "aid_pay"];
+
 /// What a document gives: `<request>` with one element a field, lines as `<lines><line>`.
 ///
 /// # Errors
@@ -47,44 +63,96 @@ pub(super) fn given(payload: &str) -> Result<Map<String, Value>, Fault> {
     }
 }
 
+/// What is not one text is passed over, unless that would change the result: then it goes on as a list, for the window to judge.
 fn fields(element: &Map<String, Value>) -> Map<String, Value> {
     let mut fields = Map::new();
     for (name, value) in element.iter().filter(|(name, _)| !name.starts_with('@')) {
         let name = snake(name);
         let Some(value) = field(&name, value) else { continue };
-        // Two names of one field that disagree are like an element that comes twice.
-        let other = fields.remove(&name).filter(|other| *other != value);
-        let value = match other {
-            Some(other) => Value::Array(vec![other, value]),
-            None => value,
+        let value = match fields.remove(&name) {
+            Some(other) if counts(&name) => either(other, value),
+            _ => value,
         };
         fields.insert(name, value);
+    }
+    for names in DECIDING {
+        if names.iter().any(|name| fields.get(*name).is_some_and(|value| !figures(value).is_empty())) {
+            continue;
+        }
+        let wrapped = element.iter().filter(|(name, _)| *name != "lines");
+        let found: Vec<Value> = wrapped.flat_map(|(_, value)| inside(value, names)).collect();
+        if !found.is_empty() {
+            fields.insert(names[0].to_owned(), Value::Array(found));
+        }
     }
     fields
 }
 
-/// What is not one text goes on as it is, for the window to refuse: an amount that is left out makes the aid greater.
+fn counts(name: &str) -> bool {
+    TELLING.contains(&name) || DECIDING.iter().any(|names| names.contains(&name))
+}
+
 fn field(name: &str, value: &Value) -> Option<Value> {
     if let Some(Value::Array(lines)) = value.get("line") {
         return Some(lines.iter().filter_map(Value::as_object).map(fields).collect());
     }
-    if is_empty(value) {
+    match value.get("#text").unwrap_or(value).as_str().map(str::trim) {
         // A day without patients.
-        return (name == "lines" && !value.is_object() && !value.is_array()).then(|| Value::Array(Vec::new()));
+        Some("") | None if name == "lines" && !value.is_object() && !value.is_array() => Some(Value::Array(Vec::new())),
+        Some("") => None,
+        Some(text) => {
+            let known = SERVICES.iter().find(|(number, _)| name == "service" && text == *number);
+            Some(known.map_or(text, |(_, service)| *service).into())
+        }
+        None => counts(name).then(|| several(name, value)).flatten(),
     }
-    let Some(text) = value.get("#text").unwrap_or(value).as_str().map(str::trim) else { return Some(value.clone()) };
-    let known = SERVICES.iter().find(|(number, _)| name == "service" && text == *number);
-    Some(known.map_or(text, |(_, service)| *service).into())
 }
 
-/// Whether an element says nothing. Its attributes tell how it is written, unless one is a number.
-fn is_empty(value: &Value) -> bool {
+/// What an element says that comes twice, holds others, or has its value in an attribute.
+fn several(name: &str, value: &Value) -> Option<Value> {
+    let found = figures(value);
+    // A payment that comes twice may be two payments.
+    let is_repeat = value.is_array() && (TELLING.contains(&name) || name == "admit_date");
+    if is_repeat { found.into_iter().reduce(either) } else { (!found.is_empty()).then_some(Value::Array(found)) }
+}
+
+/// Of two values of one field the one that says something, or both if they disagree.
+fn either(one: Value, other: Value) -> Value {
+    let agree = one.as_str().zip(other.as_str()).is_some_and(|(one, other)| match (money::yuan(one), money::yuan(other)) {
+        (Ok(one), Ok(other)) => one == other,
+        _ => one == other || date::cn_date(one).is_ok_and(|day| date::cn_date(other).ok() == Some(day)),
+    });
+    if agree || figures(&other).is_empty() {
+        one
+    } else if figures(&one).is_empty() {
+        other
+    } else {
+        [one, other].iter().flat_map(figures).collect()
+    }
+}
+
+/// The texts in an element that have a digit other than 0. Its attributes tell how it is written, unless one is a number.
+fn figures(value: &Value) -> Vec<Value> {
     let is_number = |value: &Value| value.as_str().is_some_and(|text| text.starts_with(|c: char| c.is_ascii_digit()));
     match value {
-        Value::String(text) => text.trim().is_empty(),
-        Value::Array(all) => all.iter().all(is_empty),
-        Value::Object(all) => all.iter().all(|(name, one)| if name.starts_with('@') { !is_number(one) } else { is_empty(one) }),
-        _ => true,
+        Value::String(text) if text.contains(|c: char| c.is_numeric() && c != '0') => vec![text.trim().into()],
+        Value::Array(all) => all.iter().flat_map(figures).collect(),
+        Value::Object(all) => {
+            all.iter().filter(|(name, one)| !name.starts_with('@') || is_number(one)).flat_map(|(_, one)| figures(one)).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// The figures that stand under one of these names somewhere inside an element.
+fn inside(value: &Value, names: &[&str]) -> Vec<Value> {
+    let of = |(name, one): (&String, &Value)| {
+        if names.contains(&snake(name.trim_start_matches('@')).as_str()) { figures(one) } else { inside(one, names) }
+    };
+    match value {
+        Value::Array(all) => all.iter().flat_map(|one| inside(one, names)).collect(),
+        Value::Object(all) => all.iter().flat_map(of).collect(),
+        _ => Vec::new(),
     }
 }
 
@@ -177,15 +245,30 @@ mod tests {
         };
         for more in [
             "<insurancePay>50</insurancePay><insurancePay>10</insurancePay>",
-            "<insurancePay>0</insurancePay><basicPay>60</basicPay>",
+            "<insurancePay>50</insurancePay><basicPay>60</basicPay>",
             "<insurancePay><value>60</value></insurancePay>",
             "<insurancePay value='60'/>",
             "<pay><insurancePay>60</insurancePay></pay>",
         ] {
             assert!(paid(more).is_err(), "{more}");
         }
-        let good = "<insurancePay>60</insurancePay><basicPay>60</basicPay><specialPay type='string'/><more><note/></more>";
-        assert_eq!(paid(good).unwrap(), 60.into());
+        for more in [
+            "<basicPay>60.00</basicPay><specialPay type='string'/><more><note/></more>",
+            "<basicPay>0</basicPay><specialPay value='0'/>",
+            "<patient><bed>12</bed></patient><remark>1</remark><remark>2</remark><client version='2'/>",
+            "<national><hifpPay>60</hifpPay><hifmiPay>0.00</hifmiPay></national>",
+            "<items><item><amount>5</amount></item></items>",
+        ] {
+            assert_eq!(paid(&format!("<insurancePay>60</insurancePay>{more}")).unwrap(), 60.into(), "{more}");
+        }
+    }
+
+    #[test]
+    fn a_day_that_comes_twice_is_not_today() {
+        let day = |inner: &str| given(&format!("<request>{inner}</request>")).unwrap()["admit_date"].clone();
+        assert_eq!(day("<inDate>20170703</inDate><inDate>2017-07-03</inDate>"), "20170703");
+        assert_eq!(day("<inDate>20170703</inDate><inDate>20180102</inDate>"), json!(["20170703", "20180102"]));
+        assert_eq!(day("<visit><inDate>20170703</inDate></visit>"), json!(["20170703"]));
     }
 
     #[test]
