@@ -116,14 +116,30 @@ impl Request {
         if !self.declared.values().all(amount) {
             return wrong("/declared", "amounts like 1000.00, by kind");
         }
-        let kinds = CodeLists::embedded().get("query_kind");
-        if !self.declared.keys().all(|kind| kinds.is_none_or(|list| list.find(kind).is_some())) {
+        if self.declares_misspelt() {
             return wrong("/declared", "kinds of query, like DEPOSIT");
         }
         if let Some(at) = self.providers.iter().position(|provider| roll.find(provider).is_none()) {
             return wrong(&format!("/providers/{at}"), "codes of providers, like ICBC");
         }
         Ok(())
+    }
+
+    /// Whether a kind that is asked for is declared only under a name that is nearly its own: it would count as not declared.
+    /// Other names, of cash or cattle, are held against nothing.
+    fn declares_misspelt(&self) -> bool {
+        let Some(list) = CodeLists::embedded().get("query_kind") else { return false };
+        let is_something = |said: &str| money::yuan(said).is_ok_and(|yuan| yuan != "0.00");
+        let unknown = self.declared.iter().filter(|(name, said)| list.find(name).is_none() && is_something(said));
+        let unknown: Vec<String> = unknown.map(|(name, _)| name.to_uppercase()).collect();
+        let asked = self.kinds.iter().filter_map(|kind| list.find(kind));
+        asked.filter(|kind| !self.declared.keys().any(|name| means(name, &kind.code))).any(|kind| {
+            let stem = kind.code.get(..5).unwrap_or(kind.code.as_str());
+            let is_near = |name: &String| {
+                name.contains(stem) || name.contains(kind.zh.as_str()) || strsim::damerau_levenshtein(name, &kind.code) <= 1
+            };
+            unknown.iter().any(is_near)
+        })
     }
 
     /// The persons, each once: one who is listed at two addresses is asked for once.

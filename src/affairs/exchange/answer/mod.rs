@@ -3,6 +3,7 @@
 //! A refused answer leaves its query open until it is due, and the provider hears why ([`refusal`]). An answer that is there may be
 //! corrected: the newest counts, the one before is kept beside it, and the next report tells of it.
 
+mod bearing;
 mod fields;
 pub mod item;
 mod read;
@@ -18,11 +19,7 @@ use super::{
     BAD_ANSWER, SECOND_ANSWER, Subject, WRONG_SUBJECT,
     book::{Books, TRIES, entry},
 };
-use base::{
-    clock,
-    domain::{date, keyed_hash::KeyedHash},
-    error::Fault,
-};
+use base::{clock, domain::keyed_hash::KeyedHash, error::Fault};
 use store::{Error, Tx, ledger::Kind};
 use write::{Refused, Work};
 
@@ -187,7 +184,7 @@ async fn known(books: &Books, tx: &mut Tx, provider: &str, values: &[Value]) -> 
         let closed = row.text(6) == "CLOSED";
         let mut subjects: Vec<Subject> = if closed { Vec::new() } else { books.open(&row.text(5))? };
         let asked = usize::try_from(row.int(2)).ok().filter(|member| *member < subjects.len());
-        let query = Query {
+        let mut query = Query {
             request_no: row.text(1),
             kinds: serde_json::from_str::<Value>(&row.text(7)).unwrap_or_default()["kinds"].clone(),
             as_of: row.text(8),
@@ -196,6 +193,10 @@ async fn known(books: &Books, tx: &mut Tx, provider: &str, values: &[Value]) -> 
             sealed: row.text(4),
             state: if closed { "CANCELLED".to_owned() } else { row.text(3) },
         };
+        // An earlier version may have kept more of it: the same again is no correction.
+        if let Some(answer) = &mut query.answer {
+            read::cut(answer, &query.kinds);
+        }
         queries.insert(row.text(0), query);
     }
     Ok(queries)
@@ -212,11 +213,9 @@ fn judged(query: &Query, value: &Value, own: &[String]) -> Result<Answer, Fault>
         return Err(Fault::new(WRONG_SUBJECT, "the answer is about another person").at_pointer("/subject"));
     }
     let mut answer = read::read(value, own)?;
-    let day = value["as_of"].as_str().and_then(|day| date::cn_date(day).ok());
-    if day.is_some_and(|day| clock::iso_date(day) != query.as_of) {
-        return Err(fields::wrong("/as_of".to_owned(), "the day of the query"));
-    }
+    bearing::total_alone(&value["totals"], &answer, &query.kinds)?;
     read::cut(&mut answer, &query.kinds);
+    bearing::day(&value["as_of"], &answer, &query.as_of)?;
     let newest = query.answer.as_ref().and_then(|before| before.answered_at);
     if answer.answered_at.zip(newest).is_some_and(|(this, newest)| this < newest) {
         return Err(Fault::new(SECOND_ANSWER, "a later answer to this query is there").at_pointer("/answered_at"));

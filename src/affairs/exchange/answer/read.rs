@@ -1,12 +1,11 @@
 //! Reading an answer: closed, and by code lists. What is not understood is refused with its place: passed over, it would say that
 //! there is no money.
 
-use rust_decimal::Decimal;
 use serde_json::{Value, json};
-use time::{OffsetDateTime, format_description::well_known::Rfc3339};
+use time::{OffsetDateTime, Time, format_description::well_known::Rfc3339};
 
 use super::{
-    Account, Answer,
+    Account, Answer, bearing,
     fields::{Fields, wrong},
     item,
 };
@@ -63,7 +62,7 @@ pub(super) fn read(value: &Value, own: &[String]) -> Result<Answer, Fault> {
         _ => return Err(fields.wrong("outcome", "FOUND, NONE, MISMATCH or PARTIAL")),
     }
     let answers: Vec<Account> = answers.into_iter().map(|(_, account)| account).collect();
-    totals(fields.get("totals"), &answers)?;
+    bearing::totals(fields.get("totals"), &answers, &items)?;
     Ok(Answer {
         query_no: fields.needed("query_no", "the number of the query")?,
         subject: subject(fields.get("subject"))?,
@@ -74,9 +73,10 @@ pub(super) fn read(value: &Value, own: &[String]) -> Result<Answer, Fault> {
     })
 }
 
-/// Milliseconds. Without a zone it is China's time.
+/// Milliseconds. Without a zone it is China's time; a day alone does not say which of its answers is the later.
 fn moment(text: &str) -> Option<i64> {
-    let moment = OffsetDateTime::parse(text, &Rfc3339).ok().or_else(|| date::cn_time(text).ok())?;
+    let local = || date::cn_time(text).ok().filter(|moment| moment.time() != Time::MIDNIGHT);
+    let moment = OffsetDateTime::parse(text, &Rfc3339).ok().or_else(local)?;
     i64::try_from(moment.unix_timestamp_nanos() / 1_000_000).ok()
 }
 
@@ -159,29 +159,6 @@ fn complete(accounts: &[(usize, Account)]) -> Result<(), Fault> {
     }
 }
 
-/// Sums that a provider states are those of its accounts. With foreign money among them nobody can tell.
-fn totals(value: &Value, accounts: &[Account]) -> Result<(), Fault> {
-    if value.is_null() {
-        return Ok(());
-    }
-    let fields = Fields::of(value, "/totals".to_owned(), &["deposit_total", "wealth_total"])?;
-    let (deposit, wealth) = (fields.amount("deposit_total")?, fields.amount("wealth_total")?);
-    let number = |text: &String| text.parse::<Decimal>().ok();
-    let stated: Decimal = deposit.iter().chain(&wealth).filter_map(number).sum();
-    let found = accounts.iter().flat_map(|one| one.balance.iter().chain(&one.wealth_value)).filter_map(number);
-    let fits = if deposit.is_some() && wealth.is_some() {
-        stated == found.sum::<Decimal>()
-    } else {
-        // One alone tells at least that no money is left out.
-        stated <= found.filter(Decimal::is_sign_positive).sum::<Decimal>()
-    };
-    if fits || accounts.iter().any(|account| account.currency != super::yuan()) {
-        return Ok(());
-    }
-    let field = if deposit.is_some() { "deposit_total" } else { "wealth_total" };
-    Err(fields.wrong(field, "both totals together as the accounts have it"))
-}
-
 /// Leaves out what was not asked for. Authorisation and request may name it as people do.
 pub(super) fn cut(answer: &mut Answer, kinds: &Value) {
     let (deposit, wealth) = (is_asked(kinds, "DEPOSIT"), is_asked(kinds, "WEALTH"));
@@ -201,7 +178,7 @@ pub(super) fn cut(answer: &mut Answer, kinds: &Value) {
     }
 }
 
-fn is_asked(kinds: &Value, kind: &str) -> bool {
+pub(super) fn is_asked(kinds: &Value, kind: &str) -> bool {
     kinds.as_array().is_some_and(|kinds| kinds.iter().filter_map(Value::as_str).any(|asked| means(asked, kind)))
 }
 

@@ -45,11 +45,12 @@ impl Found {
             }
             let value = item.value.as_deref().and_then(|value| value.parse::<Decimal>().ok());
             let held = value.map(|value| value.max(Decimal::ZERO));
-            match item.kind.as_str() {
-                // A product that a bank tells by its name is money like one that it tells as an account.
-                "DEPOSIT" => self.bank(provider, held.unwrap_or_default(), Decimal::ZERO),
-                "WEALTH" => self.bank(provider, Decimal::ZERO, held.unwrap_or_default()),
-                kind => self.thing(kind, if FINANCIAL.contains(&kind) { held } else { value }),
+            match (item.kind.as_str(), held) {
+                // A product that a bank tells by its name is money like one that it tells as an account. One that was kept without a
+                // value stays a thing that was found.
+                ("DEPOSIT", Some(held)) => self.bank(provider, held, Decimal::ZERO),
+                ("WEALTH", Some(held)) => self.bank(provider, Decimal::ZERO, held),
+                (kind, _) => self.thing(kind, if FINANCIAL.contains(&kind) { held } else { value }),
             }
         }
         for account in &answer.answers {
@@ -235,6 +236,18 @@ mod tests {
         let things = [("SECURITY", Some(Decimal::ZERO)), ("VEHICLE", None)].map(|(kind, worth)| (kind.to_owned(), (1, worth)));
         let found = Found { by_kind: [("DEPOSIT", 500.into())].into(), things: things.into(), ..Found::default() };
         assert_eq!(discrepancies(&found, &told), [json!({ "kind": "UNDECLARED_ASSET", "asset": "VEHICLE" })]);
+    }
+
+    /// Such answers were taken once, and the next version of their report reads them again.
+    #[test]
+    fn a_product_that_was_kept_without_its_value_is_not_nothing() {
+        let subject = json!({ "name": "王芳", "id_type": "01", "id_number": "220171197001010280" });
+        let item = json!({ "kind": "WEALTH", "name": "稳利", "number_tail4": "", "value": null, "since": null });
+        let answer = json!({ "query_no": "1", "subject": subject, "outcome": "FOUND", "items": [item] });
+        let mut found = Found::default();
+        found.add("ICBC", 0, &serde_json::from_value(answer).unwrap());
+        let told = json!({ "declared": { "DEPOSIT": "1.00" } });
+        assert_eq!(discrepancies(&found, &told), [json!({ "kind": "UNDECLARED_ASSET", "asset": "WEALTH" })]);
     }
 
     #[test]

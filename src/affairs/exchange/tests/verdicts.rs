@@ -86,6 +86,27 @@ async fn what_would_hide_money_is_refused() {
 }
 
 #[tokio::test]
+async fn what_changes_no_verdict_is_taken() {
+    let mut trial = Trial::new().await;
+    let with = |field: &str, value: Value| json!({ field: value, "answers": [{ "balance": "5" }] });
+    let product = json!([{ "kind": "WEALTH", "name": "稳利", "value": "70" }]);
+    let partial = json!({ "outcome": "PARTIAL", "totals": { "deposit_total": "9" }, "answers": [{ "balance": "5" }] });
+    for (change, answers) in [
+        (json!({ "declared": { "DEPOSIT": "5", "CASH": "200", "WEALTHS": "0" } }), vec![has(json!({ "balance": "5" }))]),
+        (json!({}), vec![json!({ "outcome": "NONE", "as_of": "2017-07-03" })]),
+        // A Friday for a Sunday.
+        (json!({ "as_of": "2017-07-02" }), vec![with("as_of", json!("2017-06-30"))]),
+        (json!({}), vec![with("answered_at", json!("2017-07-03T10:00:00")), with("answered_at", json!("2017-07-03"))]),
+        (json!({}), vec![json!({ "totals": { "wealth_total": "70" }, "answers": product })]),
+        (json!({}), vec![json!({ "totals": { "deposit_total": "0", "wealth_total": "70" }, "answers": product })]),
+        (json!({ "kinds": ["DEPOSIT"] }), vec![with("totals", json!({ "wealth_total": "70" }))]),
+        (json!({}), vec![partial]),
+    ] {
+        assert_eq!(trial.report("CMB", change, &answers).await.err(), None, "{answers:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_report_says_nothing_of_what_was_not_asked_or_given() {
     let mut trial = Trial::new().await;
     let deposit = json!({ "balance": "500.00", "large_outflows": [{ "amount": "50000.00" }] });

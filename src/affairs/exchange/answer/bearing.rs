@@ -1,0 +1,81 @@
+//! What an answer says beside its accounts must bear them out. It is refused only where a verdict from the accounts could be wrong.
+
+use rust_decimal::Decimal;
+use serde_json::Value;
+
+use super::{
+    Account, Answer,
+    fields::{Fields, wrong},
+    item::Item,
+    read::is_asked,
+};
+use base::{
+    domain::{date, workday::is_workday},
+    error::Fault,
+};
+
+/// The totals, and their kinds.
+const TOTALS: [&str; 2] = ["deposit_total", "wealth_total"];
+const KINDS: [&str; 2] = ["DEPOSIT", "WEALTH"];
+/// What else a verdict sums.
+const SUMMED: [&str; 2] = ["SECURITY", "INSURANCE"];
+
+fn stated(totals: &Value) -> Result<[Option<Decimal>; 2], Fault> {
+    if totals.is_null() {
+        return Ok([None, None]);
+    }
+    let fields = Fields::of(totals, "/totals".to_owned(), &TOTALS)?;
+    Ok([fields.amount(TOTALS[0])?, fields.amount(TOTALS[1])?].map(|text| text?.parse().ok()))
+}
+
+/// The amounts of accounts. With foreign money among them nobody can tell their sum.
+fn amounts(accounts: &[Account]) -> Option<Vec<Decimal>> {
+    let all = accounts
+        .iter()
+        .flat_map(|one| one.balance.iter().chain(&one.wealth_value))
+        .filter_map(|text| text.parse::<Decimal>().ok());
+    accounts.iter().all(|account| account.currency == super::yuan()).then(|| all.collect())
+}
+
+fn worth(item: &Item) -> Option<Decimal> {
+    item.value.as_ref()?.parse().ok()
+}
+
+/// Both totals together are the sum of the accounts, with or without the products that are told by name.
+pub(super) fn totals(totals: &Value, accounts: &[Account], items: &[Item]) -> Result<(), Fault> {
+    let ([Some(deposit), Some(wealth)], Some(amounts)) = (stated(totals)?, amounts(accounts)) else { return Ok(()) };
+    let found: Decimal = amounts.into_iter().sum();
+    let named: Decimal = items.iter().filter(|item| KINDS.contains(&item.kind.as_str())).filter_map(worth).sum();
+    if [found, found + named].contains(&(deposit + wealth)) {
+        return Ok(());
+    }
+    Err(wrong("/totals/deposit_total".to_owned(), "both totals together as the accounts have it"))
+}
+
+/// One total alone tells at least that no money is left out, if it was asked for and the answer is said to be whole.
+pub(super) fn total_alone(totals: &Value, answer: &Answer, kinds: &Value) -> Result<(), Fault> {
+    let (at, total) = match stated(totals)? {
+        [Some(total), None] => (0, total),
+        [None, Some(total)] => (1, total),
+        _ => return Ok(()),
+    };
+    let Some(amounts) = amounts(&answer.answers) else { return Ok(()) };
+    let found: Decimal = amounts.into_iter().chain(answer.items.iter().filter_map(worth)).filter(Decimal::is_sign_positive).sum();
+    if total <= found || answer.outcome == "PARTIAL" || !is_asked(kinds, KINDS[at]) {
+        return Ok(());
+    }
+    Err(wrong(format!("/totals/{}", TOTALS[at]), "no more than the accounts have"))
+}
+
+/// Balances are those of the day that was asked about; if banks were closed then, those of their last day before it will do.
+pub(super) fn day(said: &Value, answer: &Answer, asked: &str) -> Result<(), Fault> {
+    let is_summed = |item: &Item| KINDS.contains(&item.kind.as_str()) || SUMMED.contains(&item.kind.as_str());
+    let has_balances = !answer.answers.is_empty() || answer.items.iter().any(is_summed);
+    let read = |day: &str| date::cn_date(day).ok();
+    let Some((said, asked)) = said.as_str().and_then(read).zip(read(asked)).filter(|_| has_balances) else { return Ok(()) };
+    let mut between = std::iter::successors(said.next_day(), |day| day.next_day()).take_while(|day| *day <= asked);
+    if said > asked || between.any(is_workday) {
+        return Err(wrong("/as_of".to_owned(), "the day of the query"));
+    }
+    Ok(())
+}
