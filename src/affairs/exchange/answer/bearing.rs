@@ -10,7 +10,7 @@ use super::{
     read::is_asked,
 };
 use base::{
-    domain::{date, workday::is_workday},
+    domain::{codes::CodeLists, date, workday::is_workday},
     error::Fault,
 };
 
@@ -19,6 +19,39 @@ const TOTALS: [&str; 2] = ["deposit_total", "wealth_total"];
 const KINDS: [&str; 2] = ["DEPOSIT", "WEALTH"];
 /// What else a verdict sums.
 const SUMMED: [&str; 2] = ["SECURITY", "INSURANCE"];
+
+/// States of a query that say that nobody has looked.
+const UNDONE: [&str; 4] = ["REFUSED", "FAILED", "EXPIRED", "CANCELLED"];
+/// Fewest digits of a whole account number.
+const WHOLE: usize = 10;
+
+/// What a search that failed has found is not all that there is.
+pub(super) fn status(status: &Value, outcome: &str) -> Result<(), Fault> {
+    let known = CodeLists::embedded().get("query_status").and_then(|list| list.find(status.as_str()?.trim()));
+    if matches!(outcome, "NONE" | "FOUND") && known.is_some_and(|state| UNDONE.contains(&state.code.as_str())) {
+        return Err(wrong("/status".to_owned(), "ANSWERED, or the outcome PARTIAL"));
+    }
+    Ok(())
+}
+
+/// A current account that is listed twice would count twice. Equal time deposits and products under one card are common, and so are
+/// equal ends of numbers. `accounts` have their places in `list`.
+pub(super) fn once(list: &[Value], accounts: &[(usize, Account)]) -> Result<(), Fault> {
+    let mut seen = Vec::new();
+    for (at, account) in accounts {
+        let number = list[*at]["account_no"].as_str().unwrap_or_default().replace([' ', '-'], "");
+        let is_whole = number.len() >= WHOLE && number.bytes().all(|byte| byte.is_ascii_digit());
+        let has_money = account.balance.as_ref().is_some_and(|balance| balance != "0.00" && !balance.starts_with('-'));
+        if is_whole && has_money && matches!(account.account_type.as_str(), "" | "1") {
+            let this = (number, &account.currency, &account.balance);
+            if seen.contains(&this) {
+                return Err(wrong(format!("/answers/{at}/account_no"), "each current account once"));
+            }
+            seen.push(this);
+        }
+    }
+    Ok(())
+}
 
 fn stated(totals: &Value) -> Result<[Option<Decimal>; 2], Fault> {
     if totals.is_null() {

@@ -61,6 +61,8 @@ pub(super) fn read(value: &Value, own: &[String]) -> Result<Answer, Fault> {
         "NONE" | "MISMATCH" => return Err(fields.wrong("answers", format!("nothing beside {outcome}"))),
         _ => return Err(fields.wrong("outcome", "FOUND, NONE, MISMATCH or PARTIAL")),
     }
+    bearing::status(fields.get("status"), outcome)?;
+    bearing::once(list, &answers)?;
     let answers: Vec<Account> = answers.into_iter().map(|(_, account)| account).collect();
     bearing::totals(fields.get("totals"), &answers, &items)?;
     Ok(Answer {
@@ -265,6 +267,21 @@ mod tests {
         let filled = json!({ "account_no": "0000", "balance": "0.00", "currency": "CNY", "joint": "0" });
         let none = read(&answer(json!({ "outcome": "NONE", "answers": [filled], "as_of": "2017-06-30" }))).unwrap();
         assert!(none.answers.is_empty());
+    }
+
+    /// The first counted as no money, the second as twice the money.
+    #[test]
+    fn a_failed_search_and_an_account_that_comes_twice_are_refused() {
+        let refused = |change: Value| read(&answer(change)).err().and_then(|fault| fault.place.pointer);
+        let said = |outcome: &str, status: &str| refused(json!({ "outcome": outcome, "status": status, "answers": [] }));
+        assert_eq!(said("NONE", "FAILED").as_deref(), Some("/status"));
+        assert_eq!([said("NONE", "ANSWERED"), said("NONE", "0000"), said("PARTIAL", "FAILED")], [None, None, None]);
+        let twice = |number: &str, kind: &str| {
+            let account = json!({ "account_no": number, "account_type": kind, "balance": "8000.00" });
+            refused(json!({ "answers": [account, account] }))
+        };
+        assert_eq!(twice("6228650000001234567", "1").as_deref(), Some("/answers/1/account_no"));
+        assert_eq!([twice("6228650000001234567", "2"), twice("4567", "1")], [None, None]);
     }
 
     #[test]
