@@ -460,7 +460,8 @@ class Suite:
         auditor = self.login("aud")
         self.go(auditor, "/ledger?by=rev")
         log = auditor.locator("main").inner_text()
-        assert all(reason in log for reason in ("与档案不一致", "确有出入", "已与档案核对")), log
+        assert all(word in log for word in ("申请数据更正", "确有出入", "原值无误")), log
+        assert "与档案不一致" not in log and "已与档案核对" not in log, "what is sealed is not in the ledger"
 
     def a_household_is_checked(self):
         """A row a household, a line a bank; who has not answered is reminded."""

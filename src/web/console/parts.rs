@@ -256,8 +256,12 @@ impl Input {
 
     /// The reason that every decision needs.
     pub fn reason(lang: Lang) -> Self {
-        let label = lang.t("理由（记入审计日志）", "Reason (goes into the ledger)").to_owned();
-        Self::Line { name: "reason", label, value: String::new(), kind: "text", fill: "off", needed: true }
+        Self::why(lang.t("理由（记入审计日志）", "Reason (goes into the ledger)"))
+    }
+
+    /// A reason whose label says where it goes.
+    pub fn why(label: &str) -> Self {
+        Self::Line { name: "reason", label: label.to_owned(), value: String::new(), kind: "text", fill: "off", needed: true }
     }
 }
 

@@ -6,6 +6,7 @@ use axum::{
     extract::{Path, RawQuery, State},
     response::{IntoResponse, Redirect, Response},
 };
+use serde_json::{Value, json};
 
 use super::{
     super::{
@@ -30,6 +31,7 @@ use hub::role::Right;
 use store::ledger::{Entry, Kind, chain, line};
 
 const MOST: i64 = 1_000;
+const UPHOLD: &str = "dispute-uphold";
 
 fn books(console: &Console) -> Books {
     Books { store: console.hub.store.clone(), keys: console.hub.keys.clone() }
@@ -167,15 +169,25 @@ fn answers(lang: Lang, one: &Dispute) -> Part {
         button("reject", lang.t("原值无误", "It is right")),
     ];
     let (caption, action) = (lang.t("答复", "Answer").to_owned(), format!("/console/disputes/{}", one.id));
-    let inputs = vec![Input::hidden("upheld", if one.promised_at > 0 { "yes" } else { "" }), Input::reason(lang)];
+    let label = lang.t(
+        "答复理由（原值无误：告知申请单位；确有错误：记入审计日志）",
+        "Why (if it is right, who asked is told; if it is wrong, this goes into the ledger)",
+    );
+    let inputs = vec![Input::hidden("upheld", if one.promised_at > 0 { "yes" } else { "" }), Input::why(label)];
     Part::Form(Form { caption, action, method: "post", inputs, buttons })
 }
 
-/// The officer and the reason, for the audit log: the dispute's own rows have no reason, and of its opening only the office.
+/// A claim and the reason of a rejection speak of the values of a person, and are sealed with the dispute: the ledger is for ever.
+fn decided(decision: &str, by: &str, reason: &str) -> Value {
+    let reason = if decision == UPHOLD { blank_numbers(reason) } else { String::new() };
+    json!({ "decision": decision, "by": by, "reason": reason })
+}
+
+/// The officer, for the audit log: the dispute's own rows know of its opening only the office.
 async fn note(console: &Console, act: &Act, id: &str, decision: &str) -> Result<(), Fault> {
     let failed = |error: store::Error| error.fault();
     let one = list::find(&console.hub.store, id).await?;
-    let body = serde_json::json!({ "decision": decision, "by": act.viewer.name, "reason": blank_numbers(act.fields.reason()?) });
+    let body = decided(decision, &act.viewer.name, act.fields.reason()?);
     let bookdate = clock::iso_date(clock::today());
     let entry = Entry { kind: Kind::Decided, event_id: one.id, system: one.system, bookdate, dataset: one.dataset, body };
     let _turn = console.writing.lock().await;
@@ -189,7 +201,7 @@ pub(in super::super) async fn reply(State(console): State<Arc<Console>>, Path(id
     let done = async {
         act.viewer.need(Right::Decide)?;
         let (said, decision) = match act.fields.get("answer") {
-            "uphold" => (Answer::Upheld, "dispute-uphold"),
+            "uphold" => (Answer::Upheld, UPHOLD),
             "reject" => (Answer::Rejected, "dispute-reject"),
             _ => return Err(foreign()),
         };
@@ -216,7 +228,7 @@ pub(super) fn form(console: &Console, lang: Lang, event: &str, dataset: &str) ->
         Input::hidden("event", event),
         Input::Choice { name: "field", label: lang.t("有误的字段", "Which field is wrong").to_owned(), options },
         Input::line("proposed", lang.t("正确的值（如已知）", "What it should be, if that is known"), ""),
-        Input::reason(lang),
+        Input::why(lang.t("申请理由（加密保存）", "What is wrong (kept sealed)")),
     ];
     Some(Form::post(lang.t("申请更正", "Ask for a correction"), "/console/disputes".to_owned(), inputs, lang.t("提交", "Send")))
 }
@@ -248,7 +260,7 @@ async fn begun(console: &Console, act: &Act) -> Result<String, Fault> {
         subject: without_groups(body["subject"].as_str().unwrap_or_default()),
         event: Some(event.to_owned()),
     };
-    let proposed = act.fields.some("proposed").map(serde_json::Value::String);
+    let proposed = act.fields.some("proposed").map(Value::String);
     let claim = Claim { pointer: act.fields.get("field").to_owned(), problem: act.fields.reason()?.to_owned(), proposed };
     let days = console.hub.config.exchange.dispute_workdays;
     let opened = open::open(&books(console), &console.hub.agreements, &Who::Office, &what, &claim, days).await?;
@@ -257,4 +269,17 @@ async fn begun(console: &Console, act: &Act) -> Result<String, Fault> {
     }
     note(console, act, &opened.id, "dispute-open").await?;
     Ok(format!("/console/disputes/{}", opened.id))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_sealed_with_a_dispute_is_not_in_the_ledger() {
+        for decision in ["dispute-open", "dispute-reject"] {
+            assert_eq!(decided(decision, "li", "姓名应为王芳"), json!({ "decision": decision, "by": "li", "reason": "" }));
+        }
+        assert_eq!(decided(UPHOLD, "li", "已核对档案")["reason"], "已核对档案");
+    }
 }
