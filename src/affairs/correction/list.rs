@@ -222,6 +222,16 @@ pub fn reason(books: &Books, dispute: &Dispute) -> Result<String, Error> {
     Ok(books.open(&dispute.reason)?["reason"].as_str().unwrap_or_default().to_owned())
 }
 
+/// What was said about it: `problem`, `proposed` and `rejected_because`. Who shows it in plain notes that in the ledger first.
+///
+/// # Errors
+/// It cannot be opened.
+pub fn claim(books: &Books, dispute: &Dispute) -> Result<Value, Error> {
+    let mut said = books.open(&dispute.body)?;
+    said["rejected_because"] = json!(reason(books, dispute)?);
+    Ok(said)
+}
+
 /// What was said about it, in plain: problem and proposed value. That it was seen, and why, is in the ledger.
 ///
 /// # Errors
@@ -229,8 +239,7 @@ pub fn reason(books: &Books, dispute: &Dispute) -> Result<String, Error> {
 pub async fn plain(books: &Books, id: &str, why: &str) -> Result<Value, Fault> {
     super::open::words(why, "--reason")?;
     let dispute = find(&books.store, id).await?;
-    let mut said = books.open(&dispute.body).map_err(failed)?;
-    said["rejected_because"] = json!(reason(books, &dispute).map_err(failed)?);
+    let mut said = claim(books, &dispute).map_err(failed)?;
     let sql = "SELECT subscription, reason FROM dispute_receiver WHERE dispute_id = $1 AND reason <> ''";
     for row in books.store.read(sql, &[id.into()]).await.map_err(failed)? {
         said["waived_because"][row.str(0)] = books.open(row.str(1)).map_err(failed)?["reason"].take();

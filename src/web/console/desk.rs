@@ -79,7 +79,7 @@ pub(super) const LYING: &str = "lying";
 /// What somebody is about to see in plain.
 #[derive(Clone, Copy)]
 pub(super) struct Sight<'a> {
-    /// `record`, `review` or `citizen`.
+    /// `record`, `claim`, `review` or `citizen`.
     pub what: &'a str,
     /// Id of the event, or key of the person.
     pub about: &'a str,

@@ -85,6 +85,7 @@ pub fn routes(hub: Arc<Hub>) -> Router {
         .route("/console/checks/{request}", get(checks::one).post(checks::remind))
         .route("/console/disputes", get(disputes::list).post(disputes::begin))
         .route("/console/disputes/{id}", get(disputes::one).post(disputes::reply))
+        .route("/console/disputes/{id}/unmask", post(disputes::unmask))
         .route("/console/password", get(password::page).post(password::change))
         .route("/console/accounts", get(accounts::list).post(accounts::change))
         .route("/console/ledger", get(registers::ledger).post(registers::check))

@@ -235,7 +235,7 @@ fn about(lang: Lang, row: &Written) -> Cell {
     let body: Value = serde_json::from_str(&row.body).unwrap_or_default();
     match body["what"].as_str() {
         _ if row.event_id.is_empty() => lang.t("未查到", "nobody was found").into(),
-        Some("record") => Cell::link(lang.t("数据记录", "a record"), format!("/console/records/{}", row.event_id)),
+        Some("record" | "claim") => Cell::link(lang.t("数据记录", "a record"), format!("/console/records/{}", row.event_id)),
         Some("citizen" | "review") => {
             Cell::link(lang.t("服务对象", "a person"), format!("/console/citizens?key={}", row.event_id))
         }

@@ -1,5 +1,7 @@
 //! Corrections: a value is disputed, its owner answers, and everyone who had the wrong one gets the right one.
 
+mod claim;
+
 use std::sync::Arc;
 
 use axum::{
@@ -103,11 +105,20 @@ pub(in super::super) async fn one(
     RawQuery(query): RawQuery,
 ) -> Response {
     let known = Fields::parse(query.unwrap_or_default().as_bytes()).some("known").is_some();
-    show(&viewer, sheet(&console, &viewer, &id, known).await)
+    show(&viewer, sheet(&console, &viewer, &id, known, None).await)
 }
 
-/// `known`: the viewer has just asked for it once more.
-async fn sheet(console: &Console, viewer: &Viewer, id: &str, known: bool) -> Result<Page, Fault> {
+/// `POST /console/disputes/{id}/unmask`
+pub(in super::super) async fn unmask(State(console): State<Arc<Console>>, Path(id): Path<String>, act: Act) -> Response {
+    let page = match act.viewer.need(Right::Unmask).and_then(|()| act.fields.reason()) {
+        Ok(reason) => sheet(&console, &act.viewer, &id, false, Some(reason)).await,
+        Err(fault) => Err(fault),
+    };
+    show(&act.viewer, page)
+}
+
+/// `known`: the viewer has just asked for it once more. In plain where there is a reason.
+async fn sheet(console: &Console, viewer: &Viewer, id: &str, known: bool, reason: Option<&str>) -> Result<Page, Fault> {
     let (lang, one) = (viewer.lang, find(console, viewer, id).await?);
     let receivers = list::receivers(&console.hub.store, id).await.map_err(|error| error.fault())?;
     let record = format!("/console/records/{}", one.event_id);
@@ -127,6 +138,7 @@ async fn sheet(console: &Console, viewer: &Viewer, id: &str, known: bool) -> Res
             (lang.t("数据记录", "Record"), Cell::link(lang.t("查看", "Look"), record)),
         ],
     );
+    let page = claim::shown(console, viewer, &one, reason, page).await?;
     let row = |receiver: &Receiver| {
         let state = match receiver.state.as_str() {
             "received" => lang.t("已收到正确数据", "has the right one"),
