@@ -11,9 +11,11 @@ pub const WITHHELD: &str = "***";
 
 /// Longest name of a person; those of minorities are long.
 const LONGEST: usize = 20;
-/// What tells of an illness. No name of a person has these words.
-const ILLNESS: [&str; 14] =
-    ["病", "症", "癌", "瘤", "肺炎", "肝炎", "肾炎", "残疾", "残障", "障碍", "精神", "痴呆", "偏瘫", "透析"];
+/// What tells of an illness, a disability or a loss. No name of a person has these words.
+const ILLNESS: &str = "病 症 癌 瘤 残 障 瘫 聋 哑 盲 痴 癫 痫 梗 肝 肾 肺 精神 透析 艾滋 中风 结核 尿毒 抑郁 自闭 弱智 失明 失能 截肢 孤儿 已故 死亡";
+/// Common surnames, with which hardly any given name begins.
+const SURNAMES: &str =
+    "王李张刘陈杨黄赵吴周徐孙马朱胡郭何高罗郑梁谢宋唐许韩冯邓曹彭曾肖田董袁潘于蒋蔡余杜苏程魏吕丁任沈姚卢姜崔朴";
 /// What names somebody through the head of the household: a child above all. The person index knows more words, at the end of a name.
 const KIN: [&str; 14] =
     ["之子", "之女", "儿子", "女儿", "长子", "次子", "长女", "次女", "孩子", "子女", "孙子", "孙女", "儿童", "未成年"];
@@ -38,14 +40,24 @@ impl Item {
             amount_month: value["amount_month"].as_str().filter(|text| is_amount(text))?.to_owned(),
         })
     }
+
+    /// By today's rules: a list stands for years, and an earlier version let more pass.
+    pub(super) fn checked(self) -> Self {
+        Self { head_name: name(&self.head_name), ..self }
+    }
 }
 
 /// The name if it is one name and nothing else.
 fn name(text: &str) -> String {
     let plain = (2..=LONGEST).contains(&text.chars().count()) && text.chars().all(|c| is_ideograph(c) || c == '·');
-    let more = ILLNESS.iter().chain(&KIN).any(|word| text.contains(word)) || kin::names_a_relative(text);
+    let more = ILLNESS.split(' ').chain(KIN).any(|word| text.contains(word)) || kin::names_a_relative(text);
     // A name without a middle dot has four characters at most; more are two names or a remark.
-    let one = text.contains('·') || text.chars().count() <= 4;
+    let one = match text.chars().collect::<Vec<_>>()[..] {
+        // Adapters take the space out of 张伟 李娜.
+        [first, _, third, _] => !SURNAMES.contains(first) || !SURNAMES.contains(third),
+        [_, _] | [_, _, _] => true,
+        _ => text.contains('·'),
+    };
     if plain && one && !more { text.to_owned() } else { WITHHELD.to_owned() }
 }
 

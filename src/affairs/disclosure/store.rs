@@ -75,7 +75,7 @@ pub async fn standing(
 
 fn notice(keys: &Keys, row: &Row) -> Result<Notice, Error> {
     let some = |text: String| (!text.is_empty()).then_some(text);
-    let items = serde_json::from_slice(&store::sealed::open(keys, row.str(6))?).unwrap_or_default();
+    let items: Vec<Item> = serde_json::from_slice(&store::sealed::open(keys, row.str(6))?).unwrap_or_default();
     Ok(Notice {
         id: row.text(0),
         title: title(&row.text(1), &row.text(2)),
@@ -84,6 +84,6 @@ fn notice(keys: &Keys, row: &Row) -> Result<Notice, Error> {
         from: row.text(3),
         to: some(row.text(4)),
         hotline: item::hotline(row.str(5)).map(str::to_owned),
-        items,
+        items: items.into_iter().map(Item::checked).collect(),
     })
 }

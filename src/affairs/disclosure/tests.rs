@@ -102,6 +102,9 @@ async fn only_what_a_notice_may_show_is_shown_or_kept() {
         .await
         .unwrap()[0];
     assert!(!row.text(0).contains("王建国"), "names are sealed");
+    let earlier = json!([{ "head_name": "李四艾滋", "covered_count": 1, "amount_month": "480.00" }]).to_string();
+    world.store.write("UPDATE public_notice SET body = $1", &[world.keys.seal(earlier.as_bytes()).into()]).await.unwrap();
+    assert_eq!(world.on(date!(2017 - 07 - 05), "22").await[0].items[0].head_name, WITHHELD, "what an earlier version kept");
 }
 
 #[test]
@@ -123,6 +126,13 @@ fn what_only_looks_like_a_name_is_withheld() {
         ("王建国王小红", WITHHELD),
         ("建国尿毒症", WITHHELD),
         ("王癌", WITHHELD),
+        ("张三智障", WITHHELD),
+        ("李四艾滋", WITHHELD),
+        ("王五瘫痪", WITHHELD),
+        ("郑十孤儿", WITHHELD),
+        ("张伟李娜", WITHHELD),
+        ("张王小明", "张王小明"),
+        ("斯琴高娃", "斯琴高娃"),
         ("", WITHHELD),
         ("王", WITHHELD),
     ] {
