@@ -11,6 +11,7 @@ use store::{
     },
 };
 
+mod innocent;
 mod later;
 
 /// A store with facts of invented persons.

@@ -76,6 +76,10 @@ impl Hotline {
         let own = steps > 1 && !disorder && Random::new(self.start.seed, "own-unit", caller.who.no).chance(OWN_UNIT);
         if own {
             event["divisionCode"] = json!(county);
+            // Fraud is a household's; of the bureau it is favouritism.
+            if event["category"] == "04" {
+                event["category"] = json!("01");
+            }
         }
         for step in order(steps, disorder) {
             event["seq"] = json!(step + 1);

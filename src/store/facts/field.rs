@@ -36,7 +36,7 @@ pub const FIELDS: [(&str, &[&str]); 13] = [
     ("disclosure-notice", &["kind", "from_date", "to_date"]),
     ("oversight-filing", &["kind", "relation", "filed_on", "status"]),
     ("social-organization", &["uscc", "type", "division_code", "old_reg_no"]),
-    ("complaint", &["status", "assigned_to", "target"]),
+    ("complaint", &["category", "status", "assigned_to", "target"]),
     ("household", &["hukou_type", "member_count", "members"]),
     ("asset-query", &["kinds", "outcome", "as_of", "answered_at"]),
     // For the window of medical assistance: who is under contract.
