@@ -81,26 +81,29 @@ pub fn questions<'a>(reports: impl IntoIterator<Item = &'a Report>) -> BTreeMap<
     let mut all = BTreeMap::new();
     for mut chain in chains.into_values() {
         chain.sort_by_key(|report| report.seq);
-        let mut before: Option<&Figures> = None;
-        for report in chain.into_iter().filter(|report| report.report_type != "ZERO") {
-            let questions = of(report, before);
+        let mut before = Figures::new();
+        for report in chain {
+            if !report.has_news(&before) {
+                continue;
+            }
+            let now = report.after(&before);
+            let questions = of(report, &now, &before);
             if !questions.is_empty() {
                 all.insert(report.key.as_str(), questions);
             }
-            before = Some(&report.indicators);
+            before = now;
         }
     }
     all
 }
 
-fn of(report: &Report, before: Option<&Figures>) -> Vec<Fault> {
-    let now = &report.indicators;
+fn of(report: &Report, now: &Figures, before: &Figures) -> Vec<Fault> {
     let mut asked: Vec<Fault> = PARTS.iter().filter_map(|part| within(part, now)).collect();
     asked.extend(relocated(now));
     asked.extend(loss(now));
     asked.extend(population(report));
     for (code, value) in now {
-        let Some(earlier) = before.and_then(|before| before.get(code)) else { continue };
+        let Some(earlier) = before.get(code) else { continue };
         asked.extend(slip(code, *earlier, *value).or_else(|| fallen(report, code, *earlier, *value)));
     }
     asked

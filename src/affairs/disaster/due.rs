@@ -45,7 +45,8 @@ impl Level {
 pub fn due(report_type: &str, level: Level, as_of: i64, since: i64) -> Option<i64> {
     match report_type {
         "INITIAL" => Some(since + INITIAL),
-        "CONTINUING" | "ZERO" => Some(next(as_of, level.daily())),
+        // All on the county's day: of figures from 9:30 the prefecture's clock would end before the county's.
+        "CONTINUING" | "ZERO" => Some(next(next(as_of, Level::County.daily()) - 1, level.daily())),
         "FINAL" => Some(since + level.verified() * DAY),
         _ => None,
     }
@@ -96,6 +97,9 @@ mod tests {
         for (level, hour) in [(Level::County, 9), (Level::Prefecture, 10), (Level::Province, 12)] {
             assert_eq!(due("ZERO", level, midnight, 0), Some(midnight + hour * HOUR));
             assert_eq!(late(due("CONTINUING", level, midnight, 0), midnight + hour * HOUR + 61_000), 61);
+        }
+        for (level, hour) in [(Level::County, 33), (Level::Prefecture, 34), (Level::Province, 36)] {
+            assert_eq!(due("CONTINUING", level, midnight + 9 * HOUR + 30 * MINUTE, 0), Some(midnight + hour * HOUR));
         }
         assert_eq!(due("FINAL", Level::Prefecture, 0, midnight), Some(midnight + 3 * DAY));
         assert_eq!(late(due("CORRECTION", Level::County, 0, 0), midnight), 0);

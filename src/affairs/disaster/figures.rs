@@ -99,12 +99,13 @@ pub async fn keep(store: &Store, event_no: &str, all: &[Published]) -> Result<()
     tx.commit().await
 }
 
-/// The figures published of an event up to a time, by source and time.
+/// The figures published of an event, and of those merged into it, up to a time, by source and time.
 ///
 /// # Errors
 /// When the store fails.
 pub async fn of(store: &Store, event_no: &str, at: i64) -> Result<Vec<Published>, Error> {
-    let sql = "SELECT source, as_of, figures FROM disaster_figure WHERE event_no = $1 AND as_of <= $2 ORDER BY as_of, source";
+    let sql = "SELECT source, as_of, figures FROM disaster_figure WHERE as_of <= $2 AND event_no IN \
+               (SELECT CAST($1 AS TEXT) UNION SELECT event_no FROM disaster_merge WHERE into_event = $1) ORDER BY as_of, source, event_no";
     let rows = store.read(sql, &[event_no.into(), at.into()]).await?;
     Ok(rows
         .iter()

@@ -7,6 +7,7 @@ use serde_json::{Map, Value, json};
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use super::{
+    check::Figures,
     due::{self, Level},
     ledger, population,
 };
@@ -49,6 +50,23 @@ impl Report {
     pub fn late(&self) -> i64 {
         let since = if self.report_type == "FINAL" { self.as_of } else { self.occurred_at };
         due::late(due::due(&self.report_type, Level::County, self.as_of, since), self.submitted_at)
+    }
+
+    /// Whether it has figures of its own after these. A report of nothing new has, where it states others all the same.
+    pub(super) fn has_news(&self, before: &Figures) -> bool {
+        self.report_type != "ZERO"
+            || self.indicators.iter().any(|(code, value)| !value.is_zero() && before.get(code) != Some(value))
+    }
+
+    /// The figures of its place after it.
+    pub(super) fn after(&self, before: &Figures) -> Figures {
+        let mut figures = self.indicators.clone();
+        if self.report_type == "ZERO" {
+            // Some write zeros for "nothing new": they take nothing back.
+            let stands = |code: &String| self.indicators.get(code).is_none_or(Decimal::is_zero);
+            figures.extend(before.iter().filter(|(code, _)| stands(code)).map(|(code, value)| (code.clone(), *value)));
+        }
+        figures
     }
 }
 

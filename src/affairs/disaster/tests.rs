@@ -231,6 +231,30 @@ fn an_open_question_stands_in_the_view_until_the_county_has_answered() {
     assert!(at(&reports, COUNTY, "14T08:00:00").places.asked.is_empty());
 }
 
+/// They counted, and the county could pass them without a word.
+#[test]
+fn figures_in_a_report_of_nothing_new_are_asked_back_too() {
+    let reports = [
+        report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100, "A03": 1 })),
+        report(TOWN, 2, "ZERO", "14T00:00:00", json!({ "A02": 0, "A03": 500 })),
+        report(TOWN, 3, "ZERO", "15T00:00:00", json!({ "A03": 500 })),
+    ];
+    let view = at(&reports, COUNTY, "15T08:00:00");
+    assert_eq!(json!(view.totals), json!({ "A01": 1, "A02": 100, "A03": 500 }));
+    assert_eq!(view.places.asked.iter().map(|asked| &asked.report).collect::<Vec<_>>(), [&reports[1].key]);
+}
+
+#[test]
+fn no_daily_report_is_due_after_verified_figures_were_corrected() {
+    for (before, stale) in [("FINAL", 0), ("CONTINUING", 1)] {
+        let reports = [
+            report(TOWN, 1, before, "14T00:00:00", json!({ "A02": 100 })),
+            report(TOWN, 2, "CORRECTION", "15T00:00:00", json!({ "A02": 90 })),
+        ];
+        assert_eq!(at(&reports, COUNTY, "25T00:00:00").places.stale.len(), stale, "{before}");
+    }
+}
+
 #[test]
 fn a_missing_report_is_late_since_its_clock() {
     let reports = [report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100 }))];
@@ -312,6 +336,9 @@ async fn the_dead_of_two_events_that_are_one_make_a_direct_report() {
     assert_eq!(act::take(&store, "a", &step).await.unwrap_err().code, super::BELOW_THRESHOLD);
     store.write("INSERT INTO disaster_merge (event_no, into_event, reason, at) VALUES ('a', 'b', '', 0)", &[]).await.unwrap();
     assert_eq!(act::take(&store, "a", &step).await.unwrap().status, "REPORTED");
+    let (_, published) = figures::read(include_str!("../../../tests/fixtures/scenario_flood_2017.json"), None).unwrap();
+    figures::keep(&store, "a", &published).await.unwrap();
+    assert_eq!(figures::of(&store, "b", i64::MAX).await.unwrap().len(), 2, "what others published goes along");
 }
 
 #[tokio::test]

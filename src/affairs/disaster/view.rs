@@ -116,15 +116,18 @@ struct Counted<'a> {
     /// The last one that stated figures: the report itself, or the one before reports of nothing new.
     stated: &'a Report,
     figures: BTreeMap<String, Decimal>,
+    /// The verified report is in, and has at most been corrected since: no daily one is due.
+    is_verified: bool,
 }
 
 impl Counted<'_> {
     /// The newer report, with the newer figures: that nothing is new in one event takes nothing from the other.
     fn or_newer(self, other: Self) -> Self {
         let time = |report: &Report| (report.as_of, report.submitted_at);
-        let stated = |one: &Self| (one.stated.report_type != "ZERO", time(one.stated));
-        let report = if time(self.report) < time(other.report) { other.report } else { self.report };
-        Self { report, ..if stated(&self) < stated(&other) { other } else { self } }
+        let stated = |one: &Self| (one.stated.has_news(&BTreeMap::new()), time(one.stated));
+        let newer = if time(self.report) < time(other.report) { &other } else { &self };
+        let (report, is_verified) = (newer.report, newer.is_verified);
+        Self { report, is_verified, ..if stated(&self) < stated(&other) { other } else { self } }
     }
 }
 
@@ -207,20 +210,17 @@ fn last_of<'a>(chain: &[&'a Report], at: i64, places: &mut Places) -> Option<Cou
             continue;
         }
         newest_as_of = report.as_of;
-        let (mut figures, stated) = match counted {
-            // Nothing new: what was reported stands.
-            Some(before) if report.report_type == "ZERO" => (before.figures, before.stated),
-            _ => (BTreeMap::new(), report),
-        };
-        for (code, value) in &report.indicators {
-            if report.report_type == "ZERO" && value.is_zero() {
-                // Some write zeros for "nothing new": they take nothing back.
-                figures.entry(code.clone()).or_insert(*value);
-            } else {
-                figures.insert(code.clone(), *value);
-            }
-        }
-        counted = Some(Counted { report, stated, figures });
+        let (before, stated, was_verified) = counted
+            .map_or_else(|| (BTreeMap::new(), report, false), |before| (before.figures, before.stated, before.is_verified));
+        counted = Some(Counted {
+            report,
+            stated: if report.has_news(&before) { report } else { stated },
+            figures: report.after(&before),
+            is_verified: match report.report_type.as_str() {
+                "CORRECTION" | "ZERO" => was_verified,
+                kind => kind == "FINAL",
+            },
+        });
     }
     counted
 }
@@ -247,9 +247,9 @@ fn note_missing(counted: &BTreeMap<String, Counted<'_>>, townships: &[&String], 
         let began = county.map(|(_, counted)| counted.report.occurred_at).min().unwrap_or(at);
         places.due.extend(due::due("INITIAL", Level::County, began, began).map(|due| (place.clone(), due)));
     }
-    for (place, Counted { report, .. }) in counted {
+    for (place, Counted { report, is_verified, .. }) in counted {
         let next = due::next_due(&report.report_type, &report.hazard, report.as_of);
-        if let Some(due) = next.filter(|due| at >= *due) {
+        if let Some(due) = next.filter(|due| !*is_verified && at >= *due) {
             places.stale.push(place.clone());
             places.due.insert(place.clone(), due);
         }
