@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::LazyLock};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{items, matter::Matter, request::Request};
+use super::{due, items, matter::Matter, request::Request};
 use base::{
     cases::{self, Verdict},
     config::keys::Keys,
@@ -33,6 +33,12 @@ pub(super) fn platform(matter: &mut Matter, request: &Request, others: &[&Reques
     // Where one platform refuses or the citizen withdraws, another may still have accepted.
     if is_given_up(to) && !others.iter().all(|one| is_given_up(&one.status)) || work && matter.is_begun() {
         return;
+    }
+    // The 5 of silence gives way to a score that was given in time, and is told late.
+    let in_time = request.said_at <= matter.ended_at + due::EVALUATION_DAYS * 86_400_000;
+    if to == "EVALUATED" && matter.auto == 1 && request.score > 0 && in_time {
+        (matter.score, matter.auto) = (request.score, 0);
+        matter.note("follow", by, request.said_at, String::new());
     }
     let done = matches!(matter.state.as_str(), "COMPLETED" | "REJECTED");
     if to == "EVALUATED" && matter.is_begun() && !done || !leads_on(&matter.state, to) {

@@ -125,6 +125,10 @@ impl Matter {
             self.suspended_at = 0;
         } else if state == "SUSPENDED" && self.state != "SUSPENDED" {
             self.suspended_at = at;
+            // A pause that began in time and is told late: its time was never over.
+            if due::day(at) <= due::day_of(&self.due_on) {
+                self.escalated_at = 0;
+            }
         }
         let ends = matches!(state, "COMPLETED" | "REJECTED" | "EVALUATED" | "NOT_ACCEPTED" | "WITHDRAWN" | JOINED);
         if ends && self.ended_at == 0 {

@@ -177,6 +177,31 @@ fn platforms_are_believed_until_the_department_speaks() {
     assert_eq!((matter.state.as_str(), matter.due_on.as_str()), ("NOT_ACCEPTED", ""));
 }
 
+/// The export of the night came after the clock: a 1 counted as 5, in no average.
+#[test]
+fn a_score_that_was_given_in_time_holds_whenever_it_is_told() {
+    for (day, expected) in [(20, (3, 0)), (21, (5, 1))] {
+        let mut matter = dispatched("02001");
+        matter.enter("follow", "COMPLETED", "platform-community", at(5, 9), String::new());
+        (matter.score, matter.auto) = (5, 1);
+        matter.enter("evaluate", "EVALUATED", "hub", at(20, 10), String::new());
+        let judged = Request { said_at: at(day, 9), ..request("EVALUATED", 9) };
+        follow::platform(&mut matter, &judged, &[&judged], "platform-community");
+        assert_eq!((matter.score, matter.auto), expected, "{day}");
+    }
+}
+
+#[test]
+fn what_was_suspended_on_its_last_day_was_not_overdue() {
+    for (day, stays) in [(10, false), (11, true)] {
+        let mut matter = dispatched("02001");
+        assert_eq!(matter.due_on, "2017-07-10");
+        matter.escalated_at = at(11, 0);
+        matter.enter("follow", "SUSPENDED", "platform-community", at(day, 16), String::new());
+        assert_eq!(matter.escalated_at > 0, stays, "{day}");
+    }
+}
+
 /// Each repeat was a step of the course, and the platforms were told of each.
 #[test]
 fn the_same_progress_again_without_a_time_is_a_repeat() {

@@ -207,10 +207,11 @@ impl<'a> Work<'a> {
         Ok(())
     }
 
-    /// A matter whose time is over is the subdistrict's until it ends.
+    /// A matter whose time is over is the subdistrict's until it ends, or turns out to have been suspended in time.
     async fn alerts(&self, tx: &mut Tx, changed: &[Matter]) -> Result<(), Error> {
-        let (open, over): (Vec<&Matter>, Vec<&Matter>) =
-            changed.iter().filter(|one| one.escalated_at > 0).partition(|one| one.is_open());
+        let is_late = |one: &Matter| one.escalated_at > 0;
+        let concerned = changed.iter().filter(|one| is_late(one) || self.before.get(&one.id).is_some_and(is_late));
+        let (open, over): (Vec<&Matter>, Vec<&Matter>) = concerned.partition(|one| one.is_open() && is_late(one));
         let alerts: Vec<Alert> = open.into_iter().map(|matter| self.alert(matter)).collect();
         alert::file(tx, &alerts).await?;
         let gone: Vec<String> = over.iter().map(|one| alert::id_of(OVERDUE, &one.id)).collect();

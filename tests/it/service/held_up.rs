@@ -123,6 +123,8 @@ async fn clocks_cases_and_silence() {
             world.settle().await;
             // Meanwhile he turns out to have an older key: the matter did not hear of its case any more.
             if sequence == 1 {
+                let rows = world.hub.store.read(alerts, &[]).await.unwrap();
+                assert_eq!(shown(&rows[0]), "220171001000 gone", "the clock stopped before its last day");
                 let mut tx = world.hub.store.begin().await.unwrap();
                 let key = tx.read("SELECT person FROM service_matter", &[]).await.unwrap()[0].str(0).into();
                 world.hub.index.merge(&mut tx, &elder, &key, &Why::default()).await.unwrap();
