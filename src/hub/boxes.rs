@@ -160,15 +160,20 @@ impl DropBox for Files {
         }
     }
 
-    async fn remove(&self, name: &str) -> Result<(), Fault> {
+    async fn remove(&self, name: &str, taken: &[u8]) -> Result<(), Fault> {
         match &self.place {
+            Where::Disk(_) if self.read(name).await?.as_deref() != Some(taken) => Ok(()),
             Where::Disk(folder) => match tokio::fs::remove_file(folder.join("in").join(name)).await {
                 Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(disk(&error)),
                 _ => Ok(()),
             },
             Where::Server { place, .. } => {
                 let link = Link::open(place).await.map_err(server)?;
-                let done = link.remove(&format!("{}/in/{name}", base(place))).await;
+                let path = format!("{}/in/{name}", base(place));
+                let done = match fetch(&link, &path).await {
+                    Ok(Some(bytes)) if bytes == taken => link.remove(&path).await,
+                    other => other.map(|_| ()),
+                };
                 link.close().await;
                 done.map_err(server)
             }
@@ -215,4 +220,23 @@ fn write(folder: &Path, name: &str, bytes: &[u8]) -> std::io::Result<()> {
 /// The form of files, by what a partner file says.
 pub(super) fn form(format: &str) -> Form {
     if format == "fixed" { Form::Fixed } else { Form::Csv }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A correction that came while the first answer was taken was removed unread.
+    #[tokio::test]
+    async fn a_file_that_took_the_place_of_one_that_was_read_stays() {
+        let dir = tempfile::tempdir().unwrap();
+        let key = algorithm::secret(&algorithm::generate(algorithm::Algorithm::Ed25519).unwrap().0).unwrap();
+        let files = Files { form: Form::Csv, place: Where::Disk(dir.path().to_owned()), key, bank: None };
+        std::fs::create_dir(dir.path().join("in")).unwrap();
+        std::fs::write(dir.path().join("in/a.RSP"), "second").unwrap();
+        for (taken, left) in [("first", 1), ("second", 0), ("second", 0)] {
+            files.remove("a.RSP", taken.as_bytes()).await.unwrap();
+            assert_eq!(files.list().await.unwrap().len(), left, "{taken}");
+        }
+    }
 }

@@ -188,7 +188,7 @@ impl Folder {
             match self.said(&name, ending, &bytes) {
                 Ok(said) => {
                     self.settle(stem, said.as_deref()).await.map_err(|error| error.fault())?;
-                    self.files.remove(&file).await?;
+                    self.files.remove(&file, &bytes).await?;
                 }
                 Err(fault) => {
                     tracing::error!(subscription = %self.partner, code = %fault.code, "a file of a partner cannot be used");

@@ -58,8 +58,9 @@ pub trait DropBox: Send + Sync {
     async fn list(&self) -> Result<Vec<String>, Fault>;
     /// One file of `in`; none if it is gone or longer than [`MOST_BYTES`].
     async fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Fault>;
-    /// Takes a file out of `in`; none there is as good.
-    async fn remove(&self, name: &str) -> Result<(), Fault>;
+    /// Takes a file out of `in` if it still has the bytes that were `taken`: the bank may have put the next one in its place.
+    /// None there is as good.
+    async fn remove(&self, name: &str, taken: &[u8]) -> Result<(), Fault>;
     /// The hub's signature, with a key of this bank alone.
     fn sign(&self, content: &[u8]) -> String;
     /// Whether a signature is the bank's; true where no key of it is agreed.

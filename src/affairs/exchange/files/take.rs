@@ -190,7 +190,7 @@ impl Visit<'_> {
 
     /// Takes the file out of the folder; a failure is mended by the next pass.
     async fn done(&self, ending: &str) -> Result<(), Error> {
-        if let Err(fault) = self.folder.remove(self.file).await {
+        if let Err(fault) = self.folder.remove(self.file, self.bytes).await {
             tracing::warn!(code = %fault.code, "a file of a bank is removed later");
             return Ok(());
         }
