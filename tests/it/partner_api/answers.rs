@@ -1,5 +1,6 @@
 //! What holds for the answers to all calls: one for each idempotency key, limits, and that each is described.
 
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use web::api::v1::openapi::OPERATIONS;
 
 use super::*;
@@ -52,6 +53,16 @@ async fn limits_etags_and_compression() {
     let long = "x".repeat((1 << 20) + 1);
     let (status, value, _) = side.signed("POST", "/v1/disputes", &long, &[("idempotency-key", "l")]).send().await;
     assert_eq!((status, &value["code"]), (413, &json!("CH-6621")));
+    // Half a body was called too long.
+    for (path, told) in [("/v1/disputes", "CH-6624"), ("/soap/medaid", "did not arrive whole")] {
+        let mut stream = tokio::net::TcpStream::connect(side.running.listen.unwrap()).await.unwrap();
+        let half = format!("POST {path} HTTP/1.1\r\nhost: hub\r\ncontent-length: 9\r\n\r\nhalf");
+        stream.write_all(half.as_bytes()).await.unwrap();
+        stream.shutdown().await.unwrap();
+        let mut answer = Vec::new();
+        stream.read_to_end(&mut answer).await.unwrap();
+        assert!(String::from_utf8_lossy(&answer).contains(told), "{path}");
+    }
     side.running.stop().await;
 }
 

@@ -21,7 +21,7 @@ use axum::{
 use serde_json::{Map, Value, json};
 
 use super::v1::{Api, problem::KINDS};
-use adapter::source::http_push::body::within;
+use adapter::source::http_push::body::{Unread, within};
 use affairs::settle::{desk::Error, window::Call};
 use base::error::{Code, Fault};
 use envelope::{Blame, Speech};
@@ -60,9 +60,9 @@ async fn take(State(api): State<Api>, request: Request) -> Response {
     let secured = || parts.extensions.get::<ConnectInfo<Peer>>().map(|peer| peer.0.address);
     let peer = parts.extensions.get::<ConnectInfo<SocketAddr>>().map(|peer| peer.0).or_else(secured);
     let peer = peer.map(|address| address.ip().to_canonical());
-    let Ok(bytes) = within(body, LONGEST).await else {
-        let fault = Fault::new(MESSAGE, "the message is too long").expected(format!("at most {LONGEST} bytes"));
-        return Speech::of(&parts.headers, b"").fault(Blame::Sender, &fault);
+    let bytes = match within(body, LONGEST).await {
+        Ok(bytes) => bytes,
+        Err(why) => return Speech::of(&parts.headers, b"").fault(Blame::Sender, &unread(why)),
     };
     let speech = Speech::of(&parts.headers, &bytes);
     let asked = match speech.read(&bytes) {
@@ -88,6 +88,13 @@ async fn take(State(api): State<Api>, request: Request) -> Response {
         _ => Err(Error::Unknown("the window is closed".to_owned())),
     };
     speech.answer(&asked.operation, &names::document(&coded(answer)))
+}
+
+fn unread(why: Unread) -> Fault {
+    match why {
+        Unread::TooLarge => Fault::new(MESSAGE, "the message is too long").expected(format!("at most {LONGEST} bytes")),
+        Unread::BrokenOff => Fault::new(MESSAGE, "the message did not arrive whole").hint("send it again"),
+    }
 }
 
 /// An answer with its return code: `0` and the four digits of the error.

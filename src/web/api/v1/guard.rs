@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, io::Write, num::NonZeroU32};
 
-use adapter::source::http_push::body::within;
+use adapter::source::http_push::body::{Unread, within};
 use axum::{
     body::{Body, Bytes, HttpBody, to_bytes},
     extract::{ConnectInfo, MatchedPath, Request, State},
@@ -21,7 +21,7 @@ use super::{
     Api, Caller, idempotency, keys, openapi,
     problem::{
         CERTIFICATE, CLOCK, ENDED, KEY, METHOD, MISMATCH, NO_IDEMPOTENCY_KEY, NOT_ALLOWED, NOT_COVERED, NOT_FOUND, PARAMETER,
-        Problem, RATE, REPLAY, TOO_LARGE, Told,
+        Problem, RATE, REPLAY, TOO_LARGE, Told, UNFINISHED,
     },
     slug,
 };
@@ -126,7 +126,8 @@ async fn admit(api: &Api, parts: &mut Parts, body: Body) -> Result<(Caller, Byte
         return Err(METHOD.into());
     }
     let limit = if path.ends_with("/file") { LONGEST_FILE } else { LONGEST };
-    let bytes = within(body, limit).await.map_err(|_| Problem::from(TOO_LARGE))?;
+    let bytes =
+        within(body, limit).await.map_err(|why| Problem::from(if why == Unread::TooLarge { TOO_LARGE } else { UNFINISHED }))?;
     let caller = authenticate(api, parts, &bytes).await?;
     bound(api, parts, &caller)?;
     rate(api, &caller)?;

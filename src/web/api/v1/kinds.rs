@@ -63,6 +63,8 @@ kinds! {
     BODY = Code::new(6622), BAD_REQUEST false "the body cannot be read" "请求体无法解析" "a JSON object as the documentation of the operation shows it" "请求体应为 JSON 对象，格式见该操作的说明";
     /// A parameter is unknown or has a value that cannot be used.
     PARAMETER = Code::new(6623), BAD_REQUEST false "a parameter cannot be used" "参数无效" "the documentation of the operation lists its parameters" "该操作的说明列出了可用参数";
+    /// The body broke off, or stalled.
+    UNFINISHED = Code::new(6624), REQUEST_TIMEOUT true "the body did not arrive whole" "请求体未完整送达" "send it again: with no pause of 30 seconds, and within 10 minutes" "请重发：中途停顿不超过 30 秒，10 分钟内发完";
     /// A POST without Idempotency-Key.
     NO_IDEMPOTENCY_KEY = Code::new(6630), BAD_REQUEST false "the header Idempotency-Key is missing or unusable" "缺少幂等键" "1 to 128 visible characters, a new one for each thing you do" "1 至 128 个可见字符，每件事使用新的幂等键";
     /// Another request came with the same key.

@@ -18,6 +18,7 @@ use super::super::{
     view::{Button, Form, Input, Page, Part, fault, render},
     words::Lang,
 };
+use adapter::source::http_push::body::within;
 use base::{domain::text::compact_upper, error::Fault};
 
 /// `GET /console/login?page=/console/…`
@@ -87,7 +88,7 @@ pub(in super::super) async fn enter(State(console): State<Arc<Console>>, request
     if !is_own(&parts.headers) {
         return fault(&viewer, &foreign());
     }
-    let Ok(bytes) = axum::body::to_bytes(body, super::MOST_BYTES).await else { return fault(&viewer, &foreign()) };
+    let Ok(bytes) = within(body, super::MOST_BYTES).await else { return fault(&viewer, &foreign()) };
     let fields = Fields::parse(&bytes);
     let then = back(fields.get("page"));
     match attempt(&console, &fields).await {

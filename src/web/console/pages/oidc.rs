@@ -20,6 +20,7 @@ use super::{
     },
     login::{back, entered},
 };
+use adapter::source::http_push::body::within;
 use base::error::Fault;
 
 /// What the browser keeps while it is at the provider.
@@ -84,8 +85,8 @@ pub(super) async fn onward(console: &Console, provider: &Provider, sealed: &str)
 }
 
 /// `POST /console/login/oidc/logout`: the provider says that a session has ended (OpenID Connect Back-Channel Logout).
-pub(in super::super) async fn ended(State(console): State<Arc<Console>>, body: axum::body::Bytes) -> Response {
-    let fields = Fields::parse(&body);
+pub(in super::super) async fn ended(State(console): State<Arc<Console>>, body: axum::body::Body) -> Response {
+    let fields = Fields::parse(&within(body, super::MOST_BYTES).await.unwrap_or_default());
     let done = async {
         let provider = console.provider.as_ref().ok_or_else(not_there)?;
         let (sid, origin) = provider.ended(fields.get("logout_token")).await?;
