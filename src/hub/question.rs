@@ -255,8 +255,10 @@ impl Hub {
         asked: &Question,
         shown: &[Outgoing],
     ) -> Result<(), Error> {
+        // One that nobody has checked proves nothing, and may be any text: an identity number, a megabyte.
+        let signed = asked.authorisation.as_ref().filter(|_| agreement.authorisation);
         let who = json!({ "subscription": partner, "question": id, "agreement": agreement.id, "purpose": agreement.purpose,
-            "operator": blank_numbers(&asked.operator), "reason": blank_numbers(&asked.reason), "authorisation": asked.authorisation });
+            "operator": blank_numbers(&asked.operator), "reason": blank_numbers(&asked.reason), "authorisation": signed });
         let entry = |one: &Outgoing| {
             let mut body = who.clone();
             body["delivery"] = one.delivery.as_str().into();

@@ -61,7 +61,7 @@ async fn a_partner_asks_about_one_person_or_case_and_the_ledger_knows() {
     let (_, case) = ask("d", json!({ "number": "C1", "limit": 6 })).await;
     let (_, rest) = ask("e", json!({ "number": "C1", "limit": 6, "after": case["next"] })).await;
     assert_eq!((numbers(&case).len(), numbers(&rest).len(), &rest["next"]), (6, 4, &Value::Null), "{case} {rest}");
-    let (_, one) = ask("f", json!({ "number": "220171UD00000003" })).await;
+    let (_, one) = ask("f", json!({ "number": "220171UD00000003", "authorisation": "220171197001010053" })).await;
     assert_eq!(numbers(&one).len(), 1);
     let (status, answer) = ask("g", json!({ "number": "C1" })).await;
     assert_eq!((status, &answer["code"]), (429, &json!("CH-6652")), "a register is not copied question by question");
@@ -75,6 +75,7 @@ async fn a_partner_asks_about_one_person_or_case_and_the_ledger_knows() {
     let rows: Vec<Value> =
         hub.store.read(rows, &[]).await.unwrap().iter().map(|row| serde_json::from_str(&row.text(0)).unwrap()).collect();
     assert_eq!(rows.len(), 24 + 2 + 6 + 4 + 1);
+    assert!(rows.iter().all(|row| row["authorisation"].is_null()), "none was checked");
     assert!(
         rows.iter().all(|row| row["operator"] == "li" && row["reason"] == "case 2026-12" && row["subscription"] == "finance")
     );
