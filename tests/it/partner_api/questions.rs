@@ -149,5 +149,19 @@ async fn a_question_of_another_day_counts_again() {
     }
     assert!(ask(&side, "b", json!({})).await["records"].is_array());
     assert_eq!(ask(&side, "a", json!({})).await["code"], "CH-6652");
+    side.running.hub.store.write("UPDATE question SET day = '2017-07-04'", &[]).await.unwrap();
+    assert!(ask(&side, "a", json!({})).await["records"].is_array(), "the refusal of yesterday is not kept");
+    side.running.stop().await;
+}
+
+/// On PostgreSQL none of them saw the others.
+#[tokio::test(flavor = "multi_thread")]
+async fn questions_that_come_at_once_keep_the_limit() {
+    let url = crate::support::postgres::Postgres::database().await;
+    let text = format!("{PARTNER}{ASKING}").replace("day = 6", "day = 1");
+    let side = side_with(Algorithm::Ed25519, &text, |config| config.store.url = url).await;
+    let keys: Vec<String> = (0..16).map(|number| format!("k{number}")).collect();
+    let answers = futures_util::future::join_all(keys.iter().map(|key| ask(&side, key, json!({})))).await;
+    assert_eq!(answers.iter().filter(|answer| answer["records"].is_array()).count(), 1, "{answers:?}");
     side.running.stop().await;
 }

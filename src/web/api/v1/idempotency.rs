@@ -87,7 +87,8 @@ pub async fn end(api: &Api, asked: &Asked, response: Response, trace: &str) -> R
     // An error is kept with the trace id that the caller is given now.
     let bytes = parts.extensions.get::<Told>().map_or(bytes, |told| Bytes::from(told.0.body(trace).to_string()));
     let key = [asked.partner.as_str().into(), asked.key.as_str().into()];
-    let passes = parts.extensions.get::<Told>().is_some_and(|told| told.0.kind.retryable);
+    // Also the limit of a day: who asks again when it was told to must not hear the refusal of yesterday.
+    let passes = parts.headers.contains_key(header::RETRY_AFTER);
     let kept = if parts.status.is_server_error() || passes {
         let sql = "DELETE FROM api_answer WHERE partner = $1 AND idempotency_key = $2";
         api.hub.store.write(sql, &key).await
