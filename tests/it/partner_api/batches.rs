@@ -17,7 +17,11 @@ async fn hand_in(side: &Side, line: &str) -> Value {
     let sha256 = digest::sha256_hex(line.as_bytes());
     let (_, batch) =
         side.post("/v1/batches", json!({ "dataset": "assistance-payment", "rows": 1, "sha256": sha256 }), &sha256).await;
-    side.signed("PUT", batch["upload"].as_str().unwrap(), line, &[]).send().await.1
+    // As a client does that has waited too long. The slower one was told of a conflict.
+    let puts = (0..4).map(|_| side.signed("PUT", batch["upload"].as_str().unwrap(), line, &[]).send());
+    let mut answers = futures_util::future::join_all(puts).await;
+    assert!(answers.iter().all(|answer| answer.0 == 200), "{answers:?}");
+    answers.remove(0).1
 }
 
 async fn arrives(side: Side) {

@@ -15,7 +15,7 @@ use super::{
     Api, Caller, body,
     idempotency::Asked,
     moment, page,
-    problem::{CONFLICT, INVALID, NOT_ALLOWED, NOT_FOUND, Problem},
+    problem::{INVALID, NOT_ALLOWED, NOT_FOUND, Problem},
 };
 use adapter::decode::mark;
 use base::{
@@ -154,9 +154,8 @@ pub async fn upload(
         Value::Array(faults).to_string().into(),
         sealed.into(),
     ];
-    if api.hub.store.write(sql, &args).await? != 1 {
-        return Err(CONFLICT.into());
-    }
+    // If another request was first, it had the same file: the digest says so.
+    api.hub.store.write(sql, &args).await?;
     Ok(Json(shown(&find(&api, &caller, &id).await?)).into_response())
 }
 
