@@ -315,28 +315,14 @@ impl Running {
         }
         let listener = Secured::open(files, &self.cancel).await?;
         self.secured = Some(listener.address());
-        let (app, cancel) = (app.into_make_service_with_connect_info::<Peer>(), self.cancel.clone());
-        self.tasks.spawn(async move {
-            let served = axum::serve(listener, app).with_graceful_shutdown(async move { cancel.cancelled().await }).await;
-            if let Err(error) = served {
-                tracing::error!(%error, "the TLS interface ended");
-            }
-        });
+        self.tasks.spawn(hub::listen::serve(listener, app, self.cancel.clone()));
         Ok(())
     }
 
     async fn listen(&mut self, app: axum::Router) -> std::io::Result<()> {
         let listener = tokio::net::TcpListener::bind(&self.hub.config.http.listen).await?;
         self.listen = listener.local_addr().ok();
-        let cancel = self.cancel.clone();
-        // Some callers are known by their network too.
-        let app = app.into_make_service_with_connect_info::<SocketAddr>();
-        self.tasks.spawn(async move {
-            let served = axum::serve(listener, app).with_graceful_shutdown(async move { cancel.cancelled().await }).await;
-            if let Err(error) = served {
-                tracing::error!(%error, "the HTTP interface ended");
-            }
-        });
+        self.tasks.spawn(hub::listen::serve(listener, app, self.cancel.clone()));
         Ok(())
     }
 

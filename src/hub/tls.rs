@@ -10,10 +10,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use axum::{
-    extract::connect_info::Connected,
-    serve::{IncomingStream, Listener},
-};
+use axum::serve::Listener;
 use sha2::{Digest, Sha256};
 use time::Date;
 use tokio::{
@@ -58,12 +55,6 @@ pub struct Peer {
     pub address: SocketAddr,
     /// SHA-256 of its certificate, in hex, if it showed one that an authority of `tls.client_ca` has signed.
     pub certificate: Option<String>,
-}
-
-impl Connected<IncomingStream<'_, Secured>> for Peer {
-    fn connect_info(stream: IncomingStream<'_, Secured>) -> Self {
-        stream.remote_addr().clone()
-    }
 }
 
 fn bad(file: &Path, text: impl Into<String>) -> Fault {

@@ -1,0 +1,123 @@
+//! The connections of the HTTP interfaces. `axum::serve` keeps each for ever: those whose other end went away without a word, as
+//! behind a firewall that forgets them, would use up the descriptors of a process.
+
+use std::{
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use axum::{Router, extract::ConnectInfo, http::Request, serve::Listener};
+use hyper::{
+    body::Incoming,
+    service::{Service, service_fn},
+};
+use hyper_util::{
+    rt::{TokioExecutor, TokioIo, TokioTimer},
+    server::conn::auto::Builder,
+    service::TowerToHyperService,
+};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    task::JoinSet,
+};
+use tokio_util::sync::CancellationToken;
+
+/// So long a connection may go without the head of a request. Proxies and clients give theirs up sooner, and so use none that is closing.
+const SILENCE: Duration = Duration::from_secs(600);
+
+/// Serves until cancelled, and then what has been asked by then. Handlers find the listener's address type as [`ConnectInfo`].
+pub async fn serve<L: Listener<Addr: Clone + Sync>>(mut listener: L, app: Router, cancel: CancellationToken) {
+    // Makes the routes once, not for every request.
+    let app: Router = app.with_state(());
+    let mut open = JoinSet::new();
+    while let Some((io, peer)) = cancel.run_until_cancelled(listener.accept()).await {
+        while open.try_join_next().is_some() {}
+        open.spawn(connection(io, peer, app.clone(), SILENCE, cancel.clone()));
+    }
+    drop(listener);
+    while open.join_next().await.is_some() {}
+}
+
+async fn connection(
+    io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    peer: impl Clone + Send + Sync + 'static,
+    app: Router,
+    silence: Duration,
+    cancel: CancellationToken,
+) {
+    let (app, has_asked) = (TowerToHyperService::new(app), Arc::new(AtomicBool::new(false)));
+    let asks = Arc::clone(&has_asked);
+    let service = service_fn(move |mut request: Request<Incoming>| {
+        asks.store(true, Ordering::Relaxed);
+        request.extensions_mut().insert(ConnectInfo(peer.clone()));
+        app.call(request)
+    });
+    let mut builder = Builder::new(TokioExecutor::new());
+    builder.http1().timer(TokioTimer::new()).header_read_timeout(silence);
+    builder.http2().timer(TokioTimer::new()).keep_alive_interval(silence);
+    // Neither limit holds before the first bytes have told the version.
+    let mute = async {
+        tokio::time::sleep(silence).await;
+        if has_asked.load(Ordering::Relaxed) {
+            std::future::pending::<()>().await;
+        }
+    };
+    let mut served = pin!(builder.serve_connection(TokioIo::new(io), service));
+    tokio::select! {
+        biased;
+        _ = served.as_mut() => {}
+        () = mute => {}
+        () = cancel.cancelled() => {
+            served.as_mut().graceful_shutdown();
+            let _ = served.await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::routing::get;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+
+    use super::*;
+
+    const WHOLE: &str = "GET / HTTP/1.1\r\nhost: hub\r\n\r\n";
+
+    const SHORT: Duration = Duration::from_millis(50);
+
+    /// What a client that says this and no more has heard when the hub hangs up. An answer takes three short silences, and the hub
+    /// may be told to stop meanwhile.
+    async fn heard(said: &str, silence: Duration, stops: bool) -> String {
+        let ((mut client, hub), cancel) = (duplex(4096), CancellationToken::new());
+        let stop = if stops { cancel.clone() } else { CancellationToken::new() };
+        let slow = move |ConnectInfo(peer): ConnectInfo<&'static str>| async move {
+            stop.cancel();
+            tokio::time::sleep(3 * SHORT).await;
+            peer
+        };
+        client.write_all(said.as_bytes()).await.unwrap();
+        tokio::spawn(connection(hub, "somebody", Router::new().route("/", get(slow)), silence, cancel));
+        let mut answer = Vec::new();
+        tokio::time::timeout(Duration::from_secs(30), client.read_to_end(&mut answer)).await.expect(said).unwrap();
+        String::from_utf8_lossy(&answer).into_owned()
+    }
+
+    #[tokio::test]
+    async fn a_silent_connection_is_closed_and_one_that_waits_for_an_answer_is_not() {
+        let more = format!("{WHOLE}GET / HTTP/1.1\r\nho");
+        for (said, is_answered) in
+            [("", false), ("PRI * HT", false), ("GET / HTTP/1.1\r\nho", false), (WHOLE, true), (&more, true)]
+        {
+            assert_eq!(heard(said, SHORT, false).await.ends_with("somebody"), is_answered, "{said}");
+        }
+    }
+
+    #[tokio::test]
+    async fn what_was_asked_is_answered_at_a_stop() {
+        assert!(heard(WHOLE, SILENCE, true).await.ends_with("somebody"));
+    }
+}
