@@ -38,7 +38,7 @@ const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs
 const LISTEN: Duration = Duration::from_millis(300);
 
 /// One polled system with its schedule. Its objects are read in the order of the adapter, each to its end: what a payment
-/// file says comes before what the return file says about it.
+/// file says comes before what the return file says about it. Only full files and deltas of the same keys take turns.
 pub struct Poller {
     pub objects: Vec<(String, Box<dyn Source>)>,
     pub spec: Arc<AdapterSpec>,
@@ -117,12 +117,15 @@ impl Poller {
 
     /// Reads every object to its end; why the last one failed that did. It does not keep the next one from its turn.
     async fn turn(&mut self) -> Option<String> {
-        let mut failed = None;
-        for (object, source) in &mut self.objects {
-            if let Err(reason) = drain(object, source.as_mut(), &self.spec, &self.shared, &self.idle).await {
-                tracing::warn!(system = %self.spec.slug, object = object.as_str(), reason, "the source is tried again");
-                record::source_failed(&self.spec.slug);
-                failed = Some(format!("{object}: {reason}"));
+        let (mut failed, mut is_open) = (None, true);
+        while std::mem::take(&mut is_open) {
+            for (object, source) in &mut self.objects {
+                if let Err(reason) = drain(object, source.as_mut(), &self.spec, &self.shared, &self.idle).await {
+                    tracing::warn!(system = %self.spec.slug, object = object.as_str(), reason, "the source is tried again");
+                    record::source_failed(&self.spec.slug);
+                    failed = Some(format!("{object}: {reason}"));
+                }
+                is_open |= source.gave_way();
             }
         }
         if failed.is_none() && !self.objects.is_empty() {

@@ -37,6 +37,7 @@ use crate::{
 
 on_both! {
     what_vanished_is_deleted_and_nothing_newer
+    a_backlog_is_read_by_its_days
     a_large_drop_is_held_until_somebody_decides
     a_file_that_is_not_whole_deletes_nothing
     deletions_that_are_made_again_are_the_same
@@ -188,6 +189,32 @@ async fn what_vanished_is_deleted_and_nothing_newer(db: Db) {
         cards_of.put(name, ["C00100,100,A".to_owned(), "C00003,100,D".to_owned()]);
         cards_of.read().await;
         assert_eq!(cards_of.events().await.len(), events.len() + 4);
+    }
+}
+
+/// All full files were read before any delta, so that a card of July's delta outlived August's full file. With one object for both
+/// the full file came last, and undid the delta of its day.
+async fn a_backlog_is_read_by_its_days(db: Db) {
+    let mut cards_of = Cards::new(db).await;
+    let (first, _) = ADAPTER.split_once("[[object]]\nname = \"DELTA\"").unwrap();
+    let one = first.replace("full*.csv", "*.csv").replace("load = \"full\"", "full = \"full*\"").replace("CARD", "ONE");
+    for (text, year) in [(ADAPTER, 2017), (one.as_str(), 2018)] {
+        let adapter = cards_of.dir.path().join("card");
+        fs::write(adapter.join("adapter.toml"), text).unwrap();
+        cards_of.spec = Arc::new(AdapterSpec::load(&adapter).unwrap());
+        let before = cards_of.events().await.len();
+        cards_of.put(&format!("full{year}0701.csv"), cards(0..3));
+        cards_of.put(&format!("delta{year}0715.csv"), cards([7]));
+        cards_of.put(&format!("full{year}0801.csv"), cards(0..3));
+        cards_of.put(&format!("delta{year}0801.csv"), ["C00001,100,D".to_owned()]);
+        cards_of.read().await;
+        let events = cards_of.events().await;
+        let words = |card: &str| -> Vec<String> {
+            let of_card = events[before..].iter().filter(|event| event["subject"] == card);
+            of_card.filter_map(|event| event["type"].as_str()?.strip_prefix("a.").map(str::to_owned)).collect()
+        };
+        assert_eq!(words("C00007"), ["upsert", "delete"], "{year}");
+        assert_eq!(words("C00001"), ["upsert", "upsert", "delete"], "{year}");
     }
 }
 

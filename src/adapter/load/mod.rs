@@ -116,17 +116,21 @@ impl Loads {
         Load { keys, max_drop, full: None, file, ended: false, listed: false }
     }
 
-    /// The load that a file belongs to.
-    pub fn of_file(&self, file: &str, digest: &str) -> Load {
-        let full = match &self.full {
+    /// Whether a file holds every row.
+    pub fn is_full(&self, file: &str) -> bool {
+        match &self.full {
             Full::All => true,
             Full::None => false,
             Full::Named(globs) => globs.iter().any(|glob| glob::matches(glob, file)),
-        };
+        }
+    }
+
+    /// The load that a file belongs to.
+    pub fn of_file(&self, file: &str, digest: &str) -> Load {
         Load {
             keys: self.keys.clone(),
             max_drop: self.max_drop,
-            full: full.then(|| digest[..32.min(digest.len())].to_owned()),
+            full: self.is_full(file).then(|| digest[..32.min(digest.len())].to_owned()),
             file: file.to_owned(),
             ended: false,
             listed: false,

@@ -114,6 +114,11 @@ pub trait Source: Send {
         let _ = position;
         Ok(())
     }
+
+    /// Whether it has stopped, since this was last asked, to let another object of its system go first: it has more after that.
+    fn gave_way(&mut self) -> bool {
+        false
+    }
 }
 
 /// One `[[object]]` of an adapter, as far as its source is concerned.

@@ -155,6 +155,12 @@ impl Folder {
         Ok(scan)
     }
 
+    /// The files that fit, settled or not.
+    pub fn names(&self) -> io::Result<Vec<String>> {
+        let names = fs::read_dir(&self.path)?.take(SCAN_LIMIT).filter_map(|entry| entry.ok()?.file_name().into_string().ok());
+        Ok(names.filter(|name| self.wants(name) && self.stamp(name).is_ok()).collect())
+    }
+
     /// Programs on a Chinese Windows send names in GBK: such a file gets its name in UTF-8, once no other has it.
     fn rename(&self, raw: &OsStr) -> Option<String> {
         let name = GB18030.decode_without_bom_handling(raw.as_bytes()).0.into_owned();

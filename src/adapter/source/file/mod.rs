@@ -1,4 +1,4 @@
-//! Files in a drop folder, `<inbox>/<system>/`, read in the order of their names.
+//! Files in a drop folder, `<inbox>/<system>/`, read in the order of their names; full files and deltas by their days.
 //!
 //! A file's life: settled -> digest -> verified as a whole -> rows in batches -> position says `read` -> noted in
 //! `file_seen` -> moved to `.done/`. Each step can be repeated after a crash: rows come again with the same origin, and
@@ -28,6 +28,7 @@ use base::{
 mod again;
 pub mod archive;
 mod away;
+mod backlog;
 mod finish;
 pub mod folder;
 mod name;
@@ -40,6 +41,7 @@ mod waiting;
 pub use away::forget;
 
 use away::Away;
+use backlog::Kin;
 use folder::{Folder, Stamp};
 use remote::{Options, Remote};
 use state::{Seen, Stage, State};
@@ -75,7 +77,12 @@ pub fn open(
     objects: &[ObjectOptions],
     context: &SourceContext,
 ) -> Result<Sources, Vec<Fault>> {
-    let made = folders(system, source, objects, context)?;
+    let mut made = folders(system, source, objects, context)?;
+    for (_, source) in &mut made {
+        if let Some(remote) = &mut source.remote {
+            source.kin.fetch_with(remote);
+        }
+    }
     Ok(made.into_iter().map(|(name, source)| (name, Box::new(source) as Box<dyn Source>)).collect())
 }
 
@@ -132,6 +139,7 @@ fn folders(
             folder,
             seen,
             others: Vec::new(),
+            kin: Kin::default(),
             format,
             loads,
             remote,
@@ -159,7 +167,12 @@ fn acquaint(made: &mut [(String, FileSource)], objects: &[ObjectOptions]) {
         .filter(|(object, _)| !object.options.contains_key("archive"))
         .map(|(object, (_, globs))| sheets::Reading { globs: globs.clone(), sheet: object.options.get("sheet").cloned() })
         .collect();
+    let loaded: Vec<(String, Loads, Folder)> =
+        made.iter().filter_map(|(name, source)| Some((name.clone(), source.loads.clone()?, source.folder.clone()))).collect();
     for (name, source) in &mut *made {
+        let keys = source.loads.as_ref().map(|loads| &loads.keys);
+        let kin = loaded.iter().filter(|(other, loads, _)| *other != *name && Some(&loads.keys) == keys);
+        source.kin.objects = kin.map(|(_, loads, folder)| (loads.clone(), folder.clone())).collect();
         source.workbooks.clone_from(&workbooks);
         source.others = all.iter().filter(|(other, _)| other.object != *name).cloned().collect();
     }
@@ -216,6 +229,7 @@ struct FileSource {
     seen: Seen,
     /// What the system's other objects have read, and their globs: a workbook with several sheets is a file of several objects.
     others: Vec<(Seen, Vec<String>)>,
+    kin: Kin,
     workbooks: Vec<sheets::Reading>,
     format: Arc<dyn Format>,
     loads: Option<Loads>,
@@ -262,6 +276,10 @@ impl Source for FileSource {
             Some(state) => self.finish(state).await,
             None => Ok(()),
         }
+    }
+
+    fn gave_way(&mut self) -> bool {
+        std::mem::take(&mut self.kin.gave_way)
     }
 }
 

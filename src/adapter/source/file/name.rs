@@ -11,6 +11,12 @@ pub(super) fn news(name: &str, first: &str) -> Option<String> {
     (!first.starts_with(&own)).then(|| own.join(" "))
 }
 
+/// The first day or month of a name, as `20170701` or `201707`.
+pub(super) fn day(name: &str) -> Option<String> {
+    let is_day = |number: &String| number.len() != 7 && number.starts_with("20") && ("01"..="12").contains(&&number[4..6]);
+    numbers(name).into_iter().find(is_day).map(|number| number.chars().take(8).collect())
+}
+
 /// `2017-07-01` and `2017年7月1日` are `20170701`; the counters of `201707_1` and `2017-07(1)` are no days.
 fn numbers(name: &str) -> Vec<String> {
     let name = name.replace(['(', '（'], "  ");
@@ -43,6 +49,15 @@ mod tests {
         for name in ["gl_201707.csv", "GL_201707_1.csv", "GL_2017-07.csv", "GL_201707_20170805.csv", "GL_again.csv"] {
             assert_eq!(news(name, "GL_201707.csv"), None, "{name}");
         }
+    }
+
+    #[test]
+    fn a_county_or_counter_is_no_day() {
+        for name in ["d20170703.csv", "220102_2017-7-3.csv", "d20170703153012.csv", "200099_20170703_20170805.csv"] {
+            assert_eq!(day(name).as_deref(), Some("20170703"), "{name}");
+        }
+        assert_eq!(day("GL_201707_1.csv").as_deref(), Some("201707"));
+        assert_eq!(day("GL_220102_000017.csv"), None);
     }
 
     #[test]

@@ -17,7 +17,8 @@ impl FileSource {
                 return Ok(picked);
             }
             self.bring_back().await?;
-            self.waiting = self.ready_names().await?.into();
+            let ready = self.ready_names().await?;
+            self.waiting = self.in_turn(ready).into();
             if let Some(picked) = self.next_waiting(&[]).await? {
                 return Ok(picked);
             }
@@ -57,6 +58,10 @@ impl FileSource {
                     self.seen.repeat(&digest).await.map_err(|error| unreachable(&error))?;
                 }
                 continue;
+            }
+            if self.gives_way(&name).await? {
+                self.waiting.push_front(name);
+                return Ok(Some(Picked::Nothing));
             }
             let turn = if let Known::Back(turn) = known { turn } else { 0 };
             let turn = turn.max(self.seen.behind_broken(&digest).await.map_err(|error| unreachable(&error))?);
