@@ -5,3 +5,6 @@ mod end;
 pub mod plan;
 pub mod sweep;
 pub mod token;
+
+#[cfg(test)]
+mod tests;

@@ -8,7 +8,10 @@
 //! A server that hands out cursors keeps its order itself: its runs are read once. A cursor that has run out costs the run:
 //! it begins again at the stored time of change.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Instant,
+};
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -143,6 +146,8 @@ struct Item {
     units: Option<i64>,
     updated: String,
     key: String,
+    /// When its page came: of two states of a row within one tick of the server's clock, the one seen last holds.
+    seen: Instant,
     print: u64,
     data: Value,
 }
@@ -186,7 +191,7 @@ impl<P: Pages> Sweep<P> {
             return Ok(None);
         }
         let mut rows: Vec<Item> = all.rows.into_values().collect();
-        rows.sort_by(|a, b| (b.units, &b.updated, &b.key, b.print).cmp(&(a.units, &a.updated, &a.key, a.print)));
+        rows.sort_by(|a, b| (b.units, &b.updated, &b.key, b.seen, b.print).cmp(&(a.units, &a.updated, &a.key, a.seen, a.print)));
         if !settled {
             tracing::warn!(system = %self.plan.system, object = %self.plan.object, "pages do not settle; they will be read again");
         }
@@ -275,10 +280,11 @@ impl<P: Pages> Sweep<P> {
     }
 
     fn sort_in(&self, pass: &mut Pass, rows: Vec<PageRow>) {
+        let seen = Instant::now();
         for (at, (print, row)) in rows.into_iter().enumerate() {
             let read = row.and_then(|data| {
                 pass.bytes += weight(&data);
-                self.item(data).map_err(|fault| {
+                self.item(data, seen).map_err(|fault| {
                     let fault = fault.at_row(at as u64 + 1);
                     vec![match &self.plan.pointer {
                         Some(pointer) => fault.at_pointer(format!("{pointer}/{at}")),
@@ -320,7 +326,7 @@ impl<P: Pages> Sweep<P> {
         pass.bad.insert(fingerprint(&origin, &Value::Null), bad);
     }
 
-    fn item(&self, data: Value) -> Result<Item, Fault> {
+    fn item(&self, data: Value, seen: Instant) -> Result<Item, Fault> {
         let shape = |what: &str| Fault::new(jsonfile::SHAPE, what.to_owned());
         if !data.is_object() {
             return Err(shape("the row is not an object"));
@@ -333,7 +339,7 @@ impl<P: Pages> Sweep<P> {
         }
         let key = parts.join("\u{1f}");
         let print = fingerprint(&key, &data);
-        Ok(Item { units: self.plan.units(&updated), updated, key, print, data })
+        Ok(Item { units: self.plan.units(&updated), updated, key, seen, print, data })
     }
 
     fn row(&self, item: Item) -> Row {

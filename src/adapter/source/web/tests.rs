@@ -1,0 +1,58 @@
+//! Pages that change while they are read.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use async_trait::async_trait;
+use serde_json::json;
+
+use super::{
+    plan::Plan,
+    sweep::{Mark, Next, Page, Pages, Sweep},
+};
+use crate::source::{Error, Position, Source};
+use base::envelope::System;
+
+/// Two pages of one row each; the first row changes after it was read once, within the same second.
+struct Changing {
+    amounts: [&'static str; 2],
+    was_read: AtomicBool,
+}
+
+#[async_trait]
+impl Pages for Changing {
+    async fn page(&self, _: Option<&str>, mark: &Mark) -> Result<Page, Error> {
+        let (number, amount) = match mark {
+            Mark::Number(1) => (1, self.amounts[usize::from(self.was_read.swap(true, Ordering::Relaxed))]),
+            Mark::Number(2) => (2, "9"),
+            _ => return Ok(Page::Beyond),
+        };
+        let row = json!({ "no": number, "at": "2017-07-03 09:00:00", "amount": amount });
+        Ok(Page::Rows(vec![(number, Ok(row))], Next::Numbered { total: None }))
+    }
+}
+
+/// The two were sorted by their hashes, and every other time the older one was the last word.
+#[tokio::test]
+async fn of_two_states_of_one_second_the_later_comes_last() {
+    for amounts in [["1", "2"], ["2", "1"]] {
+        let plan = Plan {
+            system: System::from("toy"),
+            object: "PAY".to_owned(),
+            key: vec!["no".to_owned()],
+            updated: "at".to_owned(),
+            kind: None,
+            overlap: 0,
+            page_size: 1,
+            first_page: 1,
+            cursor: false,
+            shown: String::new(),
+            pointer: None,
+            start: None,
+            loads: None,
+        };
+        let mut sweep = Sweep::new(plan, Changing { amounts, was_read: AtomicBool::new(false) });
+        let batch = sweep.read(&Position::default(), 10).await.unwrap();
+        let read: Vec<&str> = batch.rows.iter().filter_map(|row| row.data.get("amount")?.as_str()).collect();
+        assert_eq!(read, [amounts[0], amounts[1], "9"]);
+    }
+}
