@@ -1,6 +1,6 @@
 //! What a batch that is read again consists of: records with their fates, refused rows, letters that are over.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use rustc_hash::FxHashSet;
 
@@ -116,10 +116,14 @@ impl Reader {
             .collect();
         let ids = letters.iter().flatten().map(String::as_str);
         let mut heard = Heard::look_up(&self.store, &self.keys, &self.id, &questions, ids).await?;
-        let is_listed = batch.load.as_ref().is_some_and(|load| load.listed);
+        let mut own = None;
+        if let Some(load) = batch.load.as_ref().filter(|load| load.listed) {
+            let ids = self.overtaken(&parts.items, &outputs, &heard);
+            own = Some(book::sequences(&self.store, &self.spec.slug, load, &ids).await?);
+        }
         for item in &mut parts.items {
-            if is_listed {
-                self.bring_back(item, &outputs[item.row][item.output], &batch.rows[item.row], &heard);
+            if let Some(own) = &own {
+                self.bring_back(item, &outputs[item.row][item.output], &batch.rows[item.row], &heard, own);
             }
             let replaced = self.judge(item, batch, &letters[item.row][0], &mut heard, &mut parts.missing);
             parts.replaced.extend(replaced);
@@ -174,13 +178,22 @@ impl Reader {
         }
     }
 
+    /// The keys of records that are older than the last word of their object.
+    fn overtaken(&self, items: &[Item], outputs: &[Vec<map::Mapped>], heard: &Heard) -> Vec<String> {
+        let older = items.iter().filter(|item| heard.last(&item.object).is_some_and(|last| last.sequence > item.event.sequence));
+        older.map(|item| book::key_id(&self.hash, &outputs[item.row][item.output])).collect()
+    }
+
     /// A row that an earlier list did not have was deleted as of that night. Here it is again, with its old time: it is said right
     /// behind that deletion. Not where another object speaks of the dataset too, whose own deletion that may be.
-    fn bring_back(&self, item: &mut Item, output: &map::Mapped, row: &Row, heard: &Heard) {
+    /// Its last word has a time of the hub from then on, and so its changes are said in the same way: `own` has the source's times.
+    fn bring_back(&self, item: &mut Item, output: &map::Mapped, row: &Row, heard: &Heard, own: &BTreeMap<String, i64>) {
         let Some(last) = heard.last(&item.object).filter(|last| last.sequence > output.sequence) else { return };
         let is_alone = || self.spec.objects.iter().filter(|object| object.datasets.contains(&output.dataset)).count() == 1;
         let is_missed = || last.said == format!("delete:{}", ContentHash::of(&book::gone(output).record).as_str());
-        if output.op == Op::Upsert && output.is_ordered_by_time() && is_missed() && is_alone() {
+        let is_newest = || own.get(&book::key_id(&self.hash, output)).is_some_and(|newest| *newest <= output.sequence);
+        let has_changed = last.said.starts_with("upsert:") && !last.is_repeated_by(&item.event) && is_newest();
+        if output.op == Op::Upsert && output.is_ordered_by_time() && (has_changed || is_missed()) && is_alone() {
             let back = map::Mapped { sequence: last.sequence.saturating_add(1), ..output.clone() };
             // Under the occurrence by which this reading knows it again after a crash.
             let occurrence = item.event.occurrence.clone();

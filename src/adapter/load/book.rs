@@ -14,7 +14,7 @@ use base::{
     envelope::{Op, System},
 };
 use map::{Mapped, Row};
-use store::{Arg, Error, Rows, Tx};
+use store::{Arg, Error, Rows, Store, Tx};
 
 /// What a deletion must say; sealed in the store.
 #[derive(Serialize, Deserialize)]
@@ -54,7 +54,7 @@ impl Notes {
     pub fn mapped(&mut self, hash: &KeyedHash, key: &[String], row: &Row, outputs: &[Mapped]) {
         let row = row_id(hash, key, &row.data);
         for output in outputs.iter().filter(|output| output.op != Op::Event) {
-            let id = hash.hex(&format!("load\n{}\n{}", output.dataset, output.key));
+            let id = key_id(hash, output);
             let gone = (output.op == Op::Upsert).then(|| gone(output));
             let said = Said { row: row.clone(), sequence: output.sequence, gone };
             if self.said.get(&id).is_none_or(|before| before.sequence <= said.sequence) {
@@ -76,6 +76,23 @@ impl Notes {
         }
         self.unmapped.push(id);
     }
+}
+
+/// What the key of a record is kept under.
+pub fn key_id(hash: &KeyedHash, output: &Mapped) -> String {
+    hash.hex(&format!("load\n{}\n{}", output.dataset, output.key))
+}
+
+/// The highest sequence that the source itself has given each of these keys, if it is known.
+pub async fn sequences(store: &Store, system: &System, load: &Load, ids: &[String]) -> Result<BTreeMap<String, i64>, Error> {
+    if ids.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let sql =
+        "SELECT k.id, k.sequence FROM {rows} CROSS JOIN load_key k WHERE k.system = $2 AND k.keys = $3 AND k.id = value ->> 0";
+    let rows: Rows = ids.iter().collect();
+    let found = store.read(sql, &[rows.into(), system.as_str().into(), load.keys.as_str().into()]).await?;
+    Ok(found.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
 fn row_id(hash: &KeyedHash, key: &[String], data: &Value) -> String {

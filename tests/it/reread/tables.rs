@@ -170,5 +170,9 @@ async fn what_comes_back_to_a_table(db: Db) {
         assert_eq!(list().await, "P000002 P000003", "night {night}");
         assert_eq!(list().await, "", "night {night}");
     }
+    // What it said then was older than its return, and never delivered.
+    run(&pool, "UPDATE pay SET \"JE\" = '8.00' WHERE \"NO\" = 'P000002'").await;
+    assert_eq!(list().await, "P000002");
+    assert_eq!(list().await, "");
     assert!(!place.road.books().await.contains("gap"), "{}", place.road.books().await);
 }
