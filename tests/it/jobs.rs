@@ -146,6 +146,22 @@ async fn from_the_program_to_the_first_record_and_its_table() {
     prints("citizens", "(3, 2)\n");
 }
 
+/// The time at the source decided among versions of one sequence, where the router goes by their order; and a merge was a person.
+#[tokio::test]
+async fn the_latest_version_in_the_lake_is_that_of_the_router() {
+    let rows = "(SELECT 's' AS system, 1 AS ingest_date, * FROM (VALUES \
+                ('changed', 'upsert', 5, 12, 1), ('changed', 'upsert', 5, 9, 2), \
+                ('deleted', 'upsert', 5, 12, 3), ('deleted', 'delete', 5, 9, 4), \
+                ('early', 'upsert', 5, 12, NULL), ('early', 'delete', 5, 9, NULL), \
+                ('retired', 'merged', 5, 9, 5)) t(subject, op, sequence, occurred_at, row_taken_at))";
+    let query = job("lake.md", "latest").replace("delta_scan('data/demo/lake/funeral-record')", rows);
+    let program = "import duckdb, sys; print(duckdb.sql(sys.argv[1]).select('subject, occurred_at').order('subject').fetchall())";
+    let python = script("foreign.sh", &[]).await;
+    let output = Command::new(&python).args(["-c", program, &query]).output().unwrap();
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(printed, "[('changed', 9), ('early', 12)]\n", "{}", String::from_utf8_lossy(&output.stderr));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_record_that_did_not_arrive_is_found_and_goes_on() {
     let machine = Machine::installed();
