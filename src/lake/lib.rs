@@ -60,7 +60,7 @@ pub use error::{
     UNREACHABLE,
 };
 pub use maintain::Upkeep;
-pub use storage::access;
+pub use storage::{access, misread};
 
 /// Shared definitions of the schemas, by `$id` or file name.
 pub type Shared = Arc<BTreeMap<String, Value>>;
@@ -301,6 +301,9 @@ fn location(root: &str) -> Result<Url, Error> {
     };
     if url.scheme() == "file" {
         let path = url.to_file_path().map_err(|()| fault(format!("`{root}` is not a folder")))?;
+        if let Some(misread) = misread(&path) {
+            return Err(Faults(vec![misread]).into());
+        }
         std::fs::create_dir_all(&path).map_err(|error| fault(format!("`{root}` cannot be made: {error}")))?;
         return Url::from_directory_path(path).map_err(|()| fault(format!("`{root}` is not a folder")));
     }

@@ -44,6 +44,18 @@ pub fn access(value: impl Fn(&str) -> Option<String>) -> HashMap<String, String>
     names.filter_map(|name| Some((name.to_owned(), value(name).filter(|value| !value.is_empty())?))).collect()
 }
 
+/// The fault of a folder whose tables could be made and never read: the library decodes the paths of a log once too often, and
+/// looks for those of `a%20b` in `a b`.
+pub fn misread(folder: &std::path::Path) -> Option<Fault> {
+    let folder = std::path::absolute(folder).ok()?;
+    let is_escape = |three: &[u8]| three[0] == b'%' && three[1..].iter().all(u8::is_ascii_hexdigit);
+    folder.as_os_str().as_encoded_bytes().windows(3).any(is_escape).then(|| {
+        let message = format!("no table can be read under `{}`", folder.display());
+        let fault = Fault::new(LOCATION, message).expected("a path without `%` before two hexadecimal digits");
+        fault.hint("set `lake.url` to another folder; a blank is written as it is")
+    })
+}
+
 /// Makes `s3://` an address of tables; safe to repeat.
 pub(super) fn register() {
     if let Ok(scheme) = Url::parse("s3://") {
@@ -154,6 +166,18 @@ mod tests {
     fn told(said: &[(&str, &str)]) -> Result<AmazonS3, Fault> {
         let said: HashMap<&str, &str> = said.iter().copied().collect();
         server(&Url::parse("s3://lake/civil/").unwrap(), &access(|name| said.get(name).map(|value| (*value).to_owned())))
+    }
+
+    /// The first table was made, and the start ended with CH-6320 and the name of another folder.
+    #[test]
+    fn a_folder_that_would_be_misread_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        let located = |name: &str| crate::location(dir.path().join(name).to_str().unwrap());
+        assert_eq!(located("a%20b/lake").unwrap_err().fault().code, LOCATION);
+        assert!(!dir.path().join("a%20b").exists());
+        for name in ["a b", "湖%zz", "100%", "a#b?c"] {
+            assert!(located(name).is_ok(), "{name}");
+        }
     }
 
     #[test]

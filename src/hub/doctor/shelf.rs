@@ -19,7 +19,10 @@ const LIMIT: Duration = Duration::from_secs(5);
 pub(super) fn check(config: &Config) -> Check {
     let root = config.lake_url();
     if !root.contains("://") {
-        return Check::local(Disk, "the lake", move || links(&root, |from, to| fs::hard_link(from, to)));
+        return Check::local(Disk, "the lake", move || match lake::misread(Path::new(&root)) {
+            Some(fault) => vec![Finding::fault(Disk, &fault)],
+            None => links(&root, |from, to| fs::hard_link(from, to)),
+        });
     }
     let access = lake::access(|name| config.variable(name));
     Check::new(Disk, "the lake", 20, async move {
