@@ -62,10 +62,11 @@ impl Judge {
         let name = self.rules.of_kind(Kind::Name);
         score.other_veto = name.is_some_and(vetoes) || self.are_two_names(one, other);
         let same_name = name.is_none_or(|name| score.levels[name] == Some(0));
-        // A number without a good check digit that contradicts an equal name at one address or telephone is a slip; two good ones are a guard of their own.
         let unread = number == Some(0) && self.are_proven(one, other) && self.is_unread(one, other);
-        let by_number =
-            self.number.is_some_and(vetoes) && !(same_name && number == Some(SIBLING) && score.at_home && !score.two_numbers);
+        // A damaged number that contradicts an equal name at one address or telephone is a slip. An old one is not: it would lead its
+        // owner's new number here.
+        let is_slip = || same_name && number == Some(SIBLING) && score.at_home && !score.two_numbers;
+        let by_number = self.number.is_some_and(vetoes) && (!is_slip() || self.good_numbers_contradict(one, other));
         let clash = (0..self.rules.fields.len()).any(clashes);
         let by_name = (clash || (score.other_veto && number != Some(0))) && !self.is_vouched(score, one, other);
         let by_birthday =
@@ -135,7 +136,7 @@ impl Judge {
         let Some(place) = self.number else { return false };
         let is_good = |value: &&Value| matches!(value, Value::Number(number) if number.class.is_evidence());
         let levels = |left| other.each(place).filter(is_good).filter_map(move |right| self.compare(Kind::Number, left, right));
-        one.each(place).filter(is_good).flat_map(levels).min() == Some(CONFLICT)
+        one.each(place).filter(is_good).flat_map(levels).min() >= Some(CONFLICT)
     }
 
     /// Whether two numbers have one birthday in them, and another county or home goes with it. A damaged number, or one that somebody
