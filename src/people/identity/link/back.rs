@@ -23,6 +23,9 @@ pub struct Moved {
     pub to: PersonNo,
 }
 
+/// Records that leave a person together.
+type Stray = (PersonNo, Vec<Arc<Record>>);
+
 impl Engine {
     /// Remembers a record that no strong number ties to its person.
     pub(super) fn keep_loose(&mut self, record: &Record, person: PersonNo) {
@@ -50,8 +53,8 @@ impl Engine {
                 self.strays(other, person, &mut strays);
             }
         }
-        for (from, record) in strays.into_iter().filter(|(_, record)| record.id != except) {
-            self.link_afresh(from, vec![record]);
+        for (from, records) in strays.into_iter().filter(|(_, records)| records.iter().any(|record| record.id != except)) {
+            self.link_afresh(from, records);
         }
         if let Some(guests) = self.guests(self.root(person)) {
             self.link_afresh(person, guests);
@@ -59,26 +62,30 @@ impl Engine {
     }
 
     /// Records that would not be linked to their person if they came only now.
-    fn misfits(&self, person: PersonNo, strays: &mut Vec<(PersonNo, Arc<Record>)>) {
+    fn misfits(&self, person: PersonNo, strays: &mut Vec<Stray>) {
         let known = self.person(person);
         let fits = |record: &Record| self.verdict(&self.fit(record, known)) == Verdict::Link;
         if known.records > 1 {
-            strays.extend(known.loose.iter().filter(|record| !fits(record)).map(|record| (person, Arc::clone(record))));
+            strays.extend(known.loose.iter().filter(|record| !fits(record)).map(|record| (person, vec![Arc::clone(record)])));
         }
     }
 
     /// Records of `from` that fit `to` at least as well.
-    fn strays(&self, from: PersonNo, to: PersonNo, strays: &mut Vec<(PersonNo, Arc<Record>)>) {
+    fn strays(&self, from: PersonNo, to: PersonNo, strays: &mut Vec<Stray>) {
         let (from_person, to_person) = (self.person(from), self.person(to));
         if from_person.records < 2 {
             return;
         }
         for record in from_person.loose.iter().filter(|record| !self.judge.have_other_names(&***record, &*to_person.profile)) {
             let there = self.judge.score(&**record, &*to_person.profile, true);
-            if self.verdict(&there) == Verdict::Link
-                && there.bits > self.fit(record, from_person).bits - self.judge.rules.decide.rival
+            let fits = self.verdict(&there) == Verdict::Link;
+            if fits
+                && there.at_home
+                && let Some(lodgers) = self.lodgers(record, from_person, to_person)
             {
-                strays.push((from, Arc::clone(record)));
+                strays.push((from, lodgers));
+            } else if fits && there.bits > self.fit(record, from_person).bits - self.judge.rules.decide.rival {
+                strays.push((from, vec![Arc::clone(record)]));
             }
         }
     }

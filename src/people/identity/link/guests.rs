@@ -10,6 +10,7 @@ use super::{
     people::{Person, PersonNo},
     profile::Profile,
     record::Record,
+    score::Score,
     value::Kind,
 };
 
@@ -30,6 +31,19 @@ impl Engine {
         Some(guests)
     }
 
+    /// The household of a record, the record first, if it shares a home or telephone with `to` and none with the rest of its own person.
+    pub(super) fn lodgers(&self, record: &Record, from: &Person, to: &Person) -> Option<Vec<Arc<Record>>> {
+        if !(2..=MOST_LOOSE).contains(&from.loose.len()) {
+            return None;
+        }
+        let is_it = |other: &Arc<Record>| other.id == record.id;
+        let mut lodgers = self.households(&from.loose).into_iter().find(|records| records.iter().any(is_it))?;
+        let (together, own) = self.beside_the_rest(&lodgers, from)?;
+        let there = self.judge.score(&together, &*to.profile, true);
+        lodgers.sort_by_key(|other| (!is_it(other), other.id));
+        (!own.at_home && there.at_home && there.bits > own.bits && self.verdict(&there) == Verdict::Link).then_some(lodgers)
+    }
+
     /// Records that homes and telephones hold together.
     fn households(&self, records: &[Arc<Record>]) -> Vec<Vec<Arc<Record>>> {
         let mut households: Vec<Vec<Arc<Record>>> = Vec::new();
@@ -43,9 +57,14 @@ impl Engine {
     }
 
     fn are_strange(&self, records: &[Arc<Record>], person: &Person) -> bool {
+        self.beside_the_rest(records, person).is_some_and(|(_, score)| score.alone && self.verdict(&score) != Verdict::Link)
+    }
+
+    /// What several records say together, and how it fits the others of their person. Nothing, when they cannot leave together.
+    fn beside_the_rest(&self, records: &[Arc<Record>], person: &Person) -> Option<(Profile, Score)> {
         if !(2..person.records as usize).contains(&records.len()) || records.iter().any(|record| self.pinned.contains(&record.id))
         {
-            return false;
+            return None;
         }
         let (mut together, mut rest) = (Profile::default(), Profile::clone(&person.profile));
         for record in records {
@@ -53,6 +72,6 @@ impl Engine {
             rest.forget(record);
         }
         let score = self.judge.score(&together, &rest, true);
-        score.alone && self.verdict(&score) != Verdict::Link
+        Some((together, score))
     }
 }
