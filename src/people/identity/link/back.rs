@@ -79,12 +79,14 @@ impl Engine {
         for record in from_person.loose.iter().filter(|record| !self.judge.have_other_names(&***record, &*to_person.profile)) {
             let there = self.judge.score(&**record, &*to_person.profile, true);
             let fits = self.verdict(&there) == Verdict::Link;
+            let own = || self.fit(record, from_person);
+            let is_either = || self.may_be_masked_twin(&there) && self.may_be_either_twin([&own(), &there], [from, to]);
             if fits
                 && there.at_home
                 && let Some(lodgers) = self.lodgers(record, from_person, to_person)
             {
                 strays.push((from, lodgers));
-            } else if fits && there.bits > self.fit(record, from_person).bits - self.judge.rules.decide.rival {
+            } else if (fits && there.bits > own().bits - self.judge.rules.decide.rival) || is_either() {
                 strays.push((from, vec![Arc::clone(record)]));
             }
         }

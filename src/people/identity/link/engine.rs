@@ -337,10 +337,9 @@ impl Engine {
 
     fn decide(&self, best: Option<(PersonNo, Score)>, second: Option<(PersonNo, Score)>) -> Choice {
         if let Some((person, score)) = best {
-            let rival = second.filter(|(_, other)| self.judge.is_rival(&score, other));
             let verdict = self.verdict(&score);
-            if let (Verdict::Link, Some((other, _))) = (verdict, rival)
-                && self.are_two(person, other)
+            if let (Verdict::Link, Some((other, there))) = (verdict, second)
+                && self.is_as_likely([&score, &there], [person, other])
             {
                 return Choice::Ask(Reason::Ambiguous, person, score);
             }
@@ -351,6 +350,12 @@ impl Engine {
             }
         }
         Choice::New
+    }
+
+    /// Whether a rival fits as well as the chosen person, by their scores, and the two cannot both be it.
+    pub(super) fn is_as_likely(&self, [best, other]: [&Score; 2], [chosen, rival]: [PersonNo; 2]) -> bool {
+        (self.judge.is_rival(best, other) && self.are_two(chosen, rival))
+            || self.may_be_either_twin([best, other], [chosen, rival])
     }
 
     /// Whether everything but the two valid numbers says that it is one person. With another home it is mostly a namesake, with

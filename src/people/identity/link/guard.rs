@@ -13,14 +13,14 @@ const DIFFERS: Level = 3;
 /// The level from which two identity numbers are two persons'.
 const CONFLICT: Level = 4;
 /// The level of two good numbers of one birthplace and birthday.
-const SIBLING: Level = 5;
+pub(super) const SIBLING: Level = 5;
 /// The levels of a name that sounds the same, and of one that looks so.
 pub(super) const HOMOPHONE: Level = 1;
 pub(super) const LOOK_ALIKE: Level = 2;
 /// The level of a name of the same syllables in another order.
 const SWAPPED: Level = 3;
 /// The level of a name that is known in part only.
-const WILD: Level = 4;
+pub(super) const WILD: Level = 4;
 /// Up to this level all of a name sounds or looks the same.
 pub(super) const LETTERS: Level = 5;
 /// The level of a name that lacks a part of the other.

@@ -55,7 +55,8 @@ impl Engine {
         let near = self.near.ranked.iter().take(self.judge.rules.decide.compare).map(|near| self.root(near.person));
         near.filter(|rival| ![person, chosen].contains(rival)).any(|rival| {
             let there = self.judge.score(self.people.profile(person), self.people.profile(rival), true);
-            self.verdict(&there) == Verdict::Link && self.judge.is_rival(score, &there) && self.are_two(rival, chosen)
+            (self.verdict(&there) == Verdict::Link && self.judge.is_rival(score, &there) && self.are_two(rival, chosen))
+                || self.may_be_either_twin([score, &there], [chosen, rival])
         })
     }
 

@@ -36,6 +36,7 @@ pub mod score;
 mod table;
 mod terms;
 pub mod train;
+mod twins;
 pub mod value;
 
 pub use back::Moved;

@@ -96,11 +96,13 @@ impl Engine {
         near.sort_unstable();
         near.dedup();
         let one = self.people.profile(person);
-        let bits = |other: PersonNo| (other, self.judge.score(one, self.people.profile(other), true).bits);
-        let mut fits: Vec<_> = near.into_iter().map(bits).collect();
-        fits.sort_by(|one, other| other.1.total_cmp(&one.1));
-        let (best, most) = *fits.first()?;
-        let has_rival = fits.get(1).is_some_and(|(_, next)| most - next < self.judge.rules.decide.rival);
+        let score = |other: PersonNo| (other, self.judge.score(one, self.people.profile(other), true));
+        let mut fits: Vec<_> = near.into_iter().map(score).collect();
+        fits.sort_by(|one, other| other.1.bits.total_cmp(&one.1.bits));
+        let (&(best, most), others) = fits.split_first()?;
+        let has_rival = others.iter().any(|(rival, next)| {
+            most.bits - next.bits < self.judge.rules.decide.rival || self.may_be_either_twin([&most, next], [best, *rival])
+        });
         let (doubt, bits) = self.doubt_of(one, self.people.profile(best), [person, best])?;
         (bits >= *least.get(&doubt)? && !has_rival).then_some(best)
     }

@@ -113,10 +113,10 @@ impl Engine {
 
     /// Whether `person` fits somebody else nearly as well, who cannot be the same as `chosen`.
     fn is_torn(&self, person: PersonNo, chosen: PersonNo, score: &Score, neighbours: &Neighbours<'_>) -> bool {
-        let rivals = neighbours.get(&person).into_iter().flatten().filter(|(_, other)| self.judge.is_rival(score, other));
-        let mut rivals =
-            rivals.map(|(rival, _)| self.root(*rival)).filter(|rival| *rival != chosen && *rival != self.root(person));
-        rivals.any(|rival| self.are_two(rival, chosen))
+        neighbours.get(&person).into_iter().flatten().any(|&(rival, other)| {
+            let rival = self.root(rival);
+            rival != chosen && rival != self.root(person) && self.is_as_likely([score, other], [chosen, rival])
+        })
     }
 
     /// Weighs a doubt again with all that is known of both by now: further records may have shown that they are two.

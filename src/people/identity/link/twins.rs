@@ -1,0 +1,35 @@
+//! A name that hides what tells twins apart. Home and telephone are those of both, whichever of them is known by them so far.
+
+use super::{
+    engine::Engine,
+    guard::{PLACE, SIBLING, WILD},
+    people::PersonNo,
+    score::Score,
+    value::Kind,
+};
+
+impl Engine {
+    /// Whether somebody who fits `chosen` by the first score may as well be the `rival` of the second, however few its bits are.
+    pub(super) fn may_be_either_twin(&self, [best, other]: [&Score; 2], [chosen, rival]: [PersonNo; 2]) -> bool {
+        let judge = &self.judge;
+        let is_told = judge.number.is_some_and(|number| best.by_field[number] > other.by_field[number]);
+        if is_told || !self.may_be_masked(best) || !self.may_be_masked_twin(other) {
+            return false;
+        }
+        let both = judge.score(self.people.profile(chosen), self.people.profile(rival), true);
+        (both.two_numbers || both.other_veto) && (both.at_home || judge.level(&both, Kind::Number) == Some(SIBLING))
+    }
+
+    /// Whether the birthday is the same, and what is shown of name, sex and home says nothing against it.
+    pub(super) fn may_be_masked_twin(&self, score: &Score) -> bool {
+        let allows = |kind: Kind, worst| self.judge.level(score, kind).is_none_or(|level| level <= worst);
+        self.may_be_masked(score)
+            && self.judge.is_within(score, Kind::Date, 0)
+            && allows(Kind::Category, 0)
+            && allows(Kind::Address, PLACE)
+    }
+
+    fn may_be_masked(&self, score: &Score) -> bool {
+        self.judge.rules.of_kind(Kind::Name).is_some_and(|name| score.levels[name].is_none_or(|level| level == WILD))
+    }
+}
