@@ -5,12 +5,13 @@ use std::cmp::Reverse;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{
+    compare::GROUP,
     engine::{Engine, Linked},
     model::{Model, Weights},
     people::PersonNo,
     record::{Raw, Record},
     rules::Rules,
-    value::{Kind, Value, hash},
+    value::{Day, Kind, Value, hash},
 };
 use base::error::Fault;
 
@@ -40,7 +41,8 @@ pub fn stated(rules: &Rules, raws: &[Raw]) -> Vec<Record> {
 ///
 /// # Errors
 /// The model does not fit the rules.
-pub fn cluster_stated(rules: &Rules, model: &Model, raws: &[Raw], stated: Vec<Record>) -> Result<Clusters, Fault> {
+pub fn cluster_stated(rules: &Rules, model: &Model, raws: &[Raw], mut stated: Vec<Record>) -> Result<Clusters, Fault> {
+    forget_made_up_numbers(rules, &mut stated);
     let mut engine = Engine::new(rules.clone(), Weights::new(rules, model)?);
     let records: Vec<Record> = stated.into_iter().map(|record| record.completed(rules)).collect();
     // Terms are counted before the first comparison, or early records would be compared by other weights than late ones.
@@ -58,6 +60,33 @@ pub fn cluster_stated(rules: &Rules, model: &Model, raws: &[Raw], stated: Vec<Re
     engine.link_by_odds(&records, &persons(&engine), &open);
     engine.questions_of(&open);
     Ok(Clusters { persons: persons(&engine), engine, linked })
+}
+
+/// A number of the sequence 000 tells a birthday and no more, where one record gives it and the file has a real one of that name, county
+/// and birthday.
+fn forget_made_up_numbers(rules: &Rules, records: &mut [Record]) {
+    let [Some(name), Some(number), Some(date)] = [Kind::Name, Kind::Number, Kind::Date].map(|kind| rules.of_kind(kind)) else {
+        return;
+    };
+    let bearer = |record: &Record| match (&record.values[name], &record.values[number]) {
+        (Some(Value::Name(called)), Some(Value::Number(given))) if given.class.is_evidence() => {
+            Some((hash(&(called.term, given.chars().get(..GROUP)?)), given.birth?, given.may_be_made_up()))
+        }
+        _ => None,
+    };
+    let mut givers: FxHashMap<(u64, bool), u32> = FxHashMap::default();
+    for (who, _, is_made_up) in records.iter().filter_map(bearer) {
+        *givers.entry((who, is_made_up)).or_default() += 1;
+    }
+    for record in records {
+        if let Some((who, born, true)) = bearer(record)
+            && givers.get(&(who, true)) == Some(&1)
+            && givers.contains_key(&(who, false))
+        {
+            record.values[number] = None;
+            record.values[date].get_or_insert(Value::Date(Day::of(born)));
+        }
+    }
 }
 
 /// Good numbers first, those that most records have under the same name before others; then what has a home, and says most. What is

@@ -251,11 +251,18 @@ impl Judge {
         }
         // Another birthday or sex beside another name, or one that says little: it is the number that is wrong.
         match belief {
-            Belief::Slip if against => Belief::Clash,
+            Belief::Slip if against || self.share_a_made_up_number(one, other) => Belief::Clash,
             Belief::Sure if is_silent && against => Belief::Clash,
             Belief::Sure if self.is_unread(one, other) => Belief::Unread,
             belief => belief,
         }
+    }
+
+    fn share_a_made_up_number(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let is_it = |value: &&Value| matches!(value, Value::Number(number) if number.may_be_made_up());
+        self.number.is_some_and(|place| {
+            one.each(place).filter(is_it).any(|left| other.each(place).any(|right| left.term() == right.term()))
+        })
     }
 
     /// Whether two names in letters may be one, as offices write it (LEE MINJUN, YI MIN-JOON): beside a passport, which has no birthday in

@@ -354,6 +354,17 @@ fn a_filling_does_not_hide_another_birthday() {
     assert!(judge.score(&one, &other, true).vetoed);
 }
 
+#[test]
+fn a_number_made_of_county_and_birthday() {
+    let known = ["张国强", "22017119700315005X", "1970-03-15", "男", HOME, ""];
+    let of = |name, home| [name, "220171197003150009", "", "", home, ""];
+    check(&[known, of("张国强", HOME)], &["0", "0"]);
+    // A twin, a namesake, and one whose own number it is.
+    check(&[known, of("张国伟", HOME)], &["0", "1"]);
+    check(&[known, of("张国强", "白城市洮北区和平路123号")], &["0", "1"]);
+    check(&[known, of("张国强", HOME), of("张国强", "")], &["0", "1", "1"]);
+}
+
 /// A few persons' worth of values, so that random records meet.
 fn any_raw() -> impl Strategy<Value = Vec<Raw>> {
     let name = prop::sample::select(vec!["张国强", "张国樯", "张强", "刘梓敏", "刘欣敏", "王芳", "", "Zhang Qiang", "王?"]);

@@ -36,6 +36,9 @@ pub(super) fn compare(one: &Number, other: &Number) -> Option<Level> {
     if left.contains(&HIDDEN) || right.contains(&HIDDEN) {
         return hidden(left, right);
     }
+    if left == right && one.may_be_made_up() {
+        return Some(TWO_EDITS);
+    }
     if left == right {
         // An odd number may be somebody else's.
         return Some(if one.class == Class::Odd || other.class == Class::Odd { ONE_EDIT } else { EQUAL });
@@ -109,6 +112,7 @@ mod tests {
         check("110105********003X", "11010519491231002X", Some("differs"));
         check("110105********1053", "11010519491231002X", Some("conflict"));
         check("220171197001010000", "220171197001018011", Some("two-edits"));
+        check("220171700315000", "220171700315000", Some("two-edits"));
         check("220105**3456", "330105123456", Some("differs"));
         check("**************002X", "11010519491231002X", None);
         check("M12345678", "m 1234-5678", Some("equal"));

@@ -162,6 +162,11 @@ impl Number {
             && self.chars[1..BIRTH_CERTIFICATE].iter().all(u8::is_ascii_digit)
     }
 
+    /// Whether its sequence is 000. Programs make such a number of county and birthday, the same for twins; but it may be somebody's own.
+    pub fn may_be_made_up(&self) -> bool {
+        self.form == 0 && self.class != Class::Bad && self.chars[14..].starts_with(b"000")
+    }
+
     pub fn is_lent(&self) -> bool {
         self.form == LENT
     }
