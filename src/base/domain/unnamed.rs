@@ -48,7 +48,7 @@ const NOTHING: [&str; 33] = [
     "--",
 ];
 /// So begin descriptions of somebody.
-const BEGINNINGS: &str = "匿名 佚名 不详 不明 不知名 不知姓名 不愿透露 拒绝透露 拒报 未知 未命名 未取名 未起名 待取名 待起名 未上户 身份不 身份未 姓名不 姓名未 流浪人 流浪汉 流浪男 \
+const BEGINNINGS: &str = "匿名 佚名 三无 不详 不明 不知名 不知姓名 不愿透露 拒绝透露 拒报 未知 未命名 未取名 未起名 待取名 待起名 未上户 身份不 身份未 姓名不 姓名未 流浪人 流浪汉 流浪男 \
      流浪女 流浪老 流浪儿 流浪乞讨 爱心人士 爱心市民 好心人 热心人 热心市民 热心群众 unknown unidentified unnamed anonymous noname";
 /// Wherever these stand, nobody is named.
 const PARTS: &str = "无名氏 无名男 无名女 无名尸 无名婴 无名儿 无名童 无名老 无名者 无名人 弃婴 弃儿 弃童 尸";
@@ -125,6 +125,7 @@ mod tests {
             "未知名男子",
             "不详男性",
             "流浪人员",
+            "三无人员",
             "热心市民王女士",
             "女婴1",
             "新生儿",

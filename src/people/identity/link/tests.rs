@@ -365,6 +365,20 @@ fn a_number_made_of_county_and_birthday() {
     check(&[known, of("张国强", HOME), of("张国强", "")], &["0", "1", "1"]);
 }
 
+#[test]
+fn a_number_that_a_spreadsheet_shows_as_a_power_of_ten() {
+    let known = ["张国强", "22017119700315005X", "", "男", HOME, "14005802577"];
+    check(&[known, ["张国强", "2.20171197003150E+17", "", "", "", ""]], &["0", "0"]);
+    // A twin, and a namesake with the same telephone.
+    check(&[known, ["张国伟", "2.20171197003150E+17", "", "男", HOME, "14005802577"]], &["0", "1"]);
+    check(&[known, ["张国强", "2.20171198803229E+17", "", "男", "", "14005802577"]], &["0", "1"]);
+}
+
+#[test]
+fn this_town_is_no_other_one() {
+    check(&[["张国强", "", "1970-03-15", "男", HOME, ""], ["张国强", "", "1970-03-15", "男", "本市", ""]], &["0", "0"]);
+}
+
 /// A few persons' worth of values, so that random records meet.
 fn any_raw() -> impl Strategy<Value = Vec<Raw>> {
     let name = prop::sample::select(vec!["张国强", "张国樯", "张强", "刘梓敏", "刘欣敏", "王芳", "", "Zhang Qiang", "王?"]);

@@ -201,6 +201,8 @@ fn of_two_lengths(one: &Name, other: &Name) -> Option<Level> {
     }
     if long.chars.starts_with(&short.chars) {
         return Some(match &long.chars[length..] {
+            // Typed twice; or a son's, who is called as his father is.
+            rest if rest == short.chars.as_slice() => DROPPED,
             // Many a Korean woman's own name ends so: with all else the same it may be hers.
             ['子' | '女', ..] => SURNAME,
             rest if may_mean_another(rest) => NONE,
@@ -406,6 +408,7 @@ mod tests {
             check("王子涵", &format!("王子涵{remark}"), Some("one-character"));
         }
         check("王丽", "王丽华", Some("dropped"));
+        check("王丽", "王丽王丽", Some("dropped"));
     }
 
     #[test]

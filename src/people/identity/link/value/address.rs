@@ -31,7 +31,8 @@ const OPTIONAL: [&str; 3] = ["街道", "社区", "办事处"];
 const TOWNS: [&str; 4] = ["镇", "乡", "街道", "办事处"];
 /// Parts of towns that are called as if they were districts.
 const ESTATES: [&str; 6] = ["小区", "园区", "校区", "院区", "片区", "新区"];
-const COUNTRY: [&str; 2] = ["中国", "吉林省"];
+/// Beginnings that tell no home from another.
+const COUNTRY: [&str; 6] = ["中国", "吉林省", "本省", "本市", "本县", "本区"];
 const HOUSE: [char; 10] = ['号', '栋', '幢', '楼', '座', '单', '元', '室', '户', '门'];
 /// Each at the place of its value; 十 has its own rule.
 const DIGITS: [char; 11] = ['零', '一', '二', '三', '四', '五', '六', '七', '八', '九', '十'];

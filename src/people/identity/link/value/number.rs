@@ -40,9 +40,10 @@ impl Number {
     pub fn read(text: &str) -> Option<Self> {
         match Self::of_resident(text) {
             Some(number) if number.class != Class::Bad => Some(number),
-            damaged => {
-                Self::within(text).or(damaged).or_else(|| document::read(text).map(|document| Self::of_document(&document)))
-            }
+            damaged => Self::within(text)
+                .or(damaged)
+                .or_else(|| Self::of_power(text))
+                .or_else(|| document::read(text).map(|document| Self::of_document(&document))),
         }
     }
 
@@ -55,6 +56,14 @@ impl Number {
         });
         let mut good = runs.filter(|number| number.class == Class::Strong);
         good.next().filter(|first| good.all(|other| other == *first))
+    }
+
+    /// 2.20171197003150E+17 has county and birthday still. The last digit that is shown may be rounded.
+    fn of_power(text: &str) -> Option<Self> {
+        let digits = text.strip_suffix("E+17").or_else(|| text.strip_suffix("e+17"))?.replacen('.', "", 1);
+        let known = digits.get(..14).filter(|_| digits.len() > 14 && digits.bytes().all(|c| c.is_ascii_digit()))?;
+        let number = Self::of_resident(&format!("{known}****"))?;
+        Some(Self { birth: Some(date(&number.chars)?), ..number })
     }
 
     fn of_document(document: &document::Document) -> Self {
