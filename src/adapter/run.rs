@@ -117,15 +117,21 @@ impl Poller {
 
     /// Reads every object to its end; why the last one failed that did. It does not keep the next one from its turn.
     async fn turn(&mut self) -> Option<String> {
-        let (mut failed, mut is_open) = (None, true);
-        while std::mem::take(&mut is_open) {
-            for (object, source) in &mut self.objects {
+        let mut failed = None;
+        for next in 0..self.objects.len() {
+            // One that gives way goes on right after the other, before any later object.
+            let mut due = vec![next];
+            while let Some(at) = due.pop() {
+                let (object, source) = &mut self.objects[at];
                 if let Err(reason) = drain(object, source.as_mut(), &self.spec, &self.shared, &self.idle).await {
                     tracing::warn!(system = %self.spec.slug, object = object.as_str(), reason, "the source is tried again");
                     record::source_failed(&self.spec.slug);
                     failed = Some(format!("{object}: {reason}"));
                 }
-                is_open |= source.gave_way();
+                let Some(awaited) = source.gave_way() else { continue };
+                let first = self.objects.iter().position(|(name, _)| *name == awaited).unwrap_or(at);
+                due.retain(|other| *other != first);
+                due.extend([at, first]);
             }
         }
         if failed.is_none() && !self.objects.is_empty() {

@@ -198,7 +198,12 @@ async fn a_backlog_is_read_by_its_days(db: Db) {
     let mut cards_of = Cards::new(db).await;
     let (first, _) = ADAPTER.split_once("[[object]]\nname = \"DELTA\"").unwrap();
     let one = first.replace("full*.csv", "*.csv").replace("load = \"full\"", "full = \"full*\"").replace("CARD", "ONE");
-    for (text, year) in [(ADAPTER, 2017), (one.as_str(), 2018)] {
+    let three = format!(
+        "{ADAPTER}[[object]]\nname = \"BACK\"\nprogram = \"card.vrl\"\nfiles = \"back*.csv\"\nformat = \"csv\"\n\
+         encoding = \"UTF-8\"\nkey = [\"NO\"]\ndatasets = [\"a\", \"b\"]\n"
+    );
+    cards_of.put("back20170802.csv", cards([9]));
+    for (text, year) in [(three, 2017), (one, 2018)] {
         let adapter = cards_of.dir.path().join("card");
         fs::write(adapter.join("adapter.toml"), text).unwrap();
         cards_of.spec = Arc::new(AdapterSpec::load(&adapter).unwrap());
@@ -215,6 +220,7 @@ async fn a_backlog_is_read_by_its_days(db: Db) {
         };
         assert_eq!(words("C00007"), ["upsert", "delete"], "{year}");
         assert_eq!(words("C00001"), ["upsert", "upsert", "delete"], "{year}");
+        assert_eq!(events.last().unwrap()["subject"] == "C00009", year == 2017, "a later object waits for both");
     }
 }
 

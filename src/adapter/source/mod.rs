@@ -115,9 +115,9 @@ pub trait Source: Send {
         Ok(())
     }
 
-    /// Whether it has stopped, since this was last asked, to let another object of its system go first: it has more after that.
-    fn gave_way(&mut self) -> bool {
-        false
+    /// The object of its system that it has stopped for since this was last asked: that one goes first, and it has more after that.
+    fn gave_way(&mut self) -> Option<String> {
+        None
     }
 }
 

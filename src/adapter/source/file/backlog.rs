@@ -13,51 +13,81 @@ fn turn(loads: &Loads, file: &str) -> Option<Turn> {
     Some((name::day(file)?, !loads.is_full(file)))
 }
 
+/// A file that waits for another object.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Other {
+    turn: Turn,
+    file: String,
+    object: String,
+}
+
 /// What an object knows of the others that share its keys.
 #[derive(Default)]
 pub(super) struct Kin {
-    pub objects: Vec<(Loads, Folder)>,
-    /// The own file that was put off last, and for which.
-    put_off: Option<(String, String)>,
-    /// That happened since somebody asked.
-    pub gave_way: bool,
+    pub objects: Vec<(String, Loads, Folder)>,
+    /// Their earliest file at the last look. Own files before it need no look, or thousands of them would list the folder each.
+    first: Option<Other>,
+    /// The file that was let go first last.
+    awaited: Option<Other>,
+    /// Its object, if that happened since somebody asked.
+    pub gave_way: Option<String>,
 }
 
 impl Kin {
     /// Their files are fetched with the own ones: on the server nobody sees that they wait.
     pub fn fetch_with(&self, remote: &mut Remote) {
-        remote.globs.extend(self.objects.iter().flat_map(|(_, folder)| folder.all_globs()));
+        remote.globs.extend(self.objects.iter().flat_map(|(_, _, folder)| folder.all_globs()));
+    }
+
+    async fn look(&mut self) -> Result<(), Error> {
+        let objects = self.objects.clone();
+        self.first = blocking(STEP_LIMIT, move || {
+            let mut waiting = Vec::new();
+            for (object, loads, folder) in &objects {
+                let other = |file: String| Some(Other { turn: turn(loads, &file)?, file, object: object.clone() });
+                waiting.extend(folder.names()?.into_iter().filter_map(other));
+            }
+            Ok(waiting.into_iter().min())
+        })
+        .await?;
+        Ok(())
+    }
+
+    fn before(&self, own: &Turn) -> Option<Other> {
+        self.first.clone().filter(|first| first.turn < *own)
     }
 }
 
 impl FileSource {
-    /// Names in the order of their turns, if all have one.
-    pub(super) fn in_turn(&self, mut names: Vec<String>) -> Vec<String> {
+    /// Lets these files wait: in the order of their turns, if all have one.
+    pub(super) async fn line_up(&mut self, mut names: Vec<String>) -> Result<(), Error> {
         if let Some(loads) = &self.loads
             && names.iter().all(|file| name::day(file).is_some())
         {
             names.sort_by_cached_key(|file| turn(loads, file));
         }
-        names
+        if !names.is_empty() && !self.kin.objects.is_empty() {
+            self.kin.awaited = None;
+            self.kin.look().await?;
+        }
+        self.waiting = names.into();
+        Ok(())
     }
 
-    /// Whether a file lets an earlier one of another object go first. It does so once for each: one that cannot be read stops nobody.
+    /// Whether a file lets an earlier one of another object go first. If that one is still there after its turn, the files that are
+    /// lined up wait no more: one that cannot be read, or does not settle, stops nobody.
     pub(super) async fn gives_way(&mut self, file: &str) -> Result<bool, Error> {
         let Some(own) = self.loads.as_ref().and_then(|loads| turn(loads, file)) else { return Ok(false) };
-        let objects = self.kin.objects.clone();
-        let first = blocking(STEP_LIMIT, move || {
-            let mut waiting = Vec::new();
-            for (loads, folder) in &objects {
-                waiting.extend(folder.names()?.into_iter().filter_map(|other| Some((turn(loads, &other)?, other))));
-            }
-            Ok(waiting.into_iter().min())
-        })
-        .await?;
-        let pair = first.filter(|(theirs, _)| *theirs < own).map(|(_, other)| (file.to_owned(), other));
-        if pair.is_none() || pair == self.kin.put_off {
+        if self.kin.before(&own).is_some() {
+            self.kin.look().await?;
+        }
+        let Some(first) = self.kin.before(&own) else { return Ok(false) };
+        if self.kin.awaited.as_ref() == Some(&first) {
+            self.kin.first = None;
             return Ok(false);
         }
-        (self.kin.put_off, self.kin.gave_way) = (pair, true);
+        self.kin.gave_way = Some(first.object.clone());
+        self.kin.awaited = Some(first);
         Ok(true)
     }
 }

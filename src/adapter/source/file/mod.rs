@@ -172,7 +172,7 @@ fn acquaint(made: &mut [(String, FileSource)], objects: &[ObjectOptions]) {
     for (name, source) in &mut *made {
         let keys = source.loads.as_ref().map(|loads| &loads.keys);
         let kin = loaded.iter().filter(|(other, loads, _)| *other != *name && Some(&loads.keys) == keys);
-        source.kin.objects = kin.map(|(_, loads, folder)| (loads.clone(), folder.clone())).collect();
+        source.kin.objects = kin.cloned().collect();
         source.workbooks.clone_from(&workbooks);
         source.others = all.iter().filter(|(other, _)| other.object != *name).cloned().collect();
     }
@@ -278,8 +278,8 @@ impl Source for FileSource {
         }
     }
 
-    fn gave_way(&mut self) -> bool {
-        std::mem::take(&mut self.kin.gave_way)
+    fn gave_way(&mut self) -> Option<String> {
+        self.kin.gave_way.take()
     }
 }
 

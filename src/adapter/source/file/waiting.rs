@@ -18,7 +18,7 @@ impl FileSource {
             }
             self.bring_back().await?;
             let ready = self.ready_names().await?;
-            self.waiting = self.in_turn(ready).into();
+            self.line_up(ready).await?;
             if let Some(picked) = self.next_waiting(&[]).await? {
                 return Ok(picked);
             }
