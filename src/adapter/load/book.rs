@@ -88,10 +88,12 @@ pub async fn sequences(store: &Store, system: &System, load: &Load, ids: &[Strin
     if ids.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let sql =
-        "SELECT k.id, k.sequence FROM {rows} CROSS JOIN load_key k WHERE k.system = $2 AND k.keys = $3 AND k.id = value ->> 0";
+    // Not of a key that this very list has brought: its later rows may be still to come.
+    let sql = "SELECT k.id, k.sequence FROM {rows} CROSS JOIN load_key k \
+               WHERE k.system = $2 AND k.keys = $3 AND k.id = value ->> 0 AND k.first_load <> $4";
     let rows: Rows = ids.iter().collect();
-    let found = store.read(sql, &[rows.into(), system.as_str().into(), load.keys.as_str().into()]).await?;
+    let list = load.full.as_deref().unwrap_or_default();
+    let found = store.read(sql, &[rows.into(), system.as_str().into(), load.keys.as_str().into(), list.into()]).await?;
     Ok(found.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 

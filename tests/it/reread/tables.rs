@@ -143,6 +143,30 @@ async fn what_vanished_from_a_table(db: Db) {
     assert!(!place.road.books().await.contains("gap"), "{}", place.road.books().await);
 }
 
+/// The first list of a table with several rows for a key took the older ones of its later batches for changes.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_first_list_brings_no_old_row_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let url = format!("sqlite://{}", dir.path().join("legacy.db").display());
+    let history = [("2017-07-03 09:00:01", "1.00"), ("2017-07-03 09:00:03", "2.00"), ("2017-07-03 09:00:04", "3.00")];
+    let pool = table(&history.map(|(time, amount)| Said("P000001", time, amount, "")), &format!("{url}?mode=rwc")).await;
+    let between = "WITH RECURSIVE n (n) AS (SELECT 2 UNION ALL SELECT n + 1 FROM n WHERE n < 1100) \
+                   INSERT INTO pay SELECT printf('P%06d', n), '2017-07-03 09:00:02', '1.00', '' FROM n";
+    run(&pool, between).await;
+    let object = "name = 'PAY'\ntable = 'pay'\nwatermark = 'T'\noverlap = 0\nload = 'full'";
+    let place =
+        Place::new(Db::new(store::Backend::Sqlite).await, &format!("kind = 'sql'\nurl = '{url}'\n[[object]]\n{object}")).await;
+    let program = format!("{MENDED}if .NO == \"P000001\" {{{END}}} else {{ . = [] }}");
+    std::fs::write(place.folder().join("pay.vrl"), program).unwrap();
+    place.run().await;
+    assert_ne!(place.delivered(), "");
+    // As it is when `load` has just been added to the adapter.
+    place.road.store.write("DELETE FROM load_key", &[]).await.unwrap();
+    place.ask(Asked { deletions: true, ..Asked::default() }).await.unwrap();
+    place.run().await;
+    assert_eq!(place.delivered(), "");
+}
+
 /// A row that was away for a night stayed deleted for ever: with its old time, and with any number of a counter.
 async fn what_comes_back_to_a_table(db: Db) {
     let dir = tempfile::tempdir().unwrap();
