@@ -20,11 +20,8 @@ use hyper_util::{
     server::conn::auto::Builder,
     service::TowerToHyperService,
 };
-use tokio::{
-    io::{AsyncRead, AsyncWrite},
-    task::JoinSet,
-};
-use tokio_util::sync::CancellationToken;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// So long a connection may go without the head of a request. Proxies and clients give theirs up sooner, and so use none that is closing.
 const SILENCE: Duration = Duration::from_secs(600);
@@ -33,13 +30,14 @@ const SILENCE: Duration = Duration::from_secs(600);
 pub async fn serve<L: Listener<Addr: Clone + Sync>>(mut listener: L, app: Router, cancel: CancellationToken) {
     // Makes the routes once, not for every request.
     let app: Router = app.with_state(());
-    let mut open = JoinSet::new();
+    // Connections outlive this task: a hub that takes up changed files does not wait for a slow upload, and must not cut it.
+    let open = TaskTracker::new();
     while let Some((io, peer)) = cancel.run_until_cancelled(listener.accept()).await {
-        while open.try_join_next().is_some() {}
         open.spawn(connection(io, peer, app.clone(), SILENCE, cancel.clone()));
     }
     drop(listener);
-    while open.join_next().await.is_some() {}
+    open.close();
+    open.wait().await;
 }
 
 async fn connection(
@@ -119,5 +117,28 @@ mod tests {
     #[tokio::test]
     async fn what_was_asked_is_answered_at_a_stop() {
         assert!(heard(WHOLE, SILENCE, true).await.ends_with("somebody"));
+    }
+
+    /// A renewal that had waited long enough cut what was under way.
+    #[tokio::test]
+    async fn an_answer_outlives_the_task_that_listens() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut client = tokio::net::TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (cancel, given_up) = (CancellationToken::new(), CancellationToken::new());
+        let (stop, until) = (cancel.clone(), given_up.clone());
+        let slow = move || async move {
+            stop.cancel();
+            until.cancelled().await;
+            "late"
+        };
+        let listening = tokio::spawn(serve(listener, Router::new().route("/", get(slow)), cancel.clone()));
+        client.write_all(WHOLE.as_bytes()).await.unwrap();
+        cancel.cancelled().await;
+        listening.abort();
+        assert!(listening.await.is_err(), "it waits for the answer");
+        given_up.cancel();
+        let mut answer = String::new();
+        client.read_to_string(&mut answer).await.unwrap();
+        assert!(answer.ends_with("late"), "{answer}");
     }
 }
