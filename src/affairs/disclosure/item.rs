@@ -53,9 +53,10 @@ fn name(text: &str) -> String {
     let more = ILLNESS.split(' ').chain(KIN).any(|word| text.contains(word)) || kin::names_a_relative(text);
     // A name without a middle dot has four characters at most; more are two names or a remark.
     let one = match text.chars().collect::<Vec<_>>()[..] {
+        // 苏龙高娃 is one name, of a Mongol woman.
+        [_, _] | [_, _, _] | [_, _, '高', '娃'] => true,
         // Adapters take the space out of 张伟 李娜.
         [first, _, third, _] => !SURNAMES.contains(first) || !SURNAMES.contains(third),
-        [_, _] | [_, _, _] => true,
         _ => text.contains('·'),
     };
     if plain && one && !more { text.to_owned() } else { WITHHELD.to_owned() }

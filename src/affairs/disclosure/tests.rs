@@ -133,6 +133,7 @@ fn what_only_looks_like_a_name_is_withheld() {
         ("张伟李娜", WITHHELD),
         ("张王小明", "张王小明"),
         ("斯琴高娃", "斯琴高娃"),
+        ("苏龙高娃", "苏龙高娃"),
         ("", WITHHELD),
         ("王", WITHHELD),
     ] {
