@@ -71,8 +71,8 @@ pub fn fields_of(dataset: &str) -> Option<&'static [&'static str]> {
     FIELDS.iter().find(|(name, _)| *name == dataset).map(|(_, fields)| *fields)
 }
 
-/// Without what rules have no use for: of a history the steps, of a target the place, of members the keys of those who live in
-/// the household but are not covered.
+/// Without what rules have no use for: of a history the steps, of a target the place and whether it is official, of members the keys
+/// of those who live in the household but are not covered.
 pub(super) fn slim<'v>(field: &str, value: &'v Value) -> Cow<'v, Value> {
     Cow::Owned(match field {
         "history" => {
@@ -82,7 +82,15 @@ pub(super) fn slim<'v>(field: &str, value: &'v Value) -> Cow<'v, Value> {
             let away = value.as_array().into_iter().flatten().filter(|member| member["covered"] == false);
             away.map(|member| member["person_key"].clone()).collect()
         }
+        "target" if is_official(value) => json!({ "division_code": value["division_code"], "official": true }),
         "target" => json!({ "division_code": value["division_code"] }),
         _ => return Cow::Borrowed(value),
     })
+}
+
+/// Whether a complaint is about an office or somebody in it. The hotline tells that by the name alone.
+fn is_official(target: &Value) -> bool {
+    const WORDS: [&str; 9] = ["民政", "政府", "委会", "委员会", "办事处", "街道办", "书记", "主任", "干部"];
+    let name = target["name"].as_str().unwrap_or_default();
+    target["official"].as_bool().unwrap_or_else(|| WORDS.iter().any(|word| name.contains(word)))
 }

@@ -28,5 +28,14 @@ async fn a_funeral_benefit_a_cut_name_a_new_code_and_a_neighbours_fraud_accuse_n
             json!({ "category": category, "assigned_to": "220105004000", "target": { "division_code": "220105004000" } });
         world.tell("hotline", "complaint", category, &[], complaint).await;
     }
-    assert_eq!(world.open().await, ["R1 UD", "R10 05", "R9 220102", "R9 220521"]);
+    // No cut makes a name longer, and an office may cheat too.
+    let mut short = payment("201603", "PAID", "624", "阿卜杜热合曼");
+    short["case_no"] = json!("220105UD20160105000008");
+    world.tell("urban-dibao", "assistance-payment", "short", &["p3"], short).await;
+    let longer = payment("201603", "PAID", "624", "阿卜杜热合曼江·阿卜杜克热木");
+    world.tell("fund-payment", "assistance-payment", "longer", &["a3"], longer).await;
+    let target = json!({ "division_code": "220105004000", "name": "某街道民政办" });
+    let complaint = json!({ "category": "04", "assigned_to": "220105004000", "target": target });
+    world.tell("hotline", "complaint", "office", &[], complaint).await;
+    assert_eq!(world.open().await, ["R1 UD", "R10 05", "R10 office", "R8 longer", "R9 220102", "R9 220521"]);
 }
