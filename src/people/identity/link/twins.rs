@@ -17,7 +17,11 @@ impl Engine {
             return false;
         }
         let both = judge.score(self.people.profile(chosen), self.people.profile(rival), true);
-        (both.two_numbers || both.other_veto) && (both.at_home || judge.level(&both, Kind::Number) == Some(SIBLING))
+        // A county has many of one surname and birthday: who live apart share no telephone. Nor does a mask hide anything of namesakes.
+        let may_live_together = judge.level(&both, Kind::Address).is_none_or(|level| level <= PLACE);
+        (both.two_numbers || both.other_veto)
+            && !judge.is_within(&both, Kind::Name, 0)
+            && (both.at_home || (may_live_together && judge.level(&both, Kind::Number) == Some(SIBLING)))
     }
 
     /// Whether the birthday is the same, and what is shown of name, sex and home says nothing against it.
