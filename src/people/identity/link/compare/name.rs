@@ -404,11 +404,12 @@ mod tests {
         check("王丽", "王丽宝", Some("dropped"));
         check("欧阳金", "欧阳金宝", Some("dropped"));
         check("葛建国", "葛建国 男", Some("dropped"));
-        for remark in ["王子涵", "已迁出", "已办", "学生", "组长", "孤儿"] {
+        for remark in ["已迁出", "已办", "学生", "组长", "孤儿"] {
             check("王子涵", &format!("王子涵{remark}"), Some("one-character"));
         }
         check("王丽", "王丽华", Some("dropped"));
         check("王丽", "王丽王丽", Some("dropped"));
+        check("王子涵", "王子涵王子涵", Some("dropped"));
     }
 
     #[test]

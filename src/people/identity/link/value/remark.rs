@@ -15,6 +15,7 @@ const FORMER: [&str; 2] = ["曾用名", "原名"];
 /// A folded name without label, bed, form of address and remark. Two characters at least stay.
 pub(super) fn without_remarks(chars: &[char]) -> &[char] {
     let is_name = |rest: &&[char]| rest.len() >= 2;
+    let chars = REMARKS.iter().find_map(|remark| before(chars, remark)).map(trimmed).filter(is_name).unwrap_or(chars);
     let digits = chars.iter().take_while(|c| c.is_ascii_digit()).count();
     let bed = || behind(&chars[digits..], "床").filter(|_| digits > 0);
     let label = || LABELS.iter().find_map(|label| behind(chars, label));
@@ -22,8 +23,7 @@ pub(super) fn without_remarks(chars: &[char]) -> &[char] {
     let title = || TITLES.iter().find_map(|title| behind(chars, title)).filter(|rest| trimmed(rest).contains(&' '));
     // 患者妈妈 is the relative of somebody who is not named.
     let is_named = |rest: &&[char]| kin::read(chars.to_vec()).0.len() > chars.len() - rest.len();
-    let name = bed().or_else(label).or_else(title).filter(is_named).map(trimmed).filter(is_name).unwrap_or(chars);
-    REMARKS.iter().find_map(|remark| before(name, remark)).map(trimmed).filter(is_name).unwrap_or(name)
+    bed().or_else(label).or_else(title).filter(is_named).map(trimmed).filter(is_name).unwrap_or(chars)
 }
 
 /// The former name in 李婷(曾用名李淑兰).
