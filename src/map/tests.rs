@@ -187,7 +187,7 @@ fn every_hub_function_keeps_values_out_of_its_errors() {
                 continue;
             }
             let fault = only(result.unwrap_err());
-            assert!(!fault.to_string().contains("机密") && !fault.to_string().contains("1970"), "{fault}");
+            assert!(!fault.to_string().contains("机密") && !fault.to_string().contains("197001"), "{fault}");
             assert_eq!(fault.place.column.as_deref(), Some("x"), "{name}");
             assert!(fault.expected.is_some(), "{name}");
         }

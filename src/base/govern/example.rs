@@ -47,7 +47,10 @@ mod tests {
             let shipped = fs::read_to_string(&file).unwrap();
             assert_eq!(renewed_in(&shipped, TERM - 1), shipped);
             let later = renewed_in(&shipped, 2040);
-            assert!(later.lines().filter(|line| line.starts_with("valid_to")).all(|line| line.contains("2041-12-31")), "{later}");
+            assert!(
+                later.lines().filter(|line| line.starts_with("valid_to = \"2")).all(|line| line.contains("2041-12-31")),
+                "{later}"
+            );
         }
         assert_eq!(renewed_in("valid_to = \"2018-12-31\"", 2040), "valid_to = \"2018-12-31\"");
     }

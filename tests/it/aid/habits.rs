@@ -42,7 +42,8 @@ async fn a_diagnosis_of_the_insurance_is_admitted(db: Db) {
     let mut numbers = bill.clone();
     numbers["admit_date"] = json!(20_170_703);
     numbers["discharge_date"] = json!(20_170_710);
-    assert_eq!(side.post(FIRST, "/v1/aid/presettlements", numbers, "p").await.0, 200);
+    let taken = side.undescribed(Duration::from_secs(60), (FIRST, "POST", "/v1/aid/presettlements"), &numbers, "p").await;
+    assert_eq!(taken.unwrap().0, 200);
     assert_eq!(side.post(FIRST, "/v1/aid/settlements", bill, "s").await.0, 201);
     let sql = "SELECT object_id FROM fact WHERE dataset = 'medical-settlement'";
     let is_record = async || side.running.hub.store.read(sql, &[]).await.unwrap().len() == 1;

@@ -104,6 +104,19 @@ impl Side {
     pub async fn call_within(
         &self,
         patience: Duration,
+        call: (&str, &str, &str),
+        body: &Value,
+        key: &str,
+    ) -> Option<(u16, Value)> {
+        let (status, value) = self.undescribed(patience, call, body, key).await?;
+        described::check(call.1, call.2, body.to_string().as_bytes(), status, &value);
+        Some((status, value))
+    }
+
+    /// The same for what the hub takes without promising it in its description.
+    pub async fn undescribed(
+        &self,
+        patience: Duration,
         (institution, method, path): (&str, &str, &str),
         body: &Value,
         key: &str,
@@ -116,12 +129,10 @@ impl Side {
         signer.sign(&url, method, &body, clock::now().unix_timestamp(), &mut headers).unwrap();
         let client = crate::support::http::builder().timeout(patience).build().unwrap();
         let method = reqwest::Method::from_bytes(method.as_bytes()).unwrap();
-        let answer = client.request(method.clone(), url).headers(headers).body(body.clone()).send().await.ok()?;
+        let answer = client.request(method, url).headers(headers).body(body).send().await.ok()?;
         let status = answer.status().as_u16();
         let text = answer.text().await.ok()?;
-        let value = serde_json::from_str(&text).unwrap_or(Value::String(text));
-        described::check(method.as_str(), path, &body, status, &value);
-        Some((status, value))
+        Some((status, serde_json::from_str(&text).unwrap_or(Value::String(text))))
     }
 
     pub async fn post(&self, institution: &str, path: &str, body: Value, key: &str) -> (u16, Value) {

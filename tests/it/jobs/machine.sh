@@ -5,7 +5,7 @@ useradd() { :; }
 install() { command install --directory "${@: -1}"; }
 # An example that becomes a partner gets a term that holds on whatever day this runs.
 mv() {
-  if [[ $1 == */partners/examples/*.toml ]]; then sed -i 's/^valid_to = .*/valid_to = "2099-12-31"/' "$1"; fi
+  if [[ $1 == */partners/examples/*.toml ]]; then sed -i 's/^valid_to = "2.*/valid_to = "2099-12-31"/' "$1"; fi
   command mv "$@"
 }
 sudo() {
