@@ -161,7 +161,10 @@ async fn questions_that_come_at_once_keep_the_limit() {
     let text = format!("{PARTNER}{ASKING}").replace("day = 6", "day = 1");
     let side = side_with(Algorithm::Ed25519, &text, |config| config.store.url = url).await;
     let keys: Vec<String> = (0..16).map(|number| format!("k{number}")).collect();
+    let began = clock::today();
     let answers = futures_util::future::join_all(keys.iter().map(|key| ask(&side, key, json!({})))).await;
-    assert_eq!(answers.iter().filter(|answer| answer["records"].is_array()).count(), 1, "{answers:?}");
+    let answered = answers.iter().filter(|answer| answer["records"].is_array()).count();
+    // After midnight one more may be asked.
+    assert!(answered == 1 || (answered == 2 && clock::today() != began), "{answers:?}");
     side.running.stop().await;
 }
