@@ -38,7 +38,7 @@ impl Class {
 /// Standard form (18 characters, capital X; of other documents without signs) and class of a number as a source wrote it: what the
 /// linking engine makes of it.
 pub fn classify(text: &str, stated_birth: Option<&str>, name: Option<&str>) -> (String, Class) {
-    let mut number = Number::read(text);
+    let mut number = Number::read(text).filter(|number| !number.is_dummy());
     if let (Some(number), Some(mut name)) = (&mut number, name.and_then(Name::read)) {
         name.settle(number);
     }
@@ -79,6 +79,7 @@ mod tests {
         check("220105198003150041", None, "220105198003150041", Class::Bad);
         check("220105800230004", None, "220105800230004", Class::Bad);
         check("220105000101997", None, "220105190001019976", Class::Odd);
+        check("220171000101001", None, "220171000101001", Class::Bad);
         check("军字第1号", None, "军字第1号", Class::Bad);
         check("m 1234-5678", None, "M12345678", Class::Document);
         assert_eq!(classify("11010519491231002X", None, Some("王丽之子")).1, Class::Odd);

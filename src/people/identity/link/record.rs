@@ -66,6 +66,9 @@ impl Record {
     /// Whose the number is: a name may mean a relative of who has it, or nobody who could have one.
     fn settle(&mut self, rules: &Rules, texts: &[Option<String>]) {
         let (Some(name), Some(number)) = (rules.of_kind(Kind::Name), rules.of_kind(Kind::Number)) else { return };
+        if matches!(&self.values[number], Some(Value::Number(given)) if given.is_dummy()) {
+            self.values[number] = None;
+        }
         let (mut called, mut given) = (self.values[name].take(), self.values[number].take());
         match (&mut called, &mut given) {
             (Some(Value::Name(called)), Some(Value::Number(given))) => called.settle(given),
@@ -84,6 +87,15 @@ impl Record {
             self.values[sex] = self.values[sex].take().or_else(|| Value::read(Kind::Category, called.sex?));
         }
         (self.values[name], self.values[number]) = (called, given);
+    }
+
+    /// Drops a birthday that is the one in the number: programs fill it in from there, whatever the number is worth.
+    pub(super) fn forget_birthday_of(&mut self, number: usize) {
+        let Some(Value::Number(given)) = &self.values[number] else { return };
+        let born = given.birth.map(|born| Value::Date(Day::of(born)));
+        for value in self.values.iter_mut().filter(|value| **value == born) {
+            *value = None;
+        }
     }
 
     /// The only record of a person. What is as the number says counts as taken from it.

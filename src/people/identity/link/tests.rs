@@ -365,6 +365,13 @@ fn a_number_made_of_county_and_birthday() {
     check(&[known, of("张国强", HOME), of("张国强", "")], &["0", "1", "1"]);
 }
 
+/// Strangers became one under it, and its giver a second person beside his own number.
+#[test]
+fn a_number_of_the_unknown_day_is_nobodys() {
+    check(&["王丽", "王莉"].map(|name| [name, "220171000101001", "", "", "", ""]), &["0", "1"]);
+    check(&["220171000101001", "22017119700315005X"].map(|number| ["张国强", number, "", "男", HOME, ""]), &["0", "0"]);
+}
+
 #[test]
 fn a_number_that_a_spreadsheet_shows_as_a_power_of_ten() {
     let known = ["张国强", "22017119700315005X", "", "男", HOME, "14005802577"];

@@ -176,6 +176,12 @@ impl Number {
         self.form == 0 && self.class != Class::Bad && self.chars[14..].starts_with(b"000")
     }
 
+    /// Whether it is made of the day that programs write for an unknown one: it is the same for a whole county, and nobody's.
+    pub fn is_dummy(&self) -> bool {
+        // An odd number has that day where the century cannot be told.
+        self.birth.is_some() && self.class != Class::Odd && self.chars[6..].starts_with(b"19000101")
+    }
+
     pub fn is_lent(&self) -> bool {
         self.form == LENT
     }
