@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{
+    common::forget_common_numbers,
     compare::GROUP,
     engine::{Engine, Linked},
     model::{Model, Weights},
@@ -42,6 +43,7 @@ pub fn stated(rules: &Rules, raws: &[Raw]) -> Vec<Record> {
 /// # Errors
 /// The model does not fit the rules.
 pub fn cluster_stated(rules: &Rules, model: &Model, raws: &[Raw], mut stated: Vec<Record>) -> Result<Clusters, Fault> {
+    forget_common_numbers(rules, &mut stated);
     forget_made_up_numbers(rules, &mut stated);
     let mut engine = Engine::new(rules.clone(), Weights::new(rules, model)?);
     let records: Vec<Record> = stated.into_iter().map(|record| record.completed(rules)).collect();

@@ -15,6 +15,7 @@ mod back;
 pub mod batch;
 pub mod blocks;
 mod columns;
+mod common;
 pub mod compare;
 pub mod dispute;
 mod doubt;

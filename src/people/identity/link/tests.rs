@@ -355,6 +355,15 @@ fn a_filling_does_not_hide_another_birthday() {
 }
 
 #[test]
+fn a_number_that_many_names_give_joins_none_but_its_owner() {
+    let of = |name, born| [name, "22017119700315005X", born, "", "", ""];
+    let all = |born| ["王丽", "王莉", "李军", "张伟", "刘芳", "陈静"].map(|name| of(name, born)).to_vec();
+    check(&all("1970-03-15"), &["0", "1", "2", "3", "4", "5"]);
+    let with_guardian = [all(""), vec![of("赵国强", "1970-03-15"), of("赵国强", "")]].concat();
+    check(&with_guardian, &["0", "1", "2", "3", "4", "5", "6", "6"]);
+}
+
+#[test]
 fn a_number_made_of_county_and_birthday() {
     let known = ["张国强", "22017119700315005X", "1970-03-15", "男", HOME, ""];
     let of = |name, home| [name, "220171197003150009", "", "", home, ""];

@@ -1,0 +1,65 @@
+//! Numbers that many names give: what an office types for all who have none, or that of a guardian for all wards.
+
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use super::{
+    record::Record,
+    rules::Rules,
+    value::{Day, Kind, Name, Number, Value, number::HIDDEN},
+};
+
+/// No family has so many surnames.
+const MANY: usize = 5;
+
+/// Who gives one number.
+#[derive(Default)]
+struct Givers {
+    surnames: FxHashSet<char>,
+    /// The names beside which its birthday is stated.
+    born: FxHashSet<u64>,
+}
+
+/// Takes such a number from the records [as stated](Record::as_stated). It stays with a name that alone has its birthday; where many
+/// have that, it was filled in from the number and goes too.
+pub(super) fn forget_common_numbers(rules: &Rules, records: &mut [Record]) {
+    let [Some(name), Some(number), Some(date)] = [Kind::Name, Kind::Number, Kind::Date].map(|kind| rules.of_kind(kind)) else {
+        return;
+    };
+    let mut givers: FxHashMap<u64, Givers> = FxHashMap::default();
+    for record in &*records {
+        if let (Some(called), Some(given)) = (whole_name(record, name), whole_number(record, number)) {
+            let all = givers.entry(given.term()).or_default();
+            all.surnames.extend(called.chars.first());
+            if given.birth.is_some_and(|born| record.values[date] == Some(Value::Date(Day::of(born)))) {
+                all.born.insert(called.term);
+            }
+        }
+    }
+    givers.retain(|_, all| all.surnames.len() >= MANY);
+    for record in records {
+        let Some(all) = whole_number(record, number).and_then(|given| givers.get(&given.term())) else { continue };
+        if all.born.len() >= MANY {
+            record.forget_birthday_of(number);
+        }
+        let is_owner = all.born.len() == 1 && whole_name(record, name).is_some_and(|called| all.born.contains(&called.term));
+        if !is_owner {
+            record.values[number] = None;
+        }
+    }
+}
+
+/// Letters and masks would count one surname several times.
+fn whole_name(record: &Record, place: usize) -> Option<&Name> {
+    match &record.values[place] {
+        Some(Value::Name(name)) if !name.is_partial() && !name.is_in_letters() => Some(&**name),
+        _ => None,
+    }
+}
+
+/// One that is masked, or made of county and birthday, is rightly the same for many.
+fn whole_number(record: &Record, place: usize) -> Option<&Number> {
+    match &record.values[place] {
+        Some(Value::Number(number)) if !number.may_be_made_up() && !number.chars().contains(&HIDDEN) => Some(number),
+        _ => None,
+    }
+}
