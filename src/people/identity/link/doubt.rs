@@ -3,7 +3,7 @@
 use super::{
     compare::Level,
     engine::{Engine, Verdict},
-    guard::{DOOR, DROPPED, ELSEWHERE, NEAR, ONE_CHARACTER, PLACE, SURNAME, length},
+    guard::{DOOR, DROPPED, ELSEWHERE, NEAR, ONE_CHARACTER, PLACE, SURNAME, is_longer},
     people::PersonNo,
     profile::Holds,
     score::Score,
@@ -46,7 +46,9 @@ impl Engine {
         }
         let has_one_birthday = judge.is_within(&score, Kind::Date, 0);
         let elsewhere = judge.level(&score, Kind::Address) == Some(ELSEWHERE);
-        let is_alike = !score.other_veto && self.has_more_than_a_name(&score, known.times(name));
+        let is_alike = !score.other_veto
+            && !judge.has_a_character_more(&score, one, known)
+            && self.has_more_than_a_name(&score, known.times(name));
         let doubt = match score.levels[name] {
             None if has_one_birthday && self.is_at_home(&score) => Doubt::TwoScripts,
             Some(..DROPPED) if is_alike => Doubt::Namesake { elsewhere },
@@ -89,12 +91,6 @@ impl Engine {
             None => self.is_at_home(score),
         }
     }
-}
-
-fn is_longer(name: usize, one: &impl Holds, known: &impl Holds) -> bool {
-    let longest = known.each(name).map(length).max().unwrap_or_default();
-    let is_it = |value: &Value| length(value) > longest && !matches!(value, Value::Name(it) if it.has_parts());
-    longest > 0 && known.times(name) > 1 && one.each(name).any(is_it)
 }
 
 fn end_differently(one: &Value, other: &Value) -> bool {

@@ -74,8 +74,8 @@ impl Judge {
         // A record with a number never leaves its person again, and one document says nothing of another kind.
         let by_documents = number.is_none() && !score.at_home && self.have_two_documents(one, other);
         let by_namesake = number == Some(DIFFERS) && !score.at_home && self.has_a_namesakes_number(score, one, other);
-        score.vetoed =
-            by_number || by_namesake || by_documents || is_hidden || unread || by_name || by_birthday || self.may_be_kin(score);
+        let by_kin = self.may_be_kin(score) || self.has_a_character_more(score, one, other);
+        score.vetoed = by_number || by_namesake || by_documents || is_hidden || unread || by_name || by_birthday || by_kin;
         score.idle = self.is_idle(score, one, other);
         self.check_needs(score, one, other);
     }
@@ -225,6 +225,19 @@ impl Judge {
         is_other_sex || (has_no_birthday && matches!(name, SWAPPED | WILD))
     }
 
+    /// Whether a name has a rare character more than several records give, with neither birthday nor number to tell by: 王雨婷 may be
+    /// the sister of 王雨. A former name has any length.
+    pub(super) fn has_a_character_more(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(name) = self.rules.of_kind(Kind::Name).filter(|name| score.levels[*name] == Some(HOMOPHONE)) else {
+            return false;
+        };
+        let has_changed = |value: &Value| matches!(value, Value::Name(it) if it.former != 0);
+        self.level(score, Kind::Date).is_none()
+            && !self.has_number_for_it(score)
+            && (is_longer(name, one, other) || is_longer(name, other, one))
+            && !one.each(name).chain(other.each(name)).any(has_changed)
+    }
+
     /// Whether the birthdays are two, and no number speaks for it: in a care home, or a village with one telephone, two do bear one name.
     /// Within a year one may be a slip, for who lives in the very house.
     fn may_be_namesakes(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
@@ -333,6 +346,13 @@ fn are_years_apart(place: usize, one: &impl Holds, other: &impl Holds, years: u1
         _ => false,
     };
     one.each(place).all(|left| other.each(place).all(|right| are_far(left, right)))
+}
+
+/// Whether a name has more characters than any that several records give of the `known` person.
+pub(super) fn is_longer(name: usize, one: &impl Holds, known: &impl Holds) -> bool {
+    let longest = known.each(name).map(length).max().unwrap_or_default();
+    let is_it = |value: &Value| length(value) > longest && !matches!(value, Value::Name(it) if it.has_parts());
+    longest > 0 && known.times(name) > 1 && one.each(name).any(is_it)
 }
 
 /// Characters of a name, if they are all known.

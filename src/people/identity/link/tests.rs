@@ -275,6 +275,16 @@ fn a_name_that_another_person_bears_is_no_slip() {
     check(&[one, one, other, other, between], &["0", "0", "2", "2", "2"]);
 }
 
+/// 梓 was taken for a character that all other systems had lost.
+#[test]
+fn a_longer_name_needs_a_birthday() {
+    let known = |name| [name, "22017119700315005X", "1970-03-15", "男", HOME, ""];
+    let of = |name, born| [name, "", born, "男", HOME, ""];
+    check(&[known("魏浩"), known("魏浩"), of("魏梓浩", "")], &["0", "0", "2"]);
+    check(&[known("魏浩"), known("魏浩"), of("魏梓浩", "1970-03-15")], &["0"; 3]);
+    check(&[known("魏梓浩"), known("魏梓浩"), of("魏浩", "")], &["0"; 3]);
+}
+
 #[test]
 fn whole_names_outweigh_one_that_cannot_be_read() {
     let of = |name, birth| [name, "", birth, "女", HOME, "14005802577"];

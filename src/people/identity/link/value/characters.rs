@@ -259,7 +259,7 @@ pub(super) fn look_alike(one: char, other: char) -> bool {
     is_in(List::LookAlikes, one) && is_in(List::LookAlikes, other) && share() == Some(true)
 }
 
-/// Whether GB 2312 lacks the character: its first byte there is B0 to F7, its second A1 to FE.
+/// Whether the first level of GB 2312 lacks the character: its first byte there is B0 to D7, its second A1 to FE.
 pub(super) fn is_rare(c: char) -> bool {
     let mut buffer = [0; 4];
     let (bytes, _, _) = encoding_rs::GBK.encode(c.encode_utf8(&mut buffer));
