@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{World, payment};
+use super::{World, case, payment};
 
 #[tokio::test]
 async fn a_funeral_benefit_a_cut_name_a_new_code_and_a_neighbours_fraud_accuse_nobody() {
@@ -38,4 +38,52 @@ async fn a_funeral_benefit_a_cut_name_a_new_code_and_a_neighbours_fraud_accuse_n
     let complaint = json!({ "category": "04", "assigned_to": "220105004000", "target": target });
     world.tell("hotline", "complaint", "office", &[], complaint).await;
     assert_eq!(world.open().await, ["R1 UD", "R10 05", "R10 office", "R8 longer", "R9 220102", "R9 220521"]);
+}
+
+/// R5 hit what the window of the hospital had granted.
+#[tokio::test]
+async fn a_stay_counts_from_the_first_month_of_a_case_and_not_from_its_first_payment() {
+    let world = World::new().await;
+    let step = |step: &str, day: &str| json!({ "step": step, "at": format!("{day}T09:00:00+08:00") });
+    let mut lagging = case("UD", "IN_BENEFIT");
+    lagging["history"] = json!([step("SUBMITTED", "2017-01-05"), step("APPROVED", "2017-01-25")]);
+    let mut paid_back = lagging.clone();
+    paid_back["history"].as_array_mut().unwrap().push(step("IN_BENEFIT", "2017-03-10"));
+    paid_back["begin_month"] = json!("201702");
+    for (person, record, early) in [("p1", lagging, "2017-01-24"), ("p2", paid_back, "2017-01-31")] {
+        world.tell("s", "assistance-case", person, &[person], record).await;
+        for (subject, day) in [("early", early), ("due", "2017-02-01")] {
+            let stay = json!({ "category": "DB", "status": "SETTLED", "admit_date": day });
+            world.tell("s", "medical-settlement", &format!("{subject}-{person}"), &[person], stay).await;
+        }
+    }
+    assert_eq!(world.open().await, ["R5 early-p1", "R5 early-p2"]);
+}
+
+#[tokio::test]
+async fn tekun_covers_no_relative_and_no_month_after_its_last() {
+    let world = World::new().await;
+    let mut tekun = case("TK", "IN_BENEFIT");
+    (tekun["household_ref"], tekun["end_month"]) = (json!("family:7"), json!("201706"));
+    world.tell("s", "assistance-case", "tk", &["p1"], tekun).await;
+    world.tell("s", "household", "h", &["p1", "p2"], json!({ "household_ref": "family:7" })).await;
+    world.tell("s", "assistance-case", "relative", &["p2"], case("RD", "IN_BENEFIT")).await;
+    for month in ["201706", "201707"] {
+        let care = json!({ "kind": "DIS_CARE", "status": "active", "from_month": month });
+        world.tell("s", "welfare-entitlement", month, &["p1"], care).await;
+    }
+    assert_eq!(world.open().await, ["R3 201706"]);
+}
+
+#[tokio::test]
+async fn temporary_aid_needs_no_spot_check() {
+    let world = World::new().await;
+    for category in ["TA", "RD"] {
+        let mut granted = case(category, "APPROVED");
+        granted["household_ref"] = json!(format!("family:{category}"));
+        world.tell("s", "assistance-case", category, &[category], granted).await;
+        let filing = json!({ "kind": "NEAR_RELATIVE", "status": "valid", "household_ref": format!("certificate:{category}") });
+        world.tell("s", "oversight-filing", category, &["official"], filing).await;
+    }
+    assert_eq!(world.open().await, ["R7 RD"]);
 }

@@ -104,3 +104,19 @@ async fn a_case_without_a_beginning_keeps_its_alerts_when_it_changes() {
     world.tell("tekun", "assistance-case", "tk", &["p1"], case).await;
     assert_eq!(world.open().await, ["R3 care", "R5 stay"]);
 }
+
+/// Who had ever been called an orphan could be settled for as one.
+#[tokio::test]
+async fn an_orphans_allowance_excuses_a_stay_in_its_months_and_until_it_is_deleted() {
+    let world = World::new().await;
+    world.tell("s", "assistance-case", "tk", &["p1"], case("TK", "TERMINATED")).await;
+    let orphan = json!({ "kind": "ORPHAN", "status": "ended", "from_month": "201703", "to_month": "201706" });
+    world.tell("s", "welfare-entitlement", "orphan", &["p1"], orphan).await;
+    for (subject, day) in [("before", "2017-02-28"), ("within", "2017-06-30"), ("after", "2017-07-01")] {
+        let stay = json!({ "category": "TK", "status": "SETTLED", "admit_date": day });
+        world.tell("s", "medical-settlement", subject, &["p1"], stay).await;
+    }
+    assert_eq!(world.open().await, ["R5 after", "R5 before"]);
+    world.tell("s", "welfare-entitlement", "orphan", &["p1"], json!({ "op": "delete" })).await;
+    assert_eq!(world.open().await, ["R5 after", "R5 before", "R5 within"]);
+}
