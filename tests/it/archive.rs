@@ -42,6 +42,7 @@ on_both! {
     an_occurrence_without_a_delivery_is_found_by_its_day
     an_export_goes_on_behind_a_changed_part
     a_store_that_no_newer_program_has_opened_is_read
+    nothing_goes_to_a_folder_that_is_not_the_archive
 }
 
 const DAY: u64 = 86_400;
@@ -315,4 +316,21 @@ async fn what_leaves_the_store_during_a_verification_is_no_fault(db: Db) {
     let busy = store.clone().with_archive(Arc::new(Busy(Folder(folder.path().join("archive")), store.clone())));
     let report = verified(&busy).await;
     assert_eq!((report.faults, report.rows, archive::parts(&store).await.unwrap().len()), (vec![], 5_020, 4));
+}
+
+async fn keep_nothing(store: &Store) -> Result<i64, Error> {
+    close(store, &key(), clock::millis() + 40 * 86_400_000, &CancellationToken::new()).await
+}
+
+/// A process whose share was not mounted made the folder anew, and the rows left the store for its own disk.
+async fn nothing_goes_to_a_folder_that_is_not_the_archive(db: Db) {
+    let folder = tempfile::tempdir().unwrap();
+    let store = db.open().await.with_archive(Arc::new(Folder(folder.path().join("shared"))));
+    deliver(&store, 0..3).await;
+    assert_eq!(keep_nothing(&store).await.unwrap(), 6);
+    deliver(&store, 3..5).await;
+    let own = folder.path().join("own");
+    let error = keep_nothing(&store.clone().with_archive(Arc::new(Folder(own.clone())))).await.unwrap_err();
+    assert_eq!((error.fault().code, own.exists()), (archive::AWAY, false));
+    assert_eq!(keep_nothing(&store).await.unwrap(), 4);
 }

@@ -1,4 +1,4 @@
-//! What fills store and lake though nobody has asked for it, and what the books of the last days lack.
+//! What fills store and lake though nobody has asked for it, and what the archive and the books of the last days lack.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use base::{clock, config::Config, error::Code};
 use store::{
     Store,
     ledger::{
-        archive::close,
+        archive::{AWAY, close, reach},
         books::{self, Line},
     },
     process,
@@ -47,6 +47,18 @@ pub(super) fn check(config: &Config) -> Check {
         }
         let rows = ask(&url, |store| async move { close::older(&store, clock::millis() - AGE_MS).await }).await;
         rows.and_then(advice).into_iter().collect()
+    })
+}
+
+pub(super) fn archive(config: &Config) -> Check {
+    let config = config.clone();
+    Check::new(Disk, "the archive of the ledger", 20, async move {
+        // A wrong address is a finding of its own check.
+        let Ok(files) = crate::retention::archive(&config) else { return Vec::new() };
+        let url = config.store_url();
+        let reached = ask(&url, |store| async move { Ok(reach(&store.with_archive(files)).await) }).await;
+        let fault = reached.and_then(Result::err).map(|error| error.fault()).filter(|fault| fault.code == AWAY);
+        fault.iter().map(|fault| Finding::fault(Disk, fault)).collect::<Vec<_>>()
     })
 }
 

@@ -242,6 +242,7 @@ fn checks(config: &Config, file: Option<&Path>, pre: bool) -> Vec<Check> {
     checks.extend(sources::checks(config, &plans.adapters));
     checks.extend((!pre).then(|| orders::check(config, &plans.adapters)));
     checks.extend((!pre).then(|| history::check(config)));
+    checks.extend((!pre).then(|| history::archive(config)));
     checks.extend((!pre).then(|| history::lake(config)));
     checks.extend((!pre).then(|| history::gaps(config)));
     checks.push(pem::check(config, &plans.partners));

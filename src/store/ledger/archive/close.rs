@@ -32,6 +32,7 @@ const CHAINS: &str = "SELECT chain FROM ledger_head WHERE chain LIKE 'router.%' 
 /// # Errors
 /// The store or the archive failed; what was moved stays moved, and the rest goes next time.
 pub async fn close(store: &Store, key: &SigningKey, before: i64, cancel: &CancellationToken) -> Result<i64, Error> {
+    super::reach(store).await?;
     let (mut moved, mut before) = (0, before);
     if let Some(day) = open_since(store).await? {
         before = before.min(clock::beginning_of(&day).unwrap_or(0));

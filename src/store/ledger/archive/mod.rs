@@ -154,6 +154,18 @@ pub async fn parts(store: &Store) -> Result<Vec<Part>, Error> {
     found(store, &sql, &[]).await
 }
 
+/// Whether this process sees the archive that the store speaks of, judged by its newest file. A share that is not mounted looks like
+/// an empty one, and what went there would be lost with its machine.
+///
+/// # Errors
+/// [`AWAY`], or the store failed.
+pub async fn reach(store: &Store) -> Result<(), Error> {
+    match parts(store).await?.into_iter().max_by_key(|part| part.until) {
+        Some(newest) => newest.fetch(store).await.map(drop),
+        None => Ok(()),
+    }
+}
+
 /// The first part of a chain that has rows behind one.
 pub(super) async fn behind(store: &Store, chain: &str, seq: i64) -> Result<Option<Part>, Error> {
     let sql = format!("SELECT {COLUMNS} FROM ledger_part p WHERE p.chain = $1 AND p.last > $2 ORDER BY p.first LIMIT 1");
