@@ -148,10 +148,12 @@ async fn what_is_old_leaves_the_store_and_is_found(db: Db) {
 
 async fn a_death_between_the_steps_loses_and_doubles_nothing(db: Db) {
     let (store, folder) = with_a_past(&db).await;
-    // Killed when the file was written and not noted: it is written again.
+    // A file that the store has not noted: it died before, or came back from an older copy. That one was written over.
+    let unknown = folder.path().join("archive/router.0/000000000001-000000002500.ndjson.zst");
     std::fs::create_dir_all(folder.path().join("archive/router.0")).unwrap();
-    std::fs::write(folder.path().join("archive/router.0/000000000001-000000002500.ndjson.zst"), "half").unwrap();
+    std::fs::write(&unknown, "other rows").unwrap();
     assert_eq!(keep_400_days(&store).await.unwrap(), 5_000);
+    assert_eq!(std::fs::read(&unknown).unwrap(), b"other rows");
     // Killed when it was noted and its rows had not all gone.
     let lines = archive::parts(&store).await.unwrap()[1].lines(&store).await.unwrap();
     for line in &lines[2_000..] {

@@ -22,6 +22,8 @@ use base::{clock, sha::sha256};
 const MOST: i64 = 100_000;
 /// What is less is kept together for so long.
 const MONTH: i64 = 30 * 86_400_000;
+/// Of the name of a part's file.
+const ENDING: &str = ".ndjson.zst";
 
 /// The chains of the road, which hold nearly all rows. What people decided and saw stays in the store.
 const CHAINS: &str = "SELECT chain FROM ledger_head WHERE chain LIKE 'router.%' OR chain LIKE 'deliver.%' ORDER BY chain";
@@ -122,7 +124,7 @@ async fn next(store: &Store, key: &SigningKey, chain: &str, end: &End, last: i64
     }
     let Some((since, until)) = times else { return Ok(None) };
     let bytes = file.end().map_err(failed)?;
-    let part = Part {
+    let mut part = Part {
         chain: chain.to_owned(),
         first: end.last + 1,
         last,
@@ -130,12 +132,12 @@ async fn next(store: &Store, key: &SigningKey, chain: &str, end: &End, last: i64
         hash,
         since,
         until,
-        file: format!("{chain}/{:012}-{last:012}.ndjson.zst", end.last + 1),
+        file: format!("{chain}/{:012}-{last:012}{ENDING}", end.last + 1),
         bytes: i64::try_from(bytes.len()).unwrap_or(i64::MAX),
         digest: hex::encode(sha256(&bytes)),
         mark_rows: index::mark_rows(last - end.last),
     };
-    put(store, &part, bytes).await?;
+    put(store, &mut part, bytes).await?;
     index.write(store, &part).await?;
     note(store, &part).await?;
     Ok(Some(part.rows()))
@@ -147,8 +149,18 @@ fn broken() -> Option<i64> {
 }
 
 /// A file that does not come back as it went takes nothing out of the store.
-async fn put(store: &Store, part: &Part, bytes: Vec<u8>) -> Result<(), Error> {
+async fn put(store: &Store, part: &mut Part, bytes: Vec<u8>) -> Result<(), Error> {
     let files = store.archive.as_ref().ok_or_else(|| part.away("this program was not told where the archive is"))?;
+    let is_taken = match files.get(&part.file).await {
+        Ok(there) => there != bytes,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => false,
+        Err(error) => return Err(part.away(&error.kind().to_string())),
+    };
+    // A store that came back from a copy counts the same rows anew. The file from before proves what was sent then.
+    if is_taken {
+        let mark = part.digest.get(..16).unwrap_or_default();
+        part.file = format!("{}.{mark}{ENDING}", part.file.trim_end_matches(ENDING));
+    }
     let refused = |error: std::io::Error| part.away(&error.kind().to_string());
     files.put(&part.file, bytes.clone()).await.map_err(refused)?;
     if files.get(&part.file).await.map_err(refused)? == bytes { Ok(()) } else { Err(part.changed()) }
