@@ -199,6 +199,7 @@ impl Hub {
         let (division, kinds) = stored
             .as_ref()
             .map_or(("", &[][..]), |stored| (stored.authorisation.division.as_str(), stored.authorisation.scope.as_slice()));
+        let kinds = if agreement.scope.is_empty() { kinds } else { agreement.scope.as_slice() };
         let wanted = Wanted { division, kinds, subjects: std::slice::from_ref(&subject), today: clock::today() };
         authorisation::judge(stored.as_ref(), &wanted)
             .map_err(|refusal| Refusal::Asked(Fault::new(refusal.0, refusal.1).at_pointer("/authorisation")))

@@ -27,6 +27,8 @@ pub struct Agreement {
     pub when: When,
     /// Whether the partner names an authorisation of the person when it asks.
     pub authorisation: bool,
+    /// The kinds of query that this authorisation must all cover; where there is none, any will do.
+    pub scope: Vec<String>,
     /// Whether the partner is told when a record that it was sent leaves the agreement, and of no other deletion.
     pub withdraw: bool,
     /// How often on a day the partner may ask about somebody.

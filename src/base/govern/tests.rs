@@ -443,6 +443,21 @@ fn a_partner_file_says_what_its_partner_answers() {
 }
 
 #[test]
+fn an_agreement_says_what_must_have_been_signed_for() {
+    let of = |text: &str, value: &str| {
+        let text = text.replace("[agreement.fields]", &format!("authorisation = {value}\n[agreement.fields]"));
+        let (_guard, dir) = folder(&[("police.toml", &text)]);
+        let agreement = Agreements::load(&dir, &keys()).ok()?.partners()[0].agreements[0].clone();
+        Some((agreement.authorisation, agreement.scope.join(" ")))
+    };
+    assert_eq!(of(VEHICLES, "true"), Some((true, String::new())));
+    assert_eq!(of(VEHICLES, "['存款', 'HOUSE']"), Some((true, "DEPOSIT HOUSE".to_owned())));
+    for wrong in ["[]", "['CAR']", "[1]", "'DEPOSIT'"] {
+        assert_eq!(of(VEHICLES, wrong), None, "{wrong}");
+    }
+}
+
+#[test]
 fn the_last_good_version_holds_while_a_file_has_a_fault() {
     let (_guard, dir) = folder(&[("bank-jlbank.toml", BANK)]);
     let kept = Kept::in_data(&dir);

@@ -84,20 +84,26 @@ async fn a_partner_asks_about_one_person_or_case_and_the_ledger_knows() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn where_an_authorisation_is_asked_for_there_is_no_answer_without_it() {
-    let text = format!("{PARTNER}{ASKING}").replace("questions_per_day = 6", "authorisation = true");
+    let text = format!("{PARTNER}{ASKING}").replace("questions_per_day = 6", "authorisation = ['DEPOSIT']");
     let side = side(Algorithm::Ed25519, &text).await;
     say(&side.running.hub, (0..3).map(|number| payment(number, 1, Some("1.00")))).await;
     side.running.wait_until_drained().await;
     let paper = json!({ "no": "SQ1", "division": "220171000000", "signed_at": "2017-06-28", "valid_to": "2099-12-31", "scope": ["DEPOSIT"],
         "image_sha256": "ab".repeat(32), "members": [{ "name": "王建国", "id_number": "220171197001010053", "signed": true }] });
-    assert_eq!(side.post("/v1/authorisations", paper, "p").await.0, 201);
+    let mut other = paper.clone();
+    (other["no"], other["scope"]) = (json!("SQ3"), json!(["VEHICLE"]));
+    for (key, paper) in [("p", paper), ("q", other)] {
+        assert_eq!(side.post("/v1/authorisations", paper, key).await.0, 201);
+    }
     let question = |number: &str, paper: &str| json!({ "operator": "li", "reason": "x", "authorisation": paper, "person": { "name": "王建国", "id_number": number } });
     let ask = async |key: &str, question: Value| side.post("/v1/queries/assistance-payment", question, key).await;
     let (status, answer) = ask("a", question("220171197001010053", "SQ1")).await;
     assert_eq!((status, answer["records"].as_array().map(Vec::len)), (200, Some(3)), "{answer}");
-    for (key, number, paper, code) in
-        [("b", "220171197001010053", "SQ2", "CH-6702"), ("c", "220171197001019015", "SQ1", "CH-6705")]
-    {
+    for (key, number, paper, code) in [
+        ("b", "220171197001010053", "SQ2", "CH-6702"),
+        ("c", "220171197001019015", "SQ1", "CH-6705"),
+        ("d", "220171197001010053", "SQ3", "CH-6706"),
+    ] {
         let (status, answer) = ask(key, question(number, paper)).await;
         assert!(status == 403 && answer["detail"].as_str().unwrap().starts_with(code), "{answer}");
     }

@@ -6,7 +6,10 @@ use serde_json::Value;
 use time::Date;
 use toml::de::DeValue;
 
-use super::reader::{INVALID, MISSING, Section, with_known};
+use super::{
+    provider::kinds,
+    reader::{INVALID, MISSING, Section, with_known},
+};
 use crate::{
     error::{Code, Fault},
     govern::{
@@ -95,6 +98,7 @@ fn agreement(section: &Section<'_>, known: &Known<'_>) -> Option<Agreement> {
         );
     }
     let withdraw = withdraw(section, when);
+    let scope = scope(section, when);
     let (valid_from, valid_to) = validity?;
     let plan = Plan::new(&fields, &key);
     Some(Agreement {
@@ -105,7 +109,8 @@ fn agreement(section: &Section<'_>, known: &Known<'_>) -> Option<Agreement> {
         valid_from,
         valid_to,
         when,
-        authorisation: section.flag("authorisation"),
+        authorisation: scope.is_some() || section.flag("authorisation"),
+        scope: scope.unwrap_or_default(),
         withdraw,
         questions_per_day: section.number("questions_per_day", 0..=1_000_000, QUESTIONS_PER_DAY),
         own,
@@ -140,6 +145,18 @@ fn withdraw(section: &Section<'_>, when: When) -> bool {
         );
     }
     withdraw
+}
+
+/// What must have been signed for, where `authorisation` is a list.
+fn scope(section: &Section<'_>, when: When) -> Option<Vec<String>> {
+    let list = section.get("authorisation")?.get_ref().as_array()?;
+    if list.iter().next().is_none() {
+        section.wrong(INVALID, "authorisation", "the list names nothing to sign for", "kinds like [\"DEPOSIT\"], or true");
+    } else if when != When::Requested {
+        let expected = "`authorisation` with `when = \"requested\"` only";
+        section.wrong(INVALID, "authorisation", "records that go out by themselves wait for no signature", expected);
+    }
+    Some(kinds(section, "authorisation"))
 }
 
 fn division_digits(section: &Section<'_>) -> usize {

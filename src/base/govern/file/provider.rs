@@ -26,7 +26,10 @@ pub(super) fn provider(root: &Section<'_>, slug: &str, agreements: &[Agreement])
     let format = query.and_then(|query| query.get("format").and_then(|format| format.get_ref().as_str()).map(str::to_owned));
     let Some(section) = root.section("provider", &["code", "answers", "within"]) else { return of_a_bank(agreements, format) };
     let code = section.get("code").and_then(|_| section.optional_text("code")).unwrap_or_else(|| slug.to_owned());
-    let kinds = kinds(&section);
+    let kinds = kinds(&section, "answers");
+    if section.get("answers").is_none() {
+        section.wrong(MISSING, "answers", "a provider answers something", "codes of `query_kind`, like VEHICLE");
+    }
     let format = format.unwrap_or_else(|| "json".to_owned());
     if ["csv", "fixed"].contains(&format.as_str()) && !kinds.iter().all(|kind| ACCOUNTS.contains(&kind.as_str())) {
         let expected = "DEPOSIT and WEALTH, or another `format` under [query]";
@@ -42,17 +45,15 @@ pub(super) fn provider(root: &Section<'_>, slug: &str, agreements: &[Agreement])
     Some(Answers { code, kinds, within: within(&section), format })
 }
 
-fn kinds(section: &Section<'_>) -> Vec<String> {
+/// The kinds of query that a key lists, by their codes.
+pub(super) fn kinds(section: &Section<'_>, key: &str) -> Vec<String> {
     let list = CodeLists::embedded().get("query_kind");
     let mut kinds = Vec::new();
-    for written in section.texts("answers") {
+    for written in section.texts(key) {
         match list.and_then(|list| list.find(&written)) {
             Some(entry) => kinds.push(entry.code.clone()),
-            None => section.wrong(INVALID, "answers", "no query asks for such a kind", "codes of `query_kind`, like VEHICLE"),
+            None => section.wrong(INVALID, key, "no query asks for such a kind", "codes of `query_kind`, like VEHICLE"),
         }
-    }
-    if kinds.is_empty() && section.get("answers").is_none() {
-        section.wrong(MISSING, "answers", "a provider answers something", "codes of `query_kind`, like VEHICLE");
     }
     kinds
 }
