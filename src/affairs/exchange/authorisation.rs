@@ -194,6 +194,11 @@ pub fn judge(stored: Option<&Stored>, wanted: &Wanted<'_>) -> Result<(), Refusal
     if !authorisation.members.iter().all(|member| is_signed(member, wanted.today)) {
         return Err(Refusal(INCOMPLETE, "an adult member or a guardian has not signed"));
     }
+    if signed.is_some_and(|signed| {
+        authorisation.members.iter().any(|member| is_child(member, signed) && !is_child(member, wanted.today))
+    }) {
+        return Err(Refusal(INCOMPLETE, "a member has come of age since the authorisation was signed"));
+    }
     let covered = |subject: &Subject| {
         authorisation.members.iter().any(|member| subject.is(&member.name, &member.id_type, &member.id_number))
     };
@@ -206,11 +211,13 @@ pub fn judge(stored: Option<&Stored>, wanted: &Wanted<'_>) -> Result<(), Refusal
 /// An adult has signed itself; for anybody else a guardian has.
 fn is_signed(member: &Member, today: Date) -> bool {
     let guardian = member.guardian.as_deref().is_some_and(|name| !name.trim().is_empty());
-    match birth(member) {
-        Some(birth) if age(birth, today) < ADULT => guardian,
-        // Of unknown age counts as adult; an adult who cannot act has a guardian.
-        _ => member.signed || guardian,
-    }
+    // An adult who cannot act has a guardian.
+    guardian || member.signed && !is_child(member, today)
+}
+
+/// Of unknown age counts as adult.
+fn is_child(member: &Member, on: Date) -> bool {
+    birth(member).is_some_and(|birth| age(birth, on) < ADULT)
 }
 
 fn birth(member: &Member) -> Option<Date> {

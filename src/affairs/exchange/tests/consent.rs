@@ -2,6 +2,7 @@
 
 use base::clock;
 use serde_json::json;
+use time::macros::date;
 
 use super::{
     super::{
@@ -52,10 +53,30 @@ async fn without_a_good_authorisation_no_packet_leaves_and_one_row_is_written() 
 #[tokio::test]
 async fn a_guardian_signs_for_a_child() {
     let desk = desk().await;
-    let child = json!({ "name": "王小明", "id_number": "X1", "id_type": "99", "birth_date": "2016-01-01", "guardian": "王建国" });
+    let born = format!("{}-01-01", clock::today().year() - 9);
+    let child = json!({ "name": "王小明", "id_number": "X1", "id_type": "99", "birth_date": born, "guardian": "王建国" });
     let members = json!({ "members": [{ "name": "王建国", "id_number": WIFE, "signed": true }, child] });
     authorisation::put(&desk.books, &paper(members)).await.unwrap().unwrap();
     assert!(matches!(begin(&desk.books, &ask(json!({})), "operator").await.unwrap(), Begun::Open { queries: 17, .. }));
+}
+
+/// A guardian's signature held for the adult, and a child's own began to hold on its birthday.
+#[test]
+fn what_was_signed_for_a_child_ends_when_it_comes_of_age() {
+    let holds = |born: &str, signed: bool, guardian: Option<&str>, today| {
+        let member = json!({ "name": "王小明", "id_number": "X1", "id_type": "99", "birth_date": born, "signed": signed, "guardian": guardian });
+        let stored = authorisation::Stored { authorisation: paper(json!({ "members": [member] })), revoked: false };
+        let request = ask(json!({ "members": [{ "name": "王小明", "id_number": "X1", "id_type": "99" }] }));
+        let kinds = &stored.authorisation.scope;
+        let wanted = authorisation::Wanted { division: "220102000000", kinds, subjects: &request.members, today };
+        authorisation::judge(Some(&stored), &wanted).map_err(|refusal| refusal.0)
+    };
+    let (eve, birthday) = (date!(2020 - 03 - 04), date!(2020 - 03 - 05));
+    assert_eq!(holds("2002-03-05", false, Some("王建国"), eve), Ok(()));
+    for (signed, guardian) in [(false, Some("王建国")), (true, Some("王建国")), (true, None)] {
+        assert_eq!(holds("2002-03-05", signed, guardian, birthday), Err(INCOMPLETE));
+    }
+    assert_eq!(holds("1999-06-28", false, Some("王建国"), birthday), Ok(()), "an adult who cannot act");
 }
 
 #[tokio::test]
