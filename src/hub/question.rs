@@ -89,6 +89,13 @@ pub struct Answer {
     pub next: Option<String>,
 }
 
+impl Answer {
+    fn of(agreement: &Agreement, shown: Vec<Outgoing>, next: Option<String>) -> Self {
+        let records = shown.into_iter().map(|one| one.event).collect();
+        Self { agreement: agreement.id.clone(), purpose: agreement.purpose.clone(), records, next }
+    }
+}
+
 /// Why it hears nothing.
 pub enum Refusal {
     Asked(Fault),
@@ -139,6 +146,40 @@ impl Hub {
         let agreement = self.asks_under(partner, dataset, asked.agreement.as_deref())?;
         self.is_signed_for(agreement, asked).await?;
         self.count(partner, agreement, id).await?;
+        let (shown, next) = self.shown(persons, partner, agreement, id, asked).await?;
+        self.prove(partner, (agreement, dataset), id, asked, &shown).await?;
+        Ok(Answer::of(agreement, shown, next))
+    }
+
+    /// What [`Self::answer`] would say now, to hold an earlier answer against. Nothing is counted or proved: it is for nobody's eyes.
+    ///
+    /// # Errors
+    /// The partner may not ask this, or the store failed.
+    pub async fn would_answer(
+        &self,
+        persons: &StoreIndex,
+        partner: &str,
+        dataset: &str,
+        id: &str,
+        asked: &Question,
+    ) -> Result<Answer, Refusal> {
+        asked.check()?;
+        let agreement = self.asks_under(partner, dataset, asked.agreement.as_deref())?;
+        self.is_signed_for(agreement, asked).await?;
+        let (shown, next) = self.shown(persons, partner, agreement, id, asked).await?;
+        Ok(Answer::of(agreement, shown, next))
+    }
+
+    /// The records of one answer, and where the next begins.
+    async fn shown(
+        &self,
+        persons: &StoreIndex,
+        partner: &str,
+        agreement: &Agreement,
+        id: &str,
+        asked: &Question,
+    ) -> Result<(Vec<Outgoing>, Option<String>), Refusal> {
+        let dataset = agreement.dataset.as_str();
         let (objects, person) = match &asked.person {
             Some(named) => match persons.holder(&named.name, &named.id_number).await? {
                 Some(key) => (self.of_person(persons, &key, dataset).await?, Some(key)),
@@ -168,9 +209,7 @@ impl Hub {
         shown.sort_by_cached_key(|one| one.event.object_id());
         let next = (shown.len() > limit).then(|| shown[limit - 1].event.object_id());
         shown.truncate(limit);
-        self.prove(partner, (agreement, dataset), id, asked, &shown).await?;
-        let (agreement, purpose) = (agreement.id.clone(), agreement.purpose.clone());
-        Ok(Answer { agreement, purpose, records: shown.into_iter().map(|one| one.event).collect(), next })
+        Ok((shown, next))
     }
 
     /// Purpose, authorisation, count and fields of a question are those of one agreement.

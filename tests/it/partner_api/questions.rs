@@ -107,6 +107,15 @@ async fn where_an_authorisation_is_asked_for_there_is_no_answer_without_it() {
         let (status, answer) = ask(key, question(number, paper)).await;
         assert!(status == 403 && answer["detail"].as_str().unwrap().starts_with(code), "{answer}");
     }
+    // Under its key the first answer came for two days, whatever happened meanwhile.
+    let again = async || ask("a", question("220171197001010053", "SQ1")).await;
+    assert_eq!(again().await, (200, answer));
+    say(&side.running.hub, std::iter::once(payment(1, 2, None))).await;
+    side.running.wait_until_drained().await;
+    assert_eq!(again().await.1["records"].as_array().map(Vec::len), Some(2), "one is withdrawn");
+    assert_eq!(side.signed("DELETE", "/v1/authorisations/SQ1", "", &[]).send().await.0, 204);
+    let (status, answer) = again().await;
+    assert!(status == 403 && answer["detail"].as_str().unwrap().starts_with("CH-6703"), "{answer}");
     side.running.stop().await;
 }
 

@@ -74,6 +74,14 @@ async fn answer(
     Ok((if made { StatusCode::CREATED } else { StatusCode::OK }, Json(answer)).into_response())
 }
 
+/// Whether the caller may still make a call that was answered before. Eligibility changes nothing, so it is simply tried.
+pub(super) async fn still_holds(api: &Api, caller: &Caller, operation: &str, bytes: &[u8]) -> bool {
+    if operation == "eligibility" {
+        return answer(api, caller, Call::CheckEligibility, None, read(bytes)).await.is_ok();
+    }
+    may_settle(api, caller.slug()).is_ok() && read(bytes).is_ok_and(|mut given| site(api, caller, &mut given).is_ok())
+}
+
 /// What a part of the path means to a call.
 fn field(call: Call, name: &str) -> &str {
     match (name, call) {

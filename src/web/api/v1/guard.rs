@@ -108,11 +108,18 @@ async fn run(api: &Api, caller: &Caller, trace: &str, mut parts: Parts, bytes: B
     let asked = idempotency::Asked::new(&caller.partner, &key, &target, &bytes);
     parts.extensions.insert(asked.clone());
     // A caller that gives up waiting does not stop the work halfway: it asks again, and the answer is there.
-    let (api, request, trace) = (api.clone(), request(parts, bytes), trace.to_owned());
+    let (api, caller, trace, path) = (api.clone(), caller.clone(), trace.to_owned(), parts.uri.path().to_owned());
+    let request = request(parts, bytes.clone());
     let work = async move {
         match idempotency::begin(&api, &asked).await {
             Err(problem) => problem.into_response(),
-            Ok(Some(stored)) => stored,
+            Ok(Some(kept)) => {
+                if kept.holds(&api, &caller, &path, &asked, &bytes).await {
+                    kept.into_response()
+                } else {
+                    call(next, request).await
+                }
+            }
             Ok(None) => idempotency::end(&api, &asked, call(next, request).await, &trace).await,
         }
     };

@@ -1,4 +1,5 @@
 //! `Idempotency-Key`: the same request again gets the answer it got, another one is refused, one under way waits.
+//! An answer about persons is given again only while its caller may hear it.
 
 use axum::{
     body::{Body, Bytes, to_bytes},
@@ -8,8 +9,9 @@ use axum::{
 use sha2::{Digest, Sha256};
 
 use super::{
-    Api,
+    Api, Caller, aid,
     problem::{IN_FLIGHT, OTHER_REQUEST, Problem, Told},
+    questions,
 };
 use base::{clock, envelope::id};
 
@@ -43,8 +45,38 @@ impl Asked {
     }
 }
 
+/// The answer that a request got.
+pub struct Kept {
+    status: StatusCode,
+    body: Vec<u8>,
+}
+
+impl Kept {
+    /// Since it was given an authorisation may have been revoked, an agreement ended or narrowed, a record withdrawn.
+    /// Where it does not hold the handler runs again, so this says no only of calls that change nothing or are refused.
+    pub async fn holds(&self, api: &Api, caller: &Caller, path: &str, asked: &Asked, bytes: &[u8]) -> bool {
+        if !self.status.is_success() {
+            return true;
+        }
+        if let Some(dataset) = path.strip_prefix("/v1/queries/") {
+            return questions::still_holds(api, caller, dataset, asked, bytes, &self.body).await;
+        }
+        let Some(operation) = path.strip_prefix("/v1/aid/") else { return true };
+        aid::still_holds(api, caller, operation, bytes).await
+    }
+}
+
+impl IntoResponse for Kept {
+    fn into_response(self) -> Response {
+        let kind = if self.status.is_client_error() { "application/problem+json" } else { "application/json" };
+        let mut stored = (self.status, [(header::CONTENT_TYPE, kind)], self.body).into_response();
+        stored.headers_mut().insert("idempotent-replay", HeaderValue::from_static("true"));
+        stored
+    }
+}
+
 /// The stored answer, if the request was answered; `None` if it is to be worked on now.
-pub async fn begin(api: &Api, asked: &Asked) -> Result<Option<Response>, Problem> {
+pub async fn begin(api: &Api, asked: &Asked) -> Result<Option<Kept>, Problem> {
     let now = clock::millis();
     let mut tx = api.hub.store.begin().await?;
     let args = [
@@ -74,10 +106,7 @@ pub async fn begin(api: &Api, asked: &Asked) -> Result<Option<Response>, Problem
     }
     let body = store::sealed::open(&api.hub.keys, row.str(3))?;
     let status = u16::try_from(row.int(2)).ok().and_then(|status| StatusCode::from_u16(status).ok()).unwrap_or(StatusCode::OK);
-    let kind = if status.is_client_error() { "application/problem+json" } else { "application/json" };
-    let mut stored = (status, [(header::CONTENT_TYPE, kind)], body).into_response();
-    stored.headers_mut().insert("idempotent-replay", HeaderValue::from_static("true"));
-    Ok(Some(stored))
+    Ok(Some(Kept { status, body }))
 }
 
 /// Keeps the answer. A failure that may pass is not kept: the next try may do better.

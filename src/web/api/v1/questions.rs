@@ -15,7 +15,7 @@ use super::{
     problem::{ASKED_OFTEN, NOT_ALLOWED, NOT_ASKABLE, Problem, QUESTION, UNAVAILABLE},
 };
 use base::{clock, error::Fault};
-use hub::question::{NO_AGREEMENT, Question, Refusal, TOO_MANY, UNUSABLE};
+use hub::question::{Answer, NO_AGREEMENT, Question, Refusal, TOO_MANY, UNUSABLE};
 
 /// `POST /v1/queries/{dataset}`
 pub async fn ask(
@@ -29,11 +29,23 @@ pub async fn ask(
     let persons = api.persons.as_ref().ok_or_else(|| Problem::from(UNAVAILABLE))?;
     let id = request.id("qu");
     let answer = api.hub.answer(persons, caller.slug(), &dataset, &id, &asked).await.map_err(refused)?;
-    let attributes = api.hub.agreements.attributes(caller.slug());
-    let records: Vec<Value> = answer.records.iter().map(|event| attributes.value(event)).collect();
+    let records = records(&api, &caller, &answer);
     let body = json!({ "question": id, "dataset": dataset, "agreement": answer.agreement, "purpose": answer.purpose,
         "as_of": clock::rfc3339(clock::now()), "records": records, "next": answer.next });
     Ok(([(header::CACHE_CONTROL, "no-store")], Json(body)).into_response())
+}
+
+/// Whether the caller would be shown the records of an earlier answer now, under the same agreement.
+pub(super) async fn still_holds(api: &Api, caller: &Caller, dataset: &str, request: &Asked, bytes: &[u8], kept: &[u8]) -> bool {
+    let (Ok(asked), Ok(kept), Some(persons)) = (body::<Question>(bytes), body::<Value>(kept), &api.persons) else { return false };
+    let id = request.id("qu");
+    let Ok(now) = api.hub.would_answer(persons, caller.slug(), dataset, &id, &asked).await else { return false };
+    kept["agreement"] == now.agreement.as_str() && kept["records"] == records(api, caller, &now)
+}
+
+fn records(api: &Api, caller: &Caller, answer: &Answer) -> Value {
+    let attributes = api.hub.agreements.attributes(caller.slug());
+    answer.records.iter().map(|event| attributes.value(event)).collect()
 }
 
 fn refused(refusal: Refusal) -> Problem {
