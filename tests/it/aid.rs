@@ -53,6 +53,10 @@ async fn a_stay_from_its_admission_to_its_statement(db: Db) {
     let (_, before) =
         side.post(FIRST, "/v1/aid/eligibility", json!({ "id_number": number(0), "date": "2017-01-04" }), "e2").await;
     assert_eq!((&before["eligible"], before["reason"].is_string()), (&json!(false), true), "{before}");
+    // It was answered for today.
+    let admitted = json!({ "id_number": number(0), "admit_date": "2017-01-04" });
+    let (_, before) = side.post(FIRST, "/v1/aid/eligibility", admitted, "e-admitted").await;
+    assert_eq!((&before["eligible"], &before["date"]), (&json!(false), &json!("2017-01-04")), "{before}");
 
     let bill =
         json!({ "visit_no": "Z1", "total": "12345.67", "in_scope": "10000.00", "basic_pay": "6000.00", "critical_pay": 1000 });

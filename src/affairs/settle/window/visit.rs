@@ -45,7 +45,7 @@ const COLUMNS: &str = "visit_no, category, service, division, admit_date, state,
 
 impl Window {
     pub(super) async fn check(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
-        let on = day_or_today(given, "date")?;
+        let on = day_or_today(given, day_field(given))?;
         let contract = self.contract(caller, clock::today().min(on)).await?;
         let (number, snapshot) = self.desk.register.look_up(&text(given, "id_number")?, on).await?;
         let mut answer = self.desk.told(&number, &snapshot, on).await?;
@@ -250,6 +250,13 @@ impl Window {
         tx.commit().await?;
         Ok(())
     }
+}
+
+/// The day of admission decides, and all other calls name it `admit_date`. Blanks and zeros are how systems say "not yet admitted".
+fn day_field(given: &Map<String, Value>) -> &'static str {
+    let is_blank = |text: &str| !text.contains(|c: char| c.is_alphanumeric() && c != '0');
+    let admitted = given.get("admit_date").is_some_and(|day| !day.as_str().is_some_and(is_blank));
+    if admitted && given.get("date").is_none_or(Value::is_null) { "admit_date" } else { "date" }
 }
 
 /// What an institution may say beside the bill, in the form of the record.
