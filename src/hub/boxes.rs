@@ -77,7 +77,8 @@ fn server(error: source::Error) -> Fault {
 
 /// Names of finished files only.
 fn finished(name: &str) -> bool {
-    !name.starts_with('.') && [".ACK", ".RSP", ".ERR"].iter().any(|ending| name.ends_with(ending))
+    let is_ours = |ending: &str| ["ACK", "RSP", "ERR"].iter().any(|ours| ours.eq_ignore_ascii_case(ending));
+    !name.starts_with('.') && name.rsplit_once('.').is_some_and(|(_, ending)| is_ours(ending))
 }
 
 #[async_trait]

@@ -174,10 +174,14 @@ impl Folder {
 
     async fn look(&self, told: &mut BTreeMap<String, String>) -> Result<(), Fault> {
         for file in self.files.list().await? {
-            let Some((stem, ending)) = file.rsplit_once('.') else { continue };
+            let Some((stem, ending)) = self.as_ours(&file) else { continue };
             let sql = "SELECT day, seq FROM partner_file WHERE name = $1 AND partner = $2";
-            let rows =
-                self.hub.store.read(sql, &[stem.into(), self.partner.as_str().into()]).await.map_err(|error| error.fault())?;
+            let rows = self
+                .hub
+                .store
+                .read(sql, &[stem.as_str().into(), self.partner.as_str().into()])
+                .await
+                .map_err(|error| error.fault())?;
             let Some(row) = rows.first() else { continue };
             let Some(bytes) = self.files.read(&file).await? else { continue };
             let digest = base::signature::digest::sha256_hex(&bytes);
@@ -185,9 +189,9 @@ impl Folder {
                 continue;
             }
             let name = Name { bank: self.partner.clone(), day: row.text(0), seq: row.int(1) };
-            match self.said(&name, ending, &bytes) {
+            match self.said(&name, &ending, &bytes) {
                 Ok(said) => {
-                    self.settle(stem, said.as_deref()).await.map_err(|error| error.fault())?;
+                    self.settle(&stem, said.as_deref()).await.map_err(|error| error.fault())?;
                     self.files.remove(&file, &bytes).await?;
                 }
                 Err(fault) => {
@@ -200,6 +204,13 @@ impl Folder {
         let sql = "SELECT name, body FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries > 0 \
                    AND NOT EXISTS (SELECT 1 FROM control WHERE kind = 'partner' AND name = $1 AND paused = 1) ORDER BY day, seq LIMIT 16";
         self.put(sql, self.partner.as_str().into()).await
+    }
+
+    /// Stem and ending of a name as the hub writes them, in whichever case the partner has.
+    fn as_ours(&self, file: &str) -> Option<(String, String)> {
+        let (head, file) = (format!("JLSJ_{}_", self.partner), file.to_ascii_uppercase());
+        let (number, ending) = file.strip_prefix(head.to_ascii_uppercase().as_str())?.rsplit_once('.')?;
+        Some((format!("{head}{number}"), ending.to_owned()))
     }
 
     /// The code of an `.ERR`; none of an `.ACK`.

@@ -133,7 +133,7 @@ fn respond(folder: &Path, form: Form, wrong: bool) {
     let lines: Vec<Vec<u8>> = queries.iter().map(answer).collect();
     let part = folder.join("in/.part");
     std::fs::write(&part, pack::pack(form, &name, &lines, |_| String::new()).unwrap()).unwrap();
-    std::fs::rename(&part, folder.join("in").join(format!("{}.RSP", name.stem()))).unwrap();
+    std::fs::rename(&part, folder.join("in").join(format!("{}.{}", name.stem(), if wrong { "RSP" } else { "rsp" }))).unwrap();
 }
 
 /// A hub with four banks: one for each way.

@@ -64,7 +64,7 @@ async fn deliveries_travel_in_files_that_are_acknowledged_or_put_again() {
     answer("ERR", &[line::write(Form::Csv, line::ERROR, &["E", "CH-6801", "half a file"]).unwrap()]);
     eventually(Duration::from_secs(10), "it is put again", async || out.join(&file).exists()).await;
     assert_eq!(std::fs::read(out.join(&file)).unwrap(), whole);
-    answer("ACK", &[]);
+    answer("ack", &[]);
     let state = "SELECT COUNT(*) FROM partner_file WHERE state = 'ACKED' AND body = ''";
     eventually(Duration::from_secs(10), "it is acknowledged", async || store.read(state, &[]).await.unwrap()[0].int(0) == 1)
         .await;

@@ -93,6 +93,13 @@ impl Name {
         }
         Some((Self { bank: bank.to_owned(), day: day.to_owned(), seq: seq.parse().ok()? }, ending))
     }
+
+    /// The same if it is a file of this bank, in whichever case its system has written the name; the ending in capitals.
+    pub fn of(bank: &str, file: &str) -> Option<(Self, String)> {
+        let file = file.to_ascii_uppercase();
+        let (name, ending) = Self::parse(&file).filter(|(name, _)| name.bank.eq_ignore_ascii_case(bank))?;
+        Some((Self { bank: bank.to_owned(), ..name }, ending.to_owned()))
+    }
 }
 
 /// `2017-06-30` as files write it, and back.

@@ -38,7 +38,7 @@ pub fn unpack<'a>(
 ) -> Result<Vec<&'a [u8]>, Fault> {
     let half = || Fault::new(FILE_INCOMPLETE, "the file is half a file: its trailer is missing").expected("a last line `T`");
     let lines = lines(bytes);
-    let [(_, first), details @ .., (trailer_at, last)] = lines.as_slice() else { return Err(half()) };
+    let [(header_at, first), details @ .., (trailer_at, last)] = lines.as_slice() else { return Err(half()) };
     let header = line::read(form, HEADER, first)?;
     let Ok(trailer) = line::read(form, TRAILER, last) else { return Err(half()) };
     let same = header[1] == FORM && header[2] == name.bank && header[3] == name.day && header[4].parse() == Ok(name.seq);
@@ -51,7 +51,7 @@ pub fn unpack<'a>(
         let fault = Fault::new(FILE_COUNT, "header, trailer and lines do not agree about their number");
         return Err(fault.expected(format!("{} as there are lines", details.len())));
     }
-    let body = &bytes[first_end(bytes)..*trailer_at];
+    let body = &bytes[header_at + first_end(&bytes[*header_at..])..*trailer_at];
     let digest = match header[6].as_str() {
         "SHA256" => hex::encode(Sha256::digest(body)),
         "SM3" => hex::encode(Sm3::digest(body)),
@@ -75,14 +75,16 @@ pub fn fields(form: Form, layout: Layout, details: &[&[u8]]) -> Result<Vec<Vec<S
     details.iter().enumerate().map(read).collect()
 }
 
-/// Lines with their places, without ends and without empty ones.
+/// Lines with their places, without ends and without blank ones.
 fn lines(bytes: &[u8]) -> Vec<(usize, &[u8])> {
+    // DOS ends a file with Ctrl-Z, and hosts fill its last block with zeros.
+    let end = bytes.iter().rposition(|byte| !b"\x1A\0\r\n".contains(byte)).map_or(0, |at| at + 1);
     let mut at = 0;
     let mut lines = Vec::new();
-    for line in bytes.split_inclusive(|byte| *byte == b'\n') {
+    for line in bytes[..end].split_inclusive(|byte| *byte == b'\n') {
         let text = line.strip_suffix(b"\n").unwrap_or(line);
         let text = text.strip_suffix(b"\r").unwrap_or(text);
-        if !text.is_empty() {
+        if !text.trim_ascii().is_empty() {
             lines.push((at, text));
         }
         at += line.len();

@@ -27,9 +27,9 @@ pub async fn take(books: &Books, bank: &str, folder: &dyn DropBox, now: i64) -> 
             return Ok(counts);
         }
     };
-    names.sort();
+    names.sort_by_cached_key(|name| name.to_ascii_uppercase());
     for file in names {
-        let Some((name, ending)) = Name::parse(&file).filter(|(name, _)| name.bank == bank) else { continue };
+        let Some((name, ending)) = Name::of(bank, &file) else { continue };
         let bytes = match folder.read(&file).await {
             Ok(Some(bytes)) => bytes,
             Ok(None) => continue,
@@ -41,11 +41,11 @@ pub async fn take(books: &Books, bank: &str, folder: &dyn DropBox, now: i64) -> 
         let visit = Visit { books, bank, folder, name: &name, file: &file, bytes: &bytes, now };
         match visit.known().await? {
             // Taken before, and its removal failed; or sent twice, which has no second effect.
-            Some(fault) if fault.is_empty() => visit.done(ending).await?,
+            Some(fault) if fault.is_empty() => visit.done(&ending).await?,
             // Refused before: a whole one of the same name has another digest.
             Some(_) => {}
             None => {
-                let (answered, refused) = visit.look(ending).await?;
+                let (answered, refused) = visit.look(&ending).await?;
                 counts.answered += answered;
                 counts.refused += refused;
             }

@@ -52,6 +52,21 @@ fn half_a_file_is_never_taken() {
     }
 }
 
+/// Each was called half a file, or one with a wrong digest.
+#[test]
+fn what_systems_put_around_a_file_is_no_part_of_it() {
+    for form in [Form::Csv, Form::Fixed] {
+        let file = file(form);
+        for (before, behind) in
+            [("", "\r\n\x1A"), ("", "\x1A"), ("", "\r\n\x1A\r\n"), ("", "\r\n\0\0"), ("", "\r\n  \r\n"), ("\r\n", "")]
+        {
+            let other = [before.as_bytes(), &file[..file.len() - 2], behind.as_bytes()].concat();
+            assert_eq!(open(form, &other).unwrap(), open(form, &file).unwrap(), "{before:?} {behind:?}");
+        }
+        assert!(open(form, &[file.as_slice(), b"\x1AD".as_slice()].concat()).is_err());
+    }
+}
+
 #[test]
 fn a_changed_byte_another_name_and_a_foreign_signature_are_found() {
     for form in [Form::Csv, Form::Fixed] {
@@ -81,6 +96,9 @@ fn the_digest_may_be_sm3() {
 fn names_tell_bank_day_and_number() {
     assert_eq!(Name::parse("JLHD_CITIC_20170703_0007.RSP"), Some((name(), "RSP")));
     assert_eq!(name().stem(), "JLHD_CITIC_20170703_0007");
+    assert_eq!(Name::of("CITIC", "jlhd_citic_20170703_0007.rsp"), Some((name(), "RSP".to_owned())));
+    assert_eq!(Name::of("bank-x", "JLHD_BANK-X_20170703_0007.Ack").unwrap().0.bank, "bank-x");
+    assert_eq!(Name::of("PSBC", "JLHD_CITIC_20170703_0007.RSP"), None);
     // A bank that joins has the code of its file, or its slug.
     for bank in ["bank-yilian", "RCB2"] {
         let name = Name { bank: bank.to_owned(), ..name() };
