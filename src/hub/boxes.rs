@@ -1,9 +1,12 @@
 //! The folders of banks that take files: on a disk, or on an SFTP server.
 
+mod lying;
+
 use std::{
+    fs::DirEntry,
     path::{Path, PathBuf},
     sync::{Mutex, PoisonError},
-    time::{Duration, Instant},
+    time::{Duration, Instant, UNIX_EPOCH},
 };
 
 use async_trait::async_trait;
@@ -16,21 +19,22 @@ use adapter::source::{
 };
 use affairs::exchange::{
     Provider, Reply, UNAVAILABLE,
-    files::{DropBox, MOST_BYTES, NO_BOX, line::Form},
+    files::{DropBox, FILE_LEFT, MOST_BYTES, NO_BOX, line::Form},
 };
 use base::{
+    clock,
     envelope::Event,
     error::Fault,
     govern::partner::QueryEndpoint,
     private,
     signature::algorithm::{self, Sign, Verify},
 };
-
-/// Names looked at in one listing.
-const LISTED: usize = 10_000;
+use lying::{Lying, Stamp};
 
 /// A bank that takes files.
 pub(super) struct Files {
+    partner: String,
+    lying: Mutex<Lying>,
     form: Form,
     place: Where,
     key: Box<dyn Sign>,
@@ -43,7 +47,7 @@ enum Where {
 }
 
 /// The folder of a partner file. `seed` is of the hub's key for this bank alone.
-pub(super) fn open(endpoint: &QueryEndpoint, form: Form, seed: [u8; 32]) -> Result<Files, Vec<Fault>> {
+pub(super) fn open(partner: &str, endpoint: &QueryEndpoint, form: Form, seed: [u8; 32]) -> Result<Files, Vec<Fault>> {
     let bad = |text: &str, expected: &str| vec![Fault::new(NO_BOX, text).at_column("url").expected(expected)];
     let place = match endpoint.url.strip_prefix("file://") {
         Some(path) if Path::new(path).is_absolute() => Where::Disk(PathBuf::from(path)),
@@ -61,7 +65,7 @@ pub(super) fn open(endpoint: &QueryEndpoint, form: Form, seed: [u8; 32]) -> Resu
     let secret = format!("ed25519-secret:{}", STANDARD.encode(seed));
     let key = algorithm::secret(&secret.into()).map_err(|fault| vec![fault])?;
     let bank = endpoint.public_key.as_deref().map(algorithm::public).transpose().map_err(|fault| vec![fault])?;
-    Ok(Files { form, place, key, bank })
+    Ok(Files { partner: partner.to_owned(), lying: Mutex::default(), form, place, key, bank })
 }
 
 fn disk(error: &std::io::Error) -> Fault {
@@ -75,10 +79,23 @@ fn server(error: source::Error) -> Fault {
     }
 }
 
-/// Names of finished files only.
-fn finished(name: &str) -> bool {
-    let is_ours = |ending: &str| ["ACK", "RSP", "ERR"].iter().any(|ours| ours.eq_ignore_ascii_case(ending));
-    !name.starts_with('.') && name.rsplit_once('.').is_some_and(|(_, ending)| is_ours(ending))
+impl Files {
+    /// The finished files of a listing.
+    fn listed(&self, listing: impl Iterator<Item = (String, Stamp)>) -> Vec<String> {
+        let mut lying = self.lying.lock().unwrap_or_else(PoisonError::into_inner);
+        if lying.note(listing, clock::machine().unix_timestamp()) {
+            // Without its name: a bank may have called it after a customer.
+            tracing::warn!(partner = %self.partner, code = %FILE_LEFT, "a file lies in the folder of a partner and is not taken");
+        }
+        lying.finished()
+    }
+}
+
+/// A file on the disk; none of what is never read, of which only the name counts.
+fn stamp(entry: &DirEntry, name: &str) -> Option<Stamp> {
+    let metadata = lying::finished(name).then(|| entry.metadata().ok()).flatten()?;
+    let written = metadata.modified().ok()?.duration_since(UNIX_EPOCH).ok()?;
+    Some((metadata.len(), i64::try_from(written.as_secs()).ok()?))
 }
 
 #[async_trait]
@@ -122,8 +139,11 @@ impl DropBox for Files {
                     other => other.map_err(|error| disk(&error))?,
                 };
                 let regular = entries.flatten().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
-                let names = regular.filter_map(|entry| entry.file_name().into_string().ok());
-                Ok(names.filter(|name| finished(name)).take(LISTED).collect())
+                Ok(self.listed(regular.map(|entry| {
+                    let name = entry.file_name().to_string_lossy().into_owned();
+                    let stamp = stamp(&entry, &name).unwrap_or_default();
+                    (name, stamp)
+                })))
             }
             Where::Server { place, every, looked } => {
                 {
@@ -134,11 +154,17 @@ impl DropBox for Files {
                     *looked = Some(Instant::now());
                 }
                 let link = Link::open(place).await.map_err(server)?;
-                let listed = link.list(&format!("{}/in", base(place)), LISTED).await;
+                // The listing comes whole, whatever is kept of it.
+                let listed = link.list(&format!("{}/in", base(place)), usize::MAX).await;
                 link.close().await;
-                Ok(listed.map_err(server)?.into_keys().filter(|name| finished(name)).collect())
+                let files = listed.map_err(server)?.into_iter();
+                Ok(self.listed(files.map(|(name, look)| (name, (look.size, i64::from(look.modified))))))
             }
         }
+    }
+
+    fn is_at_rest(&self, name: &str) -> bool {
+        self.lying.lock().unwrap_or_else(PoisonError::into_inner).is_at_rest(name)
     }
 
     async fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Fault> {
@@ -232,7 +258,8 @@ mod tests {
     async fn a_file_that_took_the_place_of_one_that_was_read_stays() {
         let dir = tempfile::tempdir().unwrap();
         let key = algorithm::secret(&algorithm::generate(algorithm::Algorithm::Ed25519).unwrap().0).unwrap();
-        let files = Files { form: Form::Csv, place: Where::Disk(dir.path().to_owned()), key, bank: None };
+        let place = Where::Disk(dir.path().to_owned());
+        let files = Files { partner: "bank".to_owned(), lying: Mutex::default(), form: Form::Csv, place, key, bank: None };
         std::fs::create_dir(dir.path().join("in")).unwrap();
         std::fs::write(dir.path().join("in/a.RSP"), "second").unwrap();
         for (taken, left) in [("first", 1), ("second", 0), ("second", 0)] {

@@ -130,7 +130,7 @@ fn open(hub: &Hub, source: &Source, endpoint: &QueryEndpoint) -> Result<Arc<dyn 
     let format = source.answers.format.as_str();
     let seed = seed(&hub.keys, &source.partner);
     if endpoint.url.starts_with("file:") || endpoint.url.starts_with("sftp:") {
-        return Ok(Arc::new(boxes::open(endpoint, boxes::form(format), seed)?));
+        return Ok(Arc::new(boxes::open(&source.partner, endpoint, boxes::form(format), seed)?));
     }
     let ca = endpoint.ca_file.as_ref().map(written::bytes).transpose();
     let ca = ca.map_err(|_| vec![Fault::new(NO_CLIENT, "`ca_file` cannot be read")])?;

@@ -49,7 +49,7 @@ pub struct Folder {
 
 impl Folder {
     pub fn open(hub: &Arc<Hub>, partner: &str, endpoint: &QueryEndpoint) -> Result<Self, Vec<Fault>> {
-        let files = boxes::open(endpoint, Form::Csv, seed(&hub.keys, partner))?;
+        let files = boxes::open(partner, endpoint, Form::Csv, seed(&hub.keys, partner))?;
         Ok(Self { hub: Arc::clone(hub), partner: partner.to_owned(), files, opened: clock::millis() })
     }
 
@@ -194,6 +194,7 @@ impl Folder {
                     self.settle(&stem, said.as_deref()).await.map_err(|error| error.fault())?;
                     self.files.remove(&file, &bytes).await?;
                 }
+                Err(_) if !self.files.is_at_rest(&file) => {}
                 Err(fault) => {
                     tracing::error!(subscription = %self.partner, code = %fault.code, "a file of a partner cannot be used");
                     told.insert(file, digest);

@@ -43,6 +43,8 @@ pub const FILE_SIGNATURE: Code = Code::new(6805);
 pub const FILE_REFUSED: Code = Code::new(6806);
 /// The folder of the bank cannot be read or written.
 pub const NO_BOX: Code = Code::new(6807);
+/// A file lies in `in` and is not taken.
+pub const FILE_LEFT: Code = Code::new(6811);
 
 /// Largest file that is read.
 pub const MOST_BYTES: u64 = 32 << 20;
@@ -56,6 +58,8 @@ pub trait DropBox: Send + Sync {
     async fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Fault>;
     /// Names of the finished files in `in`.
     async fn list(&self) -> Result<Vec<String>, Fault>;
+    /// Whether nobody was writing a file at the last listing, as far as can be told.
+    fn is_at_rest(&self, name: &str) -> bool;
     /// One file of `in`; none if it is gone or longer than [`MOST_BYTES`].
     async fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Fault>;
     /// Takes a file out of `in` if it still has the bytes that were `taken`: the bank may have put the next one in its place.

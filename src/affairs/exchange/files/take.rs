@@ -101,6 +101,8 @@ impl Visit<'_> {
                 self.note("").await?;
                 self.done(ending).await?;
             }
+            // The rest of it may be on its way.
+            Err(_) if !self.folder.is_at_rest(self.file) => {}
             Err(fault) => {
                 self.complain(&fault).await?;
                 counts.1 += 1;

@@ -1,0 +1,103 @@
+//! What lies in `in`, from listing to listing: which files are still written, and which nobody takes.
+
+use std::collections::BTreeMap;
+
+/// Seconds without a change after which a file is taken for all that its sender has to say.
+const REST: i64 = 5;
+/// Seconds after which a file that is still there will not be taken.
+const LEFT: i64 = 600;
+/// Names that are kept of one listing: so many finished ones, and so many others.
+const LISTED: usize = 10_000;
+
+/// Size of a file, and when it was written in seconds since 1970.
+pub(super) type Stamp = (u64, i64);
+
+struct File {
+    stamp: Stamp,
+    /// Since when it is known to be as it is.
+    since: i64,
+    at_rest: bool,
+    /// Whether it is known to be left.
+    told: bool,
+}
+
+/// The last listing.
+#[derive(Default)]
+pub(super) struct Lying(BTreeMap<String, File>);
+
+/// Whether a name is one under which a file is read.
+pub(super) fn finished(name: &str) -> bool {
+    let is_ours = |ending: &str| ["ACK", "RSP", "ERR"].iter().any(|ours| ours.eq_ignore_ascii_case(ending));
+    !name.starts_with('.') && name.rsplit_once('.').is_some_and(|(_, ending)| is_ours(ending))
+}
+
+impl Lying {
+    /// Takes the next listing; says whether a file has turned out to be left.
+    pub(super) fn note(&mut self, listing: impl Iterator<Item = (String, Stamp)>, now: i64) -> bool {
+        let before = std::mem::take(&mut self.0);
+        let (mut counts, mut left) = ([0, 0], false);
+        for (name, stamp) in listing.filter(|(name, _)| !name.starts_with('.')) {
+            let count = &mut counts[usize::from(finished(&name))];
+            *count += 1;
+            if *count > LISTED {
+                continue;
+            }
+            let known = before.get(&name);
+            let same = known.filter(|file| file.stamp == stamp);
+            let since = same.map_or(now, |file| file.since);
+            // The clock of a server counts only for want of a second look, which `verify run` never has.
+            let at_rest = now - since >= REST || known.is_none() && now - stamp.1 >= REST;
+            let told = now - since >= LEFT;
+            left |= told && !same.is_some_and(|file| file.told);
+            self.0.insert(name, File { stamp, since, at_rest, told });
+        }
+        left
+    }
+
+    pub(super) fn finished(&self) -> Vec<String> {
+        self.0.keys().filter(|name| finished(name)).cloned().collect()
+    }
+
+    pub(super) fn is_at_rest(&self, name: &str) -> bool {
+        self.0.get(name).is_none_or(|file| file.at_rest)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn one(name: &str, stamp: Stamp) -> impl Iterator<Item = (String, Stamp)> + use<> {
+        std::iter::once((name.to_owned(), stamp))
+    }
+
+    /// A slow upload was refused as half a file at every look.
+    #[test]
+    fn a_file_that_grows_is_not_at_rest() {
+        let mut lying = Lying::default();
+        for (now, stamp, at_rest) in [(100, (1, 100), false), (130, (2, 10), false), (131, (2, 10), false), (135, (2, 10), true)]
+        {
+            lying.note(one("a.RSP", stamp), now);
+            assert_eq!(lying.is_at_rest("a.RSP"), at_rest, "{now}");
+        }
+        lying.note(one("old.RSP", (1, 10)), 136);
+        assert!(lying.is_at_rest("old.RSP"));
+    }
+
+    #[test]
+    fn a_file_that_nobody_takes_is_told_once() {
+        for (name, is_told) in [("a.RSP.txt", true), ("a (1).RSP", true), (".keep", false)] {
+            let mut lying = Lying::default();
+            let told = [1000, 1599, 1600, 1601].map(|now| lying.note(one(name, (1, 0)), now));
+            assert_eq!(told, [false, false, is_told, false], "{name}");
+        }
+    }
+
+    /// Over SFTP the first 10,000 names were all that was seen.
+    #[test]
+    fn other_files_do_not_hide_an_answer() {
+        let mut lying = Lying::default();
+        lying.note((0..=LISTED).map(|n| (format!("{n}.OK"), (0, 0))).chain(one("a.rsp", (1, 0))), 0);
+        assert_eq!(lying.finished(), ["a.rsp"]);
+    }
+}
