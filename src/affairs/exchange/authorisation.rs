@@ -172,8 +172,17 @@ pub struct Wanted<'a> {
     pub today: Date,
 }
 
-/// Whether the authorisation allows it. Every clause is checked; the first that does not hold is told.
+/// Whether the authorisation allows something new to be asked. Every clause is checked; the first that does not hold is told.
 pub fn judge(stored: Option<&Stored>, wanted: &Wanted<'_>) -> Result<(), Refusal> {
+    stands(stored, wanted)?;
+    if stored.is_some_and(|stored| is_outgrown(&stored.authorisation, wanted)) {
+        return Err(Refusal(INCOMPLETE, "a person has turned 18 since the signature and must sign a new authorisation"));
+    }
+    Ok(())
+}
+
+/// Whether it still allows what was asked. A birthday ends nothing under way: that is about a day on which the child was one.
+pub(super) fn stands(stored: Option<&Stored>, wanted: &Wanted<'_>) -> Result<(), Refusal> {
     let Some(stored) = stored else {
         return Err(Refusal(NO_AUTHORISATION, "no authorisation of this number is stored"));
     };
@@ -194,11 +203,6 @@ pub fn judge(stored: Option<&Stored>, wanted: &Wanted<'_>) -> Result<(), Refusal
     if !authorisation.members.iter().all(|member| is_signed(member, wanted.today)) {
         return Err(Refusal(INCOMPLETE, "an adult member or a guardian has not signed"));
     }
-    if signed.is_some_and(|signed| {
-        authorisation.members.iter().any(|member| is_child(member, signed) && !is_child(member, wanted.today))
-    }) {
-        return Err(Refusal(INCOMPLETE, "a member has come of age since the authorisation was signed"));
-    }
     let covered = |subject: &Subject| {
         authorisation.members.iter().any(|member| subject.is(&member.name, &member.id_type, &member.id_number))
     };
@@ -206,6 +210,13 @@ pub fn judge(stored: Option<&Stored>, wanted: &Wanted<'_>) -> Result<(), Refusal
         return Err(Refusal(INCOMPLETE, "a person of the request is not covered by the authorisation"));
     }
     Ok(())
+}
+
+/// Whether somebody is asked about who was signed for as a child and is none any more. The others have signed for themselves.
+fn is_outgrown(authorisation: &Authorisation, wanted: &Wanted<'_>) -> bool {
+    let Some(signed) = day(&authorisation.signed_at) else { return false };
+    let mut grown = authorisation.members.iter().filter(|member| is_child(member, signed) && !is_child(member, wanted.today));
+    grown.any(|member| wanted.subjects.iter().any(|subject| subject.is(&member.name, &member.id_type, &member.id_number)))
 }
 
 /// An adult has signed itself; for anybody else a guardian has.

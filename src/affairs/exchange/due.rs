@@ -126,7 +126,7 @@ impl Judge {
 fn verdict(stored: Option<&Stored>, row: &Row, columns: (usize, usize), subjects: &[Subject]) -> Result<(), Refusal> {
     let kinds: Value = serde_json::from_str(&row.text(columns.1)).unwrap_or_default();
     let kinds: Vec<String> = serde_json::from_value(kinds["kinds"].clone()).unwrap_or_default();
-    authorisation::judge(stored, &Wanted { division: &row.text(columns.0), kinds: &kinds, subjects, today: clock::today() })
+    authorisation::stands(stored, &Wanted { division: &row.text(columns.0), kinds: &kinds, subjects, today: clock::today() })
 }
 
 /// Takes queries back whose authorisation does not hold any more: between request and sending it may be revoked or run out.

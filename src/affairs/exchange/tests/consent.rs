@@ -79,6 +79,31 @@ fn what_was_signed_for_a_child_ends_when_it_comes_of_age() {
     assert_eq!(holds("1999-06-28", false, Some("王建国"), birthday), Ok(()), "an adult who cannot act");
 }
 
+/// One birthday ended the signatures of the parents, and made a verification under way invalid.
+#[tokio::test]
+async fn a_birthday_stops_neither_the_others_nor_what_is_under_way() {
+    let desk = desk().await;
+    let (parent, child) =
+        (json!({ "name": "王建国", "id_number": WIFE }), json!({ "name": "王小明", "id_number": "X1", "id_type": "99" }));
+    let mut members = json!([parent, child]);
+    let both = |number: &str| ask(json!({ "request_no": number, "members": [parent, child] }));
+    members[0]["signed"] = true.into();
+    members[1]["guardian"] = "王建国".into();
+    members[1]["birth_date"] = "2002-03-05".into();
+    let signed = paper(json!({ "signed_at": "2021-01-01", "members": members }));
+    authorisation::put(&desk.books, &signed).await.unwrap().unwrap();
+    assert!(matches!(begin(&desk.books, &both("HD1"), "operator").await.unwrap(), Begun::Open { queries: 34, .. }));
+    // Now the birthday lies between the signature and today.
+    desk.books.store.write("UPDATE authorisation SET signed_at = '2017-06-28'", &[]).await.unwrap();
+    let street = Street::new(&[]);
+    pass(&desk.books, &desk.agreements, &street.providers(), clock::millis()).await.unwrap();
+    assert_eq!(report::newest(&desk.books, "HD1").await.unwrap().unwrap()["result"], "WITHIN");
+    assert!(matches!(begin(&desk.books, &both("HD2"), "operator").await.unwrap(),
+        Begun::Refused { fault, .. } if fault.code == INCOMPLETE));
+    let alone = ask(json!({ "request_no": "HD3" }));
+    assert!(matches!(begin(&desk.books, &alone, "operator").await.unwrap(), Begun::Open { .. }));
+}
+
 #[tokio::test]
 async fn revoked_between_request_and_sending_nothing_leaves() {
     let desk = desk().await;
