@@ -7,6 +7,7 @@ use time::{Date, macros::format_description};
 use super::{
     EXPIRED, INCOMPLETE, NO_AUTHORISATION, OTHER_DIVISION, OUT_OF_SCOPE, REVOKED, Subject, UNREADABLE,
     book::{Books, entry},
+    roll::means,
 };
 use base::{
     clock,
@@ -194,7 +195,7 @@ pub(super) fn stands(stored: Option<&Stored>, wanted: &Wanted<'_>) -> Result<(),
     if signed.is_none_or(|signed| wanted.today < signed) || end.is_none_or(|end| end < wanted.today) {
         return Err(Refusal(EXPIRED, "the authorisation does not hold on this day"));
     }
-    if wanted.kinds.is_empty() || !wanted.kinds.iter().all(|kind| authorisation.scope.contains(kind)) {
+    if wanted.kinds.is_empty() || !wanted.kinds.iter().all(|kind| is_within(&authorisation.scope, kind)) {
         return Err(Refusal(OUT_OF_SCOPE, "a kind of query was not signed for"));
     }
     if !authorisation.division.starts_with(own_part(wanted.division)) {
@@ -210,6 +211,12 @@ pub(super) fn stands(stored: Option<&Stored>, wanted: &Wanted<'_>) -> Result<(),
         return Err(Refusal(INCOMPLETE, "a person of the request is not covered by the authorisation"));
     }
     Ok(())
+}
+
+/// A kind may be written by its code or by its name, on either side.
+fn is_within(scope: &[String], kind: &str) -> bool {
+    let found = CodeLists::embedded().get("query_kind").and_then(|list| list.find(kind));
+    found.is_some_and(|found| scope.iter().any(|signed| means(signed, &found.code)))
 }
 
 /// Whether somebody is asked about who was signed for as a child and is none any more. The others have signed for themselves.

@@ -119,6 +119,18 @@ async fn revoked_between_request_and_sending_nothing_leaves() {
         Begun::Refused { fault, .. } if fault.code == REVOKED));
 }
 
+/// `存款` was stored as a scope, and then was not `DEPOSIT`.
+#[test]
+fn a_kind_is_the_same_by_code_and_by_name() {
+    for (scope, kind, holds) in [("存款", "DEPOSIT", true), ("DEPOSIT", "存款", true), ("存款", "WEALTH", false)] {
+        let stored = authorisation::Stored { authorisation: paper(json!({ "scope": [scope] })), revoked: false };
+        let request = ask(json!({ "kinds": [kind] }));
+        let (kinds, subjects) = (request.kinds.as_slice(), request.members.as_slice());
+        let wanted = authorisation::Wanted { division: "220102000000", kinds, subjects, today: clock::today() };
+        assert_eq!(authorisation::judge(Some(&stored), &wanted).is_ok(), holds, "{kind} under {scope}");
+    }
+}
+
 /// What was signed for bounds what is asked, and what is asked decides who is: for every combination of both.
 #[tokio::test]
 async fn a_consent_for_one_kind_opens_no_other() {
