@@ -38,6 +38,11 @@ async fn a_claim_under_newer_keys_is_not_denied(db: Db) {
         let (status, told) = side.post(FIRST, "/v1/aid/eligibility", asked, "e1").await;
         assert_eq!((status, told["category"].clone()), expected, "{told}");
     }
+    // A repeat on the next day went into the ledger as one more disclosure.
+    assert_eq!(hub.store.write("DELETE FROM person_event WHERE event_id LIKE 'told-%'", &[]).await.unwrap(), 1);
+    let asked = json!({ "id_number": number(0), "date": "2017-07-04" });
+    assert_eq!(side.post(FIRST, "/v1/aid/eligibility", asked, "e1").await.0, 200);
+    assert!(hub.store.read("SELECT event_id FROM person_event WHERE event_id LIKE 'told-%'", &[]).await.unwrap().is_empty());
     // And it told a hospital that its signature was wrong.
     hub.store.write("UPDATE aid_site SET secret = $1", &[newer.seal(b"secret").into()]).await.unwrap();
     let told = side.soap(FIRST, "checkIdentity", "<request></request>").await;

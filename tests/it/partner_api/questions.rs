@@ -109,10 +109,14 @@ async fn where_an_authorisation_is_asked_for_there_is_no_answer_without_it() {
     }
     // Under its key the first answer came for two days, whatever happened meanwhile.
     let again = async || ask("a", question("220171197001010053", "SQ1")).await;
-    assert_eq!(again().await, (200, answer));
+    say(&side.running.hub, std::iter::once(payment(3, 1, Some("1.00")))).await;
+    side.running.wait_until_drained().await;
+    assert_eq!(again().await, (200, answer), "one more record changes no answer that was given");
     say(&side.running.hub, std::iter::once(payment(1, 2, None))).await;
     side.running.wait_until_drained().await;
-    assert_eq!(again().await.1["records"].as_array().map(Vec::len), Some(2), "one is withdrawn");
+    assert_eq!(again().await.1["code"], "CH-6643", "one is withdrawn");
+    let proved = side.running.hub.store.read("SELECT body FROM ledger WHERE chain = 'questions'", &[]).await.unwrap();
+    assert_eq!(proved.len(), 3, "no repeat is in the ledger");
     assert_eq!(side.signed("DELETE", "/v1/authorisations/SQ1", "", &[]).send().await.0, 204);
     let (status, answer) = again().await;
     assert!(status == 403 && answer["detail"].as_str().unwrap().starts_with("CH-6703"), "{answer}");

@@ -74,12 +74,14 @@ async fn answer(
     Ok((if made { StatusCode::CREATED } else { StatusCode::OK }, Json(answer)).into_response())
 }
 
-/// Whether the caller may still make a call that was answered before. Eligibility changes nothing, so it is simply tried.
-pub(super) async fn still_holds(api: &Api, caller: &Caller, operation: &str, bytes: &[u8]) -> bool {
-    if operation == "eligibility" {
-        return answer(api, caller, Call::CheckEligibility, None, read(bytes)).await.is_ok();
+/// Whether the caller may still settle for the institution of a call that was answered before.
+pub(super) fn may_repeat(api: &Api, caller: &Caller, bytes: &[u8]) -> Result<(), Problem> {
+    may_settle(api, caller.slug())?;
+    match site(api, caller, &mut read(bytes)?) {
+        Err(problem) if problem.kind.code == NOT_ALLOWED.code => Err(problem),
+        // Also where it would have to name the institution by now: what was booked must not look refused for its form.
+        _ => Ok(()),
     }
-    may_settle(api, caller.slug()).is_ok() && read(bytes).is_ok_and(|mut given| site(api, caller, &mut given).is_ok())
 }
 
 /// What a part of the path means to a call.

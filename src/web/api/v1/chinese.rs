@@ -34,6 +34,10 @@ const DETAILS: &[(&str, &str)] = &[
     ("only providers of queries answer them", "只有核对信息提供单位可以反馈"),
     ("refused, parked or waiting", "refused、parked 或 waiting"),
     ("say for which of your institutions", "请指明是哪一家机构"),
+    (
+        "the answer to this question holds no more: ask under a new Idempotency-Key",
+        "该查询的原应答已失效：请使用新的幂等键重新查询",
+    ),
     ("the body cannot be read at line {}, column {}", "请求体第 {} 行第 {} 列无法解析"),
     ("the body is no object", "请求体不是 JSON 对象"),
     ("the copy of this delivery is no longer kept", "该次交付的副本已不再保存"),

@@ -113,13 +113,10 @@ async fn run(api: &Api, caller: &Caller, trace: &str, mut parts: Parts, bytes: B
     let work = async move {
         match idempotency::begin(&api, &asked).await {
             Err(problem) => problem.into_response(),
-            Ok(Some(kept)) => {
-                if kept.holds(&api, &caller, &path, &asked, &bytes).await {
-                    kept.into_response()
-                } else {
-                    call(next, request).await
-                }
-            }
+            Ok(Some(kept)) => match kept.check(&api, &caller, &path, &bytes).await {
+                Ok(()) => kept.into_response(),
+                Err(problem) => problem.into_response(),
+            },
             Ok(None) => idempotency::end(&api, &asked, call(next, request).await, &trace).await,
         }
     };

@@ -53,16 +53,15 @@ pub struct Kept {
 
 impl Kept {
     /// Since it was given an authorisation may have been revoked, an agreement ended or narrowed, a record withdrawn.
-    /// Where it does not hold the handler runs again, so this says no only of calls that change nothing or are refused.
-    pub async fn holds(&self, api: &Api, caller: &Caller, path: &str, asked: &Asked, bytes: &[u8]) -> bool {
+    /// Then the repeat is refused. It never reaches a handler, which would count and prove it a second time.
+    pub async fn check(&self, api: &Api, caller: &Caller, path: &str, bytes: &[u8]) -> Result<(), Problem> {
         if !self.status.is_success() {
-            return true;
+            return Ok(());
         }
-        if let Some(dataset) = path.strip_prefix("/v1/queries/") {
-            return questions::still_holds(api, caller, dataset, asked, bytes, &self.body).await;
+        if path.starts_with("/v1/queries/") {
+            return questions::may_repeat(api, caller, bytes, &self.body).await;
         }
-        let Some(operation) = path.strip_prefix("/v1/aid/") else { return true };
-        aid::still_holds(api, caller, operation, bytes).await
+        if path.starts_with("/v1/aid/") { aid::may_repeat(api, caller, bytes) } else { Ok(()) }
     }
 }
 

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::{
     Api, Caller, body,
     idempotency::Asked,
-    problem::{ASKED_OFTEN, NOT_ALLOWED, NOT_ASKABLE, Problem, QUESTION, UNAVAILABLE},
+    problem::{ASKED_OFTEN, CONFLICT, NOT_ALLOWED, NOT_ASKABLE, Problem, QUESTION, UNAVAILABLE},
 };
 use base::{clock, error::Fault};
 use hub::question::{Answer, NO_AGREEMENT, Question, Refusal, TOO_MANY, UNUSABLE};
@@ -35,15 +35,20 @@ pub async fn ask(
     Ok(([(header::CACHE_CONTROL, "no-store")], Json(body)).into_response())
 }
 
-/// Whether the caller would be shown the records of an earlier answer now, under the same agreement.
-pub(super) async fn still_holds(api: &Api, caller: &Caller, dataset: &str, request: &Asked, bytes: &[u8], kept: &[u8]) -> bool {
-    let (Ok(asked), Ok(kept), Some(persons)) = (body::<Question>(bytes), body::<Value>(kept), &api.persons) else { return false };
-    let id = request.id("qu");
-    let Ok(now) = api.hub.would_answer(persons, caller.slug(), dataset, &id, &asked).await else { return false };
-    kept["agreement"] == now.agreement.as_str() && kept["records"] == records(api, caller, &now)
+/// Whether the caller would still be shown each record of an earlier answer. That there are more by now does not matter.
+pub(super) async fn may_repeat(api: &Api, caller: &Caller, bytes: &[u8], kept: &[u8]) -> Result<(), Problem> {
+    let (asked, kept): (Question, Value) = (body(bytes)?, body(kept)?);
+    let persons = api.persons.as_ref().ok_or_else(|| Problem::from(UNAVAILABLE))?;
+    let (dataset, id) = (kept["dataset"].as_str().unwrap_or_default(), kept["question"].as_str().unwrap_or_default());
+    let answer = Box::pin(api.hub.would_answer(persons, caller.slug(), dataset, id, &asked)).await.map_err(refused)?;
+    let shown = records(api, caller, &answer);
+    if kept["records"].as_array().is_some_and(|before| before.iter().all(|record| shown.contains(record))) {
+        return Ok(());
+    }
+    Err(Problem::from(CONFLICT).detail("the answer to this question holds no more: ask under a new Idempotency-Key"))
 }
 
-fn records(api: &Api, caller: &Caller, answer: &Answer) -> Value {
+fn records(api: &Api, caller: &Caller, answer: &Answer) -> Vec<Value> {
     let attributes = api.hub.agreements.attributes(caller.slug());
     answer.records.iter().map(|event| attributes.value(event)).collect()
 }
