@@ -3,6 +3,7 @@
 mod answers;
 mod asked;
 mod consent;
+mod folder;
 mod reports;
 mod verdicts;
 

@@ -88,23 +88,34 @@ pub enum Taken {
 
 /// Takes an answer of a provider that waits for what becomes of it.
 pub async fn take(books: &Books, provider: &str, value: &Value) -> Result<Taken, Error> {
-    let taken = take_from(books, provider, std::slice::from_ref(value), clock::millis()).await?;
+    let taken = take_from(books, provider, std::slice::from_ref(value), clock::millis(), true).await?;
     taken.into_iter().next().ok_or_else(|| Error::Failed("an answer was lost".to_owned()))
 }
 
 /// Takes answers of one provider in one transaction; what became of each, in their order. The provider is to be told of refusals.
 pub async fn take_all(books: &Books, provider: &str, values: &[Value]) -> Result<Vec<Taken>, Error> {
-    take_from(books, provider, values, 0).await
+    take_from(books, provider, values, 0, true).await
+}
+
+/// The same for answers that may be older than those that are there: they fill gaps and correct nothing.
+pub async fn take_old(books: &Books, provider: &str, values: &[Value]) -> Result<Vec<Taken>, Error> {
+    take_from(books, provider, values, 0, false).await
 }
 
 /// `told_at` is when the provider hears of refusals; 0 for later.
-async fn take_from(books: &Books, provider: &str, values: &[Value], told_at: i64) -> Result<Vec<Taken>, Error> {
+async fn take_from(
+    books: &Books,
+    provider: &str,
+    values: &[Value],
+    told_at: i64,
+    may_correct: bool,
+) -> Result<Vec<Taken>, Error> {
     if values.is_empty() {
         return Ok(Vec::new());
     }
     let mut tries = 1;
     loop {
-        match try_take(books, provider, values, told_at).await {
+        match try_take(books, provider, values, told_at, may_correct).await {
             Err(_) if tries < TRIES => tries += 1,
             done => return done,
         }
@@ -146,14 +157,14 @@ struct Query {
     answer: Option<Answer>,
 }
 
-async fn try_take(books: &Books, provider: &str, values: &[Value], told_at: i64) -> Result<Vec<Taken>, Error> {
+async fn try_take(books: &Books, provider: &str, values: &[Value], told_at: i64, may_correct: bool) -> Result<Vec<Taken>, Error> {
     let mut tx = books.store.begin().await?;
     let mut queries = known(books, &mut tx, provider, values).await?;
     let (mut taken, mut work) = (Vec::with_capacity(values.len()), Work::default());
     for value in values {
         let number = value["query_no"].as_str().unwrap_or_default();
         taken.push(match queries.get_mut(number) {
-            Some(query) => one(books, &mut work, provider, query, number, value),
+            Some(query) => one(books, &mut work, provider, query, number, value, may_correct),
             // An answer to nothing is told to its sender; without a number of ours there is nothing to keep in the ledger.
             None => Taken::Refused(
                 Fault::new(BAD_ANSWER, "the answer belongs to no query to this provider")
@@ -203,7 +214,7 @@ async fn known(books: &Books, tx: &mut Tx, provider: &str, values: &[Value]) -> 
 }
 
 /// The answer, if it may be taken for this query.
-fn judged(query: &Query, value: &Value, own: &[String]) -> Result<Answer, Fault> {
+fn judged(query: &Query, value: &Value, own: &[String], may_correct: bool) -> Result<Answer, Fault> {
     if query.state == "CANCELLED" {
         return Err(Fault::new(BAD_ANSWER, "the query was taken back, or its request is closed").at_pointer("/query_no"));
     }
@@ -220,13 +231,25 @@ fn judged(query: &Query, value: &Value, own: &[String]) -> Result<Answer, Fault>
     if answer.answered_at.zip(newest).is_some_and(|(this, newest)| this < newest) {
         return Err(Fault::new(SECOND_ANSWER, "a later answer to this query is there").at_pointer("/answered_at"));
     }
+    if !may_correct && query.state == "ANSWERED" && query.answer.as_ref().is_some_and(|before| !before.agrees(&answer)) {
+        let fault = Fault::new(SECOND_ANSWER, "another answer to this query is there, which may be the later one");
+        return Err(fault.at_pointer("/query_no").expected("to correct, name it as the .REQ, .RSP"));
+    }
     Ok(answer)
 }
 
 /// Judges one answer and notes what is to be written.
-fn one(books: &Books, work: &mut Work, provider: &str, query: &mut Query, number: &str, value: &Value) -> Taken {
+fn one(
+    books: &Books,
+    work: &mut Work,
+    provider: &str,
+    query: &mut Query,
+    number: &str,
+    value: &Value,
+    may_correct: bool,
+) -> Taken {
     let own = books.roll.find(provider).map_or(&[][..], |source| &source.answers.kinds);
-    let answer = match judged(query, value, own) {
+    let answer = match judged(query, value, own, may_correct) {
         Ok(answer) => answer,
         Err(fault) => {
             work.refused.push(Refused { number: number.to_owned(), digest: digest(books, value), fault: fault.clone() });

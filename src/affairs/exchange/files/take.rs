@@ -161,9 +161,15 @@ impl Visit<'_> {
     /// How many answers were taken; code and text of those that were refused.
     async fn answered(&self, rows: &[Vec<String>]) -> Result<(usize, Vec<(String, String)>), Error> {
         let (mut count, mut refused) = (0, Vec::new());
+        let may_be_old = self.may_be_old().await?;
         for chunk in answers(rows).chunks(CHUNK) {
             let values: Vec<Value> = chunk.iter().map(|told| told.value.clone()).collect();
-            for (told, taken) in chunk.iter().zip(answer::take_all(self.books, self.bank, &values).await?) {
+            let all = if may_be_old {
+                answer::take_old(self.books, self.bank, &values).await?
+            } else {
+                answer::take_all(self.books, self.bank, &values).await?
+            };
+            for (told, taken) in chunk.iter().zip(all) {
                 match taken {
                     Taken::New { .. } | Taken::Corrected { .. } => count += 1,
                     Taken::Known => {}
@@ -173,6 +179,16 @@ impl Visit<'_> {
         }
         self.turn("ANSWERED", &["MADE", "PUT", "ACKED"]).await?;
         Ok((count, refused))
+    }
+
+    /// Earlier versions left a name in another case unread, so the first file of such a name may have lain here while later
+    /// answers were taken.
+    async fn may_be_old(&self) -> Result<bool, Error> {
+        if self.file == format!("{}.RSP", self.name.stem()) {
+            return Ok(false);
+        }
+        let sql = "SELECT digest FROM verification_file_seen WHERE provider = $1 AND name = $2 LIMIT 1";
+        Ok(self.books.store.read(sql, &[self.bank.into(), self.file.into()]).await?.is_empty())
     }
 
     /// The file of the hub that this one is about goes on.

@@ -1,0 +1,76 @@
+//! Answers that lie in the folder of a bank.
+
+use async_trait::async_trait;
+use base::{clock, error::Fault};
+use serde_json::json;
+
+use super::{
+    super::{
+        authorisation,
+        drive::pass,
+        files::{
+            DropBox, Name,
+            line::{self, Form},
+            pack::pack,
+            take::take,
+        },
+        request::{begin, query_no},
+    },
+    Street, WIFE, ask, desk, paper,
+};
+
+/// A folder with one file.
+struct Lone(String, Vec<u8>);
+
+#[async_trait]
+impl DropBox for Lone {
+    fn form(&self) -> Form {
+        Form::Csv
+    }
+
+    async fn put(&self, _: &str, _: &[u8]) -> Result<(), Fault> {
+        Ok(())
+    }
+
+    async fn list(&self) -> Result<Vec<String>, Fault> {
+        Ok(vec![self.0.clone()])
+    }
+
+    fn is_at_rest(&self, _: &str) -> bool {
+        true
+    }
+
+    async fn read(&self, _: &str) -> Result<Option<Vec<u8>>, Fault> {
+        Ok(Some(self.1.clone()))
+    }
+
+    async fn remove(&self, _: &str, _: &[u8]) -> Result<(), Fault> {
+        Ok(())
+    }
+
+    fn sign(&self, _: &[u8]) -> String {
+        String::new()
+    }
+
+    fn is_signed(&self, _: &[u8], _: &str) -> bool {
+        true
+    }
+}
+
+/// After an upgrade a `.rsp` that had lain unread took the place of the answer that came after it.
+#[tokio::test]
+async fn a_file_that_may_be_old_corrects_nothing() {
+    let (desk, request) = (desk().await, ask(json!({})));
+    authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
+    begin(&desk.books, &request, "operator").await.unwrap();
+    pass(&desk.books, &desk.agreements, &Street::new(&[]).providers(), clock::millis()).await.unwrap();
+    let number = query_no("HD1", &request.members[0], "CITIC");
+    let name = Name { bank: "CITIC".to_owned(), day: "20170703".to_owned(), seq: 1 };
+    for (ending, balance, expected) in [("rsp", "1.00", (0, 1)), ("RSP", "1.00", (1, 0)), ("rsp", "2.00", (1, 0))] {
+        let fields = ["D", number.as_str(), "王建国", "01", WIFE, "FOUND", "62280001", "", "", "CNY", balance, "0.00", "", ""];
+        let details = [line::write(Form::Csv, line::ANSWER, &fields).unwrap()];
+        let folder = Lone(format!("{}.{ending}", name.stem()), pack(Form::Csv, &name, &details, |_| String::new()).unwrap());
+        let counts = take(&desk.books, "CITIC", &folder, clock::millis()).await.unwrap();
+        assert_eq!((counts.answered, counts.refused), expected, "{ending} {balance}");
+    }
+}
