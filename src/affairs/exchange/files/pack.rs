@@ -37,6 +37,10 @@ pub fn unpack<'a>(
     is_signed: impl Fn(&[u8], &str) -> bool,
 ) -> Result<Vec<&'a [u8]>, Fault> {
     let half = || Fault::new(FILE_INCOMPLETE, "the file is half a file: its trailer is missing").expected("a last line `T`");
+    // The names in such a file would be read as those of other people. The bank is told the message alone, in 60 bytes.
+    if encoding_rs::Encoding::for_bom(bytes).is_some() {
+        return Err(Fault::new(FILE_FORM, "the file begins with a byte order mark: write it in GBK").at_row(1));
+    }
     let lines = lines(bytes);
     let [(header_at, first), details @ .., (trailer_at, last)] = lines.as_slice() else { return Err(half()) };
     let header = line::read(form, HEADER, first)?;

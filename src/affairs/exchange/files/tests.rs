@@ -67,6 +67,16 @@ fn what_systems_put_around_a_file_is_no_part_of_it() {
     }
 }
 
+/// The bank heard only that a line was not of the agreed form.
+#[test]
+fn a_byte_order_mark_is_named() {
+    for form in [Form::Csv, Form::Fixed] {
+        let fault = open(form, &["\u{feff}".as_bytes(), file(form).as_slice()].concat()).unwrap_err();
+        assert!(fault.code == FILE_FORM && fault.message.contains("byte order mark"), "{fault:?}");
+        assert!(line::write(form, line::ERROR, &["E", "CH-6804", fault.message.as_str()]).is_ok(), "it can be told");
+    }
+}
+
 #[test]
 fn a_changed_byte_another_name_and_a_foreign_signature_are_found() {
     for form in [Form::Csv, Form::Fixed] {
