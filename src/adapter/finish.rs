@@ -31,6 +31,15 @@ struct Ended {
     occurred_at: String,
     unread: i64,
     max_drop: i64,
+    /// Its file came after a full file of a later day, whose time, limit and unread rows these are.
+    is_late: bool,
+}
+
+impl Ended {
+    /// The load that a key must have come with to vanish; empty for any.
+    fn only_of(&self) -> Arg {
+        Arg::from(if self.is_late { self.id.as_str() } else { "" })
+    }
 }
 
 /// Takes every ended or released load of an object to its end. False if cancelled before.
@@ -49,7 +58,7 @@ pub async fn finish(hand_over: &mut HandOver, object: &str) -> Result<bool, Erro
 }
 
 async fn ended(hand_over: &HandOver, object: &str) -> Result<Vec<Ended>, Error> {
-    let sql = "SELECT id, keys, file, state, sequence, occurred_at, unread, max_drop FROM full_load \
+    let sql = "SELECT id, keys, file, state, sequence, occurred_at, unread, max_drop, behind FROM full_load \
                WHERE system = $1 AND object = $2 AND state IN ('ended', 'deleting') ORDER BY sequence, id";
     let rows = hand_over.shared.store.read(sql, &[hand_over.spec.slug.as_str().into(), object.into()]).await?;
     let load = |row: &store::Row| Ended {
@@ -57,10 +66,11 @@ async fn ended(hand_over: &HandOver, object: &str) -> Result<Vec<Ended>, Error> 
         keys: row.text(1),
         file: row.text(2),
         state: row.text(3),
-        sequence: row.int(4),
+        sequence: if row.int(8) == 0 { row.int(4) } else { row.int(8) },
         occurred_at: row.text(5),
         unread: row.int(6),
         max_drop: row.int(7),
+        is_late: row.int(8) != 0,
     };
     Ok(rows.iter().map(load).collect())
 }
@@ -98,9 +108,15 @@ async fn decide(hand_over: &mut HandOver, object: &str, load: &Ended) -> Result<
 /// Keys before the load, and those of them that it did not have and that are older than it.
 async fn count(hand_over: &HandOver, load: &Ended) -> Result<(i64, i64), Error> {
     let sql = "SELECT CAST(COUNT(*) AS BIGINT), \
-               CAST(COALESCE(SUM(CASE WHEN load_id <> $3 AND sequence < $4 THEN 1 ELSE 0 END), 0) AS BIGINT) \
-               FROM load_key WHERE system = $1 AND keys = $2 AND first_load <> $3";
-    let args = [hand_over.spec.slug.as_str().into(), load.keys.as_str().into(), load.id.as_str().into(), load.sequence.into()];
+               CAST(COALESCE(SUM(CASE WHEN load_id <> $3 AND sequence < $4 AND ($5 = '' OR first_load = $5) THEN 1 ELSE 0 END), 0) AS BIGINT) \
+               FROM load_key WHERE system = $1 AND keys = $2 AND (first_load <> $3 OR first_load = $5)";
+    let args = [
+        hand_over.spec.slug.as_str().into(),
+        load.keys.as_str().into(),
+        load.id.as_str().into(),
+        load.sequence.into(),
+        load.only_of(),
+    ];
     let rows = hand_over.shared.store.read(sql, &args).await?;
     Ok(rows.first().map_or((0, 0), |row| (row.int(0), row.int(1))))
 }
@@ -126,12 +142,15 @@ async fn settle(
         load.occurred_at.as_str().into(),
         clock::millis().into(),
     ];
-    let sql = "UPDATE full_load SET state = $4, known = $5, vanished = $6, sequence = $7, occurred_at = $8, at = $9 \
+    let sql = "UPDATE full_load SET state = $4, known = $5, vanished = $6, occurred_at = $8, at = $9, \
+               sequence = CASE WHEN behind = 0 THEN $7 ELSE sequence END \
                WHERE system = $1 AND object = $2 AND id = $3 AND state = 'ended'";
     tx.execute(sql, &args).await?;
     let older =
         "UPDATE full_load SET state = 'superseded' WHERE system = $1 AND keys = $2 AND id <> $3 AND state IN ('held', 'reading')";
-    tx.execute(older, &[system.into(), load.keys.as_str().into(), load.id.as_str().into()]).await?;
+    if !load.is_late {
+        tx.execute(older, &[system.into(), load.keys.as_str().into(), load.id.as_str().into()]).await?;
+    }
     tx.commit().await
 }
 
@@ -141,7 +160,8 @@ fn alert(object: &str, load: &Ended, (known, vanished): (i64, i64), is_refused: 
         0 => String::new(),
         unread => format!(", and {unread} rows could not be read"),
     };
-    let fault = Fault::new(LOAD_HELD, format!("the full load is held: {vanished} of {known} keys vanished{why}"))
+    let what = if load.is_late { "came with this late file and are not in a later full file" } else { "vanished" };
+    let fault = Fault::new(LOAD_HELD, format!("the full load is held: {vanished} of {known} keys {what}{why}"))
         .in_file(load.file.as_str())
         .expected(format!("at most {} % vanished, and every row readable", load.max_drop as f64 / 10_000.0))
         .hint(format!("nothing was deleted; see `civilhub adapter load list`, then `release` or `drop` {}", load.id));
@@ -185,7 +205,7 @@ struct Key {
 
 async fn vanished(hand_over: &HandOver, load: &Ended, after: &str) -> Result<Vec<Key>, Error> {
     let sql = "SELECT id, sealed, sequence FROM load_key WHERE system = $1 AND keys = $2 AND load_id <> $3 AND sequence < $4 \
-               AND id > $6 ORDER BY id LIMIT $5";
+               AND ($7 = '' OR first_load = $7) AND id > $6 ORDER BY id LIMIT $5";
     let args = [
         hand_over.spec.slug.as_str().into(),
         load.keys.as_str().into(),
@@ -193,6 +213,7 @@ async fn vanished(hand_over: &HandOver, load: &Ended, after: &str) -> Result<Vec
         load.sequence.into(),
         BATCH.into(),
         after.into(),
+        load.only_of(),
     ];
     let rows = hand_over.shared.store.read(sql, &args).await?;
     let open = |row: &store::Row| {

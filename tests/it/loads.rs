@@ -38,6 +38,7 @@ use crate::{
 on_both! {
     what_vanished_is_deleted_and_nothing_newer
     a_backlog_is_read_by_its_days
+    a_late_file_undoes_no_later_one
     a_large_drop_is_held_until_somebody_decides
     a_file_that_is_not_whole_deletes_nothing
     deletions_that_are_made_again_are_the_same
@@ -222,6 +223,36 @@ async fn a_backlog_is_read_by_its_days(db: Db) {
         assert_eq!(words("C00001"), ["upsert", "upsert", "delete"], "{year}");
         assert_eq!(events.last().unwrap()["subject"] == "C00009", year == 2017, "a later object waits for both");
     }
+}
+
+/// A late delta brought a key that a later full file did not have, and a late full file superseded a later one that was held.
+async fn a_late_file_undoes_no_later_one(db: Db) {
+    let cards_of = Cards::new(db).await;
+    let read = async |name: &str, rows: Vec<String>| {
+        cards_of.put(name, rows);
+        cards_of.read().await;
+        cards_of.loads("held").await
+    };
+    read("full20170601.csv", cards(0..20)).await;
+    read("full20170701.csv", cards(1..20)).await;
+    read("delta20170702.csv", cards([200])).await;
+    assert!(read("delta20170615.csv", cards([0, 1, 100, 200])).await.is_empty());
+    assert_eq!(cards_of.deleted().await, names(["C00000", "C00100"]));
+    // Too many for the limit of the full file.
+    let held = read("delta20170616.csv", cards(300..310)).await;
+    assert_eq!((held[0].known, held[0].vanished, held[0].max_drop), (60, 20, 250_000));
+    let held = read("full20170801.csv", cards(10..20)).await;
+    assert_eq!(read("full20170715.csv", cards(1..21)).await.iter().map(|load| &load.id).collect::<Vec<_>>(), [&held[0].id]);
+    assert!(held::release(&cards_of.store, &held[0].id, "the county left").await.unwrap());
+    let mut rows = cards(10..20);
+    rows.push("C00400,much,".to_owned());
+    read("full20170901.csv", rows).await;
+    assert_eq!(cards_of.deleted().await.len(), 2 + 9 + 1 + 10 + 1);
+    // The later file has this card, in a row that was refused.
+    assert_eq!(read("delta20170815.csv", cards([400])).await[0].unread, 1);
+    let events = cards_of.events().await;
+    let occurrences: BTreeSet<&str> = events.iter().map(|event| event["occurrence"].as_str().unwrap()).collect();
+    assert_eq!(occurrences.len(), events.len(), "what is deleted twice counts twice, at the router too");
 }
 
 async fn a_large_drop_is_held_until_somebody_decides(db: Db) {

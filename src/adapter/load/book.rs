@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::Load;
+use super::{Load, late};
 use crate::decode::jsonfile::field;
 use base::{
     clock,
@@ -39,6 +39,8 @@ pub struct Notes {
     said: BTreeMap<String, Said>,
     /// Rows that are there but could not be mapped, by their id.
     unmapped: Vec<String>,
+    /// How many they are.
+    refused: i64,
     newest: Option<(i64, String)>,
 }
 
@@ -75,6 +77,7 @@ impl Notes {
             self.unmapped.push(earlier);
         }
         self.unmapped.push(id);
+        self.refused += 1;
     }
 }
 
@@ -135,16 +138,18 @@ pub struct Book<'a> {
 impl Book<'_> {
     /// Notes a batch: its keys, the rows nobody could read, and whether the load has come to its end.
     pub async fn note(&self, tx: &mut Tx, notes: &Notes, unread: usize) -> Result<(), Error> {
-        self.upserts(tx, notes).await?;
+        let late = self.late(tx).await?;
+        let full = self.load.full.as_deref().filter(|_| late.is_none());
+        self.upserts(tx, notes, full, late.as_deref()).await?;
         self.deletes(tx, notes).await?;
-        if let Some(full) = &self.load.full {
+        if let Some(full) = full {
             self.unmapped(tx, notes, full).await?;
             self.progress(tx, notes, full, unread).await?;
         }
         Ok(())
     }
 
-    async fn upserts(&self, tx: &mut Tx, notes: &Notes) -> Result<(), Error> {
+    async fn upserts(&self, tx: &mut Tx, notes: &Notes, full: Option<&str>, late: Option<&str>) -> Result<(), Error> {
         let sealed = |gone: &Gone| self.keys.seal(&serde_json::to_vec(gone).unwrap_or_default());
         let rows: Rows = notes
             .said
@@ -161,9 +166,9 @@ impl Book<'_> {
              load_id = CASE WHEN excluded.load_id = '' THEN load_key.load_id ELSE excluded.load_id END, row_id = excluded.row_id, \
              sealed = CASE WHEN excluded.sequence >= load_key.sequence THEN excluded.sealed ELSE load_key.sealed END, \
              sequence = CASE WHEN excluded.sequence >= load_key.sequence THEN excluded.sequence ELSE load_key.sequence END";
-        let first = self.load.full.clone().unwrap_or_default();
-        let full = match &self.load.full {
-            Some(full) => full.clone(),
+        let first = full.or(late).unwrap_or_default();
+        let full = match full {
+            Some(full) => full.to_owned(),
             None => self.listing(tx).await?,
         };
         tx.execute(sql, &[rows.into(), self.system.as_str().into(), self.keys_name(), full.into(), first.into()]).await.map(drop)
@@ -202,7 +207,7 @@ impl Book<'_> {
             true => (i64::MAX, clock::rfc3339(clock::in_china(clock::now()))),
             false => notes.newest.clone().unwrap_or((i64::MIN, String::new())),
         };
-        let args: [Arg; 11] = [
+        let args: [Arg; 13] = [
             self.system.as_str().into(),
             self.object.into(),
             full.into(),
@@ -214,10 +219,13 @@ impl Book<'_> {
             i64::try_from(unread).unwrap_or(i64::MAX).into(),
             self.load.max_drop.into(),
             clock::millis().into(),
+            late::day(self.load).into(),
+            notes.refused.into(),
         ];
-        let sql = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, deleted, at, note) \
-             VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, 0, 0, 0, $11, '') \
+        let sql = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, deleted, at, note, day, refused) \
+             VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, 0, 0, 0, $11, '', $12, $13) \
              ON CONFLICT (system, object, id) DO UPDATE SET state = excluded.state, unread = full_load.unread + excluded.unread, at = excluded.at, \
+             refused = full_load.refused + excluded.refused, \
              occurred_at = CASE WHEN excluded.sequence > full_load.sequence THEN excluded.occurred_at ELSE full_load.occurred_at END, \
              sequence = CASE WHEN excluded.sequence > full_load.sequence THEN excluded.sequence ELSE full_load.sequence END \
              WHERE full_load.state = 'reading'";

@@ -15,6 +15,7 @@ use base::error::{Code, Fault};
 
 pub mod book;
 pub mod held;
+mod late;
 
 /// A full load is held: too many rows vanished, or some could not be read.
 pub const LOAD_HELD: Code = Code::new(3510);
@@ -113,7 +114,7 @@ impl Loads {
     /// What is read of a table or polled source day by day.
     pub fn changes(&self) -> Load {
         let (keys, max_drop, file) = (self.keys.clone(), self.max_drop, self.keys.clone());
-        Load { keys, max_drop, full: None, file, ended: false, listed: false }
+        Load { keys, max_drop, full: None, file, dated: None, ended: false, listed: false }
     }
 
     /// Whether a file holds every row.
@@ -125,13 +126,15 @@ impl Loads {
         }
     }
 
-    /// The load that a file belongs to.
-    pub fn of_file(&self, file: &str, digest: &str) -> Load {
+    /// The load that a file belongs to; `day` is that of its name.
+    pub fn of_file(&self, file: &str, digest: &str, day: Option<String>) -> Load {
+        let id = &digest[..32.min(digest.len())];
         Load {
             keys: self.keys.clone(),
             max_drop: self.max_drop,
-            full: self.is_full(file).then(|| digest[..32.min(digest.len())].to_owned()),
+            full: self.is_full(file).then(|| id.to_owned()),
             file: file.to_owned(),
+            dated: day.map(|day| Dated { id: id.to_owned(), day }),
             ended: false,
             listed: false,
         }
@@ -150,10 +153,21 @@ pub struct Load {
     /// The id of a full load; none for a delta.
     pub full: Option<String>,
     pub file: String,
+    /// Of a file with a day in its name, at its first reading.
+    pub dated: Option<Dated>,
     /// The batch holds the last row of the file.
     pub ended: bool,
     /// A whole source was gone through and no file of some day: what it does not have is gone, however new it is.
     pub listed: bool,
+}
+
+/// What is needed to tell that a file comes after a later one.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Dated {
+    /// The id that its load has then.
+    pub id: String,
+    /// As `20170701` or `201707`.
+    pub day: String,
 }
 
 #[cfg(test)]
@@ -167,7 +181,7 @@ mod tests {
     #[test]
     fn options_say_which_files_are_full() {
         assert_eq!(take("format = 'csv'").unwrap(), None);
-        let full = |text: &str, file: &str| take(text).unwrap().unwrap().of_file(file, "d").full.is_some();
+        let full = |text: &str, file: &str| take(text).unwrap().unwrap().of_file(file, "d", None).full.is_some();
         assert!(full("load = 'full'", "x") && !full("load = 'delta'", "x"));
         assert!(full("full = 'GL_full*.csv'", "gl_full_1.csv") && !full("full = 'GL_full*.csv'", "gl_delta_1.csv"));
         let loads = take("load = 'full'\nmax_drop = 0.2\nkeys = 'K'").unwrap().unwrap();

@@ -187,7 +187,7 @@ impl Again {
         }
         if let Some(load) = &mut batch.load {
             // An old file says nothing of what is missing today.
-            (load.full, load.ended) = (None, false);
+            (load.full, load.dated, load.ended) = (None, None, false);
         }
         batch.first_read = Some(source::FirstRead { at: entry.at, is_overtaken: self.beside >= Some(entry.at) });
         let state = State::of(&batch.next);

@@ -378,7 +378,7 @@ impl FileSource {
 
     /// A file that went away before its end belongs to no load any more.
     fn load(&self, state: &State) -> Option<Load> {
-        let load = self.loads.as_ref()?.of_file(&state.file, &state.load());
+        let load = self.loads.as_ref()?.of_file(&state.file, &state.load(), name::day(&state.file));
         match state.stage {
             Stage::Open => Some(load),
             Stage::Read => Some(Load { ended: true, ..load }),

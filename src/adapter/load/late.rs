@@ -1,0 +1,53 @@
+//! Files that come after a full file of a later day: they say nothing of what is there today.
+//!
+//! Full or not, such a file marks no keys and supersedes no load. It is a load of its own, in which only the keys that it brought can
+//! vanish: the later file did not have them. They go as they would have gone in the right order, under that file's time and limit.
+
+use super::{Load, book::Book};
+use base::clock;
+use store::{Arg, Error, Tx};
+
+/// A sequence that nothing is older than; the smallest of all stands for a load without a time.
+const NEVER: i64 = i64::MIN + 1;
+
+/// The day in the name of a file, for those that come after it. One that has not come yet is a slip, and would make all others late.
+pub(super) fn day(load: &Load) -> &str {
+    let today = clock::iso_date(clock::today()).replace('-', "");
+    load.dated.as_ref().map(|dated| dated.day.as_str()).filter(|day| *day <= today.as_str()).unwrap_or_default()
+}
+
+impl Book<'_> {
+    /// The id of the file's load, if it is late. That holds to its end, whatever is decided about the later load meanwhile: with half
+    /// of its keys marked it would delete the other half.
+    pub(super) async fn late(&self, tx: &mut Tx) -> Result<Option<String>, Error> {
+        let Some(dated) = &self.load.dated else { return Ok(None) };
+        // A load that is held deletes these keys itself when it is released. One with refused rows may have had them.
+        // `sequence` stays `NEVER`: an earlier version, which takes this for a full load, deletes nothing.
+        let begin = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, deleted, at, note, behind) \
+             SELECT $1, $2, $3, b.keys, $5, 'reading', $6, b.occurred_at, b.unread + b.refused, b.max_drop, 0, 0, 0, $7, '', \
+             CASE WHEN b.state = 'done' AND b.sequence <> 0 THEN b.sequence ELSE $6 END FROM full_load b \
+             WHERE b.system = $1 AND b.keys = $4 AND b.day > $8 AND b.state IN ('held', 'deleting', 'done') \
+             ORDER BY b.day DESC, b.at DESC LIMIT 1 ON CONFLICT (system, object, id) DO NOTHING";
+        let args: [Arg; 8] = [
+            self.system.as_str().into(),
+            self.object.into(),
+            dated.id.as_str().into(),
+            self.load.keys.as_str().into(),
+            self.load.file.as_str().into(),
+            NEVER.into(),
+            clock::millis().into(),
+            // No day of a month is later than that month.
+            format!("{}99", dated.day).into(),
+        ];
+        tx.execute(begin, &args).await?;
+        let own = &args[..3];
+        let sql =
+            "SELECT id FROM full_load WHERE system = $1 AND object = $2 AND id = $3 AND (behind <> 0 OR state = 'superseded')";
+        let late = tx.read(sql, own).await?.first().map(|row| row.text(0));
+        if late.is_some() && self.load.ended {
+            let sql = "UPDATE full_load SET state = 'ended' WHERE system = $1 AND object = $2 AND id = $3 AND state = 'reading'";
+            tx.execute(sql, own).await?;
+        }
+        Ok(late)
+    }
+}
