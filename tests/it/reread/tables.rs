@@ -1,6 +1,9 @@
 //! Tables that are read again: what has changed, was passed over or has vanished.
 
-use adapter::again::{audit, look::look, order::Asked};
+use adapter::{
+    again::{audit, look::look, options_of, order::Asked},
+    source::{self, Position},
+};
 use sqlx::{AnyPool, AssertSqlSafe, any::AnyPoolOptions};
 
 use super::{END, FAULTY, MENDED, Place, ROWS, Said};
@@ -113,6 +116,31 @@ async fn what_is_committed_late_in_a_mass_update_arrives() {
     place.run().await;
     assert_eq!((place.delivered().as_str(), place.road.books().await.as_str()), ("P000001", "2 received, 2 delivered"));
     assert_eq!(adapter::again::order::list(&place.road.store, None, 9).await.unwrap().len(), 1);
+}
+
+/// A row that went back to what it was, under one watermark, was taken for a repeat: receivers kept the state between.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_row_that_goes_back_within_one_tick_arrives() {
+    let dir = tempfile::tempdir().unwrap();
+    let url = format!("sqlite://{}", dir.path().join("legacy.db").display());
+    let pool = table(&ROWS[..1], &format!("{url}?mode=rwc")).await;
+    let lines = format!("kind = 'sql'\nurl = '{url}'\n[[object]]\nname = 'PAY'\ntable = 'pay'\nwatermark = 'T'");
+    let place = Place::new(Db::new(store::Backend::Sqlite).await, &lines).await;
+    // Each run is a new process; this source lives through all polls.
+    let spec = place.spec();
+    let (_, mut polled) = source::open(&spec.slug, &spec.source, &options_of(&spec), &place.context()).unwrap().remove(0);
+    let (mut position, mut since) = (Position::default(), None);
+    for amount in ["1.00", "2.00", "1.00"] {
+        assert_eq!(since, None);
+        run(&pool, &format!("UPDATE pay SET \"JE\" = '{amount}'")).await;
+        place.run().await;
+        let batch = polled.read(&position, 10).await.unwrap();
+        (position, since) = (batch.next, batch.again);
+    }
+    assert!(since.is_some() && polled.read(&position, 10).await.unwrap().again.is_none());
+    place.ask(Asked { since, ..Asked::default() }).await.unwrap();
+    place.run().await;
+    assert_eq!((place.amounts().as_str(), place.road.books().await.as_str()), ("1.00", "3 received, 3 delivered"));
 }
 
 /// What a table has not any more is deleted, unless it is too much; what comes meanwhile stays.

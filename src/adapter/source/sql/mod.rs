@@ -40,6 +40,7 @@ mod native;
 mod odbc;
 mod place;
 mod query;
+mod states;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -51,6 +52,7 @@ use connection::Connection;
 use dialect::Dialect;
 pub use odbc::{ODBC_DRIVER, ODBC_HANGS, ODBC_MISSING};
 use place::Place;
+use states::States;
 use table::{NOT_UTF8, Table};
 use touch::Touch;
 
@@ -143,6 +145,7 @@ struct SqlSource {
     check_at: Option<Instant>,
     /// Most rows of a page: halved where they have too many children, and growing again.
     longest: usize,
+    states: States,
 }
 
 impl SqlSource {
@@ -203,6 +206,7 @@ impl SqlSource {
             table: None,
             longest: PAGE,
             check_at: None,
+            states: States::default(),
         })
     }
 
@@ -302,7 +306,7 @@ impl SqlSource {
     }
 
     /// One page. The rows not seen before go into the batch; true when more rows wait.
-    async fn page(&self, table: &Table, place: &mut Place, batch: &mut Batch, max: usize) -> Result<bool, Error> {
+    async fn page(&mut self, table: &Table, place: &mut Place, batch: &mut Batch, max: usize) -> Result<bool, Error> {
         let page = query::page(
             table,
             (&self.watermark, self.has_text_times(table)),
@@ -318,12 +322,17 @@ impl SqlSource {
             child.nest(&self.connection, &mut rows).await?;
         }
         let before = place.cursor.clone();
+        self.states.turn();
         for data in rows {
             let mark = text(&data, &self.watermark);
             let key: Vec<String> = self.key.iter().map(|column| text(&data, column)).collect();
             let print = fingerprint(&key.join("\u{1f}"), &data);
+            let has_changed = self.states.has_changed(&mark, &key, print);
             if place.step(self.kind, &mark, &key, print) {
                 self.emit(batch, &mark, &key, print, data);
+            } else if has_changed && batch.again.is_none() {
+                batch.again =
+                    self.kind.units(&mark).and_then(|at| place::asked(self.kind, at.saturating_sub(self.overlap(table))));
             }
         }
         if full && place.cursor == before {

@@ -163,7 +163,7 @@ impl Place {
     /// What [`Self::since`] needs to read again where polls could not look back, when all rows there are committed.
     pub fn missed(&mut self, kind: Kind, overlap: i64) -> Option<String> {
         let from = self.unseen.due(if kind.counts() { COMMITTED } else { overlap }, clock::millis())?;
-        if kind.counts() { kind } else { Kind::Timestamp }.text(from, "")
+        asked(kind, from)
     }
 
     /// The next poll goes back there itself, and gives again what it has forgotten.
@@ -173,6 +173,11 @@ impl Place {
             self.cursor = Cursor::From(mark);
         }
     }
+}
+
+/// A place as [`Place::since`] takes it.
+pub fn asked(kind: Kind, units: i64) -> Option<String> {
+    if kind.counts() { kind } else { Kind::Timestamp }.text(units, "")
 }
 
 /// A moment, or a value of the counter, written `like` a watermark of the source.
