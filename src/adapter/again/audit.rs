@@ -1,7 +1,7 @@
 //! Holding a source against what arrived from it: by a command, and once a night for every source.
 //!
 //! The books begin with what was read. Here the source is looked through from its start, and every row must have left something
-//! in the hub: a record, a newer one of its object, or a dead letter.
+//! in the hub: a record, another version of its object, or a dead letter. Of a table it must be the version that its row has now.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 

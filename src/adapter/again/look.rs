@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use super::{
     judge::Fate,
     order::{self, Asked},
-    parts::{Missing, Reader},
+    parts::{Item, Missing, Reader},
+    passed::Passed,
     run::{known, options_of, start},
 };
 use crate::{
@@ -41,7 +42,7 @@ pub struct Sight {
     pub mended: u64,
     /// Rows that are refused.
     pub refused: u64,
-    /// Records and refused rows that never arrived; part of the ones above.
+    /// Records and refused rows that never arrived, and changes of a table that were passed over.
     pub missing: u64,
     #[serde(skip)]
     suspects: Vec<Missing>,
@@ -67,18 +68,29 @@ pub async fn look(
         let known = known(store, spec.slug.as_str(), &object).await.map_err(|error| vec![error.fault()])?;
         let start = start(Some(source.as_ref()), asked.since.as_deref().unwrap_or_default(), &known);
         let position = start.map_err(|reason| vec![Fault::new(order::NOT_ASKED_RIGHT, reason)])?;
-        let sight = through(&mut reader, object, source.as_mut(), position).await;
+        let sight = through(&mut reader, object, source.as_mut(), position, &known).await;
         sights.push(sight.map_err(|fault| vec![fault])?);
     }
     Ok(sights)
 }
 
-async fn through(reader: &mut Reader, object: String, source: &mut dyn Source, mut position: Position) -> Result<Sight, Fault> {
+async fn through(
+    reader: &mut Reader,
+    object: String,
+    source: &mut dyn Source,
+    mut position: Position,
+    known: &Position,
+) -> Result<Sight, Fault> {
     let failed = |text: String| Fault::new(NOT_LOOKED_THROUGH, format!("`{object}` could not be looked through")).hint(text);
     let (mut sight, mut doubts) = (Sight::default(), FxHashSet::default());
+    let (mut passed, mut reached) = (Passed::new(&reader.spec, &object), None);
     loop {
         let batch = source.read(&position, BATCH).await.map_err(|error| failed(error.to_string()))?;
-        let parts = reader.read(&batch).await.map_err(|error| failed(error.to_string()))?;
+        let mut parts = reader.read(&batch).await.map_err(|error| failed(error.to_string()))?;
+        // Not before the first read, at which a table finds out what its watermark is.
+        let reached = *reached.get_or_insert_with(|| source.reached(known).unwrap_or(i64::MIN));
+        let missed = |item: &Item| passed.take(&reader.spec, item, source.place(&batch.rows[item.row])?, reached);
+        parts.missing.extend(parts.items.iter().filter_map(missed));
         sight.rows += (batch.rows.len() + batch.bad.len()) as u64;
         sight.refused += (parts.refused.len() + batch.bad.len()) as u64;
         sight.mended += (parts.over.len() + parts.replaced.len()) as u64;
@@ -96,6 +108,7 @@ async fn through(reader: &mut Reader, object: String, source: &mut dyn Source, m
         position = batch.next;
         if !batch.more {
             sight.changed += doubts.len() as u64;
+            sight.missing += passed.behind();
             return Ok(Sight { object, ..sight });
         }
     }

@@ -15,6 +15,7 @@ mod letters;
 pub mod look;
 pub mod order;
 mod parts;
+mod passed;
 pub mod run;
 mod work;
 

@@ -36,6 +36,16 @@ fn again(event: &EventId, reading: &str, row: &Row) -> Occurrence {
     Occurrence::derive(event, &format!("again/{reading}/{}", row.origin))
 }
 
+/// How a record that says something else than the last word of its object stands to it in time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Differs {
+    No,
+    /// And the hub has never heard of it.
+    Newer,
+    /// And the last word is no deletion.
+    Older,
+}
+
 /// One record.
 pub struct Item {
     pub event: Event,
@@ -45,9 +55,10 @@ pub struct Item {
     pub repeats: bool,
     /// An older word of its object waits for the end of the reading.
     pub doubted: bool,
+    pub differs: Differs,
     /// Its occurrence as the normal reading has it.
-    first: Occurrence,
-    row: usize,
+    pub first: Occurrence,
+    pub row: usize,
     /// Its place among the outputs of that row.
     output: usize,
 }
@@ -172,6 +183,7 @@ impl Reader {
             fate: Fate::Quiet,
             repeats: false,
             doubted: false,
+            differs: Differs::No,
             first,
             row: number,
             output: index,
@@ -243,6 +255,11 @@ impl Reader {
             false => judge(last, (event.sequence, &event.said()), beside),
         };
         item.repeats = last.is_some_and(|last| last.is_repeated_by(event) && last.sequence <= event.sequence);
+        item.differs = match last.filter(|last| !last.is_repeated_by(event)) {
+            Some(last) if last.sequence < event.sequence && !beside.heard && !beside.mended => Differs::Newer,
+            Some(last) if last.sequence > event.sequence && last.said.starts_with("upsert:") => Differs::Older,
+            _ => Differs::No,
+        };
         if item.fate == Fate::Late && last.is_some_and(|last| last.sequence == event.sequence && !last.is_repeated_by(event)) {
             // To the router the later of two words of one moment is news.
             event.sequence = event.sequence.saturating_sub(1);

@@ -109,6 +109,18 @@ pub trait Source: Send {
         None
     }
 
+    /// The watermark of a row in milliseconds or counts, where rows come in its order.
+    fn place(&self, row: &Row) -> Option<i64> {
+        let _ = row;
+        None
+    }
+
+    /// The [place](Self::place) before which a reading that stands at `known` looks no more.
+    fn reached(&self, known: &Position) -> Option<i64> {
+        let _ = known;
+        None
+    }
+
     /// Called after `position` is stored: files may be archived or quarantined now.
     async fn stored(&mut self, position: &Position) -> Result<(), Error> {
         let _ = position;

@@ -79,7 +79,8 @@ async fn look(url: &str, adapters: &[Arc<AdapterSpec>]) -> Result<Vec<Finding>, 
             true => {
                 let message =
                     format!("{} of {} rows of source `{name}`, object `{}`, never arrived", one.missing, one.seen, one.object);
-                Finding::fail(Sources, MISSING, message, format!("`civilhub adapter reread {name}` brings them in"))
+                let hint = format!("`civilhub adapter reread {name}` brings them in; a row whose time went back needs a new one");
+                Finding::fail(Sources, MISSING, message, hint)
             }
             false => {
                 let message = format!("source `{name}` could not be held against what arrived: {}", one.reason);

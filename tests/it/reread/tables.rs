@@ -86,6 +86,16 @@ async fn what_was_passed_over_is_found(db: Db) {
     audit::audit(&place.spec(), None, store, keys, &place.context()).await.unwrap();
     let found = audit::found(store).await.unwrap();
     assert_eq!((found[0].object.as_str(), found[0].seen, found[0].missing), ("PAY", 4, 0));
+    // Nor did the audit know of a change: the object had arrived. The next poll finds the first one by itself.
+    let change = async |no: &str, time: &str| {
+        run(&pool, &format!("UPDATE pay SET \"JE\" = '9.00', \"T\" = '{time}' WHERE \"NO\" = '{no}'")).await;
+        place.look().await.missing
+    };
+    assert_eq!(change("P000001", "2017-07-04 09:00:00").await, 0);
+    assert_eq!(change("P000001", "2017-07-01 09:00:01").await, 1, "committed late");
+    assert_eq!(change("P000001", "2017-06-30 09:00:00").await, 1, "the clock was set back");
+    run(&pool, "INSERT INTO pay VALUES ('P000001', '2017-07-01 09:00:00', '1.00', '')").await;
+    assert_eq!(place.look().await.missing, 0, "an older version beside the last one");
 }
 
 /// More rows under one watermark than a poll remembers: it looked back no more, and what was committed late was never read.
@@ -129,7 +139,7 @@ async fn a_row_that_goes_back_within_one_tick_arrives() {
     // Each run is a new process; this source lives through all polls.
     let spec = place.spec();
     let (_, mut polled) = source::open(&spec.slug, &spec.source, &options_of(&spec), &place.context()).unwrap().remove(0);
-    let (mut position, mut since) = (Position::default(), None);
+    let (mut position, mut since) = (Position::default(), None::<String>);
     for amount in ["1.00", "2.00", "1.00"] {
         assert_eq!(since, None);
         run(&pool, &format!("UPDATE pay SET \"JE\" = '{amount}'")).await;
@@ -137,6 +147,7 @@ async fn a_row_that_goes_back_within_one_tick_arrives() {
         let batch = polled.read(&position, 10).await.unwrap();
         (position, since) = (batch.next, batch.again);
     }
+    assert_eq!(place.look().await.missing, 1, "what a restart hides is told");
     assert!(since.is_some() && polled.read(&position, 10).await.unwrap().again.is_none());
     place.ask(Asked { since, ..Asked::default() }).await.unwrap();
     place.run().await;

@@ -399,6 +399,14 @@ impl Source for SqlSource {
         Place::since(self.kind, since, known)
     }
 
+    fn place(&self, row: &Row) -> Option<i64> {
+        self.kind.units(row.data.text(&self.watermark)?)
+    }
+
+    fn reached(&self, known: &Position) -> Option<i64> {
+        self.kind.units(Place::of(known).mark()?)
+    }
+
     async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
         loop {
             let max = max.min(self.longest).max(2);

@@ -85,6 +85,14 @@ impl Place {
         Self { cursor: mark.map_or(Cursor::Start, Cursor::From), ..Self::default() }
     }
 
+    /// The watermark at which the next page begins.
+    pub fn mark(&self) -> Option<&str> {
+        match &self.cursor {
+            Cursor::Start => None,
+            Cursor::From(mark) | Cursor::After(mark, _) => Some(mark),
+        }
+    }
+
     pub fn position(self) -> Position {
         let (watermark, key) = match self.cursor {
             Cursor::Start => (None, None),
