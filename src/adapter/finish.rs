@@ -36,7 +36,7 @@ struct Ended {
 }
 
 impl Ended {
-    /// The load that a key must have come with to vanish; empty for any.
+    /// The load that a key must have come with to vanish, and no full file may have had it since; empty for any key.
     fn only_of(&self) -> Arg {
         Arg::from(if self.is_late { self.id.as_str() } else { "" })
     }
@@ -108,7 +108,7 @@ async fn decide(hand_over: &mut HandOver, object: &str, load: &Ended) -> Result<
 /// Keys before the load, and those of them that it did not have and that are older than it.
 async fn count(hand_over: &HandOver, load: &Ended) -> Result<(i64, i64), Error> {
     let sql = "SELECT CAST(COUNT(*) AS BIGINT), \
-               CAST(COALESCE(SUM(CASE WHEN load_id <> $3 AND sequence < $4 AND ($5 = '' OR first_load = $5) THEN 1 ELSE 0 END), 0) AS BIGINT) \
+               CAST(COALESCE(SUM(CASE WHEN load_id <> $3 AND sequence < $4 AND ($5 = '' OR (first_load = $5 AND load_id = '')) THEN 1 ELSE 0 END), 0) AS BIGINT) \
                FROM load_key WHERE system = $1 AND keys = $2 AND (first_load <> $3 OR first_load = $5)";
     let args = [
         hand_over.spec.slug.as_str().into(),
@@ -205,7 +205,7 @@ struct Key {
 
 async fn vanished(hand_over: &HandOver, load: &Ended, after: &str) -> Result<Vec<Key>, Error> {
     let sql = "SELECT id, sealed, sequence FROM load_key WHERE system = $1 AND keys = $2 AND load_id <> $3 AND sequence < $4 \
-               AND ($7 = '' OR first_load = $7) AND id > $6 ORDER BY id LIMIT $5";
+               AND ($7 = '' OR (first_load = $7 AND load_id = '')) AND id > $6 ORDER BY id LIMIT $5";
     let args = [
         hand_over.spec.slug.as_str().into(),
         load.keys.as_str().into(),

@@ -39,6 +39,7 @@ on_both! {
     what_vanished_is_deleted_and_nothing_newer
     a_backlog_is_read_by_its_days
     a_late_file_undoes_no_later_one
+    a_name_alone_deletes_nothing
     a_large_drop_is_held_until_somebody_decides
     a_file_that_is_not_whole_deletes_nothing
     deletions_that_are_made_again_are_the_same
@@ -253,6 +254,32 @@ async fn a_late_file_undoes_no_later_one(db: Db) {
     let events = cards_of.events().await;
     let occurrences: BTreeSet<&str> = events.iter().map(|event| event["occurrence"].as_str().unwrap()).collect();
     assert_eq!(occurrences.len(), events.len(), "what is deleted twice counts twice, at the router too");
+}
+
+/// Cards were deleted for a number in the name of their file, and after a crash although the next full file had them.
+async fn a_name_alone_deletes_nothing(db: Db) {
+    let mut cards_of = Cards::new(db).await;
+    // Each row has a day of its own.
+    let adapter = cards_of.dir.path().join("card");
+    fs::write(adapter.join("card.vrl"), PROGRAM.replace("to_string!(%file)", "to_string!(.OP)")).unwrap();
+    cards_of.spec = Arc::new(AdapterSpec::load(&adapter).unwrap());
+    let of = |day: &str, rows: Vec<String>| rows.into_iter().map(|row| row + day).collect::<Vec<_>>();
+    let read = async |name: &str, rows: Vec<String>| {
+        cards_of.put(name, rows);
+        cards_of.read().await;
+        cards_of.deleted().await
+    };
+    read("full20170701.csv", of("20170630", cards(0..20))).await;
+    assert_eq!(read("delta_200105.csv", of("20170610", cards([20]))).await, names([]), "a counter");
+    let rows = [of("20170610", cards([21])), of("20170705", cards([22]))].concat();
+    assert_eq!(read("delta20170601-20170705.csv", rows).await, names([]), "the first of two days");
+    assert_eq!(read("full20160801.csv", of("20170731", cards(1..23))).await, names(["C00000"]), "a slip of the year");
+    // The process dies between the end of a late file and its deletions, and the next full file is read first.
+    read("delta20170615.csv", of("20170615", cards(30..40))).await;
+    cards_of.sql("UPDATE full_load SET state = 'ended' WHERE state = 'held'").await;
+    let rows = [of("20170831", cards(1..23)), of("20170615", cards(30..40))].concat();
+    assert_eq!(read("full20170901.csv", rows).await, names(["C00000"]));
+    assert!(cards_of.loads("held").await.is_empty());
 }
 
 async fn a_large_drop_is_held_until_somebody_decides(db: Db) {

@@ -138,7 +138,7 @@ pub struct Book<'a> {
 impl Book<'_> {
     /// Notes a batch: its keys, the rows nobody could read, and whether the load has come to its end.
     pub async fn note(&self, tx: &mut Tx, notes: &Notes, unread: usize) -> Result<(), Error> {
-        let late = self.late(tx).await?;
+        let late = self.late(tx, notes.newest.as_ref()).await?;
         let full = self.load.full.as_deref().filter(|_| late.is_none());
         self.upserts(tx, notes, full, late.as_deref()).await?;
         self.deletes(tx, notes).await?;
