@@ -178,7 +178,7 @@ fn cell(row: &mut CursorRow<'_>, column: u16) -> Result<Option<String>, Error> {
         }
     }
     // Half of a pair becomes the mark of a value that is no text.
-    Ok(Some(String::from_utf16(&units).unwrap_or_else(|_| crate::source::sql::NOT_UTF8.to_string())))
+    Ok(Some(String::from_utf16(&units).unwrap_or_else(|_| crate::source::sql::table::NOT_UTF8.to_string())))
 }
 
 fn columns(connection: &Connection<'_>, schema: &str, table: &str) -> Result<Answer, Error> {

@@ -1,0 +1,105 @@
+//! What goes into a batch: rows with their origins, rows that are refused, and the count of those that no page shows.
+
+use std::time::Instant;
+
+use serde_json::Value;
+
+use super::{
+    ROW_BYTES, SqlSource, UNREADABLE_WATERMARK,
+    place::Place,
+    query,
+    table::{NOT_UTF8, Table},
+};
+use crate::{
+    decode::{ENCODING, NUL, ROW_TOO_LONG},
+    source::{BadRow, Batch, Error, window::fingerprint},
+};
+use base::{clock, error::Fault};
+use map::{
+    Row,
+    data::{Data, no_facts},
+};
+
+/// Looking for times that cannot be ordered reads the whole table: where that is not quick it may take this part of the time.
+const CHECK_SHARE: u32 = 100;
+const QUICK: std::time::Duration = std::time::Duration::from_millis(50);
+
+impl SqlSource {
+    pub(super) fn emit(&self, batch: &mut Batch, mark: &str, key: &[String], print: u64, data: Data) {
+        let origin = format!("{mark}/{}/{:08x}", shown(&key.join(",")), print >> 32);
+        let (object, file) = (self.object.clone(), self.name.clone());
+        match row_fault(&data) {
+            None => batch.rows.push(Row { object, origin, file, number: 0, data, meta: no_facts() }),
+            Some(fault) => batch.bad.push(BadRow { object, origin, faults: vec![fault.in_file(file)], raw: String::new() }),
+        }
+    }
+
+    /// Once a day, and for times that are texts as often as it costs little: how many rows no page will ever show.
+    pub(super) async fn report_unreadable(&mut self, table: &Table, place: &mut Place, batch: &mut Batch) -> Result<(), Error> {
+        let (today, texts) = (clock::iso_date(clock::today()), self.has_text_times(table));
+        let begins = !matches!(place.cursor, query::Cursor::After(..));
+        let again = texts && begins && self.check_at.is_none_or(|at| at <= Instant::now());
+        if place.checked.starts_with(&today) && !again {
+            return Ok(());
+        }
+        let started = Instant::now();
+        let query = query::unreadable(table, &self.watermark, self.tomorrow().as_deref(), texts);
+        let answer = self.connection.fetch(query, 1).await?;
+        self.check_at = Some(started.elapsed()).filter(|took| *took > QUICK).map(|took| Instant::now() + took * CHECK_SHARE);
+        let count = answer.value().unwrap_or_default();
+        let told = format!("{today}/{count}");
+        if std::mem::replace(&mut place.checked, told.clone()) == told || count == "0" {
+            return Ok(());
+        }
+        tracing::warn!(system = %self.system, object = %self.object, rows = %count, "rows without a usable watermark");
+        let fault = Fault::new(UNREADABLE_WATERMARK, unreadable(count, texts)).in_file(self.name.clone());
+        let expected = if texts {
+            "a time such as 2017-07-03 09:00:00, not later than tomorrow"
+        } else {
+            "a watermark not later than tomorrow"
+        };
+        let fault = fault.at_column(self.watermark.clone()).expected(expected).hint("correct the rows in the source system");
+        let origin = format!("unreadable/{told}");
+        batch.bad.push(BadRow { object: self.object.clone(), origin, faults: vec![fault], raw: String::new() });
+        Ok(())
+    }
+}
+
+fn unreadable(count: &str, texts: bool) -> String {
+    let why = if texts { ", or a time in a column of text that is written otherwise and cannot be ordered" } else { "" };
+    format!("{count} rows have no watermark or one in the future{why}; they are not read")
+}
+
+fn row_fault(data: &Data) -> Option<Fault> {
+    if data.weight() > ROW_BYTES {
+        return Some(Fault::new(ROW_TOO_LONG, "the row is larger than 1 MiB").hint("leave large columns out by `columns`"));
+    }
+    let clean = |text: &str| !text.contains('\0') && !text.contains(NOT_UTF8);
+    if data.cells().is_some_and(|cells| clean(cells.texts().all())) {
+        return None;
+    }
+    let nul = find(data, '\0').map(|column| Fault::new(NUL, "a value holds the character U+0000").at_column(column));
+    nul.or_else(|| {
+        let fault = Fault::new(ENCODING, "a value is not in the charset of its column").at_column(find(data, NOT_UTF8)?);
+        Some(fault.hint("correct the row in the source system, or set the charset of its connection"))
+    })
+}
+
+/// The column whose text holds a character; columns of child rows as `MEMBERS/0/NAME`.
+fn find(value: &Value, character: char) -> Option<String> {
+    let below = |name: &str, value: &Value| match value {
+        Value::String(text) => text.contains(character).then(|| name.to_owned()),
+        _ => find(value, character).map(|path| format!("{name}/{path}")),
+    };
+    match value {
+        Value::Object(members) => members.iter().find_map(|(name, value)| below(name, value)),
+        Value::Array(items) => items.iter().enumerate().find_map(|(at, value)| below(&at.to_string(), value)),
+        _ => None,
+    }
+}
+
+/// A key for the origin: one that may be an identity number is replaced by its fingerprint.
+fn shown(key: &str) -> String {
+    let digits = key.bytes().filter(u8::is_ascii_digit).count();
+    if digits < 15 { key.to_owned() } else { format!("{:016x}", fingerprint(key, &Value::Null)) }
+}
