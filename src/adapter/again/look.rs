@@ -42,7 +42,7 @@ pub struct Sight {
     pub mended: u64,
     /// Rows that are refused.
     pub refused: u64,
-    /// Records and refused rows that never arrived, and changes of a table that were passed over.
+    /// Records and refused rows that never arrived, and changes that were passed over.
     pub missing: u64,
     #[serde(skip)]
     suspects: Vec<Missing>,
@@ -83,13 +83,16 @@ async fn through(
 ) -> Result<Sight, Fault> {
     let failed = |text: String| Fault::new(NOT_LOOKED_THROUGH, format!("`{object}` could not be looked through")).hint(text);
     let (mut sight, mut doubts) = (Sight::default(), FxHashSet::default());
-    let (mut passed, mut reached) = (Passed::new(&reader.spec, &object), None);
+    let (mut passed, mut reached) = (Passed::default(), None);
     loop {
         let batch = source.read(&position, BATCH).await.map_err(|error| failed(error.to_string()))?;
         let mut parts = reader.read(&batch).await.map_err(|error| failed(error.to_string()))?;
         // Not before the first read, at which a table finds out what its watermark is.
         let reached = *reached.get_or_insert_with(|| source.reached(known).unwrap_or(i64::MIN));
-        let missed = |item: &Item| passed.take(&reader.spec, item, source.place(&batch.rows[item.row])?, reached);
+        let missed = |item: &Item| {
+            let row = &batch.rows[item.row];
+            passed.take(&reader.spec, item, row, source.place(row)?, reached)
+        };
         parts.missing.extend(parts.items.iter().filter_map(missed));
         sight.rows += (batch.rows.len() + batch.bad.len()) as u64;
         sight.refused += (parts.refused.len() + batch.bad.len()) as u64;

@@ -79,7 +79,8 @@ async fn look(url: &str, adapters: &[Arc<AdapterSpec>]) -> Result<Vec<Finding>, 
             true => {
                 let message =
                     format!("{} of {} rows of source `{name}`, object `{}`, never arrived", one.missing, one.seen, one.object);
-                let hint = format!("`civilhub adapter reread {name}` brings them in; a row whose time went back needs a new one");
+                let hint =
+                    format!("`civilhub adapter reread {name}` brings them in; a row whose time went back needs a new time");
                 Finding::fail(Sources, MISSING, message, hint)
             }
             false => {

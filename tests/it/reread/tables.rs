@@ -98,6 +98,26 @@ async fn what_was_passed_over_is_found(db: Db) {
     assert_eq!(place.look().await.missing, 0, "an older version beside the last one");
 }
 
+/// The audit failed where a record has another time than its row, and where the newer one of two rows of a record was cleared away.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sound_table_passes_its_audit() {
+    let dir = tempfile::tempdir().unwrap();
+    let url = format!("sqlite://{}", dir.path().join("legacy.db").display());
+    let rows = [Said("1", "2017-06-01 09:00:00", "1.00", ""), Said("2", "2017-07-03 09:00:00", "2.00", "")];
+    let pool = table(&rows, &format!("{url}?mode=rwc")).await;
+    let lines = format!("kind = 'sql'\nurl = '{url}'\n[[object]]\nname = 'PAY'\ntable = 'pay'\nwatermark = 'T'");
+    let place = Place::new(Db::new(store::Backend::Sqlite).await, &lines).await;
+    place.program(&format!(".NO = \"P000001\"\n{MENDED}"));
+    place.run().await;
+    assert_eq!(place.amounts(), "2.00");
+    run(&pool, "DELETE FROM pay WHERE \"NO\" = '2'").await;
+    assert_eq!(place.look().await.missing, 0);
+    // As of the day on which it is read.
+    place.program(&format!(".NO = \"P000001\"\n.T = \"2017-08-01 09:00:00\"\n{MENDED}"));
+    let sight = place.look().await;
+    assert_eq!((sight.changed, sight.missing), (1, 0));
+}
+
 /// More rows under one watermark than a poll remembers: it looked back no more, and what was committed late was never read.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_committed_late_in_a_mass_update_arrives() {

@@ -349,7 +349,7 @@ impl Source for SqlSource {
     }
 
     fn reached(&self, known: &Position) -> Option<i64> {
-        self.kind.units(Place::of(known).mark()?)
+        Place::of(known).reached(self.kind, self.overlap(self.table.as_ref()?))
     }
 
     async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {

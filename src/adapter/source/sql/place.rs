@@ -85,11 +85,12 @@ impl Place {
         Self { cursor: mark.map_or(Cursor::Start, Cursor::From), ..Self::default() }
     }
 
-    /// The watermark at which the next page begins.
-    pub fn mark(&self) -> Option<&str> {
+    /// The place before which no poll looks any more. A run of pages that is under way looks back when it ends.
+    pub fn reached(&self, kind: Kind, overlap: i64) -> Option<i64> {
         match &self.cursor {
             Cursor::Start => None,
-            Cursor::From(mark) | Cursor::After(mark, _) => Some(mark),
+            Cursor::From(mark) => kind.units(mark),
+            Cursor::After(mark, _) => Some(kind.units(mark)?.saturating_sub(overlap)),
         }
     }
 
@@ -241,6 +242,16 @@ mod tests {
         };
         let (now, many) = (clock::now().unix_timestamp() - 1, crate::source::window::CAPACITY + 1);
         assert_eq!([after(many, now), after(many - 1, now), after(many, now - 90_000)], [Some(now.to_string()), None, None]);
+    }
+
+    /// An audit beside a run of pages told of rows that the next poll would find.
+    #[test]
+    fn a_run_of_pages_has_not_passed_its_overlap() {
+        let mut place = Place::default();
+        place.step(Kind::Integer, "5000", &["1".to_owned()], 1);
+        assert_eq!(place.reached(Kind::Integer, 1000), Some(4000));
+        place.rewind(Kind::Integer, 1000);
+        assert_eq!(place.reached(Kind::Integer, 1000), Some(4000));
     }
 
     #[test]
