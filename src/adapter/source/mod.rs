@@ -24,6 +24,7 @@ pub mod live;
 pub mod secrets;
 pub mod soap;
 pub mod sql;
+mod states;
 mod watermark;
 mod web;
 mod window;
@@ -109,7 +110,7 @@ pub trait Source: Send {
         None
     }
 
-    /// The watermark of a row in milliseconds or counts, where rows come in its order.
+    /// The watermark of a row in milliseconds or counts, where the source is polled by one.
     fn place(&self, row: &Row) -> Option<i64> {
         let _ = row;
         None

@@ -75,6 +75,13 @@ async fn polled_pages(db: Db) {
     let place = Place::new(db, &source).await;
     place.run().await;
     place.mend(true).await;
+    // The audit knew the object, and so told nothing of a change that no poll asks for any more.
+    rows.lock().unwrap()[5].1 = "2017-07-04 09:00:00";
+    place.run().await;
+    for (time, missing) in [("2017-07-04 08:59:00", 0), ("2017-07-03 10:00:00", 1)] {
+        rows.lock().unwrap()[0] = Said("P000001", time, "9.00", "");
+        assert_eq!(place.look().await.missing, missing, "{time}");
+    }
 }
 
 async fn answer(State(rows): State<Arc<Vec<Said>>>, body: String) -> String {

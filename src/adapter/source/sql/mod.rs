@@ -12,7 +12,10 @@ use async_trait::async_trait;
 use serde::Deserialize;
 use time::Duration;
 
-use super::{Batch, Error, ObjectOptions, Position, Source, Sources, each, source_options, watermark::Kind, window::fingerprint};
+use super::{
+    Batch, Error, ObjectOptions, Position, Source, Sources, each, source_options, states::States, watermark::Kind,
+    window::fingerprint,
+};
 use crate::{decode::options, load::Loads};
 use base::{
     clock,
@@ -32,7 +35,6 @@ mod native;
 mod odbc;
 mod place;
 mod query;
-mod states;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -44,7 +46,6 @@ use connection::Connection;
 use dialect::Dialect;
 pub use odbc::{ODBC_DRIVER, ODBC_HANGS, ODBC_MISSING};
 use place::Place;
-use states::States;
 use table::Table;
 use touch::Touch;
 

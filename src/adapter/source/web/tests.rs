@@ -1,6 +1,6 @@
 //! Pages that change while they are read.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use serde_json::json;
@@ -31,28 +31,55 @@ impl Pages for Changing {
     }
 }
 
+fn plan() -> Plan {
+    Plan {
+        system: System::from("toy"),
+        object: "PAY".to_owned(),
+        key: vec!["no".to_owned()],
+        updated: "at".to_owned(),
+        kind: None,
+        overlap: 0,
+        page_size: 1,
+        first_page: 1,
+        cursor: false,
+        shown: String::new(),
+        pointer: None,
+        start: None,
+        loads: None,
+    }
+}
+
 /// The two were sorted by their hashes, and every other time the older one was the last word.
 #[tokio::test]
 async fn of_two_states_of_one_second_the_later_comes_last() {
     for amounts in [["1", "2"], ["2", "1"]] {
-        let plan = Plan {
-            system: System::from("toy"),
-            object: "PAY".to_owned(),
-            key: vec!["no".to_owned()],
-            updated: "at".to_owned(),
-            kind: None,
-            overlap: 0,
-            page_size: 1,
-            first_page: 1,
-            cursor: false,
-            shown: String::new(),
-            pointer: None,
-            start: None,
-            loads: None,
-        };
-        let mut sweep = Sweep::new(plan, Changing { amounts, was_read: AtomicBool::new(false) });
+        let mut sweep = Sweep::new(plan(), Changing { amounts, was_read: AtomicBool::new(false) });
         let batch = sweep.read(&Position::default(), 10).await.unwrap();
         let read: Vec<&str> = batch.rows.iter().filter_map(|row| row.data.get("amount")?.as_str()).collect();
         assert_eq!(read, [amounts[0], amounts[1], "9"]);
+    }
+}
+
+/// One row that says something else at each call, all within one second.
+struct Flipping(AtomicUsize);
+
+#[async_trait]
+impl Pages for Flipping {
+    async fn page(&self, _: Option<&str>, _: &Mark) -> Result<Page, Error> {
+        let amount = ["1", "2", "1", "1"][self.0.fetch_add(1, Ordering::Relaxed)];
+        let row = json!({ "no": 1, "at": "2017-07-03 09:00:00", "amount": amount });
+        Ok(Page::Rows(vec![(1, Ok(row))], Next::Cursor(None)))
+    }
+}
+
+/// The third state was taken for a repeat, and receivers kept the second.
+#[tokio::test]
+async fn a_row_that_goes_back_is_asked_for_once() {
+    let mut sweep = Sweep::new(Plan { cursor: true, overlap: 60_000, ..plan() }, Flipping(AtomicUsize::new(0)));
+    let mut position = Position::default();
+    for expected in [(1, None), (1, None), (0, Some("2017-07-03 08:59:00")), (0, None)] {
+        let batch = sweep.read(&position, 10).await.unwrap();
+        assert_eq!((batch.rows.len(), batch.again.as_deref()), expected);
+        position = batch.next;
     }
 }

@@ -18,7 +18,7 @@ pub struct States {
 }
 
 impl States {
-    /// A page begins. What is forgotten here, the next poll learns again.
+    /// A page, or a run of them, begins. What is forgotten here, the next poll learns again.
     pub fn turn(&mut self) {
         self.before = None;
         if self.last.len() > 4 * CAPACITY {

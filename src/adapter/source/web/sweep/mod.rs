@@ -20,21 +20,15 @@ use serde_json::Value;
 use super::{end::End, plan::Plan};
 use crate::{
     decode::jsonfile::{self, field},
-    load::Loads,
-    source::{
-        BadRow, Batch, Error, Position, Source,
-        watermark::Kind,
-        window::{Window, fingerprint},
-    },
+    source::{BadRow, Batch, Error, Position, Source, states::States, watermark::Kind, window::fingerprint},
 };
 use base::{
     clock,
     error::{Code, Fault},
 };
-use map::{
-    Row,
-    data::{no_facts, weight},
-};
+use map::{Row, data::weight};
+
+mod emit;
 
 /// The server gives the same page whatever page is asked for.
 pub const PAGES_REPEAT: Code = Code::new(2082);
@@ -116,6 +110,7 @@ pub struct Sweep<P> {
     plan: Plan,
     pages: P,
     run: Option<Run>,
+    states: States,
 }
 
 /// Pages read together; what is left of them, the newest first.
@@ -154,7 +149,7 @@ struct Item {
 
 impl<P: Pages> Sweep<P> {
     pub fn new(plan: Plan, pages: P) -> Self {
-        Self { plan, pages, run: None }
+        Self { plan, pages, run: None, states: States::default() }
     }
 
     async fn fetch(&self, place: &Place) -> Result<Run, Error> {
@@ -341,75 +336,6 @@ impl<P: Pages> Sweep<P> {
         let print = fingerprint(&key, &data);
         Ok(Item { units: self.plan.units(&updated), updated, key, seen, print, data })
     }
-
-    fn row(&self, item: Item) -> Row {
-        let key = fingerprint(&item.key, &Value::Null);
-        Row {
-            object: self.plan.object.clone(),
-            origin: format!("{}/{key:016x}/{:08x}", item.updated, item.print >> 32),
-            file: self.plan.shown.clone(),
-            number: 0,
-            data: item.data.into(),
-            meta: no_facts(),
-        }
-    }
-
-    /// Emits from the run up to `max` rows, and moves the place on.
-    fn emit(&self, run: &mut Run, max: usize) -> Batch {
-        let mut batch = Batch { load: self.plan.loads.as_ref().map(Loads::changes), ..Batch::default() };
-        let mut place = run.at.clone();
-        let mut window = Window::from_json(&place.window);
-        for (print, bad) in std::mem::take(&mut run.bad) {
-            if window.insert(place.high.unwrap_or_default(), print) {
-                batch.bad.push(bad);
-            }
-        }
-        while batch.rows.len() < max {
-            let Some(item) = run.rows.pop() else { break };
-            let units = item.units.or(place.high).unwrap_or_default();
-            if item.units.is_some() && place.high.is_none_or(|high| units >= high) {
-                place.high = Some(units);
-                place.newest = Some(item.updated.clone());
-            }
-            if window.insert(units, item.print) {
-                batch.rows.push(self.row(item));
-            }
-        }
-        batch.more = !run.rows.is_empty() || run.next.is_some();
-        if run.rows.is_empty() {
-            self.turn(&mut place, &mut window, run.next.clone());
-        }
-        window.shrink();
-        place.window = window.to_json();
-        batch.next = Position(serde_json::to_value(&place).unwrap_or_default());
-        run.at = place;
-        batch
-    }
-
-    /// The run is emitted: on to the next pages, or to the next sweep.
-    fn turn(&self, place: &mut Place, window: &mut Window, next: Option<Mark>) {
-        let ended = next.is_none();
-        (place.page, place.cursor) = match next {
-            // Rows may have moved to a page before: the last page is read again.
-            Some(Mark::Number(page)) => (Some(page - 1), None),
-            Some(Mark::Cursor(cursor)) => (None, cursor),
-            None => (None, None),
-        };
-        let took = place.began.take_if(|_| ended).map_or(0, |began| clock::millis() - began);
-        if let (true, Some(high), Some(newest)) = (ended, place.high, &place.newest) {
-            // One row of a clock that is fast must not hide all that change after it.
-            let mut from = high.min(clock::now().unix_timestamp() * 1000).saturating_sub(self.plan.overlap);
-            // A row of the first pages may have changed long before the newest one of the last pages did.
-            if took > (self.plan.overlap / 2).max(1_000) {
-                let before = place.since.as_deref().and_then(|since| self.plan.kind_of(since).units(since));
-                from = from.saturating_sub(took / 1_000 * 1_000 + 1_000).max(before.unwrap_or(i64::MIN).min(from));
-            }
-            if !std::mem::take(&mut place.unsettled) {
-                window.forget_before(from);
-                place.since = self.plan.kind_of(newest).text(from, newest).or_else(|| place.since.take());
-            }
-        }
-    }
 }
 
 #[async_trait]
@@ -435,11 +361,23 @@ impl<P: Pages> Source for Sweep<P> {
         serde_json::to_value(&place).ok().map(Position)
     }
 
+    fn place(&self, row: &Row) -> Option<i64> {
+        self.plan.units(&scalar(field(&row.data, &self.plan.updated))?)
+    }
+
+    fn reached(&self, known: &Position) -> Option<i64> {
+        let since = known.0.get("since")?.as_str()?;
+        self.plan.kind_of(since).units(since)
+    }
+
     async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
         let place: Place = serde_json::from_value(position.0.clone()).unwrap_or_default();
         let mut run = match self.run.take().filter(|run| run.at == place && !run.rows.is_empty()) {
             Some(run) => run,
-            None => self.fetch(&place).await?,
+            None => {
+                self.states.turn();
+                self.fetch(&place).await?
+            }
         };
         let batch = self.emit(&mut run, max.max(1));
         self.run = Some(run);

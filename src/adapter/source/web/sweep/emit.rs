@@ -1,0 +1,95 @@
+//! From a run of pages to batches, and the place behind each.
+
+use serde_json::Value;
+
+use super::{Item, Mark, Pages, Place, Run, Sweep};
+use crate::{
+    load::Loads,
+    source::{
+        Batch, Position,
+        watermark::Kind,
+        window::{Window, fingerprint},
+    },
+};
+use base::clock;
+use map::{Row, data::no_facts};
+
+impl<P: Pages> Sweep<P> {
+    fn row(&self, item: Item) -> Row {
+        let key = fingerprint(&item.key, &Value::Null);
+        Row {
+            object: self.plan.object.clone(),
+            origin: format!("{}/{key:016x}/{:08x}", item.updated, item.print >> 32),
+            file: self.plan.shown.clone(),
+            number: 0,
+            data: item.data.into(),
+            meta: no_facts(),
+        }
+    }
+
+    /// From when to read again for a row that went back to an earlier state. Pages are read again from a moment, not from a count.
+    fn again(&self, item: &Item) -> Option<String> {
+        let at = item.units.filter(|_| !self.plan.kind.is_some_and(Kind::counts))?;
+        Kind::Timestamp.text(at.saturating_sub(self.plan.overlap), "")
+    }
+
+    /// Emits from the run up to `max` rows, and moves the place on.
+    pub(super) fn emit(&mut self, run: &mut Run, max: usize) -> Batch {
+        let mut batch = Batch { load: self.plan.loads.as_ref().map(Loads::changes), ..Batch::default() };
+        let mut place = run.at.clone();
+        let mut window = Window::from_json(&place.window);
+        for (print, bad) in std::mem::take(&mut run.bad) {
+            if window.insert(place.high.unwrap_or_default(), print) {
+                batch.bad.push(bad);
+            }
+        }
+        while batch.rows.len() < max {
+            let Some(item) = run.rows.pop() else { break };
+            let units = item.units.or(place.high).unwrap_or_default();
+            if item.units.is_some() && place.high.is_none_or(|high| units >= high) {
+                place.high = Some(units);
+                place.newest = Some(item.updated.clone());
+            }
+            let has_changed = self.states.has_changed(&item.updated, std::slice::from_ref(&item.key), item.print);
+            if window.insert(units, item.print) {
+                batch.rows.push(self.row(item));
+            } else if has_changed && batch.again.is_none() {
+                batch.again = self.again(&item);
+            }
+        }
+        batch.more = !run.rows.is_empty() || run.next.is_some();
+        if run.rows.is_empty() {
+            self.turn(&mut place, &mut window, run.next.clone());
+        }
+        window.shrink();
+        place.window = window.to_json();
+        batch.next = Position(serde_json::to_value(&place).unwrap_or_default());
+        run.at = place;
+        batch
+    }
+
+    /// The run is emitted: on to the next pages, or to the next sweep.
+    fn turn(&self, place: &mut Place, window: &mut Window, next: Option<Mark>) {
+        let ended = next.is_none();
+        (place.page, place.cursor) = match next {
+            // Rows may have moved to a page before: the last page is read again.
+            Some(Mark::Number(page)) => (Some(page - 1), None),
+            Some(Mark::Cursor(cursor)) => (None, cursor),
+            None => (None, None),
+        };
+        let took = place.began.take_if(|_| ended).map_or(0, |began| clock::millis() - began);
+        if let (true, Some(high), Some(newest)) = (ended, place.high, &place.newest) {
+            // One row of a clock that is fast must not hide all that change after it.
+            let mut from = high.min(clock::now().unix_timestamp() * 1000).saturating_sub(self.plan.overlap);
+            // A row of the first pages may have changed long before the newest one of the last pages did.
+            if took > (self.plan.overlap / 2).max(1_000) {
+                let before = place.since.as_deref().and_then(|since| self.plan.kind_of(since).units(since));
+                from = from.saturating_sub(took / 1_000 * 1_000 + 1_000).max(before.unwrap_or(i64::MIN).min(from));
+            }
+            if !std::mem::take(&mut place.unsettled) {
+                window.forget_before(from);
+                place.since = self.plan.kind_of(newest).text(from, newest).or_else(|| place.since.take());
+            }
+        }
+    }
+}
