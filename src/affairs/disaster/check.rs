@@ -26,6 +26,8 @@ pub const POPULATION: Code = Code::new(7557);
 pub const FALLEN: Code = Code::new(7558);
 /// D10: a figure looks as if it were in another unit than before.
 pub const UNIT: Code = Code::new(7560);
+/// D12: a figure that only grows is stated no more.
+pub const LEFT_OUT: Code = Code::new(7563);
 
 /// What a place states, by indicator.
 pub type Figures = BTreeMap<String, Decimal>;
@@ -71,8 +73,8 @@ const SLIPS: [(i64, &str); 4] = [
     (10_000, "single ones instead of 万, or 万元 instead of 亿元"),
 ];
 
-/// The questions about each report, by its key: the reports of a place in their order, each against the one before it that
-/// was not returned.
+/// The questions about each report, by its key: the reports of a place in their order, each against those before it that
+/// were not returned.
 pub fn questions<'a>(reports: impl IntoIterator<Item = &'a Report>) -> BTreeMap<&'a str, Vec<Fault>> {
     let mut chains: BTreeMap<(&str, &str), Vec<&'a Report>> = BTreeMap::new();
     for report in reports.into_iter().filter(|report| report.status != "RETURNED") {
@@ -81,16 +83,21 @@ pub fn questions<'a>(reports: impl IntoIterator<Item = &'a Report>) -> BTreeMap<
     let mut all = BTreeMap::new();
     for mut chain in chains.into_values() {
         chain.sort_by_key(|report| report.seq);
-        let mut before = Figures::new();
+        let (mut before, mut known) = (Figures::new(), Figures::new());
         for report in chain {
             if !report.has_news(&before) {
                 continue;
             }
             let now = report.after(&before);
-            let questions = of(report, &now, &before);
+            let questions = of(report, &now, &known);
             if !questions.is_empty() {
                 all.insert(report.key.as_str(), questions);
             }
+            // What was left out is asked for until somebody has said why: the next report must not make it forgotten.
+            if report.status != "ENTERED" || is_explained(report) {
+                known.clear();
+            }
+            known.extend(now.clone());
             before = now;
         }
     }
@@ -102,9 +109,11 @@ fn of(report: &Report, now: &Figures, before: &Figures) -> Vec<Fault> {
     asked.extend(relocated(now));
     asked.extend(loss(now));
     asked.extend(population(report));
-    for (code, value) in now {
-        let Some(earlier) = before.get(code) else { continue };
-        asked.extend(slip(code, *earlier, *value).or_else(|| fallen(report, code, *earlier, *value)));
+    for (code, earlier) in before {
+        asked.extend(match now.get(code) {
+            Some(value) => slip(code, *earlier, *value).or_else(|| fallen(report, code, *earlier, *value)),
+            None => left_out(report, code, *earlier),
+        });
     }
     asked
 }
@@ -163,11 +172,27 @@ fn slip(code: &str, before: Decimal, now: Decimal) -> Option<Fault> {
 }
 
 fn fallen(report: &Report, code: &str, before: Decimal, now: Decimal) -> Option<Fault> {
-    let verified = matches!(report.report_type.as_str(), "FINAL" | "CORRECTION");
-    if now >= before || MOVING.contains(&code) || (verified && report.explained) {
+    let verified = is_verified(report);
+    if now >= before || MOVING.contains(&code) || is_explained(report) {
         return None;
     }
     let expected =
         if verified { "a reason in the narrative" } else { "no fall before the verified report; a correction says why" };
     Some(ask(FALLEN, code, format!("{code} was {before} and is {now}")).expected(expected))
+}
+
+/// It leaves the sums as if it had fallen to nothing.
+fn left_out(report: &Report, code: &str, before: Decimal) -> Option<Fault> {
+    let fault = || ask(LEFT_OUT, code, format!("{code} was {before} and is not stated"));
+    (before > Decimal::ZERO && !MOVING.contains(&code) && !is_explained(report))
+        .then(|| fault().expected("the figure, also if it has not changed"))
+}
+
+fn is_verified(report: &Report) -> bool {
+    matches!(report.report_type.as_str(), "FINAL" | "CORRECTION")
+}
+
+/// Verified figures may be lower, with a word why.
+fn is_explained(report: &Report) -> bool {
+    is_verified(report) && report.explained
 }

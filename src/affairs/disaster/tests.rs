@@ -218,6 +218,22 @@ fn figures_that_do_not_fit_the_report_before_are_asked_back() {
     assert!(asked(&slip).is_empty());
 }
 
+/// Twelve dead left the sums, and the county passed the report with all those without questions.
+#[test]
+fn a_figure_that_is_left_out_is_asked_for_until_the_county_has_answered() {
+    let mut reports = [
+        report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100, "A03": 12, "A05": 0, "A09": 5 })),
+        report(TOWN, 2, "CONTINUING", "14T00:00:00", json!({ "A02": 150 })),
+        report(TOWN, 3, "CONTINUING", "15T00:00:00", json!({ "A02": 160 })),
+    ];
+    assert_eq!(asked(&reports[..2]), ["CH-7563 A03"]);
+    assert_eq!(asked(&reports), ["CH-7563 A03"]);
+    reports[2].indicators = indicators("{\"A02\": 160, \"A03\": 3}");
+    assert_eq!(asked(&reports), ["CH-7558 A03"]);
+    reports[1].status = "COUNTY_CHECKED".to_owned();
+    assert!(asked(&reports).is_empty());
+}
+
 #[test]
 fn an_open_question_stands_in_the_view_until_the_county_has_answered() {
     let mut reports = [

@@ -147,7 +147,8 @@ fn form(lang: Lang, scene: &Scene, inputs: Vec<Input>, good: bool) -> Part {
 
 /// What questions say, in the words of the form that the township filled in.
 fn asked(lang: Lang, message: &str) -> String {
-    const WORDS: [(&str, &str); 11] = [
+    const WORDS: [(&str, &str); 12] = [
+        (" and is not stated", "，本次未填报"),
         (" and is ", "，本次为 "),
         (" was ", "上次为 "),
         (", its parts are ", "，各分项合计为 "),
@@ -179,6 +180,7 @@ mod tests {
     fn questions_are_asked_in_words_of_the_form() {
         for (message, told) in [
             ("A03 + A04 is 100, A02 is 99", "因灾死亡人口、因灾失踪人口为 100，受灾人口为 99"),
+            ("A03 was 12 and is not stated", "因灾死亡人口上次为 12，本次未填报"),
             ("D01 is 5.02, its parts are 5.00", "直接经济损失为 5.02，各分项合计为 5.00"),
             ("A02 is 1201, about 1000 people live there", "受灾人口为 1201，当地人口约 1000 人"),
             ("C01 was 12.0 and is 120.0: about 10 times more", "农作物受灾面积上次为 12.0，本次为 120.0，约为上次的 10 倍"),
