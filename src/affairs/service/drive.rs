@@ -94,8 +94,8 @@ async fn place_all(desk: &Desk, ids: &[String]) -> Result<(), Error> {
     saved
 }
 
-const CASES: &str = "SELECT object_id, matter, system, dataset, case_no, status, said_at, sequence FROM service_case WHERE news = 1 \
-     ORDER BY said_at, object_id LIMIT $1";
+const CASES: &str = "SELECT object_id, matter, system, dataset, case_no, status, said_at, sequence, words FROM service_case \
+     WHERE news = 1 ORDER BY said_at, object_id LIMIT $1";
 const SEEN: &str = "UPDATE service_case SET news = 0 FROM {rows} WHERE object_id = value ->> 0 AND matter = value ->> 1 \
      AND sequence = CAST(value ->> 2 AS BIGINT)";
 
@@ -119,7 +119,14 @@ async fn follow_cases(desk: &Desk, rows: &[Row]) -> Result<(), Error> {
 }
 
 fn case(row: &Row) -> follow::Case {
-    follow::Case { system: row.text(2), dataset: row.text(3), case_no: row.text(4), status: row.text(5), said_at: row.int(6) }
+    follow::Case {
+        system: row.text(2),
+        dataset: row.text(3),
+        case_no: row.text(4),
+        status: row.text(5),
+        said_at: row.int(6),
+        words: row.text(8),
+    }
 }
 
 // Each has an index of just those matters, with the same conditions.

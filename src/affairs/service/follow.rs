@@ -5,7 +5,11 @@ use std::{collections::BTreeMap, sync::LazyLock};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{due, items, matter::Matter, request::Request};
+use super::{
+    due, items,
+    matter::Matter,
+    request::{self, Request},
+};
 use base::{
     cases::{self, Verdict},
     config::keys::Keys,
@@ -26,8 +30,33 @@ pub(super) fn was_given_up(matter: &Matter) -> bool {
     matter.course.iter().find(|step| is_given_up(&step.state)).is_some_and(|step| step.act == "follow")
 }
 
-/// What a platform says. Of the work itself it is believed only as long as neither the department nor a case tells more.
+/// The states between which the clock stops and goes on.
+fn is_work(state: &str) -> bool {
+    matches!(state, "PROCESSING" | "SUSPENDED")
+}
+
+/// Words may be heard again, and no pause counts twice.
+fn is_past(matter: &Matter, at: i64) -> bool {
+    matter.course.iter().any(|step| step.act == "follow" && is_work(&step.state) && step.at > at)
+}
+
+/// What a platform says, after what it has said of the work since it was last heard.
 pub(super) fn platform(matter: &mut Matter, request: &Request, others: &[&Request], by: &str) {
+    let last = request.status.as_str();
+    // A request that went back, or was given up, has taken back what it said of the work.
+    if is_work(last) || matches!(last, "COMPLETED" | "REJECTED" | "EVALUATED") {
+        for (status, said_at) in request::states(&request.words) {
+            // An evaluation does not say how the work ended.
+            if (is_work(status) || (status, last) == ("REJECTED", "EVALUATED")) && !is_past(matter, said_at) {
+                platform_word(matter, &Request { status: status.to_owned(), said_at, ..request.clone() }, others, by);
+            }
+        }
+    }
+    platform_word(matter, request, others, by);
+}
+
+/// Of the work itself a platform is believed only as long as neither the department nor a case tells more.
+fn platform_word(matter: &mut Matter, request: &Request, others: &[&Request], by: &str) {
     let to = request.status.as_str();
     let work = matches!(to, "PROCESSING" | "SUSPENDED" | "COMPLETED" | "REJECTED");
     // Where one platform refuses or the citizen withdraws, another may still have accepted.
@@ -70,6 +99,8 @@ pub(super) struct Case {
     pub case_no: String,
     pub status: String,
     pub said_at: i64,
+    /// The states said since it was last looked at.
+    pub words: String,
 }
 
 #[derive(Deserialize)]
@@ -98,7 +129,16 @@ pub(super) fn becomes_case(item: &str) -> bool {
 
 /// What the case says that the matter became. Its states tell more than the platform's, so they are followed from the start.
 pub(super) fn case(keys: &Keys, matter: &mut Matter, case: &Case) {
-    let Some((to, reason)) = meaning(&case.dataset, &case.status) else { return };
+    for (status, at) in request::states(&case.words) {
+        if meaning(&case.dataset, status).is_some_and(|(to, _)| is_work(to)) && !is_past(matter, at) {
+            case_word(keys, matter, case, status, at);
+        }
+    }
+    case_word(keys, matter, case, &case.status, case.said_at);
+}
+
+fn case_word(keys: &Keys, matter: &mut Matter, case: &Case, status: &str, at: i64) {
+    let Some((to, reason)) = meaning(&case.dataset, status) else { return };
     if !leads_on(&matter.state, to) {
         return;
     }
@@ -108,5 +148,5 @@ pub(super) fn case(keys: &Keys, matter: &mut Matter, case: &Case) {
         matter.result = keys.seal(result.to_string().as_bytes());
     }
     let note = if reason.is_empty() { String::new() } else { keys.seal(reason.as_bytes()) };
-    matter.enter("follow", to, &case.system, case.said_at, note);
+    matter.enter("follow", to, &case.system, at, note);
 }

@@ -39,12 +39,14 @@ pub(super) struct Request {
     pub matter: String,
     pub link: String,
     pub news: i64,
+    /// The states said since it was last looked at, see [`word`].
+    pub words: String,
 }
 
 /// The person is read under today's key and kept under that of its event: a merge may be taken back.
 const COLUMNS: &str = "SELECT r.object_id, r.system, r.request_no, r.origin_no, \
      COALESCE((SELECT d.new_key FROM person_redirect d WHERE d.old_key = r.person), r.person), r.item, r.division, r.status, r.score, \
-     r.first_at, r.said_at, r.accepted_at, r.completed_at, r.event_id, r.record, r.matter, r.link, r.news";
+     r.first_at, r.said_at, r.accepted_at, r.completed_at, r.event_id, r.record, r.matter, r.link, r.news, r.words";
 
 impl Request {
     fn of(row: &Row) -> Self {
@@ -67,6 +69,7 @@ impl Request {
             matter: row.text(15),
             link: row.text(16),
             news: row.int(17),
+            words: row.text(18),
         }
     }
 }
@@ -141,9 +144,15 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
         tx.execute(sql, &[Value::Array(gone).to_string().into()]).await?;
     }
     let cases = events.filter(|event| DATASETS.contains(&event.dataset_name()) && event.op() != Some(Op::Delete));
-    let cases: BTreeMap<String, Value> = cases.filter_map(|event| case(event.object_id(), event)).collect();
-    if !cases.is_empty() {
-        tx.execute(CASES, &[Value::Array(cases.into_values().collect()).to_string().into()]).await?;
+    let mut last: BTreeMap<String, Value> = BTreeMap::new();
+    for (object, mut row) in cases.filter_map(|event| case(event.object_id(), event)) {
+        if let Some(before) = last.get(&object) {
+            row["w"] = words(before, &row);
+        }
+        last.insert(object, row);
+    }
+    if !last.is_empty() {
+        tx.execute(CASES, &[Value::Array(last.into_values().collect()).to_string().into()]).await?;
     }
     Ok(())
 }
@@ -161,7 +170,22 @@ fn row(object: &str, event: &Event) -> Value {
         "p": text("applicant_key"), "i": text("item_code"), "div": text("division_code"), "st": text("status"),
         "sc": record["score"].as_i64().unwrap_or(0), "at": said_at, "first": said_at, "acc": millis(&record["accepted_at"]),
         "comp": millis(&record["completed_at"]), "seq": event.sequence, "ev": event.id.as_str(),
-        "named": i64::from(!text("applicant_name").is_empty()), "rec": record })
+        "named": i64::from(!text("applicant_name").is_empty()), "w": word(text("status"), said_at), "rec": record })
+}
+
+/// A row has the last state only, and the clock needs those before it too: a pause may be over before anybody looks.
+fn word(status: &str, at: i64) -> String {
+    format!("{status}@{at} ")
+}
+
+/// Those of two rows, one after the other.
+fn words(before: &Value, now: &Value) -> Value {
+    json!([before, now].map(|row| row["w"].as_str().unwrap_or_default()).concat())
+}
+
+/// The states and times of [`word`]s.
+pub(super) fn states(words: &str) -> impl Iterator<Item = (&str, i64)> {
+    words.split(' ').filter_map(|word| word.split_once('@')).filter_map(|(status, at)| Some((status, at.parse().ok()?)))
 }
 
 /// Of two words of one request in a batch the later holds; what only the earlier says is kept.
@@ -175,6 +199,7 @@ fn merged(before: Option<Value>, mut now: Value) -> Value {
             now[field] = before[field].clone();
         }
     }
+    now["w"] = words(&before, &now);
     if now["from"] == json!("") {
         now["from"] = before["from"].clone();
     }
@@ -187,13 +212,13 @@ fn sealed(keys: &Keys, mut row: Value) -> Value {
     row
 }
 
-/// What the bus brings again is no news: its platform would be told twice.
+/// What the bus brings again is no news: its platform would be told twice. Words that nobody looks at do not grow without end.
 const UPSERT: &str = "INSERT INTO service_request (object_id, system, request_no, origin_no, person, item, division, status, score, \
-     first_at, said_at, accepted_at, completed_at, sequence, event_id, named, record, matter, link, news, noted_at) \
+     first_at, said_at, accepted_at, completed_at, sequence, event_id, named, record, matter, link, news, noted_at, words) \
      SELECT value ->> 'id', value ->> 'sys', value ->> 'no', value ->> 'from', value ->> 'p', value ->> 'i', value ->> 'div', value ->> 'st', \
      CAST(value ->> 'sc' AS BIGINT), CAST(value ->> 'first' AS BIGINT), CAST(value ->> 'at' AS BIGINT), CAST(value ->> 'acc' AS BIGINT), \
      CAST(value ->> 'comp' AS BIGINT), CAST(value ->> 'seq' AS BIGINT), value ->> 'ev', CAST(value ->> 'named' AS BIGINT), value ->> 'rec', \
-     '', '', 1, $2 FROM {rows} WHERE true \
+     '', '', 1, $2, value ->> 'w' FROM {rows} WHERE true \
      ON CONFLICT (object_id) DO UPDATE SET person = excluded.person, item = excluded.item, division = excluded.division, \
      status = excluded.status, said_at = excluded.said_at, sequence = excluded.sequence, event_id = excluded.event_id, \
      score = CASE WHEN excluded.score > 0 THEN excluded.score ELSE service_request.score END, \
@@ -203,18 +228,22 @@ const UPSERT: &str = "INSERT INTO service_request (object_id, system, request_no
      record = CASE WHEN excluded.named >= service_request.named THEN excluded.record ELSE service_request.record END, \
      named = CASE WHEN excluded.named >= service_request.named THEN excluded.named ELSE service_request.named END, \
      news = CASE WHEN excluded.event_id = service_request.event_id THEN service_request.news ELSE 1 END, \
+     words = CASE WHEN service_request.news = 1 AND length(service_request.words) < 4000 \
+     THEN service_request.words || excluded.words ELSE excluded.words END, \
      noted_at = excluded.noted_at WHERE excluded.sequence >= service_request.sequence";
 
 /// A case counts for matters that were open when it was applied for; one that existed before is none of them.
 /// A matter may have a key that was retired since: a request often lacks the number that its case brings.
 const CASES: &str = "WITH named AS (SELECT value, value ->> 'p' AS k FROM {rows} \
         UNION ALL SELECT value, r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 'p') \
-     INSERT INTO service_case (object_id, matter, system, dataset, case_no, status, said_at, sequence, news) \
+     INSERT INTO service_case (object_id, matter, system, dataset, case_no, status, said_at, sequence, news, words) \
      SELECT value ->> 'id', m.id, value ->> 'sys', value ->> 'set', value ->> 'no', value ->> 'st', CAST(value ->> 'at' AS BIGINT), \
-     CAST(value ->> 'seq' AS BIGINT), 1 FROM named n CROSS JOIN service_matter m WHERE m.person = n.k AND m.system = value ->> 'sys' \
+     CAST(value ->> 'seq' AS BIGINT), 1, value ->> 'w' FROM named n CROSS JOIN service_matter m WHERE m.person = n.k AND m.system = value ->> 'sys' \
      AND m.ended_at = 0 AND m.opened_at < CAST(value ->> 'until' AS BIGINT) \
      AND (value ->> 'items' = '' OR value ->> 'items' LIKE '%' || m.item || '%') \
      ON CONFLICT (object_id, matter) DO UPDATE SET status = excluded.status, said_at = excluded.said_at, sequence = excluded.sequence, \
+     words = CASE WHEN service_case.news = 1 AND length(service_case.words) < 4000 \
+     THEN service_case.words || excluded.words ELSE excluded.words END, \
      news = 1 WHERE excluded.sequence >= service_case.sequence";
 
 /// The items to which an entitlement of a kind is the answer: one system has several. Empty: every item of its system.
@@ -247,7 +276,9 @@ fn case(object: String, event: &Event) -> Option<(String, Value)> {
         (text("person_key"), text("entitlement_no"), first.checked_add(time::Duration::days(30))?)
     };
     let until = (day.next_day()?.midnight().assume_offset(clock::CHINA)).unix_timestamp() * 1000;
+    let at = millis(&json!(event.time));
     let row = json!({ "id": object, "sys": event.system_name(), "set": dataset.as_str(), "no": number, "p": person,
-        "st": text("status"), "at": millis(&json!(event.time)), "seq": event.sequence, "until": until, "items": answered_by(record) });
+        "st": text("status"), "at": at, "seq": event.sequence, "until": until, "items": answered_by(record),
+        "w": word(text("status"), at) });
     Some((object, row))
 }

@@ -4,7 +4,7 @@ use super::{
     Desk, ILLEGAL_STEP, NO_DEPARTMENT, NO_MATTER, NO_WORDS, OVER, OVERTAKEN,
     act::{Said, Who, apply, legal},
     due, follow, items, link,
-    matter::{LONGEST, Matter},
+    matter::{LONGEST, Matter, moment},
     partners,
     request::{self, Request},
     work::Work,
@@ -260,4 +260,45 @@ async fn news_that_another_process_has_placed_meanwhile_is_not_placed_again() {
     let told = desk.store.read("SELECT id FROM service_telling WHERE partner = 'platform-dongzhan'", &[]).await.unwrap();
     assert_eq!(told.len(), 1);
     assert!(matches!(second, Err(store::Error::Taken(_))), "{second:?}");
+}
+
+/// Keeps words of one request, each with its status and day of July, so many in a batch. Answers the request.
+async fn noted(words: &[(&str, u8)], batch: usize) -> Request {
+    let dir = tempfile::tempdir().unwrap();
+    let store = store::Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+    store.migrate().await.unwrap();
+    let event = |&(status, day): &(&str, u8)| {
+        let time = moment(at(day, 9));
+        let end = matches!(status, "COMPLETED" | "EVALUATED").then_some(&time);
+        let record = serde_json::json!({ "request_no": "SQ1", "status": status, "completed_at": end });
+        let event = Event::new("assist-hall", format!("e{day}").into(), "service-request", record);
+        Event { subject: "SQ1".to_owned(), time, sequence: day.into(), ..event }
+    };
+    let events: Vec<Event> = words.iter().map(event).collect();
+    for events in events.chunks(batch) {
+        let mut tx = store.begin().await.unwrap();
+        request::note(&mut tx, &Keys::dry_run(), events.iter()).await.unwrap();
+        tx.commit().await.unwrap();
+    }
+    request::numbered(&store, "", "SQ1").await.unwrap().remove(0)
+}
+
+/// Only the last word was kept, and the matter was overdue for the days on which it had stood still.
+#[tokio::test]
+async fn a_pause_that_is_over_before_anybody_looks_counts_once() {
+    for batch in [1, 2] {
+        let (mut matter, request) = (dispatched("02001"), noted(&[("SUSPENDED", 4), ("PROCESSING", 11)], batch).await);
+        for _ in 0..2 {
+            follow::platform(&mut matter, &request, &[&request], "platform-hall");
+            assert_eq!((matter.state.as_str(), matter.due_on.as_str()), ("PROCESSING", "2017-07-17"), "{batch}");
+        }
+    }
+    let (mut matter, keys) = (dispatched("02001"), keys());
+    let [system, dataset, case_no, status] = ["urban-dibao", "assistance-case", "C1", "TOWN_REVIEW"].map(str::to_owned);
+    let words = format!("SURVEYING@{} TOWN_REVIEW@{} ", at(4, 9), at(11, 9));
+    let case = follow::Case { system, dataset, case_no, status, said_at: at(11, 9), words };
+    for _ in 0..2 {
+        follow::case(&keys, &mut matter, &case);
+        assert_eq!((matter.state.as_str(), matter.due_on.as_str()), ("PROCESSING", "2017-07-17"));
+    }
 }
