@@ -199,6 +199,10 @@ fn merged(before: Option<Value>, mut now: Value) -> Value {
             now[field] = before[field].clone();
         }
     }
+    // An evaluation must state a completion, and platforms that have none give its own time.
+    if now["st"] == "EVALUATED" && before["comp"] != json!(0) {
+        now["comp"] = before["comp"].clone();
+    }
     now["w"] = words(&before, &now);
     if now["from"] == json!("") {
         now["from"] = before["from"].clone();
@@ -223,7 +227,8 @@ const UPSERT: &str = "INSERT INTO service_request (object_id, system, request_no
      status = excluded.status, said_at = excluded.said_at, sequence = excluded.sequence, event_id = excluded.event_id, \
      score = CASE WHEN excluded.score > 0 THEN excluded.score ELSE service_request.score END, \
      accepted_at = CASE WHEN excluded.accepted_at > 0 THEN excluded.accepted_at ELSE service_request.accepted_at END, \
-     completed_at = CASE WHEN excluded.completed_at > 0 THEN excluded.completed_at ELSE service_request.completed_at END, \
+     completed_at = CASE WHEN excluded.completed_at > 0 AND (excluded.status <> 'EVALUATED' OR service_request.completed_at = 0) \
+     THEN excluded.completed_at ELSE service_request.completed_at END, \
      origin_no = CASE WHEN excluded.origin_no <> '' THEN excluded.origin_no ELSE service_request.origin_no END, \
      record = CASE WHEN excluded.named >= service_request.named THEN excluded.record ELSE service_request.record END, \
      named = CASE WHEN excluded.named >= service_request.named THEN excluded.named ELSE service_request.named END, \

@@ -302,3 +302,14 @@ async fn a_pause_that_is_over_before_anybody_looks_counts_once() {
         assert_eq!((matter.state.as_str(), matter.due_on.as_str()), ("PROCESSING", "2017-07-17"));
     }
 }
+
+/// Work that was done in time ended on the day of its evaluation.
+#[tokio::test]
+async fn an_evaluation_changes_neither_when_nor_how_the_work_ended() {
+    for (end, batch) in [("COMPLETED", 1), ("COMPLETED", 2), ("REJECTED", 2)] {
+        let (mut matter, request) = (dispatched("02001"), noted(&[(end, 5), ("EVALUATED", 14)], batch).await);
+        follow::platform(&mut matter, &request, &[&request], "platform-hall");
+        assert_eq!((matter.state.as_str(), matter.ended_at), ("EVALUATED", at(5, 9)), "{end} {batch}");
+        assert!(matter.course.iter().any(|step| step.state == end), "{end} {batch}");
+    }
+}
