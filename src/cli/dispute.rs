@@ -127,7 +127,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let (config, store) = global.store().await?;
     let keys = crate::cli::keys_of(&config, &store).await?;
     store.migrate().await.map_err(|error| error.fault())?;
-    let desk = Desk { config, books: Books { store, keys: keys.clone() }, keys };
+    let desk = Desk { config, books: Books { store, keys: keys.clone(), decision: None }, keys };
     match args.command {
         Command::Open { delivery, system, dataset, subject, event, field, problem, proposed, format } => {
             let what = match (delivery, system.zip(dataset).zip(subject)) {

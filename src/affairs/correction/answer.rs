@@ -86,6 +86,7 @@ async fn reject(books: &Books, dispute: &Dispute, by: &str, reason: &str) -> Res
     }
     let body = json!({ "dispute": dispute.id, "outcome": "rejected", "by": by });
     books.note(&mut tx, &[entry(Kind::Answered, dispute.about(), body)]).await?;
+    books.audit(&mut tx, &dispute.id, &dispute.system, &dispute.dataset).await?;
     tx.commit().await?;
     Ok(Some(Done::Answered))
 }
@@ -102,6 +103,7 @@ async fn uphold(books: &Books, agreements: &Agreements, dispute: &Dispute, by: &
             if fresh > 0 {
                 let body = json!({ "dispute": dispute.id, "outcome": "upheld", "by": by });
                 books.note(&mut tx, &[entry(Kind::Answered, dispute.about(), body)]).await?;
+                books.audit(&mut tx, &dispute.id, &dispute.system, &dispute.dataset).await?;
                 tx.commit().await?;
             }
             Ok(Some(if matches!(look, drive::Look::Unchanged(_)) { Done::Unchanged } else { Done::Awaited }))

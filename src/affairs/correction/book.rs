@@ -10,6 +10,8 @@ use store::{
 
 /// The chain of all disputes.
 const CHAIN: &str = "correction";
+/// Where decisions of officers with accounts stand.
+const AUDIT: &str = "console";
 /// How often a transaction is tried that met another one.
 pub(super) const TRIES: u32 = 5;
 
@@ -18,12 +20,20 @@ pub(super) const TRIES: u32 = 5;
 pub struct Books {
     pub store: Store,
     pub keys: Keys,
+    /// What the audit log is to say of the step that is taken, where an officer with an account takes it.
+    pub decision: Option<Value>,
 }
 
 impl Books {
     /// Appends rows inside the transaction of the work that they prove.
     pub(super) async fn note(&self, tx: &mut Tx, rows: &[Entry]) -> Result<(), Error> {
         chain::note(&self.keys.ledger, tx, CHAIN, rows).await
+    }
+
+    /// Appends the officer's decision about a dispute inside the transaction of its step.
+    pub(super) async fn audit(&self, tx: &mut Tx, dispute: &str, system: &str, dataset: &str) -> Result<(), Error> {
+        let Some(decision) = &self.decision else { return Ok(()) };
+        chain::note(&self.keys.ledger, tx, AUDIT, &[entry(Kind::Decided, (dispute, system, dataset), decision.clone())]).await
     }
 
     /// Texts of people at rest.

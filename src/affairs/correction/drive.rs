@@ -178,6 +178,7 @@ pub(super) async fn fix(books: &Books, agreements: &Agreements, dispute: &Disput
     let rows =
         [entry(Kind::Answered, dispute.about(), body), entry(Kind::Corrected, (&news.fix.event_id, system, dataset), corrects)];
     books.note(&mut tx, &rows).await?;
+    books.audit(&mut tx, id, system, dataset).await?;
     tx.commit().await?;
     Ok(true)
 }

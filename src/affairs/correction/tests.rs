@@ -43,7 +43,7 @@ impl World {
             std::fs::write(dir.path().join(format!("{slug}.toml")), text).unwrap();
         }
         let agreements = Agreements::load(dir.path(), &GovernKeys::new(keys.derive("govern"))).unwrap();
-        Self { books: Books { store, keys }, agreements, _dir: dir }
+        Self { books: Books { store, keys, decision: None }, agreements, _dir: dir }
     }
 
     /// A word that was passed on to some, and of which some have a copy, with what stands in it.
@@ -235,6 +235,21 @@ async fn a_receipt_that_the_store_has_forgotten_is_proven_by_the_ledger() {
         async |who: &str| open::open(&world.books, &world.agreements, &Who::Partner(who.to_owned()), &named, &claim, 10).await;
     assert!(ask("p").await.unwrap().fresh);
     assert_eq!(ask("m").await.unwrap_err().code, NOT_RECEIVED, "it was sent, and has not arrived");
+}
+
+/// The row came in a transaction of its own: a death lost it, and a form that was sent twice wrote two.
+#[tokio::test]
+async fn each_step_of_an_officer_is_in_the_audit_log_once() {
+    let mut world = World::new().await;
+    world.books.decision = Some(json!({ "by": "li.wei" }));
+    world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+    let id = world.open("p").await;
+    world.open("p").await;
+    for said in [answer::Answer::Upheld, answer::Answer::Upheld, answer::Answer::Rejected] {
+        answer::answer(&world.books, &world.agreements, &id, said, "li.wei", "x").await.unwrap();
+    }
+    let rows = world.books.store.read("SELECT event_id FROM ledger WHERE chain = 'console'", &[]).await.unwrap();
+    assert_eq!(rows.iter().map(|row| row.str(0)).collect::<Vec<_>>(), [id.as_str(); 3]);
 }
 
 #[tokio::test]

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::{
     super::{
         Console,
-        desk::{CHAIN, divisions, not_there},
+        desk::{divisions, not_there},
         form::{Act, Fields, foreign},
         names,
         session::Viewer,
@@ -28,15 +28,15 @@ use affairs::correction::{
     list::{self, Dispute, Filter, Receiver},
     open,
 };
-use base::{clock, envelope::without_groups, error::Fault, telemetry::log::blank_numbers};
+use base::{envelope::without_groups, error::Fault, telemetry::log::blank_numbers};
 use hub::role::Right;
-use store::ledger::{Entry, Kind, chain, line};
+use store::ledger::line;
 
 const MOST: i64 = 1_000;
 const UPHOLD: &str = "dispute-uphold";
 
 fn books(console: &Console) -> Books {
-    Books { store: console.hub.store.clone(), keys: console.hub.keys.clone() }
+    console.hub.disputes()
 }
 
 /// Disputes about records of the viewer's divisions, the most urgent first; `open` are all that are not closed.
@@ -196,16 +196,8 @@ fn decided(decision: &str, by: &str, reason: &str) -> Value {
 }
 
 /// The officer, for the audit log: the dispute's own rows know of its opening only the office.
-async fn note(console: &Console, act: &Act, id: &str, decision: &str) -> Result<(), Fault> {
-    let failed = |error: store::Error| error.fault();
-    let one = list::find(&console.hub.store, id).await?;
-    let body = decided(decision, &act.viewer.name, act.fields.reason()?);
-    let bookdate = clock::iso_date(clock::today());
-    let entry = Entry { kind: Kind::Decided, event_id: one.id, system: one.system, bookdate, dataset: one.dataset, body };
-    let _turn = console.writing.lock().await;
-    let mut tx = console.hub.store.begin().await.map_err(failed)?;
-    chain::note(&console.hub.keys.ledger, &mut tx, CHAIN, &[entry]).await.map_err(failed)?;
-    tx.commit().await.map_err(failed)
+fn books_of(console: &Console, act: &Act, decision: &str) -> Result<Books, Fault> {
+    Ok(Books { decision: Some(decided(decision, &act.viewer.name, act.fields.reason()?)), ..books(console) })
 }
 
 /// `POST /console/disputes/{id}`
@@ -222,8 +214,9 @@ pub(in super::super) async fn reply(State(console): State<Arc<Console>>, Path(id
         if said == Answer::Rejected && one.promised_at > 0 && act.fields.get("upheld").is_empty() {
             return Err(Fault::new(store::TAKEN, "it has been upheld meanwhile").hint("open the page again"));
         }
-        answer::answer(&books(&console), &console.hub.agreements, &id, said, &act.viewer.name, act.fields.reason()?).await?;
-        note(&console, &act, &id, decision).await
+        let books = books_of(&console, &act, decision)?;
+        let _turn = console.writing.lock().await;
+        answer::answer(&books, &console.hub.agreements, &id, said, &act.viewer.name, act.fields.reason()?).await.map(drop)
     };
     match done.await {
         Ok(()) => Redirect::to(&format!("/console/disputes/{id}")).into_response(),
@@ -275,11 +268,12 @@ async fn begun(console: &Console, act: &Act) -> Result<String, Fault> {
     let proposed = act.fields.some("proposed").map(Value::String);
     let claim = Claim { pointer: act.fields.get("field").to_owned(), problem: act.fields.reason()?.to_owned(), proposed };
     let days = console.hub.config.exchange.dispute_workdays;
-    let opened = open::open(&books(console), &console.hub.agreements, &Who::Office, &what, &claim, days).await?;
+    let books = books_of(console, act, "dispute-open")?;
+    let _turn = console.writing.lock().await;
+    let opened = open::open(&books, &console.hub.agreements, &Who::Office, &what, &claim, days).await?;
     if !opened.fresh {
         return Ok(format!("/console/disputes/{}?known=1", opened.id));
     }
-    note(console, act, &opened.id, "dispute-open").await?;
     Ok(format!("/console/disputes/{}", opened.id))
 }
 
