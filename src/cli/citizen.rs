@@ -113,7 +113,7 @@ fn deliveries(citizen: &Citizen) -> comfy_table::Table {
             at,
             receiver,
             purpose,
-            delivery.dataset.clone(),
+            if delivery.withdrawal { format!("{} (withdrawal)", delivery.dataset) } else { delivery.dataset.clone() },
             delivery.system.clone(),
             delivery.event_id.clone(),
             delivery.proof.clone(),

@@ -146,6 +146,13 @@ impl EventId {
         let parts: [&[u8]; 6] = [b"event", system, object.as_bytes(), key.as_bytes(), content, &sequence];
         Self::new(derive_at(place.map(Place::as_str), &parts))
     }
+
+    /// That of the withdrawal which an occurrence of this event causes for a receiver. Derived like an occurrence, so that it begins
+    /// as the other ids of its object do.
+    #[must_use]
+    pub fn withdrawal(&self, occurrence: &str, receiver: &str) -> Self {
+        Self::new(Occurrence::derive(self, &format!("withdrawal/{occurrence}/{receiver}")).as_str())
+    }
 }
 
 impl DeliveryId {

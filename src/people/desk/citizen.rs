@@ -15,7 +15,7 @@ use base::{domain::text::mask, envelope::PersonKey, error::Fault};
 use store::{
     Error,
     ledger::{
-        Kind,
+        Kind, holders,
         line::{self, Line},
     },
 };
@@ -95,6 +95,8 @@ pub struct Delivery {
     pub delivery_id: String,
     /// The row of the ledger that proves it.
     pub proof: String,
+    /// The receiver was told to give a record up.
+    pub withdrawal: bool,
 }
 
 impl Desk {
@@ -118,6 +120,12 @@ impl Desk {
     async fn disclosed(&self, citizen: &mut Citizen) -> Result<(), Error> {
         let keys = citizen.former_keys.iter().chain([&citizen.person_key]).map(PersonKey::as_str);
         let mut lines: Vec<Line> = line::of_persons(&self.store, keys).await?.into_iter().map(|(_, line)| line).collect();
+        let told = Box::pin(holders::withdrawals(&self.store, &lines)).await?;
+        let by_routers: BTreeSet<String> = told.iter().map(Line::proof).collect();
+        let withdraws = |line: &&Line| line.is(Kind::Received) && line.said()["withdraws"].is_string();
+        let by_disputes: BTreeSet<String> = lines.iter().filter(withdraws).map(|line| line.event_id.clone()).collect();
+        lines.extend(told);
+        lines.sort_by(|one, other| (one.at, &one.chain, one.seq).cmp(&(other.at, &other.chain, other.seq)));
         // One that speaks of the person under two keys counts once.
         lines.dedup();
         let mut agreements: BTreeMap<(String, String, String), (BTreeSet<String>, usize)> = BTreeMap::new();
@@ -126,6 +134,7 @@ impl Desk {
             let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
             if line.is(Kind::Delivered) {
                 citizen.deliveries.push(Delivery {
+                    withdrawal: by_routers.contains(&proof) || by_disputes.contains(&line.event_id),
                     at: line.at,
                     receiver: text(&body["subscription"]),
                     purpose: text(&body["purpose"]),

@@ -13,7 +13,7 @@ use time::Date;
 
 use super::{Fate, Item, Router, dispatch};
 use base::{
-    envelope::{Event, EventId, Occurrence, Op, PartitionKey},
+    envelope::{Event, Op, PartitionKey},
     error::Fault,
     govern::{Agreements, Outgoing},
 };
@@ -165,8 +165,7 @@ fn is_deletion(item: &Item) -> bool {
 
 /// The deletion of the version that a partner has. Unless that is the last one the hub has it no more, and the subject says what is gone.
 fn deletion(Item { event: cause, object, .. }: &Item, slug: &str, holder: &Holder, last: Option<&Event>) -> Event {
-    // Derived like an occurrence, so that it begins as the other ids of its object do.
-    let id = EventId::new(Occurrence::derive(&cause.id, &format!("withdrawal/{}/{slug}", cause.occurrence)).as_str());
+    let id = cause.id.withdrawal(cause.occurrence.as_str(), slug);
     let had = last.filter(|last| last.id.as_str() == holder.event);
     let record = had.map_or_else(|| json!({}), |had| had.data.record.clone());
     Event {

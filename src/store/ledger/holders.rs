@@ -11,7 +11,10 @@ use super::{
     verify::BROKEN,
 };
 use crate::{Arg, Error, Store};
-use base::error::Fault;
+use base::{
+    envelope::{EventId, object_of, without_groups},
+    error::Fault,
+};
 
 const VERSIONS: &str = "SELECT event_id, object_id FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 0 \
      UNION ALL SELECT event_id, object_id FROM {rows} CROSS JOIN object_past WHERE object_id = value ->> 0";
@@ -67,6 +70,42 @@ pub async fn gone(store: &Store, objects: &[String]) -> Result<BTreeMap<(String,
         }
     }
     Ok(gone)
+}
+
+/// The receipts of the withdrawals by which routers took back the versions that these lines speak of. A withdrawal names no person,
+/// and what causes it may name another: it is found by its object.
+///
+/// # Errors
+/// The store failed, or a part of the archive that speaks of them cannot be read.
+pub async fn withdrawals(store: &Store, lines: &[Line]) -> Result<Vec<Line>, Error> {
+    let object = |line: &Line| {
+        let subject = without_groups(line.said()["subject"].as_str().unwrap_or_default());
+        object_of(&line.event_id, &format!("/systems/{}", line.system), &format!("{}/v1", line.dataset), &subject)
+    };
+    let objects: BTreeSet<String> = lines.iter().filter(|line| line.is(Kind::Received)).map(object).collect();
+    let versions = versions(store, &Vec::from_iter(objects)).await?;
+    let meant: BTreeSet<&str> = lines.iter().map(|line| line.event_id.as_str()).collect();
+    let all: Vec<String> = versions.keys().cloned().collect();
+    let mut found: BTreeMap<&str, Holders> = BTreeMap::new();
+    let (mut events, mut deliveries) = (Vec::new(), BTreeSet::new());
+    for line in in_order(line::received(store, all).await?) {
+        let Some(object) = versions.get(&line.event_id) else { continue };
+        let (holders, said) = (found.entry(object.as_str()).or_default(), line.said());
+        for (to, delivery) in said["withdrawn"].as_object().into_iter().flatten() {
+            if holders.get(to).is_some_and(|holder| meant.contains(holder.event.as_str())) {
+                // A deletion by its source may be the withdrawal itself.
+                let cause = EventId::new(line.event_id.as_str());
+                events.push(cause.withdrawal(said["occurrence"].as_str().unwrap_or_default(), to).to_string());
+                events.push(line.event_id.clone());
+                deliveries.extend(delivery.as_str().map(str::to_owned));
+            }
+        }
+        follow(holders, &line.event_id, &said);
+    }
+    let mut receipts = line::of(store, events).await?;
+    receipts
+        .retain(|line| line.is(Kind::Delivered) && line.said()["delivery"].as_str().is_some_and(|id| deliveries.contains(id)));
+    Ok(receipts)
 }
 
 /// The events that these objects have had, each with its object.

@@ -276,11 +276,12 @@ async fn disclosures(console: &Console, lang: Lang, page: Page, citizen: &Citize
         (Lang::En, Some(at)) => format!("not fetched for {}", span(lang, (clock::millis() - at) / 1000)),
     };
     let rows = newest().map(|delivery| {
+        let kind = if delivery.withdrawal { lang.t("（撤回通知）", " (withdrawal)") } else { "" };
         vec![
             moment(delivery.at).into(),
             console.receiver(lang, &delivery.receiver).into(),
             names::purpose(lang, &delivery.purpose).into(),
-            console.dataset(lang, &delivery.dataset).into(),
+            format!("{}{kind}", console.dataset(lang, &delivery.dataset)).into(),
             state(&delivery.delivery_id).into(),
             Cell::link(lang.t("查看", "Look"), format!("/console/records/{}", delivery.event_id)),
         ]
