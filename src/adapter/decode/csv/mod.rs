@@ -15,16 +15,18 @@ use super::{
     mark, options, unreadable,
 };
 use base::error::{Code, Fault};
-use map::data::{Cells, Names, Texts, no_facts};
+use map::data::{Cells, Names, Texts};
 
 pub(in crate::decode) mod habit;
 pub(in crate::decode) mod header;
 pub(in crate::decode) mod record;
 #[cfg(test)]
 mod tests;
+mod twins;
 
 use habit::Habit;
 use record::{Record, Records};
+use twins::Twins;
 
 /// A column the adapter needs is not in the header line, or the header names a column twice.
 pub const COLUMNS: Code = Code::new(2020);
@@ -44,10 +46,12 @@ struct Options {
     columns: Option<Vec<String>>,
     header: Option<bool>,
     row_limit: Option<usize>,
+    twins: Option<Vec<String>>,
 }
 
 /// The format `csv`. Options: `encoding` (also `UTF-16`), `delimiter` (one character, `,`), `trailer = "count-md5"`, `columns` (the header has
-/// them all, and titles may stand above it; without a header line they name the fields in order), `header = true`, `row_limit` in bytes (65536).
+/// them all, and titles may stand above it; without a header line they name the fields in order), `header = true`, `row_limit` in bytes (65536),
+/// `twins` (columns by which rows are counted).
 pub struct Csv {
     charset: Charset,
     /// Declared UTF-16.
@@ -57,6 +61,7 @@ pub struct Csv {
     columns: Vec<String>,
     header: bool,
     limit: usize,
+    twins: Vec<String>,
 }
 
 impl Csv {
@@ -85,9 +90,17 @@ impl Csv {
         if !header && columns.is_empty() {
             faults.push(options::bad("columns", "a file without a header line needs the names of its columns"));
         }
+        let twins = given.twins.unwrap_or_default();
+        if !twins.iter().all(|name| columns.contains(name)) {
+            faults.push(options::bad("twins", "names a column that is not in `columns`"));
+        }
         let trailer = given.trailer.as_deref() == Some("count-md5");
         let limit = given.row_limit.unwrap_or(64 * 1024);
-        if faults.is_empty() { Ok(Self { charset, wide, delimiter, trailer, columns, header, limit }) } else { Err(faults) }
+        if faults.is_empty() {
+            Ok(Self { charset, wide, delimiter, trailer, columns, header, limit, twins })
+        } else {
+            Err(faults)
+        }
     }
 
     /// The records of a file from its start, in the charset that it is marked with or else the declared one.
@@ -150,7 +163,15 @@ impl Format for Csv {
         drop(beginning);
         let mut records = self.records(input)?;
         let columns = self.start(&mut records)?.into_iter().collect();
-        Ok(Box::new(Rows { records, ahead: None, columns, delimiter, habit, ended: false }))
+        Ok(Box::new(Rows {
+            records,
+            ahead: None,
+            columns,
+            delimiter,
+            habit,
+            twins: Twins::new(self.twins.clone()),
+            ended: false,
+        }))
     }
 }
 
@@ -175,6 +196,7 @@ struct Rows<'a> {
     columns: Names,
     delimiter: u8,
     habit: Habit,
+    twins: Twins,
     ended: bool,
 }
 
@@ -206,7 +228,8 @@ impl Rows<'_> {
             let fault = Fault::new(FIELD_COUNT, format!("the row has {} fields", fields.len()));
             return Err(fault.expected(format!("{} fields as in the header", self.columns.len())));
         }
-        Ok(Decoded { number: record.number, data: Cells::new(&self.columns, fields).into(), meta: no_facts() })
+        let data = Cells::new(&self.columns, fields).into();
+        Ok(Decoded { number: record.number, meta: self.twins.facts(&data), data })
     }
 
     /// Whether nothing but empty fields at its end is missing, or is too much: spreadsheets leave them out or add one.

@@ -216,3 +216,12 @@ fn a_header_of_two_lines_keeps_its_upper_names() {
     let expected = json!({"编号": "1", "金额": "480.00", "标准": "A", "备注": "无", "": ""});
     assert_eq!(read("encoding = 'UTF-8'\ncolumns = ['编号', '金额']", text.as_bytes()), [Ok(expected)]);
 }
+
+#[test]
+fn twins_are_counted_in_their_order() {
+    let bytes = gb("NO,XM,JE\n1,王伟,1\n2,王伟,1\n1,王 伟,2\n1,王伟,1\n");
+    let mut rows = csv("columns = ['NO', 'XM']\ntwins = ['NO', 'XM']").rows(Box::new(Cursor::new(bytes))).unwrap();
+    let twins: Vec<_> = std::iter::from_fn(|| rows.next()).map(|row| row.unwrap().meta["twin"].as_u64()).collect();
+    assert_eq!(twins, [None, None, Some(1), Some(2)]);
+    assert!(Csv::new(&"columns = ['NO']\ntwins = ['XM']".parse().unwrap()).is_err());
+}
