@@ -106,7 +106,12 @@ fn schema(old: &Value, new: &Value, pointer: &str, changes: &mut Vec<Change>) {
     values(old, new, &mut note);
     bounds(old, new, &mut note);
     closed(old, new, &mut note);
-    let same = |keyword: &str| old.get(keyword) == new.get(keyword);
+    // Without its exception it takes all that it took.
+    let is_lifted = old.contains_key("not") && !new.contains_key("not");
+    if is_lifted {
+        note(ChangeKind::ValuesWidened);
+    }
+    let same = |keyword: &str| old.get(keyword) == new.get(keyword) || is_lifted && keyword == "not";
     if !same("pattern") {
         note(if has_more_choices(old, new) { ChangeKind::ValuesWidened } else { ChangeKind::PatternChanged });
     }
@@ -294,6 +299,14 @@ mod tests {
         check("/properties/b/enum", json!(["1", "3"]), &[("/b", K::ValuesNarrowed, false)]);
         check("/properties/list/items/properties/c/minimum", json!(1), &[("/list/*/c", K::BoundTightened, false)]);
         check("/properties/list/items/properties", json!({}), &[("/list/*/c", K::PropertyRemoved, false)]);
+    }
+
+    #[test]
+    fn an_exception_may_go_and_may_not_come() {
+        let (with, without) = (json!({"not": {"pattern": "00$"}}), json!({}));
+        let kinds = |old, new| diff(old, new).iter().map(|change| change.kind).collect::<Vec<_>>();
+        assert_eq!(kinds(&with, &without), [ChangeKind::ValuesWidened]);
+        assert_eq!(kinds(&without, &with), [ChangeKind::CombinationChanged]);
     }
 
     #[test]

@@ -303,6 +303,7 @@ fn examples_of_the_shipped_schemas_are_as_they_say() {
     let any_code: Arc<dyn CodeSource> = Arc::new(|_: &str, _: &str| Some(true));
     let registry = SchemaRegistry::load(dir, any_code).unwrap_or_else(|faults| panic!("{faults:#?}"));
     assert!(walk_examples(dir, &registry, &["x-codes"]) > 50, "the examples are not found any more");
+    assert_eq!(registry.iter().flat_map(|schema| registry.breaks(schema)).collect::<Vec<_>>(), Vec::<String>::new());
 }
 
 /// Followed to a depth, two references make billions.
