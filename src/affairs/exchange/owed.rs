@@ -10,7 +10,10 @@ use super::{
     due,
 };
 use base::{clock, envelope::Event, govern::Agreements};
-use store::{Error, Row, ledger::Kind};
+use store::{Error, Row, Tx, ledger::Kind};
+
+/// Milliseconds after a query has left in which it does not leave again for a reminder: a form may be sent twice.
+const JUST_ASKED: i64 = 600_000;
 
 /// One query that is open.
 #[derive(Debug, Clone)]
@@ -101,4 +104,17 @@ pub async fn again(books: &Books, agreements: &Agreements, provider: &str, id: &
         .await?;
     tx.commit().await?;
     Ok(if way == Way::Mailbox { Again::Event(Box::new(event)) } else { Again::Sent })
+}
+
+/// An officer has the open queries of a request sent again, under their numbers. Answers how many are open.
+///
+/// # Errors
+/// The store fails.
+pub async fn remind(tx: &mut Tx, request: &str, now: i64) -> Result<u64, Error> {
+    // No pass looks at what a provider has taken, by a call or in a file.
+    let sql = "UPDATE verification_query SET state = CASE WHEN file = '' THEN 'SENT' ELSE 'CREATED' END, file = '' \
+               WHERE request_no = $1 AND (state || '') IN ('SENT', 'ACKED') AND sent_at < $2 AND due_at > $3";
+    tx.execute(sql, &[request.into(), (now - JUST_ASKED).into(), now.into()]).await?;
+    let sql = "UPDATE verification_query SET next_at = 0 WHERE request_no = $1 AND (state || '') IN ('CREATED', 'SENT', 'ACKED')";
+    tx.execute(sql, &[request.into()]).await
 }

@@ -130,3 +130,23 @@ fn batch_answers_are_due_after_five_workdays() {
     assert_eq!(time::OffsetDateTime::from_unix_timestamp(due / 1000).map(clock::rfc3339).unwrap(), "2017-10-11T17:00:00+08:00");
     assert_eq!(request::due(Within::Time(std::time::Duration::from_secs(7200)), date!(2017 - 09 - 28), 0), 7_200_000);
 }
+
+/// The console said that it was sent again, and nothing left for a bank that had acknowledged its query.
+#[tokio::test]
+async fn a_reminder_reaches_who_has_acknowledged_and_is_sent_once() {
+    fn later(_: &Value) -> Reply {
+        Reply::Acknowledged
+    }
+    let desk = desk().await;
+    authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
+    begin(&desk.books, &ask(json!({})), "operator").await.unwrap();
+    let (street, now) = (Street::new(&[("ICBC", later)]), clock::millis());
+    for (minutes, open, packets) in [(0, 17, 17), (30, 1, 18), (31, 1, 18)] {
+        let at = now + minutes * 60_000;
+        let mut tx = desk.books.store.begin().await.unwrap();
+        assert_eq!(owed::remind(&mut tx, "HD1", at).await.unwrap(), open);
+        tx.commit().await.unwrap();
+        pass(&desk.books, &desk.agreements, &street.providers(), at).await.unwrap();
+        assert_eq!(street.packets(), packets, "{minutes}");
+    }
+}

@@ -15,7 +15,7 @@ use super::super::{
     view::{self, Cell, Form, Health, Input, Page, moment, place, show},
     words::Lang,
 };
-use affairs::exchange::{Subject, roll::Source};
+use affairs::exchange::{Subject, owed, roll::Source};
 use base::{clock, domain::text::mask, error::Fault};
 use hub::role::Right;
 use store::{
@@ -211,9 +211,11 @@ async fn reminded(console: &Console, act: &Act, request: &str) -> Result<(), Fau
         dataset: "asset-query".to_owned(),
         body,
     };
+    let _turn = console.writing.lock().await;
     let mut tx = console.hub.store.begin().await.map_err(failed)?;
-    let sql = format!("UPDATE verification_query SET next_at = $2 WHERE request_no = $1 AND state IN {WAITS} AND next_at > $2");
-    tx.execute(&sql, &[request.into(), clock::millis().into()]).await.map_err(failed)?;
+    if owed::remind(&mut tx, request, clock::millis()).await.map_err(failed)? == 0 {
+        return Err(Fault::new(store::TAKEN, "no answer is awaited any more").hint("open the page again"));
+    }
     chain::note(&console.hub.keys.ledger, &mut tx, super::super::desk::CHAIN, &[entry]).await.map_err(failed)?;
     tx.commit().await.map_err(failed)
 }
