@@ -218,10 +218,10 @@ fn a_header_of_two_lines_keeps_its_upper_names() {
 }
 
 #[test]
-fn twins_are_counted_in_their_order() {
-    let bytes = gb("NO,XM,JE\n1,王伟,1\n2,王伟,1\n1,王 伟,2\n1,王伟,1\n");
+fn twins_are_counted_in_their_order_and_a_repeated_line_is_none() {
+    let bytes = gb("NO,XM,JE\n1,王伟,1\n2,王伟,1\n1,王 伟,2\n1,王伟,1\n1,王伟,2\n1,王伟,3\n");
     let mut rows = csv("columns = ['NO', 'XM']\ntwins = ['NO', 'XM']").rows(Box::new(Cursor::new(bytes))).unwrap();
     let twins: Vec<_> = std::iter::from_fn(|| rows.next()).map(|row| row.unwrap().meta["twin"].as_u64()).collect();
-    assert_eq!(twins, [None, None, Some(1), Some(2)]);
+    assert_eq!(twins, [None, None, Some(1), None, Some(1), Some(2)]);
     assert!(Csv::new(&"columns = ['NO']\ntwins = ['XM']".parse().unwrap()).is_err());
 }

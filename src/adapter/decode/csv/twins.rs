@@ -8,38 +8,54 @@ use serde_json::json;
 use base::domain::text::nfkc;
 use map::data::{Data, Facts, no_facts};
 
-/// Different rows that are remembered of one file, some 50 MB.
+/// Different rows that are remembered of one file, some 70 MB.
 const MOST: usize = 1_000_000;
 
-/// Counts the rows of a file that agree in some columns.
+type Print = [u8; 16];
+
+/// Counts the different rows of a file that agree in some columns.
 pub(super) struct Twins {
     columns: Vec<String>,
-    seen: BTreeMap<[u8; 16], u32>,
+    /// How many there were, by what they agree in.
+    counts: BTreeMap<Print, u32>,
+    /// The place of each among its twins: a line that an export repeats is no further one.
+    places: BTreeMap<Print, u32>,
 }
 
 impl Twins {
     pub fn new(columns: Vec<String>) -> Self {
-        Self { columns, seen: BTreeMap::new() }
+        Self { columns, counts: BTreeMap::new(), places: BTreeMap::new() }
     }
 
     /// The facts of the next row: `twin` is how many like it came before, if any did.
     pub fn facts(&mut self, data: &Data) -> Facts {
-        if self.columns.is_empty() {
-            return no_facts();
-        }
-        let mut hash = Md5::new();
-        for column in &self.columns {
-            hash.update(nfkc(data.text(column).unwrap_or_default()).as_bytes());
-            hash.update(b"\0");
-        }
-        let key: [u8; 16] = hash.finalize().into();
-        if let Some(before) = self.seen.get_mut(&key) {
-            *before += 1;
-            return json!({ "twin": *before }).into();
-        }
-        if self.seen.len() < MOST {
-            self.seen.insert(key, 0);
-        }
-        no_facts()
+        let place = if self.columns.is_empty() { 0 } else { self.place(data) };
+        if place == 0 { no_facts() } else { json!({ "twin": place }).into() }
     }
+
+    fn place(&mut self, data: &Data) -> u32 {
+        let whole = data.cells().map(|cells| print(cells.texts().iter())).unwrap_or_default();
+        if let Some(place) = self.places.get(&whole) {
+            return *place;
+        }
+        let shared = print(self.columns.iter().map(|column| data.text(column)));
+        let place = self.counts.get(&shared).copied().unwrap_or_default();
+        let has_room = self.places.len() < MOST;
+        if has_room {
+            self.places.insert(whole, place);
+        }
+        if has_room || place > 0 {
+            self.counts.insert(shared, place.saturating_add(1));
+        }
+        place
+    }
+}
+
+fn print<'a>(texts: impl Iterator<Item = Option<&'a str>>) -> Print {
+    let mut hash = Md5::new();
+    for text in texts {
+        hash.update(nfkc(text.unwrap_or_default()).as_bytes());
+        hash.update(b"\0");
+    }
+    hash.finalize().into()
 }
