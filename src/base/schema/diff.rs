@@ -106,8 +106,9 @@ fn schema(old: &Value, new: &Value, pointer: &str, changes: &mut Vec<Change>) {
     values(old, new, &mut note);
     bounds(old, new, &mut note);
     closed(old, new, &mut note);
-    // Without its exception it takes all that it took.
-    let is_lifted = old.contains_key("not") && !new.contains_key("not");
+    // Without its exception a value only has a wider range. That of an object says which fields go together: receivers rely on it.
+    let is_value = matches!(old.get("type").and_then(Value::as_str), Some("string" | "integer" | "number"));
+    let is_lifted = is_value && old.contains_key("not") && !new.contains_key("not");
     if is_lifted {
         note(ChangeKind::ValuesWidened);
     }
@@ -302,11 +303,13 @@ mod tests {
     }
 
     #[test]
-    fn an_exception_may_go_and_may_not_come() {
-        let (with, without) = (json!({"not": {"pattern": "00$"}}), json!({}));
-        let kinds = |old, new| diff(old, new).iter().map(|change| change.kind).collect::<Vec<_>>();
+    fn an_exception_may_go_from_a_value_and_may_not_come() {
+        let (with, without) = (json!({"type": "string", "not": {"pattern": "00$"}}), json!({"type": "string"}));
+        let kinds = |old: &Value, new: &Value| diff(old, new).iter().map(|change| change.kind).collect::<Vec<_>>();
         assert_eq!(kinds(&with, &without), [ChangeKind::ValuesWidened]);
         assert_eq!(kinds(&without, &with), [ChangeKind::CombinationChanged]);
+        let either = json!({"type": "object", "not": {"required": ["cash", "goods"]}});
+        assert_eq!(kinds(&either, &json!({"type": "object"})), [ChangeKind::CombinationChanged]);
     }
 
     #[test]
