@@ -14,6 +14,7 @@ use base::{
     envelope::{ContentHash, Dataset, Event, EventId, System},
     error::{Code, Fault},
     govern::agreement::{Agreement, When},
+    schema::SchemaRegistry,
 };
 use bus::Message;
 
@@ -158,8 +159,15 @@ fn example(hub: &Hub, agreement: &Agreement, codes: &[String]) -> Option<Value> 
     Some(record)
 }
 
+/// The lowest version that takes a record, else the highest: a later one travels only where an adapter asks for it.
+fn version(registry: &SchemaRegistry, dataset: &str, record: &Value) -> Option<String> {
+    let versions = registry.versions(&Dataset::from(dataset));
+    let fitting = versions.iter().find(|schema| schema.validate(record).is_empty());
+    fitting.or_else(|| versions.last()).map(|schema| schema.id())
+}
+
 fn event(hub: &Hub, agreement: &Agreement, record: Value, name: &str) -> Event {
-    let schema = hub.registry.latest(&Dataset::from(agreement.dataset.as_str())).map(|schema| schema.id());
+    let schema = version(&hub.registry, &agreement.dataset, &record);
     let content = ContentHash::of(&record);
     let id = EventId::derive(&System::from("sandbox"), &agreement.dataset, name, &content, 1);
     let division = record["division_code"].as_str().filter(|code| code.starts_with("22")).unwrap_or("220102003001").to_owned();
@@ -168,5 +176,24 @@ fn event(hub: &Hub, agreement: &Agreement, record: Value, name: &str) -> Event {
         dataschema: schema.unwrap_or_default(),
         division,
         ..Event::new("sandbox", id, &agreement.dataset, record)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, path::Path, sync::Arc};
+
+    use super::*;
+
+    /// A partner saw version 2 in the sandbox, and version 1 from the hub.
+    #[test]
+    fn an_example_travels_as_the_lowest_version_that_takes_it() {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../schemas");
+        let registry = SchemaRegistry::load(&folder, Arc::new(|_: &str, _: &str| Some(true))).unwrap();
+        for (name, major) in [("marriage", 1), ("office-of-a-prefecture", 2)] {
+            let text = fs::read(folder.join(format!("marriage-registration/examples/valid/{name}.json"))).unwrap();
+            let found = version(&registry, "marriage-registration", &serde_json::from_slice(&text).unwrap());
+            assert_eq!(found, Some(format!("marriage-registration/v{major}")));
+        }
     }
 }
