@@ -185,7 +185,8 @@ async fn sheet(console: &Console, viewer: &Viewer, request: &str) -> Result<Page
     if !viewer.may(Right::Decide) || asked.values().all(|one| one.waiting == 0) {
         return Ok(page);
     }
-    let caption = lang.t("催办：立即再次发送未答复的查询", "Remind: what was not answered is sent again now");
+    let caption =
+        lang.t("催办：通过接口或文件再次发送未答复的查询", "Remind: what was not answered is sent again, by call or file");
     Ok(page.with(Form::post(caption, format!("/console/checks/{request}"), vec![Input::reason(lang)], lang.t("催办", "Remind"))))
 }
 
