@@ -5,11 +5,19 @@ use std::process::ExitCode;
 use super::{Global, output};
 
 pub(super) async fn run(global: &Global) -> anyhow::Result<ExitCode> {
-    let (_, store) = global.store().await?;
+    let (config, store) = global.store().await?;
     store.migrate().await.map_err(|error| error.fault())?;
     let moved = store::restored::note(&store).await.map_err(|error| error.fault())?;
     output::say!(
         "cursors of mailboxes and numbers of today's files go on beyond any that partners know; {moved} deliveries wait in mailboxes"
     );
+    // Only now: who puts the right file in its place and starts the hub must not find the cursors left behind.
+    if config.key_file().exists() {
+        let hint =
+            "put the key file of the copy's time in its place: after a change of keys, the `keys.until-….toml` of that change";
+        super::keys_of(&config, &store).await.map_err(|fault| fault.hint(hint))?;
+    } else {
+        output::remark(format_args!("there is no key file here: `civilhub doctor` beside it says whether it fits the copy"));
+    }
     Ok(ExitCode::SUCCESS)
 }
