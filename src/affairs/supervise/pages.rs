@@ -1,7 +1,10 @@
 //! All facts, page by page: those of persons, then those that name nobody.
 
 use base::clock;
-use store::{Arg, Error, Store, facts::look_again};
+use store::{
+    Arg, Error, Store,
+    facts::{hold, look_again},
+};
 
 const SIZE: i64 = 400;
 /// Each answers where it has come to, and whom or what to look at.
@@ -42,6 +45,7 @@ impl Page {
     pub async fn make_due(&self, store: &Store) -> Result<(), Error> {
         let mut tx = store.begin().await?;
         look_again(&mut tx, self.persons.iter().collect()).await?;
+        hold(&mut tx, self.objects.iter().collect()).await?;
         tx.execute(DUE, &[Arg::rows(&self.objects), clock::millis().into()]).await?;
         tx.commit().await
     }

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 pub use field::{FIELDS, fields_of};
 
-use crate::{Arg, Error, Rows, Tx};
+use crate::{Arg, Backend, Error, Rows, Tx};
 use base::{
     clock,
     config::keys::Keys,
@@ -114,6 +114,20 @@ const LOSE_LINKS: &str = "UPDATE fact_link SET gone = 1 WHERE gone = 0 AND objec
      AND object_id || '/' || kind || '/' || value NOT IN \
      (SELECT (value ->> 0) || '/' || (value ->> 1) || '/' || (value ->> 2) FROM {rows})";
 
+/// On PostgreSQL all who wait for facts lock them in the order of their ids' bytes: else two would each hold what the other needs next.
+const IN_ORDER: &str = r#"ORDER BY object_id COLLATE "C" FOR NO KEY UPDATE"#;
+
+/// Locks the facts that the rows begin with, before statements that would lock them in an order of their own.
+///
+/// # Errors
+/// When the store fails.
+pub async fn hold(tx: &mut Tx, objects: Rows) -> Result<(), Error> {
+    if objects.is_empty() || tx.backend() != Backend::Postgres {
+        return Ok(());
+    }
+    tx.put(format!("SELECT 1 FROM fact WHERE object_id IN (SELECT value ->> 0 FROM {{rows}}) {IN_ORDER}"), [objects.into()]).await
+}
+
 /// Stores the facts of a batch. Of one object the last word holds.
 ///
 /// # Errors
@@ -132,6 +146,8 @@ pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[impl Borrow<Fact> + Sync])
     let at = clock::millis();
     let gone: Rows = last.values().filter(|fact| fact.deleted).map(|fact| &fact.object_id).collect();
     if !gone.is_empty() {
+        // Two statements, each in its order, are in none together.
+        hold(tx, last.values().filter(|fact| fact.deleted || !fact.is_first).map(|fact| &fact.object_id).collect()).await?;
         // What is deleted keeps its links: an account that was paid to is still the dead person's.
         let sql = "UPDATE fact SET deleted = 1, due = $2 WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
         tx.put(sql, [gone.into(), at.into()]).await?;
@@ -155,9 +171,14 @@ pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[impl Borrow<Fact> + Sync])
 /// # Errors
 /// When the store fails.
 pub async fn look_again(tx: &mut Tx, persons: Rows) -> Result<(), Error> {
-    let sql = "UPDATE fact SET due = $2 WHERE object_id IN (SELECT l.object_id FROM (SELECT value ->> 0 AS k FROM {rows} \
+    let named = "SELECT l.object_id FROM (SELECT value ->> 0 AS k FROM {rows} \
                UNION SELECT r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 0) n \
-               CROSS JOIN fact_link l WHERE l.kind = 'person' AND l.value = n.k)";
+               CROSS JOIN fact_link l WHERE l.kind = 'person' AND l.value = n.k";
+    let objects = match tx.backend() {
+        Backend::Sqlite => named.to_owned(),
+        Backend::Postgres => format!("SELECT object_id FROM fact WHERE object_id IN ({named}) {IN_ORDER}"),
+    };
+    let sql = format!("UPDATE fact SET due = $2 WHERE object_id IN ({objects})");
     if persons.is_empty() { Ok(()) } else { tx.put(sql, [persons.into(), clock::millis().into()]).await }
 }
 

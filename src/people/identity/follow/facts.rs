@@ -34,6 +34,7 @@ pub(super) async fn follow(tx: &mut Tx, keys: &IdentityKeys, two: &Two<'_>, turn
             bodies.push((object, fact.str(1), body));
         }
     }
+    store::facts::hold(tx, bodies.clone()).await?;
     write::over(tx, BODIES, bodies, &[]).await?;
     write::over(tx, LINK, left.into_iter().collect(), &[Arg::Int(1)]).await?;
     write::over(tx, LINK, taken.into_iter().collect(), &[Arg::Int(0)]).await?;
