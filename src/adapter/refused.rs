@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use base::envelope::{Occurrence, System};
+use base::{
+    clock,
+    envelope::{Occurrence, System},
+};
 use store::{
     Error, Tx,
     dead::json_ids,
@@ -49,9 +52,9 @@ pub fn earlier(origin: &str) -> Vec<String> {
 /// Closes the letters of rows that are good now: they are not counted as refused any more. Returns how many, and the ledger's
 /// rows about them.
 pub async fn close(tx: &mut Tx, system: &System, ids: impl Iterator<Item = &str>, why: &str) -> Result<Vec<Entry>, Error> {
-    let sql = "UPDATE dead SET state = 'replayed', note = $2 WHERE id IN (SELECT value ->> 0 FROM {rows}) \
+    let sql = "UPDATE dead SET state = 'replayed', note = $2, settled_at = $3 WHERE id IN (SELECT value ->> 0 FROM {rows}) \
                AND state = 'rejected' AND stage IN ('decode', 'map') RETURNING id, bookdate, dataset, stage";
-    let closed = tx.read(sql, &[json_ids(ids).into(), why.into()]).await?;
+    let closed = tx.read(sql, &[json_ids(ids).into(), why.into(), clock::millis().into()]).await?;
     let mut days: BTreeMap<String, i64> = BTreeMap::new();
     for row in &closed {
         *days.entry(row.text(1)).or_default() += 1;

@@ -108,6 +108,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             let (filter, reason) =
                 confirmed(&store, decision, "('parked', 'rejected') AND stage IN ('route', 'deliver')").await?;
             control::taken_up(&config, &store, &keys).await?;
+            store.migrate().await.map_err(|error| error.fault())?;
             let count = replay::request(&store, keys.ledger, &filter, &reason).await.map_err(|error| error.fault())?;
             output::say!(
                 "{count} dead letters are on their way; a running hub sends them, `civilhub dead stop` takes back the rest"
@@ -116,6 +117,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         }
         Command::Discard(decision) => {
             let (filter, reason) = confirmed(&store, decision, "('parked', 'rejected')").await?;
+            store.migrate().await.map_err(|error| error.fault())?;
             let count = replay::discard(&store, keys.ledger, &filter, &reason).await.map_err(|error| error.fault())?;
             output::say!("{count} dead letters are given up");
             Ok(ExitCode::SUCCESS)

@@ -68,11 +68,16 @@ fn before(age: Duration) -> i64 {
     clock::millis() - i64::try_from(age.as_millis()).unwrap_or(i64::MAX / 2)
 }
 
-/// Of a row that was given up the books must go on knowing, and a delivery would be taken for one that its queue has lost; what they said goes.
-async fn forget_letters(store: &Store, before: i64) -> Result<(), Error> {
-    let gone = "DELETE FROM dead WHERE id IN (SELECT id FROM dead WHERE at < $1 \
+/// One go, for letters that were settled before a moment; where that was not noted, filed. Of a row that was given up the books must go on
+/// knowing, and a delivery would be taken for one that its queue has lost; what they said goes.
+///
+/// # Errors
+/// The store failed.
+pub async fn forget_letters(store: &Store, before: i64) -> Result<(), Error> {
+    let gone = "DELETE FROM dead WHERE id IN (SELECT id FROM dead WHERE at < $1 AND settled_at < $1 \
                 AND (state = 'replayed' OR state = 'discarded' AND stage NOT IN ('decode', 'map', 'deliver')) LIMIT 1000)";
-    let emptied = "UPDATE dead SET body = '' WHERE id IN (SELECT id FROM dead WHERE at < $1 AND state = 'discarded' AND body <> '' LIMIT 1000)";
+    let emptied = "UPDATE dead SET body = '' WHERE id IN (SELECT id FROM dead WHERE at < $1 AND settled_at < $1 \
+                   AND state = 'discarded' AND body <> '' LIMIT 1000)";
     for sql in [gone, emptied] {
         while store.write(sql, &[before.into()]).await? > 0 {}
     }

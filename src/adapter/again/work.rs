@@ -199,9 +199,9 @@ async fn replace(tx: &mut Tx, letters: &[String], days: &mut Days) -> Result<Vec
     if letters.is_empty() {
         return Ok(Vec::new());
     }
-    let sql = "UPDATE dead SET state = 'replayed', note = $2 WHERE id IN (SELECT value ->> 0 FROM {rows}) AND state = 'rejected' AND stage = 'route' \
-               RETURNING event_id, system, bookdate, dataset, occurrence";
-    let closed = tx.read(sql, &[json_ids(letters.iter().map(String::as_str)).into(), WHY.into()]).await?;
+    let sql = "UPDATE dead SET state = 'replayed', note = $2, settled_at = $3 WHERE id IN (SELECT value ->> 0 FROM {rows}) \
+               AND state = 'rejected' AND stage = 'route' RETURNING event_id, system, bookdate, dataset, occurrence";
+    let closed = tx.read(sql, &[json_ids(letters.iter().map(String::as_str)).into(), WHY.into(), clock::millis().into()]).await?;
     let occurrences: Vec<String> = closed.iter().map(|row| row.text(4)).collect();
     let sql =
         "DELETE FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND state = 'rejected' RETURNING bookdate";

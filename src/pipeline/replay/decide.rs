@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use ed25519_dalek::SigningKey;
 
 use super::{BACK, RETURNING, add_parked, entry, follow, per_occurrence};
-use base::telemetry::log::blank_numbers;
+use base::{clock, telemetry::log::blank_numbers};
 use store::{
     Arg, Error, Row, Store, Tx,
     dead::Filter,
@@ -93,6 +93,6 @@ async fn oldest_first(store: &Store, condition: &str, args: &[Arg]) -> Result<Ve
 }
 
 async fn mark(tx: &mut Tx, ids: &[String], state: &str, reason: &str) -> Result<Vec<Row>, Error> {
-    let sql = format!("UPDATE dead SET state = $2, note = $3 WHERE {THESE} AND {OPEN} {RETURNING}");
-    tx.read(&sql, &[Arg::rows(ids), state.into(), reason.into()]).await
+    let sql = format!("UPDATE dead SET state = $2, note = $3, settled_at = $4 WHERE {THESE} AND {OPEN} {RETURNING}");
+    tx.read(&sql, &[Arg::rows(ids), state.into(), reason.into(), clock::millis().into()]).await
 }

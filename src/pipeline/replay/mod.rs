@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use base::{
+    clock,
     config::keys::Keys,
     envelope::{Event, EventId, Occurrence, SubscriptionId},
     telemetry::{record, stage::Stage},
@@ -61,9 +62,9 @@ fn per_occurrence<'a>(rows: impl Iterator<Item = &'a Row>) -> Arg {
 
 /// Closes letters that have gone through.
 pub async fn through(tx: &mut Tx, ids: impl Iterator<Item = &str>) -> Result<(), Error> {
-    let sql =
-        "UPDATE dead SET state = 'replayed' WHERE state IN ('replaying', 'underway') AND id IN (SELECT value ->> 0 FROM {rows})";
-    tx.execute(sql, &[json_ids(ids).into()]).await?;
+    let sql = "UPDATE dead SET state = 'replayed', settled_at = $2 WHERE state IN ('replaying', 'underway') \
+               AND id IN (SELECT value ->> 0 FROM {rows})";
+    tx.execute(sql, &[json_ids(ids).into(), clock::millis().into()]).await?;
     Ok(())
 }
 

@@ -2,9 +2,13 @@
 
 use std::time::Duration;
 
-use base::clock;
-use hub::{expiry::forget, retention::forget_files};
-use store::{Arg, Backend};
+use base::{clock, config::keys::Keys};
+use hub::{
+    expiry::forget,
+    retention::{forget_files, forget_letters},
+};
+use pipeline::replay;
+use store::{Arg, Backend, dead::Filter};
 use tokio_util::sync::CancellationToken;
 
 use super::{Db, count, on_both};
@@ -18,6 +22,7 @@ on_both! {
     ids_of_pushes_stay_thirty_days
     files_that_a_partner_has_fetched_go_but_for_the_last
     a_refused_file_goes_when_its_letter_is_closed
+    the_time_of_a_letter_begins_when_it_is_settled
 }
 
 /// They went in one statement, which read all copies each minute and had to end within thirty seconds.
@@ -72,6 +77,25 @@ async fn a_refused_file_goes_when_its_letter_is_closed(db: Db) {
     assert_eq!(gone().await, 0);
     store.write("UPDATE dead SET state = 'discarded'", &[]).await.unwrap();
     assert_eq!(gone().await, 1);
+}
+
+/// One that had waited for longer than letters stay went within an hour of the decision.
+async fn the_time_of_a_letter_begins_when_it_is_settled(db: Db) {
+    let store = db.open().await;
+    let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, \
+               faults, body, at, note, place) SELECT value ->> 0, value ->> 1, value ->> 2, '', '', '', '', 'tekun', '', '', '', '[]', 'x', 1, '', 0 \
+               FROM {rows}";
+    let letters =
+        [("a", "underway", "route"), ("b", "rejected", "route"), ("c", "rejected", "map"), ("old", "replayed", "route")];
+    store.write(sql, &[Arg::rows(letters)]).await.unwrap();
+    let mut tx = store.begin().await.unwrap();
+    replay::through(&mut tx, ["a"].into_iter()).await.unwrap();
+    tx.commit().await.unwrap();
+    assert_eq!(replay::discard(&store, Keys::dry_run().ledger, &Filter::default(), "of no use").await.unwrap(), 2);
+    for (before, left) in [(clock::millis() - DAY, 3), (clock::millis() + DAY, 0)] {
+        forget_letters(&store, before).await.unwrap();
+        assert_eq!(count(&store, "SELECT COUNT(*) FROM dead WHERE body <> ''").await, left);
+    }
 }
 
 async fn ids_of_pushes_stay_thirty_days(db: Db) {

@@ -1,0 +1,2 @@
+-- When a dead letter was last replayed or discarded; 0 if that was not noted.
+ALTER TABLE dead ADD COLUMN settled_at BIGINT NOT NULL DEFAULT 0;
