@@ -84,9 +84,10 @@ impl Error {
             Self::Blocked(_) => {
                 (BLOCKED, "give the broker memory or disk (`rabbitmqctl status` names the alarm); the hub goes on by itself")
             }
-            Self::Queue(_) => {
-                (QUEUE_REFUSES, "take `max-length` and `max-length-bytes` out of the broker's policies, or start its nodes")
-            }
+            Self::Queue(_) => (
+                QUEUE_REFUSES,
+                "take `max-length` and `max-length-bytes` out of the broker's policies, or start its nodes; do not purge the queue",
+            ),
             Self::Damaged(_) => (DAMAGED, "look at the disk; `civilhub serve` goes on with what is whole"),
             Self::Storage(_) => (STORAGE, "check space and permissions of the data folder; one process may use it at a time"),
         };

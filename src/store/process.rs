@@ -97,6 +97,27 @@ pub async fn beat(tx: &mut Tx, process: &Process) -> Result<(), Error> {
     tx.execute(&sql, &args).await.map(drop)
 }
 
+/// Says which queues refuse what a process publishes; empty if none does. No broker tells that to anybody else.
+pub async fn refused(tx: &mut Tx, id: &str, queues: &str) -> Result<(), Error> {
+    tx.execute("UPDATE process SET refused_by = $2 WHERE id = $1 AND refused_by <> $2", &[id.into(), queues.into()])
+        .await
+        .map(drop)
+}
+
+/// What living processes have said so, from outside as in [`look`].
+///
+/// # Errors
+/// Why the database cannot be used.
+pub async fn refusals(url: &str, limit: Duration) -> Result<Vec<String>, Trouble> {
+    let since = format!("{} - {SILENT_MS}", now(backend_of(url)));
+    let sql = format!("SELECT DISTINCT refused_by FROM process WHERE refused_by <> '' AND ended = 0 AND seen_at > {since}");
+    Ok(health::ask(url, sql, limit).await?.into_iter().map(|row| Row(row).text(0)).collect())
+}
+
+fn backend_of(url: &str) -> Backend {
+    if url.starts_with("postgres") { Backend::Postgres } else { Backend::Sqlite }
+}
+
 /// Forgets processes that have not been heard for a day.
 pub async fn forget(store: &Store) -> Result<u64, Error> {
     let sql = format!("DELETE FROM process WHERE seen_at < {} - $1", now(store.backend()));
@@ -140,8 +161,7 @@ pub async fn list_in(tx: &mut Tx) -> Result<Vec<Process>, Error> {
 /// # Errors
 /// Why the database cannot be used.
 pub async fn look(url: &str, limit: Duration) -> Result<Vec<Process>, Trouble> {
-    let backend = if url.starts_with("postgres") { Backend::Postgres } else { Backend::Sqlite };
-    let rows = health::ask(url, query(backend), limit).await?;
+    let rows = health::ask(url, query(backend_of(url)), limit).await?;
     Ok(rows.into_iter().map(|row| read(&Row(row))).collect())
 }
 

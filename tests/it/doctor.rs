@@ -240,7 +240,7 @@ async fn a_gap_in_the_books_of_the_last_days_is_told() {
     assert!(told.len() == 1 && told[0]["code"] == "CH-8277" && text.contains("6 records of `funeral`"), "{text}");
     assert!(text.contains("`message-ttl` or `expires`"), "{text}");
     // What waited on the bus of a hub that was killed was called lost.
-    site.sql("DELETE FROM process; INSERT INTO process VALUES ('a', 'all', 'host', 1, '0', '[]', '{}', '{}', 0, 1, 1, 0)");
+    site.sql("DELETE FROM process; INSERT INTO process VALUES ('a', 'all', 'host', 1, '0', '[]', '{}', '{}', 0, 1, 1, 0, '')");
     let (_, _, text) = site.doctor(&[]).await;
     assert!(!text.contains("CH-8277"), "{text}");
 }

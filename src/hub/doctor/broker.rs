@@ -42,7 +42,14 @@ pub(super) fn check(config: &Config, queues: &[Queue], pre: bool) -> Vec<Check> 
         return vec![Check::new(Broker, "the broker", 5, std::future::ready(fine))];
     }
     let (url, prefix, queues) = (config.bus.url.clone(), config.bus.prefix.clone(), queues.to_vec());
-    let mut checks = vec![Check::new(Broker, "the broker", 40, async move { look(&url, &prefix, &queues, pre).await })];
+    let store = (!pre).then(|| config.store_url());
+    let mut checks = vec![Check::new(Broker, "the broker", 40, async move {
+        let (mut seen, refusing) =
+            tokio::join!(Box::pin(look(&url, &prefix, &queues, pre)), Box::pin(refusing(store.as_deref())));
+        seen.findings.retain(|finding| refusing.is_empty() || finding.status != Status::Ok);
+        seen.findings.extend(refusing);
+        seen
+    })];
     if !servers::has_bare_password(&config.bus.url) {
         checks.extend(servers::each(&config.bus.url).iter().filter_map(|url| certificate(url)));
     }
@@ -77,6 +84,14 @@ async fn look(url: &str, prefix: &str, queues: &[Queue], pre: bool) -> Seen {
         findings.push(Finding::fail(Broker, NO_CONNECTION, message, bus::RAISE_LIMIT));
     }
     findings.into()
+}
+
+/// Queues that hold up the hub, as its processes have told the store: trying one would put a message before its receiver.
+async fn refusing(store: Option<&str>) -> Vec<Finding> {
+    let Some(url) = store else { return Vec::new() };
+    // That the store cannot be reached is another check's finding.
+    let told = store::process::refusals(url, LIMIT).await.unwrap_or_default();
+    told.into_iter().map(|queues| Finding::fault(Broker, &bus::Error::Queue(queues).fault())).collect()
 }
 
 /// What is said of a node that serves. Before the hub is installed its queues need not be there.

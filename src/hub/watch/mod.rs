@@ -148,9 +148,10 @@ impl Watch {
         // First what has left, then what is inside: what leaves between the two is missed once and not counted twice.
         let departures = hub.departures.take();
         let depths = timeout(LIMIT, own_depths(&hub)).await.unwrap_or_default();
-        let takes = timeout(LIMIT, hub.bus.takes_messages()).await.is_ok_and(|taken| taken.is_ok());
-        record::dependency("bus", takes && depths.len() == hub.queues().len());
-        let noted = self.note(&depths, &departures).await;
+        let takes = timeout(LIMIT, hub.bus.takes_messages()).await;
+        record::dependency("bus", matches!(takes, Ok(Ok(()))) && depths.len() == hub.queues().len());
+        let refusing = if let Ok(Err(bus::Error::Queue(queues))) = takes { queues } else { String::new() };
+        let noted = self.note(&depths, &departures, &refusing).await;
         record::dependency("store", noted.is_ok());
         match noted {
             Ok(rows) => rows.iter().for_each(|row| self.show(row)),
@@ -162,11 +163,17 @@ impl Watch {
     }
 
     /// Writes what was seen; the answer has, for each queue, what all processes together know of it.
-    async fn note(&mut self, depths: &BTreeMap<String, Depth>, left: &BTreeMap<String, u64>) -> Result<Vec<Row>, Error> {
+    async fn note(
+        &mut self,
+        depths: &BTreeMap<String, Depth>,
+        left: &BTreeMap<String, u64>,
+        refusing: &str,
+    ) -> Result<Vec<Row>, Error> {
         let held = depths.iter().filter(|(_, depth)| depth.unsettled > 0);
         self.me.held = held.map(|(queue, depth)| (queue.clone(), depth.unsettled)).collect();
         let mut tx = self.hub.store.begin().await?;
         process::beat(&mut tx, &self.me).await?;
+        process::refused(&mut tx, &self.me.id, refusing).await?;
         let processes = process::list_in(&mut tx).await?;
         let known = tx.read("SELECT queue, messages FROM queue_depth", &[]).await?;
         let known = known.iter().map(|row| (row.text(0), u64::try_from(row.int(1)).unwrap_or_default())).collect();

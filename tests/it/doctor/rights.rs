@@ -154,6 +154,7 @@ async fn a_broker_that_takes_only_small_messages_and_a_user_who_may_not_write_or
     assert!(code == Some(0) && findings.iter().any(|finding| finding["code"] == "CH-8222"), "{text}");
     assert!(findings.iter().any(|finding| finding["code"] == "CH-8215"), "one warning hid the other: {text}");
     the_bus_names_the_limits(&broker).await;
+    a_full_queue_is_told(&site).await;
     broker.ctl(&["set_vhost_limits", "-p", "/", r#"{"max-queues":3}"#]).await;
     let (code, findings, text) = site.doctor(&["--pre"]).await;
     assert!(code == Some(1) && findings.iter().any(|finding| finding["code"] == "CH-8223"), "{text}");
@@ -179,4 +180,22 @@ async fn the_bus_names_the_limits(broker: &Broker) {
     let fault = bus.takes_messages().await.unwrap_err().fault();
     assert!(fault.code == bus::QUEUE_REFUSES && fault.to_string().contains("`deliver.bank`"), "{fault}");
     bus.close().await;
+}
+
+/// The broker was called fine while one partner's queue held up all others.
+async fn a_full_queue_is_told(site: &Site) {
+    let store = Store::open(&format!("sqlite://{}", site.data().join("hub.db").display())).await.unwrap();
+    let mut tx = store.begin().await.unwrap();
+    for (id, queues) in [("lives", "`deliver.bank`"), ("died", "`deliver.police`")] {
+        process::beat(&mut tx, &Process { id: id.to_owned(), role: "all".to_owned(), ..Process::default() }).await.unwrap();
+        process::refused(&mut tx, id, queues).await.unwrap();
+    }
+    // However long the doctor takes to start.
+    tx.execute("UPDATE process SET seen_at = CASE id WHEN 'lives' THEN seen_at + 600000 ELSE 1 END", &[]).await.unwrap();
+    tx.commit().await.unwrap();
+    let (code, findings, text) = site.doctor(&[]).await;
+    assert!(code == Some(1) && findings.iter().any(|finding| finding["code"] == "CH-7007"), "{text}");
+    assert!(text.contains("`deliver.bank`") && text.contains("max-length") && !text.contains("deliver.police"), "{text}");
+    store.write("DELETE FROM process", &[]).await.unwrap();
+    store.close().await;
 }
