@@ -27,7 +27,7 @@ impl Journal {
         paths.filter(|path| path.extension().is_some_and(|end| end == "jnl")).filter_map(|path| Self::at(path).ok()).collect()
     }
 
-    fn at(path: PathBuf) -> io::Result<Self> {
+    pub(super) fn at(path: PathBuf) -> io::Result<Self> {
         let mut file = File::open(&path)?;
         let mut written = file.metadata()?.len();
         while written > 0 {
@@ -44,6 +44,11 @@ impl Journal {
         }
         let is_committed = before(&mut file, written, COMMITTED.len() as u64)? == COMMITTED;
         Ok(Self { path, written, is_committed })
+    }
+
+    /// Copies what was written.
+    pub(super) fn copy(&self, to: &Path) -> io::Result<()> {
+        io::copy(&mut File::open(&self.path)?.take(self.written), &mut File::create(to)?).map(drop)
     }
 
     /// Bytes that were written and are there no more. A journal that is gone is in the tables.

@@ -166,7 +166,7 @@ mod tests {
 
         let bus = Lasting::open(&folder).unwrap();
         let (mut ids, began) = (std::collections::BTreeSet::new(), std::time::Instant::now());
-        while ids.len() < COUNT * 99 / 100 && began.elapsed() < Duration::from_secs(60) {
+        while ids.len() < COUNT && began.elapsed() < Duration::from_secs(60) {
             // Found out in the middle, it ends; what it had goes out again.
             let Ok(mut consumer) = bus.consume(&Queue::Deliver("bank".into()), 20_000).await else { continue };
             while let Ok(some) = consumer.next(1_000, Duration::from_millis(300)).await {
@@ -176,7 +176,7 @@ mod tests {
                 ids.extend(some.into_iter().map(|message| message.id));
             }
         }
-        assert!((COUNT * 99 / 100..COUNT).contains(&ids.len()), "{} of {COUNT}", ids.len());
+        assert_eq!(ids.len(), COUNT, "the journal has what the table has lost");
         bus.close().await;
         let aside = std::fs::read_dir(data.path()).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
         assert_eq!(aside.filter(|name| name.starts_with("bus.damaged-")).count(), 1, "it is kept for who wants to look");
@@ -198,12 +198,32 @@ mod tests {
         bus.close().await;
     }
 
+    /// All was lost, or the hub did not start, though the journal had every message.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_file_beside_the_journal_that_is_damaged_or_gone_costs_nothing() {
+        let files = ["version", "keyspaces/0/current", "keyspaces/0/tables/0", "keyspaces/1/current", "keyspaces/1/v0"];
+        for (file, is_gone) in files.into_iter().flat_map(|file| [(file, false), (file, true)]) {
+            let data = tempfile::tempdir().unwrap();
+            let folder = data.path().join("bus");
+            filled(&folder, 500).await;
+            std::fs::remove_file(folder.join(file)).unwrap();
+            if !is_gone {
+                std::fs::write(folder.join(file), "?").unwrap();
+            }
+            let bus = Lasting::open(&folder).unwrap();
+            assert_eq!(bus.depth(&Queue::Deliver("bank".into())).await.unwrap().ready, 500, "{file}, gone: {is_gone}");
+            bus.close().await;
+            assert_eq!(std::fs::read_dir(data.path()).unwrap().count(), 2, "the new folder and the old one");
+        }
+    }
+
     #[tokio::test(flavor = "multi_thread")]
     async fn a_folder_that_does_not_open_any_more_stops_nobody() {
         let data = tempfile::tempdir().unwrap();
         let folder = data.path().join("bus");
         filled(&folder, 500).await;
         std::fs::write(folder.join("version"), "?").unwrap();
+        std::fs::remove_file(folder.join("0.jnl")).unwrap();
         let bus = Lasting::open(&folder).unwrap();
         bus.declare(&Topology { partitions: 1, subscriptions: vec!["bank".into()] }).await.unwrap();
         assert_eq!(bus.depth(&Queue::Deliver("bank".into())).await.unwrap(), Depth::default());

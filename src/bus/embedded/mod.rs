@@ -23,6 +23,7 @@ mod layout;
 mod left;
 mod queue;
 mod registry;
+mod remains;
 mod run;
 mod salvage;
 mod storage;

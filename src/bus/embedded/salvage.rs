@@ -4,7 +4,7 @@
 //! read again.
 
 use std::{
-    fs, io,
+    fs,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -13,10 +13,11 @@ use fjall::PersistMode;
 
 use super::{
     EmbeddedBus,
-    journal::{COMMITTED, Journal},
-    layout::{self, PARTITIONS_KEY, QUEUE_PREFIX, QueueRecord},
+    journal::Journal,
+    layout::{self, PARTITIONS_KEY, QueueRecord},
     left::Left,
-    storage::{Storage, failed, run_of},
+    remains::Remains,
+    storage::{Storage, failed},
 };
 use crate::Error;
 use base::clock;
@@ -44,11 +45,12 @@ pub(super) fn open(dir: &Path) -> Result<Arc<EmbeddedBus>, Error> {
 
 /// Puts a new folder with all that is whole in the place of a damaged one, which nobody has open.
 pub(super) fn mend(dir: &Path, reason: &str) -> Result<(), Error> {
-    let fresh = beside(dir, "mending");
-    if fresh.exists() {
-        fs::remove_dir_all(&fresh).map_err(|error| Error::Storage(error.to_string()))?;
-    }
-    let (whole, lost) = copy(dir, &fresh)?;
+    let (fresh, scratch) = (beside(dir, "mending"), beside(dir, "remains"));
+    removed(&fresh)?;
+    removed(&scratch)?;
+    let copied = Remains::of(dir, &scratch).and_then(|remains| copy(&remains, &fresh));
+    removed(&scratch)?;
+    let (whole, lost) = copied?;
     let aside = beside(dir, &format!("damaged-{}", clock::millis()));
     renamed(dir, &aside)?;
     renamed(&fresh, dir)?;
@@ -68,62 +70,36 @@ fn renamed(from: &Path, to: &Path) -> Result<(), Error> {
     fs::rename(from, to).map_err(|error| Error::Storage(format!("`{}`: {error}", from.display())))
 }
 
+fn removed(dir: &Path) -> Result<(), Error> {
+    if dir.exists() { fs::remove_dir_all(dir).map_err(|error| Error::Storage(error.to_string())) } else { Ok(()) }
+}
+
 /// How many messages were whole, and how many were not, if anything tells.
-fn copy(old: &Path, new: &Path) -> Result<(u64, Option<u64>), Error> {
+fn copy(old: &Remains, new: &Path) -> Result<(u64, Option<u64>), Error> {
     let new = Storage::open(new)?;
-    let (old, is_cut) = match Storage::open(old) {
-        Ok(old) => (old, false),
-        Err(Error::Damaged(_)) => match without_the_end(old).map_err(|error| Error::Storage(error.to_string()))? {
-            Some(old) => (old, true),
-            None => return Ok((0, None)),
-        },
-        Err(error) => return Err(error),
-    };
+    let (queues, are_all) = old.queues();
     let (mut whole, mut lost) = (0, 0);
-    for entry in old.messages.prefix(QUEUE_PREFIX) {
-        let Ok((name, value)) = entry.into_inner() else { return Ok((whole, None)) };
-        let Some((record, before)) = QueueRecord::decode(&value) else { continue };
-        let record = QueueRecord { left: runs(&old, &new, &record)?, ..record };
+    for (key, (record, before)) in queues {
+        let record = QueueRecord { left: runs(old, &new, &record)?, ..record };
         let count = record.left.count();
-        new.messages.insert(&*name, record.encode()).map_err(|error| failed(&error))?;
+        new.messages.insert(key, record.encode()).map_err(|error| failed(&error))?;
         whole += count;
         lost += before.saturating_sub(count);
     }
-    if let Ok(Some(partitions)) = old.messages.get(PARTITIONS_KEY) {
+    if let Some(partitions) = old.get(PARTITIONS_KEY) {
         new.messages.insert(PARTITIONS_KEY, partitions).map_err(|error| failed(&error))?;
     }
     new.database.persist(PersistMode::SyncAll).map_err(|error| failed(&error))?;
-    Ok((whole, Some(lost).filter(|_| !is_cut)))
-}
-
-/// One bad commit in the journal keeps the folder from opening: it is opened as it was before that one. The journal stays beside it as
-/// it was found.
-fn without_the_end(dir: &Path) -> io::Result<Option<Storage>> {
-    let files = fs::read_dir(dir)?.filter_map(|entry| Some(entry.ok()?.path()));
-    let number = |path: &PathBuf| path.file_name()?.to_str()?.strip_suffix(".jnl")?.parse::<u64>().ok();
-    let Some(journal) = files.filter(|path| number(path).is_some()).max_by_key(number) else { return Ok(None) };
-    let bytes = fs::read(&journal)?;
-    fs::write(journal.with_extension("found"), &bytes)?;
-    let ends: Vec<usize> = memchr::memmem::find_iter(&bytes, COMMITTED).map(|at| at + COMMITTED.len()).collect();
-    // Further back with each try: a journal has thousands of commits.
-    for dropped in (0..usize::BITS).map(|power| 1_usize << power).take_while(|dropped| dropped / 2 < ends.len()) {
-        let end = ends.len().checked_sub(dropped + 1).map_or(0, |last| ends[last]);
-        fs::write(&journal, &bytes[..end])?;
-        if let Ok(storage) = Storage::open(dir) {
-            return Ok(Some(storage));
-        }
-    }
-    Ok(None)
+    Ok((whole, are_all.then_some(lost)))
 }
 
 /// Copies the runs of a queue and answers what is left in them. Each sequence is asked for by itself: a damaged block ends the reading
 /// of all behind it.
-fn runs(old: &Storage, new: &Storage, record: &QueueRecord) -> Result<Left, Error> {
+fn runs(old: &Remains, new: &Storage, record: &QueueRecord) -> Result<Left, Error> {
     let (mut batch, mut left) = (new.database.batch(), Left::default());
     for last in record.left.first().unwrap_or(record.next)..record.next {
         let key = layout::run_key(record.id, last);
-        let Ok(Some(bytes)) = old.messages.get(key) else { continue };
-        let Some((run, _)) = run_of(last, &bytes) else { continue };
+        let Some((run, bytes)) = old.run(&key, last) else { continue };
         record.left.within(run).for_each(|sequence| left.push(sequence..sequence + 1));
         batch.insert(&new.messages, key.as_slice(), bytes);
         if batch.len() >= COMMIT {

@@ -38,6 +38,9 @@ impl Storage {
     /// Opens the folder, made if missing. Only one process may have it open.
     pub(super) fn open(dir: &Path) -> Result<Self, Error> {
         std::fs::create_dir_all(dir).map_err(|error| Error::Storage(format!("`{}`: {error}", dir.display())))?;
+        if lacks_a_file(dir) {
+            return Err(Error::Damaged(format!("`{}`: a file is missing", dir.display())));
+        }
         let database = Database::builder(dir)
             .cache_size(CACHE_BYTES)
             .max_journaling_size(JOURNAL_BYTES)
@@ -113,6 +116,14 @@ impl Storage {
     }
 }
 
+/// Whether a folder that has been in use lacks a file without which fjall takes it, or a keyspace, for new: it would remove the tables.
+fn lacks_a_file(dir: &Path) -> bool {
+    let within = |part: &str| std::fs::read_dir(dir.join(part)).into_iter().flatten().flatten();
+    let mut needed = within("keyspaces").map(|keyspace| keyspace.path().join("current")).chain([dir.join("version")]);
+    // Keyspace 0 lists the others, each when it is complete.
+    within("keyspaces/0/tables").next().is_some() && needed.any(|file| matches!(file.try_exists(), Ok(false)))
+}
+
 /// Sequences and messages of the run that ends with `last`.
 pub(super) fn run_of(last: u64, bytes: &[u8]) -> Option<(Range<u64>, Vec<Stored>)> {
     let (messages, end) = (run::unpack(bytes)?, last.checked_add(1)?);
@@ -126,10 +137,11 @@ pub(super) fn failed(error: &fjall::Error) -> Error {
 
 /// Whether the disk has something else than what was written to it; a folder of a newer program is not damaged.
 fn is_damage(error: &fjall::Error) -> bool {
-    use std::io::ErrorKind::{InvalidData, NotFound, UnexpectedEof};
+    use std::io::ErrorKind::{InvalidData, InvalidInput, NotFound, UnexpectedEof};
     match error {
         fjall::Error::Io(error) | fjall::Error::Storage(fjall::LsmError::Io(error)) => {
-            matches!(error.kind(), InvalidData | NotFound | UnexpectedEof)
+            // Who looks for the end of a file that was cut short seeks before its start: that is invalid input.
+            matches!(error.kind(), InvalidData | InvalidInput | NotFound | UnexpectedEof)
         }
         fjall::Error::Locked | fjall::Error::Poisoned | fjall::Error::KeyspaceDeleted | fjall::Error::InvalidVersion(Some(_)) => {
             false

@@ -1,0 +1,148 @@
+//! [`Remains`]: what can still be read of a damaged folder. Its tables and its journals each say much of what the other says.
+
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    ops::Range,
+    path::{Path, PathBuf},
+};
+
+use fjall::Slice;
+
+use super::{
+    journal::{COMMITTED, Journal},
+    layout::{QUEUE_PREFIX, QueueRecord},
+    storage::{Storage, run_of},
+};
+use crate::Error;
+
+/// What may be whole in a folder that does not open: all keyspaces, or that of the messages without fjall's list of them.
+const PARTS: [&str; 2] = ["keyspaces", "keyspaces/1"];
+
+/// By their keys: the record of each queue, and how many messages it counts.
+type Queues = BTreeMap<Vec<u8>, (QueueRecord, u64)>;
+
+pub(super) struct Remains {
+    /// The folder with its tables, then its journals alone, as far as they open.
+    readings: Vec<Reading>,
+}
+
+struct Reading {
+    storage: Storage,
+    /// It has every commit that was made, or fails where it has not.
+    is_complete: bool,
+}
+
+impl Remains {
+    /// Opens what opens. What must be changed for it is put together in `scratch`, which the caller removes.
+    pub(super) fn of(dir: &Path, scratch: &Path) -> Result<Self, Error> {
+        let mut tables = opened(dir)?.map(|storage| Reading { storage, is_complete: true });
+        for (number, part) in PARTS.into_iter().enumerate() {
+            if tables.is_none() && dir.join(part).is_dir() {
+                tables = rebuilt(dir, Some(part), &scratch.join(number.to_string()))?;
+            }
+        }
+        // Older journals are removed when the tables have all that they say.
+        let has_first = dir.join("0.jnl").exists();
+        let alone = rebuilt(dir, None, &scratch.join("journals"))?;
+        let alone = alone.map(|reading| Reading { is_complete: reading.is_complete && has_first, ..reading });
+        Ok(Self { readings: tables.into_iter().chain(alone).collect() })
+    }
+
+    /// The queues, and whether these are known to be all and the latest.
+    pub(super) fn queues(&self) -> (Queues, bool) {
+        let mut queues = Queues::new();
+        for Reading { storage, is_complete } in &self.readings {
+            let mut are_all = *is_complete;
+            for entry in storage.messages.prefix(QUEUE_PREFIX) {
+                let Some((key, record)) =
+                    entry.into_inner().ok().and_then(|(key, value)| Some((key, QueueRecord::decode(&value)?)))
+                else {
+                    are_all = false;
+                    break;
+                };
+                queues.entry(key.to_vec()).or_insert(record);
+            }
+            if are_all {
+                return (queues, true);
+            }
+        }
+        (queues, false)
+    }
+
+    /// The value of a key, from the first reading that has it.
+    pub(super) fn get(&self, key: &[u8]) -> Option<Slice> {
+        self.readings.iter().find_map(|reading| reading.storage.messages.get(key).ok()?)
+    }
+
+    /// Sequences and bytes of the run under a key, which ends with `last`.
+    pub(super) fn run(&self, key: &[u8], last: u64) -> Option<(Range<u64>, Slice)> {
+        let bytes = self.get(key)?;
+        Some((run_of(last, &bytes)?.0, bytes))
+    }
+}
+
+/// None if it is damaged.
+fn opened(dir: &Path) -> Result<Option<Storage>, Error> {
+    match Storage::open(dir) {
+        Err(Error::Damaged(_)) => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+/// A new folder with the journals of `old`, and a part of it in the place of its own.
+fn rebuilt(old: &Path, part: Option<&str>, new: &Path) -> Result<Option<Reading>, Error> {
+    let failed = |error: io::Error| Error::Storage(format!("`{}`: {error}", new.display()));
+    drop(Storage::open(new)?);
+    let Some(journal) = furnish(old, part, new).map_err(failed)? else { return Ok(None) };
+    if let Some(storage) = opened(new)? {
+        return Ok(Some(Reading { storage, is_complete: true }));
+    }
+    Ok(without_the_end(new, &journal).map_err(failed)?.map(|storage| Reading { storage, is_complete: false }))
+}
+
+/// Answers the journal that was written last, if there is any.
+fn furnish(old: &Path, part: Option<&str>, new: &Path) -> io::Result<Option<PathBuf>> {
+    if let Some(part) = part {
+        fs::remove_dir_all(new.join(part))?;
+        link(&old.join(part), &new.join(part))?;
+    }
+    fs::remove_file(new.join("0.jnl"))?;
+    let mut journals = BTreeMap::new();
+    for entry in fs::read_dir(old)? {
+        let name = entry?.file_name();
+        if let Some(number) = name.to_str().and_then(|name| name.strip_suffix(".jnl")?.parse::<u64>().ok()) {
+            Journal::at(old.join(&name))?.copy(&new.join(&name))?;
+            journals.insert(number, new.join(&name));
+        }
+    }
+    Ok(journals.into_values().next_back())
+}
+
+/// Tables may be large, and nobody writes into one: they need no room a second time.
+fn link(from: &Path, to: &Path) -> io::Result<()> {
+    if !from.is_dir() {
+        return fs::hard_link(from, to).or_else(|_| fs::copy(from, to).map(drop));
+    }
+    fs::create_dir(to)?;
+    for entry in fs::read_dir(from)? {
+        let name = entry?.file_name();
+        link(&from.join(&name), &to.join(&name))?;
+    }
+    Ok(())
+}
+
+/// One bad commit in the journal keeps the folder from opening: it is opened as it was before that one.
+fn without_the_end(dir: &Path, journal: &Path) -> io::Result<Option<Storage>> {
+    let bytes = fs::read(journal)?;
+    let ends: Vec<usize> = memchr::memmem::find_iter(&bytes, COMMITTED).map(|at| at + COMMITTED.len()).collect();
+    // Further back with each try: a journal has thousands of commits.
+    for dropped in (0..usize::BITS).map(|power| 1_usize << power).take_while(|dropped| dropped / 2 < ends.len()) {
+        let end = ends.len().checked_sub(dropped + 1).map_or(0, |last| ends[last]);
+        fs::write(journal, &bytes[..end])?;
+        if let Ok(storage) = Storage::open(dir) {
+            return Ok(Some(storage));
+        }
+    }
+    Ok(None)
+}
