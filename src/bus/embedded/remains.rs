@@ -12,7 +12,7 @@ use fjall::Slice;
 use super::{
     journal::{COMMITTED, Journal},
     layout::{QUEUE_PREFIX, QueueRecord},
-    storage::{Storage, run_of},
+    storage::{Storage, locked, run_of},
 };
 use crate::Error;
 
@@ -37,6 +37,10 @@ impl Remains {
     /// Opens what opens. What must be changed for it is put together in `scratch`, which the caller removes.
     pub(super) fn of(dir: &Path, scratch: &Path) -> Result<Self, Error> {
         let mut tables = opened(dir)?.map(|storage| Reading { storage, is_complete: true });
+        if tables.is_none() {
+            // Some damage is found before fjall asks for its lock: a hub may be running on the folder.
+            locked(&dir.join("lock"))?;
+        }
         for (number, part) in PARTS.into_iter().enumerate() {
             if tables.is_none() && dir.join(part).is_dir() {
                 tables = rebuilt(dir, Some(part), &scratch.join(number.to_string()))?;

@@ -17,7 +17,7 @@ use super::{
     layout::{self, PARTITIONS_KEY, QueueRecord},
     left::Left,
     remains::Remains,
-    storage::{Storage, failed},
+    storage::{Storage, failed, locked},
 };
 use crate::Error;
 use base::clock;
@@ -43,8 +43,9 @@ pub(super) fn open(dir: &Path) -> Result<Arc<EmbeddedBus>, Error> {
     }
 }
 
-/// Puts a new folder with all that is whole in the place of a damaged one, which nobody has open.
+/// Puts a new folder with all that is whole in the place of a damaged one, unless somebody has it open or does the same.
 pub(super) fn mend(dir: &Path, reason: &str) -> Result<(), Error> {
+    let _mending = locked(dir)?;
     let (fresh, scratch) = (beside(dir, "mending"), beside(dir, "remains"));
     removed(&fresh)?;
     removed(&scratch)?;

@@ -1,6 +1,10 @@
 //! The folder of the embedded bus: opening it, and reading messages from it.
 
-use std::{ops::Range, path::Path};
+use std::{
+    fs::{File, TryLockError},
+    ops::Range,
+    path::Path,
+};
 
 use base::opaque::Opaque;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
@@ -122,6 +126,15 @@ fn lacks_a_file(dir: &Path) -> bool {
     let mut needed = within("keyspaces").map(|keyspace| keyspace.path().join("current")).chain([dir.join("version")]);
     // Keyspace 0 lists the others, each when it is complete.
     within("keyspaces/0/tables").next().is_some() && needed.any(|file| matches!(file.try_exists(), Ok(false)))
+}
+
+/// Keeps others from a file or folder until the answer is dropped, where it is there and its file system has locks.
+pub(super) fn locked(path: &Path) -> Result<Option<File>, Error> {
+    let file = File::open(path).ok();
+    if matches!(file.as_ref().map(File::try_lock), Some(Err(TryLockError::WouldBlock))) {
+        return Err(Error::Storage(format!("`{}`: {}", path.display(), explain(&fjall::Error::Locked))));
+    }
+    Ok(file)
 }
 
 /// Sequences and messages of the run that ends with `last`.

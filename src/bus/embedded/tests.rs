@@ -136,6 +136,20 @@ async fn a_run_that_is_missing_is_damage_and_costs_only_itself() {
     assert_eq!(ids_in(&*open(&dir).await).await, [1, 4, 5]);
 }
 
+/// The folder was put aside under the first, which went on confirming messages that no start would find.
+#[tokio::test]
+async fn a_folder_that_another_uses_or_mends_is_not_mended() {
+    let data = tempfile::tempdir().unwrap();
+    let dir = data.path().join("bus");
+    let is_refused = || matches!(salvage::open(&dir), Err(Error::Storage(reason)) if reason.contains("another process"));
+    let bus = open(&dir).await;
+    std::fs::remove_file(dir.join("version")).unwrap();
+    assert!(is_refused());
+    bus.close().await;
+    let _mending = storage::locked(&dir).unwrap();
+    assert!(is_refused());
+}
+
 #[tokio::test]
 async fn what_is_cut_off_a_journal_is_known_and_its_empty_room_is_no_loss() {
     let dir = tempfile::tempdir().unwrap();
