@@ -46,6 +46,9 @@ impl Remains {
                 tables = rebuilt(dir, Some(part), &scratch.join(number.to_string()))?;
             }
         }
+        if has_another_keyspace(dir) {
+            return Ok(Self { readings: tables.into_iter().collect() });
+        }
         // Older journals are removed when the tables have all that they say.
         let has_first = dir.join("0.jnl").exists();
         let alone = rebuilt(dir, None, &scratch.join("journals"))?;
@@ -84,6 +87,13 @@ impl Remains {
         let bytes = self.get(key)?;
         Some((run_of(last, &bytes)?.0, bytes))
     }
+}
+
+/// Where fjall once made the keyspace anew, under another number, journals alone would be read as those of the first one: other messages
+/// under the same keys.
+fn has_another_keyspace(dir: &Path) -> bool {
+    let keyspaces = fs::read_dir(dir.join("keyspaces")).into_iter().flatten().flatten();
+    keyspaces.filter_map(|keyspace| keyspace.file_name().to_str()?.parse::<u64>().ok()).any(|number| number > 1)
 }
 
 /// None if it is damaged.

@@ -150,6 +150,24 @@ async fn a_folder_that_another_uses_or_mends_is_not_mended() {
     assert!(is_refused());
 }
 
+/// Runs of both were taken for one queue, whose record could not be read any more.
+#[tokio::test]
+async fn messages_of_a_keyspace_that_fjall_has_dropped_do_not_come_back() {
+    let data = tempfile::tempdir().unwrap();
+    let dir = data.path().join("bus");
+    let bus = open(&dir).await;
+    bus.publish(messages(0, 2, 10)).await;
+    bus.close().await;
+    // As the released version opened it.
+    std::fs::remove_dir_all(dir.join("keyspaces/0")).unwrap();
+    drop(fjall::Database::builder(&dir).open().unwrap().keyspace("bus", fjall::KeyspaceCreateOptions::default).unwrap());
+    let bus = open(&dir).await;
+    bus.publish(messages(10, 3, 10)).await;
+    bus.close().await;
+    salvage::mend(&dir, "a test").unwrap();
+    assert_eq!(ids_in(&*open(&dir).await).await, [10, 11, 12]);
+}
+
 #[tokio::test]
 async fn what_is_cut_off_a_journal_is_known_and_its_empty_room_is_no_loss() {
     let dir = tempfile::tempdir().unwrap();
