@@ -46,6 +46,11 @@ impl Journal {
         Ok(Self { path, written, is_committed })
     }
 
+    /// Whether anything was written to it.
+    pub(super) fn is_used(&self) -> bool {
+        self.written > 0
+    }
+
     /// Copies what was written.
     pub(super) fn copy(&self, to: &Path) -> io::Result<()> {
         io::copy(&mut File::open(&self.path)?.take(self.written), &mut File::create(to)?).map(drop)

@@ -12,7 +12,7 @@ use fjall::Slice;
 use super::{
     journal::{COMMITTED, Journal},
     layout::{QUEUE_PREFIX, QueueRecord},
-    storage::{Storage, locked, run_of},
+    storage::{Storage, lacks_a_file, locked, run_of},
 };
 use crate::Error;
 
@@ -109,6 +109,10 @@ fn rebuilt(old: &Path, part: Option<&str>, new: &Path) -> Result<Option<Reading>
     let failed = |error: io::Error| Error::Storage(format!("`{}`: {error}", new.display()));
     drop(Storage::open(new)?);
     let Some(journal) = furnish(old, part, new).map_err(failed)? else { return Ok(None) };
+    // No shorter journal brings it back.
+    if lacks_a_file(new) {
+        return Ok(None);
+    }
     if let Some(storage) = opened(new)? {
         return Ok(Some(Reading { storage, is_complete: true }));
     }

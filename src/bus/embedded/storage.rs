@@ -10,6 +10,7 @@ use base::opaque::Opaque;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
 
 use super::{
+    journal::Journal,
     layout::{self, PARTITIONS_KEY, QUEUE_PREFIX, QueueRecord},
     left::Left,
     run::{self, Stored},
@@ -121,11 +122,15 @@ impl Storage {
 }
 
 /// Whether a folder that has been in use lacks a file without which fjall takes it, or a keyspace, for new: it would remove the tables.
-fn lacks_a_file(dir: &Path) -> bool {
+/// What cannot be looked at is not missing.
+pub(super) fn lacks_a_file(dir: &Path) -> bool {
     let within = |part: &str| std::fs::read_dir(dir.join(part)).into_iter().flatten().flatten();
-    let mut needed = within("keyspaces").map(|keyspace| keyspace.path().join("current")).chain([dir.join("version")]);
+    let always = ["version", "keyspaces/0/current"].map(|file| dir.join(file));
+    let mut needed = within("keyspaces").map(|keyspace| keyspace.path().join("current")).chain(always);
     // Keyspace 0 lists the others, each when it is complete.
-    within("keyspaces/0/tables").next().is_some() && needed.any(|file| matches!(file.try_exists(), Ok(false)))
+    let lacks = needed.any(|file| matches!(file.try_exists(), Ok(false)))
+        || std::fs::read_dir(dir.join("keyspaces")).is_ok_and(|keyspaces| keyspaces.count() < 2);
+    lacks && (within("keyspaces/0/tables").next().is_some() || Journal::all(dir).iter().any(Journal::is_used))
 }
 
 /// Keeps others from a file or folder until the answer is dropped, where it is there and its file system has locks.

@@ -168,6 +168,23 @@ async fn messages_of_a_keyspace_that_fjall_has_dropped_do_not_come_back() {
     assert_eq!(ids_in(&*open(&dir).await).await, [10, 11, 12]);
 }
 
+/// The bus began empty, without a word.
+#[tokio::test]
+async fn a_keyspace_that_is_gone_comes_back_from_the_journal() {
+    for part in ["keyspaces", "keyspaces/0", "keyspaces/1"] {
+        let data = tempfile::tempdir().unwrap();
+        let dir = data.path().join("bus");
+        let bus = open(&dir).await;
+        bus.publish(messages(0, 3, 10)).await;
+        let mut consumer = bus.consume(&queue(), 100).await.unwrap();
+        let first = consumer.next(1, WAIT).await.unwrap();
+        consumer.settle(&acks(&first)).await.unwrap();
+        bus.close().await;
+        std::fs::remove_dir_all(dir.join(part)).unwrap();
+        assert_eq!(ids_in(&salvage::open(&dir).unwrap()).await, [1, 2], "{part}");
+    }
+}
+
 #[tokio::test]
 async fn what_is_cut_off_a_journal_is_known_and_its_empty_room_is_no_loss() {
     let dir = tempfile::tempdir().unwrap();
