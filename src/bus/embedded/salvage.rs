@@ -39,7 +39,16 @@ pub(super) fn open(dir: &Path) -> Result<Arc<EmbeddedBus>, Error> {
     }
     match opened {
         Err(Error::Damaged(reason)) => mend(dir, &reason).and_then(|()| EmbeddedBus::open(dir)),
-        opened => opened,
+        opened => opened.inspect(|_| forget_attempts(dir)),
+    }
+}
+
+/// What a mending that died has left holds personal data, and would be taken for the bus once the folder is removed.
+fn forget_attempts(dir: &Path) {
+    let Ok(_mending) = locked(dir) else { return };
+    for what in ["mending", "remains"] {
+        // The next start tries again.
+        let _ = removed(&beside(dir, what));
     }
 }
 

@@ -186,6 +186,16 @@ async fn a_keyspace_that_is_gone_comes_back_from_the_journal() {
 }
 
 #[tokio::test]
+async fn a_folder_that_opens_keeps_nothing_of_a_mending_that_died() {
+    let data = tempfile::tempdir().unwrap();
+    for folder in ["bus", "bus.mending", "bus.remains"] {
+        std::fs::create_dir(data.path().join(folder)).unwrap();
+    }
+    salvage::open(&data.path().join("bus")).unwrap().close().await;
+    assert_eq!(std::fs::read_dir(data.path()).unwrap().count(), 1);
+}
+
+#[tokio::test]
 async fn what_is_cut_off_a_journal_is_known_and_its_empty_room_is_no_loss() {
     let dir = tempfile::tempdir().unwrap();
     let bus = open(dir.path()).await;
