@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use super::{Global, output};
+use people::identity::keys::WRONG_KEY;
 
 pub(super) async fn run(global: &Global) -> anyhow::Result<ExitCode> {
     let (config, store) = global.store().await?;
@@ -15,7 +16,7 @@ pub(super) async fn run(global: &Global) -> anyhow::Result<ExitCode> {
     if config.key_file().exists() {
         let hint =
             "put the key file of the copy's time in its place: after a change of keys, the `keys.until-….toml` of that change";
-        super::keys_of(&config, &store).await.map_err(|fault| fault.hint(hint))?;
+        super::keys_of(&config, &store).await.map_err(|fault| if fault.code == WRONG_KEY { fault.hint(hint) } else { fault })?;
     } else {
         output::remark(format_args!("there is no key file here: `civilhub doctor` beside it says whether it fits the copy"));
     }
