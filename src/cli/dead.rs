@@ -107,8 +107,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::Replay(decision) => {
             let (filter, reason) =
                 confirmed(&store, decision, "('parked', 'rejected') AND stage IN ('route', 'deliver')").await?;
-            control::taken_up(&config, &store, &keys).await?;
             store.migrate().await.map_err(|error| error.fault())?;
+            control::taken_up(&config, &store, &keys).await?;
             let count = replay::request(&store, keys.ledger, &filter, &reason).await.map_err(|error| error.fault())?;
             output::say!(
                 "{count} dead letters are on their way; a running hub sends them, `civilhub dead stop` takes back the rest"

@@ -57,6 +57,14 @@ async fn a_hub_of_the_first_version_goes_on_where_it_was_killed() {
     expect(0, &["dead", "show", id, "--data", folder]);
 }
 
+/// It asked for the running processes before their table was there.
+#[test]
+fn a_replay_brings_the_tables_up_to_date() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = unpacked(dir.path());
+    expect(0, &["dead", "replay", "--id", "none", "--count", "0", "--reason", "x", "--data", data.to_str().unwrap()]);
+}
+
 #[tokio::test]
 async fn a_large_store_is_told_how_long_its_steps_take() {
     let dir = tempfile::tempdir().unwrap();
