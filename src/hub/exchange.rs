@@ -171,8 +171,9 @@ impl Provider for Called {
         match answer.status.as_u16() {
             202 => Reply::Acknowledged,
             200 => self.read(&answer).map_or_else(|| away("the answer cannot be read"), Reply::Answer),
+            409 => Reply::Conflict,
             // 403 and 404 speak of the address, not of the query.
-            status @ (400 | 409 | 413 | 422) => Reply::Refused(format!("status {status}")),
+            status @ (400 | 413 | 422) => Reply::Refused(format!("status {status}")),
             _ => away("the provider cannot answer now"),
         }
     }

@@ -172,7 +172,8 @@ async fn settle(books: &Books, code: &str, replies: Vec<(Query, Reply)>, now: i6
                 values.push(value);
             }
             Reply::Acknowledged => moves.push(step(&query.number, "ACKED", None, now)),
-            Reply::Refused(_) => moves.push(step(&query.number, "REFUSED", Some(UNAVAILABLE), now)),
+            Reply::Conflict if query.attempts > 0 => moves.push(step(&query.number, "ACKED", None, now)),
+            Reply::Refused(_) | Reply::Conflict => moves.push(step(&query.number, "REFUSED", Some(UNAVAILABLE), now)),
             Reply::Unavailable(fault) => {
                 moves.push(step(&query.number, "", Some(fault.code), now + pause(query.attempts)));
             }

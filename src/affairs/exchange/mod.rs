@@ -109,6 +109,8 @@ pub enum Reply {
     Acknowledged,
     /// It will not answer, for a reason of its own.
     Refused(String),
+    /// It has the number already: a refusal of the first try, an acknowledgement of a later one.
+    Conflict,
     /// It could not be reached: the same query goes again.
     Unavailable(Fault),
 }

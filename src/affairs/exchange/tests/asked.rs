@@ -10,7 +10,7 @@ use super::{
         owed, report,
         request::{self, Begun, begin},
     },
-    Street, ask, away, desk, paper,
+    Behaviour, Street, ask, away, desk, paper,
 };
 
 #[tokio::test]
@@ -149,4 +149,20 @@ async fn a_reminder_reaches_who_has_acknowledged_and_is_sent_once() {
         pass(&desk.books, &desk.agreements, &street.providers(), at).await.unwrap();
         assert_eq!(street.packets(), packets, "{minutes}");
     }
+}
+
+#[tokio::test]
+async fn a_conflict_refuses_the_first_try_only() {
+    let desk = desk().await;
+    authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
+    begin(&desk.books, &ask(json!({})), "operator").await.unwrap();
+    let lost: Behaviour = |_| Reply::Unavailable(base::error::Fault::new(super::super::UNAVAILABLE, "no answer"));
+    let conflict: Behaviour = |_| Reply::Conflict;
+    for (minutes, icbc) in [(0, lost), (10, conflict)] {
+        let street = Street::new(&[("ICBC", icbc), ("ABC", conflict)]);
+        pass(&desk.books, &desk.agreements, &street.providers(), clock::millis() + minutes * 60_000).await.unwrap();
+    }
+    let sql = "SELECT state FROM verification_query WHERE provider IN ('ABC', 'ICBC') ORDER BY provider";
+    let states: Vec<String> = desk.books.store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
+    assert_eq!(states, ["REFUSED", "ACKED"]);
 }
