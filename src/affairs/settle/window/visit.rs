@@ -252,9 +252,11 @@ impl Window {
     }
 }
 
-/// The day of admission decides, and all other calls name it `admit_date`. Blanks and zeros are how systems say "not yet admitted".
+/// The day of admission decides, and all other calls name it `admit_date`. Blanks, zeros and the first day of their calendar
+/// are how systems say "not yet admitted".
 fn day_field(given: &Map<String, Value>) -> &'static str {
-    let is_blank = |text: &str| !text.contains(|c: char| c.is_alphanumeric() && c != '0');
+    let is_first = |text: &str| ["0001", "1753", "1899", "1900", "1970"].iter().any(|year| text.starts_with(year));
+    let is_blank = |text: &str| is_first(text) || !text.contains(|c: char| c.is_alphanumeric() && c != '0');
     let admitted = given.get("admit_date").is_some_and(|day| !day.as_str().is_some_and(is_blank));
     if admitted && given.get("date").is_none_or(Value::is_null) { "admit_date" } else { "date" }
 }
