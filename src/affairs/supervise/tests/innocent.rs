@@ -5,6 +5,24 @@ use serde_json::json;
 use super::{World, case, payment};
 
 #[tokio::test]
+async fn an_annulment_hides_one_marriage() {
+    let world = World::new().await;
+    for (person, acts) in [
+        ("annulled", &[("IA", 2), ("ID", 3)][..]),
+        ("both", &[("IA", 2), ("IA", 3), ("ID", 4), ("ID", 5)]),
+        ("married-before", &[("IA", 2), ("IA", 3), ("ID", 4)]),
+        ("married-that-day", &[("IA", 2), ("ID", 3), ("IA", 3)]),
+    ] {
+        world.tell("urban-dibao", "assistance-case", person, &[person], super::case("UD", "IN_BENEFIT")).await;
+        for (business, month) in acts {
+            let act = json!({ "business": business, "registered_at": format!("2017-0{month}-01") });
+            world.tell("marriage", "marriage-registration", &format!("{person}-{business}{month}"), &[person], act).await;
+        }
+    }
+    assert_eq!(world.open().await, ["R4 married-before", "R4 married-that-day"]);
+}
+
+#[tokio::test]
 async fn a_funeral_benefit_a_cut_name_a_new_code_and_a_neighbours_fraud_accuse_nobody() {
     let world = World::new().await;
     world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2016-02-29" })).await;
