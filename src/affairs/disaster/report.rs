@@ -103,16 +103,19 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
     Ok(())
 }
 
+/// Other figures are another revision also under the same sequence: an officer decides about the revision that was seen.
 const UPSERT: &str = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, \
-     submitted_at, revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
+     submitted_at, revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason, sequence) \
      SELECT value ->> 0, value ->> 1, value ->> 2, CAST(value ->> 3 AS BIGINT), value ->> 4, value ->> 5, \
      CAST(value ->> 6 AS BIGINT), CAST(value ->> 7 AS BIGINT), CAST(value ->> 8 AS BIGINT), CAST(value ->> 9 AS BIGINT), \
-     value ->> 10, value ->> 11, value ->> 12, CAST(value ->> 13 AS BIGINT), CAST(value ->> 14 AS BIGINT), 0, 0, 0, '' FROM {rows} WHERE true \
+     value ->> 10, value ->> 11, value ->> 12, CAST(value ->> 13 AS BIGINT), CAST(value ->> 14 AS BIGINT), 0, 0, 0, '', \
+     CAST(value ->> 9 AS BIGINT) FROM {rows} WHERE true \
      ON CONFLICT (report_key) DO UPDATE SET report_type = excluded.report_type, hazard = excluded.hazard, \
      occurred_at = excluded.occurred_at, as_of = excluded.as_of, submitted_at = excluded.submitted_at, \
-     revision = excluded.revision, status = excluded.status, indicators = excluded.indicators, event_id = excluded.event_id, \
+     revision = CASE WHEN excluded.revision > disaster_report.revision THEN excluded.revision ELSE disaster_report.revision + 1 END, \
+     sequence = excluded.sequence, status = excluded.status, indicators = excluded.indicators, event_id = excluded.event_id, \
      stored_at = excluded.stored_at, explained = excluded.explained, county_at = 0, pref_at = 0, prov_at = 0, reason = '' \
-     WHERE excluded.revision >= disaster_report.revision";
+     WHERE excluded.sequence >= disaster_report.sequence AND excluded.event_id <> disaster_report.event_id";
 
 fn row(event: &Event) -> Value {
     let record = &event.data.record;

@@ -10,7 +10,10 @@ use super::{
     upward,
     view::{View, roll_up},
 };
-use base::config::keys::Keys;
+use base::{
+    config::keys::Keys,
+    envelope::{Event, EventId},
+};
 use store::Store;
 
 const EVENT: &str = "0102002017071322022101";
@@ -383,4 +386,24 @@ async fn an_officer_decides_about_what_was_seen_and_it_stands_in_the_ledger() {
     assert_eq!(taken[0].officer, "li.wei");
     let rows = store.read("SELECT chain, body FROM ledger", &[]).await.unwrap();
     assert!(rows.len() == 1 && rows[0].text(0) == "console" && rows[0].text(1).contains("li.wei"));
+}
+
+/// A place corrected its figures and left the time of submission: the check of the old figures passed the new ones.
+#[tokio::test]
+async fn other_figures_under_the_same_sequence_are_another_revision() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
+    store.migrate().await.unwrap();
+    // The same again, two corrections, the next sequence, and one that is late.
+    for (sequence, dead, revision, kept) in [(7, 1, 7, 1), (7, 1, 7, 1), (7, 2, 8, 2), (7, 3, 9, 3), (8, 4, 10, 4), (7, 5, 10, 4)]
+    {
+        let record = json!({ "report_key": "r", "event_no": EVENT, "division_code": TOWN, "indicators": { "A03": dead } });
+        let id = EventId::new(format!("e{dead}"));
+        let event = Event { sequence, ..Event::new("disaster-report", id, "disaster-report", record) };
+        let mut tx = store.begin().await.unwrap();
+        super::note(&mut tx, &Keys::dry_run(), std::iter::once(&event)).await.unwrap();
+        tx.commit().await.unwrap();
+        let found = super::load(&store, EVENT, "22").await.unwrap().remove(0);
+        assert_eq!((found.revision, found.indicators["A03"].to_string()), (revision, kept.to_string()));
+    }
 }

@@ -1,0 +1,3 @@
+-- The sequence of a report's event. Its revision grows also where the place enters it again under the same one.
+ALTER TABLE disaster_report ADD COLUMN sequence BIGINT NOT NULL DEFAULT 0;
+UPDATE disaster_report SET sequence = revision;
