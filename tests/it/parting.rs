@@ -214,10 +214,15 @@ async fn a_damaged_settlement_keeps_no_other_untold(db: Db) {
         window(&town).settle(&bill(visit)).await.unwrap();
     }
     town.desk.store.write("UPDATE settlement SET body = 'damaged' WHERE visit_no = 'v1'", &[]).await.unwrap();
+    // More than a page of them, of one moment.
+    let more = "INSERT INTO settlement (settle_no, idem_key, request_hash, institution, visit_no, person, year, category, service, division, \
+                county, total, aid, personal, deductible, status, reverses, settled_on, settled_at, recon, clearing_no, body) \
+                SELECT value ->> 0, value ->> 0, '', '', 'v1', '', 0, '', '', '', '', 0, 0, 0, 0, 'SETTLED', '', '', 0, '', '', 'damaged' FROM {rows}";
+    town.desk.store.write(more, &[store::Arg::rows((0..600).map(|number| format!("S{number}")))]).await.unwrap();
     let tell = || affairs::settle::desk::tell::tell(town.bus.as_ref(), &town.desk.store, &keys);
     assert_eq!(tell().await.unwrap(), 1);
     assert_eq!(tell().await.unwrap_err().fault().code, store::sealed::SEALED);
-    assert_eq!(town.texts("SELECT visit_no FROM settlement WHERE told = ''", &[]).await, ["v1"]);
+    assert_eq!(town.texts("SELECT DISTINCT visit_no FROM settlement WHERE told = ''", &[]).await, ["v1"]);
 }
 
 async fn two_numbers_of_one_citizen_have_one_cap(db: Db) {

@@ -29,17 +29,20 @@ use store::{Error, Row, Store, ledger::handed_over};
 /// The desk as a source of records.
 const SYSTEM: &str = "settlement";
 const PAUSE: Duration = Duration::from_secs(1);
+/// Rows in one go.
+const PAGE: u16 = 512;
 
-/// What the rows say that have not been told. A twin has the details of what it takes back.
+/// What the rows say that have not been told, after a time and number. A twin has the details of what it takes back.
 const UNTOLD: &str = "SELECT s.settle_no, s.idem_key, s.institution, s.visit_no, s.category, s.service, s.status, s.reverses, s.settled_on, \
      s.clearing_no, s.total, s.aid, s.personal, s.settled_at, COALESCE(o.body, s.body), s.division, s.told FROM settlement s \
-     LEFT JOIN settlement o ON o.settle_no = s.reverses WHERE s.told <> s.status || '/' || s.clearing_no ORDER BY s.settled_at LIMIT 512";
+     LEFT JOIN settlement o ON o.settle_no = s.reverses WHERE s.told <> s.status || '/' || s.clearing_no \
+     AND s.settled_at >= $1 AND (s.settled_at > $1 OR s.settle_no > $2) ORDER BY s.settled_at, s.settle_no LIMIT $3";
 
 /// The task of a running hub.
 pub async fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToken) {
     while !cancel.is_cancelled() {
         match tell(bus.as_ref(), &store, &keys).await {
-            Ok(512..) => continue,
+            Ok(told) if told >= usize::from(PAGE) => continue,
             Ok(_) => {}
             Err(error) => tracing::warn!(%error, "settlements could not be told yet"),
         }
@@ -52,13 +55,9 @@ pub async fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: Cancellati
 /// # Errors
 /// The store failed, none can be opened, or the bus has not confirmed; then nothing is marked.
 pub async fn tell(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<usize, Error> {
-    let rows = store.read(UNTOLD, &[]).await?;
-    let has_any = !rows.is_empty();
-    // One that cannot be opened waits alone.
-    let (bodies, rows): (Vec<Vec<u8>>, Vec<Row>) =
-        rows.into_iter().filter_map(|row| Some((store::sealed::open(keys, row.str(14)).ok()?, row))).unzip();
+    let (bodies, rows): (Vec<Vec<u8>>, Vec<Row>) = untold(store, keys).await?.into_iter().unzip();
     if rows.is_empty() {
-        return if has_any { Err(store::sealed::shut()) } else { Ok(0) };
+        return Ok(0);
     }
     let hash = KeyedHash::new(&keys.hmac);
     let (sent, messages): (BTreeSet<String>, Vec<Message>) =
@@ -68,6 +67,20 @@ pub async fn tell(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<usize, Er
     }
     mark(store, &rows, &sent).await?;
     Ok(rows.len())
+}
+
+/// The oldest with their bodies. Those that cannot be opened wait alone, however many they are; where no other is left, that is the error.
+async fn untold(store: &Store, keys: &Keys) -> Result<Vec<(Vec<u8>, Row)>, Error> {
+    let (mut opened, mut has_any, mut after) = (Vec::new(), false, Some((i64::MIN, String::new())));
+    while opened.len() < usize::from(PAGE)
+        && let Some((at, number)) = after.take()
+    {
+        let rows = store.read(UNTOLD, &[at.into(), number.into(), i64::from(PAGE).into()]).await?;
+        has_any |= !rows.is_empty();
+        after = rows.get(usize::from(PAGE) - 1).map(|last| (last.int(13), last.text(0)));
+        opened.extend(rows.into_iter().filter_map(|row| Some((store::sealed::open(keys, row.str(14)).ok()?, row))));
+    }
+    if has_any && opened.is_empty() { Err(store::sealed::shut()) } else { Ok(opened) }
 }
 
 /// Marks rows as told, and counts as handed over those that were sent and that nobody marked before.
