@@ -12,7 +12,8 @@ use super::{
     Desk, SYSTEM, due, follow,
     link::place,
     matter::Matter,
-    page, partners, persons, request, tell,
+    page::{self, Pages},
+    partners, persons, request, tell,
     work::{Work, matter},
 };
 use base::clock;
@@ -25,8 +26,6 @@ const TICK_EVERY: Duration = Duration::from_secs(60);
 /// Milliseconds before the last look in which changes of persons are looked for: a request may have been on its way. At a start, a week.
 const CHANGED_LATELY: i64 = 600_000;
 const CHANGED_BEFORE: i64 = 7 * 86_400_000;
-/// Matters in one go.
-const PAGE: i64 = 200;
 
 /// The task of a running hub.
 pub async fn run(bus: Arc<dyn Bus>, desk: Desk, cancel: CancellationToken) {
@@ -100,7 +99,12 @@ const SEEN: &str = "UPDATE service_case SET news = 0 FROM {rows} WHERE object_id
      AND sequence = CAST(value ->> 2 AS BIGINT)";
 
 async fn cases(desk: &Desk) -> Result<usize, Error> {
-    page::work_on(&desk.store.read(CASES, &[PAGE.into()]).await?, |rows| follow_cases(desk, rows)).await
+    let mut pages = Pages::default();
+    while let Some(rows) = pages.read(&desk.store, CASES, &[]).await? {
+        let worked = page::work_on(&rows, |rows| follow_cases(desk, rows)).await;
+        pages.note(rows.len(), worked)?;
+    }
+    pages.end()
 }
 
 async fn follow_cases(desk: &Desk, rows: &[Row]) -> Result<(), Error> {
@@ -144,7 +148,7 @@ const UNREACHED: &str = "SELECT id FROM service_matter m WHERE state = 'DISPATCH
 /// The store fails.
 pub async fn tick(desk: &Desk, now: i64) -> Result<usize, Error> {
     let today = clock::iso_date(due::day(now));
-    let overdue = change(desk, OVERDUE, &[today.as_str().into(), PAGE.into()], |matter| {
+    let overdue = change(desk, OVERDUE, &[today.as_str().into()], |matter| {
         matter.escalated_at = now;
         let subdistrict = matter.subdistrict();
         matter.note("escalate", &subdistrict, now, String::new());
@@ -152,7 +156,7 @@ pub async fn tick(desk: &Desk, now: i64) -> Result<usize, Error> {
     .await;
     let sql = "SELECT body FROM service_matter WHERE state IN ('COMPLETED', 'REJECTED') AND ended_at < $1 ORDER BY ended_at, id LIMIT $2";
     let since = now - due::EVALUATION_DAYS * 86_400_000;
-    let silent = change(desk, sql, &[since.into(), PAGE.into()], |matter| {
+    let silent = change(desk, sql, &[since.into()], |matter| {
         (matter.score, matter.auto) = (5, 1);
         matter.enter("evaluate", "EVALUATED", SYSTEM, now, String::new());
     })
@@ -161,11 +165,17 @@ pub async fn tick(desk: &Desk, now: i64) -> Result<usize, Error> {
 }
 
 async fn change(desk: &Desk, sql: &str, args: &[Arg], change: impl Fn(&mut Matter)) -> Result<usize, Error> {
-    let found: Vec<_> = desk.store.read(sql, args).await?.iter().filter_map(matter).collect();
-    page::work_on(&found, |found| change_all(desk, found, &change)).await
+    let mut pages = Pages::default();
+    while let Some(rows) = pages.read(&desk.store, sql, args).await? {
+        let worked = page::work_on(&rows, |rows| change_all(desk, rows, &change)).await;
+        pages.note(rows.len(), worked)?;
+    }
+    pages.end()
 }
 
-async fn change_all(desk: &Desk, found: &[Matter], change: &impl Fn(&mut Matter)) -> Result<(), Error> {
+async fn change_all(desk: &Desk, rows: &[Row], change: &impl Fn(&mut Matter)) -> Result<(), Error> {
+    let found: Option<Vec<Matter>> = rows.iter().map(matter).collect();
+    let found = found.ok_or_else(|| Error::Failed("a matter cannot be read".to_owned()))?;
     let mut work = Work::of(desk, &found.iter().map(|one| one.id.as_str()).collect::<Vec<_>>()).await?;
     // One that was changed since it was found is looked at with the next go.
     for one in found.iter().filter(|one| work.matters.get(&one.id) == Some(*one)).collect::<Vec<_>>() {
@@ -179,7 +189,12 @@ async fn change_all(desk: &Desk, found: &[Matter], change: &impl Fn(&mut Matter)
 /// Matters of departments that had no partner file when they were dispatched, and have one now.
 async fn reachable(desk: &Desk) -> Result<usize, Error> {
     let served = Arg::rows(partners::served(&desk.agreements, clock::today()).map(|(_, no, stem)| format!("{no}/{stem}")));
-    page::work_on(&desk.store.read(UNREACHED, &[served, PAGE.into()]).await?, |rows| dispatch(desk, rows)).await
+    let mut pages = Pages::default();
+    while let Some(rows) = pages.read(&desk.store, UNREACHED, std::slice::from_ref(&served)).await? {
+        let worked = page::work_on(&rows, |rows| dispatch(desk, rows)).await;
+        pages.note(rows.len(), worked)?;
+    }
+    pages.end()
 }
 
 async fn dispatch(desk: &Desk, rows: &[Row]) -> Result<(), Error> {
@@ -197,7 +212,7 @@ mod tests {
         let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
         store.migrate().await.unwrap();
         for (sql, index) in [(OVERDUE, "service_matter_overdue"), (UNREACHED, "service_matter_unreached")] {
-            let plan = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &["[]".into(), PAGE.into()]).await.unwrap();
+            let plan = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &["[]".into(), page::PAGE.into()]).await.unwrap();
             let plan = plan.iter().map(|row| row.text(3)).collect::<Vec<_>>().join("\n");
             assert!(plan.contains(index) && !plan.contains("TEMP B-TREE"), "{plan}");
         }

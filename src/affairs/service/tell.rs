@@ -27,7 +27,7 @@ use base::{
 };
 use bus::{Bus, Confirm, Message};
 use store::{
-    Error, Tx,
+    Arg, Error, Row, Tx,
     ledger::{
         Entry, Kind,
         chain::Chain,
@@ -35,9 +35,14 @@ use store::{
     },
 };
 
+/// Tellings to one partner in one go.
+const PAGE: u16 = 100;
 /// The oldest of each partner, so that one whose queue takes nothing holds up nobody else.
-const DUE: &str = "SELECT id, partner, body, matter FROM (SELECT id, partner, body, matter, at, ROW_NUMBER() OVER (PARTITION BY partner ORDER BY at, id) AS place \
-     FROM service_telling WHERE state = 'due') AS due WHERE place <= 100 ORDER BY at, id";
+const DUE: &str = "SELECT id, partner, body, matter, at FROM (SELECT id, partner, body, matter, at, ROW_NUMBER() OVER (PARTITION BY partner ORDER BY at, id) AS place \
+     FROM service_telling WHERE state = 'due') AS due WHERE place <= $1 ORDER BY at, id";
+/// The next of one partner.
+const BEHIND: &str = "SELECT id, partner, body, matter, at FROM service_telling WHERE state = 'due' AND partner = $1 \
+     AND at >= $2 AND (at > $2 OR id > $3) ORDER BY at, id LIMIT $4";
 
 /// One thing that one partner is to be told.
 pub(super) struct Telling {
@@ -176,18 +181,16 @@ struct Due {
 
 /// Publishes the oldest that are due, then notes it. Answers how many there were.
 pub(super) async fn tell(bus: &dyn Bus, desk: &Desk) -> Result<usize, Error> {
-    let rows = desk.store.read(DUE, &[]).await?;
-    if rows.is_empty() {
+    let mut pages: BTreeMap<String, Vec<Row>> = BTreeMap::new();
+    for row in desk.store.read(DUE, &[i64::from(PAGE).into()]).await? {
+        pages.entry(row.text(1)).or_default().push(row);
+    }
+    if pages.is_empty() {
         return Ok(0);
     }
-    // One that cannot be opened waits, and behind it what else that partner is to hear of that matter.
-    let (mut due, mut shut) = (Vec::new(), BTreeSet::new());
-    for row in &rows {
-        let line = (row.str(1), row.str(3));
-        match copy(desk, row.text(0), row.str(1), row.str(2)) {
-            Ok(one) if !shut.contains(&line) => due.push(one),
-            _ => drop(shut.insert(line)),
-        }
+    let mut due = Vec::new();
+    for (partner, rows) in pages {
+        due.extend(opened(desk, &partner, rows).await?);
     }
     if due.is_empty() {
         return Err(store::sealed::shut());
@@ -213,6 +216,26 @@ pub(super) async fn tell(bus: &dyn Bus, desk: &Desk) -> Result<usize, Error> {
         return Err(Error::Unreachable("the bus has not confirmed all that partners are told".to_owned()));
     }
     Ok(told.len())
+}
+
+/// A page's worth for one partner, from its oldest rows on. One that cannot be opened waits, and behind it what else the partner is to
+/// hear of that matter.
+async fn opened(desk: &Desk, partner: &str, mut rows: Vec<Row>) -> Result<Vec<Due>, Error> {
+    let (mut due, mut shut, page) = (Vec::new(), BTreeSet::<String>::new(), usize::from(PAGE));
+    loop {
+        for row in &rows {
+            match copy(desk, row.text(0), partner, row.str(2)) {
+                Ok(one) if !shut.contains(row.str(3)) => due.push(one),
+                _ => drop(shut.insert(row.text(3))),
+            }
+        }
+        if due.len() >= page {
+            return Ok(due);
+        }
+        let Some(last) = rows.get(page - 1) else { return Ok(due) };
+        let args: [Arg; 4] = [partner.into(), last.int(4).into(), last.text(0).into(), i64::from(PAGE).into()];
+        rows = desk.store.read(BEHIND, &args).await?;
+    }
 }
 
 fn copy(desk: &Desk, id: String, partner: &str, sealed: &str) -> Result<Due, Error> {

@@ -189,6 +189,15 @@ async fn what_is_damaged_keeps_no_other_matter_untold_and_stops_no_clock() {
     assert!(drive::step(&Mute(Arc::clone(&world.hub.bus)), &desk).await.is_err());
     let damaged = world.matters().await.remove(0).id;
     store.write("UPDATE service_telling SET body = 'damaged' WHERE matter = $1", &[damaged.as_str().into()]).await.unwrap();
+    // More than a page of each stands before all others.
+    for sql in [
+        "INSERT INTO service_telling (id, matter, partner, body, state, at) SELECT value ->> 0, '', 'dept-housing', 'damaged', 'due', 0 FROM {rows}",
+        "INSERT INTO service_matter (id, version, item, dept, division, person, system, state, partner, claim, opened_at, ended_at, yellow_on, \
+         due_on, escalated_at, score, auto, body) SELECT value ->> 0, 1, '', '', '', '', '', 'PROCESSING', '', '', 0, 0, '', '2000-01-01', 0, 0, 0, \
+         'damaged' FROM {rows}",
+    ] {
+        store.write(sql, &[store::Arg::rows((0..210).map(|number| format!("old {number}")))]).await.unwrap();
+    }
     let later = clock::millis() + 90 * 86_400_000;
     assert_eq!(
         world.call("dept-housing", "POST", &format!("/v1/matters/{damaged}/steps"), &json!({ "step": "take" }), "t1").await.0,
