@@ -52,10 +52,11 @@ fn row(keys: &Keys, object: &str, event: &Event) -> Value {
     json!([object, text("kind"), text("division_code"), text("from_date"), text("to_date"), hotline, body, event.sequence])
 }
 
-/// The notices of a division and those below it that stand on a day, after a place, in the order of place and id.
+/// The notices of a division and those below it that stand on a day, after a place, in the order of place and id. One that cannot
+/// be opened is left out.
 ///
 /// # Errors
-/// When the store fails.
+/// When the store fails, or there are notices and none can be opened.
 pub async fn standing(
     store: &Store,
     keys: &Keys,
@@ -69,8 +70,29 @@ pub async fn standing(
                AND (division > $4 OR division = $4 AND object_id > $5) ORDER BY division, object_id LIMIT $6";
     let day = clock::iso_date(day);
     let [first, last] = division::range(stem);
-    let args = [first.into(), last.into(), day.into(), after.0.into(), after.1.into(), limit.into()];
-    store.read(sql, &args).await?.iter().map(|row| notice(keys, row)).collect()
+    let most = usize::try_from(limit).unwrap_or_default().max(1);
+    let (mut notices, mut shut, mut after) = (Vec::new(), None, Some((after.0.to_owned(), after.1.to_owned())));
+    while notices.len() < most
+        && let Some((place, id)) = after.take()
+    {
+        let args = [first.as_str().into(), last.as_str().into(), day.as_str().into(), place.into(), id.into(), limit.into()];
+        let rows = store.read(sql, &args).await?;
+        after = rows.get(most - 1).map(|row| (row.text(2), row.text(0)));
+        for row in &rows {
+            match notice(keys, row) {
+                Ok(notice) => notices.push(notice),
+                Err(error) => shut = Some(error),
+            }
+        }
+    }
+    if let Some(error) = shut {
+        if notices.is_empty() {
+            return Err(error);
+        }
+        tracing::warn!(code = %error.fault().code, "a notice that cannot be opened is not shown");
+    }
+    notices.truncate(most);
+    Ok(notices)
 }
 
 fn notice(keys: &Keys, row: &Row) -> Result<Notice, Error> {

@@ -107,6 +107,29 @@ async fn only_what_a_notice_may_show_is_shown_or_kept() {
     assert_eq!(world.on(date!(2017 - 07 - 05), "22").await[0].items[0].head_name, WITHHELD, "what an earlier version kept");
 }
 
+#[tokio::test]
+async fn a_damaged_notice_hides_no_other() {
+    let world = World::new().await;
+    for object in ["a", "b", "c", "d"] {
+        world.note(object, &event(json!({}), "upsert", 1)).await;
+    }
+    let day = date!(2017 - 07 - 05);
+    let all = world.on(day, "22").await;
+    world
+        .store
+        .write("UPDATE public_notice SET body = 'damaged' WHERE object_id = $1", &[all[0].id.as_str().into()])
+        .await
+        .unwrap();
+    let page = standing(&world.store, &world.keys, day, "22", ("", ""), 2).await.unwrap();
+    assert_eq!(
+        page.iter().map(|notice| &notice.id).collect::<Vec<_>>(),
+        [&all[1].id, &all[2].id],
+        "the page is full all the same"
+    );
+    world.store.write("UPDATE public_notice SET body = 'damaged'", &[]).await.unwrap();
+    assert!(standing(&world.store, &world.keys, day, "22", ("", ""), 2).await.is_err(), "that is no place without notices");
+}
+
 #[test]
 fn what_only_looks_like_a_name_is_withheld() {
     for (given, shown) in [
