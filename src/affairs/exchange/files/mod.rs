@@ -21,6 +21,7 @@ use base::error::{Code, Fault};
 
 pub mod line;
 pub mod pack;
+pub(super) mod seen;
 pub mod send;
 pub mod take;
 #[cfg(test)]

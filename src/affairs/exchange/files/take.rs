@@ -1,11 +1,9 @@
 //! What a bank has put into its folder: acknowledgements, answers, refusals.
 
-use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use super::{DropBox, FILE_COUNT, FILE_DIGEST, FILE_INCOMPLETE, FILE_REFUSED, Name, line, pack, told::answers};
+use super::{DropBox, FILE_COUNT, FILE_DIGEST, FILE_INCOMPLETE, FILE_REFUSED, Name, line, pack, seen::Seen};
 use crate::exchange::{
-    answer::{self, Taken},
     book::{Books, entry},
     drive::Counts,
 };
@@ -14,8 +12,6 @@ use store::{Arg, Error, ledger::Kind};
 
 /// How often a request file is put again that the bank got only half of.
 const MOST_TRIES: i64 = 5;
-/// Answers that are taken in one transaction.
-const CHUNK: usize = 200;
 
 /// Takes every file of `in`. A file that cannot be used stays there, is answered by `.ERR` once, and stops no other.
 pub async fn take(books: &Books, bank: &str, folder: &dyn DropBox, now: i64) -> Result<Counts, Error> {
@@ -39,7 +35,7 @@ pub async fn take(books: &Books, bank: &str, folder: &dyn DropBox, now: i64) -> 
             }
         };
         let visit = Visit { books, bank, folder, name: &name, file: &file, bytes: &bytes, now };
-        match visit.known().await? {
+        match visit.seen().known().await? {
             // Taken before, and its removal failed; or sent twice, which has no second effect.
             Some(fault) if fault.is_empty() => visit.done(&ending).await?,
             // Refused before: a whole one of the same name has another digest.
@@ -70,11 +66,8 @@ impl Visit<'_> {
         hex::encode(Sha256::digest(self.bytes))
     }
 
-    /// The fault of the file when it was looked at before; empty if it had none.
-    async fn known(&self) -> Result<Option<String>, Error> {
-        let sql = "SELECT fault FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest = $3";
-        let rows = self.books.store.read(sql, &[self.bank.into(), self.file.into(), self.digest().into()]).await?;
-        Ok(rows.first().map(|row| row.text(0)))
+    fn seen(&self) -> Seen<'_> {
+        Seen { books: self.books, bank: self.bank, name: self.name, file: self.file, digest: self.digest() }
     }
 
     async fn look(&self, ending: &str) -> Result<(usize, usize), Error> {
@@ -84,10 +77,16 @@ impl Visit<'_> {
             "ERR" => self.refused().await?,
             "RSP" => match self.rows() {
                 Ok(rows) => {
-                    let (answered, refused) = self.answered(&rows).await?;
-                    counts = (answered, refused.len());
-                    if !refused.is_empty() && !self.tell(&refused).await {
+                    let answered = self.seen().take(&rows).await?;
+                    self.turn("ANSWERED", &["MADE", "PUT", "ACKED"]).await?;
+                    counts = (answered.taken, answered.refused.len());
+                    if !answered.refused.is_empty() && !self.tell(&answered.refused).await {
                         // Looked at again: what was taken is known then.
+                        return Ok(counts);
+                    }
+                    if !answered.waiting.is_empty() {
+                        tracing::warn!(code = %store::sealed::SEALED, "answers whose requests cannot be opened wait in their file");
+                        self.seen().note(&answered.waiting).await?;
                         return Ok(counts);
                     }
                     Ok(())
@@ -98,7 +97,7 @@ impl Visit<'_> {
         };
         match looked {
             Ok(()) => {
-                self.note("").await?;
+                self.seen().note(&[]).await?;
                 self.done(ending).await?;
             }
             // The rest of it may be on its way.
@@ -158,51 +157,11 @@ impl Visit<'_> {
         Ok(Ok(()))
     }
 
-    /// How many answers were taken; code and text of those that were refused.
-    async fn answered(&self, rows: &[Vec<String>]) -> Result<(usize, Vec<(String, String)>), Error> {
-        let (mut count, mut refused) = (0, Vec::new());
-        let may_be_old = self.may_be_old().await?;
-        for chunk in answers(rows).chunks(CHUNK) {
-            let values: Vec<Value> = chunk.iter().map(|told| told.value.clone()).collect();
-            let all = if may_be_old {
-                answer::take_old(self.books, self.bank, &values).await?
-            } else {
-                answer::take_all(self.books, self.bank, &values).await?
-            };
-            for (told, taken) in chunk.iter().zip(all) {
-                match taken {
-                    Taken::New { .. } | Taken::Corrected { .. } => count += 1,
-                    Taken::Known => {}
-                    Taken::Refused(fault) => refused.push((fault.code.to_string(), told.error(&fault))),
-                }
-            }
-        }
-        self.turn("ANSWERED", &["MADE", "PUT", "ACKED"]).await?;
-        Ok((count, refused))
-    }
-
-    /// Earlier versions left a name in another case unread, so the first file of such a name may have lain here while later
-    /// answers were taken.
-    async fn may_be_old(&self) -> Result<bool, Error> {
-        if self.file == format!("{}.RSP", self.name.stem()) {
-            return Ok(false);
-        }
-        let sql = "SELECT digest FROM verification_file_seen WHERE provider = $1 AND name = $2 LIMIT 1";
-        Ok(self.books.store.read(sql, &[self.bank.into(), self.file.into()]).await?.is_empty())
-    }
-
     /// The file of the hub that this one is about goes on.
     async fn turn(&self, state: &str, from: &[&str]) -> Result<(), Error> {
         let from = from.iter().map(|state| format!("'{state}'")).collect::<Vec<_>>().join(", ");
         let sql = format!("UPDATE verification_file SET state = $2 WHERE name = $1 AND state IN ({from})");
         self.books.store.write(&sql, &[self.name.stem().into(), state.into()]).await?;
-        Ok(())
-    }
-
-    async fn note(&self, fault: &str) -> Result<(), Error> {
-        let sql = "INSERT INTO verification_file_seen (provider, name, digest, fault, at) VALUES ($1, $2, $3, $4, $5) ON CONFLICT DO NOTHING";
-        let args: [Arg; 5] = [self.bank.into(), self.file.into(), self.digest().into(), fault.into(), clock::millis().into()];
-        self.books.store.write(sql, &args).await?;
         Ok(())
     }
 

@@ -156,3 +156,40 @@ async fn an_answer_to_another_query_ends_the_one_that_was_asked() {
     let report = report::newest(&desk.books, "HD1").await.unwrap().unwrap();
     assert_eq!((&report["result"], &report["coverage"]["answered"]), (&json!("PARTIAL"), &json!(1)));
 }
+
+/// It failed its file with every pass, before any later file was read or any query sent.
+#[tokio::test]
+async fn an_answer_to_a_damaged_request_waits_alone_in_its_file() {
+    let desk = desk().await;
+    let (books, store) = (&desk.books, &desk.books.store);
+    authorisation::put(books, &paper(json!({}))).await.unwrap().unwrap();
+    for (number, household) in [("HD1", "H1"), ("HD2", "H2")] {
+        begin(books, &ask(json!({ "request_no": number, "household": household, "providers": ["JLBANK"] })), "operator")
+            .await
+            .unwrap();
+    }
+    let queries = store.read("SELECT query_no FROM verification_query ORDER BY request_no", &[]).await.unwrap();
+    let line = |query: &store::Row| -> Vec<String> {
+        format!("D,{},王建国,01,{WIFE},NONE,,,,,,,,", query.str(0)).split(',').map(str::to_owned).collect()
+    };
+    let lines: Vec<Vec<String>> = queries.iter().map(line).collect();
+    let members = store.read("SELECT members FROM verification WHERE request_no = 'HD1'", &[]).await.unwrap()[0].text(0);
+    let put = "UPDATE verification SET members = $1 WHERE request_no = 'HD1'";
+    store.write(put, &["damaged".into()]).await.unwrap();
+    let file = "JLHD_JLBANK_20170703_0001.RSP";
+    let (name, _) = super::super::files::Name::parse(file).unwrap();
+    let seen = super::super::files::seen::Seen { books, bank: "JLBANK", name: &name, file, digest: "1".to_owned() };
+    let first = seen.take(&lines).await.unwrap();
+    assert_eq!((first.taken, first.refused.len(), &first.waiting), (1, 0, &vec![queries[0].text(0)]));
+    seen.note(&first.waiting).await.unwrap();
+    assert_eq!(seen.known().await.unwrap(), None);
+    // What the bank corrects meanwhile stays corrected.
+    let subject = json!({ "name": "王建国", "id_type": "01", "id_number": WIFE });
+    let Reply::Answer(newer) = found(&json!({ "query_no": queries[1].str(0), "subject": subject })) else { panic!() };
+    assert_eq!(answer::take(books, "JLBANK", &newer).await.unwrap(), Taken::Corrected { request_no: "HD2".to_owned() });
+    store.write(put, &[members.into()]).await.unwrap();
+    let second = seen.take(&lines).await.unwrap();
+    assert_eq!((second.taken, second.waiting.len()), (1, 0));
+    seen.note(&second.waiting).await.unwrap();
+    assert_eq!(seen.known().await.unwrap().as_deref(), Some(""));
+}

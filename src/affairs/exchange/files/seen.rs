@@ -1,0 +1,119 @@
+//! What the hub remembers of a bank's file, and the answers in it.
+//!
+//! An answer whose request cannot be opened waits in its file. The others are taken once: read again, they could undo a correction.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::{Name, told::answers};
+use crate::exchange::{
+    answer::{self, Taken},
+    book::Books,
+};
+use base::clock;
+use store::{Arg, Error, sealed::SEALED};
+
+/// Answers that are taken in one transaction.
+const CHUNK: usize = 200;
+
+/// One content under one name.
+pub struct Seen<'a> {
+    pub books: &'a Books,
+    pub bank: &'a str,
+    pub name: &'a Name,
+    /// The name as the bank wrote it.
+    pub file: &'a str,
+    pub digest: String,
+}
+
+/// What became of the answers of a file.
+#[derive(Debug, Default)]
+pub struct Answered {
+    pub taken: usize,
+    /// Code and text of each.
+    pub refused: Vec<(String, String)>,
+    /// Numbers of queries.
+    pub waiting: Vec<String>,
+}
+
+impl Seen<'_> {
+    fn args(&self) -> Vec<Arg> {
+        vec![self.bank.into(), self.file.into(), self.digest.as_str().into()]
+    }
+
+    /// The fault of the file when it was looked at before; empty if it had none. None while answers wait in it.
+    pub async fn known(&self) -> Result<Option<String>, Error> {
+        let sql = "SELECT fault FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest = $3 AND waiting = ''";
+        Ok(self.books.store.read(sql, &self.args()).await?.first().map(|row| row.text(0)))
+    }
+
+    /// Notes that the file is taken, but for the answers to these queries.
+    pub async fn note(&self, waiting: &[String]) -> Result<(), Error> {
+        let sql = "INSERT INTO verification_file_seen (provider, name, digest, fault, waiting, at) VALUES ($1, $2, $3, $4, $5, $6) \
+                   ON CONFLICT (provider, name, digest) DO UPDATE SET fault = excluded.fault, waiting = excluded.waiting \
+                   WHERE verification_file_seen.waiting <> ''";
+        let fault = if waiting.is_empty() { String::new() } else { SEALED.to_string() };
+        let mut args = self.args();
+        args.extend([Arg::from(fault), Arg::from(waiting.join(" ")), Arg::from(clock::millis())]);
+        self.books.store.write(sql, &args).await.map(drop)
+    }
+
+    /// Takes the answers in these lines; where some were noted as waiting, only those.
+    pub async fn take(&self, rows: &[Vec<String>]) -> Result<Answered, Error> {
+        let sql = "SELECT waiting FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest = $3";
+        let noted = self.books.store.read(sql, &self.args()).await?;
+        let waiting: BTreeSet<String> = noted.iter().flat_map(|row| row.str(0).split_whitespace()).map(str::to_owned).collect();
+        let number = |value: &Value| value["query_no"].as_str().unwrap_or_default().to_owned();
+        let (mut all, mut answered) = (answers(rows), Answered::default());
+        all.retain(|told| waiting.is_empty() || waiting.contains(&number(&told.value)));
+        let may_be_old = self.may_be_old().await?;
+        for chunk in all.chunks(CHUNK) {
+            let values: Vec<Value> = chunk.iter().map(|told| told.value.clone()).collect();
+            let each = self.each(&values, may_be_old).await?;
+            for (told, taken) in chunk.iter().zip(each) {
+                match taken {
+                    Some(Taken::New { .. } | Taken::Corrected { .. }) => answered.taken += 1,
+                    Some(Taken::Known) => {}
+                    Some(Taken::Refused(fault)) => answered.refused.push((fault.code.to_string(), told.error(&fault))),
+                    None => answered.waiting.push(number(&told.value)),
+                }
+            }
+        }
+        Ok(answered)
+    }
+
+    /// Earlier versions left a name in another case unread, so the first file of such a name may have lain here while later
+    /// answers were taken.
+    async fn may_be_old(&self) -> Result<bool, Error> {
+        if self.file == format!("{}.RSP", self.name.stem()) {
+            return Ok(false);
+        }
+        let sql = "SELECT digest FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest <> $3 LIMIT 1";
+        Ok(self.books.store.read(sql, &self.args()).await?.is_empty())
+    }
+
+    async fn all(&self, values: &[Value], may_be_old: bool) -> Result<Vec<Taken>, Error> {
+        if may_be_old {
+            answer::take_old(self.books, self.bank, values).await
+        } else {
+            answer::take_all(self.books, self.bank, values).await
+        }
+    }
+
+    /// All at once, or else one by one; none of an answer whose request cannot be opened.
+    async fn each(&self, values: &[Value], may_be_old: bool) -> Result<Vec<Option<Taken>>, Error> {
+        match self.all(values, may_be_old).await {
+            Err(Error::Unfit(_)) => {}
+            all => return Ok(all?.into_iter().map(Some).collect()),
+        }
+        let mut each = Vec::with_capacity(values.len());
+        for value in values.chunks(1) {
+            match self.all(value, may_be_old).await {
+                Err(Error::Unfit(_)) => each.push(None),
+                one => each.push(one?.pop()),
+            }
+        }
+        Ok(each)
+    }
+}
