@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use super::{Global, output};
-use base::{clock, error::Fault};
+use base::{clock, domain::key, error::Fault};
 use store::ledger::trace::{self, Step};
 
 #[derive(clap::Args)]
@@ -16,18 +16,26 @@ pub(super) struct Args {
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     let (_, store) = global.store().await?;
-    let steps = trace::trace(&store, &args.id).await.map_err(|error| error.fault())?;
+    let mut steps = trace::trace(&store, &args.id).await.map_err(|error| error.fault())?;
     if steps.is_empty() {
         return Err(Fault::new(output::NOT_FOUND, "the ledger has no such id")
             .hint("`civilhub dead list` and `civilhub ledger export` show ids")
             .into());
     }
+    steps.iter_mut().for_each(hide_key);
     if args.format.is_json() {
         output::json(&steps)?;
     } else {
         output::say!("{}", table(&steps));
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// The ledger has the source's key as it came, and a trace is pasted into tickets.
+fn hide_key(step: &mut Step) {
+    if step.detail["subject"].as_str().is_some_and(key::is_personal) {
+        step.detail["subject"] = "***".into();
+    }
 }
 
 pub(super) fn table(steps: &[Step]) -> comfy_table::Table {
@@ -48,4 +56,21 @@ pub(super) fn table(steps: &[Step]) -> comfy_table::Table {
 
 pub(super) fn moment(millis: i64) -> String {
     time::OffsetDateTime::from_unix_timestamp_nanos(i128::from(millis) * 1_000_000).map(clock::rfc3339).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_name_in_the_place_of_a_key_is_not_traced() {
+        for (subject, shown) in [("王芳", "***"), ("R1", "R1")] {
+            let [what, proof, system, dataset] = ["received", "", "", ""].map(str::to_owned);
+            let mut step = Step { at: 0, what, proof, system, dataset, detail: json!({ "subject": subject }) };
+            hide_key(&mut step);
+            assert_eq!(step.detail["subject"], shown);
+        }
+    }
 }

@@ -13,6 +13,7 @@ pub mod codes;
 pub mod date;
 pub mod diagnosis;
 pub mod division;
+pub mod key;
 pub mod keyed_hash;
 pub mod mojibake;
 pub mod money;

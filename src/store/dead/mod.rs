@@ -287,9 +287,11 @@ pub fn masked(bytes: &[u8], is_event: bool) -> Value {
         Some(record) => mask(record),
         None => mask(&mut body),
     }
-    // Keys of some sources are long enough to hold an identity number.
+    // Keys of some sources are long enough to hold an identity number, and shifted columns put a name there.
     if let Some(subject) = body.get_mut("subject").filter(|subject| subject.is_string()) {
-        *subject = json!(blank_numbers(subject.as_str().unwrap_or_default()));
+        let key = subject.as_str().unwrap_or_default();
+        let shown = if base::domain::key::is_personal(key) { "***".to_owned() } else { blank_numbers(key) };
+        *subject = json!(shown);
     }
     body
 }

@@ -95,7 +95,8 @@ pub(super) fn not_there() -> Fault {
 /// The source's own key as it may be shown: events hide one with an identity number in it, and this is the second guard.
 pub(super) fn shown_key(key: &str) -> String {
     // A key with a number of a person in it was hidden where it came in.
-    if has_identity_number(key) || key.starts_with("hash:") { "***".to_owned() } else { in_groups(key) }
+    let is_hidden = has_identity_number(key) || key.starts_with("hash:") || base::domain::key::is_personal(key);
+    if is_hidden { "***".to_owned() } else { in_groups(key) }
 }
 
 /// How events may say a key: one with a long number is hidden. What hides it is 64 hex digits, and may by chance have such a run itself.
@@ -306,6 +307,14 @@ mod tests {
         for word in ["HD2017062000000001", "5500027", "SQ22017100000001", "11000012345", "123456789012345678", "张伟", ""] {
             assert!(!is_personal(word), "{word}");
         }
+    }
+
+    /// Shifted columns made a name the key, and every viewer read it.
+    #[test]
+    fn a_key_that_is_personal_is_shown_by_no_page() {
+        assert_eq!(["王芳", "13800001111", "R1"].map(shown_key), ["***", "***", "R1"]);
+        let body = store::dead::masked(json!({ "subject": "王芳", "data": { "record": {} } }).to_string().as_bytes(), true);
+        assert_eq!(body["subject"], "***");
     }
 
     /// One hidden key in 130 was hidden once more, and its record was not found.
