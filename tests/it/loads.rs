@@ -308,10 +308,12 @@ async fn a_large_drop_is_held_until_somebody_decides(db: Db) {
     assert_eq!(cards_of.deleted().await.len(), 8);
     assert!(!cards_of.deleted().await.contains("C00000"));
     // Dropped: what vanished stays.
-    cards_of.put("full20170801.csv", cards(19..20));
+    cards_of.put("full20170801_13800001111.csv", cards(19..20));
     cards_of.read().await;
     let held = cards_of.loads("held").await;
-    assert!(held::give_up(&cards_of.store, &held[0].id, "the export was broken").await.unwrap());
+    assert!(held::give_up(&cards_of.store, &held[0].id, "broken, says 13800001111").await.unwrap());
+    let dropped = cards_of.loads("dropped").await;
+    assert_eq!((dropped[0].file.as_str(), dropped[0].note.as_str()), ("full20170801_***.csv", "broken, says ***"));
     cards_of.read().await;
     assert_eq!(cards_of.deleted().await.len(), 8);
 }

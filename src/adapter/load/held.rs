@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use base::clock;
+use base::{clock, telemetry::log::blank_numbers};
 use store::{Error, Row, Store};
 
 /// One full load.
@@ -12,6 +12,7 @@ pub struct Summary {
     pub object: String,
     /// Digest of the file.
     pub id: String,
+    /// Its name, without numbers of persons.
     pub file: String,
     pub state: String,
     /// Keys before it, and how many of them it did not have.
@@ -40,7 +41,7 @@ fn summary(row: &Row) -> Summary {
         system: row.text(0),
         object: row.text(1),
         id: row.text(2),
-        file: row.text(3),
+        file: blank_numbers(row.str(3)),
         state: row.text(4),
         known: row.int(5),
         vanished: row.int(6),
@@ -64,7 +65,7 @@ pub async fn give_up(store: &Store, id: &str, reason: &str) -> Result<bool, Erro
 
 async fn decide(store: &Store, id: &str, reason: &str, state: &str) -> Result<bool, Error> {
     let sql = "UPDATE full_load SET state = $2, note = $3, at = $4 WHERE id = $1 AND state = 'held'";
-    Ok(store.write(sql, &[id.into(), state.into(), reason.into(), clock::millis().into()]).await? > 0)
+    Ok(store.write(sql, &[id.into(), state.into(), blank_numbers(reason).into(), clock::millis().into()]).await? > 0)
 }
 
 /// How many loads of a system are held.

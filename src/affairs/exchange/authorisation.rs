@@ -13,6 +13,7 @@ use base::{
     clock,
     domain::{codes::CodeLists, name, resident_id::ResidentId},
     error::{Code, Fault},
+    telemetry::log::blank_numbers,
 };
 use store::{Arg, Error, Row, Tx, ledger::Kind};
 
@@ -157,7 +158,7 @@ fn first(books: &Books, rows: &[Row]) -> Result<Option<Stored>, Error> {
 pub async fn revoke(books: &Books, no: &str, reason: &str) -> Result<bool, Error> {
     let mut tx = books.store.begin().await?;
     let sql = "UPDATE authorisation SET revoked_at = $2, reason = $3 WHERE no = $1 AND revoked_at = 0";
-    let touched = tx.execute(sql, &[no.into(), clock::millis().into(), reason.into()]).await?;
+    let touched = tx.execute(sql, &[no.into(), clock::millis().into(), blank_numbers(reason).into()]).await?;
     if touched == 1 {
         books.note(&mut tx, vec![entry(Kind::Revoked, no, json!({ "authorisation": no }))]).await?;
         tx.commit().await?;

@@ -54,6 +54,8 @@ pub(super) fn advice(lang: Lang, code: &str) -> String {
 /// One fault in a sentence: what, where, and its code.
 pub(super) fn told(lang: Lang, schema: Option<&DatasetSchema>, fault: &Fault) -> String {
     if lang == Lang::En {
+        let mut fault = fault.clone();
+        fault.place.file = fault.place.file.as_deref().map(without_words);
         return fault.to_string();
     }
     let code = fault.code.to_string();
@@ -68,6 +70,19 @@ pub(super) fn told(lang: Lang, schema: Option<&DatasetSchema>, fault: &Fault) ->
     format!("{text}（{code}）")
 }
 
+/// The name of a file without its Chinese words: a clerk names a correction after the citizen it is about. Days and counties stay.
+fn without_words(file: &str) -> String {
+    let mut shown = String::with_capacity(file.len());
+    for letter in file.chars() {
+        if letter.is_ascii() {
+            shown.push(letter);
+        } else if !shown.ends_with("***") {
+            shown.push_str("***");
+        }
+    }
+    shown
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -77,6 +92,12 @@ mod tests {
         let fault = Fault::new(Code::new(4102), "missing").at_pointer("/amount").at_row(7);
         assert_eq!(told(Lang::Zh, None, &fault), "缺少字段：amount（第 7 行）（CH-4102）");
         assert!(told(Lang::En, None, &fault).contains("missing"));
+    }
+
+    #[test]
+    fn a_file_that_is_named_after_a_citizen_is_told_without_the_name() {
+        let fault = Fault::new(Code::new(4102), "missing").in_file("王芳.zip/GL_20170703_王芳补发.csv").at_row(7);
+        assert_eq!(told(Lang::En, None, &fault), "CH-4102 ***.zip/GL_20170703_***.csv:7: missing");
     }
 
     #[test]

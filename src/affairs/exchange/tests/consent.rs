@@ -109,7 +109,9 @@ async fn revoked_between_request_and_sending_nothing_leaves() {
     let desk = desk().await;
     authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
     begin(&desk.books, &ask(json!({})), "operator").await.unwrap();
-    assert!(authorisation::revoke(&desk.books, "SQ1", "by letter").await.unwrap());
+    assert!(authorisation::revoke(&desk.books, "SQ1", "by a call from 13800001111").await.unwrap());
+    let kept = desk.books.store.read("SELECT reason FROM authorisation", &[]).await.unwrap();
+    assert_eq!(kept[0].text(0), "by a call from ***");
     assert!(!authorisation::revoke(&desk.books, "SQ1", "again").await.unwrap());
     let street = Street::new(&[]);
     let done = pass(&desk.books, &desk.agreements, &street.providers(), clock::millis()).await.unwrap();
