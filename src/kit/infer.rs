@@ -160,6 +160,9 @@ impl Known {
         let new = seen.iter().filter(|name| !name.starts_with('_') && !self.columns.contains_key(*name) && !ignored(name));
         let shown = self.columns.iter().filter(|(_, shown)| self.whole && **shown).map(|(name, _)| name);
         let gone = shown.filter(|name| !name.starts_with('_') && !seen.contains(name));
+        // A file without its header has a citizen's line for one, and keys of JSON may be data.
+        let has_header = seen.iter().any(|name| self.columns.contains_key(name));
+        let new = new.map(|name| if has_header && !keyed::is_personal(name) { name.as_str() } else { HIDDEN });
         let new = new.map(|name| Drift::new(format!("column {name}"), None, Some("is there")));
         new.chain(gone.map(|name| Drift::new(format!("column {name}"), Some("is there"), None))).collect()
     }
@@ -266,5 +269,11 @@ mod tests {
         seen.push("_of_the_hub".to_owned());
         let found: Vec<String> = known.drift(&spec, object, &seen).into_iter().map(|drift| drift.what).collect();
         assert_eq!(found, ["column BRAND_NEW".to_owned(), format!("column {gone}")]);
+        // A name among the columns, and a citizen's line in the place of all.
+        seen.push("王建国".to_owned());
+        for seen in [seen, vec!["尿毒症".to_owned()]] {
+            let found = format!("{:?}", known.drift(&spec, object, &seen));
+            assert!(found.contains("column ***") && !found.contains("王建国") && !found.contains("尿毒症"), "{found}");
+        }
     }
 }

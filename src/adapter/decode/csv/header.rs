@@ -73,11 +73,12 @@ impl Csv {
     }
 
     fn header_faults(&self, columns: &[String], row: u64) -> Vec<Fault> {
-        let known: Vec<&str> = columns.iter().map(String::as_str).collect();
+        // Where the header is missing a person stands in its place: a line that has none of the columns is not quoted.
+        let is_header = self.columns.iter().any(|needed| columns.contains(needed));
+        let known: Vec<&str> = columns.iter().map(String::as_str).filter(|name| is_header && is_name(name)).collect();
         let mut faults = Vec::new();
         for needed in self.columns.iter().filter(|needed| !columns.contains(needed)) {
             let fault = Fault::new(COLUMNS, format!("the header has no column `{needed}`")).at_row(row).at_column(needed.clone());
-            // Where the header is missing a person stands in its place: only what is much like the column is told.
             let nearest = options::unknown(COLUMNS, "column", needed, &known).hint;
             faults.push(fault.hint(nearest.unwrap_or_else(|| "compare the first line of the file with `columns`".to_owned())));
         }

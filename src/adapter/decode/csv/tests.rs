@@ -95,6 +95,16 @@ fn the_header_is_checked_for_all_columns_at_once() {
     assert_eq!(read("columns = ['A', 'B']\nheader = false", b"1,2"), [Ok(json!({"A": "1", "B": "2"}))]);
 }
 
+/// The hint was "did you mean `填报人：王芳`?".
+#[test]
+fn what_was_filled_in_is_no_misspelt_column() {
+    let format = csv("columns = ['户主', '填报人']\nencoding = 'UTF-8'");
+    for line in ["户主王芳,1\n", "户主,填报人：王芳\n"] {
+        let faults = format!("{:?}", format.verify(&mut Cursor::new(line.as_bytes())).unwrap_err());
+        assert!(faults.contains("the header has no column") && !faults.contains("王芳"), "{faults}");
+    }
+}
+
 /// Titles above the header, empty columns behind it and empty rows below, as a spreadsheet saves a list.
 #[test]
 fn what_a_spreadsheet_saves_around_a_list_is_passed_over() {

@@ -48,7 +48,9 @@ impl Search {
         let twice = (1..both.len()).find(|at| both[..*at].iter().any(|(_, name)| *name == both[*at].1));
         if let Some(at) = twice {
             let fault = Fault::new(csv::COLUMNS, "the header names a column twice").at_row(u64::from(number) + 1);
-            return Err(fault.at_column(both[at].1.clone()));
+            // In a form the values stand beside their captions: only names of the adapter are told.
+            let (place, name) = &both[at];
+            return Err(fault.at_column(if plan.columns.contains(name) { name.clone() } else { (place + 1).to_string() }));
         }
         Ok(Some(both))
     }
@@ -56,7 +58,7 @@ impl Search {
     /// The faults of a sheet without a header, one for each missing column.
     pub fn missing(&self, plan: &Plan) -> Vec<Fault> {
         let missing = plan.columns.iter().filter(|wanted| !self.near.contains(wanted));
-        let near: Vec<&str> = self.near.iter().map(String::as_str).collect();
+        let near: Vec<&str> = self.near.iter().map(String::as_str).filter(|name| is_name(name)).collect();
         let fault = |wanted: &String| {
             let nearest = options::unknown(HEADER, "column", wanted, &near).hint;
             let fault = Fault::new(HEADER, format!("no row is a header with a column `{wanted}`")).at_column(wanted.clone());

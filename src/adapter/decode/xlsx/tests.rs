@@ -137,6 +137,16 @@ fn merged_cells_are_filled_down_where_the_adapter_says_so() {
 }
 
 #[test]
+fn faults_of_a_header_quote_nothing_that_was_filled_in() {
+    let twice = bytes(&[Sheet::new("S", &[], &["户主", "王芳", "填报人", "王芳"])]).unwrap();
+    let near = bytes(&[Sheet::new("S", &[], &["户主", "填报人：王芳"])]).unwrap();
+    for book in [twice, near] {
+        let faults = xlsx("columns = ['户主', '填报人']").verify(&mut Cursor::new(book.as_slice())).unwrap_err();
+        assert!(faults.iter().all(|fault| !fault.to_string().contains("王芳")), "{faults:?}");
+    }
+}
+
+#[test]
 fn sheets_and_headers_that_are_not_there_are_coded() {
     let book = bytes(&[ledger()]).unwrap();
     assert_eq!(verify(OPTIONS, &book), Ok(0));
