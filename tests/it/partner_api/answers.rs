@@ -27,7 +27,13 @@ async fn one_answer_for_each_idempotency_key() {
     assert!(headers.contains_key("retry-after"));
     // One that was left lying by a process that died: it is done again, with the same id.
     side.running.hub.store.write("UPDATE api_answer SET at = $1", &[(clock::millis() - 120_000).into()]).await.unwrap();
-    assert_eq!(side.post("/v1/batches", manifest, "b1").await, first);
+    assert_eq!(side.post("/v1/batches", manifest.clone(), "b1").await, first);
+    // A key that is made of an identity number does not stay in the store, also where an earlier version put it there.
+    let (store, personal) = (&side.running.hub.store, "220171197001010053-1");
+    store.write("UPDATE api_answer SET idempotency_key = $1", &[personal.into()]).await.unwrap();
+    assert_eq!(side.post("/v1/batches", manifest, personal).await, first);
+    let keys = store.read("SELECT idempotency_key FROM api_answer", &[]).await.unwrap();
+    assert!(keys.len() == 1 && keys[0].text(0) != personal);
     side.running.stop().await;
 }
 

@@ -13,7 +13,7 @@ use super::{
     problem::{IN_FLIGHT, OTHER_REQUEST, Problem, Told},
     questions,
 };
-use base::{clock, envelope::id};
+use base::{clock, domain::keyed_hash::KeyedHash, envelope::id, telemetry::log::blank_numbers};
 
 /// A request that was begun and not ended for so long belonged to a process that died: it is done anew. What it did is safe,
 /// for everything that a handler writes has an id derived from the request.
@@ -42,6 +42,11 @@ impl Asked {
     /// The same request again makes the same thing. The key alone would not do: it is free again long before the thing is gone.
     pub fn id(&self, prefix: &str) -> String {
         format!("{prefix}_{}", id::unlike_numbers(&id::digest([prefix, &self.partner, &self.key, &self.request])[..12]))
+    }
+
+    /// The key as the store has it: a partner may make its keys of identity numbers.
+    fn stored_key(&self, api: &Api) -> String {
+        if blank_numbers(&self.key) == self.key { self.key.clone() } else { KeyedHash::new(&api.hub.keys.hmac).hex(&self.key) }
     }
 }
 
@@ -78,13 +83,15 @@ impl IntoResponse for Kept {
 pub async fn begin(api: &Api, asked: &Asked) -> Result<Option<Kept>, Problem> {
     let now = clock::millis();
     let mut tx = api.hub.store.begin().await?;
-    let args = [
-        asked.partner.as_str().into(),
-        asked.key.as_str().into(),
-        asked.request.as_str().into(),
-        now.into(),
-        (now - ABANDONED).into(),
-    ];
+    let key = asked.stored_key(api);
+    if key != asked.key {
+        // An earlier version kept it as it came, and its answer holds.
+        let sql = "UPDATE api_answer SET idempotency_key = $2 WHERE partner = $1 AND idempotency_key = $3 \
+                   AND NOT EXISTS (SELECT 1 FROM api_answer WHERE partner = $1 AND idempotency_key = $2)";
+        tx.execute(sql, &[asked.partner.as_str().into(), key.as_str().into(), asked.key.as_str().into()]).await?;
+    }
+    let args =
+        [asked.partner.as_str().into(), key.as_str().into(), asked.request.as_str().into(), now.into(), (now - ABANDONED).into()];
     // Takes the key if it is free, or if the same request was left lying.
     let sql = "INSERT INTO api_answer (partner, idempotency_key, request, state, status, body, at) VALUES ($1, $2, $3, 'open', 0, '', $4) \
                ON CONFLICT (partner, idempotency_key) DO UPDATE SET at = excluded.at \
@@ -114,7 +121,7 @@ pub async fn end(api: &Api, asked: &Asked, response: Response, trace: &str) -> R
     let Ok(bytes) = to_bytes(body, LONGEST).await else { return StatusCode::INTERNAL_SERVER_ERROR.into_response() };
     // An error is kept with the trace id that the caller is given now.
     let bytes = parts.extensions.get::<Told>().map_or(bytes, |told| Bytes::from(told.0.body(trace).to_string()));
-    let key = [asked.partner.as_str().into(), asked.key.as_str().into()];
+    let key = [asked.partner.as_str().into(), asked.stored_key(api).into()];
     // Also the limit of a day: who asks again when it was told to must not hear the refusal of yesterday.
     let passes = parts.headers.contains_key(header::RETRY_AFTER);
     let kept = if parts.status.is_server_error() || passes {
