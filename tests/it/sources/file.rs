@@ -64,6 +64,8 @@ async fn a_content_that_comes_back_after_another_is_news() {
             }
         }
         assert_eq!(read, rows, "{text}");
+        // As if the clock were set back: the first content was taken for the last one, and for a repeat.
+        place.context.store.write("UPDATE file_seen SET at = at + 300000", &[]).await.unwrap();
     }
     all.sort();
     all.dedup();

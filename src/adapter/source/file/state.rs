@@ -162,10 +162,13 @@ impl Seen {
         })
     }
 
-    /// Notes files that were read to their end, no two with one content.
+    /// Notes files that were read to their end, no two with one content. Each lies behind the last one of its name, also when the
+    /// clock was set back since.
     pub async fn add(&self, states: &[State]) -> Result<(), Error> {
         let sql = "INSERT INTO file_seen (system, object, digest, file, records, at, repeats, turns) \
-                   SELECT $2, $3, value ->> 'digest', value ->> 'file', CAST(value ->> 'records' AS BIGINT), $4, 0, \
+                   SELECT $2, $3, value ->> 'digest', value ->> 'file', CAST(value ->> 'records' AS BIGINT), \
+                      (SELECT CASE WHEN MAX(s.at) >= $4 THEN MAX(s.at) + 1 ELSE $4 END FROM file_seen s \
+                       WHERE s.system = $2 AND s.object = $3 AND s.file = value ->> 'file'), 0, \
                       CAST(value ->> 'turn' AS BIGINT) FROM {rows} WHERE true \
                    ON CONFLICT (system, object, digest) DO UPDATE SET file = excluded.file, at = excluded.at, turns = excluded.turns \
                    WHERE excluded.turns > file_seen.turns";
