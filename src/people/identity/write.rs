@@ -19,6 +19,8 @@ use store::{Arg, Backend, Error, Rows, Tx};
 
 /// Milliseconds by which the time of a merge or split may be off, by its long transaction or another server's clock.
 pub(super) const SLACK: i64 = 60_000;
+/// Milliseconds by which the clock may be set back while merges and splits wait to be told.
+const SET_BACK: i64 = 2 * 86_400_000;
 
 /// Whoever may make or change persons does so alone until the transaction ends.
 const HOLD: &str = "SELECT turn FROM identity_turn WHERE name = 'index' FOR UPDATE";
@@ -146,13 +148,15 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, lore: &Lore) -> Re
     Ok(())
 }
 
-/// The time of a merge or a split. They are told in its order, so it lies behind all before it, also where clocks differ by [`SLACK`].
+/// The time of a merge or a split. They are told in its order, so it lies behind all before it, also where clocks differ by [`SLACK`],
+/// and behind those that are not told yet after a step of [`SET_BACK`].
 pub(super) async fn moment(tx: &mut Tx) -> Result<i64, Error> {
-    let sql = "SELECT COALESCE(MAX(at), 0) FROM identity_event WHERE published = 0 \
-               UNION ALL SELECT COALESCE(MAX(at), 0) FROM identity_event WHERE published = 1";
-    let now = clock::millis();
     // What a clock wrote that was wrong by more must not take all later times with it.
-    Ok(tx.read(sql, &[]).await?.iter().map(|row| row.int(0) + 1).filter(|at| *at < now + SLACK).fold(now, i64::max))
+    let sql = "SELECT COALESCE(MAX(at), 0) FROM identity_event WHERE published = 0 AND at < $1 \
+               UNION ALL SELECT COALESCE(MAX(at), 0) FROM identity_event WHERE published = 1 AND at < $2";
+    let now = clock::millis();
+    let last = tx.read(sql, &[(now + SET_BACK).into(), (now + SLACK).into()]).await?;
+    Ok(last.iter().map(|row| row.int(0) + 1).fold(now, i64::max))
 }
 
 /// Retires keys.
@@ -312,4 +316,25 @@ fn review_row(batch: &Batch<'_>, ask: &Ask<'_>, lore: &Lore) -> Value {
 fn text(evidence: &Evidence) -> String {
     // An enum of numbers and texts has no failing case.
     serde_json::to_string(evidence).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use store::Store;
+
+    /// After the clock was set back, the undoing of a merge was told before the merge.
+    #[tokio::test]
+    async fn a_change_lies_behind_those_that_wait_to_be_told() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
+        store.migrate().await.unwrap();
+        let (mut tx, tomorrow) = (store.begin().await.unwrap(), clock::millis() + 86_400_000);
+        let sql = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published) \
+                   VALUES ($1, 'person.merged', 'a', 'b', '', $2, $3)";
+        for (id, at, told) in [("waits", tomorrow, 0_i64), ("told", tomorrow + 5, 1), ("wild", tomorrow * 2, 0)] {
+            tx.execute(sql, &[id.into(), at.into(), told.into()]).await.unwrap();
+        }
+        assert_eq!(moment(&mut tx).await.unwrap(), tomorrow + 1);
+    }
 }
