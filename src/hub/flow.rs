@@ -105,9 +105,9 @@ pub async fn look(store: &Store, before: Option<&Look>) -> Result<Look, Error> {
 }
 
 /// Whether a count over what is open still holds, by when it was made and the milliseconds it took. Such counts grow with what
-/// is counted: they take a fiftieth of the time at most.
+/// is counted: they take a fiftieth of the time at most. One from before the clock was set back holds no more.
 pub fn is_fresh(now: i64, at: i64, took: i64) -> bool {
-    now - at < (50 * took).max(5_000)
+    (0..(50 * took).max(5_000)).contains(&(now - at))
 }
 
 async fn count(store: &Store) -> Result<Letters, Error> {
@@ -157,5 +157,16 @@ pub fn compare(before: &Look, now: &Look) -> Screen {
         roles: now.roles.clone(),
         letters: now.letters.clone(),
         seen_seconds: now.queues.values().map(|(.., seen)| (now.at - seen).max(0) / 1000).min(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// After a day ahead and back, new dead letters were not shown for a day.
+    #[test]
+    fn a_count_of_the_future_is_made_again() {
+        assert_eq!([9_999, 10_000, 14_999, 15_000].map(|now| is_fresh(now, 10_000, 1)), [false, true, true, false]);
     }
 }
