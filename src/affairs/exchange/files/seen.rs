@@ -11,7 +11,7 @@ use crate::exchange::{
     answer::{self, Taken},
     book::Books,
 };
-use base::clock;
+use base::{clock, error::Fault};
 use store::{Arg, Error, sealed::SEALED};
 
 /// Answers that are taken in one transaction.
@@ -68,6 +68,7 @@ impl Seen<'_> {
         let (mut all, mut answered) = (answers(rows), Answered::default());
         all.retain(|told| waiting.is_empty() || waiting.contains(&number(&told.value)));
         let may_be_old = self.may_be_old().await?;
+        let (not_yet, mut again) = (Fault::new(SEALED, "not taken yet, send it again").at_pointer("/query_no"), Vec::new());
         for chunk in all.chunks(CHUNK) {
             let values: Vec<Value> = chunk.iter().map(|told| told.value.clone()).collect();
             let each = self.each(&values, may_be_old).await?;
@@ -76,9 +77,16 @@ impl Seen<'_> {
                     Some(Taken::New { .. } | Taken::Corrected { .. }) => answered.taken += 1,
                     Some(Taken::Known) => {}
                     Some(Taken::Refused(fault)) => answered.refused.push((fault.code.to_string(), told.error(&fault))),
-                    None => answered.waiting.push(number(&told.value)),
+                    None => {
+                        answered.waiting.push(number(&told.value));
+                        again.push((SEALED.to_string(), told.error(&not_yet)));
+                    }
                 }
             }
+        }
+        // The bank mends refusals by a file of the same name, which takes the place of this one and of what waits in it.
+        if !answered.refused.is_empty() {
+            answered.refused.extend(again);
         }
         Ok(answered)
     }

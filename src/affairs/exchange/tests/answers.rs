@@ -179,6 +179,11 @@ async fn an_answer_to_a_damaged_request_waits_alone_in_its_file() {
     let file = "JLHD_JLBANK_20170703_0001.RSP";
     let (name, _) = super::super::files::Name::parse(file).unwrap();
     let seen = super::super::files::seen::Seen { books, bank: "JLBANK", name: &name, file, digest: "1".to_owned() };
+    let mut stray = lines[1].clone();
+    stray[1].push('x');
+    let mixed = seen.take(&[lines[0].clone(), stray]).await.unwrap();
+    let codes: Vec<&str> = mixed.refused.iter().map(|(code, _)| code.as_str()).collect();
+    assert_eq!(codes, [BAD_ANSWER.to_string().as_str(), "CH-8007"], "the file that mends a refusal is to bring it again");
     let first = seen.take(&lines).await.unwrap();
     assert_eq!((first.taken, first.refused.len(), &first.waiting), (1, 0, &vec![queries[0].text(0)]));
     seen.note(&first.waiting).await.unwrap();
