@@ -48,15 +48,15 @@ impl Seen<'_> {
         Ok(self.books.store.read(sql, &self.args()).await?.first().map(|row| row.text(0)))
     }
 
-    /// Notes that the file is taken, but for the answers to these queries.
-    pub async fn note(&self, waiting: &[String]) -> Result<(), Error> {
+    /// Notes that the file is taken, but for the answers to these queries. Says whether that is news.
+    pub async fn note(&self, waiting: &[String]) -> Result<bool, Error> {
         let sql = "INSERT INTO verification_file_seen (provider, name, digest, fault, waiting, at) VALUES ($1, $2, $3, $4, $5, $6) \
                    ON CONFLICT (provider, name, digest) DO UPDATE SET fault = excluded.fault, waiting = excluded.waiting \
-                   WHERE verification_file_seen.waiting <> ''";
+                   WHERE verification_file_seen.waiting NOT IN ('', excluded.waiting)";
         let fault = if waiting.is_empty() { String::new() } else { SEALED.to_string() };
         let mut args = self.args();
         args.extend([Arg::from(fault), Arg::from(waiting.join(" ")), Arg::from(clock::millis())]);
-        self.books.store.write(sql, &args).await.map(drop)
+        Ok(self.books.store.write(sql, &args).await? == 1)
     }
 
     /// Takes the answers in these lines; where some were noted as waiting, only those.

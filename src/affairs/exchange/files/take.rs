@@ -8,7 +8,7 @@ use crate::exchange::{
     drive::Counts,
 };
 use base::{clock, error::Fault};
-use store::{Arg, Error, ledger::Kind};
+use store::{Arg, Error, ledger::Kind, sealed::SEALED};
 
 /// How often a request file is put again that the bank got only half of.
 const MOST_TRIES: i64 = 5;
@@ -85,8 +85,9 @@ impl Visit<'_> {
                         return Ok(counts);
                     }
                     if !answered.waiting.is_empty() {
-                        tracing::warn!(code = %store::sealed::SEALED, "answers whose requests cannot be opened wait in their file");
-                        self.seen().note(&answered.waiting).await?;
+                        if self.seen().note(&answered.waiting).await? {
+                            tracing::warn!(code = %SEALED, "answers whose requests cannot be opened wait in their file");
+                        }
                         return Ok(counts);
                     }
                     Ok(())
@@ -202,7 +203,10 @@ impl Visit<'_> {
             return Ok(());
         }
         let mut tx = self.books.store.begin().await?;
-        let sql = "INSERT INTO verification_file_seen (provider, name, digest, fault, at) VALUES ($1, $2, $3, $4, $5) ON CONFLICT DO NOTHING";
+        // Answers may have waited in it while the bank's key was changed.
+        let sql = "INSERT INTO verification_file_seen (provider, name, digest, fault, at) VALUES ($1, $2, $3, $4, $5) \
+                   ON CONFLICT (provider, name, digest) DO UPDATE SET fault = excluded.fault, waiting = '' \
+                   WHERE verification_file_seen.waiting <> ''";
         let args: [Arg; 5] =
             [self.bank.into(), self.file.into(), self.digest().into(), code.as_str().into(), clock::millis().into()];
         if tx.execute(sql, &args).await? == 1 {

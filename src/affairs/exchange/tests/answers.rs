@@ -186,7 +186,8 @@ async fn an_answer_to_a_damaged_request_waits_alone_in_its_file() {
     assert_eq!(codes, [BAD_ANSWER.to_string().as_str(), "CH-8007"], "the file that mends a refusal is to bring it again");
     let first = seen.take(&lines).await.unwrap();
     assert_eq!((first.taken, first.refused.len(), &first.waiting), (1, 0, &vec![queries[0].text(0)]));
-    seen.note(&first.waiting).await.unwrap();
+    assert!(seen.note(&first.waiting).await.unwrap());
+    assert!(!seen.note(&first.waiting).await.unwrap(), "the log has it once, not with every pass");
     assert_eq!(seen.known().await.unwrap(), None);
     // What the bank corrects meanwhile stays corrected.
     let subject = json!({ "name": "王建国", "id_type": "01", "id_number": WIFE });

@@ -74,3 +74,15 @@ async fn a_file_that_may_be_old_corrects_nothing() {
         assert_eq!((counts.answered, counts.refused), expected, "{ending} {balance}");
     }
 }
+
+/// It got an `.ERR` and an error in the log with every pass.
+#[tokio::test]
+async fn a_file_in_which_answers_waited_is_refused_once() {
+    let desk = desk().await;
+    let folder = Lone("JLHD_CITIC_20170703_0001.RSP".to_owned(), b"half".to_vec());
+    take(&desk.books, "CITIC", &folder, 0).await.unwrap();
+    assert_eq!(desk.books.store.write("UPDATE verification_file_seen SET waiting = 'Q'", &[]).await.unwrap(), 1);
+    for refused in [1, 0] {
+        assert_eq!(take(&desk.books, "CITIC", &folder, 0).await.unwrap().refused, refused);
+    }
+}
