@@ -199,7 +199,7 @@ async fn keep(tx: &mut Tx, report: &Report, to: &str, office: &str, late: i64, s
     let sql = "UPDATE disaster_report SET status = $2, reason = $3, \
                county_at = CASE WHEN $2 = 'COUNTY_CHECKED' THEN $4 ELSE county_at END, \
                pref_at = CASE WHEN $2 = 'PREF_CHECKED' THEN $4 ELSE pref_at END, \
-               prov_at = CASE WHEN $2 = 'PROV_CHECKED' THEN $4 ELSE prov_at END WHERE report_key = $1 AND revision = $5 AND status = $6";
+               prov_at = CASE WHEN $2 = 'PROV_CHECKED' THEN $4 ELSE prov_at END WHERE report_key = $1 AND revision + again = $5 AND status = $6";
     let args =
         [report.key.as_str().into(), to.into(), reason.into(), at.into(), report.revision.into(), report.status.as_str().into()];
     // On PostgreSQL the router and other offices write beside this transaction.

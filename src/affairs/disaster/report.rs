@@ -104,18 +104,18 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
 }
 
 /// Other figures are another revision also under the same sequence: an officer decides about the revision that was seen.
+/// The column `revision` stays the sequence: a router of an earlier version holds the next event against it.
 const UPSERT: &str = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, \
-     submitted_at, revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason, sequence) \
+     submitted_at, revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
      SELECT value ->> 0, value ->> 1, value ->> 2, CAST(value ->> 3 AS BIGINT), value ->> 4, value ->> 5, \
      CAST(value ->> 6 AS BIGINT), CAST(value ->> 7 AS BIGINT), CAST(value ->> 8 AS BIGINT), CAST(value ->> 9 AS BIGINT), \
-     value ->> 10, value ->> 11, value ->> 12, CAST(value ->> 13 AS BIGINT), CAST(value ->> 14 AS BIGINT), 0, 0, 0, '', \
-     CAST(value ->> 9 AS BIGINT) FROM {rows} WHERE true \
+     value ->> 10, value ->> 11, value ->> 12, CAST(value ->> 13 AS BIGINT), CAST(value ->> 14 AS BIGINT), 0, 0, 0, '' FROM {rows} WHERE true \
      ON CONFLICT (report_key) DO UPDATE SET report_type = excluded.report_type, hazard = excluded.hazard, \
      occurred_at = excluded.occurred_at, as_of = excluded.as_of, submitted_at = excluded.submitted_at, \
-     revision = CASE WHEN excluded.revision > disaster_report.revision THEN excluded.revision ELSE disaster_report.revision + 1 END, \
-     sequence = excluded.sequence, status = excluded.status, indicators = excluded.indicators, event_id = excluded.event_id, \
+     again = disaster_report.again + CASE WHEN excluded.revision = disaster_report.revision THEN 1 ELSE 0 END, \
+     revision = excluded.revision, status = excluded.status, indicators = excluded.indicators, event_id = excluded.event_id, \
      stored_at = excluded.stored_at, explained = excluded.explained, county_at = 0, pref_at = 0, prov_at = 0, reason = '' \
-     WHERE excluded.sequence >= disaster_report.sequence AND excluded.event_id <> disaster_report.event_id";
+     WHERE excluded.revision >= disaster_report.revision AND excluded.event_id <> disaster_report.event_id";
 
 fn row(event: &Event) -> Value {
     let record = &event.data.record;
@@ -145,8 +145,8 @@ pub(super) fn millis(text: &str) -> i64 {
     OffsetDateTime::parse(text, &Rfc3339).map_or(0, |moment| moment.unix_timestamp() * 1000)
 }
 
-const COLUMNS: &str = "report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, revision, status, \
-     indicators, stored_at, county_at, pref_at, prov_at, reason, explained";
+const COLUMNS: &str = "report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, revision + again, \
+     status, indicators, stored_at, county_at, pref_at, prov_at, reason, explained";
 
 /// The reports of an event and of those that were merged into it, below a division.
 ///

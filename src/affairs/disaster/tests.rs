@@ -406,4 +406,6 @@ async fn other_figures_under_the_same_sequence_are_another_revision() {
         let found = super::load(&store, EVENT, "22").await.unwrap().remove(0);
         assert_eq!((found.revision, found.indicators["A03"].to_string()), (revision, kept.to_string()));
     }
+    let stored = store.read("SELECT revision FROM disaster_report", &[]).await.unwrap()[0].int(0);
+    assert_eq!(stored, 8, "an earlier version would drop the next correction");
 }

@@ -108,7 +108,7 @@ pub struct Sent {
 /// When the store fails.
 pub async fn sent(store: &Store, event_no: &str, stem: &str) -> Result<Vec<Sent>, Error> {
     let sql = "SELECT a.at, a.office, a.officer, a.reason, COUNT(*), \
-               CAST(SUM(CASE WHEN r.revision <> a.revision THEN 1 ELSE 0 END) AS BIGINT), MAX(a.late) \
+               CAST(SUM(CASE WHEN r.revision + r.again <> a.revision THEN 1 ELSE 0 END) AS BIGINT), MAX(a.late) \
                FROM disaster_report r JOIN disaster_act a ON a.report_key = r.report_key \
                WHERE a.act = 'report' AND substr(r.division, 1, length($2)) = $2 AND (r.event_no = $1 OR r.event_no IN \
                (SELECT event_no FROM disaster_merge WHERE into_event = $1)) \
