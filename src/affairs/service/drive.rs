@@ -175,7 +175,7 @@ async fn change(desk: &Desk, sql: &str, args: &[Arg], change: impl Fn(&mut Matte
 
 async fn change_all(desk: &Desk, rows: &[Row], change: &impl Fn(&mut Matter)) -> Result<(), Error> {
     let found: Option<Vec<Matter>> = rows.iter().map(matter).collect();
-    let found = found.ok_or_else(|| Error::Failed("a matter cannot be read".to_owned()))?;
+    let found = found.ok_or_else(damaged)?;
     let mut work = Work::of(desk, &found.iter().map(|one| one.id.as_str()).collect::<Vec<_>>()).await?;
     // One that was changed since it was found is looked at with the next go.
     for one in found.iter().filter(|one| work.matters.get(&one.id) == Some(*one)).collect::<Vec<_>>() {
@@ -198,7 +198,13 @@ async fn reachable(desk: &Desk) -> Result<usize, Error> {
 }
 
 async fn dispatch(desk: &Desk, rows: &[Row]) -> Result<(), Error> {
-    Work::of(desk, &rows.iter().map(|row| row.str(0)).collect::<Vec<_>>()).await?.save().await
+    let work = Work::of(desk, &rows.iter().map(|row| row.str(0)).collect::<Vec<_>>()).await?;
+    // Counted as done, it would be looked at again without a pause.
+    if work.matters.len() < rows.len() { Err(damaged()) } else { work.save().await }
+}
+
+fn damaged() -> Error {
+    Error::Failed("a matter cannot be read".to_owned())
 }
 
 #[cfg(test)]

@@ -205,6 +205,10 @@ async fn what_is_damaged_keeps_no_other_matter_untold_and_stops_no_clock() {
     );
     assert_eq!(drive::step(world.hub.bus.as_ref(), &desk).await.unwrap(), 2, "its later word does not overtake");
     assert_eq!(drive::step(world.hub.bus.as_ref(), &desk).await.unwrap_err().fault().code, store::sealed::SEALED);
+    // One waits for its department to get a partner file, which it has.
+    let unreached = "UPDATE service_matter SET state = 'DISPATCHED', \
+                     (dept, division) = (SELECT dept, division FROM service_matter WHERE id = $1) WHERE id = 'old 0'";
+    store.write(unreached, &[damaged.as_str().into()]).await.unwrap();
     store.write("UPDATE service_matter SET version = 9 WHERE id = $1", &[damaged.into()]).await.unwrap();
     assert_eq!(drive::tick(&desk, later).await.unwrap(), 1);
     assert!(drive::tick(&desk, later).await.is_err());
