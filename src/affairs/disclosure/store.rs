@@ -70,7 +70,7 @@ pub async fn standing(
                AND (division > $4 OR division = $4 AND object_id > $5) ORDER BY division, object_id LIMIT $6";
     let day = clock::iso_date(day);
     let [first, last] = division::range(stem);
-    let most = usize::try_from(limit).unwrap_or_default().max(1);
+    let most = usize::try_from(limit).unwrap_or(usize::MAX).max(1);
     let (mut notices, mut shut, mut after) = (Vec::new(), None, Some((after.0.to_owned(), after.1.to_owned())));
     while notices.len() < most
         && let Some((place, id)) = after.take()

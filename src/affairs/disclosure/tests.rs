@@ -114,7 +114,8 @@ async fn a_damaged_notice_hides_no_other() {
         world.note(object, &event(json!({}), "upsert", 1)).await;
     }
     let day = date!(2017 - 07 - 05);
-    let all = world.on(day, "22").await;
+    let all = standing(&world.store, &world.keys, day, "22", ("", ""), -1).await.unwrap();
+    assert_eq!(all.len(), 4, "to SQLite that is no limit");
     world
         .store
         .write("UPDATE public_notice SET body = 'damaged' WHERE object_id = $1", &[all[0].id.as_str().into()])
