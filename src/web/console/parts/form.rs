@@ -1,0 +1,51 @@
+//! Forms: their fields and buttons.
+
+use crate::console::words::Lang;
+
+/// A field of a form.
+pub(in super::super) enum Input {
+    Hidden { name: &'static str, value: String },
+    Line { name: &'static str, label: String, value: String, kind: &'static str, fill: &'static str, needed: bool },
+    Choice { name: &'static str, label: String, options: Vec<(String, String, bool)> },
+}
+
+impl Input {
+    pub fn hidden(name: &'static str, value: impl Into<String>) -> Self {
+        Self::Hidden { name, value: value.into() }
+    }
+
+    pub fn line(name: &'static str, label: &str, value: &str) -> Self {
+        Self::Line { name, label: label.to_owned(), value: value.to_owned(), kind: "text", fill: "off", needed: false }
+    }
+
+    /// A password; `fill` tells the browser which one it may offer.
+    pub fn secret(name: &'static str, label: &str, fill: &'static str) -> Self {
+        Self::Line { name, label: label.to_owned(), value: String::new(), kind: "password", fill, needed: true }
+    }
+
+    /// The reason that every decision needs.
+    pub fn reason(lang: Lang) -> Self {
+        Self::why(lang.t("理由（记入审计日志）", "Reason (goes into the ledger)"))
+    }
+
+    /// A reason whose label says where it goes.
+    pub fn why(label: &str) -> Self {
+        Self::Line { name: "reason", label: label.to_owned(), value: String::new(), kind: "text", fill: "off", needed: true }
+    }
+}
+
+/// A button with its value, and how it looks.
+pub(in super::super) struct Button {
+    pub name: &'static str,
+    pub value: &'static str,
+    pub label: String,
+}
+
+/// A form.
+pub(in super::super) struct Form {
+    pub caption: String,
+    pub action: String,
+    pub method: &'static str,
+    pub inputs: Vec<Input>,
+    pub buttons: Vec<Button>,
+}

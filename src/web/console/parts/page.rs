@@ -1,0 +1,94 @@
+//! A page, put together part by part.
+
+use std::{borrow::Borrow, collections::BTreeMap};
+
+use super::{cell::Cell, part::Part, table::Table};
+
+/// A page before it is shown.
+pub(in super::super) struct Page {
+    pub title: String,
+    pub parts: Vec<Part>,
+    /// When what it shows was counted.
+    pub counted: String,
+    /// Whether it may renew itself, and the seconds after which it does.
+    pub renews: bool,
+    pub again: Option<u32>,
+    /// Where the browser goes by itself.
+    pub onward: Option<String>,
+    /// Parts that stand beside others, by their places: `half`, `wide`, `narrow`.
+    widths: BTreeMap<usize, &'static str>,
+    /// Names of parts to which tabs lead.
+    anchors: BTreeMap<usize, String>,
+}
+
+impl Page {
+    pub fn new(title: &str) -> Self {
+        Self {
+            title: title.to_owned(),
+            parts: Vec::new(),
+            counted: String::new(),
+            renews: false,
+            again: None,
+            onward: None,
+            widths: BTreeMap::new(),
+            anchors: BTreeMap::new(),
+        }
+    }
+
+    pub fn with(mut self, part: Part) -> Self {
+        self.parts.push(part);
+        self
+    }
+
+    pub fn with_some(self, part: Option<Part>) -> Self {
+        part.into_iter().fold(self, Self::with)
+    }
+
+    /// How much of a row the last part takes.
+    pub fn width(mut self, width: &'static str) -> Self {
+        self.widths.insert(self.parts.len().saturating_sub(1), width);
+        self
+    }
+
+    /// From here on parts belong to this tab.
+    pub fn anchor(mut self, name: &str) -> Self {
+        self.anchors.insert(self.parts.len(), name.to_owned());
+        self
+    }
+
+    pub fn width_of(&self, place: impl Borrow<usize>) -> &'static str {
+        self.widths.get(place.borrow()).copied().unwrap_or("full")
+    }
+
+    pub fn anchor_of(&self, place: impl Borrow<usize>) -> &str {
+        self.anchors.get(place.borrow()).map_or("", String::as_str)
+    }
+
+    pub fn note(self, look: &'static str, text: impl Into<String>) -> Self {
+        self.with(Part::Note { look, text: text.into() })
+    }
+
+    pub fn table(self, caption: &str, heads: &[&str], rows: Vec<Vec<Cell>>) -> Self {
+        self.table_or(caption, heads, rows, "")
+    }
+
+    /// A table, and what stands there when it is empty.
+    pub fn table_or(self, caption: &str, heads: &[&str], rows: Vec<Vec<Cell>>, none: &str) -> Self {
+        let heads = heads.iter().map(|head| (*head).to_owned()).collect();
+        self.with(Part::Table(Table { caption: caption.to_owned(), heads, rows, none: none.to_owned(), ..Table::default() }))
+    }
+
+    /// The store has looked through the last table: either it has so many rows in all, and was given those of the wanted page, or it was
+    /// given all that were searched for. It cannot be sorted by some columns; what can be searched is told.
+    pub fn of(mut self, rows: Option<usize>, still: &'static [usize], finds: &'static str) -> Self {
+        if let Some(Part::Table(table)) = self.parts.last_mut() {
+            (table.of, table.found, table.still, table.finds) = (rows, true, still, finds);
+        }
+        self
+    }
+
+    pub fn pairs<const N: usize>(self, caption: &str, rows: [(&str, Cell); N]) -> Self {
+        let rows = rows.into_iter().map(|(name, cell)| (name.to_owned(), cell)).collect();
+        self.with(Part::Pairs { caption: caption.to_owned(), rows })
+    }
+}
