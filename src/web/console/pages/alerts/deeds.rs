@@ -1,0 +1,74 @@
+//! What an office does about an alert that it may see.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::{Path, State},
+    response::{IntoResponse, Redirect, Response},
+};
+
+use crate::console::{
+    Console, NOT_THERE,
+    desk::not_there,
+    form::{Act, foreign},
+    session::Viewer,
+    view::{self, Button, Form, Input, Part},
+    words::Lang,
+};
+use affairs::supervise::work::{self, Deed, Doing, Task};
+use base::{domain::division, error::Fault};
+use hub::role::Right;
+
+/// An alert that the viewer may see.
+pub(super) async fn seen(console: &Console, viewer: &Viewer, id: &str) -> Result<Task, Fault> {
+    let task = work::task(&console.hub.store, id).await.map_err(|_| not_there())?;
+    let handed = !task.handed.is_empty() && viewer.sees(&task.handed);
+    if viewer.sees(&task.division) || handed { Ok(task) } else { Err(not_there()) }
+}
+
+/// What may be done now.
+pub(super) fn deeds(lang: Lang, task: &Task) -> Part {
+    let button = |deed: Deed, label: &str| Button { name: "deed", value: deed.as_str(), label: label.to_owned() };
+    let county = task.division.get(..6).unwrap_or(&task.division);
+    let towns = division::all().into_iter().filter(|one| one.level == 4 && one.until.is_none());
+    let towns = towns.map(|one| (one.code.to_string(), one.name)).filter(|(code, _)| code.starts_with(county));
+    let mut options = vec![(String::new(), lang.t("不转办", "nobody").to_owned(), true)];
+    options.extend(towns.map(|(code, name)| (code.get(..9).unwrap_or(&code).to_owned(), name.to_owned(), false)));
+    let mut inputs = vec![Input::reason(lang)];
+    let buttons = match task.state.as_str() {
+        "open" => {
+            inputs.push(Input::Choice { name: "to", label: lang.t("转办乡镇（街道）", "Township").to_owned(), options });
+            vec![
+                button(Deed::Take, lang.t("由我办理", "I take it")),
+                button(Deed::Hand, lang.t("转办", "Hand it on")),
+                button(Deed::Close, lang.t("办结", "Close it")),
+                button(Deed::SetAside, lang.t("忽略", "Set it aside")),
+            ]
+        }
+        _ => vec![button(Deed::OpenAgain, lang.t("重新打开", "Open it again"))],
+    };
+    let caption = lang.t("处理", "Work on it").to_owned();
+    Part::Form(Form { caption, action: format!("/console/alerts/{}", task.id), method: "post", inputs, buttons })
+}
+
+/// `POST /console/alerts/{id}`
+pub(in super::super) async fn act(State(console): State<Arc<Console>>, Path(id): Path<String>, act: Act) -> Response {
+    match work_on(&console, &act, &id).await {
+        Ok(()) => Redirect::to(&format!("/console/alerts/{id}")).into_response(),
+        Err(fault) => view::fault(&act.viewer, &fault),
+    }
+}
+
+async fn work_on(console: &Console, act: &Act, id: &str) -> Result<(), Fault> {
+    act.viewer.need(Right::Decide)?;
+    let deed = Deed::parse(act.fields.get("deed")).ok_or_else(foreign)?;
+    let (note, to) = (act.fields.reason()?, act.fields.get("to"));
+    let task = seen(console, &act.viewer, id).await?;
+    let below = to.len() == 9 && to.starts_with(task.division.get(..6).unwrap_or_default());
+    if deed == Deed::Hand && !below {
+        return Err(Fault::new(NOT_THERE, "no township was chosen").expected("a township of the county"));
+    }
+    let _turn = console.writing.lock().await;
+    let doing = Doing { deed, officer: &act.viewer.name, to: if deed == Deed::Hand { to } else { "" }, note };
+    work::act(&console.hub.store, &console.hub.keys, &task, &doing).await
+}

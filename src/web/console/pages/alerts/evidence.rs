@@ -1,0 +1,100 @@
+//! Why there is an alert: the records that show it.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use crate::console::{
+    Console,
+    desk::not_there,
+    masked,
+    pages::{life::name, sights::leaves},
+    view::{Health, Part, Step, moment},
+    words::Lang,
+};
+use base::error::Fault;
+
+/// What shows it, in the order of time: each record with what it says.
+pub(super) async fn evidence(console: &Console, lang: Lang, id: &str) -> Result<Part, Fault> {
+    let store = &console.hub.store;
+    let sql = "SELECT object_id, evidence, dataset, system, event_id, at FROM alert WHERE id = $1";
+    let found = store.read(sql, &[id.into()]).await.map_err(|error| error.fault())?;
+    let Some(row) = found.first() else { return Err(not_there()) };
+    let mut objects = vec![json!([row.text(0)])];
+    let shown: Vec<Value> = serde_json::from_str(&row.text(1)).unwrap_or_default();
+    for one in &shown {
+        let text = |name: &str| one[name].as_str().unwrap_or_default();
+        let names = console.hub.objects(text("system"), text("dataset"), text("subject"));
+        objects.extend(names.iter().map(|object| json!([object])));
+    }
+    let sql =
+        "SELECT object_id, dataset, system, event_id, body, at FROM fact WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
+    let facts = store.read(sql, &[Value::Array(objects).to_string().into()]).await.map_err(|error| error.fault())?;
+    let mut steps: BTreeMap<(String, String), Step> = BTreeMap::new();
+    for fact in &facts {
+        let (dataset, event) = (fact.text(1), fact.text(3));
+        let body: Value =
+            console.hub.keys.open(&fact.text(4)).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
+        let at = day(&body).unwrap_or_else(|| moment(fact.int(5)).get(..10).unwrap_or_default().to_owned());
+        let hit = fact.text(0) == row.text(0);
+        let step = Step {
+            at: at.clone(),
+            what: format!("{} · {}", console.system(lang, &fact.text(2)), console.dataset(lang, &dataset)),
+            health: if hit { Health::Bad } else { Health::Well },
+            lines: said(console, lang, &dataset, &body),
+            proof: String::new(),
+            bodies: Vec::new(),
+            href: format!("/console/records/{event}?object={}", fact.text(0)),
+        };
+        steps.insert((at, fact.text(0)), step);
+    }
+    // Rules keep nothing of some records: then the record itself is all there is to look at.
+    if !steps.keys().any(|(_, object)| *object == row.text(0)) {
+        let at = moment(row.int(5)).get(..10).unwrap_or_default().to_owned();
+        let step = Step {
+            at: at.clone(),
+            what: format!("{} · {}", console.system(lang, &row.text(3)), console.dataset(lang, &row.text(2))),
+            health: Health::Bad,
+            lines: Vec::new(),
+            proof: String::new(),
+            bodies: Vec::new(),
+            href: format!("/console/records/{}?object={}", row.text(4), row.text(0)),
+        };
+        steps.insert((at, row.text(0)), step);
+    }
+    Ok(Part::Steps {
+        caption: lang.t("为什么预警", "Why there is an alert").to_owned(), steps: steps.into_values().collect()
+    })
+}
+
+/// The day that a fact is about.
+fn day(body: &Value) -> Option<String> {
+    let fields = [
+        "died_on",
+        "cremated_at",
+        "registered_at",
+        "admit_date",
+        "period",
+        "from_month",
+        "from_date",
+        "filed_on",
+        "decision_date",
+        "apply_date",
+        "as_of",
+    ];
+    let text = fields.iter().find_map(|field| body[*field].as_str())?;
+    Some(text.get(..10).unwrap_or(text).to_owned())
+}
+
+/// What a record says, as far as rules keep it and it may be shown.
+fn said(console: &Console, lang: Lang, dataset: &str, body: &Value) -> Vec<String> {
+    let schema = console.hub.registry.latest(&dataset.into());
+    let mut lines = Vec::new();
+    leaves(body, "", &mut |pointer, value| {
+        let known = schema.is_some_and(|schema| schema.fields.iter().any(|field| field.pointer == pointer && field.leaf));
+        if known && !pointer.contains('*') && lines.len() < 8 {
+            lines.push(format!("{}：{}", name(lang, schema, pointer), masked::value(lang, schema, pointer, value)));
+        }
+    });
+    lines
+}

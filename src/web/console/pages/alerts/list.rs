@@ -1,0 +1,138 @@
+//! The list of alerts, and their sums by rule.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use axum::{
+    extract::{RawQuery, State},
+    http::StatusCode,
+    response::Response,
+};
+
+use super::{grave, search::chosen};
+use crate::console::{
+    Console,
+    desk::not_there,
+    form::Fields,
+    pages::registers::yuan,
+    session::Viewer,
+    tables,
+    view::{self, Cell, Form, Input, Page, Part, place},
+    words::{Lang, word},
+};
+use affairs::supervise::{
+    list::{Choice, MOST_FOUND},
+    work::Task,
+};
+use base::error::Fault;
+
+/// The column with names, which are sealed: by them nothing is sorted or found.
+const STILL: &[usize] = &[2];
+/// How a cell looks that still has the key of a person.
+const PERSON: &str = "person";
+
+/// `GET /console/alerts?rule=…&division=…&state=…`
+pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: Viewer, RawQuery(query): RawQuery) -> Response {
+    let fields = Fields::parse(query.unwrap_or_default().as_bytes());
+    let mut page = match all(&console, &viewer, &fields).await {
+        Ok(page) => page,
+        Err(fault) => return view::fault(&viewer, &fault),
+    };
+    // Of a file all rows are shown, of a page its own.
+    let file = viewer.wish.of(0).file;
+    if file && let Err(fault) = named(&console, &mut page).await {
+        return view::fault(&viewer, &fault);
+    }
+    if let Some(file) = tables::arrange(&viewer, &mut page.parts) {
+        return file;
+    }
+    match named(&console, &mut page).await {
+        Ok(()) => view::render(&viewer, &page, StatusCode::OK),
+        Err(fault) => view::fault(&viewer, &fault),
+    }
+}
+
+/// Puts masked names where keys of persons stand. Names are sealed one by one: only those that are shown are opened.
+async fn named(console: &Console, page: &mut Page) -> Result<(), Fault> {
+    let tables = page.parts.iter_mut().filter_map(|part| if let Part::Table(table) = part { Some(table) } else { None });
+    let mut cells: Vec<&mut Cell> =
+        tables.flat_map(|table| table.rows.iter_mut().flatten()).filter(|cell| cell.look == PERSON).collect();
+    let index = &console.desk()?.index;
+    let names = index.masked_names(cells.iter().map(|cell| cell.text.as_str())).await.map_err(|error| error.fault())?;
+    for cell in &mut cells {
+        **cell = names.get(&cell.text).cloned().unwrap_or_default().into();
+    }
+    Ok(())
+}
+
+async fn all(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page, Fault> {
+    let (lang, failed) = (viewer.lang, |error: store::Error| error.fault());
+    let division = fields.some("division").unwrap_or_else(|| viewer.division.clone());
+    if !viewer.sees(&division) {
+        return Err(not_there());
+    }
+    let (rule, state) = (fields.get("rule"), fields.some("state").unwrap_or_else(|| "open".to_owned()));
+    let choice = Choice { state: state.clone(), rule: rule.to_owned(), division: division.clone() };
+    let (tasks, count) = chosen(console, viewer, &choice).await.map_err(failed)?;
+    let option = |value: &str| (value.to_owned(), word(lang, value), value == state);
+    let states = ["open", "closed", "suppressed", "gone"].map(option).to_vec();
+    let inputs = vec![
+        Input::Choice { name: "state", label: lang.t("状态", "State").to_owned(), options: states },
+        Input::hidden("rule", rule),
+        Input::hidden("division", division.as_str()),
+    ];
+    let row = |task: &Task| {
+        vec![
+            grave(lang, &task.severity),
+            Cell::link(console.rule(lang, &task.rule), format!("/console/alerts/{}", task.id)),
+            Cell::from(task.person_key.as_str()).look(PERSON),
+            place(&task.division).into(),
+            Cell::number(yuan(task.amount)),
+            task.due_on.as_str().into(),
+            task.officer.as_str().into(),
+        ]
+    };
+    let heads = lang.t("级别|预警|对象|行政区划|涉及金额（元）|期限|经办人", "grave|what|person|division|yuan|until|officer");
+    let title = if division.is_empty() {
+        lang.t("监管预警", "Alerts").to_owned()
+    } else {
+        format!("{} {}", lang.t("监管预警", "Alerts"), place(&division))
+    };
+    let none = lang.t("没有这种状态的预警。", "There are none.");
+    let mut page =
+        Page::new(&title).with(Form::get(lang.t("筛选", "Choose"), "/console/alerts", inputs, lang.t("查看", "Show"))).table_or(
+            lang.t("监管预警（按期限）", "Alerts by their last day"),
+            &heads.split('|').collect::<Vec<_>>(),
+            tasks.iter().map(row).collect(),
+            none,
+        );
+    let finds = lang.t("可按级别、预警、行政区划、金额、期限、经办人筛选", "by all columns but the person");
+    page = page.of(count, STILL, finds);
+    if count.is_none() && tasks.len() == MOST_FOUND {
+        page = page.note(
+            "",
+            lang.t(
+                "结果较多，仅列出 1,000 条，请输入更具体的词。",
+                "There are more than these 1,000: say more of what you look for.",
+            ),
+        );
+    }
+    if !viewer.division.is_empty() {
+        return Ok(page);
+    }
+    let heads = [lang.t("预警", "rule"), lang.t("状态", "state"), lang.t("数量", "alerts"), lang.t("金额（元）", "yuan")];
+    Ok(page.table(lang.t("按预警类型", "By rule"), &heads, of_rules(console, lang).await.map_err(failed)?))
+}
+
+/// How many there are of each rule.
+async fn of_rules(console: &Console, lang: Lang) -> Result<Vec<Vec<Cell>>, store::Error> {
+    let mut counts: BTreeMap<(String, String), (i64, i64)> = BTreeMap::new();
+    for sum in console.sums(&Choice::default()).await? {
+        let count = counts.entry((sum.rule, sum.state)).or_default();
+        *count = (count.0 + sum.alerts, count.1 + sum.amount);
+    }
+    let row = |((rule, state), (count, fen)): ((String, String), (i64, i64))| {
+        let href = format!("/console/alerts?rule={rule}&state={state}");
+        vec![Cell::link(console.rule(lang, &rule), href), word(lang, &state).into(), Cell::count(count), Cell::number(yuan(fen))]
+    };
+    Ok(counts.into_iter().map(row).collect())
+}

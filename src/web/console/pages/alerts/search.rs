@@ -1,0 +1,124 @@
+//! Which alerts a list shows: a page of them in the wanted order, or those in which a word stands.
+
+use std::collections::BTreeMap;
+
+use crate::console::{
+    Console,
+    form::typed,
+    session::Viewer,
+    view::place,
+    words::{Lang, word},
+};
+use affairs::{
+    disaster::stem,
+    supervise::{
+        list::{Choice, Column, Found, Order},
+        work::Task,
+    },
+};
+use base::domain::{division, money};
+
+/// The graver, the further in front.
+const SEVERITIES: [&str; 3] = ["high", "medium", "low"];
+
+/// The alerts of the page that is wanted, and how many there are in all; or all in which a word was found.
+pub(super) async fn chosen(
+    console: &Console,
+    viewer: &Viewer,
+    choice: &Choice,
+) -> Result<(Vec<Task>, Option<usize>), store::Error> {
+    let (lang, store, asked) = (viewer.lang, &console.hub.store, viewer.wish.of(0));
+    if !asked.find.is_empty() {
+        return Ok((choice.found(store, &found(console, lang, asked.find).await?).await?, None));
+    }
+    let sums = console.sums(choice).await?;
+    let all = sums.iter().map(|sum| sum.alerts).sum::<i64>();
+    let places = asked.places(usize::try_from(all).unwrap_or_default());
+    let order = match asked.column {
+        Some(0) => Column::Severity,
+        Some(1) => Column::Rule,
+        Some(3) => Column::Division,
+        Some(6) => Column::Officer,
+        column => {
+            let order = if column == Some(4) { Order::Amount } else { Order::LastDay };
+            return Ok((choice.part(store, order, asked.down, places).await?, usize::try_from(all).ok()));
+        }
+    };
+    let mut names: BTreeMap<String, i64> = BTreeMap::new();
+    match order {
+        Column::Severity => sums.iter().for_each(|sum| *names.entry(sum.severity.clone()).or_default() += sum.alerts),
+        Column::Rule => sums.iter().for_each(|sum| *names.entry(sum.rule.clone()).or_default() += sum.alerts),
+        Column::Division | Column::Officer => {
+            let known = if order == Column::Division { console.places(choice).await? } else { None };
+            names.extend(match known {
+                Some(known) => known,
+                None => choice.names(store, order).await?,
+            });
+            // Nobody has taken the others.
+            let others = all - names.values().sum::<i64>();
+            *names.entry(String::new()).or_default() += others.max(0);
+        }
+    }
+    let mut names: Vec<(String, i64)> = names.into_iter().collect();
+    names.sort_by_cached_key(|(name, _)| match order {
+        Column::Severity => (SEVERITIES.iter().position(|severity| severity == name), String::new()),
+        Column::Rule => (None, console.rule(lang, name)),
+        Column::Division => (None, place(name)),
+        Column::Officer => (None, name.clone()),
+    });
+    Ok((choice.part(store, Order::Names(order, &names), asked.down, places).await?, usize::try_from(all).ok()))
+}
+
+/// Where a word stands in what a list of alerts shows, but for the names of persons.
+async fn found(console: &Console, lang: Lang, word: &str) -> Result<Found, store::Error> {
+    let lower = typed(word).to_lowercase();
+    let has = |text: &str| typed(text).to_lowercase().contains(&lower);
+    let accounts = console.hub.store.read("SELECT name FROM console_user", &[]).await?;
+    let is_day = lower.len() >= "2017".len() && lower.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
+    let severities = SEVERITIES.iter().filter(|severity| has(&self::word(lang, severity)));
+    Ok(Found {
+        rules: console.rules_called(lang, &has),
+        severities: severities.map(|severity| (*severity).to_owned()).collect(),
+        divisions: places_called(word),
+        officers: accounts.iter().map(|row| row.text(0)).filter(|name| has(name)).collect(),
+        due: if is_day { lower.clone() } else { String::new() },
+        amount: amount(&lower),
+    })
+}
+
+/// Leading digits of the divisions whose names, as a list shows them, have a word.
+fn places_called(word: &str) -> Vec<String> {
+    // The name of a place has those above it: if theirs has the word, they stand for it.
+    let is_in = |code: u64| place(&format!("{code:012}")).contains(word);
+    // Else the word lies in its own part or runs into it, which spares making the names of ten thousand villages.
+    let touches = |name: &str| name.contains(word) || name.starts_with(|first| word.contains(first));
+    let places = division::all().into_iter().filter(|one| one.level >= 2 && touches(one.name));
+    let highest = places.filter(|one| is_in(one.code) && (one.level == 2 || !is_in(one.parent)));
+    highest.map(|one| stem(&format!("{:012}", one.code)).to_owned()).collect()
+}
+
+/// A word as money: in fen, from the first to before the second. Whole yuan are found with any cents.
+fn amount(word: &str) -> Option<(i64, i64)> {
+    let fen: i64 = money::yuan(word).ok()?.replace('.', "").parse().ok()?;
+    Some((fen, fen + if word.contains('.') { 1 } else { 100 }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The alerts of a village were not found by the name that the list showed for them.
+    #[test]
+    fn a_place_is_found_by_any_part_of_its_name() {
+        for one in division::all().into_iter().filter(|one| one.level >= 2).step_by(211) {
+            let code = format!("{:012}", one.code);
+            let name: Vec<char> = place(&code).chars().collect();
+            for word in [&name[..], &name[1..], &name[..name.len() - 1], &name[name.len() - 2..]].map(String::from_iter) {
+                assert!(places_called(&word).iter().any(|digits| code.starts_with(digits)), "{word}");
+            }
+        }
+        assert_eq!(places_called("长春市南关区"), ["220102"]);
+        assert_eq!(places_called("鸿城街道办事处伊水").iter().map(String::len).collect::<Vec<_>>(), [12]);
+        assert!(places_called("R1").is_empty());
+    }
+}

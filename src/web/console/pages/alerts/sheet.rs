@@ -1,0 +1,73 @@
+//! The page of one alert.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::{Path, State},
+    response::Response,
+};
+
+use super::{
+    deeds::{deeds, seen},
+    evidence::evidence,
+    grave,
+};
+use crate::console::{
+    Console,
+    pages::registers::yuan,
+    session::Viewer,
+    view::{Cell, Page, moment, place, show},
+    words::{Lang, word},
+};
+use affairs::supervise::work;
+use base::error::Fault;
+use hub::role::Right;
+
+/// `GET /console/alerts/{id}`
+pub(in super::super) async fn one(State(console): State<Arc<Console>>, viewer: Viewer, Path(id): Path<String>) -> Response {
+    show(&viewer, sheet(&console, &viewer, &id).await)
+}
+
+async fn sheet(console: &Console, viewer: &Viewer, id: &str) -> Result<Page, Fault> {
+    let (lang, store, failed) = (viewer.lang, &console.hub.store, |error: store::Error| error.fault());
+    let task = seen(console, viewer, id).await?;
+    let names = console.desk()?.index.masked_names(std::iter::once(task.person_key.as_str())).await.map_err(failed)?;
+    let file = format!("/console/citizens?key={}", task.person_key);
+    let person = names.get(&task.person_key).cloned().unwrap_or_else(|| lang.t("未对应到人员", "nobody").to_owned());
+    let handed = if task.handed.is_empty() { String::new() } else { place(&task.handed) };
+    let mut page = Page::new(&console.rule(lang, &task.rule)).pairs(
+        lang.t("概要", "In short"),
+        [
+            (lang.t("级别", "Grave"), grave(lang, &task.severity)),
+            (lang.t("状态", "State"), word(lang, &task.state).into()),
+            (lang.t("对象", "Person"), if task.person_key.is_empty() { person.into() } else { Cell::link(person, file) }),
+            (lang.t("行政区划", "Division"), place(&task.division).into()),
+            (lang.t("涉及金额（元）", "Yuan"), yuan(task.amount).into()),
+            (lang.t("期限", "Until"), task.due_on.as_str().into()),
+            (lang.t("经办人", "Officer"), task.officer.as_str().into()),
+            (lang.t("已转办", "Handed to"), handed.into()),
+        ],
+    );
+    page = page.with(evidence(console, lang, id).await?).width("wide");
+    if viewer.may(Right::Decide) {
+        page = page.with(deeds(lang, &task)).width("narrow");
+    }
+    let acts = work::acts(store, &console.hub.keys, id).await.map_err(failed)?;
+    let row = |act: &work::Act| {
+        vec![moment(act.at).into(), act.officer.as_str().into(), done(lang, &act.act).into(), act.note.as_str().into()]
+    };
+    let heads = [lang.t("时间", "at"), lang.t("经办人", "by"), lang.t("办理", "what"), lang.t("意见", "note")];
+    let none = lang.t("还没有人办理。", "Nobody has worked on it yet.");
+    Ok(page.table_or(lang.t("办理记录", "What was done"), &heads, acts.iter().map(row).collect(), none))
+}
+
+fn done(lang: Lang, act: &str) -> &'static str {
+    match act {
+        "taken" => lang.t("接办", "taken"),
+        "handed" => lang.t("转办乡镇（街道）", "handed on"),
+        "closed" => lang.t("办结", "closed"),
+        "suppressed" => lang.t("忽略", "set aside"),
+        store::facts::alert::NEW_CAUSE => lang.t("出现新线索，自动重新打开", "opened again by a new cause"),
+        _ => lang.t("重新打开", "opened again"),
+    }
+}
