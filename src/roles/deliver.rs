@@ -1,0 +1,52 @@
+//! The role `deliver`: a worker for each partner, and the upkeep of the lake.
+
+use std::sync::Arc;
+
+use super::{
+    Running,
+    receivers::{lane_to, target, worker},
+};
+use base::{
+    error::{Fault, Faults},
+    govern::partner::{Partner, Transport},
+};
+use hub::{folder::Folder, resend, retention, upkeep};
+
+impl Running {
+    pub(super) async fn start_deliver(&mut self) -> Result<(), Vec<Fault>> {
+        let (mut faults, mut lakes) = (Vec::new(), Vec::new());
+        let hub = Arc::clone(&self.hub);
+        for partner in hub.agreements.partners() {
+            match target(&self.hub, partner, &mut lakes).await {
+                Ok((target, linger)) => {
+                    let worker = worker(&self.hub, partner, target, linger, self.orders.clone());
+                    self.tasks.spawn_on(worker.run(self.cancel.clone()), &self.bulk.handle);
+                    self.start_resends(partner).await?;
+                }
+                // The lake is the hub's own; anybody else keeps only itself away, and its deliveries wait in its queue.
+                Err(found) if matches!(partner.transport, Transport::Lake) => faults.extend(found),
+                Err(found) => {
+                    tracing::error!(subscription = partner.slug, error = %Faults(found), "a partner is away: its address or keys cannot be used");
+                }
+            }
+        }
+        self.tasks.spawn_on(retention::run(Arc::clone(&self.hub), lakes.clone(), self.cancel.clone()), &self.bulk.handle);
+        self.tasks.spawn_on(upkeep::run(lakes, self.hub.store.clone(), self.cancel.clone()), &self.bulk.handle);
+        if faults.is_empty() { Ok(()) } else { Err(faults) }
+    }
+
+    /// What a partner asks for again goes through a target of its own: it must not wait behind the queue.
+    async fn start_resends(&mut self, partner: &Partner) -> Result<(), Vec<Fault>> {
+        if matches!(partner.transport, Transport::Lake) {
+            return Ok(());
+        }
+        let (target, _) = target(&self.hub, partner, &mut Vec::new()).await?;
+        if let Transport::Files(settings) = &partner.transport {
+            let folder = Folder::open(&self.hub, &partner.slug, &settings.folder)?;
+            self.tasks.spawn(folder.listen(self.cancel.clone()));
+        }
+        let boxed = matches!(partner.transport, Transport::Mailbox(_) | Transport::Files(_));
+        self.tasks.spawn(resend::run(Arc::clone(&self.hub), lane_to(partner, target), boxed, self.cancel.clone()));
+        Ok(())
+    }
+}
