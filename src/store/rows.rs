@@ -152,7 +152,7 @@ impl<R: Cells> FromIterator<R> for Rows {
 
 impl Cells for str {
     fn put(&self, rows: &mut Rows) {
-        rows.text.push_str(&super::without_nul(self));
+        rows.text.push_str(&super::nul::without_nul(self));
         rows.end(Kind::Text);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::{Arg, Backend, Error, Row, Store, bind, limited, turns::Turn};
+use super::{Arg, Backend, Error, Row, Store, arg::bind, limited, turns::Turn};
 use base::telemetry::record;
 
 /// A write transaction.

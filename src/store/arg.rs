@@ -1,0 +1,83 @@
+//! [`Arg`]: the parameters of a statement, and how each database is given them.
+
+use sqlx::AssertSqlSafe;
+
+use super::{
+    Backend, Store,
+    nul::{escaped_without_nul, without_nul},
+    rows::{self, Cells, Rows},
+};
+
+/// A parameter of a statement.
+#[derive(Debug, Clone)]
+pub enum Arg {
+    Text(String),
+    Int(i64),
+    Null,
+    Rows(Rows),
+}
+
+impl Arg {
+    /// A batch for `{rows}`, of tuples or of single values.
+    pub fn rows(rows: impl IntoIterator<Item = impl Cells>) -> Self {
+        Self::Rows(rows.into_iter().collect())
+    }
+}
+
+impl From<Rows> for Arg {
+    fn from(rows: Rows) -> Self {
+        Self::Rows(rows)
+    }
+}
+impl From<&str> for Arg {
+    fn from(text: &str) -> Self {
+        Self::Text(text.to_owned())
+    }
+}
+impl From<String> for Arg {
+    fn from(text: String) -> Self {
+        Self::Text(text)
+    }
+}
+impl From<i64> for Arg {
+    fn from(number: i64) -> Self {
+        Self::Int(number)
+    }
+}
+impl From<&serde_json::Value> for Arg {
+    fn from(value: &serde_json::Value) -> Self {
+        Self::Text(value.to_string())
+    }
+}
+impl From<Option<String>> for Arg {
+    fn from(text: Option<String>) -> Self {
+        text.map_or(Self::Null, Self::Text)
+    }
+}
+
+impl Store {
+    fn unfold(&self, sql: &str) -> String {
+        match self.backend {
+            Backend::Sqlite => rows::over_jsonb(sql),
+            Backend::Postgres => sql.replace("{rows}", "jsonb_array_elements(CAST($1 AS jsonb)) AS t(value)"),
+        }
+    }
+}
+
+pub(super) fn bind(store: &Store, sql: &str, args: &[Arg]) -> sqlx::query::Query<'static, sqlx::Any, sqlx::any::AnyArguments> {
+    let columns = match (store.backend, args.first()) {
+        (Backend::Postgres, Some(Arg::Rows(rows))) => rows.columns(),
+        _ => None,
+    };
+    let text = columns.as_ref().map_or_else(|| store.unfold(sql), |columns| rows::over_columns(sql, columns.len(), args.len()));
+    let (unfolded, mut columns) = (sql.contains("{rows}"), columns.into_iter().flatten());
+    let query = args.iter().enumerate().fold(sqlx::query(AssertSqlSafe(text)), |query, (index, arg)| match arg {
+        Arg::Text(text) if unfolded && index == 0 => query.bind(escaped_without_nul(text).into_owned()),
+        Arg::Text(text) => query.bind(without_nul(text).into_owned()),
+        Arg::Int(number) => query.bind(*number),
+        Arg::Null => query.bind(None::<String>),
+        Arg::Rows(rows) if store.backend == Backend::Sqlite => query.bind(rows.jsonb()),
+        Arg::Rows(rows) => query.bind(columns.next().unwrap_or_else(|| rows.json())),
+    });
+    columns.fold(query, sqlx::query::Query::bind)
+}

@@ -1,0 +1,97 @@
+//! Getting a store ready: its connections, then its tables.
+
+use std::{str::FromStr, sync::Arc, time::Duration};
+
+use sqlx::{AnyPool, any::AnyConnectOptions};
+
+use super::{Backend, Error, Store, health, limited, pool, primary, rights, setup, steps, transfer};
+use base::servers;
+
+/// How often, and after which pause, a migration that another process disturbed is tried.
+const MIGRATION_TRIES: u32 = 20;
+const MIGRATION_PAUSE: Duration = Duration::from_millis(100);
+
+impl Store {
+    /// Opens `sqlite:///path/hub.db` (made if missing) or `postgres://user@host/db`; does not migrate. A database with
+    /// standbys is written `postgres://user@host1,host2/db`: the one that takes writes is found and followed.
+    pub async fn open(url: &str) -> Result<Self, Error> {
+        Self::open_with(url, pool::CONNECTIONS).await
+    }
+
+    /// The same with at most so many connections to a PostgreSQL, two or more. They must be allowed: who is refused one by the server
+    /// asks it again until the time is up, and takes none of those that have become free meanwhile.
+    pub async fn open_with(url: &str, connections: u16) -> Result<Self, Error> {
+        sqlx::any::install_default_drivers();
+        let backend = match url.split_once(':').map(|(scheme, _)| scheme) {
+            Some("sqlite") => Backend::Sqlite,
+            Some("postgres" | "postgresql") => Backend::Postgres,
+            _ => return Err(Error::Unreachable("the URL begins with neither `sqlite:` nor `postgres:`".to_owned())),
+        };
+        transfer::not_left(url)?;
+        if servers::has_bare_password(url) {
+            return Err(Error::Unreachable(format!("the URL cannot be read; {}", servers::ENCODE_PASSWORD)));
+        }
+        if let servers @ [_, _, ..] = servers::each(url).as_slice()
+            && backend == Backend::Postgres
+        {
+            let [pool, reserved] = primary::pools(servers, pool::shares(connections)).await?;
+            return Ok(Self::over(backend, [pool.clone(), pool], Some(reserved)));
+        }
+        let url = if backend == Backend::Sqlite && !url.contains('?') { format!("{url}?mode=rwc") } else { url.to_owned() };
+        let options = AnyConnectOptions::from_str(&url).map_err(|error| Error::Unreachable(error.to_string()))?;
+        let (pools, reserved) = match backend {
+            Backend::Sqlite => (pool::sqlite(&options).await?, None),
+            Backend::Postgres => {
+                let [pool, reserved] = pool::postgres(options, pool::shares(connections)).await?;
+                ([pool.clone(), pool], Some(reserved))
+            }
+        };
+        Ok(Self::over(backend, pools, reserved))
+    }
+
+    fn over(backend: Backend, [pool, writers]: [AnyPool; 2], reserved: Option<AnyPool>) -> Self {
+        Self { pool, writers, reserved, backend, writer: Arc::default(), hurried: false, writes: Arc::default(), archive: None }
+    }
+
+    /// Brings the tables to the state this program needs; safe to repeat, and from several processes at once.
+    pub async fn migrate(&self) -> Result<(), Error> {
+        let setup = match self.backend {
+            Backend::Sqlite => None,
+            Backend::Postgres => Some(limited(async { setup::Setup::of(&mut *self.pool.acquire().await?).await }).await?),
+        };
+        // A hub that has begun there goes on, and the doctor tells.
+        if let Some(fault) = setup.as_ref().filter(|setup| !setup.has_tables()).and_then(setup::Setup::unfit) {
+            return Err(Error::Unfit(Box::new(fault)));
+        }
+        if let Some(setup) = &setup
+            && Box::pin(self.is_kept_by_others(setup)).await?
+        {
+            return Ok(());
+        }
+        let (steps, mut tries) = (steps::of(setup.as_ref()), 1);
+        loop {
+            match steps::telling(steps.run(&self.pool)).await {
+                Ok(()) => return Ok(()),
+                // SQLite has no lock for migrations: of two at once one fails at a step, which is rolled back, and finds it
+                // done when it looks again.
+                Err(_) if self.backend == Backend::Sqlite && tries < MIGRATION_TRIES => tokio::time::sleep(MIGRATION_PAUSE).await,
+                Err(error) => return Err(error.into()),
+            }
+            tries += 1;
+        }
+    }
+
+    /// Whether the user may make no tables, and need not. PostgreSQL refuses it even `CREATE TABLE IF NOT EXISTS` of one that is
+    /// there, with which every migration begins.
+    async fn is_kept_by_others(&self, setup: &setup::Setup) -> Result<bool, Error> {
+        let mut connection = limited(self.pool.acquire()).await?;
+        let rights = limited(rights::Rights::of(&mut connection)).await?;
+        if rights.makes_tables {
+            return Ok(false);
+        }
+        if limited(health::is_up_to_date(&mut connection, setup)).await? {
+            return Ok(true);
+        }
+        rights.lack(true).map_or(Ok(false), |fault| Err(Error::Unfit(Box::new(fault))))
+    }
+}
