@@ -5,7 +5,11 @@ use std::{collections::BTreeMap, fmt, path::Path};
 use config::{File, FileFormat, Value, ValueKind};
 use serde::Serialize;
 
-use super::{DEFAULTS, bad, environment, merged, unknown};
+use super::{
+    DEFAULTS, bad,
+    layers::{environment, layer_of, merged},
+    unknown,
+};
 use crate::error::Fault;
 
 /// Shown instead of a secret.
@@ -56,7 +60,7 @@ pub fn entries(file: Option<&Path>, data: Option<&Path>) -> Result<Vec<Entry>, V
         source.build().map(|layer| flat(&layer.cache)).map_err(|error| vec![bad(&error.to_string(), file)])
     };
     let of_file = match file {
-        Some(path) => layer(config::Config::builder().add_source(super::layer_of(path).map_err(|fault| vec![fault])?))?,
+        Some(path) => layer(config::Config::builder().add_source(layer_of(path).map_err(|fault| vec![fault])?))?,
         None => BTreeMap::new(),
     };
     let of_environment = layer(config::Config::builder().add_source(environment()))?;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::duration_if_any;
+use super::values::duration_if_any;
 
 /// What has no time stays always.
 #[derive(Debug, Clone, Deserialize)]

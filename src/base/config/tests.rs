@@ -1,8 +1,11 @@
 //! Settings as people write them.
 
+use std::time::Duration;
+
+use config::{File, FileFormat};
 use secrecy::ExposeSecret;
 
-use super::*;
+use super::{layers::environment, *};
 use crate::error::Faults;
 
 fn load(text: &str) -> Result<Config, Vec<Fault>> {

@@ -1,0 +1,87 @@
+//! From the layers to a [`Config`] with which a hub can run, or to all its faults.
+
+use std::{path::Path, time::Duration};
+
+use super::{BAD_CONFIG, BusKind, Config, ROLES, SYSTEM, bad, layers::merged, sqlite, unknown};
+use crate::{domain::workday, error::Fault};
+
+const DAY: Duration = Duration::from_secs(86_400);
+
+impl Config {
+    /// Reads all layers. `data` is the `--data` flag.
+    pub fn load(file: Option<&Path>, data: Option<&Path>) -> Result<Self, Vec<Fault>> {
+        let merged = merged(file)?;
+        let faults = unknown::faults(&merged, file);
+        if faults.is_empty() { Self::read(merged.cache, file, data) } else { Err(faults) }
+    }
+
+    /// What can be read of layers with unknown keys: those are left out, and their faults come beside it. For looking at a
+    /// hub that cannot start.
+    pub fn load_known(file: Option<&Path>, data: Option<&Path>) -> (Option<Self>, Vec<Fault>) {
+        let merged = match merged(file) {
+            Ok(merged) => merged,
+            Err(faults) => return (None, faults),
+        };
+        let mut faults = unknown::faults(&merged, file);
+        match Self::read(unknown::without(merged.cache), file, data) {
+            Ok(config) => (Some(config), faults),
+            Err(more) => {
+                faults.extend(more);
+                (None, faults)
+            }
+        }
+    }
+
+    pub(super) fn read(values: config::Value, file: Option<&Path>, data: Option<&Path>) -> Result<Self, Vec<Fault>> {
+        let mut config: Self = values.try_deserialize().map_err(|error| vec![bad(&error.to_string(), file)])?;
+        if let Some(data) = data {
+            config.hub.data = data.to_owned();
+        }
+        config.paths.look_in(Path::new(SYSTEM), !Path::new(".").exists());
+        let mut faults = config.senseless(file);
+        faults.extend(config.misplaced_store());
+        faults.extend(workday::load(&config.paths.workdays).err().into_iter().flatten());
+        if faults.is_empty() { Ok(config) } else { Err(faults) }
+    }
+
+    /// Values of the right kind with which a hub would stand still.
+    fn senseless(&self, file: Option<&Path>) -> Vec<Fault> {
+        let brief = |time: Option<Duration>| time.is_some_and(|time| time < DAY);
+        let strange = self.hub.roles.iter().any(|role| !ROLES.contains(&role.as_str()));
+        let is_spread = self.bus.kind == BusKind::Rabbitmq && self.retention.ledger.is_some();
+        let rules = [
+            (strange, "hub.roles", "adapters, router, deliver, exchange, api"),
+            (self.bus.partitions == 0, "bus.partitions", "1 or more"),
+            (self.bus.prefetch == 0, "bus.prefetch", "1 or more"),
+            (self.bus.confirm_timeout.is_zero(), "bus.confirm_timeout", "longer than nothing, such as 30s"),
+            (self.bus.kind == BusKind::Rabbitmq && self.bus.url.is_empty(), "bus.url", "amqp://user:password@host:5672/vhost"),
+            // With fewer, two long statements would keep a process from saying that it lives.
+            (self.store.connections < 4, "store.connections", "4 or more"),
+            (self.lake.batch == 0, "lake.batch", "1 or more"),
+            (self.router.batch == 0, "router.batch", "1 or more"),
+            (brief(self.retention.ledger), "retention.ledger", "1d or longer, or nothing"),
+            // The folder of one process may be that of a pod, and gone with it.
+            (
+                is_spread && self.retention.archive.is_empty(),
+                "retention.archive",
+                "s3://bucket/folder, or a lasting folder that all processes share",
+            ),
+            (brief(self.retention.dead_letters), "retention.dead_letters", "1d or longer, or nothing"),
+            (brief(self.retention.files), "retention.files", "1d or longer, or nothing"),
+            (brief(self.retention.lake_versions), "retention.lake_versions", "1d or longer, or nothing"),
+            (self.exchange.detail_days == 0, "exchange.detail_days", "at least 1"),
+            (!(1..=250).contains(&self.exchange.dispute_workdays), "exchange.dispute_workdays", "1 to 250"),
+            (!(0.0..=1.0).contains(&self.traces.share), "traces.share", "0 to 1"),
+        ];
+        let wrong = rules.into_iter().filter(|(wrong, ..)| *wrong);
+        wrong.map(|(_, key, expected)| bad(&format!("`{key}` does not make sense"), file).expected(expected)).collect()
+    }
+
+    /// A hub would begin anew beside its old keys and bus.
+    fn misplaced_store(&self) -> Option<Fault> {
+        let there = sqlite::misplaced(&self.hub.data.join("hub.db")).filter(|_| self.store.url.is_empty())?;
+        let what = format!("the data folder has no store: an earlier version put it at `{}`", there.display());
+        let hint = "stop the hub and move it into the data folder, with its `-wal` file; if it is another hub's, name the data folder without `..` and `%`";
+        Some(Fault::new(BAD_CONFIG, what).hint(hint))
+    }
+}
