@@ -1,0 +1,60 @@
+//! Where a partner is reached: `[query]`, the keys of an SFTP server, the networks that are allowed.
+
+use std::{path::PathBuf, time::Duration};
+
+use secrecy::ExposeSecret;
+
+use super::{
+    lookup::{Lookup, beside},
+    reader::{INVALID, MISSING, Section},
+};
+use crate::govern::{network::Network, partner::QueryEndpoint};
+
+/// Where queries go. An address that is not set is no fault: they wait in the mailbox then.
+pub(super) fn query(root: &Section<'_>, lookup: &Lookup<'_>) -> Option<QueryEndpoint> {
+    let section =
+        root.section("query", &["url", "allow", "timeout", "format", "key_file", "host_key", "public_key", "every", "ca_file"])?;
+    let written = section.text("url")?;
+    let allow = networks(&section, "allow");
+    let timeout = section.duration("timeout", Duration::from_secs(30), Duration::from_secs(120));
+    let every = section.duration("every", Duration::from_secs(30), Duration::from_secs(86_400));
+    let format = section.get("format").and_then(|_| section.optional_text("format"));
+    if format.as_ref().is_some_and(|format| !QUERY_FORMATS.contains(&format.as_str())) {
+        let expected = format!("one of {}", QUERY_FORMATS.join(", "));
+        section.wrong(INVALID, "format", "queries have no such format", &expected);
+    }
+    let public_key = section.get("public_key").and_then(|_| section.optional_text("public_key"));
+    let url = match written.strip_prefix("${").and_then(|rest| rest.strip_suffix('}')) {
+        Some(variable) => lookup.keys.variable(variable)?.expose_secret().trim().to_owned(),
+        None => written,
+    };
+    let sftp = server(&section, lookup, &url);
+    let ca_file = section.optional_text("ca_file").map(|path| beside(lookup.file, &path));
+    Some(QueryEndpoint { url, sftp, public_key, every, allow, timeout, ca_file })
+}
+
+/// The keys of both sides of a folder on an SFTP server.
+pub(super) fn server(section: &Section<'_>, lookup: &Lookup<'_>, url: &str) -> Option<(PathBuf, String)> {
+    let key = section.get("key_file").and_then(|_| section.optional_text("key_file"));
+    let host = section.get("host_key").and_then(|_| section.optional_text("host_key"));
+    if url.starts_with("sftp:") && (key.is_none() || host.is_none()) {
+        let missing = if key.is_none() { "key_file" } else { "host_key" };
+        let message = format!("`{missing}` is missing beside an SFTP folder");
+        section.wrong(MISSING, missing, message, "our secret key in a file, the server's host key");
+    }
+    key.zip(host).map(|(key, host)| (beside(lookup.file, &key), host))
+}
+
+/// How queries are written.
+const QUERY_FORMATS: [&str; 5] = ["json", "xml", "soap", "csv", "fixed"];
+
+pub(super) fn networks(section: &Section<'_>, key: &str) -> Vec<Network> {
+    let mut networks = Vec::new();
+    for text in &section.texts(key) {
+        match text.parse() {
+            Ok(network) => networks.push(network),
+            Err(form) => section.wrong(INVALID, key, format!("`{text}` is no network"), form),
+        }
+    }
+    networks
+}

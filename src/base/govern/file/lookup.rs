@@ -1,0 +1,96 @@
+//! What a partner file names and does not have: addresses and secrets in variables and files.
+
+use std::{
+    cell::RefCell,
+    path::{Path, PathBuf},
+};
+
+use secrecy::{ExposeSecret, SecretString};
+
+use super::reader::Section;
+use crate::{error::Code, govern::keys::GovernKeys};
+
+/// A secret is not there: the variable is not set, or its file cannot be read.
+pub const SECRET: Code = Code::new(5109);
+/// A secret is written in the partner file itself.
+pub const SECRET_EXPOSED: Code = Code::new(5110);
+
+/// Where addresses and secrets are found, and what was not.
+pub(super) struct Lookup<'a> {
+    pub keys: &'a GovernKeys,
+    pub file: &'a Path,
+    /// What is missing is a fault and not a state.
+    pub required: bool,
+    /// The first that is missing.
+    pub missing: RefCell<Option<String>>,
+}
+
+impl Lookup<'_> {
+    pub fn note(&self, what: String) {
+        self.missing.borrow_mut().get_or_insert(what);
+    }
+}
+
+/// An address that may stand in a variable.
+pub(super) fn address(section: &Section<'_>, lookup: &Lookup<'_>, url: String) -> String {
+    let Some(variable) = url.strip_prefix("${").and_then(|rest| rest.strip_suffix('}')) else { return url };
+    match lookup.keys.variable(variable) {
+        Some(url) => url.expose_secret().trim().to_owned(),
+        None => {
+            unset(section, lookup, "url", variable);
+            String::new()
+        }
+    }
+}
+
+/// A variable without value: a fault of a partner that must be reachable, a state of any other.
+fn unset(section: &Section<'_>, lookup: &Lookup<'_>, key: &str, variable: &str) {
+    let message = format!("the variable `{variable}` is not set");
+    if lookup.required {
+        section.wrong(SECRET, key, message, "a value in the environment or under [env]");
+    } else {
+        lookup.note(message);
+    }
+}
+
+/// The first must be there, the second may.
+pub(super) fn secrets(section: &Section<'_>, lookup: &Lookup<'_>, names: [&str; 2]) -> Vec<SecretString> {
+    let [first, next] = names;
+    if section.get(first).is_none() && section.get(&format!("{first}_file")).is_none() {
+        section.wrong(SECRET, first, format!("`{first}` is missing"), "a variable like ${NAME}, or a file");
+    }
+    [first, next].into_iter().filter_map(|name| secret(section, lookup, name)).collect()
+}
+
+fn secret(section: &Section<'_>, lookup: &Lookup<'_>, name: &str) -> Option<SecretString> {
+    let by_file = format!("{name}_file");
+    if section.get(&by_file).is_some() {
+        let path = beside(lookup.file, &section.optional_text(&by_file)?);
+        let secret = crate::written::read(&path).ok().map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
+        if secret.is_none() {
+            section.wrong(SECRET, &by_file, "the file of the secret cannot be read or is empty", "a readable file");
+        }
+        return secret.map(SecretString::from);
+    }
+    section.get(name)?;
+    let text = section.optional_text(name)?;
+    // A hash is no secret: a token may stand in the file in this form.
+    let is_hash = |hash: &str| hash.len() == 64 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
+    if name.ends_with("token") && text.strip_prefix("sha256:").is_some_and(is_hash) {
+        return Some(SecretString::from(text));
+    }
+    let Some(variable) = text.strip_prefix("${").and_then(|rest| rest.strip_suffix('}')) else {
+        section.wrong(SECRET_EXPOSED, name, format!("`{name}` is written in the file"), "a variable like ${NAME}, or a file");
+        return None;
+    };
+    let secret = lookup.keys.variable(variable);
+    if secret.is_none() {
+        unset(section, lookup, name, variable);
+    }
+    secret
+}
+
+/// A path in a partner file counts from the folder of the file.
+pub(super) fn beside(file: &Path, path: &str) -> PathBuf {
+    file.parent().unwrap_or_else(|| Path::new("")).join(path)
+}
