@@ -1,0 +1,93 @@
+//! What follows from the attributes of an event: its object, system, dataset and area, and its form on the bus.
+
+use std::borrow::Cow;
+
+use serde::Serialize;
+
+use super::{BACKFILL, Event, Op};
+use crate::envelope::id::{Dataset, System, bytes_of, first_version, object_of};
+
+impl<R> Event<R> {
+    /// Identity of the source object that it speaks of.
+    pub fn object_id(&self) -> String {
+        object_of(self.id.as_str(), &self.source, &self.object_schema(), &self.subject)
+    }
+
+    /// The schema that names its object.
+    pub fn object_schema(&self) -> Cow<'_, str> {
+        if self.widens { first_version(&self.dataschema) } else { Cow::Borrowed(self.dataschema.as_str()) }
+    }
+
+    /// Slug of the system that said this.
+    pub fn system(&self) -> System {
+        System::from(self.system_name())
+    }
+
+    /// The same without a copy.
+    pub fn system_name(&self) -> &str {
+        self.source.strip_prefix("/systems/").unwrap_or(&self.source)
+    }
+
+    /// The line of the books that counts it: what one receiver gets late is no news of its system.
+    pub fn account(&self) -> &str {
+        if self.backfill.is_some() { BACKFILL } else { self.system_name() }
+    }
+
+    /// The partner that gets it late, and the agreement by which it does; empty for any.
+    pub fn late_for(&self) -> Option<(&str, &str)> {
+        self.backfill.as_deref()?.split_once('/')?.1.split_once('/')
+    }
+
+    pub fn dataset(&self) -> Dataset {
+        Dataset::from(self.dataset_name())
+    }
+
+    /// The same without a copy.
+    pub fn dataset_name(&self) -> &str {
+        self.kind.rsplit_once('.').map_or(self.kind.as_str(), |(dataset, _)| dataset)
+    }
+
+    /// What it says of its object: operation and content. A deletion may carry the very record that it deletes.
+    pub fn said(&self) -> String {
+        [self.op().map_or("event", Op::as_str), ":", self.contenthash.as_str()].concat()
+    }
+
+    /// Its division as a number; 0 of a deletion, which often does not know it.
+    pub fn area(&self) -> i64 {
+        Some(&self.division).filter(|_| self.op() != Some(Op::Delete)).and_then(|digits| digits.parse().ok()).unwrap_or(0)
+    }
+
+    /// Whether it puts its object into another [area](Self::area) than a word before it: other partners and offices may have to get
+    /// it. A division around the one before is what a source says that knows no better.
+    pub fn moves_from(&self, before: i64) -> bool {
+        let area = self.area();
+        let level = [10_000_000_000, 100_000_000, 1_000_000, 1_000].into_iter().find(|level| area % level == 0).unwrap_or(1);
+        before != 0 && area != 0 && area / level != before / level
+    }
+
+    /// Whether it is a deletion in another county than an [area](Self::area): who moves is struck off there in the same moment.
+    pub fn is_struck_off_beside(&self, area: i64) -> bool {
+        let county = self.division.get(..6).and_then(|digits| digits.parse::<i64>().ok()).unwrap_or(0);
+        let are_counties = [county, area / 1_000_000].iter().all(|code| code % 100 != 0);
+        self.op() == Some(Op::Delete) && are_counties && county != area / 1_000_000
+    }
+
+    pub fn op(&self) -> Option<Op> {
+        self.kind.rsplit_once('.').and_then(|(_, op)| Op::parse(op))
+    }
+
+    /// Routing key on the bus: `<dataset>.<county>.<op>`.
+    pub fn routing_key(&self) -> String {
+        let county = self.division.get(..6).unwrap_or("000000");
+        let (dataset, op) = self.kind.rsplit_once('.').unwrap_or((&self.kind, "event"));
+        [dataset, county, op].join(".")
+    }
+
+    /// The structured-mode JSON bytes.
+    pub fn to_bytes(&self) -> Vec<u8>
+    where
+        R: Serialize,
+    {
+        bytes_of(self)
+    }
+}

@@ -1,0 +1,175 @@
+//! [`Event`]: a CloudEvents 1.0 record with the hub's extension attributes.
+
+mod data;
+mod meaning;
+mod unreadable;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+pub use data::{Data, Quality, QualityLevel, Written};
+pub use unreadable::{attributes_of, stand_in};
+
+use super::id::{ContentHash, DeliveryId, EventId, Occurrence, PartitionKey, SubscriptionId};
+use crate::clock;
+
+/// Media type of one event in structured mode.
+pub const MEDIA_TYPE: &str = "application/cloudevents+json";
+
+/// What happened to the object: the second half of CloudEvents `type`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Op {
+    Upsert,
+    Delete,
+    Event,
+}
+
+impl Op {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Upsert => "upsert",
+            Self::Delete => "delete",
+            Self::Event => "event",
+        }
+    }
+
+    pub fn parse(text: &str) -> Option<Self> {
+        [Self::Upsert, Self::Delete, Self::Event].into_iter().find(|op| op.as_str() == text)
+    }
+}
+
+/// One CloudEvent. Attributes carry no personal data; only `data` does.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Event<R = Value> {
+    /// Always `1.0`.
+    pub specversion: SpecVersion,
+    pub id: EventId,
+    /// `/systems/<slug>`.
+    pub source: String,
+    /// `<dataset>.<op>`.
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// The source's own key, or its HMAC where the key is an identity number.
+    pub subject: String,
+    /// When it happened at the source, RFC 3339 with +08:00.
+    pub time: String,
+    /// `<dataset>/v<major>`.
+    pub dataschema: String,
+    /// Its version merely widens the first, and its object is that of the first. Without it each version has objects of its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub widens: bool,
+    pub datacontenttype: String,
+    /// Twelve digits.
+    pub division: String,
+    /// Grows with every change of one source object; older ones are superseded.
+    pub sequence: i64,
+    pub partitionkey: PartitionKey,
+    pub contenthash: ContentHash,
+    pub occurrence: Occurrence,
+    /// Day of the books, `yyyy-mm-dd`: the day on which the hub read the row.
+    pub bookdate: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub purpose: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authorization: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub traceparent: Option<String>,
+    /// Set by dispatch on the copy for one receiver.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deliveryid: Option<DeliveryId>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subscription: Option<SubscriptionId>,
+    /// Until when an answer to it is awaited, RFC 3339.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dueat: Option<String>,
+    /// Of a known record that one receiver gets late: `<number>/<partner>/<agreement>`, and on its copy the number alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backfill: Option<String>,
+    pub data: Data<R>,
+}
+
+/// What the books call records that a receiver gets late.
+pub const BACKFILL: &str = "backfill";
+
+/// Division of what concerns no smaller one.
+pub const PROVINCE: &str = "220000000000";
+
+/// The version of CloudEvents; any other is refused while parsing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SpecVersion {
+    #[serde(rename = "1.0")]
+    V1,
+}
+
+impl Event {
+    /// What a part of the hub says itself, now, as the first word of its kind; whoever says it changes the rest.
+    pub fn new(system: &str, id: EventId, dataset: &str, record: Value) -> Self {
+        Self {
+            specversion: SpecVersion::V1,
+            source: format!("/systems/{system}"),
+            kind: format!("{dataset}.upsert"),
+            subject: String::new(),
+            time: clock::rfc3339(clock::now()),
+            dataschema: format!("{dataset}/v1"),
+            widens: false,
+            datacontenttype: "application/json".to_owned(),
+            division: PROVINCE.to_owned(),
+            sequence: 1,
+            partitionkey: PartitionKey::new(id.as_str()),
+            contenthash: ContentHash::of(&record),
+            occurrence: Occurrence::derive(&id, system),
+            bookdate: clock::iso_date(clock::today()),
+            purpose: None,
+            authorization: None,
+            traceparent: None,
+            deliveryid: None,
+            subscription: None,
+            dueat: None,
+            backfill: None,
+            id,
+            data: Data { record, quality: Vec::new() },
+        }
+    }
+
+    /// The same with its record written out.
+    pub fn written(self) -> Event<Written> {
+        // A tree has no failing case.
+        let record = serde_json::value::to_raw_value(&self.data.record).unwrap_or_default().into();
+        self.with_record(record)
+    }
+}
+
+impl<R> Event<R> {
+    /// The same attributes and remarks around another record.
+    pub fn with_record<S>(self, record: S) -> Event<S> {
+        Event {
+            specversion: self.specversion,
+            id: self.id,
+            source: self.source,
+            kind: self.kind,
+            subject: self.subject,
+            time: self.time,
+            dataschema: self.dataschema,
+            widens: self.widens,
+            datacontenttype: self.datacontenttype,
+            division: self.division,
+            sequence: self.sequence,
+            partitionkey: self.partitionkey,
+            contenthash: self.contenthash,
+            occurrence: self.occurrence,
+            bookdate: self.bookdate,
+            purpose: self.purpose,
+            authorization: self.authorization,
+            traceparent: self.traceparent,
+            deliveryid: self.deliveryid,
+            subscription: self.subscription,
+            dueat: self.dueat,
+            backfill: self.backfill,
+            data: Data { record, quality: self.data.quality },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;
