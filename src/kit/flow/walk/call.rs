@@ -1,0 +1,148 @@
+//! Calls of functions: what they read of their arguments, and what they give.
+
+use std::{collections::BTreeSet, ops::Range};
+
+use vrl::parser::ast::{Block, FunctionCall};
+
+use super::{Walker, range, variables::descend};
+use crate::flow::{ANY, Named, Path, Shape};
+
+/// Functions that give back what they got, as far as its inside goes.
+const PASSING: &[&str] = &["array", "object", "compact", "unique", "flatten", "sort", "filter", "unnest", "del", "reverse"];
+/// Functions that look at a value without using what is in it.
+const LOOKING: &[&str] = &["length", "is_null", "is_array", "is_object", "is_string", "exists", "is_nullish", "is_empty"];
+
+impl Walker {
+    pub(super) fn call(&mut self, call: FunctionCall, span: &Range<usize>) -> Shape {
+        let name = call.ident.to_string();
+        let mut arguments = Vec::new();
+        for argument in call.arguments {
+            let span = range(&argument);
+            let argument = argument.into_inner();
+            let shape = self.expr(argument.expr);
+            arguments.push((argument.ident.map(|ident| ident.to_string()), shape, span));
+        }
+        if let Some(closure) = call.closure {
+            let closure = closure.into_inner();
+            let names = closure.variables.iter().map(|name| name.as_ref().to_string()).collect();
+            return self.closure(&name, &arguments, names, closure.block.into_inner());
+        }
+        self.note_call(&name, &arguments, span);
+        result(&name, &arguments)
+    }
+
+    /// What a call reads, and by which code list it translates.
+    fn note_call(&mut self, name: &str, arguments: &[Argument], span: &Range<usize>) {
+        let list = (name == "code").then(|| argument(arguments, "list", 0)).flatten();
+        if let Some((_, list, place)) = list {
+            let named = list.texts.iter().map(|text| Named { name: text.clone(), span: place.clone() });
+            self.flow.lists_named.extend(named);
+        }
+        let lists: BTreeSet<String> = list.map(|(_, list, _)| list.texts.clone()).unwrap_or_default();
+        let passing = PASSING.contains(&name) || LOOKING.contains(&name) || matches!(name, "push" | "append" | "merge");
+        for (_, shape, _) in arguments {
+            if !passing {
+                self.use_all(shape, span);
+            }
+            for path in shape.all() {
+                self.flow.calls.entry(path.clone()).or_default().insert(name.to_owned());
+                if !lists.is_empty() {
+                    self.flow.lists.entry(path).or_default().extend(lists.iter().cloned());
+                }
+            }
+        }
+    }
+
+    /// A function with a closure: its body runs for every item or field of the first argument.
+    fn closure(&mut self, name: &str, arguments: &[Argument], names: Vec<String>, block: Block) -> Shape {
+        let whole = arguments.first().map(|(_, shape, _)| shape.clone()).unwrap_or_default();
+        let value = if whole.items.is_empty() { whole.field(ANY) } else { whole.item() };
+        let hidden: Vec<_> = names.iter().map(|name| (name.clone(), self.variables.remove(name))).collect();
+        let (mut made, every) = (Shape::default(), Path::row(vec![ANY.to_owned()]));
+        let was_read = self.flow.reads.contains_key(&every);
+        // Twice: what one turn leaves is there in the next.
+        for _ in 0..2 {
+            let before = self.variables.clone();
+            if let Some(last) = names.last() {
+                self.variables.insert(last.clone(), value.clone());
+            }
+            if let (2, Some(first)) = (names.len(), names.first()) {
+                self.variables.insert(first.clone(), Shape::made(whole.from.clone()));
+            }
+            let result = self.block(block.clone());
+            made.join(&result);
+            self.merge(before);
+        }
+        for (name, shape) in hidden {
+            self.variables.remove(&name);
+            self.variables.extend(shape.map(|shape| (name, shape)));
+        }
+        match name {
+            "map_values" => {
+                // To trim every field is to use none.
+                if !was_read {
+                    self.flow.reads.remove(&every);
+                }
+                let mut shape = whole;
+                shape.push(made);
+                shape
+            }
+            "for_each" => Shape::default(),
+            _ => {
+                self.use_all(&whole, &(0..0));
+                whole
+            }
+        }
+    }
+}
+
+type Argument = (Option<String>, Shape, Range<usize>);
+
+/// An argument by its name or its place.
+fn argument<'a>(arguments: &'a [Argument], name: &str, place: usize) -> Option<&'a Argument> {
+    arguments.iter().find(|(given, ..)| given.as_deref() == Some(name)).or_else(|| arguments.get(place))
+}
+
+/// What a call gives.
+fn result(name: &str, arguments: &[Argument]) -> Shape {
+    let first = arguments.first().map(|(_, shape, _)| shape.clone()).unwrap_or_default();
+    let second = arguments.get(1).map(|(_, shape, _)| shape.clone()).unwrap_or_default();
+    match name {
+        name if PASSING.contains(&name) => first,
+        // The length of a list is not made of what is in it.
+        name if LOOKING.contains(&name) => Shape::made(first.from),
+        "push" => {
+            let mut list = first;
+            list.push(second);
+            list
+        }
+        "append" | "merge" => {
+            let mut both = first;
+            both.join(&second);
+            both
+        }
+        "get" => descend(first, &literal_path(&second).unwrap_or_else(|| vec![ANY.to_owned()])),
+        "set" => set_result(first, &second, arguments),
+        "remove" => first,
+        _ => Shape::made_of(arguments.iter().map(|(_, shape, _)| shape)),
+    }
+}
+
+fn set_result(mut object: Shape, path: &Shape, arguments: &[Argument]) -> Shape {
+    let (value, span) = arguments.get(2).map(|(_, shape, span)| (shape.clone(), span.clone())).unwrap_or_default();
+    match literal_path(path) {
+        Some(path) => object.set(&path, value, &span),
+        None => {
+            object.open = true;
+            object.from.extend(value.all());
+            object.from.extend(path.all());
+        }
+    }
+    object
+}
+
+/// The path `["a", "b"]` of `get` and `set`, if it stands in the program.
+fn literal_path(path: &Shape) -> Option<Vec<String>> {
+    let one = |item: &Shape| if item.texts.len() == 1 { item.texts.first().cloned() } else { None };
+    if path.items.is_empty() { None } else { path.items.iter().map(one).collect() }
+}
