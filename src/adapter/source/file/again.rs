@@ -15,13 +15,17 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Batch, DONE, Error, FileSource, Folder, Picked, Position, QUARANTINE, STEP_LIMIT, Source, Stage, State, VERIFY_LIMIT,
-    away::own_name, blocking, reader, remote::Remote, unreachable,
+    DONE, Error, FileSource, Folder, Picked, Position, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT,
+    away::own_name,
+    blocking, reader,
+    remote::Remote,
+    state::{Stage, State},
+    unreachable,
 };
 use crate::{
     decode::beside::{DIGEST, with_digest},
     glob::matches,
-    source,
+    source::{self, Batch, Source},
 };
 use base::error::Fault;
 

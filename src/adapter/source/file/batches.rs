@@ -1,0 +1,153 @@
+//! The next batch behind a position: rows of the file that is open, or of those that wait.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+
+use super::{
+    FileSource, Open, Picked, STEP_LIMIT, VERIFY_LIMIT, blocking,
+    folder::{Folder, Stamp},
+    name, reader,
+    state::{Stage, State},
+};
+use crate::{
+    decode::{self, beside::InFolder},
+    load::Load,
+    source::{Batch, Error, Position, Source},
+};
+use base::error::Fault;
+
+/// Files of one batch.
+const FILES: usize = 64;
+
+#[async_trait]
+impl Source for FileSource {
+    async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
+        if *position != self.told {
+            // The last batch was not kept: its files come again, in their order.
+            self.waiting.clear();
+            self.alone = true;
+        }
+        let alone = std::mem::replace(&mut self.alone, true);
+        let mut batch = self.read_file(position, max).await?;
+        if !alone && self.loads.is_none() {
+            batch = self.share(batch, max).await?;
+        }
+        self.told = batch.next.clone();
+        self.alone = false;
+        Ok(batch)
+    }
+
+    async fn stored(&mut self, position: &Position) -> Result<(), Error> {
+        match State::of(position) {
+            Some(state) => self.finish(state).await,
+            None => Ok(()),
+        }
+    }
+
+    fn gave_way(&mut self) -> Option<String> {
+        self.kin.gave_way.take()
+    }
+}
+
+impl FileSource {
+    /// Rows of the file that is open, or of the next one.
+    async fn read_file(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
+        if let Some(state) = State::of(position) {
+            // The process may have died between storing this position and putting the files away.
+            self.finish(state.clone()).await?;
+            let state = State { behind: Vec::new(), ..state };
+            match state.stage {
+                Stage::Open => return self.go_on(state, max).await,
+                // It may have come back as it was: the rows it gave are counted.
+                Stage::Gone => {
+                    if let Some(open) = self.again(State { stage: Stage::Open, ..state }).await? {
+                        return self.batch(open, Batch::default(), max).await;
+                    }
+                }
+                Stage::Read | Stage::Refused => {}
+            }
+        }
+        match self.pick().await? {
+            Picked::Nothing => Ok(Batch { next: position.clone(), ..Batch::default() }),
+            Picked::Refused(state) => Ok(reader::refused(&self.seen.object, state)),
+            Picked::Open(open) => self.batch(open, Batch::default(), max).await,
+        }
+    }
+
+    /// Adds files that are waiting while there is room: what a hand-over costs, dozens of small files cost once.
+    async fn share(&mut self, mut batch: Batch, max: usize) -> Result<Batch, Error> {
+        while batch.rows.len() + batch.bad.len() < max {
+            let Some(mut ended) = State::of(&batch.next).filter(|state| state.stage == Stage::Read) else { break };
+            let mut behind = std::mem::take(&mut ended.behind);
+            behind.push(ended);
+            if behind.len() == FILES {
+                break;
+            }
+            let Some(Picked::Open(mut open)) = self.next_waiting(&behind).await? else { break };
+            open.state.behind = behind;
+            batch = self.batch(open, batch, max).await?;
+        }
+        Ok(batch)
+    }
+
+    pub(super) async fn verify(&mut self, state: State, stamp: Stamp) -> Result<Picked, Error> {
+        let (folder, format) = (self.folder.clone(), Arc::clone(&self.format));
+        blocking(VERIFY_LIMIT, move || {
+            let (mut file, opened) = folder.input(&state.file)?;
+            if opened != stamp {
+                return Ok(Picked::Nothing);
+            }
+            let verified =
+                format.verify(&mut file).and_then(|records| Ok((records, format.rows(Box::new(reopen(&folder, &state)?))?)));
+            Ok(match verified {
+                Ok((records, rows)) => Picked::Open(Open { state: State { records, ..state }, stamp, rows }),
+                Err(faults) => Picked::Refused(State { stage: Stage::Refused, faults, ..state }),
+            })
+        })
+        .await
+    }
+
+    /// Goes on in a file that was open, in this process or in one before it.
+    pub(super) async fn go_on(&mut self, state: State, max: usize) -> Result<Batch, Error> {
+        let (folder, file) = (self.folder.clone(), state.file.clone());
+        let stamp = blocking(STEP_LIMIT, move || Ok(folder.stamp(&file).ok())).await?;
+        // A file with another stamp may have the same content: somebody changed its owner, or copied it anew.
+        if let Some(open) = self.open.take().filter(|open| open.state == state && Some(open.stamp) == stamp) {
+            return self.batch(open, Batch::default(), max).await;
+        }
+        match self.again(state.clone()).await? {
+            Some(open) => self.batch(open, Batch::default(), max).await,
+            None => Ok(reader::gone(&self.seen.object, state)),
+        }
+    }
+
+    /// Opens a file behind the last row handed over, if it still has the content it had.
+    async fn again(&mut self, state: State) -> Result<Option<Open>, Error> {
+        let (folder, format) = (self.folder.clone(), Arc::clone(&self.format));
+        blocking(VERIFY_LIMIT, move || Ok(reader::resume(&folder, &*format, state).ok())).await
+    }
+
+    /// Adds rows of a file to a batch.
+    pub(super) async fn batch(&mut self, open: Open, batch: Batch, max: usize) -> Result<Batch, Error> {
+        let (folder, object) = (self.folder.clone(), self.seen.object.clone());
+        let (mut batch, open) = blocking(STEP_LIMIT, move || Ok(reader::fill(&folder, &object, open, batch, max))).await?;
+        self.open = open.map(|open| Open { state: State { behind: Vec::new(), ..open.state }, ..open });
+        batch.load = State::of(&batch.next).and_then(|state| self.load(&state));
+        Ok(batch)
+    }
+
+    /// A file that went away before its end belongs to no load any more.
+    fn load(&self, state: &State) -> Option<Load> {
+        let load = self.loads.as_ref()?.of_file(&state.file, &state.load(), name::day(&state.file));
+        match state.stage {
+            Stage::Open => Some(load),
+            Stage::Read => Some(Load { ended: true, ..load }),
+            Stage::Refused | Stage::Gone => None,
+        }
+    }
+}
+
+fn reopen(folder: &Folder, state: &State) -> Result<InFolder, Vec<Fault>> {
+    folder.input(&state.file).map(|(file, _)| file).map_err(|error| vec![decode::unreadable(&error)])
+}

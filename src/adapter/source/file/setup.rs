@@ -1,0 +1,184 @@
+//! The options of a system and of its objects become file sources.
+
+use std::{collections::VecDeque, sync::Arc, time::Duration};
+
+use super::{
+    FileSource, again, archive,
+    away::Away,
+    backlog::Kin,
+    folder::Folder,
+    remote::{Options, Remote},
+    sheets,
+    state::Seen,
+};
+use crate::{
+    decode::{
+        self, Format,
+        options::{self, OneOrMany},
+    },
+    glob,
+    load::Loads,
+    source::{Again, ObjectOptions, Position, Source, SourceContext, Sources, each, source_options},
+};
+use base::{envelope::System, error::Fault};
+
+/// The option that an object gets whose program reads `%file`.
+const NAME_COUNTS: &str = "name_counts";
+
+/// File sources of one system. Source options: `settle` (`2s`), and `sftp` with its own
+/// options for files that are fetched first. Object options: `files` (a glob or a list), `format`, and
+/// the options of the format.
+///
+/// # Errors
+/// Every unknown or wrong option.
+pub fn open(
+    system: &System,
+    source: &toml::Table,
+    objects: &[ObjectOptions],
+    context: &SourceContext,
+) -> Result<Sources, Vec<Fault>> {
+    let mut made = folders(system, source, objects, context)?;
+    for (_, source) in &mut made {
+        if let Some(remote) = &mut source.remote {
+            source.kin.fetch_with(remote);
+        }
+    }
+    Ok(made.into_iter().map(|(name, source)| (name, Box::new(source) as Box<dyn Source>)).collect())
+}
+
+/// The same for files that were read before and put away, see [`again`].
+///
+/// # Errors
+/// As [`open`].
+pub fn open_again(
+    system: &System,
+    source: &toml::Table,
+    objects: &[ObjectOptions],
+    context: &SourceContext,
+    asked: &Again,
+) -> Result<Sources, Vec<Fault>> {
+    let made = folders(system, source, objects, context)?;
+    let again = |source: FileSource| Box::new(again::Again::new(source, asked)) as Box<dyn Source>;
+    Ok(made.into_iter().map(|(name, source)| (name, again(source))).collect())
+}
+
+fn folders(
+    system: &System,
+    source: &toml::Table,
+    objects: &[ObjectOptions],
+    context: &SourceContext,
+) -> Result<Vec<(String, FileSource)>, Vec<Fault>> {
+    let given: Options = source_options(source)?;
+    let settle = options::millis(given.settle.as_deref().unwrap_or("2s")).and_then(|millis| u64::try_from(millis).ok());
+    let Some(settle) = settle else {
+        return Err(vec![options::bad("settle", "is no length of time").expected("for example `2s`")]);
+    };
+    let place = given.place()?;
+    let mut made = each(objects, |object| {
+        let mut table = object.own();
+        table.insert("key".to_owned(), object.key.clone().into());
+        let loads = Loads::take(&object.name, &mut table);
+        let (loads, Files { globs, format }) = match (loads, files_of(&table)) {
+            (Ok(loads), Ok(files)) => (loads, files),
+            (loads, files) => return Err([loads.err(), files.err()].into_iter().flatten().flatten().collect()),
+        };
+        let (inbox, settle) = (context.inbox.join(system.as_str()), Duration::from_millis(settle));
+        let folder = Folder::new(inbox.clone(), globs, settle).in_pairs(format.companion());
+        let remote = place.clone().map(|place| Remote {
+            place,
+            store: context.store.clone(),
+            system: system.clone(),
+            inbox,
+            globs: folder.all_globs(),
+            settle,
+            again: false,
+        });
+        let name_counts = table.contains_key(NAME_COUNTS);
+        let seen = Seen { store: context.store.clone(), system: system.clone(), object: object.name.clone(), name_counts };
+        Ok(FileSource {
+            folder,
+            seen,
+            others: Vec::new(),
+            kin: Kin::default(),
+            format,
+            loads,
+            remote,
+            workbooks: Vec::new(),
+            open: None,
+            waiting: VecDeque::new(),
+            told: Position::default(),
+            alone: false,
+            strays: 0,
+            away: Away::default(),
+        })
+    })?;
+    acquaint(&mut made, objects);
+    Ok(made)
+}
+
+/// Tells the objects of a system of one another: they share a folder.
+fn acquaint(made: &mut [(String, FileSource)], objects: &[ObjectOptions]) {
+    let all: Vec<(Seen, Vec<String>)> =
+        made.iter().map(|(_, source)| (source.seen.clone(), source.folder.globs().to_vec())).collect();
+    let workbooks: Vec<sheets::Reading> = objects
+        .iter()
+        .zip(&all)
+        .filter(|(object, _)| object.options.get("format").and_then(toml::Value::as_str) == Some("xlsx"))
+        .filter(|(object, _)| !object.options.contains_key("archive"))
+        .map(|(object, (_, globs))| sheets::Reading { globs: globs.clone(), sheet: object.options.get("sheet").cloned() })
+        .collect();
+    let loaded: Vec<(String, Loads, Folder)> =
+        made.iter().filter_map(|(name, source)| Some((name.clone(), source.loads.clone()?, source.folder.clone()))).collect();
+    for (name, source) in &mut *made {
+        let keys = source.loads.as_ref().map(|loads| &loads.keys);
+        let kin = loaded.iter().filter(|(other, loads, _)| *other != *name && Some(&loads.keys) == keys);
+        source.kin.objects = kin.cloned().collect();
+        source.workbooks.clone_from(&workbooks);
+        source.others = all.iter().filter(|(other, _)| other.object != *name).cloned().collect();
+    }
+    let globs: Vec<String> = made.iter().flat_map(|(_, source)| source.folder.all_globs()).collect();
+    if let Some((_, first)) = made.first_mut() {
+        first.folder.count_strays(globs);
+    }
+}
+
+/// What the options of an object say about its files.
+pub struct Files {
+    /// Names in the drop folder: of the files, or of the archives they come in.
+    pub globs: Vec<String>,
+    pub format: Arc<dyn Format>,
+}
+
+/// Reads `files`, `archive`, `format`, and the options of archives and of the format; `key` is that of the object, if it is known.
+///
+/// # Errors
+/// Every unknown or wrong option.
+pub fn files_of(table: &toml::Table) -> Result<Files, Vec<Fault>> {
+    let mut table = table.clone();
+    let mut faults = Vec::new();
+    let mut globs = |table: &mut toml::Table, option: &str| -> Option<Vec<String>> {
+        let given = table.remove(option)?;
+        let globs = given.try_into::<OneOrMany>().map(OneOrMany::into_vec).unwrap_or_default();
+        if globs.is_empty() || !globs.iter().all(|glob| glob::valid_glob(glob)) {
+            faults.push(options::bad(option, "must be a file name with `*` and `?`, or a list of them, without folders"));
+        }
+        Some(globs)
+    };
+    let (files, archives) = (globs(&mut table, "files"), globs(&mut table, "archive"));
+    let Some(files) = files else {
+        return Err(vec![options::bad("files", "is missing").expected("a file name with `*` and `?`")]);
+    };
+    table.remove(NAME_COUNTS);
+    let key = table.remove("key");
+    let name = table.remove("format").and_then(|format| format.as_str().map(str::to_owned)).unwrap_or_default();
+    // Other formats leave it to the program whether a row has a key.
+    table.extend(key.filter(|_| name == "xlsx").map(|key| ("key".to_owned(), key)));
+    let limits = archive::Limits::take(&mut table, archives.is_some()).map_err(|more| faults.extend(more));
+    let format = decode::open(&name, &table).map_err(|more| faults.extend(more));
+    let (true, Ok(limits), Ok(format)) = (faults.is_empty(), limits, format) else { return Err(faults) };
+    let format: Arc<dyn Format> = format.into();
+    Ok(match archives {
+        Some(globs) => Files { globs, format: Arc::new(archive::Archive::new(format, files, limits)) },
+        None => Files { globs: files, format },
+    })
+}
