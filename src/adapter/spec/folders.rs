@@ -11,7 +11,7 @@ use std::{
     thread,
 };
 
-use super::{AdapterSpec, Compiled, unreadable};
+use super::{AdapterSpec, program::Compiled, unreadable};
 use base::error::Fault;
 
 /// That of the main thread: the compiler goes down a program by recursion.

@@ -1,6 +1,7 @@
 use tempfile::TempDir;
 
 use super::*;
+use base::clock;
 use map::PROGRAM_INVALID;
 
 const TOML: &str = r#"[system]

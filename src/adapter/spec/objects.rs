@@ -1,0 +1,113 @@
+//! The tables `[[object]]` of `adapter.toml`, each with its mapping program.
+
+use std::path::Path;
+
+use super::{
+    ObjectSpec, SPEC_PROGRAM_MISSING, SPEC_VALUE,
+    program::{Compiled, Program},
+    read_bounded,
+    reader::{self, Reader},
+    versions,
+};
+use map::MapContext;
+
+pub(super) fn objects(
+    reader: &mut Reader<'_>,
+    root: &reader::Table<'_>,
+    dir: &Path,
+    context: &MapContext,
+    when: Compiled,
+) -> Vec<ObjectSpec> {
+    let mut objects: Vec<ObjectSpec> = Vec::new();
+    for table in reader.tables(root, "object") {
+        let Some(object) = object(reader, &table, dir, context, when) else { continue };
+        // Samples and programs are found by the name in lower case.
+        if objects.iter().any(|other| other.name.to_lowercase() == object.name.to_lowercase()) {
+            reader.fault_at(
+                &table,
+                "name",
+                SPEC_VALUE,
+                format!("the object `{}` is there twice", object.name),
+                "names that differ in more than case",
+            );
+        }
+        objects.push(object);
+    }
+    objects
+}
+
+fn object(
+    reader: &mut Reader<'_>,
+    table: &reader::Table<'_>,
+    dir: &Path,
+    context: &MapContext,
+    when: Compiled,
+) -> Option<ObjectSpec> {
+    let name = reader.text(table, "name");
+    let key = reader.list(table, "key");
+    let written = versions::read(reader, table);
+    let sequence = reader.optional_text(table, "sequence");
+    let program = reader.optional_text(table, "program");
+    let mut options = reader::raw(table);
+    options.retain(|name, _| !["name", "program", "key", "datasets", "sequence"].contains(&name));
+    let name = name?;
+    let file = program.unwrap_or_else(|| format!("{}.vrl", name.to_lowercase()));
+    if file.contains(['/', '\\']) {
+        reader.fault_at(
+            table,
+            "program",
+            SPEC_VALUE,
+            format!("the program `{file}` is outside the folder"),
+            "the name of a file in the adapter's folder",
+        );
+        return None;
+    }
+    let program = dir.join(&file);
+    let (datasets, versions) = written.clone().unwrap_or_default();
+    let mapper = compile(reader, table, &program, MapContext { datasets, versions, ..context.clone() }, when);
+    let (datasets, versions) = written?;
+    Some(ObjectSpec { name, program, key: key?, datasets, versions, sequence, options, mapper: mapper? })
+}
+
+fn compile(
+    reader: &mut Reader<'_>,
+    table: &reader::Table<'_>,
+    program: &Path,
+    context: MapContext,
+    when: Compiled,
+) -> Option<Program> {
+    if !program.exists() {
+        let field = if table.contains_key("program") { "program" } else { "name" };
+        let shown = program.display();
+        reader.fault_at(
+            table,
+            field,
+            SPEC_PROGRAM_MISSING,
+            format!("the mapping program `{shown}` is missing"),
+            "a VRL program of that name, or the key `program`",
+        );
+        return None;
+    }
+    let compiled = read_bounded(program).and_then(|text| Program::new(text, program.display().to_string(), context, when));
+    compiled.map_err(|faults| reader.add(faults)).ok()
+}
+
+/// The decoder of workbooks judges cells, and need not judge those that nobody reads.
+pub(super) fn tell_ignored(object: &mut ObjectSpec, ignore: &[(String, String)]) {
+    if object.options.get("format").and_then(toml::Value::as_str) == Some("xlsx") {
+        let columns: Vec<&str> = ignore.iter().filter_map(|(key, _)| ignored_of(key, &object.name)).collect();
+        object.options.insert("ignore".to_owned(), columns.into());
+    }
+}
+
+/// Where a program takes a day or a county from the name of a file, the same content says something else under another name.
+pub(super) fn tell_named(object: &mut ObjectSpec) {
+    if object.options.contains_key("files") && object.mapper.reads_file_name() {
+        object.options.insert("name_counts".to_owned(), true.into());
+    }
+}
+
+/// The field of an object that a key of `[ignore]` names; none if it has another object in front.
+pub fn ignored_of<'a>(key: &'a str, object: &str) -> Option<&'a str> {
+    key.split_once(':').map_or(Some(key), |(of, rest)| (of.trim() == object).then_some(rest.trim()))
+}

@@ -1,0 +1,151 @@
+//! `adapter.toml` becomes an [`AdapterSpec`]: the system, its source, schedule and code tables.
+
+use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
+
+use super::{
+    AdapterSpec, SPEC_VALUE, SourceKind,
+    objects::{objects, tell_ignored, tell_named},
+    print,
+    program::Compiled,
+    read_bounded,
+    reader::{self, Reader},
+};
+use base::{clock, domain::codes::CodeList, envelope::System, error::Fault};
+use map::MapContext;
+
+/// How often a source is read when its adapter does not say.
+const DEFAULT_EVERY: Duration = Duration::from_secs(15 * 60);
+
+impl AdapterSpec {
+    /// Loads one folder; every fault of its files at once.
+    pub fn load(dir: &Path) -> Result<Self, Vec<Fault>> {
+        Self::read(dir, Compiled::AtOnce)
+    }
+
+    pub(super) fn read(dir: &Path, when: Compiled) -> Result<Self, Vec<Fault>> {
+        let file = dir.join("adapter.toml");
+        let shown = file.display().to_string();
+        let text = read_bounded(&file)?;
+        let mut reader = Reader::new(&shown, &text);
+        let spec = build(&mut reader, dir, when);
+        let faults = reader.into_faults();
+        match spec {
+            Some(spec) if faults.is_empty() => Ok(spec),
+            _ => Err(faults),
+        }
+    }
+}
+
+fn build(reader: &mut Reader<'_>, dir: &Path, when: Compiled) -> Option<AdapterSpec> {
+    let root = reader.root()?;
+    reader.refuse_unknown(&root, &["system", "source", "schedule", "object", "codes", "ignore"]);
+    let system = reader.table(&root, "system")?;
+    reader.refuse_unknown(&system, &["slug", "name", "owner"]);
+    let slug = slug(reader, &system, dir);
+    let name = reader.text(&system, "name");
+    let owner = reader.text(&system, "owner");
+    let source = reader.table(&root, "source");
+    let kind = source.as_ref().and_then(|source| kind(reader, source));
+    let every = every(reader, &root);
+    let audited = audited(reader, &root);
+    let codes = codes(reader, &root);
+    let ignore = reader.texts_of(&root, "ignore");
+    let context = MapContext { system: slug.clone(), codes, ..MapContext::default() };
+    let mut objects = objects(reader, &root, dir, &context, when);
+    objects.iter_mut().for_each(|object| tell_ignored(object, &ignore));
+    objects.iter_mut().for_each(tell_named);
+    Some(AdapterSpec {
+        slug: System::from(slug),
+        name: name?,
+        owner: owner?,
+        dir: dir.to_owned(),
+        kind: kind?,
+        source: reader::raw(&source?),
+        every,
+        audited,
+        objects,
+        codes: context.codes,
+        ignore: ignore.into_iter().collect(),
+        print: print(dir),
+    })
+}
+
+fn slug(reader: &mut Reader<'_>, system: &reader::Table<'_>, dir: &Path) -> String {
+    let folder = dir.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+    if let Some(slug) = reader.text(system, "slug")
+        && slug != folder
+    {
+        reader.fault_at(
+            system,
+            "slug",
+            SPEC_VALUE,
+            format!("the slug `{slug}` is not the name of the folder"),
+            &format!("`{folder}`"),
+        );
+    }
+    if folder.is_empty() || !folder.bytes().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-') {
+        reader.fault_at(
+            system,
+            "slug",
+            SPEC_VALUE,
+            format!("the folder name `{folder}` is no slug"),
+            "lower-case letters, digits and hyphens",
+        );
+    }
+    folder
+}
+
+fn kind(reader: &mut Reader<'_>, source: &reader::Table<'_>) -> Option<SourceKind> {
+    let name = reader.text(source, "kind")?;
+    let kind = SourceKind::NAMES.iter().find(|(known, _)| *known == name).map(|(_, kind)| *kind);
+    if kind.is_none() {
+        let known = SourceKind::NAMES.map(|(known, _)| known);
+        reader.fault_at(
+            source,
+            "kind",
+            SPEC_VALUE,
+            format!("there is no kind of source `{name}`"),
+            &reader::meant(&name, &known),
+        );
+    }
+    kind
+}
+
+fn every(reader: &mut Reader<'_>, root: &reader::Table<'_>) -> Duration {
+    let Some(schedule) = reader.optional_table(root, "schedule") else { return DEFAULT_EVERY };
+    reader.refuse_unknown(&schedule, &["every", "audit"]);
+    let Some(text) = reader.optional_text(&schedule, "every") else { return DEFAULT_EVERY };
+    clock::duration(&text).filter(|every| *every >= Duration::from_secs(1)).unwrap_or_else(|| {
+        reader.fault_at(
+            &schedule,
+            "every",
+            SPEC_VALUE,
+            format!("`{text}` is no interval"),
+            "a number with `s`, `m`, `h` or `d`, such as `15m`, at least `1s`",
+        );
+        DEFAULT_EVERY
+    })
+}
+
+fn audited(reader: &mut Reader<'_>, root: &reader::Table<'_>) -> bool {
+    let Some(schedule) = reader.optional_table(root, "schedule") else { return true };
+    match reader.optional_text(&schedule, "audit").as_deref() {
+        None | Some("nightly") => true,
+        Some("never") => false,
+        Some(other) => {
+            let message = format!("`{other}` is no time for an audit");
+            reader.fault_at(&schedule, "audit", SPEC_VALUE, message, "`nightly` or `never`");
+            true
+        }
+    }
+}
+
+fn codes(reader: &mut Reader<'_>, root: &reader::Table<'_>) -> BTreeMap<String, Arc<CodeList>> {
+    let Some(codes) = reader.optional_table(root, "codes") else { return BTreeMap::new() };
+    let names: Vec<String> = codes.keys().map(|name| name.get_ref().to_string()).collect();
+    let lists = names.into_iter().map(|name| {
+        let pairs = reader.texts_of(&codes, &name);
+        (name.clone(), Arc::new(CodeList::translation(&name, pairs)))
+    });
+    lists.collect()
+}
