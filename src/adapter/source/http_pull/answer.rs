@@ -1,0 +1,136 @@
+//! An answer becomes a page: its rows, each with its faults, and where the next one begins.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::endpoint::Endpoint;
+use crate::{
+    decode::{jsonfile, options},
+    load,
+    source::{
+        ObjectOptions, soap,
+        web::{
+            client::{BODY_LIMIT, Verdict, of_no_use, too_large},
+            sweep::{Next, Page, PageRow},
+        },
+        window::fingerprint,
+    },
+};
+use base::{
+    error::Fault,
+    json::{self, Limits},
+};
+
+/// Most memory that the values of a page may take.
+pub(super) const PAGE_MEMORY: usize = 32 << 20;
+/// A page with more faults is spoiled as a whole; so many of them are told.
+const FAULTS_OF_A_PAGE: usize = 2_000;
+const FAULTS_SHOWN: usize = 20;
+
+impl Endpoint {
+    pub(super) fn read(&self, status: u16, bytes: Option<Vec<u8>>, first: bool) -> Verdict<Page> {
+        if status == 204 || (status == 404 && !first && self.cursor.is_none()) {
+            return Verdict::Done(Page::Beyond);
+        }
+        if status != 200 {
+            let coded = bytes.and_then(|bytes| json::strict(&bytes, &Limits::default()).ok());
+            let expired = status == 410 || coded.is_some_and(|document| self.has_code(&document, &self.expired));
+            // Without a cursor there is none that could have run out.
+            return if expired && !first { Verdict::Done(Page::Expired) } else { Verdict::Lasting(of_no_use(status)) };
+        }
+        let Some(bytes) = bytes else { return Verdict::Done(Page::Spoiled(vec![too_large()])) };
+        let limits = Limits { bytes: BODY_LIMIT, faults: FAULTS_OF_A_PAGE, memory: PAGE_MEMORY, ..Limits::default() };
+        Verdict::Done(match json::salvage_rows(&bytes, &limits, &self.items) {
+            Ok((document, _)) if !first && self.cursor.is_some() && self.has_code(&document, &self.expired) => Page::Expired,
+            Ok((document, _)) if !self.good.is_empty() && !self.has_code(&document, &self.good) => {
+                let fault = Fault::new(soap::RETURN_CODE, "the answer has no return code of success");
+                let fault =
+                    fault.at_pointer(self.code.clone().unwrap_or_default()).expected(format!("`{}`", self.good.join("`, `")));
+                Page::Spoiled(vec![fault.hint("check the token and the parameters, or ask the operator of the service")])
+            }
+            Ok((document, faults)) => self.rows(document, faults),
+            Err(faults) => Page::Spoiled(faults.into_iter().take(FAULTS_SHOWN).collect()),
+        })
+    }
+
+    fn has_code(&self, document: &Value, codes: &[String]) -> bool {
+        let Some(code) = self.code.as_ref().and_then(|pointer| document.pointer(pointer)) else { return false };
+        let code = code.as_str().map_or_else(|| code.to_string(), str::to_owned);
+        codes.contains(&code)
+    }
+
+    /// The rows of a page, each with its faults; or why the page cannot be read.
+    fn rows(&self, document: Value, faults: Vec<Fault>) -> Page {
+        let mut of_rows = BTreeMap::<usize, Vec<Fault>>::new();
+        for fault in faults {
+            let pointer = fault.place.pointer.clone().unwrap_or_default();
+            match jsonfile::row_of(&fault, &self.items) {
+                Some(row) => of_rows.entry(row).or_default().push(fault),
+                // The array of rows itself is in doubt.
+                None if format!("{}/", self.items).starts_with(&format!("{pointer}/")) => {
+                    return Page::Spoiled(vec![fault]);
+                }
+                None => {}
+            }
+        }
+        let next = self.next(&document);
+        // Many servers write "none" so.
+        let none = document.pointer(&self.items).is_some_and(Value::is_null);
+        let rows = match if none { Ok(Vec::new()) } else { jsonfile::items(document, &self.items) } {
+            Ok(rows) => rows,
+            Err(fault) => return Page::Spoiled(vec![fault]),
+        };
+        let row = |(at, data): (usize, Value)| -> PageRow { (fingerprint("", &data), of_rows.remove(&at).map_or(Ok(data), Err)) };
+        Page::Rows(rows.into_iter().enumerate().map(row).collect(), next)
+    }
+
+    fn next(&self, document: &Value) -> Next {
+        let Some(pointer) = &self.next else {
+            let total = self.total.as_ref().and_then(|pointer| document.pointer(pointer));
+            let number = |total: &Value| total.as_u64().or_else(|| total.as_str()?.trim().parse().ok());
+            return Next::Numbered { total: total.and_then(number) };
+        };
+        Next::Cursor(match document.pointer(pointer) {
+            Some(Value::String(cursor)) if !cursor.is_empty() => Some(cursor.clone()),
+            Some(Value::Number(cursor)) => Some(cursor.to_string()),
+            _ => None,
+        })
+    }
+}
+
+/// The rows of a page that was kept, each with its faults; the options are those of an object.
+///
+/// # Errors
+/// The faults for which the page is refused whole.
+pub fn rows_of(object: &ObjectOptions, bytes: &[u8]) -> Result<Vec<Result<Value, Vec<Fault>>>, Vec<Fault>> {
+    let mut table = object.own();
+    load::strip(&mut table);
+    let endpoint: Endpoint = options::read(&table)?;
+    match endpoint.read(200, Some(bytes.to_vec()), true) {
+        Verdict::Done(Page::Rows(rows, _)) => Ok(rows.into_iter().map(|(_, row)| row).collect()),
+        Verdict::Done(Page::Spoiled(faults)) => Err(faults),
+        Verdict::Done(Page::Expired | Page::Beyond) => Ok(Vec::new()),
+        Verdict::Lasting(fault) | Verdict::Passing(fault) => Err(vec![fault]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The pointers said `*` for the name of the array: no row had the fault, and one of two amounts went on as if it were the only one.
+    #[test]
+    fn a_fault_costs_its_row_under_a_chinese_name_too() {
+        let options = toml::from_str("path = 'list'\nupdated = 'at'\nitems = '/数据'").unwrap();
+        let object = ObjectOptions { options, ..ObjectOptions::default() };
+        let read = |page: &str| rows_of(&object, page.as_bytes());
+        let rows = read(r#"{"数据": [{"金额": 1}, {"金额": 1, "金额": 2}]}"#).unwrap();
+        assert!(rows[0].is_ok());
+        let fault = &rows[1].as_ref().unwrap_err()[0];
+        assert_eq!((fault.code, fault.place.pointer.as_deref()), (json::DUPLICATE_KEY, Some("/数据/1/*")));
+        assert_eq!(read(r#"{"数据": [{}], "数据": []}"#).unwrap_err()[0].code, json::DUPLICATE_KEY, "which are the rows?");
+        let beside = read(r#"{"消息": 1, "消息": 2, "其他": [{"a": 1, "a": 2}], "数据": [{}]}"#).unwrap();
+        assert!(beside[0].is_ok(), "what stands beside the rows costs none");
+    }
+}

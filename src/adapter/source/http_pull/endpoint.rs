@@ -1,0 +1,83 @@
+//! The options of one endpoint: how its pages are asked for, and where an answer has what.
+
+use serde::Deserialize;
+
+use crate::{decode::options, source::watermark::Kind};
+use base::error::Fault;
+
+#[derive(Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Endpoint {
+    pub(super) path: String,
+    #[serde(default)]
+    pub(super) items: String,
+    pub(super) updated: String,
+    pub(super) updated_format: Option<Kind>,
+    #[serde(default = "page")]
+    pub(super) page: String,
+    #[serde(default = "size")]
+    pub(super) size: String,
+    /// Name of the parameter that says how many rows are passed over; it is sent in place of `page`.
+    pub(super) offset: Option<String>,
+    /// The offset of the first row.
+    #[serde(default)]
+    pub(super) first_offset: u64,
+    pub(super) since: Option<String>,
+    #[serde(default = "page_size")]
+    pub(super) page_size: u64,
+    #[serde(default = "first_page")]
+    pub(super) first_page: u64,
+    pub(super) overlap: Option<String>,
+    /// Name of the parameter, and JSON pointer to its next value in the answer.
+    pub(super) cursor: Option<String>,
+    pub(super) next: Option<String>,
+    /// JSON pointer to the code of an answer, the codes of success, and those of a cursor that ran out.
+    pub(super) code: Option<String>,
+    #[serde(default)]
+    pub(super) good: Vec<String>,
+    #[serde(default)]
+    pub(super) expired: Vec<String>,
+    /// JSON pointer to the number of all rows.
+    pub(super) total: Option<String>,
+}
+
+fn page() -> String {
+    "page".to_owned()
+}
+fn size() -> String {
+    "size".to_owned()
+}
+fn page_size() -> u64 {
+    100
+}
+fn first_page() -> u64 {
+    1
+}
+
+/// Options of cursors come together or not at all.
+pub(super) fn cursors(endpoint: &Endpoint, faults: &mut Vec<Fault>) {
+    if endpoint.cursor.is_some() != endpoint.next.is_some() {
+        faults.push(options::bad("cursor", "and `next` belong together").expected("a parameter and a JSON pointer"));
+    }
+    if endpoint.cursor.is_some() && endpoint.offset.is_some() {
+        faults.push(options::bad("offset", "and `cursor` are two ways to ask for pages").expected("one of them"));
+    }
+    if endpoint.first_offset > u64::from(endpoint.offset.is_some()) {
+        faults.push(options::bad("first_offset", "says where `offset` begins").expected("0 or 1, together with `offset`"));
+    }
+    if endpoint.code.is_some() == (endpoint.expired.is_empty() && endpoint.good.is_empty()) {
+        let list = if endpoint.good.is_empty() { "expired" } else { "good" };
+        faults.push(options::bad(list, "and `code` belong together").expected("a JSON pointer and a list of codes"));
+    }
+    let pointers = [
+        ("items", Some(&endpoint.items)),
+        ("next", endpoint.next.as_ref()),
+        ("code", endpoint.code.as_ref()),
+        ("total", endpoint.total.as_ref()),
+    ];
+    for (name, pointer) in pointers {
+        if pointer.is_some_and(|pointer| !pointer.is_empty() && !pointer.starts_with('/')) {
+            faults.push(options::bad(name, "is no JSON pointer").expected("for example `/data/list`"));
+        }
+    }
+}
