@@ -1,0 +1,76 @@
+//! A text parameter as a value of the type of its column.
+
+use super::{Dialect, is_number};
+use crate::source::watermark;
+
+impl Dialect {
+    /// A text parameter as a value of the column's type, so that comparing uses the column's order and index.
+    pub fn typed(self, parameter: &str, kind: &str) -> String {
+        let kind = kind.to_ascii_lowercase();
+        let cast = |to: &str| format!("CAST({parameter} AS {to})");
+        match self {
+            // The affinity of the column converts the parameter.
+            Self::Sqlite => parameter.to_owned(),
+            Self::Generic => match kind.as_str() {
+                _ if kind.contains("int") || kind.contains("serial") => cast("DECIMAL(38, 0)"),
+                _ if kind.starts_with("numeric") || kind.starts_with("decimal") => cast("DECIMAL(38, 10)"),
+                _ if kind.starts_with("timestamp") => cast("TIMESTAMP"),
+                "date" => cast("DATE"),
+                _ => parameter.to_owned(),
+            },
+            Self::Postgres | Self::Kingbase if kind == "character" => cast("bpchar"),
+            // Bytes are read as hexadecimal text.
+            Self::Postgres | Self::Kingbase if kind == "bytea" => format!("decode({parameter}, 'hex')"),
+            Self::Postgres | Self::Kingbase => cast(&kind),
+            Self::MySql | Self::OldMySql if kind.ends_with("int") => cast("DECIMAL(65, 0)"),
+            Self::MySql | Self::OldMySql if kind == "decimal" => cast("DECIMAL(65, 30)"),
+            Self::MySql | Self::OldMySql if kind.ends_with("binary") => format!("UNHEX({parameter})"),
+            Self::OldMySql if kind == "datetime" || kind == "timestamp" => cast("DATETIME"),
+            Self::MySql if kind == "datetime" || kind == "timestamp" => cast("DATETIME(6)"),
+            Self::MySql | Self::OldMySql => parameter.to_owned(),
+            Self::Oracle | Self::Dameng => oracle_value(parameter, &kind, self),
+            Self::Mssql => mssql_value(parameter, &kind),
+        }
+    }
+
+    /// The text of a parameter as [`Dialect::typed`] expects it.
+    pub fn argument(self, kind: &str, value: &str) -> String {
+        let argument = match (self, kind.to_ascii_lowercase().as_str()) {
+            (Self::Mssql, "timestamp" | "rowversion") => {
+                u64::from_str_radix(value.trim_start_matches("0x"), 16).ok().map(|number| number.to_string())
+            }
+            // Without a zone it would be a time of Greenwich, eight hours later.
+            (Self::Mssql, "datetimeoffset") => watermark::in_china(value),
+            (Self::Oracle | Self::Dameng, kind) if kind.contains("with time zone") => watermark::in_china(value),
+            _ => None,
+        };
+        argument.unwrap_or_else(|| value.to_owned())
+    }
+}
+
+fn oracle_value(parameter: &str, kind: &str, dialect: Dialect) -> String {
+    match kind {
+        "date" => format!("TO_DATE({parameter}, 'YYYY-MM-DD HH24:MI:SS')"),
+        _ if kind.contains("with time zone") => format!("TO_TIMESTAMP_TZ({parameter}, 'YYYY-MM-DD HH24:MI:SS.FFTZH:TZM')"),
+        _ if kind.starts_with("timestamp") || kind == "datetime" => {
+            format!("TO_TIMESTAMP({parameter}, 'YYYY-MM-DD HH24:MI:SS.FF')")
+        }
+        _ if is_number(kind) && dialect == Dialect::Oracle => format!("TO_NUMBER({parameter})"),
+        _ => parameter.to_owned(),
+    }
+}
+
+fn mssql_value(parameter: &str, kind: &str) -> String {
+    match kind {
+        "date" | "datetime" => format!("CONVERT({kind}, {parameter}, 121)"),
+        "smalldatetime" => format!("CONVERT(DATETIME, {parameter}, 121)"),
+        "datetime2" => format!("CONVERT(DATETIME2(7), {parameter}, 121)"),
+        "datetimeoffset" => format!("CONVERT(DATETIMEOFFSET(7), {parameter}, 121)"),
+        "tinyint" | "smallint" | "int" | "bigint" => format!("CONVERT(BIGINT, {parameter})"),
+        "decimal" | "numeric" | "money" | "smallmoney" => format!("CONVERT(DECIMAL(38, 10), {parameter})"),
+        "timestamp" | "rowversion" => format!("CONVERT(BINARY(8), CONVERT(BIGINT, {parameter}))"),
+        // A parameter is national text, which would keep the index of a plain column from being used.
+        "char" | "varchar" => format!("CONVERT(VARCHAR(4000), {parameter})"),
+        _ => parameter.to_owned(),
+    }
+}

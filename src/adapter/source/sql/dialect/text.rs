@@ -1,0 +1,168 @@
+//! The values of a column as text.
+//!
+//! Where it can, a database casts its columns to text itself: it knows its own types (decimals, zero dates, `infinity`).
+//! No number passes through a binary float here, but those that are one at the source ([`Dialect::finish`]).
+
+use super::{Dialect, is_number};
+
+impl Dialect {
+    /// A column as text.
+    pub fn as_text(self, column: &str, kind: &str) -> String {
+        let name = self.quote(column);
+        let kind = kind.to_ascii_lowercase();
+        match self {
+            // Its values are asked for as text one by one, whatever their column is said to hold.
+            Self::Sqlite => name,
+            Self::Postgres | Self::Kingbase if kind == "bytea" => format!("encode({name}, 'hex')"),
+            // Text of type money depends on the locale.
+            Self::Postgres | Self::Kingbase if kind == "money" => format!("CAST(CAST({name} AS NUMERIC) AS TEXT)"),
+            Self::Postgres | Self::Kingbase => format!("CAST({name} AS TEXT)"),
+            Self::MySql | Self::OldMySql => mysql_text(&name, &kind),
+            Self::Oracle | Self::Dameng => oracle_text(&name, &kind, self),
+            Self::Mssql => mssql_text(&name, &kind),
+            Self::Generic => name,
+        }
+    }
+
+    /// The bytes of a text column that holds GBK, in a form that [`crate::source::sql::gbk::read`] takes: SQLite keeps bytes
+    /// as they are; elsewhere the column is declared Latin-1 and each byte is one character.
+    pub fn as_gbk(self, column: &str, kind: &str) -> String {
+        match self {
+            Self::Sqlite => format!("lower(hex(CAST({} AS BLOB)))", self.quote(column)),
+            _ => self.as_text(column, kind),
+        }
+    }
+
+    /// Whether values of a type are not yet what [`Self::finish`] and [`Self::empty_is_null`] make of them.
+    pub fn finishes(self, kind: &str) -> bool {
+        match self {
+            Self::Oracle => true,
+            Self::MySql | Self::OldMySql | Self::Mssql => ["float", "real"].iter().any(|float| kind.eq_ignore_ascii_case(float)),
+            Self::Postgres | Self::Kingbase => matches!(kind, "real" | "double precision"),
+            _ => false,
+        }
+    }
+
+    /// What the database could not say in SQL: a binary float is written with the fewest digits that mean it.
+    pub fn finish(self, kind: &str, text: String) -> String {
+        let kind = kind.to_ascii_lowercase();
+        match self {
+            Self::MySql | Self::OldMySql if kind == "float" => {
+                text.parse::<f64>().map_or(text, |number| (number as f32).to_string())
+            }
+            Self::Mssql if kind == "real" => text.parse::<f32>().map_or(text, |number| number.to_string()),
+            Self::Mssql if kind == "float" => text.parse::<f64>().map_or(text, |number| number.to_string()),
+            // Only from version 12 on PostgreSQL does so itself.
+            Self::Postgres | Self::Kingbase if kind == "real" => {
+                fewest(text, |text| text.parse::<f32>().ok().map(|n| (n.to_string(), format!("{n:e}"))))
+            }
+            Self::Postgres | Self::Kingbase if kind == "double precision" => {
+                fewest(text, |text| text.parse::<f64>().ok().map(|n| (n.to_string(), format!("{n:e}"))))
+            }
+            // Oracle writes 0.5 as `.5`.
+            Self::Oracle if is_number(&kind) && text.starts_with('.') => format!("0{text}"),
+            Self::Oracle if is_number(&kind) && text.starts_with("-.") => format!("-0{}", &text[1..]),
+            _ => text,
+        }
+    }
+
+    /// Whether an empty text and NULL are the same to the database.
+    pub fn empty_is_null(self) -> bool {
+        self == Self::Oracle
+    }
+}
+
+/// The shorter text of a float, in the form that PostgreSQL chose: `1e+20` or as a plain number.
+fn fewest(text: String, shortest: impl Fn(&str) -> Option<(String, String)>) -> String {
+    let Some((plain, scientific)) = shortest(&text).filter(|(plain, _)| plain.contains(|c: char| c.is_ascii_digit())) else {
+        return text;
+    };
+    let short = match scientific.split_once('e') {
+        Some((mantissa, power)) if text.contains('e') => {
+            let (sign, digits) = power.strip_prefix('-').map_or(('+', power), |digits| ('-', digits));
+            format!("{mantissa}e{sign}{digits:0>2}")
+        }
+        _ => plain,
+    };
+    if short.len() < text.len() { short } else { text }
+}
+
+fn mysql_text(name: &str, kind: &str) -> String {
+    if kind.contains("blob") || kind.contains("binary") {
+        return format!("LOWER(HEX({name}))");
+    }
+    match kind {
+        "bit" => format!("CAST({name} + 0 AS CHAR)"),
+        // A cast of four-byte floats gives six digits.
+        "float" => format!("CAST({name} + 0e0 AS CHAR)"),
+        _ => format!("CAST({name} AS CHAR)"),
+    }
+}
+
+fn oracle_text(name: &str, kind: &str, dialect: Dialect) -> String {
+    match kind {
+        "date" => format!("TO_CHAR({name}, 'YYYY-MM-DD HH24:MI:SS')"),
+        _ if kind.contains("with time zone") => format!("TO_CHAR({name}, 'YYYY-MM-DD HH24:MI:SS.FF6TZH:TZM')"),
+        _ if kind.starts_with("timestamp") || kind == "datetime" => format!("TO_CHAR({name}, 'YYYY-MM-DD HH24:MI:SS.FF6')"),
+        _ if is_number(kind) && dialect == Dialect::Oracle => {
+            format!("TO_CHAR({name}, 'TM9', 'NLS_NUMERIC_CHARACTERS=''.,''')")
+        }
+        "raw" => format!("LOWER(RAWTOHEX({name}))"),
+        _ => name.to_owned(),
+    }
+}
+
+fn mssql_text(name: &str, kind: &str) -> String {
+    match kind {
+        "date" | "datetime" | "smalldatetime" | "datetime2" | "datetimeoffset" => format!("CONVERT(VARCHAR(40), {name}, 121)"),
+        "money" | "smallmoney" => format!("CONVERT(VARCHAR(40), {name}, 2)"),
+        // Sixteen and eight digits.
+        "float" => format!("CONVERT(VARCHAR(40), {name}, 2)"),
+        "real" => format!("CONVERT(VARCHAR(40), {name}, 1)"),
+        // Row versions and other bytes become hexadecimal in the driver, as ODBC says.
+        _ => name.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_become_text_in_the_database() {
+        assert_eq!(Dialect::Postgres.as_text("m", "money"), "CAST(CAST(\"m\" AS NUMERIC) AS TEXT)");
+        assert_eq!(Dialect::MySql.as_text("b", "BLOB"), "LOWER(HEX(`b`))");
+        assert_eq!(
+            Dialect::MySql.as_text("No.`1", "int"),
+            "CAST(`No.``1` AS CHAR)",
+            "a dot kept the whole table from being read"
+        );
+        assert_eq!(Dialect::MySql.typed("?", "bigint"), "CAST(? AS DECIMAL(65, 0))");
+        assert_eq!(Dialect::MySql.typed("?", "binary"), "UNHEX(?)");
+        assert_eq!(Dialect::Postgres.typed("$1", "bytea"), "decode($1, 'hex')");
+        assert_eq!(Dialect::of("mariadb://x"), Some(Dialect::MySql));
+        assert_eq!(Dialect::of("oracle://x"), None);
+        assert_eq!(Dialect::Oracle.as_text("D", "DATE"), "TO_CHAR(\"D\", 'YYYY-MM-DD HH24:MI:SS')");
+        assert_eq!(Dialect::Mssql.as_text("M", "money"), "CONVERT(VARCHAR(40), [M], 2)");
+    }
+
+    #[test]
+    fn floats_and_oracle_numbers_keep_their_digits() {
+        assert_eq!(Dialect::MySql.finish("float", "123456.78125".into()), "123456.78");
+        assert_eq!(Dialect::MySql.finish("float", "0.10000000149011612".into()), "0.1");
+        assert_eq!(Dialect::Mssql.finish("float", "4.801000000000000e+002".into()), "480.1");
+        for (text, short) in [
+            ("123456.781", "123456.78"),
+            ("1.00000002e+20", "1e+20"),
+            ("9.99999975e-06", "1e-05"),
+            ("-0", "-0"),
+            ("NaN", "NaN"),
+            ("Infinity", "Infinity"),
+        ] {
+            assert_eq!(Dialect::Postgres.finish("real", text.into()), short);
+        }
+        assert_eq!(Dialect::Postgres.finish("double precision", "0.10000000000000001".into()), "0.1");
+        assert_eq!(Dialect::Oracle.finish("NUMBER", "-.5".into()), "-0.5");
+        assert_eq!(Dialect::Oracle.finish("VARCHAR2", ".5".into()), ".5");
+    }
+}
