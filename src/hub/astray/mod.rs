@@ -2,7 +2,10 @@
 //! the books would call them in flight for ever. The store knows how many each receiver is still to get; what its queue lacks of them is
 //! looked for in the ledger and sent again.
 
+mod missed;
+mod resend;
 mod search;
+mod way;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,7 +15,7 @@ use std::{
 
 use tokio_util::sync::CancellationToken;
 
-pub use search::LOST;
+pub use resend::LOST;
 
 use crate::Hub;
 use base::clock;

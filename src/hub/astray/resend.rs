@@ -1,0 +1,119 @@
+//! Sends missed deliveries again, and writes down what became of each.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    missed::{Missed, name},
+    way::{Known, Way},
+};
+use crate::Hub;
+use base::{
+    clock,
+    envelope::{Event, Op},
+    error::{Code, Fault},
+};
+use bus::{
+    Message,
+    send::{self, Ordered, Sent},
+};
+use store::{
+    Error,
+    dead::{self, Letter, State},
+    ledger::{Entry, Kind, arrival, chain::note, owed},
+};
+
+/// A delivery was lost with the queue that held it, and the hub has no copy of the record.
+pub const LOST: Code = Code::new(5306);
+
+pub(super) async fn take_care(hub: &Hub, mut missed: Vec<Missed>, cancel: &CancellationToken) -> Result<(), Error> {
+    if missed.is_empty() {
+        return Ok(());
+    }
+    name(hub, &mut missed).await?;
+    let known = Known::of(hub, &missed).await?;
+    let (mut again, mut past, mut lost) = (Vec::new(), Vec::new(), Vec::new());
+    for one in missed {
+        match known.way(&one) {
+            Way::Again(event) => again.push((one, *event)),
+            Way::Past => past.push(one),
+            Way::Lost => lost.push(one),
+        }
+    }
+    let (ones, events): (Vec<Missed>, Vec<Event>) = again.into_iter().unzip();
+    let deletions = events.iter().filter(|event| event.op() == Some(Op::Delete)).count();
+    if deletions > 0 {
+        tracing::warn!(records = deletions, "deletions are sent again with their subject and without their key fields");
+    }
+    let named = hub.router().with_persons(events).await?;
+    let (mut messages, mut sent) = (Vec::new(), Vec::<Missed>::new());
+    for (one, (event, _)) in ones.into_iter().zip(named) {
+        let copies = hub.agreements.outgoing(&event, clock::today());
+        match copies.into_iter().find(|copy| copy.subscription.as_str() == one.to) {
+            Some(copy) => {
+                messages.push(Ordered { message: Message::delivery(&copy.subscription, &copy.delivery, &copy.event), order: 0 });
+                sent.push(one);
+            }
+            None => lost.push(one),
+        }
+    }
+    loop {
+        let (limit, left) = match send::publish(hub.bus.as_ref(), messages, cancel).await {
+            Sent::All => return write_down(hub, &sent, &past, &lost).await,
+            Sent::Stopped => return Ok(()),
+            Sent::TooLarge { limit, left } => (limit, left),
+        };
+        // The router says why when the source is read again.
+        let large: BTreeSet<String> = left.iter().filter(|one| !one.fits(limit)).map(|one| one.message.id.clone()).collect();
+        lost.extend(sent.extract_if(.., |one| large.contains(one.delivery.as_str())));
+        messages = left.into_iter().filter(|one| one.fits(limit)).collect();
+    }
+}
+
+/// Ledger, books and dead letters, in one transaction. What was sent again is owed as before.
+async fn write_down(hub: &Hub, sent: &[Missed], past: &[Missed], lost: &[Missed]) -> Result<(), Error> {
+    let mut tx = hub.store.begin().await?;
+    let letters: Vec<Letter> =
+        past.iter().map(|one| letter(one, State::Discarded)).chain(lost.iter().map(|one| letter(one, State::Parked))).collect();
+    let filed = dead::file(&mut tx, &hub.keys, &letters).await?;
+    let is_new = |one: &&Missed| filed.ids.contains(&dead::letter_id(&one.stands, "deliver", &one.to));
+    let (past, lost): (Vec<&Missed>, Vec<&Missed>) = (past.iter().filter(is_new).collect(), lost.iter().filter(is_new).collect());
+    owed::add(&mut tx, &past.iter().chain(&lost).map(|one| (one.to.as_str(), -1)).collect::<Vec<_>>()).await?;
+    let changes = past.iter().map(|one| (&one.stands, (-1, 0))).chain(lost.iter().map(|one| (&one.stands, (0, 1))));
+    arrival::add(&mut tx, &changes.collect::<Vec<arrival::Change<'_>>>()).await?;
+    let overtaken: Value = past.iter().map(|one| json!([one.stands.occurrence])).collect();
+    let sql = "UPDATE arrival SET state = 'superseded' WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND open = 0";
+    tx.execute(sql, &[(&overtaken).into()]).await?;
+    let entry = |kind: Kind, one: &Missed| {
+        let body = json!({ "subscription": one.to, "delivery": one.delivery, "occurrence": one.stands.occurrence, "reason": "no queue had it" });
+        Entry::of(kind, &one.stands, body)
+    };
+    let entries = sent.iter().map(|one| entry(Kind::Replayed, one));
+    let entries = entries.chain(past.iter().map(|one| entry(Kind::Superseded, one)));
+    let entries: Vec<Entry> = entries.chain(lost.iter().map(|one| entry(Kind::Parked, one))).collect();
+    note(&hub.keys.ledger, &mut tx, "astray", &entries).await?;
+    let mut counts: BTreeMap<&str, [i64; 3]> = BTreeMap::new();
+    let all = sent.iter().map(|one| (one, 0)).chain(past.iter().map(|one| (*one, 1))).chain(lost.iter().map(|one| (*one, 2)));
+    all.for_each(|(one, column)| counts.entry(&one.to).or_default()[column] += 1);
+    let rows: Value = counts.iter().map(|(to, [sent, past, lost])| json!([to, sent, past, lost])).collect();
+    let sql = "INSERT INTO astray (subscription, at, sent, past, lost) SELECT value ->> 0, $2, CAST(value ->> 1 AS BIGINT), \
+               CAST(value ->> 2 AS BIGINT), CAST(value ->> 3 AS BIGINT) FROM {rows} WHERE true \
+               ON CONFLICT (subscription) DO UPDATE SET at = excluded.at, sent = astray.sent + excluded.sent, \
+               past = astray.past + excluded.past, lost = astray.lost + excluded.lost";
+    tx.execute(sql, &[(&rows).into(), clock::millis().into()]).await?;
+    tx.commit().await
+}
+
+/// Without a body: it cannot go again as it is.
+fn letter(one: &Missed, state: State) -> Letter {
+    let fault = match state {
+        State::Discarded => {
+            Fault::new(LOST, "the delivery was lost with its queue; its receiver gets a later version of the record")
+        }
+        _ => Fault::new(LOST, "the delivery was lost with its queue, and the hub has no copy of the record")
+            .hint("read the source again and deliver what it has: `civilhub adapter reread <system> --deliver`"),
+    };
+    Letter::of_event(&one.stands, "deliver", &one.to, state, vec![fault], &[])
+}

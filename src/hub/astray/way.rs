@@ -1,0 +1,105 @@
+//! Whether a missed delivery goes again, is overtaken by a later version, or is lost.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use super::missed::{Missed, receivers};
+use crate::Hub;
+use base::envelope::Event;
+use store::{
+    Error, Row, latest,
+    ledger::{Kind, holders, line},
+};
+
+/// What is to be done about it.
+pub(super) enum Way {
+    Again(Box<Event>),
+    /// The receiver gets, or has, a later version.
+    Past,
+    Lost,
+}
+
+/// The last word of an object.
+struct Last {
+    event: String,
+    sequence: i64,
+    is_deleted: bool,
+}
+
+/// What the hub knows of the objects of missed deliveries.
+pub(super) struct Known {
+    last: BTreeMap<String, Last>,
+    /// Last words with those to whom they went: a repeat goes to nobody.
+    went: BTreeSet<(String, String)>,
+    records: BTreeMap<String, Event>,
+    /// Whether a withdrawal is the last that went of an object to a receiver.
+    gone: BTreeMap<(String, String), bool>,
+}
+
+impl Known {
+    pub(super) async fn of(hub: &Hub, missed: &[Missed]) -> Result<Self, Error> {
+        let objects: Vec<String> = missed.iter().map(|one| one.object.clone()).collect::<BTreeSet<_>>().into_iter().collect();
+        let asked: Value = objects.iter().map(|object| json!([object])).collect();
+        let sql = "SELECT object_id, event_id, sequence, said FROM fence WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
+        let last = |row: &Row| {
+            let is_deleted = row.text(3).starts_with("delete:");
+            (row.text(0), Last { event: row.text(1), sequence: row.int(2), is_deleted })
+        };
+        let last: BTreeMap<String, Last> = hub.store.read(sql, &[(&asked).into()]).await?.iter().map(last).collect();
+        let (events, mut went) = (last.values().map(|last| last.event.clone()).collect(), BTreeSet::new());
+        for line in line::stored(&hub.store, &events, line::counts).await?.iter().filter(|line| line.is(Kind::Received)) {
+            went.extend(receivers(&line.said()).map(|to| (line.event_id.clone(), to.to_owned())));
+        }
+        let records = latest::of(&hub.store, &hub.keys, &objects).await?;
+        let withdraws = hub.agreements.withdraws() || missed.iter().any(|one| one.withdraws);
+        let gone = if withdraws { holders::gone(&hub.store, &objects).await? } else { BTreeMap::new() };
+        Ok(Self { last, went, gone, records: records.into_iter().map(|event| (event.object_id(), event)).collect() })
+    }
+
+    pub(super) fn way(&self, one: &Missed) -> Way {
+        let Some(last) = self.last.get(&one.object) else { return Way::Lost };
+        if last.event != one.stands.id.as_str() && self.went.contains(&(last.event.clone(), one.to.clone())) {
+            return Way::Past;
+        }
+        // A version that was withdrawn since, or a withdrawal of what has come back.
+        if self.gone.get(&(one.object.clone(), one.to.clone())).is_some_and(|is_gone| *is_gone != one.withdraws) {
+            return Way::Past;
+        }
+        let stands = one.stands.clone();
+        let record = if last.is_deleted || one.withdraws {
+            // Its subject says what is gone.
+            Some(Event { kind: format!("{}.delete", stands.dataset()), sequence: last.sequence, ..stands.clone() })
+        } else {
+            self.records.get(&one.object).cloned()
+        };
+        // The receiver knows the delivery by its occurrence, the books have it on its day.
+        let again =
+            |record| Event { occurrence: stands.occurrence, bookdate: stands.bookdate, backfill: stands.backfill, ..record };
+        record.map_or(Way::Lost, |record| Way::Again(Box::new(again(record))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use base::envelope::Op;
+
+    #[test]
+    fn a_withdrawal_goes_again_as_a_deletion_unless_its_record_came_back() {
+        let stands = Event::new("tekun", "w1".into(), "person", json!({}));
+        let one = Missed { to: "bank".to_owned(), delivery: "d1".into(), object: "o1".to_owned(), stands, withdraws: true };
+        let last = Last { event: "e2".to_owned(), sequence: 2, is_deleted: false };
+        let last = [("o1".to_owned(), last)].into();
+        let mut known = Known { last, went: BTreeSet::new(), records: BTreeMap::new(), gone: BTreeMap::new() };
+        let key = ("o1".to_owned(), "bank".to_owned());
+        known.gone.insert(key.clone(), true);
+        assert!(matches!(known.way(&one), Way::Again(event) if event.op() == Some(Op::Delete)));
+        // Its last word is a repeat, which went to nobody.
+        known.gone.insert(key.clone(), false);
+        assert!(matches!(known.way(&one), Way::Past));
+        // The version before it was written off as lost, and the withdrawal waited behind that letter.
+        known.gone.insert(key, true);
+        assert!(matches!(known.way(&Missed { withdraws: false, ..one }), Way::Past));
+    }
+}
