@@ -1,0 +1,106 @@
+//! A part of a list of alerts, in the order that was asked for.
+
+use std::{collections::BTreeMap, ops::Range};
+
+use super::{Choice, Column};
+use crate::supervise::work::{COLUMNS, Task};
+use store::{Error, Store};
+
+/// By what a list is sorted.
+#[derive(Debug, Clone, Copy)]
+pub enum Order<'a> {
+    LastDay,
+    Amount,
+    /// By a column: its values in their order, each with the number of its alerts.
+    Names(Column, &'a [(String, i64)]),
+}
+
+impl Choice {
+    /// Those at some places of the list.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn part(&self, store: &Store, order: Order<'_>, down: bool, places: Range<usize>) -> Result<Vec<Task>, Error> {
+        match order {
+            Order::LastDay => self.read(store, ["due_on", "at", "id"], down, places, None).await,
+            Order::Amount => self.read(store, ["amount", "at", "id"], down, places, None).await,
+            Order::Names(column, names) => self.by_names(store, (column, names), down, places).await,
+        }
+    }
+
+    /// Rows in an order that an index has. `of` are the values that a column may have.
+    async fn read(
+        &self,
+        store: &Store,
+        by: [&str; 3],
+        down: bool,
+        places: Range<usize>,
+        of: Option<(Column, &[&str])>,
+    ) -> Result<Vec<Task>, Error> {
+        let (mut condition, mut args) = self.condition(false);
+        if let Some((column, names)) = of {
+            let marks = names.iter().map(|name| {
+                args.push((*name).into());
+                format!("${}", args.len())
+            });
+            let marks: Vec<String> = marks.collect();
+            // No plain column: the store would go by the name and sort all of its rows, where the order has an index of its own.
+            let is = if let [mark] = marks.as_slice() { format!("= {mark}") } else { format!("IN ({})", marks.join(", ")) };
+            condition.push_str(&format!(" AND alert.{} || '' {is}", column.name()));
+        }
+        let order = by.map(|name| format!("{name} {}", if down { "DESC" } else { "ASC" })).join(", ");
+        let number = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
+        let (many, from) = (number(places.len()), number(places.start));
+        let sql = format!("SELECT {COLUMNS} FROM alert WHERE {condition} ORDER BY {order} LIMIT {many} OFFSET {from}");
+        Ok(store.read(&sql, &args).await?.iter().map(Task::of).collect())
+    }
+
+    /// Names that are whole on the page are read together, the first and the last by themselves.
+    async fn by_names(
+        &self,
+        store: &Store,
+        (column, names): (Column, &[(String, i64)]),
+        down: bool,
+        places: Range<usize>,
+    ) -> Result<Vec<Task>, Error> {
+        let by = ["due_on", "at", "id"];
+        let (mut tasks, mut whole, mut begins) = (Vec::new(), Vec::new(), 0);
+        let mut order: Vec<&(String, i64)> = names.iter().collect();
+        if down {
+            order.reverse();
+        }
+        for (name, count) in &order {
+            let ends = begins + usize::try_from(*count).unwrap_or_default();
+            let (from, to) = (places.start.max(begins), places.end.min(ends));
+            if from == begins && to == ends {
+                whole.push(name.as_str());
+            } else if from < to {
+                let of = Some((column, &[name.as_str()][..]));
+                tasks.extend(self.read(store, by, down, from - begins..to - begins, of).await?);
+            }
+            begins = ends;
+        }
+        for some in whole.chunks(MOST_NAMES) {
+            tasks.extend(self.read(store, by, down, 0..places.len(), Some((column, some))).await?);
+        }
+        let place: BTreeMap<&str, usize> = order.iter().enumerate().map(|(place, (name, _))| (name.as_str(), place)).collect();
+        let place = |task: &Task| place.get(value(task, column)).copied().unwrap_or_default();
+        tasks.sort_by(|one, other| {
+            let by = (&one.due_on, one.at, &one.id).cmp(&(&other.due_on, other.at, &other.id));
+            place(one).cmp(&place(other)).then(if down { by.reverse() } else { by })
+        });
+        Ok(tasks)
+    }
+}
+
+/// Values of one condition: a statement has a limited number of parameters.
+const MOST_NAMES: usize = 500;
+
+pub(super) fn value(task: &Task, column: Column) -> &str {
+    match column {
+        Column::Severity => &task.severity,
+        Column::Rule => &task.rule,
+        Column::Division => &task.division,
+        Column::Officer => &task.officer,
+    }
+}

@@ -1,0 +1,95 @@
+//! Orders, searches and sums over one store of alerts.
+
+use std::collections::BTreeMap;
+
+use super::{order::value, *};
+use crate::supervise::work::Task;
+
+/// Sixty alerts: their severities, rules, places and officers repeat, and every tenth has a day of its own.
+async fn sixty() -> (tempfile::TempDir, Store) {
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
+    store.migrate().await.unwrap();
+    for number in 0..60_i64 {
+        let sql = "INSERT INTO alert (id, rule, severity, owner, state, person_key, dataset, system, subject, division, object_id, event_id, \
+                   evidence, amount, at, changed_at, reason, officer, due_on) VALUES ($1, $2, $3, '', 'open', '', '', 's', '', $4, '', '', \
+                   '[]', $5, $6, 0, '', $7, $8)";
+        let place = usize::try_from(number).unwrap();
+        let args = [
+            format!("{:02}", number * 7 % 60).into(),
+            ["R1", "R2", "R1", "R3"][place % 4].into(),
+            ["high", "medium", "low"][place % 3].into(),
+            format!("2201{:02}000000", number % 5).into(),
+            (number % 5 * 100).into(),
+            (1_500_000_000_000 + number / 2 * 40_000_000).into(),
+            ["", "li.wei"][usize::from(number % 9 == 0)].into(),
+            format!("2017-07-{:02}", 14 + number / 6).into(),
+        ];
+        store.write(sql, &args).await.unwrap();
+    }
+    (folder, store)
+}
+
+fn ids(tasks: &[Task]) -> Vec<&str> {
+    tasks.iter().map(|task| task.id.as_str()).collect()
+}
+
+#[tokio::test]
+async fn pages_make_up_the_whole_list_in_every_order() {
+    let (_folder, store) = sixty().await;
+    let choice = Choice::open("2201");
+    let sums = choice.sums(&store).await.unwrap();
+    assert_eq!(sums.iter().map(|sum| sum.alerts).sum::<i64>(), 60);
+    for column in [None, Some(Column::Rule), Some(Column::Severity), Some(Column::Division), Some(Column::Officer)] {
+        let mut names = BTreeMap::new();
+        for task in choice.part(&store, Order::LastDay, false, 0..60).await.unwrap() {
+            *names.entry(column.map_or(String::new(), |column| value(&task, column).to_owned())).or_default() += 1;
+        }
+        if let Some(column @ (Column::Division | Column::Officer)) = column {
+            let told = choice.names(&store, column).await.unwrap();
+            assert!(told.iter().all(|(name, count)| names[name] == *count), "{told:?}");
+        }
+        let names: Vec<(String, i64)> = names.into_iter().collect();
+        let orders = column.map_or_else(|| vec![Order::LastDay, Order::Amount], |column| vec![Order::Names(column, &names)]);
+        for order in orders {
+            let all = choice.part(&store, order, false, 0..60).await.unwrap();
+            assert_eq!(all.len(), 60, "{order:?}");
+            for from in [0, 7, 20, 50] {
+                let to = (from + 20).min(60);
+                let page = choice.part(&store, order, false, from..to).await.unwrap();
+                assert_eq!(ids(&page), ids(&all[from..to]), "{order:?} {from}");
+                let mut back = choice.part(&store, order, true, 60 - to..60 - from).await.unwrap();
+                back.reverse();
+                assert_eq!(ids(&back), ids(&all[from..to]), "{order:?} from the end, {from}");
+            }
+            if let Some(column) = column {
+                let mut values: Vec<&str> = all.iter().map(|task| value(task, column)).collect();
+                values.dedup();
+                assert_eq!(values, names.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>(), "{column:?}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_word_is_found_where_it_stands() {
+    let (_folder, store) = sixty().await;
+    let count = async |found: Found| {
+        let choice = Choice::open("22");
+        let tasks = choice.found(&store, &found).await.unwrap();
+        tasks.len()
+    };
+    let texts = |text: &str| vec![text.to_owned()];
+    assert_eq!(count(Found::default()).await, 0, "found nowhere");
+    assert_eq!(count(Found { rules: texts("R1"), ..Found::default() }).await, 30);
+    assert_eq!(count(Found { rules: texts("R1"), severities: texts("high"), ..Found::default() }).await, 40);
+    assert_eq!(count(Found { divisions: texts("220101"), ..Found::default() }).await, 12);
+    assert_eq!(count(Found { officers: texts("li.wei"), ..Found::default() }).await, 7);
+    assert_eq!(count(Found { due: "2017-07-14".to_owned(), ..Found::default() }).await, 6);
+    assert_eq!(count(Found { amount: Some((400, 500)), ..Found::default() }).await, 12);
+    assert_eq!(count(Found { due: "2017-07".to_owned(), officers: texts("li.wei"), ..Found::default() }).await, 60);
+    assert!(Choice { rule: "R4".to_owned(), ..Choice::open("") }.sums(&store).await.unwrap().is_empty());
+    assert_eq!(Choice::open("").due(&store, "2017-07-15").await.unwrap(), 12);
+    let sums = Choice::open("220101").sums(&store).await.unwrap();
+    assert_eq!(sums.iter().map(|sum| (sum.alerts, sum.amount)).fold((0, 0), |a, b| (a.0 + b.0, a.1 + b.1)), (12, 1_200));
+}
