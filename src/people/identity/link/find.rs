@@ -1,0 +1,134 @@
+//! A record finds its person: by a strong number, or by the weight of evidence.
+
+use super::{
+    engine::Engine,
+    outcome::{Choice, Linked, Question, Reason, Verdict, Way},
+    people::PersonNo,
+    record::Record,
+    score::{Belief, Score},
+};
+
+impl Engine {
+    /// Finds or makes the person of a record.
+    pub fn link(&mut self, record: &Record) -> Linked {
+        self.counts.records += 1;
+        if self.counts_terms {
+            self.judge.terms.count(&self.judge.rules, record);
+        }
+        let mut linked = self.find(record);
+        if linked.way != Way::Number {
+            let before = self.moves.len();
+            self.reconsider(linked.person, record.id);
+            let moved = self.moves[before..].iter().find(|moved| moved.record == record.id);
+            linked.person = self.root(moved.map_or(linked.person, |moved| moved.to));
+        }
+        linked
+    }
+
+    fn find(&mut self, record: &Record) -> Linked {
+        let strong = record.strong(self.judge.number);
+        let holder = strong.and_then(|number| self.holders.get(&number).copied()).map(|holder| self.root(holder));
+        if let Some(holder) = holder {
+            return match self.judge.belief(record, self.people.profile(holder)) {
+                Belief::Sure => self.by_number(record, holder),
+                Belief::Slip if !self.fits_another(record, &[holder], Verdict::Link) => self.by_number(record, holder),
+                // Whoever was born with the holder may be meant as well.
+                Belief::Unread if !self.fits_another(record, &[holder], Verdict::Ask) => self.by_number(record, holder),
+                Belief::Unread => self.by_evidence(record, None),
+                Belief::Slip | Belief::Clash => self.by_clashing_number(record, holder, strong),
+            };
+        }
+        self.by_evidence(record, strong)
+    }
+
+    /// The fast path.
+    fn by_number(&mut self, record: &Record, holder: PersonNo) -> Linked {
+        self.counts.by_number += 1;
+        if self.people.profile(holder).covers(record) {
+            self.people.change(holder, |profile| profile.absorb(record));
+        } else {
+            self.candidates(record);
+            self.absorb(record, holder);
+            self.join_neighbours(holder);
+            self.reconsider(holder, record.id);
+        }
+        let holder = self.root(holder);
+        self.people.get_mut(holder).records += 1;
+        Linked { person: holder, way: Way::Number, score: None }
+    }
+
+    /// Whether somebody else fits so well without the number: then the number is a brother's, and the name no slip.
+    fn fits_another(&mut self, record: &Record, than: &[PersonNo], least: Verdict) -> bool {
+        self.candidates(record);
+        let most = self.judge.rules.decide.compare;
+        (0..self.near.ranked.len().min(most)).any(|place| {
+            let person = self.near.ranked[place].person;
+            self.counts.comparisons += 1;
+            // A brother has a number of his own as a rule.
+            let score = Score { two_numbers: false, ..self.judge.score(record, self.people.profile(person), false) };
+            !than.contains(&person) && self.verdict(&score) >= least
+        })
+    }
+
+    /// A number under another name is no evidence, and from now on nobody's by this record.
+    fn by_clashing_number(&mut self, whole: &Record, holder: PersonNo, number: Option<u64>) -> Linked {
+        let record = whole.without_number(self.judge.number);
+        let asked = self.questions.len();
+        let mut linked = self.by_evidence(&record, None);
+        // The record may have shown that the two names are one person's.
+        let holder = self.root(holder);
+        if let Some(number) = number.filter(|_| linked.person != holder)
+            && self.is_outvoted(number, holder, linked.person)
+            && !self.fits_another(whole, &[holder, linked.person], Verdict::Link)
+        {
+            self.questions.truncate(asked);
+            linked.person = self.merge(holder, linked.person);
+        }
+        if linked.person != self.root(holder) {
+            // The better question about the same two.
+            let at = self.questions.iter().skip(asked).position(|question| question.other == holder);
+            if let Some(at) = at {
+                self.questions.remove(asked + at);
+            }
+            let score = self.compare(&record, holder);
+            self.ask(Reason::NumberHeldByOtherName, linked.person, holder, score);
+            self.give_back(whole, holder, linked.person);
+        }
+        linked
+    }
+
+    pub(super) fn by_evidence(&mut self, record: &Record, strong: Option<u64>) -> Linked {
+        self.candidates(record);
+        let (best, doubt) = self.choose(record);
+        let (person, way, score) = match best {
+            Choice::Same(person, score) => (person, Way::Evidence, Some(score)),
+            Choice::New => (self.create(), Way::New, None),
+            Choice::Ask(reason, other, score) => {
+                let person = self.create();
+                self.ask(reason, person, other, score);
+                (person, Way::New, Some(score))
+            }
+        };
+        if let Some((other, score)) = doubt {
+            self.doubted.insert((person.min(other), person.max(other)));
+            self.ask(Reason::TwoValidNumbers, person, other, score);
+        }
+        if let Some(number) = strong {
+            self.holders.insert(number, person);
+        }
+        if self.is_said_again(record, person) {
+            return Linked { person, way, score };
+        }
+        self.absorb(record, person);
+        self.people.get_mut(person).records += 1;
+        if way == Way::Evidence {
+            self.counts.by_evidence += 1;
+            self.join_neighbours(person);
+        }
+        Linked { person: self.root(person), way, score }
+    }
+
+    fn ask(&mut self, reason: Reason, person: PersonNo, other: PersonNo, score: Score) {
+        self.questions.push(Question { reason, is_second_thought: false, person, other, score });
+    }
+}
