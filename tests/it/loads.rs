@@ -279,6 +279,8 @@ async fn a_name_alone_deletes_nothing(db: Db) {
     cards_of.sql("UPDATE full_load SET state = 'ended' WHERE state = 'held'").await;
     let rows = [of("20170831", cards(1..23)), of("20170615", cards(30..40))].concat();
     assert_eq!(read("full20170901.csv", rows).await, names(["C00000"]));
+    // The rows of that file have days of their own. A card that came back with its old one stayed deleted for good.
+    assert_eq!(read("delta20170820.csv", of("20170820", cards([50]))).await, names(["C00000"]));
     assert!(cards_of.loads("held").await.is_empty());
 }
 

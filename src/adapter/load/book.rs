@@ -42,6 +42,7 @@ pub struct Notes {
     /// How many they are.
     refused: i64,
     newest: Option<(i64, String)>,
+    oldest: Option<i64>,
 }
 
 struct Said {
@@ -62,6 +63,7 @@ impl Notes {
             if self.said.get(&id).is_none_or(|before| before.sequence <= said.sequence) {
                 self.said.insert(id, said);
             }
+            self.oldest = Some(self.oldest.unwrap_or(i64::MAX).min(output.sequence));
             if self.newest.as_ref().is_none_or(|(newest, _)| *newest < output.sequence) {
                 self.newest = Some((output.sequence, output.occurred_at.clone()));
             }
@@ -207,7 +209,7 @@ impl Book<'_> {
             true => (i64::MAX, clock::rfc3339(clock::in_china(clock::now()))),
             false => notes.newest.clone().unwrap_or((i64::MIN, String::new())),
         };
-        let args: [Arg; 13] = [
+        let args: [Arg; 14] = [
             self.system.as_str().into(),
             self.object.into(),
             full.into(),
@@ -221,11 +223,13 @@ impl Book<'_> {
             clock::millis().into(),
             late::day(self.load).into(),
             notes.refused.into(),
+            notes.oldest.unwrap_or(i64::MAX).into(),
         ];
-        let sql = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, deleted, at, note, day, refused) \
-             VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, 0, 0, 0, $11, '', $12, $13) \
+        let sql = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, deleted, at, note, day, refused, oldest) \
+             VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, 0, 0, 0, $11, '', $12, $13, $14) \
              ON CONFLICT (system, object, id) DO UPDATE SET state = excluded.state, unread = full_load.unread + excluded.unread, at = excluded.at, \
              refused = full_load.refused + excluded.refused, \
+             oldest = CASE WHEN excluded.oldest < full_load.oldest THEN excluded.oldest ELSE full_load.oldest END, \
              occurred_at = CASE WHEN excluded.sequence > full_load.sequence THEN excluded.occurred_at ELSE full_load.occurred_at END, \
              sequence = CASE WHEN excluded.sequence > full_load.sequence THEN excluded.sequence ELSE full_load.sequence END \
              WHERE full_load.state = 'reading'";

@@ -4,6 +4,8 @@
 //! vanish: the later file did not have them. They go as they would have gone in the right order, under that file's time and limit.
 //!
 //! A name alone deletes nothing: its number may be a counter, a slip, or the first of two days. The records must bear it out.
+//! Nor is anything deleted where the records of the later file have times of their own: a row that comes back with its old time would
+//! be older than its deletion for good, and the file that brings it back may be on its way, too.
 
 use super::{Dated, Load, book::Book};
 use base::clock;
@@ -37,7 +39,7 @@ impl Book<'_> {
         // `sequence` stays `NEVER`: an earlier version, which takes this for a full load, deletes nothing.
         let begin = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, deleted, at, note, behind) \
              SELECT $1, $2, $3, b.keys, $5, 'reading', $6, b.occurred_at, b.unread + b.refused, b.max_drop, 0, 0, 0, $7, '', \
-             CASE WHEN b.state = 'done' AND b.sequence <> 0 THEN b.sequence ELSE $6 END FROM full_load b \
+             CASE WHEN b.state = 'done' AND b.sequence <> 0 AND b.oldest = b.sequence THEN b.sequence ELSE $6 END FROM full_load b \
              WHERE b.system = $1 AND b.keys = $4 AND b.day > $8 AND b.sequence > $9 AND b.state IN ('held', 'deleting', 'done') \
              ORDER BY b.day DESC, b.at DESC LIMIT 1 ON CONFLICT (system, object, id) DO NOTHING";
         let args: [Arg; 9] = [
