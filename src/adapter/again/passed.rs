@@ -27,7 +27,9 @@ impl Passed {
     pub fn take(&mut self, spec: &AdapterSpec, item: &Item, row: &Row, place: i64, reached: i64) -> Option<Missing> {
         let object = FxBuildHasher.hash_one(item.object.as_str());
         let is_in_order = place.div_euclid(1000) == item.event.sequence.div_euclid(1000);
-        if (item.differs == Differs::Older || item.fate == Fate::Doubt) && is_in_order && speaks_alone(spec, item, row) {
+        // Where polls still look, the next one may notice that the row went back.
+        let went_back = item.fate == Fate::Doubt && place < reached;
+        if (item.differs == Differs::Older || went_back) && is_in_order && speaks_alone(spec, item, row) {
             self.behind.insert(object);
         } else {
             self.behind.remove(&object);

@@ -167,11 +167,15 @@ async fn a_row_that_goes_back_within_one_tick_arrives() {
         let batch = polled.read(&position, 10).await.unwrap();
         (position, since) = (batch.next, batch.again);
     }
-    assert_eq!(place.look().await.missing, 1, "what a restart hides is told");
+    assert_eq!(place.look().await.missing, 0, "the audit of a busy table failed for what was on its way");
     assert!(since.is_some() && polled.read(&position, 10).await.unwrap().again.is_none());
     place.ask(Asked { since, ..Asked::default() }).await.unwrap();
     place.run().await;
     assert_eq!((place.amounts().as_str(), place.road.books().await.as_str()), ("1.00", "3 received, 3 delivered"));
+    run(&pool, "UPDATE pay SET \"JE\" = '2.00'").await;
+    run(&pool, "INSERT INTO pay VALUES ('P000009', '2017-09-01 09:00:00', '1.00', '')").await;
+    place.run().await;
+    assert_eq!(place.look().await.missing, 1, "what a restart hides is told when polls have passed it");
 }
 
 /// What a table has not any more is deleted, unless it is too much; what comes meanwhile stays.
