@@ -21,6 +21,7 @@ mod journal;
 pub mod lasting;
 mod layout;
 mod left;
+mod prepare;
 mod queue;
 mod registry;
 mod remains;
@@ -58,6 +59,7 @@ impl EmbeddedBus {
     /// Blocks for as long as recovery takes: call it while starting, not from a busy task.
     /// Fails with [`Error::Storage`] when the folder cannot be used or another process has it open.
     pub fn open(dir: &Path) -> Result<Arc<Self>, Error> {
+        prepare::folder(dir)?;
         let storage = Storage::open(dir)?;
         let registry = Arc::new(Registry::default());
         registry.set_partitions(storage.partitions()?);

@@ -42,7 +42,7 @@ pub(super) struct Storage {
 impl Storage {
     /// Opens the folder, made if missing. Only one process may have it open.
     pub(super) fn open(dir: &Path) -> Result<Self, Error> {
-        std::fs::create_dir_all(dir).map_err(|error| Error::Storage(format!("`{}`: {error}", dir.display())))?;
+        std::fs::create_dir_all(dir).map_err(|error| at(dir, &error))?;
         if lacks_a_file(dir) {
             return Err(Error::Damaged(format!("`{}`: a file is missing", dir.display())));
         }
@@ -146,6 +146,11 @@ pub(super) fn locked(path: &Path) -> Result<Option<File>, Error> {
 pub(super) fn run_of(last: u64, bytes: &[u8]) -> Option<(Range<u64>, Vec<Stored>)> {
     let (messages, end) = (run::unpack(bytes)?, last.checked_add(1)?);
     Some((end.checked_sub(messages.len() as u64)?..end, messages))
+}
+
+/// An error of the file system as one of the bus.
+pub(super) fn at(path: &Path, error: &std::io::Error) -> Error {
+    Error::Storage(format!("`{}`: {error}", path.display()))
 }
 
 /// An error of the store as one of the bus.

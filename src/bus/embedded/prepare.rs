@@ -1,0 +1,83 @@
+//! What is put right in a folder before fjall sees it, because fjall would refuse it for ever or take it without a word.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use super::{
+    journal::Journal,
+    storage::{at, locked},
+};
+use crate::Error;
+
+/// What cannot be looked at is left as it is: opening it tells why.
+pub(super) fn folder(dir: &Path) -> Result<(), Error> {
+    if is_unfinished(dir).unwrap_or(false) {
+        let _lock = locked(&dir.join("lock"))?;
+        // Who had the lock until now may have finished it.
+        if is_unfinished(dir).unwrap_or(false) {
+            begin_again(dir).map_err(|error| at(dir, &error))?;
+        }
+    }
+    Ok(())
+}
+
+/// The first start ended while it made the folder, which has never held anything.
+fn is_unfinished(dir: &Path) -> io::Result<bool> {
+    Ok(!has_tables(dir)? && journals(dir)? == 1 && !Journal::at(dir.join("0.jnl"))?.is_used())
+}
+
+/// The journal goes last: by it the next start knows what this one did not finish.
+fn begin_again(dir: &Path) -> io::Result<()> {
+    entries(&dir.join("keyspaces"))?.into_iter().try_for_each(fs::remove_dir_all)?;
+    [dir.join("version"), dir.join("0.jnl")].into_iter().filter(|file| file.exists()).try_for_each(fs::remove_file)
+}
+
+/// The list of keyspaces has a table before the first message is written.
+fn has_tables(dir: &Path) -> io::Result<bool> {
+    for keyspace in entries(&dir.join("keyspaces"))? {
+        if !entries(&keyspace.join("tables"))?.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn journals(dir: &Path) -> io::Result<usize> {
+    Ok(entries(dir)?.iter().filter(|path| path.extension().is_some_and(|end| end == "jnl")).count())
+}
+
+/// A folder that is not there has none.
+fn entries(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    match fs::read_dir(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        found => found?.map(|entry| entry.map(|entry| entry.path())).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Bus, embedded::EmbeddedBus};
+
+    /// No later start came up, or it told of damage, or the keyspace got a number whose journal is not salvaged.
+    #[tokio::test]
+    async fn a_first_start_that_died_leaves_nothing_in_the_way() {
+        for version in [None, Some("FJL"), Some("FJL\x03")] {
+            let data = tempfile::tempdir().unwrap();
+            let dir = data.path();
+            fs::create_dir(dir.join("keyspaces")).unwrap();
+            fs::write(dir.join("lock"), "").unwrap();
+            fs::write(dir.join("0.jnl"), [0_u8; 100]).unwrap();
+            if let Some(version) = version {
+                fs::write(dir.join("version"), version).unwrap();
+            }
+            let other = locked(&dir.join("lock")).unwrap();
+            assert!(folder(dir).is_err(), "another process is making it");
+            drop(other);
+            EmbeddedBus::open(dir).unwrap().close().await;
+            assert!(dir.join("keyspaces/1").is_dir());
+        }
+    }
+}
