@@ -20,7 +20,18 @@ pub(super) fn folder(dir: &Path) -> Result<(), Error> {
             begin_again(dir).map_err(|error| at(dir, &error))?;
         }
     }
+    if lacks_its_journal(dir).unwrap_or(false) {
+        let _lock = locked(&dir.join("lock"))?;
+        // With a journal of its own making fjall counts commits from zero, and drops new ones as older than the tables.
+        // Not `0.jnl`, which stands for all that was ever written.
+        fs::File::create_new(dir.join("1.jnl")).map_err(|error| at(dir, &error))?;
+        tracing::error!(path = %dir.display(), "the journal of the embedded bus is missing: messages may be lost, see `civilhub books`");
+    }
     Ok(())
+}
+
+fn lacks_its_journal(dir: &Path) -> io::Result<bool> {
+    Ok(has_tables(dir)? && journals(dir)? == 0)
 }
 
 /// The first start ended while it made the folder, which has never held anything.
@@ -59,7 +70,10 @@ fn entries(dir: &Path) -> io::Result<Vec<PathBuf>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Bus, embedded::EmbeddedBus};
+    use crate::{
+        Bus,
+        embedded::{EmbeddedBus, storage::Storage},
+    };
 
     /// No later start came up, or it told of damage, or the keyspace got a number whose journal is not salvaged.
     #[tokio::test]
@@ -79,5 +93,21 @@ mod tests {
             EmbeddedBus::open(dir).unwrap().close().await;
             assert!(dir.join("keyspaces/1").is_dir());
         }
+    }
+
+    /// What was confirmed after the loss of a journal was gone at the next start.
+    #[test]
+    fn what_is_written_after_a_journal_went_missing_stays() {
+        let data = tempfile::tempdir().unwrap();
+        let open = || folder(data.path()).and_then(|()| Storage::open(data.path())).unwrap();
+        let storage = open();
+        for _ in 0..10 {
+            storage.messages.insert("key", "old").unwrap();
+        }
+        storage.messages.rotate_memtable_and_wait().unwrap();
+        drop(storage);
+        fs::remove_file(data.path().join("0.jnl")).unwrap();
+        open().messages.insert("key", "new").unwrap();
+        assert_eq!(open().messages.get("key").unwrap().unwrap().to_vec(), b"new");
     }
 }
