@@ -66,6 +66,7 @@ pub(super) fn mend(dir: &Path, reason: &str) -> Result<(), Error> {
     renamed(&fresh, dir)?;
     tracing::error!(reason, path = %aside.display(), records = whole, "the embedded bus was damaged: these messages go on; the old folder is kept");
     match lost {
+        Some(0) => {}
         Some(lost) => tracing::error!(records = lost, "messages of the embedded bus are lost"),
         None => tracing::error!("nothing says how many messages of the embedded bus are lost"),
     }
