@@ -28,6 +28,7 @@ mod remains;
 mod run;
 mod salvage;
 mod storage;
+mod within;
 mod writer;
 
 use self::{
@@ -59,6 +60,7 @@ impl EmbeddedBus {
     /// Blocks for as long as recovery takes: call it while starting, not from a busy task.
     /// Fails with [`Error::Storage`] when the folder cannot be used or another process has it open.
     pub fn open(dir: &Path) -> Result<Arc<Self>, Error> {
+        within::finish(dir)?;
         prepare::folder(dir)?;
         let storage = Storage::open(dir)?;
         let registry = Arc::new(Registry::default());

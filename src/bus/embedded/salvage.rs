@@ -1,4 +1,4 @@
-//! A folder that is damaged: what is whole goes on in a new one, the old one is kept beside it.
+//! A folder that is damaged: what is whole goes on in a new one, the old one is kept beside it, or [`within`] it.
 //!
 //! What was lost of deliveries is found missing and sent again from the store; lost records are a gap in the books until their source is
 //! read again.
@@ -17,10 +17,10 @@ use super::{
     layout::{self, PARTITIONS_KEY, QueueRecord},
     left::Left,
     remains::Remains,
-    storage::{Storage, failed, locked},
+    storage::{Storage, at, failed, locked},
+    within,
 };
 use crate::Error;
-use base::clock;
 
 /// Runs that are written with one commit.
 const COMMIT: usize = 100;
@@ -46,24 +46,41 @@ pub(super) fn open(dir: &Path) -> Result<Arc<EmbeddedBus>, Error> {
 /// What a mending that died has left holds personal data, and would be taken for the bus once the folder is removed.
 fn forget_attempts(dir: &Path) {
     let Ok(_mending) = locked(dir) else { return };
-    for what in ["mending", "remains"] {
-        // The next start tries again.
-        let _ = removed(&beside(dir, what));
-    }
+    // The next start tries again.
+    let _ = remove_attempts(dir);
+}
+
+fn remove_attempts(dir: &Path) -> Result<(), Error> {
+    ["mending", "remains"].into_iter().flat_map(|what| [beside(dir, what), dir.join(what)]).try_for_each(|left| removed(&left))
+}
+
+/// Whether another folder can take the place of this one: not that of a link or of a mount, out of which nothing is renamed.
+fn is_movable(dir: &Path) -> Result<bool, Error> {
+    let (inner, outer) = (dir.join("remains"), beside(dir, "remains"));
+    fs::create_dir_all(&inner).map_err(|error| at(dir, &error))?;
+    let movable = !dir.is_symlink() && fs::rename(&inner, &outer).is_ok();
+    removed(if movable { &outer } else { &inner })?;
+    Ok(movable)
 }
 
 /// Puts a new folder with all that is whole in the place of a damaged one, unless somebody has it open or does the same.
 pub(super) fn mend(dir: &Path, reason: &str) -> Result<(), Error> {
+    within::finish(dir)?;
     let _mending = locked(dir)?;
-    let (fresh, scratch) = (beside(dir, "mending"), beside(dir, "remains"));
-    removed(&fresh)?;
-    removed(&scratch)?;
+    remove_attempts(dir)?;
+    let movable = is_movable(dir)?;
+    let place = |what: &str| if movable { beside(dir, what) } else { dir.join(what) };
+    let (fresh, scratch) = (place("mending"), place("remains"));
     let copied = Remains::of(dir, &scratch).and_then(|remains| copy(&remains, &fresh));
     removed(&scratch)?;
     let (whole, lost) = copied?;
-    let aside = beside(dir, &format!("damaged-{}", clock::millis()));
-    renamed(dir, &aside)?;
-    renamed(&fresh, dir)?;
+    let aside = place(&within::damaged());
+    if movable {
+        renamed(dir, &aside)?;
+        renamed(&fresh, dir)?;
+    } else {
+        within::replace(dir, &fresh, &aside)?;
+    }
     tracing::error!(reason, path = %aside.display(), records = whole, "the embedded bus was damaged: these messages go on; the old folder is kept");
     match lost {
         Some(0) => {}
@@ -78,7 +95,7 @@ fn beside(dir: &Path, what: &str) -> PathBuf {
 }
 
 fn renamed(from: &Path, to: &Path) -> Result<(), Error> {
-    fs::rename(from, to).map_err(|error| Error::Storage(format!("`{}`: {error}", from.display())))
+    fs::rename(from, to).map_err(|error| at(from, &error))
 }
 
 fn removed(dir: &Path) -> Result<(), Error> {

@@ -1,0 +1,106 @@
+//! A mended bus takes the place of the damaged one within its folder, where that is a link or a mount and must stay.
+//!
+//! That takes many renames. The name of the new bus says how far they have come, so whoever opens the folder next goes on with them.
+
+use std::{ffi::OsString, fs, io, path::Path};
+
+use super::storage::{at, locked};
+use crate::Error;
+
+/// The new bus is complete; what lies around it is the old one.
+const WHOLE: &str = "mended";
+/// The old bus is put aside; what lies around this is the new one.
+const COMING: &str = "coming";
+
+/// Moves the bus of `dir` to `aside` and that of `fresh` into `dir`. Both lie in `dir`, whose lock the caller has.
+pub(super) fn replace(dir: &Path, fresh: &Path, aside: &Path) -> Result<(), Error> {
+    fs::rename(fresh, dir.join(WHOLE)).and_then(|()| go_on(dir, aside)).map_err(|error| at(dir, &error))
+}
+
+/// Ends a replacement that broke off, if there is one.
+pub(super) fn finish(dir: &Path) -> Result<(), Error> {
+    if !dir.join(WHOLE).exists() && !dir.join(COMING).exists() {
+        return Ok(());
+    }
+    let _mending = locked(dir)?;
+    go_on(dir, &dir.join(damaged())).map_err(|error| at(dir, &error))
+}
+
+/// The name under which a damaged bus is kept.
+pub(super) fn damaged() -> String {
+    format!("damaged-{}", base::clock::millis())
+}
+
+fn go_on(dir: &Path, aside: &Path) -> io::Result<()> {
+    let (whole, coming) = (dir.join(WHOLE), dir.join(COMING));
+    if whole.try_exists()? {
+        fs::create_dir_all(aside)?;
+        move_bus(dir, aside)?;
+        fs::rename(&whole, &coming)?;
+    }
+    if coming.try_exists()? {
+        move_bus(&coming, dir)?;
+        fs::remove_dir_all(&coming)?;
+    }
+    Ok(())
+}
+
+/// Only what is fjall's: a volume has `lost+found` too.
+fn move_bus(from: &Path, to: &Path) -> io::Result<()> {
+    let names: Vec<OsString> =
+        fs::read_dir(from)?.map(|entry| entry.map(|entry| entry.file_name())).collect::<io::Result<_>>()?;
+    for name in names {
+        let is_journal = Path::new(&name).extension().is_some_and(|end| end == "jnl");
+        if is_journal || matches!(name.to_str(), Some("version" | "lock" | "keyspaces")) {
+            fs::rename(from.join(&name), to.join(&name))?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        Bus,
+        embedded::{salvage, storage::Storage},
+    };
+
+    fn with_partitions(dir: &Path, count: u16) {
+        let key = crate::embedded::layout::PARTITIONS_KEY;
+        Storage::open(dir).unwrap().messages.insert(key, count.to_be_bytes().as_slice()).unwrap();
+    }
+
+    async fn partitions(dir: &Path) -> u16 {
+        let bus = salvage::open(dir).unwrap();
+        let count = bus.core.registry.partitions();
+        bus.close().await;
+        count
+    }
+
+    /// The link was put aside: the bus left its disk, and deleting the old folder deleted nothing.
+    #[tokio::test]
+    async fn a_link_stays_a_link() {
+        let data = tempfile::tempdir().unwrap();
+        let (dir, volume) = (data.path().join("bus"), data.path().join("volume"));
+        with_partitions(&volume, 3);
+        std::os::unix::fs::symlink(&volume, &dir).unwrap();
+        fs::remove_file(dir.join("version")).unwrap();
+        assert_eq!(partitions(&dir).await, 3);
+        assert!(dir.is_symlink());
+        assert_eq!(fs::read_dir(data.path()).unwrap().count(), 2);
+        assert_eq!(fs::read_dir(&volume).unwrap().count(), 5, "the four parts of a bus, and the old one");
+    }
+
+    #[tokio::test]
+    async fn a_replacement_that_died_is_finished() {
+        let data = tempfile::tempdir().unwrap();
+        let (early, late) = (data.path().join("early"), data.path().join("late"));
+        with_partitions(&early, 1);
+        with_partitions(&early.join(WHOLE), 2);
+        fs::remove_file(early.join("0.jnl")).unwrap();
+        with_partitions(&late.join(COMING), 2);
+        fs::rename(late.join(COMING).join("0.jnl"), late.join("0.jnl")).unwrap();
+        assert_eq!((partitions(&early).await, partitions(&late).await), (2, 2));
+    }
+}
