@@ -27,6 +27,7 @@ pub mod mark;
 pub mod options;
 #[cfg(test)]
 mod saved;
+pub mod shortage;
 pub mod xlsx;
 pub mod xml;
 
@@ -166,5 +167,8 @@ pub fn open(name: &str, table: &toml::Table) -> Result<Box<dyn Format>, Vec<Faul
 
 /// The fault of a failed read, without the path (the caller knows the file).
 pub(crate) fn unreadable(error: &std::io::Error) -> Fault {
-    Fault::new(UNREADABLE, format!("reading the file failed: {}", error.kind())).hint("check the disk and the file's permissions")
+    shortage::fault(error).unwrap_or_else(|| {
+        Fault::new(UNREADABLE, format!("reading the file failed: {}", error.kind()))
+            .hint("check the disk and the file's permissions")
+    })
 }

@@ -23,7 +23,10 @@ use super::{
     unreachable,
 };
 use crate::{
-    decode::beside::{DIGEST, with_digest},
+    decode::{
+        beside::{DIGEST, with_digest},
+        shortage,
+    },
     glob::matches,
     source::{self, Batch, Source},
 };
@@ -109,7 +112,8 @@ impl Again {
             while left.last().is_some_and(before) {
                 left.pop();
             }
-            left.pop()
+            // It stays until a place says that it was begun: after a failure it is the next again.
+            left.last().cloned()
         }))
     }
 
@@ -163,7 +167,7 @@ impl Again {
     /// Opens a file, or sends it back into the drop folder.
     async fn begin(&mut self, entry: &Entry) -> Result<Picked, Error> {
         let (folder, name) = (self.turn_to(entry), entry.name.clone());
-        let found = blocking(VERIFY_LIMIT, move || Ok(reader::identify(&folder, &name).ok())).await?;
+        let found = blocking(VERIFY_LIMIT, move || shortage::or_none(reader::identify(&folder, &name))).await?;
         let Some((stamp, content)) = found else { return Ok(Picked::Nothing) };
         let own = own_name(Path::new(&entry.name));
         let digest = self.files.seen.digest(&own, &content).await.map_err(|error| unreachable(&error))?;

@@ -6,16 +6,15 @@ use async_trait::async_trait;
 
 use super::{
     FileSource, Open, Picked, STEP_LIMIT, VERIFY_LIMIT, blocking,
-    folder::{Folder, Stamp},
+    folder::Stamp,
     name, reader,
     state::{Stage, State},
 };
 use crate::{
-    decode::{self, beside::InFolder},
+    decode::shortage,
     load::Load,
     source::{Batch, Error, Position, Source},
 };
-use base::error::Fault;
 
 /// Files of one batch.
 const FILES: usize = 64;
@@ -29,10 +28,15 @@ impl Source for FileSource {
             self.alone = true;
         }
         let alone = std::mem::replace(&mut self.alone, true);
-        let mut batch = self.read_file(position, max).await?;
-        if !alone && self.loads.is_none() {
-            batch = self.share(batch, max).await?;
+        let read = match self.read_file(position, max).await {
+            Ok(batch) if !alone && self.loads.is_none() => self.share(batch, max).await,
+            read => read,
+        };
+        if matches!(&read, Err(Error::Unreachable(fault)) if fault.code == shortage::SHORTAGE) {
+            // No file is at fault, so none loses its turn.
+            self.waiting.clear();
         }
+        let batch = read?;
         self.told = batch.next.clone();
         self.alone = false;
         Ok(batch)
@@ -93,19 +97,7 @@ impl FileSource {
 
     pub(super) async fn verify(&mut self, state: State, stamp: Stamp) -> Result<Picked, Error> {
         let (folder, format) = (self.folder.clone(), Arc::clone(&self.format));
-        blocking(VERIFY_LIMIT, move || {
-            let (mut file, opened) = folder.input(&state.file)?;
-            if opened != stamp {
-                return Ok(Picked::Nothing);
-            }
-            let verified =
-                format.verify(&mut file).and_then(|records| Ok((records, format.rows(Box::new(reopen(&folder, &state)?))?)));
-            Ok(match verified {
-                Ok((records, rows)) => Picked::Open(Open { state: State { records, ..state }, stamp, rows }),
-                Err(faults) => Picked::Refused(State { stage: Stage::Refused, faults, ..state }),
-            })
-        })
-        .await
+        blocking(VERIFY_LIMIT, move || reader::verify(&folder, &*format, state, stamp)).await
     }
 
     /// Goes on in a file that was open, in this process or in one before it.
@@ -125,7 +117,7 @@ impl FileSource {
     /// Opens a file behind the last row handed over, if it still has the content it had.
     async fn again(&mut self, state: State) -> Result<Option<Open>, Error> {
         let (folder, format) = (self.folder.clone(), Arc::clone(&self.format));
-        blocking(VERIFY_LIMIT, move || Ok(reader::resume(&folder, &*format, state).ok())).await
+        blocking(VERIFY_LIMIT, move || shortage::or_none(reader::resume(&folder, &*format, state))).await
     }
 
     /// Adds rows of a file to a batch.
@@ -146,8 +138,4 @@ impl FileSource {
             Stage::Refused | Stage::Gone => None,
         }
     }
-}
-
-fn reopen(folder: &Folder, state: &State) -> Result<InFolder, Vec<Fault>> {
-    folder.input(&state.file).map(|(file, _)| file).map_err(|error| vec![decode::unreadable(&error)])
 }

@@ -7,6 +7,7 @@ use super::{
     state::{Stage, State},
     unreachable,
 };
+use crate::decode::shortage;
 
 impl FileSource {
     pub(super) async fn finish(&mut self, mut state: State) -> Result<(), Error> {
@@ -66,7 +67,7 @@ impl FileSource {
             return Ok(false);
         }
         let (folder, file, digest) = (self.folder.clone(), state.file.clone(), state.content().to_owned());
-        let same = move || Ok(reader::identify(&folder, &file).is_ok_and(|(_, found)| found == digest));
+        let same = move || Ok(shortage::or_none(reader::identify(&folder, &file))?.is_some_and(|(_, found)| found == digest));
         blocking(VERIFY_LIMIT, same).await
     }
 

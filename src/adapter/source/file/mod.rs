@@ -10,7 +10,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use super::{Error, Position, UNREACHABLE};
 use crate::{
-    decode::{Format, RowReader},
+    decode::{Format, RowReader, shortage},
     load::Loads,
 };
 use base::error::{Code, Fault};
@@ -98,13 +98,16 @@ async fn blocking<T: Send + 'static>(
     let hint = "check that the folder is mounted, has space and may be read and written";
     match tokio::time::timeout(limit, tokio::task::spawn_blocking(work)).await {
         Ok(Ok(Ok(done))) => Ok(done),
-        Ok(Ok(Err(error))) => Err(Error::Unreachable(fault(error.kind().to_string()).hint(hint))),
+        Ok(Ok(Err(error))) => Err(disk(&error)),
         Ok(Err(_)) => Err(Error::Unreachable(fault("a task ended early".to_owned()))),
         Err(_) => Err(Error::Unreachable(fault(format!("no answer within {} s", limit.as_secs())).hint(hint))),
     }
 }
 
 fn disk(error: &std::io::Error) -> Error {
+    if let Some(fault) = shortage::fault(error) {
+        return Error::Unreachable(fault);
+    }
     let fault = Fault::new(FOLDER, format!("the drop folder does not work: {}", error.kind()));
     Error::Unreachable(fault.hint("check that the folder is mounted, has space and may be read and written"))
 }

@@ -6,12 +6,12 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use sha2::{Digest, Sha256};
 
 use super::{
-    FILE_CHANGED, Open,
+    FILE_CHANGED, Open, Picked,
     folder::{Folder, Stamp, digest},
     state::{Stage, State},
 };
 use crate::{
-    decode::{self, Format, RowReader},
+    decode::{self, Format, RowReader, shortage},
     source::{BATCH_BYTES, BadRow, Batch},
 };
 use base::error::Fault;
@@ -28,6 +28,25 @@ pub fn identify(folder: &Folder, name: &str) -> io::Result<(Stamp, String)> {
     if folder.stamp(name)? == stamp { Ok((stamp, digest)) } else { Err(io::Error::from(io::ErrorKind::InvalidData)) }
 }
 
+/// Checks a file as a whole and opens it before its first row, if it still has this stamp.
+pub(super) fn verify(folder: &Folder, format: &dyn Format, state: State, stamp: Stamp) -> io::Result<Picked> {
+    let (mut file, opened) = folder.input(&state.file)?;
+    if opened != stamp {
+        return Ok(Picked::Nothing);
+    }
+    let verified = format.verify(&mut file).and_then(|records| {
+        let (again, _) = folder.input(&state.file).map_err(|error| vec![decode::unreadable(&error)])?;
+        Ok((records, format.rows(Box::new(again))?))
+    });
+    match verified {
+        Ok((records, rows)) => Ok(Picked::Open(Open { state: State { records, ..state }, stamp, rows })),
+        Err(faults) => {
+            shortage::among(&faults)?;
+            Ok(Picked::Refused(State { stage: Stage::Refused, faults, ..state }))
+        }
+    }
+}
+
 /// Opens the file of `state` again and skips the rows already handed over.
 pub fn resume(folder: &Folder, format: &dyn Format, state: State) -> io::Result<Open> {
     let (stamp, digest) = identify(folder, &state.file)?;
@@ -35,7 +54,10 @@ pub fn resume(folder: &Folder, format: &dyn Format, state: State) -> io::Result<
         return Err(io::Error::from(io::ErrorKind::InvalidData));
     }
     let (file, _) = folder.input(&state.file)?;
-    let mut rows = format.rows(Box::new(file)).map_err(|_| io::Error::from(io::ErrorKind::InvalidData))?;
+    let mut rows = format.rows(Box::new(file)).or_else(|faults| {
+        shortage::among(&faults)?;
+        Err(io::Error::from(io::ErrorKind::InvalidData))
+    })?;
     let mut last = (0, 0);
     while last < (state.member, state.row) {
         let number = match rows.next() {
@@ -134,4 +156,41 @@ pub fn gone(object: &str, state: State) -> Batch {
     let bad = BadRow { object: object.to_owned(), origin, faults: vec![fault], raw: String::new() };
     let next = State { stage: Stage::Gone, ..state }.position();
     Batch { bad: vec![bad], next, more: true, ..Batch::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::decode::Input;
+
+    /// Fails with this number of the operating system.
+    struct Failing(i32);
+
+    impl Format for Failing {
+        fn verify(&self, _: &mut dyn Input) -> Result<u64, Vec<Fault>> {
+            Err(vec![decode::unreadable(&io::Error::from_raw_os_error(self.0))])
+        }
+
+        fn rows(&self, _: Box<dyn Input>) -> Result<Box<dyn RowReader>, Vec<Fault>> {
+            Err(vec![decode::unreadable(&io::Error::from_raw_os_error(self.0))])
+        }
+    }
+
+    /// Good files were quarantined, or taken for changed, while the process had too many open.
+    #[test]
+    fn a_shortage_is_no_verdict_on_a_file() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("a.csv"), "x").unwrap();
+        let folder = Folder::new(dir.path().into(), vec!["*".into()], Duration::ZERO);
+        let (stamp, content) = identify(&folder, "a.csv").unwrap();
+        let state = State::begun("a.csv".into(), content, &stamp);
+        let (too_many, denied) = (Failing(24), Failing(13));
+        let error = verify(&folder, &too_many, state.clone(), stamp).err().unwrap();
+        assert_eq!(shortage::fault(&error).unwrap().code, shortage::SHORTAGE);
+        assert!(shortage::or_none(resume(&folder, &too_many, state.clone())).is_err());
+        assert!(matches!(verify(&folder, &denied, state.clone(), stamp), Ok(Picked::Refused(_))));
+        assert!(matches!(shortage::or_none(resume(&folder, &denied, state)), Ok(None)));
+    }
 }

@@ -7,7 +7,7 @@ use super::{
     state::{Known, State},
     unreachable,
 };
-use crate::glob;
+use crate::{decode::shortage, glob};
 
 impl FileSource {
     /// The next file, digested and verified; what the server has comes when nothing is left here.
@@ -36,7 +36,7 @@ impl FileSource {
             let (folder, file) = (self.folder.clone(), name.clone());
             let identify = move || match reader::identify(&folder, &file) {
                 Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => Ok(None),
-                found => Ok(Some(found.ok().filter(|(stamp, _)| folder.is_as_looked(&file, stamp)))),
+                found => Ok(Some(shortage::or_none(found)?.filter(|(stamp, _)| folder.is_as_looked(&file, stamp)))),
             };
             let Some(found) = blocking(VERIFY_LIMIT, identify).await? else {
                 // It keeps no other from its turn.
@@ -118,7 +118,7 @@ impl FileSource {
         names.retain(|name| globs.iter().any(|glob| glob::matches(glob, &away::own_name(Path::new(name)))));
         for name in names {
             let (file, archive) = (archive.path().join(&name), archive.clone());
-            let found = blocking(VERIFY_LIMIT, move || Ok(reader::identify(&archive, &name).ok())).await?;
+            let found = blocking(VERIFY_LIMIT, move || shortage::or_none(reader::identify(&archive, &name))).await?;
             let Some((_, digest)) = found else { continue };
             match self.seen.turns(&digest).await.map_err(|error| unreachable(&error))? {
                 None => self.away.grew(file),
