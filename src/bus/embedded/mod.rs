@@ -60,6 +60,8 @@ impl EmbeddedBus {
     /// Blocks for as long as recovery takes: call it while starting, not from a busy task.
     /// Fails with [`Error::Storage`] when the folder cannot be used or another process has it open.
     pub fn open(dir: &Path) -> Result<Arc<Self>, Error> {
+        // Who mends the folder does not have fjall's lock all the time, and moves it.
+        let _mending = storage::locked(dir)?;
         within::finish(dir)?;
         prepare::folder(dir)?;
         let storage = Storage::open(dir)?;

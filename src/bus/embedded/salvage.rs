@@ -65,8 +65,8 @@ fn is_movable(dir: &Path) -> Result<bool, Error> {
 
 /// Puts a new folder with all that is whole in the place of a damaged one, unless somebody has it open or does the same.
 pub(super) fn mend(dir: &Path, reason: &str) -> Result<(), Error> {
-    within::finish(dir)?;
     let _mending = locked(dir)?;
+    within::finish(dir)?;
     remove_attempts(dir)?;
     let movable = is_movable(dir)?;
     let place = |what: &str| if movable { beside(dir, what) } else { dir.join(what) };

@@ -150,6 +150,15 @@ async fn a_folder_that_another_uses_or_mends_is_not_mended() {
     assert!(is_refused());
 }
 
+/// A `tap` or a second hub opened it, and its files were moved away under them.
+#[test]
+fn a_folder_that_another_mends_is_not_opened() {
+    let dir = tempfile::tempdir().unwrap();
+    let _mending = storage::locked(dir.path()).unwrap();
+    assert!(matches!(EmbeddedBus::open(dir.path()), Err(Error::Storage(reason)) if reason.contains("another process")));
+    assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
+}
+
 /// Runs of both were taken for one queue, whose record could not be read any more.
 #[tokio::test]
 async fn messages_of_a_keyspace_that_fjall_has_dropped_do_not_come_back() {

@@ -4,7 +4,7 @@
 
 use std::{ffi::OsString, fs, io, path::Path};
 
-use super::storage::{at, locked};
+use super::storage::at;
 use crate::Error;
 
 /// The new bus is complete; what lies around it is the old one.
@@ -17,12 +17,11 @@ pub(super) fn replace(dir: &Path, fresh: &Path, aside: &Path) -> Result<(), Erro
     fs::rename(fresh, dir.join(WHOLE)).and_then(|()| go_on(dir, aside)).map_err(|error| at(dir, &error))
 }
 
-/// Ends a replacement that broke off, if there is one.
+/// Ends a replacement that broke off, if there is one. The caller has the lock of `dir`.
 pub(super) fn finish(dir: &Path) -> Result<(), Error> {
     if !dir.join(WHOLE).exists() && !dir.join(COMING).exists() {
         return Ok(());
     }
-    let _mending = locked(dir)?;
     go_on(dir, &dir.join(damaged())).map_err(|error| at(dir, &error))
 }
 
