@@ -31,6 +31,7 @@ pub(super) fn open(dir: &Path) -> Result<Arc<EmbeddedBus>, Error> {
     if !dir.exists() && fresh.exists() {
         // It died between the two names.
         renamed(&fresh, dir)?;
+        within::tell_finished(dir);
     }
     let journals = Journal::all(dir);
     let opened = EmbeddedBus::open(dir);

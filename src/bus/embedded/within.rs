@@ -22,7 +22,14 @@ pub(super) fn finish(dir: &Path) -> Result<(), Error> {
     if !dir.join(WHOLE).exists() && !dir.join(COMING).exists() {
         return Ok(());
     }
-    go_on(dir, &dir.join(damaged())).map_err(|error| at(dir, &error))
+    go_on(dir, &dir.join(damaged())).map_err(|error| at(dir, &error))?;
+    tell_finished(dir);
+    Ok(())
+}
+
+/// Who died while mending has told nothing: neither of the loss nor of the personal data that is kept.
+pub(super) fn tell_finished(dir: &Path) {
+    tracing::error!(path = %dir.display(), "the embedded bus was damaged, and a mending that broke off is finished: messages may be lost, see `civilhub books`; the old files are kept in folders with `damaged-` in their names");
 }
 
 /// The name under which a damaged bus is kept.
