@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{BROKEN, Plan, read::read};
-use crate::decode::{BadRow, Decoded, RowReader, unreadable};
+use crate::decode::{BadRow, Decoded, RowReader, shortage};
 use base::error::Fault;
 
 /// Rows handed over at once, and the bytes that end such a portion early.
@@ -58,7 +58,7 @@ impl Rows {
                 Err(Stop::Unwanted) => Ok(()),
             };
         };
-        thread::Builder::new().name("workbook".to_owned()).spawn(work).map_err(|error| vec![unreadable(&error)])?;
+        thread::Builder::new().name("workbook".to_owned()).spawn(work).map_err(|_| vec![shortage::run_out()])?;
         let mut rows = Self { from, rows: Vec::new().into_iter(), last: 0, passed_over: 0, ended: false };
         match rows.from.recv() {
             Ok(Message::Ready) => Ok(rows),

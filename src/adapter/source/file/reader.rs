@@ -190,6 +190,8 @@ mod tests {
         let error = verify(&folder, &too_many, state.clone(), stamp).err().unwrap();
         assert_eq!(shortage::fault(&error).unwrap().code, shortage::SHORTAGE);
         assert!(shortage::or_none(resume(&folder, &too_many, state.clone())).is_err());
+        let try_again = Failing(11);
+        assert!(matches!(verify(&folder, &try_again, state.clone(), stamp), Ok(Picked::Refused(_))), "it holds up no other");
         assert!(matches!(verify(&folder, &denied, state.clone(), stamp), Ok(Picked::Refused(_))));
         assert!(matches!(shortage::or_none(resume(&folder, &denied, state)), Ok(None)));
     }
