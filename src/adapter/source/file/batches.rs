@@ -123,7 +123,7 @@ impl FileSource {
     /// Adds rows of a file to a batch.
     pub(super) async fn batch(&mut self, open: Open, batch: Batch, max: usize) -> Result<Batch, Error> {
         let (folder, object) = (self.folder.clone(), self.seen.object.clone());
-        let (mut batch, open) = blocking(STEP_LIMIT, move || Ok(reader::fill(&folder, &object, open, batch, max))).await?;
+        let (mut batch, open) = blocking(STEP_LIMIT, move || reader::fill(&folder, &object, open, batch, max)).await?;
         self.open = open.map(|open| Open { state: State { behind: Vec::new(), ..open.state }, ..open });
         batch.load = State::of(&batch.next).and_then(|state| self.load(&state));
         Ok(batch)

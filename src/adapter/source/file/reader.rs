@@ -62,7 +62,7 @@ pub fn resume(folder: &Folder, format: &dyn Format, state: State) -> io::Result<
     while last < (state.member, state.row) {
         let number = match rows.next() {
             Some(Ok(row)) => row.number,
-            Some(Err(bad)) => bad.number,
+            Some(Err(bad)) => shortage::among(&bad.faults).map(|()| bad.number)?,
             None => break,
         };
         last = (member(&*rows), number);
@@ -75,10 +75,10 @@ fn member(rows: &dyn RowReader) -> u32 {
 }
 
 /// Adds rows of a file to a batch, at least one, until it has `max`, or 16 MiB of them. The file is given back unless it is at its end.
-pub fn fill(folder: &Folder, object: &str, mut open: Open, mut batch: Batch, max: usize) -> (Batch, Option<Open>) {
+pub fn fill(folder: &Folder, object: &str, mut open: Open, mut batch: Batch, max: usize) -> io::Result<(Batch, Option<Open>)> {
     if folder.stamp(&open.state.file).ok() != Some(open.stamp) {
         // Of a file that joins others no row is known yet: it settles first.
-        return if open.state.behind.is_empty() { (gone(object, open.state), None) } else { (batch, None) };
+        return Ok((if open.state.behind.is_empty() { gone(object, open.state) } else { batch }, None));
     }
     batch.more = true;
     let rows = batch.rows.iter().map(|row| row.data.weight());
@@ -91,6 +91,8 @@ pub fn fill(folder: &Folder, object: &str, mut open: Open, mut batch: Batch, max
                 batch.rows.push(row(object, &open, decoded));
             }
             Some(Err(bad)) => {
+                // The files of an archive are opened on the way.
+                shortage::among(&bad.faults)?;
                 (open.state.member, open.state.row) = (member(&*open.rows), bad.number);
                 bytes += bad.raw.len();
                 batch.bad.push(bad_row(object, &open, bad));
@@ -99,12 +101,12 @@ pub fn fill(folder: &Folder, object: &str, mut open: Open, mut batch: Batch, max
                 open.state.stage = Stage::Read;
                 batch.passed_over += open.rows.passed_over();
                 batch.next = open.state.position();
-                return (batch, None);
+                return Ok((batch, None));
             }
         }
         if batch.rows.len() + batch.bad.len() >= max || bytes >= BATCH_BYTES {
             batch.next = open.state.position();
-            return (batch, Some(open));
+            return Ok((batch, Some(open)));
         }
     }
 }
@@ -178,6 +180,25 @@ mod tests {
         }
     }
 
+    /// Opens, and runs out at its first row.
+    struct Late;
+
+    impl Format for Late {
+        fn verify(&self, _: &mut dyn Input) -> Result<u64, Vec<Fault>> {
+            Ok(1)
+        }
+
+        fn rows(&self, _: Box<dyn Input>) -> Result<Box<dyn RowReader>, Vec<Fault>> {
+            Ok(Box::new(Self))
+        }
+    }
+
+    impl RowReader for Late {
+        fn next(&mut self) -> Option<Result<decode::Decoded, decode::BadRow>> {
+            Some(Err(decode::BadRow::new(1, vec![shortage::run_out()], &[])))
+        }
+    }
+
     /// Good files were quarantined, or taken for changed, while the process had too many open.
     #[test]
     fn a_shortage_is_no_verdict_on_a_file() {
@@ -190,6 +211,9 @@ mod tests {
         let error = verify(&folder, &too_many, state.clone(), stamp).err().unwrap();
         assert_eq!(shortage::fault(&error).unwrap().code, shortage::SHORTAGE);
         assert!(shortage::or_none(resume(&folder, &too_many, state.clone())).is_err());
+        let open = resume(&folder, &Late, state.clone()).unwrap();
+        assert!(fill(&folder, "A", open, Batch::default(), 1).is_err());
+        assert!(shortage::or_none(resume(&folder, &Late, State { row: 1, ..state.clone() })).is_err());
         let try_again = Failing(11);
         assert!(matches!(verify(&folder, &try_again, state.clone(), stamp), Ok(Picked::Refused(_))), "it holds up no other");
         assert!(matches!(verify(&folder, &denied, state.clone(), stamp), Ok(Picked::Refused(_))));

@@ -21,7 +21,7 @@ use crate::{
     decode::{
         BadRow, Decoded, Format, Input, RowReader, beside,
         inflate::{self, Budget, broken},
-        options,
+        options, shortage,
     },
     glob::matches,
 };
@@ -116,6 +116,7 @@ impl Format for Archive {
             let mut member = archive.load(index).map_err(|fault| vec![fault])?;
             match self.inner.verify(&mut member) {
                 Ok(rows) => (count, good) = (count + rows, true),
+                Err(faults) if shortage::among(&faults).is_err() => return Err(faults),
                 Err(faults) => refused.extend(faults),
             }
         }

@@ -53,6 +53,27 @@ fn members_are_read_by_name_and_a_bad_one_stops_only_itself() {
     assert_eq!(verify(&json(), &pack(&[("c.txt", b"{")])), Err(vec![NOTHING]));
 }
 
+/// Runs out of threads at an empty file.
+struct Short;
+
+impl Format for Short {
+    fn verify(&self, input: &mut dyn Input) -> Result<u64, Vec<Fault>> {
+        if input.seek(SeekFrom::End(0)).unwrap() == 0 { Err(vec![shortage::run_out()]) } else { Ok(1) }
+    }
+
+    fn rows(&self, _: Box<dyn Input>) -> Result<Box<dyn RowReader>, Vec<Fault>> {
+        Err(Vec::new())
+    }
+}
+
+/// The member passed for a bad one among good ones.
+#[test]
+fn a_shortage_at_one_member_is_that_of_the_archive() {
+    let limits = Limits::take(&mut toml::Table::new(), true).unwrap();
+    let format: Arc<dyn Format> = Arc::new(Archive::new(Arc::new(Short), vec!["*".to_owned()], limits));
+    assert_eq!(verify(&format, &pack(&[("a.xlsx", b"x"), ("b.xlsx", b"")])), Err(vec![shortage::SHORTAGE]));
+}
+
 #[test]
 fn names_that_lead_elsewhere_are_refused() {
     for name in ["../a.json", "/a.json", "x/../../a.json", "..\\a.json", "C:\\a.json", "\\\\host\\a.json"] {
