@@ -1,16 +1,21 @@
 //! The end of a full load: nothing, deletions, or a halt until somebody decides.
 //!
 //! Every step can be repeated: what a load has come to stands in `full_load`, and deletions go out in batches under ids
-//! that are derived from the load and the key, before their keys are forgotten.
+//! that are derived from the load and the key, before their keys are forgotten. They are [kept](gone) until a router has them.
 
 use serde_json::{Map, Value, json};
 
 use crate::{
     hand_over::HandOver,
-    load::{LOAD_HELD, book::Gone, held},
+    load::{LOAD_HELD, book::Gone, gone, held},
     source::{BadRow, Batch, moment},
 };
-use base::{clock, envelope::Op, error::Fault, telemetry::record};
+use base::{
+    clock,
+    envelope::{Event, Op},
+    error::Fault,
+    telemetry::record,
+};
 use map::{Mapped, Row, data::no_facts};
 use store::{Arg, Error};
 
@@ -53,6 +58,7 @@ pub async fn finish(hand_over: &mut HandOver, object: &str) -> Result<bool, Erro
         }
     }
     let system = hand_over.spec.slug.clone();
+    gone::sweep(&hand_over.shared.store, system.as_str()).await?;
     record::loads_held(&system, held::count(&hand_over.shared.store, system.as_str()).await?);
     Ok(true)
 }
@@ -187,11 +193,11 @@ async fn delete(hand_over: &mut HandOver, object: &str, load: &Ended) -> Result<
             let version = hand_over.spec.object(object).map_or(1, |object| object.version(&key.gone.dataset.as_str().into()));
             hand_over.maker.make(mapped(load, key, version), &row(object, load, &key.id), &bookdate)
         });
-        let events = events.collect();
-        if !hand_over.publish(events).await? {
+        let events: Vec<Event> = events.collect();
+        if !hand_over.publish(events.clone()).await? {
             return Ok(false);
         }
-        forget(hand_over, object, load, &gone, &bookdate).await?;
+        forget(hand_over, object, load, &gone, &events, &bookdate).await?;
     }
 }
 
@@ -260,7 +266,14 @@ fn row(object: &str, load: &Ended, id: &str) -> Row {
 }
 
 /// The bus has the deletions: their keys go, and are counted once, whoever was first.
-async fn forget(hand_over: &HandOver, object: &str, load: &Ended, gone: &[Key], bookdate: &str) -> Result<(), Error> {
+async fn forget(
+    hand_over: &HandOver,
+    object: &str,
+    load: &Ended,
+    gone: &[Key],
+    events: &[Event],
+    bookdate: &str,
+) -> Result<(), Error> {
     let system = hand_over.spec.slug.as_str();
     let rows: Vec<Value> = gone.iter().map(|key| json!([key.id])).collect();
     let mut tx = hand_over.shared.store.begin().await?;
@@ -274,6 +287,8 @@ async fn forget(hand_over: &HandOver, object: &str, load: &Ended, gone: &[Key], 
         load.sequence.into(),
     ];
     let count = tx.execute(sql, &args).await?;
+    let sent: Vec<(&str, &Event)> = gone.iter().map(|key| key.id.as_str()).zip(events).collect();
+    gone::keep(&mut tx, &hand_over.shared.keys, (system, load.keys.as_str()), &sent).await?;
     hand_over.count(&mut tx, bookdate, usize::try_from(count).unwrap_or(usize::MAX), 0).await?;
     let sql = "UPDATE full_load SET deleted = deleted + $4 WHERE system = $1 AND object = $2 AND id = $3";
     let count = i64::try_from(count).unwrap_or(i64::MAX);

@@ -1,6 +1,7 @@
 //! Sources that are read again: what a mended program makes of them takes the place of what was refused or said before.
 
 mod kinds;
+mod restored;
 mod shipped;
 mod tables;
 mod words;
@@ -117,19 +118,25 @@ impl Place {
 
     /// Reads all there is, again too where that is asked for, and lets it arrive.
     async fn run(&self) {
+        self.read(Arc::<bus::embedded::EmbeddedBus>::clone(&self.road.bus)).await;
+        self.road.settle().await;
+    }
+
+    /// The same up to a bus.
+    async fn read(&self, bus: Arc<dyn Bus>) {
         let (cancel, spec) = (CancellationToken::new(), self.spec());
         let (orders, watch) = Orders::of(&self.road.store).await.unwrap();
         let watching = tokio::spawn(watch.run());
         let objects = source::open(&spec.slug, &spec.source, &options_of(&spec), &self.context()).unwrap();
         let idle = Arc::new(AtomicBool::new(false));
         let (again, every) = (Some(Again::new(self.context())), Duration::from_secs(3600));
-        let poller = Poller { objects, spec, shared: self.shared(&cancel, orders), every, idle: Arc::clone(&idle), again };
+        let shared = Shared { bus, ..self.shared(&cancel, orders) };
+        let poller = Poller { objects, spec, shared, every, idle: Arc::clone(&idle), again };
         let running = tokio::spawn(poller.run());
         eventually(Duration::from_secs(30), "the source is read", async || idle.load(Ordering::Acquire)).await;
         cancel.cancel();
         running.await.unwrap();
         watching.abort();
-        self.road.settle().await;
     }
 
     async fn ask(&self, asked: Asked) -> Option<String> {

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     hand_over::{HandOver, Shared, fresh, rejected},
-    load::book,
+    load::{book, gone},
     refused,
     source::Batch,
     spec::AdapterSpec,
@@ -57,6 +57,9 @@ impl Work {
 
     /// Takes a batch and moves the position of its order. False if cancelled before.
     pub async fn take(&mut self, order: &Order, batch: &Batch, next: &Value) -> Result<bool, Error> {
+        if order.position.is_null() && !self.deletions(order).await? {
+            return Ok(false);
+        }
         record::rows_read(&self.reader.spec.slug, batch.rows.len() + batch.bad.len());
         let parts = self.reader.read(batch).await?;
         self.forget(order, &parts).await?;
@@ -67,6 +70,25 @@ impl Work {
         self.hand_over.columns.look(&batch.rows);
         let done = self.commit(order, batch, &parts, next).await;
         self.settled(done).await.map(|()| true)
+    }
+
+    /// Deletions of full loads that no router has counted go once more, before any row that they would undo. The books have them
+    /// already. False if cancelled before.
+    async fn deletions(&self, order: &Order) -> Result<bool, Error> {
+        gone::sweep(&self.reader.store, &order.system).await?;
+        let mut after = String::new();
+        loop {
+            let events = gone::kept(&self.reader.store, &self.reader.keys, &order.system, &after).await?;
+            let Some(last) = events.last() else { return Ok(true) };
+            last.occurrence.as_str().clone_into(&mut after);
+            let sent = number(events.len());
+            if !self.hand_over.publish(events).await? {
+                return Ok(false);
+            }
+            let mut tx = self.reader.store.begin().await?;
+            order.advance(&mut tx, &order.position, false, [0, sent, 0, 0]).await?;
+            tx.commit().await?;
+        }
     }
 
     async fn settled(&mut self, done: Result<(), Error>) -> Result<(), Error> {

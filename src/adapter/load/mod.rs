@@ -14,6 +14,7 @@ use super::{
 use base::error::{Code, Fault};
 
 pub mod book;
+pub(crate) mod gone;
 pub mod held;
 mod late;
 

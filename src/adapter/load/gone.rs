@@ -1,0 +1,52 @@
+//! Deletions of full loads, from the bus until a router has counted them.
+//!
+//! No source has them, and their keys are forgotten. So the store keeps the events themselves: after a restore or a purge they go
+//! once more under the same occurrences, which is no news to a router that has had them.
+
+use base::{config::keys::Keys, envelope::Event};
+use store::{Arg, Error, Rows, Store, Tx, sealed};
+
+/// Deletions of one statement.
+const BATCH: i64 = 512;
+
+/// Keeps deletions, each with the id of its key among `keys`, in the transaction in which that is forgotten.
+pub(crate) async fn keep(
+    tx: &mut Tx,
+    secrets: &Keys,
+    (system, keys): (&str, &str),
+    gone: &[(&str, &Event)],
+) -> Result<(), Error> {
+    let rows: Rows =
+        gone.iter().map(|(id, event)| (&event.occurrence, id, event.sequence, secrets.seal(&event.to_bytes()))).collect();
+    let sql = "INSERT INTO load_gone (occurrence, system, keys, id, sequence, sealed) \
+               SELECT value ->> 0, $2, $3, value ->> 1, CAST(value ->> 2 AS BIGINT), value ->> 3 FROM {rows} WHERE true \
+               ON CONFLICT DO NOTHING";
+    tx.execute(sql, &[rows.into(), system.into(), keys.into()]).await.map(drop)
+}
+
+/// Forgets those that a router has counted, and those whose key is back: sent late, a deletion would undo that. A key that an older
+/// file has brought when it was read again is not back.
+pub(crate) async fn sweep(store: &Store, system: &str) -> Result<(), Error> {
+    let over = "SELECT g.occurrence FROM load_gone g WHERE g.system = $1 AND g.occurrence > $2 \
+                AND (EXISTS (SELECT 1 FROM arrival a WHERE a.occurrence = g.occurrence AND a.state <> 'early') \
+                OR EXISTS (SELECT 1 FROM load_key k WHERE k.system = g.system AND k.keys = g.keys AND k.id = g.id \
+                AND (k.load_id <> '' OR k.sequence >= g.sequence))) ORDER BY g.occurrence LIMIT $3";
+    let mut after = String::new();
+    loop {
+        let rows = store.read(over, &[system.into(), after.as_str().into(), BATCH.into()]).await?;
+        let Some(last) = rows.last() else { return Ok(()) };
+        after = last.text(0);
+        let occurrences = Arg::rows(rows.iter().map(|row| row.str(0)));
+        store.write("DELETE FROM load_gone WHERE occurrence IN (SELECT value ->> 0 FROM {rows})", &[occurrences]).await?;
+    }
+}
+
+/// The next of those that are kept, in the order of their occurrences.
+pub(crate) async fn kept(store: &Store, secrets: &Keys, system: &str, after: &str) -> Result<Vec<Event>, Error> {
+    let sql = "SELECT sealed FROM load_gone WHERE system = $1 AND occurrence > $2 ORDER BY occurrence LIMIT $3";
+    let mut events = Vec::new();
+    for row in store.read(sql, &[system.into(), after.into(), BATCH.into()]).await? {
+        events.push(serde_json::from_slice(&sealed::open(secrets, row.str(0))?).map_err(|_| sealed::shut())?);
+    }
+    Ok(events)
+}

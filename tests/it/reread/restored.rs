@@ -1,0 +1,42 @@
+//! The store is from a copy, and the bus has nothing of what waited for a router then.
+
+use std::fs;
+
+use adapter::again::order::{self, Asked};
+use bus::{Bus, Topology, embedded::EmbeddedBus};
+use store::ledger::books::books;
+
+use super::{FILES, MENDED, Place, ROWS, csv};
+use crate::store::{Db, on_both};
+
+on_both! {
+    deletions_that_no_router_got_go_again
+}
+
+/// Their keys were forgotten when the bus had them: who had left a benefit stayed in it.
+async fn deletions_that_no_router_got_go_again(db: Db) {
+    let place = Place::new(db, &format!("{FILES}\nload = 'full'\nmax_drop = 1.0")).await;
+    let store = &place.road.store;
+    place.program(MENDED);
+    fs::create_dir_all(place.inbox()).unwrap();
+    fs::write(place.inbox().join("a.csv"), csv(&ROWS[..4])).unwrap();
+    place.run().await;
+    assert_eq!(place.delivered(), "P000001 P000002 P000003 P000004");
+    let lost = EmbeddedBus::open(&place.road.dir.path().join("lost")).unwrap();
+    lost.declare(&Topology { partitions: 1, subscriptions: Vec::new() }).await.unwrap();
+    fs::write(place.inbox().join("b.csv"), csv(&ROWS[2..5])).unwrap();
+    place.read(lost).await;
+    // One of the two is back.
+    fs::write(place.inbox().join("c.csv"), csv(&ROWS[1..5])).unwrap();
+    place.run().await;
+    assert_eq!(place.delivered(), "P000005");
+    let gap = async || books(store, None, 0).await.unwrap().iter().map(|line| line.gap).sum::<i64>();
+    assert_eq!(gap().await, 5);
+    for expected in ["-P000001", ""] {
+        place.ask(Asked::default()).await.unwrap();
+        place.run().await;
+        assert_eq!((place.delivered().as_str(), gap().await), (expected, 4));
+    }
+    assert_eq!(order::list(store, None, 9).await.unwrap().iter().map(|order| order.sent).sum::<i64>(), 1);
+    assert!(store.read("SELECT 1 FROM load_gone", &[]).await.unwrap().is_empty());
+}
