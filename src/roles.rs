@@ -16,7 +16,7 @@ use std::{
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use adapter::hand_over::Hands;
+use adapter::{again::order, hand_over::Hands};
 use affairs::{service, settle::desk::tell};
 use base::{
     error::{Fault, Faults},
@@ -81,6 +81,10 @@ impl Running {
     pub async fn start(hub: &Arc<Hub>, role: Role) -> Result<Self, Vec<Fault>> {
         label::know(hub.slugs());
         record::begin(hub.adapters.iter().map(|spec| &spec.slug), &hub.agreements.subscriptions());
+        if role.covers(Role::Adapters) {
+            // Before the first look at orders: a process that stops when all is read would not wait for them.
+            order::after_restore(&hub.store, &hub.keys, &hub.adapters).await.map_err(|error| vec![error.fault()])?;
+        }
         let (orders, watch) = Orders::of(&hub.store).await.map_err(|error| vec![error.fault()])?;
         let mut running = Self {
             hub: Arc::clone(hub),

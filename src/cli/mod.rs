@@ -197,7 +197,7 @@ enum Command {
     // As short as it could be written before there was `man`.
     #[command(alias = "m")]
     Migrate(migrate::Args),
-    /// After the store came back from a copy, before the start: no cursor or file name is given out twice.
+    /// After the store came back from a copy, before the start: no cursor or file name is given out twice, and sources are read again.
     Restored,
     /// What flows, what waits and what is set aside, renewed every second.
     Top(top::Args),

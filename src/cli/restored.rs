@@ -12,6 +12,9 @@ pub(super) async fn run(global: &Global) -> anyhow::Result<ExitCode> {
     output::say!(
         "cursors of mailboxes and numbers of today's files go on beyond any that partners know; {moved} deliveries wait in mailboxes"
     );
+    output::say!(
+        "the hub reads every system again when it starts; `civilhub adapter reread <system> --status` tells how far it is"
+    );
     // Only now: who puts the right file in its place and starts the hub must not find the cursors left behind.
     if config.key_file().exists() {
         let hint =

@@ -36,6 +36,14 @@ pub async fn note(store: &Store) -> Result<i64, Error> {
     tx.commit().await.map(|()| moved)
 }
 
+/// When the store last came back from a copy, in milliseconds since 1970.
+///
+/// # Errors
+/// The store failed.
+pub async fn last(store: &Store) -> Result<Option<i64>, Error> {
+    Ok(store.read("SELECT at FROM restored ORDER BY at DESC LIMIT 1", &[]).await?.first().map(|row| row.int(0)))
+}
+
 /// The number of a file of a day (`yyyymmdd`), where those that the store knows would be followed by `next`.
 ///
 /// # Errors

@@ -1,5 +1,7 @@
 //! What is to be read again: one row for each object, with its position and its counts. Said twice it is there once.
 
+use std::sync::Arc;
+
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -18,6 +20,7 @@ use store::{
     Error, Row, Store, Tx,
     control::of_operator,
     ledger::{Kind, chain::note},
+    restored,
 };
 
 /// What is to be read again cannot be understood, or the source does not have it.
@@ -128,9 +131,24 @@ pub(super) fn objects(spec: &AdapterSpec, asked: &Asked) -> Result<Vec<String>, 
 /// What is asked for does not fit the system, or the store failed.
 pub async fn ask(store: &Store, keys: &Keys, spec: &AdapterSpec, asked: &Asked, who: &str) -> Result<Option<String>, Fault> {
     let objects = objects(spec, asked)?;
-    write(store, keys, spec.slug.as_str(), &objects, asked, who).await.map_err(|error| error.fault())
+    write(store, keys, spec.slug.as_str(), &objects, asked, who, None).await.map_err(|error| error.fault())
 }
 
+/// Has systems read again, each once for the last restore of the store: no position leads back to what waited for a router when the
+/// copy was made, or to files that were put away since.
+///
+/// # Errors
+/// The store failed.
+pub async fn after_restore(store: &Store, keys: &Keys, specs: &[Arc<AdapterSpec>]) -> Result<(), Error> {
+    let Some(at) = restored::last(store).await? else { return Ok(()) };
+    for spec in specs {
+        let objects: Vec<String> = spec.objects.iter().map(|object| object.name.clone()).collect();
+        write(store, keys, spec.slug.as_str(), &objects, &Asked::default(), "the hub", Some(at)).await?;
+    }
+    Ok(())
+}
+
+/// The reading for a `restore` is known by its id alone: one that was under way in the copy may have passed what is lost.
 async fn write(
     store: &Store,
     keys: &Keys,
@@ -138,14 +156,17 @@ async fn write(
     objects: &[String],
     asked: &Asked,
     who: &str,
+    restore: Option<i64>,
 ) -> Result<Option<String>, Error> {
     let (since, file) = (asked.since.clone().unwrap_or_default(), asked.file.clone().unwrap_or_default());
     let now = clock::millis();
-    let id = Occurrence::derive(&system.into(), &format!("again/{now}/{objects:?}/{since}/{file}")).as_str()[..12].to_owned();
+    let cause = restore.map_or_else(|| format!("again/{now}/{objects:?}/{since}/{file}"), |at| format!("restored/{at}/{system}"));
+    let id = Occurrence::derive(&system.into(), &cause).as_str()[..12].to_owned();
     let rows: Vec<Value> = objects.iter().enumerate().map(|(turn, object)| json!([object, turn])).collect();
     let sql = "INSERT INTO reread (id, system, object, turn, since, file, deliver, listing, state, position, seen, sent, mended, refused, reason, asked_at, at) \
                SELECT $2, $3, value ->> 0, CAST(value ->> 1 AS BIGINT), $4, $5, $6, $8, 'open', 'null', 0, 0, 0, 0, '', $7, $7 FROM {rows} \
-               WHERE NOT EXISTS (SELECT 1 FROM reread WHERE system = $3 AND object = value ->> 0 AND since = $4 AND file = $5 AND deliver = $6 AND listing = $8 AND state = 'open')";
+               WHERE NOT EXISTS (SELECT 1 FROM reread WHERE id = $2 OR ($9 = 0 AND system = $3 AND object = value ->> 0 AND since = $4 \
+               AND file = $5 AND deliver = $6 AND listing = $8 AND state = 'open')) ON CONFLICT DO NOTHING";
     let args = [
         Value::Array(rows).to_string().into(),
         id.as_str().into(),
@@ -155,6 +176,7 @@ async fn write(
         i64::from(asked.deliver).into(),
         now.into(),
         i64::from(asked.deletions).into(),
+        i64::from(restore.is_some()).into(),
     ];
     let mut tx = store.begin().await?;
     if tx.execute(sql, &args).await? == 0 {

@@ -11,6 +11,7 @@ use crate::store::{Db, on_both};
 
 on_both! {
     deletions_that_no_router_got_go_again
+    a_restore_orders_one_reading
 }
 
 /// Their keys were forgotten when the bus had them: who had left a benefit stayed in it.
@@ -39,4 +40,22 @@ async fn deletions_that_no_router_got_go_again(db: Db) {
     }
     assert_eq!(order::list(store, None, 9).await.unwrap().iter().map(|order| order.sent).sum::<i64>(), 1);
     assert!(store.read("SELECT 1 FROM load_gone", &[]).await.unwrap().is_empty());
+}
+
+/// Somebody had to think of it, and was told that it was under way where the copy had a reading that was half done.
+async fn a_restore_orders_one_reading(db: Db) {
+    let place = Place::new(db, FILES).await;
+    let store = &place.road.store;
+    let readings = async || {
+        order::after_restore(store, &place.road.keys, &[place.spec()]).await.unwrap();
+        order::list(store, None, 9).await.unwrap().len()
+    };
+    place.ask(Asked::default()).await.unwrap();
+    assert_eq!(readings().await, 1);
+    store::restored::note(store).await.unwrap();
+    assert_eq!(readings().await, 2);
+    order::stop(store, "toy").await.unwrap();
+    assert_eq!(readings().await, 2, "not at each start");
+    store.write("UPDATE restored SET at = at + 1", &[]).await.unwrap();
+    assert_eq!(readings().await, 3, "for another restore");
 }
