@@ -78,15 +78,22 @@ impl Work {
         gone::sweep(&self.reader.store, &order.system).await?;
         let mut after = String::new();
         loop {
-            let events = gone::kept(&self.reader.store, &self.reader.keys, &order.system, &after).await?;
-            let Some(last) = events.last() else { return Ok(true) };
-            last.occurrence.as_str().clone_into(&mut after);
+            let kept = gone::kept(&self.reader.store, &self.reader.keys, &order.system, &after).await?;
+            let Some((last, _)) = kept.last() else { return Ok(true) };
+            after.clone_from(last);
+            let all = number(kept.len());
+            let events: Vec<Event> = kept.into_iter().filter_map(|(_, event)| event).collect();
             let sent = number(events.len());
+            // Nothing would ever take a damaged one away, and no reading of the system would get beyond it.
+            if sent < all {
+                let (system, code) = (order.system.as_str(), store::sealed::SEALED);
+                tracing::warn!(system, code = %code, rows = all - sent, "deletions that are kept cannot be opened");
+            }
             if !self.hand_over.publish(events).await? {
                 return Ok(false);
             }
             let mut tx = self.reader.store.begin().await?;
-            order.advance(&mut tx, &order.position, false, [0, sent, 0, 0]).await?;
+            order.advance(&mut tx, &order.position, false, [0, sent, 0, all - sent]).await?;
             tx.commit().await?;
         }
     }

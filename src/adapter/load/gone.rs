@@ -4,7 +4,7 @@
 //! once more under the same occurrences, which is no news to a router that has had them.
 
 use base::{config::keys::Keys, envelope::Event};
-use store::{Arg, Error, Rows, Store, Tx, sealed};
+use store::{Arg, Error, Rows, Store, Tx};
 
 /// Deletions of one statement.
 const BATCH: i64 = 512;
@@ -41,12 +41,15 @@ pub(crate) async fn sweep(store: &Store, system: &str) -> Result<(), Error> {
     }
 }
 
-/// The next of those that are kept, in the order of their occurrences.
-pub(crate) async fn kept(store: &Store, secrets: &Keys, system: &str, after: &str) -> Result<Vec<Event>, Error> {
-    let sql = "SELECT sealed FROM load_gone WHERE system = $1 AND occurrence > $2 ORDER BY occurrence LIMIT $3";
-    let mut events = Vec::new();
-    for row in store.read(sql, &[system.into(), after.into(), BATCH.into()]).await? {
-        events.push(serde_json::from_slice(&sealed::open(secrets, row.str(0))?).map_err(|_| sealed::shut())?);
-    }
-    Ok(events)
+/// The next of those that are kept, each behind its occurrence and in their order. One that cannot be opened has no event, and stays.
+pub(crate) async fn kept(
+    store: &Store,
+    secrets: &Keys,
+    system: &str,
+    after: &str,
+) -> Result<Vec<(String, Option<Event>)>, Error> {
+    let sql = "SELECT occurrence, sealed FROM load_gone WHERE system = $1 AND occurrence > $2 ORDER BY occurrence LIMIT $3";
+    let rows = store.read(sql, &[system.into(), after.into(), BATCH.into()]).await?;
+    let open = |sealed: &str| secrets.open(sealed).and_then(|plain| serde_json::from_slice::<Event>(&plain).ok());
+    Ok(rows.iter().map(|row| (row.text(0), open(row.str(1)))).collect())
 }

@@ -33,13 +33,18 @@ async fn deletions_that_no_router_got_go_again(db: Db) {
     assert_eq!(place.delivered(), "P000005");
     let gap = async || books(store, None, 0).await.unwrap().iter().map(|line| line.gap).sum::<i64>();
     assert_eq!(gap().await, 5);
+    // One that cannot be opened held up every reading of its system.
+    let damaged =
+        "INSERT INTO load_gone (occurrence, system, keys, id, sequence, sealed) VALUES ('0', 'toy', '', '', 0, 'damaged')";
+    store.write(damaged, &[]).await.unwrap();
     for expected in ["-P000001", ""] {
         place.ask(Asked::default()).await.unwrap();
         place.run().await;
         assert_eq!((place.delivered().as_str(), gap().await), (expected, 4));
     }
-    assert_eq!(order::list(store, None, 9).await.unwrap().iter().map(|order| order.sent).sum::<i64>(), 1);
-    assert!(store.read("SELECT 1 FROM load_gone", &[]).await.unwrap().is_empty());
+    let counts: Vec<_> = order::list(store, None, 9).await.unwrap().iter().map(|order| (order.sent, order.refused)).collect();
+    assert_eq!(counts, [(0, 1), (1, 1)]);
+    assert_eq!(store.read("SELECT 1 FROM load_gone", &[]).await.unwrap().len(), 1, "the damaged one");
 }
 
 /// Somebody had to think of it, and was told that it was under way where the copy had a reading that was half done.
