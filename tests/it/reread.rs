@@ -29,7 +29,7 @@ use adapter::{
     source::{self, SourceContext},
     spec::AdapterSpec,
 };
-use bus::Bus;
+use bus::{Bus, Topology};
 use store::{
     control::Orders,
     dead::{self, Filter},
@@ -122,7 +122,14 @@ impl Place {
         self.road.settle().await;
     }
 
-    /// The same up to a bus.
+    /// The same, and no router gets any of it.
+    async fn lose(&self) {
+        let lost = bus::embedded::EmbeddedBus::open(&self.road.dir.path().join("lost")).unwrap();
+        lost.declare(&Topology { partitions: 1, subscriptions: Vec::new() }).await.unwrap();
+        self.read(lost).await;
+    }
+
+    /// Reads up to a bus.
     async fn read(&self, bus: Arc<dyn Bus>) {
         let (cancel, spec) = (CancellationToken::new(), self.spec());
         let (orders, watch) = Orders::of(&self.road.store).await.unwrap();

@@ -57,7 +57,7 @@ impl Work {
 
     /// Takes a batch and moves the position of its order. False if cancelled before.
     pub async fn take(&mut self, order: &Order, batch: &Batch, next: &Value) -> Result<bool, Error> {
-        if order.position.is_null() && !self.deletions(order).await? {
+        if order.position.is_null() && !order.deletions && !self.deletions(order).await? {
             return Ok(false);
         }
         record::rows_read(&self.reader.spec.slug, batch.rows.len() + batch.bad.len());
@@ -72,8 +72,8 @@ impl Work {
         self.settled(done).await.map(|()| true)
     }
 
-    /// Deletions of full loads that no router has counted go once more, before any row that they would undo. The books have them
-    /// already. False if cancelled before.
+    /// Deletions of full loads that no router has counted go once more, before any row that they would undo; but behind a list,
+    /// which shows whose keys are back. The books have them already. False if cancelled before.
     async fn deletions(&self, order: &Order) -> Result<bool, Error> {
         gone::sweep(&self.reader.store, &order.system).await?;
         let mut after = String::new();
@@ -207,7 +207,10 @@ impl Work {
         tx.execute(sql, &[json_ids(objects.iter().map(String::as_str)).into(), order.id.as_str().into()]).await?;
         order.advance(&mut tx, &order.position, false, [0, number(events.len()), 0, 0]).await?;
         tx.commit().await?;
-        Ok(number(rows.len()) == DOUBTS)
+        if number(rows.len()) == DOUBTS {
+            return Ok(true);
+        }
+        Ok(order.deletions && !self.deletions(order).await?)
     }
 }
 

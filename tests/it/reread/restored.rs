@@ -3,7 +3,6 @@
 use std::fs;
 
 use adapter::again::order::{self, Asked};
-use bus::{Bus, Topology, embedded::EmbeddedBus};
 use store::ledger::books::books;
 
 use super::{FILES, MENDED, Place, ROWS, csv};
@@ -23,10 +22,8 @@ async fn deletions_that_no_router_got_go_again(db: Db) {
     fs::write(place.inbox().join("a.csv"), csv(&ROWS[..4])).unwrap();
     place.run().await;
     assert_eq!(place.delivered(), "P000001 P000002 P000003 P000004");
-    let lost = EmbeddedBus::open(&place.road.dir.path().join("lost")).unwrap();
-    lost.declare(&Topology { partitions: 1, subscriptions: Vec::new() }).await.unwrap();
     fs::write(place.inbox().join("b.csv"), csv(&ROWS[2..5])).unwrap();
-    place.read(lost).await;
+    place.lose().await;
     // One of the two is back.
     fs::write(place.inbox().join("c.csv"), csv(&ROWS[1..5])).unwrap();
     place.run().await;

@@ -262,4 +262,10 @@ async fn what_comes_back_to_a_table(db: Db) {
     assert_eq!(list().await, "P000002");
     assert_eq!(list().await, "");
     assert!(!place.road.books().await.contains("gap"), "{}", place.road.books().await);
+    // A deletion that no router got was sent before the list could show that its row is back.
+    run(&pool, "DELETE FROM pay WHERE \"NO\" IN ('P000001', 'P000004')").await;
+    place.ask(Asked { deletions: true, ..Asked::default() }).await.unwrap();
+    place.lose().await;
+    run(&pool, "INSERT INTO pay VALUES ('P000001', '2017-07-03 09:00:01', '1.00', '')").await;
+    assert_eq!(list().await, "-P000004");
 }
