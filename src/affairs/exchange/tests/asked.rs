@@ -149,6 +149,13 @@ async fn a_reminder_reaches_who_has_acknowledged_and_is_sent_once() {
         pass(&desk.books, &desk.agreements, &street.providers(), at).await.unwrap();
         assert_eq!(street.packets(), packets, "{minutes}");
     }
+    // A reminder after the last day cancelled what the bank had taken, and the report said INVALID.
+    desk.books.store.write("UPDATE authorisation SET valid_to = '2017-06-30'", &[]).await.unwrap();
+    let at = now + 3_600_000;
+    let mut tx = desk.books.store.begin().await.unwrap();
+    assert_eq!(owed::remind(&mut tx, "HD1", at).await.unwrap(), 0);
+    tx.commit().await.unwrap();
+    assert_eq!(pass(&desk.books, &desk.agreements, &street.providers(), at).await.unwrap().cancelled, 0);
 }
 
 #[tokio::test]

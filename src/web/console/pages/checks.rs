@@ -215,7 +215,8 @@ async fn reminded(console: &Console, act: &Act, request: &str) -> Result<(), Fau
     let _turn = console.writing.lock().await;
     let mut tx = console.hub.store.begin().await.map_err(failed)?;
     if owed::remind(&mut tx, request, clock::millis()).await.map_err(failed)? == 0 {
-        return Err(Fault::new(store::TAKEN, "no answer is awaited any more").hint("open the page again"));
+        let why = "no answer is awaited any more, or the authorisation has ended";
+        return Err(Fault::new(store::TAKEN, why).hint("open the page again"));
     }
     chain::note(&console.hub.keys.ledger, &mut tx, super::super::desk::CHAIN, &[entry]).await.map_err(failed)?;
     tx.commit().await.map_err(failed)
