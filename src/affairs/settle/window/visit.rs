@@ -252,12 +252,12 @@ impl Window {
     }
 }
 
-/// The day of admission decides, and all other calls name it `admit_date`. Blanks, zeros and the first day of their calendar
+/// The day of admission decides, and all other calls name it `admit_date`. Blanks, zeros, `null` and the ends of their calendar
 /// are how systems say "not yet admitted".
 fn day_field(given: &Map<String, Value>) -> &'static str {
-    let is_first = |text: &str| ["0001", "1753", "1899", "1900", "1970"].iter().any(|year| text.starts_with(year));
-    let is_blank = |text: &str| is_first(text) || !text.contains(|c: char| c.is_alphanumeric() && c != '0');
-    let admitted = given.get("admit_date").is_some_and(|day| !day.as_str().is_some_and(is_blank));
+    let is_end = |text: &str| ["0001", "1753", "1899", "1900", "1970", "9999"].iter().any(|year| text.starts_with(year));
+    let is_day = |text: &str| !is_end(text) && text.contains(|c: char| c.is_numeric() && c != '0');
+    let admitted = given.get("admit_date").is_some_and(|day| day.as_str().map_or_else(|| is_day(&day.to_string()), is_day));
     if admitted && given.get("date").is_none_or(Value::is_null) { "admit_date" } else { "date" }
 }
 
