@@ -41,9 +41,10 @@ pub const NO_AGREEMENT: Code = Code::new(6651);
 /// The partner has asked as often as its agreement allows on a day.
 pub const TOO_MANY: Code = Code::new(6652);
 
-/// Records of an answer: unless asked for, and at most.
+/// Records of an answer, unless another number is asked for.
 const USUAL: usize = 100;
-const MOST: usize = 500;
+/// Most records of an answer.
+pub const MOST: usize = 500;
 /// Longest text of a question.
 const LONGEST: usize = 200;
 

@@ -159,6 +159,22 @@ async fn pages_do_not_tell_of_records_beyond_the_agreement() {
     side.running.stop().await;
 }
 
+/// The repeat was refused, though no record of its answer had changed.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_page_is_repeated_when_a_record_has_come_before_it() {
+    let side = with_payments(ASKING).await;
+    let page = async |key: &str| ask(&side, key, json!({ "limit": 1 })).await;
+    let first: usize = page("a").await["records"][0]["data"]["record"]["payment_no"].as_str().unwrap()[8..].parse().unwrap();
+    let mut answers = Vec::new();
+    for event in [payment(first, 2, None), payment(first, 3, Some("1.00"))] {
+        say(&side.running.hub, std::iter::once(event)).await;
+        side.running.wait_until_drained().await;
+        answers.push(page("b").await);
+    }
+    assert!(answers[0]["records"].is_array() && answers[0] == answers[1], "{answers:?}");
+    side.running.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_question_of_another_day_counts_again() {
     let side = with_payments(&ASKING.replace("day = 6", "day = 1")).await;

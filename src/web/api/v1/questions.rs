@@ -15,7 +15,7 @@ use super::{
     problem::{ASKED_OFTEN, CONFLICT, NOT_ALLOWED, NOT_ASKABLE, Problem, QUESTION, UNAVAILABLE},
 };
 use base::{clock, error::Fault};
-use hub::question::{Answer, NO_AGREEMENT, Question, Refusal, TOO_MANY, UNUSABLE};
+use hub::question::{Answer, MOST, NO_AGREEMENT, Question, Refusal, TOO_MANY, UNUSABLE};
 
 /// `POST /v1/queries/{dataset}`
 pub async fn ask(
@@ -38,6 +38,8 @@ pub async fn ask(
 /// Whether the caller would still be shown each record of an earlier answer. That there are more by now does not matter.
 pub(super) async fn may_repeat(api: &Api, caller: &Caller, bytes: &[u8], kept: &[u8]) -> Result<(), Problem> {
     let (asked, kept): (Question, Value) = (body(bytes)?, body(kept)?);
+    // New records may have pushed those of a full page to the next one.
+    let asked = Question { limit: Some(MOST), ..asked };
     let persons = api.persons.as_ref().ok_or_else(|| Problem::from(UNAVAILABLE))?;
     let (dataset, id) = (kept["dataset"].as_str().unwrap_or_default(), kept["question"].as_str().unwrap_or_default());
     let answer = Box::pin(api.hub.would_answer(persons, caller.slug(), dataset, id, &asked)).await.map_err(refused)?;
