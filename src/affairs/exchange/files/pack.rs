@@ -81,8 +81,9 @@ pub fn fields(form: Form, layout: Layout, details: &[&[u8]]) -> Result<Vec<Vec<S
 
 /// Lines with their places, without ends and without blank ones.
 fn lines(bytes: &[u8]) -> Vec<(usize, &[u8])> {
-    // DOS ends a file with Ctrl-Z, and hosts fill its last block with zeros.
-    let end = bytes.iter().rposition(|byte| !b"\x1A\0\r\n".contains(byte)).map_or(0, |at| at + 1);
+    // DOS ends a file with Ctrl-Z, and hosts fill its last block with zeros or blanks. Blanks before these may be the trailer's.
+    let said = bytes.iter().rposition(|byte| !b"\x1A\0\r\n ".contains(byte)).map_or(0, |at| at + 1);
+    let end = bytes[said..].iter().position(|byte| b"\x1A\0".contains(byte)).map_or(bytes.len(), |at| said + at);
     let mut at = 0;
     let mut lines = Vec::new();
     for line in bytes[..end].split_inclusive(|byte| *byte == b'\n') {

@@ -57,9 +57,15 @@ fn half_a_file_is_never_taken() {
 fn what_systems_put_around_a_file_is_no_part_of_it() {
     for form in [Form::Csv, Form::Fixed] {
         let file = file(form);
-        for (before, behind) in
-            [("", "\r\n\x1A"), ("", "\x1A"), ("", "\r\n\x1A\r\n"), ("", "\r\n\0\0"), ("", "\r\n  \r\n"), ("\r\n", "")]
-        {
+        for (before, behind) in [
+            ("", "\r\n\x1A"),
+            ("", "\x1A"),
+            ("", "\r\n\x1A\r\n"),
+            ("", "\r\n\0\0"),
+            ("", "\r\n  \r\n"),
+            ("", "\r\n\x1A  \r\n"),
+            ("\r\n", ""),
+        ] {
             let other = [before.as_bytes(), &file[..file.len() - 2], behind.as_bytes()].concat();
             assert_eq!(open(form, &other).unwrap(), open(form, &file).unwrap(), "{before:?} {behind:?}");
         }
