@@ -455,6 +455,11 @@ fn an_agreement_says_what_must_have_been_signed_for() {
     for wrong in ["[]", "['CAR']", "[1]", "'DEPOSIT'"] {
         assert_eq!(of(VEHICLES, wrong), None, "{wrong}");
     }
+    // Who forgot the brackets was told to write `true`, with which any scope will do.
+    let text = VEHICLES.replace("[agreement.fields]", "authorisation = 'DEPOSIT'\n[agreement.fields]");
+    let (_guard, dir) = folder(&[("police.toml", &text)]);
+    let faults = Agreements::load(&dir, &keys()).err().unwrap();
+    assert!(faults[0].expected.as_deref().is_some_and(|expected| expected.contains("DEPOSIT")), "{faults:?}");
 }
 
 #[test]

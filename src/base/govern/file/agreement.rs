@@ -149,10 +149,12 @@ fn withdraw(section: &Section<'_>, when: When) -> bool {
 
 /// What must have been signed for, where `authorisation` is a list.
 fn scope(section: &Section<'_>, when: When) -> Option<Vec<String>> {
-    let list = section.get("authorisation")?.get_ref().as_array()?;
-    if list.iter().next().is_none() {
-        section.wrong(INVALID, "authorisation", "the list names nothing to sign for", "kinds like [\"DEPOSIT\"], or true");
-    } else if when != When::Requested {
+    let value = section.get("authorisation").filter(|value| value.get_ref().as_bool().is_none())?;
+    if value.get_ref().as_array().is_none_or(|list| list.iter().next().is_none()) {
+        section.wrong(INVALID, "authorisation", "no list names what to sign for", "kinds like [\"DEPOSIT\"], true or false");
+        return Some(Vec::new());
+    }
+    if when != When::Requested {
         let expected = "`authorisation` with `when = \"requested\"` only";
         section.wrong(INVALID, "authorisation", "records that go out by themselves wait for no signature", expected);
     }
