@@ -30,7 +30,7 @@ use base::{
     envelope::unlike_numbers,
     error::Fault,
 };
-use people::identity::IdentityKeys;
+use people::identity::{IdentityKeys, number::is_dummy};
 use store::{Row, Store};
 
 /// Longest that an answer is given again without a look at the records.
@@ -161,7 +161,9 @@ impl Register {
 
     /// What holds for each number, in standard form, on its day: two questions to the store, however many there are.
     pub(super) async fn all(&self, asked: &[(String, Date)]) -> Result<Vec<Arc<Snapshot>>, store::Error> {
-        let keys: Vec<(String, Date)> = asked.iter().map(|(number, day)| (self.identity.number_hash(number), *day)).collect();
+        // Nobody has the empty hash.
+        let hash_of = |number: &str| if is_dummy(number) { String::new() } else { self.identity.number_hash(number) };
+        let keys: Vec<(String, Date)> = asked.iter().map(|(number, day)| (hash_of(number), *day)).collect();
         let mut found: Vec<Option<Arc<Snapshot>>> = keys.iter().map(|key| self.cache.get(key)).collect();
         let missing: Vec<Value> =
             keys.iter().zip(&found).filter(|(_, known)| known.is_none()).map(|((hash, _), _)| json!([hash])).collect();

@@ -67,6 +67,9 @@ impl StoreIndex {
     /// # Errors
     /// The store failed.
     pub async fn by_number(&self, number: &str) -> Result<Option<PersonKey>, Error> {
+        if number::is_dummy(number) {
+            return Ok(None);
+        }
         let (text, _) = number::classify(number, None, None);
         let sql = "SELECT person_key FROM person_identifier WHERE number_hash = $1 AND active = 1";
         let rows = self.store.read(sql, &[self.lore.keys.number_hash(&text).into()]).await?;
@@ -130,5 +133,45 @@ impl StoreIndex {
             }
         }
         Ok(names)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::identity::{IdentityKeys, PersonIndex, PersonQuery, lore::NUMBER};
+    use store::Store;
+
+    /// After an upgrade it went on finding its holder, whose real number waited for a human as a second one.
+    #[tokio::test]
+    async fn a_stored_number_of_the_unknown_day_is_nobodys() {
+        let (dummy, real) = ("220171190001010027", "220171201001010108");
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
+        store.migrate().await.unwrap();
+        let keys = IdentityKeys::new([1; 32], [2; 32]);
+        let says = |number: &str| PersonQuery {
+            system: "a".into(),
+            reference: "1".to_owned(),
+            name: Some("王芳".to_owned()),
+            number: Some(number.to_owned()),
+            birth_date: None,
+            sex: None,
+            address: None,
+            phone: None,
+            event: "e".into(),
+        };
+        let before = StoreIndex::new(store.clone(), keys.clone()).unwrap();
+        let key = before.resolve(&[says(dummy)]).await.unwrap().remove(0).key;
+        let sql = "INSERT INTO person_identifier (number_hash, person_key, number, class, active, event_id, since) \
+                   VALUES ($1, $2, $3, 'strong', 1, 'e', 0)";
+        let held = [keys.number_hash(dummy).into(), key.as_str().into(), keys.seal(NUMBER, dummy).unwrap().into()];
+        store.write(sql, &held).await.unwrap();
+
+        let index = StoreIndex::new(store, keys).unwrap();
+        assert_eq!(index.by_number(dummy).await.unwrap(), None);
+        index.resolve(&[says(real)]).await.unwrap();
+        assert_eq!(index.person(&key).await.unwrap().unwrap().numbers.len(), 1);
+        assert_eq!(index.by_number(real).await.unwrap(), Some(key));
     }
 }

@@ -18,7 +18,7 @@ use super::{
         engine::NEAR_ENOUGH,
     },
     lore::{Lore, Statement},
-    number::Class,
+    number::{Class, is_dummy},
     remark,
     seat::{Heard, Seat},
     standard::Standard,
@@ -219,7 +219,11 @@ fn seats_of(rows: &[Row], lore: &Lore) -> Result<Vec<Arc<Seat>>, Error> {
                 let hash = row.text(1);
                 // Nearly always a record gives it, and it need not be opened.
                 if !seat.gives_strong(&hash) {
-                    seat.kept.push(lore.held(&hash, row.str(2), row.str(3) == Class::Old.as_str())?);
+                    let held = lore.held(&hash, row.str(2), row.str(3) == Class::Old.as_str())?;
+                    if held.said.number.as_deref().is_some_and(is_dummy) {
+                        continue;
+                    }
+                    seat.kept.push(held);
                 }
                 seat.numbers.push(hash);
             }

@@ -51,6 +51,11 @@ pub fn classify(text: &str, stated_birth: Option<&str>, name: Option<&str>) -> (
     }
 }
 
+/// Whether it is made of 1900-01-01. Earlier versions took such a number for somebody's, and their stores still say so.
+pub fn is_dummy(text: &str) -> bool {
+    Number::read(text).is_some_and(|number| number.is_dummy())
+}
+
 fn plain(c: char) -> char {
     match c {
         '\u{ff10}'..='\u{ff19}' => char::from_u32(u32::from(c) - 0xfee0).unwrap_or(c),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{StoreIndex, golden, golden::Golden, lore, standard::Said};
+use super::{StoreIndex, golden, golden::Golden, lore, number::is_dummy, standard::Said};
 use base::{domain::text::mask, envelope::PersonKey};
 use store::{Arg, Error};
 
@@ -94,6 +94,7 @@ impl StoreIndex {
         for row in self.store.read(sql, &[key.as_str().into()]).await? {
             numbers.push((self.lore.keys.open(lore::NUMBER, &row.text(0))?, row.text(1), row.int(2)));
         }
+        numbers.retain(|(number, ..)| !is_dummy(number));
         Ok(numbers)
     }
 

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use base::config::keys::Keys;
 use people::identity::{
+    IdentityKeys,
     hand::NO_CORRECTION,
     review::{Answer, Item},
 };
@@ -11,13 +13,15 @@ use rand::{
     rngs::StdRng,
     seq::{IndexedRandom, SliceRandom},
 };
+use time::macros::date;
 
-use super::{HOMES, NUMBERS, PHONES, Town, chance::with_seeds, claims, grant, payment, person};
+use super::{HOMES, NUMBERS, PHONES, Town, chance::with_seeds, claims, grant, payment, person, window};
 use crate::store::{Db, on_both};
 
 on_both! {
     a_claim_leaves_the_namesake_whose_number_was_entered
     a_wrong_number_is_free_for_its_owner
+    a_stored_number_of_the_unknown_day_has_no_claim
     a_number_is_corrected_back_after_other_news
     a_record_without_a_number_goes_with_whom_it_fits
     one_answer_takes_a_second_number_for_all_records
@@ -61,6 +65,17 @@ async fn a_wrong_number_is_free_for_its_owner(db: Db) {
     town.say(vec![person("a", "m:1", [NUMBERS[0], HOMES[0], ""])]).await;
     assert_ne!(town.owner("a/m:1").await, town.owner("b/m:1").await);
     assert_eq!(town.desk.index.by_number(NUMBERS[0]).await.unwrap(), Some(town.owner("a/m:1").await));
+}
+
+/// An earlier version kept it as its first giver's, and whoever came to a hospital under it had her claim.
+async fn a_stored_number_of_the_unknown_day_has_no_claim(db: Db) {
+    let (town, dummy) = (Town::new(db).await, "220171190001010027");
+    town.say(vec![person("b", "m:1", [NUMBERS[1], HOMES[1], ""])]).await;
+    grant(&town, true).await;
+    assert_eq!(claims(&town).await, [false, true]);
+    let hash = IdentityKeys::of(&Keys::dry_run()).number_hash(dummy);
+    town.desk.store.write("UPDATE person_identifier SET number_hash = $1", &[hash.into()]).await.unwrap();
+    assert!(!window(&town).eligibility(dummy, date!(2017 - 07 - 03)).await.unwrap().eligible);
 }
 
 async fn a_number_is_corrected_back_after_other_news(db: Db) {
