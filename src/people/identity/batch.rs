@@ -4,6 +4,7 @@
 //! batch is made once. Who is meant is decided by the linking engine, as for a whole file; what is added here is the
 //! system's own reference, which is believed before anything else.
 
+mod givers;
 mod moves;
 mod news;
 mod numbers;
@@ -40,6 +41,7 @@ pub(super) struct Batch<'a> {
     pub(super) recast: Vec<(PersonNo, String, bool)>,
     /// Numbers that went from one person to another, likewise.
     pub(super) handed: Vec<(String, [PersonNo; 2])>,
+    pub(super) givers: givers::Givers,
     /// Persons of the store that something is written to.
     pub(super) touched: BTreeSet<PersonNo>,
     /// The youngest person of the index.
@@ -65,6 +67,7 @@ impl<'a> Batch<'a> {
             pins: BTreeSet::new(),
             recast: Vec::new(),
             handed: Vec::new(),
+            givers: givers::Givers::default(),
             touched: BTreeSet::new(),
             last,
             now: base::clock::millis(),
@@ -232,6 +235,7 @@ impl<'a> Batch<'a> {
         let known = Known { person, statement: Some(Arc::clone(statement)), remarks: remarks.clone() };
         self.by_reference.insert(asked.id.to_owned(), known);
         let doubted = remarks.contains(OTHER_NAME);
+        self.count_giver(statement, doubted);
         let heard = Heard {
             statement: Arc::clone(statement),
             system: asked.system.as_str().into(),

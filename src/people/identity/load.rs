@@ -44,6 +44,7 @@ const SEATS: &str = "WITH known AS (SELECT p.seq, p.person_key FROM {rows} JOIN 
         JOIN statement t ON t.said_id = s.said_id GROUP BY 2, 3, 4, 5 \
      UNION ALL SELECT 'i', i.number_hash, i.number, i.class, known.seq, 0, 0, 0 FROM known \
         JOIN person_identifier i ON i.person_key = known.person_key AND i.active = 1";
+const GIVERS: &str = "SELECT g.number_hash, g.surname FROM {rows} CROSS JOIN number_giver g WHERE g.number_hash = value ->> 0";
 
 /// Brings everybody into a batch who may be meant by its queries.
 pub(super) async fn load<'a>(
@@ -82,7 +83,19 @@ pub(super) async fn load<'a>(
         }
     }
     batch.count_names(asked.iter().map(|(_, statement)| &**statement), &hot.names);
+    givers(tx, &mut batch, &statements).await?;
     Ok(batch)
+}
+
+/// Who else has given the numbers that are not their givers' own.
+async fn givers(tx: &mut Tx, batch: &mut Batch<'_>, statements: &[Arc<Statement>]) -> Result<(), Error> {
+    let numbers = batch.unowned(statements.iter().map(|statement| &**statement));
+    if !numbers.is_empty() {
+        for row in tx.read(GIVERS, &[Arg::rows(numbers)]).await? {
+            batch.know_giver(row.str(0), row.str(1));
+        }
+    }
+    Ok(())
 }
 
 /// What the queries say, each once; of a record that is on file, all that it says from now on.

@@ -55,6 +55,7 @@ const COUNT_NAMES: &str = "INSERT INTO name_count (hash, records, turn) \
      SELECT CAST(value ->> 0 AS BIGINT), CAST(value ->> 1 AS BIGINT), (SELECT turn FROM identity_turn WHERE name = 'index') \
      FROM {rows} WHERE 1 = 1 \
      ON CONFLICT (hash) DO UPDATE SET records = name_count.records + excluded.records, turn = excluded.turn";
+const ADD_GIVERS: &str = "INSERT INTO number_giver (number_hash, surname) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE 1 = 1 ON CONFLICT DO NOTHING";
 /// What moves when a person turns out to be an older one. `value` has `old` and `new` key. First it is noted what that is: a merge
 /// may be taken back.
 const RETIRE: [&str; 10] = [
@@ -122,6 +123,7 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, lore: &Lore) -> Re
     over(tx, ADD_LINKS, links(batch, false), &now).await?;
     over(tx, ADD_SAID, said(batch), &now).await?;
     over(tx, COUNT_NAMES, names(batch), &[]).await?;
+    over(tx, ADD_GIVERS, batch.givers.new.iter().collect(), &[]).await?;
     // First the merges: who lost a record may have been joined to somebody else before or after.
     if !batch.merges.is_empty() {
         let at = moment(tx).await?;

@@ -6,7 +6,7 @@ use people::{
 };
 
 use super::{
-    Database,
+    Database, count,
     linking::{HOME, NUMBERS, invariants, said, with_two_strong_numbers},
     one, rules,
 };
@@ -139,4 +139,24 @@ pub(super) async fn a_child_without_a_birthday_takes_no_parents_number(database:
         .unwrap();
     settle(&desk, father("2"), Answer::Reject).await;
     the_number_is_his(&desk).await;
+}
+
+/// Of two hundred strangers under one number sixty became others of a like name.
+#[tokio::test]
+async fn a_number_that_five_surnames_give_joins_no_strangers() {
+    let names = ["赵国强", "李军", "张伟", "刘芳", "陈静", "杨明", "王丽", "王莉"];
+    for (born, size) in [("", 1), ("1970-01-01", 1), ("1970-01-01", 8)] {
+        let database = Database::sqlite();
+        let routers = [database.index().await, database.index().await];
+        let records = names.map(|name| said("a", name, [name, NUMBERS[0], born, "", "", ""]));
+        for (batch, router) in records.chunks(size).zip(routers.iter().cycle()) {
+            router.resolve(batch).await.unwrap();
+        }
+        let store = database.open().await;
+        assert_eq!(count(&store, "person WHERE state = 'active'").await, 8, "{born} by {size}");
+        assert_eq!(count(&store, "number_giver").await, 5);
+        let at_home = ["1", "2"].map(|reference| said("b", reference, ["周桂兰", NUMBERS[0], born, "", HOME, ""]));
+        let found = routers[0].resolve(&at_home).await.unwrap();
+        assert_eq!(found[0].key, found[1].key, "what else they say still counts");
+    }
 }

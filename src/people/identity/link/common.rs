@@ -3,13 +3,15 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{
+    profile::Holds,
     record::Record,
     rules::Rules,
+    score::Judge,
     value::{Day, Kind, Name, Number, Value, number::HIDDEN},
 };
 
 /// No family has so many surnames.
-const MANY: usize = 5;
+pub const MANY: usize = 5;
 
 /// Who gives one number.
 #[derive(Default)]
@@ -48,6 +50,25 @@ pub(super) fn forget_common_numbers(rules: &Rules, records: &mut [Record]) {
     }
 }
 
+impl Judge {
+    /// Whether a value is a [common](Self::common) number that both give and neither holds, or the birthday in it.
+    pub(super) fn is_common(&self, value: &Value, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(place) = self.number else { return false };
+        let is_it = |given: &Value| match given {
+            Value::Number(number) if !number.class.is_evidence() && self.common.contains(&number.term()) => {
+                given == value || number.birth.is_some_and(|born| *value == Value::Date(Day::of(born)))
+            }
+            _ => false,
+        };
+        one.each(place).any(|left| is_it(left) && other.each(place).any(|right| left == right))
+    }
+}
+
+/// The first character of a name that is whole.
+pub fn surname(rules: &Rules, record: &Record) -> Option<char> {
+    whole_name(record, rules.of_kind(Kind::Name)?)?.chars.first().copied()
+}
+
 /// Letters and masks would count one surname several times.
 fn whole_name(record: &Record, place: usize) -> Option<&Name> {
     match &record.values[place] {
@@ -57,7 +78,7 @@ fn whole_name(record: &Record, place: usize) -> Option<&Name> {
 }
 
 /// One that is masked, or made of county and birthday, is rightly the same for many.
-fn whole_number(record: &Record, place: usize) -> Option<&Number> {
+pub fn whole_number(record: &Record, place: usize) -> Option<&Number> {
     match &record.values[place] {
         Some(Value::Number(number)) if !number.may_be_made_up() && !number.chars().contains(&HIDDEN) => Some(number),
         _ => None,

@@ -16,7 +16,7 @@ pub mod batch;
 pub mod blocks;
 mod choose;
 mod columns;
-mod common;
+pub(super) mod common;
 pub mod compare;
 pub mod dispute;
 mod doubt;

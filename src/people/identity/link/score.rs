@@ -1,5 +1,7 @@
 //! The weight of evidence that two are one.
 
+use rustc_hash::FxHashSet;
+
 use super::{
     compare::{self, Level, SWAPPED, compare, levels},
     guard::{DROPPED, HOMOPHONE, LETTERS, LOOK_ALIKE, NEAR, ONE_CHARACTER, VAGUE, YEAR},
@@ -71,11 +73,13 @@ pub struct Judge {
     pub terms: Terms,
     /// The field of identity numbers.
     pub number: Option<usize>,
+    /// Terms of numbers that many surnames give, where records come one by one.
+    pub common: FxHashSet<u64>,
 }
 
 impl Judge {
     pub fn new(rules: Rules, weights: Weights) -> Self {
-        Self { number: rules.of_kind(Kind::Number), terms: Terms::new(&rules), rules, weights }
+        Self { number: rules.of_kind(Kind::Number), terms: Terms::new(&rules), common: FxHashSet::default(), rules, weights }
     }
 
     /// The evidence for one person. `with_number` says whether the identity number is evidence at all.
@@ -125,6 +129,9 @@ impl Judge {
         let is_hiding = |name: &Value| is_part(name) && !one.each(place).all(is_part) && !other.each(place).all(is_part);
         for left in telling(place, one).filter(|left| !is_hiding(left)) {
             for right in telling(place, other).filter(|right| !is_hiding(right)) {
+                if !self.common.is_empty() && left == right && self.is_common(left, one, other) {
+                    continue;
+                }
                 let Some(mut level) = self.compare(field.kind, left, right) else { continue };
                 if let Some(partner) = field.swap_with.filter(|_| level > compare::SWAPPED && field.kind == Kind::Text)
                     && is_swapped(place, partner, one, other)

@@ -1,0 +1,66 @@
+//! Numbers that many surnames give. A whole file counts them beforehand; a hub counts as they come, and the store keeps the count.
+
+use std::collections::BTreeSet;
+
+use rustc_hash::FxHashMap;
+
+use super::Batch;
+use crate::identity::{
+    link::common::{MANY, surname, whole_number},
+    lore::Statement,
+};
+use base::hexed::hexed;
+
+/// Who gives a number that is not their own, as keyed hashes.
+#[derive(Default)]
+pub(in crate::identity) struct Givers {
+    /// By number: its term in the engine, and the surnames.
+    known: FxHashMap<String, (u64, BTreeSet<String>)>,
+    /// Numbers and surnames that the store does not have yet.
+    pub(in crate::identity) new: BTreeSet<(String, String)>,
+}
+
+impl Batch<'_> {
+    /// The hashes of the numbers whose givers matter here: those that the seats or these statements give, and that are not theirs.
+    pub(in crate::identity) fn unowned<'s>(&mut self, statements: impl Iterator<Item = &'s Statement>) -> Vec<String> {
+        let is_anothers = |statement: &Statement| {
+            let named = self.holder(statement).zip(statement.name);
+            named.is_some_and(|(holder, (name, _))| !self.person(holder).is_called(name))
+        };
+        let mut given: Vec<_> = statements.filter_map(|statement| self.given(statement, is_anothers(statement))).collect();
+        let heard = self.seats.iter().flat_map(|seat| &seat.heard);
+        given.extend(heard.filter_map(|heard| self.given(&heard.statement, heard.doubted)));
+        self.givers.known = given.into_iter().map(|(hash, term)| (hash, (term, BTreeSet::new()))).collect();
+        self.givers.known.keys().cloned().collect()
+    }
+
+    /// One surname more for such a number. Answers whether it counts.
+    pub(in crate::identity) fn know_giver(&mut self, hash: &str, name: &str) -> bool {
+        let Some((term, names)) = self.givers.known.get_mut(hash) else { return false };
+        let counts = names.len() < MANY && names.insert(name.to_owned());
+        if names.len() == MANY {
+            self.engine.judge.common.insert(*term);
+        }
+        counts
+    }
+
+    /// Counts a record that is filed.
+    pub(super) fn count_giver(&mut self, statement: &Statement, is_doubted: bool) {
+        let Some((hash, term)) = self.given(statement, is_doubted) else { return };
+        let Some(first) = surname(&self.lore.rules, &statement.record) else { return };
+        let name = hexed(&self.lore.keys.hash(b"surname", &[&hash, &first.to_string()])[..8]);
+        self.givers.known.entry(hash.clone()).or_insert_with(|| (term, BTreeSet::new()));
+        if self.know_giver(&hash, &name) {
+            self.givers.new.insert((hash, name));
+        }
+    }
+
+    /// Hash and term of a number that is doubted or proves nothing. A newborn's is known to be its mother's.
+    fn given(&self, statement: &Statement, is_doubted: bool) -> Option<(String, u64)> {
+        if statement.number.is_some() && !is_doubted {
+            return None;
+        }
+        let number = whole_number(&statement.record, self.engine.judge.number?).filter(|number| !number.is_lent())?;
+        Some((self.lore.keys.number_hash(number.text()), number.term()))
+    }
+}
