@@ -133,7 +133,7 @@ impl Global {
         store.migrate().await.map_err(|error| error.fault())?;
         let index = person_index(&config, &store, &keys)?;
         index.check_keys().await.map_err(|error| error.fault())?;
-        Ok(Desk { store, index, key: keys.ledger })
+        Ok(Desk { store, index, keys })
     }
 }
 

@@ -1,8 +1,7 @@
 //! Decisions of humans. What changes and the proof of it are one transaction.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
-use ed25519_dalek::SigningKey;
 use serde_json::{Value, json};
 
 use super::SYSTEM;
@@ -13,13 +12,14 @@ use crate::identity::{
 };
 use base::{
     clock,
+    config::keys::Keys,
     envelope::{ContentHash, EventId, PersonKey},
     error::{Code, Fault},
     telemetry::log::blank_numbers,
 };
 use store::{
-    Store, Tx,
-    ledger::{Entry, Kind, chain::Chain},
+    Store, Tx, latest,
+    ledger::{Entry, Kind, chain::Chain, line},
 };
 
 /// A decision without a reason.
@@ -29,8 +29,8 @@ pub const NO_REASON: Code = Code::new(5010);
 pub struct Desk {
     pub store: Store,
     pub index: StoreIndex,
-    /// Signs the ledger.
-    pub key: Arc<SigningKey>,
+    /// They sign the ledger and open the latest versions of records.
+    pub keys: Keys,
 }
 
 impl Desk {
@@ -98,15 +98,39 @@ impl Desk {
     /// # Errors
     /// See [`StoreIndex::answer`]; or there is no reason.
     pub async fn answer(&self, id: &str, answer: Answer, reason: &str) -> Result<Item, Fault> {
+        let stale = match answer {
+            Answer::Accept | Answer::Correct => Box::pin(self.changed_back(id)).await.map_err(|error| error.fault())?,
+            Answer::Reject | Answer::Later => Vec::new(),
+        };
         let (mut chain, mut tx) = self.begin(reason).await?;
-        let item = self.index.answer(&mut tx, id, answer, reason).await?;
-        let persons = [&item.person_key, &item.other_key];
-        let body = json!({"decision": answer.as_str(), "review": item.id, "about": item.reason, "persons": persons, "change": item.change,
-            "tenths": (item.bits * 10.0).round(), "model": item.model, "reason": blank_numbers(reason)});
-        let bodies = item.parted.iter().map(|parted| split(parted, reason)).chain([body]);
-        let entries: Vec<Entry> = bodies.map(|body| entry(item.event_id.clone(), body)).collect();
+        let item = self.index.answer(&mut tx, id, answer, reason, &stale).await?;
+        let parted = item.parted.iter().map(|parted| entry(item.event_id.clone(), split(parted, reason)));
+        let settled = [&item].into_iter().chain(&item.alike).map(|one| answered(one, answer, reason));
+        let entries: Vec<Entry> = parted.chain(settled).collect();
         self.end(&mut chain, tx, &entries).await?;
         Ok(item)
+    }
+
+    /// Of the questions that an answer may settle, those whose records have their earlier numbers again. The very record is asked:
+    /// another one with that reference, such as an old payment, may have given the earlier number all along.
+    async fn changed_back(&self, id: &str) -> Result<Vec<String>, store::Error> {
+        let waiting = self.index.waiting(id).await?;
+        if waiting.is_empty() {
+            return Ok(Vec::new());
+        }
+        let events: BTreeSet<String> = waiting.iter().map(|one| one.event_id.clone()).collect();
+        let mut raised = line::stored(&self.store, &events, line::counts).await?;
+        raised.retain(|row| row.is(Kind::Received));
+        let objects: Vec<String> = raised.iter().map(line::Line::object).collect();
+        let mut stale = Vec::new();
+        for version in latest::of(&self.store, &self.keys, &objects).await? {
+            let object = version.object_id();
+            for row in raised.iter().filter(|row| row.object() == object) {
+                let back = waiting.iter().filter(|one| one.event_id == row.event_id && one.is_changed_back(&version.data.record));
+                stale.extend(back.map(|one| one.id.clone()));
+            }
+        }
+        Ok(stale)
     }
 
     async fn begin(&self, reason: &str) -> Result<(Chain, Tx), Fault> {
@@ -115,7 +139,7 @@ impl Desk {
         }
         let failed = |error: store::Error| error.fault();
         self.index.check_keys().await.map_err(failed)?;
-        let chain = Chain::open(&self.store, "operator", Arc::clone(&self.key)).await.map_err(failed)?;
+        let chain = Chain::open(&self.store, "operator", Arc::clone(&self.keys.ledger)).await.map_err(failed)?;
         Ok((chain, self.store.begin().await.map_err(failed)?))
     }
 
@@ -125,6 +149,13 @@ impl Desk {
         chain.committed();
         Ok(())
     }
+}
+
+fn answered(item: &Item, answer: Answer, reason: &str) -> Entry {
+    let persons = [&item.person_key, &item.other_key];
+    let body = json!({"decision": answer.as_str(), "review": item.id, "about": item.reason, "persons": persons, "change": item.change,
+        "tenths": (item.bits * 10.0).round(), "model": item.model, "reason": blank_numbers(reason)});
+    entry(item.event_id.clone(), body)
 }
 
 fn split(parted: &Parted, reason: &str) -> Value {

@@ -1,6 +1,7 @@
 //! What a human has to decide: whether two persons are one, or whether a record that contradicts its own person is right.
 
 mod answer;
+mod waiting;
 
 use serde::Serialize;
 use serde_json::Value;
@@ -19,7 +20,8 @@ use base::{
 };
 use store::{Error, Row};
 
-pub use answer::{Answer, DECIDED};
+pub use answer::{Answer, CHANGED_BACK, DECIDED};
+pub use waiting::Waiting;
 
 /// There is no such review.
 pub const NO_REVIEW: Code = Code::new(5008);
@@ -57,6 +59,9 @@ pub struct Item {
     /// The split that it made.
     #[serde(skip)]
     pub parted: Option<Parted>,
+    /// The other questions that it settled.
+    #[serde(skip)]
+    pub alike: Vec<Self>,
     #[serde(skip)]
     pub(super) reference_id: String,
     #[serde(skip)]
@@ -144,6 +149,7 @@ impl Item {
             closed_at: row.int(14),
             change: String::new(),
             parted: None,
+            alike: Vec::new(),
             reference_id: row.text(15),
             said_id: row.text(16),
         }

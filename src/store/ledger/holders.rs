@@ -11,10 +11,7 @@ use super::{
     verify::BROKEN,
 };
 use crate::{Arg, Error, Store};
-use base::{
-    envelope::{EventId, object_of, without_groups},
-    error::Fault,
-};
+use base::{envelope::EventId, error::Fault};
 
 const VERSIONS: &str = "SELECT event_id, object_id FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 0 \
      UNION ALL SELECT event_id, object_id FROM {rows} CROSS JOIN object_past WHERE object_id = value ->> 0";
@@ -78,11 +75,7 @@ pub async fn gone(store: &Store, objects: &[String]) -> Result<BTreeMap<(String,
 /// # Errors
 /// The store failed, or a part of the archive that speaks of them cannot be read.
 pub async fn withdrawals(store: &Store, lines: &[Line]) -> Result<Vec<Line>, Error> {
-    let object = |line: &Line| {
-        let subject = without_groups(line.said()["subject"].as_str().unwrap_or_default());
-        object_of(&line.event_id, &format!("/systems/{}", line.system), &format!("{}/v1", line.dataset), &subject)
-    };
-    let objects: BTreeSet<String> = lines.iter().filter(|line| line.is(Kind::Received)).map(object).collect();
+    let objects: BTreeSet<String> = lines.iter().filter(|line| line.is(Kind::Received)).map(Line::object).collect();
     let versions = versions(store, &Vec::from_iter(objects)).await?;
     let meant: BTreeSet<&str> = lines.iter().map(|line| line.event_id.as_str()).collect();
     let all: Vec<String> = versions.keys().cloned().collect();

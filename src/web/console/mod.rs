@@ -117,7 +117,7 @@ impl Console {
             return Ok(desk);
         }
         let (store, keys) = (self.hub.store.clone(), &self.hub.keys);
-        let desk = Desk { index: person_index(&self.hub.config, &store, keys)?, store, key: Arc::clone(&keys.ledger) };
+        let desk = Desk { index: person_index(&self.hub.config, &store, keys)?, store, keys: keys.clone() };
         Ok(self.desk.get_or_init(|| desk))
     }
 }

@@ -194,6 +194,7 @@ pub(super) fn zh(lang: Lang, fault: &Fault) -> Option<&'static str> {
         hand::RESTS_ON_IT => "之后还有与这两人有关的决定，须先撤销那些决定",
         identity::review::NO_REVIEW => "没有这项核实任务",
         identity::review::DECIDED => "这项核实任务已由他人处理",
+        identity::review::CHANGED_BACK => "来源系统已把这条记录改回原证件号，请否定或暂缓这项核实任务",
         store::FAILED => "系统未能完成这次读写，请稍后再试；如仍出现，请把代码告诉系统管理员",
         store::UNREACHABLE | store::NO_ROOM => "系统暂时无法读写数据，请稍后再试；如仍出现，请告知系统管理员",
         store::TAKEN => "他人刚刚修改了同一数据，请重新打开页面再试",
@@ -226,6 +227,7 @@ fn status(fault: &Fault) -> StatusCode {
         NOT_THERE | identity::review::NO_REVIEW | hand::NO_PERSON | hand::NO_CHANGE => StatusCode::NOT_FOUND,
         COUNT_CHANGED
         | identity::review::DECIDED
+        | identity::review::CHANGED_BACK
         | hand::TAKEN_BACK
         | hand::RESTS_ON_IT
         | store::TAKEN

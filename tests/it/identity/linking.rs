@@ -41,7 +41,7 @@ pub(super) fn said(system: &str, reference: &str, [name, number, birth, sex, add
 
 impl Database {
     pub(super) async fn desk(&self) -> Desk {
-        Desk { store: self.open().await, index: self.index().await, key: Keys::dry_run().ledger }
+        Desk { store: self.open().await, index: self.index().await, keys: Keys::dry_run() }
     }
 }
 
@@ -315,7 +315,7 @@ async fn sent(desk: &Desk, event: &str, person: &PersonKey) {
     };
     let received = entry(Kind::Received, json!({"to": [["bank", "A-1", "payment"]], "persons": [person]}));
     let delivered = entry(Kind::Delivered, json!({"subscription": "bank", "delivery": "d1", "purpose": "payment"}));
-    let mut chain = Chain::open(&desk.store, "test", Arc::clone(&desk.key)).await.unwrap();
+    let mut chain = Chain::open(&desk.store, "test", Arc::clone(&desk.keys.ledger)).await.unwrap();
     let mut tx = desk.store.begin().await.unwrap();
     chain.append(&mut tx, &[received, delivered]).await.unwrap();
     let sql = "INSERT INTO person_event (person_key, event_id) VALUES ($1, $2)";

@@ -6,16 +6,17 @@ use base::config::keys::Keys;
 use people::identity::{
     IdentityKeys,
     hand::NO_CORRECTION,
-    review::{Answer, Item},
+    review::{Answer, CHANGED_BACK, Item},
 };
 use rand::{
     Rng,
     rngs::StdRng,
     seq::{IndexedRandom, SliceRandom},
 };
+use serde_json::json;
 use time::macros::date;
 
-use super::{HOMES, NUMBERS, PHONES, Town, chance::with_seeds, claims, grant, payment, person, window};
+use super::{HOMES, NUMBERS, PHONES, Town, but, chance::with_seeds, claims, grant, payment, person, window};
 use crate::store::{Db, on_both};
 
 on_both! {
@@ -25,6 +26,7 @@ on_both! {
     a_number_is_corrected_back_after_other_news
     a_record_without_a_number_goes_with_whom_it_fits
     one_answer_takes_a_second_number_for_all_records
+    a_record_that_changed_back_keeps_its_number
 }
 
 async fn asked(town: &Town) -> Vec<Item> {
@@ -111,6 +113,25 @@ async fn one_answer_takes_a_second_number_for_all_records(db: Db) {
     grant(&town, true).await;
     town.desk.answer(&asked(&town).await[1].id, Answer::Accept, "a number was given out twice").await.unwrap();
     assert_eq!((claims(&town).await, asked(&town).await.len()), ([true, true], 0));
+    assert_eq!(town.texts("SELECT DISTINCT event_id FROM ledger WHERE kind = 'decided'", &[]).await.len(), 2);
+}
+
+/// An answer to its question, or to another record's, made a word count that the source had taken back.
+async fn a_record_that_changed_back_keeps_its_number(db: Db) {
+    let town = Town::new(db).await;
+    let says = |system, number| but(person(system, "m:1", [number, HOMES[0], ""]), &json!({"_of": "her"}));
+    for number in NUMBERS {
+        town.say(vec![says("a", number), says("b", number)]).await;
+    }
+    town.say(vec![says("b", NUMBERS[0]), person("a", "m:1", [NUMBERS[0], HOMES[0], ""])]).await;
+    let mut open = asked(&town).await;
+    open.sort_by_key(|item| item.system.clone());
+    town.desk.answer(&open[0].id, Answer::Accept, "only another object has the earlier one").await.unwrap();
+    for answer in [Answer::Accept, Answer::Correct] {
+        assert_eq!(town.desk.answer(&open[1].id, answer, "too late").await.unwrap_err().code, CHANGED_BACK);
+    }
+    town.say(vec![says("b", NUMBERS[1])]).await;
+    town.desk.answer(&open[1].id, Answer::Accept, "and forth again").await.unwrap();
 }
 
 /// Three namesakes are entered under one another's numbers, and corrected in any order.

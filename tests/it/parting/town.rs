@@ -101,7 +101,7 @@ impl Town {
         let cancel = CancellationToken::new();
         let router = Arc::new(router);
         tokio::spawn(router.clone().run(0, cancel.clone()));
-        let desk = Desk { index: index(), store, key: keys.ledger };
+        let desk = Desk { index: index(), store, keys };
         Self {
             desk,
             bus,

@@ -11,6 +11,8 @@ use store::{Error, Tx};
 
 /// The review has been decided.
 pub const DECIDED: Code = Code::new(5009);
+/// The record has its earlier number again.
+pub const CHANGED_BACK: Code = Code::new(5028);
 
 const CLOSE: &str = "UPDATE review_item SET state = 'closed', decision = $2, note = $3, closed_at = $4 WHERE id = $1";
 const POSTPONE: &str = "UPDATE review_item SET postponed_at = $2, note = $3 WHERE id = $1";
@@ -41,11 +43,12 @@ impl Answer {
 }
 
 impl StoreIndex {
-    /// Decides a question. Accepting merges the two, rejecting tells them apart for ever.
+    /// Decides a question. Accepting merges the two, rejecting tells them apart for ever. `stale` names the questions whose records
+    /// have [changed back](super::Waiting::is_changed_back).
     ///
     /// # Errors
-    /// There is none, it is decided, the two were told apart, or the store failed.
-    pub async fn answer(&self, tx: &mut Tx, id: &str, answer: Answer, reason: &str) -> Result<Item, Fault> {
+    /// There is none, it is decided or stale, the two were told apart, or the store failed.
+    pub async fn answer(&self, tx: &mut Tx, id: &str, answer: Answer, reason: &str, stale: &[String]) -> Result<Item, Fault> {
         write::hold_to_change(tx).await.map_err(|error| error.fault())?;
         let sql = format!("SELECT {COLUMNS}, {STAKE} FROM review_item WHERE id = $1");
         let rows = tx.read(&sql, &[id.into()]).await.map_err(|error| error.fault())?;
@@ -59,11 +62,15 @@ impl StoreIndex {
                 let done = tx.execute(POSTPONE, &[id.into(), clock::millis().into(), reason.into()]).await;
                 return done.map(|_| item).map_err(|error| error.fault());
             }
+            Answer::Accept | Answer::Correct if stale.contains(&item.id) => {
+                let fault = Fault::new(CHANGED_BACK, "the source has changed the record back to its earlier identity number");
+                return Err(fault.hint("reject the review, or put it off if the source may change it again"));
+            }
             Answer::Accept => {
                 // Whoever took a merge back opened its question again: that is no word against another answer.
                 let despite = self.is_undone(tx, &item.person_key, &item.other_key).await?;
                 let key = self.accept(tx, &mut item, despite).await?;
-                self.accept_alike(tx, &item, &key, reason).await?;
+                item.alike = self.accept_alike(tx, &item, &key, reason, stale).await?;
             }
             Answer::Correct => self.correct(tx, &mut item).await?,
             Answer::Reject if item.is_about_one() => {}
@@ -91,8 +98,15 @@ impl StoreIndex {
         Ok(key)
     }
 
-    /// That a number is the person's holds for all its records that wait with it.
-    async fn accept_alike(&self, tx: &mut Tx, item: &Item, key: &PersonKey, reason: &str) -> Result<(), Fault> {
+    /// That a number is the person's holds for all its records that wait with it. Answers their questions.
+    async fn accept_alike(
+        &self,
+        tx: &mut Tx,
+        item: &Item,
+        key: &PersonKey,
+        reason: &str,
+        stale: &[String],
+    ) -> Result<Vec<Item>, Fault> {
         let sql = format!(
             "SELECT {COLUMNS}, CAST(0 AS BIGINT), (SELECT t.sealed FROM statement t WHERE t.said_id = review_item.said_id) \
              FROM review_item WHERE person_key = $1 AND other_key = $1 AND closed_at = 0"
@@ -103,14 +117,14 @@ impl StoreIndex {
             let word = self.lore.open(&one.said_id, row.str(18)).map_err(|error| error.fault())?;
             waiting.extend(word.number.map(|number| (number.hash, one)));
         }
-        let Some(place) = waiting.iter().position(|(_, one)| one.id == item.id) else { return Ok(()) };
+        let Some(place) = waiting.iter().position(|(_, one)| one.id == item.id) else { return Ok(Vec::new()) };
         let (accepted, _) = waiting.swap_remove(place);
-        waiting.retain(|(number, _)| *number == accepted);
-        for (_, mut one) in waiting {
-            self.accept(tx, &mut one, false).await?;
+        waiting.retain(|(number, one)| *number == accepted && !stale.contains(&one.id));
+        for (_, one) in &mut waiting {
+            self.accept(tx, one, false).await?;
             close(tx, &one.id, Answer::Accept, reason).await?;
         }
-        Ok(())
+        Ok(waiting.into_iter().map(|(_, one)| one).collect())
     }
 
     /// The record's word counts from now on, unless it counted all along and a later one has followed.
