@@ -1,6 +1,6 @@
 //! Decisions of humans. What changes and the proof of it are one transaction.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 use serde_json::{Value, json};
 
@@ -118,9 +118,8 @@ impl Desk {
         if waiting.is_empty() {
             return Ok(Vec::new());
         }
-        let events: BTreeSet<String> = waiting.iter().map(|one| one.event_id.clone()).collect();
-        let mut raised = line::stored(&self.store, &events, line::counts).await?;
-        raised.retain(|row| row.is(Kind::Received));
+        let events: Vec<String> = waiting.iter().map(|one| one.event_id.clone()).collect();
+        let raised = line::received(&self.store, events).await?;
         let objects: Vec<String> = raised.iter().map(line::Line::object).collect();
         let mut stale = Vec::new();
         for version in latest::of(&self.store, &self.keys, &objects).await? {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use base::config::keys::Keys;
+use base::{clock, config::keys::Keys};
 use people::identity::{
     IdentityKeys,
     hand::NO_CORRECTION,
@@ -14,7 +14,9 @@ use rand::{
     seq::{IndexedRandom, SliceRandom},
 };
 use serde_json::json;
+use store::ledger::archive::close::close;
 use time::macros::date;
+use tokio_util::sync::CancellationToken;
 
 use super::{HOMES, NUMBERS, PHONES, Town, but, chance::with_seeds, claims, grant, payment, person, window};
 use crate::store::{Db, on_both};
@@ -127,6 +129,10 @@ async fn a_record_that_changed_back_keeps_its_number(db: Db) {
     let mut open = asked(&town).await;
     open.sort_by_key(|item| item.system.clone());
     town.desk.answer(&open[0].id, Answer::Accept, "only another object has the earlier one").await.unwrap();
+    // A question may wait longer than the store keeps the ledger. No lane runs here, and what is open would stay.
+    town.desk.store.write("DELETE FROM tally WHERE what = 'open'", &[]).await.unwrap();
+    let later = clock::millis() + 40 * 86_400_000;
+    assert!(close(&town.desk.store, &town.desk.keys.ledger, later, &CancellationToken::new()).await.unwrap() > 0);
     for answer in [Answer::Accept, Answer::Correct] {
         assert_eq!(town.desk.answer(&open[1].id, answer, "too late").await.unwrap_err().code, CHANGED_BACK);
     }

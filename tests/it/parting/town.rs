@@ -17,7 +17,7 @@ use people::{
 };
 use pipeline::router::Router;
 use serde_json::Value;
-use store::Error;
+use store::{Error, ledger::archive::Folder};
 use tokio::sync::{Mutex, Notify};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -80,7 +80,8 @@ impl Town {
         let file = format!("{RECEIVER}.toml");
         base::govern::example::copy(root.join("config/partners").join(&file), dir.path().join(file)).unwrap();
         let agreements = Arc::new(Agreements::load(dir.path(), &GovernKeys::new([1; 32])).unwrap());
-        let (store, bus) = (db.open().await, EmbeddedBus::open(&dir.path().join("bus")).unwrap());
+        let store = db.open().await.with_archive(Arc::new(Folder(dir.path().join("archive"))));
+        let bus = EmbeddedBus::open(&dir.path().join("bus")).unwrap();
         bus.declare(&Topology { partitions: 1, subscriptions: agreements.subscriptions() }).await.unwrap();
         let index = || StoreIndex::new(store.clone(), IdentityKeys::of(&keys)).unwrap();
         let gated = Arc::new(Gated { index: index(), answered: Notify::new(), gate: Mutex::default() });
