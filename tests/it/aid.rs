@@ -62,11 +62,6 @@ async fn a_stay_from_its_admission_to_its_statement(db: Db) {
     let admitted = json!({ "id_number": number(0), "admit_date": "2017-01-04" });
     let (_, before) = side.post(FIRST, "/v1/aid/eligibility", admitted, "e-admitted").await;
     assert_eq!((&before["eligible"], &before["date"]), (&json!(false), &json!("2017-01-04")), "{before}");
-    for day in [json!("0001-01-01T00:00:00"), json!("9999-12-31"), json!("null"), json!(0)] {
-        let not_yet = json!({ "id_number": number(0), "admit_date": day });
-        let (_, now) = side.post(FIRST, "/v1/aid/eligibility", not_yet, &format!("e-{day}")).await;
-        assert!(now["date"].as_str().is_some_and(|day| day > "2026"), "{now}");
-    }
 
     let bill =
         json!({ "visit_no": "Z1", "total": "12345.67", "in_scope": "10000.00", "basic_pay": "6000.00", "critical_pay": 1000 });

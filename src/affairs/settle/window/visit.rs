@@ -282,3 +282,17 @@ pub(super) fn not_registered() -> Fault {
     let fault = Fault::new(NOT_REGISTERED, "the visit is not registered").at_pointer("/visit_no");
     fault.hint("register the admission first; for outpatients and pharmacies the settlement may name the patient itself")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_placeholder_is_no_day_of_admission() {
+        let field = |day: Value| day_field(&Map::from_iter([("admit_date".to_owned(), day)]));
+        for day in [json!("0001-01-01T00:00:00"), json!("9999-12-31"), json!("null"), json!(" "), json!(0), json!(null)] {
+            assert_eq!(field(day.clone()), "date", "{day}");
+        }
+        assert_eq!(field(json!("2017-01-04")), "admit_date");
+    }
+}
