@@ -1,13 +1,20 @@
 //! `senior-allowance`: CSV in GB18030 with a control line.
 
-use std::{fs, io::Write, os::unix::fs::symlink, process::Command, time::Duration};
+use std::{
+    fs,
+    io::Write,
+    os::unix::fs::symlink,
+    process::Command,
+    time::{Duration, Instant},
+};
 
 use adapter::decode::{self, csv};
 use base::domain::money::MONEY;
 use encoding_rs::GB18030;
 use md5::{Digest, Md5};
 
-use super::hub::Hub;
+use super::hub::{Hub, LIMIT, SETTLE};
+use crate::support::eventually;
 
 const SYSTEM: &str = "senior-allowance";
 const HEADER: &str = "LNZH,XM,SFZH,CSRQ,HKDM,JTJE,YHKH,ZT";
@@ -68,14 +75,24 @@ fn stays_out(hub: &Hub) {
 /// A sender that writes under the final name, with pauses shorter than the settling time.
 async fn half_written(hub: &mut Hub) {
     let whole = file(&[row(1), row(2)], 2);
+    let (mut before, mut stalled) = (Instant::now(), false);
     let mut growing = fs::File::create(hub.inbox(SYSTEM).join("GL_full_slow.csv")).unwrap();
     // Longer in all than from one look of the hub to the next, in steps far below the settling time.
     for part in whole.chunks(whole.len() / 100) {
+        let began = Instant::now();
         growing.write_all(part).unwrap();
+        stalled |= before.elapsed() >= SETTLE;
+        before = began;
         tokio::time::sleep(Duration::from_millis(15)).await;
     }
     drop(growing);
-    hub.comes(SYSTEM, "GL_full_slow.csv", &[], 2 * PER_ROW).await;
+    if stalled {
+        // The machine held the sender up, so the hub may rightly have refused half a file: it is sent again.
+        hub.hand_in(SYSTEM, "GL_full_slow.csv", &whole);
+        eventually(LIMIT, "the whole file is read", async || hub.delivered(SYSTEM) == 2 * PER_ROW).await;
+    } else {
+        hub.comes(SYSTEM, "GL_full_slow.csv", &[], 2 * PER_ROW).await;
+    }
 }
 
 async fn rows(hub: &mut Hub) {

@@ -21,7 +21,9 @@ use crate::support::{
 
 pub const PUSH_SECRET: &str = "hostile-push-secret-of-thirty-two";
 /// Time for anything to come out at the other end.
-const LIMIT: Duration = Duration::from_secs(60);
+pub const LIMIT: Duration = Duration::from_secs(60);
+/// A file that has not changed for so long is read.
+pub const SETTLE: Duration = Duration::from_millis(400);
 
 /// A fault as it must be in the dead letters: code, row, column or pointer.
 pub type Expected = (Code, Option<u64>, Option<&'static str>);
@@ -221,7 +223,7 @@ fn eager_adapters(to: &Path) {
                     // Every attack is a small file of its own: full loads would be held, and are tested in `loads`.
                     Some(("load" | "keys" | "max_drop", _)) => String::new(),
                     Some(("every", _)) => "every = \"1s\"".to_owned(),
-                    Some(("kind", "\"file\"")) => format!("{line}\nsettle = \"400ms\""),
+                    Some(("kind", "\"file\"")) => format!("{line}\nsettle = \"{}ms\"", SETTLE.as_millis()),
                     _ => line.to_owned(),
                 };
                 let text: Vec<String> = fs::read_to_string(&file).unwrap().lines().map(eager).collect();
