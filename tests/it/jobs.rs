@@ -181,7 +181,11 @@ async fn a_copy_of_the_store_is_restored_and_what_came_since_is_read_again() {
     machine.follow(&job("backup.md", "backup"), &[]);
     machine.put("adapters/funeral/samples/hh.170704-quirks.dbf", "var/lib/civilhub/data/inbox/funeral/HH201708.DBF");
     machine.follow("civilhub adapter read-now funeral", &[]);
-    eventually(Duration::from_secs(60), "more has come", async || machine.books()[1] > 3).await;
+    eventually(Duration::from_secs(60), "its five records have arrived", async || {
+        let [received, delivered, rejected, parked] = machine.books();
+        received >= 8 && delivered > 3 && received == delivered + rejected + parked
+    })
+    .await;
     let whole = machine.books();
     let told = machine.follow(&job("backup.md", "restore"), &[]);
     assert!(told.contains(" 0 faults"), "{told}");
