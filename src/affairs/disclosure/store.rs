@@ -12,7 +12,7 @@ use base::{
     domain::division,
     envelope::{Event, Op},
 };
-use store::{Error, Row, Store, Tx};
+use store::{Arg, Error, Pages, Row, Store, Tx};
 
 const UPSERT: &str = "INSERT INTO public_notice (object_id, kind, division, from_date, to_date, hotline, body, sequence) \
      SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6, CAST(value ->> 7 AS BIGINT) \
@@ -70,28 +70,16 @@ pub async fn standing(
                AND (division > $4 OR division = $4 AND object_id > $5) ORDER BY division, object_id LIMIT $6";
     let day = clock::iso_date(day);
     let [first, last] = division::range(stem);
-    let most = usize::try_from(limit).unwrap_or(usize::MAX).max(1);
-    let (mut notices, mut shut, mut after) = (Vec::new(), None, Some((after.0.to_owned(), after.1.to_owned())));
-    while notices.len() < most
-        && let Some((place, id)) = after.take()
-    {
-        let args = [first.as_str().into(), last.as_str().into(), day.as_str().into(), place.into(), id.into(), limit.into()];
-        let rows = store.read(sql, &args).await?;
-        after = rows.get(most - 1).map(|row| (row.text(2), row.text(0)));
-        for row in &rows {
-            match notice(keys, row) {
-                Ok(notice) => notices.push(notice),
-                Err(error) => shut = Some(error),
-            }
-        }
-    }
+    let args: [Arg; 3] = [first.as_str().into(), last.as_str().into(), day.as_str().into()];
+    let pages = Pages::new(store, sql, &args, vec![(2, after.0.into()), (0, after.1.into())], limit);
+    let (mut notices, shut) = pages.open(|row| notice(keys, &row)).await?;
     if let Some(error) = shut {
         if notices.is_empty() {
             return Err(error);
         }
         tracing::warn!(code = %error.fault().code, "a notice that cannot be opened is not shown");
     }
-    notices.truncate(most);
+    notices.truncate(usize::try_from(limit).unwrap_or(usize::MAX));
     Ok(notices)
 }
 

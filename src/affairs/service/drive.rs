@@ -12,13 +12,12 @@ use super::{
     Desk, SYSTEM, due, follow,
     link::place,
     matter::Matter,
-    page::{self, Pages},
-    partners, persons, request, tell,
+    page, partners, persons, request, tell,
     work::{Work, matter},
 };
 use base::clock;
 use bus::Bus;
-use store::{Arg, Error, Row, Store};
+use store::{Arg, Error, Pages, Row, Store};
 
 const PAUSE: Duration = Duration::from_secs(1);
 /// Between two looks at the clocks: they run in days.
@@ -94,15 +93,16 @@ async fn place_all(desk: &Desk, ids: &[String]) -> Result<(), Error> {
 }
 
 const CASES: &str = "SELECT object_id, matter, system, dataset, case_no, status, said_at, sequence, words FROM service_case \
-     WHERE news = 1 ORDER BY said_at, object_id LIMIT $1";
+     WHERE news = 1 AND (said_at, object_id, matter) > ($1, $2, $3) ORDER BY said_at, object_id, matter LIMIT $4";
 const SEEN: &str = "UPDATE service_case SET news = 0 FROM {rows} WHERE object_id = value ->> 0 AND matter = value ->> 1 \
      AND sequence = CAST(value ->> 2 AS BIGINT)";
 
 async fn cases(desk: &Desk) -> Result<usize, Error> {
-    let mut pages = Pages::default();
-    while let Some(rows) = pages.read(&desk.store, CASES, &[]).await? {
+    let after = vec![(6, Arg::Int(i64::MIN)), (0, "".into()), (1, "".into())];
+    let mut pages = Pages::new(&desk.store, CASES, &[], after, page::PAGE);
+    while let Some(rows) = pages.read().await? {
         let worked = page::work_on(&rows, |rows| follow_cases(desk, rows)).await;
-        pages.note(rows.len(), worked)?;
+        pages.note(worked)?;
     }
     pages.end()
 }
@@ -134,12 +134,13 @@ fn case(row: &Row) -> follow::Case {
 }
 
 // Each has an index of just those matters, with the same conditions.
-const OVERDUE: &str = "SELECT body FROM service_matter WHERE ended_at = 0 AND escalated_at = 0 AND due_on <> '' \
-     AND state <> 'SUSPENDED' AND due_on < $1 ORDER BY due_on, id LIMIT $2";
+const OVERDUE: &str = "SELECT body, due_on, id FROM service_matter WHERE ended_at = 0 AND escalated_at = 0 AND due_on <> '' \
+     AND state <> 'SUSPENDED' AND due_on < $1 AND (due_on, id) > ($2, $3) ORDER BY due_on, id LIMIT $4";
 /// Rows: a department with the beginning of its divisions, which ends with a level.
-const UNREACHED: &str = "SELECT id FROM service_matter m WHERE state = 'DISPATCHED' AND partner = '' AND EXISTS \
+const UNREACHED: &str = "SELECT id, opened_at FROM service_matter m WHERE state = 'DISPATCHED' AND partner = '' AND EXISTS \
      (SELECT 1 FROM (VALUES (2), (4), (6), (9), (12)) AS digits \
-     WHERE m.dept || '/' || substr(m.division, 1, digits.column1) IN (SELECT value ->> 0 FROM {rows})) ORDER BY opened_at, id LIMIT $2";
+     WHERE m.dept || '/' || substr(m.division, 1, digits.column1) IN (SELECT value ->> 0 FROM {rows})) \
+     AND (opened_at, id) > ($2, $3) ORDER BY opened_at, id LIMIT $4";
 
 /// What the clocks say at a time: the subdistrict hears of what is overdue, and an evaluation that never came counts as 5.
 /// Answers how many matters changed.
@@ -148,15 +149,16 @@ const UNREACHED: &str = "SELECT id FROM service_matter m WHERE state = 'DISPATCH
 /// The store fails.
 pub async fn tick(desk: &Desk, now: i64) -> Result<usize, Error> {
     let today = clock::iso_date(due::day(now));
-    let overdue = change(desk, OVERDUE, &[today.as_str().into()], |matter| {
+    let overdue = change(desk, OVERDUE, ["".into(), today.as_str().into()], |matter| {
         matter.escalated_at = now;
         let subdistrict = matter.subdistrict();
         matter.note("escalate", &subdistrict, now, String::new());
     })
     .await;
-    let sql = "SELECT body FROM service_matter WHERE state IN ('COMPLETED', 'REJECTED') AND ended_at < $1 ORDER BY ended_at, id LIMIT $2";
+    let sql = "SELECT body, ended_at, id FROM service_matter WHERE state IN ('COMPLETED', 'REJECTED') AND ended_at < $1 \
+               AND (ended_at, id) > ($2, $3) ORDER BY ended_at, id LIMIT $4";
     let since = now - due::EVALUATION_DAYS * 86_400_000;
-    let silent = change(desk, sql, &[since.into()], |matter| {
+    let silent = change(desk, sql, [Arg::Int(i64::MIN), since.into()], |matter| {
         (matter.score, matter.auto) = (5, 1);
         matter.enter("evaluate", "EVALUATED", SYSTEM, now, String::new());
     })
@@ -164,11 +166,12 @@ pub async fn tick(desk: &Desk, now: i64) -> Result<usize, Error> {
     page::sum([overdue, silent, reachable(desk).await])
 }
 
-async fn change(desk: &Desk, sql: &str, args: &[Arg], change: impl Fn(&mut Matter)) -> Result<usize, Error> {
-    let mut pages = Pages::default();
-    while let Some(rows) = pages.read(&desk.store, sql, args).await? {
+/// Changes the matters of a statement with body, time and id, between two times.
+async fn change(desk: &Desk, sql: &str, [from, to]: [Arg; 2], change: impl Fn(&mut Matter)) -> Result<usize, Error> {
+    let mut pages = Pages::new(&desk.store, sql, std::slice::from_ref(&to), vec![(1, from), (2, "".into())], page::PAGE);
+    while let Some(rows) = pages.read().await? {
         let worked = page::work_on(&rows, |rows| change_all(desk, rows, &change)).await;
-        pages.note(rows.len(), worked)?;
+        pages.note(worked)?;
     }
     pages.end()
 }
@@ -189,10 +192,11 @@ async fn change_all(desk: &Desk, rows: &[Row], change: &impl Fn(&mut Matter)) ->
 /// Matters of departments that had no partner file when they were dispatched, and have one now.
 async fn reachable(desk: &Desk) -> Result<usize, Error> {
     let served = Arg::rows(partners::served(&desk.agreements, clock::today()).map(|(_, no, stem)| format!("{no}/{stem}")));
-    let mut pages = Pages::default();
-    while let Some(rows) = pages.read(&desk.store, UNREACHED, std::slice::from_ref(&served)).await? {
+    let after = vec![(1, Arg::Int(i64::MIN)), (0, "".into())];
+    let mut pages = Pages::new(&desk.store, UNREACHED, std::slice::from_ref(&served), after, page::PAGE);
+    while let Some(rows) = pages.read().await? {
         let worked = page::work_on(&rows, |rows| dispatch(desk, rows)).await;
-        pages.note(rows.len(), worked)?;
+        pages.note(worked)?;
     }
     pages.end()
 }
@@ -218,7 +222,10 @@ mod tests {
         let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
         store.migrate().await.unwrap();
         for (sql, index) in [(OVERDUE, "service_matter_overdue"), (UNREACHED, "service_matter_unreached")] {
-            let plan = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &["[]".into(), page::PAGE.into()]).await.unwrap();
+            let plan = store
+                .read(&format!("EXPLAIN QUERY PLAN {sql}"), &["[]".into(), "".into(), "".into(), page::PAGE.into()])
+                .await
+                .unwrap();
             let plan = plan.iter().map(|row| row.text(3)).collect::<Vec<_>>().join("\n");
             assert!(plan.contains(index) && !plan.contains("TEMP B-TREE"), "{plan}");
         }

@@ -27,7 +27,7 @@ use base::{
 };
 use bus::{Bus, Confirm, Message};
 use store::{
-    Arg, Error, Row, Tx,
+    Arg, Error, Pages, Row, Tx,
     ledger::{
         Entry, Kind,
         chain::Chain,
@@ -220,22 +220,16 @@ pub(super) async fn tell(bus: &dyn Bus, desk: &Desk) -> Result<usize, Error> {
 
 /// A page's worth for one partner, from its oldest rows on. One that cannot be opened waits, and behind it what else the partner is to
 /// hear of that matter.
-async fn opened(desk: &Desk, partner: &str, mut rows: Vec<Row>) -> Result<Vec<Due>, Error> {
-    let (mut due, mut shut, page) = (Vec::new(), BTreeSet::<String>::new(), usize::from(PAGE));
-    loop {
-        for row in &rows {
-            match copy(desk, row.text(0), partner, row.str(2)) {
-                Ok(one) if !shut.contains(row.str(3)) => due.push(one),
-                _ => drop(shut.insert(row.text(3))),
-            }
+async fn opened(desk: &Desk, partner: &str, rows: Vec<Row>) -> Result<Vec<Due>, Error> {
+    let (args, mut shut) = ([Arg::from(partner)], BTreeSet::<String>::new());
+    let pages = Pages::new(&desk.store, BEHIND, &args, vec![(4, Arg::Int(i64::MIN)), (0, "".into())], i64::from(PAGE));
+    let open = |row: Row| {
+        if shut.contains(row.str(3)) {
+            return Err(store::sealed::shut());
         }
-        if due.len() >= page {
-            return Ok(due);
-        }
-        let Some(last) = rows.get(page - 1) else { return Ok(due) };
-        let args: [Arg; 4] = [partner.into(), last.int(4).into(), last.text(0).into(), i64::from(PAGE).into()];
-        rows = desk.store.read(BEHIND, &args).await?;
-    }
+        copy(desk, row.text(0), partner, row.str(2)).inspect_err(|_| shut.extend([row.text(3)]))
+    };
+    Ok(pages.beginning_with(rows).open(open).await?.0)
 }
 
 fn copy(desk: &Desk, id: String, partner: &str, sealed: &str) -> Result<Due, Error> {

@@ -24,7 +24,7 @@ use base::{
     },
 };
 use bus::{Bus, Confirm, Message};
-use store::{Error, Row, Store, ledger::handed_over};
+use store::{Error, Pages, Row, Store, ledger::handed_over};
 
 /// The desk as a source of records.
 const SYSTEM: &str = "settlement";
@@ -71,16 +71,12 @@ pub async fn tell(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<usize, Er
 
 /// The oldest with their bodies. Those that cannot be opened wait alone, however many they are; where no other is left, that is the error.
 async fn untold(store: &Store, keys: &Keys) -> Result<Vec<(Vec<u8>, Row)>, Error> {
-    let (mut opened, mut has_any, mut after) = (Vec::new(), false, Some((i64::MIN, String::new())));
-    while opened.len() < usize::from(PAGE)
-        && let Some((at, number)) = after.take()
-    {
-        let rows = store.read(UNTOLD, &[at.into(), number.into(), i64::from(PAGE).into()]).await?;
-        has_any |= !rows.is_empty();
-        after = rows.get(usize::from(PAGE) - 1).map(|last| (last.int(13), last.text(0)));
-        opened.extend(rows.into_iter().filter_map(|row| Some((store::sealed::open(keys, row.str(14)).ok()?, row))));
+    let pages = Pages::new(store, UNTOLD, &[], vec![(13, i64::MIN.into()), (0, "".into())], i64::from(PAGE));
+    let (opened, shut) = pages.open(|row| Ok((store::sealed::open(keys, row.str(14))?, row))).await?;
+    match shut {
+        Some(error) if opened.is_empty() => Err(error),
+        _ => Ok(opened),
     }
-    if has_any && opened.is_empty() { Err(store::sealed::shut()) } else { Ok(opened) }
 }
 
 /// Marks rows as told, and counts as handed over those that were sent and that nobody marked before.

@@ -1,0 +1,116 @@
+//! Work goes by pages, and one bad row stops only itself.
+
+use crate::{Arg, Error, Row, Store};
+
+/// A way through the rows of a statement until a page's worth is done. What fails is stepped over, however much it is.
+pub struct Pages<'a> {
+    store: &'a Store,
+    sql: &'a str,
+    args: &'a [Arg],
+    after: Vec<(usize, Arg)>,
+    size: usize,
+    first: Option<Vec<Row>>,
+    is_last: bool,
+    done: usize,
+    error: Option<Error>,
+}
+
+impl<'a> Pages<'a> {
+    /// `after` has the columns by which the rows are ordered, each with the text or number behind which they begin. The parameters of
+    /// `sql` are `args`, those values, and its limit.
+    pub fn new(store: &'a Store, sql: &'a str, args: &'a [Arg], after: Vec<(usize, Arg)>, limit: i64) -> Self {
+        let size = usize::try_from(limit).unwrap_or_default().max(1);
+        Self { store, sql, args, after, size, first: None, is_last: false, done: 0, error: None }
+    }
+
+    /// With a first page that was read before.
+    #[must_use]
+    pub fn beginning_with(self, rows: Vec<Row>) -> Self {
+        Self { first: Some(rows), ..self }
+    }
+
+    /// The next page; none when enough is done, or all is read.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn read(&mut self) -> Result<Option<Vec<Row>>, Error> {
+        if self.is_last || self.done >= self.size {
+            return Ok(None);
+        }
+        let rows = if let Some(rows) = self.first.take() {
+            rows
+        } else {
+            let mut args = self.args.to_vec();
+            args.extend(self.after.iter().map(|(_, value)| value.clone()));
+            args.push(Arg::Int(i64::try_from(self.size).unwrap_or(i64::MAX)));
+            self.store.read(self.sql, &args).await?
+        };
+        self.is_last = rows.len() < self.size;
+        if let Some(last) = rows.last() {
+            for (column, value) in &mut self.after {
+                *value = if matches!(value, Arg::Int(_)) { last.int(*column).into() } else { last.text(*column).into() };
+            }
+        }
+        Ok(Some(rows))
+    }
+
+    /// How many rows of a page were done.
+    ///
+    /// # Errors
+    /// The one that is given, unless rows may have caused it.
+    pub fn note(&mut self, worked: Result<usize, Error>) -> Result<(), Error> {
+        match worked {
+            Err(error @ (Error::Taken(_) | Error::Failed(_) | Error::Unfit(_))) => self.error = Some(error),
+            worked => self.done += worked?,
+        }
+        Ok(())
+    }
+
+    /// How many are done.
+    ///
+    /// # Errors
+    /// That of a row, where none is done.
+    pub fn end(self) -> Result<usize, Error> {
+        match self.error {
+            Some(error) if self.done == 0 => Err(error),
+            _ => Ok(self.done),
+        }
+    }
+
+    /// What `open` makes of a page's worth of rows, less than two, and why the last one was stepped over.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn open<T>(mut self, mut open: impl FnMut(Row) -> Result<T, Error>) -> Result<(Vec<T>, Option<Error>), Error> {
+        let mut opened = Vec::new();
+        while let Some(rows) = self.read().await? {
+            for row in rows {
+                match open(row) {
+                    Ok(one) => opened.push(one),
+                    Err(error) => self.error = Some(error),
+                }
+            }
+            self.done = opened.len();
+        }
+        Ok((opened, self.error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn bad_rows_are_stepped_over_until_a_page_is_full() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+        let sql = "SELECT column1, column2 FROM (VALUES (1, 'a'), (1, 'b'), (1, 'c'), (2, 'd'), (3, 'e'), (3, 'f'), (4, 'g')) \
+                   WHERE (column1, column2) > ($1, $2) ORDER BY 1, 2 LIMIT $3";
+        for (bad, expected) in [("", "ab"), ("abc", "def"), ("abcdef", "g"), ("abcdefg", "")] {
+            let pages = Pages::new(&store, sql, &[], vec![(0, Arg::Int(0)), (1, "".into())], 2);
+            let open = |row: Row| if bad.contains(row.str(1)) { Err(Error::Failed(String::new())) } else { Ok(row.text(1)) };
+            let (opened, error) = pages.open(open).await.unwrap();
+            assert_eq!((opened.concat().as_str(), error.is_some()), (expected, !bad.is_empty()));
+        }
+    }
+}
