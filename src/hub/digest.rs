@@ -7,9 +7,7 @@ use base::{
     config::{Config, keys::Keys},
     domain::keyed_hash::KeyedHash,
 };
-
-/// The part that tells the keys with which a process seals and signs.
-pub const KEYS: &str = "keys";
+pub use store::process::KEYS;
 
 /// Parts of the configuration with their digests. Left out is what may differ from process to process: addresses, secrets,
 /// folders, logs.
@@ -28,10 +26,8 @@ pub fn plans(config: &Config, keys: &Keys) -> BTreeMap<String, String> {
         ("rules", &paths.rules),
         ("workdays", &paths.workdays),
     ];
-    let mut plans = BTreeMap::from([
-        ("settings".to_owned(), short(&hash, &settings)),
-        (KEYS.to_owned(), short(&hash, &format!("{:?}", keys.ledger.verifying_key()))),
-    ]);
+    let mut plans =
+        BTreeMap::from([("settings".to_owned(), short(&hash, &settings)), (KEYS.to_owned(), store::process::digest_of(keys))]);
     for (name, folder) in folders {
         let mut text = String::new();
         files(folder, "", &hash, &mut text);

@@ -5,9 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::de::IgnoredAny;
+
 use crate::{
     Arg, Error, Row, Store,
     pack::{Pack, cut},
+    process,
 };
 use base::config::keys::Keys;
 
@@ -48,18 +51,28 @@ pub fn sealed(keys: &Keys, deliveries: &[(&str, &[u8])]) -> Result<Vec<String>, 
 }
 
 impl Kept {
-    /// The deliveries with these ids, as far as they are there.
+    /// The deliveries with these ids, as far as they are there and not damaged.
     ///
     /// # Errors
-    /// The store failed, or one cannot be opened.
+    /// The store failed, or one cannot be opened that other keys may open.
     pub async fn read(self, store: &Store, keys: &Keys, ids: &[&str]) -> Result<BTreeMap<String, Vec<u8>>, Error> {
-        let mut opening = Opening { keys, wanted: ids.iter().copied().collect(), found: BTreeMap::new() };
+        let mut opening = Opening { keys, wanted: ids.iter().copied().collect(), found: BTreeMap::new(), shut_at: None };
         let rows = self.rows(store, ids).await?;
-        rows.iter().try_for_each(|row| opening.take(row))?;
+        for row in &rows {
+            opening.take(row);
+        }
         let left = rows.iter().filter(|row| !opening.found.contains_key(row.str(0)));
         let holders: BTreeSet<&str> = left.filter_map(|row| row.str(1).strip_prefix(WITH)).collect();
         for holders in Vec::from_iter(holders).chunks(STEP) {
-            self.rows(store, holders).await?.iter().try_for_each(|row| opening.take(row))?;
+            for row in self.rows(store, holders).await? {
+                opening.take(&row);
+            }
+        }
+        if let Some(at) = opening.shut_at {
+            if !process::is_damaged(&process::list(store).await?, &process::digest_of(keys), at) {
+                return Err(crate::sealed::shut());
+            }
+            tracing::warn!(code = %crate::sealed::SEALED, "a damaged copy of a delivery is left out");
         }
         // A pack still has those whose rows are empty by now.
         Ok(rows.iter().filter_map(|row| opening.found.remove_entry(row.str(0))).collect())
@@ -68,9 +81,9 @@ impl Kept {
     async fn rows(self, store: &Store, ids: &[&str]) -> Result<Vec<Row>, Error> {
         let sql = match self {
             Self::Mailbox => {
-                "SELECT delivery_id, body FROM mailbox WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) AND body <> ''"
+                "SELECT delivery_id, body, at FROM mailbox WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) AND body <> ''"
             }
-            Self::Sent => "SELECT delivery_id, body FROM partner_sent WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})",
+            Self::Sent => "SELECT delivery_id, body, at FROM partner_sent WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})",
         };
         if ids.is_empty() { Ok(Vec::new()) } else { store.read(sql, &[Arg::rows(ids)]).await }
     }
@@ -80,25 +93,30 @@ struct Opening<'a> {
     keys: &'a Keys,
     wanted: BTreeSet<&'a str>,
     found: BTreeMap<String, Vec<u8>>,
+    /// When the youngest row was written that cannot be opened.
+    shut_at: Option<i64>,
 }
 
 impl Opening<'_> {
-    /// Takes what is wanted of a row with id and body.
-    fn take(&mut self, row: &Row) -> Result<(), Error> {
+    /// Takes what is wanted of a row with id, body and time.
+    fn take(&mut self, row: &Row) {
         let opened = match row.str(1) {
-            body if body.starts_with(WITH) => return Ok(()),
+            body if body.starts_with(WITH) => return,
             // From before bodies were sealed.
-            body if body.starts_with('{') => body.into(),
-            body => crate::sealed::open(self.keys, body)?,
+            body if body.starts_with('{') => serde_json::from_str::<IgnoredAny>(body).is_ok().then(|| body.as_bytes().to_vec()),
+            body => self.keys.open(body),
+        };
+        let Some(opened) = opened else {
+            self.shut_at = self.shut_at.max(Some(row.int(2)));
+            return;
         };
         let Some(pack) = Pack::open(&opened) else {
             self.found.insert(row.text(0), opened);
-            return Ok(());
+            return;
         };
         for [id, body] in pack.texts().unwrap_or_default().as_chunks().0 {
             let id = str::from_utf8(id).ok().filter(|id| self.wanted.contains(id));
             self.found.extend(id.map(|id| (id.to_owned(), body.to_vec())));
         }
-        Ok(())
     }
 }

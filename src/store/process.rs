@@ -8,6 +8,10 @@ use crate::{
     Backend, Error, Row, Store, Tx,
     health::{self, Trouble},
 };
+use base::{clock, config::keys::Keys, domain::keyed_hash::KeyedHash};
+
+/// The part of a process's plans that tells the keys with which it seals and signs.
+pub const KEYS: &str = "keys";
 
 /// A process that has not been heard for so long is silent. It says every second that it lives.
 pub const SILENT_MS: i64 = 10_000;
@@ -64,6 +68,20 @@ impl Process {
         let records: u64 = self.held.iter().filter(|(queue, _)| queue.starts_with("records.")).map(|(_, held)| held).sum();
         if self.keeps() && self.silent_ms > LATE_MS { self.room.saturating_sub(records) } else { 0 }
     }
+}
+
+/// What a process with these keys has under [`KEYS`].
+pub fn digest_of(keys: &Keys) -> String {
+    let mut digest = KeyedHash::new(&keys.derive("digests of plans")).hex(&format!("{:?}", keys.ledger.verifying_key()));
+    digest.truncate(16);
+    digest
+}
+
+/// Whether a text that the keys of `digest` do not open is damaged, and not just sealed with newer ones: all processes of the last day
+/// had these keys, and whoever wrote it at `sealed_at` has been heard since.
+pub fn is_damaged(processes: &[Process], digest: &str, sealed_at: i64) -> bool {
+    let known: Vec<&String> = processes.iter().filter_map(|process| process.plans.get(KEYS)).collect();
+    !known.is_empty() && known.iter().all(|known| *known == digest) && sealed_at < clock::millis() - KEPT_MS
 }
 
 /// The clock of the database, in milliseconds since 1970.

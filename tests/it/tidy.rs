@@ -195,7 +195,7 @@ const MAY: &[(&str, &str)] = &[
     ("store::error", "setup"),
     ("store::rights", "pool setup steps"),
     ("store::health", "error rights setup steps"),
-    ("store::copies", "pack sealed"),
+    ("store::copies", "pack process sealed"),
     ("store::dead", "ledger"),
     ("store::facts", "sealed"),
     ("store::latest", "pack"),

@@ -94,7 +94,12 @@ async fn hand_over(program: &Program, entry: &Value) {
     let event = &entry["event"];
     let text = |name: &str| event[name].as_str().unwrap_or_default();
     if event.is_null() {
-        output::say!("{} withheld: its agreement has run out", entry["cursor"]);
+        let why = if entry["withheld"]["code"] == json!(pipeline::deliver::mailbox::DAMAGED) {
+            "it is damaged"
+        } else {
+            "its agreement has run out"
+        };
+        output::say!("{} withheld: {why}", entry["cursor"]);
         return;
     }
     let (body, mut pause) = (event.to_string(), EVERY);

@@ -150,6 +150,32 @@ async fn what_cannot_be_opened_is_not_handed_out_as_empty() {
     }
 }
 
+/// Its page was refused for ever, and with it all that lay behind.
+#[tokio::test]
+async fn a_damaged_delivery_stops_only_itself() {
+    for backend in [Backend::Sqlite, Backend::Postgres] {
+        let db = crate::store::Db::new(backend).await;
+        let (store, (partner, batch), keys) = (db.open().await, fresh(3), Keys::dry_run());
+        boxes(&store).append(&partner, &batch, 9).await.unwrap();
+        let copy = "INSERT INTO partner_sent (delivery_id, partner, dataset, at, body, turn) \
+                    SELECT delivery_id, partner, '', at, body, 0 FROM mailbox WHERE cursor = 1";
+        store.write(copy, &[]).await.unwrap();
+        store.write("UPDATE mailbox SET body = 'damaged' WHERE cursor < 3", &[]).await.unwrap();
+        let is_read = async || boxes(&store).read(&partner, 0, 9).await.is_ok();
+        crate::store::runs_with(&store, &keys).await;
+        assert!(!is_read().await, "a process with newer keys may not have been heard yet");
+        store.write("UPDATE mailbox SET at = 1", &[]).await.unwrap();
+        let url = api(&store, &partner, Agreements::default()).await;
+        let answer = http::client().get(format!("{url}/{partner}/events")).bearer_auth("old-token").send().await.unwrap();
+        let page: Value = answer.json().await.unwrap();
+        assert_eq!((&page["withheld"], &page["damaged"], &page["next"]), (&json!([2]), &json!([2]), &json!(3)));
+        let shown = [0, 1].map(|place| page["events"][place]["event"]["deliveryid"].as_str().unwrap());
+        assert_eq!(shown, [batch[0].id.as_str(), batch[2].id.as_str()]);
+        crate::store::runs_with(&store, &keys.next().unwrap()).await;
+        assert!(!is_read().await, "newer keys may open it");
+    }
+}
+
 #[tokio::test]
 async fn a_full_mailbox_takes_nothing_and_loses_nothing() {
     for (store, _dir) in stores().await {

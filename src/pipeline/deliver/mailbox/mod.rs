@@ -5,7 +5,7 @@
 //! head in one transaction, so two writers take turns and a reader never sees 5 before 4 is there. A delivery id that is
 //! already there keeps its cursor, acknowledged or not: the second try has no effect.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
 use rustc_hash::FxHashMap;
@@ -27,6 +27,8 @@ pub mod routes;
 pub const FULL: Code = Code::new(6040);
 /// The partner acknowledges a cursor that was never given out.
 pub const BEYOND: Code = Code::new(6043);
+/// The body of a delivery is damaged, and no other copy of it is kept.
+pub const DAMAGED: Code = Code::new(6052);
 
 /// The most bytes of bodies that one read gives; one delivery comes even if it is larger.
 const MOST_BYTES: i64 = 4 << 20;
@@ -46,7 +48,7 @@ pub struct Mailboxes {
 pub struct Letter {
     /// Its place in the mailbox, from 1.
     pub cursor: i64,
-    /// The CloudEvent as structured-mode JSON.
+    /// The CloudEvent as structured-mode JSON; empty if it is [`DAMAGED`].
     pub body: String,
 }
 
@@ -131,16 +133,25 @@ impl Mailboxes {
     /// Those of some rows with cursor, size and delivery, unless they were acknowledged since.
     async fn letters(&self, partner: &str, rows: &[Row]) -> Result<Vec<Letter>, Error> {
         let ids: Vec<&str> = rows.iter().map(|row| row.str(2)).collect();
-        let (mut bodies, mut acknowledged) = (Kept::Mailbox.read(&self.store, &self.keys, &ids).await?, 0);
+        let mut bodies = Kept::Mailbox.read(&self.store, &self.keys, &ids).await?;
+        let (mut acknowledged, mut sent) = (0, BTreeMap::new());
         if bodies.len() < rows.len() {
+            // What is damaged here may be whole among the copies that are kept with the receipts.
+            let lacking: Vec<&str> = ids.iter().filter(|id| !bodies.contains_key(**id)).map(|id| first_id(id)).collect();
+            sent = Kept::Sent.read(&self.store, &self.keys, &lacking).await?;
             let head = self.store.read("SELECT acknowledged FROM mailbox_head WHERE partner = $1", &[partner.into()]).await?;
             acknowledged = head.first().map_or(0, |row| row.int(0));
         }
         let letter = |row: &Row| {
-            let body = bodies.remove(row.str(2)).and_then(|body| String::from_utf8(body).ok());
-            Ok(Letter { cursor: row.int(0), body: body.ok_or_else(store::sealed::shut)? })
+            let id = row.str(2);
+            let body = bodies.remove(id).or_else(|| sent.get(first_id(id)).cloned());
+            let body = body.and_then(|body| String::from_utf8(body).ok()).unwrap_or_default();
+            if body.is_empty() {
+                tracing::error!(code = %DAMAGED, subscription = partner, object = id, "a delivery in a mailbox is damaged");
+            }
+            Letter { cursor: row.int(0), body }
         };
-        rows.iter().filter(|row| row.int(0) > acknowledged).map(letter).collect()
+        Ok(rows.iter().filter(|row| row.int(0) > acknowledged).map(letter).collect())
     }
 
     /// Removes the bodies of everything up to the cursor, a pack with its last delivery. May be repeated; an older cursor changes nothing.
@@ -172,6 +183,11 @@ impl Mailboxes {
             self.store.read("SELECT cursor - acknowledged FROM mailbox_head WHERE partner = $1", &[partner.into()]).await?;
         Ok(rows.first().map_or(0, |row| row.int(0)))
     }
+}
+
+/// One that was sent again has a second place under its id.
+fn first_id(id: &str) -> &str {
+    id.split('~').next().unwrap_or(id)
 }
 
 /// Locks the head row of the partner for this transaction, making it if need be.

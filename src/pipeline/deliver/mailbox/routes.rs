@@ -119,8 +119,13 @@ async fn events(
     let page = api.boxes.read(&partner, after, limit).await.map_err(|error| Problem::unavailable(error.fault()))?;
     let next = page.letters.last().map_or(after, |letter| letter.cursor);
     let (mut events, attributes) = (Vec::with_capacity(page.letters.len()), api.agreements.attributes(&partner));
-    let mut withheld = Vec::new();
+    let (mut withheld, mut damaged) = (Vec::new(), Vec::new());
     for letter in page.letters {
+        if letter.body.is_empty() {
+            withheld.push(letter.cursor);
+            damaged.push(letter.cursor);
+            continue;
+        }
         let event = serde_json::from_str::<Event>(&letter.body).map_err(|_| Problem::damaged())?;
         // What lies here longer than its agreement held is not shown.
         let Ok(less) = api.agreements.permit(&SubscriptionId::from(partner.as_str()), &event, clock::today()) else {
@@ -130,16 +135,19 @@ async fn events(
         let event = attributes.value(&less.unwrap_or(event));
         events.push(LetterBody { cursor: letter.cursor, event });
     }
-    let body = Events { events, withheld, next, more: page.more };
+    let body = Events { events, withheld, damaged, next, more: page.more };
     Ok(([(header::CACHE_CONTROL, "no-store")], Json(body)).into_response())
 }
 
 #[derive(serde::Serialize)]
 struct Events {
     events: Vec<LetterBody>,
-    /// Cursors of what no agreement in force covers: who acknowledges them gives it up.
+    /// Cursors of what is not shown: who acknowledges them gives it up.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     withheld: Vec<i64>,
+    /// Those of them that are damaged. The others no agreement in force covers.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    damaged: Vec<i64>,
     /// To be given as `after` next time, and to acknowledge what this page holds.
     next: i64,
     more: bool,

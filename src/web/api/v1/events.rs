@@ -18,7 +18,7 @@ use base::{
     clock,
     envelope::{Event, SubscriptionId},
 };
-use pipeline::deliver::mailbox::{Acknowledged, Letter};
+use pipeline::deliver::mailbox::{Acknowledged, DAMAGED, Letter};
 
 /// `GET /v1/events`
 pub async fn list(
@@ -36,6 +36,10 @@ pub async fn list(
 
 /// What lies here longer than its agreement held is not shown any more.
 fn shown(api: &Api, caller: &Caller, letter: &Letter) -> Value {
+    if letter.body.is_empty() {
+        let why = json!({ "code": DAMAGED, "en": "the delivery is damaged", "zh": "交付内容已损坏" });
+        return json!({ "cursor": letter.cursor, "event": null, "withheld": why });
+    }
     let subscription = SubscriptionId::from(caller.partner.as_str());
     let event = serde_json::from_str::<Event>(&letter.body).ok();
     let attributes = api.hub.agreements.attributes(&caller.partner);
