@@ -38,6 +38,7 @@ on_both! {
     so_they_have_at_a_till
     a_damaged_settlement_keeps_no_other_untold
     what_cannot_be_followed_keeps_no_change_untold
+    a_damaged_fact_keeps_no_other_from_its_person
 }
 
 const NUMBERS: [&str; 2] = ["220171201001010108", "220171201001010124"];
@@ -163,6 +164,17 @@ async fn a_payment_that_a_split_overtakes_follows_it(db: Db) {
     };
     let events = town.overtaken(vec![payment("a", "m:1"), payment("b", "m:1")], split).await;
     town.agrees(&[(&events[0], "a/m:1"), (&events[1], "b/m:1")]).await;
+}
+
+async fn a_damaged_fact_keeps_no_other_from_its_person(db: Db) {
+    let town = namesakes(db).await;
+    let merged = merge(&town).await;
+    let events = grant(&town, true).await;
+    town.desk.store.write("UPDATE fact SET body = 'damaged', at = 1 WHERE dataset = 'household'", &[]).await.unwrap();
+    assert!(town.desk.undo(&merged, "namesakes").await.is_err(), "other keys may open it");
+    crate::store::runs_with(&town.desk.store, &Keys::dry_run()).await;
+    town.desk.undo(&merged, "namesakes").await.unwrap();
+    town.agrees(&[(&events[2], "b/m:1")]).await;
 }
 
 async fn what_cannot_be_followed_keeps_no_change_untold(db: Db) {

@@ -26,6 +26,8 @@ pub struct IdentityKeys {
     aes: Cipher,
     /// What was sealed before the keys changed is read with this one.
     before: Option<Cipher>,
+    /// By which the processes that have them are known; empty if they are not those of a hub.
+    pub(super) digest: String,
 }
 
 /// For what the index seals: each is authenticated with its text.
@@ -34,13 +36,13 @@ pub const PURPOSES: [&str; 4] = [super::lore::NUMBER, super::lore::SAID, super::
 impl IdentityKeys {
     /// Keys as raw bytes; both must be random and kept for the life of the index.
     pub fn new(hmac: [u8; 32], aes: [u8; 32]) -> Self {
-        Self { hmac: Mac::new(&hmac), aes: Cipher::new(&aes), before: None }
+        Self { hmac: Mac::new(&hmac), aes: Cipher::new(&aes), before: None, digest: String::new() }
     }
 
     /// The keys of the index, out of those of a hub.
     pub fn of(keys: &Keys) -> Self {
         let before = keys.before.as_ref().map(|before| Cipher::new(&before.aes));
-        Self { before, ..Self::new(keys.derive("identity"), keys.aes) }
+        Self { before, digest: store::process::digest_of(keys), ..Self::new(keys.derive("identity"), keys.aes) }
     }
 
     /// Keys as configured, 64 hex digits each.

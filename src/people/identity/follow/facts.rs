@@ -6,9 +6,9 @@ use serde_json::Value;
 
 use super::{Turns, Two};
 use crate::identity::{IdentityKeys, write};
-use store::{Arg, Error, Row, Rows, Tx};
+use store::{Arg, Error, Row, Rows, Tx, process};
 
-const FACTS: &str = "SELECT l.value, f.event_id, f.object_id, CASE WHEN f.dataset = 'household' THEN f.body ELSE '' END \
+const FACTS: &str = "SELECT l.value, f.event_id, f.object_id, CASE WHEN f.dataset = 'household' THEN f.body ELSE '' END, f.at \
      FROM (SELECT value ->> 0 AS k FROM {rows}) g CROSS JOIN fact_link l CROSS JOIN fact f \
      WHERE l.kind = 'person' AND l.value = g.k AND l.gone = 0 AND f.object_id = l.object_id";
 const LINK: &str = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, 'person', value ->> 1, $2 FROM {rows} \
@@ -22,6 +22,7 @@ const FACT: &str = "";
 pub(super) async fn follow(tx: &mut Tx, keys: &IdentityKeys, two: &Two<'_>, turns: &Turns<'_>) -> Result<(), Error> {
     let facts = tx.read(FACTS, &two.keys()).await?;
     let (mut left, mut taken, mut alerts, mut bodies) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new(), Rows::default());
+    let mut shut = Vec::new();
     for fact in &facts {
         let (key, object, side) = (fact.str(0), fact.str(2), two.side(fact.str(0)));
         let Some(turn) = turns.get(&(fact.text(1), side)) else { continue };
@@ -30,11 +31,19 @@ pub(super) async fn follow(tx: &mut Tx, keys: &IdentityKeys, two: &Two<'_>, turn
             left.insert((object, key));
             alerts.extend([key, two.now[side]].map(|key| (object, key, turn.to)));
         }
-        if let Some(body) = uncovered(keys, fact, two, turns)? {
-            bodies.push((object, fact.str(1), body));
+        match uncovered(keys, fact, two, turns) {
+            Ok(Some(body)) => bodies.push((object, fact.str(1), body)),
+            Ok(None) => {}
+            Err(error) => shut.push((fact.int(4), error)),
         }
     }
-    store::facts::hold(tx, bodies.clone()).await?;
+    // Nobody judges by a damaged body, and the next word replaces it. One that newer keys open must not keep the wrong members.
+    if let Some((at, error)) = shut.into_iter().max_by_key(|(at, _)| *at) {
+        if !process::is_damaged(&process::list_in(tx).await?, &keys.digest, at) {
+            return Err(error);
+        }
+        tracing::warn!(code = %store::sealed::SEALED, "a damaged fact goes to its person unread");
+    }
     write::over(tx, BODIES, bodies, &[]).await?;
     write::over(tx, LINK, left.into_iter().collect(), &[Arg::Int(1)]).await?;
     write::over(tx, LINK, taken.into_iter().collect(), &[Arg::Int(0)]).await?;
