@@ -166,6 +166,25 @@ async fn a_payment_that_a_split_overtakes_follows_it(db: Db) {
     town.agrees(&[(&events[0], "a/m:1"), (&events[1], "b/m:1")]).await;
 }
 
+/// It changed links without holding their facts, and so in another order than a router: each could wait for the other.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_split_that_waits_for_a_fact_holds_no_link() {
+    let town = namesakes(Db::new(store::Backend::Postgres).await).await;
+    let merged = merge(&town).await;
+    grant(&town, true).await;
+    let mut router = town.desk.store.begin().await.unwrap();
+    router.execute("UPDATE fact SET due = 1", &[]).await.unwrap();
+    let waiting = "SELECT state FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
+    let goes_on = async {
+        let waits = async || !town.texts(waiting, &[]).await.is_empty();
+        crate::support::eventually(std::time::Duration::from_secs(20), "the split waits", waits).await;
+        router.execute("UPDATE fact_link SET gone = gone", &[]).await.unwrap();
+        router.commit().await.unwrap();
+    };
+    let (undone, ()) = tokio::join!(Box::pin(town.desk.undo(&merged, "namesakes")), Box::pin(goes_on));
+    undone.unwrap();
+}
+
 async fn a_damaged_fact_keeps_no_other_from_its_person(db: Db) {
     let town = namesakes(db).await;
     let merged = merge(&town).await;

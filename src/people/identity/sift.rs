@@ -18,8 +18,9 @@ use store::{Arg, Error, Tx};
 const CLOSE: &str = "UPDATE review_item SET state = 'closed', decision = 'parted', closed_at = $2 FROM {rows} \
      WHERE review_item.id = value ->> 0 AND postponed_at = 0";
 
-/// Closes what a batch has answered, and gives those of its own questions that are new and still open. Call it when merges are written.
-pub(super) async fn sift<'b, 'a>(tx: &mut Tx, batch: &'b Batch<'a>) -> Result<Vec<&'b Ask<'a>>, Error> {
+/// Closes what a batch has answered, and gives those of its own questions that are new and still open, and the persons of the
+/// closed ones who gave one number. Call it when merges are written.
+pub(super) async fn sift<'b, 'a>(tx: &mut Tx, batch: &'b Batch<'a>) -> Result<(Vec<&'b Ask<'a>>, Vec<String>), Error> {
     let touched = batch.touched.iter().map(|person| batch.person(*person));
     let keys: BTreeSet<_> = touched.filter(|seat| !seat.is_new).map(|seat| &seat.key).collect();
     let open = if keys.is_empty() { Vec::new() } else { tx.read(OPEN, &[Arg::rows(keys)]).await? };
@@ -36,8 +37,8 @@ pub(super) async fn sift<'b, 'a>(tx: &mut Tx, batch: &'b Batch<'a>) -> Result<Ve
     }
     if !answered.is_empty() {
         tx.execute(CLOSE, &[Arg::rows(answered.iter().map(|row| row.str(0))), batch.now.into()]).await?;
-        store::facts::look_again(tx, answered.into_iter().filter_map(shared::pair).flatten().collect()).await?;
     }
+    let parted = answered.into_iter().filter_map(shared::pair).flatten().map(str::to_owned).collect();
     let is_new = |ask: &&Ask<'_>| {
         let two = pair(batch, ask.person, ask.other);
         let is_answered = || {
@@ -46,7 +47,7 @@ pub(super) async fn sift<'b, 'a>(tx: &mut Tx, batch: &'b Batch<'a>) -> Result<Ve
         // Without a score it is about a word of its own, which counts only when a human says so.
         ask.score.is_none() || (!is_answered() && asked.insert((ask.reason, two)))
     };
-    Ok(batch.asks.iter().filter(is_new).collect())
+    Ok((batch.asks.iter().filter(is_new).collect(), parted))
 }
 
 fn pair(batch: &Batch<'_>, one: PersonNo, other: PersonNo) -> (PersonNo, PersonNo) {

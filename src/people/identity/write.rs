@@ -135,19 +135,30 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, lore: &Lore) -> Re
     over(tx, CHANGE_LINKS, links(batch, true), &now).await?;
     over(tx, PIN, batch.pins.iter().map(|(person, said)| (&batch.person(*person).key, said)).collect(), &[]).await?;
     over(tx, RECAST, recast(batch), &[OTHER_NAME.into()]).await?;
-    let way = |moved: &Move<'_>| [moved.from, moved.to].map(|person| batch.person(person).key.as_str());
-    let ways: BTreeMap<_, _> = batch.moves_on_file().map(|moved| (way(moved), moved.asked.event.as_str())).collect();
-    for (way, shown_by) in ways {
-        follow::moved(tx, &lore.keys, way, shown_by).await?;
-    }
     over(tx, ADD_NUMBERS, numbers(batch, lore)?, &now).await?;
     let handed: BTreeMap<_, _> = batch.handed.iter().map(|(number, [_, to])| (number, &batch.person(*to).key)).collect();
     over(tx, HAND_OVER, handed.into_iter().collect(), &[]).await?;
-    let reviews = sift(tx, batch).await?.into_iter().map(|ask| review_row(batch, ask, lore));
+    let (asks, parted) = sift(tx, batch).await?;
+    follow_facts(tx, batch, lore, &parted).await?;
+    let reviews = asks.into_iter().map(|ask| review_row(batch, ask, lore));
     let mut ids = BTreeSet::new();
     let reviews = reviews.filter(|row| ids.insert(row["id"].to_string())).collect();
     run(tx, ADD_REVIEWS, reviews, "id", &now).await?;
     Ok(())
+}
+
+/// Follows the records that have moved, and lets the rules look again at persons who have turned out to be two.
+async fn follow_facts(tx: &mut Tx, batch: &Batch<'_>, lore: &Lore, parted: &[String]) -> Result<(), Error> {
+    let way = |moved: &Move<'_>| [moved.from, moved.to].map(|person| batch.person(person).key.as_str());
+    let ways: BTreeMap<_, _> = batch.moves_on_file().map(|moved| (way(moved), moved.asked.event.as_str())).collect();
+    if !ways.is_empty() {
+        let persons: Rows = ways.keys().flatten().copied().chain(parted.iter().map(String::as_str)).collect();
+        store::facts::hold_of(tx, persons).await?;
+    }
+    for (way, shown_by) in ways {
+        follow::moved(tx, &lore.keys, way, shown_by).await?;
+    }
+    store::facts::look_again(tx, parted.iter().collect()).await
 }
 
 /// The time of a merge or a split. They are told in its order, so it lies behind all before it, also where clocks differ by [`SLACK`],

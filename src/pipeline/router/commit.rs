@@ -49,12 +49,13 @@ async fn try_commit(
     let sent: Vec<(&str, i64)> =
         decided.iter().flat_map(|item| item.copies()).map(|copy| (copy.subscription.as_str(), 1)).collect();
     owed::add(&mut tx, &sent).await?;
-    name_persons(&mut tx, &decided).await?;
     // What one receiver gets late is known already, and a withdrawal is no word of its object.
     let news: Vec<&Item> =
         decided.iter().copied().filter(|item| item.event.backfill.is_none() && item.withdraws.is_none()).collect();
     versions::remember(&mut tx, keys, packer, &news).await?;
     supervise::note(&mut tx, keys, &news).await?;
+    // After the facts, as a split locks them.
+    name_persons(&mut tx, &decided).await?;
     let passed = news.iter().filter(|item| matches!(item.fate, Fate::Dispatched(_)));
     let passed: Vec<&Event> = passed.map(|item| &item.event).collect();
     for register in registers.iter() {

@@ -114,6 +114,11 @@ const LOSE_LINKS: &str = "UPDATE fact_link SET gone = 1 WHERE gone = 0 AND objec
      AND object_id || '/' || kind || '/' || value NOT IN \
      (SELECT (value ->> 0) || '/' || (value ->> 1) || '/' || (value ->> 2) FROM {rows})";
 
+/// The facts that name persons, under any of their keys.
+const NAMED: &str = "SELECT l.object_id FROM (SELECT value ->> 0 AS k FROM {rows} \
+     UNION SELECT r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 0) n \
+     CROSS JOIN fact_link l WHERE l.kind = 'person' AND l.value = n.k";
+
 /// On PostgreSQL all who wait for facts lock them in the order of their ids' bytes: else two would each hold what the other needs next.
 const IN_ORDER: &str = r#"ORDER BY object_id COLLATE "C" FOR NO KEY UPDATE"#;
 
@@ -126,6 +131,18 @@ pub async fn hold(tx: &mut Tx, objects: Rows) -> Result<(), Error> {
         return Ok(());
     }
     tx.put(format!("SELECT 1 FROM fact WHERE object_id IN (SELECT value ->> 0 FROM {{rows}}) {IN_ORDER}"), [objects.into()]).await
+}
+
+/// The same for all facts that name these persons. Who changes them in several steps holds those of all steps first: each step has its
+/// order, and together they have none.
+///
+/// # Errors
+/// When the store fails.
+pub async fn hold_of(tx: &mut Tx, persons: Rows) -> Result<(), Error> {
+    if persons.is_empty() || tx.backend() != Backend::Postgres {
+        return Ok(());
+    }
+    tx.put(format!("SELECT 1 FROM fact WHERE object_id IN ({NAMED}) {IN_ORDER}"), [persons.into()]).await
 }
 
 /// Stores the facts of a batch. Of one object the last word holds.
@@ -171,12 +188,9 @@ pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[impl Borrow<Fact> + Sync])
 /// # Errors
 /// When the store fails.
 pub async fn look_again(tx: &mut Tx, persons: Rows) -> Result<(), Error> {
-    let named = "SELECT l.object_id FROM (SELECT value ->> 0 AS k FROM {rows} \
-               UNION SELECT r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 0) n \
-               CROSS JOIN fact_link l WHERE l.kind = 'person' AND l.value = n.k";
     let objects = match tx.backend() {
-        Backend::Sqlite => named.to_owned(),
-        Backend::Postgres => format!("SELECT object_id FROM fact WHERE object_id IN ({named}) {IN_ORDER}"),
+        Backend::Sqlite => NAMED.to_owned(),
+        Backend::Postgres => format!("SELECT object_id FROM fact WHERE object_id IN ({NAMED}) {IN_ORDER}"),
     };
     let sql = format!("UPDATE fact SET due = $2 WHERE object_id IN ({objects})");
     if persons.is_empty() { Ok(()) } else { tx.put(sql, [persons.into(), clock::millis().into()]).await }

@@ -63,7 +63,12 @@ async fn follow_one(store: &Store, keys: &IdentityKeys, id: &str) -> Result<(), 
     write::hold(&mut tx).await?;
     // None, if another router was quicker.
     for note in tx.read(ABOUT, &[id.into()]).await? {
-        for owner in events::strays(&mut tx, note.str(0)).await? {
+        let owners = events::strays(&mut tx, note.str(0)).await?;
+        if owners.len() > 1 {
+            let persons: Rows = owners.iter().map(String::as_str).chain([note.str(0)]).collect();
+            store::facts::hold_of(&mut tx, persons).await?;
+        }
+        for owner in owners {
             moved(&mut tx, keys, [note.str(0), &owner], note.str(1)).await?;
         }
     }

@@ -65,6 +65,8 @@ pub(super) struct Followed {
 
 /// Gives each of two persons what its records have said. Answers it for both ways: from `kept` to `new`, and back.
 pub(super) async fn follow(tx: &mut Tx, keys: &IdentityKeys, kept: &str, new: &str) -> Result<[Followed; 2], Error> {
+    // As a router does: first the facts, then their links, alerts and events.
+    store::facts::hold_of(tx, [kept, new].into_iter().collect()).await?;
     let two = Two::of(tx, [kept, new]).await?;
     let (turns, followed) = events::follow(tx, &two).await?;
     if !turns.is_empty() {

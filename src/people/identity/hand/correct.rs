@@ -58,6 +58,8 @@ impl StoreIndex {
         let holder = self.fitting_holder(tx, number, &word).await.map_err(failed)?;
         let (going, why) = (self.going(&all, own, &word), Why { event: item.event_id.clone(), despite: true });
         if going.len() < all.len() && holder.as_ref() != Some(&old) {
+            let both: store::Rows = holder.iter().chain([&old]).collect();
+            store::facts::hold_of(tx, both).await.map_err(failed)?;
             item.parted = Some(self.split(tx, &old, &going, &why).await?);
         }
         item.other_key = one(tx, OWNER, &item.reference_id).await?.into();
