@@ -78,8 +78,9 @@ fn about(fault: Fault, slug: &str) -> Fault {
     if fault.place.file.is_some() { fault } else { fault.in_file(format!("{slug}.toml")) }
 }
 
-/// What is no fault yet: agreements that run out, partners that nothing reaches.
+/// What is no fault yet: agreements that run out, partners that nothing reaches, keys that give away a person.
 fn warnings(plans: &Plans) -> Vec<String> {
     let (today, partners) = (clock::today(), plans.agreements.partners());
-    partners.iter().flat_map(|partner| super::partner::warnings(partner, today)).collect()
+    let keys = plans.adapters.iter().flat_map(|spec| lint::personal_keys(spec, &plans.registry)).map(|fault| fault.to_string());
+    partners.iter().flat_map(|partner| super::partner::warnings(partner, today)).chain(keys).collect()
 }

@@ -152,6 +152,24 @@ fn a_trimmed_column_is_not_mapped_and_a_misspelt_dataset_is_none() {
     assert!(said.contains("there is no dataset `persons`") && said.contains("did you mean `person`?"), "{said}");
 }
 
+/// The draft took the first two columns, and nothing told that all receivers would read the name.
+#[test]
+fn a_name_is_in_no_key_of_a_draft_and_is_told_of_in_any_other() {
+    let dir = room(&[]);
+    let sample =
+        "姓名,联系电话,性别,行政区划\n王芳,13805802577,女,220105\n李建国,13809299299,男,220105\n赵秀英,13807316408,女,220105\n";
+    fs::write(dir.path().join("RY_201707.csv"), sample).unwrap();
+    run_in(dir.path(), &["adapter", "new", "own", "--from", "RY_201707.csv", "--dataset", "person"]);
+    let (_, said) = run_in(dir.path(), &["adapter", "lint", "own"]);
+    assert!(!said.contains("CH-3565"), "{said}");
+    let program = dir.path().join("adapters/own/ry.vrl");
+    fs::write(&program, fs::read_to_string(&program).unwrap().replace("hmac(strip", "downcase(strip")).unwrap();
+    for (arguments, status) in [(&["adapter", "lint", "own"][..], 1), (&["check"][..], 0)] {
+        let (code, said) = run_in(dir.path(), arguments);
+        assert!(code == Some(status) && said.contains("the key of `person` holds `/name`"), "{said}");
+    }
+}
+
 #[test]
 fn a_field_that_may_be_left_out_is_no_drift() {
     program::expect(0, &["adapter", "infer", "hotline", "--input", "adapters/hotline/samples/event.received.json"]);

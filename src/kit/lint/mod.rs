@@ -1,7 +1,7 @@
 //! What is wrong with an adapter folder: every finding with file, place and what to do.
 //!
 //! The rules: [`spec`] looks at `adapter.toml` and its options, [`program`] at the mapping programs against schemas and source
-//! fields, [`folder`] at README and samples. Unknown names come with the nearest known one.
+//! fields, [`key`] at the keys they make, [`folder`] at README and samples. Unknown names come with the nearest known one.
 
 use std::{ops::Range, path::Path as FilePath, sync::Arc};
 
@@ -15,6 +15,7 @@ use store::Store;
 
 mod document;
 pub mod folder;
+mod key;
 mod program;
 mod spec;
 
@@ -37,6 +38,8 @@ pub const FEW_CASES: Code = Code::new(3557);
 
 /// The compiler of mapping programs warns.
 pub const WARNING: Code = Code::new(3558);
+/// The key of a record holds a name, a telephone number, an address or an account of a person.
+pub const PERSONAL_KEY: Code = Code::new(3565);
 
 /// Golden cases that every adapter must have.
 pub const MIN_CASES: usize = 3;
@@ -91,6 +94,13 @@ pub fn unopened(adapter: &AdapterSpec, store: &Store) -> Vec<Fault> {
     found.into_iter().map(|finding| finding.fault).filter(|fault| !spec::is_of_secret(adapter, fault)).collect()
 }
 
+/// Keys that give away a person, as far as the samples show.
+pub fn personal_keys(adapter: &AdapterSpec, registry: &SchemaRegistry) -> Vec<Fault> {
+    let studied = study(adapter);
+    let found = studied.iter().flat_map(|one| key::personal(one, &fields::samples(adapter, one.object), registry));
+    found.map(|finding| finding.fault).collect()
+}
+
 /// Every finding of one adapter folder. `store` is any store: sources are opened to read their options, not to work.
 pub fn lint(dir: &FilePath, registry: &SchemaRegistry, store: &Store) -> Vec<Finding> {
     let loaded = match AdapterSpec::load(dir) {
@@ -114,6 +124,7 @@ pub fn lint(dir: &FilePath, registry: &SchemaRegistry, store: &Store) -> Vec<Fin
     for (place, one) in studied.iter().enumerate() {
         found.extend(program::warnings(one));
         found.extend(program::records(one, registry));
+        found.extend(key::personal(one, &samples[place], registry));
         // Objects may share a program: a field of one of them is no misspelt one.
         let sharing = studied.iter().zip(&sources).filter(|(other, _)| other.object.program == one.object.program);
         let sharing: Vec<_> = sharing.map(|(_, sources)| sources).collect();

@@ -19,7 +19,7 @@ use base::{
     schema::{DatasetSchema, Kind, SchemaRegistry},
 };
 
-fn file(one: &Studied<'_>) -> File {
+pub(super) fn file(one: &Studied<'_>) -> File {
     File { name: one.object.program.display().to_string(), text: one.text.as_str().into() }
 }
 
@@ -66,7 +66,7 @@ pub(super) fn records(one: &Studied<'_>, registry: &SchemaRegistry) -> Vec<Findi
     found
 }
 
-fn span_of(shape: &Shape, field: &str) -> Option<Range<usize>> {
+pub(super) fn span_of(shape: &Shape, field: &str) -> Option<Range<usize>> {
     shape.fields.get(field).and_then(|member| member.spans.first()).map(|(start, end)| *start..*end)
 }
 

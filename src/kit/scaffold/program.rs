@@ -85,10 +85,15 @@ impl<'a> Draft<'a> {
     fn key_expression(&self) -> String {
         let part = |place: &usize| {
             let column = &self.columns[*place];
+            let text = format!("strip_whitespace(to_string!({}))", path(column));
+            // Every receiver and the ledger get the key. Words may be an address.
+            let is_personal = matches!(column.sort, Sort::Name | Sort::Mobile | Sort::BankCard)
+                || column.sort == Sort::Text && column.values.iter().any(|value| !value.is_ascii());
             match column.sort {
                 // One person has one key, however the number is written.
                 Sort::Identity => format!("resident_id!({})", path(column)),
-                _ => format!("strip_whitespace(to_string!({}))", path(column)),
+                _ if is_personal => format!("slice!(hmac({text}), 0, 16)"),
+                _ => text,
             }
         };
         // With a hyphen between them `A-1` and `2` have the key of `A` and `1-2`.

@@ -1,0 +1,64 @@
+//! Keys that give away a person: every receiver and the ledger get the key of a record, whatever an agreement hides.
+//!
+//! The samples are mapped and judged. The text of a program cannot tell whether a value is still whole in the key.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+use time::macros::datetime;
+
+use super::{
+    Finding, PERSONAL_KEY,
+    program::{file, span_of},
+};
+use crate::{Studied, fields::Sample};
+use base::{
+    domain::{keyed_hash::KeyedHash, resident_id::has_identity_number, text::nfkc},
+    error::Fault,
+    schema::{Field, SchemaRegistry},
+};
+use map::MapRuntime;
+
+/// Words in the names of fields, with the characters from which on a value is in no key by chance.
+const TELLING: [(&str, usize); 5] = [("name", 2), ("mobile", 6), ("phone", 6), ("address", 6), ("account_no", 6)];
+const HINT: &str = "write that part as `slice!(hmac(…), 0, 16)`; records that were delivered get new keys by it";
+
+/// One finding for each dataset and field whose value is in the key of a sample.
+pub(super) fn personal(one: &Studied<'_>, samples: &[Sample], registry: &SchemaRegistry) -> Vec<Finding> {
+    let mut runtime = MapRuntime::new(&KeyedHash::new(b"golden"), datetime!(2017-07-03 09:00 +8));
+    let rows = samples.iter().flat_map(|sample| &sample.rows);
+    let outputs = rows.flat_map(|row| one.object.mapper.run(&mut runtime, row).unwrap_or_default());
+    let mut told = BTreeSet::new();
+    // Events hide all of a key with an identity number in it.
+    for output in outputs.filter(|output| !has_identity_number(&output.key)) {
+        let Some(schema) = registry.version(&output.dataset, output.version) else { continue };
+        let key = nfkc(&output.key);
+        for field in schema.leaves().filter(|field| gives_away(&key, field, &output.record)) {
+            told.insert((output.dataset.as_str().to_owned(), field.pointer.clone()));
+        }
+    }
+    let finding = |(dataset, pointer): (String, String)| {
+        let mut outputs = one.flow.outputs.iter().filter(|output| output.datasets.contains(&dataset));
+        let span = outputs.find_map(|output| span_of(&output.shape, "key")).unwrap_or_default();
+        let message = format!("the key of `{dataset}` holds `{pointer}`, and reaches every receiver and the ledger");
+        Finding::at(&file(one), span, Fault::new(PERSONAL_KEY, message).hint(HINT))
+    };
+    told.into_iter().map(finding).collect()
+}
+
+fn gives_away(key: &str, field: &Field, record: &Value) -> bool {
+    let Some((_, least)) = TELLING.into_iter().find(|(word, _)| field.name().contains(*word)) else { return false };
+    let path: Vec<&str> = field.pointer.split('/').skip(1).collect();
+    let mut values = texts(record, &path).into_iter().map(nfkc);
+    field.sensitivity >= 2 && values.any(|value| value.chars().count() >= least && key.contains(&*value))
+}
+
+/// The texts at a place of a record, of lists in every item.
+fn texts<'v>(value: &'v Value, path: &[&str]) -> Vec<&'v str> {
+    match (value, path) {
+        (Value::String(text), []) => vec![text.as_str()],
+        (Value::Array(items), [_, rest @ ..]) => items.iter().flat_map(|item| texts(item, rest)).collect(),
+        (_, [name, rest @ ..]) => texts(&value[*name], rest),
+        _ => Vec::new(),
+    }
+}
