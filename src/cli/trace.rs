@@ -33,8 +33,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 
 /// The ledger has the source's key as it came, and a trace is pasted into tickets.
 fn hide_key(step: &mut Step) {
-    if step.detail["subject"].as_str().is_some_and(key::is_personal) {
-        step.detail["subject"] = "***".into();
+    if let Some(subject) = step.detail.get_mut("subject") {
+        *subject = subject.as_str().map(key::shown).into();
     }
 }
 

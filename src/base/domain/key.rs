@@ -1,16 +1,30 @@
 //! A source's own key of a record, which lists show to readers who may see nothing of a person.
 
-use super::{bank, phone, text};
+use super::{bank, phone, resident_id::has_identity_number, text};
 
-/// Whether a key is a name, or has a mobile number or the number of a bank card as one of its parts: columns are shifted, and some
-/// systems know people by their telephones. Spaces do not count, nor does the `card:` with which a reference begins.
-pub fn is_personal(key: &str) -> bool {
+/// A key as pages, traces and dead letters show it: one that may give away a person is `***`.
+pub fn shown(key: &str) -> &str {
+    if is_personal(key) { "***" } else { key }
+}
+
+/// Whether a part of a key is a name, or the number of a person, a mobile or a bank card: columns are shifted, and some systems know
+/// people by their telephones. Spaces do not count.
+fn is_personal(key: &str) -> bool {
+    // The reference of a person who has none but a number.
+    if key.starts_with("hash:") {
+        return true;
+    }
     let key = text::compact_upper(key, key.len());
-    let own = key.rsplit(':').next().unwrap_or_default();
-    let is_name = own.starts_with(text::is_ideograph) && own.chars().all(|c| text::is_ideograph(c) || text::is_dot(c));
+    // What hides an identity number in events may by chance have a long run of digits itself.
+    if key.len() == 64 && key.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return false;
+    }
+    let is_name = |part: &str| part.chars().count() > 1 && part.chars().all(|c| text::is_ideograph(c) || text::is_dot(c));
     // One number of ten passes the check of cards by chance: those of China begin with 62.
     let is_number = |part: &str| phone::mobile(part).is_ok() || (part.starts_with("62") && bank::card(part).is_ok());
-    is_name || key.split(|c: char| !c.is_ascii_alphanumeric()).any(is_number)
+    has_identity_number(&key)
+        || key.split(|c: char| c.is_ascii_punctuation()).any(is_name)
+        || key.split(|c: char| !c.is_ascii_alphanumeric()).any(is_number)
 }
 
 #[cfg(test)]
@@ -23,6 +37,9 @@ mod tests {
         {
             assert!(is_personal(key), "{key}");
         }
+        assert_eq!(["李明-男", "GS01-王芳-2", "tk-2201 7119 7001 0100 53", "hash:0a"].map(shown), ["***"; 4]);
+        let hidden = format!("a123456789012345{}", "b".repeat(48));
+        assert_eq!(shown(&hidden), hidden);
         for key in ["", "card:", "17", "SQ22017100000001", "吉民救字2017第1号", "a13800001111b", "2017070300000001"] {
             assert!(!is_personal(key), "{key}");
         }

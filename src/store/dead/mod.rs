@@ -289,9 +289,7 @@ pub fn masked(bytes: &[u8], is_event: bool) -> Value {
     }
     // Keys of some sources are long enough to hold an identity number, and shifted columns put a name there.
     if let Some(subject) = body.get_mut("subject").filter(|subject| subject.is_string()) {
-        let key = subject.as_str().unwrap_or_default();
-        let shown = if base::domain::key::is_personal(key) { "***".to_owned() } else { blank_numbers(key) };
-        *subject = json!(shown);
+        *subject = json!(blank_numbers(base::domain::key::shown(subject.as_str().unwrap_or_default())));
     }
     body
 }

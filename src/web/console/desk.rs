@@ -94,9 +94,7 @@ pub(super) fn not_there() -> Fault {
 
 /// The source's own key as it may be shown: events hide one with an identity number in it, and this is the second guard.
 pub(super) fn shown_key(key: &str) -> String {
-    // A key with a number of a person in it was hidden where it came in.
-    let is_hidden = has_identity_number(key) || key.starts_with("hash:") || base::domain::key::is_personal(key);
-    if is_hidden { "***".to_owned() } else { in_groups(key) }
+    in_groups(base::domain::key::shown(key))
 }
 
 /// How events may say a key: one with a long number is hidden. What hides it is 64 hex digits, and may by chance have such a run itself.
