@@ -45,6 +45,11 @@ pub fn is_blank(text: &str) -> bool {
     text.chars().all(|c| c.is_whitespace() || c == '\0' || is_invisible(c))
 }
 
+/// Whether a spreadsheet would compute a cell with this text.
+pub fn is_formula(text: &str) -> bool {
+    text.starts_with(['=', '+', '-', '@', '\t', '\r'])
+}
+
 /// What may be shown of a number: `220105********0042`, `138****5678`, `张*`.
 pub fn mask(text: &str) -> String {
     let count = text.chars().count();

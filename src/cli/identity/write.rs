@@ -1,6 +1,7 @@
 //! Results as files. No value of a record is in them, only ids, levels and bits.
 
 use std::{
+    borrow::Cow,
     fs::File,
     io::{self, BufWriter, ErrorKind, StdoutLock, Write},
     path::{Path, PathBuf},
@@ -9,6 +10,7 @@ use std::{
 use serde_json::{Value, json};
 
 use super::fault;
+use base::domain::text::is_formula;
 use people::identity::{
     link::{Raw, Way, batch::Clusters, score::Score},
     why::why,
@@ -57,7 +59,7 @@ pub(super) fn clusters(path: &Path, raws: &[Raw], clusters: &Clusters) -> anyhow
 }
 
 /// A CSV file.
-pub(super) fn rows<const N: usize, T: AsRef<[u8]>>(
+pub(super) fn rows<const N: usize, T: AsRef<str>>(
     path: &Path,
     header: [&str; N],
     rows: impl Iterator<Item = [T; N]>,
@@ -65,10 +67,19 @@ pub(super) fn rows<const N: usize, T: AsRef<[u8]>>(
     let mut out = csv::Writer::from_writer(open(path)?);
     out.write_record(header)?;
     for row in rows {
-        out.write_record(row)?;
+        out.write_record(row.iter().map(|text| cell(text.as_ref())))?;
     }
     out.flush().map_err(|error| fault(path, &error))?;
     Ok(())
+}
+
+/// An apostrophe keeps a spreadsheet from computing an id. `'=1` gets one more, or it would be one person with `=1`.
+fn cell(text: &str) -> Cow<'_, [u8]> {
+    if is_formula(text.trim_start_matches('\'')) && text.parse::<i64>().is_err() {
+        Cow::Owned(format!("'{text}").into_bytes())
+    } else {
+        Cow::Borrowed(text.as_bytes())
+    }
 }
 
 /// One question a line: the records of both sides, and the evidence.
@@ -125,4 +136,17 @@ pub(super) fn lines(path: &Path, lines: impl Iterator<Item = Value>) -> anyhow::
     }
     out.flush().map_err(|error| fault(path, &error))?;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_that_looks_like_a_formula_stays_text() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("clusters.csv");
+        rows(&path, CLUSTERS, [["=1+1", "'=1+1"], ["-7", "'a"]].into_iter()).unwrap();
+        assert_eq!(std::fs::read_to_string(path).unwrap(), "record_id,cluster_id\n'=1+1,''=1+1\n-7,'a\n");
+    }
 }

@@ -7,6 +7,7 @@ use axum::{
 use rust_xlsxwriter::{Format, FormatAlign, FormatBorder, Workbook, Worksheet, XlsxError};
 
 use super::parts::{Cell, Page, Part, Table};
+use base::domain::text::is_formula;
 
 const XLSX: &str = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet";
 /// A4, as spreadsheets number it.
@@ -147,9 +148,7 @@ fn is_misread(text: &str) -> bool {
     let numeric = digits > 0 && text.bytes().all(|byte| byte.is_ascii_digit() || b" ./eE".contains(&byte));
     let padded = text.len() > 1 && text.starts_with('0') && !text.starts_with("0.");
     // 24:00 would become the day after.
-    text.starts_with(['=', '+', '-', '@', '\t', '\r'])
-        || text.ends_with(" 24:00")
-        || numeric && (padded || digits > EXACT || text.contains(['/', 'e', 'E']))
+    is_formula(text) || text.ends_with(" 24:00") || numeric && (padded || digits > EXACT || text.contains(['/', 'e', 'E']))
 }
 
 /// For spreadsheets: with a mark of its encoding, and an apostrophe before what would be misread.

@@ -5,7 +5,7 @@
 use encoding_rs::GB18030;
 
 use super::FILE_FORM;
-use base::error::Fault;
+use base::{domain::text::is_formula, error::Fault};
 
 /// How the fields of a line are kept apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub fn write(form: Form, layout: Layout, values: &[&str]) -> Result<Vec<u8>, Fau
     let mut line = Vec::new();
     for (at, ((name, width), value)) in layout.iter().zip(values).enumerate() {
         // A line break begins another line, and a program for tables computes what begins like a formula. Names are what people type.
-        if value.contains(char::is_control) || *name == "name" && value.starts_with(['=', '+', '-', '@']) {
+        if value.contains(char::is_control) || *name == "name" && is_formula(value) {
             let fault = Fault::new(FILE_FORM, "a value cannot stand in a file as it is").at_column(*name);
             return Err(fault.expected("a text on one line that does not begin like a formula"));
         }
