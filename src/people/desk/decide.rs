@@ -19,7 +19,7 @@ use base::{
 };
 use store::{
     Store, Tx, latest,
-    ledger::{Entry, Kind, chain::Chain, line},
+    ledger::{Entry, Kind, chain::Chain, line, objects},
 };
 
 /// A decision without a reason.
@@ -120,11 +120,12 @@ impl Desk {
         }
         let events: Vec<String> = waiting.iter().map(|one| one.event_id.clone()).collect();
         let raised = line::received(&self.store, events).await?;
-        let objects: Vec<String> = raised.iter().map(line::Line::object).collect();
+        let named = objects::of(&self.store, &raised).await?;
+        let objects: Vec<String> = named.values().cloned().collect();
         let mut stale = Vec::new();
         for version in latest::of(&self.store, &self.keys, &objects).await? {
             let object = version.object_id();
-            for row in raised.iter().filter(|row| row.object() == object) {
+            for row in raised.iter().filter(|row| named.get(&row.event_id) == Some(&object)) {
                 let back = waiting.iter().filter(|one| one.event_id == row.event_id && one.is_changed_back(&version.data.record));
                 stale.extend(back.map(|one| one.id.clone()));
             }

@@ -8,13 +8,11 @@ use super::{
     Kind,
     archive::AWAY,
     line::{self, Line},
+    objects::{self, versions},
     verify::BROKEN,
 };
-use crate::{Arg, Error, Store};
+use crate::{Error, Store};
 use base::{envelope::EventId, error::Fault};
-
-const VERSIONS: &str = "SELECT event_id, object_id FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 0 \
-     UNION ALL SELECT event_id, object_id FROM {rows} CROSS JOIN object_past WHERE object_id = value ->> 0";
 
 /// The last version that a receiver was sent.
 #[derive(Debug)]
@@ -75,7 +73,7 @@ pub async fn gone(store: &Store, objects: &[String]) -> Result<BTreeMap<(String,
 /// # Errors
 /// The store failed, or a part of the archive that speaks of them cannot be read.
 pub async fn withdrawals(store: &Store, lines: &[Line]) -> Result<Vec<Line>, Error> {
-    let objects: BTreeSet<String> = lines.iter().filter(|line| line.is(Kind::Received)).map(Line::object).collect();
+    let objects: BTreeSet<String> = objects::of(store, lines).await?.into_values().collect();
     let versions = versions(store, &Vec::from_iter(objects)).await?;
     let meant: BTreeSet<&str> = lines.iter().map(|line| line.event_id.as_str()).collect();
     let all: Vec<String> = versions.keys().cloned().collect();
@@ -99,12 +97,6 @@ pub async fn withdrawals(store: &Store, lines: &[Line]) -> Result<Vec<Line>, Err
     receipts
         .retain(|line| line.is(Kind::Delivered) && line.said()["delivery"].as_str().is_some_and(|id| deliveries.contains(id)));
     Ok(receipts)
-}
-
-/// The events that these objects have had, each with its object.
-async fn versions(store: &Store, objects: &[String]) -> Result<BTreeMap<String, String>, Error> {
-    let rows = store.read(VERSIONS, &[Arg::rows(objects)]).await?;
-    Ok(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
 }
 
 /// As they were written: the clock may have been set back, so it only says how chains lie to one another.

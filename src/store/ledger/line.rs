@@ -6,7 +6,6 @@ use serde_json::Value;
 
 use super::{Kind, archive, chain::row_hash, near};
 use crate::{Arg, Error, Row, Store};
-use base::envelope::{object_of, without_groups};
 
 /// A row of a chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,12 +54,6 @@ impl Line {
 
     pub fn said(&self) -> Value {
         serde_json::from_str(&self.body).unwrap_or_default()
-    }
-
-    /// The object of which the event of a `received` row is a version.
-    pub fn object(&self) -> String {
-        let subject = without_groups(self.said()["subject"].as_str().unwrap_or_default());
-        object_of(&self.event_id, &format!("/systems/{}", self.system), &format!("{}/v1", self.dataset), &subject)
     }
 
     /// As a line of JSON, as `civilhub ledger export` prints it and files of the archive have it.

@@ -11,6 +11,7 @@ pub mod handed_over;
 pub mod holders;
 pub mod line;
 mod near;
+pub mod objects;
 pub mod owed;
 mod packed;
 pub mod page;
