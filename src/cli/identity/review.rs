@@ -56,11 +56,11 @@ enum Command {
         format: output::Format,
     },
     /// They are one; or the record that contradicts its person is right.
-    Accept(Decision),
+    Accept(Joining),
     /// They are two, and stay two; or the record is wrong.
     Reject(Decision),
     /// The earlier number of the record was a mistake: it goes to the person of its new one.
-    Correct(Decision),
+    Correct(Joining),
     /// To the end of the queue.
     Later(Decision),
 }
@@ -71,6 +71,15 @@ struct Decision {
     /// Why; goes into the ledger.
     #[arg(long)]
     reason: String,
+}
+
+#[derive(clap::Args)]
+struct Joining {
+    #[command(flatten)]
+    decision: Decision,
+    /// Also where a human told the two apart before.
+    #[arg(long)]
+    despite: bool,
 }
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
@@ -85,10 +94,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         }
         Some(Command::List(args)) => list(&desk, &args).await,
         Some(Command::Show { id, plain, format }) => show(&desk, &id, plain, format).await,
-        Some(Command::Accept(decision)) => decide(&desk, decision, Answer::Accept).await,
-        Some(Command::Reject(decision)) => decide(&desk, decision, Answer::Reject).await,
-        Some(Command::Correct(decision)) => decide(&desk, decision, Answer::Correct).await,
-        Some(Command::Later(decision)) => decide(&desk, decision, Answer::Later).await,
+        Some(Command::Accept(Joining { decision, despite })) => decide(&desk, decision, Answer::Accept, despite).await,
+        Some(Command::Reject(decision)) => decide(&desk, decision, Answer::Reject, false).await,
+        Some(Command::Correct(Joining { decision, despite })) => decide(&desk, decision, Answer::Correct, despite).await,
+        Some(Command::Later(decision)) => decide(&desk, decision, Answer::Later, false).await,
     }
 }
 
@@ -162,8 +171,8 @@ fn print(sides: &Sides, plain: bool) {
     }
 }
 
-async fn decide(desk: &Desk, decision: Decision, answer: Answer) -> anyhow::Result<ExitCode> {
-    desk.answer(&decision.id, answer, &decision.reason).await?;
+async fn decide(desk: &Desk, decision: Decision, answer: Answer, despite: bool) -> anyhow::Result<ExitCode> {
+    Box::pin(desk.answer_despite(&decision.id, answer, &decision.reason, despite)).await?;
     output::say!("the review is {}", answer.as_str());
     Ok(ExitCode::SUCCESS)
 }

@@ -98,12 +98,20 @@ impl Desk {
     /// # Errors
     /// See [`StoreIndex::answer`]; or there is no reason.
     pub async fn answer(&self, id: &str, answer: Answer, reason: &str) -> Result<Item, Fault> {
+        Box::pin(self.answer_despite(id, answer, reason, false)).await
+    }
+
+    /// The same; `despite` also where it joins two whom a human told apart.
+    ///
+    /// # Errors
+    /// As [`Self::answer`].
+    pub async fn answer_despite(&self, id: &str, answer: Answer, reason: &str, despite: bool) -> Result<Item, Fault> {
         let stale = match answer {
             Answer::Accept | Answer::Correct => Box::pin(self.changed_back(id)).await.map_err(|error| error.fault())?,
             Answer::Reject | Answer::Later => Vec::new(),
         };
         let (mut chain, mut tx) = self.begin(reason).await?;
-        let item = self.index.answer(&mut tx, id, answer, reason, &stale).await?;
+        let item = self.index.answer(&mut tx, id, answer, reason, &stale, despite).await?;
         let parted = item.parted.iter().map(|parted| entry(item.event_id.clone(), split(parted, reason)));
         let settled = [&item].into_iter().chain(&item.alike).map(|one| answered(one, answer, reason));
         let entries: Vec<Entry> = parted.chain(settled).collect();

@@ -82,9 +82,9 @@ impl StoreIndex {
             let fault = Fault::new(ONE_ALREADY, "the two keys are one person's already");
             return Err(fault.hint("`civilhub citizen KEY` shows every key of a person"));
         }
-        if !why.despite && self.are_told_apart(tx, &one.0, &other.0).await? {
+        if !why.despite && !self.reasons_apart(tx, &one.0, &other.0).await?.is_empty() {
             let fault = Fault::new(TOLD_APART, "the two persons were told apart by a human");
-            return Err(fault.hint("`--despite` merges them all the same and lifts that decision"));
+            return Err(fault.hint("`identity merge`, `review accept` and `review correct` lift that decision with `--despite`"));
         }
         self.lift(tx, &one.0, &other.0).await?;
         pin(tx, &one.0, &other.0).await?;
@@ -108,10 +108,11 @@ impl StoreIndex {
         tx.execute(TELL_APART, &args).await.map(|_| ()).map_err(|error| error.fault())
     }
 
-    async fn are_told_apart(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<bool, Fault> {
-        let sql = format!("SELECT one_key FROM cannot_link WHERE {}", pair());
+    /// Why two persons are told apart; nothing if they are not.
+    async fn reasons_apart(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<Vec<String>, Fault> {
+        let sql = format!("SELECT reason FROM cannot_link WHERE {}", pair());
         let rows = tx.read(&sql, &[one.as_str().into(), other.as_str().into()]).await;
-        rows.map(|rows| !rows.is_empty()).map_err(|error| error.fault())
+        rows.map(|rows| rows.iter().map(|row| row.text(0)).collect()).map_err(|error| error.fault())
     }
 
     async fn lift(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<(), Fault> {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use base::{clock, config::keys::Keys};
 use people::identity::{
     IdentityKeys,
-    hand::NO_CORRECTION,
+    hand::{NO_CORRECTION, TOLD_APART},
     review::{Answer, CHANGED_BACK, Item},
 };
 use rand::{
@@ -18,12 +18,13 @@ use store::ledger::archive::close::close;
 use time::macros::date;
 use tokio_util::sync::CancellationToken;
 
-use super::{HOMES, NUMBERS, PHONES, Town, but, chance::with_seeds, claims, grant, payment, person, window};
+use super::{HOMES, NUMBERS, PHONES, Town, but, chance::with_seeds, claims, grant, namesakes, payment, person, window};
 use crate::store::{Db, on_both};
 
 on_both! {
     a_claim_leaves_the_namesake_whose_number_was_entered
     a_wrong_number_is_free_for_its_owner
+    a_correction_overrules_no_human_unasked
     a_stored_number_of_the_unknown_day_has_no_claim
     a_number_is_corrected_back_after_other_news
     a_record_without_a_number_goes_with_whom_it_fits
@@ -69,6 +70,18 @@ async fn a_wrong_number_is_free_for_its_owner(db: Db) {
     town.say(vec![person("a", "m:1", [NUMBERS[0], HOMES[0], ""])]).await;
     assert_ne!(town.owner("a/m:1").await, town.owner("b/m:1").await);
     assert_eq!(town.desk.index.by_number(NUMBERS[0]).await.unwrap(), Some(town.owner("a/m:1").await));
+}
+
+async fn a_correction_overrules_no_human_unasked(db: Db) {
+    let town = namesakes(db).await;
+    town.say(vec![person("b", "m:1", [NUMBERS[0], HOMES[1], ""])]).await;
+    let (id, one, other) = (asked(&town).await.remove(0).id, town.owner("a/m:1").await, town.owner("b/m:1").await);
+    let mut tx = town.desk.store.begin().await.unwrap();
+    town.desk.index.tell_apart(&mut tx, &one, &other, "review").await.unwrap();
+    tx.commit().await.unwrap();
+    assert_eq!(town.desk.answer(&id, Answer::Correct, "saw the card").await.unwrap_err().code, TOLD_APART);
+    Box::pin(town.desk.answer_despite(&id, Answer::Correct, "saw both cards", true)).await.unwrap();
+    assert_eq!(town.owner("a/m:1").await, town.owner("b/m:1").await);
 }
 
 /// An earlier version kept it as its first giver's, and whoever came to a hospital under it had her claim.

@@ -2,7 +2,7 @@
 //!
 //! It was most often somebody's: the record leaves that person by a split and finds its own by a merge, and each can be taken back.
 
-use super::Why;
+use super::{Why, undo::UNDONE};
 use crate::identity::{
     StoreIndex,
     hot::place,
@@ -20,6 +20,9 @@ use store::{Arg, Error, Tx};
 
 /// The question is not about a record whose number has changed.
 pub const NO_CORRECTION: Code = Code::new(5023);
+
+/// Why the parts of a correction are told apart.
+const CORRECTED: &str = "corrected";
 
 const OWNER: &str = "SELECT person_key FROM source_record WHERE reference_id = $1";
 const WORD: &str = "SELECT sealed FROM statement WHERE said_id = $1";
@@ -49,7 +52,7 @@ fn failed(error: Error) -> Fault {
 
 impl StoreIndex {
     /// Gives the record to the person of its new number. The question is about these two from then on.
-    pub(in crate::identity) async fn correct(&self, tx: &mut Tx, item: &mut Item) -> Result<(), Fault> {
+    pub(in crate::identity) async fn correct(&self, tx: &mut Tx, item: &mut Item, despite: bool) -> Result<(), Fault> {
         let old = PersonKey::from(one(tx, OWNER, &item.reference_id).await?);
         let word = self.lore.open(&item.said_id, &one(tx, WORD, &item.said_id).await?).map_err(failed)?;
         let number = &word.number.as_ref().filter(|_| item.is_renumbering()).ok_or_else(no_correction)?.hash;
@@ -60,7 +63,9 @@ impl StoreIndex {
         if going.len() < all.len() && holder.as_ref() != Some(&old) {
             let both: store::Rows = holder.iter().chain([&old]).collect();
             store::facts::hold_of(tx, both).await.map_err(failed)?;
-            item.parted = Some(self.split(tx, &old, &going, &why).await?);
+            let parted = self.split(tx, &old, &going, &why).await?;
+            self.tell_apart(tx, &parted.person_key, &parted.split_key, CORRECTED).await?;
+            item.parted = Some(parted);
         }
         item.other_key = one(tx, OWNER, &item.reference_id).await?.into();
         item.person_key = holder.unwrap_or_else(|| item.other_key.clone());
@@ -68,7 +73,10 @@ impl StoreIndex {
         tx.execute(SIDES, &sides.map(Arg::from)).await.map_err(failed)?;
         let parts = item.parted.iter().flat_map(|parted| [&parted.person_key, &parted.split_key]);
         let mut persons: Vec<PersonKey> = parts.filter(|key| **key != item.other_key).cloned().collect();
-        persons.push(self.accept(tx, item, true).await?);
+        // An earlier correction, or a merge that was taken back, is nobody's word that these are two.
+        let reasons = self.reasons_apart(tx, &item.person_key, &item.other_key).await?;
+        let despite = despite || reasons.iter().all(|reason| reason == CORRECTED || reason == UNDONE);
+        persons.push(self.accept(tx, item, despite).await?);
         // The split may have left the earlier number with the record that gave it then.
         self.rebuild(tx, &persons.iter().collect::<Vec<_>>()).await?;
         if let Some(mistake) = own.number() {

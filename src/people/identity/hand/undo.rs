@@ -28,7 +28,7 @@ pub const TAKEN_BACK: Code = Code::new(5021);
 pub const RESTS_ON_IT: Code = Code::new(5022);
 
 /// Why two persons are told apart whose merge was taken back.
-const UNDONE: &str = "undone";
+pub(super) const UNDONE: &str = "undone";
 
 /// A merge or a split, by a human or by evidence.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -240,9 +240,8 @@ impl StoreIndex {
 
     /// Whether the two are told apart only because their merge was taken back.
     pub(in crate::identity) async fn is_undone(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<bool, Fault> {
-        let sql = format!("SELECT reason FROM cannot_link WHERE {}", super::pair());
-        let found = tx.read(&sql, &[one.as_str().into(), other.as_str().into()]).await.map_err(|error| error.fault())?;
-        Ok(!found.is_empty() && found.iter().all(|row| row.text(0) == UNDONE))
+        let reasons = self.reasons_apart(tx, one, other).await?;
+        Ok(!reasons.is_empty() && reasons.iter().all(|reason| reason == UNDONE))
     }
 }
 

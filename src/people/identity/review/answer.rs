@@ -44,11 +44,19 @@ impl Answer {
 
 impl StoreIndex {
     /// Decides a question. Accepting merges the two, rejecting tells them apart for ever. `stale` names the questions whose records
-    /// have [changed back](super::Waiting::is_changed_back).
+    /// have [changed back](super::Waiting::is_changed_back); `despite` joins also two whom a human told apart.
     ///
     /// # Errors
     /// There is none, it is decided or stale, the two were told apart, or the store failed.
-    pub async fn answer(&self, tx: &mut Tx, id: &str, answer: Answer, reason: &str, stale: &[String]) -> Result<Item, Fault> {
+    pub async fn answer(
+        &self,
+        tx: &mut Tx,
+        id: &str,
+        answer: Answer,
+        reason: &str,
+        stale: &[String],
+        despite: bool,
+    ) -> Result<Item, Fault> {
         write::hold_to_change(tx).await.map_err(|error| error.fault())?;
         let sql = format!("SELECT {COLUMNS}, {STAKE} FROM review_item WHERE id = $1");
         let rows = tx.read(&sql, &[id.into()]).await.map_err(|error| error.fault())?;
@@ -68,11 +76,11 @@ impl StoreIndex {
             }
             Answer::Accept => {
                 // Whoever took a merge back opened its question again: that is no word against another answer.
-                let despite = self.is_undone(tx, &item.person_key, &item.other_key).await?;
+                let despite = despite || self.is_undone(tx, &item.person_key, &item.other_key).await?;
                 let key = self.accept(tx, &mut item, despite).await?;
                 item.alike = self.accept_alike(tx, &item, &key, reason, stale).await?;
             }
-            Answer::Correct => self.correct(tx, &mut item).await?,
+            Answer::Correct => self.correct(tx, &mut item, despite).await?,
             Answer::Reject if item.is_about_one() => {}
             Answer::Reject => {
                 self.tell_apart(tx, &item.person_key, &item.other_key, "review").await?;
