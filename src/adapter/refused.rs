@@ -4,13 +4,10 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use base::{
-    clock,
-    envelope::{Occurrence, System},
-};
+use base::envelope::{Occurrence, System};
 use store::{
     Error, Tx,
-    dead::json_ids,
+    dead::replayed::{self, Closed, Why},
     ledger::{Entry, Kind, handed_over},
 };
 
@@ -52,25 +49,24 @@ pub fn earlier(origin: &str) -> Vec<String> {
 /// Closes the letters of rows that are good now: they are not counted as refused any more. Returns how many, and the ledger's
 /// rows about them.
 pub async fn close(tx: &mut Tx, system: &System, ids: impl Iterator<Item = &str>, why: &str) -> Result<Vec<Entry>, Error> {
-    let sql = "UPDATE dead SET state = 'replayed', note = $2, settled_at = $3 WHERE id IN (SELECT value ->> 0 FROM {rows}) \
-               AND state = 'rejected' AND stage IN ('decode', 'map') RETURNING id, bookdate, dataset, stage";
-    let closed = tx.read(sql, &[json_ids(ids).into(), why.into(), clock::millis().into()]).await?;
+    let ids: Vec<&str> = ids.collect();
+    let closed = replayed::close(tx, &ids, Why::Mended(why)).await?;
     let mut days: BTreeMap<String, i64> = BTreeMap::new();
-    for row in &closed {
-        *days.entry(row.text(1)).or_default() += 1;
+    for letter in &closed {
+        *days.entry(letter.bookdate.clone()).or_default() += 1;
     }
     for (day, rows) in days {
         handed_over::add(tx, system.as_str(), &day, (0, -rows)).await?;
     }
-    let entry = |row: &store::Row| Entry {
+    let entry = |letter: Closed| Entry {
         kind: Kind::Replayed,
-        event_id: row.text(0),
+        body: json!({ "occurrence": letter.id, "stage": letter.stage, "reason": why }),
+        event_id: letter.id,
         system: system.as_str().to_owned(),
-        bookdate: row.text(1),
-        dataset: row.text(2),
-        body: json!({ "occurrence": row.text(0), "stage": row.text(3), "reason": why }),
+        bookdate: letter.bookdate,
+        dataset: letter.dataset,
     };
-    Ok(closed.iter().map(entry).collect())
+    Ok(closed.into_iter().map(entry).collect())
 }
 
 #[cfg(test)]

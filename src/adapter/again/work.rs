@@ -20,7 +20,10 @@ use crate::{
 use base::{clock, envelope::Event, telemetry::record};
 use store::{
     Error, Tx,
-    dead::{self, Letter, json_ids},
+    dead::{
+        self, Letter, json_ids,
+        replayed::{self, Closed, Why},
+    },
     ledger::{Entry, Kind, handed_over},
 };
 
@@ -231,24 +234,23 @@ async fn replace(tx: &mut Tx, letters: &[String], days: &mut Days) -> Result<Vec
     if letters.is_empty() {
         return Ok(Vec::new());
     }
-    let sql = "UPDATE dead SET state = 'replayed', note = $2, settled_at = $3 WHERE id IN (SELECT value ->> 0 FROM {rows}) \
-               AND state = 'rejected' AND stage = 'route' RETURNING event_id, system, bookdate, dataset, occurrence";
-    let closed = tx.read(sql, &[json_ids(letters.iter().map(String::as_str)).into(), WHY.into(), clock::millis().into()]).await?;
-    let occurrences: Vec<String> = closed.iter().map(|row| row.text(4)).collect();
+    let ids: Vec<&str> = letters.iter().map(String::as_str).collect();
+    let closed = replayed::close(tx, &ids, Why::Replaced(WHY)).await?;
+    let occurrences: Vec<String> = closed.iter().map(|letter| letter.occurrence.clone()).collect();
     let sql =
         "DELETE FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND state = 'rejected' RETURNING bookdate";
     for row in tx.read(sql, &[json_ids(occurrences.iter().map(String::as_str)).into()]).await? {
         days.entry(row.text(0)).or_default().0 -= 1;
     }
-    let entry = |row: &store::Row| Entry {
+    let entry = |letter: Closed| Entry {
         kind: Kind::Replayed,
-        event_id: row.text(0),
-        system: row.text(1),
-        bookdate: row.text(2),
-        dataset: row.text(3),
-        body: json!({ "occurrence": row.text(4), "stage": "route", "reason": WHY }),
+        event_id: letter.event_id,
+        system: letter.system,
+        bookdate: letter.bookdate,
+        dataset: letter.dataset,
+        body: json!({ "occurrence": letter.occurrence, "stage": letter.stage, "reason": WHY }),
     };
-    Ok(closed.iter().map(entry).collect())
+    Ok(closed.into_iter().map(entry).collect())
 }
 
 fn number(count: usize) -> i64 {

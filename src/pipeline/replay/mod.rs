@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use base::{
-    clock,
     config::keys::Keys,
     envelope::{Event, EventId, Occurrence, SubscriptionId},
     telemetry::{record, stage::Stage},
@@ -19,7 +18,11 @@ use base::{
 use bus::{Bus, Confirm, Message, Route};
 use store::{
     Arg, Error, Row, Store, Tx,
-    dead::{hold::FOLLOWERS, json_ids},
+    dead::{
+        hold::FOLLOWERS,
+        json_ids,
+        replayed::{self, Why},
+    },
     ledger::{Entry, Kind, owed},
 };
 
@@ -62,10 +65,8 @@ fn per_occurrence<'a>(rows: impl Iterator<Item = &'a Row>) -> Arg {
 
 /// Closes letters that have gone through.
 pub async fn through(tx: &mut Tx, ids: impl Iterator<Item = &str>) -> Result<(), Error> {
-    let sql = "UPDATE dead SET state = 'replayed', settled_at = $2 WHERE state IN ('replaying', 'underway') \
-               AND id IN (SELECT value ->> 0 FROM {rows})";
-    tx.execute(sql, &[json_ids(ids).into(), clock::millis().into()]).await?;
-    Ok(())
+    let ids: Vec<&str> = ids.collect();
+    replayed::close(tx, &ids, Why::Through).await.map(drop)
 }
 
 /// Marks what waits behind letters of these keys, now that they are through or given up. Returns the ledger's rows about it.

@@ -1,6 +1,7 @@
 //! Dead letters: what was rejected or parked, with its body, its faults and a way back.
 
 pub mod hold;
+pub mod replayed;
 pub mod unsent;
 
 use rustc_hash::FxHashSet;
