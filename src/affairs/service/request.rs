@@ -135,7 +135,8 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
     }
     if !said.is_empty() {
         let rows: Vec<Value> = said.into_values().map(|row| sealed(keys, row)).collect();
-        tx.execute(UPSERT, &[Value::Array(rows).to_string().into(), clock::millis().into()]).await?;
+        let sql = with_words(UPSERT, "service_request");
+        tx.execute(&sql, &[Value::Array(rows).to_string().into(), clock::millis().into()]).await?;
     }
     if !gone.is_empty() {
         // A platform that takes a request back has withdrawn it.
@@ -152,7 +153,8 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
         last.insert(object, row);
     }
     if !last.is_empty() {
-        tx.execute(CASES, &[Value::Array(last.into_values().collect()).to_string().into()]).await?;
+        let sql = with_words(CASES, "service_case");
+        tx.execute(&sql, &[Value::Array(last.into_values().collect()).to_string().into()]).await?;
     }
     Ok(())
 }
@@ -233,9 +235,7 @@ const UPSERT: &str = "INSERT INTO service_request (object_id, system, request_no
      record = CASE WHEN excluded.named >= service_request.named THEN excluded.record ELSE service_request.record END, \
      named = CASE WHEN excluded.named >= service_request.named THEN excluded.named ELSE service_request.named END, \
      news = CASE WHEN excluded.event_id = service_request.event_id THEN service_request.news ELSE 1 END, \
-     words = CASE WHEN service_request.news = 1 AND length(service_request.words) < 4000 \
-     THEN service_request.words || excluded.words ELSE excluded.words END, \
-     noted_at = excluded.noted_at WHERE excluded.sequence >= service_request.sequence";
+     noted_at = excluded.noted_at";
 
 /// A case counts for matters that were open when it was applied for; one that existed before is none of them.
 /// A matter may have a key that was retired since: a request often lacks the number that its case brings.
@@ -247,9 +247,15 @@ const CASES: &str = "WITH named AS (SELECT value, value ->> 'p' AS k FROM {rows}
      AND m.ended_at = 0 AND m.opened_at < CAST(value ->> 'until' AS BIGINT) \
      AND (value ->> 'items' = '' OR value ->> 'items' LIKE '%' || m.item || '%') \
      ON CONFLICT (object_id, matter) DO UPDATE SET status = excluded.status, said_at = excluded.said_at, sequence = excluded.sequence, \
-     words = CASE WHEN service_case.news = 1 AND length(service_case.words) < 4000 \
-     THEN service_case.words || excluded.words ELSE excluded.words END, \
-     news = 1 WHERE excluded.sequence >= service_case.sequence";
+     news = 1";
+
+/// Ends [`UPSERT`] or [`CASES`]: old news changes nothing, and words that nobody has looked at yet stay before the new ones.
+fn with_words(upsert: &str, table: &str) -> String {
+    format!(
+        "{upsert}, words = CASE WHEN {table}.news = 1 AND length({table}.words) < 4000 \
+         THEN {table}.words || excluded.words ELSE excluded.words END WHERE excluded.sequence >= {table}.sequence"
+    )
+}
 
 /// The items to which an entitlement of a kind is the answer: one system has several. Empty: every item of its system.
 fn answered_by(record: &Value) -> &'static str {
