@@ -149,17 +149,20 @@ pub async fn cancel(books: &Books) -> Result<usize, Error> {
     Ok(cancelled)
 }
 
-/// Takes the queries of one request back: one row in the ledger, whoever comes first.
+/// Takes the queries of one request back: one row in the ledger, whoever comes first. Of one that its provider had acknowledged
+/// only the reminder is taken back: it was asked while the authorisation held.
 async fn take_back(books: &Books, request_no: &str, authorisation: &str, code: Code) -> Result<usize, Error> {
     let mut tx = books.store.begin().await?;
+    let sql = "UPDATE verification_query SET state = 'ACKED' WHERE request_no = $1 AND (state || '') IN ('CREATED', 'SENT') AND acked = 1";
+    tx.execute(sql, &[request_no.into()]).await?;
     let sql =
         "UPDATE verification_query SET state = 'CANCELLED', fault = $2 WHERE request_no = $1 AND state IN ('CREATED', 'SENT')";
     let touched = tx.execute(sql, &[request_no.into(), code.to_string().into()]).await?;
     if touched > 0 {
         let body = json!({ "authorisation": authorisation, "code": code, "queries": touched });
         books.note(&mut tx, vec![entry(Kind::Refused, request_no, body)]).await?;
-        tx.commit().await?;
     }
+    tx.commit().await?;
     Ok(usize::try_from(touched).unwrap_or_default())
 }
 

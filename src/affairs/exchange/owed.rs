@@ -112,14 +112,15 @@ pub async fn again(books: &Books, agreements: &Agreements, provider: &str, id: &
 /// # Errors
 /// The store fails.
 pub async fn remind(tx: &mut Tx, request: &str, now: i64) -> Result<u64, Error> {
-    // The next pass would take them back, and refuse the answers to what was asked while it held.
+    // Nothing would leave.
     let sql = "SELECT a.no FROM verification v JOIN authorisation a ON a.no = v.authorisation \
                WHERE v.request_no = $1 AND a.revoked_at = 0 AND a.valid_to >= $2";
     if tx.read(sql, &[request.into(), clock::iso_date(clock::today()).into()]).await?.is_empty() {
         return Ok(0);
     }
     // No pass looks at what a provider has taken, by a call or in a file.
-    let sql = "UPDATE verification_query SET state = CASE WHEN file = '' THEN 'SENT' ELSE 'CREATED' END, file = '' \
+    let sql = "UPDATE verification_query SET state = CASE WHEN file = '' THEN 'SENT' ELSE 'CREATED' END, file = '', \
+               acked = CASE state WHEN 'ACKED' THEN 1 ELSE acked END \
                WHERE request_no = $1 AND (state || '') IN ('SENT', 'ACKED') AND sent_at < $2 AND due_at > $3";
     tx.execute(sql, &[request.into(), (now - JUST_ASKED).into(), now.into()]).await?;
     let sql = "UPDATE verification_query SET next_at = 0 WHERE request_no = $1 AND (state || '') IN ('CREATED', 'SENT', 'ACKED')";

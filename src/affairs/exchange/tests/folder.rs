@@ -7,16 +7,17 @@ use serde_json::json;
 use super::{
     super::{
         authorisation,
-        drive::pass,
+        drive::{house, pass},
         files::{
             DropBox, Name,
             line::{self, Form},
             pack::pack,
+            send::send,
             take::take,
         },
         request::{begin, query_no},
     },
-    Street, WIFE, ask, desk, paper,
+    Desk, Street, WIFE, ask, desk, paper,
 };
 
 /// A folder with one file.
@@ -84,5 +85,50 @@ async fn a_file_in_which_answers_waited_is_refused_once() {
     assert_eq!(desk.books.store.write("UPDATE verification_file_seen SET waiting = 'Q'", &[]).await.unwrap(), 1);
     for refused in [1, 0] {
         assert_eq!(take(&desk.books, "CITIC", &folder, 0).await.unwrap().refused, refused);
+    }
+}
+
+/// One pass sends what is due to CITIC; how many queries left.
+async fn sent(desk: &Desk) -> usize {
+    send(&desk.books, &desk.agreements, "CITIC", &Lone(String::new(), Vec::new()), clock::millis()).await.unwrap()
+}
+
+/// CITIC says something about the file in which the query of a request is.
+async fn say(desk: &Desk, request: &str, ending: &str, details: &[Vec<u8>]) {
+    let rows = desk.books.store.read("SELECT file FROM verification_query WHERE request_no = $1", &[request.into()]).await;
+    let file = format!("{}.{ending}", rows.unwrap()[0].text(0));
+    let bytes = pack(Form::Csv, &Name::parse(&file).unwrap().0, details, |_| String::new()).unwrap();
+    take(&desk.books, "CITIC", &Lone(file, bytes), clock::millis()).await.unwrap();
+}
+
+async fn states(desk: &Desk) -> Vec<String> {
+    let rows = desk.books.store.read("SELECT state FROM verification_query ORDER BY request_no", &[]).await;
+    rows.unwrap().iter().map(|row| row.text(0)).collect()
+}
+
+/// CITIC has acknowledged the query of `HD1`, and the third workday is over.
+async fn before_the_reminder() -> Desk {
+    let desk = desk().await;
+    authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
+    begin(&desk.books, &ask(json!({ "providers": ["CITIC"] })), "operator").await.unwrap();
+    assert_eq!(sent(&desk).await, 1);
+    say(&desk, "HD1", "ACK", &[]).await;
+    desk.books.store.write("UPDATE verification_file SET remind_at = 1", &[]).await.unwrap();
+    desk
+}
+
+/// The reminder cancelled it, and the report said INVALID.
+#[tokio::test]
+async fn what_a_bank_has_acknowledged_outlasts_the_authorisation() {
+    for is_reminded in [false, true] {
+        let desk = before_the_reminder().await;
+        if is_reminded {
+            assert_eq!(sent(&desk).await, 1);
+        }
+        desk.books.store.write("UPDATE authorisation SET valid_to = '2017-06-30'", &[]).await.unwrap();
+        assert_eq!(sent(&desk).await, 0);
+        let done = house(&desk.books, clock::millis()).await.unwrap();
+        assert_eq!((done.cancelled, done.reports), (0, 0), "{is_reminded}");
+        assert_eq!(states(&desk).await, ["ACKED"], "{is_reminded}");
     }
 }
