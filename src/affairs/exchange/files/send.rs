@@ -56,8 +56,12 @@ async fn make(books: &Books, agreements: &Agreements, bank: &str, form: line::Fo
         due::ready(books, agreements, bank, condition, &[now.into(), MOST_QUERIES.into()]).await?.opened(books, now).await?;
     // A name or number that is longer than its place would hold up the whole file.
     let unfit = |query: &Query| query.event.as_ref().is_some_and(|event| detail(form, &event.data.record).is_err());
-    let (unfit, queries): (Vec<Query>, Vec<Query>) = queries.into_iter().partition(unfit);
+    let (unfit, mut queries): (Vec<Query>, Vec<Query>) = queries.into_iter().partition(unfit);
     fail(books, &unfit).await?;
+    // A bank may refuse a whole file for a number that it knows: new queries wait for the next.
+    if queries.iter().any(|query| query.attempts > 0 && query.event.is_some()) {
+        queries.retain(|query| query.attempts > 0);
+    }
     let numbers = |bad: bool| -> Vec<Value> {
         queries.iter().filter(|query| query.event.is_none() == bad).map(|query| json!([query.number])).collect()
     };

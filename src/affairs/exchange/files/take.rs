@@ -132,7 +132,7 @@ impl Visit<'_> {
         Ok(Ok(()))
     }
 
-    /// The bank cannot use a request file: what got lost on the way is put again, anything else ends its queries.
+    /// The bank cannot use a request file: what got lost on the way is put again, anything else ends its new queries.
     async fn refused(&self) -> Result<Result<(), Fault>, Error> {
         let code = match self.details().and_then(|details| pack::fields(self.folder.form(), line::ERROR, &details)) {
             Ok(rows) => rows.first().map(|row| row[1].clone()).unwrap_or_default(),
@@ -151,7 +151,9 @@ impl Visit<'_> {
         }
         self.turn("REFUSED", &["MADE", "PUT", "ACKED"]).await?;
         // Not those of a file that was answered meanwhile: the refusal is of an earlier half of it.
-        let sql = "UPDATE verification_query SET state = 'REFUSED', fault = $3 WHERE provider = $1 AND file = $2 AND state IN ('SENT', 'ACKED') \
+        // Who refuses a reminder has the query already, as a bank that is called and says 409.
+        let sql = "UPDATE verification_query SET state = CASE WHEN attempts > 1 THEN 'ACKED' ELSE 'REFUSED' END, \
+                   fault = CASE WHEN attempts > 1 THEN fault ELSE $3 END WHERE provider = $1 AND file = $2 AND state IN ('SENT', 'ACKED') \
                    AND EXISTS (SELECT 1 FROM verification_file f WHERE f.name = $2 AND f.state = 'REFUSED')";
         let args: [Arg; 3] = [self.bank.into(), self.name.stem().into(), FILE_REFUSED.to_string().into()];
         self.books.store.write(sql, &args).await?;

@@ -132,3 +132,17 @@ async fn what_a_bank_has_acknowledged_outlasts_the_authorisation() {
         assert_eq!(states(&desk).await, ["ACKED"], "{is_reminded}");
     }
 }
+
+/// The query counted as refused, and so did a new one that went in the same file.
+#[tokio::test]
+async fn a_bank_that_refuses_a_reminder_refuses_no_query() {
+    let desk = before_the_reminder().await;
+    let other = json!({ "request_no": "HD2", "household": "H2", "as_of": "2017-07-31", "providers": ["CITIC"] });
+    begin(&desk.books, &ask(other), "operator").await.unwrap();
+    assert_eq!([sent(&desk).await, sent(&desk).await], [1, 1]);
+    let refusal = [b"E,DUP,known\r\n".to_vec()];
+    say(&desk, "HD1", "ERR", &refusal).await;
+    assert_eq!(states(&desk).await, ["ACKED", "SENT"]);
+    say(&desk, "HD2", "ERR", &refusal).await;
+    assert_eq!(states(&desk).await, ["ACKED", "REFUSED"]);
+}
