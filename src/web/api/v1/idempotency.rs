@@ -73,7 +73,8 @@ impl Kept {
 impl IntoResponse for Kept {
     fn into_response(self) -> Response {
         let kind = if self.status.is_client_error() { "application/problem+json" } else { "application/json" };
-        let mut stored = (self.status, [(header::CONTENT_TYPE, kind)], self.body).into_response();
+        let mut stored =
+            (self.status, [(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, "no-store")], self.body).into_response();
         stored.headers_mut().insert("idempotent-replay", HeaderValue::from_static("true"));
         stored
     }
@@ -140,5 +141,17 @@ pub async fn end(api: &Api, asked: &Asked, response: Response, trace: &str) -> R
             tracing::warn!(code = %error.fault().code, "an answer could not be kept for its Idempotency-Key");
             Response::from_parts(parts, Body::from(bytes))
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The first answer to a question about a person said so, and its repeat did not.
+    #[test]
+    fn nobody_is_to_store_an_answer_that_is_given_again() {
+        let again = Kept { status: StatusCode::OK, body: Vec::new() }.into_response();
+        assert_eq!(again.headers()[header::CACHE_CONTROL], "no-store");
     }
 }
