@@ -143,9 +143,7 @@ impl Hub {
         id: &str,
         asked: &Question,
     ) -> Result<Answer, Refusal> {
-        asked.check()?;
-        let agreement = self.asks_under(partner, dataset, asked.agreement.as_deref())?;
-        self.is_signed_for(agreement, asked).await?;
+        let agreement = self.may_ask(partner, dataset, asked).await?;
         self.count(partner, agreement, id).await?;
         let (shown, next) = self.shown(persons, partner, agreement, id, asked).await?;
         self.prove(partner, (agreement, dataset), id, asked, &shown).await?;
@@ -164,11 +162,17 @@ impl Hub {
         id: &str,
         asked: &Question,
     ) -> Result<Answer, Refusal> {
+        let agreement = self.may_ask(partner, dataset, asked).await?;
+        let (shown, next) = self.shown(persons, partner, agreement, id, asked).await?;
+        Ok(Answer::of(agreement, shown, next))
+    }
+
+    /// The agreement under which the question may be asked.
+    async fn may_ask(&self, partner: &str, dataset: &str, asked: &Question) -> Result<&Agreement, Refusal> {
         asked.check()?;
         let agreement = self.asks_under(partner, dataset, asked.agreement.as_deref())?;
         self.is_signed_for(agreement, asked).await?;
-        let (shown, next) = self.shown(persons, partner, agreement, id, asked).await?;
-        Ok(Answer::of(agreement, shown, next))
+        Ok(agreement)
     }
 
     /// The records of one answer, and where the next begins.
