@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Hub, boxes, exchange::seed};
 use affairs::exchange::files::{
-    DropBox, FILE_COUNT, FILE_DIGEST, FILE_INCOMPLETE, Name,
+    DELIVERIES, DropBox, FILE_COUNT, FILE_DIGEST, FILE_INCOMPLETE, Name,
     line::{self, Form},
     pack,
 };
@@ -124,7 +124,7 @@ impl Folder {
         let line = |delivery: &&Delivery| [attributes.bytes(&delivery.event).as_slice(), b"\r\n"].concat();
         let details: Vec<Vec<u8>> = fresh.iter().map(line).collect();
         let bytes = pack::pack(Form::Csv, &name, &details, |content| self.files.sign(content))?;
-        let stem = format!("JLSJ_{}_{}_{:04}", name.bank, name.day, name.seq);
+        let stem = name.stem_in(DELIVERIES);
         let sql = "INSERT INTO partner_file (name, partner, day, seq, state, deliveries, tries, body, at) VALUES ($1, $2, $3, $4, 'MADE', $5, 0, $6, $7)";
         let args: [Arg; 7] = [
             stem.as_str().into(),
@@ -174,21 +174,23 @@ impl Folder {
 
     async fn look(&self, told: &mut BTreeMap<String, String>) -> Result<(), Fault> {
         for file in self.files.list().await? {
-            let Some((stem, ending)) = self.as_ours(&file) else { continue };
-            let sql = "SELECT day, seq FROM partner_file WHERE name = $1 AND partner = $2";
+            let Some((name, ending)) = Name::of(DELIVERIES, &self.partner, &file) else { continue };
+            let stem = name.stem_in(DELIVERIES);
+            let sql = "SELECT name FROM partner_file WHERE name = $1 AND partner = $2";
             let rows = self
                 .hub
                 .store
                 .read(sql, &[stem.as_str().into(), self.partner.as_str().into()])
                 .await
                 .map_err(|error| error.fault())?;
-            let Some(row) = rows.first() else { continue };
+            if rows.is_empty() {
+                continue;
+            }
             let Some(bytes) = self.files.read(&file).await? else { continue };
             let digest = base::signature::digest::sha256_hex(&bytes);
             if told.get(&file) == Some(&digest) {
                 continue;
             }
-            let name = Name { bank: self.partner.clone(), day: row.text(0), seq: row.int(1) };
             match self.said(&name, &ending, &bytes) {
                 Ok(said) => {
                     self.settle(&stem, said.as_deref()).await.map_err(|error| error.fault())?;
@@ -205,13 +207,6 @@ impl Folder {
         let sql = "SELECT name, body FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries > 0 \
                    AND NOT EXISTS (SELECT 1 FROM control WHERE kind = 'partner' AND name = $1 AND paused = 1) ORDER BY day, seq LIMIT 16";
         self.put(sql, self.partner.as_str().into()).await
-    }
-
-    /// Stem and ending of a name as the hub writes them, in whichever case the partner has.
-    fn as_ours(&self, file: &str) -> Option<(String, String)> {
-        let (head, file) = (format!("JLSJ_{}_", self.partner), file.to_ascii_uppercase());
-        let (number, ending) = file.strip_prefix(head.to_ascii_uppercase().as_str())?.rsplit_once('.')?;
-        Some((format!("{head}{number}"), ending.to_owned()))
     }
 
     /// The code of an `.ERR`; none of an `.ACK`.

@@ -47,6 +47,11 @@ pub const NO_BOX: Code = Code::new(6807);
 /// A file lies in `in` and is not taken.
 pub const FILE_LEFT: Code = Code::new(6811);
 
+/// What the names of files begin with: those of queries,
+pub const QUERIES: &str = "JLHD";
+/// and those of deliveries.
+pub const DELIVERIES: &str = "JLSJ";
+
 /// Largest file that is read.
 pub const MOST_BYTES: u64 = 32 << 20;
 
@@ -82,27 +87,37 @@ pub struct Name {
 }
 
 impl Name {
-    /// Without the ending.
+    /// Of a file of queries, without the ending.
     pub fn stem(&self) -> String {
-        format!("JLHD_{}_{}_{:04}", self.bank, self.day, self.seq)
+        self.stem_in(QUERIES)
     }
 
-    /// The name and ending of a file, if it is one of ours.
+    /// The same in a series: [`QUERIES`] or [`DELIVERIES`].
+    pub fn stem_in(&self, series: &str) -> String {
+        format!("{series}_{}_{}_{:04}", self.bank, self.day, self.seq)
+    }
+
+    /// The name and ending of a file of queries.
     pub fn parse(file: &str) -> Option<(Self, &str)> {
+        Self::parse_in(QUERIES, file)
+    }
+
+    fn parse_in<'a>(series: &str, file: &'a str) -> Option<(Self, &'a str)> {
         let (stem, ending) = file.rsplit_once('.')?;
-        let mut parts = stem.strip_prefix("JLHD_")?.rsplitn(3, '_');
+        let mut parts = stem.strip_prefix(series)?.strip_prefix('_')?.rsplitn(3, '_');
         let (seq, day, bank) = (parts.next()?, parts.next()?, parts.next()?);
-        let digits = |text: &str, length: usize| text.len() == length && text.bytes().all(|byte| byte.is_ascii_digit());
-        if !digits(day, 8) || !digits(seq, 4) || bank.contains(['/', '\\']) {
+        let digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+        // A busy day has more than 9,999 files.
+        if day.len() != 8 || seq.len() < 4 || !digits(day) || !digits(seq) || bank.contains(['/', '\\']) {
             return None;
         }
         Some((Self { bank: bank.to_owned(), day: day.to_owned(), seq: seq.parse().ok()? }, ending))
     }
 
-    /// The same if it is a file of this bank, in whichever case its system has written the name; the ending in capitals.
-    pub fn of(bank: &str, file: &str) -> Option<(Self, String)> {
+    /// Name and ending of a file of this series and bank, in whichever case its system has written the name; the ending in capitals.
+    pub fn of(series: &str, bank: &str, file: &str) -> Option<(Self, String)> {
         let file = file.to_ascii_uppercase();
-        let (name, ending) = Self::parse(&file).filter(|(name, _)| name.bank.eq_ignore_ascii_case(bank))?;
+        let (name, ending) = Self::parse_in(series, &file).filter(|(name, _)| name.bank.eq_ignore_ascii_case(bank))?;
         Some((Self { bank: bank.to_owned(), ..name }, ending.to_owned()))
     }
 }

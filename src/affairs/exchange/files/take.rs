@@ -2,7 +2,7 @@
 
 use sha2::{Digest, Sha256};
 
-use super::{DropBox, FILE_COUNT, FILE_DIGEST, FILE_INCOMPLETE, FILE_REFUSED, Name, line, pack, seen::Seen};
+use super::{DropBox, FILE_COUNT, FILE_DIGEST, FILE_INCOMPLETE, FILE_REFUSED, Name, QUERIES, line, pack, seen::Seen};
 use crate::exchange::{
     book::{Books, entry},
     drive::Counts,
@@ -25,7 +25,7 @@ pub async fn take(books: &Books, bank: &str, folder: &dyn DropBox, now: i64) -> 
     };
     names.sort_by_cached_key(|name| name.to_ascii_uppercase());
     for file in names {
-        let Some((name, ending)) = Name::of(bank, &file) else { continue };
+        let Some((name, ending)) = Name::of(QUERIES, bank, &file) else { continue };
         let bytes = match folder.read(&file).await {
             Ok(Some(bytes)) => bytes,
             Ok(None) => continue,

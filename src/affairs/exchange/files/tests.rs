@@ -112,9 +112,14 @@ fn the_digest_may_be_sm3() {
 fn names_tell_bank_day_and_number() {
     assert_eq!(Name::parse("JLHD_CITIC_20170703_0007.RSP"), Some((name(), "RSP")));
     assert_eq!(name().stem(), "JLHD_CITIC_20170703_0007");
-    assert_eq!(Name::of("CITIC", "jlhd_citic_20170703_0007.rsp"), Some((name(), "RSP".to_owned())));
-    assert_eq!(Name::of("bank-x", "JLHD_BANK-X_20170703_0007.Ack").unwrap().0.bank, "bank-x");
-    assert_eq!(Name::of("PSBC", "JLHD_CITIC_20170703_0007.RSP"), None);
+    assert_eq!(Name::of(QUERIES, "CITIC", "jlhd_citic_20170703_0007.rsp"), Some((name(), "RSP".to_owned())));
+    assert_eq!(Name::of(QUERIES, "bank-x", "JLHD_BANK-X_20170703_0007.Ack").unwrap().0.bank, "bank-x");
+    assert_eq!(Name::of(QUERIES, "PSBC", "JLHD_CITIC_20170703_0007.RSP"), None);
+    assert_eq!(Name::of(DELIVERIES, "CITIC", "JLHD_CITIC_20170703_0007.ACK"), None);
+    for series in [QUERIES, DELIVERIES] {
+        let name = Name { bank: "a_b".to_owned(), seq: 10_000, ..name() };
+        assert_eq!(Name::of(series, "a_b", &format!("{}.ack", name.stem_in(series))), Some((name, "ACK".to_owned())));
+    }
     // A bank that joins has the code of its file, or its slug.
     for bank in ["bank-yilian", "RCB2"] {
         let name = Name { bank: bank.to_owned(), ..name() };
