@@ -17,11 +17,7 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::{Hub, boxes, exchange::seed};
-use affairs::exchange::files::{
-    DELIVERIES, DropBox, FILE_COUNT, FILE_DIGEST, FILE_INCOMPLETE, Name,
-    line::{self, Form},
-    pack,
-};
+use affairs::exchange::files::{DELIVERIES, DropBox, Name, line::Form, pack};
 use base::{
     clock,
     envelope::{Delivery, Event, Outcome, Target},
@@ -37,6 +33,14 @@ pub const REFUSED: Code = Code::new(6906);
 const MOST: usize = 1000;
 const TRIES: i64 = 5;
 const EVERY: Duration = Duration::from_secs(1);
+
+/// What a partner says of a file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Said {
+    Safe,
+    Damaged,
+    Refused,
+}
 
 /// The folder of one partner.
 pub struct Folder {
@@ -174,7 +178,9 @@ impl Folder {
 
     async fn look(&self, told: &mut BTreeMap<String, String>) -> Result<(), Fault> {
         for file in self.files.list().await? {
-            let Some((name, ending)) = Name::of(DELIVERIES, &self.partner, &file) else { continue };
+            let Some((name, ending)) = Name::of(DELIVERIES, &self.partner, &file).filter(|(_, ending)| ending != "RSP") else {
+                continue;
+            };
             let stem = name.stem_in(DELIVERIES);
             let sql = "SELECT name FROM partner_file WHERE name = $1 AND partner = $2";
             let rows = self
@@ -193,12 +199,12 @@ impl Folder {
             }
             match self.said(&name, &ending, &bytes) {
                 Ok(said) => {
-                    self.settle(&stem, said.as_deref()).await.map_err(|error| error.fault())?;
+                    self.settle(&stem, said).await.map_err(|error| error.fault())?;
                     self.files.remove(&file, &bytes).await?;
                 }
                 Err(_) if !self.files.is_at_rest(&file) => {}
                 Err(fault) => {
-                    tracing::error!(subscription = %self.partner, code = %fault.code, "a file of a partner cannot be used");
+                    tracing::error!(subscription = %self.partner, code = %fault.code, file = stem.as_str(), "a file of a partner cannot be used");
                     told.insert(file, digest);
                 }
             }
@@ -209,26 +215,24 @@ impl Folder {
         self.put(sql, self.partner.as_str().into()).await
     }
 
-    /// The code of an `.ERR`; none of an `.ACK`.
-    fn said(&self, name: &Name, ending: &str, bytes: &[u8]) -> Result<Option<String>, Fault> {
+    /// What an `.ACK` or `.ERR` says.
+    fn said(&self, name: &Name, ending: &str, bytes: &[u8]) -> Result<Said, Fault> {
         let details = pack::unpack(Form::Csv, name, bytes, |content, text| self.files.is_signed(content, text))?;
         if ending == "ACK" {
-            return Ok(None);
+            return Ok(Said::Safe);
         }
-        let rows = pack::fields(Form::Csv, line::ERROR, &details)?;
-        Ok(Some(rows.first().map(|row| row[1].clone()).unwrap_or_default()))
+        Ok(if pack::was_damaged(Form::Csv, &details)? { Said::Damaged } else { Said::Refused })
     }
 
-    async fn settle(&self, stem: &str, code: Option<&str>) -> Result<(), Error> {
+    async fn settle(&self, stem: &str, said: Said) -> Result<(), Error> {
         let store = &self.hub.store;
-        let Some(code) = code else {
+        if said == Said::Safe {
             let sql = "UPDATE partner_file SET state = 'ACKED', body = '' WHERE name = $1";
             return store.write(sql, &[stem.into()]).await.map(|_| ());
-        };
-        let on_the_way = [FILE_INCOMPLETE, FILE_COUNT, FILE_DIGEST].iter().any(|known| known.to_string() == code);
+        }
         // After a week its bytes are gone.
         let sql = "UPDATE partner_file SET state = 'MADE' WHERE name = $1 AND state = 'PUT' AND tries < $2 AND body <> ''";
-        if on_the_way && store.write(sql, &[stem.into(), TRIES.into()]).await? == 1 {
+        if said == Said::Damaged && store.write(sql, &[stem.into(), TRIES.into()]).await? == 1 {
             return Ok(());
         }
         tracing::error!(subscription = %self.partner, code = %REFUSED, file = stem, "a partner refuses a file of deliveries");

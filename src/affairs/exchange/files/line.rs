@@ -111,6 +111,20 @@ pub fn read(form: Form, layout: Layout, line: &[u8]) -> Result<Vec<String>, Faul
     Ok(fields)
 }
 
+/// The code of an error line. Its text is for people, and is not read: it may have commas, another charset or another length.
+///
+/// # Errors
+/// The line does not begin with `E` and a code.
+pub fn code(form: Form, line: &[u8]) -> Result<String, Fault> {
+    let layout = &ERROR[..2];
+    let end: usize = match form {
+        Form::Csv => line.split_inclusive(|byte| *byte == b',').take(2).map(<[u8]>::len).sum(),
+        Form::Fixed => layout.iter().map(|(_, width)| width).sum(),
+    };
+    let head = line.get(..end).unwrap_or(line);
+    Ok(read(form, layout, head.strip_suffix(b",").unwrap_or(head))?.swap_remove(1))
+}
+
 fn split(line: &str) -> Vec<String> {
     let mut reader = csv::ReaderBuilder::new().has_headers(false).flexible(true).from_reader(line.as_bytes());
     let record = reader.records().next().and_then(Result::ok).unwrap_or_default();

@@ -45,7 +45,10 @@ pub fn unpack<'a>(
     let [(header_at, first), details @ .., (trailer_at, last)] = lines.as_slice() else { return Err(half()) };
     let header = line::read(form, HEADER, first)?;
     let Ok(trailer) = line::read(form, TRAILER, last) else { return Err(half()) };
-    let same = header[1] == FORM && header[2] == name.bank && header[3] == name.day && header[4].parse() == Ok(name.seq);
+    let same = header[1] == FORM
+        && header[2].eq_ignore_ascii_case(&name.bank)
+        && header[3] == name.day
+        && header[4].parse() == Ok(name.seq);
     if !same {
         return Err(Fault::new(FILE_FORM, "the header speaks of another file")
             .at_row(1)
@@ -77,6 +80,16 @@ pub fn unpack<'a>(
 pub fn fields(form: Form, layout: Layout, details: &[&[u8]]) -> Result<Vec<Vec<String>>, Fault> {
     let read = |(at, line): (usize, &&[u8])| line::read(form, layout, line).map_err(|fault| fault.at_row(at as u64 + 2));
     details.iter().enumerate().map(read).collect()
+}
+
+/// Whether the details of an `.ERR` say that the file was damaged on its way, which another copy cures.
+///
+/// # Errors
+/// The first of them is no error line.
+pub fn was_damaged(form: Form, details: &[&[u8]]) -> Result<bool, Fault> {
+    let Some(first) = details.first() else { return Ok(false) };
+    let code = line::code(form, first).map_err(|fault| fault.at_row(2))?;
+    Ok([FILE_INCOMPLETE, FILE_COUNT, FILE_DIGEST].iter().any(|known| known.to_string() == code))
 }
 
 /// Lines with their places, without ends and without blank ones.

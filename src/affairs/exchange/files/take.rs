@@ -2,7 +2,7 @@
 
 use sha2::{Digest, Sha256};
 
-use super::{DropBox, FILE_COUNT, FILE_DIGEST, FILE_INCOMPLETE, FILE_REFUSED, Name, QUERIES, line, pack, seen::Seen};
+use super::{DropBox, FILE_REFUSED, Name, QUERIES, line, pack, seen::Seen};
 use crate::exchange::{
     book::{Books, entry},
     drive::Counts,
@@ -134,11 +134,10 @@ impl Visit<'_> {
 
     /// The bank cannot use a request file: what got lost on the way is put again, anything else ends its new queries.
     async fn refused(&self) -> Result<Result<(), Fault>, Error> {
-        let code = match self.details().and_then(|details| pack::fields(self.folder.form(), line::ERROR, &details)) {
-            Ok(rows) => rows.first().map(|row| row[1].clone()).unwrap_or_default(),
+        let on_the_way = match self.details().and_then(|details| pack::was_damaged(self.folder.form(), &details)) {
+            Ok(damaged) => damaged,
             Err(fault) => return Ok(Err(fault)),
         };
-        let on_the_way = [FILE_INCOMPLETE, FILE_COUNT, FILE_DIGEST].iter().any(|known| known.to_string() == code);
         // `MADE` too: the same refusal is read again if the hub died while it was looked at.
         let sql = "UPDATE verification_file SET state = 'MADE', next_at = $2, refusals = refusals + 1 \
                    WHERE name = $1 AND state IN ('MADE', 'PUT', 'ACKED') AND refusals + 1 < $3";

@@ -168,3 +168,25 @@ fn what_people_type_stays_text_in_files_for_others() {
         assert_eq!((fault.code, fault.place.column.as_deref()), (FILE_FORM, Some("name")), "{name:?}");
     }
 }
+
+/// Such an `.ERR` was itself refused, and the file that it asked for never came again.
+#[test]
+fn the_text_of_a_refusal_may_be_anything() {
+    for (form, text, damaged) in [
+        (Form::Csv, "E,CH-6801,文件不完整", true),
+        (Form::Csv, "E,CH-6802,count 1, expected 2", true),
+        (Form::Csv, "E,CH-6803", true),
+        (Form::Csv, "E,X1,CH-6801", false),
+        (Form::Fixed, "ECH-6801 half", true),
+    ] {
+        assert_eq!(super::pack::was_damaged(form, &[text.as_bytes()]).ok(), Some(damaged), "{text}");
+    }
+    assert!(super::pack::was_damaged(Form::Csv, &[b"D,CH-6801,x".as_slice()]).is_err());
+}
+
+/// The name was read in any case, and then its header spoke of another file.
+#[test]
+fn the_header_may_name_its_bank_in_any_case() {
+    let lower = Name { bank: "citic".to_owned(), ..name() };
+    assert!(unpack(Form::Csv, &lower, &file(Form::Csv), |_, _| true).is_ok());
+}
