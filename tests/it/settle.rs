@@ -63,6 +63,9 @@ async fn what_was_settled_is_answered_again(db: Db) {
     assert_eq!(desk.query(&bill.idem_key()).await.unwrap().unwrap().settle_no, first.settle_no);
     assert_eq!(code(desk.settle(&request("v1", json!({ "total": "1000.01" }))).await), KEY_REUSED);
     assert_eq!(code(desk.settle(&request("v1", json!({ "seq": 2 }))).await), ALREADY_SETTLED);
+    // Cancelled after the window had read it, a visit was paid all the same.
+    let gone = Request { registered: true, ..request("v3", json!({})) };
+    assert_eq!(code(desk.settle(&gone).await), affairs::settle::NOT_REGISTERED);
     let left = desk.quote(&request("v2", json!({ "total": "9000", "in_scope": "9000" }))).await.unwrap();
     assert_eq!((left.aid_pay.as_str(), left.capped), ("1400.00", true), "600 of 2,000 were used, once");
 }

@@ -29,6 +29,8 @@ pub struct Request {
     pub admit_date: Date,
     pub settled_on: Date,
     pub offline: bool,
+    /// Made of a registered visit, which must still stand when it is settled.
+    pub registered: bool,
     pub amounts: Amounts,
     /// What goes into the record beside it: diagnosis, insurance, discharge, the snapshot that the category stands on.
     pub details: Map<String, Value>,
@@ -63,6 +65,7 @@ impl Request {
             admit_date,
             settled_on,
             offline: object.get("offline") == Some(&Value::Bool(true)),
+            registered: false,
             amounts: Amounts::read(&input, if object.contains_key("input") { "/input" } else { "" }, false)?,
             details: Map::new(),
         })

@@ -4,6 +4,7 @@ use super::{
     ALREADY_SETTLED, Computed, Desk, Error, KEY_REUSED, NOT_AS_PRESETTLED, Request, Settlement, Used, fen,
     year::{add, lock},
 };
+use crate::settle::NOT_REGISTERED;
 use base::{clock, error::Fault};
 use store::{Arg, Backend, Row, Tx};
 
@@ -38,6 +39,9 @@ impl Desk {
             let fault = Fault::new(ALREADY_SETTLED, "the visit has a settlement that holds").at_pointer("/visit_no");
             return Err(fault.hint("ask for it by its key; reverse it before the visit is settled again").into());
         }
+        if request.registered {
+            self.hold_visit(&mut tx, request).await?;
+        }
         let computed = self.compute(request, &rule, used)?;
         as_presettled(request, &before, &content, &computed)?;
         let settlement = self.insert(&mut tx, request, content, &computed, &rule.version).await?;
@@ -52,6 +56,23 @@ impl Desk {
     pub async fn query(&self, idem_key: &str) -> Result<Option<Settlement>, Error> {
         let sql = format!("SELECT {} FROM settlement WHERE idem_key = $1", Settlement::COLUMNS);
         Ok(self.store.read(&sql, &[idem_key.into()]).await?.first().map(|row| Settlement::read(row, 0)))
+    }
+
+    /// Since the visit was read it may have been cancelled, and its number given to another. From here on a cancellation waits.
+    async fn hold_visit(&self, tx: &mut Tx, request: &Request) -> Result<(), Error> {
+        let sql = "UPDATE aid_visit SET state = state WHERE institution = $1 AND visit_no = $2 AND state <> 'CANCELLED' \
+                   AND person = $3 AND service = $4 AND admit_date = $5";
+        let args: [Arg; 5] = [
+            request.institution.as_str().into(),
+            request.visit_no.as_str().into(),
+            request.person_hash(&self.hash).into(),
+            request.service.as_str().into(),
+            clock::iso_date(request.admit_date).into(),
+        ];
+        if tx.execute(sql, &args).await? == 1 {
+            return Ok(());
+        }
+        Err(Fault::new(NOT_REGISTERED, "the visit was cancelled meanwhile").at_pointer("/visit_no").into())
     }
 
     /// What was there before: the settlement of this key (`k`), one of this visit that holds (`v`), its pre-settlement (`p`).

@@ -99,6 +99,7 @@ impl Window {
             admit_date: visit.admitted,
             settled_on: clock::today(),
             offline: false,
+            registered: true,
             amounts,
             details,
         })
