@@ -4,6 +4,7 @@
 //! comes in batches under the numbers of the till; see [`sales`]. What the desk would not have given then is the county's
 //! loss, and never the patient's.
 
+mod heard;
 mod list;
 mod sale;
 mod sales;

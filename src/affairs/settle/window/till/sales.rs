@@ -8,6 +8,7 @@ use sha2::{Digest, Sha256};
 
 use super::{
     super::{Caller, Window, contract::Contract, visit::OFFLINE},
+    heard::{Heard, open_beside},
     sale::Sale,
 };
 use crate::settle::{
@@ -111,7 +112,7 @@ impl Window {
         for (sale, known) in fresh {
             let person = self.desk.hash.hex(&sale.number);
             let heard = unheard.entry(person.clone()).or_default();
-            let mut outcome = match self.broken(till, sale, heard) {
+            let mut outcome = match self.broken(till, sale, open_beside(heard, sale.sold_at, now)) {
                 Some(reason) => Outcome { state: "refused", reason: reason.to_owned(), ..Outcome::default() },
                 None => {
                     let had = counted(sale)
@@ -125,7 +126,7 @@ impl Window {
             outcome.late = now - sale.sold_at > limit;
             // Where nobody knows the buyer's county, that of the pharmacy pays.
             outcome.county = known.home.get(..6).unwrap_or(&till.contract.county).to_owned();
-            heard.push((sale.sold_at, now, outcome.aid + outcome.loss));
+            heard.push(Heard { sold_at: sale.sold_at, heard_at: now, given: outcome.aid + outcome.loss, is_own: true });
             outcomes.push((sale.seq, outcome));
         }
         write(&mut tx, till, &outcomes, &before, &years).await?;
@@ -163,21 +164,22 @@ impl Window {
         Ok(tx.read(sql, &[rows.into()]).await?.iter().map(|row| ((row.text(0), row.int(1)), (row.int(2), row.int(3)))).collect())
     }
 
-    /// Sales of these persons that were heard after the first of the batch was made: when sold, when heard, how much.
+    /// Sales of these persons that were heard after the first of the batch was made.
     async fn unheard(
         &self,
         tx: &mut Tx,
         till: &Till<'_>,
         fresh: &[(&Sale, &Snapshot)],
-    ) -> Result<FxHashMap<String, Vec<(i64, i64, i64)>>, Error> {
+    ) -> Result<FxHashMap<String, Vec<Heard>>, Error> {
         let first = fresh.iter().map(|(sale, _)| sale.sold_at).min().unwrap_or_default();
         let persons: BTreeSet<[String; 1]> = fresh.iter().map(|(sale, _)| [self.desk.hash.hex(&sale.number)]).collect();
-        let sql = "SELECT person, sold_at, at, aid + loss FROM aid_sale WHERE institution = $2 AND at > $3 AND state IN ('settled', 'loss') \
+        let sql = "SELECT person, sold_at, at, aid + loss, till FROM aid_sale WHERE institution = $2 AND at > $3 AND state IN ('settled', 'loss') \
                    AND person IN (SELECT value ->> 0 FROM {rows})";
         let args = [json!(persons).to_string().into(), till.caller.institution.as_str().into(), first.into()];
-        let mut unheard: FxHashMap<String, Vec<(i64, i64, i64)>> = FxHashMap::default();
+        let mut unheard: FxHashMap<String, Vec<Heard>> = FxHashMap::default();
         for row in tx.read(sql, &args).await? {
-            unheard.entry(row.text(0)).or_default().push((row.int(1), row.int(2), row.int(3)));
+            let heard = Heard { sold_at: row.int(1), heard_at: row.int(2), given: row.int(3), is_own: row.str(4) == till.name };
+            unheard.entry(row.text(0)).or_default().push(heard);
         }
         Ok(unheard)
     }
@@ -237,12 +239,9 @@ impl Window {
         Outcome { state, reason: reason.to_owned(), settle_no, aid, loss, row: Some(row), ..Outcome::default() }
     }
 
-    /// Why the till should not have made a sale: then the pharmacy bears it.
-    fn broken(&self, till: &Till<'_>, sale: &Sale, heard: &[(i64, i64, i64)]) -> Option<&'static str> {
+    /// Why the till should not have made a sale: then the pharmacy bears it. `open` is what the person had got unheard beside it.
+    fn broken(&self, till: &Till<'_>, sale: &Sale, open: i64) -> Option<&'static str> {
         let rules = &self.desk.policy.pharmacy;
-        // What the till had sold to the person and not been heard with.
-        let open: i64 =
-            heard.iter().filter(|(sold, at, _)| *sold <= sale.sold_at && *at > sale.sold_at).map(|(.., aid)| aid).sum();
         if !till.contract.holds(sale.sold_on) {
             Some("not under contract on this day")
         } else if self.is_too_old(sale.sold_on) {
