@@ -10,11 +10,13 @@ use std::{
 
 use rustc_hash::FxHasher;
 use serde_json::{Value, json};
+use time::OffsetDateTime;
 use tokio_util::sync::CancellationToken;
 
 pub use super::hands::Hands;
 use super::{
     event::EventMaker,
+    lift::{Lifts, Place, Read},
     load::book,
     refused,
     seen::Columns,
@@ -82,6 +84,8 @@ struct Mapped {
     trace: Trace,
     /// Without their records, which are in the messages.
     events: Vec<Event>,
+    /// Where each of them comes from.
+    places: Vec<Place>,
     messages: Vec<Ordered>,
     letters: Vec<Letter>,
     /// Keys of a full load or a delta.
@@ -90,11 +94,12 @@ struct Mapped {
 
 impl Mapped {
     /// A record is written out at once: as a tree it weighs several times its bytes, and the next one finds its memory in the cache.
-    fn add(&mut self, mut event: Event) {
+    fn add(&mut self, place: Place, mut event: Event) {
         self.trace.stamp(&mut event);
         self.messages.push(ordered(&event));
         event.data.record = Value::Null;
         self.events.push(event);
+        self.places.push(place);
     }
 }
 
@@ -115,7 +120,12 @@ impl HandOver {
         let read = self.reading.take().unwrap_or_else(Lap::begin);
         let map = Lap::begin();
         let step = Step::new(Stage::Map).system(&self.spec.slug).records(batch.rows.len());
-        let mut mapped = step.scope(|| self.map(batch));
+        let now = clock::now();
+        let mut mapped = step.scope(|| self.map(batch, now, &Lifts::default()));
+        let lifts = self.lifts(batch, now, &mapped).await?;
+        if !lifts.is_empty() {
+            mapped = self.map(batch, now, &lifts);
+        }
         let map = map.end();
         self.measure(batch, &mapped);
         self.columns.look(&batch.rows);
@@ -158,17 +168,24 @@ impl HandOver {
         record::rows_passed_over(&self.spec.slug, batch.passed_over);
     }
 
-    fn map(&mut self, batch: &Batch) -> Mapped {
-        let bookdate = clock::iso_date(clock::today());
+    async fn lifts(&self, batch: &Batch, now: OffsetDateTime, mapped: &Mapped) -> Result<Lifts, Error> {
+        let records: Vec<(Place, &Event)> = mapped.places.iter().copied().zip(&mapped.events).collect();
+        let read = Read { spec: &self.spec, hash: &self.hash, batch, now };
+        read.lifts(&self.shared.store, &records).await
+    }
+
+    fn map(&mut self, batch: &Batch, now: OffsetDateTime, lifts: &Lifts) -> Mapped {
+        let bookdate = clock::iso_date(now.date());
         let mut mapped = Mapped { bookdate: bookdate.clone(), ..Mapped::default() };
-        self.runtime.set_clock(clock::now());
-        for row in &batch.rows {
-            let outputs = match self.spec.mapper(&row.object) {
+        self.runtime.set_clock(now);
+        for (number, row) in batch.rows.iter().enumerate() {
+            let mut outputs = match self.spec.mapper(&row.object) {
                 Some(mapper) => mapper.run(&mut self.runtime, row),
                 None => Err(vec![
                     Fault::new(NO_PROGRAM, format!("the adapter has no object `{}`", row.object)).hint("add it to adapter.toml"),
                 ]),
             };
+            let before = lifts.apply(&self.maker, number, row, outputs.as_deref_mut().unwrap_or_default());
             if batch.load.is_some() {
                 let key = self.spec.object(&row.object).map_or(&[][..], |object| &object.key);
                 match &outputs {
@@ -177,7 +194,15 @@ impl HandOver {
                 }
             }
             match outputs {
-                Ok(outputs) => outputs.into_iter().for_each(|output| mapped.add(self.maker.make(output, row, &bookdate))),
+                Ok(outputs) => {
+                    for output in outputs {
+                        let (index, mut event) = (output.index, self.maker.make(output, row, &bookdate));
+                        if let Some(id) = before.id(index) {
+                            event.occurrence = self.maker.occurrence(id, row, index);
+                        }
+                        mapped.add((number, index), event);
+                    }
+                }
                 Err(faults) => mapped.letters.push(self.letter("map", row, faults, &bookdate)),
             }
         }

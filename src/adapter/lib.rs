@@ -12,6 +12,7 @@ pub mod golden;
 pub mod hand_over;
 mod hands;
 pub mod intake;
+mod lift;
 pub mod load;
 mod pace;
 mod refused;

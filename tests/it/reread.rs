@@ -1,6 +1,7 @@
 //! Sources that are read again: what a mended program makes of them takes the place of what was refused or said before.
 
 mod kinds;
+mod older;
 mod restored;
 mod shipped;
 mod tables;

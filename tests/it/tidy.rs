@@ -107,12 +107,13 @@ fn crates_stand_on_those_that_the_code_map_has_above_them() {
 /// Inside a crate: which modules may know which. A module that is not here knows none of its neighbours.
 const MAY: &[(&str, &str)] = &[
     ("adapter::decode", "glob"),
-    ("adapter::again", "decode event hand_over load refused source spec"),
+    ("adapter::again", "decode event hand_over lift load refused source spec"),
     ("adapter::finish", "hand_over load source"),
     ("adapter::golden", "decode source spec"),
-    ("adapter::hand_over", "event hands load refused seen source spec"),
+    ("adapter::hand_over", "event hands lift load refused seen source spec"),
     ("adapter::hands", "pace"),
     ("adapter::intake", "hand_over source spec"),
+    ("adapter::lift", "event load source spec"),
     ("adapter::load", "decode glob"),
     ("adapter::run", "again finish hand_over load seen source spec"),
     ("adapter::sample", "decode glob load source spec"),

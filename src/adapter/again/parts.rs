@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use rustc_hash::FxHashSet;
+use time::OffsetDateTime;
 
 use base::{
     clock,
@@ -22,6 +23,7 @@ use super::{
 use crate::{
     event::EventMaker,
     hand_over::NO_PROGRAM,
+    lift::{Before, Lifts, Place, Read},
     load::book::{self, Notes},
     refused::{OF_LETTER, earlier, id_of, wholes_of},
     source::Batch,
@@ -108,7 +110,7 @@ impl Reader {
     }
 
     pub async fn read(&mut self, batch: &Batch) -> Result<Parts, Error> {
-        let (mut parts, outputs) = self.map(batch);
+        let (mut parts, outputs) = self.lifted(batch).await?;
         let is_overtaken = batch.first_read.is_some_and(|first| first.is_overtaken);
         if is_overtaken && self.readings.is_empty() {
             let orders = order::list(&self.store, Some(self.spec.slug.as_str()), READINGS).await?;
@@ -150,9 +152,19 @@ impl Reader {
         Ok(parts)
     }
 
-    fn map(&mut self, batch: &Batch) -> (Parts, Vec<Vec<map::Mapped>>) {
-        let today = clock::iso_date(clock::today());
-        self.runtime.set_clock(clock::now());
+    /// Maps a batch, a second time if any of its records needs another sequence.
+    async fn lifted(&mut self, batch: &Batch) -> Result<(Parts, Vec<Vec<map::Mapped>>), Error> {
+        let now = clock::now();
+        let (parts, outputs) = self.map(batch, now, &Lifts::default());
+        let records: Vec<(Place, &Event)> = parts.items.iter().map(|item| ((item.row, item.output), &item.event)).collect();
+        let read = Read { spec: &self.spec, hash: &self.hash, batch, now };
+        let lifts = read.lifts(&self.store, &records).await?;
+        Ok(if lifts.is_empty() { (parts, outputs) } else { self.map(batch, now, &lifts) })
+    }
+
+    fn map(&mut self, batch: &Batch, now: OffsetDateTime, lifts: &Lifts) -> (Parts, Vec<Vec<map::Mapped>>) {
+        let today = clock::iso_date(now.date());
+        self.runtime.set_clock(now);
         let (mut parts, mut all) = (Parts::default(), Vec::new());
         for (number, row) in batch.rows.iter().enumerate() {
             let outputs = match self.spec.mapper(&row.object) {
@@ -160,9 +172,10 @@ impl Reader {
                 None => Err(vec![Fault::new(NO_PROGRAM, format!("the adapter has no object `{}`", row.object))]),
             };
             match outputs {
-                Ok(outputs) => {
+                Ok(mut outputs) => {
+                    let before = lifts.apply(&self.maker, number, row, &mut outputs);
                     all.push(if batch.load.is_some() { outputs.clone() } else { Vec::new() });
-                    parts.items.extend(outputs.into_iter().map(|output| self.item(output, row, number, &today)));
+                    parts.items.extend(outputs.into_iter().map(|output| self.item(output, row, number, &today, &before)));
                 }
                 Err(faults) => {
                     all.push(Vec::new());
@@ -173,9 +186,9 @@ impl Reader {
         (parts, all)
     }
 
-    fn item(&self, output: map::Mapped, row: &Row, number: usize, today: &str) -> Item {
+    fn item(&self, output: map::Mapped, row: &Row, number: usize, today: &str, before: &Before) -> Item {
         let (index, mut event) = (output.index, self.maker.make(output, row, today));
-        let occurrence = again(&event.id, &self.id, row);
+        let occurrence = again(before.id(index).unwrap_or(&event.id), &self.id, row);
         let first = std::mem::replace(&mut event.occurrence, occurrence);
         Item {
             object: event.object_id(),

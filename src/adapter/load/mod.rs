@@ -13,6 +13,7 @@ use super::{
 };
 use base::error::{Code, Fault};
 
+pub(crate) mod back;
 pub mod book;
 pub(crate) mod gone;
 pub mod held;

@@ -55,6 +55,11 @@ impl Program {
         self.0.text.contains("%file")
     }
 
+    /// Whether the hub's clock may count for what its rows become.
+    pub(crate) fn reads_clock(&self) -> bool {
+        self.0.text.contains("%today") || self.0.text.contains("%read_at")
+    }
+
     /// What the compiler found suspicious, such as results that nobody uses.
     pub fn warnings(&self) -> &[Fault] {
         self.mapper().map_or(&[], Mapper::warnings)

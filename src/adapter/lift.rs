@@ -1,0 +1,142 @@
+//! Records that are newer than the last word of their object, although their time is older.
+//!
+//! Router, lake and partners go by the sequence, so such a record gets the one that it needs. Its time stays as it is.
+//!
+//! - One that has its time from the hub's clock says what holds now. The last word was read while that clock was ahead.
+//! - One in a full file whose key an earlier full file did not have is [back](crate::load::back), with its old time.
+
+use std::collections::BTreeSet;
+
+use rustc_hash::FxHashMap;
+use time::{Duration, OffsetDateTime};
+
+use crate::{
+    event::EventMaker,
+    load::{self, back},
+    source::Batch,
+    spec::AdapterSpec,
+};
+use base::{
+    domain::keyed_hash::KeyedHash,
+    envelope::{Event, EventId, Op},
+};
+use map::{MapRuntime, Mapped, Row};
+use store::{Arg, Error, Store};
+
+const DAY_MS: i64 = 86_400_000;
+
+/// The place of a row in its batch, and of an output among those of the row.
+pub(crate) type Place = (usize, usize);
+
+/// The last word of an object.
+struct Last {
+    sequence: i64,
+    is_deletion: bool,
+}
+
+/// A batch that has been mapped.
+pub(crate) struct Read<'a> {
+    pub spec: &'a AdapterSpec,
+    pub hash: &'a KeyedHash,
+    pub batch: &'a Batch,
+    /// What the clock of its programs said.
+    pub now: OffsetDateTime,
+}
+
+/// The sequences that records get in place of their own; nearly always none.
+#[derive(Default)]
+pub(crate) struct Lifts(FxHashMap<Place, i64>);
+
+/// The ids that the lifted outputs of a row had before. Occurrences are derived from these: they are the same after a crash, whatever
+/// the router has heard since.
+#[derive(Default)]
+pub(crate) struct Before(Vec<(usize, EventId)>);
+
+impl Before {
+    pub fn id(&self, output: usize) -> Option<&EventId> {
+        self.0.iter().find(|(index, _)| *index == output).map(|(_, id)| id)
+    }
+}
+
+impl Lifts {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Gives the outputs of the row at place `number` their sequences.
+    pub fn apply(&self, maker: &EventMaker, number: usize, row: &Row, outputs: &mut [Mapped]) -> Before {
+        let mut before = Before::default();
+        for output in outputs {
+            if let Some(sequence) = self.0.get(&(number, output.index)) {
+                before.0.push((output.index, maker.make(output.clone(), row, "").id));
+                output.sequence = *sequence;
+            }
+        }
+        before
+    }
+}
+
+impl Read<'_> {
+    /// Holds the records of the batch against the last words of their objects, where any of them may need it.
+    pub async fn lifts(&self, store: &Store, records: &[(Place, &Event)]) -> Result<Lifts, Error> {
+        let deletions = back::deletions(store, &self.spec.slug, self.batch.load.as_ref()).await?;
+        let reads_clock = self.spec.objects.iter().any(|object| object.mapper.reads_clock());
+        let mut asked = Vec::new();
+        for (place, event) in records {
+            if reads_clock || deletions.last().is_some_and(|newest| event.sequence <= *newest) {
+                asked.push((event.object_id(), *place, event.sequence));
+            }
+        }
+        if asked.is_empty() {
+            return Ok(Lifts::default());
+        }
+        let objects: BTreeSet<&str> = asked.iter().map(|(object, ..)| object.as_str()).collect();
+        let words = last_words(store, Arg::rows(&objects)).await?;
+        Ok(self.judge(&asked, &words, &deletions))
+    }
+
+    fn judge(&self, asked: &[(String, Place, i64)], words: &FxHashMap<String, Last>, deletions: &BTreeSet<i64>) -> Lifts {
+        // A file may have several versions of a key.
+        let mut newest: FxHashMap<&str, i64> = FxHashMap::default();
+        for (object, _, sequence) in asked {
+            let known = newest.entry(object.as_str()).or_insert(*sequence);
+            *known = (*known).max(*sequence);
+        }
+        // No program says where a time comes from. One that is a day later on the next day is the clock's.
+        let mut tomorrow = MapRuntime::new(self.hash, self.now + Duration::DAY);
+        let mut lifts = Lifts::default();
+        for (object, place, sequence) in asked {
+            let Some(last) = words.get(object).filter(|last| last.sequence > *sequence) else { continue };
+            let Some(output) = self.output(&mut tomorrow, *place) else { continue };
+            let is_missed = last.is_deletion && deletions.contains(&last.sequence);
+            if output.sequence.checked_sub(*sequence) == Some(DAY_MS) {
+                lifts.0.insert(*place, last.sequence.saturating_add(1));
+            } else if is_missed && newest.get(object.as_str()) == Some(sequence) && self.may_be_back(&output) {
+                // Of two words with one sequence the later holds; and whatever is newer than the deletion stays newer.
+                lifts.0.insert(*place, last.sequence);
+            }
+        }
+        lifts
+    }
+
+    fn output(&self, runtime: &mut MapRuntime, (row, index): Place) -> Option<Mapped> {
+        let row = self.batch.rows.get(row)?;
+        let outputs = self.spec.mapper(&row.object)?.run(runtime, row).ok()?;
+        outputs.into_iter().find(|output| output.index == index)
+    }
+
+    /// Not where an object without loads speaks of the dataset too, whose own deletion it may have been.
+    fn may_be_back(&self, output: &Mapped) -> bool {
+        let mut speakers = self.spec.objects.iter().filter(|object| object.datasets.contains(&output.dataset));
+        output.op == Op::Upsert && output.is_ordered_by_time() && speakers.all(|object| load::has_options(&object.options))
+    }
+}
+
+async fn last_words(store: &Store, objects: Arg) -> Result<FxHashMap<String, Last>, Error> {
+    let sql = "SELECT object_id, sequence, said FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 0";
+    let rows = store.read(sql, &[objects]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| (row.text(0), Last { sequence: row.int(1), is_deletion: row.str(2).starts_with("delete:") }))
+        .collect())
+}
