@@ -46,6 +46,8 @@ pub enum Differs {
     Newer,
     /// And the last word is no deletion.
     Older,
+    /// It is there, and the last word is a deletion of a later time.
+    Back,
 }
 
 /// One record.
@@ -271,6 +273,11 @@ impl Reader {
         item.differs = match last.filter(|last| !last.is_repeated_by(event)) {
             Some(last) if last.sequence < event.sequence && !beside.heard && !beside.mended => Differs::Newer,
             Some(last) if last.sequence > event.sequence && last.said.starts_with("upsert:") => Differs::Older,
+            Some(last)
+                if last.sequence > event.sequence && last.said.starts_with("delete:") && event.op() == Some(Op::Upsert) =>
+            {
+                Differs::Back
+            }
             _ => Differs::No,
         };
         if item.fate == Fate::Late && last.is_some_and(|last| last.sequence == event.sequence && !last.is_repeated_by(event)) {

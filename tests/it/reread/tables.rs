@@ -98,6 +98,26 @@ async fn what_was_passed_over_is_found(db: Db) {
     assert_eq!(place.look().await.missing, 0, "an older version beside the last one");
 }
 
+/// A deletion that a restore had taken back stayed, and the audit called the table complete.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_row_that_is_older_than_its_own_deletion_is_told() {
+    let dir = tempfile::tempdir().unwrap();
+    let url = format!("sqlite://{}", dir.path().join("legacy.db").display());
+    let pool = table(&ROWS[..1], &format!("{url}?mode=rwc")).await;
+    let lines = format!("kind = 'sql'\nurl = '{url}'\n[[object]]\nname = 'PAY'\ntable = 'pay'\nwatermark = 'T'");
+    let place = Place::new(Db::new(store::Backend::Sqlite).await, &lines).await;
+    let end = END.replace("\"upsert\"", "op");
+    let program = format!("{MENDED}op = if .KIND == \"gone\" {{ \"delete\" }} else {{ \"upsert\" }}{end}");
+    std::fs::write(place.folder().join("pay.vrl"), program).unwrap();
+    for (day, kind, delivered, missing) in
+        [(3, "", "P000001", 0), (5, "gone", "-P000001", 0), (3, "", "", 1), (6, "", "P000001", 0)]
+    {
+        run(&pool, &format!("UPDATE pay SET \"T\" = '2017-07-0{day} 09:00:00', \"KIND\" = '{kind}'")).await;
+        place.run().await;
+        assert_eq!((place.delivered().as_str(), place.look().await.missing), (delivered, missing), "day {day}");
+    }
+}
+
 /// The audit failed where a record has another time than its row, and where the newer one of two rows of a record was cleared away.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sound_table_passes_its_audit() {
