@@ -118,6 +118,7 @@ async fn handle(
     stage::of_first(items.first().map(|item| &item.event));
     let mut known = fence::look_up(&router.store, &items).await?;
     fence::fence(&mut items, &mut known);
+    known.warn_of_clocks(&items);
     drop(known);
     let asked_at = clock::millis();
     reconcile::reconcile((&mut items, reconcile::Records::News), &router.registry, router.index.as_ref(), &router.hash).await?;
