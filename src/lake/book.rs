@@ -61,13 +61,14 @@ impl Book {
     }
 
     /// Notes a batch and its deliveries as pending. `None` when someone else has one of the deliveries, the transaction
-    /// number, or an open batch under the same application id: look again.
+    /// number, or an open batch under the same application id: look again. Its rows were taken before `taken_by`.
     pub(super) async fn claim(
         &self,
         dataset: &str,
         app_id: &str,
         txn_version: i64,
         deliveries: &[String],
+        taken_by: i64,
     ) -> Result<Option<Batch>, Error> {
         let now = clock::millis();
         let id = (now << RANDOM_BITS) | i64::from(rand::rng().random_range(0..1_u32 << RANDOM_BITS));
@@ -75,7 +76,7 @@ impl Book {
         let mut tx = self.0.begin().await?;
         let sql = "INSERT INTO lake_batch (batch_id, dataset, app_id, txn_version, state, version, records, at) \
                    VALUES ($1, $2, $3, $4, 'pending', -1, $5, $6) ON CONFLICT DO NOTHING";
-        let args = [id.into(), dataset.into(), app_id.into(), txn_version.into(), count.into(), now.into()];
+        let args = [id.into(), dataset.into(), app_id.into(), txn_version.into(), count.into(), taken_by.into()];
         if tx.execute(sql, &args).await? != 1 {
             return Ok(None);
         }
@@ -111,10 +112,11 @@ impl Book {
         Ok(self.0.read(sql, &[app_id.into()]).await?.first().map(|row| Batch::of(row, 0)))
     }
 
-    /// The greatest transaction number that the book has for an application id; 0 for none.
-    pub(super) async fn last_transaction(&self, app_id: &str) -> Result<i64, Error> {
-        let rows = self.0.read("SELECT MAX(txn_version) FROM lake_batch WHERE app_id = $1", &[app_id.into()]).await?;
-        Ok(rows.first().map_or(0, |row| row.int(0)))
+    /// The greatest transaction number that the book has for an application id, and by when its rows were taken; 0 for none.
+    pub(super) async fn last_transaction(&self, app_id: &str) -> Result<(i64, i64), Error> {
+        let sql = "SELECT txn_version, at FROM lake_batch WHERE app_id = $1 ORDER BY txn_version DESC LIMIT 1";
+        let rows = self.0.read(sql, &[app_id.into()]).await?;
+        Ok(rows.first().map_or((0, 0), |row| (row.int(0), row.int(1))))
     }
 
     /// Forgets batches that were done before `millis`; a delivery that comes again later would be written again.

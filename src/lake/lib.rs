@@ -193,8 +193,16 @@ impl LakeTarget {
         let url = table_url(root, dataset)?;
         let table = Table::open(dataset, url, &columns, options).await?;
         let app_id = format!("civilhub-{}/{dataset}", options.writer);
-        let mut writer =
-            Writer { table, columns, book: book.clone(), options: Arc::clone(options), app_id, transaction: 0, history: 0 };
+        let mut writer = Writer {
+            table,
+            columns,
+            book: book.clone(),
+            options: Arc::clone(options),
+            app_id,
+            transaction: 0,
+            taken_by: 0,
+            history: 0,
+        };
         writer.recover().await?;
         Ok(writer)
     }

@@ -51,6 +51,16 @@ impl<'c> Rows<'c> {
         Self { columns, builders, rows: 0, began: i64::try_from(clock::now().unix_timestamp_nanos() / 1_000).unwrap_or_default() }
     }
 
+    /// Before the first row: none is taken before `millis`, whatever the clock says. Readers order versions by that time.
+    pub(super) fn not_before(self, millis: i64) -> Self {
+        Self { began: self.began.max(millis.saturating_mul(1_000)), ..self }
+    }
+
+    /// Milliseconds since 1970 before which all rows were taken.
+    pub(super) fn taken_by(&self) -> i64 {
+        (self.began + self.rows as i64) / 1_000 + 1
+    }
+
     pub(super) fn len(&self) -> usize {
         self.rows
     }

@@ -45,6 +45,8 @@ pub(super) struct Writer {
     pub app_id: String,
     /// The last transaction number used.
     pub transaction: i64,
+    /// Milliseconds since 1970 before which its rows were taken; another machine's clock may have said so.
+    pub taken_by: i64,
     /// Bytes of the log and of replaced files, when they were last counted.
     pub history: i64,
 }
@@ -53,6 +55,7 @@ pub(super) struct Writer {
 struct Encoded {
     rows: RecordBatch,
     deliveries: Vec<String>,
+    taken_by: i64,
 }
 
 impl Writer {
@@ -61,7 +64,9 @@ impl Writer {
         if let Some(open) = self.book.pending(&self.app_id).await? {
             self.resolve(&open).await?;
         }
-        self.transaction = self.table.transaction(&self.app_id).await?.max(self.book.last_transaction(&self.app_id).await?);
+        let (last, taken_by) = self.book.last_transaction(&self.app_id).await?;
+        self.transaction = self.table.transaction(&self.app_id).await?.max(last);
+        self.taken_by = self.taken_by.max(taken_by);
         Ok(())
     }
 
@@ -111,7 +116,7 @@ impl Writer {
 
     /// Makes columns of what is new; what does not fit is refused on the spot.
     async fn encode(&self, batch: &[&Delivery], outcomes: &mut HashMap<String, Outcome>) -> Result<Encoded, Error> {
-        let mut rows = Rows::new(&self.columns, batch.len());
+        let mut rows = Rows::new(&self.columns, batch.len()).not_before(self.taken_by);
         let mut deliveries = Vec::with_capacity(batch.len());
         for part in batch.chunks(ROWS_AT_ONCE) {
             for delivery in part {
@@ -133,17 +138,21 @@ impl Writer {
             tokio::task::yield_now().await;
         }
         debug_assert_eq!(rows.len(), deliveries.len());
+        let taken_by = rows.taken_by();
         let rows = rows.finish().map_err(|error| Error::reason(&self.table.dataset, error))?;
-        Ok(Encoded { rows, deliveries })
+        Ok(Encoded { rows, deliveries, taken_by })
     }
 
     /// Claims, writes and commits; the batch that carries the deliveries, or `None` when others have part of it.
     async fn commit(&mut self, encoded: &Encoded) -> Result<Option<Batch>, Error> {
         let number = self.transaction + 1;
-        let Some(batch) = self.book.claim(&self.table.dataset, &self.app_id, number, &encoded.deliveries).await? else {
+        let Some(batch) =
+            self.book.claim(&self.table.dataset, &self.app_id, number, &encoded.deliveries, encoded.taken_by).await?
+        else {
             self.recover().await?;
             return Ok(None);
         };
+        self.taken_by = encoded.taken_by;
         self.reached(Step::Claimed)?;
         let ingest_date = clock::iso_date(clock::today());
         let path = file::new_path(&ingest_date, "part");

@@ -149,7 +149,7 @@ async fn from_the_program_to_the_first_record_and_its_table() {
 /// The time at the source decided among versions of one sequence, where the router goes by their order; and a merge was a person.
 #[tokio::test]
 async fn the_latest_version_in_the_lake_is_that_of_the_router() {
-    let rows = "(SELECT 's' AS system, 1 AS ingest_date, * FROM (VALUES \
+    let rows = "(SELECT 's' AS system, CASE WHEN row_taken_at = 1 THEN 2 ELSE 1 END AS ingest_date, * FROM (VALUES \
                 ('changed', 'upsert', 5, 12, 1), ('changed', 'upsert', 5, 9, 2), \
                 ('deleted', 'upsert', 5, 12, 3), ('deleted', 'delete', 5, 9, 4), \
                 ('early', 'upsert', 5, 12, NULL), ('early', 'delete', 5, 9, NULL), \

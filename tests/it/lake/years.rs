@@ -77,6 +77,21 @@ async fn a_broken_file_keeps_no_other_table_from_its_upkeep() {
     assert_eq!(left[0].int(0), 0);
 }
 
+/// Of two versions with one sequence, the one that was written while the clock was ahead stayed the latest.
+#[tokio::test]
+async fn rows_are_taken_in_order_when_the_clock_goes_back() {
+    let bench = Bench::new();
+    let store = bench.store().await;
+    bench.open(LakeOptions::default()).await.deliver(&people(0..1)).await;
+    store.write("UPDATE lake_batch SET at = at + 86400000", &[]).await.unwrap();
+    let target = bench.open(LakeOptions::default()).await;
+    target.deliver(&people(1..2)).await;
+    target.deliver(&people(2..3)).await;
+    let batches = store.read("SELECT at FROM lake_batch ORDER BY txn_version", &[]).await.unwrap();
+    let taken: Vec<i64> = batches.iter().map(|row| row.int(0)).collect();
+    assert!(taken.len() == 3 && taken.is_sorted_by(|one, next| one < next), "{taken:?}");
+}
+
 /// It forgot 64 in a minute, and a hub makes up to 60 for each table.
 #[tokio::test]
 async fn the_book_forgets_as_fast_as_it_is_written() {
