@@ -3,6 +3,7 @@
 //! looked for in the ledger and sent again.
 
 mod missed;
+mod noted;
 mod resend;
 mod search;
 mod way;
@@ -10,16 +11,17 @@ mod way;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use tokio_util::sync::CancellationToken;
 
 pub use resend::LOST;
 
+use self::noted::Noted;
 use crate::Hub;
 use base::clock;
-use store::{Error, Store, ledger::owed};
+use store::{Error, Row, Store, ledger::owed};
 
 const EVERY: Duration = Duration::from_secs(2);
 /// What is missing in so many looks one after the other is on no way.
@@ -33,19 +35,19 @@ const DAY_MS: i64 = 86_400_000;
 
 /// Runs until cancelled.
 pub async fn run(hub: Arc<Hub>, cancel: CancellationToken) {
-    let mut window = Window::default();
+    let (mut window, mut noted) = (Window::default(), Noted::default());
     while !cancel.is_cancelled() {
         clock::pause(EVERY, &cancel).await;
-        if let Err(error) = step(&hub, &mut window, &cancel).await {
+        if let Err(error) = step(&hub, &mut window, &mut noted, &cancel).await {
             tracing::debug!(%error, "what no queue has is looked for later");
             window = Window::default();
         }
     }
 }
 
-async fn step(hub: &Hub, window: &mut Window, cancel: &CancellationToken) -> Result<(), Error> {
+async fn step(hub: &Hub, window: &mut Window, noted: &mut Noted, cancel: &CancellationToken) -> Result<(), Error> {
     let receivers = hub.agreements.subscriptions();
-    window.look(&Look::take(&hub.store, receivers.iter().map(|receiver| receiver.as_str())).await?);
+    window.look(&Look::take(&hub.store, noted, receivers.iter().map(|receiver| receiver.as_str())).await?);
     if window.looks < LOOKS {
         return Ok(());
     }
@@ -81,7 +83,7 @@ async fn turn(store: &Store, name: &str, pause: i64) -> Result<bool, Error> {
 struct Look {
     owed: BTreeMap<String, i64>,
     queued: BTreeMap<String, i64>,
-    /// When the oldest message came, of the queues that have any.
+    /// When the oldest message came by the clock of this process, of the queues that have any.
     heads: BTreeMap<String, i64>,
     /// Records on their way to the router.
     records: i64,
@@ -90,19 +92,21 @@ struct Look {
 }
 
 impl Look {
-    async fn take(store: &Store, receivers: impl Iterator<Item = &str>) -> Result<Self, Error> {
+    async fn take(store: &Store, noted: &mut Noted, receivers: impl Iterator<Item = &str>) -> Result<Self, Error> {
         let sql = "SELECT 'owed', subscription, CAST(SUM(messages) AS BIGINT), CAST(0 AS BIGINT) FROM owed GROUP BY subscription \
                    UNION ALL SELECT 'queue', queue, messages, at FROM queue_depth \
-                   UNION ALL SELECT 'head', queue, COALESCE(oldest_at, 0), at FROM queue_depth WHERE messages > 0 \
+                   UNION ALL SELECT 'head', queue, at - COALESCE(oldest_at, 0), at FROM queue_depth WHERE messages > 0 \
                    UNION ALL SELECT 'open', '', COALESCE(CAST(SUM(records) AS BIGINT), 0), CAST(0 AS BIGINT) FROM tally WHERE what = 'open'";
-        let (mut look, mut all, old) = (Self::default(), BTreeMap::new(), clock::millis() - STALE_MS);
-        for row in store.read(sql, &[]).await? {
+        let rows = store.read(sql, &[]).await?;
+        let (mut look, mut all, now) = (Self::default(), BTreeMap::new(), clock::millis());
+        let mut age = |row: &Row| noted.age(row.str(1), row.int(3), Instant::now());
+        for row in rows {
             let (name, number) = (row.text(1), row.int(2));
             match (row.text(0).as_str(), name.strip_prefix("deliver.")) {
                 ("owed", _) => drop(all.insert(name, number)),
-                ("head", receiver) => look.heads.extend(receiver.map(|receiver| (receiver.to_owned(), number))),
+                ("head", receiver) => look.heads.extend(receiver.map(|receiver| (receiver.to_owned(), now - age(&row) - number))),
                 ("open", _) => look.open = number,
-                (_, Some(receiver)) if row.int(3) >= old => drop(look.queued.insert(receiver.to_owned(), number)),
+                (_, Some(receiver)) if age(&row) <= STALE_MS => drop(look.queued.insert(receiver.to_owned(), number)),
                 (_, Some(_)) => {}
                 _ => look.records += number,
             }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tokio_util::sync::CancellationToken;
 
-use super::{missed::missed, resend::take_care};
+use super::{DAY_MS, missed::missed, resend::take_care};
 use crate::Hub;
 use base::clock;
 use store::{
@@ -25,6 +25,11 @@ const UNSURE_MS: i64 = 5_000;
 /// would hide one that is, and be written off although it arrives.
 fn settled(head: Option<i64>, now: i64) -> i64 {
     (now - SETTLED_MS).min(head.map_or(i64::MAX, |head| head - UNSURE_MS))
+}
+
+/// Whether no record that was routed `at` some time is of a `day` of the books. That day is by the adapter's clock, which may be ahead.
+fn is_before(at: i64, day: &str) -> bool {
+    clock::day_of(at + DAY_MS).as_str() < day
 }
 
 /// Dead letters on their way again that no queue has go once more: those for the router, whose queues are empty, and for `quiet` receivers.
@@ -72,7 +77,7 @@ pub(super) async fn search(
                 pages.extend((!missed.is_empty()).then(|| (below, missing.clone())));
                 missed.iter().filter_map(|one| missing.get_mut(&one.to).map(|left| *left -= 1)).for_each(drop);
                 below = last.seq;
-                if clock::day_of(last.at) < since {
+                if is_before(last.at, &since) {
                     break;
                 }
             }
@@ -108,5 +113,12 @@ mod tests {
     #[test]
     fn what_is_younger_than_the_head_of_its_queue_is_not_missed() {
         assert_eq!([None, Some(99_000), Some(20_000)].map(|head| settled(head, 100_000)), [70_000, 70_000, 15_000]);
+    }
+
+    /// The search ended at them, and they were written off as counted wrongly.
+    #[test]
+    fn what_was_routed_before_midnight_may_be_of_the_next_day() {
+        let before = clock::beginning_of("2017-07-03").unwrap() - 60_000;
+        assert_eq!([before, before - DAY_MS].map(|at| is_before(at, "2017-07-03")), [false, true]);
     }
 }
