@@ -34,7 +34,7 @@ pub enum Fate {
     Quiet,
     /// It goes on and is the last word of its object.
     News,
-    /// It goes on to be counted on the day of its row, or to be kept; the router will find that it is no news.
+    /// It goes on to be counted on the day of its row, to be kept, or for its time; the router will find that it is no news.
     Late,
     /// It went on before, and the process died before it was counted.
     Counted,
@@ -67,10 +67,11 @@ pub fn judge(last: Option<&Word>, (sequence, said): (i64, &str), beside: Beside)
     match last.sequence.cmp(&sequence) {
         Ordering::Greater => old,
         _ if last.said == said && !beside.moved => match (beside.deliver, beside.bare) {
-            _ if last.own => old,
-            (true, _) => Fate::News,
-            (false, true) => Fate::Late,
-            (false, false) => old,
+            (true, _) if !last.own => Fate::News,
+            // A later file that no router has had: without its time, a late file in between would be the last word.
+            _ if last.sequence < sequence && beside.filed.is_some() && !beside.heard => Fate::Late,
+            (false, true) if !last.own => Fate::Late,
+            _ => old,
         },
         Ordering::Less => fresh,
         // Read, or set aside, before the last word came.
@@ -106,6 +107,10 @@ mod tests {
             (Some(word(5, "a")), deliver, Fate::News),
             (Some(word(6, "a")), deliver, Fate::Quiet),
             (Some(Word { own: true, ..word(5, "a") }), deliver, Fate::Quiet),
+            (Some(word(4, "a")), Beside { filed: Some(99), ..none }, Fate::Late),
+            (Some(Word { own: true, ..word(4, "a") }), Beside { filed: Some(99), ..none }, Fate::Late),
+            (Some(word(4, "a")), Beside { filed: Some(99), ..heard }, Fate::Quiet),
+            (Some(word(4, "a")), none, Fate::Quiet),
             (Some(word(5, "a")), Beside { bare: true, ..heard }, Fate::Late),
             (Some(word(6, "a")), Beside { bare: true, ..heard }, Fate::Quiet),
             (Some(word(5, "b")), Beside { filed: Some(99), ..mended }, Fate::Late),

@@ -5,12 +5,13 @@ use std::fs;
 use adapter::again::order::{self, Asked};
 use store::ledger::books::books;
 
-use super::{FILES, MENDED, Place, ROWS, csv};
+use super::{FILES, MENDED, Place, ROWS, Said, csv};
 use crate::store::{Db, on_both};
 
 on_both! {
     deletions_that_no_router_got_go_again
     a_restore_orders_one_reading
+    a_lost_file_that_changed_nothing_keeps_a_late_one_old
 }
 
 /// Their keys were forgotten when the bus had them: who had left a benefit stayed in it.
@@ -60,4 +61,21 @@ async fn a_restore_orders_one_reading(db: Db) {
     assert_eq!(readings().await, 2, "not at each start");
     store.write("UPDATE restored SET at = at + 1", &[]).await.unwrap();
     assert_eq!(readings().await, 3, "for another restore");
+}
+
+/// It was read again and went nowhere, so the receiver got the amount of the late file, and kept it.
+async fn a_lost_file_that_changed_nothing_keeps_a_late_one_old(db: Db) {
+    let place = Place::new(db, FILES).await;
+    place.program(MENDED);
+    fs::create_dir_all(place.inbox()).unwrap();
+    let put = |name: &str, time, amount| fs::write(place.inbox().join(name), csv(&[Said("P000001", time, amount, "")])).unwrap();
+    put("a.csv", "2017-08-01 09:00:00", "1.00");
+    place.run().await;
+    put("b.csv", "2017-10-01 09:00:00", "1.00");
+    place.lose().await;
+    place.ask(Asked::default()).await.unwrap();
+    place.run().await;
+    put("c.csv", "2017-09-01 09:00:00", "9.00");
+    place.run().await;
+    assert_eq!((place.delivered().as_str(), place.amounts().as_str()), ("P000001", "1.00"));
 }
