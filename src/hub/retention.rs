@@ -10,7 +10,7 @@ use base::{clock, config::Config, error::Fault};
 use lake::LakeTarget;
 use store::{
     Error, Store,
-    ledger::archive::{Files, close, forget::forget},
+    ledger::archive::{Files, Folder, Share, close, forget::forget},
 };
 
 const EVERY: Duration = Duration::from_secs(3_600);
@@ -22,6 +22,10 @@ const FIRST: Duration = Duration::from_secs(60);
 /// # Errors
 /// The address of the archive is wrong, or its key is missing.
 pub fn archive(config: &Config) -> Result<Arc<dyn Files>, Fault> {
+    let named = &config.retention.archive;
+    if config.retention.ledger.is_some() && !named.is_empty() && !named.starts_with("s3://") {
+        return Ok(Arc::new(Share(Folder(named.into()))));
+    }
     lake::files(&config.archive_url(), &lake::access(|name| config.variable(name))).map_err(|error| error.fault())
 }
 

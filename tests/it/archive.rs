@@ -9,7 +9,7 @@ use store::{
     ledger::{
         Entry, Kind,
         archive::{
-            self, Files, Folder,
+            self, Files, Folder, Share,
             close::{close, older},
         },
         chain::Chain,
@@ -327,8 +327,12 @@ async fn keep_nothing(store: &Store) -> Result<i64, Error> {
 /// A process whose share was not mounted made the folder anew, and the rows left the store for its own disk.
 async fn nothing_goes_to_a_folder_that_is_not_the_archive(db: Db) {
     let folder = tempfile::tempdir().unwrap();
-    let store = db.open().await.with_archive(Arc::new(Folder(folder.path().join("shared"))));
+    let store = db.open().await.with_archive(Arc::new(Share(Folder(folder.path().join("shared")))));
     deliver(&store, 0..3).await;
+    // The very first files too, where the mount point is there.
+    std::fs::create_dir(folder.path().join("shared")).unwrap();
+    assert_eq!(keep_nothing(&store).await.unwrap_err().fault().code, archive::AWAY);
+    std::fs::write(folder.path().join("shared/.civilhub"), "").unwrap();
     assert_eq!(keep_nothing(&store).await.unwrap(), 6);
     deliver(&store, 3..5).await;
     let own = folder.path().join("own");

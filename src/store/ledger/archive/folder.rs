@@ -8,7 +8,7 @@ use std::{
 
 use async_trait::async_trait;
 
-use super::Files;
+use super::{Files, MARK};
 
 /// A folder, made when the first part comes.
 pub struct Folder(pub PathBuf);
@@ -22,6 +22,24 @@ impl Files for Folder {
 
     async fn get(&self, name: &str) -> io::Result<Vec<u8>> {
         tokio::fs::read(self.0.join(name)).await
+    }
+}
+
+/// A folder that may have to be mounted. Until it has a part, only a file that somebody put there tells it from its mount point.
+pub struct Share(pub Folder);
+
+#[async_trait]
+impl Files for Share {
+    async fn put(&self, name: &str, bytes: Vec<u8>) -> io::Result<()> {
+        self.0.put(name, bytes).await
+    }
+
+    async fn get(&self, name: &str) -> io::Result<Vec<u8>> {
+        self.0.get(name).await
+    }
+
+    async fn may_begin(&self) -> bool {
+        self.0.get(MARK).await.is_ok()
     }
 }
 

@@ -14,7 +14,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use async_trait::async_trait;
 use serde::Serialize;
 
-pub use folder::Folder;
+pub use folder::{Folder, Share};
 
 use super::line::Line;
 use crate::{Arg, Error, Row, Store};
@@ -26,6 +26,9 @@ use base::{
 /// A part of the archive is not there, or cannot be read.
 pub const AWAY: Code = Code::new(8105);
 
+/// The file by which an operator says that a folder is the archive.
+const MARK: &str = ".civilhub";
+
 /// Where the parts lie.
 #[async_trait]
 pub trait Files: Send + Sync {
@@ -33,6 +36,11 @@ pub trait Files: Send + Sync {
     async fn put(&self, name: &str, bytes: Vec<u8>) -> std::io::Result<()>;
 
     async fn get(&self, name: &str) -> std::io::Result<Vec<u8>>;
+
+    /// Whether the very first part may go here.
+    async fn may_begin(&self) -> bool {
+        true
+    }
 }
 
 /// Rows of one chain in a file.
@@ -160,10 +168,16 @@ pub async fn parts(store: &Store) -> Result<Vec<Part>, Error> {
 /// # Errors
 /// [`AWAY`], or the store failed.
 pub async fn reach(store: &Store) -> Result<(), Error> {
-    match parts(store).await?.into_iter().max_by_key(|part| part.until) {
-        Some(newest) => newest.fetch(store).await.map(drop),
-        None => Ok(()),
+    if let Some(newest) = parts(store).await?.into_iter().max_by_key(|part| part.until) {
+        return newest.fetch(store).await.map(drop);
     }
+    if let Some(files) = &store.archive
+        && !files.may_begin().await
+    {
+        let fault = Fault::new(AWAY, format!("the folder `retention.archive` has no file `{MARK}`, and may not be mounted"));
+        return Err(Error::Unfit(Box::new(fault.hint(format!("mount it, and make an empty file `{MARK}` in it once")))));
+    }
+    Ok(())
 }
 
 /// The first part of a chain that has rows behind one.
