@@ -21,6 +21,8 @@ pub const NO_ROOM: Code = Code::new(8004);
 /// Something between hub and database gives each transaction another connection, or refuses how the hub logs in.
 pub const POOLED: Code = Code::new(8006);
 
+const READ_ONLY: &str = "it only reads, as a standby or a recovery that has paused does (code 25006)";
+
 /// Why the store failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -44,6 +46,9 @@ impl Error {
         match self {
             Self::Unreachable(why) if why == servers::UNREADABLE => {
                 Fault::new(UNREACHABLE, self.to_string()).hint(servers::READ_THE_LOG)
+            }
+            Self::Unreachable(why) if why == READ_ONLY => {
+                Fault::new(UNREACHABLE, self.to_string()).hint("promote it, or name the primary in `store.url`")
             }
             Self::Unreachable(_) => Fault::new(UNREACHABLE, self.to_string()).hint("check `store.url` and that the server runs"),
             Self::Taken(_) => Fault::new(TAKEN, self.to_string()).hint("try again"),
@@ -73,6 +78,7 @@ impl From<sqlx::Error> for Error {
                 let code = database.code().unwrap_or_default();
                 let text = format!("code {code}, constraint {}", database.constraint().unwrap_or("none"));
                 match &*code {
+                    "25006" => Self::Unreachable(READ_ONLY.to_owned()),
                     code if is_away(code) => Self::Unreachable(text),
                     code if is_taken(code) || database.is_unique_violation() => Self::Taken(text),
                     code if is_no_room(code) => Self::NoRoom(text),
@@ -158,11 +164,9 @@ pub(super) fn routine(error: &dyn DatabaseError) -> Option<&str> {
 }
 
 /// SQLite's 14 (the file cannot be opened), and the SQLSTATE classes of PostgreSQL that speak of the connection, not of the statement: no connection (08), who are you (28),
-/// no such database (3D), no resources (53: too many connections, no memory), the server is stopping or starting (57P), and a
-/// server that has become a standby (25006).
+/// no such database (3D), no resources (53: too many connections, no memory), the server is stopping or starting (57P).
 fn is_away(code: &str) -> bool {
-    code == "14"
-        || code.len() == 5 && ["08", "28", "3D", "57P", "53300", "53200", "25006"].iter().any(|class| code.starts_with(class))
+    code == "14" || code.len() == 5 && ["08", "28", "3D", "57P", "53300", "53200"].iter().any(|class| code.starts_with(class))
 }
 
 #[cfg(test)]
@@ -170,8 +174,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_server_that_only_reads_is_not_said_to_be_down() {
+        assert!(Error::Unreachable(READ_ONLY.to_owned()).fault().to_string().contains("promote it"));
+    }
+
+    #[test]
     fn codes_of_the_connection_mean_unreachable() {
-        for code in ["14", "08006", "28P01", "3D000", "57P01", "53300", "25006"] {
+        for code in ["14", "08006", "28P01", "3D000", "57P01", "53300"] {
             assert!(is_away(code), "{code}");
         }
         // SQLite has numbers; 53 alone would also be a full disk, which no retry mends.
