@@ -4,8 +4,14 @@ use std::process::ExitCode;
 
 use serde_json::json;
 
-use super::{Global, output};
-use store::ledger::books::{self, Line};
+use super::{Global, control::By, output};
+use store::ledger::{
+    books::{self, Line},
+    lost,
+};
+
+const HEADINGS: [&str; 11] =
+    ["date", "system", "received", "delivered", "rejected", "parked", "superseded", "duplicate", "in flight", "gap", "lost"];
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -14,9 +20,34 @@ pub(super) struct Args {
     date: Option<String>,
     #[command(flatten)]
     format: output::Format,
+    #[command(subcommand)]
+    command: Option<Command>,
+}
+
+#[derive(clap::Subcommand)]
+enum Command {
+    /// Count the gap of a system on a day as lost, when all that can come back after a restore or a purge is back.
+    WriteOff(WriteOff),
+}
+
+#[derive(clap::Args)]
+struct WriteOff {
+    /// Name of the system, as the books have it.
+    system: String,
+    /// The day of the gap, yyyy-mm-dd.
+    #[arg(long, value_parser = output::day)]
+    date: String,
+    /// Why; stands in the ledger.
+    #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    reason: String,
+    #[command(flatten)]
+    by: By,
 }
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
+    if let Some(Command::WriteOff(asked)) = &args.command {
+        return write_off(global, asked).await;
+    }
     let (_, store) = global.store().await?;
     let lines = books::look(&store, args.date.as_deref()).await.map_err(|error| error.fault())?;
     if args.format.is_json() {
@@ -27,12 +58,26 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     Ok(output::findings(lines.iter().any(|line| line.gap != 0)))
 }
 
-/// The books as a table with a total.
+async fn write_off(global: &Global, asked: &WriteOff) -> anyhow::Result<ExitCode> {
+    let (config, store) = global.store().await?;
+    store.migrate().await.map_err(|error| error.fault())?;
+    let (key, who) = (super::keys_of(&config, &store).await?.ledger, asked.by.who());
+    let (system, date) = (asked.system.as_str(), asked.date.as_str());
+    let done = lost::write_off(&store, &key, (system, date), (who.as_str(), asked.reason.as_str())).await;
+    let records = done.map_err(|error| error.fault())?;
+    output::say!("{records} records of `{system}` on {date} count as lost; the ledger keeps who said so, and why");
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The books as a table with a total; the last column only where something was written off.
 pub(super) fn table(lines: &[Line]) -> comfy_table::Table {
-    let headings =
-        ["date", "system", "received", "delivered", "rejected", "parked", "superseded", "duplicate", "in flight", "gap"];
-    let mut rows: Vec<[String; 10]> = lines.iter().map(|line| row(&line.date, &line.system, numbers(line))).collect();
-    let mut total = [0; 8];
+    if lines.iter().any(|line| line.lost != 0) { columns::<11>(lines) } else { columns::<10>(lines) }
+}
+
+fn columns<const N: usize>(lines: &[Line]) -> comfy_table::Table {
+    let headings: [&str; N] = std::array::from_fn(|column| HEADINGS[column]);
+    let mut rows: Vec<[String; N]> = lines.iter().map(|line| row(&line.date, &line.system, numbers(line))).collect();
+    let mut total = [0; 9];
     for line in lines {
         for (sum, number) in total.iter_mut().zip(numbers(line)) {
             *sum += number;
@@ -42,11 +87,21 @@ pub(super) fn table(lines: &[Line]) -> comfy_table::Table {
     output::table(headings, rows)
 }
 
-fn numbers(line: &Line) -> [i64; 8] {
-    [line.received, line.delivered, line.rejected, line.parked, line.superseded, line.duplicate, line.in_flight, line.gap]
+fn numbers(line: &Line) -> [i64; 9] {
+    [
+        line.received,
+        line.delivered,
+        line.rejected,
+        line.parked,
+        line.superseded,
+        line.duplicate,
+        line.in_flight,
+        line.gap,
+        line.lost,
+    ]
 }
 
-fn row(date: &str, system: &str, numbers: [i64; 8]) -> [String; 10] {
+fn row<const N: usize>(date: &str, system: &str, numbers: [i64; 9]) -> [String; N] {
     std::array::from_fn(|column| match column {
         0 => date.to_owned(),
         1 => system.to_owned(),

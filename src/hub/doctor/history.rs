@@ -36,7 +36,7 @@ const ROW: i64 = 290;
 const DAY_MS: i64 = 86_400_000;
 /// Commits of a day beyond what a first load and the hub's own pace make.
 const MANY_COMMITS: i64 = 10_000;
-/// So long a gap is told. It stays in the books of its day for ever, also when the source was read again.
+/// So long a gap is told. It stays in the books of its day until it is written off, also when the source was read again.
 const GAP_MS: i64 = 7 * DAY_MS;
 
 pub(super) fn check(config: &Config) -> Check {

@@ -1,4 +1,4 @@
-//! The books: per source and day, received = delivered + rejected + parked + superseded + duplicate + in flight.
+//! The books: per source and day, received = delivered + rejected + parked + superseded + duplicate + in flight + lost.
 //!
 //! The two sides are counted by different hands. *Received* is what the sources say they handed over, counted in the
 //! transaction that stores their position. The other side is what the router and the lanes say became of every occurrence.
@@ -35,6 +35,8 @@ pub struct Line {
     pub in_flight: i64,
     /// 0 when the books balance.
     pub gap: i64,
+    /// Records that no router got, as far as an operator has written them off.
+    pub lost: i64,
     /// Occurrences that the router has counted.
     #[serde(skip)]
     arrived: i64,
@@ -43,6 +45,13 @@ pub struct Line {
     handed_over: i64,
     #[serde(skip)]
     refused: i64,
+}
+
+impl Line {
+    /// As much of the gap as is records that no router got.
+    pub(super) fn missing(&self) -> i64 {
+        self.gap.min(self.handed_over - self.arrived - self.lost)
+    }
 }
 
 type Lines = BTreeMap<(String, String), Line>;
@@ -70,6 +79,9 @@ pub async fn books(store: &Store, date: Option<&str>, waiting: u64) -> Result<Ve
         (line.handed_over, line.refused) = (row.int(2), row.int(3));
     }
     arrivals(store, &mut lines).await?;
+    for row in store.read_if_there("written_off", "SELECT bookdate, system, records FROM written_off", &[]).await? {
+        line(&mut lines, &row).lost = row.int(2);
+    }
     // A row that was good when it was read again is counted as its record.
     let refused = "SELECT bookdate, system, COUNT(*) FROM dead WHERE stage IN ('decode', 'map') AND state <> 'replayed' GROUP BY bookdate, system";
     for row in store.read(refused, &[]).await? {
@@ -166,20 +178,25 @@ fn close(line: &mut Line, early: &mut i64, waiting: &mut i64) {
     let counted_late = (line.handed_over - line.arrived).clamp(0, *early);
     *early += (line.arrived - line.handed_over).max(0) - counted_late;
     let handed_over = line.handed_over.max(line.arrived) - counted_late;
-    let on_the_bus = (handed_over - line.arrived).min(*waiting);
+    // What comes after all is not lost.
+    line.lost = line.lost.min(handed_over - line.arrived);
+    let on_the_bus = (handed_over - line.arrived - line.lost).min(*waiting);
     *waiting -= on_the_bus;
     line.in_flight += on_the_bus;
     line.received = handed_over + line.refused;
-    line.gap = line.received - line.delivered - line.rejected - line.parked - line.superseded - line.duplicate - line.in_flight;
+    let known = line.delivered + line.rejected + line.parked + line.superseded + line.duplicate + line.in_flight + line.lost;
+    line.gap = line.received - known;
 }
 
 /// A source that died between confirm and commit, and whose clock was set back over midnight before it went on, counts on an
 /// earlier day what had arrived on a later one. `later` counts such records of the days after this one, `uncounted` those of all days
 /// that no source has counted yet.
 fn set_back(line: &mut Line, later: &mut i64, uncounted: &mut i64) {
-    let counted = line.gap.clamp(0, (*later).min(*uncounted));
+    let counted = (line.gap.max(0) + line.lost).min(*later).min(*uncounted);
+    let of_gap = line.gap.clamp(0, counted);
     line.received -= counted;
-    line.gap -= counted;
+    line.gap -= of_gap;
+    line.lost -= counted - of_gap;
     *uncounted -= counted;
     *later += (line.arrived - line.handed_over).max(0) - counted;
 }
@@ -230,6 +247,24 @@ mod tests {
             days.iter_mut().for_each(|day| close(day, &mut early, &mut 0));
             days.iter_mut().rev().for_each(|day| set_back(day, &mut later, &mut early));
             assert_eq!(days.map(|day| (day.received, day.gap)), expected, "{given:?}");
+        }
+    }
+
+    #[test]
+    fn what_is_written_off_hides_nothing_else() {
+        // Two are written off: (handed over, arrived, waiting, arrived on a later day) -> (lost, in flight, gap)
+        for (given, expected) in [
+            ((5, 3, 9, 0), (2, 0, 0)),
+            ((6, 3, 0, 0), (2, 0, 1)),
+            ((6, 3, 1, 0), (2, 1, 0)),
+            ((5, 4, 0, 0), (1, 0, 0)),
+            ((5, 3, 0, 1), (1, 0, 0)),
+        ] {
+            let (handed_over, arrived, mut waiting, mut later) = given;
+            let mut line = Line { lost: 2, ..line(handed_over, arrived) };
+            close(&mut line, &mut 0, &mut waiting);
+            set_back(&mut line, &mut later, &mut 9);
+            assert_eq!((line.lost, line.in_flight, line.gap), expected, "{given:?}");
         }
     }
 

@@ -10,6 +10,7 @@ pub mod chain;
 pub mod handed_over;
 pub mod holders;
 pub mod line;
+pub mod lost;
 mod near;
 pub mod objects;
 pub mod owed;
@@ -49,6 +50,8 @@ pub enum Kind {
     Replayed,
     /// An operator gave a dead letter up, with a reason.
     Discarded,
+    /// An operator wrote off records that no router got, with a reason.
+    WrittenOff,
     /// An operator asked for a source to be read again.
     Reread,
     /// An operator stopped the reading of a system or the deliveries to a partner for a while, and let them go on.
@@ -91,6 +94,7 @@ impl Kind {
             Self::Duplicate => "duplicate",
             Self::Replayed => "replayed",
             Self::Discarded => "discarded",
+            Self::WrittenOff => "written-off",
             Self::Reread => "reread",
             Self::Paused => "paused",
             Self::Resumed => "resumed",

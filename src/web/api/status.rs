@@ -75,7 +75,9 @@ fn html(status: &Status) -> String {
         "重复 duplicate",
         "在途 in flight",
         "差额 gap",
+        "核销 lost",
     ];
+    let shown = heads.len() - usize::from(status.books.iter().all(|line| line.lost == 0));
     let rows = status.books.iter().map(|line| {
         let numbers = [
             line.received,
@@ -86,10 +88,11 @@ fn html(status: &Status) -> String {
             line.duplicate,
             line.in_flight,
             line.gap,
+            line.lost,
         ];
-        [line.date.clone(), line.system.clone()].into_iter().chain(numbers.map(|number| number.to_string())).collect()
+        [line.date.clone(), line.system.clone()].into_iter().chain(numbers.map(|number| number.to_string())).take(shown).collect()
     });
-    table(&mut page, "账 Books", &heads, rows);
+    table(&mut page, "账 Books", &heads[..shown], rows);
     table(
         &mut page,
         "队列 Queues",

@@ -57,6 +57,7 @@ const WORDS: &[(&str, &str)] = &[
     ("underway", "正在重新推送"),
     ("replayed", "已重新推送"),
     ("discarded", "已放弃"),
+    ("written-off", "已核销"),
     ("reread", "重新读取来源"),
     ("paused", "已暂停"),
     ("resumed", "已恢复"),

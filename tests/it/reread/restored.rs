@@ -3,7 +3,10 @@
 use std::fs;
 
 use adapter::again::order::{self, Asked};
-use store::ledger::books::books;
+use store::{
+    ledger::{books::books, lost},
+    process::{self, Process},
+};
 
 use super::{FILES, MENDED, Place, ROWS, Said, csv};
 use crate::store::{Db, on_both};
@@ -78,4 +81,26 @@ async fn a_lost_file_that_changed_nothing_keeps_a_late_one_old(db: Db) {
     put("c.csv", "2017-09-01 09:00:00", "9.00");
     place.run().await;
     assert_eq!((place.delivered().as_str(), place.amounts().as_str()), ("P000001", "1.00"));
+    the_gap_is_written_off(&place).await;
+}
+
+/// The one record that no router got was a gap for good.
+async fn the_gap_is_written_off(place: &Place) {
+    let store = &place.road.store;
+    let day = books(store, None, 0).await.unwrap().into_iter().find(|line| line.gap == 1).unwrap().date;
+    let write_off = async || {
+        let done = lost::write_off(store, &place.road.keys.ledger, ("toy", day.as_str()), ("li", "restore")).await;
+        done.map_err(|error| error.to_string())
+    };
+    assert!(write_off().await.unwrap_err().contains("no hub runs"));
+    let mut tx = store.begin().await.unwrap();
+    process::beat(&mut tx, &Process::default()).await.unwrap();
+    tx.commit().await.unwrap();
+    place.ask(Asked::default()).await.unwrap();
+    assert!(write_off().await.unwrap_err().contains("being read again"));
+    order::stop(store, "toy").await.unwrap();
+    assert_eq!(write_off().await, Ok(1));
+    let line = books(store, Some(day.as_str()), 0).await.unwrap().remove(0);
+    assert_eq!((line.lost, line.gap), (1, 0));
+    assert_eq!(store.read("SELECT 1 FROM ledger WHERE kind = 'written-off'", &[]).await.unwrap().len(), 1);
 }

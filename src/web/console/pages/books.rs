@@ -83,19 +83,21 @@ async fn systems(console: &Console, lang: Lang, page: Page, date: &str) -> Resul
         _ => page.note("bad", lang.t("账目不平，见差额一栏", "The books do not balance: see the column of gaps")),
     };
     let heads = lang.t(
-        "来源系统|已接收|已推送|校验未通过|待人工处理|已有新数据|重复数据|处理中|差额",
-        "system|received|delivered|rejected|parked|superseded|duplicate|in flight|gap",
+        "来源系统|已接收|已推送|校验未通过|待人工处理|已有新数据|重复数据|处理中|差额|已核销",
+        "system|received|delivered|rejected|parked|superseded|duplicate|in flight|gap|lost",
     );
+    let shown = heads.split('|').count() - usize::from(lines.iter().all(|line| line.lost == 0));
     let rows = lines.iter().map(|line| {
         let numbers =
             [line.received, line.delivered, line.rejected, line.parked, line.superseded, line.duplicate, line.in_flight];
-        let cells = numbers.into_iter().map(Cell::count).chain([Cell::fault(line.gap)]);
+        let cells = numbers.into_iter().map(Cell::count).chain([Cell::fault(line.gap), Cell::count(line.lost)]);
         std::iter::once(Cell::link(console.system(lang, &line.system), format!("/console/adapters/{}", line.system)))
             .chain(cells)
+            .take(shown)
             .collect()
     });
     let none = lang.t("这一天没有收到记录。", "Nothing was received on that day.");
-    Ok(page.table_or(lang.t("按业务系统", "By system"), &heads.split('|').collect::<Vec<_>>(), rows.collect(), none))
+    Ok(page.table_or(lang.t("按业务系统", "By system"), &heads.split('|').take(shown).collect::<Vec<_>>(), rows.collect(), none))
 }
 
 /// What was asked of each provider on that day, and what became of it: asked = answered + failed + expired + cancelled + open.
