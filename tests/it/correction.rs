@@ -5,7 +5,6 @@ mod offices;
 use std::{path::Path, process::Command, sync::Arc, time::Duration};
 
 use affairs::correction::{drive, list};
-use async_trait::async_trait;
 use axum::http::{HeaderMap, HeaderValue};
 use base::{
     clock,
@@ -17,7 +16,7 @@ use base::{
         sign::Signer,
     },
 };
-use bus::{Bus, Confirm, Consumer, Depth, Message, Queue, Route, Topology};
+use bus::{Confirm, Message, Route};
 use civilhub::roles::{Role, Running};
 use hub::Hub;
 use serde_json::{Value, json};
@@ -32,6 +31,7 @@ use web::api::v1::keys as partner_keys;
 use crate::support::{
     described, eventually,
     hub::{Backends, HubFolder, Plan, total},
+    meddled::mute,
     postgres::Postgres,
 };
 
@@ -233,32 +233,6 @@ impl World {
     }
 }
 
-/// The broker has it and does not say so.
-struct Mute(Arc<dyn Bus>);
-
-#[async_trait]
-impl Bus for Mute {
-    async fn publish(&self, messages: Vec<Message>) -> Vec<Confirm> {
-        self.0.publish(messages).await.iter().map(|_| Confirm::TimedOut).collect()
-    }
-
-    async fn declare(&self, topology: &Topology) -> Result<(), bus::Error> {
-        self.0.declare(topology).await
-    }
-
-    async fn consume(&self, queue: &Queue, prefetch: u16) -> Result<Box<dyn Consumer>, bus::Error> {
-        self.0.consume(queue, prefetch).await
-    }
-
-    async fn depth(&self, queue: &Queue) -> Result<Depth, bus::Error> {
-        self.0.depth(queue).await
-    }
-
-    async fn close(&self) {
-        self.0.close().await;
-    }
-}
-
 async fn backends() -> Vec<Option<String>> {
     vec![None, Some(Postgres::database().await)]
 }
@@ -302,8 +276,7 @@ async fn a_dispute_travels_round_and_everyone_holds_the_right_value() {
         assert_eq!(world.mail(0, 3).await[2]["data"]["record"]["amount"], "500.00");
         world.mail(2, 3).await;
         // The broker takes the withdrawal of the county and does not say so: it is sent again.
-        let mute = Mute(Arc::clone(&world.hub.bus));
-        assert!(drive::step(&mute, &world.hub.disputes(), &world.hub.agreements).await.is_err());
+        assert!(drive::step(&*mute(&world.hub.bus), &world.hub.disputes(), &world.hub.agreements).await.is_err());
         let half = world.shown(0, id).await;
         assert_eq!((&half["state"], &half["outcome"]), (&json!("answered"), &json!("corrected")), "{half}");
         eventually(Duration::from_secs(20), "it is closed", async || {

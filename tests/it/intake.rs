@@ -18,9 +18,8 @@ use adapter::{
     },
     spec::AdapterSpec,
 };
-use async_trait::async_trait;
 use base::config::keys::Keys;
-use bus::{Bus, Confirm, Consumer, Depth, Error, Message, Queue, Topology, embedded::EmbeddedBus};
+use bus::{Bus, Confirm, Message, Topology, embedded::EmbeddedBus};
 use futures_util::future::join_all;
 use map::Row;
 use serde_json::json;
@@ -29,7 +28,10 @@ use tempfile::TempDir;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::store::{Db, on_both};
+use crate::{
+    store::{Db, on_both},
+    support::meddled::meddled,
+};
 
 on_both! {
     deliveries_that_wait_go_together
@@ -45,40 +47,16 @@ const PROGRAM: &str = r#"
 const POISON: usize = 13;
 
 /// A bus far away, which counts the trips to it.
-struct Far {
-    bus: Arc<EmbeddedBus>,
-    trips: AtomicUsize,
-}
-
-#[async_trait]
-impl Bus for Far {
-    async fn declare(&self, topology: &Topology) -> Result<(), Error> {
-        self.bus.declare(topology).await
-    }
-
-    async fn publish(&self, batch: Vec<Message>) -> Vec<Confirm> {
-        self.trips.fetch_add(1, Ordering::SeqCst);
-        tokio::time::sleep(Duration::from_millis(300)).await;
-        let poison = format!("\"no\":\"N{POISON}\"");
-        assert!(!batch.iter().any(|message| String::from_utf8_lossy(&message.body).contains(&poison)), "poison");
-        self.bus.publish(batch).await
-    }
-
-    async fn consume(&self, queue: &Queue, prefetch: u16) -> Result<Box<dyn Consumer>, Error> {
-        self.bus.consume(queue, prefetch).await
-    }
-
-    async fn depth(&self, queue: &Queue) -> Result<Depth, Error> {
-        self.bus.depth(queue).await
-    }
-
-    async fn close(&self) {
-        self.bus.close().await;
-    }
+async fn far(trips: Arc<AtomicUsize>, bus: Arc<dyn Bus>, batch: Vec<Message>) -> Vec<Confirm> {
+    trips.fetch_add(1, Ordering::SeqCst);
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    let poison = format!("\"no\":\"N{POISON}\"");
+    assert!(!batch.iter().any(|message| String::from_utf8_lossy(&message.body).contains(&poison)), "poison");
+    bus.publish(batch).await
 }
 
 struct Place {
-    bus: Arc<Far>,
+    trips: Arc<AtomicUsize>,
     store: Store,
     intake: PushIntake,
     tasks: JoinSet<()>,
@@ -93,12 +71,13 @@ impl Place {
         fs::create_dir_all(&adapter).unwrap();
         fs::write(adapter.join("adapter.toml"), ADAPTER).unwrap();
         fs::write(adapter.join("call.vrl"), PROGRAM).unwrap();
-        let bus = Arc::new(Far { bus: EmbeddedBus::open(&dir.path().join("bus")).unwrap(), trips: AtomicUsize::new(0) });
+        let bus = EmbeddedBus::open(&dir.path().join("bus")).unwrap();
         bus.declare(&Topology { partitions: 1, subscriptions: Vec::new() }).await.unwrap();
         let (store, spec) = (db.open().await, Arc::new(AdapterSpec::load(&adapter).unwrap()));
-        let far: Arc<dyn Bus> = Arc::<Far>::clone(&bus);
+        let trips = Arc::new(AtomicUsize::new(0));
+        let counted = Arc::clone(&trips);
         let shared = Shared {
-            bus: far,
+            bus: meddled(bus, move |bus, batch| far(Arc::clone(&counted), bus, batch)),
             store: store.hurried(),
             keys: Keys::dry_run(),
             cancel: CancellationToken::new(),
@@ -107,7 +86,7 @@ impl Place {
         };
         let mut tasks = JoinSet::new();
         let intake = PushIntake::start(&[spec], &shared, &mut tasks).await.unwrap();
-        Self { bus, store, intake, tasks, _dir: dir, _db: db }
+        Self { trips, store, intake, tasks, _dir: dir, _db: db }
     }
 
     /// The numbers of the deliveries that were not taken.
@@ -145,7 +124,7 @@ async fn deliveries_that_wait_go_together(db: Db) {
     let mut place = Place::new(db).await;
     assert!(place.push(POISON).await.is_empty());
     assert_eq!(place.counted().await, 13);
-    assert!(place.bus.trips.load(Ordering::SeqCst) <= 3, "each delivery went alone");
+    assert!(place.trips.load(Ordering::SeqCst) <= 3, "each delivery went alone");
     // What comes again after a lost answer counts once.
     assert!(place.push(POISON).await.is_empty());
     assert_eq!(place.counted().await, 13);

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
-use bus::{Bus, Confirm, Consumer, Depth, Message, Queue, Topology, embedded::EmbeddedBus};
+use bus::{Bus, Confirm, Message, embedded::EmbeddedBus};
 
 use super::{Road, ends::said, outcome::code};
-use crate::store::{Db, on_both};
+use crate::{
+    store::{Db, on_both},
+    support::meddled::meddled,
+};
 
 on_both! {
     a_record_that_the_bus_does_not_take_is_rejected_alone
@@ -16,42 +18,21 @@ on_both! {
 const LARGE: &str = "1234567.00";
 
 /// Takes one byte less than the largest message with the amount [`LARGE`] has. As a broker, it stores nothing behind what it refuses.
-struct Narrow(Arc<EmbeddedBus>);
-
-#[async_trait]
-impl Bus for Narrow {
-    async fn publish(&self, messages: Vec<Message>) -> Vec<Confirm> {
-        let marked = messages.iter().filter(|message| String::from_utf8_lossy(&message.body).contains(LARGE));
-        let limit = marked.map(|message| message.body.len() - 1).max().unwrap_or(usize::MAX);
-        let taken = messages.iter().take_while(|message| message.body.len() <= limit).count();
-        let mut confirms = self.0.publish(messages[..taken].to_vec()).await;
-        for message in &messages[taken..] {
-            confirms.push(if message.body.len() > limit { Confirm::TooLarge { limit } } else { Confirm::Closed });
-        }
-        confirms
+async fn narrow(bus: Arc<dyn Bus>, messages: Vec<Message>) -> Vec<Confirm> {
+    let marked = messages.iter().filter(|message| String::from_utf8_lossy(&message.body).contains(LARGE));
+    let limit = marked.map(|message| message.body.len() - 1).max().unwrap_or(usize::MAX);
+    let taken = messages.iter().take_while(|message| message.body.len() <= limit).count();
+    let mut confirms = bus.publish(messages[..taken].to_vec()).await;
+    for message in &messages[taken..] {
+        confirms.push(if message.body.len() > limit { Confirm::TooLarge { limit } } else { Confirm::Closed });
     }
-
-    async fn declare(&self, topology: &Topology) -> Result<(), bus::Error> {
-        self.0.declare(topology).await
-    }
-
-    async fn consume(&self, queue: &Queue, prefetch: u16) -> Result<Box<dyn Consumer>, bus::Error> {
-        self.0.consume(queue, prefetch).await
-    }
-
-    async fn depth(&self, queue: &Queue) -> Result<Depth, bus::Error> {
-        self.0.depth(queue).await
-    }
-
-    async fn close(&self) {
-        self.0.close().await;
-    }
+    confirms
 }
 
 async fn a_record_that_the_bus_does_not_take_is_rejected_alone(db: Db) {
     let road = Road::new(db, &["bank"]).await;
     let all = [said("P000001", 1, "1.00"), said("P000001", 2, LARGE), said("P000001", 3, "3.00"), said("P000002", 1, LARGE)];
-    road.read_on(Arc::new(Narrow(Arc::clone(&road.bus))), &all).await;
+    road.read_on(meddled(Arc::<EmbeddedBus>::clone(&road.bus), narrow), &all).await;
     road.settle().await;
     assert_eq!(road.codes("rejected").await, "CH-7006 CH-7006");
     assert_eq!(road.books().await, "4 received, 2 delivered, 2 rejected");
@@ -67,7 +48,7 @@ async fn a_record_with_a_copy_that_the_bus_does_not_take_is_parked_whole(db: Db)
     let road = Road::new(db, &receivers).await;
     road.read(&[said("P000001", 1, "1.00"), said("P000001", 2, LARGE), said("P000001", 3, "3.00"), said("P000002", 1, "1.00")])
         .await;
-    road.route_on(Arc::new(Narrow(Arc::clone(&road.bus)))).await;
+    road.route_on(meddled(Arc::<EmbeddedBus>::clone(&road.bus), narrow)).await;
     road.deliver().await;
     assert_eq!(road.books().await, "4 received, 2 delivered, 2 parked");
     assert_eq!(road.replay(code("CH-7006")).await, 1);

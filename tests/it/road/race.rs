@@ -2,53 +2,35 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use base::envelope::Event;
-use bus::{Bus, Confirm, Consumer, Depth, Message, Queue, Topology, embedded::EmbeddedBus};
+use bus::{Bus, Confirm, Message, embedded::EmbeddedBus};
 use store::{Store, ledger::verify::verify};
 
 use super::{Road, ends::said};
-use crate::store::{Db, on_both};
+use crate::{
+    store::{Db, on_both},
+    support::meddled::meddled,
+};
 
 on_both! {
     an_object_that_another_partition_keeps_first_has_both_words
 }
 
 /// While the copies of a batch are published, somebody else keeps a later word of each object.
-struct Overtaken(Arc<EmbeddedBus>, Store);
-
-#[async_trait]
-impl Bus for Overtaken {
-    async fn publish(&self, messages: Vec<Message>) -> Vec<Confirm> {
-        for message in &messages {
-            let object = serde_json::from_slice::<Event>(&message.body).unwrap().object_id();
-            let sql = "INSERT INTO fence (object_id, sequence, said, event_id) VALUES ($1, 5, 'upsert:other', 'other')";
-            self.1.write(sql, &[object.into()]).await.unwrap();
-        }
-        self.0.publish(messages).await
+async fn overtaken(store: Store, bus: Arc<dyn Bus>, messages: Vec<Message>) -> Vec<Confirm> {
+    for message in &messages {
+        let object = serde_json::from_slice::<Event>(&message.body).unwrap().object_id();
+        let sql = "INSERT INTO fence (object_id, sequence, said, event_id) VALUES ($1, 5, 'upsert:other', 'other')";
+        store.write(sql, &[object.into()]).await.unwrap();
     }
-
-    async fn declare(&self, topology: &Topology) -> Result<(), bus::Error> {
-        self.0.declare(topology).await
-    }
-
-    async fn consume(&self, queue: &Queue, prefetch: u16) -> Result<Box<dyn Consumer>, bus::Error> {
-        self.0.consume(queue, prefetch).await
-    }
-
-    async fn depth(&self, queue: &Queue) -> Result<Depth, bus::Error> {
-        self.0.depth(queue).await
-    }
-
-    async fn close(&self) {
-        self.0.close().await;
-    }
+    bus.publish(messages).await
 }
 
 async fn an_object_that_another_partition_keeps_first_has_both_words(db: Db) {
     let road = Road::new(db, &["bank"]).await;
     road.read(&[said("P000001", 2, "2.00")]).await;
-    road.route_on(Arc::new(Overtaken(Arc::clone(&road.bus), road.store.clone()))).await;
+    let (real, store) = (Arc::<EmbeddedBus>::clone(&road.bus), road.store.clone());
+    road.route_on(meddled(real, move |bus, messages| overtaken(store.clone(), bus, messages))).await;
     road.deliver().await;
     assert_eq!(road.books().await, "1 received, 1 delivered", "its copy was out: it is no old news");
     let sequences = async |table: &str| {

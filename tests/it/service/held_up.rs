@@ -1,45 +1,18 @@
 //! What holds a matter up: a department that is down or the wrong one, a death between two steps, a term that runs out, silence.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use affairs::service::drive;
-use async_trait::async_trait;
 use base::clock;
-use bus::{Bus, Confirm, Consumer, Depth, Message, Queue, Topology};
+use bus::Queue;
 use people::identity::{PersonIndex, hand::Why};
 use serde_json::{Value, json};
 
 use super::{World, backends};
-use crate::support::eventually;
+use crate::support::{eventually, meddled::mute};
 
 /// The case that an application becomes.
 const NUMBER: &str = "220171UD20170601000001";
-
-/// The broker has it and does not say so.
-struct Mute(Arc<dyn Bus>);
-
-#[async_trait]
-impl Bus for Mute {
-    async fn publish(&self, messages: Vec<Message>) -> Vec<Confirm> {
-        self.0.publish(messages).await.iter().map(|_| Confirm::TimedOut).collect()
-    }
-
-    async fn declare(&self, topology: &Topology) -> Result<(), bus::Error> {
-        self.0.declare(topology).await
-    }
-
-    async fn consume(&self, queue: &Queue, prefetch: u16) -> Result<Box<dyn Consumer>, bus::Error> {
-        self.0.consume(queue, prefetch).await
-    }
-
-    async fn depth(&self, queue: &Queue) -> Result<Depth, bus::Error> {
-        self.0.depth(queue).await
-    }
-
-    async fn close(&self) {
-        self.0.close().await;
-    }
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_department_that_is_down_and_a_death_between_two_steps_hold_up_nobody() {
@@ -56,8 +29,7 @@ async fn a_department_that_is_down_and_a_death_between_two_steps_hold_up_nobody(
         world.say("community-platform", "SQ1", "03001", (0, "ACCEPTED"), json!({})).await;
         world.say("community-platform", "SQ2", "04001", (0, "ACCEPTED"), json!({})).await;
         // The process dies after the bus has everything, and before that is noted.
-        let mute = Mute(Arc::clone(&world.hub.bus));
-        assert!(drive::step(&mute, &world.hub.services()).await.is_err());
+        assert!(drive::step(&*mute(&world.hub.bus), &world.hub.services()).await.is_err());
         let work = world.mail("dept-housing", 1).await.remove(0);
         world.settle().await;
         world.mail("dept-housing", 1).await;
@@ -186,7 +158,7 @@ async fn what_is_damaged_keeps_no_other_matter_untold_and_stops_no_clock() {
     for number in ["SQ1", "SQ2"] {
         world.say("community-platform", number, "04001", (0, "ACCEPTED"), json!({})).await;
     }
-    assert!(drive::step(&Mute(Arc::clone(&world.hub.bus)), &desk).await.is_err());
+    assert!(drive::step(&*mute(&world.hub.bus), &desk).await.is_err());
     let damaged = world.matters().await.remove(0).id;
     store.write("UPDATE service_telling SET body = 'damaged' WHERE matter = $1", &[damaged.as_str().into()]).await.unwrap();
     // More than a page of each stands before all others.

@@ -18,6 +18,7 @@ pub mod described;
 pub mod http;
 pub mod hub;
 pub mod mariadb;
+pub mod meddled;
 pub mod numbers;
 pub mod partners;
 pub mod postgres;
