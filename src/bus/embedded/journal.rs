@@ -6,6 +6,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use super::storage::entries;
+
 /// With these bytes fjall ends each commit in its journal.
 pub(super) const COMMITTED: &[u8] = b"FJL\x03";
 /// Bytes that are looked at in one go.
@@ -21,13 +23,14 @@ pub(super) struct Journal {
 }
 
 impl Journal {
-    /// Those of a folder that can be read.
-    pub(super) fn all(dir: &Path) -> Vec<Self> {
-        let paths = fs::read_dir(dir).into_iter().flatten().filter_map(|entry| Some(entry.ok()?.path()));
-        paths.filter(|path| path.extension().is_some_and(|end| end == "jnl")).filter_map(|path| Self::at(path).ok()).collect()
+    /// Those of a folder, the oldest first.
+    pub(super) fn all(dir: &Path) -> io::Result<Vec<Self>> {
+        let mut all = entries(dir)?.into_iter().filter(|path| is_journal(path)).map(Self::at).collect::<io::Result<Vec<_>>>()?;
+        all.sort_by_key(Self::number);
+        Ok(all)
     }
 
-    pub(super) fn at(path: PathBuf) -> io::Result<Self> {
+    fn at(path: PathBuf) -> io::Result<Self> {
         let mut file = File::open(&path)?;
         let mut written = file.metadata()?.len();
         while written > 0 {
@@ -51,6 +54,11 @@ impl Journal {
         self.written > 0
     }
 
+    /// None where fjall has not named it.
+    pub(super) fn number(&self) -> Option<u64> {
+        self.path.file_stem()?.to_str()?.parse().ok()
+    }
+
     /// Copies what was written.
     pub(super) fn copy(&self, to: &Path) -> io::Result<()> {
         io::copy(&mut File::open(&self.path)?.take(self.written), &mut File::create(to)?).map(drop)
@@ -70,6 +78,11 @@ impl Journal {
             tracing::warn!(bytes, %path, "the journal of the embedded bus broke off in a write: its end is cut");
         }
     }
+}
+
+/// Whether fjall takes it for one.
+pub(super) fn is_journal(path: &Path) -> bool {
+    path.extension().is_some_and(|end| end == "jnl")
 }
 
 /// Up to `most` bytes that end at `end`.

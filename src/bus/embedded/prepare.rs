@@ -1,13 +1,10 @@
 //! What is put right in a folder before fjall sees it, because fjall would refuse it for ever or take it without a word.
 
-use std::{
-    fs, io,
-    path::{Path, PathBuf},
-};
+use std::{fs, io, path::Path};
 
 use super::{
     journal::Journal,
-    storage::{at, locked},
+    storage::{at, entries, locked},
 };
 use crate::Error;
 
@@ -31,12 +28,12 @@ pub(super) fn folder(dir: &Path) -> Result<(), Error> {
 }
 
 fn lacks_its_journal(dir: &Path) -> io::Result<bool> {
-    Ok(has_tables(dir)? && journals(dir)? == 0)
+    Ok(has_tables(dir)? && Journal::all(dir)?.is_empty())
 }
 
 /// The first start ended while it made the folder, which has never held anything.
 fn is_unfinished(dir: &Path) -> io::Result<bool> {
-    Ok(!has_tables(dir)? && journals(dir)? == 1 && !Journal::at(dir.join("0.jnl"))?.is_used())
+    Ok(!has_tables(dir)? && matches!(Journal::all(dir)?.as_slice(), [only] if only.number() == Some(0) && !only.is_used()))
 }
 
 /// The journal goes last: by it the next start knows what this one did not finish.
@@ -53,18 +50,6 @@ fn has_tables(dir: &Path) -> io::Result<bool> {
         }
     }
     Ok(false)
-}
-
-fn journals(dir: &Path) -> io::Result<usize> {
-    Ok(entries(dir)?.iter().filter(|path| path.extension().is_some_and(|end| end == "jnl")).count())
-}
-
-/// A folder that is not there has none.
-fn entries(dir: &Path) -> io::Result<Vec<PathBuf>> {
-    match fs::read_dir(dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        found => found?.map(|entry| entry.map(|entry| entry.path())).collect(),
-    }
 }
 
 #[cfg(test)]

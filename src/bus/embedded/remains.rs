@@ -126,15 +126,12 @@ fn furnish(old: &Path, part: Option<&str>, new: &Path) -> io::Result<Option<Path
         link(&old.join(part), &new.join(part))?;
     }
     fs::remove_file(new.join("0.jnl"))?;
-    let mut journals = BTreeMap::new();
-    for entry in fs::read_dir(old)? {
-        let name = entry?.file_name();
-        if let Some(number) = name.to_str().and_then(|name| name.strip_suffix(".jnl")?.parse::<u64>().ok()) {
-            Journal::at(old.join(&name))?.copy(&new.join(&name))?;
-            journals.insert(number, new.join(&name));
-        }
+    let mut last = None;
+    for journal in Journal::all(old)? {
+        let Some(number) = journal.number() else { continue };
+        journal.copy(last.insert(new.join(format!("{number}.jnl"))).as_path())?;
     }
-    Ok(journals.into_values().next_back())
+    Ok(last)
 }
 
 /// Tables may be large, and nobody writes into one: they need no room a second time.

@@ -33,7 +33,7 @@ pub(super) fn open(dir: &Path) -> Result<Arc<EmbeddedBus>, Error> {
         renamed(&fresh, dir)?;
         within::tell_finished(dir);
     }
-    let journals = Journal::all(dir);
+    let journals = Journal::all(dir).unwrap_or_default();
     let opened = EmbeddedBus::open(dir);
     for journal in &journals {
         journal.tell();

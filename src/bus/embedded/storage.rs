@@ -3,7 +3,7 @@
 use std::{
     fs::{File, TryLockError},
     ops::Range,
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 use base::opaque::Opaque;
@@ -130,7 +130,16 @@ pub(super) fn lacks_a_file(dir: &Path) -> bool {
     // Keyspace 0 lists the others, each when it is complete.
     let lacks = needed.any(|file| matches!(file.try_exists(), Ok(false)))
         || std::fs::read_dir(dir.join("keyspaces")).is_ok_and(|keyspaces| keyspaces.count() < 2);
-    lacks && (within("keyspaces/0/tables").next().is_some() || Journal::all(dir).iter().any(Journal::is_used))
+    lacks
+        && (within("keyspaces/0/tables").next().is_some() || Journal::all(dir).is_ok_and(|all| all.iter().any(Journal::is_used)))
+}
+
+/// What is in a folder; one that is not there has nothing.
+pub(super) fn entries(dir: &Path) -> std::io::Result<Vec<PathBuf>> {
+    match std::fs::read_dir(dir) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
+        found => found?.map(|entry| entry.map(|entry| entry.path())).collect(),
+    }
 }
 
 /// Keeps others from a file or folder until the answer is dropped, where it is there and its file system has locks.

@@ -2,9 +2,12 @@
 //!
 //! That takes many renames. The name of the new bus says how far they have come, so whoever opens the folder next goes on with them.
 
-use std::{ffi::OsString, fs, io, path::Path};
+use std::{fs, io, path::Path};
 
-use super::storage::at;
+use super::{
+    journal::is_journal,
+    storage::{at, entries},
+};
 use crate::Error;
 
 /// The new bus is complete; what lies around it is the old one.
@@ -53,12 +56,10 @@ fn go_on(dir: &Path, aside: &Path) -> io::Result<()> {
 
 /// Only what is fjall's: a volume has `lost+found` too.
 fn move_bus(from: &Path, to: &Path) -> io::Result<()> {
-    let names: Vec<OsString> =
-        fs::read_dir(from)?.map(|entry| entry.map(|entry| entry.file_name())).collect::<io::Result<_>>()?;
-    for name in names {
-        let is_journal = Path::new(&name).extension().is_some_and(|end| end == "jnl");
-        if is_journal || matches!(name.to_str(), Some("version" | "lock" | "keyspaces")) {
-            fs::rename(from.join(&name), to.join(&name))?;
+    for path in entries(from)? {
+        let name = path.file_name().unwrap_or_default();
+        if is_journal(&path) || matches!(name.to_str(), Some("version" | "lock" | "keyspaces")) {
+            fs::rename(&path, to.join(name))?;
         }
     }
     Ok(())
