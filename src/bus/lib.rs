@@ -89,6 +89,7 @@ impl Error {
                 "take `max-length` and `max-length-bytes` out of the broker's policies, or start its nodes; do not purge the queue",
             ),
             Self::Damaged(_) => (DAMAGED, "look at the disk; `civilhub serve` goes on with what is whole"),
+            Self::Storage(text) if is_out_of_files(text) => (STORAGE, "raise `LimitNOFILE` of the service, or `ulimit -n`"),
             Self::Storage(_) => (STORAGE, "check space and permissions of the data folder; one process may use it at a time"),
         };
         Fault::new(code, self.to_string()).hint(hint)
@@ -108,6 +109,11 @@ pub const RAISE_LIMIT: &str = "raise the limit (`rabbitmqctl list_vhost_limits`,
 /// Whether the broker's words are of such a limit: `connection limit (1) is reached`, `queue limit in vhost 'v' (3) is reached`.
 fn is_limit(text: &str) -> bool {
     text.contains(" limit ") && text.contains("is reached")
+}
+
+/// Whether the words are of `ENFILE` or `EMFILE`, which have no kind of their own.
+fn is_out_of_files(text: &str) -> bool {
+    text.contains("(os error 23)") || text.contains("(os error 24)")
 }
 
 /// Where a message goes.

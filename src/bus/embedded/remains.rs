@@ -12,7 +12,7 @@ use fjall::Slice;
 use super::{
     journal::{COMMITTED, Journal},
     layout::{QUEUE_PREFIX, QueueRecord},
-    storage::{Storage, lacks_a_file, locked, run_of},
+    storage::{Storage, at, explain, failed, lacks_a_file, locked, run_of},
 };
 use crate::Error;
 
@@ -57,13 +57,13 @@ impl Remains {
     }
 
     /// The queues, and whether these are known to be all and the latest.
-    pub(super) fn queues(&self) -> (Queues, bool) {
+    pub(super) fn queues(&self) -> Result<(Queues, bool), Error> {
         let mut queues = Queues::new();
         for Reading { storage, is_complete } in &self.readings {
             let mut are_all = *is_complete;
             for entry in storage.messages.prefix(QUEUE_PREFIX) {
                 let Some((key, record)) =
-                    entry.into_inner().ok().and_then(|(key, value)| Some((key, QueueRecord::decode(&value)?)))
+                    readable(entry.into_inner())?.and_then(|(key, value)| Some((key, QueueRecord::decode(&value)?)))
                 else {
                     are_all = false;
                     break;
@@ -71,21 +71,33 @@ impl Remains {
                 queues.entry(key.to_vec()).or_insert(record);
             }
             if are_all {
-                return (queues, true);
+                return Ok((queues, true));
             }
         }
-        (queues, false)
+        Ok((queues, false))
     }
 
     /// The value of a key, from the first reading that has it.
-    pub(super) fn get(&self, key: &[u8]) -> Option<Slice> {
-        self.readings.iter().find_map(|reading| reading.storage.messages.get(key).ok()?)
+    pub(super) fn get(&self, key: &[u8]) -> Result<Option<Slice>, Error> {
+        for reading in &self.readings {
+            if let Some(value) = readable(reading.storage.messages.get(key))?.flatten() {
+                return Ok(Some(value));
+            }
+        }
+        Ok(None)
     }
 
     /// Sequences and bytes of the run under a key, which ends with `last`.
-    pub(super) fn run(&self, key: &[u8], last: u64) -> Option<(Range<u64>, Slice)> {
-        let bytes = self.get(key)?;
-        Some((run_of(last, &bytes)?.0, bytes))
+    pub(super) fn run(&self, key: &[u8], last: u64) -> Result<Option<(Range<u64>, Slice)>, Error> {
+        Ok(self.get(key)?.and_then(|bytes| Some((run_of(last, &bytes)?.0, bytes))))
+    }
+}
+
+/// None for what the disk does not give back. That no file can be opened now says nothing of the disk: the repair must wait.
+fn readable<T>(read: fjall::Result<T>) -> Result<Option<T>, Error> {
+    match read {
+        Err(error) if crate::is_out_of_files(&explain(&error)) => Err(failed(&error)),
+        other => Ok(other.ok()),
     }
 }
 
@@ -106,9 +118,8 @@ fn opened(dir: &Path) -> Result<Option<Storage>, Error> {
 
 /// A new folder with the journals of `old`, and a part of it in the place of its own.
 fn rebuilt(old: &Path, part: Option<&str>, new: &Path) -> Result<Option<Reading>, Error> {
-    let failed = |error: io::Error| Error::Storage(format!("`{}`: {error}", new.display()));
     drop(Storage::open(new)?);
-    let Some(journal) = furnish(old, part, new).map_err(failed)? else { return Ok(None) };
+    let Some(journal) = furnish(old, part, new).map_err(|error| at(new, &error))? else { return Ok(None) };
     // No shorter journal brings it back.
     if lacks_a_file(new) {
         return Ok(None);
@@ -116,7 +127,7 @@ fn rebuilt(old: &Path, part: Option<&str>, new: &Path) -> Result<Option<Reading>
     if let Some(storage) = opened(new)? {
         return Ok(Some(Reading { storage, is_complete: true }));
     }
-    Ok(without_the_end(new, &journal).map_err(failed)?.map(|storage| Reading { storage, is_complete: false }))
+    Ok(without_the_end(new, &journal)?.map(|storage| Reading { storage, is_complete: false }))
 }
 
 /// Answers the journal that was written last, if there is any.
@@ -148,16 +159,35 @@ fn link(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// One bad commit in the journal keeps the folder from opening: it is opened as it was before that one.
-fn without_the_end(dir: &Path, journal: &Path) -> io::Result<Option<Storage>> {
-    let bytes = fs::read(journal)?;
+fn without_the_end(dir: &Path, journal: &Path) -> Result<Option<Storage>, Error> {
+    let bytes = fs::read(journal).map_err(|error| at(journal, &error))?;
     let ends: Vec<usize> = memchr::memmem::find_iter(&bytes, COMMITTED).map(|at| at + COMMITTED.len()).collect();
     // Further back with each try: a journal has thousands of commits.
     for dropped in (0..usize::BITS).map(|power| 1_usize << power).take_while(|dropped| dropped / 2 < ends.len()) {
         let end = ends.len().checked_sub(dropped + 1).map_or(0, |last| ends[last]);
-        fs::write(journal, &bytes[..end])?;
-        if let Ok(storage) = Storage::open(dir) {
+        fs::write(journal, &bytes[..end]).map_err(|error| at(journal, &error))?;
+        if let Some(storage) = opened(dir)? {
             return Ok(Some(storage));
         }
     }
     Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whole messages were given up for good.
+    #[test]
+    fn what_cannot_be_opened_just_now_is_not_lost() {
+        let read = |number| readable::<()>(Err(fjall::Error::Storage(fjall::LsmError::Io(io::Error::from_raw_os_error(number)))));
+        assert!(matches!(read(5), Ok(None)), "a bad sector");
+        assert!(read(24).unwrap_err().fault().hint.unwrap().contains("LimitNOFILE"));
+
+        let dir = tempfile::tempdir().unwrap();
+        let _open = Storage::open(dir.path()).unwrap();
+        let journal = dir.path().join("journal");
+        fs::write(&journal, COMMITTED).unwrap();
+        assert!(without_the_end(dir.path(), &journal).is_err());
+    }
 }

@@ -106,7 +106,7 @@ fn removed(dir: &Path) -> Result<(), Error> {
 /// How many messages were whole, and how many were not, if anything tells.
 fn copy(old: &Remains, new: &Path) -> Result<(u64, Option<u64>), Error> {
     let new = Storage::open(new)?;
-    let (queues, are_all) = old.queues();
+    let (queues, are_all) = old.queues()?;
     let (mut whole, mut lost) = (0, 0);
     for (key, (record, before)) in queues {
         let record = QueueRecord { left: runs(old, &new, &record)?, ..record };
@@ -115,7 +115,7 @@ fn copy(old: &Remains, new: &Path) -> Result<(u64, Option<u64>), Error> {
         whole += count;
         lost += before.saturating_sub(count);
     }
-    if let Some(partitions) = old.get(PARTITIONS_KEY) {
+    if let Some(partitions) = old.get(PARTITIONS_KEY)? {
         new.messages.insert(PARTITIONS_KEY, partitions).map_err(|error| failed(&error))?;
     }
     new.database.persist(PersistMode::SyncAll).map_err(|error| failed(&error))?;
@@ -128,7 +128,7 @@ fn runs(old: &Remains, new: &Storage, record: &QueueRecord) -> Result<Left, Erro
     let (mut batch, mut left) = (new.database.batch(), Left::default());
     for last in record.left.first().unwrap_or(record.next)..record.next {
         let key = layout::run_key(record.id, last);
-        let Some((run, bytes)) = old.run(&key, last) else { continue };
+        let Some((run, bytes)) = old.run(&key, last)? else { continue };
         record.left.within(run).for_each(|sequence| left.push(sequence..sequence + 1));
         batch.insert(&new.messages, key.as_slice(), bytes);
         if batch.len() >= COMMIT {

@@ -187,7 +187,7 @@ pub(super) fn explain(error: &fjall::Error) -> String {
     match error {
         fjall::Error::Locked => "another process has it open".to_owned(),
         fjall::Error::Poisoned => "an earlier write failed; restart the process once the disk is well".to_owned(),
-        fjall::Error::Io(error) => error.to_string(),
+        fjall::Error::Io(error) | fjall::Error::Storage(fjall::LsmError::Io(error)) => error.to_string(),
         other => other.to_string(),
     }
 }
