@@ -115,18 +115,23 @@ fn write_out(below: &Path) -> io::Result<PathBuf> {
     let fresh = below.join(format!("civilhub-{user}-{DIGEST}.{}", std::process::id()));
     let _ = fs::remove_dir_all(&fresh);
     DirBuilder::new().mode(0o700).create(&fresh)?;
-    fs::create_dir_all(fresh.join(NOBODY))?;
+    let written = fill(&fresh).and_then(|()| fs::rename(&fresh, &root));
+    let _ = fs::remove_dir_all(&fresh);
+    match written {
+        // Whole all the same where another process was quicker.
+        Err(error) if !is_whole(&root) => Err(error),
+        _ => Ok(root),
+    }
+}
+
+fn fill(folder: &Path) -> io::Result<()> {
+    fs::create_dir_all(folder.join(NOBODY))?;
     for (name, content) in FILES {
-        let file = fresh.join(name);
+        let file = folder.join(name);
         file.parent().map_or(Ok(()), fs::create_dir_all)?;
         fs::write(file, content)?;
     }
-    match fs::rename(&fresh, &root) {
-        // Another process was quicker.
-        Err(_) if is_whole(&root) => fs::remove_dir_all(&fresh)?,
-        renamed => renamed?,
-    }
-    Ok(root)
+    Ok(())
 }
 
 fn is_whole(root: &Path) -> bool {
@@ -167,5 +172,21 @@ mod tests {
         assert_eq!(fs::read_dir(&config.paths.partners).unwrap().count(), 0);
         with_examples(&mut config).unwrap();
         assert!(config.paths.partners.join("bank-icbc.toml").is_file());
+    }
+
+    /// Each start on a full disk left one more folder.
+    #[test]
+    fn what_cannot_be_written_out_leaves_nothing() {
+        // Of the 4,096 bytes of a path enough are left for the folder, and too few for its files.
+        const LENGTH: usize = 4_030;
+        let dir = tempfile::tempdir().unwrap();
+        let mut below = dir.path().to_owned();
+        while below.as_os_str().len() < LENGTH {
+            let name = "d".repeat((LENGTH - below.as_os_str().len()).min(200));
+            below.push(name);
+        }
+        fs::create_dir_all(&below).unwrap();
+        assert!(write_out(&below).is_err());
+        assert_eq!(fs::read_dir(&below).unwrap().count(), 0);
     }
 }

@@ -67,14 +67,16 @@ fn is_movable(dir: &Path) -> Result<bool, Error> {
 /// Puts a new folder with all that is whole in the place of a damaged one, unless somebody has it open or does the same.
 pub(super) fn mend(dir: &Path, reason: &str) -> Result<(), Error> {
     let _mending = locked(dir)?;
+    tracing::warn!(reason, "the embedded bus is damaged: its repair begins");
     within::finish(dir)?;
     remove_attempts(dir)?;
     let movable = is_movable(dir)?;
     let place = |what: &str| if movable { beside(dir, what) } else { dir.join(what) };
     let (fresh, scratch) = (place("mending"), place("remains"));
     let copied = Remains::of(dir, &scratch).and_then(|remains| copy(&remains, &fresh));
+    // Half a bus holds personal data, and the last room of a full disk.
+    let (whole, lost) = copied.inspect_err(|_| drop(remove_attempts(dir)))?;
     removed(&scratch)?;
-    let (whole, lost) = copied?;
     let aside = place(&within::damaged());
     if movable {
         renamed(dir, &aside)?;
