@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::storage::entries;
+use super::{health, storage::entries};
 
 /// With these bytes fjall ends each commit in its journal.
 pub(super) const COMMITTED: &[u8] = b"FJL\x03";
@@ -69,10 +69,11 @@ impl Journal {
         fs::metadata(&self.path).map_or(0, |now| self.written.saturating_sub(now.len()))
     }
 
-    /// Tells the log what opening the folder has cut off.
-    pub(super) fn tell(&self) {
+    /// Tells what opening its folder has cut off.
+    pub(super) fn tell(&self, dir: &Path) {
         let (bytes, path) = (self.cut(), self.path.display());
         if bytes > 0 && self.is_committed {
+            health::note(dir);
             tracing::error!(bytes, %path, "the journal of the embedded bus was damaged and is cut: messages may be lost, see `civilhub books`");
         } else if bytes > 0 {
             tracing::warn!(bytes, %path, "the journal of the embedded bus broke off in a write: its end is cut");

@@ -17,6 +17,7 @@ use super::{Bus, Confirm, Consumer, Depth, Error, Message, Queue, Topology};
 
 mod consumer;
 mod core;
+pub mod health;
 mod journal;
 pub mod lasting;
 mod layout;
@@ -34,6 +35,7 @@ mod writer;
 use self::{
     consumer::EmbeddedConsumer,
     core::{Core, TIME_LIMIT},
+    journal::Journal,
     registry::Registry,
     run::Stored,
     storage::{Found, Storage},
@@ -64,7 +66,12 @@ impl EmbeddedBus {
         let _mending = storage::locked(dir)?;
         within::finish(dir)?;
         prepare::folder(dir)?;
-        let storage = Storage::open(dir)?;
+        let journals = Journal::all(dir).unwrap_or_default();
+        let storage = Storage::open(dir);
+        for journal in &journals {
+            journal.tell(dir);
+        }
+        let storage = storage?;
         let registry = Arc::new(Registry::default());
         registry.set_partitions(storage.partitions()?);
         let mut records = HashMap::new();

@@ -3,6 +3,7 @@
 use std::{fs, io, path::Path};
 
 use super::{
+    health,
     journal::Journal,
     storage::{at, entries, locked},
 };
@@ -19,16 +20,20 @@ pub(super) fn folder(dir: &Path) -> Result<(), Error> {
     }
     if lacks_its_journal(dir).unwrap_or(false) {
         let _lock = locked(&dir.join("lock"))?;
+        health::note(dir);
+        tracing::error!(path = %dir.display(), "the journal of the embedded bus is missing or empty: messages may be lost, see `civilhub books`");
         // With a journal of its own making fjall counts commits from zero, and drops new ones as older than the tables.
         // Not `0.jnl`, which stands for all that was ever written.
-        fs::File::create_new(dir.join("1.jnl")).map_err(|error| at(dir, &error))?;
-        tracing::error!(path = %dir.display(), "the journal of the embedded bus is missing: messages may be lost, see `civilhub books`");
+        if Journal::all(dir).map_err(|error| at(dir, &error))?.is_empty() {
+            fs::File::create_new(dir.join("1.jnl")).map_err(|error| at(dir, &error))?;
+        }
     }
     Ok(())
 }
 
-fn lacks_its_journal(dir: &Path) -> io::Result<bool> {
-    Ok(has_tables(dir)? && Journal::all(dir)?.is_empty())
+/// Each start declares its queues and each end marks them: a bus that was used has something in a journal.
+pub(super) fn lacks_its_journal(dir: &Path) -> io::Result<bool> {
+    Ok(has_tables(dir)? && !Journal::all(dir)?.iter().any(Journal::is_used))
 }
 
 /// The first start ended while it made the folder, which has never held anything.

@@ -13,7 +13,6 @@ use fjall::PersistMode;
 
 use super::{
     EmbeddedBus,
-    journal::Journal,
     layout::{self, PARTITIONS_KEY, QueueRecord},
     left::Left,
     remains::Remains,
@@ -33,12 +32,7 @@ pub(super) fn open(dir: &Path) -> Result<Arc<EmbeddedBus>, Error> {
         renamed(&fresh, dir)?;
         within::tell_finished(dir);
     }
-    let journals = Journal::all(dir).unwrap_or_default();
-    let opened = EmbeddedBus::open(dir);
-    for journal in &journals {
-        journal.tell();
-    }
-    match opened {
+    match EmbeddedBus::open(dir) {
         Err(Error::Damaged(reason)) => mend(dir, &reason).and_then(|()| EmbeddedBus::open(dir)),
         opened => opened.inspect(|_| forget_attempts(dir)),
     }
@@ -117,9 +111,9 @@ fn copy(old: &Remains, new: &Path) -> Result<(u64, Option<u64>), Error> {
         whole += count;
         lost += before.saturating_sub(count);
     }
-    if let Some(partitions) = old.get(PARTITIONS_KEY)? {
-        new.messages.insert(PARTITIONS_KEY, partitions).map_err(|error| failed(&error))?;
-    }
+    // Also where none are known: an empty journal would be taken for new damage.
+    let partitions = old.get(PARTITIONS_KEY)?.map_or_else(|| vec![0_u8; 2], |count| count.to_vec());
+    new.messages.insert(PARTITIONS_KEY, partitions.as_slice()).map_err(|error| failed(&error))?;
     new.database.persist(PersistMode::SyncAll).map_err(|error| failed(&error))?;
     Ok((whole, are_all.then_some(lost)))
 }

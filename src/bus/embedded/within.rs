@@ -14,6 +14,8 @@ use crate::Error;
 const WHOLE: &str = "mended";
 /// The old bus is put aside; what lies around this is the new one.
 const COMING: &str = "coming";
+/// So begins the name of what damage leaves behind.
+pub(super) const DAMAGED: &str = "damaged-";
 
 /// Moves the bus of `dir` to `aside` and that of `fresh` into `dir`. Both lie in `dir`, whose lock the caller has.
 pub(super) fn replace(dir: &Path, fresh: &Path, aside: &Path) -> Result<(), Error> {
@@ -37,7 +39,7 @@ pub(super) fn tell_finished(dir: &Path) {
 
 /// The name under which a damaged bus is kept.
 pub(super) fn damaged() -> String {
-    format!("damaged-{}", base::clock::millis())
+    format!("{DAMAGED}{}", base::clock::millis())
 }
 
 fn go_on(dir: &Path, aside: &Path) -> io::Result<()> {

@@ -38,8 +38,7 @@ const LIMIT: Duration = Duration::from_secs(8);
 
 pub(super) fn check(config: &Config, queues: &[Queue], pre: bool) -> Vec<Check> {
     if config.bus.kind == BusKind::Embedded {
-        let fine = Finding::ok(Broker, "the bus is embedded: there is no broker");
-        return vec![Check::new(Broker, "the broker", 5, std::future::ready(fine))];
+        return vec![super::embedded::check(config)];
     }
     let (url, prefix, queues) = (config.bus.url.clone(), config.bus.prefix.clone(), queues.to_vec());
     let store = (!pre).then(|| config.store_url());

@@ -7,6 +7,7 @@ mod advice;
 mod broker;
 mod clocks;
 mod database;
+mod embedded;
 mod folders;
 mod history;
 mod http;

@@ -1,0 +1,82 @@
+//! What the folder of an embedded bus says of damage, past and present, without being opened.
+
+use std::{
+    fs::File,
+    path::{Path, PathBuf},
+};
+
+use super::{
+    prepare::lacks_its_journal,
+    storage::{entries, lacks_a_file},
+    within::{DAMAGED, damaged},
+};
+
+/// What is wrong with the folder. Damage inside a file shows only when the bus reads it.
+pub fn damage(dir: &Path) -> Option<&'static str> {
+    if lacks_its_journal(dir).unwrap_or(false) {
+        return Some("its journal is missing or empty");
+    }
+    lacks_a_file(dir).then_some("a file is missing")
+}
+
+/// What earlier damage has left, beside the folder or in it: old buses, and notes of journals that were cut or gone.
+pub fn traces(dir: &Path) -> Vec<PathBuf> {
+    let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    let mut traces = Vec::new();
+    for start in [dir.with_extension(DAMAGED), dir.join(DAMAGED)] {
+        let around = start.parent().and_then(|folder| entries(folder).ok()).unwrap_or_default();
+        traces.extend(around.into_iter().filter(|path| name(path).starts_with(&name(&start))));
+    }
+    traces
+}
+
+/// Leaves a trace where no old bus is kept: a log is soon gone, and `tap` has none. It is empty, for a disk that is full.
+pub(super) fn note(dir: &Path) {
+    // The bus goes on without it.
+    let _ = File::create(dir.join(damaged()).with_extension("note"));
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::{
+        Bus, Topology,
+        embedded::{EmbeddedBus, salvage},
+    };
+
+    async fn used(bus: &EmbeddedBus) {
+        bus.declare(&Topology { partitions: 1, subscriptions: Vec::new() }).await.unwrap();
+        bus.close().await;
+    }
+
+    /// Of an empty journal nothing told at all, of the others only the log.
+    #[tokio::test]
+    async fn damage_leaves_one_trace() {
+        let cases: [(&str, Option<&[u8]>, bool); 5] = [
+            ("0.jnl", Some(b""), true),
+            ("0.jnl", Some(&[0; 100]), true),
+            ("0.jnl", None, true),
+            ("0.jnl", Some(b"\xffFJL\x03"), false),
+            ("version", None, true),
+        ];
+        for (file, bytes, is_seen) in cases {
+            let data = tempfile::tempdir().unwrap();
+            let dir = data.path().join("bus");
+            let state = || (damage(&dir).is_some(), traces(&dir).len());
+            assert_eq!(state(), (false, 0));
+            used(&salvage::open(&dir).unwrap()).await;
+            assert_eq!(state(), (false, 0));
+            fs::remove_file(dir.join(file)).unwrap();
+            if let Some(bytes) = bytes {
+                fs::write(dir.join(file), bytes).unwrap();
+            }
+            assert_eq!(state(), (is_seen, 0), "{file} {bytes:?}");
+            for _ in 0..2 {
+                used(&salvage::open(&dir).unwrap()).await;
+                assert_eq!(state(), (false, 1), "{file} {bytes:?}");
+            }
+        }
+    }
+}
