@@ -37,6 +37,10 @@ pub(super) fn checks(config: &Config, pre: bool) -> Vec<Check> {
     if let Some(file) = base::config::sqlite::file(&config.store_url()) {
         folders.push(("folder of the store", file.parent().map(Path::to_owned).unwrap_or_default()));
     }
+    // It may be a link or a mount, with a disk of its own.
+    if config.bus.kind == BusKind::Embedded && config.bus_dir().symlink_metadata().is_ok() {
+        folders.push(("folder of the bus", config.bus_dir()));
+    }
     let (data, inbox, keys) = (config.hub.data.clone(), config.inbox(), config.key_file());
     let mut checks = vec![
         Check::local(Disk, "the folders", move || look(&folders)),
@@ -174,4 +178,18 @@ fn holder(file: &File) -> Option<String> {
         .map(|line| line.split_whitespace().collect::<Vec<_>>())
         .find(|parts| parts.get(5).is_some_and(|at| at.ends_with(&inode)))?;
     line.get(4).map(|pid| (*pid).to_owned()).filter(|pid| pid != "-1")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_bus_whose_disk_is_gone_is_told() {
+        let data = tempfile::tempdir().unwrap();
+        std::os::unix::fs::symlink(data.path().join("volume"), data.path().join("bus")).unwrap();
+        let config = Config::load(None, Some(data.path())).unwrap();
+        let findings = checks(&config, true).remove(0).run().await.findings;
+        assert!(findings.iter().any(|finding| finding.code == NOT_WRITABLE && finding.message.contains("of the bus")));
+    }
 }
