@@ -123,8 +123,9 @@ fn order(rules: &Rules, raws: &[Raw], records: &[Record]) -> Vec<usize> {
     };
     let terms = |record: &Record| record.values.iter().map(|value| value.as_ref().map(Value::term)).collect::<Vec<_>>();
     // Without a home a namesake's record links by name and birthday, and its telephone would bring those that have another.
-    let has_home =
-        |record: &Record| record.values.iter().flatten().any(|value| matches!(value, Value::Address(home) if home.place != 0));
+    let has_home = |record: &Record| {
+        record.values.iter().flatten().any(|value| matches!(value, Value::Address(home) if home.site.place != 0))
+    };
     let rank = |place: &usize| {
         let record = &records[*place];
         let support = held(record).map_or(0, |held| support[&held]);

@@ -132,6 +132,9 @@ fn each(part: Part, value: &Value, out: &mut [u64; MOST_PER_PART]) -> usize {
             name.letters().into_iter().for_each(put);
         }
         (Part::Whole, Value::Phone(phone)) => phone.numbers().for_each(put),
+        (Part::Place, Value::Address(address)) => {
+            [address.site.place, address.also.place].into_iter().filter(|place| *place != 0).map(u64::from).for_each(put);
+        }
         (Part::Lunar, Value::Date(day)) if day.day > 0 => {
             [day.packed(), day.lunar()].into_iter().filter(|day| *day != 0).for_each(|day| put(u64::from(day)));
         }
@@ -155,8 +158,9 @@ fn of(part: Part, value: &Value) -> Option<u64> {
         (Part::Last(count), Value::Text(text)) => last(text.plain.as_bytes(), count).map(hash),
         (Part::Year, Value::Date(day)) => Some(u64::from(day.year)),
         (Part::MonthAndDay, Value::Date(day)) => known(month_and_day(*day)),
-        (Part::Place, Value::Address(address)) => known(address.place),
-        (Part::Door, Value::Address(address)) => known(address.door).map(|door| join(door, u64::from(address.district))),
+        (Part::Door, Value::Address(address)) => {
+            known(u64::from(address.site.door)).map(|door| join(door, u64::from(address.district)))
+        }
         _ => None,
     }
 }

@@ -1,7 +1,7 @@
 //! Dates, addresses, telephone numbers.
 
 use super::Level;
-use crate::identity::link::value::{Address, Day, Phone, date::FAR_DAYS, phone::are_near};
+use crate::identity::link::value::{Address, Day, Phone, Site, date::FAR_DAYS, phone::are_near};
 
 /// Levels of dates.
 pub const DATE: [&str; 8] = ["equal", "lunar", "swapped", "one-digit", "vague", "near", "year", "none"];
@@ -62,27 +62,50 @@ fn is_near(one: Day, other: Day) -> bool {
 
 pub(super) fn addresses(one: &Address, other: &Address) -> Option<Level> {
     // Without a house number a whole village has one address.
-    if one.full == other.full && one.door != 0 {
+    if one.full == other.full && one.site.door != 0 {
         return Some(0);
     }
-    let same = |one: u64, other: u64| one != 0 && one == other;
-    let differ = |one: u16, other: u16| one != 0 && other != 0 && one != other;
     // Many a source leaves the district out.
     let is_open = one.district == 0 || other.district == 0;
     let one_district = if is_open { !differ(one.city, other.city) } else { one.district == other.district };
-    let one_place = same(one.place, other.place) && !differ(one.town, other.town) && one_district;
-    let agree = |one: u16, other: u16| one != 0 && one == other;
     let is_near = !is_open || agree(one.city, other.city) || agree(one.town, other.town);
-    Some(match () {
-        () if one_place && same(one.door, other.door) && !differ(one.room, other.room) => 1,
-        // Two houses of one street or village are two homes.
-        () if one_place && is_near && (one.door == 0 || other.door == 0) => 2,
-        () if one.district != 0 && one.district == other.district => 3,
+    if one_district
+        && !differ(one.town, other.town)
+        && let Some(level) = in_one_place(one, other, is_near)
+    {
+        return Some(level);
+    }
+    let is_vague = |address: &Address| address.district == 0 && address.site.place == 0;
+    match () {
+        () if agree(one.district, other.district) => Some(3),
         // Less than a district is known of one of them.
-        () if one.district == 0 && one.place == 0 || other.district == 0 && other.place == 0 => return None,
-        () if is_open && one_district => 3,
-        () => 4,
-    })
+        () if is_vague(one) || is_vague(other) => None,
+        () if is_open && one_district => Some(3),
+        () => Some(4),
+    }
+}
+
+/// The level of two addresses that have a door or a place in common. A place without a door needs more around it: they must be `near`.
+fn in_one_place(one: &Address, other: &Address, near: bool) -> Option<Level> {
+    let meet = |left: Site, right: Site| match () {
+        () if left.place == 0 || left.place != right.place => None,
+        () if left.door == 0 || right.door == 0 => near.then_some(2),
+        // Two houses of one street or village are two homes.
+        () => (left.door == right.door && !differ(one.room, other.room)).then_some(1),
+    };
+    if one.also.place == 0 || other.also.place == 0 {
+        return [meet(one.site, other.site), meet(one.also, other.site), meet(one.site, other.also)].into_iter().flatten().min();
+    }
+    // Many a village has a 王家屯. The very room shows that an estate is only spelt otherwise.
+    meet(one.site, other.site).filter(|_| one.also.place == other.also.place || agree(one.room, other.room))
+}
+
+fn agree(one: u16, other: u16) -> bool {
+    one != 0 && one == other
+}
+
+fn differ(one: u16, other: u16) -> bool {
+    one != 0 && other != 0 && one != other
 }
 
 pub(super) fn phones(one: Phone, other: Phone) -> Level {
@@ -138,5 +161,24 @@ mod tests {
         assert_eq!(level(home, "南关区民康路88号"), "district", "two houses are two homes");
         assert_eq!(level("榆树市五棵树镇双井村3组", "双井村"), "district");
         assert_eq!(level("榆树市五棵树镇双井村3组", "五棵树镇双井村"), "place");
+        for (one, other, expected) in [
+            ("双井村王家屯3组", "双井村3组", "door"),
+            ("双井村王家屯3组", "大岭镇王家屯3组", "door"),
+            ("双井村王家屯", "双井村3组", "place"),
+            ("双井村王家屯3组", "双井村5组", "district"),
+            ("双井村王家屯3组", "双井村李家屯3组", "district"),
+            ("双井村王家屯3组", "前进村王家屯3组", "district"),
+            ("民康路12号阳光小区3栋501", "阳光小区3-501", "door"),
+            ("民康路12号阳光小区3栋501", "民康路12号3栋501", "door"),
+            ("民康路12号阳光小区3栋501", "民康路12号阳光家园3栋501", "door"),
+            ("民康路12号阳光小区3栋501", "阳光小区4栋501", "district"),
+            ("正阳街道东安社区三委5组", "正阳街3委5组", "door"),
+            ("正阳街道3委", "正阳街道3委5组", "place"),
+            ("正阳街道3委5组", "正阳街道3委12组", "district"),
+            ("正阳街道3委5组", "正阳街3号", "district"),
+            ("正阳街道办事处3委5组", "培英街道办事处3委5组", "district"),
+        ] {
+            assert_eq!(level(&format!("榆树市{one}"), &format!("榆树市{other}")), expected, "{one} {other}");
+        }
     }
 }

@@ -12,6 +12,8 @@ pub mod number;
 pub mod phone;
 mod place;
 mod remark;
+mod site;
+mod spelling;
 pub mod text;
 mod title;
 
@@ -22,7 +24,7 @@ use serde::{Deserialize, Serialize};
 
 use base::domain::unnamed::unnamed;
 
-pub use self::{address::Address, date::Day, name::Name, number::Number, phone::Phone, text::Text};
+pub use self::{address::Address, date::Day, name::Name, number::Number, phone::Phone, site::Site, text::Text};
 
 /// What clerks and programs write where nothing is known. Of names the list is that of `domain::unnamed`.
 const NOTHING: [&str; 15] =

@@ -87,6 +87,16 @@ pub(super) fn stem(name: &str) -> &str {
     if bare.starts_with("前郭") { "前郭" } else { bare }
 }
 
+/// The stem of a county that was renamed: cards and old registers keep the former one.
+pub(super) fn name_today(county: &str) -> &str {
+    match county {
+        "八道江" => "浑江",
+        "二道河子" => "二道",
+        "三岔子" => "江源",
+        _ => county,
+    }
+}
+
 /// Whether a part of an address is a prefecture: 长春市, but not 通化县.
 pub(super) fn is_prefecture(part: &str) -> bool {
     !part.ends_with(['县', '区']) && places().today.contains(&stem(part))

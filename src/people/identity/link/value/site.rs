@@ -1,0 +1,167 @@
+//! The named parts of an address, and which of them are a home's place and door.
+
+use super::{hash, join, place};
+
+/// Words for a house and its parts.
+pub(super) const HOUSE: [char; 10] = ['号', '栋', '幢', '楼', '座', '单', '元', '室', '户', '门'];
+/// Where a named part of an address ends.
+const ENDS: [char; 16] = ['省', '市', '州', '盟', '县', '区', '旗', '镇', '乡', '村', '屯', '组', '路', '街', '道', '巷'];
+/// Ends of what is larger than a town.
+const DISTRICTS: [char; 7] = ['省', '市', '县', '区', '旗', '州', '盟'];
+const TOWNS: [&str; 3] = ["镇", "乡", "街道"];
+/// Parts of towns that are called as if they were districts.
+const ESTATES: [&str; 7] = ["社区", "小区", "园区", "校区", "院区", "片区", "新区"];
+/// What may be called after a street or village, and is no name by itself: 重庆路社区.
+const CALLED_AFTER: [&str; 3] = ["社区", "小区", "街道"];
+
+/// Hashes, 0 for what is not said.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub struct Site {
+    /// Street, estate or village.
+    pub place: u32,
+    /// Place and house number.
+    pub door: u32,
+}
+
+impl Site {
+    /// The last of the `parts`, and the house that the `numbers` behind them begin with.
+    pub(super) fn of(parts: &[&str], numbers: &str) -> Self {
+        let Some((last, _)) = last_named(parts, numbers) else { return Self::default() };
+        let is_ward = is_ward(numbers);
+        // Before a ward 光明街 is 光明街道.
+        let bare = last.strip_suffix(if is_ward { "道" } else { "小区" });
+        let place = hash(bare.filter(|name| name.chars().nth(1).is_some()).unwrap_or(last));
+        // Each stage of an estate counts its houses from 1.
+        let houses = parts.last().filter(|part| is_stage(part)).map_or(place, |stage| join(place, hash(*stage)));
+        let mut values = runs(numbers).map(value);
+        let first = values.next().map(|first| join(houses, first));
+        // Hundreds of families live in a ward: its group is what a village's is.
+        let door = if is_ward { first.zip(values.next()).map(|(ward, group)| join(ward, group)) } else { first };
+        Self { place: half(place), door: door.map_or(0, half) }
+    }
+
+    /// What other registers call the same home, where an address says both: the village of a hamlet (双井村王家屯3组), the subdistrict
+    /// of a ward (光明街道东安社区3委5组), the estate behind a street's number (民康路12号阳光小区3栋).
+    pub(super) fn beside(parts: &[&str], numbers: &str) -> Self {
+        let around = &parts[..parts.len().saturating_sub(1)];
+        let lies_in = |ends: &[char]| around.last().is_some_and(|part| part.ends_with(ends));
+        let is_hamlet = lies_in(&['村']) && (numbers.is_empty() || is_group(numbers));
+        if is_hamlet || (is_ward(numbers) && lies_in(&['街', '道', '镇', '乡'])) {
+            return Self::of(around, numbers);
+        }
+        Self::of_estate(numbers).unwrap_or_default()
+    }
+
+    fn of_estate(numbers: &str) -> Option<Self> {
+        let rest = counted(numbers).strip_prefix('号')?;
+        let (name, numbers) = rest.split_at(rest.find(|c: char| c.is_ascii_alphanumeric())?);
+        (name.chars().nth(1).is_some() && !name.starts_with(HOUSE)).then(|| Self::of(&parts(name), numbers))
+    }
+}
+
+/// The room in a large house, or the house of a village's group; 0 if there is none.
+pub(super) fn room(numbers: &str) -> u16 {
+    let mut behind = runs(numbers).skip(1 + usize::from(is_ward(numbers)));
+    let room = if is_group(numbers) { behind.next() } else { behind.last().filter(|digits| digits.len() >= 3) };
+    room.map_or(0, |digits| short(value(digits)))
+}
+
+/// The town around the place; 0 if there is none. Many a township has become a town, and a county may stand before it without its 县.
+pub(super) fn town(parts: &[&str], numbers: &str) -> u16 {
+    let Some((_, before)) = last_named(parts, numbers) else { return 0 };
+    let town = before.iter().rev().find(|part| part.ends_with(['镇', '乡']));
+    town.map_or(0, |town| short(hash(place::behind_county(town.trim_end_matches(['镇', '乡'])))))
+}
+
+/// The last named part, since the subdistrict or town around it is left out as often as not; and those before it.
+/// A town with no house in it is no place: tens of thousands live there.
+fn last_named<'a>(parts: &'a [&'a str], numbers: &str) -> Option<(&'a str, &'a [&'a str])> {
+    let (last, before) = match parts {
+        [before @ .., estate, stage] if is_stage(stage) => (*estate, before),
+        [before @ .., last] => (*last, before),
+        [] => return None,
+    };
+    let is_wide = is_district(last) || (numbers.is_empty() && TOWNS.iter().any(|end| last.ends_with(end)));
+    (!is_wide).then_some((last, before))
+}
+
+fn runs(numbers: &str) -> impl Iterator<Item = &str> {
+    numbers.split(|c: char| !c.is_ascii_alphanumeric()).filter(|run| !run.is_empty())
+}
+
+fn value(digits: &str) -> u64 {
+    hash(digits.trim_start_matches('0'))
+}
+
+/// What follows the first number.
+fn counted(numbers: &str) -> &str {
+    numbers.trim_start_matches(|c: char| c.is_ascii_digit())
+}
+
+/// In a village the first number is that of a group of houses.
+fn is_group(numbers: &str) -> bool {
+    counted(numbers).starts_with(['组', '社', '队'])
+}
+
+/// Towns of the north-east count wards, and groups in each: 3委5组.
+fn is_ward(numbers: &str) -> bool {
+    counted(numbers).starts_with('委')
+}
+
+/// 二期, 东区: every large estate has one.
+fn is_stage(part: &str) -> bool {
+    let is_quarter = || part.ends_with('区') && part.starts_with(['东', '南', '西', '北', '中', '一', '二', '三', '四']);
+    (part.ends_with('期') || is_quarter()) && part.chars().count() <= 2
+}
+
+pub(super) fn is_district(part: &str) -> bool {
+    part.ends_with(DISTRICTS) && !ESTATES.iter().any(|end| part.ends_with(end))
+}
+
+/// Never 0.
+pub(super) fn short(hash: u64) -> u16 {
+    (hash >> 48) as u16 | 1
+}
+
+/// Never 0.
+fn half(hash: u64) -> u32 {
+    (hash >> 32) as u32 | 1
+}
+
+/// Cuts after each ending; a name has two characters at least, so that `大街`, `街道` and `社区` end once.
+pub(super) fn parts(names: &str) -> Vec<&str> {
+    let mut parts = Vec::with_capacity(8);
+    let (mut start, mut length, mut last) = (0, 0, ' ');
+    for (at, c) in names.char_indices() {
+        let end = at + c.len_utf8();
+        let rest = names.get(end..).unwrap_or_default();
+        length += 1;
+        // `二道区` is no road, `红旗大街` no banner, `万科花园东区` no district.
+        let ends = match c {
+            '道' => matches!(last, '街' | '大'),
+            '旗' => length >= 3,
+            '园' | '苑' | '城' => is_stage(rest),
+            _ => ENDS.contains(&c),
+        };
+        last = c;
+        if length >= 2 && ends && !goes_on(c, rest) {
+            parts.extend(names.get(start..end));
+            (start, length) = (end, 0);
+        }
+    }
+    parts.extend(names.get(start..).filter(|rest| !rest.is_empty()));
+    parts
+}
+
+/// Endings that are inside a name: 通州区, 北市场街道, 刘家村镇, 鹿乡镇, 红旗街道, 乌拉街镇.
+fn goes_on(c: char, rest: &str) -> bool {
+    match c {
+        '路' | '街' | '道' | '巷' | '村' | '屯' if CALLED_AFTER.iter().any(|kind| rest.starts_with(kind)) => true,
+        '街' => rest.starts_with(['道', '镇', '乡', '村']),
+        '乡' => rest.starts_with('镇'),
+        '镇' => rest.starts_with('乡'),
+        '州' | '市' => rest.starts_with(['市', '区', '县', '场']),
+        '村' | '屯' | '路' => rest.starts_with(['镇', '乡', '村', '街']),
+        _ => false,
+    }
+}

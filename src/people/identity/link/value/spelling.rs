@@ -1,0 +1,107 @@
+//! One spelling of an address for the many that clerks have.
+
+use super::{characters, half_width};
+use base::domain::text::is_ideograph;
+
+/// Each at the place of its value; 十 has its own rule.
+const DIGITS: [char; 11] = ['零', '一', '二', '三', '四', '五', '六', '七', '八', '九', '十'];
+/// What numbers in an address count.
+const COUNTED: &str = "号栋幢楼座单组社队委";
+/// So a name goes on that only begins like a count: 八号镇, 十二号村, 五一社区.
+const NAMED: &str = "区镇乡村屯街路社";
+/// Words as offices write them and as people do, the longer first; by a character that all of a kind have, since most addresses have none.
+const SHORTER: [(char, &[&str], &str); 6] = [
+    ('组', &["村民小组", "居民小组", "村民组", "居民组", "小组"], "组"),
+    ('办', &["街道办事处", "街办事处", "街道办", "办事处"], "街道"),
+    ('委', &["社区居民委员会", "社区居委会", "社区委员会", "居民委员会", "居委会"], "社区"),
+    ('委', &["村村民委员会", "村民委员会", "村委员会", "村村委会", "村委会"], "村"),
+    ('辖', &["市市辖区", "市辖区"], "市"),
+    ('族', &["朝鲜族", "蒙古族", "满族", "回族"], ""),
+];
+
+/// Letters, digits and simplified characters, with counts in digits and each word in its short form.
+pub(super) fn standard(text: &str) -> String {
+    without_ordinals(numerals(shortened(plain(text))))
+}
+
+/// A sign behind a number keeps it apart from the next; between names it says nothing.
+fn plain(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    let is_digit = |c: char| c.is_ascii_alphanumeric() || DIGITS.contains(&c);
+    for c in text.chars().map(half_width) {
+        match c {
+            c if is_ideograph(c) || c.is_alphanumeric() => out.push(characters::simplify(c).to_ascii_uppercase()),
+            '-' | '－' | '—' | '#' if out.ends_with(is_digit) => out.push('号'),
+            _ => {}
+        }
+    }
+    out
+}
+
+fn shortened(mut text: String) -> String {
+    for (sign, words, short) in SHORTER {
+        if !text.contains(sign) {
+            continue;
+        }
+        for word in words {
+            if text.contains(*word) {
+                text = text.replace(*word, short);
+            }
+        }
+    }
+    text
+}
+
+/// 第3组 is 3组: else 第 would be the name of a place, and that of every village.
+fn without_ordinals(mut text: String) -> String {
+    let is_ordinal = |text: &str, at: usize| text[at + '第'.len_utf8()..].starts_with(|c: char| c.is_ascii_digit());
+    let ordinals: Vec<usize> = text.rmatch_indices('第').map(|(at, _)| at).filter(|at| is_ordinal(&text, *at)).collect();
+    for at in ordinals {
+        text.remove(at);
+    }
+    text
+}
+
+/// Numbers in characters before the word for what they count: 十二号, 三组. 二道区 and 三道街 are names.
+fn numerals(text: String) -> String {
+    if !text.contains(DIGITS) {
+        return text;
+    }
+    let mut out = String::with_capacity(text.len());
+    let mut chars = text.chars().peekable();
+    let mut run = String::new();
+    while let Some(c) = chars.next() {
+        if DIGITS.contains(&c) {
+            run.push(c);
+            if chars.peek().is_some_and(|next| DIGITS.contains(next)) {
+                continue;
+            }
+            let is_count = chars.peek().is_some_and(|next| COUNTED.contains(*next))
+                && chars.clone().nth(1).is_none_or(|behind| !NAMED.contains(behind));
+            match number(&run).filter(|_| is_count) {
+                Some(number) => out.push_str(&number.to_string()),
+                None => out.push_str(&run),
+            }
+            run.clear();
+        } else {
+            out.push(c);
+        }
+    }
+    out
+}
+
+/// Up to ninety-nine, or digit by digit.
+fn number(run: &str) -> Option<u32> {
+    let value = |c: char| DIGITS.iter().position(|digit| *digit == c).and_then(|place| u32::try_from(place).ok());
+    match run.split_once('十') {
+        Some((tens, ones)) => {
+            let part = |text: &str, empty: u32| match text.chars().count() {
+                0 => Some(empty),
+                1 => text.chars().next().and_then(value),
+                _ => None,
+            };
+            Some(part(tens, 1)? * 10 + part(ones, 0)?)
+        }
+        None => run.chars().try_fold(0_u32, |sum, c| sum.checked_mul(10)?.checked_add(value(c)?)),
+    }
+}
