@@ -16,7 +16,7 @@ impl Phone {
     /// Reads the digits of the first two numbers, without the country's prefix, Jilin's area codes and leading zeros, which spreadsheets drop.
     /// Too few, all alike, or what only fills a form, is none.
     pub fn read(text: &str) -> Option<Self> {
-        let mut numbers = text.split(['/', ',', ';', '、', '，', '；', '／', '|']).filter_map(Self::digits);
+        let mut numbers = text.split(['/', ',', ';', '、', '，', '；', '／', '|']).flat_map(apart).filter_map(Self::digits);
         let first = numbers.next()?;
         Some(Self { first, second: numbers.find(|number| *number != first) })
     }
@@ -59,6 +59,18 @@ impl Phone {
     }
 }
 
+/// Two numbers with only a space or a word between them; else the text as it is, since one number has spaces in it too.
+fn apart(text: &str) -> impl Iterator<Item = &str> {
+    // What follows an extension's sign is no telephone.
+    let dialled = text.split(['转', '#']).next().unwrap_or_default();
+    let mut runs = dialled.split(|c: char| !half_width(c).is_ascii_digit()).filter(|run| run.chars().count() >= 7);
+    let pieces = match (runs.next(), runs.next()) {
+        (Some(first), Some(second)) => [Some(first), Some(second)],
+        _ => [Some(text), None],
+    };
+    pieces.into_iter().flatten()
+}
+
 /// Whether one digit differs, or two neighbours are swapped.
 pub fn are_near(mut one: u64, mut other: u64) -> bool {
     let (mut differ, mut last) = (0, None);
@@ -95,6 +107,10 @@ mod tests {
         assert_eq!(phone("0086 14000001234 / 14000005678").numbers().collect::<Vec<_>>(), [14_000_001_234, 14_000_005_678]);
         for text in ["43185800777", "85800777", "+86 0431 85800777", "0431-85800777转801"] {
             assert_eq!(phone(text), phone("0431-85800777"), "{text}");
+        }
+        for text in ["14000001234 85800777", "14000001234(女儿)0431-85800777", "14000001234或85800777", "14000001234\n85800777"]
+        {
+            assert_eq!(phone(text), phone("14000001234/85800777"), "{text}");
         }
         assert!(Phone::read("0431-12349").is_none());
         assert!(are_near(14_000_001_234, 14_000_001_243));
