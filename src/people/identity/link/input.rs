@@ -167,15 +167,19 @@ impl Input {
 /// Never, as a test shows.
 pub fn recognise(start: &[u8]) -> Result<Rules, Fault> {
     let lines = start.split(|byte| *byte == b'\n').take(SAMPLE);
-    let records = lines.filter_map(|line| serde_json::from_slice::<serde_json::Map<String, serde_json::Value>>(line).ok());
-    let keys: BTreeSet<String> = records.flat_map(|record| record.into_iter().map(|(key, _)| key)).collect();
+    let records: Vec<serde_json::Map<String, serde_json::Value>> =
+        lines.filter_map(|line| serde_json::from_slice(line).ok()).collect();
+    let keys: BTreeSet<&String> = records.iter().flat_map(serde_json::Map::keys).collect();
     let known = |rules: &Rules| -> Result<usize, Fault> {
         let names = Names::new(rules, None)?;
         let fields = keys.iter().filter_map(|key| names.slot(key)).filter(|(slot, _)| matches!(slot, Slot::Field(_)));
         Ok(fields.count())
     };
     let (people, letters) = (Rules::built_in()?, Rules::in_letters()?);
-    let has_characters = String::from_utf8_lossy(start).chars().any(|c| matches!(c, '\u{3400}'..='\u{9fff}'));
+    let is_chinese = |text: &str| text.chars().any(|c| matches!(c, '\u{3400}'..='\u{9fff}'));
+    // Many programs write JSON in ASCII, with an escape for each character.
+    let mut texts = records.iter().flat_map(serde_json::Map::values).filter_map(serde_json::Value::as_str);
+    let has_characters = is_chinese(&String::from_utf8_lossy(start)) || texts.any(is_chinese);
     let is_in_letters = !has_characters && known(&letters)? >= known(&people)?.max(1);
     Ok(if is_in_letters { letters } else { people })
 }
@@ -329,5 +333,7 @@ mod tests {
         assert_eq!(letters.version, Rules::in_letters().unwrap().version);
         let people = recognise(r#"{"name": "王强", "phone": "14000001234"}"#.as_bytes()).unwrap();
         assert_eq!(people.version, Rules::built_in().unwrap().version);
+        let escaped = recognise(br#"{"name": "\u738b\u5f3a", "phone": "14000001234"}"#).unwrap();
+        assert_eq!(escaped.version, people.version, "it was linked by the rules for an alphabet");
     }
 }
