@@ -95,6 +95,9 @@ impl Crowd {
 /// The hub refuses records, or the store failed.
 pub async fn run(hub: &Arc<Hub>, crowd: Crowd, rows: u64) -> Result<Measure, Fault> {
     let rules = rule::load(&hub.config.paths.rules).map_err(|mut faults| faults.swap_remove(0))?;
+    for rule in &rules {
+        rule.prepare();
+    }
     let cancel = CancellationToken::new();
     let engine = Engine::new(hub.store.clone(), hub.keys.clone(), rules);
     let meter = Meter::start();

@@ -1,6 +1,6 @@
 //! Rule files.
 
-use std::{collections::BTreeSet, path::Path};
+use std::{collections::BTreeSet, path::Path, sync::OnceLock};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -78,6 +78,12 @@ pub struct Form {
 #[derive(Debug)]
 pub struct Rule {
     pub form: Form,
+    file: String,
+    condition: OnceLock<Result<Condition, Vec<Fault>>>,
+}
+
+#[derive(Debug)]
+struct Condition {
     program: Mapper,
     /// Fields of `.fact` that the condition reads; none when it may read all.
     reads: Option<BTreeSet<String>>,
@@ -86,7 +92,8 @@ pub struct Rule {
 }
 
 impl Rule {
-    /// Reads a rule and compiles its condition.
+    /// Reads a rule and compiles its condition. That of a rule as it is delivered is known to be good, and waits for its first
+    /// fact: compiling them all was a good part of every start, also for who only wants their names.
     ///
     /// # Errors
     /// Every fault of the file.
@@ -98,20 +105,36 @@ impl Rule {
             let fault = Fault::new(BAD_RULE, format!("no facts are kept of `{dataset}`")).in_file(file);
             return Err(vec![fault.hint("docs/supervision.md lists the datasets and their fields")]);
         }
-        let program = Mapper::compile(&form.when, file, &MapContext::default())
-            .map_err(|faults| faults.into_iter().map(|fault| Fault { code: BAD_CONDITION, ..fault }).collect::<Vec<_>>())?;
-        let (reads, reads_of) = (program.members_read("fact"), program.members_read("facts"));
-        Ok(Self { form, program, reads, reads_of })
+        let rule = Self { form, file: file.to_owned(), condition: OnceLock::new() };
+        if BUILT_IN.iter().all(|(_, delivered)| *delivered != text) {
+            rule.condition().map_err(Vec::clone)?;
+        }
+        Ok(rule)
+    }
+
+    /// Compiles the condition now, for who measures what comes after.
+    pub fn prepare(&self) {
+        let _ = self.condition();
+    }
+
+    fn condition(&self) -> Result<&Condition, &Vec<Fault>> {
+        let compile = || -> Result<Condition, Vec<Fault>> {
+            let program = Mapper::compile(&self.form.when, &self.file, &MapContext::default())
+                .map_err(|faults| faults.into_iter().map(|fault| Fault { code: BAD_CONDITION, ..fault }).collect::<Vec<_>>())?;
+            let (reads, reads_of) = (program.members_read("fact"), program.members_read("facts"));
+            Ok(Condition { program, reads, reads_of })
+        };
+        self.condition.get_or_init(compile).as_ref()
     }
 
     /// Whether the condition may look at other records of a dataset.
     pub fn looks_at(&self, dataset: &str) -> bool {
-        self.reads_of.as_ref().is_none_or(|datasets| datasets.contains(dataset))
+        self.condition().ok().and_then(|condition| condition.reads_of.as_ref()).is_none_or(|datasets| datasets.contains(dataset))
     }
 
     /// What the condition sees of a record: those of which this is the same have the same answer.
     pub fn seen_of(&self, fact: &Value) -> String {
-        match &self.reads {
+        match self.condition().ok().and_then(|condition| condition.reads.as_ref()) {
             Some(fields) => {
                 serde_json::to_string(&fields.iter().map(|field| &fact[field]).collect::<Vec<_>>()).unwrap_or_default()
             }
@@ -125,7 +148,10 @@ impl Rule {
     /// The condition failed on these facts.
     pub fn hits(&self, runtime: &mut MapRuntime, input: &Input) -> Result<Option<Vec<Value>>, Fault> {
         let failed = |fault: Fault| Fault { code: CONDITION_FAILED, ..fault };
-        Ok(match self.program.value_of(runtime, input).map_err(failed)? {
+        let Ok(condition) = self.condition() else {
+            return Err(Fault::new(BAD_CONDITION, "the condition does not compile").in_file(self.file.as_str()));
+        };
+        Ok(match condition.program.value_of(runtime, input).map_err(failed)? {
             Value::Bool(true) => Some(Vec::new()),
             Value::Array(shown) if !shown.is_empty() => Some(shown),
             _ => None,
@@ -170,4 +196,20 @@ pub fn load(folder: &Path) -> Result<Vec<Rule>, Vec<Fault>> {
     let twice = rules.windows(2).find(|pair| pair[0].form.id == pair[1].form.id);
     faults.extend(twice.map(|pair| Fault::new(BAD_RULE, format!("two files are of rule `{}`", pair[0].form.id))));
     if faults.is_empty() { Ok(rules) } else { Err(faults) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_delivered_rule_compiles_when_it_is_needed_and_a_changed_one_at_once() {
+        for (file, text) in BUILT_IN {
+            let rule = Rule::parse(text, file).unwrap();
+            assert!(rule.condition.get().is_none(), "{file}");
+            rule.condition().unwrap();
+        }
+        let changed = Rule::parse(&format!("{}\n", BUILT_IN[0].1), "R1.toml").unwrap();
+        assert!(changed.condition.get().is_some());
+    }
 }

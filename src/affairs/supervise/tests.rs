@@ -78,7 +78,7 @@ fn case(category: &str, status: &str) -> Value {
 }
 
 #[test]
-fn the_rules_as_delivered_compile() {
+fn the_rules_as_delivered_are_built_in() {
     let rules = rule::load("../../config/rules".as_ref()).unwrap();
     let built_in = rule::load("no such folder".as_ref()).unwrap();
     let ids = |rules: &[rule::Rule]| rules.iter().map(|rule| rule.form.id.clone()).collect::<Vec<_>>();
