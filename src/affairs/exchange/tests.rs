@@ -14,6 +14,7 @@ use std::{
 };
 
 use serde_json::json;
+use tokio::sync::OnceCell;
 
 use super::{authorisation::Authorisation, book::Books, drive::Providers, request::Request, roll::Roll, *};
 use base::{
@@ -31,10 +32,25 @@ struct Desk {
     agreements: Agreements,
 }
 
-async fn desk() -> Desk {
-    let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(&format!("sqlite://{}/hub.db", dir.path().display())).await.unwrap();
+async fn store_in(dir: &Path) -> Store {
+    let store = Store::open(&format!("sqlite://{}/hub.db", dir.display())).await.unwrap();
     store.migrate().await.unwrap();
+    store
+}
+
+/// The file of a store without rows.
+async fn tables() -> Vec<u8> {
+    let dir = tempfile::tempdir().unwrap();
+    store_in(dir.path()).await.close().await;
+    std::fs::read(dir.path().join("hub.db")).unwrap()
+}
+
+async fn desk() -> Desk {
+    // Making the tables is most of a desk, and a test may want fifty.
+    static TABLES: OnceCell<Vec<u8>> = OnceCell::const_new();
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("hub.db"), TABLES.get_or_init(tables).await).unwrap();
+    let store = store_in(dir.path()).await;
     let partners = dir.path().join("partners");
     base::govern::example::copy_all(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/partners"), &partners).unwrap();
     let agreements = Agreements::load(&partners, &GovernKeys::new([7; 32]).with_lookup(|_| None)).unwrap();
