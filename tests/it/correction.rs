@@ -234,7 +234,7 @@ impl World {
 }
 
 async fn backends() -> Vec<Option<String>> {
-    vec![None, Some(Postgres::database().await)]
+    vec![None, Some(Postgres::for_store().await)]
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,6 +9,8 @@ use base::envelope::PersonKey;
 use people::identity::{Evidence, IdentityKeys, PersonIndex, PersonQuery, Resolution, StoreIndex};
 use store::{Arg, Store};
 
+use crate::support::{postgres::Postgres, tables};
+
 /// A fresh database that vanishes with the test.
 struct Database {
     url: String,
@@ -18,16 +20,21 @@ struct Database {
 impl Database {
     fn sqlite() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        Self { url: format!("sqlite://{}", dir.path().join("hub.db").display()), _dir: Some(dir) }
+        Self { url: tables::sqlite(&dir.path().join("hub.db")), _dir: Some(dir) }
     }
 
     async fn postgres(server: &str) -> Self {
-        let name = crate::support::unique("identity_");
-        let admin = sqlx_admin(server, &format!("CREATE DATABASE {name}")).await;
-        admin.unwrap();
-        let (base, query) = server.split_once('?').map_or((server, String::new()), |(base, query)| (base, format!("?{query}")));
-        let (host, _) = base.rsplit_once('/').unwrap();
-        Self { url: format!("{host}/{name}{query}"), _dir: None }
+        Self { url: tables::postgres(server).await, _dir: None }
+    }
+
+    /// Without tables.
+    async fn bare() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let url = match std::env::var("CIVILHUB_TEST_PG") {
+            Ok(server) => Postgres::made_with(&server, "").await,
+            Err(_) => format!("sqlite://{}", dir.path().join("hub.db").display()),
+        };
+        Self { url, _dir: Some(dir) }
     }
 
     async fn open(&self) -> Store {
@@ -39,15 +46,6 @@ impl Database {
     async fn index(&self) -> StoreIndex {
         StoreIndex::new(self.open().await, keys(1)).unwrap()
     }
-}
-
-/// `CREATE DATABASE` runs outside any transaction, which `Store` does not offer.
-async fn sqlx_admin(server: &str, sql: &str) -> Result<(), sqlx::Error> {
-    use sqlx::{ConnectOptions, Connection, Executor};
-    let options: sqlx::postgres::PgConnectOptions = server.parse()?;
-    let mut connection = options.connect().await?;
-    connection.execute(sqlx::AssertSqlSafe(sql.to_owned())).await?;
-    connection.close().await
 }
 
 fn keys(seed: u8) -> IdentityKeys {
@@ -97,10 +95,8 @@ on_every_store! {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_while_linking() {
-    match std::env::var("CIVILHUB_TEST_PG") {
-        Ok(server) => kills::killed_while_linking(&Database::postgres(&server).await, &Database::postgres(&server).await).await,
-        Err(_) => kills::killed_while_linking(&Database::sqlite(), &Database::sqlite()).await,
-    }
+    // The first kills may come while the tables are made.
+    kills::killed_while_linking(&Database::bare().await, &Database::bare().await).await;
 }
 
 on_every_store! {

@@ -69,6 +69,7 @@ async fn start_with(data: &Path, partners: &[(&str, &str)], change: impl FnOnce(
     for (slug, text) in partners {
         std::fs::write(config.paths.partners.join(format!("{slug}.toml")), text).unwrap();
     }
+    crate::support::tables::for_hub(&config);
     let hub = Hub::open(config, None).await.unwrap();
     let running = Running::start(&hub, Role::All).await.unwrap();
     (hub, running)

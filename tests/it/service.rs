@@ -83,6 +83,7 @@ impl World {
         }
         std::fs::write(config.paths.partners.join("statistics.toml"), STATISTICS).unwrap();
         let partitions = config.bus.partitions;
+        crate::support::tables::for_hub(&config);
         let hub = Hub::open(config, None).await.unwrap();
         let mut keys = BTreeMap::new();
         for slug in slugs {
@@ -238,5 +239,5 @@ impl World {
 }
 
 async fn backends() -> Vec<Option<String>> {
-    vec![None, Some(Postgres::database().await)]
+    vec![None, Some(Postgres::for_store().await)]
 }

@@ -38,7 +38,7 @@ pub struct Place {
 impl Place {
     async fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}/hub.db", folder.path().display())).await.unwrap();
+        let store = Store::open(&crate::support::tables::sqlite(&folder.path().join("hub.db"))).await.unwrap();
         store.migrate().await.unwrap();
         let context = SourceContext { store, inbox: folder.path().join("inbox"), env: BTreeMap::new() };
         Self { folder, context }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use store::{Arg, Backend, Error, Store, Tx, reseal};
 use tempfile::TempDir;
 
-use crate::support::{eventually, postgres::Postgres, script};
+use crate::support::{eventually, postgres::Postgres, script, tables};
 
 mod due;
 mod expiry;
@@ -27,9 +27,9 @@ impl Db {
         match backend {
             Backend::Sqlite => {
                 let dir = tempfile::tempdir().unwrap();
-                Self { url: format!("sqlite://{}", dir.path().join("hub.db").display()), _dir: Some(dir) }
+                Self { url: tables::sqlite(&dir.path().join("hub.db")), _dir: Some(dir) }
             }
-            Backend::Postgres => Self { url: Postgres::database().await, _dir: None },
+            Backend::Postgres => Self { url: Postgres::for_store().await, _dir: None },
         }
     }
 
@@ -60,7 +60,6 @@ macro_rules! on_both {
 pub(crate) use on_both;
 
 on_both! {
-    migrations_may_be_repeated_and_raced
     a_batch_is_one_parameter
     conflicts_are_settled_in_the_statement
     an_update_takes_its_values_from_rows
@@ -89,7 +88,15 @@ async fn count(store: &Store, sql: &str) -> i64 {
     store.read(sql, &[]).await.unwrap()[0].int(0)
 }
 
-async fn migrations_may_be_repeated_and_raced(db: Db) {
+#[tokio::test(flavor = "multi_thread")]
+async fn migrations_may_be_repeated_and_raced() {
+    let dir = tempfile::tempdir().unwrap();
+    race(Db { url: format!("sqlite://{}", dir.path().join("hub.db").display()), _dir: Some(dir) }).await;
+    race(Db { url: Postgres::database().await, _dir: None }).await;
+}
+
+/// Over a database without tables.
+async fn race(db: Db) {
     let mut racers = tokio::task::JoinSet::new();
     for _ in 0..4 {
         let url = db.url.clone();

@@ -82,6 +82,7 @@ impl Street {
     }
 
     pub async fn over(sims: Banks, config: Config) -> Self {
+        crate::support::tables::for_hub(&config);
         let hub = Hub::open(config, None).await.unwrap();
         let providers = hub.providers().unwrap();
         Self { manners: sims.manners.clone(), sims, hub, providers }

@@ -26,7 +26,7 @@ fn boxes(store: &Store) -> Mailboxes {
 /// The stores to test on: SQLite always, PostgreSQL where `CIVILHUB_TEST_PG` names one.
 async fn stores() -> Vec<(Store, Option<tempfile::TempDir>)> {
     let dir = tempfile::tempdir().unwrap();
-    let sqlite = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+    let sqlite = Store::open(&crate::support::tables::sqlite(&dir.path().join("hub.db"))).await.unwrap();
     let mut stores = vec![(sqlite, Some(dir))];
     if let Ok(url) = std::env::var("CIVILHUB_TEST_PG") {
         stores.push((Store::open(&url).await.unwrap(), None));

@@ -20,11 +20,13 @@ pub mod hub;
 pub mod mariadb;
 pub mod meddled;
 pub mod numbers;
+pub mod once;
 pub mod partners;
 pub mod postgres;
 pub mod program;
 pub mod proxy;
 pub mod sshd;
+pub mod tables;
 
 /// A name that no other test uses, on this broker or database.
 pub fn unique(what: &str) -> String {

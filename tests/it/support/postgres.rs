@@ -3,7 +3,7 @@
 use tempfile::TempDir;
 use tokio::sync::OnceCell;
 
-use super::{script, script_with, signal, unique};
+use super::{script, script_with, signal, tables, unique};
 
 /// A server of one test. It ends with the test, and with the process if that is killed.
 pub struct Postgres {
@@ -35,6 +35,14 @@ impl Postgres {
         };
         let name = unique("hub");
         script("postgres.sh", &["database", &url, &name]).await
+    }
+
+    /// The same for who migrates it anyway: on the server of the suite it has its tables already.
+    pub async fn for_store() -> String {
+        match std::env::var("CIVILHUB_TEST_PG") {
+            Ok(server) => tables::postgres(&server).await,
+            Err(_) => Self::database().await,
+        }
     }
 
     /// URL of a new database beside another one, with further words of `CREATE DATABASE`.
