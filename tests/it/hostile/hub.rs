@@ -24,6 +24,8 @@ pub const PUSH_SECRET: &str = "hostile-push-secret-of-thirty-two";
 pub const LIMIT: Duration = Duration::from_secs(60);
 /// A file that has not changed for so long is read.
 pub const SETTLE: Duration = Duration::from_millis(400);
+/// By then a small file is found, has settled and is read.
+const TURN: Duration = Duration::from_secs(3);
 
 /// A fault as it must be in the dead letters: code, row, column or pointer.
 pub type Expected = (Code, Option<u64>, Option<&'static str>);
@@ -107,6 +109,11 @@ impl Hub {
         let before = self.delivered(system);
         let started = Instant::now();
         self.hand_in(system, name, bytes);
+        // Each look at the result starts the program twice, and there is little to see while the file waits for its turn.
+        let file = self.inbox(system).join(name);
+        while file.exists() && started.elapsed() < TURN {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
         self.comes(system, name, expected, before + delivered).await;
         println!(
             "{system:16} {name:28} {:>9} bytes {:>5} ms  {expected:?}, {delivered} delivered",

@@ -88,5 +88,5 @@ pub async fn eventually(limit: Duration, what: &str, mut condition: impl AsyncFn
 
 /// The pause between two looks. One that starts a program or reads a lake would else take a core from what is waited for.
 pub async fn rest_after(look: Instant) {
-    tokio::time::sleep((2 * look.elapsed()).clamp(Duration::from_millis(50), Duration::from_secs(1))).await;
+    tokio::time::sleep((4 * look.elapsed()).clamp(Duration::from_millis(50), Duration::from_secs(1))).await;
 }
