@@ -7,6 +7,7 @@ mod site;
 
 use std::{fs, os::unix::fs::PermissionsExt};
 
+use futures_util::{StreamExt, stream};
 use serde_json::Value;
 
 use self::{
@@ -247,11 +248,13 @@ async fn a_gap_in_the_books_of_the_last_days_is_told() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn local_faults_are_found() {
-    for case in LOCAL {
+    // Side by side: the doctor waits long for what cannot be reached.
+    let found = stream::iter(LOCAL).for_each_concurrent(3, |case| async move {
         let mut site = Site::new().await;
         (case.spoil)(&mut site);
         check(&site, case.name, case.code, case.category, case.hint).await;
-    }
+    });
+    found.await;
 }
 
 async fn check(site: &Site, name: &str, code: &str, category: &str, hint: &str) {
