@@ -19,7 +19,7 @@ async fn what_a_model_has_learnt_holds_in_the_hub_and_in_its_rehearsal() {
     let dir = tempfile::tempdir().unwrap();
     let [settings, model, input] =
         ["hub.toml", "identity-model.toml", "people"].map(|name| dir.path().join(name).display().to_string());
-    fs::write(&settings, format!("[paths]\npolicies = {:?}\n", dir.path())).unwrap();
+    fs::write(&settings, format!("[paths]\npolicies = {0:?}\nadapters = {0:?}\n", dir.path())).unwrap();
     let config = Config::load(Some(settings.as_ref()), None).unwrap();
     let line =
         |name| format!("{}\n", json!({"record_id": name, "name": name, "birth_date": "2004-03-05", "sex": "1", "address": HOME}));
