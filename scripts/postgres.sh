@@ -31,7 +31,8 @@ configure() {
   # Those who run a hub order texts by the rules of a language. From PostgreSQL 15 on that needs no locale of the system.
   local language=()
   if [[ $("$bin/initdb" --help) == *--icu-locale* ]]; then language=(--locale-provider=icu --icu-locale=zh-CN); fi
-  as_postgres "$bin/initdb" -D "$dir/data" -A trust -U postgres --no-locale "${language[@]}" -E UTF8 >/dev/null
+  # -N: a test kills the server, never the machine, so the first files need not be on the disk yet.
+  as_postgres "$bin/initdb" -D "$dir/data" -N -A trust -U postgres --no-locale "${language[@]}" -E UTF8 >/dev/null
   as_postgres tee -a "$dir/data/postgresql.conf" >/dev/null <<CONF
 port = $port
 listen_addresses = '127.0.0.1'
