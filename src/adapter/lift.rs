@@ -24,6 +24,8 @@ use map::{MapRuntime, Mapped, Row};
 use store::{Arg, Error, Store};
 
 const DAY_MS: i64 = 86_400_000;
+/// So far lifts may have taken a word beyond the beginning of its day, a millisecond each.
+const LIFTED_MS: i64 = 60_000;
 
 /// The place of a row in its batch, and of an output among those of the row.
 pub(crate) type Place = (usize, usize);
@@ -81,9 +83,11 @@ impl Read<'_> {
     pub async fn lifts(&self, store: &Store, records: &[(Place, &Event)]) -> Result<Lifts, Error> {
         let deletions = back::deletions(store, &self.spec.slug, self.batch.load.as_ref()).await?;
         let reads_clock = self.spec.objects.iter().any(|object| object.mapper.reads_clock());
+        // Most programs that read the clock do so only where a file has no day.
+        let lately = self.millis() - 2 * DAY_MS;
         let mut asked = Vec::new();
         for (place, event) in records {
-            if reads_clock || deletions.last().is_some_and(|newest| event.sequence <= *newest) {
+            if (reads_clock && event.sequence > lately) || deletions.last().is_some_and(|newest| event.sequence <= *newest) {
                 asked.push((event.object_id(), *place, event.sequence));
             }
         }
@@ -93,6 +97,10 @@ impl Read<'_> {
         let objects: BTreeSet<&str> = asked.iter().map(|(object, ..)| object.as_str()).collect();
         let words = last_words(store, Arg::rows(&objects)).await?;
         Ok(self.judge(&asked, &words, &deletions))
+    }
+
+    fn millis(&self) -> i64 {
+        self.now.unix_timestamp() * 1_000
     }
 
     fn judge(&self, asked: &[(String, Place, i64)], words: &FxHashMap<String, Last>, deletions: &BTreeSet<i64>) -> Lifts {
@@ -107,9 +115,13 @@ impl Read<'_> {
         let mut lifts = Lifts::default();
         for (object, place, sequence) in asked {
             let Some(last) = words.get(object).filter(|last| last.sequence > *sequence) else { continue };
-            let Some(output) = self.output(&mut tomorrow, *place) else { continue };
             let is_missed = last.is_deletion && deletions.contains(&last.sequence);
-            if output.sequence.checked_sub(*sequence) == Some(DAY_MS) {
+            let is_ahead = was_ahead(last.sequence, *sequence, self.millis());
+            if !is_missed && !is_ahead {
+                continue;
+            }
+            let Some(output) = self.output(&mut tomorrow, *place) else { continue };
+            if is_ahead && output.sequence.checked_sub(*sequence) == Some(DAY_MS) {
                 lifts.0.insert(*place, last.sequence.saturating_add(1));
             } else if is_missed && newest.get(object.as_str()) == Some(sequence) && self.may_be_back(&output) {
                 // Of two words with one sequence the later holds; and whatever is newer than the deletion stays newer.
@@ -132,6 +144,12 @@ impl Read<'_> {
     }
 }
 
+/// Whether only a clock that was ahead makes the `last` word newer than a record of the clock. One of this morning is rightly newer
+/// than `%today`: the list that is read at noon may have been written in the night.
+fn was_ahead(last: i64, own: i64, now: i64) -> bool {
+    last > now || last.saturating_sub(own) < LIFTED_MS
+}
+
 async fn last_words(store: &Store, objects: Arg) -> Result<FxHashMap<String, Last>, Error> {
     let sql = "SELECT object_id, sequence, said FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 0";
     let rows = store.read(sql, &[objects]).await?;
@@ -139,4 +157,17 @@ async fn last_words(store: &Store, objects: Arg) -> Result<FxHashMap<String, Las
         .iter()
         .map(|row| (row.text(0), Last { sequence: row.int(1), is_deletion: row.str(2).starts_with("delete:") }))
         .collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A list that is dated `%today` undid a deletion of that morning.
+    #[test]
+    fn only_a_word_of_the_future_is_overtaken() {
+        let (today, noon) = (DAY_MS, DAY_MS + DAY_MS / 2);
+        let lasts = [today + DAY_MS, today + 2, today + DAY_MS / 3];
+        assert_eq!(lasts.map(|last| was_ahead(last, today, noon)), [true, true, false]);
+    }
 }
