@@ -104,11 +104,11 @@ impl Read<'_> {
     }
 
     fn judge(&self, asked: &[(String, Place, i64)], words: &FxHashMap<String, Last>, deletions: &BTreeSet<i64>) -> Lifts {
-        // A file may have several versions of a key.
-        let mut newest: FxHashMap<&str, i64> = FxHashMap::default();
-        for (object, _, sequence) in asked {
-            let known = newest.entry(object.as_str()).or_insert(*sequence);
-            *known = (*known).max(*sequence);
+        // A file may have several versions of a key: of one moment the later holds, and may be a deletion.
+        let mut newest: FxHashMap<&str, (i64, Place)> = FxHashMap::default();
+        for (object, place, sequence) in asked {
+            let known = newest.entry(object.as_str()).or_insert((*sequence, *place));
+            *known = (*known).max((*sequence, *place));
         }
         // No program says where a time comes from. One that is a day later on the next day is the clock's.
         let mut tomorrow = MapRuntime::new(self.hash, self.now + Duration::DAY);
@@ -123,7 +123,7 @@ impl Read<'_> {
             let Some(output) = self.output(&mut tomorrow, *place) else { continue };
             if is_ahead && output.sequence.checked_sub(*sequence) == Some(DAY_MS) {
                 lifts.0.insert(*place, last.sequence.saturating_add(1));
-            } else if is_missed && newest.get(object.as_str()) == Some(sequence) && self.may_be_back(&output) {
+            } else if is_missed && newest.get(object.as_str()) == Some(&(*sequence, *place)) && self.may_be_back(&output) {
                 // Of two words with one sequence the later holds; and whatever is newer than the deletion stays newer.
                 lifts.0.insert(*place, last.sequence);
             }
