@@ -17,9 +17,9 @@ pub struct Pages<'a> {
 
 impl<'a> Pages<'a> {
     /// `after` has the columns by which the rows are ordered, each with the text or number behind which they begin. The parameters of
-    /// `sql` are `args`, those values, and its limit.
+    /// `sql` are `args`, those values, and its limit; one below 0 is none.
     pub fn new(store: &'a Store, sql: &'a str, args: &'a [Arg], after: Vec<(usize, Arg)>, limit: i64) -> Self {
-        let size = usize::try_from(limit).unwrap_or_default().max(1);
+        let size = usize::try_from(limit).unwrap_or(usize::MAX).max(1);
         Self { store, sql, args, after, size, first: None, is_last: false, done: 0, error: None }
     }
 
