@@ -237,6 +237,18 @@ async fn an_answer_that_never_came_is_asked_for(db: Db) {
     let sql = "SELECT COUNT(*), COUNT(DISTINCT visit_no) FROM settlement";
     let row = &side.running.hub.store.read(sql, &[]).await.unwrap()[0];
     assert_eq!((row.int(0), row.int(1)), (13, 13));
+
+    // A repeat that came after reversal and cancellation was refused, and registered the visit again.
+    let (_, first) = side.get(FIRST, "/v1/aid/settlements/220171H00001-T12-1").await;
+    let reverse = format!("/v1/aid/settlements/{}/reverse", first["settle_no"].as_str().unwrap());
+    side.post(FIRST, &reverse, json!({ "reason": "wrong patient" }), "back").await;
+    assert_eq!(side.post(FIRST, "/v1/aid/visits/T12/cancel", json!({}), "gone").await.1["state"], "CANCELLED");
+    let mut bill = bill_of(12);
+    assert_eq!(side.post(FIRST, "/v1/aid/settlements", bill.clone(), "late").await.1["code"], "CH-7210");
+    let visit = side.running.hub.store.read("SELECT state FROM aid_visit WHERE visit_no = 'T12'", &[]).await.unwrap();
+    assert_eq!(visit[0].str(0), "CANCELLED");
+    bill["seq"] = 2.into();
+    assert_eq!(side.post(FIRST, "/v1/aid/settlements", bill, "next").await.0, 201);
     side.running.stop().await;
 }
 

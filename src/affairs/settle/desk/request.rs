@@ -73,7 +73,7 @@ impl Request {
 
     /// Institution, visit and sequence.
     pub fn idem_key(&self) -> String {
-        format!("{}-{}-{}", self.institution, self.visit_no, self.seq)
+        idem_key(&self.institution, &self.visit_no, self.seq)
     }
 
     /// The hub's number of the settlement: the same for the same key.
@@ -122,6 +122,10 @@ impl Request {
     pub(super) fn year_key(&self, hash: &KeyedHash) -> [Arg; 3] {
         [self.person_hash(hash).into(), self.year().into(), self.service.as_str().into()]
     }
+}
+
+pub(super) fn idem_key(institution: &str, visit_no: &str, seq: i64) -> String {
+    format!("{institution}-{visit_no}-{seq}")
 }
 
 /// The number of a settlement of its visit, from 1.

@@ -2,6 +2,7 @@
 
 use super::{
     ALREADY_SETTLED, Computed, Desk, Error, KEY_REUSED, NOT_AS_PRESETTLED, Request, Settlement, Used, fen,
+    request::idem_key,
     year::{add, lock},
 };
 use crate::settle::NOT_REGISTERED;
@@ -56,6 +57,14 @@ impl Desk {
     pub async fn query(&self, idem_key: &str) -> Result<Option<Settlement>, Error> {
         let sql = format!("SELECT {} FROM settlement WHERE idem_key = $1", Settlement::COLUMNS);
         Ok(self.store.read(&sql, &[idem_key.into()]).await?.first().map(|row| Settlement::read(row, 0)))
+    }
+
+    /// Refuses the key of a settlement that was taken back, as [`Self::settle`] would.
+    pub(in crate::settle) async fn not_taken_back(&self, institution: &str, visit_no: &str, seq: i64) -> Result<(), Error> {
+        match self.query(&idem_key(institution, visit_no, seq)).await? {
+            Some(first) if first.status == "REVERSED" => Err(taken_back(seq).into()),
+            _ => Ok(()),
+        }
     }
 
     /// Since the visit was read it may have been cancelled, and its number given to another. From here on a cancellation waits.
@@ -149,13 +158,17 @@ fn repeated(first: &Row, content: &str, seq: i64) -> Result<Settlement, Fault> {
         if settlement.status != "REVERSED" {
             return Ok(settlement);
         }
-        // An answer with its amounts would look as if money had moved.
-        let fault = Fault::new(KEY_REUSED, "the settlement of this key was taken back").at_pointer("/seq");
-        return Err(fault.expected((seq + 1).to_string()).hint("settle the visit again with the next seq"));
+        return Err(taken_back(seq));
     }
     tracing::error!(code = %KEY_REUSED, "an idempotency key was used for another settlement");
     let fault = Fault::new(KEY_REUSED, "the key was used for a settlement with another content").at_pointer("/seq");
     Err(fault.hint("ask by the key what was settled; a new settlement of the visit needs a reversal and the next seq"))
+}
+
+/// An answer with its amounts would look as if money had moved.
+fn taken_back(seq: i64) -> Fault {
+    let fault = Fault::new(KEY_REUSED, "the settlement of this key was taken back").at_pointer("/seq");
+    fault.expected((seq + 1).to_string()).hint("settle the visit again with the next seq")
 }
 
 /// A stay is settled as it was pre-settled; one-step services need no pre-settlement, but must equal one that was made.

@@ -41,7 +41,7 @@ const BESIDE: [&str; 16] = [
 
 impl Window {
     pub(super) async fn presettle(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
-        let request = self.request(caller, given).await?;
+        let request = self.request(caller, given, false).await?;
         let mut answer = shown(&self.desk.presettle(&request).await?);
         answer["visit_no"] = request.visit_no.as_str().into();
         answer["idem_key"] = request.idem_key().into();
@@ -49,7 +49,7 @@ impl Window {
     }
 
     pub(super) async fn settle(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
-        let request = self.request(caller, given).await?;
+        let request = self.request(caller, given, true).await?;
         Ok(shown(&self.desk.settle(&request).await?))
     }
 
@@ -74,9 +74,9 @@ impl Window {
     }
 
     /// The bill of a visit, with what the registration knows of the patient.
-    async fn request(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Request, Error> {
+    async fn request(&self, caller: &Caller, given: &Map<String, Value>, settles: bool) -> Result<Request, Error> {
         let (amounts, seq) = (Amounts::of_bill(given, &BESIDE)?, seq(given)?);
-        let visit = self.registered(caller, given).await?;
+        let visit = self.registered(caller, given, settles.then_some(seq)).await?;
         // What is said at the discharge is newer than the admission.
         let mut details = visit.details;
         details.extend(self::details(given, &visit.service)?);
@@ -105,11 +105,13 @@ impl Window {
         })
     }
 
-    /// The visit; services of one step are registered with their bill.
-    async fn registered(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Visit, Error> {
+    /// The visit; services of one step are registered with their bill. `settled_as` is the `seq` of a bill that is to be settled.
+    async fn registered(&self, caller: &Caller, given: &Map<String, Value>, settled_as: Option<i64>) -> Result<Visit, Error> {
         let number = given.get("id_number").and_then(Value::as_str).map(standard).transpose()?;
-        let known = self.visit(caller, &text(given, "visit_no")?).await?.filter(|visit| visit.state != "CANCELLED");
-        if let Some(visit) = known {
+        let visit_no = text(given, "visit_no")?;
+        let known = self.visit(caller, &visit_no).await?;
+        let is_cancelled = known.as_ref().is_some_and(|visit| visit.state == "CANCELLED");
+        if let Some(visit) = known.filter(|_| !is_cancelled) {
             let is_stranger = odd(given, "id_number").iter().any(|said| is_another(said, &visit.number));
             if is_stranger || number.is_some_and(|number| number != visit.number) {
                 return Err(bad("id_number", "the patient of the registered visit, or none").into());
@@ -131,6 +133,10 @@ impl Window {
         let one_step = given.get("service").and_then(Value::as_str).is_some_and(|service| !service.starts_with("inpatient"));
         if number.is_none() || !one_step {
             return Err(not_registered().into());
+        }
+        // A late repeat of its bill must not bring a cancelled visit back.
+        if is_cancelled && let Some(seq) = settled_as {
+            self.desk.not_taken_back(&caller.institution, &visit_no, seq).await?;
         }
         let admitted = day_or_today(given, "admit_date")?;
         let contract = self.contract(caller, admitted).await?;
