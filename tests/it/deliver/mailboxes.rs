@@ -171,6 +171,7 @@ async fn a_damaged_delivery_stops_only_itself() {
         assert_eq!((&page["withheld"], &page["damaged"], &page["next"]), (&json!([2]), &json!([2]), &json!(3)));
         let shown = [0, 1].map(|place| page["events"][place]["event"]["deliveryid"].as_str().unwrap());
         assert_eq!(shown, [batch[0].id.as_str(), batch[2].id.as_str()]);
+        assert!(base::telemetry::text().unwrap().contains(r#"civilhub_dead_letters_total{code="CH-6052",stage="deliver"}"#));
         crate::store::runs_with(&store, &keys.next().unwrap()).await;
         assert!(!is_read().await, "newer keys may open it");
     }

@@ -15,6 +15,7 @@ use base::{
     config::keys::Keys,
     envelope::{Delivery, Outcome, Target},
     error::{Code, Fault},
+    telemetry::{record, stage::Stage},
 };
 use store::{
     Arg, Error, Row, Store, Tx,
@@ -148,6 +149,7 @@ impl Mailboxes {
             let body = body.and_then(|body| String::from_utf8(body).ok()).unwrap_or_default();
             if body.is_empty() {
                 tracing::error!(code = %DAMAGED, subscription = partner, object = id, "a delivery in a mailbox is damaged");
+                record::dead_letter(Stage::Deliver, DAMAGED);
             }
             Letter { cursor: row.int(0), body }
         };
