@@ -24,7 +24,7 @@ use base::{
     error::{Code, Fault},
     govern::{ENDED, partner::QueryEndpoint},
 };
-use store::{Arg, Error, restored};
+use store::{Arg, Error, Row, process, restored, sealed};
 
 /// A partner refuses a file of deliveries, or asks for it again and again.
 pub const REFUSED: Code = Code::new(6906);
@@ -69,10 +69,10 @@ impl Folder {
             let name = self.make(&fresh).await?;
             names.extend(fresh.iter().map(|delivery| (delivery.id.to_string(), name.clone())));
         }
-        let sql = "SELECT name, body FROM partner_file WHERE name IN (SELECT value ->> 0 FROM {rows}) AND (state || '') = 'MADE' AND tries = 0 \
+        let sql = "SELECT name, body, at, tries FROM partner_file WHERE name IN (SELECT value ->> 0 FROM {rows}) AND (state || '') = 'MADE' AND tries = 0 \
                    ORDER BY day, seq";
         self.put(sql, Arg::rows(names.values().collect::<BTreeSet<_>>())).await?;
-        // At the end of a day another task may have given one up meanwhile.
+        // One may have been given up meanwhile: as damaged, or by another task at the end of a day.
         if self.known(batch).await.map_err(|error| error.fault())? != names {
             return Err(Fault::new(ENDED, "a file was given up before it was put").hint("it is made anew"));
         }
@@ -81,23 +81,48 @@ impl Folder {
 
     /// Gives up files that are not known to have been put and hold something that may leave no more.
     async fn drop_outdated(&self) -> Result<(), Error> {
-        let sql =
-            "SELECT name, body FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries = 0 AND (at < $2 OR day <> $3)";
-        let store = &self.hub.store;
-        for file in store.read(sql, &[self.partner.as_str().into(), self.opened.into(), today().into()]).await? {
-            let bytes = store::sealed::open(&self.hub.keys, file.str(1))?;
+        let sql = "SELECT name, body, at, tries FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries = 0 \
+                   AND (at < $2 OR day <> $3)";
+        for file in self.hub.store.read(sql, &[self.partner.as_str().into(), self.opened.into(), today().into()]).await? {
+            let Some(bytes) = self.bytes(&file).await? else { continue };
             if bytes.split(|byte| *byte == b'\n').any(|line| self.is_outdated(line)) {
-                let (mut tx, name) = (store.begin().await?, [file.text(0).into()]);
-                let sql = "UPDATE partner_file SET state = 'VOID', body = '', deliveries = 0 WHERE name = $1 AND state = 'MADE' AND tries = 0";
-                if tx.execute(sql, &name).await? == 0 {
-                    continue;
-                }
-                let sql = "DELETE FROM partner_file_item WHERE name = $1 AND at >= (SELECT at FROM partner_file WHERE name = $1)";
-                tx.execute(sql, &name).await?;
-                tx.commit().await?;
+                self.void(file.str(0)).await?;
             }
         }
         Ok(())
+    }
+
+    /// Gives up a file that is not known to have been put. Its deliveries are still on the bus, and go into another.
+    async fn void(&self, name: &str) -> Result<(), Error> {
+        let (mut tx, name) = (self.hub.store.begin().await?, [Arg::from(name)]);
+        let sql =
+            "UPDATE partner_file SET state = 'VOID', body = '', deliveries = 0 WHERE name = $1 AND state = 'MADE' AND tries = 0";
+        if tx.execute(sql, &name).await? == 0 {
+            return Ok(());
+        }
+        let sql = "DELETE FROM partner_file_item WHERE name = $1 AND at >= (SELECT at FROM partner_file WHERE name = $1)";
+        tx.execute(sql, &name).await?;
+        tx.commit().await
+    }
+
+    /// The bytes of a file with name, body, time and tries. A damaged one has none and is given up, so that it stops no other.
+    async fn bytes(&self, file: &Row) -> Result<Option<Vec<u8>>, Error> {
+        let (store, keys, name) = (&self.hub.store, &self.hub.keys, file.str(0));
+        if let Some(bytes) = keys.open(file.str(1)) {
+            return Ok(Some(bytes));
+        }
+        if !process::is_damaged(&process::list(store).await?, &process::digest_of(keys), file.int(2)) {
+            return Err(sealed::shut());
+        }
+        if file.int(3) == 0 {
+            tracing::warn!(subscription = %self.partner, code = %sealed::SEALED, file = name, "a damaged file is made anew");
+            self.void(name).await?;
+        } else {
+            tracing::error!(subscription = %self.partner, code = %REFUSED, file = name, "a file that a partner wants again is damaged");
+            let sql = "UPDATE partner_file SET state = 'REFUSED', body = '' WHERE name = $1 AND state = 'MADE'";
+            store.write(sql, &[name.into()]).await?;
+        }
+        Ok(None)
     }
 
     fn is_outdated(&self, line: &[u8]) -> bool {
@@ -148,10 +173,10 @@ impl Folder {
         Ok(stem)
     }
 
-    /// Puts the files that a statement finds, by name and body.
+    /// Puts the files that a statement finds, with name, body, time and tries.
     async fn put(&self, sql: &str, which: Arg) -> Result<(), Fault> {
         for row in self.hub.store.read(sql, &[which]).await.map_err(|error| error.fault())? {
-            let bytes = store::sealed::open(&self.hub.keys, row.str(1)).map_err(|error| error.fault())?;
+            let Some(bytes) = self.bytes(&row).await.map_err(|error| error.fault())? else { continue };
             self.files.put(&format!("{}.REQ", row.text(0)), &bytes).await?;
             let sql = "UPDATE partner_file SET state = 'PUT', tries = tries + 1 WHERE name = $1 AND state = 'MADE'";
             self.hub.store.write(sql, &[row.text(0).into()]).await.map_err(|error| error.fault())?;
@@ -210,7 +235,7 @@ impl Folder {
             }
         }
         // What is to be put again does not wait for the next delivery. One that was never put is the lane's, which asks the agreement.
-        let sql = "SELECT name, body FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries > 0 \
+        let sql = "SELECT name, body, at, tries FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries > 0 \
                    AND NOT EXISTS (SELECT 1 FROM control WHERE kind = 'partner' AND name = $1 AND paused = 1) ORDER BY day, seq LIMIT 16";
         self.put(sql, self.partner.as_str().into()).await
     }

@@ -96,6 +96,28 @@ async fn a_file_that_could_not_be_put_does_not_outlive_its_agreement() {
     assert!(matches!(&files[..], [file] if file.contains("220171UD2017070100000001") && !file.contains("480.00")), "{files:?}");
 }
 
+/// Its deliveries waited for ever, and all behind them.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_file_stops_only_itself() {
+    let folder = tempfile::tempdir().unwrap();
+    let (text, out) = (blocked(folder.path()), folder.path().join("out"));
+    let side = side(Algorithm::Ed25519, &text).await;
+    let store = &side.running.hub.store;
+    crate::store::runs_with(store, &side.running.hub.keys).await;
+    side.publish("220171UD2017070100000001").await;
+    let damage = "UPDATE partner_file SET state = 'MADE', body = 'damaged', at = 1 WHERE state = $1";
+    let damages = async |state: &str| store.write(damage, &[state.into()]).await.unwrap() == 1;
+    eventually(Duration::from_secs(30), "the file is made", async || damages("MADE").await).await;
+    std::fs::remove_file(&out).unwrap();
+    // The next is damaged when its partner wants it again.
+    eventually(Duration::from_secs(30), "another is put", async || damages("PUT").await).await;
+    let sql = "SELECT name FROM partner_file WHERE state = 'REFUSED'";
+    eventually(Duration::from_secs(10), "it is given up", async || store.read(sql, &[]).await.unwrap().len() == 1).await;
+    let files: Vec<String> = listed(&out).iter().map(|name| std::fs::read_to_string(out.join(name)).unwrap()).collect();
+    assert!(matches!(&files[..], [file] if file.contains("220171UD2017070100000001")), "{files:?}");
+    side.running.stop().await;
+}
+
 /// It may have arrived although the hub saw a fault: under another name its deliveries would come twice.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_could_not_be_put_is_kept_as_long_as_it_may_leave() {
