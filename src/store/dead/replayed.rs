@@ -4,8 +4,11 @@ use super::json_ids;
 use crate::{Error, Row, Tx};
 use base::clock;
 
+/// Within `CASE` no index by state or stage fits: letters are found by their ids, however many others are open.
 const CLOSE: &str = "UPDATE dead SET state = 'replayed', note = COALESCE(NULLIF($2, ''), note), settled_at = $3 \
-     WHERE id IN (SELECT value ->> 0 FROM {rows})";
+     WHERE id IN (SELECT value ->> 0 FROM {rows}) AND CASE WHEN $4 = 'through' THEN state IN ('replaying', 'underway') \
+     WHEN $4 = 'mended' THEN state = 'rejected' AND stage IN ('decode', 'map') ELSE state = 'rejected' AND stage = 'route' END \
+     RETURNING id, event_id, occurrence, system, bookdate, dataset, stage";
 
 /// Which of the named letters are closed, and what is noted with them.
 #[derive(Debug, Clone, Copy)]
@@ -42,13 +45,12 @@ impl Closed {
 /// # Errors
 /// The store failed.
 pub async fn close(tx: &mut Tx, ids: &[&str], why: Why<'_>) -> Result<Vec<Closed>, Error> {
-    let (fits, note) = match why {
-        Why::Through => ("state IN ('replaying', 'underway')", ""),
-        Why::Mended(note) => ("state = 'rejected' AND stage IN ('decode', 'map')", note),
-        Why::Replaced(note) => ("state = 'rejected' AND stage = 'route'", note),
+    let (which, note) = match why {
+        Why::Through => ("through", ""),
+        Why::Mended(note) => ("mended", note),
+        Why::Replaced(note) => ("replaced", note),
     };
-    let sql = format!("{CLOSE} AND {fits} RETURNING id, event_id, occurrence, system, bookdate, dataset, stage");
     let ids = json_ids(ids.iter().copied());
-    let rows = tx.read(&sql, &[ids.into(), note.into(), clock::millis().into()]).await?;
+    let rows = tx.read(CLOSE, &[ids.into(), note.into(), clock::millis().into(), which.into()]).await?;
     Ok(rows.iter().map(Closed::of).collect())
 }
