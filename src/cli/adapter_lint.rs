@@ -10,6 +10,7 @@ use super::{
     adapter_kit::{Which, folders},
     output,
 };
+use adapter::spec::AdapterSpec;
 use base::{domain::codes::CodeLists, error::Faults, schema::SchemaRegistry};
 use kit::lint::{self, Finding};
 use store::Store;
@@ -35,12 +36,17 @@ pub(super) async fn run(global: &Global, dir: &Path, args: Args) -> anyhow::Resu
     let store = Store::open("sqlite::memory:").await.map_err(|error| error.fault())?;
     let folders = folders(dir, &args.which)?;
     let found: Vec<Finding> = folders.iter().flat_map(|folder| lint::lint(folder, &registry, &store)).collect();
+    let loaded = folders.iter().filter_map(|folder| AdapterSpec::load(folder).ok());
+    let warnings: Vec<_> = loaded.flat_map(|spec| lint::personal_keys(&spec, &registry)).collect();
     if args.format.is_json() {
         let faults: Vec<_> = found.iter().map(|finding| &finding.fault).collect();
-        output::json(&json!({ "adapters": folders.len(), "findings": found.len(), "faults": faults }))?;
+        output::json(&json!({ "adapters": folders.len(), "findings": found.len(), "faults": faults, "warnings": warnings }))?;
     } else {
         for finding in &found {
             output::say!("{}", render(finding));
+        }
+        for warning in &warnings {
+            eprintln!("warning {warning}");
         }
         output::say!("{} adapters, {} findings", folders.len(), found.len());
     }

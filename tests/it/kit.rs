@@ -28,7 +28,7 @@ fn every_adapter_is_covered_clean_and_proven() {
         assert!(row["percent"].as_u64().unwrap() >= 95, "{row}");
     }
     let lint = json(&["adapter", "lint", "--all", "-o", "json"]);
-    assert_eq!(lint["findings"], 0, "{lint:#}");
+    assert!(lint["findings"] == 0 && lint["warnings"].as_array().unwrap().is_empty(), "{lint:#}");
     let test = json(&["adapter", "test", "--all", "-o", "json"]);
     assert_eq!(test["failed"], 0);
     let checks = test["checks"].as_array().unwrap();
@@ -164,10 +164,12 @@ fn a_name_is_in_no_key_of_a_draft_and_is_told_of_in_any_other() {
     assert!(!said.contains("CH-3565"), "{said}");
     let program = dir.path().join("adapters/own/ry.vrl");
     fs::write(&program, fs::read_to_string(&program).unwrap().replace("hmac(strip", "downcase(strip")).unwrap();
-    for (arguments, status) in [(&["adapter", "lint", "own"][..], 1), (&["check"][..], 0)] {
-        let (code, said) = run_in(dir.path(), arguments);
-        assert!(code == Some(status) && said.contains("the key of `person` holds `/name`"), "{said}");
-    }
+    let (code, said) = run_in(dir.path(), &["check"]);
+    assert!(code == Some(0) && said.contains("the key of `person` holds `/name`"), "{said}");
+    let (_, said) = run_in(dir.path(), &["adapter", "lint", "own", "-o", "json"]);
+    let lint = serde_json::Deserializer::from_str(&said).into_iter::<serde_json::Value>().next().unwrap().unwrap();
+    assert_eq!(lint["warnings"][0]["code"], "CH-3565", "{said}");
+    assert!(!lint["faults"].to_string().contains("CH-3565"), "an adapter that passed would fail: {said}");
 }
 
 #[test]

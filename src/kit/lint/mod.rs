@@ -94,7 +94,8 @@ pub fn unopened(adapter: &AdapterSpec, store: &Store) -> Vec<Fault> {
     found.into_iter().map(|finding| finding.fault).filter(|fault| !spec::is_of_secret(adapter, fault)).collect()
 }
 
-/// Keys that give away a person, as far as the samples show.
+/// Keys that give away a person, as far as the samples show. They are no findings: an adapter that has delivered cannot simply
+/// change its keys.
 pub fn personal_keys(adapter: &AdapterSpec, registry: &SchemaRegistry) -> Vec<Fault> {
     let studied = study(adapter);
     let found = studied.iter().flat_map(|one| key::personal(one, &fields::samples(adapter, one.object), registry));
@@ -124,7 +125,6 @@ pub fn lint(dir: &FilePath, registry: &SchemaRegistry, store: &Store) -> Vec<Fin
     for (place, one) in studied.iter().enumerate() {
         found.extend(program::warnings(one));
         found.extend(program::records(one, registry));
-        found.extend(key::personal(one, &samples[place], registry));
         // Objects may share a program: a field of one of them is no misspelt one.
         let sharing = studied.iter().zip(&sources).filter(|(other, _)| other.object.program == one.object.program);
         let sharing: Vec<_> = sharing.map(|(_, sources)| sources).collect();
