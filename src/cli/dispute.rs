@@ -14,7 +14,7 @@ use affairs::correction::{
 use base::{
     clock,
     config::{Config, keys::Keys},
-    domain::workday,
+    domain::{key, workday},
     error::{Fault, Faults},
     govern::Agreements,
 };
@@ -202,7 +202,7 @@ async fn queue(desk: &Desk, filter: &Filter, format: output::Format) -> anyhow::
             "opened" | "sent" => format!("{} workdays", one.workdays_left()),
             _ => String::new(),
         };
-        let (system, record) = (one.system.clone(), format!("{} {}", one.dataset, one.subject));
+        let (system, record) = (one.system.clone(), format!("{} {}", one.dataset, key::shown(&one.subject)));
         [one.id.clone(), system, record, one.pointer.clone(), one.opened_by.clone(), state(one), one.due_on.clone(), time]
     });
     output::say!("{}", output::table(["dispute", "owner", "record", "field", "opened by", "state", "due", "left"], rows));
@@ -240,7 +240,8 @@ async fn show(desk: &Desk, id: &str, why: Option<String>, format: output::Format
         output::json(&line)?;
         return Ok(ExitCode::SUCCESS);
     }
-    output::say!("{} of {}: {} {} {}", dispute.id, dispute.opened_by, dispute.system, dispute.dataset, dispute.subject);
+    let subject = if plain.is_some() { dispute.subject.as_str() } else { key::shown(&dispute.subject) };
+    output::say!("{} of {}: {} {} {subject}", dispute.id, dispute.opened_by, dispute.system, dispute.dataset);
     output::say!("field {} of event {}, {}, due {}", dispute.pointer, dispute.event_id, state(&dispute), last_day(&dispute));
     if !dispute.fix_event.is_empty() {
         output::say!("corrected by event {}", dispute.fix_event);

@@ -13,7 +13,7 @@ use affairs::supervise::{
 };
 use base::{
     config::keys::Keys,
-    domain::keyed_hash::KeyedHash,
+    domain::{key, keyed_hash::KeyedHash},
     error::{Fault, Faults},
 };
 use store::facts::alert::{self, Alert, Filter};
@@ -208,7 +208,7 @@ fn table(alerts: &[Alert]) -> comfy_table::Table {
             alert.severity.clone(),
             alert.state.clone(),
             alert.owner.clone(),
-            format!("{} {}", alert.system, alert.subject),
+            format!("{} {}", alert.system, key::shown(&alert.subject)),
             yuan(alert.amount),
         ]
     });
@@ -217,4 +217,16 @@ fn table(alerts: &[Alert]) -> comfy_table::Table {
 
 fn yuan(fen: i64) -> String {
     format!("{}{}.{:02}", if fen < 0 { "-" } else { "" }, fen.abs() / 100, fen.abs() % 100)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_that_gives_away_a_person_is_not_listed() {
+        let alerts = ["13800001111", "P17"].map(|subject| Alert { subject: subject.to_owned(), ..Alert::default() });
+        let shown = table(&alerts).to_string();
+        assert!(shown.contains("***") && shown.contains("P17") && !shown.contains("1380"), "{shown}");
+    }
 }

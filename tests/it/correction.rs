@@ -352,6 +352,11 @@ async fn only_what_was_received_can_be_disputed_and_a_rejection_has_a_reason() {
     let (_, out, err) = world.program(&["dispute", "show", id, "--plain", "--reason", "desk", "-o", "json"]).await;
     assert!(out.contains("姓名有误"), "{out}{err}");
     assert_eq!(world.kinds(&event).await, ["disputed", "asked", "answered", "closed", "seen"]);
+    world.hub.store.write("UPDATE dispute SET subject = '13800001111'", &[]).await.unwrap();
+    for words in [&["list", "--state", "all"][..], &["show", id][..], &["show", id, "--plain", "--reason", "desk"][..]] {
+        let (_, out, _) = world.program(&[&["dispute"][..], words].concat()).await;
+        assert_eq!(out.contains("13800001111"), words.contains(&"--plain"), "{out}");
+    }
     // Under newer keys it was a rejection without a reason.
     let newer = world.hub.keys.next().unwrap().seal(b"{}");
     world.hub.store.write("UPDATE dispute SET reason = $1", &[newer.into()]).await.unwrap();
