@@ -72,6 +72,7 @@ impl EmbeddedBus {
             journal.tell(dir);
         }
         let storage = storage?;
+        prepare::finish(dir, &storage)?;
         let registry = Arc::new(Registry::default());
         registry.set_partitions(storage.partitions()?);
         let mut records = HashMap::new();

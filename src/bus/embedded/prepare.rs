@@ -2,12 +2,18 @@
 
 use std::{fs, io, path::Path};
 
+use fjall::PersistMode;
+
 use super::{
     health,
     journal::Journal,
-    storage::{at, entries, locked},
+    layout::PARTITIONS_KEY,
+    storage::{Storage, at, entries, failed, locked},
 };
 use crate::Error;
+
+/// Lies in the folder from before the bus is made until its journal has a commit: until then a new bus looks like one that has lost all.
+const NEW: &str = "new";
 
 /// What cannot be looked at is left as it is: opening it tells why.
 pub(super) fn folder(dir: &Path) -> Result<(), Error> {
@@ -17,6 +23,9 @@ pub(super) fn folder(dir: &Path) -> Result<(), Error> {
         if is_unfinished(dir).unwrap_or(false) {
             begin_again(dir).map_err(|error| at(dir, &error))?;
         }
+    }
+    if is_empty(dir).unwrap_or(false) {
+        let _ = fs::create_dir_all(dir).and_then(|()| fs::File::create(dir.join(NEW)));
     }
     if lacks_its_journal(dir).unwrap_or(false) {
         let _lock = locked(&dir.join("lock"))?;
@@ -31,9 +40,25 @@ pub(super) fn folder(dir: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// Each start declares its queues and each end marks them: a bus that was used has something in a journal.
+/// Gives the journal of a new bus its first commit.
+pub(super) fn finish(dir: &Path, storage: &Storage) -> Result<(), Error> {
+    let mark = dir.join(NEW);
+    if !mark.exists() {
+        return Ok(());
+    }
+    let partitions = storage.partitions()?.to_be_bytes();
+    storage.messages.insert(PARTITIONS_KEY, partitions.as_slice()).map_err(|error| failed(&error))?;
+    storage.database.persist(PersistMode::SyncAll).map_err(|error| failed(&error))?;
+    fs::remove_file(&mark).map_err(|error| at(&mark, &error))
+}
+
+/// The first start writes to it, and so does a hub that idles or ends: a bus has something in a journal.
 pub(super) fn lacks_its_journal(dir: &Path) -> io::Result<bool> {
-    Ok(has_tables(dir)? && !Journal::all(dir)?.iter().any(Journal::is_used))
+    Ok(has_tables(dir)? && !dir.join(NEW).exists() && !Journal::all(dir)?.iter().any(Journal::is_used))
+}
+
+fn is_empty(dir: &Path) -> io::Result<bool> {
+    Ok(!has_tables(dir)? && Journal::all(dir)?.is_empty())
 }
 
 /// The first start ended while it made the folder, which has never held anything.
@@ -60,10 +85,7 @@ fn has_tables(dir: &Path) -> io::Result<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        Bus,
-        embedded::{EmbeddedBus, storage::Storage},
-    };
+    use crate::{Bus, embedded::EmbeddedBus};
 
     /// No later start came up, or it told of damage, or the keyspace got a number whose journal is not salvaged.
     #[tokio::test]
@@ -85,12 +107,27 @@ mod tests {
         }
     }
 
+    /// The next start said that messages may be lost.
+    #[tokio::test]
+    async fn a_bus_without_queues_has_lost_nothing() {
+        let data = tempfile::tempdir().unwrap();
+        let dir = data.path().join("bus");
+        folder(&dir).unwrap();
+        drop(Storage::open(&dir).unwrap());
+        for _ in 0..2 {
+            assert_eq!(health::damage(&dir), None);
+            EmbeddedBus::open(&dir).unwrap().close().await;
+        }
+        assert!(health::traces(&dir).is_empty() && !dir.join(NEW).exists());
+    }
+
     /// What was confirmed after the loss of a journal was gone at the next start.
     #[test]
     fn what_is_written_after_a_journal_went_missing_stays() {
         let data = tempfile::tempdir().unwrap();
         let open = || folder(data.path()).and_then(|()| Storage::open(data.path())).unwrap();
         let storage = open();
+        finish(data.path(), &storage).unwrap();
         for _ in 0..10 {
             storage.messages.insert("key", "old").unwrap();
         }
