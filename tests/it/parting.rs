@@ -155,12 +155,18 @@ async fn two_who_live_alone_have_two_households_again(db: Db) {
     }
 }
 
+/// As if merges and splits had been made on a machine whose clock is slow.
+async fn an_hour_behind(town: &Town) {
+    town.desk.store.write("UPDATE identity_event SET at = at - 3600000", &[]).await.unwrap();
+}
+
 async fn a_payment_that_a_split_overtakes_follows_it(db: Db) {
     let town = namesakes(db).await;
     let merged = merge(&town).await;
     let split = async {
         town.desk.undo(&merged, "namesakes").await.unwrap();
         town.tell().await;
+        an_hour_behind(&town).await;
     };
     let events = town.overtaken(vec![payment("a", "m:1"), payment("b", "m:1")], split).await;
     town.agrees(&[(&events[0], "a/m:1"), (&events[1], "b/m:1")]).await;
@@ -218,6 +224,7 @@ async fn a_merge_is_told_again_to_whoever_gets_the_retired_key_after_it(db: Db) 
     let merged = async {
         merge(&town).await;
         town.tell().await;
+        an_hour_behind(&town).await;
     };
     let events = town.overtaken(vec![payment("b", "m:1")], merged).await;
     town.agrees(&[(&events[0], "a/m:1")]).await;

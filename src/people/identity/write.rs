@@ -18,7 +18,7 @@ use base::clock;
 use store::{Arg, Backend, Error, Rows, Tx};
 
 /// Milliseconds by which the time of a merge or split may be off, by its long transaction or another server's clock.
-pub(super) const SLACK: i64 = 60_000;
+const SLACK: i64 = 60_000;
 /// Milliseconds by which the clock may be set back while merges and splits wait to be told.
 const SET_BACK: i64 = 2 * 86_400_000;
 
@@ -77,8 +77,9 @@ const RETIRE: [&str; 10] = [
     "UPDATE review_item SET state = 'closed', decision = 'joined', closed_at = CAST(value ->> 'at' AS BIGINT) FROM {rows} \
      WHERE state = 'open' AND person_key = value ->> 'new' AND other_key = value ->> 'new' \
      AND (reason IN ('uncertain-match', 'ambiguous') OR value ->> 'why' = 'evidence' AND fields <> '[]')",
-    "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published) \
-     SELECT value ->> 'id', 'person.merged', value ->> 'new', value ->> 'old', value ->> 'e', CAST(value ->> 'at' AS BIGINT), 0 FROM {rows}",
+    "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published, turn) \
+     SELECT value ->> 'id', 'person.merged', value ->> 'new', value ->> 'old', value ->> 'e', CAST(value ->> 'at' AS BIGINT), 0, \
+     (SELECT turn FROM identity_turn WHERE name = 'index') FROM {rows}",
 ];
 /// What moves when a statement turns out to be another person's. Whoever has the old key is told as of a split by hand.
 const MOVE: [&str; 2] = [

@@ -21,6 +21,7 @@ use base::{
     },
 };
 use bus::{Consumer, Queue, Received, Settle, Tag, gather::Gather};
+use people::identity::follow::late;
 use store::{Error, latest::Packer, ledger::chain::Chain};
 
 /// Pause before a broken consumer or a failed batch is tried again.
@@ -120,7 +121,7 @@ async fn handle(
     fence::fence(&mut items, &mut known);
     known.warn_of_clocks(&items);
     drop(known);
-    let asked_at = clock::millis();
+    let turn = late::turn(&router.store).await?;
     reconcile::reconcile((&mut items, reconcile::Records::News), &router.registry, router.index.as_ref(), &router.hash).await?;
     let today = clock::today();
     let mut holdings = withdraw::look_up(router, &items, today).await?;
@@ -130,7 +131,7 @@ async fn handle(
     }
     // Withdrawals are counted like records, and are none of the bus.
     items.append(&mut holdings.made);
-    commit(router, &mut writing.chain, &mut writing.packer, (&mut items, asked_at)).await?;
+    commit(router, &mut writing.chain, &mut writing.packer, (&mut items, turn)).await?;
     items.truncate(part.len());
     measure::routed(&items);
     measure::traced(&items, lap.end());

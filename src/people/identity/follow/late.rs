@@ -11,9 +11,9 @@ use store::{Error, Rows, Store, Tx};
 /// Notes that are followed in one go.
 const MOST: i64 = 100;
 
-/// A note has the time of the last change before it. `published` says nothing here; the index begins with it.
+/// A note has the time of the last change before it.
 const NOTE: &str = "WITH changed AS (SELECT e.id, e.at, e.kind, CASE WHEN e.kind = 'person.split' THEN e.person_key ELSE e.other_key END AS k \
-        FROM identity_event e WHERE e.published IN (0, 1) AND e.at >= $2) \
+        FROM identity_event e WHERE e.turn > $2) \
      INSERT INTO identity_late (id, change, at, person_key, led_to, step) \
      SELECT c.id || $3, c.id, (SELECT MAX(at) FROM changed), c.k, COALESCE(r.new_key, ''), \
         CASE WHEN c.kind = 'person.split' OR r.new_key IS NULL THEN 'follow' ELSE 'tell' END \
@@ -29,16 +29,24 @@ pub(crate) const MERGES: &str = "SELECT l.id, e.kind, l.led_to, l.person_key, e.
 pub(crate) const TOLD: &str =
     "UPDATE identity_late SET step = 'follow' WHERE step = 'tell' AND id IN (SELECT value ->> 0 FROM {rows})";
 
-/// Notes what has happened to these persons since they were asked for. Call it last in the transaction that keeps their records.
+/// How many decisions the index has made. A router reads it before it asks for persons: clocks of two machines cannot say what came first.
 ///
 /// # Errors
 /// The store failed.
-pub async fn note(tx: &mut Tx, persons: Rows, asked_at: i64) -> Result<(), Error> {
-    let now = clock::millis();
+pub async fn turn(store: &Store) -> Result<i64, Error> {
+    Ok(store.read(write::TURN, &[]).await?.first().map_or(0, |row| row.int(0)))
+}
+
+/// Notes what has happened to these persons since they were asked for, in this [`turn`]. Call it last in the transaction that keeps their records.
+///
+/// # Errors
+/// The store failed.
+pub async fn note(tx: &mut Tx, persons: Rows, turn: i64) -> Result<(), Error> {
     if persons.is_empty() {
         return Ok(());
     }
-    tx.put(NOTE, [persons.into(), (asked_at - write::SLACK).into(), format!(":{asked_at}:{now}").into()]).await
+    let batch = format!(":{turn}:{}", clock::now().unix_timestamp_nanos());
+    tx.put(NOTE, [persons.into(), turn.into(), batch.into()]).await
 }
 
 /// Each split has a note of its own: a batch that is kept at this very moment neither sees it nor is seen by it.
@@ -64,6 +72,9 @@ async fn follow_one(store: &Store, keys: &IdentityKeys, id: &str) -> Result<(), 
     // None, if another router was quicker.
     for note in tx.read(ABOUT, &[id.into()]).await? {
         let owners = events::strays(&mut tx, note.str(0)).await?;
+        if !owners.is_empty() {
+            write::hold_to_change(&mut tx).await?;
+        }
         if owners.len() > 1 {
             let persons: Rows = owners.iter().map(String::as_str).chain([note.str(0)]).collect();
             store::facts::hold_of(&mut tx, persons).await?;

@@ -16,8 +16,8 @@ use store::{Arg, Error, Tx};
 pub use events::{Mark, note};
 
 const RETIRED: &str = "SELECT old_key, new_key FROM person_redirect WHERE new_key IN ($1, $2)";
-const ANNOUNCE: &str = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published) \
-     VALUES ($1, 'person.split', $2, $3, $4, $5, 0)";
+const ANNOUNCE: &str = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published, turn) \
+     VALUES ($1, 'person.split', $2, $3, $4, $5, 0, (SELECT turn FROM identity_turn WHERE name = 'index'))";
 const LIST: &str = "INSERT INTO identity_moved (change, kind, id) SELECT $2, 'event', value ->> 0 FROM {rows}";
 
 /// Two persons between whom records have moved.
