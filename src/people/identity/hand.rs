@@ -82,7 +82,7 @@ impl StoreIndex {
             let fault = Fault::new(ONE_ALREADY, "the two keys are one person's already");
             return Err(fault.hint("`civilhub citizen KEY` shows every key of a person"));
         }
-        if !why.despite && !self.reasons_apart(tx, &one.0, &other.0).await?.is_empty() {
+        if !why.despite && self.are_told_apart(tx, &one.0, &other.0).await? {
             let fault = Fault::new(TOLD_APART, "the two persons were told apart by a human");
             return Err(fault.hint("`identity merge`, `review accept` and `review correct` lift that decision with `--despite`"));
         }
@@ -106,6 +106,10 @@ impl StoreIndex {
         let (one, other) = if one <= other { (one, other) } else { (other, one) };
         let args = [one.as_str().into(), other.as_str().into(), reason.into(), clock::millis().into()];
         tx.execute(TELL_APART, &args).await.map(|_| ()).map_err(|error| error.fault())
+    }
+
+    async fn are_told_apart(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<bool, Fault> {
+        Ok(!self.reasons_apart(tx, one, other).await?.is_empty())
     }
 
     /// Why two persons are told apart; nothing if they are not.

@@ -144,7 +144,7 @@ mod tests {
 
     #[test]
     fn levels_of_addresses() {
-        let level = |one, other| {
+        let level = |one: &str, other: &str| {
             let (one, other) = (Address::read(one).unwrap(), Address::read(other).unwrap());
             assert_eq!(addresses(&one, &other), addresses(&other, &one));
             addresses(&one, &other).map_or("", |level| ADDRESS[usize::from(level)])
@@ -178,7 +178,8 @@ mod tests {
             ("正阳街道3委5组", "正阳街3号", "district"),
             ("正阳街道办事处3委5组", "培英街道办事处3委5组", "district"),
         ] {
-            assert_eq!(level(&format!("榆树市{one}"), &format!("榆树市{other}")), expected, "{one} {other}");
+            let (one, other) = (format!("榆树市{one}"), format!("榆树市{other}"));
+            assert_eq!(level(&one, &other), expected, "{one} {other}");
         }
     }
 }
