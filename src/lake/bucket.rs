@@ -3,28 +3,35 @@
 use std::{collections::HashMap, io, path::PathBuf, sync::Arc};
 
 use async_trait::async_trait;
-use object_store::{ObjectStoreExt as _, aws::AmazonS3, path::Path};
+use object_store::{Error as StorageError, ObjectStoreExt as _, aws::AmazonS3, path::Path};
 use url::Url;
 
-use super::{error::Error, storage::server};
-use base::error::Faults;
-use store::ledger::archive::{Files, Folder};
+use super::{
+    error::Error,
+    storage::{KEY, SECRET, server},
+};
+use base::error::{Fault, Faults};
+use store::ledger::archive::{AWAY, Files, Folder};
 
 /// A folder of an object store.
 struct Bucket {
     server: AmazonS3,
     folder: Path,
+    /// Its address.
+    root: String,
 }
 
 #[async_trait]
 impl Files for Bucket {
     async fn put(&self, name: &str, bytes: Vec<u8>) -> io::Result<()> {
-        self.server.put(&self.path(name), bytes.into()).await?;
+        self.server.put(&self.path(name), bytes.into()).await.map_err(|error| failed(&self.root, error))?;
         Ok(())
     }
 
     async fn get(&self, name: &str) -> io::Result<Vec<u8>> {
-        Ok(self.server.get(&self.path(name)).await?.bytes().await?.to_vec())
+        let failed = |error: StorageError| failed(&self.root, error);
+        let answer = self.server.get(&self.path(name)).await.map_err(failed)?;
+        Ok(answer.bytes().await.map_err(failed)?.to_vec())
     }
 }
 
@@ -32,6 +39,22 @@ impl Bucket {
     fn path(&self, name: &str) -> Path {
         name.split('/').fold(self.folder.clone(), |path, part| path.join(part))
     }
+}
+
+/// What keeps the hub from all files is a fault with a cure of its own: no backup helps against it.
+fn failed(root: &str, error: StorageError) -> io::Error {
+    let (why, cure) = match &error {
+        StorageError::PermissionDenied { .. } | StorageError::Unauthenticated { .. } => {
+            ("the key is refused".to_owned(), format!("check {KEY} and {SECRET}, and their right to read, write and list there"))
+        }
+        // Only the body of the answer tells a missing bucket from a missing file.
+        StorageError::NotFound { source, .. } if source.to_string().contains("NoSuchBucket") => {
+            ("there is no such bucket".to_owned(), "correct `retention.archive`, or make the bucket".to_owned())
+        }
+        StorageError::NotFound { .. } => return error.into(),
+        _ => (error.to_string(), "check AWS_ENDPOINT_URL and AWS_REGION, the network, and that the server runs".to_owned()),
+    };
+    io::Error::other(Fault::new(AWAY, format!("the object store of the archive cannot be used: {why}")).in_file(root).hint(cure))
 }
 
 /// Files in a folder, or at `s3://<bucket>/<folder>`; `access` is what the server is told, see [`super::access`].
@@ -45,5 +68,25 @@ pub fn files(root: &str, access: &HashMap<String, String>) -> Result<Arc<dyn Fil
     let url = Url::parse(root).map_err(|error| Error::reason(root, error))?;
     let server = server(&url, access).map_err(|fault| Faults(vec![fault]))?;
     let folder = Path::from_url_path(url.path()).map_err(|error| Error::reason(root, error))?;
-    Ok(Arc::new(Bucket { server, folder }))
+    Ok(Arc::new(Bucket { server, folder, root: root.to_owned() }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each was a file that had to be put back from a backup.
+    #[test]
+    fn key_bucket_and_server_have_cures_of_their_own() {
+        let missing = |body: &str| StorageError::NotFound { path: String::new(), source: body.into() };
+        for (error, cure) in [
+            (StorageError::PermissionDenied { path: String::new(), source: "403".into() }, SECRET),
+            (missing("<Code>NoSuchBucket</Code>"), "make the bucket"),
+            (StorageError::Generic { store: "S3", source: "error sending request".into() }, "that the server runs"),
+        ] {
+            let fault = store::ledger::archive::unreached("a.zst", &failed("s3://civil/archive", error)).fault().to_string();
+            assert!(fault.contains(cure) && fault.contains("s3://civil/archive") && !fault.contains("backup"), "{fault}");
+        }
+        assert_eq!(failed("", missing("<Code>NoSuchKey</Code>")).kind(), io::ErrorKind::NotFound);
+    }
 }

@@ -154,14 +154,14 @@ async fn put(store: &Store, part: &mut Part, bytes: Vec<u8>) -> Result<(), Error
     let is_taken = match files.get(&part.file).await {
         Ok(there) => there != bytes,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => false,
-        Err(error) => return Err(part.away(&error.kind().to_string())),
+        Err(error) => return Err(super::unreached(&part.file, &error)),
     };
     // A store that came back from a copy counts the same rows anew. The file from before proves what was sent then.
     if is_taken {
         let mark = part.digest.get(..16).unwrap_or_default();
         part.file = format!("{}.{mark}{ENDING}", part.file.trim_end_matches(ENDING));
     }
-    let refused = |error: std::io::Error| part.away(&error.kind().to_string());
+    let refused = |error: std::io::Error| super::unreached(&part.file, &error);
     files.put(&part.file, bytes.clone()).await.map_err(refused)?;
     if files.get(&part.file).await.map_err(refused)? == bytes { Ok(()) } else { Err(part.changed()) }
 }

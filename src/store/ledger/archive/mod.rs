@@ -91,8 +91,7 @@ impl Part {
     }
 
     fn away(&self, why: &str) -> Error {
-        let fault = Fault::new(AWAY, format!("a part of the archive cannot be read: {why}")).in_file(&self.file);
-        Error::Unfit(Box::new(fault.hint("put the file back from a backup, or see `retention.archive`")))
+        Error::Unfit(Box::new(lost(&self.file, why)))
     }
 
     /// The rows, in their order.
@@ -131,7 +130,7 @@ impl Part {
 
     async fn fetch(&self, store: &Store) -> Result<Vec<u8>, Error> {
         let files = store.archive.as_ref().ok_or_else(|| self.away("this program was not told where the archive is"))?;
-        files.get(&self.file).await.map_err(|error| self.away(&error.kind().to_string()))
+        files.get(&self.file).await.map_err(|error| unreached(&self.file, &error))
     }
 
     async fn read(
@@ -146,6 +145,23 @@ impl Part {
             Err(_) => Err(self.away("it was not read to its end")),
         }
     }
+}
+
+fn lost(file: &str, why: &str) -> Fault {
+    let fault = Fault::new(AWAY, format!("a part of the archive cannot be read: {why}")).in_file(file);
+    fault.hint("put the file back from a backup, or see `retention.archive`")
+}
+
+/// Why [`Files`] failed at a file. Those that know the cause better say it by a [`Fault`] inside their error.
+pub fn unreached(file: &str, error: &std::io::Error) -> Error {
+    let fault = match error.get_ref().and_then(|inner| inner.downcast_ref::<Fault>()) {
+        Some(fault) => fault.clone(),
+        None if error.kind() == std::io::ErrorKind::NotFound => lost(file, &error.kind().to_string()),
+        None => Fault::new(AWAY, format!("the folder of the archive cannot be used: {}", error.kind()))
+            .in_file(file)
+            .hint("check that `retention.archive` is mounted, has room, and belongs to the user of the hub"),
+    };
+    Error::Unfit(Box::new(fault))
 }
 
 /// A row as a line of a file.
