@@ -8,7 +8,39 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use rustix::fs::Mode;
+use rustix::{
+    fs::{Access, AtFlags, CWD, Mode},
+    io::Errno,
+};
+
+use crate::error::{Code, Fault};
+
+/// The data folder, or the store in it, cannot be made, read or written.
+pub const NO_DATA: Code = Code::new(1040);
+
+/// The fault of the data folder, or of a file in it, that the system refuses.
+pub fn unusable(path: &Path, error: &io::Error) -> Fault {
+    let cure = match error.kind() {
+        io::ErrorKind::PermissionDenied => "give it and all in it to the user of the hub (`chown -R`, `chmod -R u+rwX`)",
+        io::ErrorKind::ReadOnlyFilesystem => "mount it for writing",
+        _ => "give the user of the hub a folder of its own",
+    };
+    let fault = Fault::new(NO_DATA, format!("the data folder cannot be used: {}", error.kind()));
+    fault.in_file(path.display().to_string()).hint(format!("{cure}; `hub.data` or --data names it"))
+}
+
+/// What keeps this user from writing a file of SQLite, if rights do. SQLite itself tells neither where nor why.
+pub fn barred(file: &Path) -> Option<Fault> {
+    let beside = ["", "-wal", "-shm"].map(|end| {
+        let mut name = file.as_os_str().to_owned();
+        name.push(end);
+        PathBuf::from(name)
+    });
+    file.parent().map(Path::to_owned).into_iter().chain(beside).find_map(|path| {
+        let refused = rustix::fs::accessat(CWD, path.as_path(), Access::WRITE_OK, AtFlags::EACCESS).err()?;
+        [Errno::ACCESS, Errno::ROFS].contains(&refused).then(|| unusable(&path, &io::Error::from(refused)))
+    })
+}
 
 /// From now on this process makes files that nobody else can read or write. Where the lake has a place of its own that others
 /// may read, they may read what comes into it; the data folder keeps them out by its own rights.
@@ -136,6 +168,23 @@ mod tests {
         keep(&data, &inbox).unwrap();
         assert_eq!((mode(&data), mode(&inbox.join("funeral"))), (0o711, 0o775));
         assert_eq!(open_to_others(&data, &[&inbox]), None);
+    }
+
+    /// The hub logged the words of SQLite again and again, and then asked for room on the disk.
+    #[test]
+    fn a_store_that_may_not_be_written_is_told_with_its_place() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("hub.db");
+        assert!(barred(&file).is_none(), "a new hub has no file yet");
+        set(dir.path(), 0o555);
+        let asked = std::thread::spawn(move || {
+            // Root may write anywhere; any other user stays who it is.
+            let _ = rustix::thread::set_thread_uid(rustix::process::Uid::from_raw(65_534));
+            barred(&file)
+        });
+        let fault = asked.join().unwrap().unwrap();
+        assert_eq!((fault.code, fault.place.file.as_deref()), (NO_DATA, dir.path().to_str()));
+        assert!(fault.to_string().contains("chown -R"), "{fault}");
     }
 
     #[test]

@@ -44,11 +44,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
     if url.starts_with("sqlite:") {
         // The first command of a new hub finds no folder.
-        let unusable = |error: std::io::Error| {
-            Fault::new(store::UNREACHABLE, format!("the data folder cannot be made: {}", error.kind())).hint("check `hub.data`")
-        };
         private::by_default(&config.hub.data, config.lake_url().as_ref());
-        private::keep(&config.hub.data, &config.inbox()).map_err(unusable)?;
+        private::keep(&config.hub.data, &config.inbox()).map_err(|error| private::unusable(&config.hub.data, &error))?;
     }
     let store = Store::open(&url).await.map_err(|error| error.fault())?;
     // Whatever keeps it from looking is told by the steps themselves.

@@ -108,6 +108,12 @@ impl Global {
         if let Some(file) = settings::sqlite::file(&url)
             && !file.is_file()
         {
+            // In a closed folder it may well be there.
+            if let Err(error) = file.try_exists()
+                && error.kind() == std::io::ErrorKind::PermissionDenied
+            {
+                return Err(base::private::unusable(file.parent().unwrap_or(&file), &error).into());
+            }
             let fault = Fault::new(output::NO_STORE, format!("there is no store at `{}`", file.display()))
                 .hint("give the folder of a hub with --data, or start one with `civilhub demo`");
             return Err(fault.into());

@@ -11,7 +11,7 @@ use adapter::spec::{self, AdapterSpec};
 use base::{
     config::{BAD_CONFIG, BusKind, Config, keys::Keys, sqlite},
     domain::codes::CodeLists,
-    error::{Code, Fault},
+    error::Fault,
     govern::{Agreements, Known, kept::Kept, keys::GovernKeys},
     private,
     schema::SchemaRegistry,
@@ -25,9 +25,6 @@ use bus::{
 use people::identity::{IdentityKeys, StoreIndex, keys::WRONG_KEY, link::Model};
 use pipeline::attempt::probe::{Child, TIME_LIMIT};
 use store::{Store, process::Process};
-
-/// The data folder cannot be made, or its rights cannot be read.
-pub const NO_DATA: Code = Code::new(1040);
 
 /// Everything the roles work with.
 pub struct Hub {
@@ -170,7 +167,10 @@ fn no_such_system(name: &str, adapters: &[Arc<AdapterSpec>], file: Option<&Path>
 impl Hub {
     /// Opens and migrates the store, connects the bus and declares its queues.
     pub async fn open(mut config: Config, file: Option<&Path>) -> Result<Arc<Self>, Vec<Fault>> {
-        private::keep(&config.hub.data, &config.inbox()).map_err(|error| vec![unusable(&config.hub.data, &error)])?;
+        private::keep(&config.hub.data, &config.inbox()).map_err(|error| vec![private::unusable(&config.hub.data, &error)])?;
+        if let Some(fault) = sqlite::file(&config.store_url()).and_then(|file| private::barred(&file)) {
+            return Err(vec![fault]);
+        }
         let keys = Box::pin(own_keys(&config)).await.map_err(|fault| vec![fault])?;
         let mut plans = Plans::load(&config, &keys, Secrets::Required)?;
         let left_out = |name: &String| {
@@ -245,11 +245,6 @@ async fn has_keys(url: &str) -> Result<bool, store::Error> {
     let rows = store.read_if_there("identity_key_check", "SELECT name FROM identity_key_check WHERE name = 'hmac'", &[]).await;
     store.close().await;
     Ok(!rows?.is_empty())
-}
-
-fn unusable(data: &Path, error: &std::io::Error) -> Fault {
-    let fault = Fault::new(NO_DATA, format!("the data folder cannot be used: {}", error.kind()));
-    fault.in_file(data.display().to_string()).hint("give the user of the hub a folder of its own as `hub.data` or --data")
 }
 
 impl Hub {

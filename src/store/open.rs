@@ -5,11 +5,16 @@ use std::{str::FromStr, sync::Arc, time::Duration};
 use sqlx::{AnyPool, any::AnyConnectOptions};
 
 use super::{Backend, Error, Store, health, limited, pool, primary, rights, setup, steps, transfer};
-use base::servers;
+use base::{config::sqlite, private, servers};
 
 /// How often, and after which pause, a migration that another process disturbed is tried.
 const MIGRATION_TRIES: u32 = 20;
 const MIGRATION_PAUSE: Duration = Duration::from_millis(100);
+
+/// Asked only when a file has not opened: a command that reads may do with fewer rights.
+fn barred(url: &str) -> Option<Error> {
+    Some(Error::Unfit(Box::new(private::barred(&sqlite::file(url)?)?)))
+}
 
 impl Store {
     /// Opens `sqlite:///path/hub.db` (made if missing) or `postgres://user@host/db`; does not migrate. A database with
@@ -40,7 +45,7 @@ impl Store {
         let url = if backend == Backend::Sqlite && !url.contains('?') { format!("{url}?mode=rwc") } else { url.to_owned() };
         let options = AnyConnectOptions::from_str(&url).map_err(|error| Error::Unreachable(error.to_string()))?;
         let (pools, reserved) = match backend {
-            Backend::Sqlite => (pool::sqlite(&options).await?, None),
+            Backend::Sqlite => (pool::sqlite(&options).await.map_err(|error| barred(&url).unwrap_or(error))?, None),
             Backend::Postgres => {
                 let [pool, reserved] = pool::postgres(options, pool::shares(connections)).await?;
                 ([pool.clone(), pool], Some(reserved))

@@ -126,6 +126,7 @@ const MAY: &[(&str, &str)] = &[
     ("base::envelope", "clock error hexed sha"),
     ("base::govern", "cipher clock domain envelope error hexed written"),
     ("base::json", "error"),
+    ("base::private", "error"),
     ("base::schema", "envelope error opaque written"),
     ("base::signature", "error"),
     ("base::telemetry", "clock config domain envelope error sha"),
