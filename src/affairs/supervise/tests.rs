@@ -382,16 +382,6 @@ async fn a_damaged_fact_holds_up_its_own_person_only() {
 }
 
 #[tokio::test]
-async fn an_alert_names_whom_its_record_names_now() {
-    let world = World::new().await;
-    for person in ["p1", "p2"] {
-        world.tell("s", "assistance-case", "c", &[person], json!({ "status": "APPROVED", "near_relative": true })).await;
-        assert_eq!(world.open().await, ["R7-unfiled c"]);
-        assert_eq!(world.texts("SELECT person_key FROM alert").await, [person]);
-    }
-}
-
-#[tokio::test]
 async fn persons_that_turn_out_to_be_one_are_looked_at_again() {
     let world = World::new().await;
     world.tell("urban-dibao", "assistance-payment", "paid", &["p1"], payment("201706", "PAID", "622", "王丽")).await;

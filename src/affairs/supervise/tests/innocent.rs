@@ -105,3 +105,13 @@ async fn temporary_aid_needs_no_spot_check() {
     }
     assert_eq!(world.open().await, ["R7 RD"]);
 }
+
+#[tokio::test]
+async fn only_dibao_needs_a_filing() {
+    let world = World::new().await;
+    for category in ["TA", "TK", "RD"] {
+        let granted = json!({ "category": category, "status": "APPROVED", "near_relative": true });
+        world.tell("s", "assistance-case", category, &[category], granted).await;
+    }
+    assert_eq!(world.open().await, ["R7-unfiled RD"]);
+}

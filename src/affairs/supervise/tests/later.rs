@@ -120,3 +120,14 @@ async fn an_orphans_allowance_excuses_a_stay_in_its_months_and_until_it_is_delet
     world.tell("s", "welfare-entitlement", "orphan", &["p1"], json!({ "op": "delete" })).await;
     assert_eq!(world.open().await, ["R5 after", "R5 before", "R5 within"]);
 }
+
+#[tokio::test]
+async fn an_alert_names_whom_its_record_names_now() {
+    let world = World::new().await;
+    for person in ["p1", "p2"] {
+        let granted = json!({ "category": "UD", "status": "APPROVED", "near_relative": true });
+        world.tell("s", "assistance-case", "c", &[person], granted).await;
+        assert_eq!(world.open().await, ["R7-unfiled c"]);
+        assert_eq!(world.texts("SELECT person_key FROM alert").await, [person]);
+    }
+}
