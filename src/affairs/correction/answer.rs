@@ -46,19 +46,33 @@ pub async fn answer(
     by: &str,
     reason: &str,
 ) -> Result<Done, Fault> {
+    answer_seen(books, agreements, &list::find(&books.store, id).await?, answer, by, reason).await
+}
+
+/// The same for a dispute as it was looked at: nobody overturns an answer that has come since.
+///
+/// # Errors
+/// As [`answer`].
+pub async fn answer_seen(
+    books: &Books,
+    agreements: &Agreements,
+    dispute: &Dispute,
+    answer: Answer,
+    by: &str,
+    reason: &str,
+) -> Result<Done, Fault> {
     words(by, "--by")?;
     if answer == Answer::Rejected {
         words(reason, "--reason")?;
     }
-    let dispute = list::find(&books.store, id).await?;
     if matches!(dispute.state.as_str(), "answered" | "closed") {
         return Err(answered());
     }
     let mut tries = 1;
     loop {
         let done = match answer {
-            Answer::Rejected => reject(books, &dispute, by, reason).await,
-            Answer::Upheld => uphold(books, agreements, &dispute, by).await,
+            Answer::Rejected => reject(books, dispute, by, reason).await,
+            Answer::Upheld => uphold(books, agreements, dispute, by).await,
         };
         match done {
             Ok(Some(done)) => return Ok(done),
@@ -78,9 +92,9 @@ fn answered() -> Fault {
 async fn reject(books: &Books, dispute: &Dispute, by: &str, reason: &str) -> Result<Option<Done>, Error> {
     let mut tx = books.store.begin().await?;
     let sql = "UPDATE dispute SET state = 'answered', outcome = 'rejected', reason = $2, answered_at = $3, answered_by = $4 \
-               WHERE id = $1 AND state IN ('opened', 'sent')";
+               WHERE id = $1 AND state IN ('opened', 'sent') AND promised_at = $5";
     let sealed = books.seal(&json!({ "reason": reason }));
-    let args = [dispute.id.as_str().into(), sealed.into(), clock::millis().into(), by.into()];
+    let args = [dispute.id.as_str().into(), sealed.into(), clock::millis().into(), by.into(), dispute.promised_at.into()];
     if tx.execute(sql, &args).await? == 0 {
         return Ok(None);
     }
@@ -105,6 +119,12 @@ async fn uphold(books: &Books, agreements: &Agreements, dispute: &Dispute, by: &
                 books.note(&mut tx, &[entry(Kind::Answered, dispute.about(), body)]).await?;
                 books.audit(&mut tx, &dispute.id, &dispute.system, &dispute.dataset).await?;
                 tx.commit().await?;
+            } else {
+                // Upheld before, which is no news; or answered meanwhile.
+                let sql = "SELECT id FROM dispute WHERE id = $1 AND state IN ('opened', 'sent')";
+                if tx.read(sql, &[dispute.id.as_str().into()]).await?.is_empty() {
+                    return Ok(None);
+                }
             }
             Ok(Some(if matches!(look, drive::Look::Unchanged(_)) { Done::Unchanged } else { Done::Awaited }))
         }

@@ -417,3 +417,17 @@ async fn what_the_router_has_withdrawn_is_not_withdrawn_again() {
     let told = list::receivers(&world.books.store, &id).await.unwrap().remove(0);
     assert_eq!((told.kind.as_str(), told.delivery_id.as_str(), broker.0.load(Ordering::SeqCst)), ("withdrawal", "d1", 0));
 }
+
+/// One officer upheld and another rejected at the same moment, and both were told that it was done.
+#[tokio::test]
+async fn of_two_answers_at_once_the_second_is_refused() {
+    use answer::Answer::{Rejected, Upheld};
+    let world = World::new().await;
+    world.word("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
+    for (slug, first, second) in [("p", Upheld, Rejected), ("m", Rejected, Upheld)] {
+        let seen = list::find(&world.books.store, &world.open(slug).await).await.unwrap();
+        answer::answer_seen(&world.books, &world.agreements, &seen, first, "li", "x").await.unwrap();
+        let late = answer::answer_seen(&world.books, &world.agreements, &seen, second, "wang", "x").await;
+        assert_eq!(late.unwrap_err().code, ANSWERED, "{second:?}");
+    }
+}

@@ -216,7 +216,7 @@ pub(in super::super) async fn reply(State(console): State<Arc<Console>>, Path(id
         }
         let books = books_of(&console, &act, decision)?;
         let _turn = console.writing.lock().await;
-        answer::answer(&books, &console.hub.agreements, &id, said, &act.viewer.name, act.fields.reason()?).await.map(drop)
+        answer::answer_seen(&books, &console.hub.agreements, &one, said, &act.viewer.name, act.fields.reason()?).await.map(drop)
     };
     match done.await {
         Ok(()) => Redirect::to(&format!("/console/disputes/{id}")).into_response(),
