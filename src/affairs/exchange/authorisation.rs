@@ -106,11 +106,6 @@ pub async fn put(books: &Books, authorisation: &Authorisation) -> Result<Result<
     if let Err(fault) = check(authorisation) {
         return Ok(Err(fault));
     }
-    if let Some(stored) = get(books, &authorisation.no).await? {
-        let same = json!(stored.authorisation) == json!(authorisation);
-        let fault = || Fault::new(UNREADABLE, "an authorisation of this number is stored with another content");
-        return Ok(if same { Ok(()) } else { Err(fault().at_pointer("/no").hint("a new signature has a new number")) });
-    }
     let sql = "INSERT INTO authorisation (no, division, signed_at, valid_to, scope, image_sha256, members, revoked_at, reason, at) \
                VALUES ($1, $2, $3, $4, $5, $6, $7, 0, '', $8) ON CONFLICT DO NOTHING";
     let args: [Arg; 8] = [
@@ -123,8 +118,14 @@ pub async fn put(books: &Books, authorisation: &Authorisation) -> Result<Result<
         books.seal(&authorisation.members).into(),
         clock::millis().into(),
     ];
-    books.store.write(sql, &args).await?;
-    Ok(Ok(()))
+    // Written first and compared then: of two that come at once, each would find the number free.
+    if books.store.write(sql, &args).await? > 0
+        || get(books, &authorisation.no).await?.is_some_and(|stored| json!(stored.authorisation) == json!(authorisation))
+    {
+        return Ok(Ok(()));
+    }
+    let fault = Fault::new(UNREADABLE, "an authorisation of this number is stored with another content");
+    Ok(Err(fault.at_pointer("/no").hint("a new signature has a new number")))
 }
 
 /// The stored authorisation of this number.

@@ -174,3 +174,13 @@ async fn a_request_that_cannot_be_opened_waits_alone() {
         assert_eq!((street.packets(), done.reports), (packets, 1));
     }
 }
+
+/// Both were told that theirs was stored, and one was lost.
+#[tokio::test]
+async fn of_two_authorisations_of_one_number_at_once_one_is_refused() {
+    let desk = desk().await;
+    let (one, other) = (paper(json!({})), paper(json!({ "scope": ["VEHICLE"] })));
+    let (first, second) =
+        tokio::join!(Box::pin(authorisation::put(&desk.books, &one)), Box::pin(authorisation::put(&desk.books, &other)));
+    assert_ne!(first.unwrap().is_ok(), second.unwrap().is_ok());
+}
