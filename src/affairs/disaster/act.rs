@@ -10,7 +10,7 @@ use super::{
 use base::{cases, clock, config::keys::Keys, error::Fault};
 use serde_json::json;
 use store::{
-    Store, Tx,
+    Backend, Store, Tx,
     ledger::{Entry, Kind, chain},
 };
 
@@ -268,9 +268,15 @@ pub async fn merge(store: &Store, from: &str, into: &str, reason: &str) -> Resul
     if reason.trim().is_empty() {
         return Err(Fault::new(NO_REASON, "events are merged with a reason only").hint("say with --reason why they are one"));
     }
+    let mut tx = store.begin().await.map_err(|error| error.fault())?;
+    // Merges take turns, or two at once make a circle or a chain. SQLite has one writer anyway.
+    if tx.backend() == Backend::Postgres {
+        let turn = "SELECT CAST(1 AS BIGINT) FROM pg_advisory_xact_lock(hashtext($1))";
+        tx.read(turn, &["disaster merge".into()]).await.map_err(|error| error.fault())?;
+    }
     let sql = "SELECT (SELECT COUNT(*) FROM disaster_report WHERE event_no = $1), \
                (SELECT COUNT(*) FROM disaster_merge WHERE event_no = $2 OR into_event = $1)";
-    let rows = store.read(sql, &[from.into(), into.into()]).await.map_err(|error| error.fault())?;
+    let rows = tx.read(sql, &[from.into(), into.into()]).await.map_err(|error| error.fault())?;
     let (reports, chained) = rows.first().map_or((0, 0), |row| (row.int(0), row.int(1)));
     if reports == 0 || from == into || chained > 0 {
         let fault = Fault::new(NO_EVENT, "these two events cannot be merged");
@@ -279,6 +285,6 @@ pub async fn merge(store: &Store, from: &str, into: &str, reason: &str) -> Resul
     let sql = "INSERT INTO disaster_merge (event_no, into_event, reason, at) VALUES ($1, $2, $3, $4) \
                ON CONFLICT (event_no) DO UPDATE SET into_event = excluded.into_event, reason = excluded.reason, at = excluded.at";
     let args = [from.into(), into.into(), reason.trim().into(), clock::millis().into()];
-    store.write(sql, &args).await.map_err(|error| error.fault())?;
-    Ok(())
+    tx.execute(sql, &args).await.map_err(|error| error.fault())?;
+    tx.commit().await.map_err(|error| error.fault())
 }
