@@ -185,6 +185,12 @@ async fn request_of(desk: &Desk, name: &str) -> Result<Request, Fault> {
     }
 }
 
+/// The request as it is now, if it is still in the matter in which it was found.
+fn unmoved(work: &Work<'_>, found: &Request) -> Result<Request, Fault> {
+    let now = work.requests.get(&found.object_id).filter(|now| now.matter == found.matter);
+    now.cloned().ok_or_else(|| Error::Taken("the request is in another matter now".to_owned()).fault())
+}
+
 /// Puts a request into a matter by hand: no second request goes to the department. Answers the matter.
 ///
 /// # Errors
@@ -192,18 +198,23 @@ async fn request_of(desk: &Desk, name: &str) -> Result<Request, Fault> {
 pub async fn hand_over(desk: &Desk, number: &str, into: &str, by: &str, reason: &str) -> Result<Matter, Fault> {
     words(reason, "--reason")?;
     words(by, "--by")?;
+    let request = request_of(desk, number).await?;
     for _ in 0..TRIES {
-        let request = request_of(desk, number).await?;
         let mut work = Work::of(desk, &[&request.matter, into]).await.map_err(|error| error.fault())?;
         let target = work.matters.get(into).ok_or_else(|| Fault::new(NO_MATTER, "there is no such matter"))?;
         if request.matter == into || !target.is_open() || request.matter.is_empty() {
             let fault = Fault::new(NO_LINK, "the request cannot be handed over to this matter");
             return Err(fault.expected("an open matter in which it is not yet"));
         }
+        unmoved(&work, &request)?;
         let note = desk.keys.seal(reason.as_bytes());
         if work.requests_of(&request.matter).len() == 1 {
             work.join(&request.matter, into, HAND, by);
         } else {
+            // The matter that it leaves changes too, or two officers could each take one of its last two requests.
+            if let Some(old) = work.matters.get_mut(&request.matter) {
+                old.note("separate", by, clock::millis(), note.clone());
+            }
             work.bring(&request.object_id, into, HAND, by);
         }
         let Some(matter) = work.matters.get_mut(into) else { continue };
@@ -224,15 +235,15 @@ pub async fn hand_over(desk: &Desk, number: &str, into: &str, by: &str, reason: 
 pub async fn separate(desk: &Desk, number: &str, by: &str, reason: &str) -> Result<Matter, Fault> {
     words(reason, "--reason")?;
     words(by, "--by")?;
+    let request = request_of(desk, number).await?;
     for _ in 0..TRIES {
-        let request = request_of(desk, number).await?;
         let mut work = Work::of(desk, &[&request.matter]).await.map_err(|error| error.fault())?;
         if work.requests_of(&request.matter).len() < 2 {
             let fault = Fault::new(NO_LINK, "the request is the only one of its matter");
             return Err(fault.hint("`civilhub service show` lists the requests of a matter"));
         }
-        let note = desk.keys.seal(reason.as_bytes());
-        let id = leave::take_out(&mut work, &request, HAND, by, note);
+        let (now, note) = (unmoved(&work, &request)?, desk.keys.seal(reason.as_bytes()));
+        let id = leave::take_out(&mut work, &now, HAND, by, note);
         match work.save().await {
             Ok(()) => return list::one(&desk.store, &id).await,
             Err(Error::Taken(_)) => {}

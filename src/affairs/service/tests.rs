@@ -260,6 +260,20 @@ async fn news_that_another_process_has_placed_meanwhile_is_not_placed_again() {
     let told = desk.store.read("SELECT id FROM service_telling WHERE partner = 'platform-dongzhan'", &[]).await.unwrap();
     assert_eq!(told.len(), 1);
     assert!(matches!(second, Err(store::Error::Taken(_))), "{second:?}");
+    // Two officers each handed one of its two requests over, and the department kept a matter of nobody.
+    let mut ids = Vec::new();
+    for number in ["SL1", "SL2", "SL3"] {
+        if number != "SL1" {
+            place(&say("assist-hall", number).await).await.unwrap();
+        }
+        ids.push(request::numbered(&desk.store, "", number).await.unwrap().remove(0).matter);
+    }
+    let (one, other) = tokio::join!(
+        Box::pin(link::hand_over(&desk, "SL1", &ids[1], "li", "asked twice")),
+        Box::pin(link::hand_over(&desk, "DZ-7", &ids[2], "wang", "asked twice")),
+    );
+    assert_eq!((one.unwrap().id, other.unwrap().id), (ids[1].clone(), ids[2].clone()));
+    assert_eq!(super::list::one(&desk.store, &ids[0]).await.unwrap().state, super::matter::JOINED);
 }
 
 /// Keeps words of one request, each with its status and day of July, so many in a batch. Answers the request.
