@@ -170,7 +170,7 @@ pub struct Doing<'a> {
 /// Does it, with its row in the ledger.
 ///
 /// # Errors
-/// The alert is not in a state for it, or the store failed.
+/// The alert is not in a state for it, is in other hands than `task` says, or the store failed.
 pub async fn act(store: &Store, keys: &Keys, task: &Task, doing: &Doing<'_>) -> Result<(), Fault> {
     let done = write(store, keys, task, doing).await.map_err(|error| error.fault())?;
     if done {
@@ -188,11 +188,21 @@ async fn write(store: &Store, keys: &Keys, task: &Task, doing: &Doing<'_>) -> Re
     };
     let note = blank_numbers(doing.note);
     let sql = format!(
-        "UPDATE alert SET state = $2, officer = $3, handed = $4, changed_at = $5, reason = $6 WHERE id = $1 AND state IN {from}"
+        "UPDATE alert SET state = $2, officer = $3, handed = $4, changed_at = $5, reason = $6 \
+         WHERE id = $1 AND state IN {from} AND officer = $7 AND handed = $8"
     );
     let mut tx = store.begin().await?;
     let id = Arg::from(task.id.as_str());
-    let args = [id.clone(), to.into(), officer.into(), handed.into(), now.into(), note.as_str().into()];
+    let args = [
+        id.clone(),
+        to.into(),
+        officer.into(),
+        handed.into(),
+        now.into(),
+        note.as_str().into(),
+        task.officer.as_str().into(),
+        task.handed.as_str().into(),
+    ];
     if tx.execute(&sql, &args).await? == 0 {
         return Ok(false);
     }
@@ -250,8 +260,11 @@ mod tests {
         let doing = |deed, to| Doing { deed, officer: "li.wei", to, note: "核对 220171197001010053" };
         let first = task(&store, "a").await.unwrap();
         act(&store, &keys, &first, &doing(Deed::Take, "")).await.unwrap();
-        assert_eq!(task(&store, "a").await.unwrap().officer, "li.wei");
-        act(&store, &keys, &first, &doing(Deed::Hand, "220105001")).await.unwrap();
+        let second = Doing { officer: "wang.fang", ..doing(Deed::Take, "") };
+        assert_eq!(act(&store, &keys, &first, &second).await.unwrap_err().code, OVER, "two take it at once");
+        let taken = task(&store, "a").await.unwrap();
+        assert_eq!(taken.officer, "li.wei");
+        act(&store, &keys, &taken, &doing(Deed::Hand, "220105001")).await.unwrap();
         assert_eq!(of("220105001").await, ["a"], "the township sees what was handed to it");
         let handed = async |division: &str| {
             let found = store::facts::alert::Alert { id: "a".to_owned(), division: division.to_owned(), ..Default::default() };
@@ -260,7 +273,7 @@ mod tests {
             tx.read("SELECT handed FROM alert WHERE id = 'a'", &[]).await.unwrap()[0].text(0)
         };
         assert_eq!([handed("220105002000").await, handed("220202000000").await], ["220105001", ""], "but not of another county");
-        act(&store, &keys, &first, &doing(Deed::Close, "")).await.unwrap();
+        act(&store, &keys, &task(&store, "a").await.unwrap(), &doing(Deed::Close, "")).await.unwrap();
         let fault = act(&store, &keys, &first, &doing(Deed::Close, "")).await.unwrap_err();
         assert_eq!(fault.code, OVER, "the same form twice");
         let acts = acts(&store, &keys, "a").await.unwrap();

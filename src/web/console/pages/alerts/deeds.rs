@@ -34,7 +34,7 @@ pub(super) fn deeds(lang: Lang, task: &Task) -> Part {
     let towns = towns.map(|one| (one.code.to_string(), one.name)).filter(|(code, _)| code.starts_with(county));
     let mut options = vec![(String::new(), lang.t("不转办", "nobody").to_owned(), true)];
     options.extend(towns.map(|(code, name)| (code.get(..9).unwrap_or(&code).to_owned(), name.to_owned(), false)));
-    let mut inputs = vec![Input::reason(lang)];
+    let mut inputs = vec![Input::hidden("hands", format!("{}/{}", task.handed, task.officer)), Input::reason(lang)];
     let buttons = match task.state.as_str() {
         "open" => {
             inputs.push(Input::Choice { name: "to", label: lang.t("转办乡镇（街道）", "Township").to_owned(), options });
@@ -63,7 +63,12 @@ async fn work_on(console: &Console, act: &Act, id: &str) -> Result<(), Fault> {
     act.viewer.need(Right::Decide)?;
     let deed = Deed::parse(act.fields.get("deed")).ok_or_else(foreign)?;
     let (note, to) = (act.fields.reason()?, act.fields.get("to"));
-    let task = seen(console, &act.viewer, id).await?;
+    let mut task = seen(console, &act.viewer, id).await?;
+    // The deed is about the alert in the hands that the page has shown.
+    if let Some((handed, officer)) = act.fields.get("hands").split_once('/') {
+        handed.clone_into(&mut task.handed);
+        officer.clone_into(&mut task.officer);
+    }
     let below = to.len() == 9 && to.starts_with(task.division.get(..6).unwrap_or_default());
     if deed == Deed::Hand && !below {
         return Err(Fault::new(NOT_THERE, "no township was chosen").expected("a township of the county"));
