@@ -215,7 +215,10 @@ pub(super) async fn counted(console: &Console, filter: &Filter, shown: i64) -> R
 pub(super) async fn send(console: &Console, filter: &Filter, reason: &str) -> Result<(), Fault> {
     let key = Arc::clone(&console.hub.keys.ledger);
     let _turn = console.writing.lock().await;
-    replay::request(&console.hub.store, key, filter, reason).await.map_err(|error| error.fault())?;
+    // Somebody else may have replayed or given up the letters since they were counted.
+    if replay::request(&console.hub.store, key, filter, reason).await.map_err(|error| error.fault())? == 0 {
+        return Err(Fault::new(COUNT_CHANGED, "0 dead letters fit now, nothing was done").hint("look at them again"));
+    }
     Ok(())
 }
 
