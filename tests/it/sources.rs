@@ -22,6 +22,7 @@ mod dialects;
 mod families;
 mod file;
 pub mod http;
+mod returned;
 mod sftp;
 mod small;
 mod soap;

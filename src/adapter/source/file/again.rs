@@ -1,7 +1,8 @@
 //! Files that were put away, read again where they lie, in the order in which they were read first.
 //!
 //! One that the hub does not know goes back into the drop folder, where the normal reading finds it: the store may be older than
-//! the file, or it was refused whole and no row of it has ever been counted.
+//! the file, or it was refused whole and no row of it has ever been counted. So does one that is news under its name. An old copy is
+//! passed over: read where it lies, it would undo the files before it.
 
 use std::{
     collections::HashMap,
@@ -19,7 +20,8 @@ use super::{
     away::own_name,
     blocking, reader,
     remote::Remote,
-    state::{Stage, State},
+    returned::Verdict,
+    state::{Known, Stage, State},
     unreachable,
 };
 use crate::{
@@ -80,6 +82,17 @@ impl Read {
             None => self.named.get(name).copied(),
         }
     }
+}
+
+/// What is done with a file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Way {
+    Read,
+    Pass,
+    /// Into the drop folder.
+    Back,
+    /// The same, and it is news: it was in doubt, and somebody has asked for it by its name.
+    Meant,
 }
 
 /// The put away files of one object.
@@ -172,14 +185,53 @@ impl Again {
         let own = own_name(Path::new(&entry.name));
         let digest = self.files.seen.digest(&own, &content).await.map_err(|error| unreachable(&error))?;
         let turns = self.files.seen.turns(&digest).await.map_err(|error| unreachable(&error))?;
-        if turns.is_none() && !self.asked.look {
+        let way = if turns.is_none() { Way::Back } else { self.way(entry, &own, &digest).await? };
+        let begun = State::begun(entry.name.clone(), digest, &stamp);
+        if matches!(way, Way::Back | Way::Meant) && !self.asked.look {
             let (folder, name) = (self.files.folder.clone(), entry.name.clone());
             if blocking(STEP_LIMIT, move || back(&folder, &name)).await? {
+                if way == Way::Meant {
+                    self.mean(&own, &begun).await?;
+                }
                 return Ok(Picked::Nothing);
             }
         }
-        let begun = State::begun(entry.name.clone(), digest, &stamp);
+        if matches!(way, Way::Pass | Way::Meant) {
+            return Ok(Picked::Nothing);
+        }
         self.files.verify(State { turn: turns.unwrap_or_default(), ..begun }, stamp).await
+    }
+
+    /// Of a file whose content is known.
+    async fn way(&mut self, entry: &Entry, own: &str, digest: &str) -> Result<Way, Error> {
+        let (seen, asked) = (&self.files.seen, self.asked.file.as_deref());
+        if entry.folder == QUARANTINE {
+            let known = seen.known(own, digest, &[]).await.map_err(|error| unreachable(&error))?;
+            if let Known::Doubt(_) = known {
+                return Ok(if asked == Some(own) { Way::Meant } else { Way::Pass });
+            }
+        }
+        let noted = seen.noted(digest).await.map_err(|error| unreachable(&error))?;
+        let Some(noted) = noted.filter(|noted| noted.file != own) else { return Ok(Way::Read) };
+        // After a restore, the files between the two have gone back before it.
+        let home = Folder::new(self.inbox.clone(), self.files.folder.globs().to_vec(), Duration::ZERO);
+        let waiting = blocking(STEP_LIMIT, move || home.names()).await?;
+        Ok(match seen.verdict(own, &noted, &waiting).await.map_err(|error| unreachable(&error))? {
+            Verdict::Later => Way::Back,
+            Verdict::Old | Verdict::Doubt if asked.is_none_or(|file| matches(file, &noted.file)) => Way::Pass,
+            _ => Way::Read,
+        })
+    }
+
+    /// A file is news to every object that reads it.
+    async fn mean(&mut self, own: &str, state: &State) -> Result<(), Error> {
+        self.files.seen.mean(own, state).await.map_err(|error| unreachable(&error))?;
+        for (seen, globs) in &self.files.others {
+            if globs.iter().any(|glob| matches(glob, own)) {
+                seen.mean(own, state).await.map_err(|error| unreachable(&error))?;
+            }
+        }
+        Ok(())
     }
 
     /// The batch as the normal reading would give it, with a position of its own.

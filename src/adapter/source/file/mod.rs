@@ -25,12 +25,14 @@ pub mod folder;
 mod name;
 mod reader;
 pub mod remote;
+mod returned;
 mod setup;
 pub mod sheets;
 mod state;
 mod waiting;
 
 pub use away::forget;
+pub use returned::NEWS_OR_COPY;
 pub use setup::{Files, files_of, open, open_again};
 
 use away::Away;

@@ -1,6 +1,8 @@
 //! What the name of a file says beside its content: days, weeks, months and counties, which are numbers of six digits or more.
 //! Whatever else differs between two names is how a copy is called, and a program may date that by the day on which it is read.
 
+use std::cmp::Ordering;
+
 /// The numbers by which a name tells of another day or place than the `first` name of the same content; none for a copy.
 pub(super) fn news(name: &str, first: &str) -> Option<String> {
     let (mut own, first) = (numbers(name), numbers(first));
@@ -15,6 +17,26 @@ pub(super) fn news(name: &str, first: &str) -> Option<String> {
 pub(super) fn day(name: &str) -> Option<String> {
     let is_day = |number: &String| number.len() != 7 && number.starts_with("20") && ("01"..="12").contains(&&number[4..6]);
     numbers(name).into_iter().find(is_day).map(|number| number.chars().take(8).collect())
+}
+
+/// How the day of a name stands to that of another, if both have one.
+pub(super) fn by_day(name: &str, other: &str) -> Option<Ordering> {
+    Some(day(name)?.cmp(&day(other)?))
+}
+
+/// A name without its ending.
+pub(super) fn stem(name: &str) -> &str {
+    name.rsplit_once('.').map_or(name, |(stem, _)| stem)
+}
+
+/// Whether two names differ only in numbers that are no divisions of the province, and in words that one has behind the other's.
+pub(super) fn are_of_one_list(name: &str, other: &str) -> bool {
+    let parts = |name: &str| {
+        let words: String = stem(name).to_lowercase().chars().filter(|sign| sign.is_alphabetic()).collect();
+        let divisions: String = numbers(name).into_iter().filter(|number| number.starts_with("22")).collect();
+        [words, divisions]
+    };
+    parts(name).iter().zip(&parts(other)).all(|(own, other)| own.starts_with(other.as_str()) || other.starts_with(own.as_str()))
 }
 
 /// `2017-07-01` and `2017年7月1日` are `20170701`; the counters of `201707_1` and `2017-07(1)` are no days.

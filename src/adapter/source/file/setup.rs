@@ -94,7 +94,13 @@ fn folders(
             again: false,
         });
         let name_counts = table.contains_key(NAME_COUNTS);
-        let seen = Seen { store: context.store.clone(), system: system.clone(), object: object.name.clone(), name_counts };
+        let seen = Seen {
+            store: context.store.clone(),
+            system: system.clone(),
+            object: object.name.clone(),
+            name_counts,
+            loads: Vec::new(),
+        };
         Ok(FileSource {
             folder,
             seen,
@@ -118,6 +124,14 @@ fn folders(
 
 /// Tells the objects of a system of one another: they share a folder.
 fn acquaint(made: &mut [(String, FileSource)], objects: &[ObjectOptions]) {
+    let loaded: Vec<(String, Loads, Folder)> =
+        made.iter().filter_map(|(name, source)| Some((name.clone(), source.loads.clone()?, source.folder.clone()))).collect();
+    for (name, source) in &mut *made {
+        let keys = source.loads.as_ref().map(|loads| &loads.keys);
+        let sharing = loaded.iter().filter(|(_, loads, _)| Some(&loads.keys) == keys);
+        source.kin.objects = sharing.clone().filter(|(other, ..)| *other != *name).cloned().collect();
+        source.seen.loads = sharing.map(|(object, loads, _)| (object.clone(), loads.clone())).collect();
+    }
     let all: Vec<(Seen, Vec<String>)> =
         made.iter().map(|(_, source)| (source.seen.clone(), source.folder.globs().to_vec())).collect();
     let workbooks: Vec<sheets::Reading> = objects
@@ -127,12 +141,7 @@ fn acquaint(made: &mut [(String, FileSource)], objects: &[ObjectOptions]) {
         .filter(|(object, _)| !object.options.contains_key("archive"))
         .map(|(object, (_, globs))| sheets::Reading { globs: globs.clone(), sheet: object.options.get("sheet").cloned() })
         .collect();
-    let loaded: Vec<(String, Loads, Folder)> =
-        made.iter().filter_map(|(name, source)| Some((name.clone(), source.loads.clone()?, source.folder.clone()))).collect();
     for (name, source) in &mut *made {
-        let keys = source.loads.as_ref().map(|loads| &loads.keys);
-        let kin = loaded.iter().filter(|(other, loads, _)| *other != *name && Some(&loads.keys) == keys);
-        source.kin.objects = kin.cloned().collect();
         source.workbooks.clone_from(&workbooks);
         source.others = all.iter().filter(|(other, _)| other.object != *name).cloned().collect();
     }

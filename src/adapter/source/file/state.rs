@@ -1,13 +1,22 @@
 //! Where a file source stands: the content of its [`Position`], and the table of files already read.
 
+use std::cmp::Ordering;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{folder::Stamp, name};
-use crate::source::Position;
+use super::{
+    folder::Stamp,
+    name,
+    returned::{self, Named, Verdict},
+};
+use crate::{load::Loads, source::Position};
 use base::{clock, envelope::System, error::Fault};
 use store::{Arg, Error, Store};
+
+/// The latest files of an object, against which a content that comes again is held.
+const LATEST: i64 = 4096;
 
 /// How far a file is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,7 +40,7 @@ pub struct State {
     pub digest: String,
     /// Which file exactly, see `Stamp`.
     pub stamp: String,
-    /// How often this content has come back after another one of its name.
+    /// How often this content has come back after another one.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub turn: u32,
     /// Of an archive, the number of the file that the last row came from; 0 for a plain file.
@@ -106,10 +115,21 @@ impl State {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Known {
     New,
-    /// It came again, and nothing else of its name since.
+    /// It came again and says nothing new.
     Repeat,
-    /// Another one of its name came in between: the turn it has now.
+    /// Another one came in between: the turn it has now.
     Back(u32),
+    /// It may be either: the turn it would have.
+    Doubt(u32),
+}
+
+/// The last reading of a content.
+pub struct Noted {
+    pub file: String,
+    digest: String,
+    at: i64,
+    records: i64,
+    turns: u32,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde asks for a reference")]
@@ -121,6 +141,10 @@ fn broken(digest: &str) -> String {
     format!("broken off: {digest}")
 }
 
+fn meant(digest: &str) -> String {
+    format!("meant: {digest}")
+}
+
 /// The table `file_seen` for one object.
 #[derive(Clone)]
 pub struct Seen {
@@ -129,6 +153,8 @@ pub struct Seen {
     pub object: String,
     /// The object's program reads the names of files.
     pub name_counts: bool,
+    /// The objects that share its keys, itself among them; none without loads.
+    pub loads: Vec<(String, Loads)>,
 }
 
 impl Seen {
@@ -145,21 +171,89 @@ impl Seen {
 
     /// How often a content has come back; none if it was never read.
     pub async fn turns(&self, digest: &str) -> Result<Option<u32>, Error> {
-        let sql = "SELECT turns FROM file_seen WHERE system = $1 AND object = $2 AND digest = $3";
-        let rows = self.store.read(sql, &self.key(digest)).await?;
-        Ok(rows.first().map(|row| u32::try_from(row.int(0)).unwrap_or(u32::MAX)))
+        Ok(self.noted(digest).await?.map(|noted| noted.turns))
     }
 
-    /// A content is a repeat only beside the last one of its name.
-    pub async fn known(&self, file: &str, digest: &str) -> Result<Known, Error> {
-        let Some(turns) = self.turns(digest).await? else { return Ok(Known::New) };
+    pub async fn noted(&self, digest: &str) -> Result<Option<Noted>, Error> {
+        let sql = "SELECT file, at, records, turns FROM file_seen WHERE system = $1 AND object = $2 AND digest = $3";
+        let rows = self.store.read(sql, &self.key(digest)).await?;
+        Ok(rows.first().map(|row| Noted {
+            file: row.text(0),
+            digest: digest.to_owned(),
+            at: row.int(1),
+            records: row.int(2),
+            turns: u32::try_from(row.int(3)).unwrap_or(u32::MAX),
+        }))
+    }
+
+    /// A content is back behind another one of its name, or under a later name than what was read since. The files of `before` are
+    /// read before it and not noted yet.
+    pub async fn known(&self, file: &str, digest: &str, before: &[String]) -> Result<Known, Error> {
+        let Some(noted) = self.noted(digest).await? else { return Ok(Known::New) };
         let sql =
             "SELECT digest FROM file_seen WHERE system = $1 AND object = $2 AND file = $3 ORDER BY at DESC, turns DESC LIMIT 1";
         let last = self.store.read(sql, &self.key(file)).await?;
-        Ok(match last.first() {
-            Some(last) if last.text(0) != digest => Known::Back(turns + 1),
-            _ => Known::Repeat,
+        let is_behind_another = last.first().is_some_and(|last| last.str(0) != digest);
+        let verdict = match (is_behind_another, name::by_day(file, &noted.file)) {
+            // It may have been the last of its name before it was read under a later one.
+            (true, Some(Ordering::Less)) => Verdict::Doubt,
+            (true, _) => Verdict::Later,
+            (false, _) => self.verdict(file, &noted, before).await?,
+        };
+        let turn = noted.turns.saturating_add(1);
+        let is_meant = verdict == Verdict::Doubt && self.turns(&meant(digest)).await? >= Some(turn);
+        Ok(match verdict {
+            Verdict::Same | Verdict::Old => Known::Repeat,
+            Verdict::Doubt if !is_meant => Known::Doubt(turn),
+            Verdict::Later | Verdict::Doubt => Known::Back(turn),
         })
+    }
+
+    /// Holds a file against those that were read since its content was, and those of `before`.
+    pub(super) async fn verdict(&self, file: &str, noted: &Noted, before: &[String]) -> Result<Verdict, Error> {
+        let own = self.named(&self.object, file);
+        let is_that_file = file == noted.file && (self.loads.is_empty() || name::day(file).is_some());
+        if is_that_file || (noted.records == 0 && !own.is_full) {
+            return Ok(Verdict::Same);
+        }
+        let mut since = self.since(noted).await?;
+        since.extend(before.iter().filter(|other| *other != file).map(|other| self.named(&self.object, other)));
+        let today = clock::iso_date(clock::today()).replace('-', "");
+        Ok(returned::judge(&own, &noted.file, &since, &today))
+    }
+
+    /// Files with other contents that were read after one, or are of a later day. Those of one batch have one time.
+    async fn since(&self, noted: &Noted) -> Result<Vec<Named>, Error> {
+        let sql =
+            "SELECT file, at, digest FROM file_seen WHERE system = $1 AND object = $2 AND file <> '' ORDER BY at DESC LIMIT $3";
+        let content = noted.digest.rsplit('/').next().unwrap_or_default();
+        let is_since = |row: &&store::Row| {
+            let is_later = (row.int(1), row.str(0)) > (noted.at, noted.file.as_str())
+                || name::by_day(row.str(0), &noted.file) == Some(Ordering::Greater);
+            is_later && !row.str(2).ends_with(content)
+        };
+        let mut objects: Vec<&str> = self.loads.iter().map(|(object, _)| object.as_str()).collect();
+        if objects.is_empty() {
+            objects.push(&self.object);
+        }
+        let mut since = Vec::new();
+        for object in objects {
+            let rows = self.store.read(sql, &[self.system.as_str().into(), object.into(), LATEST.into()]).await?;
+            since.extend(rows.iter().filter(is_since).map(|row| self.named(object, row.str(0))));
+        }
+        Ok(since)
+    }
+
+    fn named(&self, object: &str, file: &str) -> Named {
+        let is_full = self.loads.iter().any(|(name, loads)| name == object && loads.is_full(file));
+        Named { name: file.to_owned(), is_full }
+    }
+
+    /// Notes that somebody has called a file news, if it is in doubt, under a digest that no file has. That holds for one turn.
+    pub async fn mean(&self, file: &str, state: &State) -> Result<(), Error> {
+        let digest = self.digest(file, state.content()).await?;
+        let Known::Doubt(turn) = self.known(file, &digest, &[]).await? else { return Ok(()) };
+        self.add(&[State { file: String::new(), digest: meant(&digest), turn, ..state.clone() }]).await
     }
 
     /// Notes files that were read to their end, no two with one content. Each lies behind the last one of its name, also when the

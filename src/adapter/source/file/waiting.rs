@@ -3,8 +3,10 @@
 use std::{path::Path, time::Duration};
 
 use super::{
-    DONE, Error, FileSource, Folder, Picked, STEP_LIMIT, VERIFY_LIMIT, away, blocking, reader,
-    state::{Known, State},
+    DONE, Error, FileSource, Folder, Picked, STEP_LIMIT, VERIFY_LIMIT, away, blocking,
+    folder::Stamp,
+    reader, returned,
+    state::{Known, Stage, State},
     unreachable,
 };
 use crate::{decode::shortage, glob};
@@ -50,22 +52,12 @@ impl FileSource {
                 self.waiting.push_front(name);
                 return Ok(None);
             }
-            let known = self.seen.known(&name, &digest).await.map_err(|error| unreachable(&error))?;
-            if known == Known::Repeat {
-                if !self.is_wanted(&name, &content).await? {
-                    tracing::info!(system = %self.seen.system, object = %self.seen.object, digest = &digest[..16], "file came again");
-                    self.put_away(vec![(name, digest.clone())], DONE).await?;
-                    self.seen.repeat(&digest).await.map_err(|error| unreachable(&error))?;
-                }
-                continue;
-            }
+            // Before it is judged: behind the file that it waits for, a known content may be news.
             if self.gives_way(&name).await? {
                 self.waiting.push_front(name);
                 return Ok(Some(Picked::Nothing));
             }
-            let turn = if let Known::Back(turn) = known { turn } else { 0 };
-            let turn = turn.max(self.seen.behind_broken(&digest).await.map_err(|error| unreachable(&error))?);
-            match self.verify(State { turn, ..State::begun(name.clone(), digest, &stamp) }, stamp).await? {
+            match self.take_up(State::begun(name.clone(), digest, &stamp), stamp, batch).await? {
                 Picked::Nothing => {}
                 Picked::Refused(_) if !batch.is_empty() => {
                     // It is told of in a batch of its own.
@@ -78,12 +70,40 @@ impl FileSource {
         Ok(None)
     }
 
+    /// Opens a file that is news, refuses one that may be, and puts a repeat away.
+    async fn take_up(&mut self, state: State, stamp: Stamp, batch: &[State]) -> Result<Picked, Error> {
+        let before: Vec<String> = batch.iter().map(|read| read.file.clone()).collect();
+        let known = self.seen.known(&state.file, &state.digest, &before).await.map_err(|error| unreachable(&error))?;
+        if matches!(known, Known::Repeat | Known::Doubt(_)) && self.is_wanted(&state.file, state.content()).await? {
+            return Ok(Picked::Nothing);
+        }
+        let turn = match known {
+            Known::New => 0,
+            Known::Back(turn) | Known::Doubt(turn) => turn,
+            Known::Repeat => {
+                let State { file, digest, .. } = state;
+                tracing::info!(system = %self.seen.system, object = %self.seen.object, digest = &digest[..16], "file came again");
+                self.put_away(vec![(file, digest.clone())], DONE).await?;
+                self.seen.repeat(&digest).await.map_err(|error| unreachable(&error))?;
+                return Ok(Picked::Nothing);
+            }
+        };
+        let turn = turn.max(self.seen.behind_broken(&state.digest).await.map_err(|error| unreachable(&error))?);
+        if let Known::Doubt(_) = known {
+            // Under the turn that it would have: read in that one, it closes its letter.
+            let faults = vec![returned::doubt(self.seen.system.as_str())];
+            return Ok(Picked::Refused(State { turn, stage: Stage::Refused, faults, ..state }));
+        }
+        self.verify(State { turn, ..state }, stamp).await
+    }
+
     /// Whether another object of the system still has to read the file.
     pub(super) async fn is_wanted(&mut self, name: &str, content: &str) -> Result<bool, Error> {
         for (seen, globs) in &self.others {
             if globs.iter().any(|glob| glob::matches(glob, name)) {
                 let digest = seen.digest(name, content).await.map_err(|error| unreachable(&error))?;
-                if seen.known(name, &digest).await.map_err(|error| unreachable(&error))? != Known::Repeat {
+                let known = seen.known(name, &digest, &[]).await.map_err(|error| unreachable(&error))?;
+                if matches!(known, Known::New | Known::Back(_)) {
                     return Ok(true);
                 }
             }

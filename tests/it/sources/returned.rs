@@ -1,0 +1,63 @@
+//! A list that is again as it was, under another name: it was taken for a repeat, and the hub stayed at the list between.
+
+use adapter::source::{Again, file::NEWS_OR_COPY};
+
+use super::{
+    file::{CSV, SOURCE, names},
+    *,
+};
+
+fn put(place: &Place, files: &[(&str, u8)]) {
+    for (name, value) in files {
+        fs::write(place.drop_folder().join(format!("{name}.csv")), format!("A\n{value}\n")).unwrap();
+    }
+}
+
+/// The values of the rows, and the codes of the faults.
+async fn read(source: &mut dyn Source, position: &mut Position) -> String {
+    let (rows, faults) = drain(source, position).await;
+    let values = rows.iter().map(|row| row["A"].as_str().unwrap().to_owned());
+    values.chain(faults.iter().map(|fault| fault.code.to_string())).collect()
+}
+
+async fn reread(place: &Place, file: Option<&str>) -> String {
+    let object = ObjectOptions { name: "OBJ".to_owned(), key: Vec::new(), options: CSV.parse().unwrap() };
+    let asked = Again { file: file.map(str::to_owned), ..Again::default() };
+    let sources = source::open_again(&System::from("sample"), &SOURCE.parse().unwrap(), &[object], &place.context, &asked);
+    let mut source = sources.unwrap().remove(0).1;
+    read(&mut *source, &mut Position::default()).await
+}
+
+#[tokio::test]
+async fn a_later_day_is_news_and_a_copy_is_none() {
+    let place = Place::new().await;
+    let (mut source, mut position) = (place.open(SOURCE, CSV).unwrap(), Position::default());
+    put(&place, &[("l20170703", 1)]);
+    assert_eq!(read(&mut *source, &mut position).await, "1");
+    // The file between is in the same batch, and not noted yet.
+    put(&place, &[("l20170704", 2), ("l20170705", 1)]);
+    assert_eq!(read(&mut *source, &mut position).await, "21");
+    put(&place, &[("l20170703", 1), ("l20170704", 2), ("l20170704 (1)", 2), ("l20170705", 1)]);
+    assert_eq!(read(&mut *source, &mut position).await, "");
+    let again = reread(&place, None).await;
+    assert!(again.ends_with('1'), "a late copy had the last word: {again}");
+    // As an earlier version left it.
+    fs::write(place.drop_folder().join(".done/l20170706.csv"), "A\n2\n").unwrap();
+    reread(&place, None).await;
+    assert_eq!(read(&mut *source, &mut position).await, "2");
+}
+
+#[tokio::test]
+async fn without_a_day_somebody_decides() {
+    let place = Place::new().await;
+    let (mut source, mut position) = (place.open(SOURCE, CSV).unwrap(), Position::default());
+    put(&place, &[("l1", 1), ("l2", 2), ("l3", 1)]);
+    assert_eq!(read(&mut *source, &mut position).await, format!("12{NEWS_OR_COPY}"));
+    assert_eq!(reread(&place, None).await, "12");
+    assert_eq!(names(&place.drop_folder().join(".quarantine")), ["l3.csv", "l3.csv.fault.json"]);
+    assert_eq!(reread(&place, Some("l3.csv")).await, "");
+    assert_eq!(read(&mut *source, &mut position).await, "1");
+    // The decision was about that file alone.
+    put(&place, &[("l4", 4), ("l5", 1)]);
+    assert_eq!(read(&mut *source, &mut position).await, format!("4{NEWS_OR_COPY}"));
+}
