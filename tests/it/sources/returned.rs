@@ -61,3 +61,17 @@ async fn without_a_day_somebody_decides() {
     put(&place, &[("l4", 4), ("l5", 1)]);
     assert_eq!(read(&mut *source, &mut position).await, format!("4{NEWS_OR_COPY}"));
 }
+
+/// Each of these went into the quarantine, night after night.
+#[tokio::test]
+async fn an_unchanged_file_is_quiet() {
+    let place = Place::new().await;
+    let options = format!("{CSV}\nfull = 'full*'");
+    let (mut source, mut position) = (place.open(SOURCE, &options).unwrap(), Position::default());
+    let beside_deltas = [("full", 1, "1"), ("delta", 2, "2"), ("full", 1, ""), ("full2", 1, ""), ("delta", 2, "")];
+    let behind_a_slip = [("full20990703", 3, "3"), ("full20170704", 4, "4"), ("full20170705", 4, "")];
+    for (name, value, expected) in beside_deltas.into_iter().chain(behind_a_slip) {
+        put(&place, &[(name, value)]);
+        assert_eq!(read(&mut *source, &mut position).await, expected, "{name}");
+    }
+}

@@ -39,7 +39,7 @@ async fn a_crash_at_any_step_loses_no_small_file() {
     for died_after in 0..14 {
         let place = Place::new().await;
         let folder = place.drop_folder();
-        let files = [("a", "1"), ("b", "1"), ("c", "2"), ("d", "4\n5\n6\n7\n8\n9"), ("f", "10"), ("g", "11")];
+        let files = [("a", "1"), ("b", "2"), ("c", "1"), ("d", "4\n5\n6\n7\n8\n9"), ("f", "10"), ("g", "11")];
         for (name, rows) in files {
             fs::write(folder.join(format!("{name}.csv")), format!("A\n{rows}\n")).unwrap();
         }

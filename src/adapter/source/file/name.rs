@@ -39,6 +39,12 @@ pub(super) fn are_of_one_list(name: &str, other: &str) -> bool {
     parts(name).iter().zip(&parts(other)).all(|(own, other)| own.starts_with(other.as_str()) || other.starts_with(own.as_str()))
 }
 
+/// The digits of a name beside its days and counties.
+pub(super) fn short_numbers(name: &str) -> String {
+    let digits: String = stem(name).chars().filter(char::is_ascii_digit).collect();
+    numbers(name).iter().fold(digits, |digits, number| digits.replacen(number.as_str(), "", 1))
+}
+
 /// `2017-07-01` and `2017年7月1日` are `20170701`; the counters of `201707_1` and `2017-07(1)` are no days.
 fn numbers(name: &str) -> Vec<String> {
     let name = name.replace(['(', '（'], "  ");

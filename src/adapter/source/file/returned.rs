@@ -21,7 +21,7 @@ pub(super) struct Named {
 pub(super) enum Verdict {
     /// Nothing else of its list was read since.
     Same,
-    /// What was read since is later than it.
+    /// What was read since is later than it, or it is an export that was not made anew.
     Old,
     /// It is of a later day than its last reading, and behind all that was read since.
     Later,
@@ -43,18 +43,21 @@ impl Named {
 
 /// Judges a file whose content was last read under the name `last`, by the files that were read `since`. `today` is as `20170701`.
 pub(super) fn judge(file: &Named, last: &str, since: &[Named], today: &str) -> Verdict {
-    let is_renamed = !name::are_of_one_list(&file.name, last);
+    // A number that stays from day to day is that of a township, say, with a list of its own.
+    let number = name::short_numbers(&file.name);
+    let is_numbered = !number.is_empty() && number == name::short_numbers(last);
     let counts = |other: &&Named| {
-        // Without a day, a name that stays is a list by itself.
-        let is_akin = file.name != last && name::are_of_one_list(&file.name, &other.name);
-        file.is_full || other.is_full || is_renamed || is_akin
+        let is_beside = is_numbered && number != name::short_numbers(&other.name);
+        file.is_full || other.is_full || (!is_beside && name::are_of_one_list(&file.name, &other.name))
     };
     let others: Vec<_> = since.iter().filter(counts).map(|other| (file.order_of(other, today), other.is_full)).collect();
     let all = |wanted: Ordering| others.iter().all(|(order, _)| *order == Some(wanted));
     if others.is_empty() {
         return Verdict::Same;
     }
-    if all(Ordering::Greater) || others.contains(&(Some(Ordering::Greater), true)) {
+    // A full file that deltas have not changed was not made anew, and would undo them. So would a delta behind full files.
+    let is_stale = others.iter().all(|(_, is_full)| *is_full != file.is_full);
+    if is_stale || all(Ordering::Greater) || others.contains(&(Some(Ordering::Greater), true)) {
         return Verdict::Old;
     }
     match name::by_day(&file.name, last) {
@@ -89,8 +92,12 @@ mod tests {
             ("l20170703,l20170704,l20170705", Later),
             ("l201707,l201708,l201709", Later),
             ("l20170703,l20170704_0900,l20170704_1500", Later),
-            ("full20170703,delta20170704,full20170705", Later),
-            ("delta20170703,full20170704,delta20170704", Later),
+            ("full20170703,full20170704,delta20170704,full20170705", Later),
+            ("full20170703,delta20170704,full20170705", Old),
+            ("full20170703,delta,full20170705", Old),
+            ("full1,delta1,full2", Old),
+            ("delta1,full2,delta2", Old),
+            ("full20170703,full20170704,delta20170706,full20170705", Doubt),
             ("full20170703,delta20170704,full20170704", Old),
             ("l20170703,l20170704,l20170703 (1)", Old),
             ("l20170703,l20170704,l20170703_20170706", Old),
@@ -103,13 +110,13 @@ mod tests {
             ("full20170703,full20270704,full20170705", Doubt),
             ("l20170703,l,l20170705", Doubt),
             ("l1,l2,l3", Doubt),
-            ("mon,tue,wed", Doubt),
-            ("full,delta,full", Doubt),
+            ("a,b,c", Same),
             // Each county has a list of its own.
             ("l_220102_20170703,l_220103_20170704,l_220102_20170705", Same),
             ("20170703南关,20170704朝阳,20170705南关", Same),
             ("20170703南关,20170704南关,20170706朝阳,20170705南关", Later),
-            ("l1,l2,l1", Same),
+            ("l_01_20170703,l_03_20170703,l_02_20170704,l_01_20170704", Same),
+            ("l_01_20170703,l_01_20170704,l_02_20170706,l_01_20170705", Later),
         ] {
             let files: Vec<Named> = names.split(',').map(named).collect();
             let [last, since @ .., file] = &files[..] else { panic!("{names}") };

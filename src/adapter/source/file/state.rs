@@ -212,24 +212,24 @@ impl Seen {
     /// Holds a file against those that were read since its content was, and those of `before`.
     pub(super) async fn verdict(&self, file: &str, noted: &Noted, before: &[String]) -> Result<Verdict, Error> {
         let own = self.named(&self.object, file);
-        let is_that_file = file == noted.file && (self.loads.is_empty() || name::day(file).is_some());
-        if is_that_file || (noted.records == 0 && !own.is_full) {
+        if file == noted.file || (noted.records == 0 && !own.is_full) {
             return Ok(Verdict::Same);
         }
-        let mut since = self.since(noted).await?;
-        since.extend(before.iter().filter(|other| *other != file).map(|other| self.named(&self.object, other)));
         let today = clock::iso_date(clock::today()).replace('-', "");
+        let mut since = self.since(noted, &today).await?;
+        since.extend(before.iter().filter(|other| *other != file).map(|other| self.named(&self.object, other)));
         Ok(returned::judge(&own, &noted.file, &since, &today))
     }
 
-    /// Files with other contents that were read after one, or are of a later day. Those of one batch have one time.
-    async fn since(&self, noted: &Noted) -> Result<Vec<Named>, Error> {
+    /// Files with other contents that were read after one, or are of a later day that has come. Those of one batch have one time.
+    async fn since(&self, noted: &Noted, today: &str) -> Result<Vec<Named>, Error> {
         let sql =
             "SELECT file, at, digest FROM file_seen WHERE system = $1 AND object = $2 AND file <> '' ORDER BY at DESC LIMIT $3";
         let content = noted.digest.rsplit('/').next().unwrap_or_default();
+        let own = name::day(&noted.file);
         let is_since = |row: &&store::Row| {
             let is_later = (row.int(1), row.str(0)) > (noted.at, noted.file.as_str())
-                || name::by_day(row.str(0), &noted.file) == Some(Ordering::Greater);
+                || name::day(row.str(0)).zip(own.as_ref()).is_some_and(|(day, own)| day > *own && day.as_str() <= today);
             is_later && !row.str(2).ends_with(content)
         };
         let mut objects: Vec<&str> = self.loads.iter().map(|(object, _)| object.as_str()).collect();
