@@ -75,3 +75,19 @@ async fn an_unchanged_file_is_quiet() {
         assert_eq!(read(&mut *source, &mut position).await, expected, "{name}");
     }
 }
+
+/// The first object put the last file away, and the second stayed at the list between.
+#[tokio::test]
+async fn a_list_is_back_for_every_object_that_reads_it() {
+    let place = Place::new().await;
+    let object = |name: &str| ObjectOptions { name: name.to_owned(), key: Vec::new(), options: CSV.parse().unwrap() };
+    let sources = source::open(&System::from("sample"), &SOURCE.parse().unwrap(), &[object("A"), object("B")], &place.context);
+    let mut sources: Vec<_> = sources.unwrap().into_iter().map(|(_, source)| (source, Position::default())).collect();
+    for (files, expected) in [(vec![("l20170703", 1)], "1"), (vec![("l20170704", 2), ("l20170705", 1)], "21")] {
+        put(&place, &files);
+        for (source, position) in &mut sources {
+            assert_eq!(read(&mut **source, position).await, expected);
+        }
+    }
+    assert!(names(&place.drop_folder()).is_empty());
+}

@@ -100,12 +100,22 @@ impl FileSource {
     /// Whether another object of the system still has to read the file.
     pub(super) async fn is_wanted(&mut self, name: &str, content: &str) -> Result<bool, Error> {
         for (seen, globs) in &self.others {
-            if globs.iter().any(|glob| glob::matches(glob, name)) {
-                let digest = seen.digest(name, content).await.map_err(|error| unreachable(&error))?;
-                let known = seen.known(name, &digest, &[]).await.map_err(|error| unreachable(&error))?;
-                if matches!(known, Known::New | Known::Back(_)) {
-                    return Ok(true);
-                }
+            let reads = |file: &str| globs.iter().any(|glob| glob::matches(glob, file));
+            if !reads(name) {
+                continue;
+            }
+            let digest = seen.digest(name, content).await.map_err(|error| unreachable(&error))?;
+            let Some(noted) = seen.noted(&digest).await.map_err(|error| unreachable(&error))? else { return Ok(true) };
+            let mut before = Vec::new();
+            if noted.file != name {
+                // It may be news behind files that the other has still to read.
+                let folder = self.folder.clone();
+                before = blocking(STEP_LIMIT, move || folder.names()).await?;
+                before.retain(|file| file.as_str() < name && reads(file.as_str()));
+            }
+            let known = seen.known(name, &digest, &before).await.map_err(|error| unreachable(&error))?;
+            if matches!(known, Known::Back(_)) {
+                return Ok(true);
             }
         }
         Ok(false)
