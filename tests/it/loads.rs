@@ -281,6 +281,11 @@ async fn a_name_alone_deletes_nothing(db: Db) {
     assert_eq!(read("full20170901.csv", rows).await, names(["C00000"]));
     // The rows of that file have days of their own. A card that came back with its old one stayed deleted for good.
     assert_eq!(read("delta20170820.csv", of("20170820", cards([50]))).await, names(["C00000"]));
+    // An old export under a new day, or one that has lost its end, lacks just the newest cards.
+    let list = of("20170930", cards((1..23).chain(30..40).chain([50])));
+    read("full20171001.csv", list.clone()).await;
+    read("full20171003.csv", [list.clone(), of("20171002", cards([60]))].concat()).await;
+    assert_eq!(read("full20171005.csv", list).await, names(["C00000"]), "a later day");
     assert!(cards_of.loads("held").await.is_empty());
 }
 
