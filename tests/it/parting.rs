@@ -33,6 +33,7 @@ on_both! {
     two_who_live_alone_have_two_households_again
     a_payment_that_a_split_overtakes_follows_it
     a_merge_is_told_again_to_whoever_gets_the_retired_key_after_it
+    so_is_one_that_the_released_version_makes
     a_record_that_its_own_batch_moves_has_the_last_key
     two_numbers_of_one_citizen_have_one_cap
     so_they_have_at_a_till
@@ -225,6 +226,18 @@ async fn a_merge_is_told_again_to_whoever_gets_the_retired_key_after_it(db: Db) 
         merge(&town).await;
         town.tell().await;
         an_hour_behind(&town).await;
+    };
+    let events = town.overtaken(vec![payment("b", "m:1")], merged).await;
+    town.agrees(&[(&events[0], "a/m:1")]).await;
+}
+
+/// It runs beside this one during an upgrade, and knows no turns of changes.
+async fn so_is_one_that_the_released_version_makes(db: Db) {
+    let town = namesakes(db).await;
+    let merged = async {
+        merge(&town).await;
+        town.tell().await;
+        town.desk.store.write("UPDATE identity_event SET turn = 0", &[]).await.unwrap();
     };
     let events = town.overtaken(vec![payment("b", "m:1")], merged).await;
     town.agrees(&[(&events[0], "a/m:1")]).await;

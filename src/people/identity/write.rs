@@ -18,7 +18,7 @@ use base::clock;
 use store::{Arg, Backend, Error, Rows, Tx};
 
 /// Milliseconds by which the time of a merge or split may be off, by its long transaction or another server's clock.
-const SLACK: i64 = 60_000;
+pub(super) const SLACK: i64 = 60_000;
 /// Milliseconds by which the clock may be set back while merges and splits wait to be told.
 const SET_BACK: i64 = 2 * 86_400_000;
 

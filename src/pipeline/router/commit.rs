@@ -13,19 +13,19 @@ use store::{
     ledger::{Entry, chain::Chain, handed_over, owed},
 };
 
-/// Makes the fates of a batch durable, whose persons were asked for in a `turn` of the index. Nothing is acked before this returns.
+/// Makes the fates of a batch durable, whose persons were `asked` for at some moment. Nothing is acked before this returns.
 pub(crate) async fn commit(
     router: &Router,
     chain: &mut Chain,
     packer: &mut Packer,
-    (items, turn): (&mut [Item], i64),
+    (items, asked): (&mut [Item], late::Asked),
 ) -> Result<(), Error> {
-    let mut result = try_commit(router, chain, packer, (items, turn)).await;
+    let mut result = try_commit(router, chain, packer, (items, asked)).await;
     if matches!(result, Err(Error::Taken(_))) {
         // Another partition may have kept a word of an object that was new. The copies are out: the fates stay as they are.
         items.iter_mut().for_each(Item::may_renew);
         chain.rolled_back();
-        result = try_commit(router, chain, packer, (items, turn)).await;
+        result = try_commit(router, chain, packer, (items, asked)).await;
     }
     match result {
         Ok(()) => chain.committed(),
@@ -34,7 +34,12 @@ pub(crate) async fn commit(
     result
 }
 
-async fn try_commit(router: &Router, chain: &mut Chain, packer: &mut Packer, (items, turn): (&[Item], i64)) -> Result<(), Error> {
+async fn try_commit(
+    router: &Router,
+    chain: &mut Chain,
+    packer: &mut Packer,
+    (items, asked): (&[Item], late::Asked),
+) -> Result<(), Error> {
     let decided: Vec<&Item> = items.iter().filter(|item| !matches!(item.fate, Fate::Open | Fate::Seen)).collect();
     if decided.is_empty() {
         return Ok(());
@@ -65,7 +70,7 @@ async fn try_commit(router: &Router, chain: &mut Chain, packer: &mut Packer, (it
     count(&mut tx, &decided).await?;
     let followers = close_letters(&mut tx, &decided).await?;
     chain.append(&mut tx, &followers).await?;
-    late::note(&mut tx, decided.iter().flat_map(|item| &item.persons).map(String::as_str).collect(), turn).await?;
+    late::note(&mut tx, decided.iter().flat_map(|item| &item.persons).map(String::as_str).collect(), asked).await?;
     hand_over_withdrawals(&mut tx, &decided).await?;
     tx.commit().await
 }

@@ -121,7 +121,7 @@ async fn handle(
     fence::fence(&mut items, &mut known);
     known.warn_of_clocks(&items);
     drop(known);
-    let turn = late::turn(&router.store).await?;
+    let asked = late::Asked::now(&router.store).await?;
     reconcile::reconcile((&mut items, reconcile::Records::News), &router.registry, router.index.as_ref(), &router.hash).await?;
     let today = clock::today();
     let mut holdings = withdraw::look_up(router, &items, today).await?;
@@ -131,7 +131,7 @@ async fn handle(
     }
     // Withdrawals are counted like records, and are none of the bus.
     items.append(&mut holdings.made);
-    commit(router, &mut writing.chain, &mut writing.packer, (&mut items, turn)).await?;
+    commit(router, &mut writing.chain, &mut writing.packer, (&mut items, asked)).await?;
     items.truncate(part.len());
     measure::routed(&items);
     measure::traced(&items, lap.end());

@@ -11,9 +11,11 @@ use store::{Error, Rows, Store, Tx};
 /// Notes that are followed in one go.
 const MOST: i64 = 100;
 
-/// A note has the time of the last change before it.
-const NOTE: &str = "WITH changed AS (SELECT e.id, e.at, e.kind, CASE WHEN e.kind = 'person.split' THEN e.person_key ELSE e.other_key END AS k \
-        FROM identity_event e WHERE e.turn > $2) \
+/// A note has the time of the last change before it. The released version, which runs beside this one during an upgrade, writes no
+/// turn: its changes are found by the clock. `published` says nothing here; the index begins with it.
+const NOTE: &str = "WITH since AS (SELECT id, at, kind, person_key, other_key FROM identity_event WHERE turn > $2 \
+        UNION ALL SELECT id, at, kind, person_key, other_key FROM identity_event WHERE published IN (0, 1) AND at >= $4 AND turn + 0 = 0), \
+     changed AS (SELECT id, at, kind, CASE WHEN kind = 'person.split' THEN person_key ELSE other_key END AS k FROM since) \
      INSERT INTO identity_late (id, change, at, person_key, led_to, step) \
      SELECT c.id || $3, c.id, (SELECT MAX(at) FROM changed), c.k, COALESCE(r.new_key, ''), \
         CASE WHEN c.kind = 'person.split' OR r.new_key IS NULL THEN 'follow' ELSE 'tell' END \
@@ -29,24 +31,35 @@ pub(crate) const MERGES: &str = "SELECT l.id, e.kind, l.led_to, l.person_key, e.
 pub(crate) const TOLD: &str =
     "UPDATE identity_late SET step = 'follow' WHERE step = 'tell' AND id IN (SELECT value ->> 0 FROM {rows})";
 
-/// How many decisions the index has made. A router reads it before it asks for persons: clocks of two machines cannot say what came first.
-///
-/// # Errors
-/// The store failed.
-pub async fn turn(store: &Store) -> Result<i64, Error> {
-    Ok(store.read(write::TURN, &[]).await?.first().map_or(0, |row| row.int(0)))
+/// When a router asked for the persons of a batch.
+#[derive(Debug, Clone, Copy)]
+pub struct Asked {
+    /// How many decisions the index had made: clocks of two machines cannot say what came first.
+    turn: i64,
+    at: i64,
 }
 
-/// Notes what has happened to these persons since they were asked for, in this [`turn`]. Call it last in the transaction that keeps their records.
+impl Asked {
+    /// To be taken before the question.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn now(store: &Store) -> Result<Self, Error> {
+        let turn = store.read(write::TURN, &[]).await?.first().map_or(0, |row| row.int(0));
+        Ok(Self { turn, at: clock::millis() })
+    }
+}
+
+/// Notes what has happened to these persons since they were asked for. Call it last in the transaction that keeps their records.
 ///
 /// # Errors
 /// The store failed.
-pub async fn note(tx: &mut Tx, persons: Rows, turn: i64) -> Result<(), Error> {
+pub async fn note(tx: &mut Tx, persons: Rows, asked: Asked) -> Result<(), Error> {
     if persons.is_empty() {
         return Ok(());
     }
-    let batch = format!(":{turn}:{}", clock::now().unix_timestamp_nanos());
-    tx.put(NOTE, [persons.into(), turn.into(), batch.into()]).await
+    let batch = format!(":{}:{}", asked.turn, clock::now().unix_timestamp_nanos());
+    tx.put(NOTE, [persons.into(), asked.turn.into(), batch.into(), (asked.at - write::SLACK).into()]).await
 }
 
 /// Each split has a note of its own: a batch that is kept at this very moment neither sees it nor is seen by it.
