@@ -1,10 +1,6 @@
 //! Holding rules against facts: what is due, or everything.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Mutex, PoisonError},
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use rustc_hash::FxHashSet;
 use tokio_util::sync::CancellationToken;
@@ -20,7 +16,7 @@ use super::{
 use base::{clock, config::keys::Keys, domain::keyed_hash::KeyedHash};
 use map::MapRuntime;
 use store::{
-    Arg, Backend, Error, Rows, Store,
+    Arg, Backend, Error, Store,
     facts::{alert, look_again},
     ledger::books,
     sealed,
@@ -34,15 +30,16 @@ const PAUSE: Duration = Duration::from_secs(1);
 const LOAD: u64 = 10_000;
 const REST: u32 = 9;
 const LONGEST_REST: Duration = Duration::from_secs(30);
-/// Milliseconds back in which splits of persons are looked for: at the start, and then, as a transaction may end after its time.
-const SPLIT_BEFORE: i64 = 7 * 86_400_000;
-const SPLIT_LATELY: i64 = 600_000;
 /// What changed meanwhile has another time, and stays due.
 const DONE: &str = "UPDATE fact SET due = CAST(value ->> 2 AS BIGINT) FROM {rows} \
      WHERE fact.object_id = value ->> 0 AND fact.due = CAST(value ->> 1 AS BIGINT)";
 /// So does what a router is changing now, on PostgreSQL: it locks facts in another order and alerts after them, and each would wait
 /// for the other.
 const UNLESS_HELD: &str = " AND EXISTS (SELECT 1 FROM fact f WHERE f.object_id = value ->> 0 FOR NO KEY UPDATE SKIP LOCKED)";
+/// The rules have heard of these splits.
+const FOLLOWED: &str = "UPDATE identity_event SET looked = 1 FROM {rows} WHERE identity_event.id = value ->> 0";
+/// On PostgreSQL one that is being told now is followed once more: the teller locks the same rows in an order of its own.
+const UNLESS_TOLD: &str = " AND EXISTS (SELECT 1 FROM identity_event e WHERE e.id = value ->> 0 FOR NO KEY UPDATE SKIP LOCKED)";
 /// Pause after a batch of which everything stays due.
 const HELD: Duration = Duration::from_millis(100);
 
@@ -51,13 +48,11 @@ pub struct Engine {
     store: Store,
     keys: Keys,
     rules: Vec<Rule>,
-    /// Splits of persons that were followed lately; none before the first look.
-    split: Mutex<Option<BTreeSet<String>>>,
 }
 
 impl Engine {
     pub fn new(store: Store, keys: Keys, rules: Vec<Rule>) -> Self {
-        Self { store, keys, rules, split: Mutex::new(None) }
+        Self { store, keys, rules }
     }
 
     /// Works on what is due until cancelled.
@@ -144,23 +139,16 @@ impl Engine {
 
     /// Persons that turned out to be two: what was found of both together may be true of neither.
     async fn follow_splits(&self) -> Result<(), Error> {
-        let known = self.split.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let since = clock::millis() - if known.is_some() { SPLIT_LATELY } else { SPLIT_BEFORE };
-        let known = known.unwrap_or_default();
-        // `published` says nothing here; the index begins with it.
-        let sql = "SELECT id, person_key, other_key FROM identity_event \
-                   WHERE published IN (0, 1) AND at > $1 AND kind = 'person.split'";
-        let split = self.store.read(sql, &[since.into()]).await?;
-        let fresh = split.iter().filter(|row| !known.contains(&row.text(0)));
-        let persons: Rows = fresh.flat_map(|row| [row.str(1), row.str(2)]).collect();
-        if !persons.is_empty() {
-            let mut tx = self.store.begin().await?;
-            look_again(&mut tx, persons).await?;
-            tx.commit().await?;
+        let sql = "SELECT id, person_key, other_key FROM identity_event WHERE looked = 0 AND kind = 'person.split' LIMIT $1";
+        let split = self.store.read(sql, &[DUE.into()]).await?;
+        if split.is_empty() {
+            return Ok(());
         }
-        let followed = split.iter().map(|row| row.text(0)).collect();
-        *self.split.lock().unwrap_or_else(PoisonError::into_inner) = Some(followed);
-        Ok(())
+        let mut tx = self.store.begin().await?;
+        look_again(&mut tx, split.iter().flat_map(|row| [row.str(1), row.str(2)]).collect()).await?;
+        let unless = if tx.backend() == Backend::Postgres { UNLESS_TOLD } else { "" };
+        tx.execute(&format!("{FOLLOWED}{unless}"), &[Arg::rows(split.iter().map(|row| row.str(0)))]).await?;
+        tx.commit().await
     }
 
     /// Open alerts on the facts of a batch that no rule finds any more, whoever's facts it is held against.

@@ -390,11 +390,11 @@ async fn persons_that_turn_out_to_be_one_are_looked_at_again() {
     let sql = "INSERT INTO person_redirect (old_key, new_key, reason, event_id, at) VALUES ('p2', 'p1', '', '', 0)";
     world.store.write(sql, &[]).await.unwrap();
     assert_eq!(world.open().await, ["R1 paid"]);
-    // They were two after all.
+    // They were two after all, says a machine whose clock is far behind.
     world.store.write("DELETE FROM person_redirect", &[]).await.unwrap();
     let sql = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published) \
-               VALUES ('s', 'person.split', 'p1', 'p2', '', $1, 0)";
-    world.store.write(sql, &[base::clock::millis().into()]).await.unwrap();
+               VALUES ('s', 'person.split', 'p1', 'p2', '', 1, 0)";
+    world.store.write(sql, &[]).await.unwrap();
     assert!(world.open().await.is_empty());
 }
 
