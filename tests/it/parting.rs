@@ -35,6 +35,7 @@ on_both! {
     a_merge_is_told_again_to_whoever_gets_the_retired_key_after_it
     so_is_one_that_the_released_version_makes
     a_record_that_its_own_batch_moves_has_the_last_key
+    two_decisions_at_once_are_both_made
     two_numbers_of_one_citizen_have_one_cap
     so_they_have_at_a_till
     a_damaged_settlement_keeps_no_other_untold
@@ -250,6 +251,18 @@ async fn a_record_that_its_own_batch_moves_has_the_last_key(db: Db) {
     let events = town.say(said.map(|(reference, said)| person("a", reference, said)).to_vec()).await;
     assert_ne!(town.owner("a/m:1").await, town.owner("a/m:3").await);
     town.agrees(&[(&events[0], "a/m:1"), (&events[1], "a/m:3")]).await;
+}
+
+/// Both had read the same end of the ledger, and the second was refused.
+async fn two_decisions_at_once_are_both_made(db: Db) {
+    let town = namesakes(db).await;
+    town.say(vec![family("a", &[("李强", "m:2", true)]), family("b", &[("王建国", "m:2", true)])]).await;
+    let mut keys = Vec::new();
+    for record in ["a/m:1", "b/m:1", "a/m:2", "b/m:2"] {
+        keys.push(town.owner(record).await);
+    }
+    let merges = keys.chunks(2).map(|two| town.desk.merge(&two[0], &two[1], "one person", false));
+    futures_util::future::try_join_all(merges).await.unwrap();
 }
 
 fn bill(visit: usize) -> Request {

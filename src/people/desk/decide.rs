@@ -1,7 +1,5 @@
 //! Decisions of humans. What changes and the proof of it are one transaction.
 
-use std::sync::Arc;
-
 use serde_json::{Value, json};
 
 use super::SYSTEM;
@@ -19,7 +17,7 @@ use base::{
 };
 use store::{
     Store, Tx, latest,
-    ledger::{Entry, Kind, chain::Chain, line, objects},
+    ledger::{Entry, Kind, chain, line, objects},
 };
 
 /// A decision without a reason.
@@ -40,11 +38,11 @@ impl Desk {
     /// See [`StoreIndex::merge`]; or there is no reason.
     pub async fn merge(&self, one: &PersonKey, other: &PersonKey, reason: &str, despite: bool) -> Result<Merged, Fault> {
         let why = Why { event: decision("merge", &[one.as_str(), other.as_str()]), despite };
-        let (mut chain, mut tx) = self.begin(reason).await?;
+        let mut tx = self.begin(reason).await?;
         let merged = self.index.merge(&mut tx, one, other, &why).await?;
         let persons = [&merged.person_key, &merged.retired_key];
         let body = json!({"decision": "merged", "change": merged.change, "persons": persons, "reason": blank_numbers(reason)});
-        self.end(&mut chain, tx, &[entry(why.event, body)]).await?;
+        self.end(tx, &[entry(why.event, body)]).await?;
         Ok(merged)
     }
 
@@ -54,10 +52,10 @@ impl Desk {
     /// See [`StoreIndex::split`]; or there is no reason.
     pub async fn split(&self, key: &PersonKey, records: &[String], reason: &str) -> Result<Parted, Fault> {
         let why = Why { event: decision("split", &[key.as_str()]), despite: false };
-        let (mut chain, mut tx) = self.begin(reason).await?;
+        let mut tx = self.begin(reason).await?;
         let parted = self.index.split(&mut tx, key, records, &why).await?;
         let body = split(&parted, reason);
-        self.end(&mut chain, tx, &[entry(why.event, body)]).await?;
+        self.end(tx, &[entry(why.event, body)]).await?;
         Ok(parted)
     }
 
@@ -67,12 +65,12 @@ impl Desk {
     /// See [`StoreIndex::undo`]; or there is no reason.
     pub async fn undo(&self, change: &str, reason: &str) -> Result<Undone, Fault> {
         let why = Why { event: decision("undo", &[change]), despite: true };
-        let (mut chain, mut tx) = self.begin(reason).await?;
+        let mut tx = self.begin(reason).await?;
         let undone = self.index.undo(&mut tx, change, &why).await?;
         let persons = [&undone.person_key, &undone.other_key];
         let body = json!({"decision": "undone", "change": undone.change, "undone": undone.undone, "what": undone.kind,
             "persons": persons, "records": undone.records, "reason": blank_numbers(reason)});
-        self.end(&mut chain, tx, &[entry(why.event, body)]).await?;
+        self.end(tx, &[entry(why.event, body)]).await?;
         Ok(undone)
     }
 
@@ -110,12 +108,12 @@ impl Desk {
             Answer::Accept | Answer::Correct => Box::pin(self.changed_back(id)).await.map_err(|error| error.fault())?,
             Answer::Reject | Answer::Later => Vec::new(),
         };
-        let (mut chain, mut tx) = self.begin(reason).await?;
+        let mut tx = self.begin(reason).await?;
         let item = self.index.answer(&mut tx, id, answer, reason, &stale, despite).await?;
         let parted = item.parted.iter().map(|parted| entry(item.event_id.clone(), split(parted, reason)));
         let settled = [&item].into_iter().chain(&item.alike).map(|one| answered(one, answer, reason));
         let entries: Vec<Entry> = parted.chain(settled).collect();
-        self.end(&mut chain, tx, &entries).await?;
+        self.end(tx, &entries).await?;
         Ok(item)
     }
 
@@ -141,21 +139,18 @@ impl Desk {
         Ok(stale)
     }
 
-    async fn begin(&self, reason: &str) -> Result<(Chain, Tx), Fault> {
+    async fn begin(&self, reason: &str) -> Result<Tx, Fault> {
         if reason.trim().is_empty() {
             return Err(Fault::new(NO_REASON, "a decision about persons needs a reason").hint("say it with --reason"));
         }
         let failed = |error: store::Error| error.fault();
         self.index.check_keys().await.map_err(failed)?;
-        let chain = Chain::open(&self.store, "operator", Arc::clone(&self.keys.ledger)).await.map_err(failed)?;
-        Ok((chain, self.store.begin().await.map_err(failed)?))
+        self.store.begin().await.map_err(failed)
     }
 
-    async fn end(&self, chain: &mut Chain, mut tx: Tx, entries: &[Entry]) -> Result<(), Fault> {
-        chain.append(&mut tx, entries).await.map_err(|error| error.fault())?;
-        tx.commit().await.map_err(|error| error.fault())?;
-        chain.committed();
-        Ok(())
+    async fn end(&self, mut tx: Tx, entries: &[Entry]) -> Result<(), Fault> {
+        chain::note(&self.keys.ledger, &mut tx, "operator", entries).await.map_err(|error| error.fault())?;
+        tx.commit().await.map_err(|error| error.fault())
     }
 }
 
