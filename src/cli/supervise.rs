@@ -4,12 +4,12 @@ use std::{path::PathBuf, process::ExitCode};
 
 use serde_json::json;
 
-use super::{Global, output};
+use super::{Global, control, keys_of, output};
 use affairs::supervise::{
     BAD_RULE, NO_ALERT,
     engine::{Engine, Found},
     rule::{self, Rule},
-    score,
+    score, work,
 };
 use base::{
     config::keys::Keys,
@@ -70,7 +70,7 @@ enum Command {
     Suppress {
         /// The alert, as `supervise alerts` names it.
         id: String,
-        /// Why it needs no work.
+        /// Why it needs no work; goes into the ledger.
         #[arg(long)]
         reason: String,
     },
@@ -191,12 +191,14 @@ async fn suppress(global: &Global, id: &str, reason: &str) -> anyhow::Result<()>
     if reason.trim().is_empty() {
         return Err(Fault::new(NO_ALERT, "an alert is suppressed with a reason only").hint("say why with --reason").into());
     }
-    let (_, store) = global.store().await?;
-    if !alert::suppress(&store, id, reason.trim()).await.map_err(|error| error.fault())? {
-        let fault = Fault::new(NO_ALERT, "there is no open alert of this id").hint("`civilhub supervise alerts` shows them");
-        return Err(fault.into());
+    let (config, store) = global.store().await?;
+    let keys = keys_of(&config, &store).await?;
+    store.migrate().await.map_err(|error| error.fault())?;
+    if work::suppress(&store, &keys, id, &control::user(), reason.trim()).await? {
+        output::say!("the alert is suppressed");
+    } else {
+        output::say!("the alert is suppressed already, and keeps its first reason");
     }
-    output::say!("the alert is suppressed");
     Ok(())
 }
 

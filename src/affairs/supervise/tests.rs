@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{engine::Engine, rule};
+use super::{engine::Engine, rule, work};
 use base::{config::keys::Keys, domain::keyed_hash::KeyedHash, envelope::event::stand_in};
 use store::{
     Store,
@@ -418,10 +418,13 @@ async fn an_alert_is_suppressed_with_a_reason_and_stays_so() {
     world.tell("hotline", "complaint", "c", &[], complaint.clone()).await;
     assert_eq!(world.open().await, ["R10 c"]);
     let id = alert::list(&world.store, &Filter { limit: 1, ..Filter::default() }).await.unwrap()[0].id.clone();
-    assert!(alert::suppress(&world.store, &id, "the county works on it itself").await.unwrap());
+    let suppress = async |id: &str, why: &str| work::suppress(&world.store, &Keys::dry_run(), id, "li", why).await;
+    assert!(suppress(&id, "the county works on it").await.unwrap() && !suppress(&id, "again").await.unwrap());
+    assert_eq!(world.texts("SELECT reason FROM alert").await, ["the county works on it"]);
+    assert_eq!(world.texts("SELECT event_id FROM ledger").await, [id]);
     world.tell("hotline", "complaint", "c", &[], complaint).await;
     assert!(world.open().await.is_empty());
-    assert!(!alert::suppress(&world.store, "none", "no such alert").await.unwrap());
+    assert_eq!(suppress("none", "no such alert").await.unwrap_err().code, super::NO_ALERT);
     assert_eq!(alert::counts(&world.store).await.unwrap(), [("R10".to_owned(), "suppressed".to_owned(), 1, 0)]);
 }
 

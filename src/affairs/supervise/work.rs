@@ -179,6 +179,21 @@ pub async fn act(store: &Store, keys: &Keys, task: &Task, doing: &Doing<'_>) -> 
     Err(Fault::new(OVER, "the alert is over, or somebody else was quicker").hint("open it again and see what was done"))
 }
 
+/// Sets an alert aside by its id; false if it was so before, and keeps its reason.
+///
+/// # Errors
+/// There is no open alert of this id, somebody else was quicker, or the store failed.
+pub async fn suppress(store: &Store, keys: &Keys, id: &str, officer: &str, note: &str) -> Result<bool, Fault> {
+    match task(store, id).await {
+        Ok(found) if found.state == "open" => {
+            act(store, keys, &found, &Doing { deed: Deed::SetAside, officer, to: "", note }).await.map(|()| true)
+        }
+        Ok(found) if found.state == "suppressed" => Ok(false),
+        Err(fault) if fault.code != NO_ALERT => Err(fault),
+        _ => Err(Fault::new(NO_ALERT, "there is no open alert of this id").hint("`civilhub supervise alerts` shows them")),
+    }
+}
+
 async fn write(store: &Store, keys: &Keys, task: &Task, doing: &Doing<'_>) -> Result<bool, Error> {
     let ((from, to), now) = (doing.deed.steps(), clock::millis());
     let (officer, handed) = match doing.deed {

@@ -207,13 +207,3 @@ pub async fn by_division(store: &Store) -> Result<std::collections::BTreeMap<Str
     let sql = "SELECT division, COUNT(*) FROM alert WHERE state = 'open' GROUP BY division";
     Ok(store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
-
-/// Suppresses an alert, with the reason; false when there is none that could be.
-///
-/// # Errors
-/// When the store fails.
-pub async fn suppress(store: &Store, id: &str, reason: &str) -> Result<bool, Error> {
-    let sql =
-        "UPDATE alert SET state = 'suppressed', reason = $2, changed_at = $3 WHERE id = $1 AND state IN ('open', 'suppressed')";
-    Ok(store.write(sql, &[id.into(), reason.into(), clock::millis().into()]).await? > 0)
-}
