@@ -105,21 +105,19 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::Groups { division, limit, format } => groups(&store, &division, limit, format).await,
         Command::Show { id, format } => show(&store, &keys, id, format).await,
         Command::Replay(decision) => {
-            let (filter, reason) =
+            let (filter, reason, asked) =
                 confirmed(&store, decision, "('parked', 'rejected') AND stage IN ('route', 'deliver')").await?;
             store.migrate().await.map_err(|error| error.fault())?;
             control::taken_up(&config, &store, &keys).await?;
             let count = replay::request(&store, keys.ledger, &filter, &reason).await.map_err(|error| error.fault())?;
-            output::say!(
-                "{count} dead letters are on their way; a running hub sends them, `civilhub dead stop` takes back the rest"
-            );
+            tell(count, asked, "are on their way; a running hub sends them, `civilhub dead stop` takes back the rest");
             Ok(ExitCode::SUCCESS)
         }
         Command::Discard(decision) => {
-            let (filter, reason) = confirmed(&store, decision, "('parked', 'rejected')").await?;
+            let (filter, reason, asked) = confirmed(&store, decision, "('parked', 'rejected')").await?;
             store.migrate().await.map_err(|error| error.fault())?;
             let count = replay::discard(&store, keys.ledger, &filter, &reason).await.map_err(|error| error.fault())?;
-            output::say!("{count} dead letters are given up");
+            tell(count, asked, "are given up");
             Ok(ExitCode::SUCCESS)
         }
         Command::Stop => {
@@ -145,7 +143,7 @@ async fn groups(store: &Store, division: &str, limit: i64, format: output::Forma
 }
 
 /// Acts only on a number that the user has seen.
-async fn confirmed(store: &Store, decision: Decision, states: &str) -> anyhow::Result<(Filter, String)> {
+async fn confirmed(store: &Store, decision: Decision, states: &str) -> anyhow::Result<(Filter, String, u64)> {
     let filter = decision.which.filter(i64::MAX);
     let count = dead::count(store, &filter, states).await.map_err(|error| error.fault())?;
     if decision.count != Some(count) {
@@ -155,7 +153,24 @@ async fn confirmed(store: &Store, decision: Decision, states: &str) -> anyhow::R
         };
         return Err(Fault::new(output::NOT_CONFIRMED, format!("{count} dead letters fit, nothing was done")).hint(hint).into());
     }
-    Ok((filter, decision.reason))
+    Ok((filter, decision.reason, count.unsigned_abs()))
+}
+
+/// Says what has become of the letters that were confirmed.
+fn tell(count: u64, asked: u64, what: &str) {
+    let late = too_late(count, asked);
+    if count > 0 || late.is_none() {
+        output::say!("{count} dead letters {what}");
+    }
+    if let Some(late) = late {
+        output::remark(format_args!("warning: {late}; `civilhub dead list` shows their state"));
+    }
+}
+
+/// Somebody else may decide about letters after they were counted.
+fn too_late(count: u64, asked: u64) -> Option<String> {
+    let nothing = if count == 0 { ", nothing was done" } else { "" };
+    (count < asked).then(|| format!("{} of {asked} dead letters were replayed or given up meanwhile{nothing}", asked - count))
 }
 
 async fn list(store: &Store, filter: Filter, format: output::Format) -> anyhow::Result<ExitCode> {
@@ -206,4 +221,17 @@ async fn show(store: &Store, keys: &Keys, id: String, format: output::Format) ->
         output::say!("{}\n{}", table(std::slice::from_ref(letter)), serde_json::to_string_pretty(&body)?);
     }
     Ok(ExitCode::SUCCESS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Who lost a race read "0 dead letters are given up", of letters that were on their way.
+    #[test]
+    fn letters_that_somebody_else_has_decided_about_are_told() {
+        assert_eq!((too_late(0, 0), too_late(3, 3)), (None, None));
+        assert_eq!(too_late(2, 3).unwrap(), "1 of 3 dead letters were replayed or given up meanwhile");
+        assert!(too_late(0, 3).unwrap().ends_with("nothing was done"));
+    }
 }
