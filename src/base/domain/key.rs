@@ -19,12 +19,29 @@ fn is_personal(key: &str) -> bool {
     if key.len() == 64 && key.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return false;
     }
-    let is_name = |part: &str| part.chars().count() > 1 && part.chars().all(|c| text::is_ideograph(c) || text::is_dot(c));
     // One number of ten passes the check of cards by chance: those of China begin with 62.
     let is_number = |part: &str| phone::mobile(part).is_ok() || (part.starts_with("62") && bank::card(part).is_ok());
-    has_identity_number(&key)
-        || key.split(|c: char| c.is_ascii_punctuation()).any(is_name)
-        || key.split(|c: char| !c.is_ascii_alphanumeric()).any(is_number)
+    has_identity_number(&key) || has_name(&key) || key.split(|c: char| !c.is_ascii_alphanumeric()).any(is_number)
+}
+
+fn has_name(key: &str) -> bool {
+    let is_name = |part: &str| part.chars().count() > 1 && part.chars().all(|c| text::is_ideograph(c) || text::is_dot(c));
+    let parts: Vec<&str> = key.split_inclusive(|c: char| c.is_ascii_punctuation()).collect();
+    parts.iter().enumerate().any(|(at, part)| is_name(bare(part)) && !is_document(&parts[at..]))
+}
+
+fn bare(part: &str) -> &str {
+    part.trim_end_matches(|c: char| c.is_ascii_punctuation())
+}
+
+/// Whether the parts begin with the number of an official document, as `吉民救字[2017]1号`: an office, a year in brackets, a number.
+fn is_document(parts: &[&str]) -> bool {
+    let [office, year, number, ..] = parts else { return false };
+    let digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    office.contains(['民', '字', '发', '函'])
+        && office.ends_with(['[', '('])
+        && year.strip_suffix([']', ')']).is_some_and(|year| year.len() == 4 && digits(year))
+        && bare(number).trim_start_matches('第').strip_suffix('号').is_some_and(digits)
 }
 
 #[cfg(test)]
@@ -43,5 +60,15 @@ mod tests {
         for key in ["", "card:", "17", "SQ22017100000001", "吉民救字2017第1号", "a13800001111b", "2017070300000001"] {
             assert!(!is_personal(key), "{key}");
         }
+    }
+
+    /// The mark of the office was taken for a name.
+    #[test]
+    fn the_number_of_a_document_is_shown() {
+        for key in ["吉民救字[2017]1号", "长民发（2017）第12号", "GS:吉民函[2017]1号-2", "吉民救字〔2017〕1号"]
+        {
+            assert_eq!(shown(key), key);
+        }
+        assert_eq!(["吉民救字[2017]1号-王芳", "王芳[2017]1号", "王建民-2017-1号", "王建民(1970)"].map(shown), ["***"; 4]);
     }
 }
