@@ -1,10 +1,14 @@
 //! Day files that come again, put right or with a line on another day than the desk has it.
 
-use affairs::settle::desk::{Desk, NO_DIFFERENCE, dispute::Right, recon::SiteLine};
+use affairs::settle::desk::{Desk, NO_DIFFERENCE, NOT_REVERSIBLE, dispute::Right, recon::SiteLine};
 use serde_json::json;
+use store::{Backend, Store};
 
 use super::{code, desk, request};
-use crate::store::{Db, on_both};
+use crate::{
+    store::{Db, on_both},
+    support::order::overlap,
+};
 
 on_both! {
     a_line_that_is_taken_out_of_the_file_is_no_difference
@@ -59,4 +63,54 @@ async fn a_line_that_was_reversed_does_not_stand(db: Db) {
     let first = desk.decide(KEY, Right::Site, "nobody was treated").await.unwrap();
     assert_eq!(code(desk.decide(KEY, Right::Hub, "a colleague thinks otherwise").await), NO_DIFFERENCE);
     assert_eq!(desk.decide(KEY, Right::Site, "again").await.unwrap(), first);
+}
+
+const LINE: &str = "SELECT 1 FROM settlement";
+
+/// A desk on PostgreSQL with a settlement that its hospital's file lacks.
+async fn differing() -> (Store, Desk) {
+    let store = Db::new(Backend::Postgres).await.open().await;
+    let desk = desk(&store);
+    desk.settle(&request("v1", json!({}))).await.unwrap();
+    assert_eq!(check(&desk, 3, false).await, 1);
+    (store, desk)
+}
+
+/// The file opened the difference again, and the line was not paid.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_that_overlaps_a_decision_leaves_it_standing() {
+    let (store, desk) = differing().await;
+    let (decided, left) =
+        overlap(&store, LINE, Box::pin(desk.decide(KEY, Right::Hub, "treated")), Box::pin(check(&desk, 3, false))).await;
+    decided.unwrap();
+    assert_eq!(left, 0);
+    assert_eq!(desk.issue("2017-07").await.unwrap()[0].payable, "600.00");
+}
+
+/// The hospital heard that all matches, and the line was reversed.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_decision_that_overlaps_the_file_that_ends_its_difference_is_refused() {
+    let (store, desk) = differing().await;
+    let (left, decided) =
+        overlap(&store, LINE, Box::pin(check(&desk, 3, true)), Box::pin(desk.decide(KEY, Right::Site, "nobody"))).await;
+    assert_eq!((left, code(decided)), (0, NO_DIFFERENCE));
+}
+
+/// The second officer heard that the line stands, and it was reversed.
+#[tokio::test(flavor = "multi_thread")]
+async fn of_two_decisions_that_overlap_the_second_is_refused() {
+    let (store, desk) = differing().await;
+    let (site, hub) = (Box::pin(desk.decide(KEY, Right::Site, "nobody")), Box::pin(desk.decide(KEY, Right::Hub, "treated")));
+    let (site, hub) = overlap(&store, LINE, site, hub).await;
+    site.unwrap();
+    assert_eq!(code(hub), NO_DIFFERENCE);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reversal_that_overlaps_the_reconciliation_needs_the_county() {
+    let (store, desk) = differing().await;
+    let number = desk.query(KEY).await.unwrap().unwrap().settle_no;
+    let (left, twin) =
+        overlap(&store, LINE, Box::pin(check(&desk, 3, true)), Box::pin(desk.reverse(&number, "wrong", false))).await;
+    assert_eq!((left, code(twin)), (0, NOT_REVERSIBLE));
 }

@@ -21,6 +21,7 @@ pub mod mariadb;
 pub mod meddled;
 pub mod numbers;
 pub mod once;
+pub mod order;
 pub mod partners;
 pub mod postgres;
 pub mod program;

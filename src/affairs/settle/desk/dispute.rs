@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde_json::json;
 
-use super::{Desk, Error, NO_DIFFERENCE, Settlement, yuan};
+use super::{Desk, Error, NO_DIFFERENCE, Settlement, reverse, yuan};
 use base::{clock, error::Fault};
 use store::Row;
 
@@ -69,7 +69,10 @@ impl Desk {
     /// # Errors
     /// There is no such difference; what would have to be reversed stands in a statement.
     pub async fn decide(&self, idem_key: &str, right: Right, reason: &str) -> Result<Difference, Error> {
-        let before = self.find_difference(idem_key).await?;
+        let institution = self.find_difference(idem_key).await?.institution;
+        let mut tx = self.turn(&institution).await?;
+        let sql = format!("SELECT {COLUMNS} FROM recon_line WHERE idem_key = $1");
+        let before = tx.read(&sql, &[idem_key.into()]).await?.first().map(|row| self.difference(row)).ok_or_else(none)?;
         if before.state == "closed" {
             return Err(none().into());
         }
@@ -83,15 +86,14 @@ impl Desk {
         }
         // What the desk has got under this key since was not compared.
         let was_there = before.result != "SITE_ONLY";
-        // Safe to repeat: whoever dies after it decides again, and finds the same twin.
         // A twin is not taken back: where the site knows of no reversal, it settles the visit again.
         let holds =
             |line: &Settlement| line.reverses.is_empty() && matches!(line.status.as_str(), "SETTLED" | "RECONCILED" | "CLEARED");
-        let holds = self.query(idem_key).await?.filter(|line| was_there && holds(line));
-        if let (Right::Site, Some(line)) = (right, &holds) {
-            self.reverse(&line.settle_no, reason, true).await?;
+        let sql = format!("SELECT {} FROM settlement WHERE idem_key = $1", Settlement::COLUMNS);
+        let line = tx.read(&sql, &[idem_key.into()]).await?.first().map(|row| Settlement::read(row, 0));
+        if let Some(line) = line.filter(|line| right == Right::Site && was_there && holds(line)) {
+            self.take_back_in(&mut tx, &line.settle_no, reason, reverse::Right::County).await?;
         }
-        let mut tx = self.store.begin().await?;
         if right == Right::Hub && was_there {
             let sql = "UPDATE settlement SET recon = 'MATCH', status = CASE status WHEN 'SETTLED' THEN 'RECONCILED' ELSE status END \
                        WHERE idem_key = $1";

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::{BAD_REQUEST, Desk, Error, fen, yuan};
 use crate::settle::case::plain;
 use base::{clock, domain::money, error::Fault};
+use store::Tx;
 
 /// A line of the institution's day file.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -97,71 +98,71 @@ impl Desk {
                 return Err(Fault::new(BAD_REQUEST, "the day file has a line twice").at_pointer("/idem_key").into());
             }
         }
+        let mut tx = self.turn(institution).await?;
         // An adjustment is between the county and the statement.
         let sql = "SELECT idem_key, aid, status FROM settlement WHERE institution = $1 AND settled_on = $2 AND adjusts = 0";
-        for row in self.store.read(sql, &[institution.into(), date.into()]).await? {
+        for row in tx.read(sql, &[institution.into(), date.into()]).await? {
             lines.entry(row.text(0)).or_default().0 = Some((row.int(1), row.text(2)));
         }
         let compared: Vec<Compared> = lines.into_iter().map(|(key, (hub, site))| compare(key, hub, site)).collect();
-        let decided = self.decided(institution, date).await?;
-        let elsewhere = self.elsewhere(&compared).await?;
+        let decided = decided(&mut tx, institution, date).await?;
+        let elsewhere = elsewhere(&mut tx, &compared).await?;
         let is_decided = |line: &Compared| decided.contains(&known(line)) || elsewhere.get(&line.0.idem_key) == Some(&true);
         let open: Vec<&Compared> = compared.iter().filter(|line| !is_decided(line)).collect();
         let own: Vec<&Compared> = open.iter().copied().filter(|line| !elsewhere.contains_key(&line.0.idem_key)).collect();
-        self.note(institution, date, &own).await?;
+        note(&mut tx, institution, date, &own).await?;
+        tx.commit().await?;
         let mut report = report(institution, date, &compared);
         report.differences = open.into_iter().filter(|line| line.0.result != Outcome::Match).map(|line| line.0.clone()).collect();
         Ok(report)
     }
+}
 
-    /// Differences of the day that were decided; they stay so while they are the same.
-    async fn decided(&self, institution: &str, date: &str) -> Result<BTreeSet<(String, String, i64, i64)>, Error> {
-        let sql = "SELECT idem_key, result, hub_aid, site_aid FROM recon_line WHERE institution = $1 AND settled_on = $2 AND state = 'decided'";
-        let rows = self.store.read(sql, &[institution.into(), date.into()]).await?;
-        Ok(rows.iter().map(|row| (row.text(0), row.text(1), row.int(2), row.int(3))).collect())
-    }
+/// Differences of the day that were decided; they stay so while they are the same.
+async fn decided(tx: &mut Tx, institution: &str, date: &str) -> Result<BTreeSet<(String, String, i64, i64)>, Error> {
+    let sql = "SELECT idem_key, result, hub_aid, site_aid FROM recon_line WHERE institution = $1 AND settled_on = $2 AND state = 'decided'";
+    let rows = tx.read(sql, &[institution.into(), date.into()]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.text(1), row.int(2), row.int(3))).collect())
+}
 
-    /// Lines of the site that the desk has on another day, or as adjustments, and whether they were decided. What differs about
-    /// such a line is kept with the desk's day.
-    async fn elsewhere(&self, compared: &[Compared]) -> Result<BTreeMap<String, bool>, Error> {
-        let keys = compared.iter().filter(|(line, ..)| line.result == Outcome::SiteOnly).map(|(line, ..)| &line.idem_key);
-        let sql = "SELECT s.idem_key, COALESCE((SELECT r.state FROM recon_line r WHERE r.idem_key = s.idem_key), '') \
-                   FROM {rows} CROSS JOIN settlement s WHERE s.idem_key = value ->> 0";
-        let rows = self.store.read(sql, &[store::Arg::rows(keys)]).await?;
-        Ok(rows.iter().map(|row| (row.text(0), row.str(1) == "decided")).collect())
-    }
+/// Lines of the site that the desk has on another day, or as adjustments, and whether they were decided. What differs about
+/// such a line is kept with the desk's day.
+async fn elsewhere(tx: &mut Tx, compared: &[Compared]) -> Result<BTreeMap<String, bool>, Error> {
+    let keys = compared.iter().filter(|(line, ..)| line.result == Outcome::SiteOnly).map(|(line, ..)| &line.idem_key);
+    let sql = "SELECT s.idem_key, COALESCE((SELECT r.state FROM recon_line r WHERE r.idem_key = s.idem_key), '') \
+               FROM {rows} CROSS JOIN settlement s WHERE s.idem_key = value ->> 0";
+    let rows = tx.read(sql, &[store::Arg::rows(keys)]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.str(1) == "decided")).collect())
+}
 
-    async fn note(&self, institution: &str, date: &str, compared: &[&Compared]) -> Result<(), Error> {
-        let rows: Vec<Value> =
-            compared.iter().map(|(line, hub, site)| json!([line.idem_key, line.result.word(), hub, site])).collect();
-        let (rows, now) = (Value::Array(rows).to_string(), clock::millis());
-        let mut tx = self.store.begin().await?;
-        tx.execute(
-            "UPDATE settlement SET recon = r.result FROM (SELECT value ->> 0 AS line, value ->> 1 AS result FROM {rows}) AS r \
-             WHERE settlement.idem_key = r.line AND settlement.settled_on = $2 AND settlement.adjusts = 0",
-            &[rows.as_str().into(), date.into()],
-        )
-        .await?;
-        let sql = "UPDATE settlement SET status = 'RECONCILED' WHERE status = 'SETTLED' \
-                   AND idem_key IN (SELECT value ->> 0 FROM {rows} WHERE value ->> 1 = 'MATCH')";
-        tx.execute(sql, &[rows.as_str().into()]).await?;
-        tx.execute(
-            "INSERT INTO recon_line (settled_on, institution, idem_key, result, hub_aid, site_aid, state, at) \
-             SELECT $2, $3, value ->> 0, value ->> 1, CAST(value ->> 2 AS BIGINT), CAST(value ->> 3 AS BIGINT), \
-             CASE value ->> 1 WHEN 'MATCH' THEN 'closed' ELSE 'open' END, $4 FROM {rows} WHERE true \
-             ON CONFLICT (idem_key) DO UPDATE SET result = excluded.result, hub_aid = excluded.hub_aid, site_aid = excluded.site_aid, \
-             state = CASE WHEN recon_line.state = 'disputed' AND excluded.state = 'open' THEN 'disputed' ELSE excluded.state END, \
-             settled_on = excluded.settled_on, at = excluded.at",
-            &[rows.as_str().into(), date.into(), institution.into(), now.into()],
-        )
-        .await?;
-        // What only the site had, and has taken out of its file.
-        let gone = "UPDATE recon_line SET state = 'closed' WHERE state IN ('open', 'disputed') AND settled_on = $1 AND institution = $2 \
-                    AND result = 'SITE_ONLY' AND at <> $3";
-        tx.execute(gone, &[date.into(), institution.into(), now.into()]).await?;
-        tx.commit().await?;
-        Ok(())
-    }
+async fn note(tx: &mut Tx, institution: &str, date: &str, compared: &[&Compared]) -> Result<(), Error> {
+    let rows: Vec<Value> =
+        compared.iter().map(|(line, hub, site)| json!([line.idem_key, line.result.word(), hub, site])).collect();
+    let (rows, now) = (Value::Array(rows).to_string(), clock::millis());
+    tx.execute(
+        "UPDATE settlement SET recon = r.result FROM (SELECT value ->> 0 AS line, value ->> 1 AS result FROM {rows}) AS r \
+         WHERE settlement.idem_key = r.line AND settlement.settled_on = $2 AND settlement.adjusts = 0",
+        &[rows.as_str().into(), date.into()],
+    )
+    .await?;
+    let sql = "UPDATE settlement SET status = 'RECONCILED' WHERE status = 'SETTLED' \
+               AND idem_key IN (SELECT value ->> 0 FROM {rows} WHERE value ->> 1 = 'MATCH')";
+    tx.execute(sql, &[rows.as_str().into()]).await?;
+    tx.execute(
+        "INSERT INTO recon_line (settled_on, institution, idem_key, result, hub_aid, site_aid, state, at) \
+         SELECT $2, $3, value ->> 0, value ->> 1, CAST(value ->> 2 AS BIGINT), CAST(value ->> 3 AS BIGINT), \
+         CASE value ->> 1 WHEN 'MATCH' THEN 'closed' ELSE 'open' END, $4 FROM {rows} WHERE true \
+         ON CONFLICT (idem_key) DO UPDATE SET result = excluded.result, hub_aid = excluded.hub_aid, site_aid = excluded.site_aid, \
+         state = CASE WHEN recon_line.state = 'disputed' AND excluded.state = 'open' THEN 'disputed' ELSE excluded.state END, \
+         settled_on = excluded.settled_on, at = excluded.at",
+        &[rows.as_str().into(), date.into(), institution.into(), now.into()],
+    )
+    .await?;
+    // What only the site had, and has taken out of its file.
+    let gone = "UPDATE recon_line SET state = 'closed' WHERE state IN ('open', 'disputed') AND settled_on = $1 AND institution = $2 \
+                AND result = 'SITE_ONLY' AND at <> $3";
+    tx.execute(gone, &[date.into(), institution.into(), now.into()]).await?;
+    Ok(())
 }
 
 /// A line with both amounts in fen.

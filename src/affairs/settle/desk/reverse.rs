@@ -10,7 +10,7 @@ use store::{Arg, Row, Tx};
 
 /// Who takes a settlement back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Right {
+pub(super) enum Right {
     /// The institution, before reconciliation.
     Site,
     /// The county agrees: before it stands in a statement.
@@ -39,12 +39,26 @@ impl Desk {
     }
 
     async fn take_back(&self, settle_no: &str, reason: &str, right: Right) -> Result<Settlement, Error> {
-        let mut tx = self.store.begin().await?;
+        let found = self.find(settle_no).await?.ok_or_else(|| not_found("/settle_no"))?;
+        let mut tx = self.turn(&found.institution).await?;
+        let twin = self.take_back_in(&mut tx, settle_no, reason, right).await?;
+        tx.commit().await?;
+        Ok(twin)
+    }
+
+    /// In the turn of its institution.
+    pub(super) async fn take_back_in(
+        &self,
+        tx: &mut Tx,
+        settle_no: &str,
+        reason: &str,
+        right: Right,
+    ) -> Result<Settlement, Error> {
         let find = "SELECT person, year, service FROM settlement WHERE settle_no = $1 AND reverses = ''";
         let found = tx.read(find, &[settle_no.into()]).await?;
         let original = found.first().ok_or_else(|| not_found("/settle_no"))?;
         let key: [Arg; 3] = [original.text(0).into(), original.int(1).into(), original.text(2).into()];
-        lock(&mut tx, &key).await?;
+        lock(tx, &key).await?;
         // What stands there now that the person's year is ours. The last condition is that of the index.
         let columns = Settlement::COLUMNS;
         let sql = format!(
@@ -58,13 +72,13 @@ impl Desk {
         let original = rows.iter().find(|row| row.text(0) == settle_no).ok_or_else(|| not_found("/settle_no"))?;
         may(&original.text(3), !original.text(10).is_empty(), right)?;
         let twin = twin(original, right);
-        self.insert_twin(&mut tx, settle_no, &twin, reason, right).await?;
+        self.insert_twin(tx, settle_no, &twin, reason, right).await?;
         // A statement may have been issued since we looked.
         let sql = "UPDATE settlement SET status = 'REVERSED' WHERE settle_no = $1 AND clearing_no = $2";
         if tx.execute(sql, &[settle_no.into(), original.text(10).into()]).await? == 0 {
             may(&original.text(3), true, right)?;
         }
-        add(&mut tx, &key, -original.int(5), -original.int(9)).await?;
+        add(tx, &key, -original.int(5), -original.int(9)).await?;
         // Nor does the county bear what a till gave beyond the policy.
         let sql = "UPDATE aid_sale SET clearing_no = 'VOID' WHERE loss > 0 AND clearing_no = '' AND settle_no = $1";
         tx.execute(sql, &[settle_no.into()]).await?;
@@ -73,7 +87,6 @@ impl Desk {
             let visit = "WHERE (institution, visit_no) IN (SELECT institution, visit_no FROM settlement WHERE settle_no = $1)";
             tx.execute(&format!("{change} {visit}"), &[settle_no.into()]).await?;
         }
-        tx.commit().await?;
         Ok(twin)
     }
 
