@@ -2,6 +2,7 @@
 
 mod appeals;
 mod kills;
+mod overlaps;
 mod street;
 mod truth;
 mod wrong;

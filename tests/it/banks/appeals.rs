@@ -17,7 +17,7 @@ on_both! {
 }
 
 /// Requests that have their reports, since no bank has answered in time.
-async fn reported(db: &Db, count: usize) -> (Books, Vec<String>) {
+pub(super) async fn reported(db: &Db, count: usize) -> (Books, Vec<String>) {
     let books = Books { store: db.open().await, ..Street::open().await.hub.books() };
     let mut numbers = Vec::new();
     for (paper, ask) in (0..count).map(household) {

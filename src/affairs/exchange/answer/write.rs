@@ -40,8 +40,9 @@ fn rows(rows: &[Value]) -> Arg {
 }
 
 pub(super) async fn write(books: &Books, tx: &mut Tx, provider: &str, work: Work, told_at: i64) -> Result<(), Error> {
+    let began = clock::millis();
     if !work.answered.is_empty() {
-        answers(tx, &work.answered).await?;
+        answers(tx, &work.answered, began).await?;
     }
     let mut entries = work.rows;
     if !work.refused.is_empty() {
@@ -50,11 +51,15 @@ pub(super) async fn write(books: &Books, tx: &mut Tx, provider: &str, work: Work
     if !entries.is_empty() {
         books.note(tx, entries).await?;
     }
+    if !work.corrected.is_empty() {
+        // The next report names what was replaced after the last, and that may have been issued while we waited for the ledger.
+        let sql = "UPDATE verification_earlier SET replaced_at = $3 WHERE replaced_at = $2 AND query_no IN (SELECT value ->> 0 FROM {rows})";
+        tx.execute(sql, &[rows(&work.answered), began.into(), clock::millis().into()]).await?;
+    }
     reopen(tx, &work.requests, &work.corrected).await
 }
 
-async fn answers(tx: &mut Tx, answered: &[Value]) -> Result<(), Error> {
-    let now = clock::millis();
+async fn answers(tx: &mut Tx, answered: &[Value], now: i64) -> Result<(), Error> {
     let sql = "INSERT INTO verification_earlier (query_no, outcome, answer, answered_at, replaced_at) \
                SELECT query_no, outcome, answer, answered_at, CAST($2 AS BIGINT) FROM verification_query \
                WHERE answer <> '' AND query_no IN (SELECT value ->> 0 FROM {rows})";
@@ -63,10 +68,10 @@ async fn answers(tx: &mut Tx, answered: &[Value]) -> Result<(), Error> {
     }
     let sql = "UPDATE verification_query SET state = 'ANSWERED', outcome = r.outcome, answer = r.sealed, fault = '', answered_at = $2 \
                FROM (SELECT value ->> 0 AS number, value ->> 1 AS outcome, value ->> 2 AS sealed, value ->> 3 AS earlier FROM {rows}) AS r \
-               WHERE query_no = r.number AND verification_query.answer = r.earlier";
+               WHERE query_no = r.number AND verification_query.answer = r.earlier AND verification_query.state <> 'CANCELLED'";
     let touched = tx.execute(sql, &[rows(answered), now.into()]).await?;
-    // Judged again beside the one that is there now.
-    if touched == answered.len() as u64 { Ok(()) } else { Err(Error::Taken("another answer was quicker".to_owned())) }
+    // Judged again by what is there now.
+    if touched == answered.len() as u64 { Ok(()) } else { Err(Error::Taken("the query was answered or taken back".to_owned())) }
 }
 
 /// The queries stay open: a right answer may come until they are due. One refusal is one row in the ledger, however often the same
@@ -94,10 +99,11 @@ async fn refusals(tx: &mut Tx, provider: &str, refused: &[Refused], told_at: i64
 /// A late answer opens its request again, and so does a corrected one that a report had: the next report is due. Only behind the
 /// ledger's turn: a report that is being made without the answer has then been issued, or waits for it.
 async fn reopen(tx: &mut Tx, requests: &[Value], corrected: &[Value]) -> Result<(), Error> {
-    let sql =
-        "UPDATE verification SET state = 'OPEN' WHERE state = 'REPORTED' AND request_no IN (SELECT value ->> 0 FROM {rows})";
-    if !requests.is_empty() {
-        tx.execute(sql, &[rows(requests)]).await?;
+    let sql = "UPDATE verification SET state = CASE state WHEN 'REPORTED' THEN 'OPEN' ELSE state END \
+               WHERE (state || '') IN ('REPORTED', 'CLOSED') AND request_no IN (SELECT value ->> 0 FROM {rows}) RETURNING state";
+    // Nothing would destroy the answer to a request whose details have gone since it was read.
+    if !requests.is_empty() && tx.read(sql, &[rows(requests)]).await?.iter().any(|row| row.str(0) == "CLOSED") {
+        return Err(Error::Taken("the request was closed".to_owned()));
     }
     let sql = "UPDATE verification SET state = 'OPEN', appealed = 1 WHERE version > 0 AND state IN ('OPEN', 'REPORTED') \
                AND request_no IN (SELECT value ->> 0 FROM {rows})";

@@ -1,0 +1,68 @@
+//! An answer of a bank that overlaps the hub's own work on its request, on PostgreSQL.
+
+use affairs::exchange::{
+    answer::{self, Taken},
+    authorisation,
+    book::Books,
+    due, report, request,
+};
+use base::clock;
+use serde_json::{Value, json};
+use store::Backend;
+
+use super::{appeals::reported, street::household};
+use crate::{store::Db, support::order::overlap};
+
+/// What one bank says of the first member of a household, and a statement that selects the query.
+async fn said(books: &Books, place: usize, balance: &str) -> (Value, String) {
+    let query =
+        format!("SELECT query_no FROM verification_query WHERE request_no = 'HD-{place}' AND provider = 'ICBC' AND member = 0");
+    let number = books.store.read(&query, &[]).await.unwrap()[0].text(0);
+    let (_, ask) = household(place);
+    let account = json!({ "account_no": "6228650000001234567", "balance": balance, "wealth_value": "0" });
+    (json!({ "query_no": number, "subject": ask.members[0], "outcome": "FOUND", "answers": [account] }), query)
+}
+
+/// The ledger said that the query was taken back, and the report had its accounts.
+async fn a_query_that_is_taken_back_takes_no_answer(books: &Books) {
+    let (paper, ask) = household(2);
+    authorisation::put(books, &paper).await.unwrap().unwrap();
+    request::begin(books, &ask, "operator").await.unwrap();
+    assert!(authorisation::revoke(books, &paper.no, "moved away").await.unwrap());
+    let (value, query) = said(books, 2, "1.00").await;
+    let (cancelled, taken) =
+        overlap(&books.store, &query, Box::pin(due::cancel(books)), Box::pin(answer::take(books, "ICBC", &value))).await;
+    assert!(cancelled.unwrap() > 0);
+    assert!(matches!(taken.unwrap(), Taken::Refused(_)));
+}
+
+/// The accounts stayed in the store for good.
+async fn a_request_that_is_closed_takes_no_answer(books: &Books) {
+    let (value, query) = said(books, 1, "1.00").await;
+    let destroy = Box::pin(report::destroy(books, clock::millis() + 2 * 86_400_000, 1));
+    let (closed, taken) = overlap(&books.store, &query, destroy, Box::pin(answer::take(books, "ICBC", &value))).await;
+    assert!(closed.unwrap() > 0);
+    assert!(matches!(taken.unwrap(), Taken::Refused(_)));
+}
+
+/// The next report had other figures and did not say why.
+async fn a_correction_that_a_report_missed_is_named_in_the_next(books: &Books) {
+    let (first, second) = (said(books, 0, "1.00").await.0, said(books, 0, "2.00").await.0);
+    assert!(matches!(answer::take(books, "ICBC", &first).await.unwrap(), Taken::New { .. }));
+    let (issue, correct) = (Box::pin(report::issue_due(books)), Box::pin(answer::take(books, "ICBC", &second)));
+    let (issued, taken) = overlap(&books.store, "SELECT 1 FROM ledger_head", issue, correct).await;
+    assert_eq!(issued.unwrap(), 1);
+    assert!(matches!(taken.unwrap(), Taken::Corrected { .. }));
+    assert_eq!(report::issue_due(books).await.unwrap(), 1);
+    let newest = report::newest(books, "HD-0").await.unwrap().unwrap();
+    assert_eq!(newest["corrections"], json!([{ "provider": "ICBC", "member": 0 }]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_answer_is_judged_by_what_it_overlaps() {
+    let db = Db::new(Backend::Postgres).await;
+    let (books, _) = Box::pin(reported(&db, 2)).await;
+    Box::pin(a_correction_that_a_report_missed_is_named_in_the_next(&books)).await;
+    Box::pin(a_request_that_is_closed_takes_no_answer(&books)).await;
+    Box::pin(a_query_that_is_taken_back_takes_no_answer(&books)).await;
+}
