@@ -15,6 +15,8 @@ use base::config::keys::Keys;
 const PAGE: i64 = 200;
 /// The same in pages of the disk.
 const BLOCKS: i64 = 32;
+/// How often a table is gone through at most.
+const PASSES: u32 = 10;
 /// Tables of ids and counts alone, the largest of all. A test looks into them, too.
 const PLAIN: &[&str] = &[
     "arrival",
@@ -106,18 +108,31 @@ async fn tables(store: &Store) -> Result<Vec<Table>, Error> {
 pub async fn reseal(store: &Store, keys: &Keys, purposes: &[&str], tell: &(dyn Fn(&str, u64) + Sync)) -> Result<u64, Error> {
     let mut all = 0;
     for table in tables(store).await? {
-        let mut count = 0;
-        let mut last: Option<Vec<String>> = None;
-        loop {
-            let (rows, next) = page(store, &table, last.as_deref()).await?;
-            let Some(next) = next else { break };
-            count += rewrite(store, &table, &rows, |text| keys.reseal(text, purposes)).await?;
-            last = Some(next);
-        }
+        let count = whole(store, &table, keys, purposes).await?;
         tell(&table.name, count);
         all += count;
     }
     Ok(all)
+}
+
+/// Goes through a table until no old text is found: a row that is changed meanwhile may get another key or place, and be passed over.
+async fn whole(store: &Store, table: &Table, keys: &Keys, purposes: &[&str]) -> Result<u64, Error> {
+    let mut count = 0;
+    for _ in 0..PASSES {
+        let (mut last, mut is_clean) = (None::<Vec<String>>, true);
+        loop {
+            let (rows, next) = page(store, table, last.as_deref()).await?;
+            let Some(next) = next else { break };
+            let written = rewrite(store, table, &rows, |text| keys.reseal(text, purposes)).await?;
+            is_clean &= written.is_none();
+            count += written.unwrap_or_default();
+            last = Some(next);
+        }
+        if is_clean {
+            return Ok(count);
+        }
+    }
+    Err(Error::Taken(format!("texts under the old key keep coming into `{}`", table.name)))
 }
 
 /// Key and texts of the next rows, and the last key.
@@ -161,14 +176,14 @@ async fn page(store: &Store, table: &Table, last: Option<&[String]>) -> Result<P
     Ok((rows, next))
 }
 
-/// Writes the texts that are sealed anew, unless somebody has written another one meanwhile.
+/// Writes the texts that are sealed anew, unless somebody has written another one meanwhile; how many. None if there was no old one.
 async fn rewrite(
     store: &Store,
     table: &Table,
     rows: &[(Vec<String>, Vec<String>)],
     anew: impl Fn(&str) -> Option<String>,
-) -> Result<u64, Error> {
-    let mut count = 0;
+) -> Result<Option<u64>, Error> {
+    let mut count: Option<u64> = None;
     for (at, column) in table.texts.iter().enumerate() {
         let changed: Value = rows
             .iter()
@@ -190,7 +205,7 @@ async fn rewrite(
         let sql = format!(
             "UPDATE \"{name}\" SET \"{column}\" = value ->> 1 FROM {{rows}} WHERE {key} AND \"{name}\".\"{column}\" = value ->> 0"
         );
-        count += store.write(&sql, &[(&changed).into()]).await?;
+        count = Some(count.unwrap_or_default() + store.write(&sql, &[(&changed).into()]).await?);
     }
     Ok(count)
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use store::{Arg, Backend, Error, Store, Tx, reseal};
 use tempfile::TempDir;
 
-use crate::support::{eventually, postgres::Postgres, script, tables};
+use crate::support::{eventually, order::waiting, postgres::Postgres, script, tables};
 
 mod due;
 mod expiry;
@@ -363,6 +363,26 @@ async fn texts_of_every_sort_of_table_are_sealed_anew(db: Db) {
             assert_eq!(new.open(&row.text(1)), Some(format!("{table} {}", row.text(0)).into_bytes()));
         }
     }
+}
+
+/// A merge gave the row another place on the disk. It kept its old seal, and the old key was thrown away.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_row_that_moves_meanwhile_is_sealed_anew() {
+    let store = Db::new(Backend::Postgres).await.open().await;
+    let old = Keys::dry_run();
+    let new = old.next().unwrap();
+    let sql = "INSERT INTO person_identifier (number_hash, person_key, number, class, active, event_id, since) \
+               VALUES ('', 'one', $1, '', 1, '', 0)";
+    store.write(sql, &[old.seal(b"the number of a person").into()]).await.unwrap();
+    let mut merge = store.begin().await.unwrap();
+    merge.execute("UPDATE person_identifier SET person_key = 'other'", &[]).await.unwrap();
+    let ends = async {
+        waiting(&store, 1).await;
+        merge.commit().await.unwrap();
+    };
+    let tell = |_: &str, _: u64| {};
+    let (sealed, ()) = tokio::join!(Box::pin(reseal::reseal(&store, &new, &[], &tell)), Box::pin(ends));
+    assert_eq!(sealed.unwrap(), 1);
 }
 
 /// PgBouncer before the server of the suite; it ends with the test.
