@@ -8,7 +8,7 @@ use hub::{
     role::{BAD_ACCOUNT, Role, check_name},
 };
 
-use super::{LOGIN, WRONG_ACCOUNT, desk::CHAIN, password, totp};
+use super::{LOGIN, WRONG_ACCOUNT, desk::CHAIN, password, session, totp};
 use base::{clock, config::keys::Keys, domain::division, error::Fault, telemetry::log::blank_numbers};
 use store::{
     Arg, Row, Store,
@@ -98,13 +98,16 @@ pub async fn reset(store: &Store, keys: &Keys, name: &str, password: &str, by: &
 /// # Errors
 /// The old password or the code is not right, the new password does not fit, or the store failed.
 pub(super) async fn renew(store: &Store, keys: &Keys, who: (&str, &str), [old, code, new]: [&str; 3]) -> Result<(), Fault> {
-    let (name, session) = who;
+    let (name, own) = who;
     let stored = stored(new)?;
-    login(store, keys, name, old, code).await?;
-    let sql = "UPDATE console_user SET password = $2 WHERE name = $1 AND origin = ''";
-    changed(store.write(sql, &[name.into(), stored.into()]).await)?;
+    let proven = login(store, keys, name, old, code).await?;
+    // Not over the password of a reset.
+    let sql = "UPDATE console_user SET password = $2 WHERE name = $1 AND password = $3";
+    if store.write(sql, &[name.into(), stored.into(), proven.into()]).await.map_err(|error| error.fault())? == 0 {
+        return Err(refused());
+    }
     let sql = "DELETE FROM console_session WHERE name = $1 AND id <> $2";
-    store.write(sql, &[name.into(), session.into()]).await.map(drop).map_err(|error| error.fault())
+    store.write(sql, &[name.into(), own.into()]).await.map(drop).map_err(|error| error.fault())
 }
 
 /// The secret of a second factor as authenticators take it.
@@ -192,9 +195,22 @@ pub(super) async fn any(store: &Store) -> Result<bool, store::Error> {
     Ok(!store.read("SELECT name FROM console_user WHERE state = 'active' LIMIT 1", &[]).await?.is_empty())
 }
 
-/// Tries a login. The same answer for a wrong name, password or code, and for a locked account.
-pub(super) async fn login(store: &Store, keys: &Keys, name: &str, secret: &str, code: &str) -> Result<Account, Fault> {
-    let refused = || Fault::new(LOGIN, "name, password or code are not right, or the account is locked");
+/// The same answer for a wrong name, password or code, and for a locked account.
+fn refused() -> Fault {
+    Fault::new(LOGIN, "name, password or code are not right, or the account is locked")
+}
+
+/// Begins the session of a login, by the stored password that it has proven; the word of its cookie.
+pub(super) async fn enter(store: &Store, name: &str, proven: &str) -> Result<String, Fault> {
+    let word = session::begin(store, name, ("", String::new())).await.map_err(|error| error.fault())?;
+    // Looked at afterwards: a reset has changed the password by now, or will end this session.
+    let sql = "SELECT name FROM console_user WHERE name = $1 AND password = $2 AND state = 'active'";
+    let rows = store.read(sql, &[name.into(), proven.into()]).await.map_err(|error| error.fault())?;
+    if rows.is_empty() { Err(refused()) } else { Ok(word) }
+}
+
+/// Tries a login; the stored password that it has proven.
+pub(super) async fn login(store: &Store, keys: &Keys, name: &str, secret: &str, code: &str) -> Result<String, Fault> {
     let failed = |error: store::Error| error.fault();
     let sql = format!("SELECT {COLUMNS}, password, totp, totp_step FROM console_user WHERE name = $1");
     let rows = store.read(&sql, &[name.into()]).await.map_err(failed)?;
@@ -214,11 +230,17 @@ pub(super) async fn login(store: &Store, keys: &Keys, name: &str, secret: &str, 
         store.write(sql, &[name.into(), MOST_FAILURES.into(), (now + LOCKED_MILLIS).into()]).await.map_err(failed)?;
         return Err(refused());
     };
-    // Of two at once with the same code one is too late.
-    let sql = "UPDATE console_user SET totp_step = $2, failures = 0 WHERE name = $1 AND totp_step < $2";
-    match store.write(sql, &[name.into(), step.into()]).await.map_err(failed)? {
+    spend(store, name, row.str(7), step).await.map(|()| row.text(7))
+}
+
+/// Of two at once with the same code one is too late, and so is who was locked out or reset while the password was hashed.
+async fn spend(store: &Store, name: &str, proven: &str, step: i64) -> Result<(), Fault> {
+    let sql = "UPDATE console_user SET totp_step = $2, failures = 0 \
+               WHERE name = $1 AND totp_step < $2 AND password = $3 AND locked_until <= $4";
+    let args = [name.into(), step.into(), proven.into(), clock::millis().into()];
+    match store.write(sql, &args).await.map_err(|error| error.fault())? {
         0 => Err(refused()),
-        _ => Ok(found),
+        _ => Ok(()),
     }
 }
 
@@ -272,7 +294,24 @@ mod tests {
         for _ in 0..MOST_FAILURES {
             assert_eq!(login(&store, &keys, "li.wei", password, &code).await.err().map(|fault| fault.code), Some(LOGIN));
         }
-        assert_eq!(login(&store, &newer, "li.wei", password, &code).await.unwrap().name, "li.wei");
+        login(&store, &newer, "li.wei", password, &code).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_login_under_way_is_overtaken_by_a_lock_or_a_reset() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+        store.migrate().await.unwrap();
+        let (keys, password) = (Keys::dry_run(), "a password of some length");
+        add(&store, &keys, &New { name: "li.wei", role: Role::Viewer, division: "", password }, "li").await.unwrap();
+        let proven = store.read("SELECT password FROM console_user", &[]).await.unwrap()[0].text(0);
+        spend(&store, "li.wei", &proven, 1).await.unwrap();
+        enter(&store, "li.wei", &proven).await.unwrap();
+        store.write("UPDATE console_user SET locked_until = $1", &[i64::MAX.into()]).await.unwrap();
+        assert_eq!(spend(&store, "li.wei", &proven, 2).await.unwrap_err().code, LOGIN);
+        reset(&store, &keys, "li.wei", "another password of length", "li").await.unwrap();
+        assert_eq!(spend(&store, "li.wei", &proven, 2).await.unwrap_err().code, LOGIN);
+        assert_eq!(enter(&store, "li.wei", &proven).await.unwrap_err().code, LOGIN);
     }
 
     #[test]

@@ -9,8 +9,7 @@ use axum::{
 };
 
 use super::super::{
-    Console,
-    account::{self, Account},
+    Console, account,
     form::{Act, Fields, foreign, is_own, typed},
     guard::{cookie, secure},
     password,
@@ -92,10 +91,7 @@ pub(in super::super) async fn enter(State(console): State<Arc<Console>>, request
     let fields = Fields::parse(&bytes);
     let then = back(fields.get("page"));
     match attempt(&console, &fields).await {
-        Ok(account) => match session::begin(&console.hub.store, &account.name, ("", String::new())).await {
-            Ok(word) => entered(&parts.headers, &word, &then),
-            Err(error) => fault(&viewer, &error.fault()),
-        },
+        Ok(word) => entered(&parts.headers, &word, &then),
         Err(found) if found.code == super::super::LOGIN => {
             render(&viewer, &sheet(viewer.lang, &then, console.provider.is_some(), false, true), StatusCode::UNAUTHORIZED)
         }
@@ -103,14 +99,18 @@ pub(in super::super) async fn enter(State(console): State<Arc<Console>>, request
     }
 }
 
-async fn attempt(console: &Console, fields: &Fields) -> Result<Account, Fault> {
+/// The word of the new session.
+async fn attempt(console: &Console, fields: &Fields) -> Result<String, Fault> {
     console.admit_login()?;
     let secret = fields.get("password");
-    let _turn = console.trying.acquire().await;
+    let turn = console.trying.acquire().await;
     let secret = if secret.chars().count() > password::LONGEST { "" } else { secret };
     // Authenticators show it in two groups, and a Chinese keyboard may type it in full width.
     let code = compact_upper(fields.get("code"), 6);
-    account::login(&console.hub.store, &console.hub.keys, &typed(fields.get("name")), secret, &code).await
+    let name = typed(fields.get("name"));
+    let proven = account::login(&console.hub.store, &console.hub.keys, &name, secret, &code).await?;
+    drop(turn);
+    account::enter(&console.hub.store, &name, &proven).await
 }
 
 /// Gives the browser its session and the page that was asked for.
