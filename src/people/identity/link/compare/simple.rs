@@ -97,7 +97,8 @@ fn in_one_place(one: &Address, other: &Address, near: bool) -> Option<Level> {
         return [meet(one.site, other.site), meet(one.also, other.site), meet(one.site, other.also)].into_iter().flatten().min();
     }
     // Many a village has a 王家屯. The very room shows that an estate is only spelt otherwise.
-    meet(one.site, other.site).filter(|_| one.also.place == other.also.place || agree(one.room, other.room))
+    let is_one = if one.also.place == other.also.place { one.also.door == other.also.door } else { agree(one.room, other.room) };
+    meet(one.site, other.site).filter(|level| is_one || (*level == 2 && one.also.place == other.also.place))
 }
 
 fn agree(one: u16, other: u16) -> bool {
@@ -176,6 +177,16 @@ mod tests {
             ("正阳街道3委", "正阳街道3委5组", "place"),
             ("正阳街道3委5组", "正阳街道3委12组", "district"),
             ("正阳街道3委5组", "正阳街3号", "district"),
+            ("正阳街道3委", "正阳街88号", "district"),
+            ("正阳街道3委", "正阳街道9委5组", "district"),
+            ("正阳街道3委5组", "正阳街道3委阳光小区5栋", "district"),
+            ("民康路12号阳光小区3栋501", "民康路12号阳光小区4栋501", "district"),
+            ("吉昌镇倒木村3组", "吉昌镇倒木朝鲜族村3组", "district"),
+            ("金斗朝鲜族满族乡双井村3组", "金斗乡双井村3组", "equal"),
+            ("兴隆街道朝阳村3组", "龙嘉街道朝阳村3组", "district"),
+            ("兴隆街道朝阳村3组", "兴隆镇朝阳村3组", "door"),
+            ("正阳街道一社区3组", "培英街道一社区3组", "district"),
+            ("正阳街道民康路12号", "培英街道民康路12号", "door"),
             ("正阳街道办事处3委5组", "培英街道办事处3委5组", "district"),
         ] {
             let (one, other) = (format!("榆树市{one}"), format!("榆树市{other}"));

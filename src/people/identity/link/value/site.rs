@@ -30,13 +30,18 @@ impl Site {
         let is_ward = is_ward(numbers);
         // Before a ward 光明街 is 光明街道.
         let bare = last.strip_suffix(if is_ward { "道" } else { "小区" });
-        let place = hash(bare.filter(|name| name.chars().nth(1).is_some()).unwrap_or(last));
+        let name = bare.filter(|name| name.chars().nth(1).is_some()).unwrap_or(last);
+        let place = hash(name);
         // Each stage of an estate counts its houses from 1.
         let houses = parts.last().filter(|part| is_stage(part)).map_or(place, |stage| join(place, hash(*stage)));
         let mut values = runs(numbers).map(value);
         let first = values.next().map(|first| join(houses, first));
-        // Hundreds of families live in a ward: its group is what a village's is.
-        let door = if is_ward { first.zip(values.next()).map(|(ward, group)| join(ward, group)) } else { first };
+        let Some(ward) = first.filter(|_| is_ward) else { return Self { place: half(place), door: first.map_or(0, half) } };
+        // Hundreds of families live in a ward: its group is what a village's is. An estate in it counts its own houses.
+        let within = counted(numbers).split(|c: char| c.is_ascii_alphanumeric()).next().unwrap_or_default();
+        let door = values.next().map(|group| join(join(ward, hash(within)), group));
+        // A whole subdistrict or town is no place.
+        let place = if name.ends_with(['街', '镇', '乡']) { ward } else { place };
         Self { place: half(place), door: door.map_or(0, half) }
     }
 
@@ -68,9 +73,12 @@ pub(super) fn room(numbers: &str) -> u16 {
 
 /// The town around the place; 0 if there is none. Many a township has become a town, and a county may stand before it without its 县.
 pub(super) fn town(parts: &[&str], numbers: &str) -> u16 {
-    let Some((_, before)) = last_named(parts, numbers) else { return 0 };
-    let town = before.iter().rev().find(|part| part.ends_with(['镇', '乡']));
-    town.map_or(0, |town| short(hash(place::behind_county(town.trim_end_matches(['镇', '乡'])))))
+    let Some((last, before)) = last_named(parts, numbers) else { return 0 };
+    // A street may run through several subdistricts, a village or community lies in one.
+    let lies_in_one = last.ends_with(['村', '屯']) || last.ends_with("社区");
+    let subdistrict = || before.iter().rev().find_map(|part| part.strip_suffix("街道")).filter(|_| lies_in_one);
+    let town = before.iter().rev().find(|part| part.ends_with(['镇', '乡'])).map(|town| town.trim_end_matches(['镇', '乡']));
+    town.or_else(subdistrict).map_or(0, |town| short(hash(place::behind_county(town))))
 }
 
 /// The last named part, since the subdistrict or town around it is left out as often as not; and those before it.

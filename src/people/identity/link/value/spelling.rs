@@ -10,18 +10,19 @@ const COUNTED: &str = "号栋幢楼座单组社队委";
 /// So a name goes on that only begins like a count: 八号镇, 十二号村, 五一社区.
 const NAMED: &str = "区镇乡村屯街路社";
 /// Words as offices write them and as people do, the longer first; by a character that all of a kind have, since most addresses have none.
-const SHORTER: [(char, &[&str], &str); 6] = [
+const SHORTER: [(char, &[&str], &str); 5] = [
     ('组', &["村民小组", "居民小组", "村民组", "居民组", "小组"], "组"),
     ('办', &["街道办事处", "街办事处", "街道办", "办事处"], "街道"),
     ('委', &["社区居民委员会", "社区居委会", "社区委员会", "居民委员会", "居委会"], "社区"),
     ('委', &["村村民委员会", "村民委员会", "村委员会", "村村委会", "村委会"], "村"),
     ('辖', &["市市辖区", "市辖区"], "市"),
-    ('族', &["朝鲜族", "蒙古族", "满族", "回族"], ""),
 ];
+/// Peoples after whom townships are called.
+const PEOPLES: [&str; 5] = ["朝鲜族", "蒙古族", "锡伯族", "满族", "回族"];
 
 /// Letters, digits and simplified characters, with counts in digits and each word in its short form.
 pub(super) fn standard(text: &str) -> String {
-    without_ordinals(numerals(shortened(plain(text))))
+    without_ordinals(numerals(without_peoples(shortened(plain(text)))))
 }
 
 /// A sign behind a number keeps it apart from the next; between names it says nothing.
@@ -49,6 +50,19 @@ fn shortened(mut text: String) -> String {
             }
         }
     }
+    text
+}
+
+/// 金斗朝鲜族满族乡 is 金斗乡. A village keeps the word: 倒木朝鲜族村 lies beside 倒木村.
+fn without_peoples(mut text: String) -> String {
+    let Some(at) = text.find("族乡").or_else(|| text.find("族镇")) else { return text };
+    let end = at + '族'.len_utf8();
+    let mut name = &text[..end];
+    while let Some(shorter) = PEOPLES.iter().find_map(|people| name.strip_suffix(people)) {
+        name = shorter;
+    }
+    let start = name.len();
+    text.replace_range(start..end, "");
     text
 }
 
