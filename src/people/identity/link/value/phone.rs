@@ -35,6 +35,7 @@ impl Phone {
         if text.contains("**") || text.contains("＊＊") {
             return None;
         }
+        let text = without_power(text)?;
         // An extension follows.
         let digits = text
             .chars()
@@ -47,7 +48,7 @@ impl Phone {
             digits.drain(..if digits[2] == 0 { 3 } else { 2 });
         }
         let alike = digits.iter().skip(1).all(|digit| digit == &digits[1.min(digits.len() - 1)]);
-        if !(7..=12).contains(&digits.len()) || alike || is_filler(&digits) {
+        if !(7..=12).contains(&digits.len()) || alike || is_filler(&digits) || is_day(&digits) {
             return None;
         }
         // Within Jilin the code of the area is left out as often as not. Five digits behind it are a hotline's.
@@ -69,6 +70,20 @@ fn apart(text: &str) -> impl Iterator<Item = &str> {
         _ => [Some(text), None],
     };
     pieces.into_iter().flatten()
+}
+
+/// 1.4000001234E10 is a whole number. What a spreadsheet leaves of it, 1.4E+10, is the same for a whole town.
+fn without_power(text: &str) -> Option<&str> {
+    let is_fraction = |digits: &str| digits.contains('.') && digits.bytes().all(|c| c == b'.' || c.is_ascii_digit());
+    match text.trim().split_once(['E', 'e']) {
+        Some((digits, power)) if is_fraction(digits) => (digits.len() == 12 && matches!(power, "10" | "+10")).then_some(digits),
+        _ => Some(text),
+    }
+}
+
+/// Clerks note behind a number when they checked it, and check many in a day.
+fn is_day(digits: &[u8]) -> bool {
+    matches!(digits, [2, 0, 0..=3, _, 0, 1..=9, 0..=3, _] | [2, 0, 0..=3, _, 1, 0..=2, 0..=3, _])
 }
 
 /// Whether one digit differs, or two neighbours are swapped.
@@ -125,7 +140,10 @@ mod tests {
         for text in fillers {
             assert!(Phone::read(text).is_none(), "{text}");
         }
-        assert!(Phone::read("139****7722").is_none());
+        assert!(["139****7722", "1.40524E+10", "8.58008e+07"].iter().all(|text| Phone::read(text).is_none()));
+        for text in ["1.4000001234E10", "1.4000001234e+10", "14000001234 20230105", "14000001234/20231231"] {
+            assert_eq!(Phone::read(text), Phone::read("14000001234"), "{text}");
+        }
         assert_eq!(Phone::read("13800000000 / 14000001234"), Phone::read("14000001234"));
         for text in ["13800001111", "13800138001", "13912345670", "14000000001", "0431-88888888", "0431-87654321"] {
             assert!(Phone::read(text).is_some(), "{text}");
