@@ -11,6 +11,7 @@ use super::{
     model::{Model, Weights},
     people::PersonNo,
     record::{Raw, Record},
+    rounded::doubt_rounded_numbers,
     rules::Rules,
     value::{Day, Kind, Value, hash},
 };
@@ -45,6 +46,7 @@ pub fn stated(rules: &Rules, raws: &[Raw]) -> Vec<Record> {
 pub fn cluster_stated(rules: &Rules, model: &Model, raws: &[Raw], mut stated: Vec<Record>) -> Result<Clusters, Fault> {
     forget_common_numbers(rules, &mut stated);
     forget_made_up_numbers(rules, &mut stated);
+    doubt_rounded_numbers(rules, &mut stated);
     let mut engine = Engine::new(rules.clone(), Weights::new(rules, model)?);
     let records: Vec<Record> = stated.into_iter().map(|record| record.completed(rules)).collect();
     // Terms are counted before the first comparison, or early records would be compared by other weights than late ones.

@@ -35,6 +35,7 @@ pub mod people;
 pub mod profile;
 pub mod record;
 mod refine;
+mod rounded;
 pub mod rules;
 pub mod score;
 mod table;

@@ -20,7 +20,7 @@ fn cluster(raws: &[Raw]) -> Clusters {
 
 /// Which records of `people` are one person's, as the ids of their clusters.
 #[track_caller]
-fn check(people: &[[&str; 6]], expected: &[&str]) -> Clusters {
+pub(super) fn check(people: &[[&str; 6]], expected: &[&str]) -> Clusters {
     let raws: Vec<Raw> = people.iter().enumerate().map(|(place, fields)| raw(&place.to_string(), *fields)).collect();
     let clusters = cluster(&raws);
     assert_eq!(clusters.ids(&raws), expected);
@@ -30,7 +30,7 @@ fn check(people: &[[&str; 6]], expected: &[&str]) -> Clusters {
     clusters
 }
 
-const HOME: &str = "长春市双阳区鹿乡镇信家村3组250号";
+pub(super) const HOME: &str = "长春市双阳区鹿乡镇信家村3组250号";
 
 #[test]
 fn slips_do_not_part_a_person() {

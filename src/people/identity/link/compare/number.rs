@@ -51,7 +51,10 @@ pub(super) fn compare(one: &Number, other: &Number) -> Option<Level> {
         return Some(CONFLICT);
     }
     let of_one_group = left.len() == 18 && right.len() == 18 && left[..GROUP] == right[..GROUP];
+    let is_rounded = |bad: &Number, good: &Number| bad.class == Class::Bad && good.roundings().any(|text| text == bad.text());
     Some(match (one.class, other.class) {
+        // As little as a number of which fifteen digits are left.
+        _ if of_one_group && (is_rounded(one, other) || is_rounded(other, one)) => TWO_EDITS,
         (Class::Bad, _) | (_, Class::Bad) => match edits(left, right, 2) {
             Some(1) => ONE_EDIT,
             Some(_) if !of_one_group => TWO_EDITS,
@@ -112,6 +115,9 @@ mod tests {
         check("110105********003X", "11010519491231002X", Some("differs"));
         check("110105********1053", "11010519491231002X", Some("conflict"));
         check("220171197001010000", "220171197001018011", Some("two-edits"));
+        check("220171198203151104", "220171198203151115", Some("two-edits"));
+        check("220171198203151100", "220171198203151115", Some("two-edits"));
+        check("2.201711982031511E17", "220171198203151115", Some("two-edits"));
         check("220171700315000", "220171700315000", Some("two-edits"));
         check("220105**3456", "330105123456", Some("differs"));
         check("**************002X", "11010519491231002X", None);

@@ -60,7 +60,7 @@ impl Number {
 
     /// 2.20171197003150E+17 has county and birthday still. The last digit that is shown may be rounded.
     fn of_power(text: &str) -> Option<Self> {
-        let digits = text.strip_suffix("E+17").or_else(|| text.strip_suffix("e+17"))?.replacen('.', "", 1);
+        let digits = ["E+17", "e+17", "E17"].iter().find_map(|power| text.strip_suffix(power))?.replacen('.', "", 1);
         let known = digits.get(..14).filter(|_| digits.len() > 14 && digits.bytes().all(|c| c.is_ascii_digit()))?;
         let number = Self::of_resident(&format!("{known}****"))?;
         Some(Self { birth: Some(date(&number.chars)?), ..number })
@@ -180,6 +180,15 @@ impl Number {
     pub fn is_dummy(&self) -> bool {
         // An odd number has that day where the century cannot be told.
         self.birth.is_some() && self.class != Class::Odd && self.chars[6..].starts_with(b"19000101")
+    }
+
+    /// What else a good number of a resident reads as after a program has kept it as a double: in full, and with as few digits as
+    /// tell that double. Twins may come to the same, and one in eleven passes the check.
+    pub fn roundings(&self) -> impl Iterator<Item = String> {
+        let double = self.text().parse::<f64>().ok().filter(|_| self.form == 0 && self.class.is_evidence());
+        let full = double.map(|double| format!("{double:.0}"));
+        let short = double.map(|double| double.to_string()).filter(|short| Some(short) != full.as_ref());
+        full.into_iter().chain(short).filter(move |rounded| rounded != self.text())
     }
 
     pub fn is_lent(&self) -> bool {

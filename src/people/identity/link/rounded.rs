@@ -1,0 +1,53 @@
+//! Numbers that a program has rounded, and that pass the check by chance. Only a whole file shows that they are nobody's second.
+
+use rustc_hash::FxHashMap;
+
+use super::{
+    record::Record,
+    rules::Rules,
+    value::{Kind, Number, Value, hash},
+};
+use crate::identity::number::Class;
+
+/// Takes a good number for a damaged one, where as many records of that name give one that is rounded to it.
+pub(super) fn doubt_rounded_numbers(rules: &Rules, records: &mut [Record]) {
+    let (Some(name), Some(number)) = (rules.of_kind(Kind::Name), rules.of_kind(Kind::Number)) else { return };
+    let mut votes: FxHashMap<(u64, u64), i64> = FxHashMap::default();
+    for (called, given) in records.iter().filter_map(|record| bearer(record, name, number)) {
+        *votes.entry((called, hash(given.text()))).or_default() -= 1;
+        for rounded in given.roundings() {
+            *votes.entry((called, hash(rounded.as_str()))).or_default() += 1;
+        }
+    }
+    let is_outvoted = |(called, given): (u64, &Number)| votes.get(&(called, hash(given.text()))).is_some_and(|sum| *sum >= 0);
+    for record in records {
+        if bearer(record, name, number).is_some_and(is_outvoted)
+            && let Some(Value::Number(given)) = &mut record.values[number]
+            && given.class == Class::Strong
+        {
+            given.class = Class::Bad;
+        }
+    }
+}
+
+/// The term of a record's name, and its number.
+fn bearer(record: &Record, name: usize, number: usize) -> Option<(u64, &Number)> {
+    match (&record.values[name], &record.values[number]) {
+        (Some(Value::Name(called)), Some(Value::Number(given))) => Some((called.term, given)),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::identity::link::tests::{HOME, check};
+
+    #[test]
+    fn a_rounded_number_is_no_second_one_and_a_twin_keeps_his() {
+        let of = |name, number| [name, number, "", "男", HOME, ""];
+        let (whole, rounded) = ("220171198203198992", "220171198203198976");
+        check(&[of("张国强", whole), of("张国强", rounded)], &["0", "0"]);
+        check(&[of("张国强", whole), of("张国伟", rounded)], &["0", "1"]);
+        check(&[of("张国强", whole), of("张国强", rounded), of("张国强", rounded)], &["0", "1", "1"]);
+    }
+}
