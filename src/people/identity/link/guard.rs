@@ -9,7 +9,7 @@ use super::{
 };
 
 /// The level of two identity numbers of which one at least is damaged or not believed.
-const DIFFERS: Level = 3;
+pub(super) const DIFFERS: Level = 3;
 /// The level from which two identity numbers are two persons'.
 const CONFLICT: Level = 4;
 /// The level of two good numbers of one birthplace and birthday.
@@ -36,7 +36,7 @@ pub(super) const NEAR: Level = 5;
 /// The level of dates that have the year in common.
 pub(super) const YEAR: Level = 6;
 /// The level of dates that have nothing in common.
-const FAR: Level = 7;
+pub(super) const FAR: Level = 7;
 /// The level of addresses with one house number.
 pub(super) const DOOR: Level = 1;
 /// The level of addresses in one street or village.
@@ -60,7 +60,7 @@ impl Judge {
         let vetoes = |place: usize| score.levels[place].is_some_and(|level| self.rules.fields[place].veto.contains(&level));
         let clashes = |place: usize| score.levels[place].is_some_and(|level| self.rules.fields[place].clash.contains(&level));
         let name = self.rules.of_kind(Kind::Name);
-        score.other_veto = name.is_some_and(vetoes) || self.are_two_names(one, other);
+        score.other_veto = name.is_some_and(vetoes) || (!score.misheard && self.are_two_names(one, other));
         let same_name = name.is_none_or(|name| score.levels[name] == Some(0));
         let unread = number == Some(0) && self.are_proven(one, other) && self.is_unread(one, other);
         // A damaged number that contradicts an equal name at one address or telephone is a slip. An old one is not: it would lead its

@@ -11,6 +11,7 @@
 //! Two strong numbers never become one person; brothers and sisters born together are told apart by name and number;
 //! a household is never evidence that two of its members are one.
 
+mod allow;
 mod back;
 pub mod batch;
 pub mod blocks;

@@ -35,6 +35,8 @@ pub struct Score {
     pub vetoed: bool,
     /// The same, of fields other than the number.
     pub other_veto: bool,
+    /// The names differ by a sound that is often heard for the other, and count as of one sound.
+    pub misheard: bool,
     /// The two have different strong numbers.
     pub two_numbers: bool,
     /// Their numbers contradict one another, strong or not.
@@ -93,7 +95,8 @@ impl Judge {
                 (score.levels[place], score.by_field[place]) = (Some(level), bits);
             }
         }
-        if let Some(date) = self.mistyped_birthday(&score, one, other) {
+        self.allow_for_the_ear(&mut score, one, other);
+        if let Some(date) = self.mistyped_birthday(&score, one, other).or_else(|| self.reckoned_birthday(&score, one, other)) {
             (score.levels[date], score.by_field[date]) = (None, 0.0);
         }
         self.sum(&mut score);
@@ -160,7 +163,7 @@ impl Judge {
     }
 
     /// Whether a number of either gives that birthday.
-    fn is_born(&self, day: &Value, one: &impl Holds, other: &impl Holds) -> bool {
+    pub(super) fn is_born(&self, day: &Value, one: &impl Holds, other: &impl Holds) -> bool {
         let gives = |value: &Value| match (value, day) {
             (Value::Number(number), Value::Date(day)) => number.birth.is_some() && number.birth == day.date(),
             _ => false,
@@ -185,7 +188,14 @@ impl Judge {
     }
 
     /// What two values weigh, each given by so many `own` records of its side.
-    fn bits(&self, place: usize, field: &Field, level: Level, [left, right]: [&Value; 2], own: impl Fn() -> [u32; 2]) -> f32 {
+    pub(super) fn bits(
+        &self,
+        place: usize,
+        field: &Field,
+        level: Level,
+        [left, right]: [&Value; 2],
+        own: impl Fn() -> [u32; 2],
+    ) -> f32 {
         let weights = &self.weights.bits[place];
         let bits = match (left, right, level) {
             (Value::Date(left), Value::Date(right), VAGUE) if left.shares_month(*right) => {

@@ -61,6 +61,11 @@ impl Day {
         self.day == 0 || matches!((self.month, self.day), (1 | 7, 1))
     }
 
+    /// Not even the month is known.
+    pub fn is_year(self) -> bool {
+        self.month == 0 || matches!((self.month, self.day), (1 | 7, 1))
+    }
+
     /// Whether one of the two is a month without its day, and the other lies in it.
     pub fn shares_month(self, other: Self) -> bool {
         let is_year = |day: Self| day.month == 0 || (day.month, day.day) == (1, 1);

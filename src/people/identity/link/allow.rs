@@ -1,0 +1,90 @@
+//! Differences that come of how a record is taken down. Each is forgiven only where another field is the very same.
+
+use super::{
+    compare::Level,
+    guard::{DIFFERS, FAR, HOMOPHONE, ONE_CHARACTER},
+    profile::Holds,
+    score::{Judge, Score},
+    value::{Kind, Value},
+};
+
+/// The level of one day in two calendars.
+const LUNAR: Level = 1;
+
+impl Judge {
+    /// Weighs a name that was misheard as one of the same sound, where birthday and sex leave only a twin.
+    pub(super) fn allow_for_the_ear(&self, score: &mut Score, one: &impl Holds, other: &impl Holds) {
+        let Some(place) = self.rules.of_kind(Kind::Name).filter(|name| score.levels[*name] == Some(ONE_CHARACTER)) else {
+            return;
+        };
+        if !self.is_within(score, Kind::Date, LUNAR) || self.level(score, Kind::Category) == Some(1) {
+            return;
+        }
+        let mut pairs = one.each(place).flat_map(|left| other.each(place).map(move |right| (left, right)));
+        let is_it = |pair: &(&Value, &Value)| matches!(pair, (Value::Name(left), Value::Name(right)) if left.is_heard_as(right));
+        let Some((left, right)) = pairs.find(is_it) else { return };
+        let field = &self.rules.fields[place];
+        let level = field.fold[usize::from(HOMOPHONE)];
+        let own = || [one.givers(place, left), other.givers(place, right)];
+        score.by_field[place] = self.bits(place, field, level, [left, right], own);
+        score.levels[place] = Some(level);
+        score.misheard = true;
+    }
+
+    /// The field of birthdays, if beside the very name a year alone is off by one, and says nothing then: it was worked out from an age.
+    /// A mother's children of two years are two.
+    pub(super) fn reckoned_birthday(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> Option<usize> {
+        let date = self.rules.of_kind(Kind::Date).filter(|date| score.levels[*date] == Some(FAR))?;
+        let may_be = self.level(score, Kind::Name) == Some(0)
+            && self.level(score, Kind::Number).is_none_or(|level| level < DIFFERS)
+            && !self.are_relatives(one, other);
+        (may_be && (self.is_a_year_off(date, one, other) || self.is_a_year_off(date, other, one))).then_some(date)
+    }
+
+    fn is_a_year_off(&self, date: usize, one: &impl Holds, known: &impl Holds) -> bool {
+        one.each(date).all(|value| {
+            let Value::Date(day) = value else { return false };
+            let is_next = |other: &Value| matches!(other, Value::Date(other) if other.year.abs_diff(day.year) == 1);
+            day.is_year() && !self.is_born(value, one, known) && known.each(date).any(is_next)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::identity::link::tests::{HOME, check};
+
+    const NUMBER: &str = "220171198203150243";
+
+    #[test]
+    fn a_misheard_name_needs_the_same_birthday() {
+        let beside = |name, born, sex| [["李淑玲", NUMBER, "", "", HOME, ""], [name, "", born, sex, HOME, ""]];
+        check(&beside("李素玲", "1982-03-15", "女"), &["0", "0"]);
+        check(&beside("李淑林", "1982-03-15", ""), &["0", "0"]);
+        for (name, born, sex) in
+            [("李素玲", "", "女"), ("李素玲", "1982", "女"), ("李淑林", "1982-03-15", "男"), ("李淑宁", "1982-03-15", "女")]
+        {
+            check(&beside(name, born, sex), &["0", "1"]);
+        }
+        let born = |name| [name, "", "1982-03-15", "男", HOME, ""];
+        check(&[born("陈国强"), born("程国强")], &["0", "1"]);
+    }
+
+    #[test]
+    fn twins_who_sound_alike_keep_their_records() {
+        let of = |name, number| [name, number, "1982-03-15", "女", HOME, "14005802577"];
+        let twins = [of("李淑玲", NUMBER), of("李淑琳", "22017119820315026X"), of("李淑玲", ""), of("李淑琳", "")];
+        check(&twins, &["0", "1", "0", "1"]);
+    }
+
+    #[test]
+    fn a_year_from_an_age_is_off_by_one() {
+        let beside = |name, born| [["李淑玲", NUMBER, "", "", HOME, ""], [name, "", born, "女", HOME, ""]];
+        for born in ["1981", "1983-01-01"] {
+            check(&beside("李淑玲", born), &["0", "0"]);
+        }
+        for (name, born) in [("李淑玲", "1984"), ("李淑*", "1983"), ("李淑苓", "1983")] {
+            check(&beside(name, born), &["0", "1"]);
+        }
+    }
+}
