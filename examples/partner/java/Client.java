@@ -171,7 +171,12 @@ public final class Client {
             List<?> events = (List<?>) page.get("events");
             for (Object entry : events) {
                 Map<?, ?> event = (Map<?, ?>) ((Map<?, ?>) entry).get("event");
-                if (event == null || !done.add(event.get("deliveryid"))) {
+                if (event == null) { // acknowledging gives it up: somebody must tell the department
+                    Map<?, ?> why = (Map<?, ?>) ((Map<?, ?>) entry).get("withheld");
+                    System.err.println("event " + ((Map<?, ?>) entry).get("cursor") + " is withheld: " + why.get("code") + " " + why.get("en"));
+                    continue;
+                }
+                if (!done.add(event.get("deliveryid"))) {
                     continue;
                 }
                 Map<?, ?> record = (Map<?, ?>) ((Map<?, ?>) event.get("data")).get("record");

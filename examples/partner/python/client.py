@@ -139,7 +139,10 @@ def main() -> None:
         page = hub.call("GET", f"/v1/events?after={after}&limit=100")
         for entry in page["events"]:
             event = entry["event"]
-            if event is None or event["deliveryid"] in done:
+            if event is None:  # acknowledging gives it up: somebody must tell the department
+                print(f"event {entry['cursor']} is withheld: {entry['withheld']['code']} {entry['withheld']['en']}", file=sys.stderr)
+                continue
+            if event["deliveryid"] in done:
                 continue
             record = event["data"]["record"]
             if event["type"].startswith("asset-query."):

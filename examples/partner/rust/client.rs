@@ -147,7 +147,14 @@ async fn main() -> Result<()> {
     loop {
         let page = hub.call(reqwest::Method::GET, &format!("/v1/events?after={after}&limit=100"), None, "").await?;
         let events = page["events"].as_array().map(Vec::as_slice).unwrap_or_default();
-        for event in events.iter().map(|entry| &entry["event"]).filter(|event| !event.is_null()) {
+        for entry in events {
+            let event = &entry["event"];
+            if event.is_null() {
+                // Acknowledging gives it up: somebody must tell the department.
+                let why = |name: &str| entry["withheld"][name].as_str().unwrap_or_default();
+                eprintln!("event {} is withheld: {} {}", entry["cursor"], why("code"), why("en"));
+                continue;
+            }
             if !done.insert(event["deliveryid"].to_string()) {
                 continue;
             }

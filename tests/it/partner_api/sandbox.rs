@@ -12,6 +12,7 @@ use axum::{body::Bytes, http::HeaderMap};
 use pipeline::deliver::signing::Verifier;
 use serde_json::{Value, json};
 use simulate::serve::queries::{self, Manner, Speech};
+use store::Store;
 use tempfile::TempDir;
 
 use crate::support::{
@@ -117,12 +118,25 @@ fn clients(dir: &Path) -> Vec<(&'static str, Command)> {
     found
 }
 
+/// Clients gave it up without a word, so nobody could tell the department.
+async fn damage_a_query(sandbox: &Sandbox, store: &Store) {
+    sandbox.ask(&["trigger", "event", "asset-query"]);
+    let sql = "UPDATE mailbox SET body = 'AAAA', at = at - 120000 WHERE partner = 'bank-jlbank' AND body NOT IN ('', 'AAAA')";
+    eventually(Duration::from_secs(20), "a query is damaged", async || {
+        store.write(sql, &[]).await.unwrap();
+        sandbox.get("/v1/events").to_string().contains("CH-6052")
+    })
+    .await;
+}
+
 /// Each client signs, fetches a query that was made for it, answers and acknowledges; the report has its answer.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_of_every_language_answers_a_query() {
     for algorithm in ["ed25519", "ecdsa-p256-sha256"] {
         let sandbox = Sandbox::open(algorithm);
+        let store = Store::open(&format!("sqlite://{}", sandbox.dir.path().join("data/hub.db").display())).await.unwrap();
         for (language, mut client) in clients(sandbox.dir.path()) {
+            damage_a_query(&sandbox, &store).await;
             let request = sandbox.ask(&["trigger", "event", "asset-query"]);
             let number = request["request_no"].as_str().unwrap().to_owned();
             let mine = |status: &Value| {
@@ -136,6 +150,7 @@ async fn a_client_of_every_language_answers_a_query() {
             let output = client.args([&sandbox.url, &sandbox.keyid]).arg(sandbox.key()).output().unwrap();
             let said = String::from_utf8_lossy(&output.stdout).into_owned();
             assert!(output.status.success(), "{language}: {}", String::from_utf8_lossy(&output.stderr));
+            assert!(String::from_utf8_lossy(&output.stderr).contains("is withheld: CH-6052"), "{language}");
             assert!(said.contains("queries answered") && !said.contains(" 0 queries"), "{language}: {said}");
             assert_eq!(mine(&sandbox.get(&format!("/v1/requests/{number}"))), "ANSWERED", "{language}");
             assert!(
