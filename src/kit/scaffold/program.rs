@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     flow::{ANY, Path},
-    sniff::columns::{BIRTH, CHANGED, CREATED, Column, DELETED, HUKOU, MYRIADS, Sort, UPDATED, ZERO_DATE},
+    sniff::columns::{ACCOUNT, BIRTH, CHANGED, CREATED, Column, DELETED, HUKOU, MYRIADS, Sort, UPDATED, ZERO_DATE},
 };
 use base::{
     envelope::event::PROVINCE,
@@ -86,8 +86,9 @@ impl<'a> Draft<'a> {
         let part = |place: &usize| {
             let column = &self.columns[*place];
             let text = format!("strip_whitespace(to_string!({}))", path(column));
-            // Every receiver and the ledger get the key. Words may be an address.
+            // Every receiver and the ledger get the key. Words may be an address, and only its heading tells a passbook.
             let is_personal = matches!(column.sort, Sort::Name | Sort::Mobile | Sort::BankCard)
+                || column.hints(ACCOUNT)
                 || column.sort == Sort::Text && column.values.iter().any(|value| !value.is_ascii());
             match column.sort {
                 // One person has one key, however the number is written.

@@ -222,6 +222,17 @@ fn an_answer_without_rows_gives_no_draft() {
     assert!(draft(&record, "person").is_ok(), "a file may have one record");
 }
 
+/// Only the number of a card, with its check digit, was hashed; `lint` knows no account that the record lacks.
+#[test]
+fn an_account_is_in_no_key() {
+    for (heading, is_hashed) in [("银行账号", true), ("ACCOUNT_NO", true), ("申请编号", false)] {
+        let text = format!("{heading},姓名,性别\n0710123401000123,王芳,女\n0710123401000124,李建国,男\n");
+        let (program, _) = draft(text, "person").unwrap();
+        let key = program.lines().find(|line| line.starts_with("key = ")).unwrap();
+        assert_eq!((key.contains(heading), key.contains("hmac")), (true, is_hashed), "{key}");
+    }
+}
+
 /// They stood in the samples, in `adapter.toml` and in the list of columns.
 #[test]
 fn keys_that_are_data_are_not_kept() {

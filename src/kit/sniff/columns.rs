@@ -130,6 +130,8 @@ pub const CREATED: Hint = Hint(&["CREATE", "CJSJ", "LRSJ", "DJSJ", "INSERT", "�
 pub const KEY: Hint = Hint(&["BH", "ID", "NO", "编号", "序号", "主键", "流水号", "BIANHAO", "XUHAO"], &["BH", "ID", "NO", "XH"]);
 pub const NATION: Hint = Hint(&["MZ", "NATION", "ETHNIC", "民族", "MINZU"], &["MZ"]);
 pub const ADDRESS: Hint = Hint(&["DZ", "ADDRESS", "住址", "地址", "DIZHI", "ZHUZHI"], &["DZ"]);
+pub const ACCOUNT: Hint =
+    Hint(&["账号", "帐号", "账户", "帐户", "卡号", "存折", "ACCOUNT", "ACCT", "BANK", "YHZH", "YHKH", "ZHANGHAO", "KAHAO"], &[]);
 pub const MYRIADS: Hint = Hint(&["万元", "亿元", "千元", "(万)", "（万）", "WANYUAN"], &["_WY"]);
 const DAY: Hint = Hint(&["RQ", "DATE", "日期", "RIQI"], &["RQ"]);
 const MOMENT: Hint =
