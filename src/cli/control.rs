@@ -23,7 +23,7 @@ pub(super) struct By {
 
 impl By {
     pub fn who(&self) -> String {
-        self.by.clone().unwrap_or_else(user)
+        self.by.clone().filter(|by| !by.trim().is_empty()).unwrap_or_else(user)
     }
 }
 

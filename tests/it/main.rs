@@ -56,3 +56,4 @@ mod traces;
 mod upkeep;
 mod v1;
 mod versions;
+mod written_off;

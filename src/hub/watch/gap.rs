@@ -1,6 +1,9 @@
 //! The gap in the books, as one number: the queues do not say whose records wait in them.
 
-use store::{Error, Store, ledger::books};
+use store::{
+    Error, Store,
+    ledger::{books, lost::Late},
+};
 
 /// What the books said at one moment.
 pub(super) struct Unrouted {
@@ -11,10 +14,14 @@ pub(super) struct Unrouted {
 }
 
 impl Unrouted {
-    pub(super) async fn count(store: &Store) -> Result<Self, Error> {
+    pub(super) async fn count(store: &Store, late: &mut Late) -> Result<Self, Error> {
         let waiting = books::waiting(store).await?;
         let lines = books::books(store, None, 0).await?;
-        Ok(Self { records: lines.iter().filter_map(|line| u64::try_from(line.gap).ok()).sum(), waiting })
+        let records = lines.iter().filter_map(|line| u64::try_from(line.gap).ok()).sum();
+        if let Err(error) = late.take_back(store, lines).await {
+            tracing::debug!(%error, "what was written off and has arrived could not be taken back");
+        }
+        Ok(Self { records, waiting })
     }
 
     /// Those that the queues had neither before nor at the next look, when so many were `waiting`. Against one look alone a backlog that

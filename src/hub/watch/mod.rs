@@ -34,7 +34,7 @@ use bus::Depth;
 use store::{
     Error, Row, Store,
     facts::alert,
-    ledger::books,
+    ledger::{books, lost::Late},
     process::{self, Process},
 };
 
@@ -91,6 +91,7 @@ impl Watch {
 
     async fn keep_looking(mut self, cancel: CancellationToken) {
         let (mut looks, mut warned, mut unrouted) = (0u32, None, None::<Unrouted>);
+        let mut late = Late::default();
         while !cancel.is_cancelled() {
             self.look().await;
             let hub = &self.hub;
@@ -120,7 +121,7 @@ impl Watch {
                 tracing::debug!(%error, "the hour could not be noted");
             }
             if looks.is_multiple_of(SUM_EVERY) {
-                unrouted = Unrouted::count(&hub.store).await.ok();
+                unrouted = Unrouted::count(&hub.store, &mut late).await.ok();
             }
             if looks.is_multiple_of(FORGET_EVERY)
                 && let Err(error) = process::forget(&hub.store).await

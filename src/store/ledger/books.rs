@@ -37,6 +37,9 @@ pub struct Line {
     pub gap: i64,
     /// Records that no router got, as far as an operator has written them off.
     pub lost: i64,
+    /// What stands written off, also if it has come since.
+    #[serde(skip)]
+    pub written_off: i64,
     /// Occurrences that the router has counted.
     #[serde(skip)]
     arrived: i64,
@@ -51,6 +54,11 @@ impl Line {
     /// As much of the gap as is records that no router got.
     pub(super) fn missing(&self) -> i64 {
         self.gap.min(self.handed_over - self.arrived - self.lost)
+    }
+
+    /// Records that the source has counted on this day and no router has.
+    pub(super) fn unrouted(&self) -> i64 {
+        (self.handed_over - self.arrived).max(0)
     }
 }
 
@@ -80,7 +88,8 @@ pub async fn books(store: &Store, date: Option<&str>, waiting: u64) -> Result<Ve
     }
     arrivals(store, &mut lines).await?;
     for row in store.read_if_there("written_off", "SELECT bookdate, system, records FROM written_off", &[]).await? {
-        line(&mut lines, &row).lost = row.int(2);
+        let line = line(&mut lines, &row);
+        (line.lost, line.written_off) = (row.int(2), row.int(2));
     }
     // A row that was good when it was read again is counted as its record.
     let refused = "SELECT bookdate, system, COUNT(*) FROM dead WHERE stage IN ('decode', 'map') AND state <> 'replayed' GROUP BY bookdate, system";

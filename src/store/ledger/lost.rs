@@ -6,7 +6,11 @@ use std::sync::Arc;
 use ed25519_dalek::SigningKey;
 use serde_json::json;
 
-use super::{Entry, Kind, books, chain::note};
+use super::{
+    Entry, Kind,
+    books::{self, Line},
+    chain::note,
+};
 use crate::{
     Error, Store,
     process::{self, Process},
@@ -50,6 +54,27 @@ pub async fn write_off(
     };
     note(key, &mut tx, "operator", &[entry]).await?;
     tx.commit().await.map(|()| records)
+}
+
+/// Lines with records that were written off and have arrived after all. Left written off, they would cover the next loss of their day.
+#[derive(Default)]
+pub struct Late(Vec<Line>);
+
+impl Late {
+    /// Takes back what the look before has seen just so: routers count a batch a moment before its source does.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn take_back(&mut self, store: &Store, mut lines: Vec<Line>) -> Result<(), Error> {
+        lines.retain(|line| line.unrouted() < line.written_off);
+        let before = std::mem::replace(&mut self.0, lines);
+        for line in self.0.iter().filter(|line| before.contains(line)) {
+            let sql = "UPDATE written_off SET records = $1 WHERE system = $2 AND bookdate = $3 AND records = $4";
+            let args = [line.unrouted().into(), line.system.as_str().into(), line.date.as_str().into(), line.written_off.into()];
+            store.write(sql, &args).await?;
+        }
+        Ok(())
+    }
 }
 
 /// The queues do not say whose records wait in them, and only a running hub counts them.

@@ -1,0 +1,74 @@
+//! `civilhub books write-off`, on a store whose source has counted records that no router got.
+
+use base::config::keys::Keys;
+use store::{
+    Store,
+    ledger::{books::books, handed_over, lost::Late},
+    process::{self, Process},
+};
+
+use crate::support::{program::expect, tables};
+
+const DAY: &str = "2017-07-03";
+
+async fn hand_over(store: &Store, records: i64) {
+    let mut tx = store.begin().await.unwrap();
+    handed_over::add(&mut tx, "toy", DAY, (records, 0)).await.unwrap();
+    tx.commit().await.unwrap();
+}
+
+/// A process that lives however long the test takes.
+async fn run_a_hub(store: &Store) {
+    let mut tx = store.begin().await.unwrap();
+    process::beat(&mut tx, &Process::default()).await.unwrap();
+    tx.execute("UPDATE process SET seen_at = seen_at + 3600000", &[]).await.unwrap();
+    tx.commit().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_gap_is_written_off_once_and_covers_no_other() {
+    let dir = tempfile::tempdir().unwrap();
+    Keys::load_or_create(&dir.path().join("keys.toml")).unwrap();
+    let store = Store::open(&tables::sqlite(&dir.path().join("hub.db"))).await.unwrap();
+    let run = |code, words: &[&str]| expect(code, &[words, &["--data", dir.path().to_str().unwrap()]].concat());
+    let write_off = |code, reason: &str| run(code, &["books", "write-off", "toy", "--date", DAY, "--by", "", "--reason", reason]);
+    hand_over(&store, 5).await;
+    assert!(!run(1, &["books"]).stdout.contains("lost"));
+    assert!(write_off(1, "restored").stderr.contains("no hub runs"));
+    run_a_hub(&store).await;
+    write_off(2, " ");
+    assert!(write_off(0, "restored").stdout.starts_with("5 records"));
+    assert!(write_off(1, "again").stderr.contains("CH-8107"));
+    assert!(run(0, &["books"]).stdout.contains("lost"));
+    run(0, &["ledger", "verify"]);
+    let row = run(0, &["ledger", "export"]).stdout;
+    assert!(row.contains(r#""reason":"restored""#) && !row.contains(r#""who":"""#), "{row}");
+    late_records_cover_no_loss(&store).await;
+}
+
+/// Three of the five came after all, and the next three that were lost made no gap.
+async fn late_records_cover_no_loss(store: &Store) {
+    let mut late = Late::default();
+    let mut look = async || {
+        let lines = books(store, None, 0).await.unwrap();
+        let seen = (lines[0].lost, lines[0].gap);
+        late.take_back(store, lines).await.unwrap();
+        seen
+    };
+    let arrive = async |records: i64| {
+        let sql = "INSERT INTO tally (bookdate, system, what, records) VALUES ($1, 'toy', 'delivered', $2) \
+                   ON CONFLICT (bookdate, system, what) DO UPDATE SET records = tally.records + excluded.records";
+        store.write(sql, &[DAY.into(), records.into()]).await.unwrap();
+    };
+    // A batch that its source counts a moment after the router takes nothing back.
+    arrive(4).await;
+    assert_eq!(look().await, (1, 0));
+    hand_over(store, 4).await;
+    assert_eq!(look().await, (5, 0));
+    arrive(3).await;
+    for _ in 0..2 {
+        assert_eq!(look().await, (2, 0));
+    }
+    hand_over(store, 3).await;
+    assert_eq!(look().await, (2, 3));
+}
