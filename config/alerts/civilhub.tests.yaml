@@ -349,6 +349,28 @@ tests:
       - eval_time: 25h
         alertname: CivilhubBooksGap
         exp_alerts: []
+  - name: CivilhubBooksGap tells of a smaller gap after one that was written off
+    interval: 5m
+    input_series:
+      - series: 'civilhub_books_gap_records{instance="a"}'
+        values: '40x23 0x215 7x200'
+      - series: 'civilhub_books_written_off_records{instance="a"}'
+        values: '0x23 40x416'
+    alert_rule_test:
+      - eval_time: 3h
+        alertname: CivilhubBooksGap
+        exp_alerts: []
+      - eval_time: 21h
+        alertname: CivilhubBooksGap
+        exp_alerts:
+          - exp_labels:
+              severity: page
+            exp_annotations:
+              runbook_url: 'docs/alerts.md#civilhubbooksgap'
+              summary: '7 records were handed over to the bus and are in no queue'
+      - eval_time: 34h
+        alertname: CivilhubBooksGap
+        exp_alerts: []
   - name: CivilhubConfirmsFail
     interval: 1m
     input_series:

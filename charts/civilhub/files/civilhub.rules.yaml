@@ -131,11 +131,13 @@ groups:
           runbook_url: docs/alerts.md#civilhubrecordsmissing
 
       - alert: CivilhubBooksGap
-        # A gap stays in the books for ever: what counts is what has come to the one of yesterday. Records that flow hide a
-        # part of it, so that is the largest that stood for a while.
+        # A gap stays in the books: what counts is what has come to the one of yesterday, less what was written off since.
+        # Records that flow hide a part of it, so that is the largest that stood for a while.
         expr: |
-          min(civilhub_books_gap_records)
-            - (max_over_time(min(min_over_time(civilhub_books_gap_records[10m]))[1d:5m] offset 12h) or vector(0)) > 0
+          min(civilhub_books_gap_records) - clamp_min(
+            (max_over_time(
+              (min(min_over_time(civilhub_books_gap_records[10m])) + (max(civilhub_books_written_off_records) or vector(0)))[1d:5m] offset 12h
+            ) or vector(0)) - (max(civilhub_books_written_off_records) or vector(0)), 0) > 0
         for: 15m
         labels:
           severity: page

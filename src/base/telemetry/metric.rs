@@ -88,6 +88,7 @@ metrics! {
     QueueMessages = Gauge "civilhub_queue_messages" [Queue] "Messages in a queue, waiting or handed out and not settled";
     QueueOldest = Gauge "civilhub_queue_oldest_seconds" [Queue] "Age of the oldest message of a queue, derived from arrivals and departures, not measured; 0 when it is empty";
     BooksGap = Gauge "civilhub_books_gap_records" [] "Records of all days that were handed over to the bus, came to no router and are in no queue; counted once a minute";
+    WrittenOff = Gauge "civilhub_books_written_off_records" [] "Records of all days that an operator has written off; counted with the gap";
     CircuitState = Gauge "civilhub_circuit_state" [Subscription] "Circuit of a receiver: 0 closed, 1 half-open, 2 open";
     AgreementDays = Gauge "civilhub_agreement_days_left" [Subscription] "Days until the first agreement of a partner runs out: 0 on its last day, -1 when all are over; worry below 30";
     CertificateDays = Gauge "civilhub_certificate_days_left" [] "Days until the certificate of the partner API expires, below 0 when it has; nothing without `tls.listen`; worry below 30";

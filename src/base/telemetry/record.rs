@@ -168,9 +168,10 @@ pub fn dead_letters_open(counts: &BTreeMap<(Stage, &str), u64>) {
     }
 }
 
-/// How many records the books lack.
-pub fn books_gap(records: u64) {
+/// How many records the books lack, and how many are written off.
+pub fn books_gap(records: u64, written_off: u64) {
     set(Metric::BooksGap, Vec::new(), records as f64);
+    set(Metric::WrittenOff, Vec::new(), written_off as f64);
 }
 
 /// How much memory the person index takes.

@@ -98,7 +98,7 @@ impl Watch {
             if let Some(before) = unrouted.take()
                 && let Ok(waiting) = books::waiting(&hub.store).await
             {
-                record::books_gap(before.gap(waiting));
+                record::books_gap(before.gap(waiting), before.written_off);
             }
             if looks.is_multiple_of(DEAD_EVERY) {
                 count_dead_letters(hub).await;

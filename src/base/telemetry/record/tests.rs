@@ -25,7 +25,7 @@ fn everything(system: &System, subscription: &SubscriptionId) {
     dead_letters_open(&BTreeMap::from([((Stage::Route, "parked"), 3)]));
     held("store", 1);
     person_index(1);
-    books_gap(2);
+    books_gap(2, 1);
     alerts_open([("R1", 2)].into_iter());
     replayed(Stage::Route, 1);
     redelivered(Stage::Deliver, 4);
