@@ -239,6 +239,7 @@ async fn a_gap_in_the_books_of_the_last_days_is_told() {
     let (_, findings, text) = site.doctor(&[]).await;
     let told: Vec<&Value> = findings.iter().filter(|finding| finding["status"] != "ok").collect();
     assert!(told.len() == 1 && told[0]["code"] == "CH-8277" && text.contains("6 records of `funeral`"), "{text}");
+    assert!(text.contains("books write-off"), "{text}");
     assert!(text.contains("`message-ttl` or `expires`"), "{text}");
     // What waited on the bus of a hub that was killed was called lost.
     site.sql("DELETE FROM process; INSERT INTO process VALUES ('a', 'all', 'host', 1, '0', '[]', '{}', '{}', 0, 1, 1, 0, '')");
