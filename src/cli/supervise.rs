@@ -192,10 +192,14 @@ async fn suppress(global: &Global, id: &str, reason: &str) -> anyhow::Result<()>
         return Err(Fault::new(NO_ALERT, "an alert is suppressed with a reason only").hint("say why with --reason").into());
     }
     let (config, store) = global.store().await?;
-    let keys = keys_of(&config, &store).await?;
+    // The released version asks for no key file here.
+    let keys = if std::fs::File::open(config.key_file()).is_ok() { Some(keys_of(&config, &store).await?) } else { None };
     store.migrate().await.map_err(|error| error.fault())?;
-    if work::suppress(&store, &keys, id, &control::user(), reason.trim()).await? {
+    if work::suppress(&store, keys.as_ref(), id, &control::user(), reason.trim()).await? {
         output::say!("the alert is suppressed");
+        if keys.is_none() {
+            output::remark(format_args!("warning: the key file cannot be read, so the ledger does not say who did it and why"));
+        }
     } else {
         output::say!("the alert is suppressed already, and keeps its first reason");
     }

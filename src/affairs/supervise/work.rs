@@ -179,19 +179,27 @@ pub async fn act(store: &Store, keys: &Keys, task: &Task, doing: &Doing<'_>) -> 
     Err(Fault::new(OVER, "the alert is over, or somebody else was quicker").hint("open it again and see what was done"))
 }
 
-/// Sets an alert aside by its id; false if it was so before, and keeps its reason.
+/// Sets an alert aside by its id; false if it was so before, and keeps its reason. Without keys neither its history nor the ledger
+/// can tell of it.
 ///
 /// # Errors
 /// There is no open alert of this id, somebody else was quicker, or the store failed.
-pub async fn suppress(store: &Store, keys: &Keys, id: &str, officer: &str, note: &str) -> Result<bool, Fault> {
+pub async fn suppress(store: &Store, keys: Option<&Keys>, id: &str, officer: &str, note: &str) -> Result<bool, Fault> {
     match task(store, id).await {
         Ok(found) if found.state == "open" => {
+            let Some(keys) = keys else { return set_aside(store, id, note).await.map_err(|error| error.fault()) };
             act(store, keys, &found, &Doing { deed: Deed::SetAside, officer, to: "", note }).await.map(|()| true)
         }
         Ok(found) if found.state == "suppressed" => Ok(false),
         Err(fault) if fault.code != NO_ALERT => Err(fault),
         _ => Err(Fault::new(NO_ALERT, "there is no open alert of this id").hint("`civilhub supervise alerts` shows them")),
     }
+}
+
+async fn set_aside(store: &Store, id: &str, note: &str) -> Result<bool, Error> {
+    let sql = "UPDATE alert SET state = 'suppressed', reason = $2, changed_at = $3 WHERE id = $1 AND state = 'open'";
+    let note = blank_numbers(note);
+    Ok(store.write(sql, &[id.into(), note.as_str().into(), clock::millis().into()]).await? > 0)
 }
 
 async fn write(store: &Store, keys: &Keys, task: &Task, doing: &Doing<'_>) -> Result<bool, Error> {
