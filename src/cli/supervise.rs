@@ -16,7 +16,10 @@ use base::{
     domain::{key, keyed_hash::KeyedHash},
     error::{Fault, Faults},
 };
-use store::facts::alert::{self, Alert, Filter};
+use store::{
+    Store,
+    facts::alert::{self, Alert, Filter},
+};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -81,7 +84,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::List(format) => list(global, format).await?,
         Command::Run { all } => {
             let rules = rule::load(&global.config()?.paths.rules).map_err(Faults)?;
-            let engine = engine(global, rules).await?;
+            let (store, engine) = engine(global, rules).await?;
+            store.migrate().await.map_err(|error| error.fault())?;
             let done = if all { engine.again().await } else { engine.drain().await };
             done.map_err(|error| error.fault())?;
             output::say!("the rules have looked at everything");
@@ -100,10 +104,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     Ok(ExitCode::SUCCESS)
 }
 
-async fn engine(global: &Global, rules: Vec<Rule>) -> anyhow::Result<Engine> {
+async fn engine(global: &Global, rules: Vec<Rule>) -> anyhow::Result<(Store, Engine)> {
     let (config, store) = global.store().await?;
     let keys = Keys::load(&config.key_file())?;
-    Ok(Engine::new(store, keys, rules))
+    Ok((store.clone(), Engine::new(store, keys, rules)))
 }
 
 async fn list(global: &Global, format: output::Format) -> anyhow::Result<()> {
@@ -151,8 +155,8 @@ async fn backtest(global: &Global, file: &PathBuf, format: output::Format) -> an
         .map_err(|error| Fault::new(BAD_RULE, format!("the rule cannot be read: {error}")).in_file(file.display().to_string()))?;
     let rule = Rule::parse(&text, &file.display().to_string()).map_err(Faults)?;
     let id = rule.form.id.clone();
-    let Found { alerts, failed, looked, .. } =
-        engine(global, vec![rule]).await?.backtest().await.map_err(|error| error.fault())?;
+    let (_, engine) = engine(global, vec![rule]).await?;
+    let Found { alerts, failed, looked, .. } = engine.backtest().await.map_err(|error| error.fault())?;
     let alerts: Vec<Alert> = alerts.into_values().collect();
     let money: i64 = alerts.iter().map(|alert| alert.amount).sum();
     let failed: Vec<&Fault> = failed.values().collect();
