@@ -33,6 +33,8 @@ const PLAIN: &[&str] = &[
 /// Tables into which the hub copies sealed texts of others as they are. They come last: a copy that is made before its origin is
 /// sealed anew is there by then.
 const COPIES: &[&str] = &["verification_earlier"];
+/// Tables in which a running hub gives a row with a sealed text another key.
+const RENAMED: &[&str] = &["api_answer"];
 
 const SQLITE: &str = "SELECT m.name, c.name, CAST(c.pk AS BIGINT), CAST(c.type <> 'TEXT' AS BIGINT) FROM sqlite_master m, pragma_table_info(m.name) c \
      WHERE m.type = 'table' AND m.name NOT GLOB 'sqlite_*' AND m.name NOT GLOB '_sqlx_*' ORDER BY m.name, c.cid";
@@ -68,6 +70,12 @@ struct Table {
     /// The columns of its key, in their order.
     key: Vec<(String, Sort)>,
     texts: Vec<String>,
+}
+
+impl Table {
+    fn is_by_place(&self) -> bool {
+        self.key.iter().any(|(_, sort)| *sort == Sort::Place)
+    }
 }
 
 /// Those of the key by their place in it, and those with texts.
@@ -115,8 +123,10 @@ pub async fn reseal(store: &Store, keys: &Keys, purposes: &[&str], tell: &(dyn F
     Ok(all)
 }
 
-/// Goes through a table until no old text is found: a row that is changed meanwhile may get another key or place, and be passed over.
+/// Goes through a table. Where a row that is changed meanwhile may get another key or place, and be passed over, it does so until no
+/// old text is found.
 async fn whole(store: &Store, table: &Table, keys: &Keys, purposes: &[&str]) -> Result<u64, Error> {
+    let rows_move = table.is_by_place() || RENAMED.contains(&table.name.as_str());
     let mut count = 0;
     for _ in 0..PASSES {
         let (mut last, mut is_clean) = (None::<Vec<String>>, true);
@@ -128,7 +138,7 @@ async fn whole(store: &Store, table: &Table, keys: &Keys, purposes: &[&str]) -> 
             count += written.unwrap_or_default();
             last = Some(next);
         }
-        if is_clean {
+        if is_clean || !rows_move {
             return Ok(count);
         }
     }
@@ -149,7 +159,7 @@ async fn page(store: &Store, table: &Table, last: Option<&[String]>) -> Result<P
         let key = (0..width).map(|at| row.text(at)).collect();
         (key, (width..width + table.texts.len()).map(|at| row.text(at)).collect())
     };
-    if table.key.iter().any(|(_, sort)| *sort == Sort::Place) {
+    if table.is_by_place() {
         // Some pages of the disk at a time. What is written anew lies behind them, and is looked at once more.
         let first: i64 = last.and_then(|last| last.first()?.parse().ok()).unwrap_or_default();
         let size = format!(
