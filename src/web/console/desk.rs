@@ -1,11 +1,7 @@
 //! What the pages look up and write: records by the source's own key, what may be seen, and the row of the ledger that says
 //! who saw personal values.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Weak, time::Duration};
 
 use serde_json::{Value, json};
 
@@ -25,16 +21,13 @@ use base::{
 use store::{
     Store,
     ledger::{
-        self, Entry, Kind,
-        chain::Chain,
+        self, Entry, Kind, chain,
         line::{self, Line},
     },
 };
 
 /// Name of the console's chain.
 pub(super) const CHAIN: &str = "console";
-/// Consoles of several processes write to one chain: how often one tries again when another was quicker.
-const TRIES: usize = 5;
 /// Pauses between two looks for persons that have changed.
 const NAMES_EVERY: Duration = Duration::from_secs(10);
 const BRIEFLY: Duration = Duration::from_millis(20);
@@ -247,20 +240,12 @@ impl Console {
         };
         let entries: Vec<Entry> = sights.iter().map(entry).collect();
         let _turn = self.writing.lock().await;
-        let mut failed = None;
-        for _ in 0..TRIES {
-            match self.append(&entries).await {
-                Ok(()) => return Ok(()),
-                Err(error) => failed = Some(error),
-            }
-        }
-        Err(failed.map_or_else(not_there, |error| error.fault()))
+        self.append(&entries).await.map_err(|error| error.fault())
     }
 
     async fn append(&self, entries: &[Entry]) -> Result<(), store::Error> {
-        let mut chain = Chain::open(&self.hub.store, CHAIN, Arc::clone(&self.hub.keys.ledger)).await?;
         let mut tx = self.hub.store.begin().await?;
-        chain.append(&mut tx, entries).await?;
+        chain::note(&self.hub.keys.ledger, &mut tx, CHAIN, entries).await?;
         tx.commit().await
     }
 }
