@@ -104,19 +104,20 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::List { which, limit, format } => list(&store, which.filter(limit), format).await,
         Command::Groups { division, limit, format } => groups(&store, &division, limit, format).await,
         Command::Show { id, format } => show(&store, &keys, id, format).await,
-        Command::Replay(decision) => {
-            let (filter, reason, asked) =
-                confirmed(&store, decision, "('parked', 'rejected') AND stage IN ('route', 'deliver')").await?;
+        Command::Replay(Decision { which, count, reason }) => {
+            let letters = replay::replayable(&store, &which.filter(i64::MAX)).await.map_err(|error| error.fault())?;
+            let asked = confirmed(&letters, count)?;
             store.migrate().await.map_err(|error| error.fault())?;
             control::taken_up(&config, &store, &keys).await?;
-            let count = replay::request(&store, keys.ledger, &filter, &reason).await.map_err(|error| error.fault())?;
+            let count = replay::request(&store, keys.ledger, &letters, &reason).await.map_err(|error| error.fault())?;
             tell(count, asked, "are on their way; a running hub sends them, `civilhub dead stop` takes back the rest");
             Ok(ExitCode::SUCCESS)
         }
-        Command::Discard(decision) => {
-            let (filter, reason, asked) = confirmed(&store, decision, "('parked', 'rejected')").await?;
+        Command::Discard(Decision { which, count, reason }) => {
+            let letters = replay::discardable(&store, &which.filter(i64::MAX)).await.map_err(|error| error.fault())?;
+            let asked = confirmed(&letters, count)?;
             store.migrate().await.map_err(|error| error.fault())?;
-            let count = replay::discard(&store, keys.ledger, &filter, &reason).await.map_err(|error| error.fault())?;
+            let count = replay::discard(&store, keys.ledger, &letters, &reason).await.map_err(|error| error.fault())?;
             tell(count, asked, "are given up");
             Ok(ExitCode::SUCCESS)
         }
@@ -143,17 +144,16 @@ async fn groups(store: &Store, division: &str, limit: i64, format: output::Forma
 }
 
 /// Acts only on a number that the user has seen.
-async fn confirmed(store: &Store, decision: Decision, states: &str) -> anyhow::Result<(Filter, String, u64)> {
-    let filter = decision.which.filter(i64::MAX);
-    let count = dead::count(store, &filter, states).await.map_err(|error| error.fault())?;
-    if decision.count != Some(count) {
+fn confirmed(letters: &[String], seen: Option<i64>) -> anyhow::Result<u64> {
+    let count = i64::try_from(letters.len()).unwrap_or(i64::MAX);
+    if seen != Some(count) {
         let hint = match count {
             0 => "rows that an adapter refused are no messages: `civilhub adapter reread <system>` brings them in".to_owned(),
             _ => format!("repeat the command with --count {count}"),
         };
         return Err(Fault::new(output::NOT_CONFIRMED, format!("{count} dead letters fit, nothing was done")).hint(hint).into());
     }
-    Ok((filter, decision.reason, count.unsigned_abs()))
+    Ok(count.unsigned_abs())
 }
 
 /// Says what has become of the letters that were confirmed.

@@ -23,15 +23,24 @@ const OPEN: &str = "state IN ('parked', 'rejected')";
 /// The letters of a step.
 const THESE: &str = "id IN (SELECT value ->> 0 FROM {rows})";
 
-/// Marks the letters that fit for replay, the oldest first, and writes the reason into the ledger. Returns how many.
+/// The letters that fit and can be replayed, the oldest first. Whoever confirms their number decides about these and no later ones.
 ///
 /// Only what the router or a lane set aside can be replayed; a row that a source could not decode or map is read again
 /// from the source.
-pub async fn request(store: &Store, key: Arc<SigningKey>, filter: &Filter, reason: &str) -> Result<u64, Error> {
+pub async fn replayable(store: &Store, filter: &Filter) -> Result<Vec<String>, Error> {
+    oldest_first(store, &format!("{} AND {OPEN} AND stage IN ('route', 'deliver')", Filter::WHERE), &filter.args()).await
+}
+
+/// The same for letters that can be given up.
+pub async fn discardable(store: &Store, filter: &Filter) -> Result<Vec<String>, Error> {
+    oldest_first(store, &format!("{} AND {OPEN}", Filter::WHERE), &filter.args()).await
+}
+
+/// Marks [`replayable`] letters for replay and writes the reason into the ledger. Returns how many still waited for a decision.
+pub async fn request(store: &Store, key: Arc<SigningKey>, letters: &[String], reason: &str) -> Result<u64, Error> {
     let reason = &blank_numbers(reason);
-    let fitting = format!("{} AND {OPEN} AND stage IN ('route', 'deliver')", Filter::WHERE);
     let mut count = 0;
-    for step in oldest_first(store, &fitting, &filter.args()).await?.chunks(STEP) {
+    for step in letters.chunks(STEP) {
         let mut tx = store.begin().await?;
         let rows = mark(&mut tx, step, "replaying", reason).await?;
         add_parked(&mut tx, rows.iter().filter(|row| row.str(5) == "deliver"), -1).await?;
@@ -43,16 +52,16 @@ pub async fn request(store: &Store, key: Arc<SigningKey>, filter: &Filter, reaso
     Ok(count)
 }
 
-/// Gives letters up for good, with a reason: the books count their records as rejected, and what waited behind them follows. The
+/// Gives [`discardable`] letters up for good, with a reason: the books count their records as rejected, and what waited behind them follows. The
 /// youngest go first, or one that is to be given up would follow the one before it to its receiver.
-pub async fn discard(store: &Store, key: Arc<SigningKey>, filter: &Filter, reason: &str) -> Result<u64, Error> {
+pub async fn discard(store: &Store, key: Arc<SigningKey>, letters: &[String], reason: &str) -> Result<u64, Error> {
     let reason = &blank_numbers(reason);
     let arrivals = "UPDATE arrival SET state = 'rejected', \
                     open = CASE WHEN parked > 0 THEN open - CAST(value ->> 1 AS BIGINT) ELSE open END, \
                     parked = CASE WHEN parked > 0 THEN parked - CAST(value ->> 1 AS BIGINT) ELSE 0 END \
                     FROM {rows} WHERE occurrence = value ->> 0";
     let mut count = 0;
-    for step in oldest_first(store, &format!("{} AND {OPEN}", Filter::WHERE), &filter.args()).await?.rchunks(STEP) {
+    for step in letters.rchunks(STEP) {
         let mut tx = store.begin().await?;
         let rows = mark(&mut tx, step, "discarded", reason).await?;
         tx.execute(arrivals, &[per_occurrence(rows.iter())]).await?;

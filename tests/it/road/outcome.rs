@@ -44,11 +44,13 @@ impl Road {
     }
 
     pub(super) async fn replay(&self, filter: Filter) -> u64 {
-        replay::request(&self.store, Arc::clone(&self.keys.ledger), &filter, "mended").await.unwrap()
+        let letters = replay::replayable(&self.store, &filter).await.unwrap();
+        replay::request(&self.store, Arc::clone(&self.keys.ledger), &letters, "mended").await.unwrap()
     }
 
     pub(super) async fn discard(&self, filter: Filter) -> u64 {
-        replay::discard(&self.store, Arc::clone(&self.keys.ledger), &filter, "given up").await.unwrap()
+        let letters = replay::discardable(&self.store, &filter).await.unwrap();
+        replay::discard(&self.store, Arc::clone(&self.keys.ledger), &letters, "given up").await.unwrap()
     }
 }
 

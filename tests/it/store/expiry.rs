@@ -91,8 +91,11 @@ async fn the_time_of_a_letter_begins_when_it_is_settled(db: Db) {
     let mut tx = store.begin().await.unwrap();
     replay::through(&mut tx, ["a"].into_iter()).await.unwrap();
     tx.commit().await.unwrap();
-    assert_eq!(replay::discard(&store, Keys::dry_run().ledger, &Filter::default(), "of no use").await.unwrap(), 2);
-    for (before, left) in [(clock::millis() - DAY, 3), (clock::millis() + DAY, 0)] {
+    let confirmed = replay::discardable(&store, &Filter::default()).await.unwrap();
+    // One that comes after they were counted is not given up with them.
+    store.write(sql, &[Arg::rows([("late", "rejected", "route")])]).await.unwrap();
+    assert_eq!(replay::discard(&store, Keys::dry_run().ledger, &confirmed, "of no use").await.unwrap(), 2);
+    for (before, left) in [(clock::millis() - DAY, 4), (clock::millis() + DAY, 1)] {
         forget_letters(&store, before).await.unwrap();
         assert_eq!(count(&store, "SELECT COUNT(*) FROM dead WHERE body <> ''").await, left);
     }

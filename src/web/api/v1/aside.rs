@@ -88,7 +88,8 @@ pub(super) async fn replay(api: &Api, caller: &Caller, id: &str) -> Result<bool,
         if let Some(row) = rows.iter().find(|row| delivery(caller, &row.text(1)) == id) {
             let filter = Filter { id: Some(row.text(0)), subscription: Some(caller.partner.clone()), ..Filter::default() };
             let key = std::sync::Arc::clone(&api.hub.keys.ledger);
-            return Ok(replay::request(&api.hub.store, key, &filter, "asked for by the partner").await? > 0);
+            let letters = replay::replayable(&api.hub.store, &filter).await?;
+            return Ok(replay::request(&api.hub.store, key, &letters, "asked for by the partner").await? > 0);
         }
         match rows.last() {
             Some(last) if rows.len() as i64 == STEP => after = last.text(0),

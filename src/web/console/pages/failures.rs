@@ -196,27 +196,28 @@ async fn ask(console: &Console, act: &Act) -> Result<(), Fault> {
     act.viewer.need(Right::Replay)?;
     let reason = blank_numbers(act.fields.reason()?);
     let filter = filter(&act.viewer, &act.fields)?;
-    let fits = counted(console, &filter, act.fields.get("count").parse().unwrap_or_default()).await?;
+    let fits: i64 = act.fields.get("count").parse().unwrap_or_default();
+    let letters = counted(console, &filter, fits).await?;
     if fits > FOUR_EYES_ABOVE {
         return requests::file(console, &act.viewer, (Kind::Replay, &filter, fits), &reason).await;
     }
-    send(console, &filter, &format!("{}: {reason}", act.viewer.name)).await
+    send(console, &letters, &format!("{}: {reason}", act.viewer.name)).await
 }
 
-/// The number of letters, if it is the one that was shown.
-pub(super) async fn counted(console: &Console, filter: &Filter, shown: i64) -> Result<i64, Fault> {
-    let fits = dead::count(&console.hub.store, filter, REPLAYABLE).await.map_err(|error| error.fault())?;
+/// The letters that fit, if they are as many as were shown.
+pub(super) async fn counted(console: &Console, filter: &Filter, shown: i64) -> Result<Vec<String>, Fault> {
+    let letters = replay::replayable(&console.hub.store, filter).await.map_err(|error| error.fault())?;
+    let fits = i64::try_from(letters.len()).unwrap_or(i64::MAX);
     if fits == shown && fits > 0 {
-        return Ok(fits);
+        return Ok(letters);
     }
     Err(Fault::new(COUNT_CHANGED, format!("{fits} dead letters fit now, nothing was done")).hint("look at them again"))
 }
 
-pub(super) async fn send(console: &Console, filter: &Filter, reason: &str) -> Result<(), Fault> {
+pub(super) async fn send(console: &Console, letters: &[String], reason: &str) -> Result<(), Fault> {
     let key = Arc::clone(&console.hub.keys.ledger);
-    let _turn = console.writing.lock().await;
     // Somebody else may have replayed or given up the letters since they were counted.
-    if replay::request(&console.hub.store, key, filter, reason).await.map_err(|error| error.fault())? == 0 {
+    if replay::request(&console.hub.store, key, letters, reason).await.map_err(|error| error.fault())? == 0 {
         return Err(Fault::new(COUNT_CHANGED, "0 dead letters fit now, nothing was done").hint("look at them again"));
     }
     Ok(())

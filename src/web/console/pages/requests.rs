@@ -185,9 +185,8 @@ async fn settle(console: &Console, act: &Act) -> Result<(), Fault> {
     if approve && asked.asked_by == me {
         return Err(Fault::new(FOUR_EYES, "the one who asked cannot approve").hint("ask somebody else who has this right"));
     }
-    if approve && asked.kind == Kind::Replay {
-        counted(console, &asked.filter, asked.letters).await?;
-    }
+    let is_replay = approve && asked.kind == Kind::Replay;
+    let letters = if is_replay { counted(console, &asked.filter, asked.letters).await? } else { Vec::new() };
     // Of two who decide at once one is too late.
     let sql = "UPDATE console_request SET state = $2, decided_by = $3, decided_at = $4 WHERE id = $1 AND state = 'open'";
     let state = if approve { "approved" } else { "refused" };
@@ -197,7 +196,7 @@ async fn settle(console: &Console, act: &Act) -> Result<(), Fault> {
     }
     match asked.kind {
         Kind::Replay if approve => {
-            let sent = send(console, &asked.filter, &format!("{}: {}; approved by {me}", asked.asked_by, asked.reason)).await;
+            let sent = send(console, &letters, &format!("{}: {}; approved by {me}", asked.asked_by, asked.reason)).await;
             if sent.is_err() {
                 // No letter was marked: the request waits for another try.
                 let sql = "UPDATE console_request SET state = 'open', decided_by = '', decided_at = 0 WHERE id = $1";
