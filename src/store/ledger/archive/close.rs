@@ -109,11 +109,11 @@ async fn next(store: &Store, key: &SigningKey, chain: &str, end: &End, last: i64
         let mut page = page::behind(store, chain, seq, page::LINES).await?;
         page.retain(|line| line.seq <= last);
         if page.is_empty() {
-            return Ok(broken());
+            return broken(store, chain, end).await;
         }
         for line in page {
             if line.seq != seq + 1 || line.hash_behind(&hash, line.seq) != line.hash {
-                return Ok(broken());
+                return broken(store, chain, end).await;
             }
             let signature = (line.seq == last).then(|| sign(key, chain, line.seq, &line.hash));
             file.add(&line, signature.as_deref()).map_err(failed)?;
@@ -143,9 +143,17 @@ async fn next(store: &Store, key: &SigningKey, chain: &str, end: &End, last: i64
     Ok(Some(part.rows()))
 }
 
-fn broken() -> Option<i64> {
+/// Rows are also missing where another process has taken them to the archive meanwhile.
+async fn broken(store: &Store, chain: &str, known: &End) -> Result<Option<i64>, Error> {
+    if end(store, chain).await?.last > known.last {
+        return Err(overtaken(chain));
+    }
     tracing::error!("a chain of the ledger is broken and stays in the store: see `civilhub ledger verify`");
-    None
+    Ok(None)
+}
+
+fn overtaken(chain: &str) -> Error {
+    Error::Taken(format!("another process archives the chain `{chain}`"))
 }
 
 /// A file that does not come back as it went takes nothing out of the store.
@@ -183,7 +191,7 @@ async fn note(store: &Store, part: &Part) -> Result<(), Error> {
         part.mark_rows.into(),
     ];
     if store.write(sql, &args).await? != 1 {
-        return Err(Error::Taken(format!("another process archives the chain `{}`", part.chain)));
+        return Err(overtaken(&part.chain));
     }
     Ok(())
 }
@@ -200,4 +208,23 @@ async fn forget(store: &Store, chain: &str, last: i64, cancel: &CancellationToke
         tx.commit().await?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The log said that the chain was broken.
+    #[tokio::test]
+    async fn rows_that_another_process_has_archived_are_not_missed() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+        store.migrate().await.unwrap();
+        let (key, known) = (SigningKey::from_bytes(&[7; 32]), end(&store, "router.0").await.unwrap());
+        assert_eq!(next(&store, &key, "router.0", &known, 9).await.unwrap(), None);
+        let sql = "INSERT INTO ledger_part (chain, first, last, before, hash, since, until, file, bytes, digest, mark_rows) \
+                   VALUES ('router.0', 1, 9, '', '', 0, 0, '', 0, '', 0)";
+        store.write(sql, &[]).await.unwrap();
+        assert!(matches!(next(&store, &key, "router.0", &known, 9).await, Err(Error::Taken(_))));
+    }
 }

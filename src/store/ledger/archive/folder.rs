@@ -9,6 +9,7 @@ use std::{
 use async_trait::async_trait;
 
 use super::{Files, MARK};
+use base::clock;
 
 /// A folder, made when the first part comes.
 pub struct Folder(pub PathBuf);
@@ -47,11 +48,13 @@ impl Files for Share {
 fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let folder = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
     fs::create_dir_all(folder)?;
-    let half = path.with_extension("part");
-    let mut file = File::create(&half)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(&half, path)?;
+    // Another process may be writing the same part.
+    let half = path.with_extension(format!("{}.part", clock::now().unix_timestamp_nanos()));
+    let mut file = File::create_new(&half)?;
+    if let Err(error) = file.write_all(bytes).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&half, path)) {
+        let _ = fs::remove_file(&half);
+        return Err(error);
+    }
     for folder in folder.ancestors().take(3).filter(|folder| !folder.as_os_str().is_empty()) {
         File::open(folder)?.sync_all()?;
     }
