@@ -24,7 +24,7 @@ use base::{
 };
 use people::identity::StoreIndex;
 use store::{
-    Backend, Error,
+    Error,
     control::of_operator,
     latest,
     ledger::{
@@ -253,11 +253,8 @@ impl Hub {
     async fn count(&self, partner: &str, agreement: &Agreement, id: &str) -> Result<(), Refusal> {
         let (day, now) = (clock::iso_date(clock::today()), clock::millis());
         let mut tx = self.store.begin().await?;
-        // Questions that come at once take turns, or none would count the others. SQLite has one writer anyway.
-        if tx.backend() == Backend::Postgres {
-            let turn = "SELECT CAST(1 AS BIGINT) FROM pg_advisory_xact_lock(hashtext($1))";
-            tx.read(turn, &[format!("question {partner}").into()]).await?;
-        }
+        // Questions that come at once take turns, or none would count the others.
+        tx.take_turn(&format!("question {partner}")).await?;
         let sql = "INSERT INTO question (id, partner, agreement, day, at) VALUES ($1, $2, $3, $4, $5) \
                    ON CONFLICT (id) DO UPDATE SET agreement = excluded.agreement, day = excluded.day, at = excluded.at \
                    WHERE question.day <> excluded.day";

@@ -105,6 +105,20 @@ impl Tx {
         Ok(self.store.noted(rows)?.into_iter().map(Row).collect())
     }
 
+    /// Waits for other transactions that have taken the turn of this name, and has it until the end. Take it before any row is locked.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn take_turn(&mut self, name: &str) -> Result<(), Error> {
+        match self.store.backend {
+            // It has one writer.
+            Backend::Sqlite => self.begin().await,
+            Backend::Postgres => {
+                self.read("SELECT CAST(1 AS BIGINT) FROM pg_advisory_xact_lock(hashtext($1))", &[name.into()]).await.map(drop)
+            }
+        }
+    }
+
     async fn running(&mut self) -> Result<&mut Running, Error> {
         Box::pin(self.begin()).await?;
         self.running.as_mut().ok_or_else(|| Error::Failed("the transaction has not begun".to_owned()))

@@ -10,7 +10,7 @@ use super::{
 use base::{cases, clock, config::keys::Keys, error::Fault};
 use serde_json::json;
 use store::{
-    Backend, Store, Tx,
+    Store, Tx,
     ledger::{Entry, Kind, chain},
 };
 
@@ -269,11 +269,8 @@ pub async fn merge(store: &Store, from: &str, into: &str, reason: &str) -> Resul
         return Err(Fault::new(NO_REASON, "events are merged with a reason only").hint("say with --reason why they are one"));
     }
     let mut tx = store.begin().await.map_err(|error| error.fault())?;
-    // Merges take turns, or two at once make a circle or a chain. SQLite has one writer anyway.
-    if tx.backend() == Backend::Postgres {
-        let turn = "SELECT CAST(1 AS BIGINT) FROM pg_advisory_xact_lock(hashtext($1))";
-        tx.read(turn, &["disaster merge".into()]).await.map_err(|error| error.fault())?;
-    }
+    // Merges take turns, or two at once make a circle or a chain.
+    tx.take_turn("disaster merge").await.map_err(|error| error.fault())?;
     let sql = "SELECT (SELECT COUNT(*) FROM disaster_report WHERE event_no = $1), \
                (SELECT COUNT(*) FROM disaster_merge WHERE event_no = $2 OR into_event = $1)";
     let rows = tx.read(sql, &[from.into(), into.into()]).await.map_err(|error| error.fault())?;

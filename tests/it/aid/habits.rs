@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use base::clock;
 use serde_json::json;
+use store::Backend;
 
 use super::{
     side::{FIRST, PHARMACY, Side, number, tag},
@@ -11,7 +12,7 @@ use super::{
 };
 use crate::{
     store::{Db, on_both},
-    support::eventually,
+    support::{eventually, order::overlap},
 };
 
 on_both! {
@@ -90,6 +91,17 @@ async fn lines_are_sent_again_in_other_pieces(db: Db) {
         let piece = json!({ "first": first, "more": more, "lines": vec![&line; count] });
         let (status, told) = side.post(FIRST, &path, piece, &format!("{first}-{count}")).await;
         assert_eq!(status, expected, "{first}: {told}");
+    }
+    // Of two pieces that came at once both stayed, although they have lines in common.
+    let store = db.open().await;
+    if store.backend() == Backend::Postgres {
+        let piece = |first: i64| json!({ "first": first, "more": true, "lines": vec![&line; 3] });
+        let (one, other) =
+            (Box::pin(side.post(FIRST, &path, piece(6), "one")), Box::pin(side.post(FIRST, &path, piece(5), "other")));
+        let (one, other) = overlap(&store, "SELECT 1 FROM aid_lines", one, other).await;
+        assert_eq!((one.0, other.0), (200, 200));
+        let pieces = store.read("SELECT first FROM aid_lines ORDER BY first", &[]).await.unwrap();
+        assert_eq!(pieces.iter().map(|row| row.int(0)).collect::<Vec<_>>(), [2, 5]);
     }
     side.running.stop().await;
 }

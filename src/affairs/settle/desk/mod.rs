@@ -35,7 +35,7 @@ use base::{
     domain::keyed_hash::KeyedHash,
     error::{Code, Fault},
 };
-use store::{Backend, Store, Tx};
+use store::{Store, Tx};
 
 /// The same key was used for another content.
 pub const KEY_REUSED: Code = Code::new(7210);
@@ -170,13 +170,10 @@ impl Desk {
     }
 
     /// Begins a transaction that compares, decides or takes back lines of an institution. They take turns, before any row is locked:
-    /// each judges by what the other would change. Settlements do not wait. SQLite has one writer anyway.
+    /// each judges by what the other would change. Settlements do not wait.
     async fn turn(&self, institution: &str) -> Result<Tx, Error> {
         let mut tx = self.store.begin().await?;
-        if tx.backend() == Backend::Postgres {
-            let turn = "SELECT CAST(1 AS BIGINT) FROM pg_advisory_xact_lock(hashtext($1))";
-            tx.read(turn, &[format!("lines of {institution}").into()]).await?;
-        }
+        tx.take_turn(&format!("lines of {institution}")).await?;
         Ok(tx)
     }
 

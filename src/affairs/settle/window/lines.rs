@@ -38,6 +38,8 @@ impl Window {
         let count = i64::try_from(lines.len()).unwrap_or(i64::MAX);
         let body = self.desk.keys.seal(Value::Array(lines.clone()).to_string().as_bytes());
         let mut tx = self.desk.store.begin().await?;
+        // Else neither of two uploads sees the piece of the other.
+        tx.take_turn(&format!("expenses of {}", settlement.settle_no)).await?;
         let sql = "INSERT INTO aid_lines (settle_no, first, lines, amount, body, at) VALUES ($1, $2, $3, $4, $5, $6) \
                    ON CONFLICT (settle_no, first) DO UPDATE SET lines = excluded.lines, amount = excluded.amount, body = excluded.body, at = excluded.at";
         let number = settlement.settle_no.as_str();
