@@ -23,6 +23,11 @@ use store::{Error, Store};
 /// Milliseconds that an old key stays good beside a new one, unless it is retired before.
 pub const OVERLAP: i64 = 7 * 86_400_000;
 
+/// Milliseconds by which the clock of the process that has ended a key may be ahead.
+const SLACK: i64 = 60_000;
+
+const END: &str = "UPDATE partner_key SET valid_to = $3 WHERE partner = $1 AND serial = $2 AND (valid_to = 0 OR valid_to > $3)";
+
 /// The most keys of a partner that are good at one time.
 const MOST: i64 = 4;
 
@@ -118,9 +123,21 @@ pub async fn add(store: &Store, partner: &str, public: &dyn Verify, by: &str) ->
 
 /// Ends a key now; says whether there was one to end.
 pub async fn retire(store: &Store, partner: &str, serial: i64) -> Result<bool, Error> {
+    Ok(store.write(END, &[partner.into(), serial.into(), clock::millis().into()]).await? > 0)
+}
+
+/// The same by another key of the partner, which must still be good: two that end each other would leave none.
+async fn retire_by(store: &Store, caller: &Caller, serial: i64) -> Result<bool, Problem> {
+    let (mut tx, partner) = (store.begin().await?, caller.partner.as_str());
+    tx.take_turn(&format!("keys of {partner}")).await?;
     let now = clock::millis();
-    let sql = "UPDATE partner_key SET valid_to = $3 WHERE partner = $1 AND serial = $2 AND (valid_to = 0 OR valid_to > $3)";
-    Ok(store.write(sql, &[partner.into(), serial.into(), now.into()]).await? > 0)
+    let sql = "SELECT serial FROM partner_key WHERE partner = $1 AND serial = $2 AND (valid_to = 0 OR valid_to > $3)";
+    if tx.read(sql, &[partner.into(), caller.serial.into(), (now + SLACK).into()]).await?.is_empty() {
+        return Err(Problem::from(CONFLICT).detail("the key that has signed is at its end: sign with another one"));
+    }
+    let ended = tx.execute(END, &[partner.into(), serial.into(), now.into()]).await?;
+    tx.commit().await?;
+    Ok(ended > 0)
 }
 
 /// `GET /v1/keys`
@@ -159,9 +176,29 @@ pub async fn remove(
     if serial == caller.serial {
         return Err(Problem::from(CONFLICT).detail("a key does not retire itself: sign with the new one"));
     }
-    if retire(&api.hub.store, &caller.partner, serial).await? {
+    if retire_by(&api.hub.store, &caller, serial).await? {
         Ok(StatusCode::NO_CONTENT.into_response())
     } else {
         Err(NOT_FOUND.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Both requests had been admitted, and the partner was left without a key.
+    #[tokio::test]
+    async fn two_keys_do_not_retire_each_other() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+        store.migrate().await.unwrap();
+        for _ in 0..2 {
+            let (_, public) = algorithm::generate(algorithm::Algorithm::Ed25519).unwrap();
+            add(&store, "finance", public.as_ref(), "test").await.unwrap().unwrap();
+        }
+        let [first, second] = [1, 2].map(|serial| Caller { partner: "finance".to_owned(), serial });
+        assert!(matches!(retire_by(&store, &second, 1).await, Ok(true)));
+        assert!(retire_by(&store, &first, 2).await.is_err());
     }
 }
