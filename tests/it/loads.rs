@@ -169,7 +169,7 @@ async fn what_vanished_is_deleted_and_nothing_newer(db: Db) {
     // A card whose amount cannot be read is there all the same. Two are gone, and the one of the first delta.
     let mut rows = cards((0..20).filter(|number| ![3, 4, 5].contains(number)));
     rows[0] = "C00000,much,".to_owned();
-    cards_of.put("full20170701.csv", rows);
+    cards_of.put("full20170701.csv", rows.clone());
     cards_of.read().await;
     assert_eq!(cards_of.deleted().await, names(["C00003", "C00004", "C00005", "C00100"]));
     let load = &cards_of.loads("done").await[0];
@@ -192,6 +192,13 @@ async fn what_vanished_is_deleted_and_nothing_newer(db: Db) {
         cards_of.read().await;
         assert_eq!(cards_of.events().await.len(), events.len() + 4);
     }
+    // The last full file under a new day deleted the cards of the deltas since. Behind another full file it is news.
+    for (name, rows, more) in [("0801", &rows, 0), ("0901", &cards(0..20), 44), ("0801", &rows, 0), ("1001", &rows, 38)] {
+        let before = cards_of.events().await.len();
+        cards_of.put(&format!("full2017{name}.csv"), rows.clone());
+        cards_of.read().await;
+        assert_eq!(cards_of.events().await.len() - before, more, "{name}");
+    }
 }
 
 /// All full files were read before any delta, so that a card of July's delta outlived August's full file. With one object for both
@@ -212,7 +219,7 @@ async fn a_backlog_is_read_by_its_days(db: Db) {
         let before = cards_of.events().await.len();
         cards_of.put(&format!("full{year}0701.csv"), cards(0..3));
         cards_of.put(&format!("delta{year}0715.csv"), cards([7]));
-        cards_of.put(&format!("full{year}0801.csv"), cards(0..3));
+        cards_of.put(&format!("full{year}0801.csv"), cards(0..4));
         cards_of.put(&format!("delta{year}0801.csv"), ["C00001,100,D".to_owned()]);
         cards_of.read().await;
         let events = cards_of.events().await;

@@ -128,6 +128,11 @@ impl Loads {
         }
     }
 
+    /// Whether some of its files hold changes only.
+    pub fn has_deltas(&self) -> bool {
+        self.full != Full::All
+    }
+
     /// The load that a file belongs to; `day` is that of its name.
     pub fn of_file(&self, file: &str, digest: &str, day: Option<String>) -> Load {
         let id = &digest[..32.min(digest.len())];

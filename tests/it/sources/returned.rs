@@ -21,7 +21,11 @@ async fn read(source: &mut dyn Source, position: &mut Position) -> String {
 }
 
 async fn reread(place: &Place, file: Option<&str>) -> String {
-    let object = ObjectOptions { name: "OBJ".to_owned(), key: Vec::new(), options: CSV.parse().unwrap() };
+    reread_of(place, CSV, file).await
+}
+
+async fn reread_of(place: &Place, options: &str, file: Option<&str>) -> String {
+    let object = ObjectOptions { name: "OBJ".to_owned(), key: Vec::new(), options: options.parse().unwrap() };
     let asked = Again { file: file.map(str::to_owned), ..Again::default() };
     let sources = source::open_again(&System::from("sample"), &SOURCE.parse().unwrap(), &[object], &place.context, &asked);
     let mut source = sources.unwrap().remove(0).1;
@@ -76,6 +80,26 @@ async fn an_unchanged_file_is_quiet() {
     }
 }
 
+/// Where the program reads the name, a month's list is news in the next one. The full files of counties deleted each other's keys.
+#[tokio::test]
+async fn the_name_of_a_full_file_counts_where_nothing_else_brings_keys() {
+    let alone = [("full201706", 1, "1"), ("full201707", 1, "1")];
+    let counties = [("220102_201706", 1, "1"), ("220103_201706", 2, "2"), ("220102_201707", 1, ""), ("220103_201707", 2, "")];
+    let stale = [("full201706", 1, "1"), ("delta20170602", 2, "2"), ("full201707", 1, "")];
+    for (loads, files) in [("load = 'full'", &alone[..]), ("load = 'full'", &counties[..]), ("full = 'full*'", &stale[..])] {
+        let place = Place::new().await;
+        let options = format!("{CSV}\nname_counts = true\n{loads}");
+        let (mut source, mut position) = (place.open(SOURCE, &options).unwrap(), Position::default());
+        for (name, value, expected) in files {
+            put(&place, &[(*name, *value)]);
+            assert_eq!(read(&mut *source, &mut position).await, *expected, "{name}");
+        }
+        let all: String = files.iter().map(|(_, _, expected)| *expected).collect();
+        assert_eq!(reread_of(&place, &options, None).await, all, "{loads}");
+        assert!(names(&place.drop_folder()).is_empty(), "{loads}");
+    }
+}
+
 /// The first object put the last file away, and the second stayed at the list between.
 #[tokio::test]
 async fn a_list_is_back_for_every_object_that_reads_it() {
@@ -83,7 +107,10 @@ async fn a_list_is_back_for_every_object_that_reads_it() {
     let object = |name: &str| ObjectOptions { name: name.to_owned(), key: Vec::new(), options: CSV.parse().unwrap() };
     let sources = source::open(&System::from("sample"), &SOURCE.parse().unwrap(), &[object("A"), object("B")], &place.context);
     let mut sources: Vec<_> = sources.unwrap().into_iter().map(|(_, source)| (source, Position::default())).collect();
-    for (files, expected) in [(vec![("l20170703", 1)], "1"), (vec![("l20170704", 2), ("l20170705", 1)], "21")] {
+    let back = [(vec![("l20170703", 1)], "1"), (vec![("l20170704", 2), ("l20170705", 1)], "21")];
+    // The name of a repeat was forgotten, and a late list of the day before it had the last word.
+    let late = [(vec![("l20170707", 1)], ""), (vec![("l20170706", 2)], ""), (vec![("l20170708", 2)], "2")];
+    for (files, expected) in back.into_iter().chain(late) {
         put(&place, &files);
         for (source, position) in &mut sources {
             assert_eq!(read(&mut **source, position).await, expected);

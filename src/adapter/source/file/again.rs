@@ -21,7 +21,7 @@ use super::{
     blocking, reader,
     remote::Remote,
     returned::Verdict,
-    state::{Known, Stage, State},
+    state::{Noted, Stage, State},
     unreachable,
 };
 use crate::{
@@ -184,8 +184,12 @@ impl Again {
         let Some((stamp, content)) = found else { return Ok(Picked::Nothing) };
         let own = own_name(Path::new(&entry.name));
         let digest = self.files.seen.digest(&own, &content).await.map_err(|error| unreachable(&error))?;
-        let turns = self.files.seen.turns(&digest).await.map_err(|error| unreachable(&error))?;
-        let way = if turns.is_none() { Way::Back } else { self.way(entry, &own, &digest).await? };
+        let last = self.files.seen.last(&own, &digest).await.map_err(|error| unreachable(&error))?;
+        let way = match &last {
+            Some(last) => self.way(entry, &own, &digest, last).await?,
+            None => Way::Back,
+        };
+        let turn = last.filter(|last| last.digest == digest).map_or(0, |last| last.turns);
         let begun = State::begun(entry.name.clone(), digest, &stamp);
         if matches!(way, Way::Back | Way::Meant) && !self.asked.look {
             let (folder, name) = (self.files.folder.clone(), entry.name.clone());
@@ -199,37 +203,39 @@ impl Again {
         if matches!(way, Way::Pass | Way::Meant) {
             return Ok(Picked::Nothing);
         }
-        self.files.verify(State { turn: turns.unwrap_or_default(), ..begun }, stamp).await
+        self.files.verify(State { turn, ..begun }, stamp).await
     }
 
     /// Of a file whose content is known.
-    async fn way(&mut self, entry: &Entry, own: &str, digest: &str) -> Result<Way, Error> {
+    async fn way(&mut self, entry: &Entry, own: &str, digest: &str, last: &Noted) -> Result<Way, Error> {
         let (seen, asked) = (&self.files.seen, self.asked.file.as_deref());
         if entry.folder == QUARANTINE {
             let known = seen.known(own, digest, &[]).await.map_err(|error| unreachable(&error))?;
-            if let Known::Doubt(_) = known {
+            if known.verdict == Verdict::Doubt {
                 return Ok(if asked == Some(own) { Way::Meant } else { Way::Pass });
             }
         }
-        let noted = seen.noted(digest).await.map_err(|error| unreachable(&error))?;
-        let Some(noted) = noted.filter(|noted| noted.file != own) else { return Ok(Way::Read) };
+        if last.file == own {
+            return Ok(Way::Read);
+        }
         // After a restore, the files between the two have gone back before it.
         let home = Folder::new(self.inbox.clone(), self.files.folder.globs().to_vec(), Duration::ZERO);
         let waiting = blocking(STEP_LIMIT, move || home.names()).await?;
-        Ok(match seen.verdict(own, &noted, &waiting).await.map_err(|error| unreachable(&error))? {
-            Verdict::Later => Way::Back,
-            Verdict::Old | Verdict::Doubt if asked.is_none_or(|file| matches(file, &noted.file)) => Way::Pass,
+        let case = seen.case(own, digest, last, &waiting).await.map_err(|error| unreachable(&error))?;
+        Ok(match case.verdict() {
+            Verdict::News => Way::Back,
+            // Its rows would have the day of its name, of which they were never read.
+            _ if case.is_renamed => Way::Pass,
+            Verdict::Old | Verdict::Doubt if asked.is_none_or(|file| matches(file, &last.file)) => Way::Pass,
             _ => Way::Read,
         })
     }
 
     /// A file is news to every object that reads it.
     async fn mean(&mut self, own: &str, state: &State) -> Result<(), Error> {
-        self.files.seen.mean(own, state).await.map_err(|error| unreachable(&error))?;
-        for (seen, globs) in &self.files.others {
-            if globs.iter().any(|glob| matches(glob, own)) {
-                seen.mean(own, state).await.map_err(|error| unreachable(&error))?;
-            }
+        let readers = self.files.readers(own);
+        for seen in readers {
+            seen.mean(own, state).await.map_err(|error| unreachable(&error))?;
         }
         Ok(())
     }

@@ -23,6 +23,7 @@ mod batches;
 mod finish;
 pub mod folder;
 mod name;
+mod past;
 mod reader;
 pub mod remote;
 mod returned;

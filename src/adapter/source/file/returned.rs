@@ -9,7 +9,7 @@ use base::error::{Code, Fault};
 pub const NEWS_OR_COPY: Code = Code::new(2068);
 
 /// A file by its name.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Named {
     pub name: String,
     /// It holds every row of its system.
@@ -19,13 +19,34 @@ pub(super) struct Named {
 /// What a known content is under a name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// Nothing else of its list was read since.
+    /// It is read.
+    News,
+    /// A repeat: nothing else of its list was read since.
     Same,
-    /// What was read since is later than it, or it is an export that was not made anew.
+    /// A repeat: what was read since is later than it, or it is an export that was not made anew.
     Old,
-    /// It is of a later day than its last reading, and behind all that was read since.
-    Later,
+    /// Somebody must decide.
     Doubt,
+}
+
+/// A file whose content was read before, and all that it is judged by.
+#[derive(Debug, Default)]
+pub(super) struct Case {
+    pub file: Named,
+    /// The name under which its content was last read.
+    pub last: String,
+    /// Files with other contents that came after that, each under its latest name.
+    pub since: Vec<Named>,
+    /// Those that came before.
+    pub earlier: Vec<Named>,
+    /// Another content was the last under its own name.
+    pub is_replacing: bool,
+    /// It is a full file whose program reads its name, and that has another day than ever before.
+    pub is_renamed: bool,
+    /// Deltas change its keys too.
+    pub has_deltas: bool,
+    /// As `20170701`.
+    pub today: String,
 }
 
 impl Named {
@@ -41,29 +62,48 @@ impl Named {
     }
 }
 
-/// Judges a file whose content was last read under the name `last`, by the files that were read `since`. `today` is as `20170701`.
-pub(super) fn judge(file: &Named, last: &str, since: &[Named], today: &str) -> Verdict {
-    // A number that stays from day to day is that of a township, say, with a list of its own.
-    let number = name::short_numbers(&file.name);
-    let is_numbered = !number.is_empty() && number == name::short_numbers(last);
-    let counts = |other: &&Named| {
-        let is_beside = is_numbered && number != name::short_numbers(&other.name);
-        file.is_full || other.is_full || (!is_beside && name::are_of_one_list(&file.name, &other.name))
-    };
-    let others: Vec<_> = since.iter().filter(counts).map(|other| (file.order_of(other, today), other.is_full)).collect();
-    let all = |wanted: Ordering| others.iter().all(|(order, _)| *order == Some(wanted));
-    if others.is_empty() {
-        return Verdict::Same;
+impl Case {
+    /// Whether the file is news, a repeat or in doubt.
+    pub fn verdict(&self) -> Verdict {
+        let (file, by_day) = (&self.file, name::by_day(&self.file.name, &self.last));
+        // The name is the time of its rows: read out of turn, they undo nothing.
+        let unsure = if self.is_renamed { Verdict::News } else { Verdict::Doubt };
+        if self.is_renamed && self.is_alone() {
+            return Verdict::News;
+        }
+        if self.is_replacing {
+            // It may have been the last of its name before it was read under a later one.
+            return if by_day == Some(Ordering::Less) { unsure } else { Verdict::News };
+        }
+        let between = self.since.iter().filter(|other| other.is_full != file.is_full || self.is_of_its_list(other));
+        let others: Vec<_> = between.map(|other| (file.order_of(other, &self.today), other.is_full)).collect();
+        let all = |wanted: Ordering| others.iter().all(|(order, _)| *order == Some(wanted));
+        if others.is_empty() {
+            return Verdict::Same;
+        }
+        // A full file that deltas have not changed was not made anew, and would undo them. So would a delta behind full files.
+        let is_stale = others.iter().all(|(_, is_full)| *is_full != file.is_full);
+        if is_stale || all(Ordering::Greater) || others.contains(&(Some(Ordering::Greater), true)) {
+            return Verdict::Old;
+        }
+        match by_day {
+            Some(Ordering::Less) => Verdict::Old,
+            Some(Ordering::Greater) if all(Ordering::Less) => Verdict::News,
+            _ => unsure,
+        }
     }
-    // A full file that deltas have not changed was not made anew, and would undo them. So would a delta behind full files.
-    let is_stale = others.iter().all(|(_, is_full)| *is_full != file.is_full);
-    if is_stale || all(Ordering::Greater) || others.contains(&(Some(Ordering::Greater), true)) {
-        return Verdict::Old;
+
+    fn is_of_its_list(&self, other: &Named) -> bool {
+        // A number that stays from day to day is that of a township, say, with a list of its own.
+        let number = name::short_numbers(&self.file.name);
+        let is_numbered = !number.is_empty() && number == name::short_numbers(&self.last);
+        (!is_numbered || number == name::short_numbers(&other.name)) && name::are_of_one_list(&self.file.name, &other.name)
     }
-    match name::by_day(&file.name, last) {
-        Some(Ordering::Less) => Verdict::Old,
-        Some(Ordering::Greater) if all(Ordering::Less) => Verdict::Later,
-        _ => Verdict::Doubt,
+
+    /// Whether its list alone brings keys. Else it would delete those of another county, or of a delta, which may be still to come.
+    fn is_alone(&self) -> bool {
+        let is_current = |other: &&Named| name::by_day(&other.name, &self.last).is_some_and(Ordering::is_ge);
+        !self.has_deltas && self.since.iter().chain(&self.earlier).filter(is_current).all(|other| self.is_of_its_list(other))
     }
 }
 
@@ -79,20 +119,29 @@ pub(super) fn doubt(system: &str) -> Fault {
 #[cfg(test)]
 mod tests {
     use super::{
-        Verdict::{Doubt, Later, Old, Same},
+        Verdict::{Doubt, News, Old, Same},
         *,
     };
 
+    fn named(name: &str) -> Named {
+        Named { name: format!("{name}.csv"), is_full: name.starts_with("full") }
+    }
+
+    /// Of the last reading of the content, what was read since, and its name now.
+    fn case(names: &str) -> Case {
+        let files: Vec<Named> = names.split(',').map(named).collect();
+        let [last, since @ .., file] = &files[..] else { panic!("{names}") };
+        Case { file: file.clone(), last: last.name.clone(), since: since.to_vec(), today: "20170801".into(), ..Case::default() }
+    }
+
     #[test]
     fn names_tell_news_from_copies() {
-        let named = |name: &str| Named { name: format!("{name}.csv"), is_full: name.starts_with("full") };
-        // The last reading of the content, what was read since, and its name now.
         for (names, expected) in [
             ("l20170703,l20170704", Same),
-            ("l20170703,l20170704,l20170705", Later),
-            ("l201707,l201708,l201709", Later),
-            ("l20170703,l20170704_0900,l20170704_1500", Later),
-            ("full20170703,full20170704,delta20170704,full20170705", Later),
+            ("l20170703,l20170704,l20170705", News),
+            ("l201707,l201708,l201709", News),
+            ("l20170703,l20170704_0900,l20170704_1500", News),
+            ("full20170703,full20170704,delta20170704,full20170705", News),
             ("full20170703,delta20170704,full20170705", Old),
             ("full20170703,delta,full20170705", Old),
             ("full1,delta1,full2", Old),
@@ -113,14 +162,35 @@ mod tests {
             ("a,b,c", Same),
             // Each county has a list of its own.
             ("l_220102_20170703,l_220103_20170704,l_220102_20170705", Same),
+            ("full_220102_20170703,full_220103_20170703,full_220102_20170704", Same),
+            ("full_01_20170703,full_02_20170703,full_01_20170704", Same),
+            ("full_220102_20170703,full_220103_20170703,delta20170704,full_220102_20170705", Old),
+            ("full_220102_20170703,full_220102_20170704,full_220103_20170706,full_220102_20170705", News),
             ("20170703南关,20170704朝阳,20170705南关", Same),
-            ("20170703南关,20170704南关,20170706朝阳,20170705南关", Later),
+            ("20170703南关,20170704南关,20170706朝阳,20170705南关", News),
             ("l_01_20170703,l_03_20170703,l_02_20170704,l_01_20170704", Same),
-            ("l_01_20170703,l_01_20170704,l_02_20170706,l_01_20170705", Later),
+            ("l_01_20170703,l_01_20170704,l_02_20170706,l_01_20170705", News),
         ] {
-            let files: Vec<Named> = names.split(',').map(named).collect();
-            let [last, since @ .., file] = &files[..] else { panic!("{names}") };
-            assert_eq!(judge(file, &last.name, since, "20170801"), expected, "{names}");
+            assert_eq!(case(names).verdict(), expected, "{names}");
+        }
+    }
+
+    /// A stale export under a new day deleted the keys of deltas, and those of other counties.
+    #[test]
+    fn a_new_day_makes_a_full_file_news_only_where_it_is_alone() {
+        for (names, earlier, has_deltas, expected) in [
+            ("full201706,full201707", "full201705", false, News),
+            ("full201706,full201707", "full_old201705", false, News),
+            ("full201706,full201707", "full201705", true, Same),
+            ("full20170703,delta20170704,full20170705", "full20170702", true, Old),
+            ("full20170703,delta20170704,full20170706,full20170705", "full20170702", true, Old),
+            ("full20170703,full20170704,delta20170704,full20170705", "full20170702", true, News),
+            ("full20170703,full20170704,delta20170706,full20170705", "full20170702", true, News),
+            ("full_220102_201706,full_220103_201706,full_220102_201707", "full_220102_201705", false, Same),
+            ("full_220103_201706,full_220103_201707", "full_220102_201706", false, Same),
+        ] {
+            let case = Case { earlier: vec![named(earlier)], is_renamed: true, has_deltas, ..case(names) };
+            assert_eq!(case.verdict(), expected, "{names}");
         }
     }
 }

@@ -1,16 +1,10 @@
 //! Where a file source stands: the content of its [`Position`], and the table of files already read.
 
-use std::cmp::Ordering;
-
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{
-    folder::Stamp,
-    name,
-    returned::{self, Named, Verdict},
-};
+use super::{folder::Stamp, name};
 use crate::{load::Loads, source::Position};
 use base::{clock, envelope::System, error::Fault};
 use store::{Arg, Error, Store};
@@ -87,7 +81,7 @@ impl State {
 
     /// SHA-256 of the content alone.
     pub fn content(&self) -> &str {
-        self.digest.split_once('/').map_or(self.digest.as_str(), |(_, content)| content)
+        content_of(&self.digest)
     }
 
     /// What a full load of this file is known by.
@@ -111,25 +105,28 @@ impl State {
     }
 }
 
-/// What a content is to an object.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Known {
-    New,
-    /// It came again and says nothing new.
-    Repeat,
-    /// Another one came in between: the turn it has now.
-    Back(u32),
-    /// It may be either: the turn it would have.
-    Doubt(u32),
+/// The content in what [`Seen::digest`] has made.
+pub fn content_of(digest: &str) -> &str {
+    digest.split_once('/').map_or(digest, |(_, content)| content)
 }
 
 /// The last reading of a content.
 pub struct Noted {
     pub file: String,
-    digest: String,
-    at: i64,
-    records: i64,
-    turns: u32,
+    pub digest: String,
+    /// When it had ended, in milliseconds since 1970.
+    pub at: i64,
+    pub records: i64,
+    pub turns: u32,
+    /// The name under which it last came unchanged; empty if there is none.
+    pub repeated: String,
+}
+
+impl Noted {
+    fn of(row: &store::Row) -> Self {
+        let turns = u32::try_from(row.int(4)).unwrap_or(u32::MAX);
+        Self { file: row.text(0), digest: row.text(1), at: row.int(2), records: row.int(3), turns, repeated: row.text(5) }
+    }
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde asks for a reference")]
@@ -139,10 +136,6 @@ fn is_zero(number: &u32) -> bool {
 
 fn broken(digest: &str) -> String {
     format!("broken off: {digest}")
-}
-
-fn meant(digest: &str) -> String {
-    format!("meant: {digest}")
 }
 
 /// The table `file_seen` for one object.
@@ -175,85 +168,24 @@ impl Seen {
     }
 
     pub async fn noted(&self, digest: &str) -> Result<Option<Noted>, Error> {
-        let sql = "SELECT file, at, records, turns FROM file_seen WHERE system = $1 AND object = $2 AND digest = $3";
-        let rows = self.store.read(sql, &self.key(digest)).await?;
-        Ok(rows.first().map(|row| Noted {
-            file: row.text(0),
-            digest: digest.to_owned(),
-            at: row.int(1),
-            records: row.int(2),
-            turns: u32::try_from(row.int(3)).unwrap_or(u32::MAX),
-        }))
+        let sql =
+            "SELECT file, digest, at, records, turns, repeated FROM file_seen WHERE system = $1 AND object = $2 AND digest = $3";
+        Ok(self.store.read(sql, &self.key(digest)).await?.first().map(Noted::of))
     }
 
-    /// A content is back behind another one of its name, or under a later name than what was read since. The files of `before` are
-    /// read before it and not noted yet.
-    pub async fn known(&self, file: &str, digest: &str, before: &[String]) -> Result<Known, Error> {
-        let Some(noted) = self.noted(digest).await? else { return Ok(Known::New) };
+    /// The latest files of an object of the system, the last one first.
+    pub async fn latest(&self, object: &str) -> Result<Vec<Noted>, Error> {
+        let sql = "SELECT file, digest, at, records, turns, repeated FROM file_seen \
+                   WHERE system = $1 AND object = $2 AND file <> '' ORDER BY at DESC LIMIT $3";
+        let rows = self.store.read(sql, &[self.system.as_str().into(), object.into(), LATEST.into()]).await?;
+        Ok(rows.iter().map(Noted::of).collect())
+    }
+
+    /// The digest of what was last read under a name.
+    pub async fn last_of_name(&self, file: &str) -> Result<Option<String>, Error> {
         let sql =
             "SELECT digest FROM file_seen WHERE system = $1 AND object = $2 AND file = $3 ORDER BY at DESC, turns DESC LIMIT 1";
-        let last = self.store.read(sql, &self.key(file)).await?;
-        let is_behind_another = last.first().is_some_and(|last| last.str(0) != digest);
-        let verdict = match (is_behind_another, name::by_day(file, &noted.file)) {
-            // It may have been the last of its name before it was read under a later one.
-            (true, Some(Ordering::Less)) => Verdict::Doubt,
-            (true, _) => Verdict::Later,
-            (false, _) => self.verdict(file, &noted, before).await?,
-        };
-        let turn = noted.turns.saturating_add(1);
-        let is_meant = verdict == Verdict::Doubt && self.turns(&meant(digest)).await? >= Some(turn);
-        Ok(match verdict {
-            Verdict::Same | Verdict::Old => Known::Repeat,
-            Verdict::Doubt if !is_meant => Known::Doubt(turn),
-            Verdict::Later | Verdict::Doubt => Known::Back(turn),
-        })
-    }
-
-    /// Holds a file against those that were read since its content was, and those of `before`.
-    pub(super) async fn verdict(&self, file: &str, noted: &Noted, before: &[String]) -> Result<Verdict, Error> {
-        let own = self.named(&self.object, file);
-        if file == noted.file || (noted.records == 0 && !own.is_full) {
-            return Ok(Verdict::Same);
-        }
-        let today = clock::iso_date(clock::today()).replace('-', "");
-        let mut since = self.since(noted, &today).await?;
-        since.extend(before.iter().filter(|other| *other != file).map(|other| self.named(&self.object, other)));
-        Ok(returned::judge(&own, &noted.file, &since, &today))
-    }
-
-    /// Files with other contents that were read after one, or are of a later day that has come. Those of one batch have one time.
-    async fn since(&self, noted: &Noted, today: &str) -> Result<Vec<Named>, Error> {
-        let sql =
-            "SELECT file, at, digest FROM file_seen WHERE system = $1 AND object = $2 AND file <> '' ORDER BY at DESC LIMIT $3";
-        let content = noted.digest.rsplit('/').next().unwrap_or_default();
-        let own = name::day(&noted.file);
-        let is_since = |row: &&store::Row| {
-            let is_later = (row.int(1), row.str(0)) > (noted.at, noted.file.as_str())
-                || name::day(row.str(0)).zip(own.as_ref()).is_some_and(|(day, own)| day > *own && day.as_str() <= today);
-            is_later && !row.str(2).ends_with(content)
-        };
-        let mut objects: Vec<&str> = self.loads.iter().map(|(object, _)| object.as_str()).collect();
-        if objects.is_empty() {
-            objects.push(&self.object);
-        }
-        let mut since = Vec::new();
-        for object in objects {
-            let rows = self.store.read(sql, &[self.system.as_str().into(), object.into(), LATEST.into()]).await?;
-            since.extend(rows.iter().filter(is_since).map(|row| self.named(object, row.str(0))));
-        }
-        Ok(since)
-    }
-
-    fn named(&self, object: &str, file: &str) -> Named {
-        let is_full = self.loads.iter().any(|(name, loads)| name == object && loads.is_full(file));
-        Named { name: file.to_owned(), is_full }
-    }
-
-    /// Notes that somebody has called a file news, if it is in doubt, under a digest that no file has. That holds for one turn.
-    pub async fn mean(&self, file: &str, state: &State) -> Result<(), Error> {
-        let digest = self.digest(file, state.content()).await?;
-        let Known::Doubt(turn) = self.known(file, &digest, &[]).await? else { return Ok(()) };
-        self.add(&[State { file: String::new(), digest: meant(&digest), turn, ..state.clone() }]).await
+        Ok(self.store.read(sql, &self.key(file)).await?.first().map(|row| row.text(0)))
     }
 
     /// Notes files that were read to their end, no two with one content. Each lies behind the last one of its name, also when the
@@ -286,6 +218,12 @@ impl Seen {
     pub async fn repeat(&self, digest: &str) -> Result<(), Error> {
         let sql = "UPDATE file_seen SET repeats = repeats + 1 WHERE system = $1 AND object = $2 AND digest = $3";
         self.store.write(sql, &self.key(digest)).await.map(drop)
+    }
+
+    pub async fn repeated_as(&self, digest: &str, file: &str) -> Result<(), Error> {
+        let sql = "UPDATE file_seen SET repeated = $4 WHERE system = $1 AND object = $2 AND digest = $3";
+        let [system, object, digest] = self.key(digest);
+        self.store.write(sql, &[system, object, digest, file.into()]).await.map(drop)
     }
 
     fn key(&self, digest: &str) -> [Arg; 3] {

@@ -5,8 +5,10 @@ use std::{path::Path, time::Duration};
 use super::{
     DONE, Error, FileSource, Folder, Picked, STEP_LIMIT, VERIFY_LIMIT, away, blocking,
     folder::Stamp,
-    reader, returned,
-    state::{Known, Stage, State},
+    past::Known,
+    reader,
+    returned::{self, Verdict},
+    state::{Seen, Stage, State},
     unreachable,
 };
 use crate::{decode::shortage, glob};
@@ -73,28 +75,41 @@ impl FileSource {
     /// Opens a file that is news, refuses one that may be, and puts a repeat away.
     async fn take_up(&mut self, state: State, stamp: Stamp, batch: &[State]) -> Result<Picked, Error> {
         let before: Vec<String> = batch.iter().map(|read| read.file.clone()).collect();
-        let known = self.seen.known(&state.file, &state.digest, &before).await.map_err(|error| unreachable(&error))?;
-        if matches!(known, Known::Repeat | Known::Doubt(_)) && self.is_wanted(&state.file, state.content()).await? {
+        let Known { verdict, turn } =
+            self.seen.known(&state.file, &state.digest, &before).await.map_err(|error| unreachable(&error))?;
+        if verdict != Verdict::News && self.is_wanted(&state.file, state.content()).await? {
             return Ok(Picked::Nothing);
         }
-        let turn = match known {
-            Known::New => 0,
-            Known::Back(turn) | Known::Doubt(turn) => turn,
-            Known::Repeat => {
-                let State { file, digest, .. } = state;
-                tracing::info!(system = %self.seen.system, object = %self.seen.object, digest = &digest[..16], "file came again");
-                self.put_away(vec![(file, digest.clone())], DONE).await?;
-                self.seen.repeat(&digest).await.map_err(|error| unreachable(&error))?;
-                return Ok(Picked::Nothing);
-            }
-        };
+        if matches!(verdict, Verdict::Same | Verdict::Old) {
+            self.pass_over(&state, verdict).await?;
+            return Ok(Picked::Nothing);
+        }
         let turn = turn.max(self.seen.behind_broken(&state.digest).await.map_err(|error| unreachable(&error))?);
-        if let Known::Doubt(_) = known {
+        if verdict == Verdict::Doubt {
             // Under the turn that it would have: read in that one, it closes its letter.
             let faults = vec![returned::doubt(self.seen.system.as_str())];
             return Ok(Picked::Refused(State { turn, stage: Stage::Refused, faults, ..state }));
         }
         self.verify(State { turn, ..state }, stamp).await
+    }
+
+    /// Puts a repeat away, for all objects that read it.
+    async fn pass_over(&mut self, state: &State, verdict: Verdict) -> Result<(), Error> {
+        tracing::info!(system = %self.seen.system, object = %self.seen.object, digest = &state.digest[..16], "file came again");
+        if verdict == Verdict::Same {
+            let readers = self.readers(&state.file);
+            for seen in readers {
+                seen.confirm(&state.file, state.content()).await.map_err(|error| unreachable(&error))?;
+            }
+        }
+        self.put_away(vec![(state.file.clone(), state.digest.clone())], DONE).await?;
+        self.seen.repeat(state.content()).await.map_err(|error| unreachable(&error))
+    }
+
+    /// This object, and the others that read a file.
+    pub(super) fn readers(&self, name: &str) -> Vec<Seen> {
+        let others = self.others.iter().filter(|(_, globs)| globs.iter().any(|glob| glob::matches(glob, name)));
+        std::iter::once(&self.seen).chain(others.map(|(seen, _)| seen)).cloned().collect()
     }
 
     /// Whether another object of the system still has to read the file.
@@ -105,16 +120,16 @@ impl FileSource {
                 continue;
             }
             let digest = seen.digest(name, content).await.map_err(|error| unreachable(&error))?;
-            let Some(noted) = seen.noted(&digest).await.map_err(|error| unreachable(&error))? else { return Ok(true) };
+            let Some(last) = seen.last(name, &digest).await.map_err(|error| unreachable(&error))? else { return Ok(true) };
             let mut before = Vec::new();
-            if noted.file != name {
+            if last.file != name {
                 // It may be news behind files that the other has still to read.
                 let folder = self.folder.clone();
                 before = blocking(STEP_LIMIT, move || folder.names()).await?;
                 before.retain(|file| file.as_str() < name && reads(file.as_str()));
             }
             let known = seen.known(name, &digest, &before).await.map_err(|error| unreachable(&error))?;
-            if matches!(known, Known::Back(_)) {
+            if known.verdict == Verdict::News {
                 return Ok(true);
             }
         }

@@ -1,0 +1,120 @@
+//! What the store has to say of a file whose content was read before: the [`Case`] that is judged, and what is noted of it.
+
+use std::cmp::Ordering;
+
+use super::{
+    name,
+    returned::{Case, Named, Verdict},
+    state::{Noted, Seen, State, content_of},
+};
+use base::clock;
+use store::Error;
+
+/// What a file is to an object.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Known {
+    pub verdict: Verdict,
+    /// The turn in which it is read, or would be.
+    pub turn: u32,
+}
+
+fn meant(digest: &str) -> String {
+    format!("meant: {digest}")
+}
+
+/// As `20170701`.
+fn today() -> String {
+    clock::iso_date(clock::today()).replace('-', "")
+}
+
+impl Noted {
+    /// The latest name of a content: that of its reading, or of a repeat since.
+    fn name(&self) -> &str {
+        if self.is_before(&self.file, &self.repeated) { &self.repeated } else { &self.file }
+    }
+
+    /// Whether `later` is a name of its list with a later day than `own`.
+    fn is_before(&self, own: &str, later: &str) -> bool {
+        name::by_day(later, own) == Some(Ordering::Greater) && name::are_of_one_list(later, &self.file)
+    }
+
+    /// Whether it was read after another one, or is of a later day that has come. Those of one batch have one time.
+    fn follows(&self, other: &Self, today: &str) -> bool {
+        let days = name::day(self.name()).zip(name::day(&other.file));
+        (self.at, &self.file) > (other.at, &other.file) || days.is_some_and(|(own, other)| own > other && own.as_str() <= today)
+    }
+}
+
+impl Seen {
+    /// The reading that a file may repeat. Where names count that is one under the same day and place; for a full file, any of its list.
+    pub(super) async fn last(&self, file: &str, digest: &str) -> Result<Option<Noted>, Error> {
+        let (noted, content) = (self.noted(digest).await?, content_of(digest));
+        if noted.is_some() || digest == content || !self.named(&self.object, file).is_full {
+            return Ok(noted);
+        }
+        let latest = self.latest(&self.object).await?;
+        Ok(latest.into_iter().find(|one| content_of(&one.digest) == content && name::are_of_one_list(file, &one.file)))
+    }
+
+    /// Judges a file in the drop folder. The files of `before` are read before it and not noted yet.
+    pub(super) async fn known(&self, file: &str, digest: &str, before: &[String]) -> Result<Known, Error> {
+        let Some(last) = self.last(file, digest).await? else { return Ok(Known { verdict: Verdict::News, turn: 0 }) };
+        let is_replacing = self.last_of_name(file).await?.is_some_and(|other| content_of(&other) != content_of(digest));
+        let case = Case { is_replacing, ..self.case(file, digest, &last, before).await? };
+        let turn = if case.is_renamed { 0 } else { last.turns.saturating_add(1) };
+        let verdict = case.verdict();
+        let is_meant = verdict == Verdict::Doubt && self.turns(&meant(digest)).await? >= Some(turn);
+        Ok(Known { verdict: if is_meant { Verdict::News } else { verdict }, turn })
+    }
+
+    /// A file beside the `last` reading of its content, and the files around that.
+    pub(super) async fn case(&self, file: &str, digest: &str, last: &Noted, before: &[String]) -> Result<Case, Error> {
+        let mut case = Case {
+            file: self.named(&self.object, file),
+            last: last.file.clone(),
+            is_renamed: last.digest != digest,
+            has_deltas: self.loads.iter().any(|(_, loads)| loads.has_deltas()),
+            today: today(),
+            ..Case::default()
+        };
+        // No other file bears on the very same one, or on one without rows that deletes nothing.
+        if file == last.file || (last.records == 0 && !case.file.is_full) {
+            return Ok(case);
+        }
+        let mut objects: Vec<&str> = self.loads.iter().map(|(object, _)| object.as_str()).collect();
+        if objects.is_empty() {
+            objects.push(&self.object);
+        }
+        for object in objects {
+            let latest = self.latest(object).await?;
+            for other in latest.iter().filter(|other| content_of(&other.digest) != content_of(digest)) {
+                let files = if other.follows(last, &case.today) { &mut case.since } else { &mut case.earlier };
+                files.push(self.named(object, other.name()));
+            }
+        }
+        case.since.extend(before.iter().filter(|other| *other != file).map(|other| self.named(&self.object, other)));
+        Ok(case)
+    }
+
+    fn named(&self, object: &str, file: &str) -> Named {
+        let is_full = self.loads.iter().any(|(name, loads)| name == object && loads.is_full(file));
+        Named { name: file.to_owned(), is_full }
+    }
+
+    /// Notes that a list is still as it was, if the name of the file says so of a later day that has come.
+    pub(super) async fn confirm(&self, file: &str, content: &str) -> Result<(), Error> {
+        let digest = self.digest(file, content).await?;
+        let Some(last) = self.last(file, &digest).await? else { return Ok(()) };
+        if last.records > 0 && last.is_before(last.name(), file) && name::day(file).is_some_and(|day| day <= today()) {
+            self.repeated_as(&last.digest, file).await?;
+        }
+        Ok(())
+    }
+
+    /// Notes that somebody has called a file news, if it is in doubt, under a digest that no file has. That holds for one turn.
+    pub(super) async fn mean(&self, file: &str, state: &State) -> Result<(), Error> {
+        let digest = self.digest(file, state.content()).await?;
+        let Known { verdict: Verdict::Doubt, turn } = self.known(file, &digest, &[]).await? else { return Ok(()) };
+        self.add(&[State { file: String::new(), digest: meant(&digest), turn, ..state.clone() }]).await
+    }
+}
