@@ -17,6 +17,7 @@ use crate::{
     spec::AdapterSpec,
 };
 use base::{
+    clock,
     domain::keyed_hash::KeyedHash,
     envelope::{Event, EventId, Op},
 };
@@ -103,6 +104,11 @@ impl Read<'_> {
         self.now.unix_timestamp() * 1_000
     }
 
+    /// Whether a word is of the time since a file that is read again was read first: it is later by right.
+    fn came_since(&self, sequence: i64) -> bool {
+        self.batch.first_read.is_some_and(|first| first.at < sequence && sequence <= clock::millis())
+    }
+
     fn judge(&self, asked: &[(String, Place, i64)], words: &FxHashMap<String, Last>, deletions: &BTreeSet<i64>) -> Lifts {
         // A file may have several versions of a key: of one moment the later holds, and may be a deletion.
         let mut newest: FxHashMap<&str, (i64, Place)> = FxHashMap::default();
@@ -116,7 +122,7 @@ impl Read<'_> {
         for (object, place, sequence) in asked {
             let Some(last) = words.get(object).filter(|last| last.sequence > *sequence) else { continue };
             let is_missed = last.is_deletion && deletions.contains(&last.sequence);
-            let is_ahead = was_ahead(last.sequence, *sequence, self.millis());
+            let is_ahead = was_ahead(last.sequence, *sequence, self.millis()) && !self.came_since(last.sequence);
             if !is_missed && !is_ahead {
                 continue;
             }

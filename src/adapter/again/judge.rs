@@ -69,8 +69,8 @@ pub fn judge(last: Option<&Word>, (sequence, said): (i64, &str), beside: Beside)
         _ if last.said == said && !beside.moved => match (beside.deliver, beside.bare) {
             (true, _) if !last.own => Fate::News,
             // A later file that no router has had: without its time, a late file in between would be the last word.
-            // A time after its first reading is that of the clock, and would make old news of the files behind it.
-            _ if last.sequence < sequence && beside.filed.is_some_and(|filed| sequence <= filed) && !beside.heard => Fate::Late,
+            // The time of its first reading, or a later one, is that of the clock: the router has had the one that counts.
+            _ if last.sequence < sequence && beside.filed.is_some_and(|filed| sequence < filed) && !beside.heard => Fate::Late,
             (false, true) if !last.own => Fate::Late,
             _ => old,
         },
@@ -112,6 +112,7 @@ mod tests {
             (Some(Word { own: true, ..word(4, "a") }), Beside { filed: Some(99), ..none }, Fate::Late),
             (Some(word(4, "a")), Beside { filed: Some(99), ..heard }, Fate::Quiet),
             (Some(word(4, "a")), none, Fate::Quiet),
+            (Some(word(3, "a")), Beside { filed: Some(5), ..none }, Fate::Quiet),
             (Some(word(3, "a")), Beside { filed: Some(4), ..none }, Fate::Quiet),
             (Some(word(5, "a")), Beside { bare: true, ..heard }, Fate::Late),
             (Some(word(6, "a")), Beside { bare: true, ..heard }, Fate::Quiet),

@@ -26,7 +26,7 @@ use crate::{
     lift::{Before, Lifts, Place, Read},
     load::book::{self, Notes},
     refused::{OF_LETTER, earlier, id_of, wholes_of},
-    source::Batch,
+    source::{Batch, FirstRead},
     spec::{AdapterSpec, SourceKind},
 };
 
@@ -156,7 +156,7 @@ impl Reader {
 
     /// Maps a batch, a second time if any of its records needs another sequence.
     async fn lifted(&mut self, batch: &Batch) -> Result<(Parts, Vec<Vec<map::Mapped>>), Error> {
-        let now = clock::now();
+        let now = batch.first_read.map_or_else(clock::now, FirstRead::clock);
         let (parts, outputs) = self.map(batch, now, &Lifts::default());
         let records: Vec<(Place, &Event)> = parts.items.iter().map(|item| ((item.row, item.output), &item.event)).collect();
         let read = Read { spec: &self.spec, hash: &self.hash, batch, now };
@@ -165,7 +165,7 @@ impl Reader {
     }
 
     fn map(&mut self, batch: &Batch, now: OffsetDateTime, lifts: &Lifts) -> (Parts, Vec<Vec<map::Mapped>>) {
-        let today = clock::iso_date(now.date());
+        let today = clock::iso_date(clock::today());
         self.runtime.set_clock(now);
         let (mut parts, mut all) = (Parts::default(), Vec::new());
         for (number, row) in batch.rows.iter().enumerate() {

@@ -8,9 +8,11 @@ use std::{collections::BTreeMap, path::PathBuf};
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use time::OffsetDateTime;
 
 use crate::{decode::options, load::Load};
 use base::{
+    clock,
     envelope::System,
     error::{Code, Fault},
 };
@@ -80,6 +82,15 @@ pub struct FirstRead {
     pub at: i64,
     /// A file came after it that is not read behind it now: one of another object, or one that was not asked for.
     pub is_overtaken: bool,
+}
+
+impl FirstRead {
+    /// What the clock of programs says of it: dated today, its rows would undo all that came since, deletions too.
+    pub(crate) fn clock(self) -> OffsetDateTime {
+        let now = clock::now();
+        let then = OffsetDateTime::from_unix_timestamp_nanos(i128::from(self.at) * 1_000_000);
+        then.map_or(now, |then| clock::in_china(then.min(now)))
+    }
 }
 
 /// A source that failed as a whole.

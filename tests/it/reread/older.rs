@@ -4,12 +4,13 @@ use std::fs;
 
 use adapter::again::order::Asked;
 
-use super::{END, FILES, MENDED, Place, Said, csv};
+use super::{END, FAULTY, FILES, MENDED, Place, Said, csv};
 use crate::store::{Db, on_both};
 
 on_both! {
     what_was_read_while_the_clock_was_ahead_is_corrected
     a_row_that_is_back_in_a_later_full_file_arrives
+    a_file_keeps_the_clock_of_its_first_reading
 }
 
 /// What is delivered of a file.
@@ -38,6 +39,23 @@ async fn what_was_read_while_the_clock_was_ahead_is_corrected(db: Db) {
     assert_eq!(arrives(&place, "c.csv", &[said("P000001", "4.00")]).await, "-P000002 P000001");
     let own = Said("P000001", "2017-07-03 09:00:00", "5.00", "");
     assert_eq!(arrives(&place, "d.csv", &[own]).await, "", "a time of the source is what it is");
+    assert!(!place.road.books().await.contains("gap"), "{}", place.road.books().await);
+}
+
+/// Read again, the rows of an old file were newer than their deletion.
+async fn a_file_keeps_the_clock_of_its_first_reading(db: Db) {
+    let place = Place::new(db, &format!("{FILES}\nload = 'full'\nmax_drop = 1.0")).await;
+    place.program(&format!(".T = %read_at\n{FAULTY}"));
+    let said = |no, amount, kind| Said(no, "now", amount, kind);
+    assert_eq!(arrives(&place, "a.csv", &[said("P000001", "1.00", ""), said("P000002", "2.00", "")]).await, "P000001 P000002");
+    assert_eq!(arrives(&place, "b.csv", &[said("P000001", "3.00", "name")]).await, "-P000002 P000001");
+    assert_eq!(place.look().await.changed, 0);
+    place.program(&format!(".T = %read_at\n{MENDED}"));
+    for expected in ["P000001", ""] {
+        place.ask(Asked::default()).await.unwrap();
+        place.run().await;
+        assert_eq!(place.delivered(), expected);
+    }
     assert!(!place.road.books().await.contains("gap"), "{}", place.road.books().await);
 }
 

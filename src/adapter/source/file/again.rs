@@ -241,7 +241,7 @@ impl Again {
     }
 
     /// The batch as the normal reading would give it, with a position of its own.
-    fn batch(&self, entry: Entry, mut batch: Batch) -> Batch {
+    async fn batch(&mut self, entry: Entry, mut batch: Batch) -> Result<Batch, Error> {
         let own = own_name(Path::new(&entry.name));
         let name = |file: &str| file.replacen(&entry.name, &own, 1);
         for row in &mut batch.rows {
@@ -255,14 +255,18 @@ impl Again {
             // An old file says nothing of what is missing today.
             (load.full, load.dated, load.ended) = (None, None, false);
         }
-        batch.first_read = Some(source::FirstRead { at: entry.at, is_overtaken: self.beside >= Some(entry.at) });
         let state = State::of(&batch.next);
+        // A copy says what its original said, and when.
+        let digest = state.as_ref().map_or("", |state| state.digest.as_str());
+        let noted = self.files.seen.noted(digest).await.map_err(|error| unreachable(&error))?;
+        let at = noted.map_or(entry.at, |noted| noted.at);
+        batch.first_read = Some(source::FirstRead { at, is_overtaken: self.beside >= Some(entry.at) });
         if state.as_ref().is_some_and(|state| state.stage == Stage::Gone) {
             batch.bad.clear();
         }
         let state = state.filter(|state| state.stage == Stage::Open);
         batch.next = Place { file: Some(entry), state }.position();
-        batch
+        Ok(batch)
     }
 }
 
@@ -278,7 +282,7 @@ impl Source for Again {
                 self.turn_to(&entry);
             }
             let batch = self.files.go_on(state, max).await?;
-            return Ok(self.batch(entry, batch));
+            return self.batch(entry, batch).await;
         }
         while let Some(entry) = self.next(&place).await? {
             place.file = Some(entry.clone());
@@ -287,7 +291,7 @@ impl Source for Again {
                 Picked::Refused(state) => reader::refused(&self.files.seen.object, state),
                 Picked::Open(open) => self.files.batch(open, Batch::default(), max).await?,
             };
-            return Ok(self.batch(entry, batch));
+            return self.batch(entry, batch).await;
         }
         Ok(Batch { next: place.position(), ..Batch::default() })
     }
