@@ -4,12 +4,16 @@ use std::{
     fs::{self, File},
     io::{self, Write},
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use async_trait::async_trait;
 
 use super::{Files, MARK};
 use base::clock;
+
+/// No write of a part takes so long.
+const ABANDONED: Duration = Duration::from_secs(3600);
 
 /// A folder, made when the first part comes.
 pub struct Folder(pub PathBuf);
@@ -48,6 +52,7 @@ impl Files for Share {
 fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let folder = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
     fs::create_dir_all(folder)?;
+    sweep(folder);
     // Another process may be writing the same part.
     let half = path.with_extension(format!("{}.part", clock::now().unix_timestamp_nanos()));
     let mut file = File::create_new(&half)?;
@@ -59,4 +64,32 @@ fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
         File::open(folder)?.sync_all()?;
     }
     Ok(())
+}
+
+/// Removes the halves that killed processes left. One that stays harms nobody, so a failure is none of the write.
+fn sweep(folder: &Path) {
+    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+        let is_old =
+            || entry.metadata().and_then(|file| file.modified()).is_ok_and(|at| at.elapsed().is_ok_and(|age| age > ABANDONED));
+        if entry.path().extension().is_some_and(|ending| ending == "part") && is_old() {
+            let _ = fs::remove_file(entry.path());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_halves_that_nobody_writes_are_swept() {
+        let dir = tempfile::tempdir().unwrap();
+        for (name, age) in [("killed.1.part", 2 * ABANDONED), ("written.2.part", Duration::ZERO), ("whole.gz", 2 * ABANDONED)] {
+            File::create(dir.path().join(name)).unwrap().set_modified((clock::now() - age).into()).unwrap();
+        }
+        write(&dir.path().join("next.gz"), b"rows").unwrap();
+        let mut left: Vec<_> = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        left.sort();
+        assert_eq!(left, ["next.gz", "whole.gz", "written.2.part"]);
+    }
 }
