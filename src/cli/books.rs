@@ -81,29 +81,15 @@ pub(super) fn table(lines: &[Line]) -> comfy_table::Table {
 
 fn columns<const N: usize>(lines: &[Line]) -> comfy_table::Table {
     let headings: [&str; N] = std::array::from_fn(|column| HEADINGS[column]);
-    let mut rows: Vec<[String; N]> = lines.iter().map(|line| row(&line.date, &line.system, numbers(line))).collect();
+    let mut rows: Vec<[String; N]> = lines.iter().map(|line| row(&line.date, &line.system, line.numbers())).collect();
     let mut total = [0; 9];
     for line in lines {
-        for (sum, number) in total.iter_mut().zip(numbers(line)) {
+        for (sum, number) in total.iter_mut().zip(line.numbers()) {
             *sum += number;
         }
     }
     rows.push(row("", "total", total));
     output::table(headings, rows)
-}
-
-fn numbers(line: &Line) -> [i64; 9] {
-    [
-        line.received,
-        line.delivered,
-        line.rejected,
-        line.parked,
-        line.superseded,
-        line.duplicate,
-        line.in_flight,
-        line.gap,
-        line.lost,
-    ]
 }
 
 fn row<const N: usize>(date: &str, system: &str, numbers: [i64; 9]) -> [String; N] {

@@ -51,6 +51,21 @@ pub struct Line {
 }
 
 impl Line {
+    /// The columns of the books, in the order in which they are shown.
+    pub fn numbers(&self) -> [i64; 9] {
+        [
+            self.received,
+            self.delivered,
+            self.rejected,
+            self.parked,
+            self.superseded,
+            self.duplicate,
+            self.in_flight,
+            self.gap,
+            self.lost,
+        ]
+    }
+
     /// As much of the gap as is records that no router got.
     pub(super) fn missing(&self) -> i64 {
         self.gap.min(self.handed_over - self.arrived - self.lost)

@@ -79,18 +79,8 @@ fn html(status: &Status) -> String {
     ];
     let shown = heads.len() - usize::from(status.books.iter().all(|line| line.lost == 0));
     let rows = status.books.iter().map(|line| {
-        let numbers = [
-            line.received,
-            line.delivered,
-            line.rejected,
-            line.parked,
-            line.superseded,
-            line.duplicate,
-            line.in_flight,
-            line.gap,
-            line.lost,
-        ];
-        [line.date.clone(), line.system.clone()].into_iter().chain(numbers.map(|number| number.to_string())).take(shown).collect()
+        let numbers = line.numbers().map(|number| number.to_string());
+        [line.date.clone(), line.system.clone()].into_iter().chain(numbers).take(shown).collect()
     });
     table(&mut page, "账 Books", &heads[..shown], rows);
     table(

@@ -15,17 +15,7 @@ impl Road {
     pub async fn books(&self) -> String {
         let mut sum = [0; 8];
         for line in books::books(&self.store, None, 0).await.unwrap() {
-            let numbers = [
-                line.received,
-                line.delivered,
-                line.rejected,
-                line.parked,
-                line.superseded,
-                line.duplicate,
-                line.in_flight,
-                line.gap,
-            ];
-            sum.iter_mut().zip(numbers).for_each(|(sum, number)| *sum += number);
+            sum.iter_mut().zip(line.numbers()).for_each(|(sum, number)| *sum += number);
         }
         let report = verify::verify(&self.store, &self.keys.ledger.verifying_key()).await.unwrap();
         assert!(report.faults.is_empty(), "{:?}", report.faults);

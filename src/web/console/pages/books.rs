@@ -88,9 +88,8 @@ async fn systems(console: &Console, lang: Lang, page: Page, date: &str) -> Resul
     );
     let shown = heads.split('|').count() - usize::from(lines.iter().all(|line| line.lost == 0));
     let rows = lines.iter().map(|line| {
-        let numbers =
-            [line.received, line.delivered, line.rejected, line.parked, line.superseded, line.duplicate, line.in_flight];
-        let cells = numbers.into_iter().map(Cell::count).chain([Cell::fault(line.gap), Cell::count(line.lost)]);
+        let [numbers @ .., gap, lost] = line.numbers();
+        let cells = numbers.into_iter().map(Cell::count).chain([Cell::fault(gap), Cell::count(lost)]);
         std::iter::once(Cell::link(console.system(lang, &line.system), format!("/console/adapters/{}", line.system)))
             .chain(cells)
             .take(shown)
