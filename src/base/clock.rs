@@ -71,6 +71,11 @@ pub fn iso_date(day: Date) -> String {
     format!("{:04}-{:02}-{:02}", day.year(), u8::from(day.month()), day.day())
 }
 
+/// The present day as names of files have it: `20170703`.
+pub fn today_in_digits() -> String {
+    iso_date(today()).replace('-', "")
+}
+
 /// The day in China of a time column of the store.
 pub fn day_of(millis: i64) -> String {
     let moment = OffsetDateTime::from_unix_timestamp(millis.div_euclid(1000)).unwrap_or(OffsetDateTime::UNIX_EPOCH);

@@ -83,7 +83,9 @@ impl Folder {
     async fn drop_outdated(&self) -> Result<(), Error> {
         let sql = "SELECT name, body, at, tries FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries = 0 \
                    AND (at < $2 OR day <> $3)";
-        for file in self.hub.store.read(sql, &[self.partner.as_str().into(), self.opened.into(), today().into()]).await? {
+        for file in
+            self.hub.store.read(sql, &[self.partner.as_str().into(), self.opened.into(), clock::today_in_digits().into()]).await?
+        {
             let Some(bytes) = self.bytes(&file).await? else { continue };
             if bytes.split(|byte| *byte == b'\n').any(|line| self.is_outdated(line)) {
                 self.void(file.str(0)).await?;
@@ -144,7 +146,7 @@ impl Folder {
     async fn make(&self, fresh: &[&Delivery]) -> Result<String, Fault> {
         let failed = |error: Error| error.fault();
         let mut tx = self.hub.store.begin().await.map_err(failed)?;
-        let day = today();
+        let day = clock::today_in_digits();
         let sql = "SELECT COALESCE(MAX(seq), 0) + 1 FROM partner_file WHERE partner = $1 AND day = $2";
         let next = tx.read(sql, &[self.partner.as_str().into(), day.as_str().into()]).await.map_err(failed)?;
         let seq = restored::number(&mut tx, &day, next.first().map_or(1, |row| row.int(0))).await.map_err(failed)?;
@@ -264,11 +266,6 @@ impl Folder {
         let sql = "UPDATE partner_file SET state = 'REFUSED' WHERE name = $1 AND state = 'PUT'";
         store.write(sql, &[stem.into()]).await.map(|_| ())
     }
-}
-
-/// As in the names of files.
-fn today() -> String {
-    clock::iso_date(clock::today()).replace('-', "")
 }
 
 #[async_trait]

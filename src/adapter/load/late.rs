@@ -16,7 +16,7 @@ const NEVER: i64 = i64::MIN + 1;
 
 /// The day in the name of a file, for those that come after it. One that has not come yet is a slip, and would make all others late.
 pub(super) fn day(load: &Load) -> &str {
-    let today = clock::iso_date(clock::today()).replace('-', "");
+    let today = clock::today_in_digits();
     load.dated.as_ref().map(|dated| dated.day.as_str()).filter(|day| *day <= today.as_str()).unwrap_or_default()
 }
 

@@ -22,11 +22,6 @@ fn meant(digest: &str) -> String {
     format!("meant: {digest}")
 }
 
-/// As `20170701`.
-fn today() -> String {
-    clock::iso_date(clock::today()).replace('-', "")
-}
-
 impl Noted {
     /// The latest name of a content: that of its reading, or of a repeat since.
     fn name(&self) -> &str {
@@ -74,7 +69,7 @@ impl Seen {
             last: last.file.clone(),
             is_renamed: last.digest != digest,
             has_deltas: self.loads.iter().any(|(_, loads)| loads.has_deltas()),
-            today: today(),
+            today: clock::today_in_digits(),
             ..Case::default()
         };
         // No other file bears on the very same one, or on one without rows that deletes nothing.
@@ -105,7 +100,10 @@ impl Seen {
     pub(super) async fn confirm(&self, file: &str, content: &str) -> Result<(), Error> {
         let digest = self.digest(file, content).await?;
         let Some(last) = self.last(file, &digest).await? else { return Ok(()) };
-        if last.records > 0 && last.is_before(last.name(), file) && name::day(file).is_some_and(|day| day <= today()) {
+        if last.records > 0
+            && last.is_before(last.name(), file)
+            && name::day(file).is_some_and(|day| day <= clock::today_in_digits())
+        {
             self.repeated_as(&last.digest, file).await?;
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{DropBox, FILE_FORM, Name, compact, line, pack, query_fields};
+use super::{DropBox, FILE_FORM, Name, line, pack, query_fields};
 use crate::exchange::{
     NO_AGREEMENT,
     book::Books,
@@ -76,7 +76,7 @@ async fn make(books: &Books, agreements: &Agreements, bank: &str, form: line::Fo
     if good.is_empty() {
         return Ok(());
     }
-    let day = compact(&clock::iso_date(clock::today()));
+    let day = clock::today_in_digits();
     let mut tx = books.store.begin().await?;
     let sql = "SELECT COALESCE(MAX(seq), 0) + 1 FROM verification_file WHERE provider = $1 AND day = $2";
     let seq = tx.read(sql, &[bank.into(), day.as_str().into()]).await?.first().map_or(1, |row| row.int(0));
