@@ -119,9 +119,14 @@ fn failed(spec: &AdapterSpec, stem: &str, file: &str, faults: Vec<Fault>) -> Cas
     }
 }
 
+/// What samples are mapped with: a fixed key and clock, so that they give the same on any day.
+pub fn runtime() -> MapRuntime {
+    MapRuntime::new(&KeyedHash::new(b"golden"), datetime!(2017-07-03 09:00 +8))
+}
+
 /// Maps the rows; outputs and faults in the order of the rows.
 fn lines(object: &ObjectSpec, rows: Vec<Row>, bad: Vec<BadRow>) -> Vec<Json> {
-    let mut runtime = MapRuntime::new(&KeyedHash::new(b"golden"), datetime!(2017-07-03 09:00 +8));
+    let mut runtime = runtime();
     let mut numbered: Vec<((String, u64), Vec<Json>)> = Vec::new();
     for row in rows {
         let lines = match object.mapper.run(&mut runtime, &row) {

@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use time::macros::datetime;
 
 use super::{
     Finding, PERSONAL_KEY,
@@ -13,11 +12,10 @@ use super::{
 };
 use crate::{Studied, fields::Sample};
 use base::{
-    domain::{keyed_hash::KeyedHash, resident_id::has_identity_number, text::nfkc},
+    domain::{resident_id::has_identity_number, text::nfkc},
     error::Fault,
     schema::{Field, SchemaRegistry},
 };
-use map::MapRuntime;
 
 /// Words in the names of fields, with the characters from which on a value is in no key by chance.
 const TELLING: [(&str, usize); 5] = [("name", 2), ("mobile", 6), ("phone", 6), ("address", 6), ("account_no", 6)];
@@ -25,7 +23,7 @@ const HINT: &str = "write that part as `slice!(hmac(…), 0, 16)`; records that 
 
 /// One finding for each dataset and field whose value is in the key of a sample.
 pub(super) fn personal(one: &Studied<'_>, samples: &[Sample], registry: &SchemaRegistry) -> Vec<Finding> {
-    let mut runtime = MapRuntime::new(&KeyedHash::new(b"golden"), datetime!(2017-07-03 09:00 +8));
+    let mut runtime = adapter::golden::runtime();
     let rows = samples.iter().flat_map(|sample| &sample.rows);
     let outputs = rows.flat_map(|row| one.object.mapper.run(&mut runtime, row).unwrap_or_default());
     let mut told = BTreeSet::new();

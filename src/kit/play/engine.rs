@@ -8,7 +8,6 @@ use std::{
 
 use encoding_rs::GB18030;
 use serde_json::{Value, json};
-use time::macros::datetime;
 
 use super::{REFUSED, Run};
 use crate::{fields, scaffold::unwritten};
@@ -17,8 +16,8 @@ use adapter::{
     sample,
     spec::{AdapterSpec, ObjectSpec, SourceKind},
 };
-use base::{domain::keyed_hash::KeyedHash, envelope::Op, error::Fault, schema::SchemaRegistry};
-use map::{MapContext, MapRuntime, Mapper};
+use base::{envelope::Op, error::Fault, schema::SchemaRegistry};
+use map::{MapContext, Mapper};
 
 /// Most rows of a sample that are mapped.
 const MAX_ROWS: usize = 200;
@@ -101,7 +100,7 @@ pub(super) fn run(dir: &Path, registry: &SchemaRegistry, run: &Run) -> Result<Va
         }
         None => sample::rows_of(&spec, object, &file)?,
     };
-    let mut runtime = MapRuntime::new(&KeyedHash::new(b"golden"), datetime!(2017-07-03 09:00 +8));
+    let mut runtime = adapter::golden::runtime();
     let mut told = Vec::new();
     for row in rows.iter().take(MAX_ROWS) {
         let mut line = json!({ "row": row.number, "input": *row.data });

@@ -6,10 +6,9 @@ use std::{
 };
 
 use adapter::spec::{ObjectSpec, load_all};
-use base::{config::Config, domain::keyed_hash::KeyedHash, schema::SchemaRegistry};
-use map::{MapRuntime, Mapped, Row};
+use base::{config::Config, schema::SchemaRegistry};
+use map::{Mapped, Row};
 use serde_json::{Value, json};
-use time::macros::datetime;
 
 /// Values of a field that are tried in each way.
 const TRIED: usize = 6;
@@ -48,7 +47,7 @@ fn leaves(value: &Value, pointer: &str) -> Vec<String> {
 
 /// What a row says and how many remarks it has; nothing if program or schema refuse it.
 pub(super) fn said(object: &ObjectSpec, registry: &SchemaRegistry, row: &Row) -> Option<(Vec<Mapped>, usize)> {
-    let mut runtime = MapRuntime::new(&KeyedHash::new(b"golden"), datetime!(2017-07-03 09:00 +8));
+    let mut runtime = adapter::golden::runtime();
     let mut outputs = object.mapper.run(&mut runtime, row).ok()?;
     let remarks = outputs.iter_mut().map(|output| std::mem::take(&mut output.quality).len()).sum();
     outputs.iter().all(|output| kit::proof::faults_of(registry, output).is_empty()).then_some((outputs, remarks))
