@@ -187,8 +187,8 @@ impl Mailboxes {
     }
 }
 
-/// One that was sent again has a second place under its id.
-fn first_id(id: &str) -> &str {
+/// The delivery that a place in a mailbox is of: one that was sent again has a second place under its id.
+pub fn first_id(id: &str) -> &str {
     id.split('~').next().unwrap_or(id)
 }
 

@@ -8,7 +8,10 @@ use super::{
 };
 use base::envelope::{DeliveryId, Occurrence, SubscriptionId};
 use bus::Queue;
-use pipeline::{deliver::webhook::answer::REFUSED, replay};
+use pipeline::{
+    deliver::{mailbox::first_id, webhook::answer::REFUSED},
+    replay,
+};
 use store::{Error, Row, dead::Filter};
 
 /// Letters that are looked through at once for the one of a delivery.
@@ -69,8 +72,7 @@ async fn waiting(api: &Api, caller: &Caller, page: &page::Page) -> Result<Value,
     let rows = api.hub.store.read(sql, &args).await?;
     let (shown, next) = page::cut(&rows, page.limit, |last| page::cursor(last.int(0), ""));
     let line = |row: &Row| {
-        // One that was sent again has a second place under its id.
-        let id = row.text(1).split('~').next().unwrap_or_default().to_owned();
+        let id = first_id(row.str(1));
         json!({ "id": id, "state": "waiting", "since": moment(row.int(2)), "cursor": row.int(0), "resendable": false })
     };
     let depth = api.hub.bus.depth(&Queue::Deliver(SubscriptionId::from(caller.slug()))).await.ok();
