@@ -46,8 +46,7 @@ pub fn earlier(origin: &str) -> Vec<String> {
     turns.map(|turn| if turn == 0 { format!("{digest}{place}") } else { format!("{digest}~{turn}{place}") }).collect()
 }
 
-/// Closes the letters of rows that are good now: they are not counted as refused any more. Returns how many, and the ledger's
-/// rows about them.
+/// Closes the letters of rows that are good now: they are not counted as refused any more. Returns the ledger's rows about them.
 pub async fn close(tx: &mut Tx, system: &System, ids: impl Iterator<Item = &str>, why: &str) -> Result<Vec<Entry>, Error> {
     let ids: Vec<&str> = ids.collect();
     let closed = replayed::close(tx, &ids, Why::Mended(why)).await?;

@@ -1,4 +1,4 @@
-//! Work goes by pages, and one bad row stops only itself.
+//! Work on one of [`store::Pages`]: one bad row stops only itself.
 
 use store::Error;
 

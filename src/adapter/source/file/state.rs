@@ -11,6 +11,8 @@ use store::{Arg, Error, Store};
 
 /// The latest files of an object, against which a content that comes again is held.
 const LATEST: i64 = 4096;
+/// Those of a [`Noted`].
+const COLUMNS: &str = "file, digest, at, records, turns, repeated";
 
 /// How far a file is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -168,16 +170,15 @@ impl Seen {
     }
 
     pub async fn noted(&self, digest: &str) -> Result<Option<Noted>, Error> {
-        let sql =
-            "SELECT file, digest, at, records, turns, repeated FROM file_seen WHERE system = $1 AND object = $2 AND digest = $3";
-        Ok(self.store.read(sql, &self.key(digest)).await?.first().map(Noted::of))
+        let sql = format!("SELECT {COLUMNS} FROM file_seen WHERE system = $1 AND object = $2 AND digest = $3");
+        Ok(self.store.read(&sql, &self.key(digest)).await?.first().map(Noted::of))
     }
 
     /// The latest files of an object of the system, the last one first.
     pub async fn latest(&self, object: &str) -> Result<Vec<Noted>, Error> {
-        let sql = "SELECT file, digest, at, records, turns, repeated FROM file_seen \
-                   WHERE system = $1 AND object = $2 AND file <> '' ORDER BY at DESC LIMIT $3";
-        let rows = self.store.read(sql, &[self.system.as_str().into(), object.into(), LATEST.into()]).await?;
+        let sql =
+            format!("SELECT {COLUMNS} FROM file_seen WHERE system = $1 AND object = $2 AND file <> '' ORDER BY at DESC LIMIT $3");
+        let rows = self.store.read(&sql, &[self.system.as_str().into(), object.into(), LATEST.into()]).await?;
         Ok(rows.iter().map(Noted::of).collect())
     }
 
