@@ -2,13 +2,8 @@
 //!
 //! A death between confirm and commit publishes the batch again under the same ids and occurrences; the router knows them.
 
-use std::{
-    collections::BTreeSet,
-    hash::{Hash, Hasher},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
-use rustc_hash::FxHasher;
 use serde_json::{Value, json};
 use time::OffsetDateTime;
 use tokio_util::sync::CancellationToken;
@@ -18,6 +13,7 @@ use super::{
     event::EventMaker,
     lift::{Lifts, Place, Read},
     load::book,
+    publish::{ordered, publish_records},
     refused,
     seen::Columns,
     source::{BadRow, Batch, Position},
@@ -36,10 +32,7 @@ use base::{
         trace::{self, Trace},
     },
 };
-use bus::{
-    Bus, Message,
-    send::{self, Ordered, Sent},
-};
+use bus::{Bus, send::Ordered};
 use map::{MapRuntime, Row};
 use store::{
     Arg, Error, Store, Tx,
@@ -284,35 +277,6 @@ impl HandOver {
             place: None,
         }
     }
-}
-
-/// Publishes records; one that is too large for the bus becomes a dead letter, and counts as handed over. `false` if cancelled before.
-pub async fn publish_records(
-    bus: &dyn Bus,
-    store: &Store,
-    keys: &Keys,
-    mut messages: Vec<Ordered>,
-    cancel: &CancellationToken,
-) -> Result<bool, Error> {
-    loop {
-        let (limit, left) = match send::publish(bus, messages, cancel).await {
-            Sent::All => return Ok(true),
-            Sent::Stopped => return Ok(false),
-            Sent::TooLarge { limit, left } => (limit, left),
-        };
-        // Before the rest goes: the router notes which words came after a letter, so that its replay undoes none of them.
-        let large = left.iter().filter(|one| !one.fits(limit)).map(|one| &one.message.body[..]);
-        let large: Vec<_> = large.map(|body| (body, bus::too_large(body.len(), limit))).collect();
-        dead::unsent::reject(store, keys, large).await?;
-        messages = left.into_iter().filter(|one| one.fits(limit)).collect();
-    }
-}
-
-/// An event as a message that keeps its place among those of its key.
-pub fn ordered(event: &Event) -> Ordered {
-    let mut hasher = FxHasher::default();
-    event.partitionkey.hash(&mut hasher);
-    Ordered { message: Message::record(event), order: hasher.finish() }
 }
 
 /// The ledger's row about a refused one.

@@ -15,6 +15,7 @@ pub mod intake;
 mod lift;
 pub mod load;
 mod pace;
+pub mod publish;
 mod refused;
 pub mod run;
 pub mod sample;

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::Hub;
 use adapter::{
     event::EventMaker,
-    hand_over::{ordered, publish_records},
+    publish::{ordered, publish_records},
 };
 use base::{
     clock,

@@ -110,7 +110,7 @@ const MAY: &[(&str, &str)] = &[
     ("adapter::again", "decode event hand_over lift load refused source spec"),
     ("adapter::finish", "hand_over load source"),
     ("adapter::golden", "decode source spec"),
-    ("adapter::hand_over", "event hands lift load refused seen source spec"),
+    ("adapter::hand_over", "event hands lift load publish refused seen source spec"),
     ("adapter::hands", "pace"),
     ("adapter::intake", "hand_over source spec"),
     ("adapter::lift", "event load source spec"),
