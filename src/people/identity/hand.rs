@@ -11,7 +11,7 @@ pub use correct::NO_CORRECTION;
 pub use part::Parted;
 pub use undo::{Change, NO_CHANGE, RESTS_ON_IT, TAKEN_BACK, Undone};
 
-use super::{StoreIndex, write};
+use super::{StoreIndex, turn, write};
 use base::{
     clock,
     envelope::PersonKey,
@@ -65,7 +65,7 @@ const PIN: [&str; 2] = [
 impl StoreIndex {
     /// The person that counts today for a key, and its place. Nobody else decides about persons until the transaction ends.
     pub(super) async fn held(&self, tx: &mut Tx, key: &PersonKey) -> Result<(PersonKey, i64), Fault> {
-        write::hold_to_change(tx).await.map_err(|error| error.fault())?;
+        turn::hold_to_change(tx).await.map_err(|error| error.fault())?;
         let rows = tx.read(CURRENT, &[Arg::from(key.as_str())]).await.map_err(|error| error.fault())?;
         let found = rows.first().map(|row| (PersonKey::from(row.text(0)), row.int(1)));
         found.ok_or_else(|| no_person(key))
@@ -89,7 +89,7 @@ impl StoreIndex {
         self.lift(tx, &one.0, &other.0).await?;
         pin(tx, &one.0, &other.0).await?;
         let (new, old) = if one.1 < other.1 { (one, other) } else { (other, one) };
-        let at = write::moment(tx).await.map_err(|error| error.fault())?;
+        let at = turn::moment(tx).await.map_err(|error| error.fault())?;
         let row = write::retired_row(old.0.as_str(), new.0.as_str(), "hand", &why.event, at);
         let change = row["id"].as_str().unwrap_or_default().to_owned();
         write::retire(tx, vec![row]).await.map_err(|error| error.fault())?;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::FxHashMap;
 
-use super::{IdentityKeys, lore::uuid, write};
+use super::{IdentityKeys, lore::uuid, turn, write};
 use base::{
     clock,
     envelope::{EventId, PersonKey, System},
@@ -88,7 +88,7 @@ pub(super) async fn observe(store: &Store, keys: &IdentityKeys, families: &[Fami
     let families: Vec<(String, &Family)> =
         families.iter().map(|family| (source_id(keys, &family.system, &family.reference), family)).collect();
     let mut tx = store.begin().await?;
-    write::hold_households(&mut tx).await?;
+    turn::hold_households(&mut tx).await?;
     let mut known = Known::load(&mut tx, &families).await?;
     write::over(&mut tx, CLEAR, known.sources.keys().collect(), &[]).await?;
     let found: Vec<String> = families.iter().map(|(source, family)| known.place(keys, source, family)).collect();
@@ -107,7 +107,7 @@ pub(super) async fn recall(store: &Store, keys: &IdentityKeys, families: &[Famil
 
 pub(super) async fn delete(store: &Store, keys: &IdentityKeys, families: &[FamilyRef]) -> Result<(), Error> {
     let mut tx = store.begin().await?;
-    write::hold_households(&mut tx).await?;
+    turn::hold_households(&mut tx).await?;
     write::over(&mut tx, DELETE, families.iter().map(|(system, reference)| source_id(keys, system, reference)).collect(), &[])
         .await?;
     tx.commit().await

@@ -27,7 +27,7 @@ use super::{
     prepare, remark,
     standard::Standard,
     timings::{Part, Timings},
-    write,
+    turn, write,
 };
 use base::{envelope::PersonKey, error::Fault};
 use store::{Arg, Error, Row, Store};
@@ -163,7 +163,7 @@ impl StoreIndex {
         let clock = self.timings.clock();
         let mut hot = self.built(&|_, _| {}).await?;
         let mut tx = self.store.begin().await?;
-        let turn = write::hold(&mut tx).await?;
+        let turn = turn::hold(&mut tx).await?;
         let clock = self.timings.lap(Part::Wait, clock);
         prepare::catch_up(&mut tx, &self.lore, &mut hot, turn).await?;
         let again = match files.turn == turn {

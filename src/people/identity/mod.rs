@@ -46,6 +46,7 @@ mod sift;
 mod sound;
 pub mod standard;
 pub mod timings;
+mod turn;
 pub mod why;
 mod write;
 

@@ -11,7 +11,7 @@ use super::{
     lore::Lore,
     number::Class,
     standard::Standard,
-    write,
+    turn,
 };
 use store::{Arg, Error, Row, Store, Tx};
 
@@ -74,7 +74,7 @@ impl StoreIndex {
     /// The store failed.
     pub async fn keep_up(&self) -> Result<(), Error> {
         let Ok(mut hot) = self.hot.try_lock() else { return Ok(()) };
-        let turn = self.store.read(write::TURN, &[]).await?.first().map_or(0, |row| row.int(0));
+        let turn = turn::last(&self.store).await?;
         if hot.turn.is_some_and(|known| known < turn) {
             catch_up(&mut self.store.begin().await?, &self.lore, &mut hot, turn).await?;
             self.bytes.store(hot.bytes(), Ordering::Relaxed);

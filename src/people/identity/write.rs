@@ -13,21 +13,10 @@ use super::{
     remark::{OTHER_NAME, OTHER_REFERENCE_NAME},
     seat::Seat,
     sift::sift,
+    turn::{hold_to_change, moment},
 };
-use base::clock;
-use store::{Arg, Backend, Error, Rows, Tx};
+use store::{Arg, Error, Rows, Tx};
 
-/// Milliseconds by which the time of a merge or split may be off, by its long transaction or another server's clock.
-pub(super) const SLACK: i64 = 60_000;
-/// Milliseconds by which the clock may be set back while merges and splits wait to be told.
-const SET_BACK: i64 = 2 * 86_400_000;
-
-/// Whoever may make or change persons does so alone until the transaction ends.
-const HOLD: &str = "SELECT turn FROM identity_turn WHERE name = 'index' FOR UPDATE";
-/// SQLite has one writer, and this transaction is it.
-pub(super) const TURN: &str = "SELECT turn FROM identity_turn WHERE name = 'index'";
-const NEXT_TURN: &str = "UPDATE identity_turn SET turn = turn + 1 WHERE name = 'index'";
-const HOLD_HOUSEHOLDS: &str = "UPDATE identity_turn SET turn = turn + 1 WHERE name = 'households'";
 const ADD_PERSONS: &str = "INSERT INTO person (person_key, state, profile, version, created_at, seq, turn) \
      SELECT value ->> 0, 'active', value ->> 1, 1, $2, CAST(value ->> 2 AS BIGINT), \
      (SELECT turn FROM identity_turn WHERE name = 'index') FROM {rows}";
@@ -97,22 +86,6 @@ const ADD_REVIEWS: &str = "INSERT INTO review_item (id, reason, state, person_ke
      division = '?' \
      WHERE review_item.decision = 'corrected'";
 
-/// Waits until no other router is in the middle of a decision. Answers how many decisions there were so far.
-pub(super) async fn hold(tx: &mut Tx) -> Result<i64, Error> {
-    let sql = if tx.backend() == Backend::Postgres { HOLD } else { TURN };
-    Ok(tx.read(sql, &[]).await?.first().map_or(0, |row| row.int(0)))
-}
-
-/// The same for a decision that is certain to change something.
-pub(super) async fn hold_to_change(tx: &mut Tx) -> Result<(), Error> {
-    tx.execute(NEXT_TURN, &[]).await.map(|_| ())
-}
-
-/// Waits until nobody else files families.
-pub(super) async fn hold_households(tx: &mut Tx) -> Result<(), Error> {
-    tx.execute(HOLD_HOUSEHOLDS, &[]).await.map(|_| ())
-}
-
 /// Writes a batch, as one decision more. Nothing is committed here.
 pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, lore: &Lore) -> Result<(), Error> {
     number_new(batch);
@@ -160,17 +133,6 @@ async fn follow_facts(tx: &mut Tx, batch: &Batch<'_>, lore: &Lore, parted: &[Str
         follow::moved(tx, &lore.keys, way, shown_by).await?;
     }
     store::facts::look_again(tx, parted.iter().collect()).await
-}
-
-/// The time of a merge or a split. They are told in its order, so it lies behind all before it, also where clocks differ by [`SLACK`],
-/// and behind those that are not told yet after a step of [`SET_BACK`].
-pub(super) async fn moment(tx: &mut Tx) -> Result<i64, Error> {
-    // What a clock wrote that was wrong by more must not take all later times with it.
-    let sql = "SELECT COALESCE(MAX(at), 0) FROM identity_event WHERE published = 0 AND at < $1 \
-               UNION ALL SELECT COALESCE(MAX(at), 0) FROM identity_event WHERE published = 1 AND at < $2";
-    let now = clock::millis();
-    let last = tx.read(sql, &[(now + SET_BACK).into(), (now + SLACK).into()]).await?;
-    Ok(last.iter().map(|row| row.int(0) + 1).fold(now, i64::max))
 }
 
 /// Retires keys.
@@ -330,25 +292,4 @@ fn review_row(batch: &Batch<'_>, ask: &Ask<'_>, lore: &Lore) -> Value {
 fn text(evidence: &Evidence) -> String {
     // An enum of numbers and texts has no failing case.
     serde_json::to_string(evidence).unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use store::Store;
-
-    /// After the clock was set back, the undoing of a merge was told before the merge.
-    #[tokio::test]
-    async fn a_change_lies_behind_those_that_wait_to_be_told() {
-        let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
-        let (mut tx, tomorrow) = (store.begin().await.unwrap(), clock::millis() + 86_400_000);
-        let sql = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published) \
-                   VALUES ($1, 'person.merged', 'a', 'b', '', $2, $3)";
-        for (id, at, told) in [("waits", tomorrow, 0_i64), ("told", tomorrow + 5, 1), ("wild", tomorrow * 2, 0)] {
-            tx.execute(sql, &[id.into(), at.into(), told.into()]).await.unwrap();
-        }
-        assert_eq!(moment(&mut tx).await.unwrap(), tomorrow + 1);
-    }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Turns, Two};
-use crate::identity::{IdentityKeys, lore::uuid, write};
+use crate::identity::{IdentityKeys, lore::uuid, turn, write};
 use base::clock;
 use store::{Arg, Error, Row, Tx};
 
@@ -22,7 +22,7 @@ const FOUND: &str = "INSERT INTO household (household_key, division, head_key, c
 const MOVE: &str = "UPDATE household_source SET household_key = $2 FROM {rows} WHERE source_id = value ->> 0";
 
 pub(super) async fn follow(tx: &mut Tx, keys: &IdentityKeys, two: &Two<'_>, turns: &Turns<'_>) -> Result<(), Error> {
-    write::hold_households(tx).await?;
+    turn::hold_households(tx).await?;
     let places = tx.read(PLACES, &two.keys()).await?;
     let mut changed: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for place in &places {

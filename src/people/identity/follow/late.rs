@@ -4,7 +4,7 @@
 //! what is filed under the key is followed once more.
 
 use super::{events, moved};
-use crate::identity::{IdentityKeys, write};
+use crate::identity::{IdentityKeys, turn};
 use base::clock;
 use store::{Error, Rows, Store, Tx};
 
@@ -45,8 +45,7 @@ impl Asked {
     /// # Errors
     /// The store failed.
     pub async fn now(store: &Store) -> Result<Self, Error> {
-        let turn = store.read(write::TURN, &[]).await?.first().map_or(0, |row| row.int(0));
-        Ok(Self { turn, at: clock::millis() })
+        Ok(Self { turn: turn::last(store).await?, at: clock::millis() })
     }
 }
 
@@ -59,7 +58,7 @@ pub async fn note(tx: &mut Tx, persons: Rows, asked: Asked) -> Result<(), Error>
         return Ok(());
     }
     let batch = format!(":{}:{}", asked.turn, clock::now().unix_timestamp_nanos());
-    tx.put(NOTE, [persons.into(), asked.turn.into(), batch.into(), (asked.at - write::SLACK).into()]).await
+    tx.put(NOTE, [persons.into(), asked.turn.into(), batch.into(), (asked.at - turn::SLACK).into()]).await
 }
 
 /// Each split has a note of its own: a batch that is kept at this very moment neither sees it nor is seen by it.
@@ -81,12 +80,12 @@ pub(crate) async fn follow(store: &Store, keys: &IdentityKeys) -> Result<(), Err
 
 async fn follow_one(store: &Store, keys: &IdentityKeys, id: &str) -> Result<(), Error> {
     let mut tx = store.begin().await?;
-    write::hold(&mut tx).await?;
+    turn::hold(&mut tx).await?;
     // None, if another router was quicker.
     for note in tx.read(ABOUT, &[id.into()]).await? {
         let owners = events::strays(&mut tx, note.str(0)).await?;
         if !owners.is_empty() {
-            write::hold_to_change(&mut tx).await?;
+            turn::hold_to_change(&mut tx).await?;
         }
         if owners.len() > 1 {
             let persons: Rows = owners.iter().map(String::as_str).chain([note.str(0)]).collect();

@@ -10,7 +10,7 @@ pub mod late;
 
 use std::collections::BTreeMap;
 
-use super::{IdentityKeys, write};
+use super::{IdentityKeys, turn, write};
 use store::{Arg, Error, Tx};
 
 pub use events::{Mark, note};
@@ -94,7 +94,7 @@ pub(super) async fn announce(
     shown_by: &str,
     events: &[String],
 ) -> Result<String, Error> {
-    let at = write::moment(tx).await?;
+    let at = turn::moment(tx).await?;
     let id = format!("{how}:{old}:{new}:{at}");
     tx.execute(ANNOUNCE, &[id.as_str().into(), old.into(), new.into(), shown_by.into(), at.into()]).await?;
     // The empty one says that there is a list: earlier versions of the hub made none.

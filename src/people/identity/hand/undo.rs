@@ -13,7 +13,7 @@ use super::{
     part::{Cut, Filed, redirects},
     questions,
 };
-use crate::identity::{StoreIndex, standard::Said, write};
+use crate::identity::{StoreIndex, standard::Said, turn};
 use base::{
     envelope::PersonKey,
     error::{Code, Fault},
@@ -144,7 +144,7 @@ impl StoreIndex {
     /// failed.
     pub async fn undo(&self, tx: &mut Tx, id: &str, why: &Why) -> Result<Undone, Fault> {
         let failed = |error: Error| error.fault();
-        write::hold_to_change(tx).await.map_err(failed)?;
+        turn::hold_to_change(tx).await.map_err(failed)?;
         let sql = format!("SELECT {COLUMNS} FROM identity_event e WHERE e.id = $1");
         let found = tx.read(&sql, &[id.into()]).await.map_err(failed)?;
         let change = found.first().map(Change::of).ok_or_else(no_change)?;

@@ -1,7 +1,7 @@
 //! The answers to a question, and what follows from them.
 
 use super::{COLUMNS, Item, STAKE, no_review};
-use crate::identity::{StoreIndex, hand::Why, write};
+use crate::identity::{StoreIndex, hand::Why, turn};
 use base::{
     clock,
     envelope::PersonKey,
@@ -57,7 +57,7 @@ impl StoreIndex {
         stale: &[String],
         despite: bool,
     ) -> Result<Item, Fault> {
-        write::hold_to_change(tx).await.map_err(|error| error.fault())?;
+        turn::hold_to_change(tx).await.map_err(|error| error.fault())?;
         let sql = format!("SELECT {COLUMNS}, {STAKE} FROM review_item WHERE id = $1");
         let rows = tx.read(&sql, &[id.into()]).await.map_err(|error| error.fault())?;
         let mut item = rows.first().map(Item::of).ok_or_else(no_review)?;
@@ -137,7 +137,7 @@ impl StoreIndex {
 
     /// The record's word counts from now on, unless it counted all along and a later one has followed.
     async fn adopt(&self, tx: &mut Tx, item: &Item) -> Result<(), Error> {
-        let now = write::moment(tx).await?;
+        let now = turn::moment(tx).await?;
         let sql = "UPDATE source_record SET said_id = $2, said_at = $3, remarks = '' WHERE reference_id = $1 AND said_id <> $2 \
              AND NOT EXISTS (SELECT 1 FROM said h WHERE h.reference_id = $1 AND h.said_id = $2 AND h.at <= $4 AND said_at >= $4)";
         let args = [item.reference_id.as_str().into(), item.said_id.as_str().into(), now.into()];
@@ -154,7 +154,7 @@ impl StoreIndex {
 
 /// After the merge, which is taken back by its moment.
 async fn close(tx: &mut Tx, id: &str, answer: Answer, reason: &str) -> Result<(), Fault> {
-    let now = write::moment(tx).await.map_err(|error| error.fault())?;
+    let now = turn::moment(tx).await.map_err(|error| error.fault())?;
     tx.execute(CLOSE, &[id.into(), answer.as_str().into(), reason.into(), now.into()])
         .await
         .map(drop)
