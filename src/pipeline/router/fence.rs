@@ -1,11 +1,13 @@
 //! Fence: drops what is older than, or equal to, what the source object already said.
 
+mod ahead;
+
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::{AHEAD, BEHIND, Fate, Item};
+use super::{BEHIND, Fate, Item};
 use crate::replay::occurrence_again;
 use base::{
-    cases, clock,
+    cases,
     envelope::{Event, Occurrence, Op, Quality, event::QualityLevel},
     error::Fault,
 };
@@ -17,9 +19,6 @@ use store::{
     },
     latest,
 };
-
-/// By so much the clock of a source may be ahead without a word.
-const SKEW_MS: i64 = 300_000;
 
 /// The last word of an object.
 struct Word {
@@ -134,32 +133,6 @@ pub(crate) fn behind() -> Fate {
 }
 
 impl Known {
-    /// Warns of records that a wrong clock may have made old news: in the books they are like any that came late.
-    pub(crate) fn warn_of_clocks(&self, items: &[Item]) {
-        for (system, (first, records)) in self.behind_the_future(items, clock::millis()) {
-            tracing::warn!(
-                system,
-                code = %AHEAD,
-                event_id = first,
-                records,
-                "records are dropped as older than a word whose time has not come yet"
-            );
-        }
-    }
-
-    /// The first of them and their number, by system.
-    fn behind_the_future<'i>(&self, items: &'i [Item], now: i64) -> FxHashMap<&'i str, (&'i str, usize)> {
-        let mut found: FxHashMap<&str, (&str, usize)> = FxHashMap::default();
-        for Item { event, object, .. } in items.iter().filter(|item| matches!(item.fate, Fate::Superseded)) {
-            let is_ahead = self.said.get(object).is_some_and(|last| last.sequence > now + SKEW_MS);
-            // A counter may be of any size.
-            if is_ahead && event.backfill.is_none() && event.time.starts_with(&clock::day_of(event.sequence)) {
-                found.entry(event.system_name()).or_insert_with(|| (event.id.as_str(), 0)).1 += 1;
-            }
-        }
-        found
-    }
-
     /// The letter that this record was before its replay.
     fn own_letter(&self, event: &Event) -> Option<Held> {
         let again =
@@ -231,7 +204,7 @@ mod tests {
     /// What one object says: its number, sequence, content, and whether it is a deletion.
     type Said = (u8, i64, u8, bool);
 
-    fn item(n: usize, (object, sequence, content, deleted): Said) -> Item {
+    pub(super) fn item(n: usize, (object, sequence, content, deleted): Said) -> Item {
         let mut event = stand_in(b"");
         event.source = "/systems/tekun".to_owned();
         event.kind = format!("person.{}", if deleted { "delete" } else { "upsert" });
@@ -291,17 +264,6 @@ mod tests {
         items[3].fate = Fate::Rejected(Vec::new());
         fence(&mut items, &mut Known::default());
         assert_eq!(items.iter().map(|item| letter(&item.fate)).collect::<String>(), "osp?p");
-    }
-
-    #[test]
-    fn what_a_word_of_the_future_supersedes_is_told() {
-        let (now, hour, counter) = (1_499_043_600_000, 3_600_000, 20_170_703_090_000);
-        for (last, next, told) in [(now + hour, now, 1), (now, now - 1, 0), (counter + 1, counter, 0)] {
-            let (mut items, mut known) = (vec![item(0, (0, last, 1, false)), item(1, (0, next, 2, false))], Known::default());
-            items[1].event.time = "2017-07-03T09:00:00+08:00".to_owned();
-            fence(&mut items, &mut known);
-            assert_eq!(known.behind_the_future(&items, now).len(), told, "{last} {next}");
-        }
     }
 
     proptest! {

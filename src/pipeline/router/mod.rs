@@ -39,8 +39,6 @@ use store::{Register, Store, dead::hold::Held, facts::Fact};
 pub const NO_AGREEMENT: Code = Code::new(5303);
 /// An earlier record of the same key is set aside: this one waits behind it.
 pub const BEHIND: Code = Code::new(5304);
-/// A record is old news beside a word whose time has not come yet.
-const AHEAD: Code = Code::new(5311);
 
 /// Everything that the router works with; shared by its partitions.
 pub struct Router {
