@@ -199,7 +199,7 @@ async fn a_damaged_fact_keeps_no_other_from_its_person(db: Db) {
     let events = grant(&town, true).await;
     town.desk.store.write("UPDATE fact SET body = 'damaged', at = 1 WHERE dataset = 'household'", &[]).await.unwrap();
     assert!(town.desk.undo(&merged, "namesakes").await.is_err(), "other keys may open it");
-    crate::store::runs_with(&town.desk.store, &Keys::dry_run()).await;
+    crate::support::process::runs_with(&town.desk.store, &Keys::dry_run()).await;
     town.desk.undo(&merged, "namesakes").await.unwrap();
     town.agrees(&[(&events[2], "b/m:1")]).await;
 }

@@ -76,14 +76,6 @@ fn rows(rows: impl IntoIterator<Item = Value>) -> Arg {
     Value::Array(rows.into_iter().collect()).to_string().into()
 }
 
-/// Notes that a process with these keys runs.
-pub(crate) async fn runs_with(store: &Store, keys: &Keys) {
-    let (id, mut tx) = (store::process::digest_of(keys), store.begin().await.unwrap());
-    let plans = [(store::process::KEYS.to_owned(), id.clone())].into();
-    store::process::beat(&mut tx, &store::process::Process { id, plans, ..store::process::Process::default() }).await.unwrap();
-    tx.commit().await.unwrap();
-}
-
 async fn count(store: &Store, sql: &str) -> i64 {
     store.read(sql, &[]).await.unwrap()[0].int(0)
 }

@@ -4,10 +4,9 @@ use base::config::keys::Keys;
 use store::{
     Store,
     ledger::{books::books, handed_over, lost::Late},
-    process::{self, Process},
 };
 
-use crate::support::{program::expect, tables};
+use crate::support::{process::runs_with, program::expect, tables};
 
 const DAY: &str = "2017-07-03";
 
@@ -17,25 +16,17 @@ async fn hand_over(store: &Store, records: i64) {
     tx.commit().await.unwrap();
 }
 
-/// A process that lives however long the test takes.
-async fn run_a_hub(store: &Store) {
-    let mut tx = store.begin().await.unwrap();
-    process::beat(&mut tx, &Process::default()).await.unwrap();
-    tx.execute("UPDATE process SET seen_at = seen_at + 3600000", &[]).await.unwrap();
-    tx.commit().await.unwrap();
-}
-
 #[tokio::test]
 async fn a_gap_is_written_off_once_and_covers_no_other() {
     let dir = tempfile::tempdir().unwrap();
-    Keys::load_or_create(&dir.path().join("keys.toml")).unwrap();
+    let keys = Keys::load_or_create(&dir.path().join("keys.toml")).unwrap();
     let store = Store::open(&tables::sqlite(&dir.path().join("hub.db"))).await.unwrap();
     let run = |code, words: &[&str]| expect(code, &[words, &["--data", dir.path().to_str().unwrap()]].concat());
     let write_off = |code, reason: &str| run(code, &["books", "write-off", "toy", "--date", DAY, "--by", "", "--reason", reason]);
     hand_over(&store, 5).await;
     assert!(!run(1, &["books"]).stdout.contains("lost"));
     assert!(write_off(1, "restored").stderr.contains("no hub runs"));
-    run_a_hub(&store).await;
+    runs_with(&store, &keys).await;
     write_off(2, " ");
     assert!(write_off(0, "restored").stdout.starts_with("5 records"));
     assert!(write_off(1, "again").stderr.contains("CH-8107"));

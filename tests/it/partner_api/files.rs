@@ -103,7 +103,7 @@ async fn a_damaged_file_stops_only_itself() {
     let (text, out) = (blocked(folder.path()), folder.path().join("out"));
     let side = side(Algorithm::Ed25519, &text).await;
     let store = &side.running.hub.store;
-    crate::store::runs_with(store, &side.running.hub.keys).await;
+    crate::support::process::runs_with(store, &side.running.hub.keys).await;
     side.publish("220171UD2017070100000001").await;
     let damage = "UPDATE partner_file SET state = 'MADE', body = 'damaged', at = 1 WHERE state = $1";
     let damages = async |state: &str| store.write(damage, &[state.into()]).await.unwrap() == 1;

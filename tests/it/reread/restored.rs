@@ -3,13 +3,13 @@
 use std::fs;
 
 use adapter::again::order::{self, Asked};
-use store::{
-    ledger::{books::books, lost},
-    process::{self, Process},
-};
+use store::ledger::{books::books, lost};
 
 use super::{FILES, MENDED, Place, ROWS, Said, csv};
-use crate::store::{Db, on_both};
+use crate::{
+    store::{Db, on_both},
+    support::process::runs_with,
+};
 
 on_both! {
     deletions_that_no_router_got_go_again
@@ -93,9 +93,7 @@ async fn the_gap_is_written_off(place: &Place) {
         done.map_err(|error| error.to_string())
     };
     assert!(write_off().await.unwrap_err().contains("no hub runs"));
-    let mut tx = store.begin().await.unwrap();
-    process::beat(&mut tx, &Process::default()).await.unwrap();
-    tx.commit().await.unwrap();
+    runs_with(store, &place.road.keys).await;
     place.ask(Asked::default()).await.unwrap();
     assert!(write_off().await.unwrap_err().contains("being read again"));
     order::stop(store, "toy").await.unwrap();

@@ -24,6 +24,7 @@ pub mod once;
 pub mod order;
 pub mod partners;
 pub mod postgres;
+pub mod process;
 pub mod program;
 pub mod proxy;
 pub mod sshd;

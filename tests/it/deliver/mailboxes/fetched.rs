@@ -111,7 +111,7 @@ async fn a_damaged_delivery_stops_only_itself() {
         store.write(copy, &[]).await.unwrap();
         store.write("UPDATE mailbox SET body = 'damaged' WHERE cursor < 3", &[]).await.unwrap();
         let is_read = async || boxes(&store).read(&partner, 0, 9).await.is_ok();
-        crate::store::runs_with(&store, &keys).await;
+        crate::support::process::runs_with(&store, &keys).await;
         assert!(!is_read().await, "a process with newer keys may not have been heard yet");
         store.write("UPDATE mailbox SET at = 1", &[]).await.unwrap();
         let url = api(&store, &partner, Agreements::default()).await;
@@ -121,7 +121,7 @@ async fn a_damaged_delivery_stops_only_itself() {
         let shown = [0, 1].map(|place| page["events"][place]["event"]["deliveryid"].as_str().unwrap());
         assert_eq!(shown, [batch[0].id.as_str(), batch[2].id.as_str()]);
         assert!(base::telemetry::text().unwrap().contains(r#"civilhub_dead_letters_total{code="CH-6052",stage="deliver"}"#));
-        crate::store::runs_with(&store, &keys.next().unwrap()).await;
+        crate::support::process::runs_with(&store, &keys.next().unwrap()).await;
         assert!(!is_read().await, "newer keys may open it");
     }
 }
