@@ -393,9 +393,7 @@ async fn figures_that_come_during_a_check_are_not_checked() {
     let mut router = store.begin().await.unwrap();
     router.execute("UPDATE disaster_report SET revision = 2", &[]).await.unwrap();
     let entered = async {
-        let sql = "SELECT query FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
-        let waits = async || !store.read(sql, &[]).await.unwrap().is_empty();
-        crate::support::eventually(Duration::from_secs(20), "the check waits for the row", waits).await;
+        crate::support::order::waiting(&store, 1).await;
         router.commit().await.unwrap();
     };
     let (checked, ()) = tokio::join!(disaster::act::act(&store, "r", disaster::act::Act::Check, "220171", "seen", 2), entered);

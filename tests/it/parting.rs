@@ -182,10 +182,8 @@ async fn a_split_that_waits_for_a_fact_holds_no_link() {
     grant(&town, true).await;
     let mut router = town.desk.store.begin().await.unwrap();
     router.execute("UPDATE fact SET due = 1", &[]).await.unwrap();
-    let waiting = "SELECT state FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
     let goes_on = async {
-        let waits = async || !town.texts(waiting, &[]).await.is_empty();
-        crate::support::eventually(std::time::Duration::from_secs(20), "the split waits", waits).await;
+        crate::support::order::waiting(&town.desk.store, 1).await;
         router.execute("UPDATE fact_link SET gone = gone", &[]).await.unwrap();
         router.commit().await.unwrap();
     };

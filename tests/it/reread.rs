@@ -92,6 +92,13 @@ impl Place {
         fs::write(self.folder().join("pay.vrl"), format!("{program}{END}")).unwrap();
     }
 
+    /// The mended program, for which a row of the kind `gone` is a deletion.
+    fn program_with_deletions(&self) {
+        let end = END.replace("\"upsert\"", "op");
+        let program = format!("{MENDED}op = if .KIND == \"gone\" {{ \"delete\" }} else {{ \"upsert\" }}{end}");
+        fs::write(self.folder().join("pay.vrl"), program).unwrap();
+    }
+
     fn spec(&self) -> Arc<AdapterSpec> {
         Arc::new(AdapterSpec::load(&self.folder()).unwrap())
     }

@@ -4,7 +4,7 @@ use std::fs;
 
 use adapter::again::order::Asked;
 
-use super::{END, FAULTY, FILES, MENDED, Place, Said, csv};
+use super::{FAULTY, FILES, MENDED, Place, Said, csv};
 use crate::store::{Db, on_both};
 
 on_both! {
@@ -69,9 +69,7 @@ async fn a_row_that_is_back_in_a_later_full_file_arrives(db: Db) {
     assert_eq!(arrives(&place, "20170701.csv", &[old("a"), new("a")]).await, "P000001 P000002");
     assert_eq!(arrives(&place, "20170703.csv", &[new("b")]).await, "-P000001");
     assert_eq!(arrives(&place, "20170702.csv", &[old("c"), new("c")]).await, "", "a late file brings nothing back");
-    let end = END.replace("\"upsert\"", "op");
-    let program = format!("{MENDED}op = if .KIND == \"gone\" {{ \"delete\" }} else {{ \"upsert\" }}{end}");
-    fs::write(place.folder().join("pay.vrl"), program).unwrap();
+    place.program_with_deletions();
     assert_eq!(arrives(&place, "20170704.csv", &[old("e"), old("gone"), new("e")]).await, "", "its last word is a deletion");
     let older = Said("P000001", "2017-01-01 09:00:00", "9.00", "");
     assert_eq!(arrives(&place, "20170705.csv", &[old("d"), older, new("d")]).await, "P000001");

@@ -26,6 +26,16 @@ async fn table(rows: &[Said], url: &str) -> AnyPool {
     pool
 }
 
+/// A table of SQLite with these rows, and an adapter that polls it.
+async fn over_a_table(rows: &[Said]) -> (tempfile::TempDir, AnyPool, Place) {
+    let dir = tempfile::tempdir().unwrap();
+    let url = format!("sqlite://{}", dir.path().join("legacy.db").display());
+    let pool = table(rows, &format!("{url}?mode=rwc")).await;
+    let lines = format!("kind = 'sql'\nurl = '{url}'\n[[object]]\nname = 'PAY'\ntable = 'pay'\nwatermark = 'T'");
+    let place = Place::new(Db::new(store::Backend::Sqlite).await, &lines).await;
+    (dir, pool, place)
+}
+
 async fn run(pool: &AnyPool, sql: &str) {
     sqlx::raw_sql(AssertSqlSafe(sql.to_owned())).execute(pool).await.unwrap_or_else(|error| panic!("{sql}: {error}"));
 }
@@ -101,14 +111,8 @@ async fn what_was_passed_over_is_found(db: Db) {
 /// A deletion that a restore had taken back stayed, and the audit called the table complete.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_row_that_is_older_than_its_own_deletion_is_told() {
-    let dir = tempfile::tempdir().unwrap();
-    let url = format!("sqlite://{}", dir.path().join("legacy.db").display());
-    let pool = table(&ROWS[..1], &format!("{url}?mode=rwc")).await;
-    let lines = format!("kind = 'sql'\nurl = '{url}'\n[[object]]\nname = 'PAY'\ntable = 'pay'\nwatermark = 'T'");
-    let place = Place::new(Db::new(store::Backend::Sqlite).await, &lines).await;
-    let end = END.replace("\"upsert\"", "op");
-    let program = format!("{MENDED}op = if .KIND == \"gone\" {{ \"delete\" }} else {{ \"upsert\" }}{end}");
-    std::fs::write(place.folder().join("pay.vrl"), program).unwrap();
+    let (_dir, pool, place) = over_a_table(&ROWS[..1]).await;
+    place.program_with_deletions();
     for (day, kind, delivered, missing) in
         [(3, "", "P000001", 0), (5, "gone", "-P000001", 0), (3, "", "", 1), (6, "", "P000001", 0)]
     {
@@ -121,12 +125,8 @@ async fn a_row_that_is_older_than_its_own_deletion_is_told() {
 /// The audit failed where a record has another time than its row, and where the newer one of two rows of a record was cleared away.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sound_table_passes_its_audit() {
-    let dir = tempfile::tempdir().unwrap();
-    let url = format!("sqlite://{}", dir.path().join("legacy.db").display());
     let rows = [Said("1", "2017-06-01 09:00:00", "1.00", ""), Said("2", "2017-07-03 09:00:00", "2.00", "")];
-    let pool = table(&rows, &format!("{url}?mode=rwc")).await;
-    let lines = format!("kind = 'sql'\nurl = '{url}'\n[[object]]\nname = 'PAY'\ntable = 'pay'\nwatermark = 'T'");
-    let place = Place::new(Db::new(store::Backend::Sqlite).await, &lines).await;
+    let (_dir, pool, place) = over_a_table(&rows).await;
     place.program(&format!(".NO = \"P000001\"\n{MENDED}"));
     place.run().await;
     assert_eq!(place.amounts(), "2.00");
@@ -171,11 +171,7 @@ async fn what_is_committed_late_in_a_mass_update_arrives() {
 /// A row that went back to what it was, under one watermark, was taken for a repeat: receivers kept the state between.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_row_that_goes_back_within_one_tick_arrives() {
-    let dir = tempfile::tempdir().unwrap();
-    let url = format!("sqlite://{}", dir.path().join("legacy.db").display());
-    let pool = table(&ROWS[..1], &format!("{url}?mode=rwc")).await;
-    let lines = format!("kind = 'sql'\nurl = '{url}'\n[[object]]\nname = 'PAY'\ntable = 'pay'\nwatermark = 'T'");
-    let place = Place::new(Db::new(store::Backend::Sqlite).await, &lines).await;
+    let (_dir, pool, place) = over_a_table(&ROWS[..1]).await;
     // Each run is a new process; this source lives through all polls.
     let spec = place.spec();
     let (_, mut polled) = source::open(&spec.slug, &spec.source, &options_of(&spec), &place.context()).unwrap().remove(0);

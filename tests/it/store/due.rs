@@ -9,8 +9,8 @@ use store::{
     facts::{self, Fact},
 };
 
-use super::{Db, count};
-use crate::support::eventually;
+use super::Db;
+use crate::support::{eventually, order::waiting};
 
 /// It waited for the row while it held others, which the router needed next.
 #[tokio::test(flavor = "multi_thread")]
@@ -48,7 +48,6 @@ async fn who_waits_for_a_fact_holds_none_behind_it() {
         facts::store(&mut tx, &keys, &[fact(object)]).await.unwrap();
         tx.commit().await.unwrap();
     }
-    let waiting = "SELECT COUNT(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
     for deletes in [false, true] {
         let mut router = store.begin().await.unwrap();
         facts::store(&mut router, &keys, &[fact("a")]).await.unwrap();
@@ -62,7 +61,7 @@ async fn who_waits_for_a_fact_holds_none_behind_it() {
             tx.commit().await
         };
         let goes_on = async {
-            eventually(Duration::from_secs(20), "the other waits", async || count(&store, waiting).await == 1).await;
+            waiting(&store, 1).await;
             facts::store(&mut router, &keys, &[fact("b")]).await?;
             router.commit().await
         };
