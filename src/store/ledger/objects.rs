@@ -84,7 +84,9 @@ mod tests {
     /// A citizen's view looked for withdrawals among the objects of version 1 alone.
     #[tokio::test]
     async fn a_row_speaks_of_the_object_under_which_its_event_is_known() {
-        let store = Store::open("sqlite::memory:").await.unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+        store.migrate().await.unwrap();
         let name = |schema: &str| object_of("", "/systems/hall", schema, "k1");
         for (event, schema) in [("e1", "person/v1"), ("e2", "person/v2")] {
             let sql = "INSERT INTO object_past (object_id, event_id, sequence) VALUES ($1, $2, 1)";
