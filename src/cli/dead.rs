@@ -156,7 +156,7 @@ fn confirmed(letters: &[String], seen: Option<i64>) -> anyhow::Result<u64> {
     Ok(count.unsigned_abs())
 }
 
-/// Says what has become of the letters that were confirmed.
+/// Says what has become of the dead letters that were confirmed.
 fn tell(count: u64, asked: u64, what: &str) {
     let late = too_late(count, asked);
     if count > 0 || late.is_none() {
@@ -167,7 +167,7 @@ fn tell(count: u64, asked: u64, what: &str) {
     }
 }
 
-/// Somebody else may decide about letters after they were counted.
+/// Somebody else may decide about dead letters after they were counted.
 fn too_late(count: u64, asked: u64) -> Option<String> {
     let nothing = if count == 0 { ", nothing was done" } else { "" };
     (count < asked).then(|| format!("{} of {asked} dead letters were replayed or given up meanwhile{nothing}", asked - count))
@@ -227,7 +227,7 @@ async fn show(store: &Store, keys: &Keys, id: String, format: output::Format) ->
 mod tests {
     use super::*;
 
-    /// Who lost a race read "0 dead letters are given up", of letters that were on their way.
+    /// Who lost a race read "0 dead letters are given up", of some that were on their way.
     #[test]
     fn letters_that_somebody_else_has_decided_about_are_told() {
         assert_eq!((too_late(0, 0), too_late(3, 3)), (None, None));
