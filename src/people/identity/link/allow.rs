@@ -2,7 +2,7 @@
 
 use super::{
     compare::Level,
-    guard::{DIFFERS, FAR, HOMOPHONE, ONE_CHARACTER},
+    guard::{DIFFERS, DOOR, FAR, HOMOPHONE, ONE_CHARACTER},
     profile::Holds,
     score::{Judge, Score},
     value::{Kind, Value},
@@ -32,10 +32,13 @@ impl Judge {
     }
 
     /// The field of birthdays, if beside the very name a year alone is off by one, and says nothing then: it was worked out from an age.
-    /// A mother's children of two years are two.
+    /// A mother's children of two years are two. So may namesakes be who share a village, a care home or a telephone only, or whose
+    /// telephones differ: a village's group counts as one door.
     pub(super) fn reckoned_birthday(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> Option<usize> {
         let date = self.rules.of_kind(Kind::Date).filter(|date| score.levels[*date] == Some(FAR))?;
         let may_be = self.level(score, Kind::Name) == Some(0)
+            && self.is_within(score, Kind::Address, DOOR)
+            && self.level(score, Kind::Phone).is_none_or(|level| level == 0)
             && self.level(score, Kind::Number).is_none_or(|level| level < DIFFERS)
             && !self.are_relatives(one, other);
         (may_be && (self.is_a_year_off(date, one, other) || self.is_a_year_off(date, other, one))).then_some(date)
@@ -75,6 +78,15 @@ mod tests {
         let of = |name, number| [name, number, "1982-03-15", "女", HOME, "14005802577"];
         let twins = [of("李淑玲", NUMBER), of("李淑琳", "22017119820315026X"), of("李淑玲", ""), of("李淑琳", "")];
         check(&twins, &["0", "1", "0", "1"]);
+    }
+
+    #[test]
+    fn namesakes_of_a_village_are_born_a_year_apart() {
+        let (village, group) = ("长春市双阳区鹿乡镇信家村", "长春市双阳区鹿乡镇信家村3组");
+        let (phone, second) = ("14005802577", "14105813399");
+        for (home, one, other) in [(village, "", ""), (village, phone, phone), ("", phone, phone), (group, phone, second)] {
+            check(&[["王桂兰", "", "1950-01-01", "女", home, one], ["王桂兰", "", "1951-03-02", "女", home, other]], &["0", "1"]);
+        }
     }
 
     #[test]
