@@ -1,36 +1,13 @@
-//! Differences that come of how a record is taken down. Each is forgiven only where another field is the very same.
+//! A year of birth that was worked out from an age, and is off by one.
 
 use super::{
-    compare::Level,
-    guard::{DIFFERS, DOOR, FAR, HOMOPHONE, ONE_CHARACTER},
+    guard::{DIFFERS, DOOR, FAR},
     profile::Holds,
     score::{Judge, Score},
     value::{Kind, Value},
 };
 
-/// The level of one day in two calendars.
-const LUNAR: Level = 1;
-
 impl Judge {
-    /// Weighs a name that was misheard as one of the same sound, where birthday and sex leave only a twin.
-    pub(super) fn allow_for_the_ear(&self, score: &mut Score, one: &impl Holds, other: &impl Holds) {
-        let Some(place) = self.rules.of_kind(Kind::Name).filter(|name| score.levels[*name] == Some(ONE_CHARACTER)) else {
-            return;
-        };
-        if !self.is_within(score, Kind::Date, LUNAR) || self.level(score, Kind::Category) == Some(1) {
-            return;
-        }
-        let mut pairs = one.each(place).flat_map(|left| other.each(place).map(move |right| (left, right)));
-        let is_it = |pair: &(&Value, &Value)| matches!(pair, (Value::Name(left), Value::Name(right)) if left.is_heard_as(right));
-        let Some((left, right)) = pairs.find(is_it) else { return };
-        let field = &self.rules.fields[place];
-        let level = field.fold[usize::from(HOMOPHONE)];
-        let own = || [one.givers(place, left), other.givers(place, right)];
-        score.by_field[place] = self.bits(place, field, level, [left, right], own);
-        score.levels[place] = Some(level);
-        score.misheard = true;
-    }
-
     /// The field of birthdays, if beside the very name a year alone is off by one, and says nothing then: it was worked out from an age.
     /// A mother's children of two years are two. So may namesakes be who share a village, a care home or a telephone only, or whose
     /// telephones differ: a village's group counts as one door.
@@ -60,17 +37,12 @@ mod tests {
     const NUMBER: &str = "220171198203150243";
 
     #[test]
-    fn a_misheard_name_needs_the_same_birthday() {
-        let beside = |name, born, sex| [["李淑玲", NUMBER, "", "", HOME, ""], [name, "", born, sex, HOME, ""]];
-        check(&beside("李素玲", "1982-03-15", "女"), &["0", "0"]);
-        check(&beside("李淑林", "1982-03-15", ""), &["0", "0"]);
-        for (name, born, sex) in
-            [("李素玲", "", "女"), ("李素玲", "1982", "女"), ("李淑林", "1982-03-15", "男"), ("李淑宁", "1982-03-15", "女")]
-        {
-            check(&beside(name, born, sex), &["0", "1"]);
+    fn names_that_sound_nearly_alike_may_be_twins() {
+        let of = |name, number| [name, number, "1982-03-15", "女", HOME, "14005802577"];
+        for number in ["", NUMBER] {
+            check(&[of("王玲", number), of("王琳", "")], &["0", "1"]);
         }
-        let born = |name| [name, "", "1982-03-15", "男", HOME, ""];
-        check(&[born("陈国强"), born("程国强")], &["0", "1"]);
+        check(&[of("王玲", NUMBER), of("王琳", ""), of("王玲", NUMBER), of("王琳", "")], &["0", "1", "0", "1"]);
     }
 
     #[test]

@@ -60,7 +60,7 @@ impl Judge {
         let vetoes = |place: usize| score.levels[place].is_some_and(|level| self.rules.fields[place].veto.contains(&level));
         let clashes = |place: usize| score.levels[place].is_some_and(|level| self.rules.fields[place].clash.contains(&level));
         let name = self.rules.of_kind(Kind::Name);
-        score.other_veto = name.is_some_and(vetoes) || (!score.misheard && self.are_two_names(one, other));
+        score.other_veto = name.is_some_and(vetoes) || self.are_two_names(one, other);
         let same_name = name.is_none_or(|name| score.levels[name] == Some(0));
         let unread = number == Some(0) && self.are_proven(one, other) && self.is_unread(one, other);
         // A damaged number that contradicts an equal name at one address or telephone is a slip. An old one is not: it would lead its

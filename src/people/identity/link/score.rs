@@ -35,8 +35,6 @@ pub struct Score {
     pub vetoed: bool,
     /// The same, of fields other than the number.
     pub other_veto: bool,
-    /// The names differ by a sound that is often heard for the other, and count as of one sound.
-    pub misheard: bool,
     /// The two have different strong numbers.
     pub two_numbers: bool,
     /// Their numbers contradict one another, strong or not.
@@ -95,7 +93,6 @@ impl Judge {
                 (score.levels[place], score.by_field[place]) = (Some(level), bits);
             }
         }
-        self.allow_for_the_ear(&mut score, one, other);
         if let Some(date) = self.mistyped_birthday(&score, one, other).or_else(|| self.reckoned_birthday(&score, one, other)) {
             (score.levels[date], score.by_field[date]) = (None, 0.0);
         }
@@ -188,14 +185,7 @@ impl Judge {
     }
 
     /// What two values weigh, each given by so many `own` records of its side.
-    pub(super) fn bits(
-        &self,
-        place: usize,
-        field: &Field,
-        level: Level,
-        [left, right]: [&Value; 2],
-        own: impl Fn() -> [u32; 2],
-    ) -> f32 {
+    fn bits(&self, place: usize, field: &Field, level: Level, [left, right]: [&Value; 2], own: impl Fn() -> [u32; 2]) -> f32 {
         let weights = &self.weights.bits[place];
         let bits = match (left, right, level) {
             (Value::Date(left), Value::Date(right), VAGUE) if left.shares_month(*right) => {

@@ -259,18 +259,6 @@ pub(super) fn look_alike(one: char, other: char) -> bool {
     is_in(List::LookAlikes, one) && is_in(List::LookAlikes, other) && share() == Some(true)
 }
 
-/// Whether speakers and keyboards confuse two syllables: z, c, s with zh, ch, sh, or in, en with ing, eng.
-pub(super) fn sound_alike(one: u16, other: u16) -> bool {
-    let spelt = &table().spelt;
-    let (Some(one), Some(other)) = (spelt.get(&one), spelt.get(&other)) else { return false };
-    let is_plainer = |short: &str, long: &str| {
-        let is_flat =
-            matches!(long.as_bytes(), [first, b'h', rest @ ..] if short.as_bytes().split_first() == Some((first, rest)));
-        is_flat || (long.strip_suffix('g') == Some(short) && (short.ends_with("in") || short.ends_with("en")))
-    };
-    is_plainer(one, other) || is_plainer(other, one)
-}
-
 /// Whether the first level of GB 2312 lacks the character: its first byte there is B0 to D7, its second A1 to FE.
 pub(super) fn is_rare(c: char) -> bool {
     let mut buffer = [0; 4];

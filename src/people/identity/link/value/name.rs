@@ -166,15 +166,6 @@ impl Name {
         (*one != WILD && *other != WILD).then(|| [*one.min(other), *one.max(other)])
     }
 
-    /// Whether two own names differ in one character behind the surname only, and those are heard for one another.
-    pub fn is_heard_as(&self, other: &Self) -> bool {
-        let mut given = self.sounds.iter().zip(&other.sounds).skip(1);
-        self.kin.is_own()
-            && self.order == other.order
-            && self.other_character(other).is_some()
-            && given.any(|(one, other)| characters::sound_alike(*one, *other))
-    }
-
     /// Whether these letters spell a name, the surname first or last, however they fall into syllables: JINGAI is 京爱 and 金盖.
     pub fn spells(&self, other: &Self) -> bool {
         let (Some(first), Some((surname, given))) = (other.chars.first(), other.sounds.split_first()) else { return false };
