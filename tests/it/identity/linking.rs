@@ -134,8 +134,7 @@ pub(super) async fn two_routers_make_a_new_citizen_once(database: &Database) {
                 let (index, barrier) = (Arc::clone(index), Arc::clone(&barrier));
                 tokio::spawn(async move {
                     let of = |(place, name): (usize, &&str)| {
-                        // Not 1 January, which may be a year alone and then tells no namesakes of one home apart.
-                        let birth = format!("19{}-{:02}-{:02}", 50 + round, place + 1, round + 2);
+                        let birth = format!("19{}-{:02}-{:02}", 50 + round, place + 1, round + 1);
                         let phone = format!("1400580{round:02}{place:02}");
                         said(&format!("s{router}"), &format!("{round}-{place}"), [name, "", &birth, "1", HOME, &phone])
                     };
