@@ -30,7 +30,8 @@ impl Books {
         chain::note(&self.keys.ledger, tx, CHAIN, &rows).await
     }
 
-    /// Waits for the ledger before anything is read: whoever writes rows at the same time is then done, or comes afterwards.
+    /// Waits for the ledger: whoever writes rows at the same time is then done, or comes afterwards. Who will [`Self::note`] something
+    /// takes it before changing a query, or a request that has queries: in the other order two would wait for each other.
     pub async fn turn(&self, tx: &mut Tx) -> Result<(), Error> {
         tx.execute("UPDATE ledger_head SET seq = seq WHERE chain = $1", &[CHAIN.into()]).await.map(drop)
     }

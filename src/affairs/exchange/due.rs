@@ -153,6 +153,7 @@ pub async fn cancel(books: &Books) -> Result<usize, Error> {
 /// only the reminder is taken back: it was asked while the authorisation held.
 async fn take_back(books: &Books, request_no: &str, authorisation: &str, code: Code) -> Result<usize, Error> {
     let mut tx = books.store.begin().await?;
+    books.turn(&mut tx).await?;
     let sql = "UPDATE verification_query SET state = 'ACKED' WHERE request_no = $1 AND (state || '') IN ('CREATED', 'SENT') AND acked = 1";
     tx.execute(sql, &[request_no.into()]).await?;
     let sql =

@@ -93,6 +93,7 @@ pub async fn again(books: &Books, agreements: &Agreements, provider: &str, id: &
         }
     };
     let mut tx = books.store.begin().await?;
+    books.turn(&mut tx).await?;
     if !moved.is_empty() {
         tx.execute(moved, &[number.as_str().into()]).await?;
     }

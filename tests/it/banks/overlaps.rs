@@ -4,7 +4,7 @@ use affairs::exchange::{
     answer::{self, Taken},
     authorisation,
     book::Books,
-    due, report, request,
+    drive, due, report, request,
 };
 use base::clock;
 use serde_json::{Value, json};
@@ -45,6 +45,19 @@ async fn a_request_that_is_closed_takes_no_answer(books: &Books) {
     assert!(matches!(taken.unwrap(), Taken::Refused(_)));
 }
 
+/// The answer had its query and waited for the ledger, the other had the ledger and waited for the query: a deadlock.
+async fn an_answer_that_comes_first_keeps_its_request_open(books: &Books) {
+    let (paper, ask) = household(3);
+    authorisation::put(books, &paper).await.unwrap().unwrap();
+    request::begin(books, &ask, "operator").await.unwrap();
+    assert_eq!(drive::house(books, clock::millis() + 60 * 86_400_000).await.unwrap().reports, 1);
+    let (value, query) = said(books, 3, "1.00").await;
+    let destroy = Box::pin(report::destroy(books, clock::millis() + 2 * 86_400_000, 1));
+    let (taken, closed) = overlap(&books.store, &query, Box::pin(answer::take(books, "ICBC", &value)), destroy).await;
+    assert!(matches!(taken.unwrap(), Taken::New { .. }));
+    assert_eq!(closed.unwrap(), 0);
+}
+
 /// The next report had other figures and did not say why.
 async fn a_correction_that_a_report_missed_is_named_in_the_next(books: &Books) {
     let (first, second) = (said(books, 0, "1.00").await.0, said(books, 0, "2.00").await.0);
@@ -64,5 +77,6 @@ async fn an_answer_is_judged_by_what_it_overlaps() {
     let (books, _) = Box::pin(reported(&db, 2)).await;
     Box::pin(a_correction_that_a_report_missed_is_named_in_the_next(&books)).await;
     Box::pin(a_request_that_is_closed_takes_no_answer(&books)).await;
+    Box::pin(an_answer_that_comes_first_keeps_its_request_open(&books)).await;
     Box::pin(a_query_that_is_taken_back_takes_no_answer(&books)).await;
 }

@@ -40,9 +40,10 @@ fn rows(rows: &[Value]) -> Arg {
 }
 
 pub(super) async fn write(books: &Books, tx: &mut Tx, provider: &str, work: Work, told_at: i64) -> Result<(), Error> {
-    let began = clock::millis();
+    books.turn(tx).await?;
     if !work.answered.is_empty() {
-        answers(tx, &work.answered, began).await?;
+        // Dated behind the turn: the next report names what was replaced after the last, which may have been issued while we waited.
+        answers(tx, &work.answered, clock::millis()).await?;
     }
     let mut entries = work.rows;
     if !work.refused.is_empty() {
@@ -50,11 +51,6 @@ pub(super) async fn write(books: &Books, tx: &mut Tx, provider: &str, work: Work
     }
     if !entries.is_empty() {
         books.note(tx, entries).await?;
-    }
-    if !work.corrected.is_empty() {
-        // The next report names what was replaced after the last, and that may have been issued while we waited for the ledger.
-        let sql = "UPDATE verification_earlier SET replaced_at = $3 WHERE replaced_at = $2 AND query_no IN (SELECT value ->> 0 FROM {rows})";
-        tx.execute(sql, &[rows(&work.answered), began.into(), clock::millis().into()]).await?;
     }
     reopen(tx, &work.requests, &work.corrected).await
 }
