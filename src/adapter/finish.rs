@@ -86,7 +86,7 @@ async fn decide(hand_over: &mut HandOver, object: &str, load: &Ended) -> Result<
     let is_undated = load.sequence == i64::MIN;
     let (sequence, occurred_at) = match load.sequence {
         // A file without a row has no time of its own.
-        i64::MIN => (clock::millis(), clock::rfc3339(clock::now().to_offset(clock::CHINA))),
+        i64::MIN => (clock::millis(), clock::rfc3339(clock::now())),
         known => (known, load.occurred_at.clone()),
     };
     let load = Ended { sequence, occurred_at, ..load.clone() };

@@ -29,7 +29,7 @@ pub fn now() -> OffsetDateTime {
 /// The machine's clock, whatever day a sandbox has: signatures are judged by it, for their makers have no other.
 #[allow(clippy::disallowed_methods, reason = "the one place that reads the machine's clock")]
 pub fn machine() -> OffsetDateTime {
-    OffsetDateTime::now_utc().to_offset(CHINA)
+    in_china(OffsetDateTime::now_utc())
 }
 
 /// User and system time of all threads of this process, to the nanosecond; those that have ended count, too.
@@ -59,6 +59,11 @@ pub fn in_china(moment: OffsetDateTime) -> OffsetDateTime {
     moment.checked_to_offset(CHINA).unwrap_or(moment)
 }
 
+/// The second in which a time in milliseconds lies, as [`in_china`] has it; 1970 for what is in no year.
+pub fn second_of(millis: i64) -> OffsetDateTime {
+    in_china(OffsetDateTime::from_unix_timestamp(millis.div_euclid(1000)).unwrap_or(OffsetDateTime::UNIX_EPOCH))
+}
+
 /// RFC 3339 with seconds and offset, e.g. `2017-07-03T09:00:00+08:00`.
 pub fn rfc3339(moment: OffsetDateTime) -> String {
     let moment = in_china(moment);
@@ -78,8 +83,7 @@ pub fn today_in_digits() -> String {
 
 /// The day in China of a time column of the store.
 pub fn day_of(millis: i64) -> String {
-    let moment = OffsetDateTime::from_unix_timestamp(millis.div_euclid(1000)).unwrap_or(OffsetDateTime::UNIX_EPOCH);
-    iso_date(in_china(moment).date())
+    iso_date(second_of(millis).date())
 }
 
 /// When a day of the books begins, for the time columns of the store.

@@ -140,7 +140,7 @@ impl MapRuntime {
     pub fn set_clock(&mut self, read_at: OffsetDateTime) {
         self.beside = None;
         self.read_at = clock::rfc3339(read_at).into();
-        self.today = clock::iso_date(read_at.to_offset(clock::CHINA).date()).into();
+        self.today = clock::iso_date(clock::in_china(read_at).date()).into();
     }
 }
 

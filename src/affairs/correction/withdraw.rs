@@ -83,9 +83,7 @@ fn withdrawal(agreements: &Agreements, dispute: &Dispute, to: &Receiver, wrong: 
     );
     let occurrence = Occurrence::derive(&id, "correction");
     // Times are those of the answer, so that the same withdrawal is the same bytes.
-    let at = time::OffsetDateTime::from_unix_timestamp(dispute.answered_at / 1000)
-        .unwrap_or(time::OffsetDateTime::UNIX_EPOCH)
-        .to_offset(clock::CHINA);
+    let at = clock::second_of(dispute.answered_at);
     Event {
         kind: format!("{}.delete", dispute.dataset),
         subject: dispute.subject.clone(),

@@ -1,6 +1,6 @@
 //! The clocks: until when each level has to pass a report on.
 
-use time::{Duration, OffsetDateTime, Time, macros::time};
+use time::{Time, macros::time};
 
 use base::clock::CHINA;
 
@@ -70,18 +70,15 @@ pub(super) fn end_of_day(at: i64) -> i64 {
     next(at - 1, Time::MIDNIGHT)
 }
 
-/// The next moment with this time of day, in China.
+/// The next moment with this time of day, in China. Counted without a calendar, which has no day after 9999-12-31.
 fn next(after: i64, clock: Time) -> i64 {
-    let moment =
-        OffsetDateTime::from_unix_timestamp(after.div_euclid(1000)).unwrap_or(OffsetDateTime::UNIX_EPOCH).to_offset(CHINA);
-    let today = moment.replace_time(clock);
-    let due = if today > moment { today } else { today + Duration::days(1) };
-    due.unix_timestamp() * 1000
+    let first = ((clock - Time::MIDNIGHT).whole_seconds() - i64::from(CHINA.whole_seconds())) * 1000;
+    after + DAY - (after - first).rem_euclid(DAY)
 }
 
 #[cfg(test)]
 mod tests {
-    use time::macros::datetime;
+    use time::{OffsetDateTime, macros::datetime};
 
     use super::*;
 
@@ -103,6 +100,13 @@ mod tests {
         }
         assert_eq!(due("FINAL", Level::Prefecture, 0, midnight), Some(midnight + 3 * DAY));
         assert_eq!(late(due("CORRECTION", Level::County, 0, 0), midnight), 0);
+    }
+
+    /// The schema allows it, and nobody could see or return the report.
+    #[test]
+    fn figures_of_the_last_day_of_all_have_a_clock() {
+        let last = at(datetime!(9999-12-31 23:00 +8));
+        assert_eq!(due("CONTINUING", Level::County, last, 0), Some(last + 10 * HOUR));
     }
 
     /// Whether the report after this one is missing.

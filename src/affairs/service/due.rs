@@ -1,10 +1,10 @@
 //! The clock of a matter: promised workdays from acceptance, stopped while it is suspended.
 
 use serde::Serialize;
-use time::{Date, OffsetDateTime};
+use time::Date;
 
 use base::{
-    clock::{self, CHINA},
+    clock,
     domain::{date, workday},
 };
 
@@ -24,7 +24,7 @@ pub enum Light {
 
 /// The day, in China, of a time in milliseconds.
 pub fn day(millis: i64) -> Date {
-    OffsetDateTime::from_unix_timestamp(millis.div_euclid(1000)).unwrap_or(OffsetDateTime::UNIX_EPOCH).to_offset(CHINA).date()
+    clock::second_of(millis).date()
 }
 
 /// A day as the store has it; 1970 for what is none.
@@ -96,6 +96,12 @@ mod tests {
         assert_eq!(later("2017-07-04", date!(2017 - 07 - 05), still), "2017-07-04", "it was over before");
         assert_eq!(stood_still(date!(2017 - 07 - 05), date!(2017 - 07 - 05)), 0);
         assert_eq!(stood_still(date!(2017 - 09 - 29), date!(2017 - 10 - 09)), 2);
+    }
+
+    /// 9999-12-31T23:59:59Z made the loop of all requests panic.
+    #[test]
+    fn the_last_second_of_all_has_a_day() {
+        assert_eq!(days(day(253_402_300_799_000), 5), (Date::MAX, Date::MAX));
     }
 
     #[test]

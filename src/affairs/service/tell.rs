@@ -10,7 +10,6 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-use time::OffsetDateTime;
 
 use super::{
     Desk, SYSTEM,
@@ -242,7 +241,7 @@ fn copy(desk: &Desk, id: String, partner: &str, sealed: &str) -> Result<Due, Err
 
 /// Everything in it is from the telling, so that the same telling is the same bytes.
 fn event(id: &str, said: &Said) -> Event {
-    let at = OffsetDateTime::from_unix_timestamp(said.at / 1000).unwrap_or(OffsetDateTime::UNIX_EPOCH).to_offset(clock::CHINA);
+    let at = clock::second_of(said.at);
     let event = EventId::derive(&SYSTEM.into(), "service-request", id, &ContentHash::of(&Value::Null), said.version);
     let overdue = Quality { rule: "overdue".to_owned(), level: QualityLevel::Warn, field: "due_at".to_owned() };
     let mut told = Event {

@@ -1,7 +1,6 @@
 //! What offices do about an alert: somebody takes it, hands it to a township, closes it with a result or sets it aside.
 
 use serde_json::{Value, json};
-use time::OffsetDateTime;
 
 use super::NO_ALERT;
 use base::{
@@ -103,7 +102,7 @@ impl Task {
 
 /// The last day for an alert that was found at a time.
 fn last_day(severity: &str, at: i64) -> String {
-    let found = OffsetDateTime::from_unix_timestamp(at / 1000).unwrap_or(OffsetDateTime::UNIX_EPOCH).to_offset(clock::CHINA);
+    let found = clock::second_of(at);
     clock::iso_date(workday::add_workdays(found.date(), alert::workdays(severity)))
 }
 

@@ -65,7 +65,7 @@ pub fn watch(dataset: &str, record: &Value, time: &str, known: Option<&Known>) -
     let (Some(machine), Some(state)) = (machines().get(*name), record["status"].as_str()) else {
         return (known.cloned(), Vec::new());
     };
-    let day = OffsetDateTime::parse(time, &Rfc3339).map_or_else(|_| clock::today(), |time| time.to_offset(clock::CHINA).date());
+    let day = OffsetDateTime::parse(time, &Rfc3339).map_or_else(|_| clock::today(), |time| clock::in_china(time).date());
     let mut flags = Vec::new();
     if let Some((steps, step)) = list {
         flags.extend(within(machine, &record[*steps], step, steps));
@@ -113,7 +113,7 @@ fn within(machine: &Machine, steps: &Value, field: &str, list: &'static str) -> 
         .into_iter()
         .flatten()
         .filter_map(|step| {
-            let since = OffsetDateTime::parse(step["at"].as_str()?, &Rfc3339).ok()?.to_offset(clock::CHINA).date();
+            let since = clock::in_china(OffsetDateTime::parse(step["at"].as_str()?, &Rfc3339).ok()?).date();
             Some(Known { state: step[field].as_str()?.to_owned(), since })
         })
         .collect();
@@ -166,6 +166,13 @@ mod tests {
                 }
             }
         }
+    }
+
+    /// It made the router panic, with every batch that had it.
+    #[test]
+    fn the_last_second_of_all_is_a_time_too() {
+        let (now, _) = watch("assistance-case", &json!({ "status": "COUNTY_REVIEW" }), "9999-12-31T23:59:59Z", None);
+        assert_eq!(now.unwrap().since, Date::MAX);
     }
 
     #[test]

@@ -147,7 +147,7 @@ fn unix(text: &str) -> Option<OffsetDateTime> {
         13 => text.parse().ok()?,
         _ => return None,
     };
-    OffsetDateTime::from_unix_timestamp_nanos(i128::from(millis) * 1_000_000).ok().map(|moment| moment.to_offset(CHINA))
+    OffsetDateTime::from_unix_timestamp_nanos(i128::from(millis) * 1_000_000).ok()?.checked_to_offset(CHINA)
 }
 
 fn parse_time(text: &str) -> Option<OffsetDateTime> {
@@ -164,7 +164,7 @@ fn parse_time(text: &str) -> Option<OffsetDateTime> {
         return Some(day.midnight().assume_offset(CHINA));
     }
     let (clock, zone) = split_zone(clock)?;
-    Some(PrimitiveDateTime::new(day, clock_time(clock)?).assume_offset(zone).to_offset(CHINA))
+    PrimitiveDateTime::new(day, clock_time(clock)?).assume_offset(zone).checked_to_offset(CHINA)
 }
 
 /// `yyyymmdd`, `yyyymmddhhmm`, `yyyymmddhhmmss`.

@@ -104,9 +104,7 @@ async fn due(store: &Store) -> Result<(Vec<IdentityEvent>, Vec<String>), Error> 
 }
 
 fn moment(at: i64) -> OffsetDateTime {
-    OffsetDateTime::from_unix_timestamp_nanos(i128::from(at) * 1_000_000)
-        .unwrap_or(OffsetDateTime::UNIX_EPOCH)
-        .to_offset(clock::CHINA)
+    clock::in_china(OffsetDateTime::from_unix_timestamp_nanos(i128::from(at) * 1_000_000).unwrap_or(OffsetDateTime::UNIX_EPOCH))
 }
 
 /// What a receiver is told. Of a split only those records are named that it was sent.

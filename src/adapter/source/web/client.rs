@@ -290,7 +290,11 @@ mod tests {
     #[test]
     fn a_server_may_ask_for_a_pause_by_the_clock() {
         assert_eq!(asked_pause(" 7 "), Some(Duration::from_secs(7)));
-        let until = (clock::now() + time::Duration::seconds(90)).to_offset(time::UtcOffset::UTC).format(&Rfc2822).unwrap();
+        let until = (clock::now() + time::Duration::seconds(90))
+            .checked_to_offset(time::UtcOffset::UTC)
+            .unwrap()
+            .format(&Rfc2822)
+            .unwrap();
         let pause = asked_pause(&until.replace("+0000", "GMT")).unwrap();
         assert!((88..=90).contains(&pause.as_secs()), "{pause:?}");
         assert_eq!((asked_pause("Wed, 21 Oct 2015 07:28:00 GMT"), asked_pause("soon")), (Some(Duration::ZERO), None));

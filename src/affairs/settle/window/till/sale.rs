@@ -45,7 +45,7 @@ impl Sale {
         let number = standard(&text(sale, "id_number")?)?;
         let sold_at = i64::try_from(moment.unix_timestamp_nanos() / 1_000_000).unwrap_or(i64::MAX);
         let content = hash.hex(&json!([seq, number, sold_at, given, format!("{amounts:?}")]).to_string());
-        Ok(Self { seq, number, sold_at, sold_on: moment.to_offset(clock::CHINA).date(), amounts, given, content })
+        Ok(Self { seq, number, sold_at, sold_on: clock::in_china(moment).date(), amounts, given, content })
     }
 }
 
