@@ -254,6 +254,8 @@ async fn a_difference_is_disputed_and_decided(db: Db) {
     assert_eq!(day().await, 3);
     let foreign = SiteLine { idem_key: "220105H00002-v1-1".to_owned(), aid_pay: 1, status: "SETTLED".to_owned() };
     assert_eq!(code(desk.reconcile("220105H00001", "2017-07-03", &[foreign]).await), BAD_REQUEST, "nobody speaks for another");
+    let long = SiteLine { idem_key: key(&"v".repeat(3_000)), aid_pay: 1, status: "SETTLED".to_owned() };
+    assert_eq!(code(desk.reconcile("220105H00001", "2017-07-03", &[long]).await), BAD_REQUEST, "too long for an index");
     assert_eq!(code(desk.dispute("220105H00002", &key("v1"), "ours").await), NO_DIFFERENCE);
     desk.dispute("220105H00001", &key("v1"), "the bill was corrected on paper").await.unwrap();
     let open = desk.differences(None).await.unwrap();

@@ -4,7 +4,11 @@ use bytes::Bytes;
 
 use super::{Fate, Item};
 use base::{
-    envelope::{Event, NOT_AN_EVENT, Op, event::stand_in, is_derived},
+    envelope::{
+        Event, NOT_AN_EVENT, Op,
+        event::{LONGEST, stand_in},
+        is_derived,
+    },
     error::Fault,
     govern::Agreements,
     json::{self, Limits},
@@ -61,7 +65,8 @@ pub fn parse(body: &[u8]) -> Result<Event, Vec<Fault>> {
     if faults.is_empty() { Ok(event) } else { Err(faults) }
 }
 
-/// Attributes that stand in lists, books and the ledger, and are not of the form that no personal data fits in.
+/// Attributes that stand in lists, books and the ledger, and are not of the form that no personal data fits in; or are too long
+/// for an index.
 fn malformed(event: &Event) -> Vec<&'static str> {
     let slug = |text: &str| {
         (1..=64).contains(&text.len()) && text.bytes().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-')
@@ -81,6 +86,8 @@ fn malformed(event: &Event) -> Vec<&'static str> {
         ("source", event.source.strip_prefix("/systems/").is_some_and(named)),
         ("type", named(dataset) && (op.is_empty() || named(op))),
         ("occurrence", id(event.occurrence.as_str())),
+        ("subject", event.subject.len() <= LONGEST),
+        ("partitionkey", event.partitionkey.as_str().len() <= LONGEST),
         ("bookdate", date(&event.bookdate)),
         ("division", event.division.len() == 12 && event.division.bytes().all(|c| c.is_ascii_digit())),
     ];

@@ -93,6 +93,8 @@ fn hostile() -> Vec<Vec<u8>> {
         with("sequence", json!(18_446_744_073_709_551_615_u64)),
         with("sequence", json!(1.5)),
         with("data", json!(number)),
+        with("subject", json!("s".repeat(3_000))),
+        with("partitionkey", json!("p".repeat(3_000))),
         without("id"),
         without("data"),
     ]

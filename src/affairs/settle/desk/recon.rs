@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{BAD_REQUEST, Desk, Error, fen, yuan};
 use crate::settle::case::plain;
-use base::{clock, domain::money, error::Fault};
+use base::{clock, domain::money, envelope::event::LONGEST, error::Fault};
 use store::Tx;
 
 /// A line of the institution's day file.
@@ -84,7 +84,7 @@ impl Desk {
     /// right closes what it settles.
     ///
     /// # Errors
-    /// A day file that names a line twice; the store.
+    /// A day file that names a line twice, or by a key that cannot be one of the institution; the store.
     pub async fn reconcile(&self, institution: &str, date: &str, site: &[SiteLine]) -> Result<Report, Error> {
         let mut lines: BTreeMap<String, (Side, Side)> = BTreeMap::new();
         let own = format!("{institution}-");
@@ -92,6 +92,11 @@ impl Desk {
             if !line.idem_key.starts_with(&own) {
                 let fault = Fault::new(BAD_REQUEST, "the day file has a line of another institution").at_pointer("/idem_key");
                 return Err(fault.expected("keys that begin with the code of the institution").into());
+            }
+            // No key of the desk comes near it, and an index of PostgreSQL refuses much longer ones.
+            if line.idem_key.len() > LONGEST {
+                let fault = Fault::new(BAD_REQUEST, "the day file has a key that is too long").at_pointer("/idem_key");
+                return Err(fault.expected(format!("at most {LONGEST} bytes")).into());
             }
             let entry = lines.entry(line.idem_key.clone()).or_default();
             if entry.1.replace((line.aid_pay, line.status.clone())).is_some() {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub use data::{Data, Quality, QualityLevel, Written};
-pub use unreadable::{attributes_of, stand_in};
+pub use unreadable::{LONGEST, attributes_of, stand_in};
 
 use super::id::{ContentHash, DeliveryId, EventId, Occurrence, PartitionKey, SubscriptionId};
 use crate::clock;

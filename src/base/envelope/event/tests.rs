@@ -56,6 +56,7 @@ fn attributes_without_a_look_into_the_data() {
         b"null",
         deep.as_bytes(),
         &body(json!({ "partitionkey": "a\u{0}b" })),
+        &body(json!({ "partitionkey": "p".repeat(3_000) })),
         &body(json!({ "sequence": "x" })),
     ] {
         assert_eq!(attributes_of(bad), None);
