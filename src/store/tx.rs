@@ -48,7 +48,7 @@ impl Tx {
         };
         let inner = match self.store.backend {
             Backend::Sqlite => limited(self.store.writers.begin_with("BEGIN IMMEDIATE")).await,
-            Backend::Postgres => limited(self.store.writers.begin()).await,
+            Backend::Postgres => limited(begin_whole(self.store.writers.clone())).await,
         };
         self.running = Some(Running { inner: self.store.noted(inner)?, began, _writer: writer });
         for statement in std::mem::take(&mut self.waiting) {
@@ -138,6 +138,12 @@ impl Tx {
     pub fn backend(&self) -> Backend {
         self.store.backend
     }
+}
+
+/// Begins on PostgreSQL, in a task that outlives a caller who stops waiting. sqlx does not roll back a `BEGIN` whose answer nobody has
+/// awaited: the connection would return to the pool inside a transaction, and refuse everything after the first statement that fails.
+async fn begin_whole(pool: sqlx::AnyPool) -> Result<sqlx::Transaction<'static, sqlx::Any>, sqlx::Error> {
+    tokio::spawn(async move { pool.begin().await }).await.map_err(|_| sqlx::Error::WorkerCrashed)?
 }
 
 /// Holds one write in four up for as many milliseconds as `LATE_WRITES` says: `make races`. Tests keep variables that begin with the

@@ -9,6 +9,7 @@ use tempfile::TempDir;
 
 use crate::support::{eventually, order::waiting, postgres::Postgres, script, tables};
 
+mod abandoned;
 mod due;
 mod expiry;
 mod packs;
