@@ -212,7 +212,8 @@ const MAY: &[(&str, &str)] = &[
     ("store::control", "ledger"),
     ("store::reseal", "ledger"),
     ("store::transfer", "health process"),
-    ("web::console", "api"),
+    ("web::api", "whole"),
+    ("web::console", "api whole"),
 ];
 
 #[test]

@@ -120,7 +120,7 @@ async fn run(api: &Api, caller: &Caller, trace: &str, mut parts: Parts, bytes: B
             Ok(None) => idempotency::end(&api, &asked, call(next, request).await, &trace).await,
         }
     };
-    tokio::spawn(work).await.unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response())
+    crate::whole::done(work).await
 }
 
 /// Who calls, and the whole body; or why not.

@@ -96,6 +96,7 @@ pub fn routes(hub: Arc<Hub>) -> Router {
         .route("/console/catalogue", get(plans::catalogue))
         .route("/console/doctor", get(plans::doctor).post(plans::examine))
         .layer(DefaultBodyLimit::max(MOST_BYTES))
+        .layer(middleware::from_fn(crate::whole::forms))
         .layer(middleware::from_fn(guard::headers))
         .with_state(Console::new(hub))
 }

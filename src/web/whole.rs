@@ -1,0 +1,50 @@
+//! The server drops the handler of a caller who hangs up, at whatever step it is. What changes something must not end halfway.
+
+use axum::{
+    extract::Request,
+    http::StatusCode,
+    middleware::Next,
+    response::{IntoResponse, Response},
+};
+
+/// Does the work to its end, whether or not anybody waits for the answer.
+pub(crate) async fn done(work: impl Future<Output = Response> + Send + 'static) -> Response {
+    tokio::spawn(work).await.unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response())
+}
+
+/// The same for every form that is sent. A browser hangs up at a second click, or when its page is left.
+pub(crate) async fn forms(request: Request, next: Next) -> Response {
+    if request.method().is_safe() { next.run(request).await } else { done(next.run(request)).await }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use axum::{Router, middleware, routing::post};
+    use tokio::{
+        io::AsyncWriteExt,
+        net::{TcpListener, TcpStream},
+        sync::mpsc,
+        time::{sleep, timeout},
+    };
+
+    /// A replay was approved and never begun; a password was reset and its sessions went on.
+    #[tokio::test]
+    async fn a_form_is_worked_to_its_end_when_the_browser_hangs_up() {
+        let (step, mut steps) = mpsc::unbounded_channel::<u8>();
+        let handler = move || async move {
+            step.send(1).unwrap();
+            sleep(Duration::from_millis(200)).await;
+            step.send(2).unwrap();
+        };
+        let app: Router = Router::new().route("/", post(handler)).layer(middleware::from_fn(super::forms));
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut browser = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        tokio::spawn(async move { axum::serve(listener, app).await });
+        browser.write_all(b"POST / HTTP/1.1\r\nhost: hub\r\ncontent-length: 0\r\n\r\n").await.unwrap();
+        assert_eq!(steps.recv().await, Some(1));
+        drop(browser);
+        assert_eq!(timeout(Duration::from_secs(30), steps.recv()).await.unwrap(), Some(2));
+    }
+}
