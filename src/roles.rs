@@ -64,8 +64,9 @@ pub struct Running {
     pub secured: Option<SocketAddr>,
     cancel: CancellationToken,
     tasks: JoinSet<()>,
-    /// For those of them that nobody waits for.
-    bulk: Bulk,
+    /// For those of them that nobody waits for. It outlives a renewal, as store and bus do: connections that were opened on these
+    /// threads would break with them, and a consumer's channel is closed in order by a task there.
+    bulk: Arc<Bulk>,
     idle: Vec<Arc<AtomicBool>>,
     /// This process sends dead letters on their way again.
     replays: bool,
@@ -79,6 +80,10 @@ pub struct Running {
 impl Running {
     /// Starts the tasks of a role.
     pub async fn start(hub: &Arc<Hub>, role: Role) -> Result<Self, Vec<Fault>> {
+        Self::start_on(hub, role, Arc::new(Bulk::start())).await
+    }
+
+    async fn start_on(hub: &Arc<Hub>, role: Role, bulk: Arc<Bulk>) -> Result<Self, Vec<Fault>> {
         label::know(hub.slugs());
         record::begin(hub.adapters.iter().map(|spec| &spec.slug), &hub.agreements.subscriptions());
         if role.covers(Role::Adapters) {
@@ -93,7 +98,7 @@ impl Running {
             secured: None,
             cancel: CancellationToken::new(),
             tasks: JoinSet::new(),
-            bulk: Bulk::start(),
+            bulk,
             idle: Vec::new(),
             replays: false,
             serves: false,
@@ -140,18 +145,18 @@ impl Running {
     /// Neither could be started.
     pub async fn renew(mut self, hub: &Arc<Hub>) -> Result<Self, Vec<Fault>> {
         self.halt().await;
-        let (before, role) = (Arc::clone(&self.hub), self.role);
+        let (before, role, bulk) = (Arc::clone(&self.hub), self.role, Arc::clone(&self.bulk));
         let places = (self.listen, self.secured);
         drop(self);
         hub.bus.declare(&hub.topology()).await.map_err(|error| vec![error.fault()])?;
-        match Self::start(&at(hub, places), role).await {
+        match Self::start_on(&at(hub, places), role, Arc::clone(&bulk)).await {
             Ok(running) => {
                 label::forget(before.slugs().filter(|slug| hub.slugs().all(|now| now != *slug)));
                 Ok(running)
             }
             Err(faults) => {
                 tracing::error!(error = %Faults(faults), "the changed adapters and partners do not start; the hub goes on with those it had");
-                Self::start(&at(&before, places), role).await
+                Self::start_on(&at(&before, places), role, bulk).await
             }
         }
     }
@@ -187,4 +192,31 @@ fn at(hub: &Arc<Hub>, (listen, secured): (Option<SocketAddr>, Option<SocketAddr>
         config.tls.listen = secured.to_string();
     }
     Arc::new(hub.with(config, Arc::clone(&hub.registry), Arc::clone(&hub.agreements), hub.adapters.clone()))
+}
+
+#[cfg(test)]
+mod tests {
+    use base::config::Config;
+
+    use super::*;
+
+    /// The threads ended with every renewal, and with them whatever store and bus had begun there.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn what_runs_on_the_threads_of_bulk_loads_outlives_a_renewal() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut config = Config::load(None, Some(dir.path())).unwrap();
+        let empty = dir.path().join("empty");
+        std::fs::create_dir(&empty).unwrap();
+        (config.paths.adapters, config.paths.partners) = (empty.clone(), empty);
+        config.paths.schemas = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("schemas");
+        config.http.listen = "127.0.0.1:0".to_owned();
+        let hub = Hub::open(config, None).await.unwrap();
+        let running = Running::start(&hub, Role::Deliver).await.unwrap();
+        let renewed = CancellationToken::new();
+        let task = running.bulk.handle.spawn(renewed.clone().cancelled_owned());
+        let running = Box::pin(running.renew(&hub)).await.unwrap();
+        renewed.cancel();
+        assert!(task.await.is_ok());
+        running.stop().await;
+    }
 }
