@@ -13,7 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tokio::task::JoinSet;
+use tokio::{runtime::Handle, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
 use adapter::{again::order, hand_over::Hands};
@@ -22,7 +22,7 @@ use base::{
     error::{Fault, Faults},
     telemetry::{label, record},
 };
-use hub::{Hub, bulk::Bulk, exchange, watch::Watch};
+use hub::{Hub, bulk::Bulk, exchange, lasting, watch::Watch};
 use store::control::Orders;
 
 /// What a process does; any number of processes may do the same.
@@ -117,11 +117,10 @@ impl Running {
         }
         if role.covers(Role::Exchange) {
             let providers = hub.providers()?;
-            running.tasks.spawn(exchange::run(Arc::clone(hub), providers, running.cancel.clone()));
-            let (bus, cancel) = (Arc::clone(&hub.bus), running.cancel.clone());
-            running.tasks.spawn(tell::run(bus, hub.store.clone(), hub.keys.clone(), cancel));
+            running.keep(move |hub, cancel| exchange::run(hub, providers.clone(), cancel));
+            running.keep(|hub, cancel| tell::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), cancel));
             running.serves = true;
-            running.tasks.spawn(service::drive::run(Arc::clone(&hub.bus), hub.services(), running.cancel.clone()));
+            running.keep(|hub, cancel| service::drive::run(Arc::clone(&hub.bus), hub.services(), cancel));
         }
         if role.covers(Role::Router) {
             running.start_router().await;
@@ -134,8 +133,25 @@ impl Running {
         if role.covers(Role::Adapters) {
             running.start_adapters();
         }
-        running.tasks.spawn(Watch::new(hub, role.name()).run(running.cancel.clone()));
+        running.keep(move |hub, cancel| Watch::new(&hub, role.name()).run(cancel));
         Ok(running)
+    }
+
+    /// Starts a loop that begins again after a panic.
+    fn keep<F>(&mut self, begin: impl Fn(Arc<Hub>, CancellationToken) -> F + Send + 'static)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.keep_on(&Handle::current(), begin);
+    }
+
+    /// The same on other threads.
+    fn keep_on<F>(&mut self, threads: &Handle, begin: impl Fn(Arc<Hub>, CancellationToken) -> F + Send + 'static)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let hub = Arc::clone(&self.hub);
+        self.tasks.spawn_on(lasting::run(self.cancel.clone(), move |cancel| begin(Arc::clone(&hub), cancel)), threads);
     }
 
     /// Goes on with other adapters and partners: all tasks finish their batch and begin anew, on the same addresses. If that

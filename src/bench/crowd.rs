@@ -102,7 +102,7 @@ pub async fn run(hub: &Arc<Hub>, crowd: Crowd, rows: u64) -> Result<Measure, Fau
     let engine = Engine::new(hub.store.clone(), hub.keys.clone(), rules);
     let meter = Meter::start();
     let road = start_with(hub, crowd.object(), Box::new(Rows { count: rows, row: move |n| crowd.row(n) }), None)?;
-    let supervision = tokio::spawn(engine.run(cancel.clone()));
+    let supervision = tokio::spawn(Arc::new(engine).run(cancel.clone()));
     let outcome = loop {
         tokio::time::sleep(Duration::from_millis(10)).await;
         if let Some(fault) = refused(hub).await {

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::{Hub, boxes, query_xml};
+use super::{Hub, boxes, lasting, query_xml};
 use affairs::exchange::{
     Provider, Reply, UNAVAILABLE,
     answer::refusal::Refusal,
@@ -94,7 +94,8 @@ pub async fn run(hub: Arc<Hub>, providers: Providers, cancel: CancellationToken)
     let (mut lanes, books) = (JoinSet::new(), hub.books());
     for source in books.roll.iter() {
         let provider = providers.get(source.code()).cloned();
-        lanes.spawn(lane(Arc::clone(&hub), source.code().to_owned(), provider, cancel.clone()));
+        let (hub, code) = (Arc::clone(&hub), source.code().to_owned());
+        lanes.spawn(lasting::run(cancel.clone(), move |cancel| lane(Arc::clone(&hub), code.clone(), provider.clone(), cancel)));
     }
     while !cancel.is_cancelled() {
         let began = Instant::now();

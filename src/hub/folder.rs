@@ -187,7 +187,7 @@ impl Folder {
     }
 
     /// Looks at what the partner has put into `in`, until cancelled.
-    pub async fn listen(self, cancel: CancellationToken) {
+    pub async fn listen(self: Arc<Self>, cancel: CancellationToken) {
         // Files that cannot be used, by their digests: each is told once.
         let (mut told, mut judged) = (BTreeMap::new(), None);
         while !cancel.is_cancelled() {

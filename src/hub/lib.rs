@@ -14,6 +14,7 @@ pub mod flow;
 pub mod folder;
 pub mod held;
 pub mod hours;
+pub mod lasting;
 pub mod listen;
 mod objects;
 pub mod oidc;

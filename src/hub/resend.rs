@@ -25,7 +25,7 @@ struct Asked {
 }
 
 /// Runs until cancelled, for one partner. `boxed`: its deliveries go to a mailbox or into files, which know them already.
-pub async fn run(hub: Arc<Hub>, lane: Lane, boxed: bool, cancel: CancellationToken) {
+pub async fn run(hub: Arc<Hub>, lane: Arc<Lane>, boxed: bool, cancel: CancellationToken) {
     while !cancel.is_cancelled() {
         let pause = step(&hub, &lane, boxed).await.unwrap_or_else(|error| {
             tracing::warn!(subscription = %lane.subscription(), code = %error.fault().code, "resends are tried again");

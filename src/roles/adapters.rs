@@ -22,7 +22,7 @@ impl Running {
 
     /// An adapter with wrong options or without its variables stops nobody but itself.
     pub(super) fn start_adapters(&mut self) {
-        self.tasks.spawn(retention::sweep(Arc::clone(&self.hub), self.cancel.clone()));
+        self.keep(retention::sweep);
         for spec in self.hub.adapters.clone() {
             match source::open(&spec.slug, &spec.source, &options_of(&spec), &context(&self.hub)) {
                 Ok(objects) => {
@@ -33,7 +33,8 @@ impl Running {
                     }
                     let again = Some(Again::new(context(&self.hub)));
                     if !objects.is_empty() {
-                        self.tasks.spawn(audit::nightly(spec.dir.clone(), context(&self.hub), self.shared()));
+                        let (dir, shared) = (spec.dir.clone(), self.shared());
+                        self.keep(move |hub, _| audit::nightly(dir.clone(), context(&hub), shared.clone()));
                     }
                     let (shared, every) = (self.shared(), spec.every);
                     let poller = Poller { objects, spec: Arc::clone(&spec), shared, every, idle, again };

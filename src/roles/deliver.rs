@@ -30,8 +30,9 @@ impl Running {
                 }
             }
         }
-        self.tasks.spawn_on(retention::run(Arc::clone(&self.hub), lakes.clone(), self.cancel.clone()), &self.bulk.handle);
-        self.tasks.spawn_on(upkeep::run(lakes, self.hub.store.clone(), self.cancel.clone()), &self.bulk.handle);
+        let (measured, bulk) = (lakes.clone(), self.bulk.handle.clone());
+        self.keep_on(&bulk, move |hub, cancel| retention::run(hub, measured.clone(), cancel));
+        self.keep_on(&bulk, move |hub, cancel| upkeep::run(lakes.clone(), hub.store.clone(), cancel));
         if faults.is_empty() { Ok(()) } else { Err(faults) }
     }
 
@@ -42,11 +43,12 @@ impl Running {
         }
         let (target, _) = target(&self.hub, partner, &mut Vec::new()).await?;
         if let Transport::Files(settings) = &partner.transport {
-            let folder = Folder::open(&self.hub, &partner.slug, &settings.folder)?;
-            self.tasks.spawn(folder.listen(self.cancel.clone()));
+            let folder = Arc::new(Folder::open(&self.hub, &partner.slug, &settings.folder)?);
+            self.keep(move |_, cancel| Arc::clone(&folder).listen(cancel));
         }
         let boxed = matches!(partner.transport, Transport::Mailbox(_) | Transport::Files(_));
-        self.tasks.spawn(resend::run(Arc::clone(&self.hub), lane_to(partner, target), boxed, self.cancel.clone()));
+        let lane = Arc::new(lane_to(partner, target));
+        self.keep(move |hub, cancel| resend::run(hub, Arc::clone(&lane), boxed, cancel));
         Ok(())
     }
 }

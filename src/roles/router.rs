@@ -13,8 +13,9 @@ use pipeline::{backfill, collect, replay, router::Router};
 impl Running {
     /// Reads the person index, and only then takes partitions: until then they are better off with another router.
     async fn start_partitions(&mut self) {
-        let (hub, read) = (&self.hub, self.cancel.child_token());
-        self.tasks.spawn_on(persons::run(Arc::clone(hub), read.clone(), self.cancel.clone()), &self.bulk.handle);
+        let (hub, read, bulk) = (Arc::clone(&self.hub), self.cancel.child_token(), self.bulk.handle.clone());
+        let told = read.clone();
+        self.keep_on(&bulk, move |hub, cancel| persons::run(hub, told.clone(), cancel));
         let router = Arc::new(hub.router());
         for partition in 0..hub.config.bus.partitions {
             let (router, read, cancel) = (Arc::clone(&router), read.clone(), self.cancel.clone());
@@ -22,41 +23,45 @@ impl Running {
                 read.cancelled().await;
                 router.run(partition, cancel).await;
             };
-            self.tasks.spawn_on(run, &self.bulk.handle);
+            self.tasks.spawn_on(run, &bulk);
         }
         let _ = tokio::time::timeout(persons::SOON, read.cancelled()).await;
     }
 
     pub(super) async fn start_router(&mut self) {
         self.start_partitions().await;
-        let hub = &self.hub;
+        let (hub, bulk) = (Arc::clone(&self.hub), self.bulk.handle.clone());
         let hurried = Router { store: hub.store.hurried(), ..hub.router() };
         self.tasks.spawn(Arc::new(hurried).run(PRIORITY, self.cancel.clone()));
         match supervise::rule::load(&hub.config.paths.rules) {
             Ok(rules) => {
-                let engine = supervise::engine::Engine::new(hub.store.clone(), hub.keys.clone(), rules);
-                self.tasks.spawn_on(engine.run(self.cancel.clone()), &self.bulk.handle);
+                let engine = Arc::new(supervise::engine::Engine::new(hub.store.clone(), hub.keys.clone(), rules));
+                self.keep_on(&bulk, move |_, cancel| Arc::clone(&engine).run(cancel));
             }
             // Records flow without supervision; what is due waits in the store.
             Err(faults) => tracing::error!(error = %Faults(faults), "no supervision: the rules have faults"),
         }
         self.replays = true;
-        self.tasks.spawn(replay::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), self.cancel.clone()));
-        let receivers = hub.agreements.subscriptions();
-        self.tasks.spawn(notify::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), receivers, self.cancel.clone()));
-        self.tasks.spawn(batches::run(Arc::clone(hub), self.cancel.clone()));
-        let (books, agreements) = (hub.disputes(), Arc::clone(&hub.agreements));
-        self.tasks.spawn(correction::drive::run(Arc::clone(&hub.bus), books, agreements, self.cancel.clone()));
-        let late = backfill::Sender {
-            bus: Arc::clone(&hub.bus),
-            store: hub.store.clone(),
-            keys: hub.keys.clone(),
-            agreements: Arc::clone(&hub.agreements),
-            process: hub.process.clone(),
-        };
-        self.tasks.spawn(late.run(self.cancel.clone()));
-        self.tasks.spawn(astray::run(Arc::clone(hub), self.cancel.clone()));
-        self.tasks.spawn(statistics::run(hub.store.clone(), self.cancel.clone()));
-        self.tasks.spawn(collect::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), self.cancel.clone()));
+        self.keep(|hub, cancel| replay::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), cancel));
+        self.keep(|hub, cancel| {
+            notify::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), hub.agreements.subscriptions(), cancel)
+        });
+        self.keep(batches::run);
+        self.keep(|hub, cancel| {
+            correction::drive::run(Arc::clone(&hub.bus), hub.disputes(), Arc::clone(&hub.agreements), cancel)
+        });
+        self.keep(|hub, cancel| {
+            let late = backfill::Sender {
+                bus: Arc::clone(&hub.bus),
+                store: hub.store.clone(),
+                keys: hub.keys.clone(),
+                agreements: Arc::clone(&hub.agreements),
+                process: hub.process.clone(),
+            };
+            late.run(cancel)
+        });
+        self.keep(astray::run);
+        self.keep(|hub, cancel| statistics::run(hub.store.clone(), cancel));
+        self.keep(|hub, cancel| collect::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), cancel));
     }
 }

@@ -1,6 +1,9 @@
 //! Holding rules against facts: what is due, or everything.
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use rustc_hash::FxHashSet;
 use tokio_util::sync::CancellationToken;
@@ -56,7 +59,7 @@ impl Engine {
     }
 
     /// Works on what is due until cancelled.
-    pub async fn run(self, cancel: CancellationToken) {
+    pub async fn run(self: Arc<Self>, cancel: CancellationToken) {
         while !cancel.is_cancelled() {
             let pause = self.turn().await.unwrap_or_else(|error| {
                 tracing::warn!(%error, "supervision is tried again");
