@@ -16,7 +16,7 @@ use std::{
 use tokio::{runtime::Handle, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
-use adapter::{again::order, hand_over::Hands};
+use adapter::{again::order, hand_over::Hands, spec::Compiled};
 use affairs::{service, settle::desk::tell};
 use base::{
     error::{Fault, Faults},
@@ -47,6 +47,11 @@ impl Role {
             Self::Exchange => "exchange",
             Self::Api => "api",
         }
+    }
+
+    /// When it needs the programs of the adapters: rows are mapped where they are read or pushed.
+    pub fn compiles(self) -> Compiled {
+        if self.covers(Self::Adapters) || self.covers(Self::Api) { Compiled::AtOnce } else { Compiled::WhenNeeded }
     }
 
     fn covers(self, role: Self) -> bool {

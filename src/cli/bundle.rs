@@ -14,6 +14,7 @@ use tokio::{
 use zip::{ZipWriter, write::SimpleFileOptions};
 
 use super::{Global, output};
+use adapter::spec::Compiled;
 use base::{
     clock,
     config::{Config, keys::Keys, origin},
@@ -92,7 +93,8 @@ fn program() -> Value {
 }
 
 fn plans(config: &Config) -> Value {
-    match Plans::load(config, &Keys::dry_run(), Secrets::Optional) {
+    // The doctor has compiled the programs, and tells their faults.
+    match Plans::load_with(config, &Keys::dry_run(), Secrets::Optional, Compiled::WhenNeeded) {
         Err(faults) => json!({ "faults": faults.iter().map(|fault| fault.code.to_string()).collect::<Vec<_>>() }),
         Ok(plans) => {
             let agreement = |agreement: &base::govern::agreement::Agreement| json!({ "id": agreement.id, "dataset": agreement.dataset, "from": clock::iso_date(agreement.valid_from), "to": clock::iso_date(agreement.valid_to), "fields": agreement.fields.len() });

@@ -24,7 +24,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     telemetry::export::start(&config.traces, args.role.name())?;
     #[cfg(feature = "faults")]
     let _leak = leak();
-    let hub = Hub::open(config, global.config.as_deref()).await.map_err(Faults)?;
+    let hub = Hub::open_with(config, global.config.as_deref(), args.role.compiles()).await.map_err(Faults)?;
     let mut running = Running::start(&hub, args.role).await.map_err(Faults)?;
     if let Some(listen) = running.listen {
         tracing::info!(%listen, "the hub is ready");

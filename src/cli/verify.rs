@@ -8,6 +8,7 @@ use std::{
 use serde_json::{Value, json};
 
 use super::{Global, input, output};
+use adapter::spec::Compiled;
 use affairs::exchange::{
     NO_REQUEST, UNREADABLE,
     appeal::{self, Word},
@@ -234,7 +235,7 @@ fn show(value: &Value, format: output::Format) -> anyhow::Result<ExitCode> {
 }
 
 async fn pass(global: &Global, format: output::Format) -> anyhow::Result<ExitCode> {
-    let hub = Hub::open(global.config()?, None).await.map_err(Faults)?;
+    let hub = Hub::open_with(global.config()?, None, Compiled::WhenNeeded).await.map_err(Faults)?;
     let providers = hub.providers().map_err(Faults)?;
     let done = drive::pass(&hub.books(), &hub.agreements, &providers, clock::millis()).await.map_err(|error| error.fault())?;
     let answer = json!({ "sent": done.sent, "answered": done.answered, "refused": done.refused, "expired": done.expired,

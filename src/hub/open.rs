@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{alive, retention, sandbox::Sandbox, tables};
-use adapter::spec::{self, AdapterSpec};
+use adapter::spec::{self, AdapterSpec, Compiled};
 use base::{
     config::{BAD_CONFIG, BusKind, Config, keys::Keys, sqlite},
     domain::codes::CodeLists,
@@ -66,7 +66,12 @@ pub struct Plans {
 impl Plans {
     /// Reads schemas, partners and adapters; every fault of all of them. A hub that begins to run leaves out what is not in order.
     pub fn load(config: &Config, keys: &Keys, secrets: Secrets) -> Result<Self, Vec<Fault>> {
-        Self::read(config, keys, secrets, secrets == Secrets::Required)
+        Self::load_with(config, keys, secrets, Compiled::AtOnce)
+    }
+
+    /// The same; who maps no row need not wait for the programs of the adapters, and then learns nothing of their faults.
+    pub fn load_with(config: &Config, keys: &Keys, secrets: Secrets, when: Compiled) -> Result<Self, Vec<Fault>> {
+        Self::read(config, keys, secrets, secrets == Secrets::Required, when)
     }
 
     /// Schemas and partners alone, for commands about receivers: they neither wait for adapters nor fail with them.
@@ -78,10 +83,10 @@ impl Plans {
 
     /// What changed under a running hub: with one fault it goes on with what it has.
     pub fn changed(config: &Config, keys: &Keys) -> Result<Self, Vec<Fault>> {
-        Self::read(config, keys, Secrets::Required, false)
+        Self::read(config, keys, Secrets::Required, false, Compiled::AtOnce)
     }
 
-    fn read(config: &Config, keys: &Keys, secrets: Secrets, leaves_out: bool) -> Result<Self, Vec<Fault>> {
+    fn read(config: &Config, keys: &Keys, secrets: Secrets, leaves_out: bool, when: Compiled) -> Result<Self, Vec<Fault>> {
         let mut faults = Vec::new();
         let registry = registry(config).map_err(|found| faults.extend(found)).ok();
         let agreements = registry.as_ref().and_then(|registry| {
@@ -96,7 +101,7 @@ impl Plans {
             read.map_err(|found| faults.extend(found)).ok()
         });
         let systems = if leaves_out { &config.hub.systems[..] } else { &[] };
-        let (mut adapters, mut found) = spec::load_named(&config.paths.adapters, systems);
+        let (mut adapters, mut found) = spec::load_named(&config.paths.adapters, systems, when);
         if let Some(registry) = &registry {
             adapters.retain(|spec| {
                 let wrong = tables::version_faults(spec, registry);
@@ -166,13 +171,19 @@ fn no_such_system(name: &str, adapters: &[Arc<AdapterSpec>], file: Option<&Path>
 
 impl Hub {
     /// Opens and migrates the store, connects the bus and declares its queues.
-    pub async fn open(mut config: Config, file: Option<&Path>) -> Result<Arc<Self>, Vec<Fault>> {
+    pub fn open(config: Config, file: Option<&Path>) -> impl Future<Output = Result<Arc<Self>, Vec<Fault>>> {
+        Self::open_with(config, file, Compiled::AtOnce)
+    }
+
+    /// The same for any role. One that maps rows compiles at once: an adapter with a broken program must be left out, or it would
+    /// refuse every row.
+    pub async fn open_with(mut config: Config, file: Option<&Path>, when: Compiled) -> Result<Arc<Self>, Vec<Fault>> {
         private::keep(&config.hub.data, &config.inbox()).map_err(|error| vec![private::unusable(&config.hub.data, &error)])?;
         if let Some(fault) = sqlite::file(&config.store_url()).and_then(|file| private::barred(&file)) {
             return Err(vec![fault]);
         }
         let keys = Box::pin(own_keys(&config)).await.map_err(|fault| vec![fault])?;
-        let mut plans = Plans::load(&config, &keys, Secrets::Required)?;
+        let mut plans = Plans::load_with(&config, &keys, Secrets::Required, when)?;
         let left_out = |name: &String| {
             let loaded = plans.adapters.iter().any(|spec| spec.slug.as_str() == name);
             !loaded && config.paths.adapters.join(name).join("adapter.toml").is_file()

@@ -30,12 +30,12 @@ pub fn list_all(dir: &Path) -> Loaded {
     all(dir, Compiled::WhenNeeded)
 }
 
-/// As [`load_all`], but only the systems of these names as long as all of them are in order. Without names, or with one that is
+/// Only the systems of these names as long as all of them are in order. Without names, or with one that is
 /// wrong, everything is loaded, so that a fault can say what there is.
-pub fn load_named(dir: &Path, systems: &[String]) -> Loaded {
+pub fn load_named(dir: &Path, systems: &[String], when: Compiled) -> Loaded {
     let folders: Vec<PathBuf> = systems.iter().collect::<BTreeSet<_>>().into_iter().map(|name| dir.join(name)).collect();
-    let (specs, faults) = side_by_side(&folders, Compiled::AtOnce);
-    if specs.is_empty() || !faults.is_empty() { load_all(dir) } else { (specs, faults) }
+    let (specs, faults) = side_by_side(&folders, when);
+    if specs.is_empty() || !faults.is_empty() { all(dir, when) } else { (specs, faults) }
 }
 
 fn all(dir: &Path, when: Compiled) -> Loaded {

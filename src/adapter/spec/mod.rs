@@ -33,7 +33,7 @@ mod versions;
 
 pub use folders::{list_all, load_all, load_named};
 pub use objects::ignored_of;
-pub use program::Program;
+pub use program::{Compiled, Program};
 
 /// An adapter's file or folder could not be read.
 pub const SPEC_UNREADABLE: Code = Code::new(3020);
