@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use jsonschema::{PatternOptions, Validator};
+use jsonschema::{PatternCache, PatternOptions, Validator};
 use serde_json::Value;
 
 use super::{
@@ -47,11 +47,12 @@ impl DatasetSchema {
         raw: Value,
         inlined: Value,
         codes: &Arc<dyn CodeSource>,
+        patterns: &PatternCache,
     ) -> Result<Self, Vec<Fault>> {
         let mut walk = Walk::new(codes.as_ref());
         walk.object("", &Layers::of(&inlined));
         let Walk { fields, persons, mut faults, .. } = walk;
-        let validator = match compile(&inlined, codes) {
+        let validator = match compile(&inlined, codes, patterns) {
             Ok(validator) if faults.is_empty() => Opaque::new(validator),
             Ok(_) => return Err(faults),
             Err(fault) => {
@@ -97,13 +98,14 @@ impl DatasetSchema {
 }
 
 /// Formats are asserted, unknown ones refused, patterns run in linear time, nothing is fetched.
-fn compile(schema: &Value, codes: &Arc<dyn CodeSource>) -> Result<Validator, Fault> {
+fn compile(schema: &Value, codes: &Arc<dyn CodeSource>, patterns: &PatternCache) -> Result<Validator, Fault> {
     let codes = Arc::clone(codes);
     let mut options = jsonschema::draft202012::options()
         .offline()
         .should_validate_formats(true)
         .should_ignore_unknown_formats(false)
         .with_pattern_options(PatternOptions::regex())
+        .with_pattern_cache(patterns.clone())
         .with_keyword("x-codes", move |_, value, _| {
             let list = value.as_str().unwrap_or_default().to_owned();
             Ok(Box::new(CodeList { list, codes: Arc::clone(&codes) }))

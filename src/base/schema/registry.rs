@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
+use jsonschema::PatternCache;
 use serde_json::Value;
 
 use super::{codes::CodeSource, dataset::DatasetSchema, diff::diff, inline::Folder, meta::MetaSchema};
@@ -39,11 +40,13 @@ impl SchemaRegistry {
         let folder = Folder::read(dir, &mut faults);
         let meta = MetaSchema::compile().map_err(|fault| vec![fault])?;
         let mut schemas = BTreeMap::new();
+        // Most patterns come from the shared definitions.
+        let patterns = PatternCache::new();
         for (file, raw) in &folder.files {
             let wrong = meta.check(file, raw);
             if !wrong.is_empty() {
                 faults.extend(wrong);
-            } else if let Some(schema) = load_one(&folder, file, raw, &codes, &mut faults) {
+            } else if let Some(schema) = load_one(&folder, file, raw, &codes, &patterns, &mut faults) {
                 schemas.insert(schema.id(), schema);
             }
         }
@@ -127,6 +130,7 @@ fn load_one(
     file: &str,
     raw: &Value,
     codes: &Arc<dyn CodeSource>,
+    patterns: &PatternCache,
     faults: &mut Vec<Fault>,
 ) -> Option<DatasetSchema> {
     let mut wrong = Vec::new();
@@ -145,7 +149,7 @@ fn load_one(
         );
         return None;
     };
-    let compiled = DatasetSchema::compile(Dataset::from(dataset), major, raw.clone(), inlined, codes);
+    let compiled = DatasetSchema::compile(Dataset::from(dataset), major, raw.clone(), inlined, codes, patterns);
     let compiled = compiled.map_err(|faults| wrong.extend(faults.into_iter().map(|fault| fault.in_file(file))));
     faults.extend(wrong);
     compiled.ok()
