@@ -75,19 +75,23 @@ impl CaseResult {
 /// Runs every sample of the adapter in `dir`. With `accept`, what comes out is written as what is expected from now on.
 /// The clock of the programs stands at 2017-07-03 09:00 and the key of `hmac` is `golden`, so that results are the same everywhere.
 pub fn run_golden(dir: &Path, rows_of: &RowsOf<'_>, accept: bool) -> Result<Vec<CaseResult>, Vec<Fault>> {
-    let spec = AdapterSpec::load(dir)?;
-    let files = files(&dir.join("samples"))?;
+    run_samples(&AdapterSpec::load(dir)?, rows_of, accept)
+}
+
+/// The same for an adapter that is loaded.
+pub fn run_samples(spec: &AdapterSpec, rows_of: &RowsOf<'_>, accept: bool) -> Result<Vec<CaseResult>, Vec<Fault>> {
+    let files = files(&spec.dir.join("samples"))?;
     let expected: BTreeSet<String> = files.iter().filter_map(|name| name.strip_suffix(EXPECTED)).map(str::to_owned).collect();
     let mut results = Vec::new();
     let mut seen = BTreeSet::new();
     for file in files.iter().filter(|name| !name.ends_with(EXPECTED)) {
         let (stem, _) = file.rsplit_once('.').unwrap_or((file, ""));
         seen.insert(stem.to_owned());
-        results.push(run_case(&spec, file, stem, rows_of, accept));
+        results.push(run_case(spec, file, stem, rows_of, accept));
     }
     for stem in expected.difference(&seen) {
         let fault = Fault::new(GOLDEN_UNREADABLE, "the expected file has no sample").in_file(format!("{stem}{EXPECTED}"));
-        results.push(failed(&spec, stem, &format!("{stem}{EXPECTED}"), vec![fault]));
+        results.push(failed(spec, stem, &format!("{stem}{EXPECTED}"), vec![fault]));
     }
     Ok(results)
 }

@@ -35,9 +35,16 @@ pub(super) async fn run(global: &Global, dir: &Path, args: Args) -> anyhow::Resu
     let registry = registry(global)?;
     let store = Store::open("sqlite::memory:").await.map_err(|error| error.fault())?;
     let folders = folders(dir, &args.which)?;
-    let found: Vec<Finding> = folders.iter().flat_map(|folder| lint::lint(folder, &registry, &store)).collect();
-    let loaded = folders.iter().filter_map(|folder| AdapterSpec::load(folder).ok());
-    let warnings: Vec<_> = loaded.flat_map(|spec| lint::personal_keys(&spec, &registry)).collect();
+    let (mut found, mut warnings) = (Vec::<Finding>::new(), Vec::new());
+    for folder in &folders {
+        match AdapterSpec::load(folder) {
+            Ok(spec) => {
+                found.extend(lint::lint(&spec, &registry, &store));
+                warnings.extend(lint::personal_keys(&spec, &registry));
+            }
+            Err(faults) => found.extend(lint::unloaded(folder, faults)),
+        }
+    }
     if args.format.is_json() {
         let faults: Vec<_> = found.iter().map(|finding| &finding.fault).collect();
         output::json(&json!({ "adapters": folders.len(), "findings": found.len(), "faults": faults, "warnings": warnings }))?;

@@ -35,11 +35,14 @@ pub(super) fn run(global: &Global, dir: &Path, args: &Args) -> anyhow::Result<Ex
     let (mut rows, mut checks) = (Vec::new(), Vec::new());
     for folder in &folders {
         let system = folder.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-        match golden::run_golden(folder, &sample::rows_of, args.accept) {
+        let loaded = AdapterSpec::load(folder);
+        match loaded.as_ref().map_err(Vec::clone).and_then(|spec| golden::run_samples(spec, &sample::rows_of, args.accept)) {
             Ok(cases) => rows.extend(cases.iter().map(|case| case_row(&system, case))),
             Err(faults) => rows.push(json!({ "system": system, "object": "", "case": "", "passed": false, "faults": faults })),
         }
-        checks.extend(checked(folder, &registry, args.which.is_all()).iter().map(|check| check_row(&system, check)));
+        if let Ok(spec) = &loaded {
+            checks.extend(checked(spec, &registry, args.which.is_all()).iter().map(|check| check_row(&system, check)));
+        }
     }
     let failed = rows.iter().chain(&checks).filter(|row| row["passed"] == false).count();
     if args.format.is_json() {
@@ -84,12 +87,11 @@ fn differ(place: &str, expected: &Value, found: &Value, lines: &mut Vec<String>)
     }
 }
 
-/// The checks of a folder that can be loaded; golden samples tell why another cannot.
-fn checked(folder: &Path, registry: &SchemaRegistry, all: bool) -> Vec<Check> {
-    let Ok(spec) = AdapterSpec::load(folder) else { return vec![] };
-    let mut checks = proof::prove(&spec, registry);
+/// The checks that are made from the samples.
+fn checked(spec: &AdapterSpec, registry: &SchemaRegistry, all: bool) -> Vec<Check> {
+    let mut checks = proof::prove(spec, registry);
     if all {
-        checks.push(proof::enough(&spec));
+        checks.push(proof::enough(spec));
     }
     checks
 }

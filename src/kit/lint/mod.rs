@@ -102,26 +102,25 @@ pub fn personal_keys(adapter: &AdapterSpec, registry: &SchemaRegistry) -> Vec<Fa
     found.map(|finding| finding.fault).collect()
 }
 
-/// Every finding of one adapter folder. `store` is any store: sources are opened to read their options, not to work.
-pub fn lint(dir: &FilePath, registry: &SchemaRegistry, store: &Store) -> Vec<Finding> {
-    let loaded = match AdapterSpec::load(dir) {
-        Ok(loaded) => loaded,
-        // Without a spec that can be loaded only the folder can be judged.
-        Err(faults) => {
-            let mut found: Vec<Finding> = faults.into_iter().map(document::place_fault).collect();
-            found.extend(folder::readme(dir));
-            return found;
-        }
-    };
+/// The findings of a folder that cannot be loaded for these faults: beside them only the folder can be judged.
+pub fn unloaded(dir: &FilePath, faults: Vec<Fault>) -> Vec<Finding> {
+    let mut found: Vec<Finding> = faults.into_iter().map(document::place_fault).collect();
+    found.extend(folder::readme(dir));
+    found
+}
+
+/// Every finding of one adapter. `store` is any store: sources are opened to read their options, not to work.
+pub fn lint(loaded: &AdapterSpec, registry: &SchemaRegistry, store: &Store) -> Vec<Finding> {
+    let dir = loaded.dir.as_path();
     let file = File::read(&dir.join("adapter.toml"));
-    let studied = study(&loaded);
-    let samples: Vec<_> = studied.iter().map(|one| fields::samples(&loaded, one.object)).collect();
+    let studied = study(loaded);
+    let samples: Vec<_> = studied.iter().map(|one| fields::samples(loaded, one.object)).collect();
     let sources: Vec<_> = studied.iter().zip(&samples).map(|(one, samples)| fields::of_object(one, samples)).collect();
-    let mut found = spec::options(&loaded, &file, store);
-    found.extend(spec::datasets(&loaded, &file, registry));
+    let mut found = spec::options(loaded, &file, store);
+    found.extend(spec::datasets(loaded, &file, registry));
     found.extend(loaded.version_faults(registry).into_iter().map(document::place_fault));
-    found.extend(spec::codes(&loaded, &file, &studied));
-    found.extend(spec::ignore(&loaded, &file, &studied, &sources));
+    found.extend(spec::codes(loaded, &file, &studied));
+    found.extend(spec::ignore(loaded, &file, &studied, &sources));
     for (place, one) in studied.iter().enumerate() {
         found.extend(program::warnings(one));
         found.extend(program::records(one, registry));
@@ -131,7 +130,7 @@ pub fn lint(dir: &FilePath, registry: &SchemaRegistry, store: &Store) -> Vec<Fin
         found.extend(program::reads(one, &sources[place], &sharing));
     }
     found.extend(folder::readme(dir));
-    found.extend(folder::cases(&loaded, &samples));
+    found.extend(folder::cases(loaded, &samples));
     let mut told: Vec<Fault> = Vec::new();
     found.retain(|finding| {
         let new = !told.contains(&finding.fault);
