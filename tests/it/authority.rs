@@ -53,6 +53,7 @@ async fn the_store_is_trusted_by_the_authority_that_its_address_names() {
     let doctor = |authority: &str| {
         let program = program::command(&["doctor", "-o", "json"])
             .current_dir(dir.path())
+            .env("CIVILHUB__PATHS__ADAPTERS", dir.path())
             .env("CIVILHUB__STORE__URL", address(authority))
             .output();
         String::from_utf8_lossy(&program.unwrap().stdout).into_owned()

@@ -85,6 +85,7 @@ impl World {
             std::fs::write(config.paths.partners.join(format!("{slug}.toml")), text).unwrap();
         }
         let partitions = config.bus.partitions;
+        crate::support::tables::for_hub(&config);
         let hub = Hub::open(config, None).await.unwrap();
         let mut keys = Vec::new();
         for (slug, _) in partners() {

@@ -43,6 +43,7 @@ async fn the_feed_shows_what_stands_today_and_nothing_else() {
     for folder in [&config.paths.adapters, &config.paths.partners] {
         std::fs::create_dir_all(folder).unwrap();
     }
+    crate::support::tables::for_hub(&config);
     let hub = Hub::open(config, None).await.unwrap();
     let running = Running::start(&hub, Role::Api).await.unwrap();
     let notices = [

@@ -23,10 +23,10 @@ const MOST_MIB: u64 = 256;
 
 /// One hub for each source: what one input left behind must not hurt the next.
 macro_rules! sources {
-    ($($source:ident)*) => {$(
+    ($($source:ident: $system:literal,)*) => {$(
         #[tokio::test(flavor = "multi_thread")]
         async fn $source() {
-            let mut hub = Hub::start().await;
+            let mut hub = Hub::start($system).await;
             let idle = hub.high_water_mib();
             $source::all(&mut hub).await;
             hub.names_no_citizen();
@@ -38,4 +38,15 @@ macro_rules! sources {
     )*};
 }
 
-sources! { archive csv dbf fixed pull push soap sql vendor xlsx }
+sources! {
+    archive: "tekun",
+    csv: "senior-allowance",
+    dbf: "funeral",
+    fixed: "fund-payment",
+    pull: "assist-hall",
+    push: "disaster-report",
+    soap: "child-adoption",
+    sql: "urban-dibao",
+    vendor: "smart-community",
+    xlsx: "rural-welfare",
+}

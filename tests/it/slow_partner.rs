@@ -94,6 +94,7 @@ async fn open(data: &Path, partners: &[(&str, &str)]) -> Arc<Hub> {
     for (slug, url) in partners {
         partner(&config.paths.partners, slug, url);
     }
+    crate::support::tables::for_hub(&config);
     Hub::open(config, None).await.unwrap()
 }
 

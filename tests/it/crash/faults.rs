@@ -131,7 +131,7 @@ async fn feed(hub: HubFolder, stub: Stub, files: Files) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hub_survives_its_broker_being_killed() {
     let broker = Broker::private().await;
-    let scene = Scene::start(broker.url(), Postgres::database().await).await;
+    let scene = Scene::start(broker.url(), Postgres::for_store().await).await;
     // RabbitMQ writes the directory of its quorum queues late: one killed right after a queue was declared loses the queue.
     sleep(Duration::from_secs(3)).await;
     broker.kill().await;
@@ -144,7 +144,7 @@ async fn a_hub_survives_its_broker_being_killed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hub_survives_its_broker_being_frozen() {
     let broker = Broker::private().await;
-    let scene = Scene::start(broker.url(), Postgres::database().await).await;
+    let scene = Scene::start(broker.url(), Postgres::for_store().await).await;
     let long = std::env::var_os("CIVILHUB_LONG").is_some();
     broker.freeze().await;
     sleep(Duration::from_secs(if long { 60 } else { 15 })).await;
@@ -156,7 +156,7 @@ async fn a_hub_survives_its_broker_being_frozen() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hub_survives_a_memory_alarm() {
     let broker = Broker::private().await;
-    let scene = Scene::start(broker.url(), Postgres::database().await).await;
+    let scene = Scene::start(broker.url(), Postgres::for_store().await).await;
     broker.alarm(true).await;
     sleep(Duration::from_secs(8)).await;
     broker.alarm(false).await;
@@ -167,7 +167,7 @@ async fn a_hub_survives_a_memory_alarm() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hub_puts_lost_bindings_back() {
     let broker = Broker::private().await;
-    let scene = Scene::start(broker.url(), Postgres::database().await).await;
+    let scene = Scene::start(broker.url(), Postgres::for_store().await).await;
     let Backends::Servers { prefix, .. } = scene.hub.backends().clone() else { unreachable!("this scene has servers") };
     let connection = Connection::connect(broker.url(), ConnectionProperties::default()).await.unwrap();
     let vandal = connection.create_channel().await.unwrap();

@@ -114,6 +114,7 @@ async fn open(data: &Path, kind: BusKind, url: &str) -> Arc<Hub> {
     config.bus.kind = kind;
     config.bus.url = url.to_owned();
     config.bus.prefix = format!("{}.", unique("hostile"));
+    crate::support::tables::for_hub(&config);
     Hub::open(config, None).await.unwrap()
 }
 

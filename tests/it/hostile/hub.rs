@@ -40,10 +40,11 @@ pub struct Hub {
 }
 
 impl Hub {
-    pub async fn start() -> Self {
+    /// With the adapter of one system.
+    pub async fn start(system: &str) -> Self {
         let (folder, began) = (tempfile::tempdir().unwrap(), clock::today());
         let at = |name: &str| folder.path().join(name);
-        eager_adapters(&at("adapters"));
+        eager_adapter(system, &at("adapters").join(system));
         fs::create_dir(at("partners")).unwrap();
         for partner in ["bigdata-platform.toml", "internet-plus.toml"] {
             crate::support::partners::put(partner, &at("partners"));
@@ -54,6 +55,8 @@ impl Hub {
             at("partners").display()
         );
         fs::write(at("civilhub.toml"), config).unwrap();
+        fs::create_dir(at("data")).unwrap();
+        crate::support::tables::sqlite(&at("data/hub.db"));
         super::sql::create(&at("dibao.sqlite")).await;
         let (server, service) = (Server::start().await, Service::start().await);
         let mut command =
@@ -204,40 +207,24 @@ fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Systems whose sources are attacked: one for each kind and format.
-const SYSTEMS: [&str; 10] = [
-    "assist-hall",
-    "child-adoption",
-    "disaster-report",
-    "fund-payment",
-    "funeral",
-    "rural-welfare",
-    "senior-allowance",
-    "smart-community",
-    "tekun",
-    "urban-dibao",
-];
-
-/// The real adapters, polled every second.
-fn eager_adapters(to: &Path) {
-    for from in SYSTEMS.map(|system| repository().join("adapters").join(system)) {
-        let folder = to.join(from.file_name().unwrap());
-        fs::create_dir_all(&folder).unwrap();
-        for file in fs::read_dir(&from).unwrap().map(|file| file.unwrap().path()).filter(|file| file.is_file()) {
-            let name = file.file_name().unwrap();
-            if name == "adapter.toml" {
-                let eager = |line: &str| match line.split_once(" = ") {
-                    // Every attack is a small file of its own: full loads would be held, and are tested in `loads`.
-                    Some(("load" | "keys" | "max_drop", _)) => String::new(),
-                    Some(("every", _)) => "every = \"1s\"".to_owned(),
-                    Some(("kind", "\"file\"")) => format!("{line}\nsettle = \"{}ms\"", SETTLE.as_millis()),
-                    _ => line.to_owned(),
-                };
-                let text: Vec<String> = fs::read_to_string(&file).unwrap().lines().map(eager).collect();
-                fs::write(folder.join(name), text.join("\n")).unwrap();
-            } else {
-                fs::copy(&file, folder.join(name)).unwrap();
-            }
+/// The real adapter, polled every second.
+fn eager_adapter(system: &str, folder: &Path) {
+    let from = repository().join("adapters").join(system);
+    fs::create_dir_all(folder).unwrap();
+    for file in fs::read_dir(&from).unwrap().map(|file| file.unwrap().path()).filter(|file| file.is_file()) {
+        let name = file.file_name().unwrap();
+        if name == "adapter.toml" {
+            let eager = |line: &str| match line.split_once(" = ") {
+                // Every attack is a small file of its own: full loads would be held, and are tested in `loads`.
+                Some(("load" | "keys" | "max_drop", _)) => String::new(),
+                Some(("every", _)) => "every = \"1s\"".to_owned(),
+                Some(("kind", "\"file\"")) => format!("{line}\nsettle = \"{}ms\"", SETTLE.as_millis()),
+                _ => line.to_owned(),
+            };
+            let text: Vec<String> = fs::read_to_string(&file).unwrap().lines().map(eager).collect();
+            fs::write(folder.join(name), text.join("\n")).unwrap();
+        } else {
+            fs::copy(&file, folder.join(name)).unwrap();
         }
     }
 }

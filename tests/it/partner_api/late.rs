@@ -128,7 +128,7 @@ async fn a_partner_that_comes_late_gets_what_is_known_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_same_on_rabbitmq_and_postgresql() {
-    let (bus, store, prefix) = (Broker::shared().await, Postgres::database().await, unique("late"));
+    let (bus, store, prefix) = (Broker::shared().await, Postgres::for_store().await, unique("late"));
     gets_what_is_known(|config| {
         (config.bus.kind, config.bus.url, config.bus.prefix) = (BusKind::Rabbitmq, bus.clone(), prefix.clone());
         config.store.url.clone_from(&store);

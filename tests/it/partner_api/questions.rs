@@ -192,7 +192,7 @@ async fn a_question_of_another_day_counts_again() {
 /// On PostgreSQL none of them saw the others.
 #[tokio::test(flavor = "multi_thread")]
 async fn questions_that_come_at_once_keep_the_limit() {
-    let url = crate::support::postgres::Postgres::database().await;
+    let url = crate::support::postgres::Postgres::for_store().await;
     let text = format!("{PARTNER}{ASKING}").replace("day = 6", "day = 1");
     let side = side_with(Algorithm::Ed25519, &text, |config| config.store.url = url).await;
     let keys: Vec<String> = (0..16).map(|number| format!("k{number}")).collect();
