@@ -11,7 +11,7 @@ use std::{
 use affairs::exchange::{
     authorisation,
     files::{
-        Name,
+        Name, QUERIES,
         line::{self, Form},
         pack,
     },
@@ -112,7 +112,7 @@ fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
 }
 
 fn details(form: Form, layout: line::Layout, path: &Path) -> (Name, Vec<Vec<String>>) {
-    let (name, _) = Name::parse(path.file_name().unwrap().to_str().unwrap()).unwrap();
+    let (name, _) = Name::parse(QUERIES, path.file_name().unwrap().to_str().unwrap()).unwrap();
     let bytes = std::fs::read(path).unwrap();
     let details = pack::unpack(form, &name, &bytes, |_, _| true).unwrap();
     let rows = pack::fields(form, layout, &details).unwrap();

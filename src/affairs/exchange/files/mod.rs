@@ -97,12 +97,8 @@ impl Name {
         format!("{series}_{}_{}_{:04}", self.bank, self.day, self.seq)
     }
 
-    /// The name and ending of a file of queries.
-    pub fn parse(file: &str) -> Option<(Self, &str)> {
-        Self::parse_in(QUERIES, file)
-    }
-
-    fn parse_in<'a>(series: &str, file: &'a str) -> Option<(Self, &'a str)> {
+    /// The name and ending of a file of a series, of whichever bank.
+    pub fn parse<'a>(series: &str, file: &'a str) -> Option<(Self, &'a str)> {
         let (stem, ending) = file.rsplit_once('.')?;
         let mut parts = stem.strip_prefix(series)?.strip_prefix('_')?.rsplitn(3, '_');
         let (seq, day, bank) = (parts.next()?, parts.next()?, parts.next()?);
@@ -117,7 +113,7 @@ impl Name {
     /// Name and ending of a file of this series and bank, in whichever case its system has written the name; the ending in capitals.
     pub fn of(series: &str, bank: &str, file: &str) -> Option<(Self, String)> {
         let file = file.to_ascii_uppercase();
-        let (name, ending) = Self::parse_in(series, &file).filter(|(name, _)| name.bank.eq_ignore_ascii_case(bank))?;
+        let (name, ending) = Self::parse(series, &file).filter(|(name, _)| name.bank.eq_ignore_ascii_case(bank))?;
         Some((Self { bank: bank.to_owned(), ..name }, ending.to_owned()))
     }
 }

@@ -110,7 +110,7 @@ fn the_digest_may_be_sm3() {
 
 #[test]
 fn names_tell_bank_day_and_number() {
-    assert_eq!(Name::parse("JLHD_CITIC_20170703_0007.RSP"), Some((name(), "RSP")));
+    assert_eq!(Name::parse(QUERIES, "JLHD_CITIC_20170703_0007.RSP"), Some((name(), "RSP")));
     assert_eq!(name().stem(), "JLHD_CITIC_20170703_0007");
     assert_eq!(Name::of(QUERIES, "CITIC", "jlhd_citic_20170703_0007.rsp"), Some((name(), "RSP".to_owned())));
     assert_eq!(Name::of(QUERIES, "bank-x", "JLHD_BANK-X_20170703_0007.Ack").unwrap().0.bank, "bank-x");
@@ -123,7 +123,7 @@ fn names_tell_bank_day_and_number() {
     // A bank that joins has the code of its file, or its slug.
     for bank in ["bank-yilian", "RCB2"] {
         let name = Name { bank: bank.to_owned(), ..name() };
-        assert_eq!(Name::parse(&format!("{}.RSP", name.stem())), Some((name, "RSP")));
+        assert_eq!(Name::parse(QUERIES, &format!("{}.RSP", name.stem())), Some((name, "RSP")));
     }
     for bad in [
         "JLHD_CITIC_20170703_7.RSP",
@@ -132,7 +132,7 @@ fn names_tell_bank_day_and_number() {
         "X.RSP",
         "JLHD_CITIC_20170703_0007_1.RSP",
     ] {
-        assert_eq!(Name::parse(bad), None, "{bad}");
+        assert_eq!(Name::parse(QUERIES, bad), None, "{bad}");
     }
 }
 

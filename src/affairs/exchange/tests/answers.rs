@@ -177,7 +177,7 @@ async fn an_answer_to_a_damaged_request_waits_alone_in_its_file() {
     let put = "UPDATE verification SET members = $1 WHERE request_no = 'HD1'";
     store.write(put, &["damaged".into()]).await.unwrap();
     let file = "JLHD_JLBANK_20170703_0001.RSP";
-    let (name, _) = super::super::files::Name::parse(file).unwrap();
+    let (name, _) = super::super::files::Name::parse(super::super::files::QUERIES, file).unwrap();
     let seen = super::super::files::seen::Seen { books, bank: "JLBANK", name: &name, file, digest: "1".to_owned() };
     let mut stray = lines[1].clone();
     stray[1].push('x');

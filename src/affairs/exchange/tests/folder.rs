@@ -9,7 +9,7 @@ use super::{
         authorisation,
         drive::{house, pass},
         files::{
-            DropBox, Name,
+            DropBox, Name, QUERIES,
             line::{self, Form},
             pack::pack,
             send::send,
@@ -97,7 +97,7 @@ async fn sent(desk: &Desk) -> usize {
 async fn say(desk: &Desk, request: &str, ending: &str, details: &[Vec<u8>]) {
     let rows = desk.books.store.read("SELECT file FROM verification_query WHERE request_no = $1", &[request.into()]).await;
     let file = format!("{}.{ending}", rows.unwrap()[0].text(0));
-    let bytes = pack(Form::Csv, &Name::parse(&file).unwrap().0, details, |_| String::new()).unwrap();
+    let bytes = pack(Form::Csv, &Name::parse(QUERIES, &file).unwrap().0, details, |_| String::new()).unwrap();
     take(&desk.books, "CITIC", &Lone(file, bytes), clock::millis()).await.unwrap();
 }
 
