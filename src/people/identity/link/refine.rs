@@ -99,9 +99,11 @@ impl Engine {
     /// Whether both give a telephone that nobody gives but their `persons`.
     pub(super) fn share_a_phone_alone(&self, one: &impl Holds, other: &impl Holds, persons: [PersonNo; 2]) -> bool {
         let Some(phone) = self.judge.rules.of_kind(Kind::Phone) else { return false };
-        let numbers = |value: &Value| if let Value::Phone(phone) = value { Some(phone.numbers()) } else { None };
-        let is_shared = |number: &u64| other.each(phone).filter_map(numbers).flatten().any(|known| known == *number);
-        one.each(phone).filter_map(numbers).flatten().filter(is_shared).any(|number| {
+        let read = |value: &Value| if let Value::Phone(phone) = value { Some(*phone) } else { None };
+        let theirs: Vec<Phone> = other.each(phone).filter_map(read).collect();
+        let pairs = one.each(phone).filter_map(read).flat_map(|left| theirs.iter().flat_map(move |right| left.pairs(*right)));
+        let shared: Vec<u64> = pairs.filter_map(|(left, right)| (left == right).then_some(left)).collect();
+        shared.into_iter().any(|number| {
             let mut record = Record { id: 0, derived: 0, values: vec![None; self.judge.rules.fields.len()] };
             record.values[phone] = Some(Value::Phone(Phone::of(number)));
             let mut found = Vec::new();

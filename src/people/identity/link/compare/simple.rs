@@ -1,7 +1,7 @@
 //! Dates, addresses, telephone numbers.
 
 use super::Level;
-use crate::identity::link::value::{Address, Day, Phone, Site, date::FAR_DAYS, phone::are_near};
+use crate::identity::link::value::{Address, Day, Phone, Site, date::FAR_DAYS, inside::differ, phone::are_near};
 
 /// Levels of dates.
 pub const DATE: [&str; 8] = ["equal", "lunar", "swapped", "one-digit", "vague", "near", "year", "none"];
@@ -91,13 +91,17 @@ fn in_one_place(one: &Address, other: &Address, near: bool) -> Option<Level> {
         () if left.place == 0 || left.place != right.place => None,
         () if left.door == 0 || right.door == 0 => near.then_some(2),
         // Two houses of one street or village are two homes.
-        () => (left.door == right.door && !differ(one.room, other.room)).then_some(1),
+        () => (left.door == right.door && !one.inside.differs(other.inside)).then_some(1),
     };
     if one.also.place == 0 || other.also.place == 0 {
         return [meet(one.site, other.site), meet(one.also, other.site), meet(one.site, other.also)].into_iter().flatten().min();
     }
     // Many a village has a 王家屯. The very room shows that an estate is only spelt otherwise.
-    let is_one = if one.also.place == other.also.place { one.also.door == other.also.door } else { agree(one.room, other.room) };
+    let is_one = if one.also.place == other.also.place {
+        one.also.door == other.also.door
+    } else {
+        agree(one.inside.room, other.inside.room)
+    };
     meet(one.site, other.site).filter(|level| is_one || (*level == 2 && one.also.place == other.also.place))
 }
 
@@ -105,12 +109,8 @@ fn agree(one: u16, other: u16) -> bool {
     one != 0 && one == other
 }
 
-fn differ(one: u16, other: u16) -> bool {
-    one != 0 && other != 0 && one != other
-}
-
 pub(super) fn phones(one: Phone, other: Phone) -> Level {
-    let any = |are: fn(u64, u64) -> bool| one.numbers().any(|left| other.numbers().any(|right| are(left, right)));
+    let any = |are: fn(u64, u64) -> bool| one.pairs(other).any(|(left, right)| are(left, right));
     match () {
         () if any(|left, right| left == right) => 0,
         () if any(are_near) => 1,
@@ -191,6 +191,61 @@ mod tests {
         ] {
             let (one, other) = (format!("榆树市{one}"), format!("榆树市{other}"));
             assert_eq!(level(&one, &other), expected, "{one} {other}");
+        }
+    }
+
+    /// Only the first number and the room were compared, so that neighbours had one home.
+    #[test]
+    fn a_part_that_both_say_tells_homes_apart() {
+        for (one, other, expected) in [
+            ("阳光小区3栋1单元501", "阳光小区3栋2单元501", "district"),
+            ("阳光小区3-1-501", "阳光小区3号楼二单元501", "district"),
+            ("阳光小区3栋1门501", "阳光小区3栋2门501", "district"),
+            ("阳光小区3栋2单元501", "阳光小区3幢501", "door"),
+            ("阳光小区3-2-5-501", "阳光小区3栋2单元501", "door"),
+            ("民康路12号3栋501", "民康路12号4栋501", "district"),
+            ("民康路12号3-501", "民康路12号4单元501", "district"),
+            ("民康路12号4-2-501", "民康路12号2栋4单元501", "district"),
+            ("民康路12号3栋2单元501", "民康路12号3单元501", "district"),
+            ("民康路12号3栋501", "民康路12号2单元501", "door"),
+            ("民康路12号3#501", "民康路12号3栋2单元501", "door"),
+            ("民康路12号阳光小区3-501", "阳光小区3栋2单元501", "door"),
+            ("阳光小区A区3栋", "阳光小区A区4栋", "district"),
+            ("阳光小区A区3栋", "阳光小区B区3栋", "district"),
+            ("阳光小区A区3栋", "阳光小区3栋", "door"),
+            ("万科城一区3栋", "万科城1区3号楼", "equal"),
+            ("万科城五区3栋", "万科城六区3栋", "district"),
+            ("万科城二期A区3栋", "万科城2期3栋", "door"),
+            ("民康路南段12号", "岳阳街南段12号", "district"),
+            ("民康路甲12号", "岳阳街甲12号", "district"),
+            ("阳光小区东3栋", "海棠小区东3栋", "district"),
+            ("正阳街道3委5组12号", "正阳街道3委5组45号", "district"),
+            ("正阳街道3委5组12号", "正阳街道3委5组", "door"),
+            ("红星农场1分场3队", "红星农场1分场5队", "district"),
+            ("双井村三社", "双井村3组", "door"),
+        ] {
+            let [left, right] = [one, other].map(|text| Address::read(&format!("榆树市{text}")).unwrap());
+            let levels = [addresses(&left, &right), addresses(&right, &left)];
+            assert_eq!(levels.map(|level| ADDRESS[usize::from(level.unwrap())]), [expected; 2], "{one} {other}");
+        }
+    }
+
+    /// Area codes and extensions were dropped, so that strangers had one telephone.
+    #[test]
+    fn a_part_that_both_say_tells_telephones_apart() {
+        for (one, other, expected) in [
+            ("0433-2580777", "0434-2580777", "none"),
+            ("0433-2580777", "2580777", "equal"),
+            ("0433-2580777", "0433-2580778", "one-digit"),
+            ("14000001234 (0433)2580777", "0434-2580777", "none"),
+            ("14000001234 0451-85800777", "0431-85800777", "none"),
+            ("0433-2580777转801", "2580777分机802", "none"),
+            ("0433-2580777-801", "2580777#801", "equal"),
+            ("0433-2580777-801", "0433-2580777", "equal"),
+            ("1400000-1234", "14000001234", "equal"),
+        ] {
+            let level = phones(Phone::read(one).unwrap(), Phone::read(other).unwrap());
+            assert_eq!(PHONE[usize::from(level)], expected, "{one} {other}");
         }
     }
 }

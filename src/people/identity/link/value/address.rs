@@ -1,7 +1,9 @@
 //! Chinese addresses: the district, the street or village, the door, the whole.
 
 use super::{
-    Number, hash, join, place,
+    Number, hash,
+    inside::{Inside, without_stages},
+    join, place,
     site::{self, HOUSE, Site, is_district, short},
     spelling,
 };
@@ -22,8 +24,8 @@ pub struct Address {
     pub city: u16,
     /// Town around the place. Many a village, street or home of another town has the same name, and many a source leaves the town out.
     pub town: u16,
-    /// Room in a large house, or house of a village's group.
-    pub room: u16,
+    /// Which of the homes behind the door.
+    pub inside: Inside,
 }
 
 /// Beginnings that tell no home from another.
@@ -44,6 +46,7 @@ impl Address {
         rest = place::behind_province(rest);
         rest.chars().nth(1)?;
         let (county, rest) = place::spoken(rest).map_or((None, rest), |(county, rest)| (Some(county), rest));
+        let (rest, stages) = without_stages(rest);
         let (names, numbers) = rest.split_at(rest.find(|c: char| c.is_ascii_alphanumeric()).unwrap_or(rest.len()));
         let parts = site::parts(names);
         let (city, district) = match county {
@@ -55,9 +58,11 @@ impl Address {
         // 13栋201 is not 1栋3201.
         let whole = rest.get(large..).unwrap_or_default().split(HOUSE).filter(|part| !part.is_empty());
         let full = whole.fold(hash(&district.or(city)), |full, part| join(full, hash(part)));
+        let full = if stages == [0; 2] { full } else { join(full, hash(&stages)) };
         let [city, district] = [city, district].map(|name| name.map_or(0, |name| short(hash(name))));
-        let (town, room) = (site::town(&parts, numbers), site::room(numbers));
-        Some(Self { full, site: Site::of(&parts, numbers), also: Site::beside(&parts, numbers), district, city, town, room })
+        let (town, inside) =
+            (site::town(&parts, numbers), Inside::of(parts.last().copied().unwrap_or_default(), numbers, stages));
+        Some(Self { full, site: Site::of(&parts, numbers), also: Site::beside(&parts, numbers), district, city, town, inside })
     }
 
     /// Whether it lies in the county that gave a resident's number out.
@@ -104,7 +109,7 @@ mod tests {
         let (long, short) = (read("长岭县太平镇前进村3组"), read("长岭县前进村3组"));
         assert_eq!((long.site.door, short.town), (short.site.door, 0));
         assert_ne!(long.town, read("长岭县新安镇前进村3组").town);
-        assert_eq!(read("人民大街3号4栋2单元501室").room, read("人民大街3号4-2-501").room);
+        assert_eq!(read("人民大街3号4栋2单元501室").inside.room, read("人民大街3号4-2-501").inside.room);
     }
 
     #[test]
@@ -126,7 +131,7 @@ mod tests {
             "吉林省长春市南关区桃源街道民康路12号楼501",
         ] {
             same(house, text);
-            assert_eq!(read(text).room, read(house).room, "{text}");
+            assert_eq!(read(text).inside.room, read(house).inside.room, "{text}");
         }
         for text in ["蛟河市安居小区6-4-802", "吉林蛟河安居小区6#4-802", "吉林市蛟河市安居小区6号楼4单元802", "蛟河市安居6幢802"]
         {
@@ -157,7 +162,7 @@ mod tests {
             assert_eq!(read(&format!("榆树市大岭镇双井村{group}")), read("榆树市大岭镇双井村3组"), "{group}");
         }
         assert_eq!(read("南关区阳光小区二期3栋501").site.place, read("南关区阳光小区3栋501").site.place);
-        assert_ne!(read("南关区阳光小区二期3栋501").site.door, read("南关区阳光小区一期3栋501").site.door);
+        assert!(read("南关区阳光小区二期3栋501").inside.differs(read("南关区阳光小区一期3栋501").inside));
         assert_ne!(read("梨树县孤家子镇新立村").town, read("梨树县三家子镇新立村").town);
         assert_ne!(read("榆树市大岭镇敬老院").town, read("榆树市新立镇敬老院").town);
         assert_eq!(read("榆树五棵树镇中心街3号").town, read("榆树市五棵树乡中心街3号").town);
@@ -187,7 +192,8 @@ mod tests {
         assert_eq!(read("南关区永吉街道五一社区阳光小区3栋").site, read("南关区阳光小区3栋").site);
         let (east, west) = (read("南关区万科花园东区3栋"), read("南关区万科花园西区3栋"));
         assert_eq!((east.district, east.site.place), (read("南关区").district, read("南关区万科花园").site.place));
-        assert_ne!(east.site.door, west.site.door);
+        assert!(east.inside.differs(west.inside));
+        assert_eq!(read("南关区恒大御景五区3栋").district, east.district);
     }
 
     #[test]

@@ -5,6 +5,7 @@ mod characters;
 pub mod date;
 mod document;
 mod escaped;
+pub mod inside;
 pub mod kin;
 mod lunar;
 pub mod name;

@@ -1,48 +1,60 @@
 //! Telephone numbers.
 
-use super::half_width;
+use super::{half_width, inside::differ};
 
 /// Typed where a form insists on a number. The first was the operator's own for topping up.
 const FILLERS: [&[u8]; 2] = [&[1, 3, 8, 0, 0, 1, 3, 8, 0, 0, 0], &[1, 3, 9, 0, 0, 1, 3, 9, 0, 0, 0]];
+/// What stands for digits that a source hides.
+const MASKS: [&str; 5] = ["**", "＊＊", "XX", "xx", "××"];
+/// What stands before an extension.
+const EXTENSION: [&str; 4] = ["转", "分机", "#", "＃"];
 
 /// The digits of a number, and of a second one in the same field: the own mobile beside the family's line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Phone {
     pub first: u64,
     second: Option<u64>,
+    /// Of each the area code in Jilin and the extension; 0 for what is not said.
+    around: [[u16; 2]; 2],
 }
 
 impl Phone {
-    /// Reads the digits of the first two numbers, without the country's prefix, Jilin's area codes and leading zeros, which spreadsheets drop.
+    /// Reads the digits of the first two numbers, without the country's prefix and leading zeros, which spreadsheets drop.
     /// Too few, all alike, or what only fills a form, is none.
     pub fn read(text: &str) -> Option<Self> {
         let mut numbers = text.split(['/', ',', ';', '、', '，', '；', '／', '|']).flat_map(apart).filter_map(Self::digits);
         let first = numbers.next()?;
-        Some(Self { first, second: numbers.find(|number| *number != first) })
+        let second = numbers.find(|number| *number != first);
+        Some(Self { first: first.0, second: second.map(|it| it.0), around: [first.1, second.map_or([0; 2], |it| it.1)] })
     }
 
     /// One number alone.
     pub fn of(first: u64) -> Self {
-        Self { first, second: None }
+        Self { first, second: None, around: [[0; 2]; 2] }
     }
 
+    /// The numbers without Jilin's area codes and without extensions.
     pub fn numbers(self) -> impl Iterator<Item = u64> {
         std::iter::once(self.first).chain(self.second)
     }
 
-    fn digits(text: &str) -> Option<u64> {
+    /// Each number of this one with each of the other, unless both say an area code or an extension, and not the same.
+    pub fn pairs(self, other: Self) -> impl Iterator<Item = (u64, u64)> {
+        self.numbers().zip(self.around).flat_map(move |(left, own)| {
+            let theirs = other.numbers().zip(other.around);
+            theirs
+                .filter(move |(_, around)| !differ(own[0], around[0]) && !differ(own[1], around[1]))
+                .map(move |(right, _)| (left, right))
+        })
+    }
+
+    fn digits(text: &str) -> Option<(u64, [u16; 2])> {
         // What is left of a masked one would be another number.
-        if text.contains("**") || text.contains("＊＊") {
+        if MASKS.iter().any(|mask| text.contains(*mask)) {
             return None;
         }
-        let text = without_power(text)?;
-        // An extension follows.
-        let digits = text
-            .chars()
-            .map(half_width)
-            .take_while(|c| !matches!(c, '转' | '#'))
-            .filter(char::is_ascii_digit)
-            .map(|c| c as u8 - b'0');
+        let (text, extension) = extended(without_power(text)?);
+        let digits = text.chars().map(half_width).filter(char::is_ascii_digit).map(|c| c as u8 - b'0');
         let mut digits: Vec<u8> = digits.skip_while(|digit| *digit == 0).collect();
         if digits.len() > 11 && digits.starts_with(&[8, 6]) {
             digits.drain(..if digits[2] == 0 { 3 } else { 2 });
@@ -52,24 +64,50 @@ impl Phone {
             return None;
         }
         // Within Jilin the code of the area is left out as often as not. Five digits behind it are a hotline's.
-        let local = match digits.as_slice() {
-            [4, 3, _, local @ ..] if matches!(local.len(), 5 | 7 | 8) => local,
-            whole => whole,
+        let (area, local) = match digits.as_slice() {
+            [4, 3, area, local @ ..] if matches!(local.len(), 5 | 7 | 8) => (430 + u16::from(*area), local),
+            whole => (0, whole),
         };
-        (local.len() >= 7).then(|| local.iter().fold(0, |sum, digit| sum * 10 + u64::from(*digit)))
+        (local.len() >= 7).then(|| (local.iter().fold(0, |sum, digit| sum * 10 + u64::from(*digit)), [area, extension]))
     }
+}
+
+/// What stands before the first sign of an extension, and the rest.
+fn at_sign(text: &str) -> Option<(&str, &str)> {
+    EXTENSION.iter().filter_map(|sign| text.find(*sign)).min().map(|at| text.split_at(at))
+}
+
+/// What is dialled, and the extension behind its sign, or behind a dash that follows a whole local number; 0 if there is none.
+fn extended(text: &str) -> (&str, u16) {
+    let is_behind_local = |(dialled, rest): &(&str, &str)| {
+        let last = dialled.rsplit(|c: char| !c.is_ascii_digit()).next().unwrap_or_default();
+        matches!(last.len(), 7 | 8) && !last.starts_with(['0', '1']) && rest.len() <= 4
+    };
+    let Some((dialled, rest)) = at_sign(text).or_else(|| text.rsplit_once('-').filter(is_behind_local)) else {
+        return (text, 0);
+    };
+    let digits: String = rest.chars().map(half_width).filter(char::is_ascii_digit).collect();
+    (dialled, digits.parse().unwrap_or(0))
 }
 
 /// Two numbers with only a space or a word between them; else the text as it is, since one number has spaces in it too.
 fn apart(text: &str) -> impl Iterator<Item = &str> {
     // What follows an extension's sign is no telephone.
-    let dialled = text.split(['转', '#']).next().unwrap_or_default();
+    let dialled = at_sign(text).map_or(text, |(dialled, _)| dialled);
     let mut runs = dialled.split(|c: char| !half_width(c).is_ascii_digit()).filter(|run| run.chars().count() >= 7);
     let pieces = match (runs.next(), runs.next()) {
-        (Some(first), Some(second)) => [Some(first), Some(second)],
+        (Some(first), Some(second)) => [first, second].map(|run| Some(with_area(dialled, run))),
         _ => [Some(text), None],
     };
     pieces.into_iter().flatten()
+}
+
+/// A run of digits of a text, with the area code if one stands before it.
+fn with_area<'a>(text: &'a str, run: &'a str) -> &'a str {
+    let Some(at) = text.find(run).filter(|_| run.len() <= 8) else { return run };
+    let before = text[..at].trim_end_matches(['-', '－', ' ', ')', '）']);
+    let start = before.trim_end_matches(|c: char| c.is_ascii_digit()).len();
+    if matches!(&before.as_bytes()[start..], [b'0', _, _] | [b'0', _, _, _]) { &text[start..at + run.len()] } else { run }
 }
 
 /// 1.4000001234E10 is a whole number. What a spreadsheet leaves of it, 1.4E+10, is the same for a whole town.
@@ -121,11 +159,11 @@ mod tests {
         assert_eq!(phone("+86 140-0000-1234"), phone("14000001234"));
         assert_eq!(phone("0086 14000001234 / 14000005678").numbers().collect::<Vec<_>>(), [14_000_001_234, 14_000_005_678]);
         for text in ["43185800777", "85800777", "+86 0431 85800777", "0431-85800777转801"] {
-            assert_eq!(phone(text), phone("0431-85800777"), "{text}");
+            assert_eq!(phone(text).numbers().collect::<Vec<_>>(), [85_800_777], "{text}");
         }
         for text in ["14000001234 85800777", "14000001234(女儿)0431-85800777", "14000001234或85800777", "14000001234\n85800777"]
         {
-            assert_eq!(phone(text), phone("14000001234/85800777"), "{text}");
+            assert_eq!(phone(text).numbers().collect::<Vec<_>>(), [14_000_001_234, 85_800_777], "{text}");
         }
         assert!(Phone::read("0431-12349").is_none());
         assert!(are_near(14_000_001_234, 14_000_001_243));
@@ -140,7 +178,7 @@ mod tests {
         for text in fillers {
             assert!(Phone::read(text).is_none(), "{text}");
         }
-        assert!(["139****7722", "1.40524E+10", "8.58008e+07"].iter().all(|text| Phone::read(text).is_none()));
+        assert!(["139****7722", "139XXXX7722", "1.40524E+10", "8.58008e+07"].iter().all(|text| Phone::read(text).is_none()));
         for text in ["1.4000001234E10", "1.4000001234e+10", "14000001234 20230105", "14000001234/20231231"] {
             assert_eq!(Phone::read(text), Phone::read("14000001234"), "{text}");
         }

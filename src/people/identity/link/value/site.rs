@@ -32,10 +32,8 @@ impl Site {
         let bare = last.strip_suffix(if is_ward { "道" } else { "小区" });
         let name = bare.filter(|name| name.chars().nth(1).is_some()).unwrap_or(last);
         let place = hash(name);
-        // Each stage of an estate counts its houses from 1.
-        let houses = parts.last().filter(|part| is_stage(part)).map_or(place, |stage| join(place, hash(*stage)));
         let mut values = runs(numbers).map(value);
-        let first = values.next().map(|first| join(houses, first));
+        let first = values.next().map(|first| join(place, first));
         let Some(ward) = first.filter(|_| is_ward) else { return Self { place: half(place), door: first.map_or(0, half) } };
         // Hundreds of families live in a ward: its group is what a village's is. An estate in it counts its own houses.
         let within = counted(numbers).split(|c: char| c.is_ascii_alphanumeric()).next().unwrap_or_default();
@@ -64,13 +62,6 @@ impl Site {
     }
 }
 
-/// The room in a large house, or the house of a village's group; 0 if there is none.
-pub(super) fn room(numbers: &str) -> u16 {
-    let mut behind = runs(numbers).skip(1 + usize::from(is_ward(numbers)));
-    let room = if is_group(numbers) { behind.next() } else { behind.last().filter(|digits| digits.len() >= 3) };
-    room.map_or(0, |digits| short(value(digits)))
-}
-
 /// The town around the place; 0 if there is none. Many a township has become a town, and a county may stand before it without its 县.
 pub(super) fn town(parts: &[&str], numbers: &str) -> u16 {
     let Some((last, before)) = last_named(parts, numbers) else { return 0 };
@@ -84,20 +75,16 @@ pub(super) fn town(parts: &[&str], numbers: &str) -> u16 {
 /// The last named part, since the subdistrict or town around it is left out as often as not; and those before it.
 /// A town with no house in it is no place: tens of thousands live there.
 fn last_named<'a>(parts: &'a [&'a str], numbers: &str) -> Option<(&'a str, &'a [&'a str])> {
-    let (last, before) = match parts {
-        [before @ .., estate, stage] if is_stage(stage) => (*estate, before),
-        [before @ .., last] => (*last, before),
-        [] => return None,
-    };
+    let (&last, before) = parts.split_last()?;
     let is_wide = is_district(last) || (numbers.is_empty() && TOWNS.iter().any(|end| last.ends_with(end)));
     (!is_wide).then_some((last, before))
 }
 
-fn runs(numbers: &str) -> impl Iterator<Item = &str> {
+pub(super) fn runs(numbers: &str) -> impl Iterator<Item = &str> {
     numbers.split(|c: char| !c.is_ascii_alphanumeric()).filter(|run| !run.is_empty())
 }
 
-fn value(digits: &str) -> u64 {
+pub(super) fn value(digits: &str) -> u64 {
     hash(digits.trim_start_matches('0'))
 }
 
@@ -107,19 +94,18 @@ fn counted(numbers: &str) -> &str {
 }
 
 /// In a village the first number is that of a group of houses.
-fn is_group(numbers: &str) -> bool {
+pub(super) fn is_group(numbers: &str) -> bool {
     counted(numbers).starts_with(['组', '社', '队'])
 }
 
 /// Towns of the north-east count wards, and groups in each: 3委5组.
-fn is_ward(numbers: &str) -> bool {
+pub(super) fn is_ward(numbers: &str) -> bool {
     counted(numbers).starts_with('委')
 }
 
-/// 二期, 东区: every large estate has one.
-fn is_stage(part: &str) -> bool {
-    let is_quarter = || part.ends_with('区') && part.starts_with(['东', '南', '西', '北', '中', '一', '二', '三', '四']);
-    (part.ends_with('期') || is_quarter()) && part.chars().count() <= 2
+/// What ends the name of a street or estate, and is none by itself: 民康路东, 民康路甲, 民康路南段.
+fn is_side(rest: &str) -> bool {
+    !rest.is_empty() && !rest.ends_with(DISTRICTS) && rest.strip_suffix('段').unwrap_or(rest).chars().nth(1).is_none()
 }
 
 pub(super) fn is_district(part: &str) -> bool {
@@ -144,11 +130,11 @@ pub(super) fn parts(names: &str) -> Vec<&str> {
         let end = at + c.len_utf8();
         let rest = names.get(end..).unwrap_or_default();
         length += 1;
-        // `二道区` is no road, `红旗大街` no banner, `万科花园东区` no district.
+        // `二道区` is no road, `红旗大街` no banner.
         let ends = match c {
             '道' => matches!(last, '街' | '大'),
             '旗' => length >= 3,
-            '园' | '苑' | '城' => is_stage(rest),
+            '区' => last != '小' || !is_side(rest),
             _ => ENDS.contains(&c),
         };
         last = c;
@@ -165,6 +151,7 @@ pub(super) fn parts(names: &str) -> Vec<&str> {
 fn goes_on(c: char, rest: &str) -> bool {
     match c {
         '路' | '街' | '道' | '巷' | '村' | '屯' if CALLED_AFTER.iter().any(|kind| rest.starts_with(kind)) => true,
+        '路' | '街' | '道' | '巷' if is_side(rest) => true,
         '街' => rest.starts_with(['道', '镇', '乡', '村']),
         '乡' => rest.starts_with('镇'),
         '镇' => rest.starts_with('乡'),

@@ -4,7 +4,7 @@ use super::{characters, half_width};
 use base::domain::text::is_ideograph;
 
 /// Each at the place of its value; 十 has its own rule.
-const DIGITS: [char; 11] = ['零', '一', '二', '三', '四', '五', '六', '七', '八', '九', '十'];
+pub(super) const DIGITS: [char; 11] = ['零', '一', '二', '三', '四', '五', '六', '七', '八', '九', '十'];
 /// What numbers in an address count.
 const COUNTED: &str = "号栋幢楼座单组社队委";
 /// So a name goes on that only begins like a count: 八号镇, 十二号村, 五一社区.
@@ -105,7 +105,7 @@ fn numerals(text: String) -> String {
 }
 
 /// Up to ninety-nine, or digit by digit.
-fn number(run: &str) -> Option<u32> {
+pub(super) fn number(run: &str) -> Option<u32> {
     let value = |c: char| DIGITS.iter().position(|digit| *digit == c).and_then(|place| u32::try_from(place).ok());
     match run.split_once('十') {
         Some((tens, ones)) => {

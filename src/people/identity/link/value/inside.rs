@@ -1,0 +1,139 @@
+//! What tells the homes behind one house number apart: stage, building, stairway and room.
+
+use std::borrow::Cow;
+
+use super::{
+    site::{is_group, is_ward, runs, short, value},
+    spelling::{DIGITS, number},
+};
+
+/// 二期, A区: the words for the stages and quarters of an estate, each of which counts its houses from 1.
+const STAGES: [char; 2] = ['期', '区'];
+/// No estate has more quarters: 二七区 is a district.
+const MOST_QUARTERS: u32 = 20;
+
+/// Hashes, 0 for what is not said.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub struct Inside {
+    /// Stage and quarter.
+    stages: [u8; 2],
+    /// Building and stairway (单元); or the first two numbers, where words do not say which is which.
+    counts: [u16; 2],
+    are_named: bool,
+    /// Room in a large house, or house of a village's group.
+    pub room: u16,
+}
+
+impl Inside {
+    /// Reads the `numbers` behind the last named `part` of an address.
+    pub(super) fn of(part: &str, numbers: &str, stages: [u8; 2]) -> Self {
+        if is_group(numbers) {
+            return Self { stages, room: runs(numbers).nth(1).map_or(0, count), ..Self::default() };
+        }
+        // The first number of a street is no building's: an estate may stand behind it.
+        let outer = if is_ward(numbers) { 2 } else { usize::from(part.ends_with(['路', '街', '道', '巷', '同'])) };
+        let room = runs(numbers).skip(outer.max(1)).last().filter(|digits| digits.len() >= 3);
+        let words = numbers.split(|c: char| c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).chain([""]);
+        let steps = runs(numbers).zip(words).take(runs(numbers).count() - usize::from(room.is_some()));
+        let (mut in_order, mut named, mut are_named) = ([0; 2], [0; 2], true);
+        for (at, (digits, word)) in steps.skip(outer).take(2).enumerate() {
+            // Floors and small rooms are counted in too many ways.
+            if outer + at > 0 && word.starts_with(['楼', '层', '室', '户']) {
+                break;
+            }
+            in_order[at] = count(digits);
+            if word.starts_with(['单', '门']) {
+                named[1] = count(digits);
+                break;
+            }
+            named[0] = count(digits);
+            are_named &= at == 0 && (word.starts_with(['栋', '幢', '座']) || word.starts_with("号楼"));
+        }
+        Self { stages, counts: if are_named { named } else { in_order }, are_named, room: room.map_or(0, count) }
+    }
+
+    /// Whether a part that both say is another.
+    pub fn differs(self, other: Self) -> bool {
+        let (left, right) = (self.counts, other.counts);
+        // The 3 of 12号3-501 may be a building or a stairway.
+        let is_among = |few: [u16; 2], all: [u16; 2]| few.iter().all(|count| *count == 0 || all.contains(count));
+        let by_counts = if (self.are_named && other.are_named) || !(left.contains(&0) || right.contains(&0)) {
+            differ(left[0], right[0]) || differ(left[1], right[1])
+        } else {
+            !is_among(left, right) && !is_among(right, left)
+        };
+        let by_stages = self.stages.into_iter().zip(other.stages).any(|(left, right)| differ(left.into(), right.into()));
+        by_counts || by_stages || differ(self.room, other.room)
+    }
+}
+
+/// Whether both are said, and are two.
+pub fn differ(one: u16, other: u16) -> bool {
+    one != 0 && other != 0 && one != other
+}
+
+fn count(digits: &str) -> u16 {
+    short(value(digits))
+}
+
+/// An address without its stage and quarter, which would be taken for a district or a house; and these two.
+pub(super) fn without_stages(address: &str) -> (Cow<'_, str>, [u8; 2]) {
+    let (mut text, mut stages) = (Cow::Borrowed(address), [0; 2]);
+    // From the end, so that what lies before a cut keeps its place.
+    for (at, word) in address.rmatch_indices(STAGES) {
+        let (Some(before), Some(behind)) = (text.get(..at), text.get(at..).and_then(|rest| rest.strip_prefix(word))) else {
+            continue;
+        };
+        let has_house = behind.starts_with(|c: char| c.is_ascii_alphanumeric());
+        let is_quarter = word == "区";
+        let Some((name, mark)) = marked(before, is_quarter, has_house).filter(|_| has_house || behind.is_empty()) else {
+            continue;
+        };
+        stages[usize::from(is_quarter)] = mark.bytes().fold(0_u8, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte)).max(1);
+        let sign = if name.ends_with(|c: char| c.is_ascii_alphanumeric()) { "号" } else { "" };
+        text = Cow::Owned(format!("{name}{sign}{behind}"));
+    }
+    (text, stages)
+}
+
+/// What stands before the mark of a stage or quarter, and the mark: `A`, `2` (also for 二), 东.
+fn marked(before: &str, is_quarter: bool, has_house: bool) -> Option<(&str, String)> {
+    let name = before.trim_end_matches(|c: char| c.is_ascii_alphanumeric());
+    if name.len() < before.len() {
+        return Some((name, before[name.len()..].trim_start_matches('0').to_owned()));
+    }
+    let name = before.trim_end_matches(DIGITS);
+    if name.len() < before.len() {
+        let counted = number(&before[name.len()..]).filter(|counted| !is_quarter || *counted <= MOST_QUARTERS)?;
+        return Some((name, counted.to_string()));
+    }
+    let (at, mark) = before.char_indices().next_back()?;
+    let name = &before[..at];
+    // 铁东区 and 城西区 are districts, and a district has no house numbers.
+    let is_side = || {
+        matches!(mark, '东' | '南' | '西' | '北' | '中')
+            && !["铁", "市", "市城"].iter().any(|end| name.ends_with(end))
+            && (has_house || name.ends_with(['园', '苑', '城', '区', '村', '屯', '路', '街']))
+    };
+    (!is_quarter || is_side()).then(|| (name, mark.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stages_and_districts() {
+        for text in ["万科城五区3栋", "万科城二期A区3栋", "万科城A区二期3栋", "万科城12期3栋", "万科城首期3栋", "万科城东区3栋"]
+        {
+            assert_eq!(without_stages(text).0, "万科城3栋", "{text}");
+        }
+        for text in ["铁东区", "铁西区3委5组", "郑州市二七区", "西宁市城东区", "高新北区", "五一小区3栋", "万科城一期紫台3栋"]
+        {
+            assert_eq!(without_stages(text), (Cow::Borrowed(text), [0; 2]), "{text}");
+        }
+        let mut sides = ["东", "南", "西", "北", "中"].map(|side| without_stages(&format!("万科城{side}区")).1);
+        sides.sort_unstable();
+        assert!(sides.windows(2).all(|pair| pair[0] != pair[1]));
+    }
+}
