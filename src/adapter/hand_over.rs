@@ -24,7 +24,7 @@ use base::{
     config::keys::Keys,
     domain::keyed_hash::KeyedHash,
     envelope::{Event, System},
-    error::{Code, Fault},
+    error::Fault,
     telemetry::{
         export::{self, Lap},
         record,
@@ -40,9 +40,6 @@ use store::{
     dead::{self, Letter, State},
     ledger::{Entry, Kind, chain::Chain, handed_over},
 };
-
-/// A row of an object that the adapter does not know.
-pub const NO_PROGRAM: Code = Code::new(3040);
 
 /// What all objects of all adapters share.
 #[derive(Clone)]
@@ -94,6 +91,10 @@ impl Mapped {
         self.events.push(event);
         self.places.push(place);
     }
+
+    fn records(&self) -> Vec<(Place, &Event)> {
+        self.places.iter().copied().zip(&self.events).collect()
+    }
 }
 
 impl HandOver {
@@ -112,13 +113,7 @@ impl HandOver {
     pub async fn batch(&mut self, batch: &Batch, from: Option<(&str, &Position)>) -> Result<bool, Error> {
         let read = self.reading.take().unwrap_or_else(Lap::begin);
         let map = Lap::begin();
-        let step = Step::new(Stage::Map).system(&self.spec.slug).records(batch.rows.len());
-        let now = clock::now();
-        let mut mapped = step.scope(|| self.map(batch, now, &Lifts::default()));
-        let lifts = self.lifts(batch, now, &mapped).await?;
-        if !lifts.is_empty() {
-            mapped = self.map(batch, now, &lifts);
-        }
+        let mut mapped = self.lifted(batch).await?;
         let map = map.end();
         self.measure(batch, &mapped);
         self.columns.look(&batch.rows);
@@ -161,10 +156,11 @@ impl HandOver {
         record::rows_passed_over(&self.spec.slug, batch.passed_over);
     }
 
-    async fn lifts(&self, batch: &Batch, now: OffsetDateTime, mapped: &Mapped) -> Result<Lifts, Error> {
-        let records: Vec<(Place, &Event)> = mapped.places.iter().copied().zip(&mapped.events).collect();
-        let read = Read { spec: &self.spec, hash: &self.hash, batch, now };
-        read.lifts(&self.shared.store, &records).await
+    async fn lifted(&mut self, batch: &Batch) -> Result<Mapped, Error> {
+        let (spec, hash, store, now) = (Arc::clone(&self.spec), self.hash.clone(), self.shared.store.clone(), clock::now());
+        let read = Read { spec: &spec, hash: &hash, batch, now };
+        let step = || Step::new(Stage::Map).system(&spec.slug).records(batch.rows.len());
+        read.lifted(&store, |lifts| step().scope(|| self.map(batch, now, lifts)), Mapped::records).await
     }
 
     fn map(&mut self, batch: &Batch, now: OffsetDateTime, lifts: &Lifts) -> Mapped {
@@ -172,22 +168,16 @@ impl HandOver {
         let mut mapped = Mapped { bookdate: bookdate.clone(), ..Mapped::default() };
         self.runtime.set_clock(now);
         for (number, row) in batch.rows.iter().enumerate() {
-            let mut outputs = match self.spec.mapper(&row.object) {
-                Some(mapper) => mapper.run(&mut self.runtime, row),
-                None => Err(vec![
-                    Fault::new(NO_PROGRAM, format!("the adapter has no object `{}`", row.object)).hint("add it to adapter.toml"),
-                ]),
-            };
-            let before = lifts.apply(&self.maker, number, row, outputs.as_deref_mut().unwrap_or_default());
+            let outputs = lifts.map(&self.spec, &self.maker, &mut self.runtime, number, row);
             if batch.load.is_some() {
                 let key = self.spec.object(&row.object).map_or(&[][..], |object| &object.key);
                 match &outputs {
-                    Ok(outputs) => mapped.notes.mapped(&self.hash, key, row, outputs),
+                    Ok((outputs, _)) => mapped.notes.mapped(&self.hash, key, row, outputs),
                     Err(_) => mapped.notes.unmapped(&self.hash, key, &row.data),
                 }
             }
             match outputs {
-                Ok(outputs) => {
+                Ok((outputs, before)) => {
                     for output in outputs {
                         let (index, mut event) = (output.index, self.maker.make(output, row, &bookdate));
                         if let Some(id) = before.id(index) {

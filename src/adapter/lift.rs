@@ -20,9 +20,13 @@ use base::{
     clock,
     domain::keyed_hash::KeyedHash,
     envelope::{Event, EventId, Op},
+    error::{Code, Fault},
 };
 use map::{MapRuntime, Mapped, Row};
 use store::{Arg, Error, Store};
+
+/// A row of an object that the adapter does not know.
+const NO_PROGRAM: Code = Code::new(3040);
 
 const DAY_MS: i64 = 86_400_000;
 /// So far lifts may have taken a word beyond the beginning of its day, a millisecond each.
@@ -37,7 +41,7 @@ struct Last {
     is_deletion: bool,
 }
 
-/// A batch that has been mapped.
+/// A batch that has been read.
 pub(crate) struct Read<'a> {
     pub spec: &'a AdapterSpec,
     pub hash: &'a KeyedHash,
@@ -62,26 +66,46 @@ impl Before {
 }
 
 impl Lifts {
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// Gives the outputs of the row at place `number` their sequences.
-    pub fn apply(&self, maker: &EventMaker, number: usize, row: &Row, outputs: &mut [Mapped]) -> Before {
+    /// What its program makes of the row at place `number`, with the sequences that the outputs need.
+    pub fn map(
+        &self,
+        spec: &AdapterSpec,
+        maker: &EventMaker,
+        runtime: &mut MapRuntime,
+        number: usize,
+        row: &Row,
+    ) -> Result<(Vec<Mapped>, Before), Vec<Fault>> {
+        let Some(mapper) = spec.mapper(&row.object) else {
+            let fault = Fault::new(NO_PROGRAM, format!("the adapter has no object `{}`", row.object));
+            return Err(vec![fault.hint("add it to adapter.toml")]);
+        };
+        let mut outputs = mapper.run(runtime, row)?;
         let mut before = Before::default();
-        for output in outputs {
+        for output in &mut outputs {
             if let Some(sequence) = self.0.get(&(number, output.index)) {
                 before.0.push((output.index, maker.make(output.clone(), row, "").id));
                 output.sequence = *sequence;
             }
         }
-        before
+        Ok((outputs, before))
     }
 }
 
 impl Read<'_> {
+    /// Maps the batch, a second time if any of its `records` needs another sequence.
+    pub async fn lifted<T>(
+        &self,
+        store: &Store,
+        mut map: impl FnMut(&Lifts) -> T,
+        records: fn(&T) -> Vec<(Place, &Event)>,
+    ) -> Result<T, Error> {
+        let mapped = map(&Lifts::default());
+        let lifts = self.lifts(store, &records(&mapped)).await?;
+        Ok(if lifts.0.is_empty() { mapped } else { map(&lifts) })
+    }
+
     /// Holds the records of the batch against the last words of their objects, where any of them may need it.
-    pub async fn lifts(&self, store: &Store, records: &[(Place, &Event)]) -> Result<Lifts, Error> {
+    async fn lifts(&self, store: &Store, records: &[(Place, &Event)]) -> Result<Lifts, Error> {
         let deletions = back::deletions(store, &self.spec.slug, self.batch.load.as_ref()).await?;
         let reads_clock = self.spec.objects.iter().any(|object| object.mapper.reads_clock());
         // Most programs that read the clock do so only where a file has no day.

@@ -22,7 +22,6 @@ use super::{
 };
 use crate::{
     event::EventMaker,
-    hand_over::NO_PROGRAM,
     lift::{Before, Lifts, Place, Read},
     load::book::{self, Notes},
     refused::{OF_LETTER, earlier, id_of, wholes_of},
@@ -87,6 +86,10 @@ pub struct Parts {
     pub notes: Notes,
     /// Records and refused rows that the hub has never heard of.
     pub missing: Vec<Missing>,
+}
+
+fn records((parts, _): &(Parts, Vec<Vec<map::Mapped>>)) -> Vec<(Place, &Event)> {
+    parts.items.iter().map(|item| ((item.row, item.output), &item.event)).collect()
 }
 
 /// Maps rows and judges what comes out, without any effect.
@@ -154,14 +157,11 @@ impl Reader {
         Ok(parts)
     }
 
-    /// Maps a batch, a second time if any of its records needs another sequence.
     async fn lifted(&mut self, batch: &Batch) -> Result<(Parts, Vec<Vec<map::Mapped>>), Error> {
         let now = batch.first_read.map_or_else(clock::now, FirstRead::clock);
-        let (parts, outputs) = self.map(batch, now, &Lifts::default());
-        let records: Vec<(Place, &Event)> = parts.items.iter().map(|item| ((item.row, item.output), &item.event)).collect();
-        let read = Read { spec: &self.spec, hash: &self.hash, batch, now };
-        let lifts = read.lifts(&self.store, &records).await?;
-        Ok(if lifts.is_empty() { (parts, outputs) } else { self.map(batch, now, &lifts) })
+        let (spec, hash, store) = (Arc::clone(&self.spec), self.hash.clone(), self.store.clone());
+        let read = Read { spec: &spec, hash: &hash, batch, now };
+        read.lifted(&store, |lifts| self.map(batch, now, lifts), records).await
     }
 
     fn map(&mut self, batch: &Batch, now: OffsetDateTime, lifts: &Lifts) -> (Parts, Vec<Vec<map::Mapped>>) {
@@ -169,13 +169,8 @@ impl Reader {
         self.runtime.set_clock(now);
         let (mut parts, mut all) = (Parts::default(), Vec::new());
         for (number, row) in batch.rows.iter().enumerate() {
-            let outputs = match self.spec.mapper(&row.object) {
-                Some(mapper) => mapper.run(&mut self.runtime, row),
-                None => Err(vec![Fault::new(NO_PROGRAM, format!("the adapter has no object `{}`", row.object))]),
-            };
-            match outputs {
-                Ok(mut outputs) => {
-                    let before = lifts.apply(&self.maker, number, row, &mut outputs);
+            match lifts.map(&self.spec, &self.maker, &mut self.runtime, number, row) {
+                Ok((outputs, before)) => {
                     all.push(if batch.load.is_some() { outputs.clone() } else { Vec::new() });
                     parts.items.extend(outputs.into_iter().map(|output| self.item(output, row, number, &today, &before)));
                 }
