@@ -20,15 +20,15 @@ const STEP: usize = 2_048;
 const CHAIN: &str = "operator";
 /// Letters that wait for a decision.
 const OPEN: &str = "state IN ('parked', 'rejected')";
+/// Only what the router or a lane set aside can be replayed; a row that a source could not decode or map is read again
+/// from the source.
+pub const REPLAYABLE: &str = "state IN ('parked', 'rejected') AND stage IN ('route', 'deliver')";
 /// The letters of a step.
 const THESE: &str = "id IN (SELECT value ->> 0 FROM {rows})";
 
 /// The letters that fit and can be replayed, the oldest first. Whoever confirms their number decides about these and no later ones.
-///
-/// Only what the router or a lane set aside can be replayed; a row that a source could not decode or map is read again
-/// from the source.
 pub async fn replayable(store: &Store, filter: &Filter) -> Result<Vec<String>, Error> {
-    oldest_first(store, &format!("{} AND {OPEN} AND stage IN ('route', 'deliver')", Filter::WHERE), &filter.args()).await
+    oldest_first(store, &format!("{} AND {REPLAYABLE}", Filter::WHERE), &filter.args()).await
 }
 
 /// The same for letters that can be given up.

@@ -264,9 +264,9 @@ pub async fn groups(store: &Store, division: &str, limit: i64) -> Result<Vec<Gro
     Ok(store.read(sql, &[division.into(), limit.into()]).await?.iter().map(group).collect())
 }
 
-/// How many letters fit and are in one of the states (an SQL list, with further conditions if need be).
-pub async fn count(store: &Store, filter: &Filter, states: &str) -> Result<i64, Error> {
-    let sql = format!("SELECT COUNT(*) FROM dead WHERE {} AND state IN {states}", Filter::WHERE);
+/// How many letters fit and meet a further condition in SQL.
+pub async fn count(store: &Store, filter: &Filter, condition: &str) -> Result<i64, Error> {
+    let sql = format!("SELECT COUNT(*) FROM dead WHERE {} AND {condition}", Filter::WHERE);
     Ok(store.read(&sql, &filter.args()).await?.first().map_or(0, |row| row.int(0)))
 }
 

@@ -29,8 +29,6 @@ use store::dead::{self, Filter, Group};
 const FOUR_EYES_ABOVE: i64 = 100;
 const MOST_GROUPS: i64 = 200;
 const MOST_LETTERS: i64 = 50;
-/// What can be replayed.
-const REPLAYABLE: &str = "('parked', 'rejected') AND stage IN ('route', 'deliver')";
 
 /// The fields of a kind of failure, as they stand in addresses and forms.
 const FIELDS: [&str; 7] = ["state", "system", "stage", "subscription", "dataset", "code", "division"];
@@ -100,7 +98,7 @@ async fn kinds(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Pa
     }
     page = requests::waiting(console, viewer, page).await?;
     // Not from the kinds: a small one may stand behind those that are shown, and stopping is for all divisions.
-    let left = dead::count(&console.hub.store, &Filter::default(), "('replaying')").await.map_err(|error| error.fault())?;
+    let left = dead::count(&console.hub.store, &Filter::default(), "state = 'replaying'").await.map_err(|error| error.fault())?;
     if left > 0 && viewer.may(Right::Replay) && viewer.division.is_empty() {
         let caption = match lang {
             Lang::Zh => format!("正在重新推送，还有 {} 条", thousands(left)),
@@ -122,7 +120,7 @@ pub(in super::super) async fn group(State(console): State<Arc<Console>>, viewer:
 async fn letters(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page, Fault> {
     let (lang, filter, store) = (viewer.lang, filter(viewer, fields)?, &console.hub.store);
     let letters = dead::list(store, &filter).await.map_err(|error| error.fault())?;
-    let fits = dead::count(store, &filter, REPLAYABLE).await.map_err(|error| error.fault())?;
+    let fits = dead::count(store, &filter, replay::REPLAYABLE).await.map_err(|error| error.fault())?;
     let row = |letter: &dead::Summary| {
         let found: Vec<Fault> = serde_json::from_value(letter.faults.clone()).unwrap_or_default();
         let schema = console.hub.registry.latest(&letter.dataset.as_str().into());

@@ -31,7 +31,7 @@ use store::dead::{self, Filter, Summary, json_ids};
 const ALONE: i64 = 10;
 /// Most records of one page.
 const MOST: i64 = 500;
-const ALL: &str = "('parked', 'rejected', 'replaying', 'underway', 'replayed', 'discarded')";
+const ALL: &str = "state IN ('parked', 'rejected', 'replaying', 'underway', 'replayed', 'discarded')";
 
 /// The form that asks for all records of a kind in plain.
 pub(super) async fn form(console: &Console, lang: Lang, filter: &Filter, mut inputs: Vec<Input>) -> Result<Part, Fault> {
