@@ -71,8 +71,7 @@ impl Desk {
     pub async fn decide(&self, idem_key: &str, right: Right, reason: &str) -> Result<Difference, Error> {
         let institution = self.find_difference(idem_key).await?.institution;
         let mut tx = self.turn(&institution).await?;
-        let sql = format!("SELECT {COLUMNS} FROM recon_line WHERE idem_key = $1");
-        let before = tx.read(&sql, &[idem_key.into()]).await?.first().map(|row| self.difference(row)).ok_or_else(none)?;
+        let before = self.only(&tx.read(&by_key(), &[idem_key.into()]).await?)?;
         if before.state == "closed" {
             return Err(none().into());
         }
@@ -107,8 +106,10 @@ impl Desk {
     }
 
     async fn find_difference(&self, idem_key: &str) -> Result<Difference, Error> {
-        let sql = format!("SELECT {COLUMNS} FROM recon_line WHERE idem_key = $1");
-        let rows = self.store.read(&sql, &[idem_key.into()]).await?;
+        self.only(&self.store.read(&by_key(), &[idem_key.into()]).await?)
+    }
+
+    fn only(&self, rows: &[Row]) -> Result<Difference, Error> {
         rows.first().map(|row| self.difference(row)).ok_or_else(|| none().into())
     }
 
@@ -129,6 +130,10 @@ impl Desk {
             decision: words(8),
         }
     }
+}
+
+fn by_key() -> String {
+    format!("SELECT {COLUMNS} FROM recon_line WHERE idem_key = $1")
 }
 
 fn none() -> Fault {
