@@ -8,11 +8,12 @@ use base::{
     domain::keyed_hash::KeyedHash,
 };
 pub use store::process::KEYS;
+use store::process::{digest, digest_of, hash_of_plans};
 
 /// Parts of the configuration with their digests. Left out is what may differ from process to process: addresses, secrets,
 /// folders, logs.
 pub fn plans(config: &Config, keys: &Keys) -> BTreeMap<String, String> {
-    let hash = KeyedHash::new(&keys.derive("digests of plans"));
+    let hash = hash_of_plans(keys);
     let (bus, paths) = (&config.bus, &config.paths);
     let settings = format!(
         "{:?} {:?} {} {} {:?} {:?}",
@@ -26,20 +27,13 @@ pub fn plans(config: &Config, keys: &Keys) -> BTreeMap<String, String> {
         ("rules", &paths.rules),
         ("workdays", &paths.workdays),
     ];
-    let mut plans =
-        BTreeMap::from([("settings".to_owned(), short(&hash, &settings)), (KEYS.to_owned(), store::process::digest_of(keys))]);
+    let mut plans = BTreeMap::from([("settings".to_owned(), digest(&hash, &settings)), (KEYS.to_owned(), digest_of(keys))]);
     for (name, folder) in folders {
         let mut text = String::new();
         files(folder, "", &hash, &mut text);
-        plans.insert(name.to_owned(), short(&hash, &text));
+        plans.insert(name.to_owned(), digest(&hash, &text));
     }
     plans
-}
-
-fn short(hash: &KeyedHash, text: &str) -> String {
-    let mut digest = hash.hex(text);
-    digest.truncate(16);
-    digest
 }
 
 /// Adds a line for each file that a hub reads: samples and examples are for developers, names with a dot for volumes.

@@ -72,7 +72,17 @@ impl Process {
 
 /// What a process with these keys has under [`KEYS`].
 pub fn digest_of(keys: &Keys) -> String {
-    let mut digest = KeyedHash::new(&keys.derive("digests of plans")).hex(&format!("{:?}", keys.ledger.verifying_key()));
+    digest(&hash_of_plans(keys), &format!("{:?}", keys.ledger.verifying_key()))
+}
+
+/// Keyed, so that digests tell nothing of the files to who reads the store.
+pub fn hash_of_plans(keys: &Keys) -> KeyedHash {
+    KeyedHash::new(&keys.derive("digests of plans"))
+}
+
+/// One part of [`Process::plans`], by [`hash_of_plans`].
+pub fn digest(hash: &KeyedHash, text: &str) -> String {
+    let mut digest = hash.hex(text);
     digest.truncate(16);
     digest
 }
