@@ -28,7 +28,6 @@ use store::{Arg, Error, Store};
 /// A row of an object that the adapter does not know.
 const NO_PROGRAM: Code = Code::new(3040);
 
-const DAY_MS: i64 = 86_400_000;
 /// So far lifts may have taken a word beyond the beginning of its day, a millisecond each.
 const LIFTED_MS: i64 = 60_000;
 
@@ -109,7 +108,7 @@ impl Read<'_> {
         let deletions = back::deletions(store, &self.spec.slug, self.batch.load.as_ref()).await?;
         let reads_clock = self.spec.objects.iter().any(|object| object.mapper.reads_clock());
         // Most programs that read the clock do so only where a file has no day.
-        let lately = self.millis() - 2 * DAY_MS;
+        let lately = self.millis() - 2 * clock::DAY_MS;
         let mut asked = Vec::new();
         for (place, event) in records {
             if (reads_clock && event.sequence > lately) || deletions.last().is_some_and(|newest| event.sequence <= *newest) {
@@ -151,7 +150,7 @@ impl Read<'_> {
                 continue;
             }
             let Some(output) = self.output(&mut tomorrow, *place) else { continue };
-            if is_ahead && output.sequence.checked_sub(*sequence) == Some(DAY_MS) {
+            if is_ahead && output.sequence.checked_sub(*sequence) == Some(clock::DAY_MS) {
                 lifts.0.insert(*place, last.sequence.saturating_add(1));
             } else if is_missed && newest.get(object.as_str()) == Some(&(*sequence, *place)) && self.may_be_back(&output) {
                 // Of two words with one sequence the later holds; and whatever is newer than the deletion stays newer.
@@ -196,8 +195,8 @@ mod tests {
     /// A list that is dated `%today` undid a deletion of that morning.
     #[test]
     fn only_a_word_of_the_future_is_overtaken() {
-        let (today, noon) = (DAY_MS, DAY_MS + DAY_MS / 2);
-        let lasts = [today + DAY_MS, today + 2, today + DAY_MS / 3];
+        let (today, noon) = (clock::DAY_MS, clock::DAY_MS + clock::DAY_MS / 2);
+        let lasts = [today + clock::DAY_MS, today + 2, today + clock::DAY_MS / 3];
         assert_eq!(lasts.map(|last| was_ahead(last, today, noon)), [true, true, false]);
     }
 }

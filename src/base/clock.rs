@@ -18,6 +18,9 @@ use time::{
 /// UTC+8.
 pub const CHINA: UtcOffset = offset!(+8);
 
+/// A day in the unit of [`millis`].
+pub const DAY_MS: i64 = 86_400_000;
+
 /// Seconds by which the hub's day is ahead of the machine's; only a sandbox has any.
 static AHEAD: AtomicI64 = AtomicI64::new(0);
 

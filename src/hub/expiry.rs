@@ -9,13 +9,12 @@ use base::clock;
 use pipeline::deliver::mailbox;
 use store::{Arg, Error, Store};
 
-const DAY: i64 = 24 * 3600 * 1000;
 /// So long a repeat of a delivery is recognised by its id.
-const REPEATS: i64 = 30 * DAY;
+const REPEATS: i64 = 30 * clock::DAY_MS;
 /// A stored answer of the partner API is good so long.
-const ANSWERS: i64 = 2 * DAY;
+const ANSWERS: i64 = 2 * clock::DAY_MS;
 /// What was delivered can be sent again so long.
-const COPIES: i64 = 7 * DAY;
+const COPIES: i64 = 7 * clock::DAY_MS;
 /// Rows that go in one transaction, and those of the same millisecond.
 const STEP: u64 = 2_000;
 

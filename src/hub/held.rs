@@ -48,14 +48,14 @@ pub async fn note(store: &Store, lake: Option<i64>) -> Result<(), Error> {
 /// # Errors
 /// When the store fails.
 pub async fn now(store: &Store) -> Result<BTreeMap<String, Held>, Error> {
-    let since = clock::day_of(clock::millis() - DAYS * 86_400_000);
+    let since = clock::day_of(clock::millis() - DAYS * clock::DAY_MS);
     let sql = "SELECT what, day, bytes FROM held WHERE day >= $1 ORDER BY day";
     let mut first: BTreeMap<String, (String, i64)> = BTreeMap::new();
     let mut all = BTreeMap::new();
     for row in store.read(sql, &[since.into()]).await? {
         let (what, day, bytes) = (row.text(0), row.text(1), row.int(2));
         let (begin, before) = first.entry(what.clone()).or_insert_with(|| (day.clone(), bytes));
-        let at = |day: &str| clock::beginning_of(day).unwrap_or_default() / 86_400_000;
+        let at = |day: &str| clock::beginning_of(day).unwrap_or_default() / clock::DAY_MS;
         let growth = (bytes - *before) / (at(&day) - at(begin)).max(1);
         all.insert(what, Held { bytes, growth });
     }
@@ -71,7 +71,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
         store.migrate().await.unwrap();
-        let day = |ago: i64| clock::day_of(clock::millis() - ago * 86_400_000);
+        let day = |ago: i64| clock::day_of(clock::millis() - ago * clock::DAY_MS);
         for (ago, bytes) in [(90, 1), (10, 1_000), (4, 1_300)] {
             let sql = "INSERT INTO held (day, what, bytes) VALUES ($1, 'lake', $2)";
             store.write(sql, &[day(ago).into(), bytes.into()]).await.unwrap();

@@ -20,7 +20,7 @@ const KEPT_MS: i64 = 60_000;
 /// Who is heard later than this may have taken more than it has told.
 const LATE_MS: i64 = 3_000;
 /// Forgotten after a day.
-const FORGOTTEN_MS: i64 = 86_400_000;
+const FORGOTTEN_MS: i64 = clock::DAY_MS;
 
 const COLUMNS: &str = "id, role, host, pid, version, expects, plans, held, room, started_at, ended";
 

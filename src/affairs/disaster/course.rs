@@ -7,7 +7,6 @@ use serde_json::Value;
 
 use super::{Report, due::end_of_day, view};
 
-const DAY: i64 = 24 * 3_600_000;
 /// Days that are told of a disaster that lasts: its last ones.
 const MOST: i64 = 31;
 
@@ -33,8 +32,8 @@ pub fn days(reports: &[Report], of: &str, at: i64) -> Vec<Day> {
     let times = || reports.iter().map(|report| report.as_of).filter(|as_of| *as_of <= at);
     let (Some(first), Some(last)) = (times().min(), times().max()) else { return Vec::new() };
     let last = end_of_day(last);
-    let first = end_of_day(first).max(last - (MOST - 1) * DAY);
-    let ends = (0..MOST).map(|day| first + day * DAY).take_while(|end| *end <= last);
+    let first = end_of_day(first).max(last - (MOST - 1) * base::clock::DAY_MS);
+    let ends = (0..MOST).map(|day| first + day * base::clock::DAY_MS).take_while(|end| *end <= last);
     ends.map(|end| Day { end, sums: view::sums_at(reports, of, end.min(at)) }).collect()
 }
 

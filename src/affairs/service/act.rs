@@ -154,7 +154,7 @@ pub(super) fn apply(keys: &Keys, matter: &mut Matter, who: &Who, said: &Said) ->
         return Err(fault.expected(format!("a time from {} on", super::matter::moment(last.at))));
     }
     // A wrong year would stop the clock for a year. Who knows the day only says midnight.
-    if said.at > 0 && said.at < matter.opened_at - 86_400_000 {
+    if said.at > 0 && said.at < matter.opened_at - clock::DAY_MS {
         let fault = Fault::new(OVERTAKEN, "the step lies before its matter").at_pointer("/at");
         return Err(fault.expected(format!("a time from {} on", super::matter::moment(matter.opened_at))));
     }

@@ -24,7 +24,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 const TICK_EVERY: Duration = Duration::from_secs(60);
 /// Milliseconds before the last look in which changes of persons are looked for: a request may have been on its way. At a start, a week.
 const CHANGED_LATELY: i64 = 600_000;
-const CHANGED_BEFORE: i64 = 7 * 86_400_000;
+const CHANGED_BEFORE: i64 = 7 * clock::DAY_MS;
 
 /// The task of a running hub.
 pub async fn run(bus: Arc<dyn Bus>, desk: Desk, cancel: CancellationToken) {
@@ -157,7 +157,7 @@ pub async fn tick(desk: &Desk, now: i64) -> Result<usize, Error> {
     .await;
     let sql = "SELECT body, ended_at, id FROM service_matter WHERE state IN ('COMPLETED', 'REJECTED') AND ended_at < $1 \
                AND (ended_at, id) > ($2, $3) ORDER BY ended_at, id LIMIT $4";
-    let since = now - due::EVALUATION_DAYS * 86_400_000;
+    let since = now - due::EVALUATION_DAYS * clock::DAY_MS;
     let silent = change(desk, sql, [Arg::Int(i64::MIN), since.into()], |matter| {
         (matter.score, matter.auto) = (5, 1);
         matter.enter("evaluate", "EVALUATED", SYSTEM, now, String::new());

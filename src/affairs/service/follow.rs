@@ -64,7 +64,7 @@ fn platform_word(matter: &mut Matter, request: &Request, others: &[&Request], by
         return;
     }
     // The 5 of silence gives way to a score that was given in time, and is told late.
-    let in_time = request.said_at <= matter.ended_at + due::EVALUATION_DAYS * 86_400_000;
+    let in_time = request.said_at <= matter.ended_at + due::EVALUATION_DAYS * base::clock::DAY_MS;
     if to == "EVALUATED" && matter.auto == 1 && request.score > 0 && in_time {
         (matter.score, matter.auto) = (request.score, 0);
         matter.note("follow", by, request.said_at, String::new());

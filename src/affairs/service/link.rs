@@ -21,7 +21,7 @@ const STATED: &str = "stated";
 pub(super) const DERIVED: &str = "derived";
 pub(super) const HAND: &str = "hand";
 /// Milliseconds between two requests that may be about one matter, where no promised day says more.
-const TOGETHER: i64 = 30 * 86_400_000;
+const TOGETHER: i64 = 30 * clock::DAY_MS;
 
 /// Finds or opens the matter of a request, and lets it follow what the request says.
 pub(super) fn place(work: &mut Work<'_>, id: &str) {

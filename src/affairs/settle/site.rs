@@ -7,7 +7,7 @@ use base::{clock, config::keys::Keys};
 use store::{Error, Row, Store};
 
 /// Milliseconds that the secret before the current one stays good.
-const OVERLAP: i64 = 7 * 86_400_000;
+const OVERLAP: i64 = 7 * clock::DAY_MS;
 
 /// A connected institution.
 #[derive(Clone, Serialize)]

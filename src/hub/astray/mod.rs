@@ -31,7 +31,7 @@ const STALE_MS: i64 = 10_000;
 /// So long no other process looks for the same.
 const TURN_MS: i64 = 120_000;
 /// Where only the books say that something is open, it is looked for so often.
-const DAY_MS: i64 = 86_400_000;
+const BY_BOOKS_MS: i64 = clock::DAY_MS;
 
 /// Runs until cancelled.
 pub async fn run(hub: Arc<Hub>, cancel: CancellationToken) {
@@ -63,7 +63,7 @@ async fn step(hub: &Hub, window: &mut Window, noted: &mut Noted, cancel: &Cancel
         return search::search(hub, missing, &heads, cancel).await;
     }
     // A store from before deliveries were counted by receiver.
-    if quiet.is_some_and(|quiet| quiet.len() == receivers.len()) && open > 0 && turn(&hub.store, "*", DAY_MS).await? {
+    if quiet.is_some_and(|quiet| quiet.len() == receivers.len()) && open > 0 && turn(&hub.store, "*", BY_BOOKS_MS).await? {
         let all = receivers.iter().map(|receiver| (receiver.as_str().to_owned(), i64::MAX)).collect();
         return search::search(hub, all, &heads, cancel).await;
     }

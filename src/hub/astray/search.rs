@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tokio_util::sync::CancellationToken;
 
-use super::{DAY_MS, missed::missed, resend::take_care};
+use super::{missed::missed, resend::take_care};
 use crate::Hub;
 use base::clock;
 use store::{
@@ -29,7 +29,7 @@ fn settled(head: Option<i64>, now: i64) -> i64 {
 
 /// Whether no record that was routed `at` some time is of a `day` of the books. That day is by the adapter's clock, which may be ahead.
 fn is_before(at: i64, day: &str) -> bool {
-    clock::day_of(at + DAY_MS).as_str() < day
+    clock::day_of(at + clock::DAY_MS).as_str() < day
 }
 
 /// Dead letters on their way again that no queue has go once more: those for the router, whose queues are empty, and for `quiet` receivers.
@@ -119,6 +119,6 @@ mod tests {
     #[test]
     fn what_was_routed_before_midnight_may_be_of_the_next_day() {
         let before = clock::beginning_of("2017-07-03").unwrap() - 60_000;
-        assert_eq!([before, before - DAY_MS].map(|at| is_before(at, "2017-07-03")), [false, true]);
+        assert_eq!([before, before - clock::DAY_MS].map(|at| is_before(at, "2017-07-03")), [false, true]);
     }
 }

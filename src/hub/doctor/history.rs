@@ -28,16 +28,15 @@ pub const GAP: Code = Code::new(8277);
 
 const LIMIT: Duration = Duration::from_secs(10);
 /// As new hubs have it.
-const AGE_MS: i64 = 400 * DAY_MS;
+const AGE_MS: i64 = 400 * clock::DAY_MS;
 /// Fewer are not worth a word.
 const MANY: i64 = 1_000_000;
 /// Bytes that a row takes with its indexes, less those by which it is found in the archive.
 const ROW: i64 = 290;
-const DAY_MS: i64 = 86_400_000;
 /// Commits of a day beyond what a first load and the hub's own pace make.
 const MANY_COMMITS: i64 = 10_000;
 /// So long a gap is told. It stays in the books of its day until it is written off, also when the source was read again.
-const GAP_MS: i64 = 7 * DAY_MS;
+const GAP_MS: i64 = 7 * clock::DAY_MS;
 
 pub(super) fn check(config: &Config) -> Check {
     let (url, kept) = (config.store_url(), config.retention.ledger.is_none());
@@ -68,7 +67,7 @@ pub(super) fn lake(config: &Config) -> Check {
         if !is_set {
             return Vec::new();
         }
-        let busiest = ask(&url, |store| async move { lake::busiest(&store, clock::millis() - DAY_MS).await }).await;
+        let busiest = ask(&url, |store| async move { lake::busiest(&store, clock::millis() - clock::DAY_MS).await }).await;
         busiest.flatten().and_then(too_often).into_iter().collect()
     })
 }

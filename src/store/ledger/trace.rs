@@ -13,7 +13,7 @@ use base::{
 };
 
 /// Milliseconds from the beginning of its day in the books within which a record is looked for in the chains of the routers.
-const ROUTED_WITHIN: i64 = 3 * 86_400_000;
+const ROUTED_WITHIN: i64 = 3 * clock::DAY_MS;
 
 /// One step of a record's life.
 #[derive(Debug, Clone, Serialize)]

@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn waiting_never_connected_and_received_are_three_things() {
-        let since = clock::millis() - 3 * 86_400_000;
+        let since = clock::millis() - 3 * clock::DAY_MS;
         let text = |waiting, ever| Fetch { waiting, since, ever }.text(Lang::Zh);
         assert_eq!(text(0, true), "已全部领取");
         assert_eq!(text(3_006, true), "待领取 3,006 条，最早 3 天前");

@@ -65,7 +65,7 @@ const PAGE: usize = 1024;
 /// Pages skipped in one read because all their rows were known.
 const PAGES_OF_A_READ: usize = 32;
 /// How far a poll looks back where times are texts: of two layouts the later time may be the smaller text, but not by days.
-const TEXT_OVERLAP: i64 = 2 * 86_400_000;
+const TEXT_OVERLAP: i64 = 2 * clock::DAY_MS;
 /// Largest row, children included.
 const ROW_BYTES: usize = 1 << 20;
 

@@ -8,7 +8,7 @@ use crate::source::{Position, watermark::Kind, window::Window};
 use base::clock;
 
 /// A source's clock is not taken to be further behind than this, in milliseconds: among older rows nothing is committed any more.
-const SLOW_CLOCK: i64 = 86_400_000;
+const SLOW_CLOCK: i64 = clock::DAY_MS;
 /// How long a change that is counted may take to be committed.
 const COMMITTED: i64 = 300_000;
 

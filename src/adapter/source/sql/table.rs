@@ -74,9 +74,12 @@ impl Table {
 
     /// Milliseconds that a poll looks back: whole days where a column knows no time of day, as the database cuts it off.
     pub fn overlap(&self, column: &str, wanted: i64) -> i64 {
-        const DAY: i64 = 86_400_000;
         let has_time = matches!(self.dialect, Dialect::Oracle | Dialect::Dameng | Dialect::Sqlite);
-        if has_time || !self.kind(column).eq_ignore_ascii_case("date") { wanted } else { (wanted + DAY - 1) / DAY * DAY }
+        if has_time || !self.kind(column).eq_ignore_ascii_case("date") {
+            wanted
+        } else {
+            (wanted + base::clock::DAY_MS - 1) / base::clock::DAY_MS * base::clock::DAY_MS
+        }
     }
 
     /// Whether a column has the row versions of SQL Server.

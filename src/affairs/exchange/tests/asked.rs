@@ -48,7 +48,7 @@ async fn vehicles_are_asked_beside_seventeen_banks() {
     assert_eq!(begun, Begun::Open { request_no: "HD1".to_owned(), queries: 19 });
     let street = Street::new(&[("public-security", car), ("ICBC", away)]);
     for days in [0, 20] {
-        let now = clock::millis() + days * 86_400_000;
+        let now = clock::millis() + days * clock::DAY_MS;
         pass(&desk.books, &desk.agreements, &street.providers(), now).await.unwrap();
     }
     let report = report::newest(&desk.books, "HD1").await.unwrap().unwrap();

@@ -21,7 +21,7 @@ use base::{clock, sha::sha256};
 /// Rows of a part at most.
 const MOST: i64 = 100_000;
 /// What is less is kept together for so long.
-const MONTH: i64 = 30 * 86_400_000;
+const MONTH: i64 = 30 * clock::DAY_MS;
 /// Of the name of a part's file.
 const ENDING: &str = ".ndjson.zst";
 

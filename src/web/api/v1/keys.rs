@@ -21,7 +21,7 @@ use base::{
 use store::{Error, Store};
 
 /// Milliseconds that an old key stays good beside a new one, unless it is retired before.
-pub const OVERLAP: i64 = 7 * 86_400_000;
+pub const OVERLAP: i64 = 7 * clock::DAY_MS;
 
 /// Milliseconds by which the clock of the process that has ended a key may be ahead.
 const SLACK: i64 = 60_000;

@@ -25,7 +25,6 @@ use store::{Store, ledger::books};
 
 /// Days that can be chosen.
 const DAYS: i64 = 62;
-const DAY_MILLIS: i64 = 86_400_000;
 
 /// `GET /console/books?date=…`
 pub(in super::super) async fn books(State(console): State<Arc<Console>>, viewer: Viewer, RawQuery(query): RawQuery) -> Response {
@@ -102,7 +101,7 @@ async fn systems(console: &Console, lang: Lang, page: Page, date: &str) -> Resul
 /// What was asked of each provider on that day, and what became of it: asked = answered + failed + expired + cancelled + open.
 async fn queries(store: &Store, roll: &Roll, lang: Lang, page: Page, date: &str) -> Result<Page, store::Error> {
     let from = parse(date).map_or(0, |day| day.midnight().assume_offset(clock::CHINA).unix_timestamp() * 1000);
-    let to = from + DAY_MILLIS;
+    let to = from + clock::DAY_MS;
     let sql =
         "SELECT provider, state, COUNT(*) FROM verification_query WHERE sent_at >= $1 AND sent_at < $2 GROUP BY provider, state";
     let mut asked: BTreeMap<String, BTreeMap<String, i64>> = BTreeMap::new();

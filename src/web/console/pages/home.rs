@@ -28,7 +28,6 @@ use store::{Error, Store};
 /// Rows of the list of work, and those that are looked at for it, but for alerts: those the store counts.
 const SHOWN: usize = 12;
 const MOST: i64 = 500;
-const DAY_MILLIS: i64 = 86_400_000;
 const DAYS: i64 = 30;
 /// Workdays in which a question about persons is answered.
 const REVIEW_DAYS: u32 = 10;
@@ -264,15 +263,15 @@ fn health(console: &Console, lang: Lang, glance: &Glance, page: Page) -> Page {
 async fn new_alerts(store: &Store, viewer: &Viewer) -> Result<Part, Error> {
     let lang = viewer.lang;
     // Days of China, counted from 1970.
-    let day = |at: i64| (at + 8 * 3_600_000) / DAY_MILLIS;
+    let day = |at: i64| (at + 8 * 3_600_000) / clock::DAY_MS;
     let today = day(clock::millis());
-    let since = (today - DAYS + 1) * DAY_MILLIS - 8 * 3_600_000;
+    let since = (today - DAYS + 1) * clock::DAY_MS - 8 * 3_600_000;
     let sql = "SELECT (at + 28800000) / 86400000 AS day, COUNT(*) FROM alert WHERE at >= $1 \
                AND ($2 = '' OR substr(division, 1, length($2)) = $2) GROUP BY (at + 28800000) / 86400000";
     let rows = store.read(sql, &[since.into(), viewer.division.as_str().into()]).await?;
     let counts: BTreeMap<i64, i64> = rows.iter().map(|row| (row.int(0), row.int(1))).collect();
     let most = counts.values().copied().max().unwrap_or_default().max(1);
-    let name = |number: i64| clock::iso_date(due::day(number * DAY_MILLIS));
+    let name = |number: i64| clock::iso_date(due::day(number * clock::DAY_MS));
     let bars = (today - DAYS + 1..=today).map(|day| {
         let count = counts.get(&day).copied().unwrap_or_default();
         Bar { name: name(day), value: thousands(count), share: count * 100 / most }

@@ -34,7 +34,6 @@ use hub::doctor::{Finding, certificates};
 
 /// Days before the end of an agreement or key from which on somebody must act.
 const SOON_DAYS: i64 = 30;
-const DAY_MILLIS: i64 = 86_400_000;
 
 /// `GET /console/partners`
 pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
@@ -166,7 +165,7 @@ fn key_table(lang: Lang, page: Page, found: &[Key]) -> Page {
             until if until <= now => Health::Idle,
             _ => Health::Warn,
         };
-        let left = if key.valid_to == 0 { Cell::number("–") } else { Cell::count((key.valid_to - now).max(0) / DAY_MILLIS) };
+        let left = if key.valid_to == 0 { Cell::number("–") } else { Cell::count((key.valid_to - now).max(0) / clock::DAY_MS) };
         let algorithm = key.public.split(':').next().unwrap_or_default();
         vec![
             Cell::health(lang, health),
