@@ -114,8 +114,7 @@ mod tests {
     #[tokio::test]
     async fn a_source_is_known_by_its_last_turn_and_its_columns() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
         let (system, mut turns) = (System::from("funeral"), Turns::default());
         let told = async || {
             let rows = store.read("SELECT reason, since FROM source_turn", &[]).await.unwrap();

@@ -69,8 +69,7 @@ mod tests {
     #[tokio::test]
     async fn growth_is_counted_over_the_days_that_are_known() {
         let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
         let day = |ago: i64| clock::day_of(clock::millis() - ago * clock::DAY_MS);
         for (ago, bytes) in [(90, 1), (10, 1_000), (4, 1_300)] {
             let sql = "INSERT INTO held (day, what, bytes) VALUES ($1, 'lake', $2)";

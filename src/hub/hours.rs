@@ -70,8 +70,7 @@ mod tests {
     #[tokio::test]
     async fn an_hour_has_what_came_in_it_and_old_hours_go() {
         let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
         let came = async |records: i64| {
             let sql = "INSERT INTO handed_over (system, bookdate, records, refused) VALUES ('a', '2017-01-01', $1, 0) \
                        ON CONFLICT (system, bookdate) DO UPDATE SET records = handed_over.records + $1";

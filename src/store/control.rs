@@ -210,8 +210,7 @@ mod tests {
     #[tokio::test]
     async fn orders_are_heard_and_say_who_and_why() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
         let key = Keys::dry_run().ledger;
         let (orders, watch) = Orders::of(&store).await.unwrap();
         let watching = tokio::spawn(watch.run());

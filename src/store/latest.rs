@@ -296,9 +296,7 @@ mod tests {
     use super::*;
 
     async fn store(dir: &std::path::Path) -> Store {
-        let store = Store::open(&format!("sqlite://{}", dir.join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
-        store
+        Store::scratch(dir).await.unwrap()
     }
 
     fn event(object: usize, version: usize) -> Event {

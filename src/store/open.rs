@@ -1,6 +1,6 @@
 //! Getting a store ready: its connections, then its tables.
 
-use std::{str::FromStr, sync::Arc, time::Duration};
+use std::{path::Path, str::FromStr, sync::Arc, time::Duration};
 
 use sqlx::{AnyPool, any::AnyConnectOptions};
 
@@ -52,6 +52,13 @@ impl Store {
             }
         };
         Ok(Self::over(backend, pools, reserved))
+    }
+
+    /// A store of SQLite with its tables in a folder, as tests of every crate need one.
+    pub async fn scratch(folder: &Path) -> Result<Self, Error> {
+        let store = Box::pin(Self::open(&sqlite::url(&folder.join("hub.db")))).await?;
+        Box::pin(store.migrate()).await?;
+        Ok(store)
     }
 
     fn over(backend: Backend, [pool, writers]: [AnyPool; 2], reserved: Option<AnyPool>) -> Self {

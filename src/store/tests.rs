@@ -17,8 +17,7 @@ async fn a_damaged_file_is_called_so() {
 #[tokio::test]
 async fn a_full_disk_leaves_no_connection_inside_a_transaction() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-    store.migrate().await.unwrap();
+    let store = Store::scratch(dir.path()).await.unwrap();
     let row = "INSERT INTO push_counted (occurrence, at) VALUES ($1, 1)";
     assert!(store.takes_writes().await.is_ok());
     for _ in 0..3 {

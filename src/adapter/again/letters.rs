@@ -86,8 +86,7 @@ mod tests {
     #[tokio::test]
     async fn a_letter_under_newer_keys_holds_the_reading_up() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
         let (keys, newer) = (Keys::dry_run(), Keys::dry_run().next().unwrap());
         let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
                    code, faults, body, at, note, place) VALUES ('l', 'rejected', 'map', '', '', '', '', 'toy', '', 'PAY', '', '[]', $1, 1, '', 1)";

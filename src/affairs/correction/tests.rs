@@ -31,8 +31,7 @@ const FORMS: [(&str, &str); 5] = [("p", "plain"), ("m", "masked"), ("h", "hashed
 impl World {
     async fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}/hub.db", dir.path().display())).await.unwrap();
-        store.migrate().await.unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
         let keys = Keys::dry_run();
         for (slug, form) in FORMS {
             let text = format!(

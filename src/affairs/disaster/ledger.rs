@@ -90,8 +90,7 @@ mod tests {
     #[tokio::test]
     async fn a_list_under_newer_keys_is_not_one_without_persons() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
         let newer = Keys::dry_run().next().unwrap();
         let sql = "INSERT INTO disaster_ledger (report_key, kind, entries, body) VALUES ('r', 'deaths', 1, $1)";
         store.write(sql, &[newer.seal(b"[{}]").into()]).await.unwrap();

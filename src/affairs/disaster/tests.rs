@@ -342,8 +342,7 @@ fn that_nothing_is_new_does_not_hide_figures_that_wait() {
 #[tokio::test]
 async fn the_dead_of_two_events_that_are_one_make_a_direct_report() {
     let folder = tempfile::tempdir().unwrap();
-    let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
-    store.migrate().await.unwrap();
+    let store = Store::scratch(folder.path()).await.unwrap();
     let one = report(TOWN, 1, "INITIAL", "13T19:00:00", json!({}));
     let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
                revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
@@ -367,8 +366,7 @@ async fn the_dead_of_two_events_that_are_one_make_a_direct_report() {
 #[tokio::test]
 async fn an_officer_decides_about_what_was_seen_and_it_stands_in_the_ledger() {
     let folder = tempfile::tempdir().unwrap();
-    let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
-    store.migrate().await.unwrap();
+    let store = Store::scratch(folder.path()).await.unwrap();
     let (keys, one) = (Keys::dry_run(), report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100 })));
     let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
                revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
@@ -396,8 +394,7 @@ async fn an_officer_decides_about_what_was_seen_and_it_stands_in_the_ledger() {
 #[tokio::test]
 async fn other_figures_under_the_same_sequence_are_another_revision() {
     let folder = tempfile::tempdir().unwrap();
-    let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
-    store.migrate().await.unwrap();
+    let store = Store::scratch(folder.path()).await.unwrap();
     // The same again, two corrections, the next sequence, and one that is late.
     for (sequence, dead, revision, kept) in [(7, 1, 7, 1), (7, 1, 7, 1), (7, 2, 8, 2), (7, 3, 9, 3), (8, 4, 10, 4), (7, 5, 10, 4)]
     {

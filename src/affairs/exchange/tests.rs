@@ -33,9 +33,7 @@ struct Desk {
 }
 
 async fn store_in(dir: &Path) -> Store {
-    let store = Store::open(&format!("sqlite://{}/hub.db", dir.display())).await.unwrap();
-    store.migrate().await.unwrap();
-    store
+    Store::scratch(dir).await.unwrap()
 }
 
 /// The file of a store without rows.

@@ -219,8 +219,7 @@ mod tests {
     #[tokio::test]
     async fn the_clocks_read_only_matters_that_they_may_change() {
         let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
         for (sql, index) in [(OVERDUE, "service_matter_overdue"), (UNREACHED, "service_matter_unreached")] {
             let plan = store
                 .read(&format!("EXPLAIN QUERY PLAN {sql}"), &["[]".into(), "".into(), "".into(), page::PAGE.into()])

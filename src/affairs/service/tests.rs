@@ -234,8 +234,7 @@ fn a_course_without_end_stays_short() {
 #[tokio::test]
 async fn news_that_another_process_has_placed_meanwhile_is_not_placed_again() {
     let dir = tempfile::tempdir().unwrap();
-    let store = store::Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-    store.migrate().await.unwrap();
+    let store = store::Store::scratch(dir.path()).await.unwrap();
     let folder = dir.path().join("partners");
     base::govern::example::copy_all(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/partners"), &folder).unwrap();
     let desk = Desk { store, keys: keys(), agreements: Agreements::load(&folder, &GovernKeys::new([7; 32])).unwrap().into() };
@@ -279,8 +278,7 @@ async fn news_that_another_process_has_placed_meanwhile_is_not_placed_again() {
 /// Keeps words of one request, each with its status and day of July, so many in a batch. Answers the request.
 async fn noted(words: &[(&str, u8)], batch: usize) -> Request {
     let dir = tempfile::tempdir().unwrap();
-    let store = store::Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-    store.migrate().await.unwrap();
+    let store = store::Store::scratch(dir.path()).await.unwrap();
     let event = |&(status, day): &(&str, u8)| {
         let time = moment(at(day, 9));
         let end = matches!(status, "COMPLETED" | "EVALUATED").then_some(&time);

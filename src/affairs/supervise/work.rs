@@ -263,8 +263,7 @@ mod tests {
     #[tokio::test]
     async fn an_alert_is_taken_handed_on_and_closed_once() {
         let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
         let keys = Keys::dry_run();
         alert(&store, "a", "220105000000").await;
         alert(&store, "b", "220202000000").await;

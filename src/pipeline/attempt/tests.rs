@@ -59,8 +59,7 @@ fn received(id: &str, redelivered: bool, body: &str) -> Received {
 
 async fn store() -> (Store, tempfile::TempDir) {
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-    store.migrate().await.unwrap();
+    let store = Store::scratch(dir.path()).await.unwrap();
     (store, dir)
 }
 

@@ -217,8 +217,7 @@ mod tests {
     #[tokio::test]
     async fn a_first_word_that_comes_second_is_refused_and_as_a_later_one_ends_the_old_links() {
         let dir = tempfile::tempdir().unwrap();
-        let db = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-        db.migrate().await.unwrap();
+        let db = Store::scratch(dir.path()).await.unwrap();
         let (keys, event) = (Keys::dry_run(), Event::new("toy", "e".into(), "funeral-record", serde_json::json!({})));
         let keep = async |person: &str, is_first| {
             let fact = Fact::of(&event, "o", &[person.to_owned()], &KeyedHash::new(b"key")).unwrap();

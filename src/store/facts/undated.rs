@@ -60,8 +60,7 @@ mod tests {
     #[tokio::test]
     async fn the_first_day_outlasts_changes_in_one_batch_or_several_and_no_deletion() {
         let dir = tempfile::tempdir().unwrap();
-        let db = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-        db.migrate().await.unwrap();
+        let db = Store::scratch(dir.path()).await.unwrap();
         let keys = Keys::dry_run();
         let word = |month: u8| {
             let mut event = Event::new("tekun", "e".into(), "assistance-case", json!({}));

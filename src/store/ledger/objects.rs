@@ -85,8 +85,7 @@ mod tests {
     #[tokio::test]
     async fn a_row_speaks_of_the_object_under_which_its_event_is_known() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
         let name = |schema: &str| object_of("", "/systems/hall", schema, "k1");
         for (event, schema) in [("e1", "person/v1"), ("e2", "person/v2")] {
             let sql = "INSERT INTO object_past (object_id, event_id, sequence) VALUES ($1, $2, 1)";

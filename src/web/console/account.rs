@@ -285,8 +285,7 @@ mod tests {
     #[tokio::test]
     async fn a_second_factor_under_newer_keys_locks_nobody_out() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
         let (keys, newer, password) = (Keys::dry_run(), Keys::dry_run().next().unwrap(), "a password of some length");
         add(&store, &newer, &New { name: "li.wei", role: Role::Viewer, division: "", password }, "li").await.unwrap();
         let sealed = store.read("SELECT totp FROM console_user", &[]).await.unwrap()[0].text(0);
@@ -300,8 +299,7 @@ mod tests {
     #[tokio::test]
     async fn a_login_under_way_is_overtaken_by_a_lock_or_a_reset() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
         let (keys, password) = (Keys::dry_run(), "a password of some length");
         add(&store, &keys, &New { name: "li.wei", role: Role::Viewer, division: "", password }, "li").await.unwrap();
         let proven = store.read("SELECT password FROM console_user", &[]).await.unwrap()[0].text(0);

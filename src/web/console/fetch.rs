@@ -86,8 +86,7 @@ mod tests {
     #[tokio::test]
     async fn a_mailbox_and_a_folder_tell_what_lies_there() {
         let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
         for sql in [
             "INSERT INTO mailbox_head (partner, cursor, acknowledged, skipped) VALUES ('bank', 3, 1, 0), ('new', 92, 90, 90), ('done', 4, 4, 0)",
             "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('bank', 1, 'b1', 0, '', 10), \

@@ -8,8 +8,7 @@ use crate::supervise::work::Task;
 /// Sixty alerts: their severities, rules, places and officers repeat, and every tenth has a day of its own.
 async fn sixty() -> (tempfile::TempDir, Store) {
     let folder = tempfile::tempdir().unwrap();
-    let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
-    store.migrate().await.unwrap();
+    let store = Store::scratch(folder.path()).await.unwrap();
     for number in 0..60_i64 {
         let sql = "INSERT INTO alert (id, rule, severity, owner, state, person_key, dataset, system, subject, division, object_id, event_id, \
                    evidence, amount, at, changed_at, reason, officer, due_on) VALUES ($1, $2, $3, '', 'open', '', '', 's', '', $4, '', '', \

@@ -218,8 +218,7 @@ mod tests {
     #[tokio::test]
     async fn rows_that_another_process_has_archived_are_not_missed() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
         let (key, known) = (SigningKey::from_bytes(&[7; 32]), end(&store, "router.0").await.unwrap());
         assert_eq!(next(&store, &key, "router.0", &known, 9).await.unwrap(), None);
         let sql = "INSERT INTO ledger_part (chain, first, last, before, hash, since, until, file, bytes, digest, mark_rows) \

@@ -114,8 +114,7 @@ mod tests {
     #[tokio::test]
     async fn a_page_begins_where_the_last_one_ended() {
         let dir = tempfile::tempdir().unwrap();
-        let store = store::Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
+        let store = store::Store::scratch(dir.path()).await.unwrap();
         let args = ["bank".into(), 1.into(), "".into(), 2.into(), 100.into()];
         let plan = store.read(&format!("EXPLAIN QUERY PLAN {COLUMNS} {PAGE}"), &args).await.unwrap();
         let plan: String = plan.iter().map(|row| row.text(3)).collect();

@@ -191,8 +191,7 @@ mod tests {
     #[tokio::test]
     async fn two_keys_do_not_retire_each_other() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
         for _ in 0..2 {
             let (_, public) = algorithm::generate(algorithm::Algorithm::Ed25519).unwrap();
             add(&store, "finance", public.as_ref(), "test").await.unwrap().unwrap();
