@@ -14,7 +14,7 @@ fn is_personal(key: &str) -> bool {
     if key.starts_with("hash:") {
         return true;
     }
-    let key = text::compact_upper(key, key.len());
+    let key = text::compact_upper(key, key.len()).replace(['〔', '【'], "[").replace(['〕', '】'], "]");
     // What hides an identity number in events may by chance have a long run of digits itself.
     if key.len() == 64 && key.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return false;
@@ -38,10 +38,22 @@ fn bare(part: &str) -> &str {
 fn is_document(parts: &[&str]) -> bool {
     let [office, year, number, ..] = parts else { return false };
     let digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-    office.contains(['民', '字', '发', '函'])
+    is_office(bare(office))
         && office.ends_with(['[', '('])
         && year.strip_suffix([']', ')']).is_some_and(|year| year.len() == 4 && digits(year))
         && bare(number).trim_start_matches('第').strip_suffix('号').is_some_and(digits)
+}
+
+/// Whether a word is the mark of an office. 民 and 发 are common in names, so it has to be a mark from end to end; in doubt it is none.
+fn is_office(word: &str) -> bool {
+    // The province and its cities, but for 白, which is a common surname.
+    const PLACES: [char; 7] = ['吉', '长', '四', '辽', '通', '松', '延'];
+    let ends_as_no_name = word.ends_with(['字', '函']);
+    match word.strip_prefix(PLACES).unwrap_or(word).strip_prefix('民') {
+        Some(rest) => ends_as_no_name || ["", "发", "办发", "救"].contains(&rest),
+        // A longer one has room for a name before it.
+        None => ends_as_no_name && word.chars().count() <= 4,
+    }
 }
 
 #[cfg(test)]
@@ -70,5 +82,18 @@ mod tests {
             assert_eq!(shown(key), key);
         }
         assert_eq!(["吉民救字[2017]1号-王芳", "王芳[2017]1号", "王建民-2017-1号", "王建民(1970)"].map(shown), ["***"; 4]);
+    }
+
+    /// A name with 民 or 发 passed for an office, and none was seen before the brackets that documents have.
+    #[test]
+    fn a_name_is_no_office() {
+        for name in ["王建民", "李发", "白民发", "吉民生", "王芳 吉民救字"] {
+            for year in ["[2017]", "〔2017〕", "【2017】"] {
+                assert_eq!(shown(&format!("{name}{year}1号")), "***", "{name}{year}");
+            }
+        }
+        for key in ["长民〔2017〕1号", "民发〔2017〕1号", "榆民救字〔2017〕1号"] {
+            assert_eq!(shown(key), key);
+        }
     }
 }
