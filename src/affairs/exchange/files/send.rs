@@ -15,6 +15,8 @@ use store::{Arg, Error};
 
 /// Queries of one file.
 const MOST_QUERIES: i64 = 1000;
+/// Files of one day whose number fits a header of fixed width.
+const MOST_FIXED: i64 = 9_999;
 /// Workdays after which a bank is reminded.
 const REMINDER_WORKDAYS: u32 = 3;
 
@@ -50,7 +52,13 @@ pub async fn send(books: &Books, agreements: &Agreements, bank: &str, folder: &d
 }
 
 /// Puts what is due into a file of its own: from then on it travels under this name, whatever happens.
-async fn make(books: &Books, agreements: &Agreements, bank: &str, form: line::Form, now: i64) -> Result<(), Error> {
+pub(in crate::exchange) async fn make(
+    books: &Books,
+    agreements: &Agreements,
+    bank: &str,
+    form: line::Form,
+    now: i64,
+) -> Result<(), Error> {
     let condition = "q.state = 'CREATED' AND q.file = '' AND q.next_at <= $2 AND q.due_at > $2 ORDER BY q.query_no LIMIT $3";
     let queries =
         due::ready(books, agreements, bank, condition, &[now.into(), MOST_QUERIES.into()]).await?.opened(books, now).await?;
@@ -81,6 +89,14 @@ async fn make(books: &Books, agreements: &Agreements, bank: &str, form: line::Fo
     let sql = "SELECT COALESCE(MAX(seq), 0) + 1 FROM verification_file WHERE provider = $1 AND day = $2";
     let seq = tx.read(sql, &[bank.into(), day.as_str().into()]).await?.first().map_or(1, |row| row.int(0));
     let seq = store::restored::number(&mut tx, &day, seq).await?;
+    let is_fixed = form == line::Form::Fixed;
+    // Such a file could never be put, and would keep its queries until they run out.
+    if is_fixed && seq > MOST_FIXED {
+        return Ok(());
+    }
+    if is_fixed && seq == MOST_FIXED {
+        tracing::warn!(code = %FILE_FORM, "a bank gets its last file of the day: further queries wait for tomorrow");
+    }
     let name = Name { bank: bank.to_owned(), day, seq }.stem();
     let sql = "UPDATE verification_query SET state = 'SENT', file = $2, attempts = attempts + 1, sent_at = $3 \
                WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND (state || '') = 'CREATED' AND (file || '') = ''";

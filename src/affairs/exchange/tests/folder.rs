@@ -12,7 +12,7 @@ use super::{
             DropBox, Name, QUERIES,
             line::{self, Form},
             pack::pack,
-            send::send,
+            send::{make, send},
             take::take,
         },
         request::{begin, query_no},
@@ -115,6 +115,24 @@ async fn before_the_reminder() -> Desk {
     say(&desk, "HD1", "ACK", &[]).await;
     desk.books.store.write("UPDATE verification_file SET remind_at = 1", &[]).await.unwrap();
     desk
+}
+
+/// They went into a 10,000th file, which could never be written.
+#[tokio::test]
+async fn queries_wait_when_the_numbers_of_the_day_are_used_up() {
+    let desk = before_the_reminder().await;
+    let store = &desk.books.store;
+    store.write("UPDATE verification_query SET state = 'CREATED', file = '', next_at = 0", &[]).await.unwrap();
+    let today = clock::today_in_digits();
+    for (day, state) in [(today.as_str(), "CREATED"), ("20170703", "SENT")] {
+        store.write("UPDATE verification_file SET seq = 9999, day = $1, name = 'last'", &[day.into()]).await.unwrap();
+        make(&desk.books, &desk.agreements, "CITIC", Form::Fixed, clock::millis()).await.unwrap();
+        // Midnight brings new numbers.
+        if today != clock::today_in_digits() {
+            return;
+        }
+        assert_eq!(states(&desk).await, [state], "{day}");
+    }
 }
 
 /// The reminder cancelled it, and the report said INVALID.
