@@ -14,7 +14,7 @@ use tokio::{task::JoinHandle, time::sleep};
 use super::faults::Scene;
 use crate::support::{broker::Broker, cluster::Cluster, eventually, http, hub::HubFolder, postgres::Postgres};
 
-/// Longest time until a node has joined again, or a hub is ready again.
+/// Longest time until a node has joined again, a hub is ready again, or records flow. All nodes share the cores of one machine.
 const LIMIT: Duration = Duration::from_secs(90);
 
 fn rounds() -> usize {
@@ -117,7 +117,7 @@ async fn a_hub_survives_what_happens_to_nodes_of_its_broker() {
     let mut times = Times::default();
     for round in 1..=rounds() {
         let vhost = format!("round{round}");
-        let scene = Scene::with(persons(), &cluster.vhost(&vhost).await, Postgres::database().await).await;
+        let scene = Scene::with(persons(), LIMIT, &cluster.vhost(&vhost).await, Postgres::database().await).await;
         let readiness = Readiness::watch(scene.hub()).await;
         cluster.sync().await;
         kill(&cluster, &scene, &readiness, &mut times).await;
@@ -195,7 +195,7 @@ async fn a_hub_survives_a_failover_of_its_database() {
     for _ in 1..=rounds() {
         let primary = Postgres::private().await;
         let standby = primary.standby().await;
-        let scene = Scene::with(persons(), &Broker::shared().await, both(primary.url(), standby.url())).await;
+        let scene = Scene::with(persons(), LIMIT, &Broker::shared().await, both(primary.url(), standby.url())).await;
         let readiness = Readiness::watch(scene.hub()).await;
 
         // The primary answers and waits for its standby at every commit.

@@ -40,15 +40,17 @@ pub(super) struct Scene {
     child: Child,
     files: Files,
     feeder: JoinHandle<()>,
+    /// Longest time until records flow again.
+    limit: Duration,
 }
 
 impl Scene {
     async fn start(amqp: &str, postgres: String) -> Self {
-        Self::with(PERSONS, amqp, postgres).await
+        Self::with(PERSONS, RECOVERY, amqp, postgres).await
     }
 
     /// In a province of so many persons: the more there are, the longer records flow.
-    pub(super) async fn with(persons: u64, amqp: &str, postgres: String) -> Self {
+    pub(super) async fn with(persons: u64, limit: Duration, amqp: &str, postgres: String) -> Self {
         let province = Province::write(persons).await;
         let stub = Stub::start().await;
         let prefix = format!("{}.", unique("hub"));
@@ -59,7 +61,7 @@ impl Scene {
         let files: Files = Arc::new(Mutex::new(files.collect()));
         let feeder = tokio::spawn(feed(hub.clone(), stub.clone(), Arc::clone(&files)));
         let child = hub.start(&["serve", "all"]);
-        let scene = Self { _province: province, stub, hub, child, files, feeder };
+        let scene = Self { _province: province, stub, hub, child, files, feeder, limit };
         scene.flows("the start").await;
         scene
     }
@@ -73,15 +75,16 @@ impl Scene {
         let log = || self.hub.log_tail();
         let what = format!("the stub gets records after {after}");
         let both = async {
-            eventually(RECOVERY, &what, async || self.stub.has_subject(&batch)).await;
+            eventually(self.limit, &what, async || self.stub.has_subject(&batch)).await;
             let stub = started.elapsed();
             // To wait for more would be to wait for ever when the load has ended and the lake was as quick.
             let effects = self.stub.seen().effects as u64;
-            eventually(RECOVERY, "the lake has them too", async || self.rows().await >= effects).await;
+            eventually(self.limit, "the lake has them too", async || self.rows().await >= effects).await;
             (stub, started.elapsed())
         };
-        let (stub, lake) =
-            tokio::time::timeout(RECOVERY, both).await.unwrap_or_else(|_| panic!("{what}: not within 30 s\n{}", log()));
+        let (stub, lake) = tokio::time::timeout(self.limit, both)
+            .await
+            .unwrap_or_else(|_| panic!("{what}: not within {:?}\n{}", self.limit, log()));
         println!("after {after}: stub {stub:?}, lake {lake:?}");
     }
 

@@ -109,7 +109,8 @@ async fn a_damaged_delivery_stops_only_itself() {
         let copy = "INSERT INTO partner_sent (delivery_id, partner, dataset, at, body, turn) \
                     SELECT delivery_id, partner, '', at, body, 0 FROM mailbox WHERE cursor = 1";
         store.write(copy, &[]).await.unwrap();
-        store.write("UPDATE mailbox SET body = 'damaged' WHERE cursor < 3", &[]).await.unwrap();
+        // They stay fresh however long the test takes.
+        store.write("UPDATE mailbox SET body = 'damaged', at = at + 3600000 WHERE cursor < 3", &[]).await.unwrap();
         let is_read = async || boxes(&store).read(&partner, 0, 9).await.is_ok();
         crate::support::process::runs_with(&store, &keys).await;
         assert!(!is_read().await, "a process with newer keys may not have been heard yet");
