@@ -12,12 +12,8 @@ use sha2::Sha256;
 
 use crate::{
     cipher::{Cipher, NONCE},
-    error::{Code, Fault},
     hexed::hexed,
 };
-
-/// The master key of the agreements is missing or not 32 bytes.
-pub const MASTER_KEY: Code = Code::new(5112);
 
 type Lookup = Box<dyn Fn(&str) -> Option<String> + Send + Sync>;
 
@@ -37,18 +33,6 @@ impl GovernKeys {
     /// Keys from 32 bytes of good randomness; `${NAME}` is read from the environment.
     pub fn new(master: [u8; 32]) -> Self {
         Self { master: SecretBox::new(Box::new(master)), lookup: Box::new(|name| env::var(name).ok()) }
-    }
-
-    /// The master key as 64 hex digits or as base64 of 32 bytes.
-    pub fn parse(text: &str) -> Result<Self, Fault> {
-        let text = text.trim();
-        let bytes = hex::decode(text).ok().or_else(|| STANDARD.decode(text).ok());
-        let master = bytes.and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
-        master.map(Self::new).ok_or_else(|| {
-            Fault::new(MASTER_KEY, "the master key of the agreements cannot be used")
-                .expected("32 bytes as 64 hex digits or base64")
-                .hint("make one with `openssl rand -hex 32`")
-        })
     }
 
     /// Reads `${NAME}` from somewhere else than the environment.

@@ -1,7 +1,5 @@
 //! The two secrets of the index: one to look numbers up, one to store them.
 
-use secrecy::{ExposeSecret, SecretString};
-
 use base::{
     cipher::Cipher,
     config::keys::Keys,
@@ -11,8 +9,6 @@ use base::{
     sha::{Mac, framed},
 };
 
-/// An identity key is not 64 hex digits.
-pub const BAD_KEY: Code = Code::new(5001);
 /// A stored value cannot be opened with the keys in use: they are not those the index was made with.
 pub const WRONG_KEY: Code = Code::new(5002);
 
@@ -43,19 +39,6 @@ impl IdentityKeys {
     pub fn of(keys: &Keys) -> Self {
         let before = keys.before.as_ref().map(|before| Cipher::new(&before.aes));
         Self { before, digest: store::process::digest_of(keys), ..Self::new(keys.derive("identity"), keys.aes) }
-    }
-
-    /// Keys as configured, 64 hex digits each.
-    ///
-    /// # Errors
-    /// Either is something else; the text is not repeated.
-    pub fn from_hex(hmac: &SecretString, aes: &SecretString) -> Result<Self, Fault> {
-        let key = |name: &str, text: &SecretString| {
-            let mut key = [0; 32];
-            let decoded = hex::decode_to_slice(text.expose_secret(), &mut key);
-            decoded.map(|()| key).map_err(|_| Fault::new(BAD_KEY, format!("`{name}` is not a key")).expected("64 hex digits"))
-        };
-        Ok(Self::new(key("hmac", hmac)?, key("aes", aes)?))
     }
 
     /// Keyed hash of an identity number in standard form, 64 hex digits: joins without the number.
@@ -144,14 +127,5 @@ mod tests {
         let keys = IdentityKeys::new([1; 32], [2; 32]);
         assert_eq!(keys.number_hash("220171197001010053"), hex::encode(reference.finalize().into_bytes()));
         assert_ne!(keys.reference_id("a", "bc"), keys.reference_id("ab", "c"));
-    }
-
-    #[test]
-    fn keys_are_64_hex_digits() {
-        let good = SecretString::from("ab".repeat(32));
-        assert!(IdentityKeys::from_hex(&good, &good).is_ok());
-        let fault = IdentityKeys::from_hex(&good, &SecretString::from("secret")).err().unwrap();
-        assert_eq!(fault.code, BAD_KEY);
-        assert!(!fault.to_string().contains("secret"));
     }
 }
