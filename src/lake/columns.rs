@@ -124,7 +124,7 @@ impl Columns {
     /// # Errors
     /// All faults ([`SCHEMA`]): not an object schema, a reference that leads nowhere, a name no table can have.
     pub fn of(schema: &LakeSchema) -> Result<Self, Vec<Fault>> {
-        let root = schema.resolve(&schema.schema, &schema.schema).unwrap_or(&schema.schema);
+        let root = schema.resolve(&schema.schema).unwrap_or(&schema.schema);
         let Some(properties) = root.get("properties").and_then(Value::as_object) else {
             let fault = Fault::new(SCHEMA, format!("the schema of `{}` has no properties", schema.dataset));
             return Err(vec![fault.at_pointer("/properties").expected("an object schema with `properties`")]);
@@ -145,8 +145,7 @@ impl Columns {
                 Some(kind) => record.push(Column { name, field: field.clone(), kind }),
                 None => {
                     let message = format!("the reference of field `{field}` of `{}` leads nowhere", schema.dataset);
-                    faults
-                        .push(Fault::new(SCHEMA, message).at_pointer(place).hint("give the shared definitions with the schema"));
+                    faults.push(Fault::new(SCHEMA, message).at_pointer(place).hint("refer to a definition that the schema has"));
                 }
             }
         }
@@ -184,7 +183,7 @@ impl Columns {
 impl LakeSchema {
     /// The kind of a property; `None` when a reference leads nowhere.
     fn kind(&self, property: &Value) -> Option<Kind> {
-        let property = self.resolve(property, &self.schema)?;
+        let property = self.resolve(property)?;
         for choice in ["anyOf", "oneOf", "allOf"] {
             // `anyOf: [X, null]` is an optional X; `allOf: [X, constraints]` is an X.
             let parts = property.get(choice).and_then(Value::as_array);
@@ -202,26 +201,15 @@ impl LakeSchema {
         Some(scalar_kind(property))
     }
 
-    /// Follows `$ref`: `#/…` within the document, else by `$id` or file name in the shared definitions.
-    fn resolve<'a>(&'a self, mut node: &'a Value, mut document: &'a Value) -> Option<&'a Value> {
+    /// Follows `$ref` within the document: shared definitions were copied into it when it was loaded.
+    fn resolve<'a>(&'a self, mut node: &'a Value) -> Option<&'a Value> {
         // A chain longer than this is a loop.
         for _ in 0..16 {
             let Some(reference) = node.get("$ref").and_then(Value::as_str) else { return Some(node) };
-            let (target, pointer) = reference.split_once('#').unwrap_or((reference, ""));
-            if !target.is_empty() {
-                document = self.shared.iter().find(|(name, _)| name_matches(name, target)).map(|(_, document)| document)?;
-            }
-            node = document.pointer(pointer)?;
+            node = self.schema.pointer(reference.strip_prefix('#')?)?;
         }
         None
     }
-}
-
-/// `common/v1` is what `../common/v1.json` and `https://…/common/v1` mean.
-fn name_matches(name: &str, target: &str) -> bool {
-    let name = name.trim_end_matches(".json");
-    let target = target.trim_start_matches("../").trim_start_matches("./").trim_end_matches(".json");
-    name == target || name.strip_suffix(target).is_some_and(|rest| rest.ends_with('/'))
 }
 
 fn scalar_kind(property: &Value) -> Kind {

@@ -62,28 +62,17 @@ pub use error::{
 pub use maintain::Upkeep;
 pub use storage::{access, misread};
 
-/// Shared definitions of the schemas, by `$id` or file name.
-pub type Shared = Arc<BTreeMap<String, Value>>;
-
 /// The JSON Schema from which a dataset's table gets its columns.
 #[derive(Debug, Clone)]
 pub struct LakeSchema {
     pub dataset: String,
     pub schema: Value,
-    /// What `$ref`s that leave the document lead to.
-    pub shared: Shared,
 }
 
 impl LakeSchema {
     /// A schema whose references, if any, stay within it.
     pub fn new(dataset: impl Into<String>, schema: Value) -> Self {
-        Self { dataset: dataset.into(), schema, shared: Shared::default() }
-    }
-
-    /// With the shared definitions (`schemas/common`).
-    pub fn with_shared(mut self, shared: Shared) -> Self {
-        self.shared = shared;
-        self
+        Self { dataset: dataset.into(), schema }
     }
 }
 

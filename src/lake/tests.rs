@@ -70,24 +70,19 @@ fn the_one_text_of_a_field_is_text() {
 
 #[test]
 fn references_and_choices_are_followed() {
-    let other = ("another/v1".to_owned(), json!({ "$defs": { "paid": { "type": "integer" } } }));
-    let shared = BTreeMap::from([
-        other,
-        (
-            "common/v1".to_owned(),
-            json!({ "$defs": { "money": { "type": "string", "pattern": r"^-?\d{1,10}\.\d{2}$" }, "paid": { "$ref": "#/$defs/money" } } }),
-        ),
-    ]);
     let schema = json!({
-        "$defs": { "day": { "type": "string", "format": "date" } },
+        "$defs": {
+            "day": { "type": "string", "format": "date" },
+            "money": { "type": "string", "pattern": r"^-?\d{1,10}\.\d{2}$" }, "paid": { "$ref": "#/$defs/money" },
+        },
         "properties": {
-            "a": { "$ref": "#/$defs/day" }, "b": { "$ref": "../common/v1.json#/$defs/paid" },
+            "a": { "$ref": "#/$defs/day" }, "b": { "$ref": "#/$defs/paid" },
             "c": { "anyOf": [{ "$ref": "#/$defs/day" }, { "type": "null" }] },
             "d": { "oneOf": [{ "type": "string" }, { "type": "integer" }] },
             "e": { "allOf": [{ "$ref": "#/$defs/day" }, { "description": "x" }] }, "f": { "enum": ["1", "2"] },
         },
     });
-    let columns = Columns::of(&LakeSchema::new("sample", schema).with_shared(Arc::new(shared))).unwrap();
+    let columns = Columns::of(&LakeSchema::new("sample", schema)).unwrap();
     let kinds: Vec<_> = columns.record.iter().map(|column| column.kind).collect();
     assert_eq!(kinds, [Kind::Date, Kind::Money, Kind::Date, Kind::Json, Kind::Date, Kind::Text]);
 }
