@@ -169,21 +169,6 @@ impl Mapper {
         &self.warnings
     }
 
-    /// Paths of the row that the program reads, such as `SFZH` or `RY.XM`: for lint and coverage.
-    pub fn fields_read(&self) -> Vec<String> {
-        let mut fields: Vec<String> = self
-            .program
-            .info()
-            .target_queries
-            .iter()
-            .filter(|path| path.prefix == vrl::path::PathPrefix::Event)
-            .map(|path| path.path.to_string())
-            .collect();
-        fields.sort();
-        fields.dedup();
-        fields
-    }
-
     /// Names of the members of `.<field>` that the program reads; none when it may read the whole of it.
     pub fn members_read(&self, field: &str) -> Option<BTreeSet<String>> {
         let queries = self.program.info().target_queries.iter().filter(|path| path.prefix == vrl::path::PathPrefix::Event);

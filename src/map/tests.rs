@@ -378,9 +378,8 @@ fn crash(mapper: &Mapper, runtime: &mut MapRuntime) -> Fault {
 }
 
 #[test]
-fn the_key_of_hmac_is_not_readable_and_fields_are_known() {
+fn the_key_of_hmac_is_not_readable() {
     assert!(Mapper::compile("x = get_secret(\"hmac\")", "ry.vrl", &context()).is_err());
-    assert_eq!(compile(PERSON).fields_read(), ["GXSJ", "JE", "RYBH", "SFZH", "XB", "XM", "XZQH"]);
 }
 
 /// Prints the speed of the release build: `cargo test --release --lib map::tests::speed -- --nocapture`.

@@ -6,7 +6,10 @@
 use std::{collections::HashSet, sync::Arc};
 
 use base::envelope::PersonKey;
-use people::identity::{Evidence, IdentityKeys, PersonIndex, PersonQuery, Resolution, StoreIndex};
+use people::identity::{
+    Evidence, IdentityKeys, PersonIndex, PersonQuery, Resolution, StoreIndex,
+    index::{IdentityEvent, OUTBOX},
+};
 use store::{Arg, Store};
 
 use crate::support::{postgres::Postgres, tables};
@@ -309,12 +312,11 @@ mod checks {
         assert_eq!(seen.key, older.key);
         assert_eq!(here.current(&younger.key).await.unwrap(), older.key);
 
-        let events = here.outbox(10).await.unwrap();
+        let rows = database.open().await.read(OUTBOX, &[Arg::Int(10)]).await.unwrap();
+        let events: Vec<IdentityEvent> = rows.iter().map(IdentityEvent::of).collect();
         assert_eq!(events.len(), 1);
         assert_eq!((events[0].kind.as_str(), &events[0].person_key), ("person.merged", &older.key));
         assert_eq!(events[0].other_key, younger.key);
-        here.published(&[events[0].id.clone()]).await.unwrap();
-        assert!(here.outbox(10).await.unwrap().is_empty());
     }
 
     pub(super) async fn two_valid_numbers_never_become_one_person(database: &Database) {

@@ -38,10 +38,8 @@ pub struct Report {
     pub explained: bool,
     /// People who live in the place; 0 where that is not known.
     pub population: i64,
-    pub stored_at: i64,
     pub county_at: i64,
     pub pref_at: i64,
-    pub prov_at: i64,
     pub reason: String,
 }
 
@@ -146,7 +144,7 @@ pub(super) fn millis(text: &str) -> i64 {
 }
 
 const COLUMNS: &str = "report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, revision + again, \
-     status, indicators, stored_at, county_at, pref_at, prov_at, reason, explained";
+     status, indicators, county_at, pref_at, reason, explained";
 
 /// The reports of an event and of those that were merged into it, below a division.
 ///
@@ -186,12 +184,10 @@ fn read(row: &Row) -> Report {
         revision: row.int(9),
         status: row.text(10),
         indicators: indicators(&row.text(11)),
-        stored_at: row.int(12),
-        county_at: row.int(13),
-        pref_at: row.int(14),
-        prov_at: row.int(15),
-        reason: row.text(16),
-        explained: row.int(17) != 0,
+        county_at: row.int(12),
+        pref_at: row.int(13),
+        reason: row.text(14),
+        explained: row.int(15) != 0,
         population: 0,
     }
 }

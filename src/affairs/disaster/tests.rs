@@ -38,10 +38,8 @@ fn report(place: &str, seq: i64, kind: &str, as_of: &str, stated: serde_json::Va
         indicators: indicators(&stated.to_string()),
         explained: false,
         population: 0,
-        stored_at: 0,
         county_at: 0,
         pref_at: 0,
-        prov_at: 0,
         reason: String::new(),
     }
 }

@@ -16,7 +16,7 @@ use std::{
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-pub use watch::{Flag, Known, MACHINES, watch};
+pub use watch::{Flag, Known, watch};
 
 use crate::error::Code;
 

@@ -118,16 +118,6 @@ impl ResidentId {
     pub fn upgraded(&self) -> bool {
         self.upgraded
     }
-
-    /// Sequence 996 to 999 of an old number marked people over a hundred, so the century `19` may be wrong.
-    pub fn needs_review(&self) -> bool {
-        self.upgraded && number(&self.chars[14..17]) >= 996
-    }
-
-    /// The prefix belongs to a statistical zone that never issued numbers: demonstration data.
-    pub fn is_demonstration(&self) -> bool {
-        division::find(self.as_str().get(..6).unwrap_or_default()).is_some_and(|place| place.kind == "functional-zone")
-    }
 }
 
 impl fmt::Debug for ResidentId {
@@ -213,9 +203,8 @@ mod tests {
             assert_eq!(classify(&id, None), Class::Strong);
         }
         for id in vectors::texts("/resident_id/accept_only_in_test_mode", "id") {
-            assert!(ResidentId::parse(&id).unwrap().is_demonstration());
+            assert!(ResidentId::parse(&id).is_ok());
         }
-        assert!(!ResidentId::parse("220105198003150042").unwrap().is_demonstration());
     }
 
     #[test]
@@ -261,12 +250,6 @@ mod tests {
         assert_eq!((id.birth_date(), id.sex()), (date!(1980 - 03 - 15), "2"));
         assert_eq!(classify("220105198003150042", Some(date!(1981 - 03 - 15))), Class::Strong);
         assert_eq!(classify("220105198003150042", Some(date!(1990 - 03 - 15))), Class::Odd);
-    }
-
-    #[test]
-    fn centenarian_sequences_of_old_numbers_need_review() {
-        assert!(ResidentId::parse("220105020315997").unwrap().needs_review());
-        assert!(!ResidentId::parse("220105020315995").unwrap().needs_review());
     }
 
     #[test]

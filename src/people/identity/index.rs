@@ -9,7 +9,6 @@ use std::{
 };
 
 use async_trait::async_trait;
-use serde_json::{Value, json};
 use tokio::sync::{Mutex, OnceCell};
 
 use super::{
@@ -128,24 +127,6 @@ impl StoreIndex {
         self.store.write(PUT_CHECK, &[Arg::from(name), Arg::Text(value)]).await?;
         let rows = self.store.read("SELECT sealed FROM identity_key_check WHERE name = $1", &[Arg::from(name)]).await?;
         Ok(rows.first().map(|row| row.text(0)).unwrap_or_default())
-    }
-
-    /// The oldest events that the bus does not have yet. Publish, await the confirms, then call [`Self::published`].
-    ///
-    /// # Errors
-    /// The store failed.
-    pub async fn outbox(&self, limit: i64) -> Result<Vec<IdentityEvent>, Error> {
-        Ok(self.store.read(OUTBOX, &[Arg::Int(limit)]).await?.iter().map(IdentityEvent::of).collect())
-    }
-
-    /// Marks events as published; a crash before it publishes them again under the same id.
-    ///
-    /// # Errors
-    /// The store failed.
-    pub async fn published(&self, ids: &[String]) -> Result<(), Error> {
-        let rows: Value = ids.iter().map(|id| json!({"id": id})).collect();
-        let sql = "UPDATE identity_event SET published = 1 WHERE id IN (SELECT value ->> 'id' FROM {rows})";
-        self.store.write(sql, &[Arg::from(&rows)]).await.map(|_| ())
     }
 
     /// The key that counts today for a key that was given out at any time.

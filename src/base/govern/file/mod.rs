@@ -17,7 +17,7 @@ mod provider;
 pub mod reader;
 mod transport;
 
-pub use lookup::{SECRET, SECRET_EXPOSED};
+pub use lookup::SECRET;
 
 use endpoint::{networks, query};
 use lookup::Lookup;
