@@ -7,7 +7,7 @@
 #        rabbit.sh down DIR         stops it; the folder stays with its logs
 #        rabbit.sh remove DIR       stops it and removes the folder
 # The programs of another version are taken from CIVILHUB_RABBIT_BIN, and Erlang's from beside them; CIVILHUB_RABBIT_PLUGINS names
-# other plugins than the one that the hub needs.
+# other plugins than the one that the hub needs, CIVILHUB_RABBIT_SETTINGS has further lines for rabbitmq.conf.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 . "$here/lib.sh"
@@ -40,6 +40,7 @@ listeners.tcp.1 = 127.0.0.1:$amqp_port
 vm_memory_high_watermark.absolute = 1GiB
 disk_free_limit.absolute = 50MB
 log.console = false
+${CIVILHUB_RABBIT_SETTINGS:-}
 CONF
 }
 

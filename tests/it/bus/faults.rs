@@ -110,10 +110,17 @@ async fn connect(broker: &Broker) -> Arc<RabbitBus> {
     RabbitBus::connect(options(broker.url())).await.unwrap()
 }
 
+/// One broker for all, since its start costs more than they do. The alarm is first: it counts the broker's connections.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_killed_broker_comes_back_with_everything() {
+async fn traffic_outlasts_an_alarm_a_kill_and_a_freeze() {
     let broker = Broker::private().await;
-    let traffic = Traffic::start(connect(&broker).await).await;
+    Box::pin(a_memory_alarm_stops_publishers_and_no_one_else(&broker)).await;
+    Box::pin(a_killed_broker_comes_back_with_everything(&broker)).await;
+    Box::pin(a_frozen_broker_holds_nobody_for_ever(&broker)).await;
+}
+
+async fn a_killed_broker_comes_back_with_everything(broker: &Broker) {
+    let traffic = Traffic::start(connect(broker).await).await;
     // Records wait in a queue that nobody consumes.
     publish_all(&*traffic.bus, records("case:1", 0..100)).await;
     // RabbitMQ writes the directory of its quorum queues late: one killed right after a queue was declared loses the queue.
@@ -130,10 +137,8 @@ async fn a_killed_broker_comes_back_with_everything() {
     traffic.finish().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_frozen_broker_holds_nobody_for_ever() {
-    let broker = Broker::private().await;
-    let traffic = Traffic::start(connect(&broker).await).await;
+async fn a_frozen_broker_holds_nobody_for_ever(broker: &Broker) {
+    let traffic = Traffic::start(connect(broker).await).await;
     broker.freeze().await;
     let long = std::env::var_os("CIVILHUB_LONG").is_some();
     tokio::time::sleep(Duration::from_secs(if long { 60 } else { 15 })).await;
@@ -142,10 +147,8 @@ async fn a_frozen_broker_holds_nobody_for_ever() {
     traffic.finish().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_memory_alarm_stops_publishers_and_no_one_else() {
-    let broker = Broker::private().await;
-    let traffic = Traffic::start(connect(&broker).await).await;
+async fn a_memory_alarm_stops_publishers_and_no_one_else(broker: &Broker) {
+    let traffic = Traffic::start(connect(broker).await).await;
     let connections = async || {
         let mut list: Vec<String> = broker.ctl(&["list_connections", "pid"]).await.lines().map(str::to_owned).collect();
         list.sort();

@@ -17,8 +17,7 @@ async fn an_authority_is_trusted_when_the_address_names_it() {
         issue(dir.path(), name, 2);
     }
     let file = |name: &str| dir.path().join(name);
-    let broker = Broker::private().await;
-    let url = broker.secure(&file("hub-ca.pem"), &file("broker.pem"), &file("broker.key")).await;
+    let (_broker, url) = Broker::secure(&file("hub-ca.pem"), &file("broker.pem"), &file("broker.key")).await;
     let look = async |url: &str| health::look(url, "", &[], Duration::from_secs(10)).await;
 
     let unknown = look(&url).await;

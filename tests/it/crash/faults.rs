@@ -131,9 +131,17 @@ async fn feed(hub: HubFolder, stub: Stub, files: Files) {
     }
 }
 
+/// One broker for all, since its start is dear; each fault meets a hub of its own.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hub_survives_its_broker_being_killed() {
+async fn a_hub_survives_what_happens_to_its_broker() {
     let broker = Broker::private().await;
+    Box::pin(a_hub_survives_its_broker_being_killed(&broker)).await;
+    Box::pin(a_hub_survives_its_broker_being_frozen(&broker)).await;
+    Box::pin(a_hub_survives_a_memory_alarm(&broker)).await;
+    Box::pin(a_hub_puts_lost_bindings_back(&broker)).await;
+}
+
+async fn a_hub_survives_its_broker_being_killed(broker: &Broker) {
     let scene = Scene::start(broker.url(), Postgres::for_store().await).await;
     // RabbitMQ writes the directory of its quorum queues late: one killed right after a queue was declared loses the queue.
     sleep(Duration::from_secs(3)).await;
@@ -144,9 +152,7 @@ async fn a_hub_survives_its_broker_being_killed() {
     scene.finish().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_hub_survives_its_broker_being_frozen() {
-    let broker = Broker::private().await;
+async fn a_hub_survives_its_broker_being_frozen(broker: &Broker) {
     let scene = Scene::start(broker.url(), Postgres::for_store().await).await;
     let long = std::env::var_os("CIVILHUB_LONG").is_some();
     broker.freeze().await;
@@ -156,9 +162,7 @@ async fn a_hub_survives_its_broker_being_frozen() {
     scene.finish().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_hub_survives_a_memory_alarm() {
-    let broker = Broker::private().await;
+async fn a_hub_survives_a_memory_alarm(broker: &Broker) {
     let scene = Scene::start(broker.url(), Postgres::for_store().await).await;
     broker.alarm(true).await;
     sleep(Duration::from_secs(8)).await;
@@ -167,9 +171,7 @@ async fn a_hub_survives_a_memory_alarm() {
     scene.finish().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_hub_puts_lost_bindings_back() {
-    let broker = Broker::private().await;
+async fn a_hub_puts_lost_bindings_back(broker: &Broker) {
     let scene = Scene::start(broker.url(), Postgres::for_store().await).await;
     let Backends::Servers { prefix, .. } = scene.hub.backends().clone() else { unreachable!("this scene has servers") };
     let connection = Connection::connect(broker.url(), ConnectionProperties::default()).await.unwrap();

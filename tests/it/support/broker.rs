@@ -1,6 +1,6 @@
 //! RabbitMQ: the one of the suite, or a private one that a test may kill, freeze and starve.
 
-use std::{fs::OpenOptions, io::Write, path::Path, time::Duration};
+use std::{path::Path, time::Duration};
 
 use tempfile::TempDir;
 use tokio::{net::TcpStream, sync::OnceCell};
@@ -44,8 +44,8 @@ impl Broker {
         &self.url
     }
 
-    /// Lets it speak TLS on another port as well, and ask who comes for a certificate; the address, without files.
-    pub async fn secure(&self, authority: &Path, certificate: &Path, key: &Path) -> String {
+    /// One that speaks TLS on another port as well, and asks who comes for a certificate; with that address, without files.
+    pub async fn secure(authority: &Path, certificate: &Path, key: &Path) -> (Self, String) {
         let reserved = super::reserved_port();
         let port = reserved.local_addr().unwrap().port();
         let lines = format!(
@@ -55,14 +55,11 @@ impl Broker {
             certificate.display(),
             key.display()
         );
-        let file = Path::new(&Self::home(&self.dir)).join("rabbitmq.conf");
-        OpenOptions::new().append(true).open(file).unwrap().write_all(lines.as_bytes()).unwrap();
-        self.kill().await;
-        self.start().await;
+        let broker = Self::with(&[("CIVILHUB_RABBIT_SETTINGS", lines.as_str())]).await;
         // The script waits for the plain port, which opens first.
         let listens = async || TcpStream::connect(("127.0.0.1", port)).await.is_ok();
         eventually(Duration::from_secs(60), "the broker speaks TLS", listens).await;
-        format!("amqps://guest:guest@127.0.0.1:{port}/%2f")
+        (broker, format!("amqps://guest:guest@127.0.0.1:{port}/%2f"))
     }
 
     /// Ends it without a chance to tidy up.
