@@ -4,6 +4,7 @@
 #        rabbit_cluster.sh start DIR N      starts node N again after a kill
 #        rabbit_cluster.sh pid DIR N        prints the process id of node N
 #        rabbit_cluster.sh ctl DIR N ARGS…  rabbitmqctl against node N
+#        rabbit_cluster.sh eval DIR N TEXT  prints what an Erlang expression gives on node N
 #        rabbit_cluster.sh remove DIR       stops the nodes and removes the folder
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -101,7 +102,7 @@ end_watcher() {
   stop "$(cat "$dir/watcher.pid")" KILL 2
 }
 
-[ $# -ge 2 ] || { sed -n 3,7p "$0" >&2; exit 2; }
+[ $# -ge 2 ] || { sed -n 3,8p "$0" >&2; exit 2; }
 verb=$1 dir=$2
 shift 2
 case "$verb" in
@@ -122,11 +123,17 @@ case "$verb" in
   start) (start "$1") && (ready "$1") ;;
   pid) cat "$dir/n$1/rabbit.pid" ;;
   ctl) setup "$1"; shift; exec "$bin/rabbitmqctl" -q "$@" ;;
+  eval)
+    # rabbitmqctl would start an Erlang of its own, two seconds of a slow core; this is asked again and again.
+    setup "$1"
+    answer=$(erl_call -r -sname "$RABBITMQ_NODENAME" -e <<<"$2")
+    [[ $answer =~ ^\{ok,\ (.*)\}$ ]] || { echo "rabbit_cluster.sh: $answer" >&2; exit 1; }
+    echo "${BASH_REMATCH[1]}" ;;
   remove)
     # Its owner may have been killed before it was done: it would start more nodes.
     [ ! -f "$dir/up.pid" ] || stop "$(cat "$dir/up.pid")" KILL 2
     end_watcher
     down
     rm -rf "$dir" ;;
-  *) sed -n 3,7p "$0" >&2; exit 2 ;;
+  *) sed -n 3,8p "$0" >&2; exit 2 ;;
 esac

@@ -54,7 +54,7 @@ impl Cluster {
     /// declared would come back without its copy.
     pub async fn sync(&self) {
         for node in 1..=3 {
-            self.ctl(node, &["eval", "[dets:sync(Table) || Table <- dets:all()], ok."]).await;
+            self.script("eval", node, &["[dets:sync(Table) || Table <- dets:all()], ok."]).await;
         }
     }
 
@@ -71,7 +71,7 @@ impl Cluster {
     /// Cuts a node off from the others: it no longer knows the word that lets them in.
     pub async fn part(&self, node: usize) {
         let cut = "[begin erlang:set_cookie(N, parted), erlang:disconnect_node(N) end || N <- nodes(), not lists:prefix(\"rabbitmqcli\", atom_to_list(N))], ok.";
-        self.ctl(node, &["eval", cut]).await;
+        self.script("eval", node, &[cut]).await;
     }
 
     /// Lets a node that was cut off find the others again.
@@ -81,12 +81,12 @@ impl Cluster {
             "[begin [$c, _ | Rest] = atom_to_list(node()), N = list_to_atom([$c | M] ++ Rest), erlang:set_cookie(N, erlang:get_cookie()), net_adm:ping(N) end || M <- [{}]].",
             others.join(", ")
         );
-        self.ctl(node, &["eval", &heal]).await;
+        self.script("eval", node, &[&heal]).await;
     }
 
     /// The nodes that serve as a node sees it, itself included.
     pub async fn seen_by(&self, node: usize) -> usize {
-        let count = self.ctl(node, &["eval", "length([N || N <- [node() | nodes()], rabbit:is_running(N)])."]).await;
+        let count = self.script("eval", node, &["length([N || N <- [node() | nodes()], rabbit:is_running(N)])."]).await;
         count.trim().parse().unwrap_or_default()
     }
 
