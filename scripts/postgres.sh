@@ -85,8 +85,8 @@ kill_all() {
   done
 }
 
-down() {
-  [ -f "$dir/postgres.pid" ] && stop "$(cat "$dir/postgres.pid")" INT 10
+down() { # with signal $1
+  [ -f "$dir/postgres.pid" ] && stop "$(cat "$dir/postgres.pid")" "$1" 10
   [ -f "$dir/watcher.pid" ] && [ "$(cat "$dir/watcher.pid")" != "${BASHPID:-}" ] && stop "$(cat "$dir/watcher.pid")" TERM 2
   return 0
 }
@@ -134,10 +134,11 @@ case "$verb" in
   start) start ;;
   kill) kill_all ;;
   pid) cat "$dir/postgres.pid" ;;
-  down) down ;;
+  down) down INT ;;
   database)
     "$bin/psql" -q -v ON_ERROR_STOP=1 "$dir" -c "CREATE DATABASE $1 ${2:-}"
     echo "${dir%/*}/$1" ;;
-  remove) down; rm -rf "$dir" ;;
+  # Without a last checkpoint, which would flush every file just before it is removed.
+  remove) down QUIT; rm -rf "$dir" ;;
   *) sed -n 3,12p "$0" >&2; exit 2 ;;
 esac

@@ -10,7 +10,7 @@ base=${CIVILHUB_SERVERS:-${TMPDIR:-/tmp}/civilhub-servers-$(id -u)}
 
 down() {
   [ -d "$base/rabbit" ] && "$here/rabbit.sh" down "$base/rabbit"
-  [ -d "$base/postgres" ] && "$here/postgres.sh" down "$base/postgres"
+  [ -d "$base/postgres" ] && "$here/postgres.sh" remove "$base/postgres"
   [ -d "$base/mariadb" ] && "$here/mariadb.sh" down "$base/mariadb"
   rm -rf "$base"
 }
@@ -23,6 +23,8 @@ case "${1:-}" in
     chmod 711 "$base"
     # The one takes the other's waiting time.
     "$here/install.sh" rabbitmq-server postgresql mariadb-server
+    # The suite leaves hundreds of databases behind, and autovacuum would visit each of them every minute. Long forms live to need it.
+    [ -n "${CIVILHUB_LONG:-}" ] || export CIVILHUB_PG_SETTINGS=$'autovacuum_naptime = 10min\n'${CIVILHUB_PG_SETTINGS:-}
     "$here/postgres.sh" up "$base/postgres" >"$base/postgres.url" &
     postgres=$!
     "$here/mariadb.sh" up "$base/mariadb" >"$base/mariadb.url" &
