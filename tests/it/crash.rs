@@ -53,17 +53,20 @@ async fn ends_well(hub: &HubFolder, child: &mut Child) {
 async fn all_is_well(hub: &HubFolder, stub: &Stub) -> Books {
     let books = hub.books().await;
     for column in ["gap", "in_flight", "parked"] {
-        let letters = hub.run(&["dead", "list", "--state", "parked", "--limit", "10"]).await.stdout;
-        assert_eq!(total(&books, column), 0, "{column}: {books:#?}\n{}\n{}", String::from_utf8_lossy(&letters), hub.log_tail());
+        if total(&books, column) != 0 {
+            let letters = hub.run(&["dead", "list", "--state", "parked", "--limit", "10"]).await.stdout;
+            panic!("{column}: {books:#?}\n{}\n{}", String::from_utf8_lossy(&letters), hub.log_tail());
+        }
     }
     let delivered = usize::try_from(total(&books, "delivered")).unwrap();
     stub.check();
     assert_eq!(stub.seen().effects, delivered, "effects at the stub");
-    for (dataset, ids) in rows_of_lake(&hub.lake()).await {
+    let tables = rows_of_lake(&hub.lake()).await;
+    for (dataset, ids) in &tables {
         let distinct: BTreeSet<&String> = ids.iter().collect();
         assert_eq!(distinct.len(), ids.len(), "{dataset} has a delivery twice");
     }
-    let rows: usize = rows_of_lake(&hub.lake()).await.values().map(Vec::len).sum();
+    let rows: usize = tables.values().map(Vec::len).sum();
     assert_eq!(rows, delivered, "rows of the lake");
     let ledger = hub.json(&["ledger", "verify", "-o", "json"]).await;
     assert_eq!(ledger["faults"].as_array().unwrap().len(), 0, "{ledger}");

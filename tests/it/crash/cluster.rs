@@ -117,7 +117,7 @@ async fn a_hub_survives_what_happens_to_nodes_of_its_broker() {
     let mut times = Times::default();
     for round in 1..=rounds() {
         let vhost = format!("round{round}");
-        let scene = Scene::with(persons(), LIMIT, &cluster.vhost(&vhost).await, Postgres::database().await).await;
+        let scene = Scene::with(persons(), LIMIT, &cluster.vhost(&vhost).await, Postgres::for_store().await).await;
         let readiness = Readiness::watch(scene.hub()).await;
         cluster.sync().await;
         kill(&cluster, &scene, &readiness, &mut times).await;
