@@ -23,6 +23,19 @@ async fn export(seed: u64, persons: u64) -> (tempfile::TempDir, Summary) {
     (dir, summary)
 }
 
+/// What is rare needs many persons, and writing them costs more than reading: these readers share one export.
+#[tokio::test]
+async fn a_province_of_twenty_thousand_reads_back() {
+    let (dir, summary) = export(5, 20_000).await;
+    systems::all_systems_are_written_and_named_in_the_truth(dir.path(), &summary);
+    Box::pin(systems::mysql_has_its_accidents_with_text_and_dates(dir.path())).await;
+    Box::pin(systems::couples_marry_on_working_days_and_are_old_enough(dir.path())).await;
+    systems::notices_and_veterans_are_in_the_bytes_of_their_time(dir.path(), &summary);
+    systems::archives_workbooks_and_answers_have_their_shape(dir.path(), &summary);
+    lines::disaster_reports_obey_the_checks_except_the_planted_ones(dir.path(), &summary);
+    whole::a_demo_has_tens_of_thousands_of_records(&summary);
+}
+
 /// Every file below a folder with its bytes.
 fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();

@@ -1,9 +1,11 @@
 //! Files of lines: senior allowances, fund payments and disaster reports hold but for the planted faults.
 
 use std::collections::{BTreeSet, HashMap};
+use std::path::Path;
 
 use md5::{Digest, Md5};
 use serde_json::Value;
+use simulate::Summary;
 
 use super::{export, faults, files};
 
@@ -81,14 +83,10 @@ async fn fund_files_balance_except_the_planted_one() {
     assert!(returned > 0 && cut > 0);
 }
 
-#[tokio::test]
-async fn disaster_reports_obey_the_checks_except_the_planted_ones() {
-    let (dir, summary) = export(61, 20_000).await;
-    let text = std::fs::read_to_string(dir.path().join("disaster-report/reports.ndjson")).unwrap();
-    let planted: HashMap<usize, String> = faults(dir.path(), "disaster-report")
-        .into_iter()
-        .map(|fault| (fault["row"].parse().unwrap(), fault["kind"].clone()))
-        .collect();
+pub(super) fn disaster_reports_obey_the_checks_except_the_planted_ones(dir: &Path, summary: &Summary) {
+    let text = std::fs::read_to_string(dir.join("disaster-report/reports.ndjson")).unwrap();
+    let planted: HashMap<usize, String> =
+        faults(dir, "disaster-report").into_iter().map(|fault| (fault["row"].parse().unwrap(), fault["kind"].clone())).collect();
     let bodies: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(bodies.len() as u64, summary.systems["disaster-report"].rows);
     let mut disorder = 0;

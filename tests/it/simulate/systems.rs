@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use encoding_rs::{GB18030, GBK};
+use simulate::Summary;
 use sqlx::{ConnectOptions, Row, SqliteConnection};
 
 use super::{PERSONS, export, faults, table};
@@ -49,20 +50,18 @@ async fn count(db: &mut SqliteConnection, sql: &'static str) -> i64 {
     sqlx::query(sql).fetch_one(db).await.unwrap().get(0)
 }
 
-#[tokio::test]
-async fn all_systems_are_written_and_named_in_the_truth() {
-    let (dir, summary) = export(5, 20_000).await;
+pub(super) fn all_systems_are_written_and_named_in_the_truth(dir: &Path, summary: &Summary) {
     let written: BTreeSet<&str> = summary.systems.keys().copied().collect();
     assert_eq!(written, BTreeSet::from(SYSTEMS));
     for slug in SYSTEMS {
-        let files = std::fs::read_dir(dir.path().join(slug)).unwrap().count();
+        let files = std::fs::read_dir(dir.join(slug)).unwrap().count();
         assert!(files > 0, "{slug} has no file");
         let (rows, rejected) = (summary.systems[slug].rows, summary.systems[slug].rejected);
         assert!(rows > 30, "{slug} has {rows} rows");
         println!("{slug:20} {rows:6} rows, {rejected:4} to be rejected");
     }
     let appearing: BTreeSet<String> =
-        table(&dir.path().join("truth/persons.csv")).into_iter().map(|row| row["system"].clone()).collect();
+        table(&dir.join("truth/persons.csv")).into_iter().map(|row| row["system"].clone()).collect();
     // Reports and units name nobody of the population.
     assert_eq!(appearing.len(), 26, "{appearing:?}");
 }
@@ -85,13 +84,11 @@ async fn rural_dibao_counts_in_quarters_and_years() {
     assert!(!lost && script.contains("INSERT INTO T_HJXX (hzbh,") && !script.contains("rv,"));
 }
 
-#[tokio::test]
-async fn mysql_has_its_accidents_with_text_and_dates() {
-    let (dir, _) = export(32, 20_000).await;
-    let mut db = open(dir.path(), "temp-aid").await;
+pub(super) async fn mysql_has_its_accidents_with_text_and_dates(dir: &Path) {
+    let mut db = open(dir, "temp-aid").await;
     assert!(count(&mut db, "SELECT count(*) FROM jz_apply WHERE approved_at = '0000-00-00 00:00:00'").await > 0);
     assert!(count(&mut db, "SELECT count(*) FROM jz_apply WHERE unicode(name) < 256").await > 0, "encoded twice");
-    let mut db = open(dir.path(), "relief-donation").await;
+    let mut db = open(dir, "relief-donation").await;
     let donors = sqlx::query("SELECT donor, amount FROM jz_donation").fetch_all(&mut db).await.unwrap();
     for row in &donors {
         let stored: String = row.get(0);
@@ -102,10 +99,8 @@ async fn mysql_has_its_accidents_with_text_and_dates() {
     assert!(floats > 0 && donors.len() > 150);
 }
 
-#[tokio::test]
-async fn couples_marry_on_working_days_and_are_old_enough() {
-    let (dir, _) = export(33, 20_000).await;
-    let mut db = open(dir.path(), "marriage").await;
+pub(super) async fn couples_marry_on_working_days_and_are_old_enough(dir: &Path) {
+    let mut db = open(dir, "marriage").await;
     let sundays = "SELECT count(*) FROM HYDJ WHERE strftime('%w', DJRQ) IN ('0', '6')";
     assert_eq!(count(&mut db, sundays).await, 0);
     let young = "SELECT count(*) FROM HYDJ WHERE julianday(DJRQ) - julianday(NFCSRQ) < 22 * 365.25";
@@ -117,11 +112,9 @@ async fn couples_marry_on_working_days_and_are_old_enough() {
     assert!(count(&mut db, "SELECT count(*) FROM HYDJ WHERE ZSBH LIKE '%字第%号'").await > 0);
 }
 
-#[tokio::test]
-async fn notices_and_veterans_are_in_the_bytes_of_their_time() {
-    let (dir, summary) = export(34, 20_000).await;
+pub(super) fn notices_and_veterans_are_in_the_bytes_of_their_time(dir: &Path, summary: &Summary) {
     let mut amounts = 0;
-    for entry in std::fs::read_dir(dir.path().join("disclosure")).unwrap() {
+    for entry in std::fs::read_dir(dir.join("disclosure")).unwrap() {
         let bytes = std::fs::read(entry.unwrap().path()).unwrap();
         let (text, _, lost) = GB18030.decode(&bytes);
         assert!(!lost && text.lines().last().unwrap().starts_with("EOF,"));
@@ -129,7 +122,7 @@ async fn notices_and_veterans_are_in_the_bytes_of_their_time() {
     }
     assert!(amounts > 0, "no amount with a thousands comma");
     let mut lines = 0;
-    for entry in std::fs::read_dir(dir.path().join("veterans-benefit")).unwrap() {
+    for entry in std::fs::read_dir(dir.join("veterans-benefit")).unwrap() {
         let bytes = std::fs::read(entry.unwrap().path()).unwrap();
         assert_eq!(bytes.len() % 109, 0);
         assert!(bytes.chunks(109).all(|line| line.ends_with(b"\r\n")));
@@ -138,22 +131,20 @@ async fn notices_and_veterans_are_in_the_bytes_of_their_time() {
     assert_eq!(lines, summary.systems["veterans-benefit"].rows);
 }
 
-#[tokio::test]
-async fn archives_workbooks_and_answers_have_their_shape() {
-    let (dir, summary) = export(35, 20_000).await;
-    let archive = std::fs::read(dir.path().join("tekun/TK201707.ZIP")).unwrap();
+pub(super) fn archives_workbooks_and_answers_have_their_shape(dir: &Path, summary: &Summary) {
+    let archive = std::fs::read(dir.join("tekun/TK201707.ZIP")).unwrap();
     assert!(archive.starts_with(b"PK\x03\x04"));
     let names = String::from_utf8_lossy(&archive);
     assert!(names.contains(".DBF") && names.contains(".FPT"));
     for (system, prefix) in [("assist-oversight", "JG_"), ("rural-welfare", "FW_"), ("grassroots-registry", "JC_")] {
-        for entry in std::fs::read_dir(dir.path().join(system)).unwrap() {
+        for entry in std::fs::read_dir(dir.join(system)).unwrap() {
             let path = entry.unwrap().path();
             assert!(path.file_name().unwrap().to_str().unwrap().starts_with(prefix));
             assert!(std::fs::read(path).unwrap().starts_with(b"PK"));
         }
     }
     let mut rows = 0;
-    for entry in std::fs::read_dir(dir.path().join("shelter")).unwrap() {
+    for entry in std::fs::read_dir(dir.join("shelter")).unwrap() {
         let text = std::fs::read_to_string(entry.unwrap().path()).unwrap();
         assert!(text.contains("<![CDATA[<?xml version=\"1.0\" encoding=\"GBK\"?>") && !text.contains('@'));
         rows += text.matches("<row>").count() as u64;

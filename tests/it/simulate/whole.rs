@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 
-use simulate::Options;
+use simulate::{Options, Summary};
 use time::macros::date;
 
 use super::{PERSONS, export, faults, files, table, valid};
@@ -32,9 +32,7 @@ async fn options_are_checked_all_at_once() {
     assert!(dir.path().join("other").exists());
 }
 
-#[tokio::test]
-async fn a_demo_has_tens_of_thousands_of_records() {
-    let (_dir, summary) = export(5, 20_000).await;
+pub(super) fn a_demo_has_tens_of_thousands_of_records(summary: &Summary) {
     let rows: u64 = summary.systems.values().map(|system| system.rows).sum();
     assert!((60_000..160_000).contains(&rows), "{rows} rows");
     for (slug, system) in &summary.systems {
