@@ -1,30 +1,35 @@
 //! The demo as its user sees it: the books balance, the lake says what the books say, every planted fault is found and
-//! nothing else is refused, and a second run changes nothing.
+//! nothing else is refused, a second demo beside it or after it changes nothing, and supervision finds what was planted.
 
 #![allow(clippy::print_stdout, reason = "figures for whoever reads the output of the suite")]
 
+mod alerts;
 mod commands;
 pub mod lake;
 mod truth;
 
 use std::{
     path::Path,
+    process::Command,
     time::{Duration, Instant},
 };
 
 use crate::support::program::{self, Running, command, expect};
 
-fn demo(data: &Path, persons: u64) -> [String; 8] {
-    ["demo", "--persons", &persons.to_string(), "--seed", "1", "--once", "--data", data.to_str().unwrap()].map(str::to_owned)
-}
-
-/// In an empty folder: the program brings its adapters, schemas and partners.
-fn run_demo(data: &Path, persons: u64) -> Duration {
-    let (started, nowhere) = (Instant::now(), tempfile::tempdir().unwrap());
-    let arguments = demo(data, persons);
-    let done = command(&arguments.each_ref().map(String::as_str)).current_dir(nowhere.path()).output().unwrap();
-    assert!(done.status.success(), "{}{}", String::from_utf8_lossy(&done.stdout), String::from_utf8_lossy(&done.stderr));
-    started.elapsed()
+/// Starts the same demo twice, a moment apart: one does the work, the other is refused.
+fn two_in_one_folder(demo: impl Fn() -> Command, logs: &Path) {
+    let mut both = ["first.log", "second.log"].map(|name| {
+        let running = Running::start(demo(), &logs.join(name));
+        std::thread::sleep(Duration::from_millis(300));
+        running
+    });
+    while both.iter_mut().any(Running::is_alive) {
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    let codes = both.map(|running| (running.log(), running.stop()));
+    let refused: Vec<&String> = codes.iter().filter(|(_, code)| *code == Some(1)).map(|(log, _)| log).collect();
+    assert_eq!(codes.iter().filter(|(_, code)| *code == Some(0)).count(), 1, "{codes:?}");
+    assert!(refused.iter().all(|log| log.contains("CH-7003")), "{refused:?}");
 }
 
 /// Slugs of the adapters that the product brings.
@@ -35,18 +40,29 @@ fn systems() -> impl Iterator<Item = String> {
     folders.map(|entry| entry.file_name().into_string().unwrap())
 }
 
-/// Persons of the large demo. `CIVILHUB_DEMO_PERSONS=20000` is the long form.
-fn persons() -> u64 {
-    std::env::var("CIVILHUB_DEMO_PERSONS").ok().and_then(|text| text.parse().ok()).unwrap_or(1_000)
+/// The least in whom every rule of supervision has something to find. `CIVILHUB_DEMO_PERSONS=20000` is the long form.
+fn persons() -> String {
+    std::env::var("CIVILHUB_DEMO_PERSONS").unwrap_or_else(|_| "1500".to_owned())
 }
 
 #[tokio::test]
 async fn a_demo_balances_finds_every_planted_fault_and_repeats_without_effect() {
-    let folder = tempfile::tempdir().unwrap();
-    let data = folder.path();
-    println!("demo of {} persons: {:.0} s", persons(), run_demo(data, persons()).as_secs_f32());
+    let (folder, nowhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (data, persons) = (folder.path().join("demo"), persons());
+    let (data, seed) = (data.as_path(), alerts::seed_with_every_rule(&persons));
+    let demo = || {
+        let mut demo = command(&["demo", "--persons", &persons, "--seed", &seed, "--once", "--data", data.to_str().unwrap()]);
+        // In an empty folder: the program brings its adapters, schemas and partners.
+        demo.current_dir(nowhere.path());
+        demo
+    };
+    let started = Instant::now();
+    two_in_one_folder(demo, folder.path());
+    println!("demo of {persons} persons, seed {seed}: {:.0} s", started.elapsed().as_secs_f32());
 
     let books = program::books(data);
+    let missing: Vec<String> = systems().filter(|system| !books.contains_key(system)).collect();
+    assert!(missing.is_empty(), "no data of {missing:?}");
     for (system, line) in &books {
         println!("{system:16} {line:?}");
         assert_eq!((line["gap"], line["in_flight"], line["parked"]), (0, 0, 0), "{system}: {line:?}");
@@ -55,38 +71,13 @@ async fn a_demo_balances_finds_every_planted_fault_and_repeats_without_effect() 
     lake::agrees(data).await;
     commands::work(data);
 
-    println!("the same again: {:.0} s", run_demo(data, persons()).as_secs_f32());
+    let again = program::Done::from(demo().output().unwrap());
+    assert_eq!(again.code, Some(0), "{}{}", again.stdout, again.stderr);
     assert_eq!(program::books(data), books, "a second run changes no count");
     lake::agrees(data).await;
     expect(0, &["ledger", "verify", "--data", data.to_str().unwrap()]);
-}
 
-#[test]
-fn two_demos_in_one_folder_do_no_harm() {
-    let folder = tempfile::tempdir().unwrap();
-    let data = folder.path().join("demo");
-    let logs = ["first", "second"].map(|name| folder.path().join(format!("{name}.log")));
-    let mut both = logs.each_ref().map(|log| {
-        let arguments = demo(&data, 600);
-        let running = Running::start(command(&arguments.each_ref().map(String::as_str)), log);
-        std::thread::sleep(Duration::from_millis(300));
-        running
-    });
-    let started = Instant::now();
-    while both.iter_mut().any(Running::is_alive) && started.elapsed() < Duration::from_secs(240) {
-        std::thread::sleep(Duration::from_millis(100));
-    }
-    let codes = both.map(|running| (running.log(), running.stop()));
-    let refused: Vec<&String> = codes.iter().filter(|(_, code)| *code == Some(1)).map(|(log, _)| log).collect();
-    assert_eq!(codes.iter().filter(|(_, code)| *code == Some(0)).count(), 1, "{codes:?}");
-    assert!(refused.iter().all(|log| log.contains("CH-7003")), "{refused:?}");
-    // What is left is whole: the same command ends well and the books balance.
-    run_demo(&data, 600);
-    let books = program::books(&data);
-    let missing: Vec<String> = systems().filter(|system| !books.contains_key(system)).collect();
-    assert!(missing.is_empty(), "no data of {missing:?}");
-    assert!(books.values().all(|line| line["gap"] == 0 && line["in_flight"] == 0), "{books:?}");
-    expect(0, &["ledger", "verify", "--data", data.to_str().unwrap()]);
+    alerts::each_rule_finds_what_was_planted_and_nothing_else(data);
 }
 
 /// A sandbox made its key good for a real partner there, and a demo took real deliveries from the queues.

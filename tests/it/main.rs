@@ -48,7 +48,6 @@ mod simulate;
 mod slow_partner;
 mod sources;
 mod store;
-mod supervise;
 mod support;
 mod telemetry;
 mod tidy;

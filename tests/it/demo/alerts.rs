@@ -1,0 +1,34 @@
+//! Supervision of a simulated province, against what the simulator planted.
+
+use std::path::Path;
+
+use super::program::{expect, json};
+
+/// A seed with which a case of each of the ten rules is planted. Payments are drawn by the month, and in some months a small
+/// province has none to another's account.
+pub fn seed_with_every_rule(persons: &str) -> String {
+    let has_all = |seed: &String| {
+        let dir = tempfile::tempdir().unwrap();
+        let out = dir.path().join("province");
+        expect(0, &["simulate", "--persons", persons, "--seed", seed, "--out", out.to_str().unwrap()]);
+        let alerts = std::fs::read_to_string(out.join("truth/alerts.csv")).unwrap();
+        (1..=10).all(|rule| alerts.contains(&format!("\nR{rule},")))
+    };
+    (1..=20).map(|seed: u8| seed.to_string()).find(has_all).expect("every rule is planted now and then")
+}
+
+pub fn each_rule_finds_what_was_planted_and_nothing_else(data: &Path) {
+    expect(0, &["supervise", "run", "--data", data.to_str().unwrap()]);
+    let alerts = json(data, &["supervise", "alerts", "--state", "open", "-o", "json"]);
+    let scores = json(data, &["supervise", "score", "--truth", data.join("province").to_str().unwrap(), "-o", "json"]);
+    let (alerts, scores) = (alerts.as_array().unwrap(), scores.as_array().unwrap());
+    let rules: Vec<&str> = scores.iter().map(|score| score["rule"].as_str().unwrap()).collect();
+    assert_eq!(rules, ["R1", "R2", "R3", "R4", "R5", "R6", "R7", "R8", "R9", "R10"]);
+    for score in scores {
+        assert!(score["planted"].as_u64().unwrap() > 0, "{score}");
+        assert!(score["precision"].as_f64().unwrap() >= 0.99 && score["recall"].as_f64().unwrap() >= 0.99, "{score}");
+    }
+    // A rule over what is stored finds what the rules found while records arrived.
+    let tested = json(data, &["supervise", "backtest", "--rule", "config/rules/R1.toml", "-o", "json"]);
+    assert_eq!(tested["hits"].as_u64().unwrap() as usize, alerts.iter().filter(|alert| alert["rule"] == "R1").count());
+}
