@@ -29,13 +29,17 @@ const EXPORTS: usize = 10;
 const SHOWN: usize = 3;
 
 /// A demo that stays up, with the most talkative log in this form.
-fn demo(data: &Path, format: &str) -> Running {
+fn demo(data: &Path, format: &str, broker: Option<&Broker>) -> Running {
     let mut command = command(&["demo", "--persons", PERSONS, "--seed", "7", "--data", data.to_str().unwrap()]);
     command.envs([
         ("CIVILHUB__LOG__LEVEL", "debug"),
         ("CIVILHUB__LOG__FORMAT", format),
         ("CIVILHUB__HTTP__LISTEN", "127.0.0.1:0"),
     ]);
+    if let Some(broker) = broker {
+        command.envs([("CIVILHUB__BUS__KIND", "rabbitmq"), ("CIVILHUB__BUS__URL", broker.url())]);
+        command.env("CIVILHUB__BUS__PREFIX", format!("{}.", unique("privacy")));
+    }
     Running::start(command, &data.with_extension("log"))
 }
 
@@ -128,6 +132,16 @@ fn commands(data: &Path, number: &str) -> Vec<(String, String)> {
     texts
 }
 
+/// What the broker shows of a running hub.
+async fn lists(broker: &Broker) -> Vec<(String, String)> {
+    let mut texts = Vec::new();
+    for what in ["list_queues", "list_exchanges", "list_bindings", "list_consumers", "list_connections"] {
+        texts.push((what.to_owned(), broker.ctl(&[what]).await));
+    }
+    assert!(texts[0].1.contains("deliver.bank-jlbank"), "{}", texts[0].1);
+    texts
+}
+
 /// Names of all files and folders of the hub, but for the versions of the lake's tables, which Delta Lake counts in twenty digits.
 fn file_names(folder: &Path) -> String {
     let mut names = String::new();
@@ -150,38 +164,49 @@ fn file_names(folder: &Path) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_demo_shows_no_citizen() {
-    for format in ["text", "json"] {
-        let folder = tempfile::tempdir().unwrap();
-        let data = folder.path().join("demo");
-        let mut running = demo(&data, format);
-        let url = running.wait_for("The hub stays up: ", Duration::from_secs(240));
-        let scan = Scan::of_truth(&data.join("province/truth/persons.csv"));
-        let (name, number) = scan.somebody();
-        let mut texts = pages(&url).await;
-        texts.extend(problems(&url, &name, &number).await);
-        tokio::time::sleep(Duration::from_secs(2)).await;
-        let shown = (running.stdout(), data.join("demo.log"));
-        assert_eq!(running.stop(), Some(0));
-        texts.push(("standard output of the demo".to_owned(), shown.0));
-        let log = std::fs::read_to_string(&shown.1).unwrap();
-        assert!(log.contains("DEBUG"), "the log is at its most talkative");
-        texts.push((format!("log, {format}"), log.clone()));
-        // What commands print and what the store holds does not depend on the form of the log.
-        if format == "text" {
-            texts.extend(commands(&data, &number));
-            at_rest(&data, &scan);
-        }
-        texts.push(("file names".to_owned(), file_names(&data)));
-        let bytes: usize = texts.iter().map(|(_, text)| text.len()).sum();
-        println!("{format}: {} texts, {bytes} bytes", texts.len());
-        let found: Vec<String> = texts.iter().flat_map(|(what, text)| scan.find(what, text)).collect();
-        assert!(found.is_empty(), "{found:#?}");
+    Box::pin(shows_no_citizen("text", None)).await;
+}
 
-        // The scan is able to find what it looks for.
-        let line = log.lines().next().unwrap();
-        for planted in [format!("INFO number={number}"), format!("INFO {name} was refused"), "id 220171197001010053".to_owned()] {
-            assert_eq!(scan.find("planted", &format!("{line}\n{planted}")).len(), 1, "{planted}");
-        }
+/// With the other form of the log, and with the names of queues and exchanges.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_demo_on_rabbitmq_shows_no_citizen() {
+    Box::pin(shows_no_citizen("json", Some(&Broker::private().await))).await;
+}
+
+async fn shows_no_citizen(format: &str, broker: Option<&Broker>) {
+    let folder = tempfile::tempdir().unwrap();
+    let data = folder.path().join("demo");
+    let mut running = demo(&data, format, broker);
+    let url = running.wait_for("The hub stays up: ", Duration::from_secs(600));
+    let scan = Scan::of_truth(&data.join("province/truth/persons.csv"));
+    let (name, number) = scan.somebody();
+    let mut texts = pages(&url).await;
+    texts.extend(problems(&url, &name, &number).await);
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    if let Some(broker) = broker {
+        texts.extend(lists(broker).await);
+    }
+    let shown = (running.stdout() + &running.log(), data.join("demo.log"));
+    assert_eq!(running.stop(), Some(0));
+    texts.push(("output of the demo".to_owned(), shown.0));
+    let log = std::fs::read_to_string(&shown.1).unwrap();
+    assert!(log.contains("DEBUG"), "the log is at its most talkative");
+    texts.push((format!("log, {format}"), log.clone()));
+    // What commands print and what the store holds depends neither on the form of the log nor on the bus.
+    if broker.is_none() {
+        texts.extend(commands(&data, &number));
+        at_rest(&data, &scan);
+    }
+    texts.push(("file names".to_owned(), file_names(&data)));
+    let bytes: usize = texts.iter().map(|(_, text)| text.len()).sum();
+    println!("{format}: {} texts, {bytes} bytes", texts.len());
+    let found: Vec<String> = texts.iter().flat_map(|(what, text)| scan.find(what, text)).collect();
+    assert!(found.is_empty(), "{found:#?}");
+
+    // The scan is able to find what it looks for.
+    let line = log.lines().next().unwrap();
+    for planted in [format!("INFO number={number}"), format!("INFO {name} was refused"), "id 220171197001010053".to_owned()] {
+        assert_eq!(scan.find("planted", &format!("{line}\n{planted}")).len(), 1, "{planted}");
     }
 }
 
@@ -192,31 +217,4 @@ fn at_rest(data: &Path, scan: &Scan) {
     let (numbers, names) = scan.count(&store);
     println!("store: {} bytes, {numbers} numbers, {names} names in plain text", store.len());
     assert_eq!((numbers, names), (0, 0), "the store has citizens in plain text");
-}
-
-/// The same demo on RabbitMQ: names of queues and exchanges, and what the broker itself logs.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_demo_on_rabbitmq_shows_no_citizen() {
-    let broker = Broker::private().await;
-    let folder = tempfile::tempdir().unwrap();
-    let data = folder.path().join("demo");
-    let mut command = command(&["demo", "--persons", PERSONS, "--seed", "7", "--once", "--data", data.to_str().unwrap()]);
-    command.envs([
-        ("CIVILHUB__LOG__LEVEL", "debug"),
-        ("CIVILHUB__BUS__KIND", "rabbitmq"),
-        ("CIVILHUB__BUS__URL", broker.url()),
-        ("CIVILHUB__BUS__PREFIX", &format!("{}.", unique("privacy"))),
-    ]);
-    let done: program::Done = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap().into();
-    assert_eq!(done.code, Some(0), "{}", done.stderr);
-    let scan = Scan::of_truth(&data.join("province/truth/persons.csv"));
-    let log = std::fs::read_to_string(data.join("demo.log")).unwrap();
-    assert!(log.contains("DEBUG"), "the log is at its most talkative");
-    let mut texts = vec![("output".to_owned(), done.stdout + &done.stderr), ("log".to_owned(), log)];
-    for what in ["list_queues", "list_exchanges", "list_bindings", "list_consumers", "list_connections"] {
-        texts.push((what.to_owned(), broker.ctl(&[what]).await));
-    }
-    assert!(texts[2].1.contains("deliver.bank-jlbank"), "{}", texts[2].1);
-    let found: Vec<String> = texts.iter().flat_map(|(what, text)| scan.find(what, text)).collect();
-    assert!(found.is_empty(), "{found:#?}");
 }
