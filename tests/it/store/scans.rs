@@ -129,3 +129,18 @@ async fn no_statement_reads_all_of_a_table_that_grows() {
     assert!(planned > 500, "only {planned} statements were understood");
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
+
+/// They took longer with every report and every file.
+#[tokio::test]
+async fn what_the_exchange_asks_every_second_is_found_by_its_time() {
+    let db = Db::new(Backend::Sqlite).await;
+    let store = db.open().await;
+    for (file, words, by) in
+        [("report/view.rs", "v.state = 'REPORTED'", "(state=? AND at<?)"), ("files/send.rs", "remind_at <= $2", "remind_at<?)")]
+    {
+        let (_, source) = files("src/affairs/exchange", ".rs").into_iter().find(|(path, _)| path.ends_with(file)).unwrap();
+        let sql = statements(&code(&source)).into_iter().find(|sql| sql.contains(words)).unwrap();
+        let plan = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &[]).await.unwrap();
+        assert!(plan.iter().any(|step| step.str(3).ends_with(by)), "{sql}");
+    }
+}

@@ -11,8 +11,10 @@ use store::{Error, Row, ledger::Kind};
 /// Destroys what is kept beside reports whose time is over: answers, persons, declarations. The reports stay.
 pub async fn destroy(books: &Books, now: i64, days: u16) -> Result<usize, Error> {
     let before = now - i64::from(days) * 86_400_000;
-    let sql = "SELECT v.request_no FROM verification v JOIN verification_report r ON r.request_no = v.request_no AND r.version = v.version \
-               WHERE v.state = 'REPORTED' AND r.at < $1 ORDER BY r.at LIMIT 500";
+    // A request is older than its report: those of the last days are not read.
+    let sql = "SELECT v.request_no FROM verification v WHERE v.state = 'REPORTED' AND v.at < $1 \
+               AND (SELECT r.at FROM verification_report r WHERE r.request_no = v.request_no AND r.version = v.version) < $1 \
+               ORDER BY v.at LIMIT 500";
     let due = books.store.read(sql, &[before.into()]).await?;
     if due.is_empty() {
         return Ok(0);
@@ -22,7 +24,7 @@ pub async fn destroy(books: &Books, now: i64, days: u16) -> Result<usize, Error>
     // Else an appeal could open a request whose details are gone.
     books.turn(&mut tx).await?;
     // One whose report is being made again at this moment is open and stays.
-    let sql = "UPDATE verification SET state = 'CLOSED', members = '', declared = '' WHERE state = 'REPORTED' \
+    let sql = "UPDATE verification SET state = 'CLOSED', members = '', declared = '' WHERE (state || '') = 'REPORTED' \
                AND request_no IN (SELECT value ->> 0 FROM {rows}) RETURNING request_no";
     let closed = tx.read(sql, &[names.into()]).await?;
     let names = Value::Array(closed.iter().map(|row| json!([row.text(0)])).collect()).to_string();
