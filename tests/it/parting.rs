@@ -217,6 +217,20 @@ async fn what_cannot_be_followed_keeps_no_change_untold(db: Db) {
         town.texts("SELECT kind FROM identity_event WHERE published = 1 ORDER BY at", &[]).await,
         ["person.merged", "person.split"]
     );
+    // A whole page of them kept all later notes waiting for good.
+    let store = &town.desk.store;
+    let stuck = "INSERT INTO identity_late SELECT 'stuck', MAX(change), 0, MAX(person_key), '', 'follow' FROM identity_late";
+    store.write(stuck, &[]).await.unwrap();
+    for n in 0..7 {
+        let twice = format!("SELECT id || '{n}', change, at, person_key, led_to, step FROM identity_late WHERE at = 0");
+        store.write(&format!("INSERT INTO identity_late {twice}"), &[]).await.unwrap();
+    }
+    let behind = "INSERT INTO identity_late SELECT 'later', MAX(change), 1, 'another', '', 'follow' FROM identity_late";
+    store.write(behind, &[]).await.unwrap();
+    for _ in 0..2 {
+        assert!(town.tell_once().await.is_err());
+    }
+    assert!(town.texts("SELECT id FROM identity_late WHERE id = 'later'", &[]).await.is_empty());
 }
 
 async fn a_merge_is_told_again_to_whoever_gets_the_retired_key_after_it(db: Db) {

@@ -25,6 +25,7 @@ const NOTED: &str = "SELECT id FROM identity_late WHERE step = 'follow' ORDER BY
 const ABOUT: &str = "SELECT COALESCE(r.new_key, l.person_key), e.event_id FROM identity_late l JOIN identity_event e ON e.id = l.change \
      LEFT JOIN person_redirect r ON r.old_key = l.person_key WHERE l.id = $1";
 const DONE: &str = "DELETE FROM identity_late WHERE id = $1";
+const PUT_LAST: &str = "UPDATE identity_late SET at = $2 WHERE id = $1";
 /// Merges to be told once more, as rows of the outbox, and their own ids.
 pub(crate) const MERGES: &str = "SELECT l.id, e.kind, l.led_to, l.person_key, e.event_id, l.at, e.id \
      FROM identity_late l CROSS JOIN identity_event e WHERE e.id = l.change AND l.step = 'tell' ORDER BY l.at, l.id LIMIT $1";
@@ -66,12 +67,15 @@ pub(super) async fn look_again(tx: &mut Tx, change: &str, person: &str, at: i64)
     tx.execute(AGAIN, &[change.into(), at.into(), person.into()]).await.map(|_| ())
 }
 
-/// Works off the oldest notes. One whose facts cannot be opened stays, and stops only itself.
+/// Works off the oldest notes. One whose facts cannot be opened goes to the end of the line, and stops only itself.
 pub(crate) async fn follow(store: &Store, keys: &IdentityKeys) -> Result<(), Error> {
     let mut result = Ok(());
     for note in store.read(NOTED, &[MOST.into()]).await? {
         match follow_one(store, keys, note.str(0)).await {
-            unfit @ Err(Error::Unfit(_)) => result = unfit,
+            unfit @ Err(Error::Unfit(_)) => {
+                store.write(PUT_LAST, &[note.str(0).into(), clock::millis().into()]).await?;
+                result = unfit;
+            }
             other => other?,
         }
     }
