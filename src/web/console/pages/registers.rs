@@ -124,10 +124,16 @@ impl Chosen {
     }
 }
 
+/// Whether a row fits one of the [`patterns`]. `LIKE` itself minds the case on PostgreSQL, and not on SQLite.
+const IS_BY: &str = "($1 = '' OR lower(body) LIKE lower($1) ESCAPE '!' OR lower(body) LIKE lower($2) ESCAPE '!' \
+     OR lower(body) LIKE lower($3) ESCAPE '!')";
+
 /// How the rows of an officer look; empty for all.
 fn patterns(name: &str) -> [String; 3] {
     // What has a meaning in a pattern stands in no name. Left out, a word that is nobody's would find everybody.
     let name = typed(name).replace(['%', '\\', '"'], "?");
+    // But for `_`: `li_a` is not `lina`.
+    let name = name.replace('!', "!!").replace('_', "!_");
     if name.is_empty() {
         return Default::default();
     }
@@ -163,7 +169,7 @@ async fn rows(
     let newest = |chain: &str, (from, to): (i64, i64)| {
         format!(
             "SELECT * FROM (SELECT at, kind, event_id, body, chain, seq, system FROM ledger WHERE chain = '{chain}' \
-             AND seq > {from} AND seq <= {to} AND ($1 = '' OR body LIKE $1 OR body LIKE $2 OR body LIKE $3) ORDER BY seq DESC LIMIT {most}) AS {chain}"
+             AND seq > {from} AND seq <= {to} AND {IS_BY} ORDER BY seq DESC LIMIT {most}) AS {chain}"
         )
     };
     let is_sight = format!("chain = '{CHAIN}' AND kind = '{}'", Kind::Seen.as_str());
@@ -271,5 +277,19 @@ mod tests {
         assert_eq!(patterns("ｌｉ"), patterns("li"));
         assert_eq!(patterns("王芳")[2], r#"%"who":"王芳"%"#);
         assert_eq!(patterns("%")[0], r#"%"by":"?"%"#);
+    }
+
+    #[tokio::test]
+    async fn an_officer_is_found_in_any_case_and_under_no_other_name() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(&base::config::sqlite::url(&dir.path().join("hub.db"))).await.unwrap();
+        let mut tx = store.begin().await.unwrap();
+        // As on PostgreSQL.
+        tx.execute("PRAGMA case_sensitive_like = ON", &[]).await.unwrap();
+        for (name, by, found) in [("Li", "li", 1), ("root", "Root", 1), ("li_a", "li_a", 1), ("li_a", "lina", 0)] {
+            let sql = format!(r#"SELECT body FROM (SELECT '{{"by":"{by}"}}' AS body) WHERE {IS_BY}"#);
+            let args = patterns(name).map(store::Arg::from);
+            assert_eq!(tx.read(&sql, &args).await.unwrap().len(), found, "{name}, {by}");
+        }
     }
 }
