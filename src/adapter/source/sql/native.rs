@@ -10,6 +10,7 @@ use futures_util::{Stream, TryStreamExt};
 use sqlx::{
     Any, AnyPool, AssertSqlSafe, Decode, Executor, Row, Sqlite, SqlitePool, TypeInfo, ValueRef,
     any::{AnyConnectOptions, AnyPoolOptions, AnyRow, AnyTypeInfoKind},
+    pool::PoolConnection,
     sqlite::{SqliteConnectOptions, SqlitePoolOptions, SqliteRow},
 };
 
@@ -28,6 +29,9 @@ use map::data::Texts;
 const CONNECTIONS: u32 = 2;
 /// A connection that nobody needs is closed.
 const IDLE: Duration = Duration::from_secs(60);
+/// So long a connection that was given back may be silent where the server has no time limit of its own: its statement may still run,
+/// and the next would run beside it.
+const LONG_SILENCE: Duration = Duration::from_secs(600);
 /// A statement with more parameters lists the parents of one page. It is not kept prepared: hardly two pages have as many, and each
 /// would hold half a megabyte, here or in the server of the source.
 const KEPT_WITH: usize = 32;
@@ -52,6 +56,17 @@ enum Options {
 enum Pool {
     Sqlite(SqlitePool),
     Any(AnyPool),
+}
+
+/// A connection that has so long to answer when it is given back. sqlx waits without a limit, and one that was cut off without a reset
+/// would keep its place in the pool: with MySQL for ever.
+struct Lent(PoolConnection<Any>, Duration);
+
+impl Drop for Lent {
+    fn drop(&mut self) {
+        let (back, limit) = (Box::pin(self.0.return_to_pool()), self.1);
+        tokio::spawn(async move { tokio::time::timeout(limit, back).await });
+    }
 }
 
 impl Native {
@@ -117,7 +132,10 @@ impl Native {
                 }
                 Pool::Any(pool) => {
                     let statement = query.args.into_iter().fold(sqlx::query::<Any>(sql), |statement, arg| statement.bind(arg));
-                    collect(statement.persistent(is_kept).fetch(pool), |row| of_any(row, columns)).await
+                    let ends_by_itself = matches!(self.dialect, Dialect::Postgres | Dialect::Kingbase);
+                    let connection = Box::pin(pool.acquire()).await.map_err(|error| classify(&error))?;
+                    let mut lent = Lent(connection, if ends_by_itself { STATEMENT_LIMIT } else { LONG_SILENCE });
+                    collect(statement.persistent(is_kept).fetch(&mut *lent.0), |row| of_any(row, columns)).await
                 }
             }
         };
@@ -227,6 +245,22 @@ mod tests {
     fn a_refusal_in_gbk_leads_to_the_log_of_the_server() {
         let error = sqlx::Error::Protocol("Postgres returned a non-UTF-8 string for its error message.".to_owned());
         assert!(matches!(classify(&error), Error::Unreachable(fault) if fault.message == servers::UNREADABLE));
+    }
+
+    /// A file that another has locked stands for a server that is silent.
+    #[tokio::test]
+    async fn a_connection_that_stays_silent_gives_up_its_place() {
+        sqlx::any::install_default_drivers();
+        let dir = tempfile::tempdir().unwrap();
+        let url = format!("sqlite://{}?mode=rwc", dir.path().join("old.db").display());
+        let pool = AnyPoolOptions::new().max_connections(2).connect(&url).await.unwrap();
+        let moment = Duration::from_millis(100);
+        let (mut holder, mut lent) = (pool.acquire().await.unwrap(), Lent(pool.acquire().await.unwrap(), moment));
+        sqlx::query("PRAGMA busy_timeout = 60000").execute(&mut *lent.0).await.unwrap();
+        sqlx::query("BEGIN IMMEDIATE").execute(&mut *holder).await.unwrap();
+        assert!(tokio::time::timeout(moment, sqlx::query("BEGIN IMMEDIATE").execute(&mut *lent.0)).await.is_err());
+        drop(lent);
+        pool.acquire().await.unwrap();
     }
 
     #[tokio::test]
