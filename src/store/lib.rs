@@ -23,6 +23,7 @@ pub mod facts;
 pub mod health;
 pub mod latest;
 pub mod ledger;
+mod lent;
 mod nul;
 mod open;
 mod pack;
@@ -52,6 +53,7 @@ pub use tx::Tx;
 
 use arg::bind;
 use ledger::archive::Files;
+use lent::Lent;
 use turns::Turns;
 
 use base::lately::{Lately, Word};
@@ -106,7 +108,16 @@ impl Store {
     /// Reads outside a transaction.
     pub async fn read(&self, sql: &str, args: &[Arg]) -> Result<Vec<Row>, Error> {
         let query = bind(self, sql, args);
-        let rows = limited(query.fetch_all(&self.pool)).await?;
+        let rows = match self.backend {
+            Backend::Sqlite => limited(query.fetch_all(&self.pool)).await?,
+            Backend::Postgres => {
+                let work = async move {
+                    let mut lent = Lent::of(&self.pool).await?;
+                    query.fetch_all(lent.connection()?).await
+                };
+                limited(Box::pin(work)).await?
+            }
+        };
         Ok(rows.into_iter().map(Row).collect())
     }
 

@@ -25,6 +25,8 @@ const READERS: u32 = 3;
 /// A connection answers when it comes back. Only one that has rested since may have been cut off, and is asked again before it is given
 /// out: asked each time, it made two trips of every statement.
 const RESTED: Duration = Duration::from_secs(1);
+/// One that does not answer then within this time is replaced: its caller would wait to the end of its own.
+const ANSWER: Duration = Duration::from_secs(5);
 
 /// A file that has not opened by then is asked why.
 const SLOW: Duration = Duration::from_secs(1);
@@ -35,7 +37,8 @@ fn options(connections: u32) -> AnyPoolOptions {
         let free = !connection.is_in_transaction();
         Box::pin(async move {
             if free && meta.idle_for > RESTED {
-                connection.ping().await?;
+                let answer = tokio::time::timeout(ANSWER, connection.ping()).await;
+                answer.map_err(|_| sqlx::Error::PoolTimedOut)??;
             }
             Ok(free)
         })

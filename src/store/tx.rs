@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::{Arg, Backend, Error, Row, Store, arg::bind, limited, turns::Turn};
+use super::{Arg, Backend, Error, Row, Store, arg::bind, lent::Lent, limited, turns::Turn};
 use base::telemetry::record;
 
 /// A write transaction.
@@ -16,9 +16,14 @@ pub struct Tx {
 }
 
 struct Running {
-    inner: sqlx::Transaction<'static, sqlx::Any>,
+    inner: Begun,
     began: Instant,
     _writer: Option<Turn>,
+}
+
+enum Begun {
+    Sqlite(sqlx::Transaction<'static, sqlx::Any>),
+    Postgres(Lent),
 }
 
 /// What is run when the transaction begins.
@@ -47,8 +52,8 @@ impl Tx {
             Backend::Postgres => None,
         };
         let inner = match self.store.backend {
-            Backend::Sqlite => limited(self.store.writers.begin_with("BEGIN IMMEDIATE")).await,
-            Backend::Postgres => limited(begin_whole(self.store.writers.clone())).await,
+            Backend::Sqlite => limited(self.store.writers.begin_with("BEGIN IMMEDIATE")).await.map(Begun::Sqlite),
+            Backend::Postgres => limited(Lent::begin(&self.store.writers)).await.map(Begun::Postgres),
         };
         self.running = Some(Running { inner: self.store.noted(inner)?, began, _writer: writer });
         for statement in std::mem::take(&mut self.waiting) {
@@ -92,7 +97,7 @@ impl Tx {
     /// Returns the number of rows touched.
     pub async fn execute(&mut self, sql: &str, args: &[Arg]) -> Result<u64, Error> {
         let query = bind(&self.store, sql, args);
-        let done = limited(query.execute(&mut *self.running().await?.inner)).await;
+        let done = limited(query.execute(self.connection().await?)).await;
         let touched = self.store.noted(done)?.rows_affected();
         self.wrote |= touched > 0;
         Ok(touched)
@@ -101,7 +106,7 @@ impl Tx {
     /// Reads inside the transaction; also for `… RETURNING`.
     pub async fn read(&mut self, sql: &str, args: &[Arg]) -> Result<Vec<Row>, Error> {
         let query = bind(&self.store, sql, args);
-        let rows = limited(query.fetch_all(&mut *self.running().await?.inner)).await;
+        let rows = limited(query.fetch_all(self.connection().await?)).await;
         Ok(self.store.noted(rows)?.into_iter().map(Row).collect())
     }
 
@@ -119,15 +124,23 @@ impl Tx {
         }
     }
 
-    async fn running(&mut self) -> Result<&mut Running, Error> {
+    async fn connection(&mut self) -> Result<&mut sqlx::AnyConnection, Error> {
         Box::pin(self.begin()).await?;
-        self.running.as_mut().ok_or_else(|| Error::Failed("the transaction has not begun".to_owned()))
+        match self.running.as_mut().map(|running| &mut running.inner) {
+            Some(Begun::Sqlite(transaction)) => Ok(&mut **transaction),
+            Some(Begun::Postgres(lent)) => Ok(lent.connection()?),
+            None => Err(Error::Failed("the transaction has not begun".to_owned())),
+        }
     }
 
     pub async fn commit(mut self) -> Result<(), Error> {
         self.begin().await?;
         let Some(Running { inner, began, _writer }) = self.running else { return Ok(()) };
-        let committed = self.store.noted(limited(inner.commit()).await);
+        let committed = match inner {
+            Begun::Sqlite(transaction) => limited(transaction.commit()).await,
+            Begun::Postgres(lent) => limited(lent.commit()).await,
+        };
+        let committed = self.store.noted(committed);
         if committed.is_ok() && self.wrote {
             self.store.writes.worked();
         }
@@ -138,12 +151,6 @@ impl Tx {
     pub fn backend(&self) -> Backend {
         self.store.backend
     }
-}
-
-/// Begins on PostgreSQL, in a task that outlives a caller who stops waiting. sqlx does not roll back a `BEGIN` whose answer nobody has
-/// awaited: the connection would return to the pool inside a transaction, and refuse everything after the first statement that fails.
-async fn begin_whole(pool: sqlx::AnyPool) -> Result<sqlx::Transaction<'static, sqlx::Any>, sqlx::Error> {
-    tokio::spawn(async move { pool.begin().await }).await.map_err(|_| sqlx::Error::WorkerCrashed)?
 }
 
 /// Holds one write in four up for as many milliseconds as `LATE_WRITES` says: `make races`. Tests keep variables that begin with the

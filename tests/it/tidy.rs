@@ -208,7 +208,7 @@ const MAY: &[(&str, &str)] = &[
     ("store::process", "health"),
     ("store::rows", "nul"),
     ("store::steps", "setup"),
-    ("store::tx", "arg turns"),
+    ("store::tx", "arg lent turns"),
     ("store::control", "ledger"),
     ("store::reseal", "ledger"),
     ("store::transfer", "health process"),

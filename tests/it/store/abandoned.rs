@@ -6,27 +6,88 @@ use store::Store;
 use tokio::time::{sleep, timeout};
 
 use crate::support::{
+    order::waiting,
     postgres::Postgres,
     proxy::{Fault, Proxy},
 };
+
+const ONE: &str = "SELECT CAST(1 AS BIGINT)";
+const MOMENT: Duration = Duration::from_millis(200);
+
+/// A store with one connection for everybody. It is back in the pool, and has not rested so long that it would be asked first.
+async fn behind_a_proxy(url: &str) -> (Store, Proxy) {
+    let (before, host) = url.split_once('@').unwrap();
+    let (host, after) = host.split_once('/').unwrap();
+    let proxy = Proxy::start(host).await;
+    let store = Store::open_with(&format!("{before}@{}/{after}", proxy.address()), 2).await.unwrap();
+    store.read(ONE, &[]).await.unwrap();
+    sleep(MOMENT).await;
+    (store, proxy)
+}
 
 /// A probe gave up while the server stalled. Its connection stayed inside the transaction, and after one failed statement it failed
 /// all others.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_begin_that_nobody_waits_for_leaves_no_transaction_open() {
-    let url = Postgres::database().await;
-    let (before, host) = url.split_once('@').unwrap();
-    let (host, after) = host.split_once('/').unwrap();
-    let proxy = Proxy::start(host).await;
-    // One connection for everybody.
-    let store = Store::open_with(&format!("{before}@{}/{after}", proxy.address()), 2).await.unwrap();
-    let one = "SELECT CAST(1 AS BIGINT)";
-    store.read(one, &[]).await.unwrap();
-    // It is back in the pool, and has not rested so long that it would be asked first.
-    sleep(Duration::from_millis(200)).await;
+    let (store, proxy) = behind_a_proxy(&Postgres::database().await).await;
     proxy.set(Fault::Blackhole);
-    assert!(timeout(Duration::from_millis(200), store.begin()).await.is_err());
+    assert!(timeout(MOMENT, store.begin()).await.is_err());
     proxy.set(Fault::None);
     assert!(store.read("SELECT name FROM no_such_table", &[]).await.is_err());
-    store.read(one, &[]).await.unwrap();
+    store.read(ONE, &[]).await.unwrap();
+}
+
+/// The connection kept its place until the kernel gave it up, and a pool of such connections stopped the hub.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_connection_that_falls_silent_is_replaced() {
+    let url = Postgres::database().await;
+    let in_a_read = async {
+        let (store, proxy) = behind_a_proxy(&url).await;
+        proxy.silence();
+        assert!(timeout(MOMENT, store.read(ONE, &[])).await.is_err());
+        store.read(ONE, &[]).await.unwrap();
+    };
+    // With more than the sockets take, so that not even a farewell can be sent.
+    let in_a_transaction = async {
+        let (store, proxy) = behind_a_proxy(&url).await;
+        let (mut tx, sql) = (store.begin().await.unwrap(), "SELECT CAST(length($1) AS BIGINT)");
+        tx.read(sql, &["x".into()]).await.unwrap();
+        proxy.silence();
+        assert!(timeout(MOMENT, tx.read(sql, &["x".repeat(16 << 20).into()])).await.is_err());
+        drop(tx);
+        store.read(ONE, &[]).await.unwrap();
+    };
+    let at_rest = async {
+        let (store, proxy) = behind_a_proxy(&url).await;
+        proxy.silence();
+        sleep(Duration::from_secs(1)).await;
+        store.read(ONE, &[]).await.unwrap();
+    };
+    tokio::join!(Box::pin(in_a_read), Box::pin(in_a_transaction), Box::pin(at_rest));
+}
+
+/// Its session would go on waiting, and so would that of every connection that took its place.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_connection_that_waits_for_a_lock_is_not_replaced() {
+    let url = Postgres::database().await;
+    let (store, other) = (Store::open_with(&url, 2).await.unwrap(), Store::open(&url).await.unwrap());
+    let mut holder = other.begin().await.unwrap();
+    holder.take_turn("one").await.unwrap();
+    let (mut tx, session) = (store.begin().await.unwrap(), "SELECT CAST(pg_backend_pid() AS BIGINT)");
+    let before = tx.read(session, &[]).await.unwrap()[0].int(0);
+    tokio::select! {
+        _ = Box::pin(tx.take_turn("one")) => panic!("it is taken"),
+        () = Box::pin(waiting(&other, 1)) => {}
+    }
+    drop(tx);
+    sleep(Duration::from_secs(6)).await;
+    holder.commit().await.unwrap();
+    assert_eq!(store.read(session, &[]).await.unwrap()[0].int(0), before);
+}
+
+/// It kept its locks for two hours.
+#[tokio::test]
+async fn the_server_looks_for_a_client_that_is_cut_off() {
+    let store = Store::open(&Postgres::database().await).await.unwrap();
+    assert_eq!(store.read("SELECT current_setting('tcp_keepalives_idle')", &[]).await.unwrap()[0].text(0), "30");
 }

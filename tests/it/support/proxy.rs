@@ -29,6 +29,7 @@ pub enum Fault {
 enum Cut {
     Reset,
     HalfClose,
+    Silence,
 }
 
 /// Listens on a free port of the loopback.
@@ -67,6 +68,11 @@ impl Proxy {
     pub fn half_close(&self) {
         let _ = self.cut.send(Cut::HalfClose);
     }
+
+    /// Nothing passes any more on the connections that are open, and neither side is told; new ones work.
+    pub fn silence(&self) {
+        let _ = self.cut.send(Cut::Silence);
+    }
 }
 
 impl Drop for Proxy {
@@ -98,9 +104,11 @@ async fn serve(mut client: TcpStream, server: String, fault: watch::Sender<Fault
         std::future::pending::<()>().await;
     };
     tokio::select! {
+        biased;
+        () = told(cut.subscribe(), Cut::Silence) => told(cut.subscribe(), Cut::Reset).await,
+        () = told(cut.subscribe(), Cut::Reset) => {}
         () = up => {}
         () = down => {}
-        () = told(cut.subscribe(), Cut::Reset) => {}
     }
 }
 
