@@ -4,6 +4,7 @@ mod lying;
 
 use std::{
     fs::DirEntry,
+    io::ErrorKind,
     path::{Path, PathBuf},
     sync::{Mutex, PoisonError},
     time::{Duration, Instant, UNIX_EPOCH},
@@ -15,7 +16,10 @@ use tokio::io::AsyncReadExt;
 
 use adapter::source::{
     self,
-    file::remote::{Link, Options, Place},
+    file::{
+        remote::{Link, Options, Place},
+        threads,
+    },
 };
 use affairs::exchange::{
     Provider, Reply, UNAVAILABLE,
@@ -30,6 +34,9 @@ use base::{
     signature::algorithm::{self, Sign, Verify},
 };
 use lying::{Lying, Stamp};
+
+/// Longest wait for a listing, or for one file to be read or written.
+const DISK_LIMIT: Duration = Duration::from_secs(120);
 
 /// A bank that takes files.
 pub(super) struct Files {
@@ -68,9 +75,18 @@ pub(super) fn open(partner: &str, endpoint: &QueryEndpoint, form: Form, seed: [u
     Ok(Files { partner: partner.to_owned(), lying: Mutex::default(), form, place, key, bank })
 }
 
-fn disk(error: &std::io::Error) -> Fault {
-    Fault::new(NO_BOX, format!("the folder of the bank failed: {}", error.kind()))
-        .hint("check the folder and the hub's rights in it")
+/// Works in a folder that may be a share, and hang: never on a thread that serves others.
+async fn on_disk<T: Send + 'static>(
+    folder: &Path,
+    work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
+) -> Result<T, Fault> {
+    let kind = match threads::run(folder, DISK_LIMIT, work).await {
+        Ok(Ok(Ok(done))) => return Ok(done),
+        Ok(Ok(Err(error))) => error.kind(),
+        Ok(Err(_)) => ErrorKind::Other,
+        Err(_) => ErrorKind::TimedOut,
+    };
+    Err(Fault::new(NO_BOX, format!("the folder of the bank failed: {kind}")).hint("check the folder and the hub's rights in it"))
 }
 
 fn server(error: source::Error) -> Fault {
@@ -89,6 +105,21 @@ impl Files {
         }
         lying.finished()
     }
+}
+
+/// The regular files of a folder on the disk.
+fn listing(folder: &Path) -> std::io::Result<Vec<(String, Stamp)>> {
+    let entries = match std::fs::read_dir(folder) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        other => other?,
+    };
+    let regular = entries.flatten().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
+    let stamped = regular.map(|entry| {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let stamp = stamp(&entry, &name).unwrap_or_default();
+        (name, stamp)
+    });
+    Ok(stamped.collect())
 }
 
 /// A file on the disk; none of what is never read, of which only the name counts.
@@ -118,9 +149,8 @@ impl DropBox for Files {
     async fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Fault> {
         match &self.place {
             Where::Disk(folder) => {
-                let (folder, name, bytes) = (folder.join("out"), name.to_owned(), bytes.to_vec());
-                let written = tokio::task::spawn_blocking(move || write(&folder, &name, &bytes)).await;
-                written.unwrap_or_else(|_| Err(std::io::ErrorKind::Other.into())).map_err(|error| disk(&error))
+                let (out, name, bytes) = (folder.join("out"), name.to_owned(), bytes.to_vec());
+                on_disk(folder, move || write(&out, &name, &bytes)).await
             }
             Where::Server { place, .. } => {
                 let link = Link::open(place).await.map_err(server)?;
@@ -134,16 +164,9 @@ impl DropBox for Files {
     async fn list(&self) -> Result<Vec<String>, Fault> {
         match &self.place {
             Where::Disk(folder) => {
-                let entries = match std::fs::read_dir(folder.join("in")) {
-                    Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-                    other => other.map_err(|error| disk(&error))?,
-                };
-                let regular = entries.flatten().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
-                Ok(self.listed(regular.map(|entry| {
-                    let name = entry.file_name().to_string_lossy().into_owned();
-                    let stamp = stamp(&entry, &name).unwrap_or_default();
-                    (name, stamp)
-                })))
+                let inside = folder.join("in");
+                let files = on_disk(folder, move || listing(&inside)).await?;
+                Ok(self.listed(files.into_iter()))
             }
             Where::Server { place, every, looked } => {
                 {
@@ -171,12 +194,11 @@ impl DropBox for Files {
         match &self.place {
             Where::Disk(folder) => {
                 let path = folder.join("in").join(name);
-                match tokio::fs::metadata(&path).await {
-                    Ok(metadata) if metadata.len() <= MOST_BYTES => {
-                        tokio::fs::read(&path).await.map(Some).map_err(|error| disk(&error))
-                    }
+                let read = move || match std::fs::metadata(&path) {
+                    Ok(metadata) if metadata.len() <= MOST_BYTES => std::fs::read(&path).map(Some),
                     _ => Ok(None),
-                }
+                };
+                on_disk(folder, read).await
             }
             Where::Server { place, .. } => {
                 let link = Link::open(place).await.map_err(server)?;
@@ -190,10 +212,14 @@ impl DropBox for Files {
     async fn remove(&self, name: &str, taken: &[u8]) -> Result<(), Fault> {
         match &self.place {
             Where::Disk(_) if self.read(name).await?.as_deref() != Some(taken) => Ok(()),
-            Where::Disk(folder) => match tokio::fs::remove_file(folder.join("in").join(name)).await {
-                Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(disk(&error)),
-                _ => Ok(()),
-            },
+            Where::Disk(folder) => {
+                let path = folder.join("in").join(name);
+                let remove = move || match std::fs::remove_file(path) {
+                    Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+                    other => other,
+                };
+                on_disk(folder, remove).await
+            }
             Where::Server { place, .. } => {
                 let link = Link::open(place).await.map_err(server)?;
                 let path = format!("{}/in/{name}", base(place));

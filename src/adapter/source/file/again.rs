@@ -144,7 +144,7 @@ impl Again {
         let rows = seen.store.read(sql, &[seen.system.as_str().into(), seen.object.as_str().into()]).await;
         let known = Read::of(&rows.map_err(|error| unreachable(&error))?);
         let (inbox, globs, asked) = (self.inbox.clone(), self.files.folder.globs().to_vec(), self.asked.clone());
-        blocking(STEP_LIMIT, move || {
+        blocking(&self.inbox, STEP_LIMIT, move || {
             let mut entries = Vec::new();
             for folder in [DONE, QUARANTINE] {
                 entries.extend(files(&inbox, folder, &globs, &known)?);
@@ -180,7 +180,7 @@ impl Again {
     /// Opens a file, or sends it back into the drop folder.
     async fn begin(&mut self, entry: &Entry) -> Result<Picked, Error> {
         let (folder, name) = (self.turn_to(entry), entry.name.clone());
-        let found = blocking(VERIFY_LIMIT, move || shortage::or_none(reader::identify(&folder, &name))).await?;
+        let found = blocking(&self.inbox, VERIFY_LIMIT, move || shortage::or_none(reader::identify(&folder, &name))).await?;
         let Some((stamp, content)) = found else { return Ok(Picked::Nothing) };
         let own = own_name(Path::new(&entry.name));
         let digest = self.files.seen.digest(&own, &content).await.map_err(|error| unreachable(&error))?;
@@ -193,7 +193,7 @@ impl Again {
         let begun = State::begun(entry.name.clone(), digest, &stamp);
         if matches!(way, Way::Back | Way::Meant) && !self.asked.look {
             let (folder, name) = (self.files.folder.clone(), entry.name.clone());
-            if blocking(STEP_LIMIT, move || back(&folder, &name)).await? {
+            if blocking(&self.inbox, STEP_LIMIT, move || back(&folder, &name)).await? {
                 if way == Way::Meant {
                     self.mean(&own, &begun).await?;
                 }
@@ -220,7 +220,7 @@ impl Again {
         }
         // After a restore, the files between the two have gone back before it.
         let home = Folder::new(self.inbox.clone(), self.files.folder.globs().to_vec(), Duration::ZERO);
-        let waiting = blocking(STEP_LIMIT, move || home.names()).await?;
+        let waiting = blocking(&self.inbox, STEP_LIMIT, move || home.names()).await?;
         let case = seen.case(own, digest, last, &waiting).await.map_err(|error| unreachable(&error))?;
         Ok(match case.verdict() {
             Verdict::News => Way::Back,

@@ -41,7 +41,8 @@ impl Kin {
 
     async fn look(&mut self) -> Result<(), Error> {
         let objects = self.objects.clone();
-        self.first = blocking(STEP_LIMIT, move || {
+        let path = objects.first().map(|(_, _, folder)| folder.path().to_owned()).unwrap_or_default();
+        self.first = blocking(&path, STEP_LIMIT, move || {
             let mut waiting = Vec::new();
             for (object, loads, folder) in &objects {
                 let other = |file: String| Some(Other { turn: turn(loads, &file)?, file, object: object.clone() });

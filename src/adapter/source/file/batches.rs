@@ -97,13 +97,13 @@ impl FileSource {
 
     pub(super) async fn verify(&mut self, state: State, stamp: Stamp) -> Result<Picked, Error> {
         let (folder, format) = (self.folder.clone(), Arc::clone(&self.format));
-        blocking(VERIFY_LIMIT, move || reader::verify(&folder, &*format, state, stamp)).await
+        blocking(self.folder.path(), VERIFY_LIMIT, move || reader::verify(&folder, &*format, state, stamp)).await
     }
 
     /// Goes on in a file that was open, in this process or in one before it.
     pub(super) async fn go_on(&mut self, state: State, max: usize) -> Result<Batch, Error> {
         let (folder, file) = (self.folder.clone(), state.file.clone());
-        let stamp = blocking(STEP_LIMIT, move || Ok(folder.stamp(&file).ok())).await?;
+        let stamp = blocking(self.folder.path(), STEP_LIMIT, move || Ok(folder.stamp(&file).ok())).await?;
         // A file with another stamp may have the same content: somebody changed its owner, or copied it anew.
         if let Some(open) = self.open.take().filter(|open| open.state == state && Some(open.stamp) == stamp) {
             return self.batch(open, Batch::default(), max).await;
@@ -117,13 +117,14 @@ impl FileSource {
     /// Opens a file behind the last row handed over, if it still has the content it had.
     async fn again(&mut self, state: State) -> Result<Option<Open>, Error> {
         let (folder, format) = (self.folder.clone(), Arc::clone(&self.format));
-        blocking(VERIFY_LIMIT, move || shortage::or_none(reader::resume(&folder, &*format, state))).await
+        blocking(self.folder.path(), VERIFY_LIMIT, move || shortage::or_none(reader::resume(&folder, &*format, state))).await
     }
 
     /// Adds rows of a file to a batch.
     pub(super) async fn batch(&mut self, open: Open, batch: Batch, max: usize) -> Result<Batch, Error> {
         let (folder, object) = (self.folder.clone(), self.seen.object.clone());
-        let (mut batch, open) = blocking(STEP_LIMIT, move || reader::fill(&folder, &object, open, batch, max)).await?;
+        let (mut batch, open) =
+            blocking(self.folder.path(), STEP_LIMIT, move || reader::fill(&folder, &object, open, batch, max)).await?;
         self.open = open.map(|open| Open { state: State { behind: Vec::new(), ..open.state }, ..open });
         batch.load = State::of(&batch.next).and_then(|state| self.load(&state));
         Ok(batch)

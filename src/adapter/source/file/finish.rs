@@ -37,7 +37,7 @@ impl FileSource {
         let Some(State { file, digest, faults, .. }) = self.still_there(vec![state]).await?.pop() else { return Ok(()) };
         let (folder, note) = (self.folder.clone(), format!("{file}.fault.json"));
         let text = serde_json::to_string_pretty(&faults).unwrap_or_default();
-        blocking(STEP_LIMIT, move || folder.note(QUARANTINE, &note, &text)).await?;
+        blocking(self.folder.path(), STEP_LIMIT, move || folder.note(QUARANTINE, &note, &text)).await?;
         self.put_away(vec![(file, digest)], QUARANTINE).await
     }
 
@@ -48,7 +48,7 @@ impl FileSource {
         }
         let folder = self.folder.clone();
         let look = move || Ok(states.into_iter().filter_map(|state| Some((folder.stamp(&state.file).ok()?, state))).collect());
-        let looked: Vec<(Stamp, State)> = blocking(STEP_LIMIT, look).await?;
+        let looked: Vec<(Stamp, State)> = blocking(self.folder.path(), STEP_LIMIT, look).await?;
         let mut there = Vec::with_capacity(looked.len());
         for (stamp, state) in looked {
             if stamp.text() == state.stamp || self.is_same(&state).await? {
@@ -68,7 +68,7 @@ impl FileSource {
         }
         let (folder, file, digest) = (self.folder.clone(), state.file.clone(), state.content().to_owned());
         let same = move || Ok(shortage::or_none(reader::identify(&folder, &file))?.is_some_and(|(_, found)| found == digest));
-        blocking(VERIFY_LIMIT, same).await
+        blocking(self.folder.path(), VERIFY_LIMIT, same).await
     }
 
     /// Moves files with these names and digests into a subfolder.
@@ -77,7 +77,7 @@ impl FileSource {
             return Ok(());
         }
         let folder = self.folder.clone();
-        let moved = blocking(STEP_LIMIT, move || folder.put_away(&files, to)).await?;
+        let moved = blocking(self.folder.path(), STEP_LIMIT, move || folder.put_away(&files, to)).await?;
         if to == DONE {
             moved.into_iter().for_each(|file| self.away.add(file));
         }

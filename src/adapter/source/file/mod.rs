@@ -6,7 +6,7 @@
 //! several sheets, is moved by the last of them. A file that fails as a whole gives one bad row and goes to
 //! `.quarantine/` beside a `.fault.json`; moved back into the folder it is read again. Small files share a batch.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{collections::VecDeque, path::Path, sync::Arc, time::Duration};
 
 use super::{Error, Position, UNREACHABLE};
 use crate::{
@@ -30,6 +30,7 @@ mod returned;
 mod setup;
 pub mod sheets;
 mod state;
+pub mod threads;
 mod waiting;
 
 pub use away::forget;
@@ -94,12 +95,13 @@ enum Picked {
 
 /// Runs disk work off the async threads, with a time limit.
 async fn blocking<T: Send + 'static>(
+    folder: &Path,
     limit: Duration,
     work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
 ) -> Result<T, Error> {
     let fault = |what: String| Fault::new(FOLDER, format!("the drop folder does not work: {what}"));
     let hint = "check that the folder is mounted, has space and may be read and written";
-    match tokio::time::timeout(limit, tokio::task::spawn_blocking(work)).await {
+    match threads::run(folder, limit, work).await {
         Ok(Ok(Ok(done))) => Ok(done),
         Ok(Ok(Err(error))) => Err(disk(&error)),
         Ok(Err(_)) => Err(Error::Unreachable(fault("a task ended early".to_owned()))),

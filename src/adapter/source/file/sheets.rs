@@ -21,7 +21,7 @@ impl FileSource {
             return Ok(());
         }
         let (folder, file) = (self.folder.clone(), file.to_owned());
-        let unread = blocking(STEP_LIMIT, move || {
+        let unread = blocking(self.folder.path(), STEP_LIMIT, move || {
             let mut bytes = Vec::new();
             let (mut input, _) = folder.input(&file)?;
             std::io::Read::read_to_end(&mut input, &mut bytes)?;

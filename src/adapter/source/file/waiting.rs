@@ -42,7 +42,7 @@ impl FileSource {
                 Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => Ok(None),
                 found => Ok(Some(shortage::or_none(found)?.filter(|(stamp, _)| folder.is_as_looked(&file, stamp)))),
             };
-            let Some(found) = blocking(VERIFY_LIMIT, identify).await? else {
+            let Some(found) = blocking(self.folder.path(), VERIFY_LIMIT, identify).await? else {
                 // It keeps no other from its turn.
                 tracing::warn!(system = %self.seen.system, object = %self.seen.object, "a file may not be read");
                 continue;
@@ -125,7 +125,7 @@ impl FileSource {
             if last.file != name {
                 // It may be news behind files that the other has still to read.
                 let folder = self.folder.clone();
-                before = blocking(STEP_LIMIT, move || folder.names()).await?;
+                before = blocking(self.folder.path(), STEP_LIMIT, move || folder.names()).await?;
                 before.retain(|file| file.as_str() < name && reads(file.as_str()));
             }
             let known = seen.known(name, &digest, &before).await.map_err(|error| unreachable(&error))?;
@@ -143,7 +143,7 @@ impl FileSource {
             self.away.begun = true;
         }
         let (folder, mut away) = (self.folder.clone(), std::mem::take(&mut self.away));
-        let (away, back) = blocking(STEP_LIMIT, move || {
+        let (away, back) = blocking(self.folder.path(), STEP_LIMIT, move || {
             let back = away.bring_back(folder.path())?;
             Ok((away, back))
         })
@@ -159,15 +159,16 @@ impl FileSource {
     async fn find_grown(&mut self) -> Result<(), Error> {
         let (path, globs) = (self.folder.path().join(DONE), self.folder.globs());
         let archive = Folder::new(path.clone(), globs.to_vec(), Duration::ZERO).in_pairs(self.format.companion());
-        let mut names = blocking(STEP_LIMIT, move || away::written_since(&path)).await?;
+        let mut names = blocking(self.folder.path(), STEP_LIMIT, move || away::written_since(&path)).await?;
         names.retain(|name| globs.iter().any(|glob| glob::matches(glob, &away::own_name(Path::new(name)))));
         for name in names {
             let (file, archive) = (archive.path().join(&name), archive.clone());
-            let found = blocking(VERIFY_LIMIT, move || shortage::or_none(reader::identify(&archive, &name))).await?;
+            let found =
+                blocking(self.folder.path(), VERIFY_LIMIT, move || shortage::or_none(reader::identify(&archive, &name))).await?;
             let Some((_, digest)) = found else { continue };
             match self.seen.turns(&digest).await.map_err(|error| unreachable(&error))? {
                 None => self.away.grew(file),
-                Some(_) => drop(blocking(STEP_LIMIT, move || away::note_unchanged(&file)).await),
+                Some(_) => drop(blocking(self.folder.path(), STEP_LIMIT, move || away::note_unchanged(&file)).await),
             }
         }
         Ok(())
@@ -177,7 +178,7 @@ impl FileSource {
     async fn ready_names(&mut self) -> Result<Vec<String>, Error> {
         for last in [false, true] {
             let mut folder = self.folder.clone();
-            let (folder, scan) = blocking(STEP_LIMIT, move || {
+            let (folder, scan) = blocking(self.folder.path(), STEP_LIMIT, move || {
                 let scan = folder.scan()?;
                 Ok((folder, scan))
             })
