@@ -89,7 +89,6 @@ pub async fn reset(store: &Store, keys: &Keys, name: &str, password: &str, by: &
     let sql = "UPDATE console_user SET password = $2, totp = $3, totp_step = 0, state = 'active', failures = 0, locked_until = 0 \
                WHERE name = $1 AND origin = ''";
     changed(noted(store, keys, ("reset", by), sql, &[name.into(), stored.into(), keys.seal(&secret).into()]).await)?;
-    end_sessions(store, name).await?;
     Ok(totp::base32(&secret))
 }
 
@@ -101,13 +100,16 @@ pub(super) async fn renew(store: &Store, keys: &Keys, who: (&str, &str), [old, c
     let (name, own) = who;
     let stored = stored(new)?;
     let proven = login(store, keys, name, old, code).await?;
+    let failed = |error: store::Error| error.fault();
+    let mut tx = store.begin().await.map_err(failed)?;
     // Not over the password of a reset.
     let sql = "UPDATE console_user SET password = $2 WHERE name = $1 AND password = $3";
-    if store.write(sql, &[name.into(), stored.into(), proven.into()]).await.map_err(|error| error.fault())? == 0 {
+    if tx.execute(sql, &[name.into(), stored.into(), proven.into()]).await.map_err(failed)? == 0 {
         return Err(refused());
     }
     let sql = "DELETE FROM console_session WHERE name = $1 AND id <> $2";
-    store.write(sql, &[name.into(), own.into()]).await.map(drop).map_err(|error| error.fault())
+    tx.execute(sql, &[name.into(), own.into()]).await.map_err(failed)?;
+    tx.commit().await.map_err(failed)
 }
 
 /// The secret of a second factor as authenticators take it.
@@ -121,8 +123,7 @@ pub fn authenticator(name: &str, secret: &str) -> String {
 /// There is no such account, or the store failed.
 pub async fn disable(store: &Store, keys: &Keys, name: &str, by: &str) -> Result<(), Fault> {
     let sql = "UPDATE console_user SET state = 'disabled' WHERE name = $1";
-    changed(noted(store, keys, ("disable", by), sql, &[name.into()]).await)?;
-    end_sessions(store, name).await
+    changed(noted(store, keys, ("disable", by), sql, &[name.into()]).await)
 }
 
 /// Opens a closed account again, as it was.
@@ -134,11 +135,14 @@ pub async fn enable(store: &Store, keys: &Keys, name: &str, by: &str) -> Result<
     changed(noted(store, keys, ("enable", by), sql, &[name.into()]).await)
 }
 
-/// Changes an account and says so in the audit log, both or neither; how many were changed.
+/// Changes an account, ends its sessions where the deed asks for it, and says so in the audit log, all or nothing; how many were changed.
 async fn noted(store: &Store, keys: &Keys, (deed, by): (&str, &str), sql: &str, args: &[Arg]) -> Result<u64, store::Error> {
     let mut tx = store.begin().await?;
     let rows = tx.read(&format!("{sql} RETURNING name, role, division"), args).await?;
     let Some(row) = rows.first() else { return Ok(0) };
+    if matches!(deed, "reset" | "disable") {
+        tx.execute("DELETE FROM console_session WHERE name = $1", &[row.str(0).into()]).await?;
+    }
     let name = blank_numbers(row.str(0));
     let entry = Entry {
         kind: Kind::Decided,
@@ -203,10 +207,11 @@ fn refused() -> Fault {
 /// Begins the session of a login, by the stored password that it has proven; the word of its cookie.
 pub(super) async fn enter(store: &Store, name: &str, proven: &str) -> Result<String, Fault> {
     let word = session::begin(store, name, ("", String::new())).await.map_err(|error| error.fault())?;
-    // Looked at afterwards: a reset has changed the password by now, or will end this session.
-    let sql = "SELECT name FROM console_user WHERE name = $1 AND password = $2 AND state = 'active'";
-    let rows = store.read(sql, &[name.into(), proven.into()]).await.map_err(|error| error.fault())?;
-    if rows.is_empty() { Err(refused()) } else { Ok(word) }
+    // Looked at afterwards: a reset has changed the password by now, or will end this session. As a write, which waits for a reset
+    // that has ended the sessions and is not committed yet.
+    let sql = "UPDATE console_user SET state = 'active' WHERE name = $1 AND password = $2 AND state = 'active'";
+    let rows = store.write(sql, &[name.into(), proven.into()]).await.map_err(|error| error.fault())?;
+    if rows == 0 { Err(refused()) } else { Ok(word) }
 }
 
 /// Tries a login; the stored password that it has proven.
@@ -242,11 +247,6 @@ async fn spend(store: &Store, name: &str, proven: &str, step: i64) -> Result<(),
         0 => Err(refused()),
         _ => Ok(()),
     }
-}
-
-async fn end_sessions(store: &Store, name: &str) -> Result<(), Fault> {
-    store.write("DELETE FROM console_session WHERE name = $1", &[name.into()]).await.map_err(|error| error.fault())?;
-    Ok(())
 }
 
 fn changed(rows: Result<u64, store::Error>) -> Result<(), Fault> {
@@ -310,6 +310,24 @@ mod tests {
         reset(&store, &keys, "li.wei", "another password of length", "li").await.unwrap();
         assert_eq!(spend(&store, "li.wei", &proven, 2).await.unwrap_err().code, LOGIN);
         assert_eq!(enter(&store, "li.wei", &proven).await.unwrap_err().code, LOGIN);
+    }
+
+    /// A process that died between the two left a new password and the old sessions.
+    #[tokio::test]
+    async fn an_account_changes_only_together_with_the_end_of_its_sessions() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+        store.migrate().await.unwrap();
+        let (keys, password, other) = (Keys::dry_run(), "a password of some length", "another password of length");
+        add(&store, &keys, &New { name: "li.wei", role: Role::Viewer, division: "", password }, "li").await.unwrap();
+        let sql = "SELECT password, totp FROM console_user WHERE state = 'active'";
+        let before = store.read(sql, &[]).await.unwrap();
+        store.write("DROP TABLE console_session", &[]).await.unwrap();
+        let code = totp::code(&keys.open(before[0].str(1)).unwrap(), totp::step(clock::millis()));
+        assert!(renew(&store, &keys, ("li.wei", "own"), [password, &code, other]).await.is_err());
+        assert!(reset(&store, &keys, "li.wei", other, "li").await.is_err());
+        assert!(disable(&store, &keys, "li.wei", "li").await.is_err());
+        assert_eq!(store.read(sql, &[]).await.unwrap()[0].str(0), before[0].str(0));
     }
 
     #[test]
