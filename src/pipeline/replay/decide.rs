@@ -37,19 +37,31 @@ pub async fn discardable(store: &Store, filter: &Filter) -> Result<Vec<String>, 
 }
 
 /// Marks [`replayable`] letters for replay and writes the reason into the ledger. Returns how many still waited for a decision.
-pub async fn request(store: &Store, key: Arc<SigningKey>, letters: &[String], reason: &str) -> Result<u64, Error> {
-    let reason = &blank_numbers(reason);
+pub async fn request(store: &Store, key: Arc<SigningKey>, mut letters: &[String], reason: &str) -> Result<u64, Error> {
     let mut count = 0;
-    for step in letters.chunks(STEP) {
+    while !letters.is_empty() {
         let mut tx = store.begin().await?;
-        let rows = mark(&mut tx, step, "replaying", reason).await?;
-        add_parked(&mut tx, rows.iter().filter(|row| row.str(5) == "deliver"), -1).await?;
-        let entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Replayed, reason)).collect();
-        chain::note(&key, &mut tx, CHAIN, &entries).await?;
+        let (marked, rest) = request_first(&mut tx, &key, letters, reason).await?;
         tx.commit().await?;
-        count += rows.len() as u64;
+        (count, letters) = (count + marked, rest);
     }
     Ok(count)
+}
+
+/// The first step of a [`request`], in the transaction of whoever allows it. Returns how many were marked, and the letters of later steps.
+pub async fn request_first<'a>(
+    tx: &mut Tx,
+    key: &Arc<SigningKey>,
+    letters: &'a [String],
+    reason: &str,
+) -> Result<(u64, &'a [String]), Error> {
+    let reason = &blank_numbers(reason);
+    let (step, rest) = letters.split_at(letters.len().min(STEP));
+    let rows = mark(tx, step, "replaying", reason).await?;
+    add_parked(tx, rows.iter().filter(|row| row.str(5) == "deliver"), -1).await?;
+    let entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Replayed, reason)).collect();
+    chain::note(key, tx, CHAIN, &entries).await?;
+    Ok((rows.len() as u64, rest))
 }
 
 /// Gives [`discardable`] letters up for good, with a reason: the books count their records as rejected, and what waited behind them follows. The

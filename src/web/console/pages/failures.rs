@@ -209,14 +209,18 @@ pub(super) async fn counted(console: &Console, filter: &Filter, shown: i64) -> R
     if fits == shown && fits > 0 {
         return Ok(letters);
     }
-    Err(Fault::new(COUNT_CHANGED, format!("{fits} dead letters fit now, nothing was done")).hint("look at them again"))
+    Err(changed(fits))
 }
 
-pub(super) async fn send(console: &Console, letters: &[String], reason: &str) -> Result<(), Fault> {
+pub(super) fn changed(fits: i64) -> Fault {
+    Fault::new(COUNT_CHANGED, format!("{fits} dead letters fit now, nothing was done")).hint("look at them again")
+}
+
+async fn send(console: &Console, letters: &[String], reason: &str) -> Result<(), Fault> {
     let key = Arc::clone(&console.hub.keys.ledger);
     // Somebody else may have replayed or given up the letters since they were counted.
     if replay::request(&console.hub.store, key, letters, reason).await.map_err(|error| error.fault())? == 0 {
-        return Err(Fault::new(COUNT_CHANGED, "0 dead letters fit now, nothing was done").hint("look at them again"));
+        return Err(changed(0));
     }
     Ok(())
 }

@@ -15,11 +15,12 @@ use super::{
         view::{Button, Form, Input, Page, Part, moment, place, thousands},
         words::Lang,
     },
-    failures::{answer, counted, send},
+    failures::{answer, changed, counted},
 };
-use base::{clock, error::Fault};
+use base::{clock, config::keys::Keys, error::Fault};
 use hub::role::Right;
-use store::dead::Filter;
+use pipeline::replay;
+use store::{Store, dead::Filter};
 
 /// How long what was approved may be looked at.
 const LOOK_MILLIS: i64 = 60 * 60 * 1000;
@@ -187,23 +188,54 @@ async fn settle(console: &Console, act: &Act) -> Result<(), Fault> {
     }
     let is_replay = approve && asked.kind == Kind::Replay;
     let letters = if is_replay { counted(console, &asked.filter, asked.letters).await? } else { Vec::new() };
+    let state = if approve { "approved" } else { "refused" };
+    let reason = format!("{}: {}; approved by {me}", asked.asked_by, asked.reason);
+    close(store, &console.hub.keys, [id, state, me], &letters, &reason).await
+}
+
+/// Notes a decision, and begins the replay of these letters in the same transaction: a request whose replay does not begin stays open.
+async fn close(store: &Store, keys: &Keys, [id, state, by]: [&str; 3], letters: &[String], reason: &str) -> Result<(), Fault> {
+    let failed = |error: store::Error| error.fault();
+    let mut tx = store.begin().await.map_err(failed)?;
     // Of two who decide at once one is too late.
     let sql = "UPDATE console_request SET state = $2, decided_by = $3, decided_at = $4 WHERE id = $1 AND state = 'open'";
-    let state = if approve { "approved" } else { "refused" };
-    let args = [id.into(), state.into(), me.into(), clock::millis().into()];
-    if store.write(sql, &args).await.map_err(failed)? == 0 {
+    if tx.execute(sql, &[id.into(), state.into(), by.into(), clock::millis().into()]).await.map_err(failed)? == 0 {
         return Err(not_there());
     }
-    match asked.kind {
-        Kind::Replay if approve => {
-            let sent = send(console, &letters, &format!("{}: {}; approved by {me}", asked.asked_by, asked.reason)).await;
-            if sent.is_err() {
-                // No letter was marked: the request waits for another try.
-                let sql = "UPDATE console_request SET state = 'open', decided_by = '', decided_at = 0 WHERE id = $1";
-                store.write(sql, &[id.into()]).await.map_err(failed)?;
-            }
-            sent
-        }
-        _ => Ok(()),
+    if letters.is_empty() {
+        return tx.commit().await.map_err(failed);
+    }
+    let (marked, rest) = replay::request_first(&mut tx, &keys.ledger, letters, reason).await.map_err(failed)?;
+    // Somebody else has replayed or given them up since they were counted.
+    if marked == 0 {
+        return Err(changed(0));
+    }
+    tx.commit().await.map_err(failed)?;
+    replay::request(store, Arc::clone(&keys.ledger), rest, reason).await.map(drop).map_err(failed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A process that died between the two left a request approved and nothing on its way.
+    #[tokio::test]
+    async fn a_request_is_approved_only_together_with_the_beginning_of_its_replay() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+        store.migrate().await.unwrap();
+        let (keys, letters) = (Keys::dry_run(), ["a".to_owned()]);
+        let sql = "INSERT INTO console_request (id, kind, filter, letters, reason, asked_by, asked_at, state, decided_by, decided_at) \
+                   VALUES ('1', 'replay', '', 1, '', 'li', 0, 'open', '', 0)";
+        store.write(sql, &[]).await.unwrap();
+        let approve = || close(&store, &keys, ["1", "approved", "wang"], &letters, "agreement signed");
+        assert_eq!(approve().await.unwrap_err().code, changed(0).code);
+        let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
+                   code, faults, body, at, note, place) \
+                   VALUES ('a', 'parked', 'route', '', 'k', 'e', 'o', 'funeral', '2017-07-03', 'cremation', 'CH-5303', '[]', '', 0, '', 1)";
+        store.write(sql, &[]).await.unwrap();
+        approve().await.unwrap();
+        assert_eq!(store.read("SELECT state FROM dead", &[]).await.unwrap()[0].str(0), "replaying");
+        assert_eq!(approve().await.unwrap_err().code, not_there().code);
     }
 }
