@@ -172,7 +172,7 @@ impl Secured {
         let current = Arc::new(Current { files: files.clone(), config: RwLock::new(Arc::new(config)) });
         tokio::spawn(Arc::clone(&current).watch(seen, validity, cancel.clone()));
         let (send, ready) = mpsc::channel(64);
-        tokio::spawn(accept(tcp, current, send));
+        tokio::spawn(accept(tcp, current, send, HANDSHAKES));
         Ok(Self { ready, address })
     }
 
@@ -199,15 +199,19 @@ impl Listener for Secured {
     }
 }
 
-async fn accept(tcp: TcpListener, current: Arc<Current>, send: mpsc::Sender<(TlsStream<TcpStream>, Peer)>) {
-    let places = Arc::new(Semaphore::new(HANDSHAKES));
+/// Lets go of the address as soon as nobody takes connections, whatever it waits for: a renewal listens there again at once.
+async fn accept(tcp: TcpListener, current: Arc<Current>, send: mpsc::Sender<(TlsStream<TcpStream>, Peer)>, most: usize) {
+    tokio::select! {
+        () = send.closed() => {}
+        () = shake_hands(&tcp, &current, &send, most) => {}
+    }
+}
+
+async fn shake_hands(tcp: &TcpListener, current: &Current, send: &mpsc::Sender<(TlsStream<TcpStream>, Peer)>, most: usize) {
+    let places = Arc::new(Semaphore::new(most));
     loop {
         let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
-        let accepted = tokio::select! {
-            () = send.closed() => return,
-            accepted = tcp.accept() => accepted,
-        };
-        let Ok((stream, address)) = accepted else {
+        let Ok((stream, address)) = tcp.accept().await else {
             // No descriptors left, perhaps: a moment later there may be.
             tokio::time::sleep(Duration::from_millis(200)).await;
             continue;
@@ -221,5 +225,25 @@ async fn accept(tcp: TcpListener, current: Arc<Current>, send: mpsc::Sender<(Tls
             let certificate = shown.map(|certificate| hex::encode(Sha256::digest(certificate)));
             let _ = send.send((stream, Peer { address, certificate })).await;
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio_rustls::rustls::server::ResolvesServerCertUsingSni;
+
+    use super::*;
+
+    /// The address was still taken when a renewal came to listen there, and the hub ended.
+    #[tokio::test]
+    async fn the_address_is_let_go_while_all_handshakes_are_under_way() {
+        let builder = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
+        let builder = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
+        let config = RwLock::new(Arc::new(builder.with_cert_resolver(Arc::new(ResolvesServerCertUsingSni::new()))));
+        let files = Tls { listen: String::new(), certificate: PathBuf::new(), key: PathBuf::new(), client_ca: PathBuf::new() };
+        let (tcp, (send, ready)) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), mpsc::channel(1));
+        let accepting = tokio::spawn(accept(tcp, Arc::new(Current { files, config }), send, 0));
+        drop(ready);
+        timeout(Duration::from_secs(30), accepting).await.unwrap().unwrap();
     }
 }
