@@ -110,12 +110,9 @@ impl Running {
             orders,
             hands: Hands::of(hub.config.router.batch),
         };
-        let stopped = running.cancel.clone();
-        running.tasks.spawn(async move {
-            tokio::select! {
-                () = stopped.cancelled() => {}
-                () = watch.run() => {}
-            }
+        running.keep(move |_, cancel| {
+            let watching = Box::pin(watch.clone().run());
+            async move { cancel.run_until_cancelled(watching).await.unwrap_or_default() }
         });
         if role.covers(Role::Deliver) {
             running.start_deliver().await?;

@@ -22,6 +22,11 @@ pub async fn run<F: Future<Output = ()>>(cancel: CancellationToken, mut begin: i
     }
 }
 
+/// Starts a loop that nobody cancels: it ends by itself, when what it serves is gone.
+pub fn spawn<F: Future<Output = ()> + Send + 'static>(begin: impl Fn() -> F + Send + 'static) {
+    tokio::spawn(run(CancellationToken::new(), move |_| begin()));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

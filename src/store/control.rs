@@ -92,6 +92,7 @@ impl Orders {
 }
 
 /// Looks for orders.
+#[derive(Clone)]
 pub struct Watch {
     store: Store,
     sender: watch::Sender<Arc<Asked>>,

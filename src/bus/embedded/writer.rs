@@ -282,3 +282,26 @@ impl Writer {
         self.records.entry(queue.id).or_insert_with(|| QueueRecord { id: queue.id, ..QueueRecord::default() })
     }
 }
+
+impl Drop for Writer {
+    /// After a panic too: only a bus that has failed is opened again.
+    fn drop(&mut self) {
+        self.registry.fail("the writer has ended");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The bus refused every message until the next start of the process.
+    #[test]
+    fn a_writer_that_is_gone_leaves_the_bus_as_failed() {
+        let (dir, registry) = (tempfile::tempdir().unwrap(), Arc::new(Registry::default()));
+        drop(crate::embedded::EmbeddedBus::open(dir.path()).unwrap().core.shut().blocking_recv());
+        let writer = Writer::new(Storage::open(dir.path()).unwrap(), Arc::clone(&registry), HashMap::new());
+        assert!(registry.check().is_ok());
+        drop(writer);
+        assert!(registry.check().is_err());
+    }
+}

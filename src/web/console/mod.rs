@@ -30,7 +30,7 @@ mod words;
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, OnceLock},
+    sync::{Arc, Mutex, OnceLock, Weak},
     time::Duration,
 };
 
@@ -40,7 +40,7 @@ pub use hub::role::{BAD_ACCOUNT, Role};
 pub use pages::routes;
 
 use base::error::{Code, Fault};
-use hub::{Hub, oidc, person_index};
+use hub::{Hub, lasting, oidc, person_index};
 use people::desk::Desk;
 
 /// Name, password or code are wrong, or the account is locked: one answer for all.
@@ -105,9 +105,10 @@ impl Console {
             rules: OnceLock::new(),
             verified: Mutex::default(),
         });
-        tokio::spawn(glance::watch(Arc::downgrade(&console)));
-        tokio::spawn(desk::file_names(Arc::downgrade(&console)));
-        tokio::spawn(placing::run(Arc::downgrade(&console)));
+        let [watched, filed, placed] = [(); 3].map(|()| Arc::downgrade(&console));
+        lasting::spawn(move || glance::watch(Weak::clone(&watched)));
+        lasting::spawn(move || desk::file_names(Weak::clone(&filed)));
+        lasting::spawn(move || placing::run(Weak::clone(&placed)));
         console
     }
 
