@@ -75,12 +75,13 @@ pub(super) fn open(partner: &str, endpoint: &QueryEndpoint, form: Form, seed: [u
     Ok(Files { partner: partner.to_owned(), lying: Mutex::default(), form, place, key, bank })
 }
 
-/// Works in a folder that may be a share, and hang: never on a thread that serves others.
+/// Works in a folder that may be a share, and hang: never on a thread that serves others. One call at a time, so that no try writes
+/// into the file of one that was given up and still goes on.
 async fn on_disk<T: Send + 'static>(
     folder: &Path,
     work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
 ) -> Result<T, Fault> {
-    let kind = match threads::run(folder, DISK_LIMIT, work).await {
+    let kind = match threads::run(folder, 1, DISK_LIMIT, work).await {
         Ok(Ok(Ok(done))) => return Ok(done),
         Ok(Ok(Err(error))) => error.kind(),
         Ok(Err(_)) => ErrorKind::Other,

@@ -56,6 +56,8 @@ pub const QUARANTINE: &str = ".quarantine";
 const VERIFY_LIMIT: Duration = Duration::from_secs(600);
 /// Time for one batch of rows, one scan or one move.
 const STEP_LIMIT: Duration = Duration::from_secs(60);
+/// Of one drop folder: more than work there at once while all is well.
+const THREADS: usize = 4;
 
 /// The files of one object.
 struct FileSource {
@@ -101,7 +103,7 @@ async fn blocking<T: Send + 'static>(
 ) -> Result<T, Error> {
     let fault = |what: String| Fault::new(FOLDER, format!("the drop folder does not work: {what}"));
     let hint = "check that the folder is mounted, has space and may be read and written";
-    match threads::run(folder, limit, work).await {
+    match threads::run(folder, THREADS, limit, work).await {
         Ok(Ok(Ok(done))) => Ok(done),
         Ok(Ok(Err(error))) => Err(disk(&error)),
         Ok(Err(_)) => Err(Error::Unreachable(fault("a task ended early".to_owned()))),

@@ -12,27 +12,25 @@ use std::{
 
 use tokio::{sync::Semaphore, task::JoinError, time::error::Elapsed};
 
-/// Of one folder: more than work there at once while all is well.
-const MOST: usize = 4;
-
 /// By folder, for the whole process: threads that hang outlast the source that started them.
 static PLACES: Mutex<BTreeMap<PathBuf, Arc<Semaphore>>> = Mutex::new(BTreeMap::new());
 
-fn places(folder: &Path) -> Arc<Semaphore> {
+fn places(folder: &Path, most: usize) -> Arc<Semaphore> {
     let mut all = PLACES.lock().unwrap_or_else(PoisonError::into_inner);
-    Arc::clone(all.entry(folder.to_owned()).or_insert_with(|| Arc::new(Semaphore::new(MOST))))
+    Arc::clone(all.entry(folder.to_owned()).or_insert_with(|| Arc::new(Semaphore::new(most))))
 }
 
-/// Does work on one of the threads of a folder. The wait for one is part of the time limit.
+/// Does work on one of the `most` threads of a folder. The wait for one is part of the time limit.
 ///
 /// # Errors
 /// The time is over, though the work may still be done; or, inside, it panicked.
 pub async fn run<T: Send + 'static>(
     folder: &Path,
+    most: usize,
     limit: Duration,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<Result<T, JoinError>, Elapsed> {
-    let places = places(folder);
+    let places = places(folder, most);
     let done = async move {
         let place = places.acquire_owned().await;
         let holding = move || {
@@ -50,6 +48,8 @@ mod tests {
 
     use super::*;
 
+    const MOST: usize = 2;
+
     /// Every try took another thread, until none was left for anybody.
     #[tokio::test]
     async fn a_folder_that_hangs_keeps_few_threads_and_stops_no_other() {
@@ -62,11 +62,11 @@ mod tests {
                 begun.fetch_add(1, Ordering::Relaxed);
                 drop(share.blocking_lock());
             };
-            assert!(run(hangs, Duration::from_millis(10), work).await.is_err());
+            assert!(run(hangs, MOST, Duration::from_millis(10), work).await.is_err());
         }
-        assert_eq!(run(other, long, || 1).await.unwrap().unwrap(), 1);
+        assert_eq!(run(other, MOST, long, || 1).await.unwrap().unwrap(), 1);
         drop(away);
-        assert_eq!(run(hangs, long, || 2).await.unwrap().unwrap(), 2);
+        assert_eq!(run(hangs, MOST, long, || 2).await.unwrap().unwrap(), 2);
         assert!(begun.load(Ordering::Relaxed) <= MOST);
     }
 }
