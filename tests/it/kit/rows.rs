@@ -18,6 +18,8 @@ struct Case {
     object: String,
     /// Fields that the row has otherwise.
     with: BTreeMap<String, Value>,
+    /// The name of its file, where that is another.
+    file: Option<String>,
     /// Values by their pointers into the list of outputs, null for none. Without it the row is refused.
     gives: Option<BTreeMap<String, Value>>,
     /// Pointers to what is as it is of the sample.
@@ -41,6 +43,9 @@ fn judge(spec: &AdapterSpec, registry: &SchemaRegistry, case: &Case) -> Vec<Stri
         rows.find(|row| outputs(row).is_some_and(|all| all[0]["op"].as_str().is_some_and(|op| op != "delete"))).unwrap();
     let before = outputs(&row).unwrap();
     row.data.as_object_mut().unwrap().extend(case.with.clone());
+    if let Some(file) = &case.file {
+        row.file.clone_from(file);
+    }
     match (outputs(&row), &case.gives) {
         (None, None) => Vec::new(),
         (None, Some(_)) => vec!["refused".to_owned()],
