@@ -90,6 +90,11 @@ async fn a_pharmacy_sells_without_a_line(db: Db) {
     assert!(status < 300, "{told}");
     let desk = side.running.hub.store.read("SELECT seq FROM aid_sale WHERE loss > 0 AND clearing_no = ''", &[]).await.unwrap();
     assert!(matches!(&desk[..], [sale] if sale.int(0) == 8), "that of a sale that is taken back does not");
+
+    // The list of the evening was handed out after midnight too: on New Year's Day with the caps of the old year.
+    clock::advance(std::time::Duration::from_secs(86_400));
+    let (status, next) = side.get(PHARMACY, "/v1/aid/till").await;
+    assert!(status == 200 && next["list"] != signed["list"], "{next}");
     side.running.stop().await;
 }
 

@@ -97,8 +97,8 @@ pub struct Window {
     pub desk: Desk,
     bill_days: u16,
     contracts: Cache<String, Arc<Option<Contract>>>,
-    /// Lists for tills, by county: all pharmacies of a county ask in the same hour.
-    lists: Cache<String, Arc<Value>>,
+    /// Lists for tills, by county and day: all pharmacies of a county ask in the same hour, and at midnight caps and claims change.
+    lists: Cache<(String, Date), Arc<Value>>,
 }
 
 impl Window {

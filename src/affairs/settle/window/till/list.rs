@@ -29,15 +29,17 @@ const BATCH: usize = 1_000;
 impl Window {
     /// The signed list for the caller's county.
     pub(in super::super) async fn till_list(&self, caller: &Caller) -> Result<Value, Error> {
-        let contract = self.contract(caller, clock::today()).await?;
+        let today = clock::today();
+        let contract = self.contract(caller, today).await?;
         if !contract.pharmacy {
             return Err(Fault::new(NO_CONTRACT, "lists are for the tills of pharmacies").into());
         }
-        if let Some(list) = self.lists.get(&contract.county) {
+        let key = (contract.county, today);
+        if let Some(list) = self.lists.get(&key) {
             return Ok((*list).clone());
         }
-        let list = Arc::new(self.make_list(&contract.county).await?);
-        self.lists.insert(contract.county, Arc::clone(&list));
+        let list = Arc::new(self.make_list(&key.0).await?);
+        self.lists.insert(key, Arc::clone(&list));
         Ok((*list).clone())
     }
 
