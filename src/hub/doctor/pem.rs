@@ -26,9 +26,7 @@ impl Validity {
     /// What is to be said of it now; `whose` names it.
     pub fn judge(self, whose: &str) -> Finding {
         let now = clock::millis() / 1000;
-        let day = |seconds| {
-            time::OffsetDateTime::from_unix_timestamp(seconds).map_or_else(|_| "?".to_owned(), |at| clock::iso_date(at.date()))
-        };
+        let day = |seconds: i64| clock::day_of(seconds.saturating_mul(1000));
         if now > self.to {
             let message = format!("the certificate of {whose} expired on {}", day(self.to));
             return Finding::fail(
@@ -126,5 +124,17 @@ pub fn look(file: &Path) -> Vec<Finding> {
         bad("holds no certificate".to_owned())
     } else {
         found.into_iter().map(|validity| validity.judge(&shown)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_days_of_a_certificate_are_those_of_china() {
+        // 2016-12-31 23:59:59 UTC.
+        let finding = Validity { from: 0, to: 1_483_228_799 }.judge("the bank");
+        assert!(finding.message.ends_with("expired on 2017-01-01"), "{}", finding.message);
     }
 }
