@@ -96,6 +96,7 @@ impl Mapping {
                     let faults = proof::faults_of(&self.registry, &output).into_iter();
                     self.faults(&faults.map(|fault| fault.in_file(row.file.as_str()).at_row(row.number)).collect::<Vec<_>>());
                     output::say!("{}", String::from_utf8_lossy(&self.maker.make(output, row, &self.bookdate).to_bytes()));
+                    output::end_if_unread(self.faulty);
                 }
             }
             Err(faults) => self.faults(&faults),

@@ -108,5 +108,6 @@ async fn export(store: &store::Store, date: &str) -> anyhow::Result<()> {
 
 pub(super) fn print(line: &Line) -> anyhow::Result<()> {
     output::say!("{}", line.text()?);
+    output::end_if_unread(false);
     Ok(())
 }

@@ -4,6 +4,7 @@ use std::{
     fmt,
     io::{ErrorKind, Write},
     process::ExitCode,
+    sync::atomic::{AtomicBool, Ordering},
 };
 
 use clap::{Args, ValueEnum};
@@ -49,14 +50,27 @@ macro_rules! say {
 }
 pub(crate) use say;
 
-/// See [`say`]. Without anybody to read the rest there is nothing left to do.
+/// The reader of standard output has gone away.
+static UNREAD: AtomicBool = AtomicBool::new(false);
+
+/// See [`say`]. Without anybody to read it the command goes on: it may have work left, and its exit code tells what it found.
 pub(crate) fn line(text: fmt::Arguments<'_>) {
+    if UNREAD.load(Ordering::Relaxed) {
+        return;
+    }
     if let Err(error) = writeln!(std::io::stdout().lock(), "{text}") {
-        if error.kind() == ErrorKind::BrokenPipe {
-            std::process::exit(0);
+        if error.kind() != ErrorKind::BrokenPipe {
+            eprintln!("error: cannot write the result: {error}");
+            std::process::exit(1);
         }
-        eprintln!("error: cannot write the result: {error}");
-        std::process::exit(1);
+        UNREAD.store(true, Ordering::Relaxed);
+    }
+}
+
+/// For a command that only shows things, and many: it ends with its reader, and with what it has `found` so far.
+pub(crate) fn end_if_unread(found: bool) {
+    if UNREAD.load(Ordering::Relaxed) {
+        std::process::exit(i32::from(found));
     }
 }
 

@@ -69,6 +69,7 @@ fn show(id: &str, body: &[u8], masked: bool) {
         (_, Err(_)) => json!(format!("{} bytes that are not JSON", body.len())),
     };
     output::say!("{}", json!({ "id": id, "message": message }));
+    output::end_if_unread(false);
 }
 
 /// What waits in the embedded bus. A running hub holds its folder: then a copy is looked at.

@@ -37,6 +37,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         if args.once {
             return Ok(ExitCode::SUCCESS);
         }
+        output::end_if_unread(false);
         before = now;
     }
 }

@@ -334,6 +334,16 @@ fn a_reader_that_goes_away_is_no_panic() {
 }
 
 #[test]
+fn findings_are_told_by_the_exit_code_when_nobody_reads_them() {
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let mut check = Command::new(env!("CARGO_BIN_EXE_civilhub"));
+    check.args(["check", "-o", "json"]).env("CIVILHUB__BUS__PARTITIONS", "0").stdout(writer);
+    let output = check.output().unwrap();
+    assert_eq!((output.status.code(), err(&output).as_str()), (Some(1), ""));
+}
+
+#[test]
 fn adapters_list_run_and_test() {
     let list = json(&["adapter", "list", "-o", "json"]);
     let list = list.as_array().unwrap();
