@@ -50,6 +50,13 @@ fn has_utf8(bytes: &[u8]) -> bool {
         || lines(bytes).any(|line| str::from_utf8(line).is_ok_and(|line| has(line, RUN / 2)))
 }
 
+/// Whether nothing is there. `exists` says so too of what lies in a folder that may not be entered, or on a disk that fails.
+/// A working folder that is shut, as that of root after `sudo -u`, is nobody's choice, and counts as empty.
+pub fn is_missing(path: &Path) -> bool {
+    let is_none = |error: io::Error| matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory);
+    fs::metadata(path).is_err_and(is_none) || (path.is_relative() && !Path::new(".").exists())
+}
+
 /// The TOML files of a folder by their names, without a Mac's twins and an editor's locks.
 pub fn tomls(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
@@ -74,6 +81,17 @@ mod tests {
         {
             let mixed = [first.as_bytes(), &GB18030.encode("\"特困\"").0].concat();
             assert!(text(&mixed).unwrap_err().to_string().starts_with(line), "{first}");
+        }
+    }
+
+    #[test]
+    fn what_cannot_be_looked_at_is_not_missing() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("file"), "").unwrap();
+        // It keeps out root too, which rights do not.
+        std::os::unix::fs::symlink("circle", dir.path().join("circle")).unwrap();
+        for (name, missing) in [("none", true), ("file/rules", true), ("file", false), ("circle/rules", false)] {
+            assert_eq!(is_missing(&dir.path().join(name)), missing, "{name}");
         }
     }
 }

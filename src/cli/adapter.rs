@@ -89,13 +89,13 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 
 /// Whether there is an adapter of this name; it may have faults.
 fn there(dir: &Path, system: &str) -> anyhow::Result<()> {
-    if dir.join(system).join("adapter.toml").is_file() { Ok(()) } else { find(dir, system).map(drop) }
+    if spec::is_adapter(&dir.join(system)) { Ok(()) } else { find(dir, system).map(drop) }
 }
 
 /// The adapter with this name, or the fault with the nearest name.
 pub(super) fn find(dir: &Path, system: &str) -> anyhow::Result<AdapterSpec> {
     let folder = dir.join(system);
-    if folder.join("adapter.toml").is_file() {
+    if spec::is_adapter(&folder) {
         return Ok(AdapterSpec::load(&folder).map_err(Faults)?);
     }
     let known: Vec<String> = spec::list_all(dir).0.iter().map(|spec| spec.slug.to_string()).collect();

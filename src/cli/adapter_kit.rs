@@ -43,10 +43,10 @@ pub(super) fn folders(dir: &Path, which: &Which) -> anyhow::Result<Vec<PathBuf>>
     if let Some(system) = which.system.as_deref().filter(|_| !which.is_all()) {
         let folder = dir.join(system);
         // The fault of an unknown name comes with the nearest one.
-        return if folder.join("adapter.toml").is_file() { Ok(vec![folder]) } else { Ok(vec![find(dir, system)?.dir]) };
+        return if spec::is_adapter(&folder) { Ok(vec![folder]) } else { Ok(vec![find(dir, system)?.dir]) };
     }
     let entries = std::fs::read_dir(dir)?.filter_map(|entry| Some(entry.ok()?.path()));
-    let mut folders: Vec<PathBuf> = entries.filter(|path| path.join("adapter.toml").is_file()).collect();
+    let mut folders: Vec<PathBuf> = entries.filter(|path| spec::is_adapter(path)).collect();
     folders.sort();
     Ok(folders)
 }

@@ -186,7 +186,7 @@ impl Hub {
         let mut plans = Plans::load_with(&config, &keys, Secrets::Required, when)?;
         let left_out = |name: &String| {
             let loaded = plans.adapters.iter().any(|spec| spec.slug.as_str() == name);
-            !loaded && config.paths.adapters.join(name).join("adapter.toml").is_file()
+            !loaded && spec::is_adapter(&config.paths.adapters.join(name))
         };
         let systems: Vec<String> = config.hub.systems.iter().filter(|name| !left_out(name)).cloned().collect();
         // No name at all means every adapter.

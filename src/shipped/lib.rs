@@ -39,7 +39,7 @@ pub fn fill_in(config: &mut Config) -> Result<(), Fault> {
         (&mut paths.partners, "config/partners", NOBODY),
     ];
     for (path, default, own) in folders {
-        if path.as_path() == Path::new(default) && !path.exists() {
+        if path.as_path() == Path::new(default) && base::written::is_missing(path) {
             *path = written_out()?.join(own);
         }
     }

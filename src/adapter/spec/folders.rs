@@ -38,12 +38,19 @@ pub fn load_named(dir: &Path, systems: &[String], when: Compiled) -> Loaded {
     if specs.is_empty() || !faults.is_empty() { all(dir, when) } else { (specs, faults) }
 }
 
+/// Whether a folder is that of an adapter. One that cannot be looked into counts, so that loading it says why.
+pub fn is_adapter(folder: &Path) -> bool {
+    let file = folder.join("adapter.toml");
+    let is_of_the_volume = folder.file_name().is_some_and(|name| name == "lost+found" || name.to_string_lossy().starts_with('.'));
+    if is_of_the_volume { file.exists() } else { !base::written::is_missing(&file) }
+}
+
 fn all(dir: &Path, when: Compiled) -> Loaded {
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries.flatten().map(|entry| entry.path()),
         Err(error) => return (Vec::new(), vec![unreadable(dir, &error)]),
     };
-    let mut folders: Vec<PathBuf> = entries.filter(|path| path.join("adapter.toml").exists()).collect();
+    let mut folders: Vec<PathBuf> = entries.filter(|path| is_adapter(path)).collect();
     folders.sort();
     side_by_side(&folders, when)
 }
@@ -72,4 +79,21 @@ fn side_by_side(folders: &[PathBuf], when: Compiled) -> Loaded {
         }
     }
     (specs, faults)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_folder_that_cannot_be_looked_into_is_a_fault() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("README.md"), "").unwrap();
+        for name in ["funeral", "lost+found", ".snapshot"] {
+            // It keeps out root too, which rights do not.
+            std::os::unix::fs::symlink(name, dir.path().join(name)).unwrap();
+        }
+        let (specs, faults) = list_all(dir.path());
+        assert_eq!((specs.len(), faults.len()), (0, 1));
+    }
 }

@@ -31,7 +31,7 @@ mod reader;
 mod settings;
 mod versions;
 
-pub use folders::{list_all, load_all, load_named};
+pub use folders::{is_adapter, list_all, load_all, load_named};
 pub use objects::ignored_of;
 pub use program::{Compiled, Program};
 

@@ -182,7 +182,7 @@ pub fn load(folder: &Path) -> Result<Vec<Rule>, Vec<Fault>> {
         |path: &Path| Rule::parse(&base::written::read(path).map_err(|error| unread(path, error))?, &path.display().to_string());
     let parsed: Vec<_> = match base::written::tomls(folder) {
         Ok(paths) => paths.iter().map(|path| read(path)).collect(),
-        Err(error) if folder.exists() => return Err(unread(folder, error)),
+        Err(error) if !base::written::is_missing(folder) => return Err(unread(folder, error)),
         Err(_) => BUILT_IN.iter().map(|(file, text)| Rule::parse(text, &format!("config/rules/{file}"))).collect(),
     };
     let (mut rules, mut faults) = (Vec::new(), Vec::new());
@@ -211,5 +211,13 @@ mod tests {
         }
         let changed = Rule::parse(&format!("{}\n", BUILT_IN[0].1), "R1.toml").unwrap();
         assert!(changed.condition.get().is_some());
+    }
+
+    #[test]
+    fn rules_that_cannot_be_reached_are_not_replaced_by_the_built_in_ones() {
+        let dir = tempfile::tempdir().unwrap();
+        std::os::unix::fs::symlink("config", dir.path().join("config")).unwrap();
+        assert!(load(&dir.path().join("config/rules")).is_err());
+        assert!(load(&dir.path().join("rules")).is_ok());
     }
 }

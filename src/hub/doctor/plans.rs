@@ -121,7 +121,7 @@ fn strangers(folder: &Path) -> Vec<Finding> {
     let mut folders: Vec<_> = entries.filter_map(|entry| Some(entry.ok()?.path())).filter(|path| path.is_dir()).collect();
     // Names with a dot in front are those of a mounted volume.
     folders.retain(|path| {
-        !path.join("adapter.toml").exists() && !path.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.'))
+        !spec::is_adapter(path) && !path.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.'))
     });
     folders.sort();
     let finding = |path: &std::path::PathBuf| {

@@ -47,7 +47,7 @@ pub(super) fn built_in() -> Years {
 pub(super) fn read(folder: &Path) -> Result<Years, Vec<Fault>> {
     let files = match crate::written::tomls(folder) {
         Ok(files) => files,
-        Err(_) if !folder.exists() => Vec::new(),
+        Err(_) if crate::written::is_missing(folder) => Vec::new(),
         Err(error) => {
             return Err(vec![fault(format!("the folder cannot be read: {error}")).in_file(folder.display().to_string())]);
         }
