@@ -178,8 +178,7 @@ impl DropBox for Files {
                     *looked = Some(Instant::now());
                 }
                 let link = Link::open(place).await.map_err(server)?;
-                // The listing comes whole, whatever is kept of it.
-                let listed = link.list(&format!("{}/in", base(place)), usize::MAX).await;
+                let listed = link.list(&format!("{}/in", base(place))).await;
                 link.close().await;
                 let files = listed.map_err(server)?.into_iter();
                 Ok(self.listed(files.map(|(name, look)| (name, (look.size, i64::from(look.modified))))))

@@ -308,15 +308,26 @@ fn files(inbox: &Path, folder: &str, globs: &[String], known: &Read) -> io::Resu
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries?,
     };
-    let entry = |entry: fs::DirEntry| {
-        let (name, metadata) = (entry.file_name().into_string().ok()?, entry.metadata().ok()?);
+    let mut found = Vec::new();
+    // A listing that fails is no shorter one: the reading would end as if those files had nothing to tell.
+    for entry in entries {
+        let entry = entry?;
+        let Ok(name) = entry.file_name().into_string() else { continue };
         let own = own_name(Path::new(&name));
-        let fits = metadata.is_file() && !name.ends_with(".fault.json") && globs.iter().any(|glob| matches(glob, &own));
-        // Moving a file sets the time of its inode.
-        let at = known.at(&name).unwrap_or_else(|| metadata.ctime() * 1000 + metadata.ctime_nsec() / 1_000_000);
-        fits.then(|| Entry { at, folder: folder.to_owned(), name })
-    };
-    Ok(entries.flatten().filter_map(entry).collect())
+        if name.ends_with(".fault.json") || !globs.iter().any(|glob| matches(glob, &own)) {
+            continue;
+        }
+        let metadata = match entry.metadata() {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            metadata => metadata?,
+        };
+        if metadata.is_file() {
+            // Moving a file sets the time of its inode.
+            let at = known.at(&name).unwrap_or_else(|| metadata.ctime() * 1000 + metadata.ctime_nsec() / 1_000_000);
+            found.push(Entry { at, folder: folder.to_owned(), name });
+        }
+    }
+    Ok(found)
 }
 
 /// Puts a file, and before it the one that belongs to it, back into the drop folder; false where one of its name waits there.

@@ -25,7 +25,7 @@ use crate::{
     glob::matches,
 };
 
-/// Names looked at in one scan; the rest waits for the next.
+/// Files that fit and are looked at in one scan, the first by name; the rest waits until those are put away.
 const SCAN_LIMIT: usize = 50_000;
 
 /// What changes when a file is written, replaced or renamed.
@@ -76,6 +76,7 @@ pub struct Folder {
     /// Ending of the file that belongs to each file, if one does.
     companion: Option<&'static str>,
     looked: Arc<BTreeMap<String, Look>>,
+    scan_limit: usize,
 }
 
 /// What a file was like at the last look.
@@ -89,7 +90,7 @@ struct Look {
 
 impl Folder {
     pub fn new(path: PathBuf, globs: Vec<String>, settle: Duration) -> Self {
-        Self { path, globs, others: None, settle, companion: None, looked: Arc::default() }
+        Self { path, globs, others: None, settle, companion: None, looked: Arc::default(), scan_limit: SCAN_LIMIT }
     }
 
     /// Files come in pairs, the second with this ending.
@@ -125,10 +126,10 @@ impl Folder {
     /// Looks at the folder. A file is ready when its stamp has not changed for the settle time between two looks.
     pub fn scan(&mut self) -> io::Result<Scan> {
         private::folder_in(&self.path)?;
-        let (mut looked, mut strays) = (Vec::new(), 0);
+        let (mut looked, mut strays, mut failed) = (Vec::new(), 0, None);
         let named =
             |entry: io::Result<fs::DirEntry>| entry.ok()?.file_name().into_string().map_or_else(|raw| self.rename(&raw), Some);
-        let names: BTreeSet<String> = fs::read_dir(&self.path)?.take(SCAN_LIMIT).filter_map(named).collect();
+        let names: BTreeSet<String> = fs::read_dir(&self.path)?.filter_map(named).collect();
         let names = Vec::from_iter(names);
         let seconds = self.companion.map(|ending| Seconds::of(&names, ending)).unwrap_or_default();
         for name in &names {
@@ -136,10 +137,25 @@ impl Folder {
                 strays += usize::from(self.is_stray(name));
                 continue;
             }
-            let Ok(stamp) = self.stamp(name) else { continue };
+            if looked.len() == self.scan_limit {
+                continue;
+            }
+            let stamp = match self.stamp(name) {
+                Ok(stamp) => stamp,
+                // Gone meanwhile, or no regular file.
+                Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidInput) => continue,
+                Err(error) => {
+                    failed = Some(error);
+                    continue;
+                }
+            };
             let second = seconds.find(name).and_then(|second| Some((second.to_owned(), self.stamp(second).ok()?)));
             let before = self.looked.get(name).filter(|before| before.stamp == stamp && before.second == second);
             looked.push((name.clone(), before.map(|before| before.since), stamp, second));
+        }
+        // The others come first; but a folder that may be listed and not entered is no empty one.
+        if let Some(error) = failed.filter(|_| looked.is_empty()) {
+            return Err(error);
         }
         // Files that are new settle together, or the order of their names would be lost.
         let now = Instant::now();
@@ -157,8 +173,8 @@ impl Folder {
 
     /// The files that fit, settled or not.
     pub fn names(&self) -> io::Result<Vec<String>> {
-        let names = fs::read_dir(&self.path)?.take(SCAN_LIMIT).filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-        Ok(names.filter(|name| self.wants(name) && self.stamp(name).is_ok()).collect())
+        let names = fs::read_dir(&self.path)?.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
+        Ok(names.filter(|name| self.wants(name) && self.stamp(name).is_ok()).take(self.scan_limit).collect())
     }
 
     /// Programs on a Chinese Windows send names in GBK: such a file gets its name in UTF-8, once no other has it.
@@ -313,5 +329,26 @@ mod tests {
         }
         assert_eq!(fs::read_to_string(folder.path().join(".done/a.csv")).unwrap(), "1111111111111111");
         assert!(folder.path().join(".done/a.csv.2222222222222222").exists());
+    }
+
+    #[test]
+    fn other_files_hide_none_that_fits() {
+        let folder = tempfile::tempdir().unwrap();
+        for name in (0..40).map(|number| format!("{number}.ok")).chain(["c.csv", "a.csv", "b.csv"].map(str::to_owned)) {
+            fs::write(folder.path().join(name), "").unwrap();
+        }
+        let mut drop = Folder { scan_limit: 2, ..Folder::new(folder.path().into(), vec!["*.csv".into()], Duration::ZERO) };
+        assert_eq!(drop.scan().unwrap().ready, ["a.csv", "b.csv"]);
+        assert_eq!(drop.names().unwrap().len(), 2);
+    }
+
+    #[test]
+    fn a_folder_whose_files_cannot_be_looked_at_is_not_empty() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join(format!("{}.csv", "a".repeat(240))), "").unwrap();
+        // Rights do not keep out root. This path leads to the folder, and is too long with the name of the file.
+        let long = format!("{}{}", folder.path().display(), "/.".repeat((4000 - folder.path().as_os_str().len()) / 2));
+        assert!(fs::read_dir(&long).is_ok());
+        assert!(Folder::new(long.into(), vec!["*.csv".into()], Duration::ZERO).scan().is_err());
     }
 }

@@ -73,7 +73,7 @@ impl Link {
     }
 
     /// Regular files directly in a folder.
-    pub async fn list(&self, path: &str, most: usize) -> Result<BTreeMap<String, Look>, Error> {
+    pub async fn list(&self, path: &str) -> Result<BTreeMap<String, Look>, Error> {
         let entries = limited(self.sftp.read_dir(path)).await?.map_err(|error| classify(&error))?;
         let look = |entry: russh_sftp::client::fs::DirEntry| {
             // What the listing says of a link is said of the link itself.
@@ -81,7 +81,7 @@ impl Link {
             let look = Look { size: metadata.size?, modified: metadata.mtime? };
             metadata.file_type().is_file().then(|| (entry.file_name(), look))
         };
-        Ok(entries.take(most).filter_map(look).collect())
+        Ok(entries.filter_map(look).collect())
     }
 
     /// One file now; none if it is gone or no regular file.

@@ -41,8 +41,6 @@ pub const SFTP_TOO_LARGE: Code = Code::new(3523);
 /// The SFTP server and the hub have no algorithm in common.
 pub const SFTP_HANDSHAKE: Code = Code::new(3524);
 
-/// Names looked at in one listing.
-const LISTED: usize = 50_000;
 /// Longest name that still fits the folder with something around it.
 const LONGEST_NAME: usize = 240;
 /// Longest wait for one answer of the server.
@@ -124,7 +122,7 @@ impl Remote {
 
     /// Files of this object that were not fetched before.
     async fn wanted(&self, link: &Link) -> Result<BTreeMap<String, Look>, Error> {
-        let mut found = link.list(&self.place.path, LISTED).await?;
+        let mut found = link.list(&self.place.path).await?;
         found.retain(|name, _| {
             let plain = folder::finished(name) && name.len() <= LONGEST_NAME && !name.contains(['/', '\0']);
             plain && self.globs.iter().any(|glob| glob::matches(glob, name))
