@@ -21,6 +21,9 @@ pub const CHINA: UtcOffset = offset!(+8);
 /// A day in the unit of [`millis`].
 pub const DAY_MS: i64 = 86_400_000;
 
+/// The longest time of a setting, a thousand years: it can be taken from today or added to it, and its milliseconds fit an `i64`.
+const LONGEST: Duration = Duration::from_secs(365_000 * 86_400);
+
 /// Seconds by which the hub's day is ahead of the machine's; only a sandbox has any.
 static AHEAD: AtomicI64 = AtomicI64::new(0);
 
@@ -100,19 +103,20 @@ pub fn millis() -> i64 {
     i64::try_from(now().unix_timestamp_nanos() / 1_000_000).unwrap_or(i64::MAX)
 }
 
-/// A time as settings write it: `500ms`, `20s`, `5m`, `2h`, `1d`.
+/// A time as settings write it: `500ms`, `20s`, `5m`, `2h`, `1d`. Who writes `9999999d` means for ever, and gets a thousand years.
 pub fn duration(text: &str) -> Option<Duration> {
     let text = text.trim();
     let split = text.find(|c: char| !c.is_ascii_digit())?;
     let number: u64 = text[..split].parse().ok()?;
-    match text[split..].trim() {
-        "ms" => Some(Duration::from_millis(number)),
-        "s" => Some(Duration::from_secs(number)),
-        "m" => Some(Duration::from_secs(number.checked_mul(60)?)),
-        "h" => Some(Duration::from_secs(number.checked_mul(3600)?)),
-        "d" => Some(Duration::from_secs(number.checked_mul(86_400)?)),
-        _ => None,
-    }
+    let time = match text[split..].trim() {
+        "ms" => Duration::from_millis(number),
+        "s" => Duration::from_secs(number),
+        "m" => Duration::from_secs(number.checked_mul(60)?),
+        "h" => Duration::from_secs(number.checked_mul(3600)?),
+        "d" => Duration::from_secs(number.checked_mul(86_400)?),
+        _ => return None,
+    };
+    Some(time.min(LONGEST))
 }
 
 #[cfg(test)]
@@ -124,6 +128,17 @@ mod tests {
         let midnight = 1_499_011_200_000;
         assert_eq!([midnight - 1, midnight].map(day_of), ["2017-07-02", "2017-07-03"]);
         assert_eq!([beginning_of("2017-07-03"), beginning_of("2017-7"), beginning_of("")], [Some(midnight), None, None]);
+    }
+
+    /// The first lay before every calendar, the second was negative as the lake counts, the third beyond every timer.
+    #[test]
+    fn a_time_that_means_for_ever_can_be_counted_with() {
+        for text in ["9999999d", "200000000000d", "18446744073709551615s"] {
+            let time = duration(text).unwrap();
+            assert!((machine() - time).unix_timestamp() < 0, "{text}");
+            assert!(i64::try_from(time.as_millis()).is_ok(), "{text}");
+            assert!(std::time::Instant::now().checked_add(time).is_some(), "{text}");
+        }
     }
 
     #[test]
