@@ -205,9 +205,20 @@ impl Desk {
 }
 
 pub(super) fn fen(amount: Decimal) -> i64 {
-    (amount * Decimal::ONE_HUNDRED).to_i64().unwrap_or(i64::MAX)
+    amount.saturating_mul(Decimal::ONE_HUNDRED).to_i64().unwrap_or(i64::MAX)
 }
 
 pub(super) fn yuan(fen: i64) -> Decimal {
     Decimal::new(fen, 2)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A policy may write any number for a limit that it does not want.
+    #[test]
+    fn an_amount_beyond_counting_is_the_most_fen() {
+        assert_eq!([Decimal::new(1_250, 2), Decimal::MAX].map(fen), [1_250, i64::MAX]);
+    }
 }

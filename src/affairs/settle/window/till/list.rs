@@ -13,7 +13,7 @@ use rust_decimal::Decimal;
 use rustc_hash::FxHashMap;
 use serde_json::{Map, Value, json};
 use sha2::Sha256;
-use time::Duration;
+use time::{Duration, OffsetDateTime};
 
 use super::super::{Caller, Window};
 use crate::settle::{
@@ -58,7 +58,7 @@ impl Window {
             "version": format!("{}-{}", clock::iso_date(now.date()).replace('-', ""), &salt[..8]),
             "county": county,
             "made_at": clock::rfc3339(now),
-            "expires_at": clock::rfc3339(now + Duration::hours(i64::from(rules.must_sync_within_hours))),
+            "expires_at": expiry(now, rules.must_sync_within_hours),
             "salt": salt,
             "max_per_sale": format!("{:.2}", rules.max_per_sale),
             "max_unsynced_per_person": format!("{:.2}", rules.max_unsynced_per_person),
@@ -92,6 +92,11 @@ impl Window {
     }
 }
 
+/// When a list ends. A policy that wants no limit writes more hours than the calendar has.
+fn expiry(made: OffsetDateTime, hours: u32) -> String {
+    clock::rfc3339(made.saturating_add(Duration::hours(i64::from(hours))))
+}
+
 /// HMAC-SHA256 of the number under the salt as it is written, the first nine bytes in base64.
 fn short(salt: &str, number: &str) -> String {
     // HMAC takes keys of any length.
@@ -103,6 +108,13 @@ fn short(salt: &str, number: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_list_ends_with_the_calendar_at_the_latest() {
+        let made = time::macros::datetime!(2017-07-03 09:00 +8);
+        assert_eq!(expiry(made, 24), "2017-07-04T09:00:00+08:00");
+        assert_eq!(expiry(made, 99_999_999), "9999-12-31T23:59:59.999+08:00");
+    }
 
     /// `printf %s 220171197001010053 | openssl dgst -sha256 -hmac 00ff -binary | head -c 9 | base64`
     #[test]
