@@ -54,7 +54,8 @@ fn check_digit(text: &str) -> Option<String> {
     let number = ResidentId::parse(text).ok()?;
     if number.upgraded() {
         // Fifteen digits have no check digit: the thirteenth month is wrong in them too.
-        return Some(format!("{}13{}", &text[..8], &text[10..]));
+        let digits = base::domain::text::compact_upper(text, 15);
+        return Some(format!("{}13{}", digits.get(..8)?, digits.get(10..)?));
     }
     let number = number.as_str();
     let last = match number.chars().last()? {
@@ -100,6 +101,8 @@ mod tests {
     fn values_are_spoiled_in_their_own_form() {
         let cases = [
             (Spoil::CheckDigit, json!("220171197001010053"), json!("220171197001010054")),
+            (Spoil::CheckDigit, json!("２２０１７１７００１０１００５"), json!("220171701301005")),
+            (Spoil::CheckDigit, json!("220171 700101 005"), json!("220171701301005")),
             (Spoil::Date, json!("20170703"), json!("20170230")),
             (Spoil::Date, json!("2017-07-03 09:00:00"), json!("2017-02-30 09:00:00")),
             (Spoil::Division, json!("220105"), json!("229998")),
