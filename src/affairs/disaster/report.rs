@@ -192,14 +192,15 @@ fn read(row: &Row) -> Report {
     }
 }
 
-/// Counts are numbers, areas and losses are text: both become exact decimals.
+/// Counts are numbers, areas and losses are text: both become exact decimals. The schema sets no upper limit for a count; here it is
+/// that of an `i64`, which leaves room for sums and shares.
 pub(super) fn indicators(text: &str) -> BTreeMap<String, Decimal> {
     let stated: Map<String, Value> = serde_json::from_str(text).unwrap_or_default();
     let number = |value: &Value| match value {
-        Value::String(text) => text.parse().ok(),
-        value => value.to_string().parse().ok(),
+        Value::String(text) => text.parse::<Decimal>().ok(),
+        value => value.to_string().parse::<Decimal>().ok(),
     };
-    stated.iter().filter_map(|(code, value)| Some((code.clone(), number(value)?))).collect()
+    stated.iter().filter_map(|(code, value)| Some((code.clone(), number(value)?.min(Decimal::from(i64::MAX))))).collect()
 }
 
 /// An event with the number of its reports and places, and the time of its newest figures.
@@ -249,4 +250,16 @@ pub async fn events_below(store: &Store, stems: &[&str]) -> Result<Vec<Summary>,
 /// A time as people and machines read it.
 pub(super) fn shown(millis: i64) -> String {
     OffsetDateTime::from_unix_timestamp(millis.div_euclid(1000)).map_or_else(|_| String::new(), clock::rfc3339)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `7e28` is an integer to the schema; its share in a curve, or the sum of two, is no decimal.
+    #[test]
+    fn a_count_leaves_room_for_sums() {
+        let read = indicators(r#"{"A02": 7e28, "A03": 2, "D01": "12.50"}"#);
+        assert_eq!(read.into_values().collect::<Vec<_>>(), [Decimal::from(i64::MAX), Decimal::TWO, Decimal::new(1_250, 2)]);
+    }
 }

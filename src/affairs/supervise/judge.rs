@@ -142,5 +142,17 @@ fn alert_of(rule: &Rule, fact: &Seen, unit: &Unit, evidence: Value) -> Alert {
 /// An amount in fen; what is none counts nothing.
 fn fen(amount: &Value) -> i64 {
     let amount = amount.as_str().and_then(|text| text.parse::<Decimal>().ok()).unwrap_or_default();
-    (amount * Decimal::ONE_HUNDRED).to_i64().unwrap_or(0)
+    amount.saturating_mul(Decimal::ONE_HUNDRED).to_i64().unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A rule may name any field as its amount, also one that holds a long number of an account.
+    #[test]
+    fn what_is_no_amount_counts_nothing() {
+        let amounts = [json!("480.00"), json!("无"), json!("9".repeat(28))];
+        assert_eq!(amounts.each_ref().map(fen), [48_000, 0, 0]);
+    }
 }
