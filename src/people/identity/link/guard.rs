@@ -188,8 +188,7 @@ impl Judge {
         for (field, bits) in self.rules.fields.iter().zip(score.by_field).filter(|(field, _)| field.speaks_of != Speaks::Person) {
             // To live in one district is nothing in common.
             score.at_home |= field.speaks_of == Speaks::Household && bits >= least;
-            // People have several telephones: another one does not make a namesake by itself.
-            against -= bits.clamp(if field.kind == Kind::Phone { -least * 0.9 } else { f32::MIN }, 0.0);
+            against += bits_against(field.kind, bits, least);
         }
         // Who lives together does not bear one name, however frequent it is; nor do two sisters answer to one sound.
         let is = |kind: Kind, worst: Level| self.is_within(score, kind, worst);
@@ -360,5 +359,31 @@ pub(super) fn length(value: &Value) -> usize {
     match value {
         Value::Name(name) if !name.is_partial() && !name.is_in_letters() => name.chars.len(),
         _ => 0,
+    }
+}
+
+/// What a field of the household says against a link, of the `least` that makes a namesake. Rules may give any number for that.
+fn bits_against(kind: Kind, bits: f32, least: f32) -> f32 {
+    // People have several telephones: another one does not make a namesake by itself.
+    let most = if kind == Kind::Phone { least * 0.9 } else { f32::MAX };
+    (-bits).min(most).max(0.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A negative `against` of the rules ended the program at the first comparison.
+    #[test]
+    fn a_telephone_says_less_than_makes_a_namesake_whatever_the_rules_ask() {
+        for (kind, bits, least, expected) in [
+            (Kind::Address, -20.0, 10.0, 20.0),
+            (Kind::Phone, -20.0, 10.0, 9.0),
+            (Kind::Phone, 5.0, 10.0, 0.0),
+            (Kind::Phone, -20.0, -3.0, 0.0),
+            (Kind::Phone, -20.0, f32::NAN, 20.0),
+        ] {
+            assert!((bits_against(kind, bits, least) - expected).abs() < 0.001, "{bits} of {least}");
+        }
     }
 }
