@@ -2,7 +2,7 @@
 
 use time::{Time, macros::time};
 
-use base::clock::CHINA;
+use base::clock::{CHINA, DAY_MS};
 
 const MINUTE: i64 = 60_000;
 const HOUR: i64 = 60 * MINUTE;
@@ -46,7 +46,7 @@ pub fn due(report_type: &str, level: Level, as_of: i64, since: i64) -> Option<i6
         "INITIAL" => Some(since + INITIAL),
         // All on the county's day: of figures from 9:30 the prefecture's clock would end before the county's.
         "CONTINUING" | "ZERO" => Some(next(next(as_of, Level::County.daily()) - 1, level.daily())),
-        "FINAL" => Some(since + level.verified() * base::clock::DAY_MS),
+        "FINAL" => Some(since + level.verified() * DAY_MS),
         _ => None,
     }
 }
@@ -61,7 +61,7 @@ pub fn next_due(report_type: &str, hazard: &str, as_of: i64) -> Option<i64> {
     let days = if hazard.starts_with(DROUGHT) { 9 } else { 0 };
     // 24:00 is the day's last moment; some write it as 23:59.
     let end = next(as_of + MINUTE, Time::MIDNIGHT);
-    (report_type != "FINAL").then(|| next(end, Level::County.daily()) + days * base::clock::DAY_MS)
+    (report_type != "FINAL").then(|| next(end, Level::County.daily()) + days * DAY_MS)
 }
 
 /// The end of the day in China in which a moment lies; midnight ends the day before it.
@@ -72,7 +72,7 @@ pub(super) fn end_of_day(at: i64) -> i64 {
 /// The next moment with this time of day, in China. Counted without a calendar, which has no day after 9999-12-31.
 fn next(after: i64, clock: Time) -> i64 {
     let first = ((clock - Time::MIDNIGHT).whole_seconds() - i64::from(CHINA.whole_seconds())) * 1000;
-    after + DAY - (after - first).rem_euclid(DAY)
+    after + DAY_MS - (after - first).rem_euclid(DAY_MS)
 }
 
 #[cfg(test)]
@@ -97,7 +97,7 @@ mod tests {
         for (level, hour) in [(Level::County, 33), (Level::Prefecture, 34), (Level::Province, 36)] {
             assert_eq!(due("CONTINUING", level, midnight + 9 * HOUR + 30 * MINUTE, 0), Some(midnight + hour * HOUR));
         }
-        assert_eq!(due("FINAL", Level::Prefecture, 0, midnight), Some(midnight + 3 * base::clock::DAY_MS));
+        assert_eq!(due("FINAL", Level::Prefecture, 0, midnight), Some(midnight + 3 * DAY_MS));
         assert_eq!(late(due("CORRECTION", Level::County, 0, 0), midnight), 0);
     }
 
@@ -118,8 +118,8 @@ mod tests {
         let midnight = at(datetime!(2017-07-15 0:00 +8));
         assert!(!is_stale("CONTINUING", "010200", midnight, midnight + 33 * HOUR - 1));
         assert!(is_stale("CONTINUING", "010200", midnight, midnight + 33 * HOUR));
-        assert!(!is_stale("FINAL", "010200", midnight, midnight + 99 * base::clock::DAY_MS));
-        assert!(!is_stale("CONTINUING", "010100", midnight, midnight + 9 * base::clock::DAY_MS));
+        assert!(!is_stale("FINAL", "010200", midnight, midnight + 99 * DAY_MS));
+        assert!(!is_stale("CONTINUING", "010100", midnight, midnight + 9 * DAY_MS));
         // The first report of an evening is followed by figures to 24:00, told by 9:00.
         for evening in [midnight - 5 * HOUR, midnight - 2 * MINUTE] {
             assert!(!is_stale("INITIAL", "010200", evening, midnight + 9 * HOUR - 1));
