@@ -15,8 +15,8 @@ use crate::settle::{
 };
 use base::{clock, domain::keyed_hash::KeyedHash, error::Fault};
 
-/// Milliseconds that the clock of a till may be ahead or behind.
-pub(super) const CLOCK_APART: i64 = 300_000;
+/// Milliseconds that the clock of a till may be ahead.
+const AHEAD: i64 = 300_000;
 
 /// A sale that can be judged.
 #[derive(Debug, Clone)]
@@ -52,7 +52,7 @@ impl Sale {
 fn moment(sale: &Map<String, Value>) -> Result<OffsetDateTime, Fault> {
     let moment = OffsetDateTime::parse(&text(sale, "sold_at")?, &Rfc3339);
     let moment = moment.map_err(|_| bad("sold_at", "a moment such as 2017-07-03T09:00:00+08:00"))?;
-    if moment.unix_timestamp() * 1000 > clock::millis() + CLOCK_APART {
+    if moment.unix_timestamp() * 1000 > clock::millis() + AHEAD {
         return Err(Fault::new(BAD_DAY, "the sale lies in the future").at_pointer("/sold_at").hint("set the clock of the till"));
     }
     Ok(moment)
