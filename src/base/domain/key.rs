@@ -48,12 +48,14 @@ fn is_document(parts: &[&str]) -> bool {
 fn is_office(word: &str) -> bool {
     // The province and its cities, but for 白, which is a common surname.
     const PLACES: [char; 7] = ['吉', '长', '四', '辽', '通', '松', '延'];
-    let ends_as_no_name = word.ends_with(['字', '函']);
-    match word.strip_prefix(PLACES).unwrap_or(word).strip_prefix('民') {
-        Some(rest) => ends_as_no_name || ["", "发", "办发", "救"].contains(&rest),
-        // A longer one has room for a name before it.
-        None => ends_as_no_name && word.chars().count() <= 4,
+    // 函 ends given names too, and a long mark has room for a name.
+    let is_series = |rest: &str| rest.ends_with(['字', '函']) && rest.chars().count() <= 3;
+    let Some((place, rest)) = word.split_once('民') else { return false };
+    if place.strip_prefix(PLACES).unwrap_or(place).is_empty() {
+        return is_series(rest) || ["", "发", "办发", "救"].contains(&rest);
     }
+    // A county, or a surname.
+    place.chars().count() == 1 && is_series(rest) && rest.chars().count() > 1
 }
 
 #[cfg(test)]
@@ -87,7 +89,7 @@ mod tests {
     /// A name with 民 or 发 passed for an office, and none was seen before the brackets that documents have.
     #[test]
     fn a_name_is_no_office() {
-        for name in ["王建民", "李发", "白民发", "吉民生", "王芳 吉民救字"] {
+        for name in ["王建民", "李发", "白民发", "吉民生", "王芳 吉民救字", "张子函", "李民函", "王芳字", "民政局王芳函"] {
             for year in ["[2017]", "〔2017〕", "【2017】"] {
                 assert_eq!(shown(&format!("{name}{year}1号")), "***", "{name}{year}");
             }
