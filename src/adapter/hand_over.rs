@@ -13,7 +13,7 @@ use super::{
     event::EventMaker,
     lift::{Lifts, Place, Read},
     load::book,
-    publish::{ordered, publish_records},
+    publish::{all_ordered, ordered, publish_records},
     refused,
     seen::Columns,
     source::{BadRow, Batch, Position},
@@ -32,7 +32,10 @@ use base::{
         trace::{self, Trace},
     },
 };
-use bus::{Bus, send::Ordered};
+use bus::{
+    Bus,
+    send::{Ordered, Rounds},
+};
 use map::{MapRuntime, Row};
 use store::{
     Arg, Error, Store, Tx,
@@ -77,6 +80,7 @@ struct Mapped {
     /// Where each of them comes from.
     places: Vec<Place>,
     messages: Vec<Ordered>,
+    rounds: Rounds,
     letters: Vec<Letter>,
     /// Keys of a full load or a delta.
     notes: book::Notes,
@@ -86,7 +90,7 @@ impl Mapped {
     /// A record is written out at once: as a tree it weighs several times its bytes, and the next one finds its memory in the cache.
     fn add(&mut self, place: Place, mut event: Event) {
         self.trace.stamp(&mut event);
-        self.messages.push(ordered(&event));
+        self.messages.push(ordered(&event, &mut self.rounds));
         event.data.record = Value::Null;
         self.events.push(event);
         self.places.push(place);
@@ -136,7 +140,7 @@ impl HandOver {
     /// Publishes events that no row gave. `false` if cancelled before.
     pub(super) async fn publish(&self, mut events: Vec<Event>) -> Result<bool, Error> {
         trace::stamp(&mut events);
-        self.send(events.iter().map(ordered).collect()).await
+        self.send(all_ordered(&events)).await
     }
 
     async fn send(&self, messages: Vec<Ordered>) -> Result<bool, Error> {

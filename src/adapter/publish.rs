@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 use base::{config::keys::Keys, envelope::Event};
 use bus::{
     Bus, Message,
-    send::{self, Ordered, Sent},
+    send::{self, Ordered, Rounds, Sent},
 };
 use store::{Error, Store, dead};
 
@@ -34,9 +34,15 @@ pub async fn publish_records(
     }
 }
 
-/// An event as a message that keeps its place among those of its key.
-pub fn ordered(event: &Event) -> Ordered {
+/// The messages of a batch of events.
+pub fn all_ordered(events: &[Event]) -> Vec<Ordered> {
+    let mut rounds = Rounds::default();
+    events.iter().map(|event| ordered(event, &mut rounds)).collect()
+}
+
+/// The next event of a batch as a message that keeps its place among those of its key.
+pub fn ordered(event: &Event, rounds: &mut Rounds) -> Ordered {
     let mut hasher = FxHasher::default();
     event.partitionkey.hash(&mut hasher);
-    Ordered { message: Message::record(event), order: hasher.finish() }
+    Ordered { message: Message::record(event), order: hasher.finish(), round: rounds.of(event) }
 }

@@ -53,7 +53,7 @@ async fn produce(bus: Arc<dyn Bus>, payload: Bytes, records: u64, cancel: Cancel
             id: format!("r{n}"),
             body: payload.clone(),
         };
-        let batch = (next..end).map(|n| Ordered { message: message(n), order: n }).collect();
+        let batch = (next..end).map(|n| Ordered { message: message(n), order: n, round: 0 }).collect();
         if !publish_all(bus.as_ref(), batch, &cancel).await {
             return;
         }
@@ -73,7 +73,7 @@ async fn forward(bus: Arc<dyn Bus>, partition: u16, subscription: String, prefet
         let onward = batch
             .iter()
             .enumerate()
-            .map(|(n, received)| Ordered { message: message(&received.id, &received.body), order: n as u64 })
+            .map(|(n, received)| Ordered { message: message(&received.id, &received.body), order: n as u64, round: 0 })
             .collect();
         if !publish_all(bus.as_ref(), onward, &cancel).await {
             return;

@@ -281,6 +281,11 @@ pub trait Bus: Send + Sync {
     /// takes longer than the backend's own time limit.
     async fn publish(&self, batch: Vec<Message>) -> Vec<Confirm>;
 
+    /// Whether a queue stores all that a batch has for it or nothing, so that no message overtakes one that is sent again.
+    fn is_atomic(&self) -> bool {
+        false
+    }
+
     /// Starts consuming. At most `prefetch` messages are out at a time. On `records.<n>` and `deliver.<subscription>` one
     /// consumer is active, the next takes over when it is dropped or dies.
     async fn consume(&self, queue: &Queue, prefetch: u16) -> Result<Box<dyn Consumer>, Error>;

@@ -1,12 +1,18 @@
 //! Publishing until the bus has everything, without changing the order within a key.
+//!
+//! A broker may refuse a message and store the next. Sending both again does not undo that: whoever reads takes the first copy of each,
+//! and would end with the older one. So a version of an object leaves only when the one before it is confirmed.
 
-use std::time::Duration;
+use std::{collections::VecDeque, hash::BuildHasher, time::Duration};
 
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 use tokio_util::sync::CancellationToken;
 
 use super::{Bus, Confirm, Message};
-use base::telemetry::stage::{Stage, Step};
+use base::{
+    envelope::Event,
+    telemetry::stage::{Stage, Step},
+};
 
 /// First and longest pause between two tries.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
@@ -16,12 +22,39 @@ const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_
 pub struct Ordered {
     pub message: Message,
     pub order: u64,
+    /// It leaves when all of lower [`Rounds`] are stored.
+    pub round: usize,
 }
 
 impl Ordered {
     /// Whether a broker with this limit takes it.
     pub fn fits(&self, limit: usize) -> bool {
         self.message.body.len() <= limit
+    }
+}
+
+/// Divides a batch so that no round has two versions of one object. Most batches are one round; a round for each message of a key
+/// would make a round trip for each record where keys are wide.
+#[derive(Debug, Default)]
+pub struct Rounds {
+    /// The last round of each partition key that is beyond the first.
+    keys: FxHashMap<u64, usize>,
+    /// The last version of each object, and its round. Hashes do: of two objects with one, the second waits a round for nothing.
+    objects: FxHashMap<u64, (u64, usize)>,
+}
+
+impl Rounds {
+    /// The round of the next event of the batch, and of all copies of it.
+    pub fn of(&mut self, event: &Event) -> usize {
+        let (key, version) = (FxBuildHasher.hash_one(&event.partitionkey), FxBuildHasher.hash_one(&event.id));
+        let object = FxBuildHasher.hash_one((&event.source, event.dataset_name(), &event.subject));
+        let earliest = self.objects.get(&object).map_or(0, |(last, round)| round + usize::from(*last != version));
+        let round = earliest.max(self.keys.get(&key).copied().unwrap_or_default());
+        self.objects.insert(object, (version, round));
+        if round > 0 {
+            self.keys.insert(key, round);
+        }
+        round
     }
 }
 
@@ -39,12 +72,33 @@ pub enum Sent {
 /// Publishes all messages; repeats what was not confirmed, and what followed it in its key, until everything is stored or the broker
 /// says that something never will be.
 pub async fn publish(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationToken) -> Sent {
-    Step::new(Stage::Publish).records(batch.len()).run(until_stored(bus, batch, cancel)).await
+    Step::new(Stage::Publish).records(batch.len()).run(in_rounds(bus, batch, cancel)).await
 }
 
 /// The same for who has no place to set a message aside; whether the bus has everything.
 pub async fn publish_all(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationToken) -> bool {
     matches!(publish(bus, batch, cancel).await, Sent::All)
+}
+
+async fn in_rounds(bus: &dyn Bus, mut batch: Vec<Ordered>, cancel: &CancellationToken) -> Sent {
+    if bus.is_atomic() {
+        return until_stored(bus, batch, cancel).await;
+    }
+    batch.sort_by_key(|one| one.round);
+    let mut rest = VecDeque::from(batch);
+    while let Some(round) = rest.front().map(|one| one.round) {
+        let count = rest.partition_point(|one| one.round == round);
+        let now: Vec<Ordered> = rest.drain(..count).collect();
+        match until_stored(bus, now, cancel).await {
+            Sent::All => {}
+            Sent::Stopped => return Sent::Stopped,
+            Sent::TooLarge { limit, mut left } => {
+                left.extend(rest);
+                return Sent::TooLarge { limit, left };
+            }
+        }
+    }
+    Sent::All
 }
 
 async fn until_stored(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationToken) -> Sent {
@@ -90,6 +144,7 @@ mod tests {
     use std::sync::Mutex;
 
     use async_trait::async_trait;
+    use base::envelope::event::stand_in;
     use bytes::Bytes;
     use proptest::prelude::*;
 
@@ -134,7 +189,8 @@ mod tests {
     /// `a1` is the first message of key `a`.
     fn message(id: &str) -> Ordered {
         let route = Route::Deliver("bank".into());
-        Ordered { message: Message { route, id: id.to_owned(), body: Bytes::new() }, order: u64::from(id.as_bytes()[0]) }
+        let message = Message { route, id: id.to_owned(), body: Bytes::new() };
+        Ordered { message, order: u64::from(id.as_bytes()[0]), round: 0 }
     }
 
     fn batch(ids: &[&str]) -> Vec<Ordered> {
@@ -157,6 +213,45 @@ mod tests {
             assert!(publish_all(&bus, batch(&["a1", "b1", "a2", "b2"]), &CancellationToken::new()).await);
             assert_eq!(bus.log.lock().unwrap().join(" "), expected, "{answers:?}");
         }
+    }
+
+    /// `ax1` is the first version of the object `x` under the key `a`.
+    fn versions(ids: &str) -> Vec<Ordered> {
+        let mut rounds = Rounds::default();
+        let one = |id: &str| {
+            let event = Event { id: id.into(), partitionkey: id[..1].into(), subject: id[1..2].to_owned(), ..stand_in(b"") };
+            Ordered { round: rounds.of(&event), ..message(id) }
+        };
+        ids.split(' ').map(one).collect()
+    }
+
+    #[test]
+    fn only_another_version_of_an_object_begins_a_round() {
+        for (ids, expected) in [
+            ("ax1 ay1 bz1 ax1", [0, 0, 0, 0]),
+            ("ax1 ax2 by1 by2", [0, 1, 0, 1]),
+            // What follows in its key does not overtake it.
+            ("ax1 ax2 ay1 bz1", [0, 1, 1, 0]),
+            // A state that comes back, and an object that changes its key.
+            ("ax1 ax2 ax1 bx3", [0, 1, 2, 3]),
+        ] {
+            assert_eq!(versions(ids).iter().map(|one| one.round).collect::<Vec<_>>(), expected, "{ids}");
+        }
+    }
+
+    /// The queue had `ax2 ax1 ax2`, the second `ax2` was skipped as a repeat, and the receiver kept the older version.
+    #[tokio::test]
+    async fn a_version_does_not_overtake_one_that_was_refused() {
+        use Confirm::{Nacked, Stored, TooLarge};
+        let (batch, cancel) = (versions("ax1 ax2 by1"), CancellationToken::new());
+        let bus = Scripted { answers: Mutex::new(vec![vec![Nacked, Stored]]), ..Scripted::default() };
+        assert!(publish_all(&bus, batch.clone(), &cancel).await);
+        assert_eq!(bus.log.lock().unwrap().join(" "), "by1 ax1 ax2");
+
+        // Who sets a message aside gets the later rounds back too.
+        let bus = Scripted { answers: Mutex::new(vec![vec![Stored, TooLarge { limit: 9 }]]), ..Scripted::default() };
+        let Sent::TooLarge { left, .. } = publish(&bus, batch, &cancel).await else { panic!("one is too large") };
+        assert_eq!(left.iter().map(|one| one.message.id.as_str()).collect::<Vec<_>>(), ["by1", "ax2"]);
     }
 
     #[tokio::test]

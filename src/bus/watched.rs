@@ -75,6 +75,10 @@ impl Bus for Watched {
         confirms
     }
 
+    fn is_atomic(&self) -> bool {
+        self.inner.is_atomic()
+    }
+
     async fn consume(&self, queue: &Queue, prefetch: u16) -> Result<Box<dyn Consumer>, Error> {
         let inner = self.inner.consume(queue, prefetch).await?;
         Ok(Box::new(WatchedConsumer { inner, queue: queue.name(), departures: Arc::clone(&self.departures) }))

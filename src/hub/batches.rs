@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::Hub;
 use adapter::{
     event::EventMaker,
-    publish::{ordered, publish_records},
+    publish::{all_ordered, publish_records},
 };
 use base::{
     clock,
@@ -72,7 +72,7 @@ async fn step(hub: &Hub, allowed: &str, cancel: &CancellationToken) -> Result<bo
 async fn hand_over(hub: &Hub, row: &Found, bytes: &[u8], cancel: &CancellationToken) -> Result<bool, Error> {
     let day = clock::day_of(row.int(4));
     let events = events(hub, row, bytes, &day);
-    if !publish_records(hub.bus.as_ref(), &hub.store, &hub.keys, events.iter().map(ordered).collect(), cancel).await? {
+    if !publish_records(hub.bus.as_ref(), &hub.store, &hub.keys, all_ordered(&events), cancel).await? {
         return Ok(false);
     }
     let mut tx = hub.store.begin().await?;

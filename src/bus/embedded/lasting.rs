@@ -77,6 +77,10 @@ impl Bus for Lasting {
         self.bus().publish(batch).await
     }
 
+    fn is_atomic(&self) -> bool {
+        self.bus().is_atomic()
+    }
+
     async fn consume(&self, queue: &Queue, prefetch: u16) -> Result<Box<dyn Consumer>, Error> {
         self.bus().consume(queue, prefetch).await
     }

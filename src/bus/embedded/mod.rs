@@ -148,6 +148,10 @@ impl Bus for EmbeddedBus {
         confirms
     }
 
+    fn is_atomic(&self) -> bool {
+        true
+    }
+
     async fn consume(&self, queue: &Queue, prefetch: u16) -> Result<Box<dyn Consumer>, Error> {
         self.core.registry.check()?;
         let name = queue.name();

@@ -53,7 +53,9 @@ pub(super) async fn take_care(hub: &Hub, mut missed: Vec<Missed>, cancel: &Cance
         let copies = hub.agreements.outgoing(&event, clock::today());
         match copies.into_iter().find(|copy| copy.subscription.as_str() == one.to) {
             Some(copy) => {
-                messages.push(Ordered { message: Message::delivery(&copy.subscription, &copy.delivery, &copy.event), order: 0 });
+                let message = Message::delivery(&copy.subscription, &copy.delivery, &copy.event);
+                // Of an object only its latest version goes: one round.
+                messages.push(Ordered { message, order: 0, round: 0 });
                 sent.push(one);
             }
             None => lost.push(one),

@@ -18,7 +18,7 @@ use base::{
 };
 use bus::{
     Bus, Message,
-    send::{self, Ordered, Sent},
+    send::{self, Ordered, Rounds, Sent},
 };
 
 /// Who gets a copy of a record, and by what right.
@@ -35,17 +35,19 @@ pub(crate) struct Copy {
 pub(crate) fn dispatch(items: &mut [Item], router: &Router, holdings: &mut Holdings, today: Date) -> Vec<Ordered> {
     let mut held: FxHashSet<PartitionKey> = FxHashSet::default();
     let mut messages: Vec<Ordered> = Vec::with_capacity(items.len());
+    let mut rounds = Rounds::default();
     for item in items.iter_mut().filter(|item| matches!(item.fate, Fate::Open)) {
         if item.event.backfill.is_none() && held.contains(&item.event.partitionkey) {
             item.fate = behind();
             continue;
         }
+        let round = rounds.of(&item.event);
         let mut all = router.agreements.outgoing(&item.event, today);
         let (mut is_covered, first) = (!all.is_empty(), messages.len());
         match holdings.withdraw(item, &mut all, &router.agreements, today) {
             Ok(mut withdrawals) => {
                 is_covered |= !withdrawals.is_empty();
-                messages.extend(withdrawals.iter_mut().map(message));
+                messages.extend(withdrawals.iter_mut().map(|withdrawal| message(withdrawal, round)));
             }
             Err(fault) => {
                 held.insert(item.event.partitionkey.clone());
@@ -56,7 +58,7 @@ pub(crate) fn dispatch(items: &mut [Item], router: &Router, holdings: &mut Holdi
         // Not collected: that would keep the room of the whole events.
         let mut copies = Vec::new();
         for mut outgoing in all {
-            messages.push(message(&mut outgoing));
+            messages.push(message(&mut outgoing, round));
             let Outgoing { subscription, agreement, purpose, delivery, .. } = outgoing;
             copies.push(Copy { subscription, agreement, purpose, delivery });
         }
@@ -137,9 +139,10 @@ fn put_away(item: &mut Item, router: &Router) {
     }
 }
 
-fn message(outgoing: &mut Outgoing) -> Ordered {
+fn message(outgoing: &mut Outgoing, round: usize) -> Ordered {
     trace::hand_on(&mut outgoing.event, &outgoing.delivery);
     let mut hasher = FxHasher::default();
     (outgoing.subscription.as_str(), outgoing.event.partitionkey.as_str()).hash(&mut hasher);
-    Ordered { message: Message::delivery(&outgoing.subscription, &outgoing.delivery, &outgoing.event), order: hasher.finish() }
+    let message = Message::delivery(&outgoing.subscription, &outgoing.delivery, &outgoing.event);
+    Ordered { message, order: hasher.finish(), round }
 }
