@@ -24,6 +24,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Base64;
+import java.util.HashMap;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -157,6 +158,25 @@ public final class Client {
         return answer;
     }
 
+    /** Whether no newer version of its object came before. A deletion is a version too; a change of person keys is none. */
+    private static boolean holds(Map<List<Object>, Object> highest, Map<?, ?> event) {
+        if (List.of("person.merged", "person.split").contains(event.get("type"))) {
+            return true;
+        }
+        String schema = event.get("dataschema").toString();
+        if (Boolean.TRUE.equals(event.get("widens"))) {
+            schema = schema.substring(0, schema.lastIndexOf('/')) + "/v1";
+        }
+        List<Object> name = List.of(event.get("source"), schema, event.get("subject"));
+        Object sequence = event.get("sequence"), last = highest.get(name);
+        if (sequence instanceof String text && last instanceof String lastText && text.compareTo(lastText) < 0
+                || sequence instanceof Number number && last instanceof Number lastNumber && number.longValue() < lastNumber.longValue()) {
+            return false;
+        }
+        highest.put(name, sequence);
+        return true;
+    }
+
     public static void main(String[] arguments) throws Exception {
         if (arguments.length != 3) {
             System.err.println("usage: java Client.java <address of the hub> <keyid> <file of the secret key>");
@@ -164,6 +184,7 @@ public final class Client {
         }
         Client hub = new Client(arguments[0], arguments[1], Key.read(Files.readString(Path.of(arguments[2]))));
         Set<Object> done = new HashSet<>(); // in a real program: a table, for a delivery may come twice
+        Map<List<Object>, Object> highest = new HashMap<>(); // another table: the highest sequence of each object
         long after = 0;
         int answered = 0;
         for (boolean more = true; more;) {
@@ -176,7 +197,7 @@ public final class Client {
                     System.err.println("event " + ((Map<?, ?>) entry).get("cursor") + " is withheld: " + why.get("code") + " " + why.get("en"));
                     continue;
                 }
-                if (!done.add(event.get("deliveryid"))) {
+                if (!done.add(event.get("deliveryid")) || !holds(highest, event)) {
                     continue;
                 }
                 Map<?, ?> record = (Map<?, ?>) ((Map<?, ?>) event.get("data")).get("record");

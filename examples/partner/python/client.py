@@ -126,6 +126,18 @@ def rehearse(hub: Hub, record: dict) -> None:
     answer(hub, record, "FOUND", [{**ACCOUNT, "balance": "1.00"}])
 
 
+def holds(highest: dict, event: dict) -> bool:
+    """Whether no newer version of its object came before. A deletion is a version too; a change of person keys is none."""
+    if event["type"] in ("person.merged", "person.split"):
+        return True
+    schema = event["dataschema"].rsplit("/", 1)[0] + "/v1" if event.get("widens") else event["dataschema"]
+    name, sequence = (event["source"], schema, event["subject"]), event["sequence"]  # a text that sorts, or a number
+    if name in highest and type(sequence) is type(highest[name]) and sequence < highest[name]:
+        return False
+    highest[name] = sequence
+    return True
+
+
 def main() -> None:
     base, keyid, file = sys.argv[1:4]
     rehearses = "--rehearse" in sys.argv[4:]
@@ -134,6 +146,7 @@ def main() -> None:
     with open(file, encoding="utf-8") as text:
         hub = Hub(base, keyid, Key(text.read()))
     done: set[str] = set()  # in a real program: a table, for a delivery may come twice
+    highest: dict = {}  # another table: the highest sequence of each object
     after, answered = 0, 0
     while True:
         page = hub.call("GET", f"/v1/events?after={after}&limit=100")
@@ -142,7 +155,7 @@ def main() -> None:
             if event is None:  # acknowledging gives it up: somebody must tell the department
                 print(f"event {entry['cursor']} is withheld: {entry['withheld']['code']} {entry['withheld']['en']}", file=sys.stderr)
                 continue
-            if event["deliveryid"] in done:
+            if event["deliveryid"] in done or not holds(highest, event):
                 continue
             record = event["data"]["record"]
             if event["type"].startswith("asset-query."):

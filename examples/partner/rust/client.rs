@@ -7,7 +7,11 @@
 //! It uses nothing of civilhub: copy it, with the dependencies that `examples/partner/README.md` lists.
 #![allow(clippy::disallowed_methods, reason = "a program of its own: it has no clock of the hub")]
 
-use std::{collections::HashSet, error::Error, time::Duration};
+use std::{
+    collections::{HashMap, HashSet},
+    error::Error,
+    time::Duration,
+};
 
 use base64::{
     Engine,
@@ -133,6 +137,28 @@ fn look_up(query: &Value) -> Value {
     json!({ "query_no": query["query_no"], "subject": query["subject"], "outcome": "NONE", "answers": [] })
 }
 
+/// Whether no newer version of its object came before. A deletion is a version too; a change of person keys is none.
+fn holds(highest: &mut HashMap<[String; 3], Value>, event: &Value) -> bool {
+    let text = |name: &str| event[name].as_str().unwrap_or_default().to_owned();
+    if matches!(text("type").as_str(), "person.merged" | "person.split") {
+        return true;
+    }
+    let schema = match text("dataschema").rsplit_once('/') {
+        Some((dataset, _)) if event["widens"] == true => format!("{dataset}/v1"),
+        _ => text("dataschema"),
+    };
+    let name = [text("source"), schema, text("subject")];
+    let is_older = match (&event["sequence"], highest.get(&name)) {
+        (Value::String(sequence), Some(Value::String(last))) => sequence < last,
+        (Value::Number(sequence), Some(Value::Number(last))) => sequence.as_i64() < last.as_i64(),
+        _ => false,
+    };
+    if !is_older {
+        highest.insert(name, event["sequence"].clone());
+    }
+    !is_older
+}
+
 #[tokio::main]
 async fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -143,6 +169,7 @@ async fn main() -> Result<()> {
     let key = Key::read(&std::fs::read_to_string(file)?)?;
     let hub = Hub { http, base: base.trim_end_matches('/').to_owned(), keyid: keyid.clone(), key };
     let mut done = HashSet::new(); // in a real program: a table, for a delivery may come twice
+    let mut highest = HashMap::new(); // another table: the highest sequence of each object
     let (mut after, mut answered) = (0, 0);
     loop {
         let page = hub.call(reqwest::Method::GET, &format!("/v1/events?after={after}&limit=100"), None, "").await?;
@@ -155,7 +182,7 @@ async fn main() -> Result<()> {
                 eprintln!("event {} is withheld: {} {}", entry["cursor"], why("code"), why("en"));
                 continue;
             }
-            if !done.insert(event["deliveryid"].to_string()) {
+            if !done.insert(event["deliveryid"].to_string()) || !holds(&mut highest, event) {
                 continue;
             }
             let record = &event["data"]["record"];
