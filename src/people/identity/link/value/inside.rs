@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use super::{
-    site::{is_group, is_ward, runs, short, value},
+    site::{is_group, is_of_street, is_ward, runs, short, value},
     spelling::{DIGITS, number},
 };
 
@@ -31,7 +31,7 @@ impl Inside {
             return Self { stages, room: runs(numbers).nth(1).map_or(0, count), ..Self::default() };
         }
         // The first number of a street is no building's: an estate may stand behind it.
-        let outer = if is_ward(numbers) { 2 } else { usize::from(part.ends_with(['路', '街', '道', '巷', '同'])) };
+        let outer = if is_ward(numbers) { 2 } else { usize::from(is_of_street(part, numbers)) };
         let room = runs(numbers).skip(outer.max(1)).last().filter(|digits| digits.len() >= 3);
         let words = numbers.split(|c: char| c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).chain([""]);
         let steps = runs(numbers).zip(words).take(runs(numbers).count() - usize::from(room.is_some()));

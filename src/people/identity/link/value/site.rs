@@ -103,6 +103,12 @@ pub(super) fn is_ward(numbers: &str) -> bool {
     counted(numbers).starts_with('委')
 }
 
+/// Whether the first of the `numbers` behind a `part` is a street's: by the name, or because an estate follows it.
+pub(super) fn is_of_street(part: &str, numbers: &str) -> bool {
+    let behind = part.rsplit_once(['路', '街', '道', '巷', '同']);
+    behind.is_some_and(|(_, rest)| rest.is_empty() || is_side(rest)) || Site::of_estate(numbers).is_some()
+}
+
 /// What ends the name of a street or estate, and is none by itself: 民康路东, 民康路甲, 民康路南段.
 fn is_side(rest: &str) -> bool {
     !rest.is_empty() && !rest.ends_with(DISTRICTS) && rest.strip_suffix('段').unwrap_or(rest).chars().nth(1).is_none()
