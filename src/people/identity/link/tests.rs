@@ -5,8 +5,9 @@ use proptest::prelude::*;
 use super::{
     Engine, Model, Moved, Raw, Reason, Record, Rules, Way, Weights,
     batch::{self, Clusters},
-    profile::Holds,
+    profile::{Holds, Profile},
     score::{strong, two_numbers},
+    value::Kind,
 };
 
 fn raw(id: &str, fields: [&str; 6]) -> Raw {
@@ -355,7 +356,7 @@ fn a_filling_does_not_hide_another_birthday() {
     let of = |birth| ["张国强", "", birth, "男", HOME, "14005802577"];
     let judge = &cluster(&[]).engine.judge;
     let [one, other] = ["1935-08-02", "1988-06-29"].map(|birth| {
-        let mut profile = super::profile::Profile::default();
+        let mut profile = Profile::default();
         for birth in [birth, "1970-01-01"] {
             profile.absorb(&Record::of(&judge.rules, &raw("", of(birth)).texts));
         }
@@ -403,6 +404,21 @@ fn a_number_that_a_spreadsheet_shows_as_a_power_of_ten() {
 #[test]
 fn this_town_is_no_other_one() {
     check(&[["张国强", "", "1970-03-15", "男", HOME, ""], ["张国强", "", "1970-03-15", "男", "本市", ""]], &["0", "0"]);
+}
+
+/// The same number, read from fifteen digits, became a second strong one.
+#[test]
+fn a_number_that_is_taken_back_stands_once() {
+    let rules = Rules::built_in().unwrap();
+    let place = rules.of_kind(Kind::Number).unwrap();
+    let mut profile = Profile::default();
+    for (number, born) in [("220171197001010053", "1990-05-06"), ("220171700101005", "")] {
+        profile.absorb(&Record::of(&rules, &raw("", ["张国强", number, born, "", "", ""]).texts));
+    }
+    assert_eq!((profile.each(place).count(), strong(place, &profile).count()), (2, 0));
+    let number = profile.each(place).next().unwrap().term();
+    profile.believe(place, number);
+    assert_eq!(strong(place, &profile).collect::<Vec<_>>(), [number]);
 }
 
 /// A few persons' worth of values, so that random records meet.
