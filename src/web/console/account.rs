@@ -316,8 +316,7 @@ mod tests {
     #[tokio::test]
     async fn an_account_changes_only_together_with_the_end_of_its_sessions() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
         let (keys, password, other) = (Keys::dry_run(), "a password of some length", "another password of length");
         add(&store, &keys, &New { name: "li.wei", role: Role::Viewer, division: "", password }, "li").await.unwrap();
         let sql = "SELECT password, totp FROM console_user WHERE state = 'active'";

@@ -222,8 +222,7 @@ mod tests {
     #[tokio::test]
     async fn a_request_is_approved_only_together_with_the_beginning_of_its_replay() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
         let (keys, letters) = (Keys::dry_run(), ["a".to_owned()]);
         let sql = "INSERT INTO console_request (id, kind, filter, letters, reason, asked_by, asked_at, state, decided_by, decided_at) \
                    VALUES ('1', 'replay', '', 1, '', 'li', 0, 'open', '', 0)";
