@@ -31,6 +31,22 @@ async fn files_are_read_in_order_of_name_and_archived() {
     assert_eq!(names(&folder.join(".done")), ["a.csv", "b.csv"]);
 }
 
+/// The file whose turn it was came after all later ones.
+#[tokio::test]
+async fn files_keep_their_order_while_the_store_fails() {
+    let place = Place::new().await;
+    for (name, text) in [("a.csv", "A\n1\n"), ("b.csv", "A\n2\n"), ("c.csv", "A\n3\n")] {
+        fs::write(place.drop_folder().join(name), text).unwrap();
+    }
+    let (mut source, mut position) = (place.open(SOURCE, CSV).unwrap(), Position::default());
+    place.context.store.write("ALTER TABLE file_seen RENAME TO away", &[]).await.unwrap();
+    for _ in 0..2 {
+        assert!(source.read(&position, 3).await.is_err());
+    }
+    place.context.store.write("ALTER TABLE away RENAME TO file_seen", &[]).await.unwrap();
+    assert_eq!(drain(&mut *source, &mut position).await.0, [json!({"A": "1"}), json!({"A": "2"}), json!({"A": "3"})]);
+}
+
 #[tokio::test]
 async fn the_same_content_is_not_read_twice_whatever_its_name() {
     let place = Place::new().await;

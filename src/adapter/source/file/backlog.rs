@@ -71,6 +71,7 @@ impl FileSource {
             self.kin.awaited = None;
             self.kin.look().await?;
         }
+        self.tries.keep(&names);
         self.waiting = names.into();
         Ok(())
     }

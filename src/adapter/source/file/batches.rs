@@ -27,13 +27,13 @@ impl Source for FileSource {
             self.waiting.clear();
             self.alone = true;
         }
+        self.tries.taken = None;
         let alone = std::mem::replace(&mut self.alone, true);
         let read = match self.read_file(position, max).await {
             Ok(batch) if !alone && self.loads.is_none() => self.share(batch, max).await,
             read => read,
         };
-        if matches!(&read, Err(Error::Unreachable(fault)) if fault.code == shortage::SHORTAGE) {
-            // No file is at fault, so none loses its turn.
+        if read.as_ref().is_err_and(|error| !self.tries.lets_pass(error)) {
             self.waiting.clear();
         }
         let batch = read?;

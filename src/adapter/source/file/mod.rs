@@ -31,6 +31,7 @@ mod setup;
 pub mod sheets;
 mod state;
 pub mod threads;
+mod tries;
 mod waiting;
 
 pub use away::forget;
@@ -42,6 +43,7 @@ use backlog::Kin;
 use folder::{Folder, Stamp};
 use remote::Remote;
 use state::{Seen, State};
+use tries::Tries;
 
 /// A file was changed or taken away while it was being read.
 pub const FILE_CHANGED: Code = Code::new(2060);
@@ -73,6 +75,7 @@ struct FileSource {
     open: Option<Open>,
     /// Ready when the folder was last looked at, and not begun since.
     waiting: VecDeque<String>,
+    tries: Tries,
     /// The position behind the last batch.
     told: Position,
     /// The next batch is of one file: the last one was in vain, and one file of several may be why.

@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use super::{
-    FileSource, again, archive,
+    FileSource, Tries, again, archive,
     away::Away,
     backlog::Kin,
     folder::Folder,
@@ -112,6 +112,7 @@ fn folders(
             workbooks: Vec::new(),
             open: None,
             waiting: VecDeque::new(),
+            tries: Tries::default(),
             told: Position::default(),
             alone: false,
             strays: 0,

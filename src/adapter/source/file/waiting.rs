@@ -37,6 +37,7 @@ impl FileSource {
     /// has the content of a file of the same batch: that one is not noted yet.
     pub(super) async fn next_waiting(&mut self, batch: &[State]) -> Result<Option<Picked>, Error> {
         while let Some(name) = self.waiting.pop_front() {
+            self.tries.taken = batch.is_empty().then(|| name.clone());
             let (folder, file) = (self.folder.clone(), name.clone());
             let identify = move || match reader::identify(&folder, &file) {
                 Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => Ok(None),

@@ -1,0 +1,55 @@
+//! What becomes of the order of files when a read fails.
+//!
+//! The folder is looked at anew and the file comes first again: a delta that is read after a later one undoes it. Only a file that
+//! fails again in a folder that could be listed meanwhile is at fault itself, and lets the others pass.
+
+use std::collections::BTreeSet;
+
+use super::{Error, FOLDER};
+
+/// The files of one object that were tried in vain.
+#[derive(Default)]
+pub(super) struct Tries {
+    /// The file that this read has taken off the list, unless it joins others: they must not lose their turn with it.
+    pub taken: Option<String>,
+    failed: BTreeSet<String>,
+}
+
+impl Tries {
+    /// Notes a failure; whether the files behind the one that was taken go on without it.
+    pub fn lets_pass(&mut self, error: &Error) -> bool {
+        let on_the_disk = matches!(error, Error::Unreachable(fault) if fault.code == FOLDER);
+        self.taken.take().is_some_and(|file| on_the_disk && !self.failed.insert(file))
+    }
+
+    /// Forgets files that are gone: the next of such a name is another.
+    pub fn keep(&mut self, waiting: &[String]) {
+        self.failed.retain(|file| waiting.contains(file));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::source::UNREACHABLE;
+    use base::error::Fault;
+
+    #[test]
+    fn only_a_file_that_fails_again_on_the_disk_loses_its_turn() {
+        let mut tries = Tries::default();
+        for (file, code, passes) in [
+            (Some("a"), UNREACHABLE, false),
+            (Some("a"), FOLDER, false),
+            (None, FOLDER, false),
+            (Some("a"), UNREACHABLE, false),
+            (Some("a"), FOLDER, true),
+            (Some("b"), FOLDER, false),
+            (Some("a"), FOLDER, true),
+        ] {
+            tries.taken = file.map(str::to_owned);
+            assert_eq!(tries.lets_pass(&Error::Unreachable(Fault::new(code, "it failed"))), passes, "{file:?} {code}");
+        }
+        tries.keep(&["b".to_owned()]);
+        assert_eq!(tries.failed, BTreeSet::from(["b".to_owned()]));
+    }
+}
