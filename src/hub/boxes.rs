@@ -12,7 +12,6 @@ use std::{
 
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD};
-use tokio::io::AsyncReadExt;
 
 use adapter::source::{
     self,
@@ -252,10 +251,7 @@ async fn fetch(link: &Link, path: &str) -> Result<Option<Vec<u8>>, source::Error
     if look.size > MOST_BYTES {
         return Ok(None);
     }
-    let mut bytes = Vec::new();
-    let mut file = link.read(path).await?.take(MOST_BYTES);
-    let read = tokio::time::timeout(Duration::from_secs(60), file.read_to_end(&mut bytes)).await;
-    Ok(read.is_ok_and(|read| read.is_ok()).then_some(bytes))
+    link.bytes(path, MOST_BYTES).await.map(Some)
 }
 
 /// Durably, whole or not at all.

@@ -1,6 +1,6 @@
 //! One SFTP session. Every call has a time limit; texts of the server do not leave this module.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
 use russh::{
@@ -13,7 +13,7 @@ use russh_sftp::{
     protocol::StatusCode,
 };
 
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::{
     Look, SFTP_HOST_KEY, SFTP_REFUSED, SFTP_UNREACHABLE, STEP,
@@ -25,6 +25,10 @@ use base::{error::Fault, opaque::Opaque};
 
 /// Types of host keys that one server may have.
 const KEYS: usize = 5;
+/// Requests that the library sends ahead. Its time limit for each runs while those before it are answered.
+const AHEAD: u64 = 16;
+/// So many bytes pass within one step, as the library reads them.
+const PIECE: usize = 256 * 1024;
 
 /// A session; dropping it breaks the connection off.
 pub struct Link {
@@ -68,7 +72,7 @@ impl Link {
             SftpSession::new(channel.into_stream()).await.map_err(|error| classify(&error))
         };
         let sftp = limited(session).await??;
-        sftp.set_timeout(STEP.as_secs());
+        sftp.set_timeout(AHEAD * STEP.as_secs());
         Ok(Self { handle: Opaque::new(handle), sftp: Opaque::new(sftp) })
     }
 
@@ -100,15 +104,19 @@ impl Link {
         limited(self.sftp.open(path)).await?.map_err(|error| classify(&error))
     }
 
+    /// A whole file, or its first `most` bytes.
+    pub async fn bytes(&self, path: &str, most: u64) -> Result<Vec<u8>, Error> {
+        let (mut file, mut bytes) = (self.read(path).await?.take(most), Vec::new());
+        pour(&mut file, &mut bytes, STEP).await?;
+        Ok(bytes)
+    }
+
     /// Writes a whole file: under another name first, then in place of one of this name.
-    pub async fn write(&self, folder: &str, name: &str, bytes: &[u8]) -> Result<(), Error> {
+    pub async fn write(&self, folder: &str, name: &str, mut bytes: &[u8]) -> Result<(), Error> {
         let part = format!("{folder}/.{name}.part");
-        let written = async {
-            let mut file = self.sftp.create(part.as_str()).await.map_err(|error| classify(&error))?;
-            file.write_all(bytes).await.map_err(|error| broken(&error.kind().to_string()))?;
-            file.shutdown().await.map_err(|error| broken(&error.kind().to_string()))
-        };
-        limited(written).await??;
+        let mut file = limited(self.sftp.create(part.as_str())).await?.map_err(|error| classify(&error))?;
+        pour(&mut bytes, &mut file, STEP).await?;
+        limited(file.shutdown()).await?.map_err(|error| broken(&error.kind().to_string()))?;
         let path = format!("{folder}/{name}");
         // A rename of SFTP does not replace.
         self.remove(&path).await?;
@@ -170,9 +178,30 @@ async fn log_in(handle: &mut Handle<Gate>, place: &Place) -> Result<bool, russh:
 
 /// Waits no longer than one step may take. Boxed for the reason of [`Opaque`].
 pub fn limited<'a, T>(work: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, Result<T, Error>> {
-    Box::pin(async {
-        tokio::time::timeout(STEP, work).await.map_err(|_| broken(&format!("no answer within {} s", STEP.as_secs())))
+    within(STEP, work)
+}
+
+fn within<'a, T>(limit: Duration, work: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, Result<T, Error>> {
+    Box::pin(async move {
+        tokio::time::timeout(limit, work).await.map_err(|_| broken(&format!("no answer within {} s", limit.as_secs())))
     })
+}
+
+/// Copies with a time limit for each piece: on a slow line the whole may take long.
+async fn pour<R, W>(from: &mut R, to: &mut W, limit: Duration) -> Result<(), Error>
+where
+    R: AsyncRead + Unpin + Send,
+    W: AsyncWrite + Unpin + Send,
+{
+    let failed = |error: std::io::Error| broken(&error.kind().to_string());
+    let mut piece = vec![0_u8; PIECE];
+    loop {
+        let length = within(limit, from.read(&mut piece)).await?.map_err(failed)?;
+        if length == 0 {
+            return Ok(());
+        }
+        within(limit, to.write_all(&piece[..length])).await?.map_err(failed)?;
+    }
 }
 
 /// The fault of a server that may answer later.
@@ -197,5 +226,26 @@ fn classify(error: &russh_sftp::client::error::Error) -> Error {
             _ => broken("an operation failed"),
         },
         _ => broken("the session broke off"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The limit was for the whole file, which never passed a slow line; and a read that ran out of time counted as no file.
+    #[tokio::test]
+    async fn a_slow_line_is_waited_for_and_a_silent_one_is_not() {
+        let (mut server, mut line) = tokio::io::duplex(64);
+        let (limit, mut bytes) = (Duration::from_millis(400), Vec::<u8>::new());
+        let trickle = async {
+            for _ in 0..6 {
+                tokio::time::sleep(limit / 4).await;
+                server.write_all(b"x").await.unwrap();
+            }
+        };
+        let ((), poured) = tokio::join!(biased; trickle, pour(&mut line, &mut bytes, limit));
+        assert!(matches!(poured, Err(Error::Unreachable(_))));
+        assert_eq!(bytes, b"xxxxxx");
     }
 }
