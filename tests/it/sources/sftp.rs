@@ -70,6 +70,23 @@ async fn large_files_are_bounded_and_may_be_taken_away() {
     assert!(!server.files().join("k1.csv").exists() && server.files().join("k2.csv").exists());
 }
 
+/// It lay on the server for ever.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_that_could_not_be_removed_is_removed_later() {
+    let place = Place::new().await;
+    let flags = place.folder.path().join("flags");
+    fs::write(&flags, "-P remove").unwrap();
+    let more = format!("Match Address 127.0.0.1\nForceCommand /usr/lib/openssh/sftp-server $(cat {})", flags.display());
+    let server = Sshd::with(&[("SSHD_MORE", more.as_str())]).await;
+    let path = server.files().join("k1.csv");
+    fs::write(&path, "A,B\n1,2\n").unwrap();
+    let (mut source, mut position) = (open(&place, &format!("{}\nsftp_remove = true", server.source())), Position::default());
+    assert!(source.read(&position, 3).await.is_err() && path.exists());
+    fs::write(&flags, "").unwrap();
+    assert_eq!(drain(&mut *source, &mut position).await.0.len(), 1);
+    assert!(!path.exists());
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn the_wrong_server_and_the_wrong_account_are_told_apart() {
     let (place, server) = (Place::new().await, Sshd::start().await);

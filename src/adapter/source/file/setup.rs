@@ -92,6 +92,7 @@ fn folders(
             globs: folder.all_globs(),
             settle,
             again: false,
+            left: Arc::default(),
         });
         let name_counts = table.contains_key(NAME_COUNTS);
         let seen = Seen {

@@ -5,13 +5,17 @@
 //! what the server said, made durable, and only then gets its name. What was fetched is remembered by name, size and time.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, VecDeque},
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
 use sha2::{Digest, Sha256};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    sync::Mutex,
+};
 
 use super::folder;
 use crate::{glob, source::Error};
@@ -66,12 +70,16 @@ pub struct Remote {
     pub settle: Duration,
     /// Whatever is not in the folder is fetched, whether it was before or not.
     pub again: bool,
+    /// Paths that were fetched and could not be removed. Not taken from `sftp_seen`: that also has files which were fetched while they
+    /// were meant to stay.
+    pub left: Arc<Mutex<VecDeque<(String, Look)>>>,
 }
 
 impl Remote {
     /// Fetches what is there and new; the number of files. A file that is too large keeps no other from coming.
     pub async fn fetch(&self) -> Result<usize, Error> {
         let mut link = Link::open(&self.place).await?;
+        self.remove_left(&link).await;
         let first = match self.wanted(&link).await {
             Ok(found) if !found.is_empty() => found,
             other => {
@@ -159,10 +167,30 @@ impl Remote {
         put(&part, &self.inbox.join(name)).map_err(|error| super::disk(&error))?;
         self.note(name, look, &digest).await?;
         tracing::info!(system = %self.system, digest = &digest[..16], bytes = look.size, "file fetched");
-        if self.place.remove {
-            link.remove(&path).await?;
+        if self.place.remove
+            && let Err(error) = link.remove(&path).await
+        {
+            let mut left = self.left.lock().await;
+            left.truncate(LISTED);
+            left.push_front((path, look));
+            return Err(error);
         }
         Ok(true)
+    }
+
+    /// Removes what was left, unless it has changed since. The first that fails ends it, and goes to the end of the line.
+    async fn remove_left(&self, link: &Link) {
+        let mut left = self.left.lock().await;
+        while let Some((path, look)) = left.pop_front() {
+            let removed = match link.look(&path).await {
+                Ok(now) if now == Some(look) => link.remove(&path).await,
+                other => other.map(|_| ()),
+            };
+            if removed.is_err() {
+                left.push_back((path, look));
+                return;
+            }
+        }
     }
 
     /// The digest of what was copied; none when it is not as long as it should be.
