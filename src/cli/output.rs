@@ -55,7 +55,7 @@ static UNREAD: AtomicBool = AtomicBool::new(false);
 
 /// See [`say`]. Without anybody to read it the command goes on: it may have work left, and its exit code tells what it found.
 pub(crate) fn line(text: fmt::Arguments<'_>) {
-    if UNREAD.load(Ordering::Relaxed) {
+    if is_unread() {
         return;
     }
     if let Err(error) = writeln!(std::io::stdout().lock(), "{text}") {
@@ -67,9 +67,14 @@ pub(crate) fn line(text: fmt::Arguments<'_>) {
     }
 }
 
+/// Whether a line has found its reader gone.
+pub(crate) fn is_unread() -> bool {
+    UNREAD.load(Ordering::Relaxed)
+}
+
 /// For a command that only shows things, and many: it ends with its reader, and with what it has `found` so far.
 pub(crate) fn end_if_unread(found: bool) {
-    if UNREAD.load(Ordering::Relaxed) {
+    if is_unread() {
         std::process::exit(i32::from(found));
     }
 }
@@ -113,7 +118,7 @@ pub(crate) fn fault_lines(faults: &[Fault]) {
 /// Prints faults for a person.
 pub(crate) fn report(faults: &[Fault]) {
     for fault in faults {
-        eprintln!("error {fault}");
+        remark(format_args!("error {fault}"));
     }
 }
 
@@ -124,7 +129,7 @@ pub(super) fn failure(error: &anyhow::Error) -> ExitCode {
     } else if let Some(fault) = error.downcast_ref::<Fault>() {
         report(std::slice::from_ref(fault));
     } else {
-        eprintln!("error: {error:#}");
+        remark(format_args!("error: {error:#}"));
     }
     ExitCode::FAILURE
 }

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use super::Global;
+use super::{Global, output};
 use crate::roles::{Role, Running};
 use base::{error::Faults, private, telemetry};
 use hub::{Hub, renewal::Renewal};
@@ -56,9 +56,12 @@ fn leak() -> Option<Vec<u8>> {
     Some(vec![1; mib << 20])
 }
 
-/// Waits for Ctrl-C or a termination signal.
+/// Waits for Ctrl-C or a termination signal; not at all where nobody has read that the command stays up (`demo | head`).
 pub(super) async fn stop_signal() {
     use tokio::signal::unix::{SignalKind, signal};
+    if output::is_unread() {
+        return;
+    }
     match signal(SignalKind::terminate()) {
         Ok(mut terminate) => {
             tokio::select! {

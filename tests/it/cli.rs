@@ -343,6 +343,20 @@ fn findings_are_told_by_the_exit_code_when_nobody_reads_them() {
     assert_eq!((output.status.code(), err(&output).as_str()), (Some(1), ""));
 }
 
+/// It stayed up for ever, at an address that nobody had read.
+#[tokio::test]
+async fn what_waits_for_ctrl_c_ends_when_nobody_reads_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let data = folder.path().join("sandbox");
+    let arguments = ["settle", "sandbox", "--listen", "127.0.0.1:0", "--data", data.to_str().unwrap()];
+    let mut sandbox = tokio::process::Command::from(crate::support::program::command(&arguments));
+    let mut sandbox = sandbox.stdout(writer).kill_on_drop(true).spawn().unwrap();
+    let ended = tokio::time::timeout(std::time::Duration::from_secs(180), sandbox.wait()).await;
+    assert!(ended.unwrap().unwrap().success());
+}
+
 #[test]
 fn adapters_list_run_and_test() {
     let list = json(&["adapter", "list", "-o", "json"]);

@@ -79,6 +79,9 @@ async fn pass_on(partner: &Partner, program: &Program, once: bool) -> Result<(),
             after = entry["cursor"].as_i64().unwrap_or(after);
             // One by one: what a program has done, and no more, is done when this ends in the middle.
             partner.ask("POST", "/v1/events/ack", Some(&json!({ "cursor": after })), &nonce()).await?;
+            if !once {
+                output::end_if_unread(false);
+            }
         }
         if entries.is_empty() {
             if once {
@@ -114,6 +117,7 @@ async fn hand_over(program: &Program, entry: &Value) {
         if good {
             return;
         }
+        output::end_if_unread(true);
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(LONGEST);
     }
