@@ -130,6 +130,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 
 async fn groups(store: &Store, division: &str, limit: i64, format: output::Format) -> anyhow::Result<ExitCode> {
     let groups = dead::groups(store, base::domain::division::stem(division), limit).await.map_err(|error| error.fault())?;
+    output::if_limited(groups.len(), limit);
     if format.is_json() {
         output::json(&groups)?;
         return Ok(ExitCode::SUCCESS);
@@ -175,6 +176,7 @@ fn too_late(count: u64, asked: u64) -> Option<String> {
 
 async fn list(store: &Store, filter: Filter, format: output::Format) -> anyhow::Result<ExitCode> {
     let letters = dead::list(store, &filter).await.map_err(|error| error.fault())?;
+    output::if_limited(letters.len(), filter.limit);
     if format.is_json() {
         output::json(&letters)?;
     } else {

@@ -42,6 +42,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let day = on.and_then(|day| time::Date::parse(&day, &parts).ok()).unwrap_or_else(clock::today);
     let place = whole(&code);
     let notices = disclosure::standing(&store, &keys, day, stem(&place), ("", ""), limit).await.map_err(|error| error.fault())?;
+    output::if_limited(notices.len(), limit);
     if format.is_json() {
         output::json(&notices)?;
         return Ok(ExitCode::SUCCESS);

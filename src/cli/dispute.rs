@@ -191,6 +191,7 @@ fn shown(dispute: &Dispute) -> Value {
 
 async fn queue(desk: &Desk, filter: &Filter, format: output::Format) -> anyhow::Result<ExitCode> {
     let disputes = list::list(&desk.books.store, filter).await.map_err(|error| error.fault())?;
+    output::if_limited(disputes.len(), filter.limit);
     let overdue = disputes.iter().any(Dispute::is_overdue);
     if format.is_json() {
         output::json(&disputes.iter().map(shown).collect::<Vec<_>>())?;

@@ -46,6 +46,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let (decision, done) = match args.command {
         Command::List { state, limit, format } => {
             let loads = held::list(&store, state.as_deref(), limit).await.map_err(|error| error.fault())?;
+            output::if_limited(loads.len(), limit);
             return list(&loads, format);
         }
         Command::Release(decision) => {

@@ -84,6 +84,18 @@ pub(crate) fn remark(text: fmt::Arguments<'_>) {
     let _ = writeln!(std::io::stderr().lock(), "{text}");
 }
 
+/// Says beside a list that it is as long as it may be, and so perhaps not whole. `more` tells how to see the rest.
+pub(crate) fn if_cut(shown: usize, limit: i64, more: &str) {
+    if shown > 0 && i64::try_from(shown) == Ok(limit) {
+        remark(format_args!("the list ends at {limit} and there may be more: {more}"));
+    }
+}
+
+/// The same for a list with `--limit`.
+pub(crate) fn if_limited(shown: usize, limit: i64) {
+    if_cut(shown, limit, "raise --limit");
+}
+
 /// A day as an argument, `yyyy-mm-dd`.
 pub(crate) fn day(text: &str) -> Result<String, String> {
     let format = time::macros::format_description!("[year]-[month]-[day]");

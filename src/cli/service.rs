@@ -218,6 +218,7 @@ async fn view(desk: &Desk, division: &str, format: output::Format) -> anyhow::Re
 
 async fn matters(desk: &Desk, filter: &list::Filter, format: output::Format) -> anyhow::Result<ExitCode> {
     let found = list::list(&desk.store, filter).await.map_err(|error| error.fault())?;
+    output::if_limited(found.len(), filter.limit);
     if format.is_json() {
         output::json(&found.iter().map(list::shown).collect::<Vec<_>>())?;
         return Ok(ExitCode::SUCCESS);

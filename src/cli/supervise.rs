@@ -96,6 +96,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             let division = division.map(|code| base::domain::division::stem(&code).to_owned());
             let filter = Filter { rule, state, division, limit };
             let alerts = alert::list(&store, &filter).await.map_err(|error| error.fault())?;
+            output::if_limited(alerts.len(), limit);
             if format.is_json() { output::json(&alerts)? } else { output::say!("{}", table(&alerts)) }
         }
         Command::Score { truth, format } => return score(global, &truth, format).await,

@@ -159,6 +159,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 }
 
 fn appeals(found: &[Value], format: output::Format) -> anyhow::Result<ExitCode> {
+    output::if_cut(found.len(), appeal::LISTED, "name one request");
     if format.is_json() {
         output::json(&found)?;
     } else {

@@ -167,14 +167,17 @@ async fn reopen(books: &Books, tx: &mut Tx, row: &Row) -> Result<Result<usize, F
     Ok(Ok(queries.len()))
 }
 
+/// Appeals in one list, at most.
+pub const LISTED: i64 = 500;
+
 /// The appeals of a request, or of all; those that wait for a decision first.
 ///
 /// # Errors
 /// The store failed.
 pub async fn list(books: &Books, request_no: Option<&str>) -> Result<Vec<Value>, Error> {
     let sql = "SELECT id, request_no, provider, state, asked_by, decided_by, at FROM verification_appeal \
-               WHERE request_no = $1 OR $1 = '' ORDER BY CASE state WHEN 'OPEN' THEN 0 ELSE 1 END, at DESC LIMIT 500";
-    let rows = books.store.read(sql, &[request_no.unwrap_or_default().into()]).await?;
+               WHERE request_no = $1 OR $1 = '' ORDER BY CASE state WHEN 'OPEN' THEN 0 ELSE 1 END, at DESC LIMIT $2";
+    let rows = books.store.read(sql, &[request_no.unwrap_or_default().into(), LISTED.into()]).await?;
     let moment = |millis: i64| time::OffsetDateTime::from_unix_timestamp(millis / 1000).map(clock::rfc3339).ok();
     let shown = |row: &Row| {
         json!({ "appeal": row.text(0), "request_no": row.text(1), "provider": row.text(2), "state": row.text(3),

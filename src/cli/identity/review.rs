@@ -104,6 +104,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 async fn list(desk: &Desk, args: &List) -> anyhow::Result<ExitCode> {
     let state = (args.state != "all").then_some(args.state.as_str());
     let items = desk.index.reviews(state, args.about.as_deref(), args.limit).await.map_err(|error| error.fault())?;
+    output::if_limited(items.len(), args.limit);
     if args.format.is_json() {
         output::json(&items)?;
     } else {

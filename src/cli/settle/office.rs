@@ -95,6 +95,7 @@ pub(super) async fn difference(global: &Global, args: Difference) -> anyhow::Res
     match args.command {
         Differences::List { institution, format } => {
             let found = desk.differences(institution.as_deref()).await.map_err(|error| error.fault())?;
+            output::if_cut(found.len(), dispute::LISTED, "decide these, or name one --institution");
             if format.is_json() {
                 output::json(&found)?;
             } else {

@@ -33,6 +33,9 @@ pub enum Right {
     Site,
 }
 
+/// Differences in one list, at most.
+pub const LISTED: i64 = 10_000;
+
 const COLUMNS: &str = "idem_key, institution, settled_on, result, hub_aid, site_aid, state, claim, decision";
 
 impl Desk {
@@ -43,7 +46,7 @@ impl Desk {
     pub async fn differences(&self, institution: Option<&str>) -> Result<Vec<Difference>, Error> {
         let sql = format!(
             "SELECT {COLUMNS} FROM recon_line WHERE state IN ('open', 'disputed') AND ($1 = '' OR institution = $1) \
-             ORDER BY settled_on, idem_key LIMIT 10000"
+             ORDER BY settled_on, idem_key LIMIT {LISTED}"
         );
         let rows = self.store.read(&sql, &[institution.unwrap_or_default().into()]).await?;
         Ok(rows.iter().map(|row| self.difference(row)).collect())
