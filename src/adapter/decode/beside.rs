@@ -1,7 +1,7 @@
 //! A file in a folder, with the files that have the same name but another ending.
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     fs::{self, File},
     io::{self, Read, Seek, SeekFrom},
     os::unix::fs::MetadataExt,
@@ -81,6 +81,13 @@ pub fn with_digest(name: &str) -> Option<(&str, &str)> {
     name.rsplit_once('.').filter(|(_, end)| end.len() == DIGEST && end.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
+/// What the two files of a pair have in common, and the ending of this one.
+fn pair_of(name: &str) -> Option<((String, &str), &str)> {
+    let (own, digest) = with_digest(name).unwrap_or((name, ""));
+    let (stem, ending) = own.rsplit_once('.')?;
+    Some(((stem.to_lowercase(), digest), ending))
+}
+
 /// Which of many files belong to others, for a folder with thousands of pairs.
 #[derive(Default)]
 pub struct Seconds<'a>(HashMap<(String, &'a str), &'a str>);
@@ -89,18 +96,26 @@ impl<'a> Seconds<'a> {
     /// The files with an ending.
     pub fn of(names: &'a [String], ending: &str) -> Self {
         let second = |name: &'a String| {
-            let (own, digest) = with_digest(name).unwrap_or((name, ""));
-            let (stem, end) = own.rsplit_once('.')?;
-            end.eq_ignore_ascii_case(ending).then(|| ((stem.to_lowercase(), digest), name.as_str()))
+            let (pair, end) = pair_of(name)?;
+            end.eq_ignore_ascii_case(ending).then_some((pair, name.as_str()))
         };
         Self(names.iter().filter_map(second).collect())
     }
 
+    /// Of `all` files those with an ending that belong to one of `firsts`, by name. No other is kept in memory.
+    pub fn among(all: impl Iterator<Item = String>, firsts: &[String], ending: &str) -> Vec<String> {
+        let owned = |(stem, digest): (String, &str)| (stem, digest.to_owned());
+        let pairs: HashSet<_> = firsts.iter().filter_map(|name| pair_of(name)).map(|(pair, _)| owned(pair)).collect();
+        let mut found: Vec<String> = all
+            .filter(|name| pair_of(name).is_some_and(|(pair, end)| end.eq_ignore_ascii_case(ending) && pairs.contains(&owned(pair))))
+            .collect();
+        found.sort();
+        found
+    }
+
     /// The one that belongs to a file with another ending.
     pub fn find(&self, name: &'a str) -> Option<&'a str> {
-        let (own, digest) = with_digest(name).unwrap_or((name, ""));
-        let (stem, _) = own.rsplit_once('.')?;
-        self.0.get(&(stem.to_lowercase(), digest)).copied().filter(|second| *second != name)
+        self.0.get(&pair_of(name)?.0).copied().filter(|second| *second != name)
     }
 }
 

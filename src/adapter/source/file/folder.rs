@@ -126,20 +126,15 @@ impl Folder {
     /// Looks at the folder. A file is ready when its stamp has not changed for the settle time between two looks.
     pub fn scan(&mut self) -> io::Result<Scan> {
         private::folder_in(&self.path)?;
-        let (mut looked, mut strays, mut failed) = (Vec::new(), 0, None);
-        let named =
-            |entry: io::Result<fs::DirEntry>| entry.ok()?.file_name().into_string().map_or_else(|raw| self.rename(&raw), Some);
-        let names: BTreeSet<String> = fs::read_dir(&self.path)?.filter_map(named).collect();
-        let names = Vec::from_iter(names);
-        let seconds = self.companion.map(|ending| Seconds::of(&names, ending)).unwrap_or_default();
+        let (names, strays) = self.first_names()?;
+        let (mut looked, mut failed) = (Vec::new(), None);
+        let ending = self.companion.filter(|_| !names.is_empty());
+        let beside = match ending {
+            Some(ending) => Seconds::among(self.listing()?, &names, ending),
+            None => Vec::new(),
+        };
+        let seconds = Seconds::of(&beside, ending.unwrap_or_default());
         for name in &names {
-            if !self.wants(name) {
-                strays += usize::from(self.is_stray(name));
-                continue;
-            }
-            if looked.len() == self.scan_limit {
-                continue;
-            }
             let stamp = match self.stamp(name) {
                 Ok(stamp) => stamp,
                 // Gone meanwhile, or no regular file.
@@ -169,6 +164,28 @@ impl Folder {
             }
         }
         Ok(scan)
+    }
+
+    /// All names, one by one: there may be millions.
+    fn listing(&self) -> io::Result<impl Iterator<Item = String>> {
+        let entries = fs::read_dir(&self.path)?.flatten();
+        Ok(entries.filter_map(move |entry| entry.file_name().into_string().map_or_else(|raw| self.rename(&raw), Some)))
+    }
+
+    /// The first names that fit, in their order, and the number of strays.
+    fn first_names(&self) -> io::Result<(Vec<String>, usize)> {
+        let (mut names, mut strays) = (BTreeSet::new(), 0);
+        for name in self.listing()? {
+            if self.wants(&name) {
+                names.insert(name);
+                if names.len() > self.scan_limit {
+                    names.pop_last();
+                }
+            } else {
+                strays += usize::from(self.is_stray(&name));
+            }
+        }
+        Ok((Vec::from_iter(names), strays))
     }
 
     /// The files that fit, settled or not.
@@ -334,12 +351,15 @@ mod tests {
     #[test]
     fn other_files_hide_none_that_fits() {
         let folder = tempfile::tempdir().unwrap();
-        for name in (0..40).map(|number| format!("{number}.ok")).chain(["c.csv", "a.csv", "b.csv"].map(str::to_owned)) {
+        for name in (0..40).map(|number| format!("{number}.ok")).chain(["c.csv", "a.csv", "b.csv", "B.OK"].map(str::to_owned)) {
             fs::write(folder.path().join(name), "").unwrap();
         }
-        let mut drop = Folder { scan_limit: 2, ..Folder::new(folder.path().into(), vec!["*.csv".into()], Duration::ZERO) };
+        let pairs = Folder::new(folder.path().into(), vec!["*.csv".into()], Duration::ZERO).in_pairs(Some("ok"));
+        let mut drop = Folder { scan_limit: 2, ..pairs };
         assert_eq!(drop.scan().unwrap().ready, ["a.csv", "b.csv"]);
         assert_eq!(drop.names().unwrap().len(), 2);
+        assert_eq!(drop.first_names().unwrap().0.len(), 2, "no more are kept in memory");
+        assert_eq!(["a.csv", "b.csv"].map(|name| drop.second(name).unwrap()), [None, Some("B.OK".to_owned())]);
     }
 
     #[test]

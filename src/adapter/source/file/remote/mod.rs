@@ -45,6 +45,8 @@ pub const SFTP_TOO_LARGE: Code = Code::new(3523);
 /// The SFTP server and the hub have no algorithm in common.
 pub const SFTP_HANDSHAKE: Code = Code::new(3524);
 
+/// Names that one statement looks up.
+const ASKED: usize = 10_000;
 /// Longest name that still fits the folder with something around it.
 const LONGEST_NAME: usize = 240;
 /// Longest wait for one answer of the server.
@@ -137,14 +139,16 @@ impl Remote {
         });
         let sql = "SELECT file, size, modified FROM sftp_seen WHERE system = $2 AND file IN (SELECT value ->> 0 FROM {rows})";
         let names: Vec<_> = found.keys().map(|name| serde_json::json!([name])).collect();
-        let args = [serde_json::Value::Array(names).to_string().into(), self.system.as_str().into()];
-        for row in self.store.read(sql, &args).await.map_err(|error| super::unreachable(&error))? {
-            let look = Look {
-                size: u64::try_from(row.int(1)).unwrap_or_default(),
-                modified: u32::try_from(row.int(2)).unwrap_or_default(),
-            };
-            if !self.again && found.get(&row.text(0)) == Some(&look) {
-                found.remove(&row.text(0));
+        for names in names.chunks(ASKED) {
+            let args = [serde_json::Value::Array(names.to_vec()).to_string().into(), self.system.as_str().into()];
+            for row in self.store.read(sql, &args).await.map_err(|error| super::unreachable(&error))? {
+                let look = Look {
+                    size: u64::try_from(row.int(1)).unwrap_or_default(),
+                    modified: u32::try_from(row.int(2)).unwrap_or_default(),
+                };
+                if !self.again && found.get(&row.text(0)) == Some(&look) {
+                    found.remove(&row.text(0));
+                }
             }
         }
         // One of this name still waits to be read.
