@@ -193,12 +193,13 @@ fn read(row: &Row) -> Report {
 }
 
 /// Counts are numbers, areas and losses are text: both become exact decimals. The schema sets no upper limit for a count; here it is
-/// that of an `i64`, which leaves room for sums and shares.
+/// that of an `i64`, as in every view, which leaves room for sums and shares. Such a count stays absurd, and is asked back like any.
 pub(super) fn indicators(text: &str) -> BTreeMap<String, Decimal> {
     let stated: Map<String, Value> = serde_json::from_str(text).unwrap_or_default();
     let number = |value: &Value| match value {
         Value::String(text) => text.parse::<Decimal>().ok(),
-        value => value.to_string().parse::<Decimal>().ok(),
+        Value::Number(count) => Some(count.to_string().parse::<Decimal>().unwrap_or(Decimal::MAX)),
+        _ => None,
     };
     stated.iter().filter_map(|(code, value)| Some((code.clone(), number(value)?.min(Decimal::from(i64::MAX))))).collect()
 }
@@ -259,7 +260,8 @@ mod tests {
     /// `7e28` is an integer to the schema; its share in a curve, or the sum of two, is no decimal.
     #[test]
     fn a_count_leaves_room_for_sums() {
-        let read = indicators(r#"{"A02": 7e28, "A03": 2, "D01": "12.50"}"#);
-        assert_eq!(read.into_values().collect::<Vec<_>>(), [Decimal::from(i64::MAX), Decimal::TWO, Decimal::new(1_250, 2)]);
+        let read = indicators(r#"{"A02": 7e28, "A03": 2, "A04": 1e40, "D01": "12.50"}"#);
+        let most = Decimal::from(i64::MAX);
+        assert_eq!(read.into_values().collect::<Vec<_>>(), [most, Decimal::TWO, most, Decimal::new(1_250, 2)]);
     }
 }

@@ -18,6 +18,8 @@ use store::facts::alert::{Alert, id_of};
 
 /// Facts named as evidence, at most.
 const SHOWN: usize = 10;
+/// The widest amount of a record: ten digits before the point.
+const MOST_FEN: u64 = 999_999_999_999;
 
 /// What a rule, or all of them, found.
 #[derive(Debug, Default)]
@@ -139,10 +141,11 @@ fn alert_of(rule: &Rule, fact: &Seen, unit: &Unit, evidence: Value) -> Alert {
     }
 }
 
-/// An amount in fen; what is none counts nothing.
+/// An amount in fen. What is none counts nothing, nor does what is longer than any amount: some of those would overflow the sums of
+/// the store.
 fn fen(amount: &Value) -> i64 {
     let amount = amount.as_str().and_then(|text| text.parse::<Decimal>().ok()).unwrap_or_default();
-    amount.saturating_mul(Decimal::ONE_HUNDRED).to_i64().unwrap_or(0)
+    amount.saturating_mul(Decimal::ONE_HUNDRED).to_i64().filter(|fen| fen.unsigned_abs() <= MOST_FEN).unwrap_or(0)
 }
 
 #[cfg(test)]
@@ -152,7 +155,7 @@ mod tests {
     /// A rule may name any field as its amount, also one that holds a long number of an account.
     #[test]
     fn what_is_no_amount_counts_nothing() {
-        let amounts = [json!("480.00"), json!("无"), json!("9".repeat(28))];
-        assert_eq!(amounts.each_ref().map(fen), [48_000, 0, 0]);
+        let amounts = [json!("480.00"), json!("无"), json!("9".repeat(28)), json!("6".repeat(16))];
+        assert_eq!(amounts.each_ref().map(fen), [48_000, 0, 0, 0]);
     }
 }
