@@ -6,6 +6,7 @@ pub mod cipher;
 pub mod clock;
 pub mod config;
 pub mod domain;
+pub mod durable;
 pub mod envelope;
 pub mod error;
 pub mod govern;

@@ -9,7 +9,7 @@ use std::{
 };
 
 use rustix::{
-    fs::{Access, AtFlags, CWD, Mode},
+    fs::{Access, AtFlags, CWD, Mode, OFlags},
     io::Errno,
 };
 
@@ -49,12 +49,21 @@ pub fn by_default(data: &Path, lake: &Path) {
     rustix::process::umask(Mode::from_raw_mode(0o077 & !shared));
 }
 
-/// Gives a file or folder the rights that its folder has.
+/// Gives a file or folder that was just made the rights that its folder has. A link in its place is an error.
 pub fn as_its_folder(path: &Path) -> io::Result<()> {
     let Some(folder) = path.parent() else { return Ok(()) };
-    let (rights, own) = (fs::metadata(folder)?.mode() & 0o777, fs::symlink_metadata(path)?);
+    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let file = fs::File::from(rustix::fs::open(path, flags, Mode::empty())?);
+    let (rights, own) = (fs::metadata(folder)?.mode() & 0o777, file.metadata()?);
     let wanted = if own.is_dir() { rights | (own.mode() & 0o7000) } else { rights & 0o666 };
-    if own.mode() & 0o7777 == wanted { Ok(()) } else { fs::set_permissions(path, Permissions::from_mode(wanted)) }
+    if own.mode() & 0o7777 == wanted {
+        return Ok(());
+    }
+    match file.set_permissions(Permissions::from_mode(wanted)) {
+        // On some shares all files have the owner and the rights of the mount.
+        Err(error) if matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::Unsupported) => Ok(()),
+        done => done,
+    }
 }
 
 /// Makes a folder, and those above it that are missing, each with the rights of the one above.

@@ -25,11 +25,10 @@ use affairs::exchange::{
     files::{DropBox, FILE_LEFT, MOST_BYTES, NO_BOX, line::Form},
 };
 use base::{
-    clock,
+    clock, durable,
     envelope::Event,
     error::Fault,
     govern::partner::QueryEndpoint,
-    private,
     signature::algorithm::{self, Sign, Verify},
 };
 use lying::{Lying, Stamp};
@@ -150,7 +149,7 @@ impl DropBox for Files {
         match &self.place {
             Where::Disk(folder) => {
                 let (out, name, bytes) = (folder.join("out"), name.to_owned(), bytes.to_vec());
-                on_disk(folder, move || write(&out, &name, &bytes)).await
+                on_disk(folder, move || durable::write(&out, &name, &bytes)).await
             }
             Where::Server { place, .. } => {
                 let link = Link::open(place).await.map_err(server)?;
@@ -252,18 +251,6 @@ async fn fetch(link: &Link, path: &str) -> Result<Option<Vec<u8>>, source::Error
         return Ok(None);
     }
     link.bytes(path, MOST_BYTES).await.map(Some)
-}
-
-/// Durably, whole or not at all.
-fn write(folder: &Path, name: &str, bytes: &[u8]) -> std::io::Result<()> {
-    private::folder_in(folder)?;
-    let part = folder.join(format!(".{name}.part"));
-    let mut file = std::fs::File::create(&part)?;
-    std::io::Write::write_all(&mut file, bytes)?;
-    file.sync_all()?;
-    private::as_its_folder(&part)?;
-    std::fs::rename(&part, folder.join(name))?;
-    std::fs::File::open(folder)?.sync_all()
 }
 
 /// The form of files, by what a partner file says.

@@ -12,6 +12,8 @@ use std::{
 use deltalake_core::logstore::object_store::path::Path;
 use url::Url;
 
+use base::durable::flush_folder;
+
 /// Where a table is on the local disk; nothing for an object store.
 #[derive(Debug, Clone)]
 pub(super) struct Durable {
@@ -34,13 +36,13 @@ impl Durable {
             let file = root.join(path.as_ref());
             File::open(&file)?.sync_all()?;
             let Some(folder) = file.parent() else { return Ok(()) };
-            File::open(folder)?.sync_all()?;
+            flush_folder(folder)?;
             if entered.lock().unwrap_or_else(PoisonError::into_inner).contains(folder) {
                 return Ok(());
             }
             let above = root.parent().unwrap_or(&root);
             for folder in folder.ancestors().skip(1).take_while(|folder| folder.starts_with(above)) {
-                File::open(folder)?.sync_all()?;
+                flush_folder(folder)?;
             }
             entered.lock().unwrap_or_else(PoisonError::into_inner).insert(folder.to_owned());
             Ok(())

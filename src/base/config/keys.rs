@@ -14,6 +14,7 @@ use serde::Deserialize;
 use crate::{
     cipher::Cipher,
     domain::keyed_hash::KeyedHash,
+    durable,
     envelope::Ids,
     error::{Code, Fault},
 };
@@ -169,12 +170,12 @@ impl Keys {
     /// Puts the keys in the place of those in the file.
     ///
     /// # Errors
-    /// The file cannot be written; the old one stays.
+    /// The file cannot be written, and the old one stays; or it cannot be flushed.
     pub fn replace(&self, path: &Path) -> Result<(), Fault> {
         // A link stays one: others read the file behind it.
         let real = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let written = write_beside(&real, &self.text()).and_then(|fresh| fs::rename(fresh, &real));
-        written.map_err(|error| fault(path, &error.to_string()))
+        written.and_then(|()| durable::flush_name(&real)).map_err(|error| fault(path, &error.to_string()))
     }
 
     fn text(&self) -> String {
@@ -243,7 +244,9 @@ fn write_beside(path: &Path, text: &str) -> std::io::Result<PathBuf> {
         fs::create_dir_all(folder)?;
     }
     let fresh = path.with_extension(format!("new-{}", std::process::id()));
-    let mut file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&fresh)?;
+    // One that is there would keep its owner and its rights.
+    let _ = fs::remove_file(&fresh);
+    let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&fresh)?;
     file.write_all(text.as_bytes())?;
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."));
     let owner = fs::metadata(path).or_else(|_| fs::metadata(folder));
@@ -267,7 +270,8 @@ fn write_private(path: &Path, text: &str) -> std::io::Result<()> {
     fs::remove_file(&fresh)?;
     match linked {
         Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => Err(error),
-        _ => Ok(()),
+        // The store is bound to these keys next.
+        _ => durable::flush_name(path),
     }
 }
 

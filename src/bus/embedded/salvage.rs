@@ -92,7 +92,7 @@ fn beside(dir: &Path, what: &str) -> PathBuf {
 }
 
 fn renamed(from: &Path, to: &Path) -> Result<(), Error> {
-    fs::rename(from, to).map_err(|error| at(from, &error))
+    fs::rename(from, to).and_then(|()| base::durable::flush_name(to)).map_err(|error| at(from, &error))
 }
 
 fn removed(dir: &Path) -> Result<(), Error> {

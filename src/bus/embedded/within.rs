@@ -64,7 +64,7 @@ fn move_bus(from: &Path, to: &Path) -> io::Result<()> {
             fs::rename(&path, to.join(name))?;
         }
     }
-    Ok(())
+    base::durable::flush_folder(to)
 }
 
 #[cfg(test)]

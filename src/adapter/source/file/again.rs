@@ -342,6 +342,6 @@ fn back(folder: &Folder, name: &str) -> io::Result<bool> {
         fs::rename(folder.path().join(name), own(name))?;
     }
     // It is written anew if the file is refused again.
-    let _ = fs::remove_file(folder.path().join(format!("{name}.fault.json")));
+    let _ = fs::remove_file(folder.path().join(super::folder::faults_of(name)));
     Ok(true)
 }

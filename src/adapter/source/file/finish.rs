@@ -35,7 +35,7 @@ impl FileSource {
 
     async fn refuse(&mut self, state: State) -> Result<(), Error> {
         let Some(State { file, digest, faults, .. }) = self.still_there(vec![state]).await?.pop() else { return Ok(()) };
-        let (folder, note) = (self.folder.clone(), format!("{file}.fault.json"));
+        let (folder, note) = (self.folder.clone(), file.clone());
         let text = serde_json::to_string_pretty(&faults).unwrap_or_default();
         blocking(self.folder.path(), STEP_LIMIT, move || folder.note(QUARANTINE, &note, &text)).await?;
         self.put_away(vec![(file, digest)], QUARANTINE).await

@@ -18,7 +18,7 @@ use encoding_rs::GB18030;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
-use base::private;
+use base::{durable, private};
 
 use crate::{
     decode::beside::{DIGEST, InFolder, Seconds, companion},
@@ -266,27 +266,28 @@ impl Folder {
             }
             moved.push(self.move_to(name, &folder, digest)?);
         }
-        File::open(&folder)?.sync_all()?;
+        durable::flush_folder(&folder)?;
         Ok(moved)
     }
 
     fn move_to(&self, name: &str, folder: &Path, digest: &str) -> io::Result<PathBuf> {
         let mut target = folder.join(name);
         if fs::symlink_metadata(&target).is_ok() {
-            target = folder.join(format!("{name}.{}", &digest[..DIGEST.min(digest.len())]));
+            target = folder.join(durable::with_ending(name, &format!(".{}", &digest[..DIGEST.min(digest.len())])));
         }
         fs::rename(self.inside(name)?, &target)?;
         Ok(target)
     }
 
-    /// Writes `text` as a file of the subfolder `to`.
+    /// Writes the faults of a file into the subfolder `to`, where who handed it in can read them.
     pub fn note(&self, to: &str, name: &str, text: &str) -> io::Result<()> {
-        let folder = self.path.join(to);
-        private::folder_in(&folder)?;
-        fs::write(folder.join(name), text)?;
-        // Who handed the file in shall see what is wrong with it.
-        private::as_its_folder(&folder.join(name))
+        durable::write(&self.path.join(to), &faults_of(name), text.as_bytes())
     }
+}
+
+/// The name of the file that says why this one was refused.
+pub fn faults_of(name: &str) -> String {
+    durable::with_ending(name, ".fault.json")
 }
 
 /// SHA-256 of a file's content, as 64 hex digits.
@@ -370,5 +371,20 @@ mod tests {
         let long = format!("{}{}", folder.path().display(), "/.".repeat((4000 - folder.path().as_os_str().len()) / 2));
         assert!(fs::read_dir(&long).is_ok());
         assert!(Folder::new(long.into(), vec!["*.csv".into()], Duration::ZERO).scan().is_err());
+    }
+
+    /// Such a file could not be put away, and none behind it was read.
+    #[test]
+    fn a_name_of_the_greatest_length_is_refused_twice() {
+        let folder = tempfile::tempdir().unwrap();
+        let drop = Folder::new(folder.path().into(), vec!["TK*.csv".into()], Duration::ZERO);
+        let name = format!("TK{}.csv", "名".repeat(83));
+        for digest in ["1111111111111111", "2222222222222222"] {
+            fs::write(folder.path().join(&name), digest).unwrap();
+            drop.note(".quarantine", &name, "[]").unwrap();
+            let moved = drop.put_away(&[(name.clone(), digest.to_owned())], ".quarantine").unwrap();
+            assert!(drop.wants(&super::super::away::own_name(&moved[0])));
+        }
+        assert_eq!(fs::read_dir(folder.path().join(".quarantine")).unwrap().count(), 3);
     }
 }

@@ -10,7 +10,7 @@ use std::{
 use async_trait::async_trait;
 
 use super::{Files, MARK};
-use base::clock;
+use base::{clock, durable};
 
 /// No write of a part takes so long.
 const ABANDONED: Duration = Duration::from_secs(3600);
@@ -61,7 +61,7 @@ fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
         return Err(error);
     }
     for folder in folder.ancestors().take(3).filter(|folder| !folder.as_os_str().is_empty()) {
-        File::open(folder)?.sync_all()?;
+        durable::flush_folder(folder)?;
     }
     Ok(())
 }

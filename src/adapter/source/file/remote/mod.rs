@@ -239,8 +239,5 @@ impl Remote {
 fn put(part: &Path, name: &Path) -> std::io::Result<()> {
     private::as_its_folder(part)?;
     std::fs::rename(part, name)?;
-    match name.parent() {
-        Some(folder) => std::fs::File::open(folder)?.sync_all(),
-        None => Ok(()),
-    }
+    base::durable::flush_name(name)
 }
