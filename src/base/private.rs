@@ -66,6 +66,15 @@ pub fn as_its_folder(path: &Path) -> io::Result<()> {
     }
 }
 
+/// Refuses a link that neither root nor the user of the hub has made: it would lead the hub to where its maker may not go.
+pub fn no_link_of_others(path: &Path) -> io::Result<()> {
+    let ours = [0, rustix::process::geteuid().as_raw()];
+    match fs::symlink_metadata(path) {
+        Ok(link) if link.is_symlink() && !ours.contains(&link.uid()) => Err(io::ErrorKind::NotADirectory.into()),
+        _ => Ok(()),
+    }
+}
+
 /// Makes a folder, and those above it that are missing, each with the rights of the one above.
 pub fn folder_in(path: &Path) -> io::Result<()> {
     if path.is_dir() {

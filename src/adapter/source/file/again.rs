@@ -304,6 +304,7 @@ impl Source for Again {
 
 /// The files of a folder that fit, each with its time.
 fn files(inbox: &Path, folder: &str, globs: &[String], known: &Read) -> io::Result<Vec<Entry>> {
+    base::private::no_link_of_others(&inbox.join(folder))?;
     let entries = match fs::read_dir(inbox.join(folder)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries?,

@@ -96,6 +96,10 @@ pub fn forget(inbox: &Path, before: i64, open: &BTreeMap<String, i64>) -> io::Re
 }
 
 fn remove(folder: &Path, before: i64) -> io::Result<usize> {
+    // Where a link leads, there may be more than the hub has put away.
+    if folder.is_symlink() {
+        return Ok(0);
+    }
     let mut removed = 0;
     for file in entries(folder)? {
         let path = file?.path();
@@ -146,6 +150,9 @@ mod tests {
         assert_eq!(forget(inbox.path(), now + 60, &open).unwrap(), 1);
         assert!(!inbox.path().join("tekun/.done/a.csv").exists() && inbox.path().join("tekun/.quarantine/b.csv").exists());
         assert_eq!(forget(inbox.path(), now + 60, &none).unwrap(), 1);
+        fs::create_dir(inbox.path().join("funeral")).unwrap();
+        std::os::unix::fs::symlink("../tekun", inbox.path().join("funeral/.done")).unwrap();
+        assert_eq!(forget(inbox.path(), now + 60, &none).unwrap(), 0, "no link is followed");
         assert!(inbox.path().join("tekun/c.csv").exists());
         assert_eq!(forget(&inbox.path().join("none"), now, &none).unwrap(), 0);
     }

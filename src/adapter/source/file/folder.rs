@@ -257,8 +257,7 @@ impl Folder {
     /// Moves files with these digests, each behind the one that belongs to it, into the subfolder `to`; under another name if the
     /// name is taken there by other content. Where they are now.
     pub fn put_away(&self, files: &[(String, String)], to: &str) -> io::Result<Vec<PathBuf>> {
-        let folder = self.path.join(to);
-        private::folder_in(&folder)?;
+        let folder = self.subfolder(to)?;
         let mut moved = Vec::with_capacity(files.len());
         for (name, digest) in files {
             if let Some(second) = self.second(name)? {
@@ -281,7 +280,14 @@ impl Folder {
 
     /// Writes the faults of a file into the subfolder `to`, where who handed it in can read them.
     pub fn note(&self, to: &str, name: &str, text: &str) -> io::Result<()> {
-        durable::write(&self.path.join(to), &faults_of(name), text.as_bytes())
+        durable::write(&self.subfolder(to)?, &faults_of(name), text.as_bytes())
+    }
+
+    fn subfolder(&self, name: &str) -> io::Result<PathBuf> {
+        let folder = self.path.join(name);
+        private::no_link_of_others(&folder)?;
+        private::folder_in(&folder)?;
+        Ok(folder)
     }
 }
 
@@ -386,5 +392,21 @@ mod tests {
             assert!(drop.wants(&super::super::away::own_name(&moved[0])));
         }
         assert_eq!(fs::read_dir(folder.path().join(".quarantine")).unwrap().count(), 3);
+    }
+
+    #[test]
+    fn files_are_put_away_through_a_link_of_the_operator_alone() {
+        let (folder, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let drop = Folder::new(folder.path().into(), vec!["*".into()], Duration::ZERO);
+        let put_away = |name: &str| {
+            fs::write(folder.path().join(name), "").unwrap();
+            drop.put_away(&[(name.to_owned(), String::new())], ".done").is_ok()
+        };
+        std::os::unix::fs::symlink(elsewhere.path(), folder.path().join(".done")).unwrap();
+        assert!(put_away("a.csv"));
+        // Only root can give a link away.
+        if std::os::unix::fs::lchown(folder.path().join(".done"), Some(65_533), None).is_ok() {
+            assert!(!put_away("b.csv") && !elsewhere.path().join("b.csv").exists());
+        }
     }
 }
