@@ -2,7 +2,7 @@
 
 use std::{
     fs,
-    os::unix::fs::DirBuilderExt,
+    os::unix::fs::{DirBuilderExt, MetadataExt},
     path::{Path, PathBuf},
     process::ExitCode,
     time::Duration,
@@ -72,7 +72,8 @@ fn show(id: &str, body: &[u8], masked: bool) {
     output::end_if_unread(false);
 }
 
-/// What waits in the embedded bus. A running hub holds its folder: then a copy is looked at.
+/// What waits in the embedded bus. A running hub holds its folder: then a copy is looked at. So it is for another user, such as root:
+/// opening a bus writes files, and the hub could not write those again.
 async fn waiting(config: &Config, queue: &Queue, count: usize) -> anyhow::Result<Vec<(String, bytes::Bytes)>> {
     let folder = config.bus_dir();
     if !folder.is_dir() {
@@ -80,7 +81,8 @@ async fn waiting(config: &Config, queue: &Queue, count: usize) -> anyhow::Result
         return Err(fault.hint("give the folder of a hub with --data").into());
     }
     let held = fs::File::open(folder.join("lock")).is_ok_and(|lock| lock.try_lock().is_err());
-    if !held {
+    let is_ours = fs::metadata(&folder).is_ok_and(|folder| folder.uid() == rustix::process::geteuid().as_raw());
+    if is_ours && !held {
         return Ok(peek(&folder, queue, count).await?);
     }
     let copy = config.hub.data.join(format!(".tap-{}", std::process::id()));

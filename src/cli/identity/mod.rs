@@ -96,6 +96,11 @@ struct Train {
 }
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
+    match &args.command {
+        Command::Match(args) => [&args.output].into_iter().chain(&args.review).try_for_each(|to| args.source.spared(to))?,
+        Command::Train(args) => args.source.spared(&args.output)?,
+        _ => {}
+    }
     match args.command {
         Command::Review(args) => return review::run(global, args).await,
         Command::Merge(args) => return decide::merge(global, args).await,
@@ -147,6 +152,15 @@ fn link(args: &Match) -> anyhow::Result<()> {
 }
 
 impl Source {
+    /// Refuses to write a result over the records.
+    fn spared(&self, output: &Path) -> Result<(), Fault> {
+        if write::is_same(&self.input, output) {
+            let fault = Fault::new(FILE, "the result would be written over the input").in_file(output.display().to_string());
+            return Err(fault.hint("give another file for it"));
+        }
+        Ok(())
+    }
+
     fn read(&self) -> anyhow::Result<(Rules, Vec<Raw>)> {
         let mut reader: Box<dyn BufRead> = match self.input.to_str() {
             Some("-") => Box::new(std::io::stdin().lock()),

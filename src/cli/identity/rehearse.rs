@@ -1,6 +1,6 @@
 //! `civilhub identity match --one-by-one`
 
-use std::{collections::HashMap, path::Path};
+use std::{collections::HashMap, fs::Permissions, os::unix::fs::PermissionsExt, path::Path};
 
 use serde_json::{Value, json};
 
@@ -23,7 +23,8 @@ pub(super) async fn run(rules: &Rules, model: &Model, raws: &[Raw], output: &Pat
         let fault = Fault::new(BAD_NAMES, "a hub does not compare the fields of this file").expected(Said::FIELDS.join(", "));
         return Err(fault.hint("leave `--one-by-one` out").into());
     }
-    let folder = tempfile::tempdir().map_err(|error| fault(&std::env::temp_dir(), &error))?;
+    let private = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir();
+    let folder = private.map_err(|error| fault(&std::env::temp_dir(), &error))?;
     let url = base::config::sqlite::url(&folder.path().join("index.db"));
     let store = Store::open(&url).await.map_err(|error| error.fault())?;
     let Rehearsal { persons, questions } = rehearse(&store, rules, model, raws).await?;

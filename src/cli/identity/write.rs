@@ -4,6 +4,7 @@ use std::{
     borrow::Cow,
     fs::File,
     io::{self, BufWriter, ErrorKind, StdoutLock, Write},
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
 
@@ -44,6 +45,15 @@ fn open(path: &Path) -> anyhow::Result<Box<dyn Write>> {
         Some("-") => Box::new(BufWriter::new(Out(io::stdout().lock()))),
         _ => Box::new(BufWriter::new(File::create(path).map_err(|error| fault(path, &error))?)),
     })
+}
+
+/// Whether two paths lead to one regular file; `-` is none.
+pub(super) fn is_same(one: &Path, other: &Path) -> bool {
+    let file = |path: &Path| {
+        let file = path.metadata().ok().filter(|file| file.is_file() && path != Path::new("-"))?;
+        Some((file.dev(), file.ino()))
+    };
+    file(one).is_some_and(|one| file(other) == Some(one))
 }
 
 pub(super) fn text(path: &Path, text: &str) -> anyhow::Result<()> {
@@ -148,5 +158,14 @@ mod tests {
         let path = folder.path().join("clusters.csv");
         rows(&path, CLUSTERS, [["=1+1", "'=1+1"], ["-7", "'a"]].into_iter()).unwrap();
         assert_eq!(std::fs::read_to_string(path).unwrap(), "record_id,cluster_id\n'=1+1,''=1+1\n-7,'a\n");
+    }
+
+    #[test]
+    fn the_input_is_known_under_another_name() {
+        let folder = tempfile::tempdir().unwrap();
+        let [input, link, new] = ["input", "link", "new"].map(|name| folder.path().join(name));
+        std::fs::write(&input, "").unwrap();
+        std::os::unix::fs::symlink(&input, &link).unwrap();
+        assert!(is_same(&input, &link) && !is_same(&input, &new) && !is_same(Path::new("-"), Path::new("-")));
     }
 }
