@@ -46,7 +46,9 @@ pub struct Rounds {
 impl Rounds {
     /// The round of the next event of the batch, and of all copies of it.
     pub fn of(&mut self, event: &Event) -> usize {
-        let (key, version) = (FxBuildHasher.hash_one(&event.partitionkey), FxBuildHasher.hash_one(&event.id));
+        let key = FxBuildHasher.hash_one(&event.partitionkey);
+        // A record that only moves keeps its id, and is news to the fence.
+        let version = FxBuildHasher.hash_one((&event.id, &event.division));
         let object = FxBuildHasher.hash_one((&event.source, event.dataset_name(), &event.subject));
         let earliest = self.objects.get(&object).map_or(0, |(last, round)| round + usize::from(*last != version));
         let round = earliest.max(self.keys.get(&key).copied().unwrap_or_default());
@@ -237,6 +239,8 @@ mod tests {
         ] {
             assert_eq!(versions(ids).iter().map(|one| one.round).collect::<Vec<_>>(), expected, "{ids}");
         }
+        let (mut rounds, moved) = (Rounds::default(), Event { division: "220171000000".to_owned(), ..stand_in(b"") });
+        assert_eq!([rounds.of(&stand_in(b"")), rounds.of(&moved)], [0, 1]);
     }
 
     /// The queue had `ax2 ax1 ax2`, the second `ax2` was skipped as a repeat, and the receiver kept the older version.
