@@ -68,8 +68,10 @@ impl Known {
         }
         let stands = one.stands.clone();
         let record = if last.is_deleted || one.withdraws {
+            // Not that of a later repeat: a back-fill brings the record with its own, and the receiver would skip it as older.
+            let sequence = self.records.get(&one.object).map_or(last.sequence, |kept| kept.sequence.min(last.sequence));
             // Its subject says what is gone.
-            Some(Event { kind: format!("{}.delete", stands.dataset()), sequence: last.sequence, ..stands.clone() })
+            Some(Event { kind: format!("{}.delete", stands.dataset()), sequence, ..stands.clone() })
         } else {
             self.records.get(&one.object).cloned()
         };
@@ -95,6 +97,9 @@ mod tests {
         let key = ("o1".to_owned(), "bank".to_owned());
         known.gone.insert(key.clone(), true);
         assert!(matches!(known.way(&one), Way::Again(event) if event.op() == Some(Op::Delete)));
+        // A repeat has raised the fence above the version that is kept.
+        known.records.insert("o1".to_owned(), Event { sequence: 1, ..one.stands.clone() });
+        assert!(matches!(known.way(&one), Way::Again(event) if event.sequence == 1));
         // Its last word is a repeat, which went to nobody.
         known.gone.insert(key.clone(), false);
         assert!(matches!(known.way(&one), Way::Past));
