@@ -13,6 +13,7 @@ use affairs::settle::{
     policy::Policy,
 };
 use base::config::keys::Keys;
+use bus::{Confirm, embedded::EmbeddedBus};
 use people::identity::{hand::Why, household};
 use serde_json::{Value, json};
 use time::macros::date;
@@ -23,6 +24,7 @@ use crate::{
         tills::sale,
     },
     store::{Db, on_both},
+    support::meddled::meddled,
 };
 use town::{Town, Word};
 
@@ -34,6 +36,7 @@ on_both! {
     a_payment_that_a_split_overtakes_follows_it
     a_merge_is_told_again_to_whoever_gets_the_retired_key_after_it
     so_is_one_that_the_released_version_makes
+    a_split_waits_for_the_merge_that_the_bus_refused
     a_record_that_its_own_batch_moves_has_the_last_key
     two_decisions_at_once_are_both_made
     two_numbers_of_one_citizen_have_one_cap
@@ -242,6 +245,20 @@ async fn a_merge_is_told_again_to_whoever_gets_the_retired_key_after_it(db: Db) 
     };
     let events = town.overtaken(vec![payment("b", "m:1")], merged).await;
     town.agrees(&[(&events[0], "a/m:1")]).await;
+}
+
+/// The receiver had the split first, then the merge, and skipped the second split as a repeat.
+async fn a_split_waits_for_the_merge_that_the_bus_refused(db: Db) {
+    let town = namesakes(db).await;
+    let events = town.say(vec![payment("b", "m:1")]).await;
+    let merged = merge(&town).await;
+    town.desk.undo(&merged, "namesakes").await.unwrap();
+    let full = meddled(Arc::<EmbeddedBus>::clone(&town.bus), |_, batch| async move {
+        assert_eq!(batch.len(), 1, "the split has left with the merge");
+        vec![Confirm::Nacked]
+    });
+    assert!(town.tell_on(full.as_ref()).await.is_err());
+    town.agrees(&[(&events[0], "b/m:1")]).await;
 }
 
 /// It runs beside this one during an upgrade, and knows no turns of changes.

@@ -20,7 +20,7 @@ use crate::identity::{
 use base::{
     clock,
     config::keys::Keys,
-    envelope::{ContentHash, DeliveryId, Event, EventId, PartitionKey, SubscriptionId},
+    envelope::{ContentHash, DeliveryId, Event, EventId, PartitionKey, PersonKey, SubscriptionId},
 };
 use bus::{Bus, Confirm, Message};
 use holders::{Holders, Receivers, Sent, old_key};
@@ -74,20 +74,37 @@ pub async fn tell(bus: &dyn Bus, store: &Store, keys: &Keys, subscriptions: &[Su
     let mut chain = Chain::open(store, "person-index", Arc::clone(&keys.ledger)).await?;
     let mut holders = Holders::of(store, &outbox).await?;
     let mut told = Vec::new();
-    let mut messages = Vec::new();
     for event in outbox {
         let receivers = holders.tell(&event, subscriptions);
-        messages.extend(receivers.iter().map(|(name, sent)| message(&event, name, sent, &holders)));
         told.push((event, receivers));
     }
-    let count = messages.len();
-    let confirms = bus.publish(messages).await;
-    // A queue that has gone has nobody behind it; anything else is tried again.
-    if confirms.iter().any(|confirm| !matches!(confirm, Confirm::Stored | Confirm::Returned)) {
-        return Err(Error::Unreachable("the bus has not confirmed the deliveries".to_owned()));
+    for round in rounds(&told, &holders) {
+        // A queue that has gone has nobody behind it; anything else is tried again.
+        if bus.publish(round).await.iter().any(|confirm| !matches!(confirm, Confirm::Stored | Confirm::Returned)) {
+            return Err(Error::Unreachable("the bus has not confirmed the deliveries".to_owned()));
+        }
     }
     mark(store, &mut chain, &told, &needless).await?;
-    followed.map(|()| count)
+    followed.map(|()| told.iter().map(|(_, receivers)| receivers.len()).sum())
+}
+
+/// The deliveries in their order, cut where a receiver hears of a key a second time: a broker may refuse a merge and store the split
+/// that takes it back.
+fn rounds(told: &[(IdentityEvent, Receivers)], holders: &Holders) -> Vec<Vec<Message>> {
+    let (mut rounds, mut round, mut named) = (Vec::new(), Vec::new(), BTreeSet::<(&String, &PersonKey)>::new());
+    for (event, receivers) in told {
+        for (name, sent) in receivers {
+            let keys = [(name, &event.person_key), (name, &event.other_key)];
+            if keys.iter().any(|key| named.contains(key)) {
+                rounds.push(std::mem::take(&mut round));
+                named.clear();
+            }
+            named.extend(keys);
+            round.push(message(event, name, sent, holders));
+        }
+    }
+    rounds.push(round);
+    rounds
 }
 
 /// What is to be told, and the notes of late records for which nothing need be: their merge is told now.

@@ -163,7 +163,11 @@ impl Town {
     }
 
     pub(super) async fn tell_once(&self) -> Result<usize, Error> {
-        notify::tell(self.bus.as_ref(), &self.desk.store, &Keys::dry_run(), &[RECEIVER.into()]).await
+        self.tell_on(self.bus.as_ref()).await
+    }
+
+    pub(super) async fn tell_on(&self, bus: &dyn Bus) -> Result<usize, Error> {
+        notify::tell(bus, &self.desk.store, &Keys::dry_run(), &[RECEIVER.into()]).await
     }
 
     /// Tells all that is to be told. Answers what the receiver has then.
