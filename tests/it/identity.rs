@@ -147,6 +147,7 @@ on_every_store! {
     a_brother_is_read_when_his_name_stands_beside_the_number
     one_new_record_does_not_bring_in_the_persons_of_the_known
     a_router_that_stands_by_keeps_up
+    routers_forget_whom_the_store_has_lost
     known_records_are_recalled_without_the_hot_index
 }
 

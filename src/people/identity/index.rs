@@ -146,6 +146,10 @@ impl StoreIndex {
         let mut tx = self.store.begin().await?;
         let turn = turn::hold(&mut tx).await?;
         let clock = self.timings.lap(Part::Wait, clock);
+        if prepare::forget_if_ahead(&self.lore, &mut hot, turn) {
+            // The next try reads it, while nobody waits for this turn.
+            return Err(Error::Taken("the store is behind the person index".to_owned()));
+        }
         prepare::catch_up(&mut tx, &self.lore, &mut hot, turn).await?;
         let again = match files.turn == turn {
             true => None,

@@ -75,6 +75,10 @@ impl StoreIndex {
     pub async fn keep_up(&self) -> Result<(), Error> {
         let Ok(mut hot) = self.hot.try_lock() else { return Ok(()) };
         let turn = turn::last(&self.store).await?;
+        if forget_if_ahead(&self.lore, &mut hot, turn) {
+            drop(hot);
+            return self.built(&|_, _| {}).await.map(drop);
+        }
         if hot.turn.is_some_and(|known| known < turn) {
             catch_up(&mut self.store.begin().await?, &self.lore, &mut hot, turn).await?;
             self.bytes.store(hot.bytes(), Ordering::Relaxed);
@@ -170,6 +174,17 @@ async fn pages(store: &Store, sql: &str, first: &str, mut act: impl FnMut(&[Row]
         after = last.text(0);
         act(&rows)?;
     }
+}
+
+/// Empties an index that knows decisions which the store has lost, as after a failover to a standby that was behind. It would give
+/// out keys that nobody has, and lead numbers to places that other persons get next.
+pub(super) fn forget_if_ahead(lore: &Lore, hot: &mut Hot, turn: i64) -> bool {
+    let is_ahead = hot.turn.is_some_and(|known| known > turn);
+    if is_ahead {
+        tracing::error!("the store has lost decisions about persons: the person index is read once more");
+        *hot = Hot::new(&lore.rules);
+    }
+    is_ahead
 }
 
 /// Takes over what others have decided, up to `turn`. Who was changed once more since then is found by that later turn.

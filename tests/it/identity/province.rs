@@ -115,3 +115,21 @@ pub(super) async fn a_router_that_stands_by_keeps_up(database: &Database) {
     let again = standing_by.resolve(&(0..70).map(|n| citizen("b", n)).collect::<Vec<_>>()).await.unwrap();
     assert_eq!(again.into_iter().map(|answer| answer.key).collect::<Vec<_>>(), keys);
 }
+
+/// After a failover to a standby that was behind. The place of the lost person is the next one's, and her number led to him.
+pub(super) async fn routers_forget_whom_the_store_has_lost(database: &Database) {
+    let (store, working) = (database.open().await, database.index().await);
+    let her = |system: &str| query(system, "1", "王秀英", &number(0));
+    one(&working, her("a")).await;
+    let standing_by = cold(database).await;
+    for table in ["person", "person_identifier", "source_record", "said", "name_count"] {
+        store.write(&format!("DELETE FROM {table}"), &[]).await.unwrap();
+    }
+    store.write("UPDATE identity_turn SET turn = turn - 1 WHERE name = 'index'", &[]).await.unwrap();
+    standing_by.keep_up().await.unwrap();
+    let his = one(&working, query("b", "1", "张国强", &number(9_000))).await;
+    let hers = one(&standing_by, her("c")).await;
+    assert!(hers.created && hers.key != his.key && rules(&hers).is_empty(), "{hers:?}");
+    assert_eq!(one(&working, her("d")).await.key, hers.key);
+    assert_eq!(count(&store, "person").await, 2);
+}
