@@ -24,6 +24,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     telemetry::export::start(&config.traces, args.role.name())?;
     #[cfg(feature = "faults")]
     let _leak = leak();
+    let mut renewal = Renewal::of(&config);
     let hub = Hub::open_with(config, global.config.as_deref(), args.role.compiles()).await.map_err(Faults)?;
     let mut running = Running::start(&hub, args.role).await.map_err(Faults)?;
     if let Some(listen) = running.listen {
@@ -32,7 +33,6 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     if args.once {
         running.wait_until_drained().await;
     } else {
-        let mut renewal = Renewal::of(&hub);
         let mut stop = std::pin::pin!(stop_signal());
         loop {
             let changed = tokio::select! {

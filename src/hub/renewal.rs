@@ -13,7 +13,10 @@ use adapter::{
     source::{self, SourceContext},
     spec::AdapterSpec,
 };
-use base::error::{Fault, Faults};
+use base::{
+    config::Config,
+    error::{Fault, Faults},
+};
 
 use super::{Hub, Plans, connected};
 
@@ -30,8 +33,9 @@ pub struct Renewal {
 }
 
 impl Renewal {
-    pub fn of(hub: &Hub) -> Self {
-        Self { judged: print(hub) }
+    /// Before the hub is opened: what changes while it starts would else pass for what it has read.
+    pub fn of(config: &Config) -> Self {
+        Self { judged: print(config) }
     }
 
     /// Waits for a change without a fault; the hub as it is from then on. A change with faults is told once, and the hub goes on
@@ -41,7 +45,7 @@ impl Renewal {
         loop {
             tokio::time::sleep(EVERY).await;
             let looked = Arc::clone(hub);
-            let Ok(now) = tokio::task::spawn_blocking(move || print(&looked)).await else { continue };
+            let Ok(now) = tokio::task::spawn_blocking(move || print(&looked.config)).await else { continue };
             let still = now == std::mem::replace(&mut before, now.clone());
             if !still || now == self.judged {
                 continue;
@@ -62,8 +66,8 @@ impl Renewal {
 }
 
 /// The files of adapters and partners, without samples and texts.
-fn print(hub: &Hub) -> Print {
-    let paths = &hub.config.paths;
+fn print(config: &Config) -> Print {
+    let paths = &config.paths;
     let mut print = Print::new();
     let mut folders = vec![paths.partners.clone()];
     folders.extend(entries(&paths.adapters).into_iter().filter(|path| path.is_dir()));
