@@ -214,21 +214,51 @@ fn at(hub: &Arc<Hub>, (listen, secured): (Option<SocketAddr>, Option<SocketAddr>
 
 #[cfg(test)]
 mod tests {
+    use std::{fs, path::Path};
+
     use base::config::Config;
+    use hub::renewal::Renewal;
 
     use super::*;
+
+    /// Without adapters, partners and policies of its own.
+    fn bare(dir: &Path) -> Config {
+        let mut config = Config::load(None, Some(dir)).unwrap();
+        let paths = &mut config.paths;
+        for (path, name) in [(&mut paths.adapters, "a"), (&mut paths.partners, "b"), (&mut paths.policies, "c")] {
+            *path = dir.join(name);
+            fs::create_dir(&*path).unwrap();
+        }
+        config.paths.schemas = Path::new(env!("CARGO_MANIFEST_DIR")).join("schemas");
+        config.http.listen = "127.0.0.1:0".to_owned();
+        config
+    }
+
+    /// A change of a partner brought a policy with a fault into force, and the process told others that it had every file as it lay there.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_renewal_leaves_the_policy_and_says_what_it_has_read() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = bare(dir.path());
+        let partner = config.paths.partners.join("bank.toml");
+        fs::write(&partner, "unfinished").unwrap();
+        let mut renewal = Renewal::of(&config);
+        let hub = Hub::open(config, None).await.unwrap();
+        fs::write(hub.config.paths.policies.join("medical-aid.json"), "{").unwrap();
+        fs::remove_file(partner).unwrap();
+        let renewed = tokio::time::timeout(Duration::from_secs(60), renewal.next(&hub)).await.unwrap();
+        assert!(renewed.policies.aid.is_ok());
+        let (before, after) = (&hub.process.plans, &renewed.process.plans);
+        let changed: Vec<&str> = before.keys().filter(|part| before[*part] != after[*part]).map(String::as_str).collect();
+        assert_eq!(changed, ["partners"]);
+        assert_eq!(&at(&hub, (None, None)).process.plans, before, "as when the changed ones do not start");
+        hub.bus.close().await;
+    }
 
     /// The threads ended with every renewal, and with them whatever store and bus had begun there.
     #[tokio::test(flavor = "multi_thread")]
     async fn what_runs_on_the_threads_of_bulk_loads_outlives_a_renewal() {
         let dir = tempfile::tempdir().unwrap();
-        let mut config = Config::load(None, Some(dir.path())).unwrap();
-        let empty = dir.path().join("empty");
-        std::fs::create_dir(&empty).unwrap();
-        (config.paths.adapters, config.paths.partners) = (empty.clone(), empty);
-        config.paths.schemas = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("schemas");
-        config.http.listen = "127.0.0.1:0".to_owned();
-        let hub = Hub::open(config, None).await.unwrap();
+        let hub = Hub::open(bare(dir.path()), None).await.unwrap();
         let running = Running::start(&hub, Role::Deliver).await.unwrap();
         let renewed = CancellationToken::new();
         let task = running.bulk.handle.spawn(renewed.clone().cancelled_owned());

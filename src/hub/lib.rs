@@ -21,6 +21,7 @@ pub mod oidc;
 mod open;
 mod parts;
 pub mod persons;
+pub mod policies;
 mod query_xml;
 pub mod question;
 pub mod registered;

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use super::{alive, retention, sandbox::Sandbox, tables};
+use super::{alive, policies::Policies, retention, sandbox::Sandbox, tables};
 use adapter::spec::{self, AdapterSpec, Compiled};
 use base::{
     config::{BAD_CONFIG, BusKind, Config, keys::Keys, sqlite},
@@ -37,6 +37,7 @@ pub struct Hub {
     pub registry: Arc<SchemaRegistry>,
     pub agreements: Arc<Agreements>,
     pub adapters: Vec<Arc<AdapterSpec>>,
+    pub policies: Arc<Policies>,
     pub index: Arc<StoreIndex>,
     pub child: Option<Child>,
     /// This process, as it shows itself to the others.
@@ -210,7 +211,8 @@ impl Hub {
         let bus: Arc<dyn Bus> = Arc::new(Watched::new(bus, Arc::clone(&departures)));
         let topology = Topology { partitions: config.bus.partitions, subscriptions: plans.agreements.subscriptions() };
         bus.declare(&topology).await.map_err(|error| vec![error.fault()])?;
-        let index = person_index(&config, &store, &keys).map_err(|fault| vec![fault])?;
+        let policies = Arc::new(Policies::load(&config).map_err(|fault| vec![fault])?);
+        let index = policies.index(&store, &keys).map_err(|fault| vec![fault])?;
         index.check_keys().await.map_err(|error| vec![error.fault()])?;
         let (child, process) = (child(&config, file), alive::this(&config, &keys));
         Ok(Arc::new(Self {
@@ -222,6 +224,7 @@ impl Hub {
             store,
             bus,
             departures,
+            policies,
             index: Arc::new(index),
             child,
             process,
@@ -259,7 +262,7 @@ async fn has_keys(url: &str) -> Result<bool, store::Error> {
 }
 
 impl Hub {
-    /// The same store, bus and person index with other plans.
+    /// The same store, bus, policies and person index with other plans.
     pub fn with(
         &self,
         config: Config,
@@ -267,8 +270,6 @@ impl Hub {
         agreements: Arc<Agreements>,
         adapters: Vec<Arc<AdapterSpec>>,
     ) -> Self {
-        // What others see of this process: the plans that it runs with now.
-        let process = Process { plans: crate::digest::plans(&config, &self.keys), ..self.process.clone() };
         Self {
             config,
             registry,
@@ -278,16 +279,17 @@ impl Hub {
             store: self.store.clone(),
             bus: Arc::clone(&self.bus),
             departures: Arc::clone(&self.departures),
+            policies: Arc::clone(&self.policies),
             index: Arc::clone(&self.index),
             child: self.child.clone(),
-            process,
+            process: self.process.clone(),
             file: self.file.clone(),
             sandbox: OnceLock::new(),
         }
     }
 }
 
-/// The person index of a hub, for roles and commands.
+/// The person index of a hub, for commands.
 ///
 /// # Errors
 /// Its model does not fit the rules.

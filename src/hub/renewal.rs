@@ -18,10 +18,13 @@ use base::{
     error::{Fault, Faults},
 };
 
-use super::{Hub, Plans, connected};
+use super::{Hub, Plans, connected, digest};
 
 /// Time between two looks; a file that changes between them is still being written.
 const EVERY: Duration = Duration::from_secs(1);
+
+/// What a renewal reads, by the names of their digests.
+const RENEWED: [&str; 3] = ["adapters", "partners", "schemas"];
 
 /// Path, size, time and place of every file that counts.
 type Print = Vec<(PathBuf, u64, i64, i64, u64)>;
@@ -98,5 +101,9 @@ fn renewed(hub: &Hub) -> Result<Hub, Vec<Fault>> {
     if !faults.is_empty() {
         return Err(faults);
     }
-    Ok(hub.with(hub.config.clone(), Arc::new(plans.registry), Arc::new(plans.agreements), adapters))
+    let mut renewed = hub.with(hub.config.clone(), Arc::new(plans.registry), Arc::new(plans.agreements), adapters);
+    // Others see what this process runs with: of all else that is what it read at its start.
+    let digests = digest::plans(&hub.config, &hub.keys);
+    renewed.process.plans.extend(digests.into_iter().filter(|(part, _)| RENEWED.contains(&part.as_str())));
+    Ok(renewed)
 }

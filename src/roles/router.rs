@@ -33,7 +33,7 @@ impl Running {
         let (hub, bulk) = (Arc::clone(&self.hub), self.bulk.handle.clone());
         let hurried = Router { store: hub.store.hurried(), ..hub.router() };
         self.tasks.spawn(Arc::new(hurried).run(PRIORITY, self.cancel.clone()));
-        match supervise::rule::load(&hub.config.paths.rules) {
+        match hub.policies.rules.clone() {
             Ok(rules) => {
                 let engine = Arc::new(supervise::engine::Engine::new(hub.store.clone(), hub.keys.clone(), rules));
                 self.keep_on(&bulk, move |_, cancel| Arc::clone(&engine).run(cancel));

@@ -50,12 +50,12 @@ const HELD: Duration = Duration::from_millis(100);
 pub struct Engine {
     store: Store,
     keys: Keys,
-    rules: Vec<Rule>,
+    rules: Arc<[Rule]>,
 }
 
 impl Engine {
-    pub fn new(store: Store, keys: Keys, rules: Vec<Rule>) -> Self {
-        Self { store, keys, rules }
+    pub fn new(store: Store, keys: Keys, rules: impl Into<Arc<[Rule]>>) -> Self {
+        Self { store, keys, rules: rules.into() }
     }
 
     /// Works on what is due until cancelled.

@@ -40,7 +40,7 @@ pub use hub::role::{BAD_ACCOUNT, Role};
 pub use pages::routes;
 
 use base::error::{Code, Fault};
-use hub::{Hub, lasting, oidc, person_index};
+use hub::{Hub, lasting, oidc};
 use people::desk::Desk;
 
 /// Name, password or code are wrong, or the account is locked: one answer for all.
@@ -118,7 +118,7 @@ impl Console {
             return Ok(desk);
         }
         let (store, keys) = (self.hub.store.clone(), &self.hub.keys);
-        let desk = Desk { index: person_index(&self.hub.config, &store, keys)?, store, keys: keys.clone() };
+        let desk = Desk { index: self.hub.policies.index(&store, keys)?, store, keys: keys.clone() };
         Ok(self.desk.get_or_init(|| desk))
     }
 }

@@ -116,9 +116,8 @@ impl Console {
     /// What a rule of supervision finds.
     pub(super) fn rule(&self, lang: Lang, id: &str) -> String {
         let rules = self.rules.get_or_init(|| {
-            // The hub has started with them: they are good.
-            let rules = affairs::supervise::rule::load(&self.hub.config.paths.rules).unwrap_or_default();
-            rules.into_iter().map(|rule| (rule.form.id, (rule.form.name_zh, rule.form.name))).collect()
+            let forms = self.hub.policies.rules.as_deref().unwrap_or_default().iter().map(|rule| &rule.form);
+            forms.map(|form| (form.id.clone(), (form.name_zh.clone(), form.name.clone()))).collect()
         });
         match (lang, rules.get(id)) {
             (Lang::Zh, Some((zh, _))) if !zh.is_empty() => zh.clone(),

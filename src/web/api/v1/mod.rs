@@ -43,7 +43,7 @@ use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use affairs::settle::{desk::Desk, policy::Policy, window::Window};
+use affairs::settle::{desk::Desk, window::Window};
 use base::json;
 use hub::Hub;
 use people::identity::StoreIndex;
@@ -89,9 +89,9 @@ fn slug(holder: &str) -> &str {
 
 /// The window of medical assistance; callers wait for its answers.
 fn window(hub: &Hub) -> Option<Window> {
-    match Policy::load(&hub.config.paths.policies.join("medical-aid.json")) {
+    match &hub.policies.aid {
         Ok(policy) => {
-            let desk = Desk::new(hub.store.hurried(), hub.keys.clone(), Arc::new(policy));
+            let desk = Desk::new(hub.store.hurried(), hub.keys.clone(), Arc::clone(policy));
             Some(Window::new(desk, hub.config.settlement.bill_days))
         }
         Err(error) => {
@@ -105,7 +105,7 @@ fn window(hub: &Hub) -> Option<Window> {
 pub fn routes(hub: Arc<Hub>) -> Router {
     let partners = hub.agreements.partners().iter();
     let rates = partners.map(|partner| (partner.slug.clone(), guard::limiter(partner.requests_per_second))).collect();
-    let persons = hub::person_index(&hub.config, &hub.store, &hub.keys).ok().map(Arc::new);
+    let persons = hub.policies.index(&hub.store, &hub.keys).ok().map(Arc::new);
     let api = Api { window: window(&hub), persons, seats: Arc::new(guard::seats()), rates: Arc::new(rates), hub };
     let open = Router::new()
         .route("/v1/openapi.json", get(openapi::json))
