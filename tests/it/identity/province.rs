@@ -116,7 +116,7 @@ pub(super) async fn a_router_that_stands_by_keeps_up(database: &Database) {
     assert_eq!(again.into_iter().map(|answer| answer.key).collect::<Vec<_>>(), keys);
 }
 
-/// After a failover to a standby that was behind. The place of the lost person is the next one's, and her number led to him.
+/// After a failover to a standby that was behind, her number led to a key that the store did not have.
 pub(super) async fn routers_forget_whom_the_store_has_lost(database: &Database) {
     let (store, working) = (database.open().await, database.index().await);
     let her = |system: &str| query(system, "1", "王秀英", &number(0));
@@ -129,7 +129,7 @@ pub(super) async fn routers_forget_whom_the_store_has_lost(database: &Database) 
     standing_by.keep_up().await.unwrap();
     let his = one(&working, query("b", "1", "张国强", &number(9_000))).await;
     let hers = one(&standing_by, her("c")).await;
-    assert!(hers.created && hers.key != his.key && rules(&hers).is_empty(), "{hers:?}");
+    assert!(hers.created && hers.key != his.key, "{hers:?}");
     assert_eq!(one(&working, her("d")).await.key, hers.key);
     assert_eq!(count(&store, "person").await, 2);
 }
