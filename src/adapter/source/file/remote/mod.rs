@@ -47,6 +47,8 @@ pub const SFTP_HANDSHAKE: Code = Code::new(3524);
 
 /// Names that one statement looks up.
 const ASKED: usize = 10_000;
+/// Files whose removal is tried again: a server that allows none must not fill the memory.
+const LEFT: usize = 50_000;
 /// Longest name that still fits the folder with something around it.
 const LONGEST_NAME: usize = 240;
 /// Longest wait for one answer of the server.
@@ -175,7 +177,7 @@ impl Remote {
             && let Err(error) = link.remove(&path).await
         {
             let mut left = self.left.lock().await;
-            left.truncate(LISTED);
+            left.truncate(LEFT);
             left.push_front((path, look));
             return Err(error);
         }
