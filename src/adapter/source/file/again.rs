@@ -32,7 +32,7 @@ use crate::{
     glob::matches,
     source::{self, Batch, Source},
 };
-use base::error::Fault;
+use base::{error::Fault, private};
 
 /// A file of the archive or the quarantine; the order is that in which they were read.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -135,6 +135,8 @@ impl Again {
         let Some(remote) = self.files.remote.as_ref().filter(|_| !self.asked.look) else { return Ok(()) };
         let globs = self.asked.file.clone().map_or_else(|| remote.globs.clone(), |file| vec![file]);
         let missing = Remote { inbox: self.inbox.join(DONE), globs, again: true, ..remote.clone() };
+        let archive = missing.inbox.clone();
+        blocking(&self.inbox, STEP_LIMIT, move || private::no_link_of_others(&archive)).await?;
         missing.fetch().await.map(drop)
     }
 
@@ -304,7 +306,7 @@ impl Source for Again {
 
 /// The files of a folder that fit, each with its time.
 fn files(inbox: &Path, folder: &str, globs: &[String], known: &Read) -> io::Result<Vec<Entry>> {
-    base::private::no_link_of_others(&inbox.join(folder))?;
+    private::no_link_of_others(&inbox.join(folder))?;
     let entries = match fs::read_dir(inbox.join(folder)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries?,

@@ -11,6 +11,7 @@ use std::{
 };
 
 use crate::decode::beside::with_digest;
+use base::private;
 
 /// So long a file is looked at after it was put away.
 const WATCHED: Duration = Duration::from_secs(3600);
@@ -42,6 +43,7 @@ impl Away {
 
     /// Puts files that have changed since back into the folder that they came from; how many.
     pub fn bring_back(&mut self, folder: &Path) -> io::Result<usize> {
+        private::no_link_of_others(&folder.join(super::DONE))?;
         self.files.retain(|(_, _, since)| since.elapsed() < WATCHED);
         let mut back = 0;
         let mut watched = Vec::new();
@@ -68,6 +70,7 @@ impl Away {
 
 /// Names of what may have grown while no hub ran: moving a file sets the time of its inode alone, writing sets both. So does copying.
 pub fn written_since(archive: &Path) -> io::Result<Vec<String>> {
+    private::no_link_of_others(archive)?;
     let was_written = |file: Metadata| file.is_file() && (file.mtime(), file.mtime_nsec()) == (file.ctime(), file.ctime_nsec());
     let written = entries(archive)?.flatten().filter(|entry| entry.metadata().is_ok_and(was_written));
     Ok(written.filter_map(|entry| entry.file_name().into_string().ok()).collect())
@@ -155,6 +158,20 @@ mod tests {
         assert_eq!(forget(inbox.path(), now + 60, &none).unwrap(), 0, "no link is followed");
         assert!(inbox.path().join("tekun/c.csv").exists());
         assert_eq!(forget(&inbox.path().join("none"), now, &none).unwrap(), 0);
+    }
+
+    /// What lay behind it counted as grown, and was moved to where the sender could read it.
+    #[test]
+    fn nothing_is_brought_back_through_a_link_of_a_sender() {
+        let (folder, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (done, mut away) = (folder.path().join(".done"), Away::default());
+        fs::write(elsewhere.path().join("a.csv"), "x").unwrap();
+        std::os::unix::fs::symlink(elsewhere.path(), &done).unwrap();
+        away.grew(done.join("a.csv"));
+        // Only root can give a link away.
+        let is_foreign = std::os::unix::fs::lchown(&done, Some(65_533), None).is_ok();
+        assert_eq!([written_since(&done).is_err(), away.bring_back(folder.path()).is_err()], [is_foreign; 2]);
+        assert_eq!(elsewhere.path().join("a.csv").exists(), is_foreign);
     }
 
     #[test]
