@@ -173,6 +173,8 @@ pub(super) async fn note(tx: &mut Tx, keys: &Keys, tellings: &[Telling]) -> Resu
 /// One telling on its way.
 struct Due {
     id: String,
+    partner: String,
+    matter: String,
     person: String,
     /// `None`: no agreement allows it any more.
     copy: Option<Outgoing>,
@@ -196,16 +198,21 @@ pub(super) async fn tell(bus: &dyn Bus, desk: &Desk) -> Result<usize, Error> {
     }
     let message = |copy: &Outgoing| Message::delivery(&copy.subscription, &copy.delivery, &copy.event);
     let (out, void): (Vec<Due>, Vec<Due>) = due.into_iter().partition(|one| one.copy.is_some());
-    let confirms = bus.publish(out.iter().filter_map(|one| one.copy.as_ref()).map(message).collect()).await;
     // What follows an unconfirmed one to the same partner is sent again too, under the same id: it must not come first.
-    let mut broken = BTreeSet::new();
+    let mut broken = BTreeSet::<String>::new();
     let mut told = void;
-    for (index, one) in out.into_iter().enumerate() {
-        let partner = one.copy.as_ref().map_or_else(String::new, |copy| copy.subscription.as_str().to_owned());
-        if confirms.get(index) == Some(&Confirm::Stored) && !broken.contains(&partner) {
-            told.push(one);
-        } else {
-            broken.insert(partner);
+    for mut round in rounds(out) {
+        round.retain(|one| !broken.contains(&one.partner));
+        if round.is_empty() {
+            break;
+        }
+        let confirms = bus.publish(round.iter().filter_map(|one| one.copy.as_ref()).map(message).collect()).await;
+        for (index, one) in round.into_iter().enumerate() {
+            if confirms.get(index) == Some(&Confirm::Stored) && !broken.contains(&one.partner) {
+                told.push(one);
+            } else {
+                broken.insert(one.partner);
+            }
         }
     }
     if !told.is_empty() {
@@ -215,6 +222,27 @@ pub(super) async fn tell(bus: &dyn Bus, desk: &Desk) -> Result<usize, Error> {
         return Err(Error::Unreachable("the bus has not confirmed all that partners are told".to_owned()));
     }
     Ok(told.len())
+}
+
+/// The tellings of each partner in their order, cut where it hears of a matter a second time: a broker may refuse a step and store
+/// the next.
+fn rounds(out: Vec<Due>) -> Vec<Vec<Due>> {
+    let mut rounds: Vec<Vec<Due>> = Vec::new();
+    // The last round of each partner, and its matters in that.
+    let mut last: BTreeMap<String, (usize, BTreeSet<String>)> = BTreeMap::new();
+    for one in out {
+        let (round, matters) = last.entry(one.partner.clone()).or_default();
+        if matters.contains(&one.matter) {
+            *round += 1;
+            matters.clear();
+        }
+        matters.insert(one.matter.clone());
+        if *round == rounds.len() {
+            rounds.push(Vec::new());
+        }
+        rounds[*round].push(one);
+    }
+    rounds
 }
 
 /// A page's worth for one partner, from its oldest rows on. One that cannot be opened waits, and behind it what else the partner is to
@@ -233,10 +261,12 @@ async fn opened(desk: &Desk, partner: &str, rows: Vec<Row>) -> Result<Vec<Due>, 
 
 fn copy(desk: &Desk, id: String, partner: &str, sealed: &str) -> Result<Due, Error> {
     let said = serde_json::from_slice::<Said>(&store::sealed::open(&desk.keys, sealed)?);
-    let Ok(said) = said else { return Ok(Due { id, person: String::new(), copy: None }) };
+    let Ok(said) = said else {
+        return Ok(Due { id, partner: partner.to_owned(), matter: String::new(), person: String::new(), copy: None });
+    };
     let event = event(&id, &said);
     let copy = desk.agreements.on_request(partner, &event, clock::today());
-    Ok(Due { id, person: said.person, copy })
+    Ok(Due { id, partner: partner.to_owned(), matter: said.matter, person: said.person, copy })
 }
 
 /// Everything in it is from the telling, so that the same telling is the same bytes.

@@ -1,15 +1,18 @@
 //! What holds a matter up: a department that is down or the wrong one, a death between two steps, a term that runs out, silence.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use affairs::service::drive;
 use base::clock;
-use bus::Queue;
+use bus::{Confirm, Queue};
 use people::identity::{PersonIndex, hand::Why};
 use serde_json::{Value, json};
 
 use super::{World, backends};
-use crate::support::{eventually, meddled::mute};
+use crate::support::{
+    eventually,
+    meddled::{meddled, mute},
+};
 
 /// The case that an application becomes.
 const NUMBER: &str = "220171UD20170601000001";
@@ -128,6 +131,27 @@ async fn a_platform_hears_of_a_matter_however_long_its_course_is() {
     matter.course.resize(affairs::service::matter::LONGEST, matter.course[0].clone());
     world.hub.store.write("UPDATE service_matter SET body = $1", &[json!(matter).to_string().into()]).await.unwrap();
     assert_eq!(world.step("dept-hrss", &matter.id, json!({ "step": "take" }), "t1").await.0, 200);
+    assert_eq!(world.told("platform-community", 2).await, ["DISPATCHED", "PROCESSING"]);
+    world.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_step_does_not_overtake_one_that_the_bus_refused() {
+    let world = World::new(None).await;
+    world.say("community-platform", "SQ1", "02001", (0, "ACCEPTED"), json!({})).await;
+    let full = meddled(Arc::clone(&world.hub.bus), |_, batch| async move { vec![Confirm::Nacked; batch.len()] });
+    assert!(drive::step(&*full, &world.hub.services()).await.is_err());
+    let matter = world.matters().await.remove(0);
+    assert_eq!(world.step("dept-hrss", &matter.id, json!({ "step": "take" }), "t1").await.0, 200);
+    // There is room for the last of a batch.
+    let tight = meddled(Arc::clone(&world.hub.bus), |bus, mut batch| async move {
+        let last = batch.split_off(batch.len() - 1);
+        let mut confirms = vec![Confirm::Nacked; batch.len()];
+        confirms.extend(bus.publish(last).await);
+        confirms
+    });
+    assert!(drive::step(&*tight, &world.hub.services()).await.is_err());
+    world.settle().await;
     assert_eq!(world.told("platform-community", 2).await, ["DISPATCHED", "PROCESSING"]);
     world.end().await;
 }
