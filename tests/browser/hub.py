@@ -44,6 +44,8 @@ class Hub:
         self.data = Path(self.folder.name) / "demo"
         self.log = Path(self.folder.name) / "log"
         self.secrets = {}
+        # The last export of the ledger: enough for who only needs some record of the demo.
+        self.exported = []
         self.process = None
         self.address = None
 
@@ -114,7 +116,8 @@ class Hub:
         self.secrets[name] = self.json(*words, stdin=PASSWORD + "\n")["secret"]
 
     def ledger(self):
-        return [json.loads(line) for line in self.run("ledger", "export").splitlines()]
+        self.exported = [json.loads(line) for line in self.run("ledger", "export").splitlines()]
+        return self.exported
 
     def grow(self, rows):
         """Fills the store with rows as they would be after so many events."""
@@ -174,7 +177,7 @@ class Hub:
 
     def delivered(self):
         """A record that a partner has received, of a system that is not the hub itself."""
-        rows = [row for row in self.ledger() if row["kind"] == "delivered" and row["dataset"] == "assistance-payment"]
+        rows = [row for row in self.exported or self.ledger() if row["kind"] == "delivered" and row["dataset"] == "assistance-payment"]
         return rows[0]["event_id"]
 
     def disaster(self):
@@ -235,7 +238,7 @@ class Hub:
 
     def choose_county(self, account: str = "county", role: str = "viewer") -> None:
         """A county with records, a record of it, and one of another county."""
-        records = [(row["body"]["division"], row["event_id"]) for row in self.ledger()
+        records = [(row["body"]["division"], row["event_id"]) for row in self.exported or self.ledger()
                    if row["kind"] == "received" and row["body"].get("division", "")[:6].isdigit()]
         counties = {}
         for division, event in records:

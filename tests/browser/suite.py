@@ -29,6 +29,12 @@ DESKTOP = {"width": 1440, "height": 900}
 PAGES = ["", "/monitor", "/checks", "/disputes", "/changes", "/accounts", "/password", "/topology", "/map", "/records", "/failures", "/reviews", "/books", "/alerts", "/disasters", "/citizens", "/ledger",
          "/adapters", "/adapters/funeral", "/partners", "/partners/bank-icbc", "/partners/bigdata-platform", "/catalogue", "/doctor"]
 TRICKS = ["alg none", "public key as a secret", "foreign key", "foreign key id", "another audience", "old nonce", "expired", "another issuer"]
+# A rule has one impact, so those whose findings would be passed over are not run; and only findings leave the browser.
+VIOLATIONS = """async () => {
+    const slight = axe._audit.rules.filter(rule => ['minor', 'moderate'].includes(rule.impact));
+    const rules = Object.fromEntries(slight.map(rule => [rule.id, {enabled: false}]));
+    return (await axe.run(document, {rules, resultTypes: ['violations']})).violations;
+}"""
 
 
 def figure(text):
@@ -78,8 +84,9 @@ class Suite:
 
     def both(self, page, name):
         """The page on a desk and on a phone. The task goes on on the phone: what cannot be pressed there ends it."""
-        page.set_viewport_size(DESKTOP)
-        self.shot(page, name)
+        if self.screenshots:
+            page.set_viewport_size(DESKTOP)
+            self.shot(page, name)
         page.set_viewport_size(PHONE)
         wide = page.evaluate("document.documentElement.scrollWidth")
         assert wide <= PHONE["width"] + 1, (name, wide)
@@ -88,7 +95,7 @@ class Suite:
     def check(self, page, where):
         """No serious fault of accessibility."""
         page.evaluate(self.axe)
-        found = page.evaluate("axe.run(document, {resultTypes: ['violations']})")["violations"]
+        found = page.evaluate(VIOLATIONS)
         serious = [f"{one['id']}: {one['nodes'][0]['html'][:160]}" for one in found if one["impact"] in ("serious", "critical")]
         assert not serious, (where, serious)
 
@@ -536,11 +543,12 @@ class Suite:
         self.check(page, "disaster sheet")
         self.is_chinese(page, "disaster sheet")
         self.shot(page, "disaster-sheet")
-        (self.out / "disaster-sheet.pdf").write_bytes(page.pdf(format="A4"))
-        page.emulate_media(media="print")
-        page.set_viewport_size({"width": 690, "height": 980})
-        self.shot(page, "disaster-paper")
-        page.emulate_media(media="null")
+        if self.screenshots:
+            (self.out / "disaster-sheet.pdf").write_bytes(page.pdf(format="A4"))
+            page.emulate_media(media="print")
+            page.set_viewport_size({"width": 690, "height": 980})
+            self.shot(page, "disaster-paper")
+            page.emulate_media(media="null")
         page.set_viewport_size(DESKTOP)
         told = page.get_by_role("region", name="损失情况").locator("tbody tr").all_inner_texts()
         href = page.get_by_role("link", name="导出统计表").get_attribute("href")
