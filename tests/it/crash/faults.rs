@@ -34,7 +34,7 @@ type Files = Arc<Mutex<VecDeque<PathBuf>>>;
 
 /// A running hub into which files come all the time.
 pub(super) struct Scene {
-    _province: Province,
+    _province: Arc<Province>,
     stub: Stub,
     hub: HubFolder,
     child: Child,
@@ -45,17 +45,20 @@ pub(super) struct Scene {
 }
 
 impl Scene {
-    async fn start(amqp: &str, postgres: String) -> Self {
-        Self::with(PERSONS, RECOVERY, amqp, postgres).await
+    async fn start(province: &Arc<Province>, amqp: &str, postgres: String) -> Self {
+        Self::of(Arc::clone(province), RECOVERY, amqp, postgres).await
     }
 
     /// In a province of so many persons: the more there are, the longer records flow.
     pub(super) async fn with(persons: u64, limit: Duration, amqp: &str, postgres: String) -> Self {
-        let province = Province::write(persons).await;
+        Box::pin(Self::of(Arc::new(Province::write(persons).await), limit, amqp, postgres)).await
+    }
+
+    async fn of(province: Arc<Province>, limit: Duration, amqp: &str, postgres: String) -> Self {
         let stub = Stub::start().await;
         let prefix = format!("{}.", unique("hub"));
         let backends = Backends::Servers { amqp: amqp.to_owned(), prefix, postgres };
-        let hub = hub(&province, "hub", backends, &stub, 0);
+        let hub = hub(&province, &unique("hub"), backends, &stub, 0);
         // The file whose header lies has no records.
         let files = province.files("fund-payment", "PAY").into_iter().filter(|file| !name(file).ends_with("99.txt"));
         let files: Files = Arc::new(Mutex::new(files.collect()));
@@ -131,18 +134,19 @@ async fn feed(hub: HubFolder, stub: Stub, files: Files) {
     }
 }
 
-/// One broker for all, since its start is dear; each fault meets a hub of its own.
+/// One broker and one province for all, since both are dear to make; each fault meets a hub of its own.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hub_survives_what_happens_to_its_broker() {
     let broker = Broker::private().await;
-    Box::pin(a_hub_survives_its_broker_being_killed(&broker)).await;
-    Box::pin(a_hub_survives_its_broker_being_frozen(&broker)).await;
-    Box::pin(a_hub_survives_a_memory_alarm(&broker)).await;
-    Box::pin(a_hub_puts_lost_bindings_back(&broker)).await;
+    let province = Arc::new(Province::write(PERSONS).await);
+    Box::pin(a_hub_survives_its_broker_being_killed(&broker, &province)).await;
+    Box::pin(a_hub_survives_its_broker_being_frozen(&broker, &province)).await;
+    Box::pin(a_hub_survives_a_memory_alarm(&broker, &province)).await;
+    Box::pin(a_hub_puts_lost_bindings_back(&broker, &province)).await;
 }
 
-async fn a_hub_survives_its_broker_being_killed(broker: &Broker) {
-    let scene = Scene::start(broker.url(), Postgres::for_store().await).await;
+async fn a_hub_survives_its_broker_being_killed(broker: &Broker, province: &Arc<Province>) {
+    let scene = Scene::start(province, broker.url(), Postgres::for_store().await).await;
     // RabbitMQ writes the directory of its quorum queues late: one killed right after a queue was declared loses the queue.
     sleep(Duration::from_secs(3)).await;
     broker.kill().await;
@@ -152,8 +156,8 @@ async fn a_hub_survives_its_broker_being_killed(broker: &Broker) {
     scene.finish().await;
 }
 
-async fn a_hub_survives_its_broker_being_frozen(broker: &Broker) {
-    let scene = Scene::start(broker.url(), Postgres::for_store().await).await;
+async fn a_hub_survives_its_broker_being_frozen(broker: &Broker, province: &Arc<Province>) {
+    let scene = Scene::start(province, broker.url(), Postgres::for_store().await).await;
     let long = std::env::var_os("CIVILHUB_LONG").is_some();
     broker.freeze().await;
     sleep(Duration::from_secs(if long { 60 } else { 15 })).await;
@@ -162,8 +166,8 @@ async fn a_hub_survives_its_broker_being_frozen(broker: &Broker) {
     scene.finish().await;
 }
 
-async fn a_hub_survives_a_memory_alarm(broker: &Broker) {
-    let scene = Scene::start(broker.url(), Postgres::for_store().await).await;
+async fn a_hub_survives_a_memory_alarm(broker: &Broker, province: &Arc<Province>) {
+    let scene = Scene::start(province, broker.url(), Postgres::for_store().await).await;
     broker.alarm(true).await;
     sleep(Duration::from_secs(8)).await;
     broker.alarm(false).await;
@@ -171,8 +175,8 @@ async fn a_hub_survives_a_memory_alarm(broker: &Broker) {
     scene.finish().await;
 }
 
-async fn a_hub_puts_lost_bindings_back(broker: &Broker) {
-    let scene = Scene::start(broker.url(), Postgres::for_store().await).await;
+async fn a_hub_puts_lost_bindings_back(broker: &Broker, province: &Arc<Province>) {
+    let scene = Scene::start(province, broker.url(), Postgres::for_store().await).await;
     let Backends::Servers { prefix, .. } = scene.hub.backends().clone() else { unreachable!("this scene has servers") };
     let connection = Connection::connect(broker.url(), ConnectionProperties::default()).await.unwrap();
     let vandal = connection.create_channel().await.unwrap();
@@ -208,7 +212,7 @@ async fn a_hub_puts_lost_bindings_back(broker: &Broker) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hub_survives_its_database_being_killed() {
     let (broker, database) = (Broker::shared().await, Postgres::private().await);
-    let scene = Scene::start(&broker, database.url().to_owned()).await;
+    let scene = Scene::with(PERSONS, RECOVERY, &broker, database.url().to_owned()).await;
     database.kill().await;
     sleep(Duration::from_secs(8)).await;
     database.start().await;
