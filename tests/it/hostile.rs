@@ -32,7 +32,7 @@ macro_rules! sources {
             hub.names_no_citizen();
             let most = hub.high_water_mib();
             println!("{}: most resident memory {idle} MiB idle, {most} MiB after all", stringify!($source));
-            hub.ends_well();
+            hub.ends_well().await;
             assert!(most <= MOST_MIB, "{most} MiB resident");
         }
     )*};

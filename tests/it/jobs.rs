@@ -13,7 +13,7 @@ use store::Store;
 use tempfile::TempDir;
 use tokio::net::TcpSocket;
 
-use crate::support::{eventually, mariadb::MariaDb, postgres::Postgres, program, reserved_port, script};
+use crate::support::{eventually, look::{Look, sum}, mariadb::MariaDb, postgres::Postgres, program, reserved_port, script};
 
 /// The lines of the block behind the mark `<!-- job: NAME -->` of a page.
 fn job(page: &str, name: &str) -> String {
@@ -94,8 +94,25 @@ impl Machine {
         ["received", "delivered", "rejected", "parked"].map(|column| books.values().map(|line| line[column]).sum())
     }
 
+    /// Waits for such sums in the store, which is closed again: the next job may replace it.
+    async fn until(&self, what: &str, fit: impl Fn([i64; 4]) -> bool) {
+        let look = Look::in_folder(&self.home().join("data")).await;
+        eventually(Duration::from_secs(60), what, async || {
+            let books = look.books().await;
+            fit([
+                sum(&books, |line| line.received),
+                sum(&books, |line| line.delivered),
+                sum(&books, |line| line.rejected),
+                sum(&books, |line| line.parked),
+            ])
+        })
+        .await;
+        look.close().await;
+    }
+
     async fn arrives(&self, expected: [i64; 4]) {
-        eventually(Duration::from_secs(60), &format!("{expected:?} in the books"), async || self.books() == expected).await;
+        self.until(&format!("{expected:?} in the books"), |sums| sums == expected).await;
+        assert_eq!(self.books(), expected);
     }
 
     /// Puts a sample into a place where the page finds it.
@@ -181,8 +198,7 @@ async fn a_copy_of_the_store_is_restored_and_what_came_since_is_read_again() {
     machine.follow(&job("backup.md", "backup"), &[]);
     machine.put("adapters/funeral/samples/hh.170704-quirks.dbf", "var/lib/civilhub/data/inbox/funeral/HH201708.DBF");
     machine.follow("civilhub adapter read-now funeral", &[]);
-    eventually(Duration::from_secs(60), "its five records have arrived", async || {
-        let [received, delivered, rejected, parked] = machine.books();
+    machine.until("its five records have arrived", |[received, delivered, rejected, parked]| {
         received >= 8 && delivered > 3 && received == delivered + rejected + parked
     })
     .await;

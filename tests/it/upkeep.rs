@@ -60,7 +60,8 @@ async fn a_role_that_nobody_has_is_missed_and_a_frozen_router_makes_no_gap() {
     let router = router.id().unwrap().to_string();
     signal("-STOP", &router).await;
     hand_in(&hub, &dir, "funeral", "hh.170703.dbf", "HH170703.DBF");
-    eventually(LIMIT, "the file is read", async || total(&hub.books().await, "received") > 0).await;
+    let look = hub.look().await;
+    eventually(LIMIT, "the file is read", async || look.books().await.iter().any(|line| line.received > 0)).await;
     let books = hub.books().await;
     signal("-CONT", &router).await;
     let column = |name| total(&books, name);

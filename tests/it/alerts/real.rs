@@ -264,7 +264,7 @@ async fn processes_that_are_gone_are_missed_by_the_others() {
     let hub = hub(&dir, Backends::servers().await);
     let (adapters, router) = (hub.start(&["serve", "adapters"]), hub.start(&["serve", "router"]));
     hub.listen().await;
-    eventually(LIMIT, "both live", async || total(&hub.books().await, "gap") == 0 && hub.log_lines("the hub is ready") == 2)
+    eventually(LIMIT, "both live", async || hub.log_lines("the hub is ready") == 2 && total(&hub.books().await, "gap") == 0)
         .await;
     let last = hub.start(&["serve", "exchange"]);
     eventually(LIMIT, "the third lives", async || hub.log_lines("the hub is ready") == 3).await;
@@ -273,7 +273,8 @@ async fn processes_that_are_gone_are_missed_by_the_others() {
     // Who dies takes nothing with him: what waits for the router is seen by all.
     signal("-KILL", &router.id().unwrap().to_string()).await;
     hand_in(&hub, &dir, "funeral", "hh.170703.dbf", "HH170703.DBF");
-    eventually(LIMIT, "the file is read", async || total(&hub.books().await, "received") > 0).await;
+    let look = hub.look().await;
+    eventually(LIMIT, "the file is read", async || look.books().await.iter().any(|line| line.received > 0)).await;
     signal("-KILL", &adapters.id().unwrap().to_string()).await;
     let mut story = Story::default();
     until(&address, "civilhub_role_silent_seconds{role=\"adapters\"}", 1.0).await;

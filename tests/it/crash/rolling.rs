@@ -21,7 +21,8 @@ use tokio::{process::Child, task::JoinHandle, time::sleep};
 use super::{Province, Stub, all_is_well, drain, ends_well, hub, province::HandIn};
 use crate::support::{
     eventually, http,
-    hub::{Backends, HubFolder, earlier, total},
+    hub::{Backends, HubFolder, earlier},
+    look::sum,
     signal,
 };
 
@@ -205,14 +206,15 @@ async fn every_role_is_replaced_under_load() {
         files.step(&hub, usize::MAX);
         sleep(Duration::from_millis(200)).await;
     }
+    let look = hub.look().await;
     let all = async || {
-        let books = hub.books().await;
-        total(&books, "received") > 0 && total(&books, "in_flight") == 0 && total(&books, "gap") == 0
+        let books = look.books().await;
+        sum(&books, |line| line.received) > 0 && sum(&books, |line| line.in_flight) == 0 && sum(&books, |line| line.gap) == 0
     };
     eventually(Duration::from_secs(90), "everything is delivered", all).await;
     let expected = async || {
         let has = partner.has.lock().unwrap().len();
-        i64::try_from(has).unwrap() == total(&hub.books().await, "delivered")
+        i64::try_from(has).unwrap() == sum(&look.books().await, |line| line.delivered)
     };
     eventually(STARTED, "the partner has everything", expected).await;
     assert_eq!(*partner.errors.lock().unwrap(), Vec::<String>::new(), "errors at the partner");

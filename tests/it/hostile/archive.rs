@@ -86,13 +86,13 @@ async fn memos(hub: &mut Hub) {
     let file = "TK201701.ZIP/TK220171.DBF";
     let expected: [Expected; 3] =
         [(memo::BROKEN, Some(2), Some("BZ")), (DIVISION, Some(3), Some("XZDM")), (memo::BROKEN, Some(4), Some("BZ"))];
-    let before = hub.delivered(SYSTEM);
+    let before = hub.delivered(SYSTEM).await;
     hub.hand_in(SYSTEM, "TK201701.ZIP", &pack(&[("TK220171.DBF", &dbf), ("TK220171.FPT", &fpt)]));
     hub.comes(SYSTEM, file, &expected, before + PER_ROW).await;
 
     // One county is cut off, the other is whole.
     let (good, good_memos) = table(&[("220171001", "530", "first")]);
-    let before = hub.delivered(SYSTEM);
+    let before = hub.delivered(SYSTEM).await;
     let bytes = pack(&[
         ("TK220102.DBF", &good[..good.len() - 30]),
         ("TK220102.FPT", &good_memos),

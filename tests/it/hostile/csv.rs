@@ -89,7 +89,7 @@ async fn half_written(hub: &mut Hub) {
     if stalled {
         // The machine held the sender up, so the hub may rightly have refused half a file: it is sent again.
         hub.hand_in(SYSTEM, "GL_full_slow.csv", &whole);
-        eventually(LIMIT, "the whole file is read", async || hub.delivered(SYSTEM) == 2 * PER_ROW).await;
+        eventually(LIMIT, "the whole file is read", async || hub.delivered(SYSTEM).await == 2 * PER_ROW).await;
     } else {
         hub.comes(SYSTEM, "GL_full_slow.csv", &[], 2 * PER_ROW).await;
     }
@@ -160,5 +160,6 @@ async fn files(hub: &mut Hub) {
     hub.takes(SYSTEM, "GL_full_good.csv", &file(&[row(40)], 1), &[], PER_ROW).await;
     // A sender that names its file after a citizen.
     hub.hand_in(SYSTEM, "GL_full_220171197001010053.csv", b"x");
-    hub.comes(SYSTEM, "GL_full_***.csv", &[(csv::COLUMNS, Some(1), Some("LNZH"))], hub.delivered(SYSTEM)).await;
+    let delivered = hub.delivered(SYSTEM).await;
+    hub.comes(SYSTEM, "GL_full_***.csv", &[(csv::COLUMNS, Some(1), Some("LNZH"))], delivered).await;
 }

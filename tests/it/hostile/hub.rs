@@ -15,6 +15,7 @@ use time::Date;
 use super::{pull::Server, soap::Service};
 use crate::support::{
     eventually,
+    look::Look,
     program::{self, Running, command},
     rest_after,
 };
@@ -33,6 +34,7 @@ pub type Expected = (Code, Option<u64>, Option<&'static str>);
 pub struct Hub {
     folder: TempDir,
     running: Running,
+    look: Look,
     pub url: String,
     pub server: Server,
     pub service: Service,
@@ -77,7 +79,8 @@ impl Hub {
         }
         let mut running = Running::start(command, &at("hub.log"));
         let listen = running.wait_for("listen=", Duration::from_secs(60));
-        Self { url: format!("http://{listen}"), folder, running, server, service, began }
+        let look = Look::in_folder(&at("data")).await;
+        Self { url: format!("http://{listen}"), folder, running, look, server, service, began }
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -109,10 +112,10 @@ impl Hub {
 
     /// What a file of a source must lead to: exactly these faults in the dead letters, and so many records delivered.
     pub async fn takes(&mut self, system: &str, name: &str, bytes: &[u8], expected: &[Expected], delivered: i64) {
-        let before = self.delivered(system);
+        let before = self.delivered(system).await;
         let started = Instant::now();
         self.hand_in(system, name, bytes);
-        // Each look at the result starts the program twice, and there is little to see while the file waits for its turn.
+        // There is little to see while the file waits for its turn.
         let file = self.inbox(system).join(name);
         while file.exists() && started.elapsed() < TURN {
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -131,7 +134,7 @@ impl Hub {
         loop {
             assert!(self.running.is_alive(), "the hub died of {file}: {}", self.running.log());
             let asked = Instant::now();
-            let (faults, now) = (self.faults(system, file), self.delivered(system));
+            let (faults, now) = (self.faults(system, file).await, self.delivered(system).await);
             let missing: Vec<_> = expected.iter().filter(|wanted| !faults.iter().any(|fault| fits(fault, wanted))).collect();
             if missing.is_empty() && faults.len() == expected.len() && now == delivered {
                 return;
@@ -146,9 +149,8 @@ impl Hub {
     }
 
     /// Faults in the dead letters of a system whose place is this file; of several faults of one row the first.
-    fn faults(&self, system: &str, file: &str) -> Vec<Value> {
-        let letters = program::dead(&self.data());
-        let of = letters.into_iter().filter(|letter| letter["system"] == system);
+    async fn faults(&self, system: &str, file: &str) -> Vec<Value> {
+        let of = self.letters(system).await.into_iter();
         let first = of.filter_map(|letter| letter["faults"].as_array()?.first().cloned());
         let mut faults: Vec<Value> = first.filter(|fault| fault["file"].as_str().is_some_and(|name| name == file)).collect();
         // A page that cannot be read is told again on each day.
@@ -159,8 +161,12 @@ impl Hub {
         faults
     }
 
-    pub fn delivered(&self, system: &str) -> i64 {
-        program::books(&self.data()).get(system).map_or(0, |line| line["delivered"])
+    pub async fn letters(&self, system: &str) -> Vec<Value> {
+        self.look.dead().await.into_iter().filter(|letter| letter["system"] == system).collect()
+    }
+
+    pub async fn delivered(&self, system: &str) -> i64 {
+        self.look.delivered(system).await
     }
 
     pub fn high_water_mib(&self) -> u64 {
@@ -179,19 +185,23 @@ impl Hub {
         }
     }
 
-    /// Books without a gap, a sound ledger, a clean stop.
-    pub fn ends_well(self) {
-        let balanced = || program::books(&self.data()).values().all(|line| line["gap"] == 0 && line["in_flight"] == 0);
-        let started = Instant::now();
-        while !balanced() && started.elapsed() < Duration::from_secs(20) {
-            std::thread::sleep(Duration::from_millis(300));
+    /// Books without a gap, a sound ledger, a clean stop; and the commands print what was waited for in the store.
+    pub async fn ends_well(self) {
+        let (data, started) = (self.data(), Instant::now());
+        while self.look.books().await.iter().any(|line| line.gap != 0 || line.in_flight != 0)
+            && started.elapsed() < Duration::from_secs(20)
+        {
+            tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        for (system, line) in program::books(&self.data()) {
+        for (system, line) in program::books(&data) {
             println!("{system:16} {line:?}");
             assert_eq!((line["gap"], line["in_flight"], line["parked"]), (0, 0, 0), "{system}: {line:?}");
+            assert_eq!(line["delivered"], self.delivered(&system).await, "{system}");
         }
-        program::expect(0, &["ledger", "verify", "--data", self.data().to_str().unwrap()]);
+        program::expect(0, &["ledger", "verify", "--data", data.to_str().unwrap()]);
         assert_eq!(self.running.stop(), Some(0));
+        assert_eq!(program::dead(&data), self.look.dead().await);
+        self.look.close().await;
     }
 }
 

@@ -71,7 +71,7 @@ fn good(number: u32) -> String {
 
 /// Shows pages and waits for what they must lead to; the dead letters of `shown` are those of all cases so far.
 async fn takes(hub: &mut Hub, pages: Vec<Vec<u8>>, shown: (&str, &[Expected]), delivered: i64) {
-    let (before, started) = (hub.delivered(SYSTEM), Instant::now());
+    let (before, started) = (hub.delivered(SYSTEM).await, Instant::now());
     let bytes: usize = pages.iter().map(Vec::len).sum();
     hub.server.show(pages);
     hub.comes(SYSTEM, shown.0, shown.1, before + delivered).await;

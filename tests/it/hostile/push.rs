@@ -85,9 +85,8 @@ async fn answered(hub: &mut Hub) {
         assert_eq!(status, 202, "{answer}");
     }
     let letters = loop {
-        let letters = crate::support::program::dead(&hub.data());
-        let letters: Vec<Value> = letters.into_iter().filter(|letter| letter["system"] == SYSTEM).collect();
-        if !letters.is_empty() && hub.delivered(SYSTEM) == 3 {
+        let letters = hub.letters(SYSTEM).await;
+        if !letters.is_empty() && hub.delivered(SYSTEM).await == 3 {
             break letters;
         }
         tokio::time::sleep(Duration::from_millis(100)).await;

@@ -87,7 +87,7 @@ fn good(number: u32) -> String {
 }
 
 async fn takes(hub: &mut Hub, pages: Vec<Vec<u8>>, shown: (&str, &[Expected]), delivered: i64) {
-    let (before, started) = (hub.delivered(SYSTEM), Instant::now());
+    let (before, started) = (hub.delivered(SYSTEM).await, Instant::now());
     let bytes: usize = pages.iter().map(Vec::len).sum();
     hub.service.show(pages);
     hub.comes(SYSTEM, shown.0, shown.1, before + delivered).await;

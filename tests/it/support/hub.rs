@@ -11,7 +11,7 @@ use std::{
 use serde_json::Value;
 use tokio::process::{Child, Command};
 
-use super::{broker::Broker, postgres::Postgres, program::PROGRAM, unique};
+use super::{broker::Broker, look::Look, postgres::Postgres, program::PROGRAM, unique};
 
 /// Longest time of a command that reads, a migrating one included.
 const COMMAND_LIMIT: Duration = Duration::from_secs(60);
@@ -203,6 +203,14 @@ impl HubFolder {
             }
         }
         books
+    }
+
+    /// For waiting, once the hub listens.
+    pub async fn look(&self) -> Look {
+        match &self.backends {
+            Backends::Embedded => Look::in_folder(&self.data()).await,
+            Backends::Servers { postgres, .. } => Look::at(postgres).await,
+        }
     }
 
     /// The last lines of the log, for a failing test.

@@ -17,6 +17,7 @@ pub mod demo;
 pub mod described;
 pub mod http;
 pub mod hub;
+pub mod look;
 pub mod mariadb;
 pub mod meddled;
 pub mod numbers;

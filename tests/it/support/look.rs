@@ -1,0 +1,55 @@
+//! The store of a hub that runs in another process, read from the test's own: waiting then starts no program. It only reads, with
+//! the functions that the commands use, and never migrates.
+
+use std::path::Path;
+
+use serde_json::Value;
+use store::{
+    Store,
+    dead::{self, Filter},
+    ledger::books::{self, Line},
+};
+
+pub struct Look(Store);
+
+impl Look {
+    /// When the hub has made its tables.
+    pub async fn at(url: &str) -> Self {
+        Self(Box::pin(Store::open_with(url, 2)).await.unwrap())
+    }
+
+    /// The same for a hub that has its store in its data folder.
+    pub async fn in_folder(data: &Path) -> Self {
+        let file = data.join("hub.db");
+        assert!(file.is_file(), "opening would make the store in the hub's stead");
+        Self::at(&format!("sqlite://{}", file.display())).await
+    }
+
+    /// What `civilhub books` would print; like the command it takes seconds while there is a gap.
+    pub async fn books(&self) -> Vec<Line> {
+        Box::pin(books::look(&self.0, None)).await.unwrap()
+    }
+
+    /// The records of a system that are delivered, whatever else is on its way.
+    pub async fn delivered(&self, system: &str) -> i64 {
+        let lines = Box::pin(books::books(&self.0, None, 0)).await.unwrap();
+        lines.iter().filter(|line| line.system == system).map(|line| line.delivered).sum()
+    }
+
+    /// What `civilhub dead list` would print.
+    pub async fn dead(&self) -> Vec<Value> {
+        let filter = Filter { limit: 1_000_000, ..Filter::default() };
+        let letters = Box::pin(dead::list(&self.0, &filter)).await.unwrap();
+        letters.iter().map(|letter| serde_json::to_value(letter).unwrap()).collect()
+    }
+
+    /// Before the files of the store are copied, moved or removed.
+    pub async fn close(self) {
+        self.0.close().await;
+    }
+}
+
+/// The sum of one column.
+pub fn sum(books: &[Line], column: impl Fn(&Line) -> i64) -> i64 {
+    books.iter().map(column).sum()
+}
