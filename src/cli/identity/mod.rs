@@ -154,7 +154,8 @@ fn link(args: &Match) -> anyhow::Result<()> {
 impl Source {
     /// Refuses to write a result over the records.
     fn spared(&self, output: &Path) -> Result<(), Fault> {
-        if write::is_same(&self.input, output) {
+        let input = if self.input == Path::new("-") { Path::new("/dev/stdin") } else { self.input.as_path() };
+        if write::is_same(input, output) {
             let fault = Fault::new(FILE, "the result would be written over the input").in_file(output.display().to_string());
             return Err(fault.hint("give another file for it"));
         }
