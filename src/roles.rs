@@ -13,7 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tokio::{runtime::Handle, task::JoinSet};
+use tokio::{runtime::Handle, task::JoinSet, time::timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use adapter::{again::order, hand_over::Hands, spec::Compiled};
@@ -24,6 +24,9 @@ use base::{
 };
 use hub::{Hub, bulk::Bulk, exchange, lasting, watch::Watch};
 use store::control::Orders;
+
+/// So long after the order to stop the store is waited for. The chart allows for 30 s, of which the batches may take 25.
+const STOP: Duration = Duration::from_secs(28);
 
 /// What a process does; any number of processes may do the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -181,10 +184,9 @@ impl Running {
 
     /// Stops all tasks: they finish their batch, then the bus is closed.
     pub async fn stop(mut self) {
+        let began = Instant::now();
         self.halt().await;
-        Watch::new(&self.hub, self.role.name()).goodbye().await;
-        self.hub.bus.close().await;
-        self.hub.store.close().await;
+        close(&self.hub, self.role, began + STOP).await;
     }
 
     async fn halt(&mut self) {
@@ -197,6 +199,16 @@ impl Running {
             let took = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
             tracing::info!(duration_ms = took, "the hub has drained");
         }
+    }
+}
+
+/// Signs off and closes bus and store. A pool waits for each of its connections, and one to a silent server never comes back.
+async fn close(hub: &Arc<Hub>, role: Role, deadline: Instant) {
+    let signed_off = timeout_at(deadline.into(), Box::pin(Watch::new(hub, role.name()).goodbye())).await;
+    hub.bus.close().await;
+    let closed = timeout_at(deadline.into(), Box::pin(hub.store.close())).await;
+    if signed_off.is_err() || closed.is_err() {
+        tracing::warn!("the store did not close in time");
     }
 }
 
@@ -252,6 +264,16 @@ mod tests {
         assert_eq!(changed, ["partners"]);
         assert_eq!(&at(&hub, (None, None)).process.plans, before, "as when the changed ones do not start");
         hub.bus.close().await;
+    }
+
+    /// With a server that had fallen silent the process never ended. Here a transaction holds the only writer.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_store_that_gives_no_answer_does_not_hold_up_the_stop() {
+        let dir = tempfile::tempdir().unwrap();
+        let hub = Hub::open(bare(dir.path()), None).await.unwrap();
+        let _held = hub.store.begin().await.unwrap();
+        let closing = close(&hub, Role::Deliver, Instant::now() + Duration::from_millis(200));
+        assert!(tokio::time::timeout(Duration::from_secs(60), closing).await.is_ok());
     }
 
     /// The threads ended with every renewal, and with them whatever store and bus had begun there.
