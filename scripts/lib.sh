@@ -13,12 +13,16 @@ fetched() {
   echo "$home/$1"
 }
 
-# A free odd port below the range that the kernel hands out by itself.
+# A free odd port below the range that the kernel hands out by itself. A server may need seconds before it listens, so the port
+# is claimed for an hour: no other that starts beside it gets the same.
 free_port() {
-  local port
+  local port claims=${TMPDIR:-/tmp}/civilhub-ports-$UID
+  mkdir -p "$claims"
+  find "$claims" -mindepth 1 -mmin +60 -delete 2>/dev/null || true
   RANDOM=$((BASHPID * 7919 ^ $(date +%N | sed 's/^0*//')))
   for _ in $(seq 100); do
     port=$((20001 + 2 * (RANDOM % 6000)))
+    mkdir "$claims/$port" 2>/dev/null || continue
     (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null || { echo "$port"; return; }
   done
   echo "no free port" >&2
