@@ -255,7 +255,8 @@ fn dead_letters_show_faults_and_no_personal_data() {
     let letters = json(&["dead", "list", "-o", "json", "--limit", "5", "--data", data]);
     let letters = letters.as_array().unwrap();
     assert!(!letters.is_empty() && letters.len() <= 5);
-    let says_more = |limit: &str| err(&civilhub(&["dead", "list", "--limit", limit, "--data", data])).contains("there may be more");
+    let says_more =
+        |limit: &str| err(&civilhub(&["dead", "list", "--limit", limit, "--data", data])).contains("there may be more");
     assert_eq!(["1", "100000"].map(says_more), [true, false]);
     for letter in letters {
         for field in ["id", "state", "stage", "subscription", "event_id", "system", "date", "dataset", "code"] {

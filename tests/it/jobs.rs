@@ -13,7 +13,13 @@ use store::Store;
 use tempfile::TempDir;
 use tokio::net::TcpSocket;
 
-use crate::support::{eventually, look::{Look, sum}, mariadb::MariaDb, postgres::Postgres, program, reserved_port, script};
+use crate::support::{
+    eventually,
+    look::{Look, sum},
+    mariadb::MariaDb,
+    postgres::Postgres,
+    program, reserved_port, script,
+};
 
 /// The lines of the block behind the mark `<!-- job: NAME -->` of a page.
 fn job(page: &str, name: &str) -> String {
@@ -198,10 +204,11 @@ async fn a_copy_of_the_store_is_restored_and_what_came_since_is_read_again() {
     machine.follow(&job("backup.md", "backup"), &[]);
     machine.put("adapters/funeral/samples/hh.170704-quirks.dbf", "var/lib/civilhub/data/inbox/funeral/HH201708.DBF");
     machine.follow("civilhub adapter read-now funeral", &[]);
-    machine.until("its five records have arrived", |[received, delivered, rejected, parked]| {
-        received >= 8 && delivered > 3 && received == delivered + rejected + parked
-    })
-    .await;
+    machine
+        .until("its five records have arrived", |[received, delivered, rejected, parked]| {
+            received >= 8 && delivered > 3 && received == delivered + rejected + parked
+        })
+        .await;
     let whole = machine.books();
     let told = machine.follow(&job("backup.md", "restore"), &[]);
     assert!(told.contains(" 0 faults"), "{told}");

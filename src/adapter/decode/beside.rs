@@ -107,7 +107,9 @@ impl<'a> Seconds<'a> {
         let owned = |(stem, digest): (String, &str)| (stem, digest.to_owned());
         let pairs: HashSet<_> = firsts.iter().filter_map(|name| pair_of(name)).map(|(pair, _)| owned(pair)).collect();
         let mut found: Vec<String> = all
-            .filter(|name| pair_of(name).is_some_and(|(pair, end)| end.eq_ignore_ascii_case(ending) && pairs.contains(&owned(pair))))
+            .filter(|name| {
+                pair_of(name).is_some_and(|(pair, end)| end.eq_ignore_ascii_case(ending) && pairs.contains(&owned(pair)))
+            })
             .collect();
         found.sort();
         found

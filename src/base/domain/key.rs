@@ -89,7 +89,8 @@ mod tests {
     /// A name with 民 or 发 passed for an office, and none was seen before the brackets that documents have.
     #[test]
     fn a_name_is_no_office() {
-        for name in ["王建民", "李发", "白民发", "吉民生", "王芳 吉民救字", "张子函", "李民函", "王芳字", "民政局王芳函"] {
+        for name in ["王建民", "李发", "白民发", "吉民生", "王芳 吉民救字", "张子函", "李民函", "王芳字", "民政局王芳函"]
+        {
             for year in ["[2017]", "〔2017〕", "【2017】"] {
                 assert_eq!(shown(&format!("{name}{year}1号")), "***", "{name}{year}");
             }

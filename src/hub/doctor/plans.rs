@@ -120,9 +120,8 @@ fn strangers(folder: &Path) -> Vec<Finding> {
     let Ok(entries) = std::fs::read_dir(folder) else { return Vec::new() };
     let mut folders: Vec<_> = entries.filter_map(|entry| Some(entry.ok()?.path())).filter(|path| path.is_dir()).collect();
     // Names with a dot in front are those of a mounted volume.
-    folders.retain(|path| {
-        !spec::is_adapter(path) && !path.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.'))
-    });
+    folders
+        .retain(|path| !spec::is_adapter(path) && !path.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.')));
     folders.sort();
     let finding = |path: &std::path::PathBuf| {
         let message = format!("the folder `{}` has no `adapter.toml` and is passed over", path.display());
