@@ -150,7 +150,7 @@ async fn a_step_does_not_overtake_one_that_the_bus_refused() {
         confirms.extend(bus.publish(last).await);
         confirms
     });
-    assert!(drive::step(&*tight, &world.hub.services()).await.is_err());
+    drive::step(&*tight, &world.hub.services()).await.unwrap();
     world.settle().await;
     assert_eq!(world.told("platform-community", 2).await, ["DISPATCHED", "PROCESSING"]);
     world.end().await;
