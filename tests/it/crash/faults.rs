@@ -22,6 +22,8 @@ use crate::support::{
 
 /// After a fault records must flow within this time, without a hand.
 const RECOVERY: Duration = Duration::from_secs(30);
+/// No fault has happened yet, and the hub makes all its tables.
+const FIRST_START: Duration = Duration::from_secs(120);
 const PERSONS: u64 = 800;
 /// So many files are left for [`Scene::flows`] when the load ends.
 const RESERVE: usize = 20;
@@ -64,8 +66,9 @@ impl Scene {
         let files: Files = Arc::new(Mutex::new(files.collect()));
         let feeder = tokio::spawn(feed(hub.clone(), stub.clone(), Arc::clone(&files)));
         let child = hub.start(&["serve", "all"]);
-        let scene = Self { _province: province, stub, hub, child, files, feeder, limit };
+        let mut scene = Self { _province: province, stub, hub, child, files, feeder, limit: FIRST_START };
         scene.flows("the start").await;
+        scene.limit = limit;
         scene
     }
 
