@@ -95,7 +95,8 @@ impl Marriage {
         let Some(head) = family.members.first() else { return Ok(()) };
         let covered = ["urban-case", "rural-case"].iter().any(|case| truth.known(case, head.who.no).is_some());
         let alive = |pair: &(&Person, &Person)| pair.0.died.is_none() && pair.1.died.is_none();
-        match status::couple(family).filter(alive).filter(|_| covered && random.chance(PARTED)) {
+        let grown = |pair: &(&Person, &Person)| age(pair.0.who.birth, self.start.today) > 22;
+        match status::couple(family).filter(alive).filter(grown).filter(|_| covered && random.chance(PARTED)) {
             Some(pair) => {
                 let day = weekday(days_before(self.start.today, random.between(3, 30)));
                 self.row(family, pair, "IB", day, &mut random, truth)
