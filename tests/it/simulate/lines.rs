@@ -1,11 +1,9 @@
 //! Files of lines: senior allowances, fund payments and disaster reports hold but for the planted faults.
 
 use std::collections::{BTreeSet, HashMap};
-use std::path::Path;
 
 use md5::{Digest, Md5};
 use serde_json::Value;
-use simulate::Summary;
 
 use super::{export, faults, files};
 
@@ -83,7 +81,11 @@ async fn fund_files_balance_except_the_planted_one() {
     assert!(returned > 0 && cut > 0);
 }
 
-pub(super) fn disaster_reports_obey_the_checks_except_the_planted_ones(dir: &Path, summary: &Summary) {
+#[tokio::test]
+async fn disaster_reports_obey_the_checks_except_the_planted_ones() {
+    // Not every province has reports that come out of order.
+    let (dir, summary) = export(61, 20_000).await;
+    let dir = dir.path();
     let text = std::fs::read_to_string(dir.join("disaster-report/reports.ndjson")).unwrap();
     let planted: HashMap<usize, String> =
         faults(dir, "disaster-report").into_iter().map(|fault| (fault["row"].parse().unwrap(), fault["kind"].clone())).collect();
