@@ -64,13 +64,27 @@ impl Store {
     }
 }
 
+/// A statement whose plan does not depend on what a column is to equal. Of a system, partner or day that came after its last count
+/// PostgreSQL expects one row, and holds all their rows against the whole batch; of a subquery it expects as many as of any other.
+fn for_any_value(sql: &str) -> String {
+    let mut parts = sql.split(" = $");
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |sql, part| {
+        let (number, rest) = part.split_at(part.bytes().take_while(u8::is_ascii_digit).count());
+        sql + " = (SELECT $" + number + ")" + rest
+    })
+}
+
 pub(super) fn bind(store: &Store, sql: &str, args: &[Arg]) -> sqlx::query::Query<'static, sqlx::Any, sqlx::any::AnyArguments> {
+    let unfolded = sql.contains("{rows}");
+    let general = (unfolded && store.backend == Backend::Postgres).then(|| for_any_value(sql));
+    let sql = general.as_deref().unwrap_or(sql);
     let columns = match (store.backend, args.first()) {
         (Backend::Postgres, Some(Arg::Rows(rows))) => rows.columns(),
         _ => None,
     };
     let text = columns.as_ref().map_or_else(|| store.unfold(sql), |columns| rows::over_columns(sql, columns.len(), args.len()));
-    let (unfolded, mut columns) = (sql.contains("{rows}"), columns.into_iter().flatten());
+    let mut columns = columns.into_iter().flatten();
     let query = args.iter().enumerate().fold(sqlx::query(AssertSqlSafe(text)), |query, (index, arg)| match arg {
         Arg::Text(text) if unfolded && index == 0 => query.bind(escaped_without_nul(text).into_owned()),
         Arg::Text(text) => query.bind(without_nul(text).into_owned()),

@@ -16,6 +16,7 @@ mod packs;
 mod rows;
 mod scans;
 mod setup;
+mod uncounted;
 
 /// One database that nobody else uses.
 pub(crate) struct Db {

@@ -1,0 +1,54 @@
+//! PostgreSQL finds rows by their keys before it has counted them: in a new store, and those of a new system among many others.
+
+use store::{Arg, Backend, Store};
+
+use super::Db;
+
+async fn without_counting(db: &Db) -> Store {
+    let store = db.open().await;
+    store.write("ALTER TABLE load_key SET (autovacuum_enabled = off)", &[]).await.unwrap();
+    store
+}
+
+async fn load(store: &Store, system: &str, keys: i64) {
+    let sql = "INSERT INTO load_key (system, keys, id, row_id, load_id, first_load, sequence, sealed) \
+               SELECT $1, 'CARD', 'k' || n, 'r' || n, '', '', 1, repeat('x', 200) FROM generate_series(1, $2) AS n";
+    store.write(sql, &[system.into(), keys.into()]).await.unwrap();
+}
+
+/// The most rows that a step of the statement gives, or looks at in vain.
+async fn most_rows(store: &Store, sql: &str, args: &[Arg]) -> u64 {
+    let plan = store.read(&format!("EXPLAIN (ANALYZE, TIMING OFF) {sql}"), args).await.unwrap();
+    let rows = |step: &str| {
+        let (_, count) = step.split_once("actual rows=").or_else(|| step.split_once("Removed by")?.1.split_once(": "))?;
+        count.split([' ', '.']).next()?.parse::<u64>().ok()
+    };
+    plan.iter().filter_map(|step| rows(step.str(0))).max().unwrap()
+}
+
+/// Each deletion of a full load was held against all keys of its system.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_is_found_in_a_new_table() {
+    let db = Db::new(Backend::Postgres).await;
+    let store = without_counting(&db).await;
+    load(&store, "new", 4000).await;
+    let sql = "SELECT sealed FROM load_key WHERE system = $1 AND keys = $2 AND id = $3";
+    assert_eq!(most_rows(&store, sql, &["new".into(), "CARD".into(), "k7".into()]).await, 1);
+}
+
+/// Every batch went through all keys of the system, and most held each against each of their rows.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_batch_of_a_new_system_is_found_by_its_keys() {
+    let db = Db::new(Backend::Postgres).await;
+    let store = without_counting(&db).await;
+    // Fewer would rightly be read whole.
+    load(&store, "old", 40_000).await;
+    store.write("ANALYZE load_key", &[]).await.unwrap();
+    load(&store, "new", 4000).await;
+    let sql = "UPDATE load_key SET load_id = $4 WHERE system = $2 AND keys = $3 AND id IN (SELECT value ->> 0 FROM {rows})";
+    // As columns, and as JSON.
+    for batch in [Arg::rows(["k7", "k8"]), Arg::from(r#"[["k7"], ["k8"]]"#)] {
+        assert_eq!(most_rows(&store, sql, &[batch, "new".into(), "CARD".into(), "june".into()]).await, 2);
+    }
+    assert_eq!(store.read("SELECT id FROM load_key WHERE load_id = 'june'", &[]).await.unwrap().len(), 2);
+}
