@@ -346,16 +346,6 @@ fn findings_are_told_by_the_exit_code_when_nobody_reads_them() {
     assert_eq!((output.status.code(), err(&output).as_str()), (Some(1), ""));
 }
 
-#[test]
-fn no_result_is_written_over_the_file_behind_standard_input() {
-    let (file, record) = (tempfile::NamedTempFile::new().unwrap(), r#"{"record_id":"1","name":"赵强"}"#);
-    std::fs::write(file.path(), record).unwrap();
-    let mut command = crate::support::program::command(&["identity", "match", "--input", "-", "--output"]);
-    let output = command.arg(file.path()).stdin(file.reopen().unwrap()).output().unwrap();
-    assert!(err(&output).contains("CH-5406"));
-    assert_eq!(std::fs::read_to_string(file.path()).unwrap(), record);
-}
-
 /// It stayed up for ever, at an address that nobody had read.
 #[tokio::test]
 async fn what_waits_for_ctrl_c_ends_when_nobody_reads_it() {

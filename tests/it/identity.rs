@@ -58,6 +58,7 @@ fn keys(seed: u8) -> IdentityKeys {
 mod cases;
 mod chance;
 mod corrected;
+mod files;
 mod kills;
 mod lasting;
 mod linking;

@@ -97,7 +97,7 @@ struct Train {
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     match &args.command {
-        Command::Match(args) => [&args.output].into_iter().chain(&args.review).try_for_each(|to| args.source.spared(to))?,
+        Command::Match(args) => args.check_files()?,
         Command::Train(args) => args.source.spared(&args.output)?,
         _ => {}
     }
@@ -149,6 +149,22 @@ fn link(args: &Match) -> anyhow::Result<()> {
         model.version
     );
     Ok(())
+}
+
+impl Match {
+    /// Refuses to write a result over the records, or over another result.
+    fn check_files(&self) -> Result<(), Fault> {
+        let explanations = self.explain.then(|| write::explanations_beside(&self.output));
+        let results: Vec<&PathBuf> = [&self.output].into_iter().chain(&self.review).chain(&explanations).collect();
+        for (place, result) in results.iter().enumerate() {
+            self.source.spared(result)?;
+            if results[..place].iter().any(|earlier| write::will_be_same(earlier, result)) {
+                let fault = Fault::new(FILE, "two results would be written to one file").in_file(result.display().to_string());
+                return Err(fault.hint("give each a file of its own"));
+            }
+        }
+        Ok(())
+    }
 }
 
 impl Source {

@@ -56,6 +56,23 @@ pub(super) fn is_same(one: &Path, other: &Path) -> bool {
     file(one).is_some_and(|one| file(other) == Some(one))
 }
 
+/// The same for files that may be still to be made.
+pub(super) fn will_be_same(one: &Path, other: &Path) -> bool {
+    let place = |path: &Path| {
+        let new = std::path::absolute(path).ok().filter(|whole| !whole.exists() && path != Path::new("-"))?;
+        Some(new.parent()?.canonicalize().ok()?.join(new.file_name()?))
+    };
+    is_same(one, other) || place(one).is_some_and(|one| place(other) == Some(one))
+}
+
+/// The file of the explanations of an output.
+pub(super) fn explanations_beside(output: &Path) -> PathBuf {
+    match output.to_str() {
+        Some("-") => PathBuf::from("explain.ndjson"),
+        _ => PathBuf::from(format!("{}.explain.ndjson", output.display())),
+    }
+}
+
 pub(super) fn text(path: &Path, text: &str) -> anyhow::Result<()> {
     let mut out = open(path)?;
     out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(|error| fault(path, &error))?;
@@ -110,10 +127,7 @@ pub(super) fn questions(path: &Path, raws: &[Raw], clusters: &Clusters) -> anyho
 
 /// One record a line: how it found its person.
 pub(super) fn explanations(output: &Path, raws: &[Raw], clusters: &Clusters) -> anyhow::Result<()> {
-    let path = match output.to_str() {
-        Some("-") => PathBuf::from("explain.ndjson"),
-        _ => PathBuf::from(format!("{}.explain.ndjson", output.display())),
-    };
+    let path = explanations_beside(output);
     let ids = clusters.ids(raws);
     let lines = raws.iter().zip(&clusters.linked).zip(ids).map(|((raw, linked), cluster)| {
         let way = match linked.way {
