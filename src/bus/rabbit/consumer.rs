@@ -18,11 +18,11 @@ use lapin::{
 };
 use tokio::{
     sync::mpsc,
-    time::{Instant, sleep, timeout_at},
+    time::{Instant, timeout_at},
 };
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::sync::CancellationToken;
 
-use super::link::{Channel, limited};
+use super::{link::limited, own::OwnChannel};
 use crate::{Consumer, Error, Received, Settle, Tag};
 
 /// One answer holds no more after this many bytes of bodies: what is made of a batch must fit into one statement.
@@ -30,7 +30,7 @@ const ANSWER_BYTES: usize = 16 << 20;
 
 /// Dropping it closes its channel; the broker then gives out again what is not settled.
 pub(super) struct RabbitConsumer {
-    channel: Channel,
+    own: OwnChannel,
     arriving: mpsc::Receiver<Received>,
     /// Set when the channel is gone: what is buffered then belongs to others already.
     gone: CancellationToken,
@@ -40,33 +40,23 @@ pub(super) struct RabbitConsumer {
     returned: BTreeSet<u64>,
     /// Sent by the broker and not settled, for `depth`.
     unsettled: Arc<AtomicU64>,
-    burst: Burst,
-    call_limit: Duration,
-    closing: TaskTracker,
 }
 
 impl RabbitConsumer {
-    pub(super) async fn start(
-        channel: Channel,
-        queue: &str,
-        prefetch: u16,
-        call_limit: Duration,
-        unsettled: Arc<AtomicU64>,
-        closing: TaskTracker,
-    ) -> Result<Self, Error> {
+    pub(super) async fn start(own: OwnChannel, queue: &str, prefetch: u16, unsettled: Arc<AtomicU64>) -> Result<Self, Error> {
+        let OwnChannel { channel, call_limit, .. } = &own;
         let prefetch = prefetch.max(1);
-        limited(call_limit, channel.basic_qos(prefetch, BasicQosOptions::default())).await?;
+        limited(*call_limit, channel.basic_qos(prefetch, BasicQosOptions::default())).await?;
         let consuming = channel.basic_consume(queue.into(), "".into(), BasicConsumeOptions::default(), FieldTable::default());
-        let deliveries = limited(call_limit, consuming).await?;
+        let deliveries = limited(*call_limit, consuming).await?;
         let (sender, arriving) = mpsc::channel(usize::from(prefetch));
         let gone = CancellationToken::new();
         tokio::spawn(read_ahead(deliveries, sender, gone.clone(), Arc::clone(&unsettled)));
-        let (held, returned) = (BTreeMap::new(), BTreeSet::new());
-        Ok(Self { channel, burst: Burst::default(), arriving, gone, held, returned, unsettled, call_limit, closing })
+        Ok(Self { own, arriving, gone, held: BTreeMap::new(), returned: BTreeSet::new(), unsettled })
     }
 
     fn check(&self) -> Result<(), Error> {
-        if self.gone.is_cancelled() || !self.channel.status().connected() {
+        if self.gone.is_cancelled() || !self.own.channel.status().connected() {
             return Err(Error::Unreachable("the channel of this consumer is closed".to_owned()));
         }
         Ok(())
@@ -163,58 +153,25 @@ impl Consumer for RabbitConsumer {
         let open = self.held.keys().copied().filter(|tag| !dead.contains(tag));
         let (run, rest) = group(open, &acks);
 
+        let OwnChannel { channel, burst, call_limit, .. } = &mut self.own;
         let mut frames = Frames::default();
         for tag in &dead {
-            frames.push(self.channel.basic_reject(*tag, BasicRejectOptions { requeue: false }).boxed()).await;
+            frames.push(channel.basic_reject(*tag, BasicRejectOptions { requeue: false }).boxed()).await;
         }
         if let Some(tag) = run {
-            frames.push(self.channel.basic_ack(tag, BasicAckOptions { multiple: true }).boxed()).await;
+            frames.push(channel.basic_ack(tag, BasicAckOptions { multiple: true }).boxed()).await;
         }
         for tag in rest {
-            frames.push(self.channel.basic_ack(tag, BasicAckOptions { multiple: false }).boxed()).await;
+            frames.push(channel.basic_ack(tag, BasicAckOptions { multiple: false }).boxed()).await;
         }
-        self.burst.note(frames.0.len());
-        limited(self.call_limit, frames.sent()).await?;
+        burst.note(frames.0.len());
+        limited(*call_limit, frames.sent()).await?;
         for tag in acks.union(&dead) {
             self.held.remove(tag);
             self.returned.remove(tag);
         }
         self.unsettled.fetch_sub((acks.len() + dead.len()) as u64, Ordering::Relaxed);
         Ok(())
-    }
-}
-
-/// How many settling frames went out lately.
-///
-/// A channel has at most 32 commands under way to a quorum queue. It keeps further ones back, and forgets them when it
-/// closes: the messages would come again although they were acked. So a close after a burst waits a little.
-#[derive(Default)]
-struct Burst {
-    frames: usize,
-    last: Option<Instant>,
-}
-
-impl Burst {
-    /// Frames that the channel passes on at once, with room to spare.
-    const HARMLESS: usize = 16;
-    /// Time in which a queue takes what was kept back.
-    const QUIET: Duration = Duration::from_secs(1);
-
-    fn note(&mut self, frames: usize) {
-        if self.left().is_zero() {
-            self.frames = 0;
-        }
-        self.frames += frames;
-        self.last = Some(Instant::now());
-    }
-
-    /// How long to wait before closing.
-    fn drain(&self) -> Duration {
-        if self.frames <= Self::HARMLESS { Duration::ZERO } else { self.left() }
-    }
-
-    fn left(&self) -> Duration {
-        self.last.map_or(Duration::ZERO, |last| Self::QUIET.saturating_sub(last.elapsed()))
     }
 }
 
@@ -237,22 +194,6 @@ impl<'a> Frames<'a> {
             frame.await?;
         }
         Ok(())
-    }
-}
-
-impl Drop for RabbitConsumer {
-    fn drop(&mut self) {
-        let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
-        let (channel, limit) = (self.channel.clone(), self.call_limit);
-        let drain = self.burst.drain();
-        self.closing.spawn_on(
-            async move {
-                // No cancel first: it would let the next consumer of a partition begin before it gets back what this one held.
-                sleep(drain).await;
-                let _ = limited(limit, channel.close(200, "bye".into())).await;
-            },
-            &runtime,
-        );
     }
 }
 

@@ -25,6 +25,7 @@ mod consumer;
 mod dial;
 pub mod health;
 mod link;
+mod own;
 mod publish;
 pub mod tap;
 mod topology;
@@ -33,6 +34,7 @@ use self::{
     consumer::RabbitConsumer,
     dial::Dial,
     link::{Link, Live, Restore, limited},
+    own::OwnChannel,
     topology::Names,
 };
 
@@ -251,9 +253,8 @@ impl Bus for RabbitBus {
     async fn consume(&self, queue: &Queue, prefetch: u16) -> Result<Box<dyn Consumer>, Error> {
         let name = self.names.queue(queue);
         let channel = self.link().await?.channel().await?;
-        let count = self.count_for(&name);
-        let (limit, closing) = (self.options.call_timeout, self.closing.clone());
-        Ok(Box::new(RabbitConsumer::start(channel, &name, prefetch, limit, count, closing).await?))
+        let own = OwnChannel::new(channel, self.options.call_timeout, self.closing.clone());
+        Ok(Box::new(RabbitConsumer::start(own, &name, prefetch, self.count_for(&name)).await?))
     }
 
     /// `unsettled` counts what consumers of this process hold: the protocol does not tell about others.

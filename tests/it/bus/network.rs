@@ -1,10 +1,10 @@
 //! The network between the hub and the broker: resets, silence, slowness.
 
-use std::time::Duration;
+use std::{future::poll_fn, task::Poll, time::Duration};
 
-use bus::rabbit::RabbitBus;
+use bus::{Bus, Settle, rabbit::RabbitBus};
 
-use super::{faults::Traffic, options};
+use super::{deliveries, faults::Traffic, lake_queue, options, publish_all, receive, remove_queues, topology};
 use crate::support::{
     broker::Broker,
     proxy::{Fault, Proxy},
@@ -66,4 +66,42 @@ async fn a_node_that_is_away_or_silent_is_passed_by() {
     first.set(Fault::Blackhole);
     traffic.flows().await;
     traffic.finish().await;
+}
+
+/// A queue has one active consumer. One that the broker makes when nobody waits for it any longer would be that one for good.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_consumer_that_came_too_late_does_not_keep_the_queue() {
+    let (proxy, url) = behind_proxy().await;
+    let options = options(&url);
+    let prefix = options.prefix.clone();
+    let bus = RabbitBus::connect(options).await.unwrap();
+    bus.declare(&topology()).await.unwrap();
+    // No answer is there before it is waited for.
+    proxy.set(Fault::Latency(Duration::from_millis(20)));
+    let (queue, mut patience) = (lake_queue(), 0);
+    while gives_up_after(patience, bus.consume(&queue, 10)).await {
+        let mut next = bus.consume(&queue, 10).await.unwrap();
+        publish_all(&*bus, deliveries(patience..patience + 1)).await;
+        let received = receive(&mut *next, 1).await;
+        assert_eq!(received.len(), 1, "the consumer that was given up after {patience} answers has the queue");
+        next.settle(&[(received[0].tag, Settle::Ack)]).await.unwrap();
+        patience += 1;
+    }
+    assert!(patience >= 3, "a channel, its prefetch and the consumer are three answers, not {patience}");
+    bus.close().await;
+    remove_queues(&url, &prefix).await;
+}
+
+/// Drops `work` where it waits again after it was woken so many times; false when it came to its end before.
+async fn gives_up_after(mut times: u32, work: impl Future) -> bool {
+    let mut work = std::pin::pin!(work);
+    poll_fn(|context| match (work.as_mut().poll(context), times) {
+        (Poll::Ready(_), _) => Poll::Ready(false),
+        (Poll::Pending, 0) => Poll::Ready(true),
+        (Poll::Pending, _) => {
+            times -= 1;
+            Poll::Pending
+        }
+    })
+    .await
 }
