@@ -65,18 +65,21 @@ pub(super) async fn decide(global: &Global, subject: Subject, decision: &Decisio
     Ok(ExitCode::SUCCESS)
 }
 
-/// Longest wait for running processes to take up changed files: a few seconds when all is well.
-const TAKEN_UP: Duration = Duration::from_secs(20);
+/// Longest wait for running processes to take up changed files: a few seconds when all is well. A busy one compiles every adapter and
+/// has 25 s for its batches; one that was killed is taken for gone within this time.
+const TAKEN_UP: Duration = Duration::from_secs(60);
+/// After so long the user is told what the command waits for.
+const TOLD: Duration = Duration::from_secs(5);
 
 /// Waits until running processes have the adapters and partners that are here. Who has just corrected one of them, and has something
 /// sent again, means with it.
 pub(super) async fn taken_up(config: &Config, store: &Store, keys: &Keys) -> anyhow::Result<()> {
     let here = hub::digests(config, keys);
-    let began = Instant::now();
+    let (began, mut told) = (Instant::now(), false);
     loop {
         let running = process::list(store).await.map_err(|error| error.fault())?;
         let behind = |process: &Process| ["adapters", "partners"].iter().any(|part| process.plans.get(*part) != here.get(*part));
-        let Some(process) = running.iter().find(|process| process.lives() && process.covers("router") && behind(process)) else {
+        let Some(process) = running.iter().find(|process| process.may_route() && behind(process)) else {
             return Ok(());
         };
         if began.elapsed() > TAKEN_UP {
@@ -85,6 +88,10 @@ pub(super) async fn taken_up(config: &Config, store: &Store, keys: &Keys) -> any
                 process.pid
             );
             return Ok(());
+        }
+        if !told && began.elapsed() > TOLD {
+            eprintln!("waiting up to a minute for process {} to take up the adapters and partners that are here", process.pid);
+            told = true;
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }

@@ -63,6 +63,11 @@ impl Process {
         !self.ended && self.silent_ms < KEPT_MS
     }
 
+    /// Whether it may yet route records by the files that it has told of. A router that is busy is heard late, and goes on.
+    pub fn may_route(&self) -> bool {
+        self.covers("router") && self.keeps()
+    }
+
     /// Records that it may have taken since it was last heard: a process that hangs tells nobody of them.
     pub fn unheard(&self) -> u64 {
         let records: u64 = self.held.iter().filter(|(queue, _)| queue.starts_with("records.")).map(|(_, held)| held).sum();
@@ -206,5 +211,13 @@ mod tests {
         assert_eq!(process(5_000, true).unheard(), 0);
         assert_eq!(process(70_000, false).unheard(), 0, "the broker has given it to others");
         assert!(process(5_000, false).lives() && !process(15_000, false).lives());
+    }
+
+    /// A replay did not wait for a router that was heard late, and that parked the records again by its old agreements.
+    #[test]
+    fn a_router_that_is_heard_late_may_still_route() {
+        let may = |role: &str, silent_ms, ended| Process { role: role.to_owned(), silent_ms, ended, ..Process::default() }.may_route();
+        assert!(may("router", 15_000, false) && may("all", 15_000, false));
+        assert!(!may("router", 70_000, false) && !may("router", 0, true) && !may("api", 0, false));
     }
 }

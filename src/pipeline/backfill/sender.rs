@@ -255,7 +255,7 @@ impl Sender {
     async fn begins(&self, order: &Order) -> Result<bool, Error> {
         let knows = |process: &Process| process.plans.get("partners") == self.process.plans.get("partners");
         let routers = process::list(&self.store).await?;
-        let ready = routers.iter().filter(|process| process.lives() && process.covers("router")).all(knows);
+        let ready = routers.iter().filter(|process| process.may_route()).all(knows);
         let known = self.agreements.partner(&order.partner).is_some();
         if ready && known {
             let mut tx = self.store.begin().await?;
