@@ -107,6 +107,7 @@ pub(super) async fn run(global: &Global, dir: &Path, args: Args) -> anyhow::Resu
     }
     if args.status {
         let orders = order::list(&store, Some(&args.system), SHOWN).await.map_err(|error| error.fault())?;
+        output::if_cut(orders.len(), SHOWN, "`civilhub ledger export` has every order");
         return status(&orders, args.format);
     }
     ask(&store, &keys, &spec, &asked, &args.by, args.format).await

@@ -50,6 +50,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
     if args.status {
         let orders = backfill::list(&store, Some(slug)).await.map_err(|error| error.fault())?;
+        output::if_cut(orders.len(), backfill::LISTED, "`civilhub ledger export` has every order");
         return status(&orders, args.format);
     }
     let (keys, plans) = (crate::cli::keys_of(&config, &store).await?, plans(&config)?);

@@ -104,13 +104,16 @@ pub async fn ask(store: &Store, keys: &Keys, asked: &Asked, who: &str) -> Result
     Ok(Some(id))
 }
 
-/// The orders of a partner, or of all, the newest first.
+/// So many orders are listed.
+pub const LISTED: i64 = 100;
+
+/// The orders of a partner, or of all, the newest first; at most [`LISTED`].
 ///
 /// # Errors
 /// The store failed.
 pub async fn list(store: &Store, partner: Option<&str>) -> Result<Vec<Order>, Error> {
     let sql = format!(
-        "SELECT {COLUMNS} FROM backfill WHERE partner <> '' AND ($1 = '' OR partner = $1) ORDER BY asked_at DESC, id LIMIT 100"
+        "SELECT {COLUMNS} FROM backfill WHERE partner <> '' AND ($1 = '' OR partner = $1) ORDER BY asked_at DESC, id LIMIT {LISTED}"
     );
     Ok(store.read(&sql, &[partner.unwrap_or_default().into()]).await?.iter().map(order).collect())
 }

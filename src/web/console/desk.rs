@@ -32,7 +32,7 @@ pub(super) const CHAIN: &str = "console";
 const NAMES_EVERY: Duration = Duration::from_secs(10);
 const BRIEFLY: Duration = Duration::from_millis(20);
 /// Records of one case that are listed.
-const MOST_HITS: i64 = 50;
+pub(super) const MOST_HITS: i64 = 50;
 /// Rows that are looked at of each router for the newest records.
 const NEWEST: i64 = 200;
 

@@ -105,7 +105,7 @@ operations! {
     show_day GET "/v1/aid/days/{date}" true ["institution"] "" 200 "Day", "All settlements and reversals of a day" "日结算明细";
     check_day POST "/v1/aid/days/{date}" true [] "OwnDay" 200 "DayReport", "Compare the institution's own day: five results" "日对账";
     dispute_difference POST "/v1/aid/disputes" true [] "DifferenceClaim" 200 "Difference", "Say why a difference of the comparison is none" "对账差异申诉";
-    list_statements GET "/v1/aid/statements" true ["institution"] "" 200 "StatementList", "Monthly statements by paying county" "清算单列表";
+    list_statements GET "/v1/aid/statements" true ["institution"] "" 200 "StatementList", "The newest 500 monthly statements, by paying county" "清算单列表";
     confirm_statement POST "/v1/aid/statements/{id}/confirm" true [] "" 200 "Statement", "Agree with a statement" "确认清算单";
     show_till_list GET "/v1/aid/till" true ["institution"] "" 200 "TillList", "Who may buy, for a till without a line; signed, good for a day" "离线资格名单";
     take_till_sales POST "/v1/aid/till" true [] "TillSales" 200 "TillAnswer", "Sales that were made without a line" "上传离线销售";

@@ -144,7 +144,7 @@ async fn settlements(store: &Store, lang: Lang, page: Page, date: &str) -> Resul
     let open: BTreeMap<String, i64> =
         store.read(open, &[date.into()]).await?.iter().map(|row| (row.text(0), row.int(1))).collect();
     let sql = "SELECT institution, COUNT(*), CAST(SUM(aid) AS BIGINT) FROM settlement WHERE settled_on = $1 \
-               GROUP BY institution ORDER BY institution LIMIT 500";
+               GROUP BY institution ORDER BY institution";
     let settled = store.read(sql, &[date.into()]).await?;
     let rows = settled.iter().map(|row| {
         let differences = open.get(&row.text(0)).copied().unwrap_or_default();

@@ -51,7 +51,7 @@ async fn decided(console: &Console, viewer: &Viewer) -> Result<Page, Fault> {
     viewer.need(Right::Decide)?;
     let (lang, store) = (viewer.lang, &console.hub.store);
     let rows = ledger::page::before(store, "operator", i64::MAX, NEWEST).await.map_err(|error| error.fault())?;
-    let mut shown = Vec::new();
+    let (mut shown, has_older) = (Vec::new(), i64::try_from(rows.len()) == Ok(NEWEST));
     for row in rows.into_iter().filter(|row| row.system == SYSTEM) {
         let body: Value = serde_json::from_str(&row.body).unwrap_or_default();
         let what = match body["decision"].as_str() {
@@ -74,7 +74,8 @@ async fn decided(console: &Console, viewer: &Viewer) -> Result<Page, Fault> {
     let heads = [lang.t("时间", "at"), lang.t("决定", "what"), lang.t("经办人和理由", "by whom and why"), lang.t("操作", "more")];
     let none = lang.t("还没有人工合并或拆分。", "Nobody has merged or split anybody yet.");
     let caption = lang.t("人工决定（最近的在前）", "Decisions of people, the newest first");
-    Ok(Page::new(lang.t("合并与拆分", "Merges and splits")).table_or(caption, &heads, shown, none))
+    let is_cut = has_older || shown.len() == MOST;
+    Ok(Page::new(lang.t("合并与拆分", "Merges and splits")).table_or(caption, &heads, shown, none).cut_if(lang, is_cut))
 }
 
 /// Everything that happened to one person, by evidence too.

@@ -31,6 +31,8 @@ use store::{Store, dead::json_ids};
 
 /// Rows of each list.
 const MOST: i64 = 200;
+/// Rows of the list of deliveries.
+const MOST_DELIVERIES: usize = 500;
 /// Characters at the end of an identity number that are asked for beside a name.
 const END: usize = 4;
 
@@ -263,12 +265,12 @@ async fn benefits(console: &Console, lang: Lang, page: Page, keys: &str, plain: 
     });
     let heads = [lang.t("业务", "what"), lang.t("内容", "says"), lang.t("来源系统", "system"), lang.t("数据记录", "record")];
     let none = lang.t("没有救助、福利或发放记录。", "Nothing is known.");
-    Ok(page.table_or(lang.t("待遇和业务", "Benefits and cases"), &heads, rows.collect(), none))
+    Ok(page.table_or(lang.t("待遇和业务", "Benefits and cases"), &heads, rows.collect(), none).cut_at(lang, MOST))
 }
 
 /// Who received it; a delivery that nobody has fetched yet says since when it lies there.
 async fn disclosures(console: &Console, lang: Lang, page: Page, citizen: &Citizen) -> Result<Page, store::Error> {
-    let newest = || citizen.deliveries.iter().rev().take(500);
+    let newest = || citizen.deliveries.iter().rev().take(MOST_DELIVERIES);
     let lying = fetch::lying(&console.hub.store, newest().map(|delivery| delivery.delivery_id.as_str())).await?;
     let state = |id: &str| match (lang, lying.get(id)) {
         (_, None) => lang.t("已接收", "received").to_owned(),
@@ -289,21 +291,22 @@ async fn disclosures(console: &Console, lang: Lang, page: Page, citizen: &Citize
     let heads = lang.t("时间|对接单位|用途|数据|状态|数据记录", "at|receiver|purpose|dataset|state|record");
     let none = lang.t("没有向任何单位提供过该人员的数据。", "Nobody received anything.");
     let caption = lang.t("数据共享记录（最近的在前）", "Who received it, the newest first");
-    Ok(page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), rows.collect(), none))
+    let page = page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), rows.collect(), none);
+    Ok(page.cut_if(lang, citizen.deliveries.len() > MOST_DELIVERIES))
 }
 
 /// Who saw the data of this person, or of records that name it, in plain.
 async fn sights(console: &Console, lang: Lang, page: Page, keys: &str) -> Result<Page, store::Error> {
     let sql = "SELECT at, body, chain, seq FROM ledger WHERE kind = 'seen' AND event_id IN \
                (SELECT value ->> 0 FROM {rows} UNION SELECT event_id FROM person_event \
-               WHERE records <> '' AND person_key IN (SELECT value ->> 0 FROM {rows})) ORDER BY at DESC LIMIT 100";
-    let rows = console.hub.store.read(sql, &[keys.into()]).await?;
+               WHERE records <> '' AND person_key IN (SELECT value ->> 0 FROM {rows})) ORDER BY at DESC LIMIT $2";
+    let rows = console.hub.store.read(sql, &[keys.into(), MOST.into()]).await?;
     let rows = rows
         .iter()
         .map(|row| super::registers::sight(lang, row.int(0), &row.text(1), &format!("{}#{}", row.text(2), row.int(3))));
     let heads = super::registers::sight_heads(lang);
     let none = lang.t("没有人查看过该人员的完整信息。", "Nobody saw it in plain.");
-    Ok(page.table_or(lang.t("查阅记录", "Who saw it in plain"), &heads, rows.collect(), none))
+    Ok(page.table_or(lang.t("查阅记录", "Who saw it in plain"), &heads, rows.collect(), none).cut_at(lang, MOST))
 }
 
 async fn corrections(console: &Console, lang: Lang, page: Page, keys: &str) -> Result<Page, store::Error> {
@@ -321,7 +324,7 @@ async fn corrections(console: &Console, lang: Lang, page: Page, keys: &str) -> R
     });
     let heads = [lang.t("字段", "field"), lang.t("来源系统", "system"), lang.t("状态", "state"), lang.t("期限", "until")];
     let none = lang.t("没有更正申请。", "Nothing is disputed.");
-    Ok(page.table_or(lang.t("数据更正", "Corrections"), &heads, rows.collect(), none))
+    Ok(page.table_or(lang.t("数据更正", "Corrections"), &heads, rows.collect(), none).cut_at(lang, MOST))
 }
 
 #[cfg(test)]

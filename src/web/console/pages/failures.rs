@@ -108,7 +108,7 @@ async fn kinds(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Pa
             page.with(Form::post(&caption, "/console/failures/stop".to_owned(), Vec::new(), lang.t("停止重新推送", "Stop it")));
     }
     let none = lang.t("没有异常数据。", "Nothing has failed.");
-    Ok(page.table_or(lang.t("按种类", "By kind"), &heads, groups.iter().map(row).collect(), none))
+    Ok(page.table_or(lang.t("按种类", "By kind"), &heads, groups.iter().map(row).collect(), none).cut_at(lang, MOST_GROUPS))
 }
 
 /// `GET /console/failures/group?…`

@@ -9,7 +9,7 @@ use axum::{
 
 use super::super::{
     Console,
-    desk::{Hit, is_personal, refusal},
+    desk::{Hit, MOST_HITS, is_personal, refusal},
     form::{Act, Fields, typed},
     session::Viewer,
     view::{self, Cell, Form, Input, Page, moment, place, show},
@@ -69,7 +69,7 @@ pub(super) async fn look(console: &Console, viewer: &Viewer, key: &str) -> Respo
         "Nothing was found. Numbers are matched whole, never in part; or it lies in another division.",
     );
     let rows = hits.iter().map(|hit| row(console, lang, hit)).collect();
-    show(viewer, Ok(page.table_or(lang.t("结果", "Found"), &heads(lang), rows, none)))
+    show(viewer, Ok(page.table_or(lang.t("结果", "Found"), &heads(lang), rows, none).cut_at(lang, MOST_HITS)))
 }
 
 fn heads(lang: Lang) -> Vec<&'static str> {

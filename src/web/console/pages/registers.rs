@@ -71,7 +71,11 @@ async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
         Input::line("by", lang.t("操作人（用户名）", "Officer, by the name of the account"), fields.get("by")),
     ];
     let caption = lang.t("按日期和操作人查询", "By date and officer");
-    let page = page.with(Form::get(caption, "/console/ledger", inputs, lang.t("查询", "Show")));
+    let limit = lang.t(
+        "控制台和命令行的记录各取最近 2,000 条（导出时 50,000 条），更早的请按日期查询。",
+        "Of the console and of commands the newest 2,000 rows each are read, 50,000 for a file; older ones are found by their date.",
+    );
+    let page = page.with(Form::get(caption, "/console/ledger", inputs, lang.t("查询", "Show"))).note("", limit);
     let sights = seen.iter().map(|row| {
         let mut cells = sight(lang, row.at, &row.body, &row.proof);
         cells.insert(1, about(lang, row));

@@ -105,11 +105,22 @@ pub(super) async fn file(
     Ok(())
 }
 
+/// Requests that are read, of all divisions, the oldest first.
+const MOST_WAITING: usize = 200;
+
 /// Adds the requests that wait, each with its buttons, and what was approved for the viewer to look at.
 pub(super) async fn waiting(console: &Console, viewer: &Viewer, mut page: Page) -> Result<Page, Fault> {
     let (lang, store) = (viewer.lang, &console.hub.store);
-    let sql = format!("SELECT {COLUMNS} FROM console_request WHERE state = 'open' ORDER BY asked_at LIMIT 200");
-    for row in store.read(&sql, &[]).await.map_err(|error| error.fault())? {
+    let sql = format!("SELECT {COLUMNS} FROM console_request WHERE state = 'open' ORDER BY asked_at LIMIT {MOST_WAITING}");
+    let open = store.read(&sql, &[]).await.map_err(|error| error.fault())?;
+    if open.len() == MOST_WAITING {
+        let text = lang.t(
+            "待审批的申请较多：较早的办结后，才会列出较新的。",
+            "Many requests wait: newer ones are listed when older ones are decided.",
+        );
+        page = page.note("", text);
+    }
+    for row in open {
         let Some(asked) = read(viewer, &row).filter(|asked| viewer.may(asked.kind.right()) || asked.asked_by == viewer.name)
         else {
             continue;

@@ -57,7 +57,8 @@ async fn questions(console: &Console, viewer: &Viewer) -> Result<Page, Fault> {
     let heads: Vec<&str> = heads.split('|').collect();
     let none = lang.t("没有待核实的人员。", "Nothing is open.");
     let caption = lang.t("疑似重复人员（涉及救助和发放多的在前）", "Open, those first at which most is at stake");
-    Ok(Page::new(lang.t("疑似重复人员核实", "Identity review")).table_or(caption, &heads, items.iter().map(row).collect(), none))
+    let page = Page::new(lang.t("疑似重复人员核实", "Identity review"));
+    Ok(page.table_or(caption, &heads, items.iter().map(row).collect(), none).cut_at(lang, MOST))
 }
 
 /// The weight of evidence in a word; the engine links by itself from about twenty bits on.

@@ -2,7 +2,7 @@
 
 use std::{borrow::Borrow, collections::BTreeMap};
 
-use super::{cell::Cell, part::Part, table::Table};
+use super::{super::words::Lang, cell::Cell, part::Part, table::Table};
 
 /// A page before it is shown.
 pub(in super::super) struct Page {
@@ -87,8 +87,35 @@ impl Page {
         self
     }
 
+    /// Says below the last table that it is perhaps not whole, if it has as many rows as were asked of the store.
+    pub fn cut_at(self, lang: Lang, most: i64) -> Self {
+        let rows = if let Some(Part::Table(table)) = self.parts.last() { table.rows.len() } else { 0 };
+        self.cut_if(lang, i64::try_from(rows).is_ok_and(|rows| rows >= most))
+    }
+
+    /// The same where the rows that are shown do not tell.
+    pub fn cut_if(self, lang: Lang, is_cut: bool) -> Self {
+        let text = lang.t("以上列表已达条数上限，可能还有未列出的。", "The list above has reached its limit: there may be more.");
+        if is_cut { self.note("", text) } else { self }
+    }
+
     pub fn pairs<const N: usize>(self, caption: &str, rows: [(&str, Cell); N]) -> Self {
         let rows = rows.into_iter().map(|(name, cell)| (name.to_owned(), cell)).collect();
         self.with(Part::Pairs { caption: caption.to_owned(), rows })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Lists ended at their limit without a word, and passed for whole.
+    #[test]
+    fn a_table_that_reaches_its_limit_says_so() {
+        let is_told = |most: i64| {
+            let page = Page::new("").table("", &[], vec![Vec::new(), Vec::new()]).cut_at(Lang::En, most);
+            matches!(page.parts.last(), Some(Part::Note { .. }))
+        };
+        assert_eq!([is_told(2), is_told(3)], [true, false]);
     }
 }

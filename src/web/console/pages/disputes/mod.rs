@@ -73,6 +73,7 @@ pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: 
                 disputes.iter().map(row).collect(),
                 none,
             )
+            .cut_at(lang, MOST)
             .with(Part::Link {
                 text: lang.t("查看全部（含已办结）", "All of them").to_owned(),
                 href: "/console/disputes?state=all".to_owned(),
