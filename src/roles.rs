@@ -27,6 +27,8 @@ use store::control::Orders;
 
 /// So long after the order to stop the store is waited for. The chart allows for 30 s, of which the batches may take 25.
 const STOP: Duration = Duration::from_secs(28);
+/// The bus has so much longer: a silent store may have used up all the time before.
+const STOP_BUS: Duration = Duration::from_secs(1);
 
 /// What a process does; any number of processes may do the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -205,8 +207,13 @@ impl Running {
 /// Signs off and closes bus and store. A pool waits for each of its connections, and one to a silent server never comes back.
 async fn close(hub: &Arc<Hub>, role: Role, deadline: Instant) {
     let signed_off = timeout_at(deadline.into(), Box::pin(Watch::new(hub, role.name()).goodbye())).await;
-    hub.bus.close().await;
-    let closed = timeout_at(deadline.into(), Box::pin(hub.store.close())).await;
+    let (disconnected, closed) = tokio::join!(
+        timeout_at((deadline + STOP_BUS).into(), hub.bus.close()),
+        timeout_at(deadline.into(), Box::pin(hub.store.close()))
+    );
+    if disconnected.is_err() {
+        tracing::warn!("the bus did not close in time");
+    }
     if signed_off.is_err() || closed.is_err() {
         tracing::warn!("the store did not close in time");
     }
@@ -226,9 +233,10 @@ fn at(hub: &Arc<Hub>, (listen, secured): (Option<SocketAddr>, Option<SocketAddr>
 
 #[cfg(test)]
 mod tests {
-    use std::{fs, path::Path};
+    use std::{fs, future::pending, path::Path};
 
     use base::config::Config;
+    use bus::{Bus, Confirm, Consumer, Depth, Message, Queue, Topology};
     use hub::renewal::Renewal;
 
     use super::*;
@@ -266,14 +274,43 @@ mod tests {
         hub.bus.close().await;
     }
 
+    struct Silent;
+
+    #[async_trait::async_trait]
+    impl Bus for Silent {
+        async fn declare(&self, _: &Topology) -> Result<(), bus::Error> {
+            pending().await
+        }
+
+        async fn publish(&self, _: Vec<Message>) -> Vec<Confirm> {
+            pending().await
+        }
+
+        async fn consume(&self, _: &Queue, _: u16) -> Result<Box<dyn Consumer>, bus::Error> {
+            pending().await
+        }
+
+        async fn depth(&self, _: &Queue) -> Result<Depth, bus::Error> {
+            pending().await
+        }
+
+        async fn close(&self) {
+            pending::<()>().await;
+        }
+    }
+
     /// With a server that had fallen silent the process never ended. Here a transaction holds the only writer.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_store_that_gives_no_answer_does_not_hold_up_the_stop() {
+    async fn a_store_and_a_bus_that_give_no_answer_do_not_hold_up_the_stop() {
         let dir = tempfile::tempdir().unwrap();
-        let hub = Hub::open(bare(dir.path()), None).await.unwrap();
+        let opened = Hub::open(bare(dir.path()), None).await.unwrap();
+        let mut hub = opened.with(opened.config.clone(), Arc::clone(&opened.registry), Arc::clone(&opened.agreements), Vec::new());
+        hub.bus = Arc::new(Silent);
+        let hub = Arc::new(hub);
         let _held = hub.store.begin().await.unwrap();
         let closing = close(&hub, Role::Deliver, Instant::now() + Duration::from_millis(200));
         assert!(tokio::time::timeout(Duration::from_secs(60), closing).await.is_ok());
+        opened.bus.close().await;
     }
 
     /// The threads ended with every renewal, and with them whatever store and bus had begun there.
