@@ -1,14 +1,39 @@
 //! A loop that panics begins again. Its task would end, and the process go on as ready without it.
 
-use std::{panic::AssertUnwindSafe, time::Duration};
+use std::{
+    panic::AssertUnwindSafe,
+    sync::{Mutex, PoisonError},
+    time::{Duration, Instant},
+};
 
 use futures_util::FutureExt;
 use tokio_util::sync::CancellationToken;
 
-use base::clock;
+use base::{clock, telemetry::record};
 
 /// What made it panic may still be there.
 const PAUSE: Duration = Duration::from_secs(1);
+/// So long a panic counts.
+const LATELY: Duration = Duration::from_secs(600);
+
+/// What `/readyz` says while [`keeps_panicking`], and the doctor looks for.
+pub const PANICKING: &str = "loops: three or more panics within ten minutes";
+
+/// The last three panics of the loops of this process, the oldest first.
+static PANICS: Mutex<[Option<Instant>; 3]> = Mutex::new([None; 3]);
+
+/// Whether beginning again does not help: some work of this process is not done.
+pub fn keeps_panicking(now: Instant) -> bool {
+    let oldest = PANICS.lock().unwrap_or_else(PoisonError::into_inner)[0];
+    oldest.is_some_and(|at| now.duration_since(at) < LATELY)
+}
+
+fn note_panic() {
+    tracing::error!("a loop of the hub starts again after a panic");
+    record::loop_repeated();
+    let mut panics = PANICS.lock().unwrap_or_else(PoisonError::into_inner);
+    *panics = [panics[1], panics[2], Some(Instant::now())];
+}
 
 /// Runs a loop until it ends by itself. It takes its work from store or bus, as after a start of the process.
 pub async fn run<F: Future<Output = ()>>(cancel: CancellationToken, mut begin: impl FnMut(CancellationToken) -> F) {
@@ -17,7 +42,7 @@ pub async fn run<F: Future<Output = ()>>(cancel: CancellationToken, mut begin: i
         if AssertUnwindSafe(work).catch_unwind().await.is_ok() {
             return;
         }
-        tracing::error!("a loop of the hub starts again after a panic");
+        note_panic();
         clock::pause(PAUSE, &cancel).await;
     }
 }
@@ -41,5 +66,10 @@ mod tests {
         };
         run(CancellationToken::new(), begin).await;
         assert_eq!(begun, 2);
+        // One that panicked again and again was told of in the log alone.
+        assert!(!keeps_panicking(Instant::now()));
+        note_panic();
+        note_panic();
+        assert!(keeps_panicking(Instant::now()) && !keeps_panicking(Instant::now() + LATELY));
     }
 }

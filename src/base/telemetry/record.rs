@@ -210,6 +210,11 @@ pub fn batch_repeated(stage: Stage) {
     add(Metric::BatchesRepeated, vec![stage.label()], 1);
 }
 
+/// A loop beside routers and lanes has panicked and begins again. It counts with the batches, so that one alert tells of both.
+pub fn loop_repeated() {
+    add(Metric::BatchesRepeated, vec![Value::word(Label::Stage, "loop")], 1);
+}
+
 /// Messages that the bus did not confirm, by the reason.
 pub fn confirms_failed(kinds: impl Iterator<Item = &'static str>) {
     for (kind, count) in counted(kinds) {

@@ -10,7 +10,10 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::{Category::Http, Check, Finding};
-use crate::tls::{LISTEN, Secured};
+use crate::{
+    lasting::PANICKING,
+    tls::{LISTEN, Secured},
+};
 use base::{
     config::{Config, Tls},
     error::Code,
@@ -18,6 +21,8 @@ use base::{
 
 /// A process of the hub says that it is not ready.
 pub const NOT_READY: Code = Code::new(8294);
+/// A loop of a process panics again and again.
+pub const PANICS: Code = Code::new(9002);
 
 const LIMIT: Duration = Duration::from_secs(5);
 
@@ -68,24 +73,27 @@ async fn look(listen: &str, pre: bool) -> Finding {
     match TcpListener::bind(listen).await {
         Ok(_) => Finding::ok(Http, format!("`{listen}` is free")),
         Err(error) if error.kind() == ErrorKind::AddrInUse && !pre => match ready(listen).await {
-            Some(true) => Finding::ok(Http, format!("a process of the hub on `{listen}` is ready")),
-            Some(false) => {
-                let message = format!("a process of the hub on `{listen}` is not ready");
-                Finding::fail(
-                    Http,
-                    NOT_READY,
-                    message,
-                    format!("`curl http://{listen}/readyz` says what it waits for: store or bus"),
-                )
-            }
+            Some(answer) => judge(listen, &answer),
             None => Finding::fail(Http, LISTEN, format!("another program listens on `{listen}`"), hint),
         },
         Err(error) => Finding::fail(Http, LISTEN, format!("cannot listen on `{listen}`: {}", error.kind()), hint),
     }
 }
 
-/// Whether the hub there is ready; `None` if it is none.
-async fn ready(listen: &str) -> Option<bool> {
+fn judge(listen: &str, answer: &str) -> Finding {
+    if !answer.starts_with("HTTP/1.1 200") {
+        let hint = format!("`curl http://{listen}/readyz` says what it waits for: store or bus");
+        return Finding::fail(Http, NOT_READY, format!("a process of the hub on `{listen}` is not ready"), hint);
+    }
+    if answer.contains(PANICKING) {
+        let message = format!("a loop of the process on `{listen}` panics again and again, and its work is not done");
+        return Finding::fail(Http, PANICS, message, "its log names the place; `civilhub bundle`, and report it");
+    }
+    Finding::ok(Http, format!("a process of the hub on `{listen}` is ready"))
+}
+
+/// What the hub there answers to `/readyz`, with the head; `None` if it is none.
+async fn ready(listen: &str) -> Option<String> {
     let request = "GET /readyz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     let asked = async {
         let mut stream = TcpStream::connect(listen).await.ok()?;
@@ -96,10 +104,21 @@ async fn ready(listen: &str) -> Option<bool> {
     };
     let answer = timeout(LIMIT, asked).await.ok()??;
     let ours = answer.contains("store:") && answer.contains("bus:");
-    ours.then(|| answer.starts_with("HTTP/1.1 200"))
+    ours.then_some(answer)
 }
 
 /// Whether a hub answers there.
 pub(super) async fn answers(listen: &str) -> bool {
     ready(listen).await.is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_process_that_is_ready_may_have_a_loop_that_panics() {
+        let code = |status: u16, more: &str| judge("here", &format!("HTTP/1.1 {status}\r\n\r\nstore: ready\n{more}")).code;
+        assert_eq!([code(200, ""), code(200, PANICKING), code(503, "")], [super::super::IN_ORDER, PANICS, NOT_READY]);
+    }
 }

@@ -1,6 +1,9 @@
 //! What a scheduler and a scraper ask, served by every role: `/livez`, `/readyz`, `/metrics`.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use axum::{
     Router,
@@ -11,7 +14,7 @@ use axum::{
 };
 
 use base::telemetry::{self, record};
-use hub::Hub;
+use hub::{Hub, lasting};
 
 /// A dependency that takes longer counts as away: a record would wait for it too.
 const LIMIT: Duration = Duration::from_secs(2);
@@ -62,6 +65,11 @@ async fn ready(State(hub): State<Arc<Hub>>) -> (StatusCode, String) {
     if hub.index.is_preparing() {
         status = StatusCode::SERVICE_UNAVAILABLE;
         text.push_str("persons: the index is being read\n");
+    }
+    // Told, but no reason for a no: the same row makes the loop of every replica panic, and partners would find none that answers.
+    if lasting::keeps_panicking(Instant::now()) {
+        text.push_str(lasting::PANICKING);
+        text.push('\n');
     }
     (status, text)
 }
