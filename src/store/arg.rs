@@ -67,12 +67,7 @@ impl Store {
 /// A statement whose plan does not depend on what a column is to equal. Of a system, partner or day that came after its last count
 /// PostgreSQL expects one row, and holds all their rows against the whole batch; of a subquery it expects as many as of any other.
 fn for_any_value(sql: &str) -> String {
-    let mut parts = sql.split(" = $");
-    let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |sql, part| {
-        let (number, rest) = part.split_at(part.bytes().take_while(u8::is_ascii_digit).count());
-        sql + " = (SELECT $" + number + ")" + rest
-    })
+    rows::replace_numbered(sql, " = $", |number| format!(" = (SELECT ${number})"))
 }
 
 pub(super) fn bind(store: &Store, sql: &str, args: &[Arg]) -> sqlx::query::Query<'static, sqlx::Any, sqlx::any::AnyArguments> {

@@ -120,12 +120,16 @@ impl Rows {
 /// A statement for [`Rows::jsonb`], or for a JSON text. Its rows come out parsed, and their fields are named by paths: of a bare number
 /// SQLite makes one for every cell, which is a third of what the cell costs.
 pub(super) fn over_jsonb(sql: &str) -> String {
-    let sql = sql.replace("{rows}", "jsonb_each($1)");
-    let mut parts = sql.split(FIELD);
+    replace_numbered(&sql.replace("{rows}", "jsonb_each($1)"), FIELD, |place| format!("{FIELD}'$[{place}]'"))
+}
+
+/// Replaces every `mark` that a number follows, and the number, by what `with` makes of that.
+pub(super) fn replace_numbered(sql: &str, mark: &str, with: fn(&str) -> String) -> String {
+    let mut parts = sql.split(mark);
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |sql, part| match part.split_at(part.bytes().take_while(u8::is_ascii_digit).count()) {
-        ("", named) => sql + FIELD + named,
-        (place, rest) => sql + FIELD + "'$[" + place + "]'" + rest,
+        ("", rest) => sql + mark + rest,
+        (number, rest) => sql + with(number).as_str() + rest,
     })
 }
 
