@@ -65,8 +65,12 @@ pub async fn standing(
     after: (&str, &str),
     limit: i64,
 ) -> Result<Vec<Notice>, Error> {
-    let sql = "SELECT object_id, kind, division, from_date, to_date, hotline, body FROM public_notice \
-               WHERE division >= $1 AND division <= $2 AND from_date <= $3 AND (to_date = '' OR to_date >= $3) \
+    // Those without a last day stand in order in the index. The others are sorted, and none whose day is over is read.
+    let sql = "SELECT object_id, kind, division, from_date, to_date, hotline, body FROM (SELECT * FROM public_notice \
+               WHERE to_date = '' AND division >= $1 AND division <= $2 AND from_date <= $3 \
+               AND (division > $4 OR division = $4 AND object_id > $5) ORDER BY division, object_id LIMIT $6) AS lasting \
+               UNION ALL SELECT object_id, kind, division, from_date, to_date, hotline, body FROM public_notice \
+               WHERE to_date >= $3 AND division >= $1 AND division <= $2 AND from_date <= $3 \
                AND (division > $4 OR division = $4 AND object_id > $5) ORDER BY division, object_id LIMIT $6";
     let day = clock::iso_date(day);
     let [first, last] = division::range(stem);

@@ -16,6 +16,18 @@ pub(crate) fn sale(seq: i64, person: usize, aid: &str, hours_ago: i64) -> Value 
     json!({ "seq": seq, "sold_at": sold_at, "id_number": number(person), "total": aid, "in_scope": aid, "aid_pay": aid })
 }
 
+/// The first till has sent 1 to 3 and 6 to 8.
+async fn gaps_close_from_either_side(side: &Side) {
+    for (seq, missing) in [(5, json!([[4, 4]])), (4, json!([]))] {
+        let sales = json!({ "sales": [sale(seq, 1, "100.01", 2)] });
+        let (_, told) = side.post(PHARMACY, "/v1/aid/till", sales, &format!("g{seq}")).await;
+        assert_eq!(told["missing"], missing, "{told}");
+    }
+    let sql = "SELECT seq FROM aid_sale WHERE till = '1' AND after_gap = 1 ORDER BY seq";
+    let marked = side.running.hub.store.read(sql, &[]).await.unwrap();
+    assert_eq!(marked.iter().map(|row| row.int(0)).collect::<Vec<_>>(), [1, 5, 6], "no other is read again");
+}
+
 async fn a_pharmacy_sells_without_a_line(db: Db) {
     let side = Side::start(&db, 3).await;
     let (status, told) = side.post(PHARMACY, "/v1/aid/eligibility", json!({ "id_number": number(0) }), "e").await;
@@ -90,6 +102,7 @@ async fn a_pharmacy_sells_without_a_line(db: Db) {
     assert!(status < 300, "{told}");
     let desk = side.running.hub.store.read("SELECT seq FROM aid_sale WHERE loss > 0 AND clearing_no = ''", &[]).await.unwrap();
     assert!(matches!(&desk[..], [sale] if sale.int(0) == 8), "that of a sale that is taken back does not");
+    gaps_close_from_either_side(&side).await;
 
     // The list of the evening was handed out after midnight too: on New Year's Day with the caps of the old year.
     clock::advance(std::time::Duration::from_secs(86_400));

@@ -130,16 +130,24 @@ async fn no_statement_reads_all_of_a_table_that_grows() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// They took longer with every report and every file.
+/// The statement of a file below `src` that has these words.
+pub(super) fn statement(file: &str, words: &str) -> String {
+    let source = std::fs::read_to_string(format!("{}/src/{file}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+    statements(&code(&source)).into_iter().find(|sql| sql.contains(words)).unwrap()
+}
+
+/// They took longer with every report, file, notice and sale.
 #[tokio::test]
-async fn what_the_exchange_asks_every_second_is_found_by_its_time() {
+async fn what_is_asked_all_day_is_not_looked_for_among_what_is_over() {
     let db = Db::new(Backend::Sqlite).await;
     let store = db.open().await;
-    for (file, words, by) in
-        [("report/view.rs", "v.state = 'REPORTED'", "(state=? AND at<?)"), ("files/send.rs", "remind_at <= $2", "remind_at<?)")]
-    {
-        let (_, source) = files("src/affairs/exchange", ".rs").into_iter().find(|(path, _)| path.ends_with(file)).unwrap();
-        let sql = statements(&code(&source)).into_iter().find(|sql| sql.contains(words)).unwrap();
+    for (file, words, by) in [
+        ("affairs/exchange/report/view.rs", "v.state = 'REPORTED'", "(state=? AND at<?)"),
+        ("affairs/exchange/files/send.rs", "remind_at <= $2", "remind_at<?)"),
+        ("affairs/disclosure/store.rs", "to_date >= $3", "(to_date>?)"),
+        ("affairs/settle/window/till/sales.rs", "AS numbers", "(after_gap=? AND institution=? AND till=?)"),
+    ] {
+        let sql = statement(file, words);
         let plan = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &[]).await.unwrap();
         assert!(plan.iter().any(|step| step.str(3).ends_with(by)), "{sql}");
     }

@@ -2,7 +2,7 @@
 
 use store::{Arg, Backend, Store};
 
-use super::Db;
+use super::{Db, scans::statement};
 
 async fn without_counting(db: &Db) -> Store {
     let store = db.open().await;
@@ -51,4 +51,23 @@ async fn a_batch_of_a_new_system_is_found_by_its_keys() {
         assert_eq!(most_rows(&store, sql, &[batch, "new".into(), "CARD".into(), "june".into()]).await, 2);
     }
     assert_eq!(store.read("SELECT id FROM load_key WHERE load_id = 'june'", &[]).await.unwrap().len(), 2);
+}
+
+/// Each file that came was held against all files of its object.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_of_a_new_system_is_found_by_its_content_and_by_its_name() {
+    let db = Db::new(Backend::Postgres).await;
+    let store = db.open().await;
+    store.write("ALTER TABLE file_seen SET (autovacuum_enabled = off)", &[]).await.unwrap();
+    let files = "INSERT INTO file_seen (system, object, digest, file, records, at, repeats) \
+                 SELECT $1, 'CARD', 'd' || n, 'f' || n, 1, n, 0 FROM generate_series(1, 4000) AS n";
+    // In a new table, and in one that is counted.
+    for system in ["first", "second"] {
+        store.write(files, &[system.into()]).await.unwrap();
+        for (words, value) in [("SELECT file FROM", "d7"), ("SELECT digest FROM", "f7")] {
+            let sql = statement("adapter/source/file/state.rs", words);
+            assert_eq!(most_rows(&store, &sql, &[system.into(), "CARD".into(), value.into()]).await, 1, "{system}: {sql}");
+        }
+        store.write("ANALYZE file_seen", &[]).await.unwrap();
+    }
 }

@@ -184,8 +184,9 @@ impl Seen {
 
     /// The digest of what was last read under a name.
     pub async fn last_of_name(&self, file: &str) -> Result<Option<String>, Error> {
-        let sql =
-            "SELECT digest FROM file_seen WHERE system = $1 AND object = $2 AND file = $3 ORDER BY at DESC, turns DESC LIMIT 1";
+        // As subqueries: of an object that it has not counted yet PostgreSQL expects one file, and would go through all of them.
+        let sql = "SELECT digest FROM file_seen WHERE system = (SELECT $1) AND object = (SELECT $2) AND file = $3 \
+                   ORDER BY at DESC, turns DESC LIMIT 1";
         Ok(self.store.read(sql, &self.key(file)).await?.first().map(|row| row.text(0)))
     }
 

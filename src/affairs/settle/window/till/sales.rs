@@ -136,15 +136,20 @@ impl Window {
 
     /// Notes the numbers; those that were not there before are ours to judge. Who sends the same at the same time waits.
     async fn claim(&self, tx: &mut Tx, till: &Till<'_>, sales: &[Sale]) -> Result<BTreeSet<i64>, Error> {
+        let numbers: BTreeSet<i64> = sales.iter().map(|sale| sale.seq).collect();
         let rows: Vec<Value> = sales
             .iter()
             .map(|sale| {
-                json!([sale.seq, sale.content, self.desk.hash.hex(&sale.number), clock::iso_date(sale.sold_on), sale.sold_at])
+                let (person, day) = (self.desk.hash.hex(&sale.number), clock::iso_date(sale.sold_on));
+                json!([sale.seq, sale.content, person, day, sale.sold_at, i64::from(numbers.contains(&(sale.seq - 1)))])
             })
             .collect();
         let sql = "INSERT INTO aid_sale (institution, till, seq, request_hash, person, county, state, reason, settle_no, aid, loss, late, \
-                   sold_on, sold_at, at, clearing_no) SELECT $2, $3, CAST(value ->> 0 AS BIGINT), value ->> 1, value ->> 2, $4, '', '', '', 0, 0, 0, \
-                   value ->> 3, CAST(value ->> 4 AS BIGINT), $5, '' FROM {rows} WHERE true ORDER BY 3 ON CONFLICT DO NOTHING RETURNING seq";
+                   sold_on, sold_at, at, clearing_no, after_gap) SELECT $2, $3, CAST(value ->> 0 AS BIGINT), value ->> 1, value ->> 2, $4, \
+                   '', '', '', 0, 0, 0, value ->> 3, CAST(value ->> 4 AS BIGINT), $5, '', \
+                   CASE WHEN CAST(value ->> 5 AS BIGINT) = 1 THEN 0 ELSE 1 - (SELECT COUNT(*) FROM aid_sale s \
+                   WHERE s.institution = $2 AND s.till = $3 AND s.seq = CAST(value ->> 0 AS BIGINT) - 1) END \
+                   FROM {rows} WHERE true ORDER BY 3 ON CONFLICT DO NOTHING RETURNING seq";
         let args = [
             Value::Array(rows).to_string().into(),
             till.caller.institution.as_str().into(),
@@ -282,10 +287,12 @@ impl Window {
         Ok(self.desk.store.read(sql, &args).await?.iter().map(shown).collect())
     }
 
-    /// Numbers that a till has left out, from and to.
+    /// Numbers that a till has left out, from and to. They lie before sales that came without the number before them.
     async fn gaps(&self, till: &Till<'_>) -> Result<Vec<[i64; 2]>, Error> {
-        let sql = "SELECT seen, seq FROM (SELECT seq, COALESCE(LAG(seq) OVER (ORDER BY seq), 0) AS seen FROM aid_sale \
-                   WHERE institution = $1 AND till = $2) AS numbers WHERE seq > seen + 1 ORDER BY seq LIMIT $3";
+        // As subqueries: of a till that it has not counted yet PostgreSQL expects one sale, and would go through all of them.
+        let sql = "SELECT seen, seq FROM (SELECT a.seq, COALESCE((SELECT b.seq FROM aid_sale b WHERE b.institution = a.institution \
+                   AND b.till = a.till AND b.seq < a.seq ORDER BY b.seq DESC LIMIT 1), 0) AS seen FROM aid_sale a \
+                   WHERE a.after_gap = 1 AND a.institution = (SELECT $1) AND a.till = (SELECT $2)) AS numbers WHERE seq > seen + 1 ORDER BY seq LIMIT $3";
         let args = [till.caller.institution.as_str().into(), till.name.into(), GAPS.into()];
         Ok(self.desk.store.read(sql, &args).await?.iter().map(|row| [row.int(0) + 1, row.int(1) - 1]).collect())
     }
