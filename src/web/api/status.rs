@@ -3,13 +3,15 @@
 use std::{collections::BTreeMap, fmt::Write, sync::Arc};
 
 use axum::{
-    Json,
+    Json, Router,
     extract::State,
     http::{StatusCode, header},
     response::{IntoResponse, Response},
+    routing::get,
 };
 use serde::Serialize;
 
+use super::shared::Shared;
 use hub::{Hub, depths};
 use store::{
     Error,
@@ -25,6 +27,23 @@ pub struct Status {
     pub dead: Vec<(String, String, String, i64)>,
 }
 
+struct Board {
+    hub: Arc<Hub>,
+    last: Shared<Status>,
+}
+
+impl Board {
+    async fn status(&self) -> Option<Arc<Status>> {
+        self.last.get(Box::pin(async { look(&self.hub).await.ok() })).await
+    }
+}
+
+/// The page, and the same as JSON.
+pub fn routes(hub: Arc<Hub>) -> Router {
+    let board = Arc::new(Board { hub, last: Shared::default() });
+    Router::new().route("/", get(page)).route("/v1/status", get(json)).with_state(board)
+}
+
 async fn look(hub: &Hub) -> Result<Status, Error> {
     let waiting = books::waiting(&hub.store).await?;
     let sql = "SELECT code, stage, state, COUNT(*) FROM dead GROUP BY code, stage, state ORDER BY 4 DESC";
@@ -33,17 +52,17 @@ async fn look(hub: &Hub) -> Result<Status, Error> {
 }
 
 /// `GET /v1/status`
-pub async fn json(State(hub): State<Arc<Hub>>) -> Response {
-    match look(&hub).await {
-        Ok(status) => Json(status).into_response(),
-        Err(_) => StatusCode::SERVICE_UNAVAILABLE.into_response(),
+async fn json(State(board): State<Arc<Board>>) -> Response {
+    match board.status().await {
+        Some(status) => Json(&*status).into_response(),
+        None => StatusCode::SERVICE_UNAVAILABLE.into_response(),
     }
 }
 
 /// `GET /`
-pub async fn page(State(hub): State<Arc<Hub>>) -> Response {
-    match look(&hub).await {
-        Ok(status) => {
+async fn page(State(board): State<Arc<Board>>) -> Response {
+    match board.status().await {
+        Some(status) => {
             let headers = [
                 (header::CONTENT_TYPE, "text/html; charset=utf-8"),
                 (header::CONTENT_SECURITY_POLICY, "default-src 'none'; style-src 'unsafe-inline'"),
@@ -51,7 +70,7 @@ pub async fn page(State(hub): State<Arc<Hub>>) -> Response {
             ];
             (headers, html(&status)).into_response()
         }
-        Err(_) => (StatusCode::SERVICE_UNAVAILABLE, "the store does not answer").into_response(),
+        None => (StatusCode::SERVICE_UNAVAILABLE, "the store does not answer").into_response(),
     }
 }
 
