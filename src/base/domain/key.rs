@@ -24,24 +24,30 @@ fn is_personal(key: &str) -> bool {
     has_identity_number(&key) || has_name(&key) || key.split(|c: char| !c.is_ascii_alphanumeric()).any(is_number)
 }
 
+/// Two ideographs in a row may be a name, whatever stands beside them.
 fn has_name(key: &str) -> bool {
-    let is_name = |part: &str| part.chars().count() > 1 && part.chars().all(|c| text::is_ideograph(c) || text::is_dot(c));
-    let parts: Vec<&str> = key.split_inclusive(|c: char| c.is_ascii_punctuation()).collect();
-    parts.iter().enumerate().any(|(at, part)| is_name(bare(part)) && !is_document(&parts[at..]))
+    let is_of_name = |c: char| text::is_ideograph(c) || text::is_dot(c);
+    let mut rest = key;
+    while let Some(start) = rest.find(is_of_name) {
+        let run = &rest[start..];
+        let (word, behind) = run.split_at(run.find(|c: char| !is_of_name(c)).unwrap_or(run.len()));
+        if word.chars().count() > 1 && !is_document(word, behind) {
+            return true;
+        }
+        rest = behind;
+    }
+    false
 }
 
-fn bare(part: &str) -> &str {
-    part.trim_end_matches(|c: char| c.is_ascii_punctuation())
-}
-
-/// Whether the parts begin with the number of an official document, as `吉民救字[2017]1号`: an office, a year in brackets, a number.
-fn is_document(parts: &[&str]) -> bool {
-    let [office, year, number, ..] = parts else { return false };
+/// Whether a word begins the number of an official document, as `吉民救字[2017]1号`: an office, perhaps a year, a number.
+fn is_document(word: &str, behind: &str) -> bool {
     let digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-    is_office(bare(office))
-        && office.ends_with(['[', '('])
-        && year.strip_suffix([']', ')']).is_some_and(|year| year.len() == 4 && digits(year))
-        && bare(number).trim_start_matches('第').strip_suffix('号').is_some_and(digits)
+    let Some((counts, _)) = behind.split_once('号') else { return false };
+    let number = match counts.strip_prefix(['[', '(']).and_then(|rest| rest.split_once([']', ')'])) {
+        Some((year, number)) if year.len() == 4 && digits(year) => number,
+        _ => counts,
+    };
+    is_office(word.trim_end_matches('第')) && digits(&number.replacen('第', "", 1))
 }
 
 /// Whether a word is the mark of an office. 民 and 发 are common in names, so it has to be a mark from end to end; in doubt it is none.
@@ -84,6 +90,17 @@ mod tests {
             assert_eq!(shown(key), key);
         }
         assert_eq!(["吉民救字[2017]1号-王芳", "王芳[2017]1号", "王建民-2017-1号", "王建民(1970)"].map(shown), ["***"; 4]);
+    }
+
+    /// A name was seen only between signs of ASCII.
+    #[test]
+    fn a_name_needs_no_sign_beside_it() {
+        for key in ["王芳2017第1号", "王芳第1号", "王芳01", "A王芳", "王芳、李明", "吉民救字2017第1号王芳", "吉民发01"] {
+            assert_eq!(shown(key), "***", "{key}");
+        }
+        for key in ["吉民政字第010021号", "2017年7月", "第1号"] {
+            assert_eq!(shown(key), key);
+        }
     }
 
     /// A name with 民 or 发 passed for an office, and none was seen before the brackets that documents have.
