@@ -225,6 +225,10 @@ mod tests {
             ("正阳街道3委5组12号", "正阳街道3委5组", "door"),
             ("红星农场1分场3队", "红星农场1分场5队", "district"),
             ("双井村三社", "双井村3组", "door"),
+            ("双井村3组", "双井村3号", "district"),
+            ("双井村3组12号", "双井村3号", "district"),
+            ("双井村王家屯3组", "双井村3号楼2单元", "district"),
+            ("双井村3组12号", "双井村3-12", "door"),
         ] {
             let [left, right] = [one, other].map(|text| Address::read(&format!("榆树市{text}")).unwrap());
             let levels = [addresses(&left, &right), addresses(&right, &left)];

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use super::{
-    site::{is_group, is_of_street, is_ward, runs, short, value},
+    site::{is_group, is_house, is_of_street, is_ward, runs, short, value},
     spelling::{DIGITS, number},
 };
 
@@ -20,6 +20,8 @@ pub struct Inside {
     /// Building and stairway (单元); or the first two numbers, where words do not say which is which.
     counts: [u16; 2],
     are_named: bool,
+    /// Whether the first number counts groups of houses or houses; nothing, where the words do not say.
+    of_group: Option<bool>,
     /// Room in a large house, or house of a village's group.
     pub room: u16,
 }
@@ -28,7 +30,7 @@ impl Inside {
     /// Reads the `numbers` behind the last named `part` of an address.
     pub(super) fn of(part: &str, numbers: &str, stages: [u8; 2]) -> Self {
         if is_group(numbers) {
-            return Self { stages, room: runs(numbers).nth(1).map_or(0, count), ..Self::default() };
+            return Self { stages, of_group: Some(true), room: runs(numbers).nth(1).map_or(0, count), ..Self::default() };
         }
         // The first number of a street is no building's: an estate may stand behind it.
         let outer = if is_ward(numbers) { 2 } else { usize::from(is_of_street(part, numbers)) };
@@ -49,7 +51,8 @@ impl Inside {
             named[0] = count(digits);
             are_named &= at == 0 && (word.starts_with(['栋', '幢', '座']) || word.starts_with("号楼"));
         }
-        Self { stages, counts: if are_named { named } else { in_order }, are_named, room: room.map_or(0, count) }
+        let of_group = is_house(numbers).then_some(false);
+        Self { stages, counts: if are_named { named } else { in_order }, are_named, of_group, room: room.map_or(0, count) }
     }
 
     /// Whether a part that both say is another.
@@ -63,7 +66,8 @@ impl Inside {
             !is_among(left, right) && !is_among(right, left)
         };
         let by_stages = self.stages.into_iter().zip(other.stages).any(|(left, right)| differ(left.into(), right.into()));
-        by_counts || by_stages || differ(self.room, other.room)
+        let by_kind = self.of_group.zip(other.of_group).is_some_and(|(left, right)| left != right);
+        by_counts || by_stages || by_kind || differ(self.room, other.room)
     }
 }
 

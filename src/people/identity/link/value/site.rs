@@ -98,6 +98,13 @@ pub(super) fn is_group(numbers: &str) -> bool {
     counted(numbers).starts_with(['组', '社', '队'])
 }
 
+/// Whether the first number is that of a house or building. 3-12 is spelt 3号12 here, and may be a group and a house in it.
+pub(super) fn is_house(numbers: &str) -> bool {
+    let rest = counted(numbers);
+    let is_pair = rest.strip_prefix('号').is_some_and(|behind| behind.starts_with(|c: char| c.is_ascii_digit()));
+    rest.starts_with(HOUSE) && !is_pair
+}
+
 /// Towns of the north-east count wards, and groups in each: 3委5组.
 pub(super) fn is_ward(numbers: &str) -> bool {
     counted(numbers).starts_with('委')
