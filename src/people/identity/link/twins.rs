@@ -1,8 +1,9 @@
 //! A name that hides what tells twins apart. Home and telephone are those of both, whichever of them is known by them so far.
 
 use super::{
+    compare::Level,
     engine::Engine,
-    guard::{PLACE, SIBLING, WILD},
+    guard::{HOMOPHONE, PLACE, SIBLING, WILD},
     people::PersonNo,
     score::Score,
     value::Kind,
@@ -13,7 +14,7 @@ impl Engine {
     pub(super) fn may_be_either_twin(&self, [best, other]: [&Score; 2], [chosen, rival]: [PersonNo; 2]) -> bool {
         let judge = &self.judge;
         let is_told = judge.number.is_some_and(|number| best.by_field[number] > other.by_field[number]);
-        if is_told || !self.may_be_masked(best) || !self.may_be_masked_twin(other) {
+        if is_told || self.masked_level(best) != self.masked_level(other) || !self.may_be_masked_twin(other) {
             return false;
         }
         let both = judge.score(self.people.profile(chosen), self.people.profile(rival), true);
@@ -27,13 +28,16 @@ impl Engine {
     /// Whether the birthday is the same, and what is shown of name, sex and home says nothing against it.
     pub(super) fn may_be_masked_twin(&self, score: &Score) -> bool {
         let allows = |kind: Kind, worst| self.judge.level(score, kind).is_none_or(|level| level <= worst);
-        self.may_be_masked(score)
+        self.masked_level(score).is_some()
             && self.judge.is_within(score, Kind::Date, 0)
             && allows(Kind::Category, 0)
             && allows(Kind::Address, PLACE)
     }
 
-    fn may_be_masked(&self, score: &Score) -> bool {
-        self.judge.rules.of_kind(Kind::Name).is_some_and(|name| score.levels[name].is_none_or(|level| level == WILD))
+    /// How well a name fits that may hide a character. A gap fits any rare one as a homophone does: it tells twins apart only where one
+    /// of them has none.
+    fn masked_level(&self, score: &Score) -> Option<Level> {
+        let level = score.levels[self.judge.rules.of_kind(Kind::Name)?].unwrap_or(WILD);
+        matches!(level, HOMOPHONE | WILD).then_some(level)
     }
 }
