@@ -6,7 +6,7 @@ use super::{
     guard::{DOOR, DROPPED, ELSEWHERE, NEAR, ONE_CHARACTER, PLACE, SURNAME, is_longer},
     people::PersonNo,
     profile::Holds,
-    score::Score,
+    score::{Score, is_part},
     value::{Kind, Value},
 };
 
@@ -50,7 +50,7 @@ impl Engine {
             && !judge.has_a_character_more(&score, one, known)
             && self.has_more_than_a_name(&score, known.times(name));
         let doubt = match score.levels[name] {
-            None if has_one_birthday && self.is_at_home(&score) => Doubt::TwoScripts,
+            None if has_one_birthday && self.is_at_home(&score) && are_in_two_scripts(name, one, known) => Doubt::TwoScripts,
             Some(..DROPPED) if is_alike => Doubt::Namesake { elsewhere },
             // Clerks drop characters and add none: 高飞敏 is the sister of a 高敏 whom several records know, unless a birthday tells.
             Some(DROPPED) if is_alike && (judge.level(&score, Kind::Date).is_some() || !is_longer(name, one, known)) => {
@@ -91,6 +91,15 @@ impl Engine {
             None => self.is_at_home(score),
         }
     }
+}
+
+/// Whether one has a name in letters and the other a whole one in characters. A surname alone or a mask says nothing of a name either,
+/// but fits a twin as well.
+fn are_in_two_scripts(name: usize, one: &impl Holds, other: &impl Holds) -> bool {
+    let in_letters = |value: &Value| matches!(value, Value::Name(it) if it.is_in_letters());
+    let in_characters = |value: &Value| !in_letters(value) && !is_part(value);
+    (one.each(name).any(in_letters) && other.each(name).any(in_characters))
+        || (one.each(name).any(in_characters) && other.each(name).any(in_letters))
 }
 
 fn end_differently(one: &Value, other: &Value) -> bool {

@@ -106,6 +106,14 @@ fn a_few_cases_and_those_of_another_kind_decide_nothing() {
     assert_eq!(is_linked(200, slips, &Somebody::at(0).living(AWAY)), ASKED);
 }
 
+/// Whatever could not be compared was taken for a name in another script, and went to whoever was born that day in that home.
+#[test]
+fn a_surname_alone_is_no_name_in_another_script() {
+    let masked = |one: &Somebody| Somebody { name: [one.name[0], '*', '*'], ..one.clone() };
+    let masks = |place: usize, one: &Somebody| Vec::from_iter(place.is_multiple_of(2).then(|| masked(one)));
+    assert!(!is_linked(200, masks, &masked(&Somebody::at(0))).0);
+}
+
 #[test]
 fn a_character_is_dropped_and_none_is_added() {
     let undated = |one: &Somebody, name: &[char], with_number: bool| {
