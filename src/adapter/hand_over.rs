@@ -140,7 +140,8 @@ impl HandOver {
     /// Publishes events that no row gave. `false` if cancelled before.
     pub(super) async fn publish(&self, mut events: Vec<Event>) -> Result<bool, Error> {
         trace::stamp(&mut events);
-        self.send(all_ordered(&events)).await
+        let messages = all_ordered(self.shared.bus.as_ref(), &events);
+        self.send(messages).await
     }
 
     async fn send(&self, messages: Vec<Ordered>) -> Result<bool, Error> {
@@ -169,7 +170,8 @@ impl HandOver {
 
     fn map(&mut self, batch: &Batch, now: OffsetDateTime, lifts: &Lifts) -> Mapped {
         let bookdate = clock::iso_date(now.date());
-        let mut mapped = Mapped { bookdate: bookdate.clone(), ..Mapped::default() };
+        let rounds = Rounds::on(self.shared.bus.as_ref(), batch.rows.len());
+        let mut mapped = Mapped { bookdate: bookdate.clone(), rounds, ..Mapped::default() };
         self.runtime.set_clock(now);
         for (number, row) in batch.rows.iter().enumerate() {
             let outputs = lifts.map(&self.spec, &self.maker, &mut self.runtime, number, row);

@@ -35,8 +35,8 @@ pub async fn publish_records(
 }
 
 /// The messages of a batch of events.
-pub fn all_ordered(events: &[Event]) -> Vec<Ordered> {
-    let mut rounds = Rounds::default();
+pub fn all_ordered(bus: &dyn Bus, events: &[Event]) -> Vec<Ordered> {
+    let mut rounds = Rounds::on(bus, events.len());
     events.iter().map(|event| ordered(event, &mut rounds)).collect()
 }
 

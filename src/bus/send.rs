@@ -3,16 +3,17 @@
 //! A broker may refuse a message and store the next. Sending both again does not undo that: whoever reads takes the first copy of each,
 //! and would end with the older one. So a version of an object leaves only when the one before it is confirmed.
 
-use std::{collections::VecDeque, hash::BuildHasher, time::Duration};
+mod rounds;
 
-use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
+use std::time::Duration;
+
+use rustc_hash::FxHashSet;
 use tokio_util::sync::CancellationToken;
 
 use super::{Bus, Confirm, Message};
-use base::{
-    envelope::Event,
-    telemetry::stage::{Stage, Step},
-};
+use base::telemetry::stage::{Stage, Step};
+pub use rounds::Rounds;
+use rounds::divided;
 
 /// First and longest pause between two tries.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
@@ -30,33 +31,6 @@ impl Ordered {
     /// Whether a broker with this limit takes it.
     pub fn fits(&self, limit: usize) -> bool {
         self.message.body.len() <= limit
-    }
-}
-
-/// Divides a batch so that no round has two versions of one object. Most batches are one round; a round for each message of a key
-/// would make a round trip for each record where keys are wide.
-#[derive(Debug, Default)]
-pub struct Rounds {
-    /// The last round of each partition key that is beyond the first.
-    keys: FxHashMap<u64, usize>,
-    /// The last version of each object, and its round. Hashes do: of two objects with one, the second waits a round for nothing.
-    objects: FxHashMap<u64, (u64, usize)>,
-}
-
-impl Rounds {
-    /// The round of the next event of the batch, and of all copies of it.
-    pub fn of(&mut self, event: &Event) -> usize {
-        let key = FxBuildHasher.hash_one(&event.partitionkey);
-        // A record that only moves keeps its id, and is news to the fence.
-        let version = FxBuildHasher.hash_one((&event.id, &event.division));
-        let object = FxBuildHasher.hash_one((&event.source, event.dataset_name(), &event.subject));
-        let earliest = self.objects.get(&object).map_or(0, |(last, round)| round + usize::from(*last != version));
-        let round = earliest.max(self.keys.get(&key).copied().unwrap_or_default());
-        self.objects.insert(object, (version, round));
-        if round > 0 {
-            self.keys.insert(key, round);
-        }
-        round
     }
 }
 
@@ -82,20 +56,29 @@ pub async fn publish_all(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &Cancellati
     matches!(publish(bus, batch, cancel).await, Sent::All)
 }
 
-async fn in_rounds(bus: &dyn Bus, mut batch: Vec<Ordered>, cancel: &CancellationToken) -> Sent {
-    if bus.is_atomic() {
-        return until_stored(bus, batch, cancel).await;
+/// Tries each round once, for who keeps an outbox and comes again by itself. Gives back what has none of the confirms that are
+/// `enough`, and what follows it in its key; of later rounds that is not sent.
+pub async fn try_once(bus: &dyn Bus, batch: Vec<Ordered>, enough: &[Confirm]) -> Vec<Ordered> {
+    let mut left: Vec<Ordered> = Vec::new();
+    for mut round in divided(batch) {
+        let broken: FxHashSet<u64> = left.iter().map(|one| one.order).collect();
+        left.extend(round.extract_if(.., |one| broken.contains(&one.order)));
+        if !round.is_empty() {
+            let confirms = bus.publish(messages(&round)).await;
+            left.extend(unconfirmed(round, &confirms, enough));
+        }
     }
-    batch.sort_by_key(|one| one.round);
-    let mut rest = VecDeque::from(batch);
-    while let Some(round) = rest.front().map(|one| one.round) {
-        let count = rest.partition_point(|one| one.round == round);
-        let now: Vec<Ordered> = rest.drain(..count).collect();
-        match until_stored(bus, now, cancel).await {
+    left
+}
+
+async fn in_rounds(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationToken) -> Sent {
+    let mut rest = divided(batch).into_iter();
+    while let Some(round) = rest.next() {
+        match until_stored(bus, round, cancel).await {
             Sent::All => {}
             Sent::Stopped => return Sent::Stopped,
             Sent::TooLarge { limit, mut left } => {
-                left.extend(rest);
+                left.extend(rest.flatten());
                 return Sent::TooLarge { limit, left };
             }
         }
@@ -107,8 +90,8 @@ async fn until_stored(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationT
     let mut pause = PAUSE.0;
     let mut left = batch;
     loop {
-        let confirms = bus.publish(left.iter().map(|ordered| ordered.message.clone()).collect()).await;
-        left = unconfirmed(left, &confirms);
+        let confirms = bus.publish(messages(&left)).await;
+        left = unconfirmed(left, &confirms, &[Confirm::Stored]);
         if left.is_empty() {
             return Sent::All;
         }
@@ -127,13 +110,17 @@ async fn until_stored(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationT
     }
 }
 
-/// What must be sent again: every message without a positive confirm, and the later ones of the same key.
-fn unconfirmed(batch: Vec<Ordered>, confirms: &[Confirm]) -> Vec<Ordered> {
+fn messages(batch: &[Ordered]) -> Vec<Message> {
+    batch.iter().map(|ordered| ordered.message.clone()).collect()
+}
+
+/// What must be sent again: every message without a confirm that is `enough`, and the later ones of the same key.
+fn unconfirmed(batch: Vec<Ordered>, confirms: &[Confirm], enough: &[Confirm]) -> Vec<Ordered> {
     let mut broken = FxHashSet::default();
     let mut left = Vec::new();
     for (index, ordered) in batch.into_iter().enumerate() {
-        let stored = confirms.get(index) == Some(&Confirm::Stored);
-        if !stored || broken.contains(&ordered.order) {
+        let is_confirmed = confirms.get(index).is_some_and(|confirm| enough.contains(confirm));
+        if !is_confirmed || broken.contains(&ordered.order) {
             broken.insert(ordered.order);
             left.push(ordered);
         }
@@ -146,7 +133,7 @@ mod tests {
     use std::sync::Mutex;
 
     use async_trait::async_trait;
-    use base::envelope::event::stand_in;
+    use base::envelope::{Event, event::stand_in};
     use bytes::Bytes;
     use proptest::prelude::*;
 
@@ -160,6 +147,7 @@ mod tests {
     struct Scripted {
         answers: Mutex<Vec<Vec<Confirm>>>,
         log: Mutex<Vec<String>>,
+        is_atomic: bool,
     }
 
     #[async_trait]
@@ -175,6 +163,10 @@ mod tests {
             let stored = batch.iter().zip(&answer).filter(|(_, confirm)| matches!(confirm, Confirm::Stored | Confirm::TimedOut));
             self.log.lock().unwrap().extend(stored.map(|(message, _)| message.id.clone()));
             answer
+        }
+
+        fn is_atomic(&self) -> bool {
+            self.is_atomic
         }
 
         async fn consume(&self, _: &Queue, _: u16) -> Result<Box<dyn Consumer>, Error> {
@@ -258,6 +250,34 @@ mod tests {
         assert_eq!(left.iter().map(|one| one.message.id.as_str()).collect::<Vec<_>>(), ["by1", "ax2"]);
     }
 
+    /// `axy` speaks to `a` of the objects `x` and `y`.
+    fn changes(bus: &Scripted, ids: &str) -> Vec<Ordered> {
+        let mut rounds = Rounds::on(bus, 0);
+        let one = |id: &str| rounds.ordered(message(id).message, &id[..1], [&id[1..2], &id[2..]]);
+        ids.split(' ').map(one).collect()
+    }
+
+    #[test]
+    fn a_change_waits_for_each_of_its_objects_unless_the_bus_is_atomic() {
+        for (is_atomic, expected) in [(false, [0, 1, 2, 0]), (true, [0; 4])] {
+            let bus = Scripted { is_atomic, ..Scripted::default() };
+            assert_eq!(changes(&bus, "axy azy azw buv").iter().map(|one| one.round).collect::<Vec<_>>(), expected);
+            let (mut rounds, next) = (Rounds::on(&bus, 2), Event { id: "next".into(), ..stand_in(b"") });
+            assert_eq!([rounds.of(&stand_in(b"")), rounds.of(&next)], expected[..2]);
+        }
+    }
+
+    #[tokio::test]
+    async fn one_try_holds_back_only_the_key_that_failed() {
+        use Confirm::{Returned, Stored};
+        for (enough, stored, expected) in [(vec![Stored], "buv bvu", "axy ayx"), (vec![Stored, Returned], "buv ayx bvu", "")] {
+            let bus = Scripted { answers: Mutex::new(vec![vec![Returned, Stored]]), ..Scripted::default() };
+            let left = try_once(&bus, changes(&bus, "axy ayx buv bvu"), &enough).await;
+            assert_eq!(left.iter().map(|one| one.message.id.as_str()).collect::<Vec<_>>().join(" "), expected);
+            assert_eq!(bus.log.lock().unwrap().join(" "), stored);
+        }
+    }
+
     #[tokio::test]
     async fn a_stop_ends_the_trying_and_an_empty_batch_is_done() {
         let bus = Scripted { answers: Mutex::new(vec![vec![Confirm::Closed]; 100]), ..Scripted::default() };
@@ -274,7 +294,8 @@ mod tests {
             let given: Vec<Ordered> = entries.iter().enumerate().map(|(n, (key, _))| message(&format!("{key}-{n}"))).collect();
             let mut confirms: Vec<Confirm> = entries.iter().map(|(_, confirm)| all[usize::from(*confirm)].clone()).collect();
             confirms.truncate(answered);
-            let left: Vec<String> = unconfirmed(given, &confirms).into_iter().map(|ordered| ordered.message.id).collect();
+            let left = unconfirmed(given, &confirms, &[Confirm::Stored]);
+            let left: Vec<String> = left.into_iter().map(|ordered| ordered.message.id).collect();
             let again = |n: usize| {
                 let (key, _) = entries[n];
                 (0..=n).any(|m| entries[m].0 == key && confirms.get(m) != Some(&Confirm::Stored))

@@ -72,7 +72,8 @@ async fn step(hub: &Hub, allowed: &str, cancel: &CancellationToken) -> Result<bo
 async fn hand_over(hub: &Hub, row: &Found, bytes: &[u8], cancel: &CancellationToken) -> Result<bool, Error> {
     let day = clock::day_of(row.int(4));
     let events = events(hub, row, bytes, &day);
-    if !publish_records(hub.bus.as_ref(), &hub.store, &hub.keys, all_ordered(&events), cancel).await? {
+    let messages = all_ordered(hub.bus.as_ref(), &events);
+    if !publish_records(hub.bus.as_ref(), &hub.store, &hub.keys, messages, cancel).await? {
         return Ok(false);
     }
     let mut tx = hub.store.begin().await?;

@@ -24,7 +24,10 @@ use base::{
     envelope::{ContentHash, Event, EventId, PartitionKey, Quality, event::QualityLevel},
     govern::Outgoing,
 };
-use bus::{Bus, Confirm, Message};
+use bus::{
+    Bus, Confirm, Message,
+    send::{self, Ordered, Rounds},
+};
 use store::{
     Arg, Error, Pages, Row, Tx,
     ledger::{
@@ -189,60 +192,36 @@ pub(super) async fn tell(bus: &dyn Bus, desk: &Desk) -> Result<usize, Error> {
     if pages.is_empty() {
         return Ok(0);
     }
-    let mut due = Vec::new();
+    let mut due: Vec<Due> = Vec::new();
     for (partner, rows) in pages {
         due.extend(opened(desk, &partner, rows).await?);
     }
     if due.is_empty() {
         return Err(store::sealed::shut());
     }
-    let message = |copy: &Outgoing| Message::delivery(&copy.subscription, &copy.delivery, &copy.event);
-    let (out, void): (Vec<Due>, Vec<Due>) = due.into_iter().partition(|one| one.copy.is_some());
+    let batch = deliveries(bus, &due);
     // What follows an unconfirmed one to the same partner is sent again too, under the same id: it must not come first.
-    let mut broken = BTreeSet::<String>::new();
-    let mut told = void;
-    for mut round in rounds(out) {
-        round.retain(|one| !broken.contains(&one.partner));
-        if round.is_empty() {
-            break;
-        }
-        let confirms = bus.publish(round.iter().filter_map(|one| one.copy.as_ref()).map(message).collect()).await;
-        for (index, one) in round.into_iter().enumerate() {
-            if confirms.get(index) == Some(&Confirm::Stored) && !broken.contains(&one.partner) {
-                told.push(one);
-            } else {
-                broken.insert(one.partner);
-            }
-        }
+    let left = send::try_once(bus, batch, &[Confirm::Stored]).await;
+    let left: BTreeSet<String> = left.into_iter().map(|one| one.message.id).collect();
+    due.retain(|one| one.copy.as_ref().is_none_or(|copy| !left.contains(copy.delivery.as_str())));
+    if !due.is_empty() {
+        mark(desk, &due).await?;
     }
-    if !told.is_empty() {
-        mark(desk, &told).await?;
-    }
-    if !broken.is_empty() {
+    if !left.is_empty() {
         return Err(Error::Unreachable("the bus has not confirmed all that partners are told".to_owned()));
     }
-    Ok(told.len())
+    Ok(due.len())
 }
 
-/// The tellings of each partner in their order, cut where it hears of a matter a second time: a broker may refuse a step and store
-/// the next.
-fn rounds(out: Vec<Due>) -> Vec<Vec<Due>> {
-    let mut rounds: Vec<Vec<Due>> = Vec::new();
-    // The last round of each partner, and its matters in that.
-    let mut last: BTreeMap<String, (usize, BTreeSet<String>)> = BTreeMap::new();
-    for one in out {
-        let (round, matters) = last.entry(one.partner.clone()).or_default();
-        if matters.contains(&one.matter) {
-            *round += 1;
-            matters.clear();
-        }
-        matters.insert(one.matter.clone());
-        if *round == rounds.len() {
-            rounds.push(Vec::new());
-        }
-        rounds[*round].push(one);
+/// A partner hears of a matter again when the step before is confirmed: a broker may refuse a step and store the next.
+fn deliveries(bus: &dyn Bus, due: &[Due]) -> Vec<Ordered> {
+    let (mut rounds, mut batch) = (Rounds::on(bus, due.len()), Vec::new());
+    for one in due {
+        let Some(copy) = &one.copy else { continue };
+        let message = Message::delivery(&copy.subscription, &copy.delivery, &copy.event);
+        batch.push(rounds.ordered(message, &one.partner, [(&one.partner, &one.matter)]));
     }
-    rounds
+    batch
 }
 
 /// A page's worth for one partner, from its oldest rows on. One that cannot be opened waits, and behind it what else the partner is to

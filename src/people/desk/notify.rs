@@ -20,9 +20,12 @@ use crate::identity::{
 use base::{
     clock,
     config::keys::Keys,
-    envelope::{ContentHash, DeliveryId, Event, EventId, PartitionKey, PersonKey, SubscriptionId},
+    envelope::{ContentHash, DeliveryId, Event, EventId, PartitionKey, SubscriptionId},
 };
-use bus::{Bus, Confirm, Message};
+use bus::{
+    Bus, Confirm, Message,
+    send::{self, Ordered, Rounds},
+};
 use holders::{Holders, Receivers, Sent, old_key};
 use store::{
     Arg, Error, Row, Store, Tx,
@@ -78,33 +81,26 @@ pub async fn tell(bus: &dyn Bus, store: &Store, keys: &Keys, subscriptions: &[Su
         let receivers = holders.tell(&event, subscriptions);
         told.push((event, receivers));
     }
-    for round in rounds(&told, &holders) {
-        // A queue that has gone has nobody behind it; anything else is tried again.
-        if bus.publish(round).await.iter().any(|confirm| !matches!(confirm, Confirm::Stored | Confirm::Returned)) {
-            return Err(Error::Unreachable("the bus has not confirmed the deliveries".to_owned()));
-        }
+    let batch = deliveries(bus, &told, &holders);
+    // A queue that has gone has nobody behind it; anything else is tried again.
+    if !send::try_once(bus, batch, &[Confirm::Stored, Confirm::Returned]).await.is_empty() {
+        return Err(Error::Unreachable("the bus has not confirmed the deliveries".to_owned()));
     }
     mark(store, &mut chain, &told, &needless).await?;
     followed.map(|()| told.iter().map(|(_, receivers)| receivers.len()).sum())
 }
 
-/// The deliveries in their order, cut where a receiver hears of a key a second time: a broker may refuse a merge and store the split
-/// that takes it back.
-fn rounds(told: &[(IdentityEvent, Receivers)], holders: &Holders) -> Vec<Vec<Message>> {
-    let (mut rounds, mut round, mut named) = (Vec::new(), Vec::new(), BTreeSet::<(&String, &PersonKey)>::new());
+/// A receiver hears of a key again when the change before is confirmed: a broker may refuse a merge and store the split that takes
+/// it back. All have one order, because all of them come again if one fails.
+fn deliveries(bus: &dyn Bus, told: &[(IdentityEvent, Receivers)], holders: &Holders) -> Vec<Ordered> {
+    let (mut rounds, mut batch) = (Rounds::on(bus, told.len()), Vec::new());
     for (event, receivers) in told {
         for (name, sent) in receivers {
             let keys = [(name, &event.person_key), (name, &event.other_key)];
-            if keys.iter().any(|key| named.contains(key)) {
-                rounds.push(std::mem::take(&mut round));
-                named.clear();
-            }
-            named.extend(keys);
-            round.push(message(event, name, sent, holders));
+            batch.push(rounds.ordered(message(event, name, sent, holders), SYSTEM, keys));
         }
     }
-    rounds.push(round);
-    rounds
+    batch
 }
 
 /// What is to be told, and the notes of late records for which nothing need be: their merge is told now.

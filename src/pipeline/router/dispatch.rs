@@ -35,7 +35,7 @@ pub(crate) struct Copy {
 pub(crate) fn dispatch(items: &mut [Item], router: &Router, holdings: &mut Holdings, today: Date) -> Vec<Ordered> {
     let mut held: FxHashSet<PartitionKey> = FxHashSet::default();
     let mut messages: Vec<Ordered> = Vec::with_capacity(items.len());
-    let mut rounds = Rounds::default();
+    let mut rounds = Rounds::on(router.bus.as_ref(), items.len());
     for item in items.iter_mut().filter(|item| matches!(item.fate, Fate::Open)) {
         if item.event.backfill.is_none() && held.contains(&item.event.partitionkey) {
             item.fate = behind();
