@@ -21,6 +21,7 @@ pub mod oidc;
 mod open;
 mod parts;
 pub mod persons;
+mod plans;
 pub mod policies;
 mod query_xml;
 pub mod question;
@@ -38,5 +39,6 @@ mod validity;
 pub mod watch;
 
 pub use digest::{KEYS, plans as digests};
-pub use open::{Hub, Plans, Secrets, agreements, connected, good_agreements, own_keys, person_index, registry};
+pub use open::{Hub, own_keys, person_index};
 pub use parts::depths;
+pub use plans::{Plans, Secrets, agreements, connected, good_agreements, registry};

@@ -6,13 +6,18 @@ use std::{
     time::Duration,
 };
 
-use super::{alive, policies::Policies, retention, sandbox::Sandbox, tables};
+use super::{
+    alive,
+    plans::{Plans, Secrets, connected},
+    policies::Policies,
+    retention,
+    sandbox::Sandbox,
+};
 use adapter::spec::{self, AdapterSpec, Compiled};
 use base::{
-    config::{BAD_CONFIG, BusKind, Config, keys::Keys, sqlite},
-    domain::codes::CodeLists,
+    config::{BusKind, Config, keys::Keys, sqlite},
     error::Fault,
-    govern::{Agreements, Known, kept::Kept, keys::GovernKeys},
+    govern::Agreements,
     private,
     schema::SchemaRegistry,
 };
@@ -46,128 +51,6 @@ pub struct Hub {
     pub file: Option<PathBuf>,
     /// Set by `partner sandbox` alone: what may be made to happen here.
     pub sandbox: OnceLock<Sandbox>,
-}
-
-/// Whether the partners of `hub.partners` must have their addresses and secrets.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Secrets {
-    /// For a hub that runs.
-    Required,
-    /// For looking at the configuration off line.
-    Optional,
-}
-
-/// The parts that need no store and no bus.
-pub struct Plans {
-    pub registry: SchemaRegistry,
-    pub agreements: Agreements,
-    pub adapters: Vec<Arc<AdapterSpec>>,
-}
-
-impl Plans {
-    /// Reads schemas, partners and adapters; every fault of all of them. A hub that begins to run leaves out what is not in order.
-    pub fn load(config: &Config, keys: &Keys, secrets: Secrets) -> Result<Self, Vec<Fault>> {
-        Self::load_with(config, keys, secrets, Compiled::AtOnce)
-    }
-
-    /// The same; who maps no row need not wait for the programs of the adapters, and then learns nothing of their faults.
-    pub fn load_with(config: &Config, keys: &Keys, secrets: Secrets, when: Compiled) -> Result<Self, Vec<Fault>> {
-        Self::read(config, keys, secrets, secrets == Secrets::Required, when)
-    }
-
-    /// Schemas and partners alone, for commands about receivers: they neither wait for adapters nor fail with them.
-    pub fn of_partners(config: &Config, keys: &Keys) -> Result<Self, Vec<Fault>> {
-        let registry = registry(config)?;
-        let agreements = agreements(config, keys, Secrets::Optional, &registry)?;
-        Ok(Self { registry, agreements, adapters: Vec::new() })
-    }
-
-    /// What changed under a running hub: with one fault it goes on with what it has.
-    pub fn changed(config: &Config, keys: &Keys) -> Result<Self, Vec<Fault>> {
-        Self::read(config, keys, Secrets::Required, false, Compiled::AtOnce)
-    }
-
-    fn read(config: &Config, keys: &Keys, secrets: Secrets, leaves_out: bool, when: Compiled) -> Result<Self, Vec<Fault>> {
-        let mut faults = Vec::new();
-        let registry = registry(config).map_err(|found| faults.extend(found)).ok();
-        let agreements = registry.as_ref().and_then(|registry| {
-            let kept = (secrets == Secrets::Required).then(|| Kept::in_data(&config.hub.data));
-            let read = good_agreements(config, keys, secrets, registry, kept.as_ref()).and_then(|(agreements, faults)| {
-                match (leaves_out, faults.is_empty()) {
-                    (true, _) => Ok(keep_away(agreements, &faults)),
-                    (false, true) => Ok(agreements),
-                    (false, false) => Err(faults),
-                }
-            });
-            read.map_err(|found| faults.extend(found)).ok()
-        });
-        let systems = if leaves_out { &config.hub.systems[..] } else { &[] };
-        let (mut adapters, mut found) = spec::load_named(&config.paths.adapters, systems, when);
-        if let Some(registry) = &registry {
-            adapters.retain(|spec| {
-                let wrong = tables::version_faults(spec, registry);
-                let is_good = wrong.is_empty();
-                found.extend(wrong);
-                is_good
-            });
-        }
-        if leaves_out && !adapters.is_empty() {
-            // In a hub that runs an unfinished adapter stops nobody but itself.
-            found.iter().for_each(|fault| tracing::error!(reason = %fault, "an adapter is left out"));
-        } else {
-            faults.extend(found);
-        }
-        match (registry, agreements) {
-            (Some(registry), Some(agreements)) if faults.is_empty() => {
-                Ok(Self { registry, agreements, adapters: adapters.into_iter().map(Arc::new).collect() })
-            }
-            _ => Err(faults),
-        }
-    }
-}
-
-/// A bad file concerns its own partner, and nobody else: what it said when it was last good goes on holding.
-fn keep_away(agreements: Agreements, faults: &[Fault]) -> Agreements {
-    for fault in faults {
-        tracing::error!(error = %fault, "a partner file has a fault: its last good version holds, or the partner is away if there was none");
-    }
-    if agreements.partners().is_empty() {
-        tracing::warn!("no partner has an agreement, so nothing leaves the hub: `civilhub init` writes examples");
-    }
-    agreements
-}
-
-/// The schemas, checked against the code lists of the program.
-pub fn registry(config: &Config) -> Result<SchemaRegistry, Vec<Fault>> {
-    let codes = |list: &str, code: &str| {
-        CodeLists::embedded().get(list).map(|list| list.find(code).is_some_and(|entry| entry.code == code))
-    };
-    SchemaRegistry::load(&config.paths.schemas, Arc::new(codes))
-}
-
-/// The adapters of the systems that the configuration names; all of them if it names none.
-pub fn connected(
-    adapters: Vec<Arc<AdapterSpec>>,
-    systems: &[String],
-    file: Option<&Path>,
-) -> Result<Vec<Arc<AdapterSpec>>, Vec<Fault>> {
-    let known = |name: &str| adapters.iter().any(|spec| spec.slug.as_str() == name);
-    let unknown = systems.iter().filter(|name| !known(name));
-    let faults: Vec<Fault> = unknown.map(|name| no_such_system(name, &adapters, file)).collect();
-    if !faults.is_empty() {
-        return Err(faults);
-    }
-    let named = |spec: &Arc<AdapterSpec>| systems.is_empty() || systems.iter().any(|name| spec.slug.as_str() == name);
-    Ok(adapters.into_iter().filter(named).collect())
-}
-
-fn no_such_system(name: &str, adapters: &[Arc<AdapterSpec>], file: Option<&Path>) -> Fault {
-    let fault = Fault::new(BAD_CONFIG, format!("`hub.systems` names `{name}`, which has no adapter"));
-    let fault = match file {
-        Some(file) => fault.in_file(file.display().to_string()),
-        None => fault,
-    };
-    fault.meant(name, adapters.iter().map(|spec| spec.slug.as_str()), "`civilhub adapter list` shows the adapters")
 }
 
 impl Hub {
@@ -295,57 +178,6 @@ impl Hub {
 /// Its model does not fit the rules.
 pub fn person_index(config: &Config, store: &Store, keys: &Keys) -> Result<StoreIndex, Fault> {
     StoreIndex::with_model(store.clone(), IdentityKeys::of(keys), &Model::of_hub(&config.paths.policies)?)
-}
-
-pub fn agreements(config: &Config, keys: &Keys, secrets: Secrets, registry: &SchemaRegistry) -> Result<Agreements, Vec<Fault>> {
-    let (agreements, faults) = good_agreements(config, keys, secrets, registry, None)?;
-    if faults.is_empty() { Ok(agreements) } else { Err(faults) }
-}
-
-/// The agreements of the partners whose files are good, and the faults of the others.
-///
-/// # Errors
-/// The folder cannot be read, or a partner that `hub.partners` names is not among the good ones.
-pub fn good_agreements(
-    config: &Config,
-    keys: &Keys,
-    secrets: Secrets,
-    registry: &SchemaRegistry,
-    kept: Option<&Kept>,
-) -> Result<(Agreements, Vec<Fault>), Vec<Fault>> {
-    let env = config.env.clone();
-    let govern = GovernKeys::new(keys.derive("govern")).with_lookup(move |name| base::config::variable(&env, name));
-    let fields = |dataset: &str| {
-        let schema = registry.latest(&dataset.into())?;
-        let pointers = schema.fields.iter().map(|field| field.pointer.trim_start_matches('/'));
-        Some(pointers.map(|pointer| pointer.replace("/*/", ".").replace('/', ".")).collect())
-    };
-    let required = match secrets {
-        Secrets::Required => config.hub.partners.iter().map(String::as_str).collect(),
-        Secrets::Optional => Vec::new(),
-    };
-    let datasets = registry.newest().map(|schema| schema.dataset.as_str()).collect();
-    let known = Known { datasets, fields: &fields, required, schemas: config.schemas_url() };
-    let (agreements, faults) = Agreements::load_good(&config.paths.partners, &govern, &known, kept);
-    if !config.paths.partners.is_dir() {
-        return Err(faults);
-    }
-    let missing: Vec<&String> = config.hub.partners.iter().filter(|name| agreements.partner(name).is_none()).collect();
-    match (missing.first(), faults.is_empty()) {
-        (None, _) => Ok((agreements, faults)),
-        // Its file may be one of those with faults: then they say more.
-        (Some(_), false) => Err(faults),
-        (Some(_), true) => Err(missing.into_iter().map(|name| no_such_partner(name, &agreements)).collect()),
-    }
-}
-
-fn no_such_partner(name: &str, agreements: &Agreements) -> Fault {
-    let known = agreements.partners().iter().map(|partner| partner.slug.as_str());
-    Fault::new(BAD_CONFIG, format!("`hub.partners` names `{name}`, which has no partner file")).meant(
-        name,
-        known,
-        "`civilhub partner list` shows the partners",
-    )
 }
 
 /// How many partitions the hubs of this store have had. A bus keeps them, and goes on filling them.

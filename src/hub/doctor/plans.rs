@@ -140,7 +140,7 @@ fn partners(config: &Config, registry: &SchemaRegistry, plans: &mut Plans) {
     let read = crate::agreements(config, &keys, Secrets::Required, registry).or_else(|faults| {
         plans.findings.extend(faults.iter().map(|fault| Finding::fault(Agreements, fault)));
         // Without its secrets a partner can still be looked at, and so can those beside a bad file.
-        crate::open::good_agreements(config, &keys, Secrets::Optional, registry, None).map(|(good, _)| good)
+        crate::good_agreements(config, &keys, Secrets::Optional, registry, None).map(|(good, _)| good)
     });
     let Ok(read) = read else { return };
     plans.partners = read.partners().to_vec();
