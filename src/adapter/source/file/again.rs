@@ -4,10 +4,10 @@
 //! the file, or it was refused whole and no row of it has ever been counted. So does one that is news under its name. An old copy is
 //! passed over: read where it lies, it would undo the files before it.
 
+mod entry;
+
 use std::{
-    collections::HashMap,
     fs, io,
-    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -25,23 +25,12 @@ use super::{
     unreachable,
 };
 use crate::{
-    decode::{
-        beside::{DIGEST, with_digest},
-        shortage,
-    },
+    decode::shortage,
     glob::matches,
     source::{self, Batch, Source},
 };
 use base::{error::Fault, private};
-
-/// A file of the archive or the quarantine; the order is that in which they were read.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct Entry {
-    /// When it was read, or else when it was put there.
-    at: i64,
-    folder: String,
-    name: String,
-}
+use entry::{Entry, Read, files};
 
 /// The content of a position: the last file begun, and how far it is unless it is at its end.
 #[derive(Default, Serialize, Deserialize)]
@@ -53,34 +42,6 @@ struct Place {
 impl Place {
     fn position(&self) -> Position {
         Position(serde_json::to_value(self).unwrap_or_default())
-    }
-}
-
-/// When the files of one object were read, by name and by the digest that stands behind a name that was taken.
-#[derive(Default)]
-struct Read {
-    named: HashMap<String, i64>,
-    digests: HashMap<String, i64>,
-}
-
-impl Read {
-    /// Rows of name, digest and time, the oldest first.
-    fn of(rows: &[store::Row]) -> Self {
-        let mut read = Self::default();
-        for row in rows {
-            let at = row.int(2);
-            // The first of a name has it for itself.
-            read.named.entry(row.text(0)).or_insert(at);
-            read.digests.entry(row.text(1).chars().take(DIGEST).collect()).or_insert(at);
-        }
-        read
-    }
-
-    fn at(&self, name: &str) -> Option<i64> {
-        match with_digest(name) {
-            Some((_, digest)) => self.digests.get(digest).copied(),
-            None => self.named.get(name).copied(),
-        }
     }
 }
 
@@ -152,7 +113,7 @@ impl Again {
                 entries.extend(files(&inbox, folder, &globs, &known)?);
             }
             let wanted = |entry: &Entry| {
-                let named = asked.file.as_ref().is_none_or(|file| matches(file, &own_name(Path::new(&entry.name))));
+                let named = asked.file.as_ref().is_none_or(|file| matches(file, &entry.own()));
                 named && asked.since.is_none_or(|since| entry.at >= since)
             };
             entries.retain(wanted);
@@ -184,7 +145,7 @@ impl Again {
         let (folder, name) = (self.turn_to(entry), entry.name.clone());
         let found = blocking(&self.inbox, VERIFY_LIMIT, move || shortage::or_none(reader::identify(&folder, &name))).await?;
         let Some((stamp, content)) = found else { return Ok(Picked::Nothing) };
-        let own = own_name(Path::new(&entry.name));
+        let own = entry.own();
         let digest = self.files.seen.digest(&own, &content).await.map_err(|error| unreachable(&error))?;
         let last = self.files.seen.last(&own, &digest).await.map_err(|error| unreachable(&error))?;
         let way = match &last {
@@ -244,7 +205,7 @@ impl Again {
 
     /// The batch as the normal reading would give it, with a position of its own.
     async fn batch(&mut self, entry: Entry, mut batch: Batch) -> Result<Batch, Error> {
-        let own = own_name(Path::new(&entry.name));
+        let own = entry.own();
         let name = |file: &str| file.replacen(&entry.name, &own, 1);
         for row in &mut batch.rows {
             row.file = name(&row.file);
@@ -302,35 +263,6 @@ impl Source for Again {
     fn since(&self, _: &str, _: &Position) -> Option<Position> {
         Some(Position::default())
     }
-}
-
-/// The files of a folder that fit, each with its time.
-fn files(inbox: &Path, folder: &str, globs: &[String], known: &Read) -> io::Result<Vec<Entry>> {
-    private::no_link_of_others(&inbox.join(folder))?;
-    let entries = match fs::read_dir(inbox.join(folder)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries?,
-    };
-    let mut found = Vec::new();
-    // A listing that fails is no shorter one: the reading would end as if those files had nothing to tell.
-    for entry in entries {
-        let entry = entry?;
-        let Ok(name) = entry.file_name().into_string() else { continue };
-        let own = own_name(Path::new(&name));
-        if name.ends_with(".fault.json") || !globs.iter().any(|glob| matches(glob, &own)) {
-            continue;
-        }
-        let metadata = match entry.metadata() {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-            metadata => metadata?,
-        };
-        if metadata.is_file() {
-            // Moving a file sets the time of its inode.
-            let at = known.at(&name).unwrap_or_else(|| metadata.ctime() * 1000 + metadata.ctime_nsec() / 1_000_000);
-            found.push(Entry { at, folder: folder.to_owned(), name });
-        }
-    }
-    Ok(found)
 }
 
 /// Puts a file, and before it the one that belongs to it, back into the drop folder; false where one of its name waits there.
