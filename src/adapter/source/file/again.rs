@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     DONE, Error, FileSource, Folder, Picked, Position, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT,
     away::own_name,
-    blocking, reader,
+    blocking, reader, reading,
     remote::Remote,
     returned::Verdict,
     state::{Noted, Stage, State},
@@ -143,7 +143,8 @@ impl Again {
     /// Opens a file, or sends it back into the drop folder.
     async fn begin(&mut self, entry: &Entry) -> Result<Picked, Error> {
         let (folder, name) = (self.turn_to(entry), entry.name.clone());
-        let found = blocking(&self.inbox, VERIFY_LIMIT, move || shortage::or_none(reader::identify(&folder, &name))).await?;
+        let file = folder.which(&name);
+        let found = reading(&self.inbox, file, VERIFY_LIMIT, move || shortage::or_none(reader::identify(&folder, &name))).await?;
         let Some((stamp, content)) = found else { return Ok(Picked::Nothing) };
         let own = entry.own();
         let digest = self.files.seen.digest(&own, &content).await.map_err(|error| unreachable(&error))?;

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use super::{
     FileSource, Open, Picked, STEP_LIMIT, VERIFY_LIMIT, blocking,
     folder::Stamp,
-    name, reader,
+    name, reader, reading,
     state::{Stage, State},
 };
 use crate::{
@@ -97,7 +97,8 @@ impl FileSource {
 
     pub(super) async fn verify(&mut self, state: State, stamp: Stamp) -> Result<Picked, Error> {
         let (folder, format) = (self.folder.clone(), Arc::clone(&self.format));
-        blocking(self.folder.path(), VERIFY_LIMIT, move || reader::verify(&folder, &*format, state, stamp)).await
+        let file = folder.which(&state.file);
+        reading(self.folder.path(), file, VERIFY_LIMIT, move || reader::verify(&folder, &*format, state, stamp)).await
     }
 
     /// Goes on in a file that was open, in this process or in one before it.
@@ -117,14 +118,16 @@ impl FileSource {
     /// Opens a file behind the last row handed over, if it still has the content it had.
     async fn again(&mut self, state: State) -> Result<Option<Open>, Error> {
         let (folder, format) = (self.folder.clone(), Arc::clone(&self.format));
-        blocking(self.folder.path(), VERIFY_LIMIT, move || shortage::or_none(reader::resume(&folder, &*format, state))).await
+        let file = folder.which(&state.file);
+        reading(self.folder.path(), file, VERIFY_LIMIT, move || shortage::or_none(reader::resume(&folder, &*format, state))).await
     }
 
     /// Adds rows of a file to a batch.
     pub(super) async fn batch(&mut self, open: Open, batch: Batch, max: usize) -> Result<Batch, Error> {
         let (folder, object) = (self.folder.clone(), self.seen.object.clone());
+        let file = folder.which(&open.state.file);
         let (mut batch, open) =
-            blocking(self.folder.path(), STEP_LIMIT, move || reader::fill(&folder, &object, open, batch, max)).await?;
+            reading(self.folder.path(), file, STEP_LIMIT, move || reader::fill(&folder, &object, open, batch, max)).await?;
         self.open = open.map(|open| Open { state: State { behind: Vec::new(), ..open.state }, ..open });
         batch.load = State::of(&batch.next).and_then(|state| self.load(&state));
         Ok(batch)

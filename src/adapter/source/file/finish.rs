@@ -3,7 +3,7 @@
 use super::{
     DONE, Error, FileSource, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT, blocking,
     folder::Stamp,
-    reader,
+    reader, reading,
     state::{Stage, State},
     unreachable,
 };
@@ -68,7 +68,7 @@ impl FileSource {
         }
         let (folder, file, digest) = (self.folder.clone(), state.file.clone(), state.content().to_owned());
         let same = move || Ok(shortage::or_none(reader::identify(&folder, &file))?.is_some_and(|(_, found)| found == digest));
-        blocking(self.folder.path(), VERIFY_LIMIT, same).await
+        reading(self.folder.path(), self.folder.which(&state.file), VERIFY_LIMIT, same).await
     }
 
     /// Moves files with these names and digests into a subfolder.

@@ -140,6 +140,12 @@ impl Folder {
         })
     }
 
+    /// Tells a file from all others without asking the disk; also from one that took its name before the last look.
+    pub fn which(&self, name: &str) -> String {
+        let stamp = self.looked.get(name).map(|look| look.stamp.text()).unwrap_or_default();
+        format!("{}/{name}/{stamp}", self.path.display())
+    }
+
     /// The name of the file that belongs to this one, if there is one.
     pub fn second(&self, name: &str) -> io::Result<Option<String>> {
         match (self.companion, self.looked.get(name)) {

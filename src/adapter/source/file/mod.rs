@@ -8,6 +8,8 @@
 
 use std::{collections::VecDeque, path::Path, sync::Arc, time::Duration};
 
+use tokio::{task::JoinError, time::error::Elapsed};
+
 use super::{Error, Position, UNREACHABLE};
 use crate::{
     decode::{Format, RowReader, shortage},
@@ -104,9 +106,23 @@ async fn blocking<T: Send + 'static>(
     limit: Duration,
     work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
 ) -> Result<T, Error> {
+    answer(threads::run(folder, THREADS, limit, work).await, limit)
+}
+
+/// The same for work on the content of one file, which [`Folder::which`] names.
+async fn reading<T: Send + 'static>(
+    folder: &Path,
+    file: String,
+    limit: Duration,
+    work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
+) -> Result<T, Error> {
+    answer(threads::run_on(file, folder, THREADS, limit, work).await, limit)
+}
+
+fn answer<T>(done: Result<Result<std::io::Result<T>, JoinError>, Elapsed>, limit: Duration) -> Result<T, Error> {
     let fault = |what: String| Fault::new(FOLDER, format!("the drop folder does not work: {what}"));
     let hint = "check that the folder is mounted, has space and may be read and written";
-    match threads::run(folder, THREADS, limit, work).await {
+    match done {
         Ok(Ok(Ok(done))) => Ok(done),
         Ok(Ok(Err(error))) => Err(disk(&error)),
         Ok(Err(_)) => Err(Error::Unreachable(fault("a task ended early".to_owned()))),

@@ -6,7 +6,7 @@ use super::{
     DONE, Error, FileSource, Folder, Picked, STEP_LIMIT, VERIFY_LIMIT, away, blocking,
     folder::Stamp,
     past::Known,
-    reader,
+    reader, reading,
     returned::{self, Verdict},
     state::{Seen, Stage, State},
     unreachable,
@@ -43,7 +43,7 @@ impl FileSource {
                 Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => Ok(None),
                 found => Ok(Some(shortage::or_none(found)?.filter(|(stamp, _)| folder.is_as_looked(&file, stamp)))),
             };
-            let Some(found) = blocking(self.folder.path(), VERIFY_LIMIT, identify).await? else {
+            let Some(found) = reading(self.folder.path(), self.folder.which(&name), VERIFY_LIMIT, identify).await? else {
                 // It keeps no other from its turn.
                 tracing::warn!(system = %self.seen.system, object = %self.seen.object, "a file may not be read");
                 continue;
@@ -163,9 +163,9 @@ impl FileSource {
         let mut names = blocking(self.folder.path(), STEP_LIMIT, move || away::written_since(&path)).await?;
         names.retain(|name| globs.iter().any(|glob| glob::matches(glob, &away::own_name(Path::new(name)))));
         for name in names {
-            let (file, archive) = (archive.path().join(&name), archive.clone());
-            let found =
-                blocking(self.folder.path(), VERIFY_LIMIT, move || shortage::or_none(reader::identify(&archive, &name))).await?;
+            let (file, which, archive) = (archive.path().join(&name), archive.which(&name), archive.clone());
+            let identify = move || shortage::or_none(reader::identify(&archive, &name));
+            let found = reading(self.folder.path(), which, VERIFY_LIMIT, identify).await?;
             let Some((_, digest)) = found else { continue };
             match self.seen.turns(&digest).await.map_err(|error| unreachable(&error))? {
                 None => self.away.grew(file),
