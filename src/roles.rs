@@ -304,7 +304,8 @@ mod tests {
     async fn a_store_and_a_bus_that_give_no_answer_do_not_hold_up_the_stop() {
         let dir = tempfile::tempdir().unwrap();
         let opened = Hub::open(bare(dir.path()), None).await.unwrap();
-        let mut hub = opened.with(opened.config.clone(), Arc::clone(&opened.registry), Arc::clone(&opened.agreements), Vec::new());
+        let mut hub =
+            opened.with(opened.config.clone(), Arc::clone(&opened.registry), Arc::clone(&opened.agreements), Vec::new());
         hub.bus = Arc::new(Silent);
         let hub = Arc::new(hub);
         let _held = hub.store.begin().await.unwrap();

@@ -216,7 +216,8 @@ mod tests {
     /// A replay did not wait for a router that was heard late, and that parked the records again by its old agreements.
     #[test]
     fn a_router_that_is_heard_late_may_still_route() {
-        let may = |role: &str, silent_ms, ended| Process { role: role.to_owned(), silent_ms, ended, ..Process::default() }.may_route();
+        let may =
+            |role: &str, silent_ms, ended| Process { role: role.to_owned(), silent_ms, ended, ..Process::default() }.may_route();
         assert!(may("router", 15_000, false) && may("all", 15_000, false));
         assert!(!may("router", 70_000, false) && !may("router", 0, true) && !may("api", 0, false));
     }

@@ -95,7 +95,8 @@ mod tests {
     /// A name was seen only between signs of ASCII.
     #[test]
     fn a_name_needs_no_sign_beside_it() {
-        for key in ["王芳2017第1号", "王芳第1号", "王芳01", "A王芳", "王芳、李明", "吉民救字2017第1号王芳", "吉民发01"] {
+        for key in ["王芳2017第1号", "王芳第1号", "王芳01", "A王芳", "王芳、李明", "吉民救字2017第1号王芳", "吉民发01"]
+        {
             assert_eq!(shown(key), "***", "{key}");
         }
         for key in ["吉民政字第010021号", "2017年7月", "第1号"] {

@@ -10,6 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use super::folder::{Written, written};
 use crate::decode::beside::with_digest;
 use base::private;
 
@@ -19,9 +20,6 @@ const WATCHED: Duration = Duration::from_secs(3600);
 /// Seconds by which the clock of a folder may be behind that of the store.
 const CLOCKS_APART: i64 = 86_400;
 
-/// Size and time of the last writing.
-type Written = (u64, i64, i64);
-
 /// What was put away lately, by this process or the one before it.
 #[derive(Default)]
 pub struct Away {
@@ -30,15 +28,9 @@ pub struct Away {
     pub begun: bool,
 }
 
-fn written(metadata: &Metadata) -> Written {
-    (metadata.len(), metadata.mtime(), metadata.mtime_nsec())
-}
-
 impl Away {
-    pub fn add(&mut self, file: PathBuf) {
-        if let Ok(metadata) = fs::symlink_metadata(&file) {
-            self.files.push((file, written(&metadata), Instant::now()));
-        }
+    pub fn add(&mut self, file: PathBuf, as_read: Written) {
+        self.files.push((file, as_read, Instant::now()));
     }
 
     /// Puts files that have changed since back into the folder that they came from; how many.
@@ -64,7 +56,7 @@ impl Away {
 
     /// This file grew while no hub ran.
     pub fn grew(&mut self, file: PathBuf) {
-        self.files.push((file, Written::default(), Instant::now()));
+        self.add(file, Written::default());
     }
 }
 

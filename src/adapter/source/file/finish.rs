@@ -2,7 +2,7 @@
 
 use super::{
     DONE, Error, FileSource, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT, blocking,
-    folder::Stamp,
+    folder::{Handled, Stamp},
     reader, reading,
     state::{Stage, State},
     unreachable,
@@ -18,33 +18,33 @@ impl FileSource {
             Stage::Gone => self.seen.break_off(&state).await.map_err(|error| unreachable(&error))?,
             Stage::Open => {}
         }
-        let read = self.still_there(read).await?;
+        let (stamps, read): (Vec<Stamp>, Vec<State>) = self.still_there(read).await?.into_iter().unzip();
         if read.is_empty() {
             return Ok(());
         }
         self.seen.add(&read).await.map_err(|error| unreachable(&error))?;
         let mut done = Vec::new();
-        for state in read {
+        for (stamp, state) in stamps.into_iter().zip(read) {
             if !self.is_wanted(&state.file, state.content()).await? {
                 self.note_sheets(&state.file).await?;
-                done.push((state.file, state.digest));
+                done.push(Handled { name: state.file, digest: state.digest, stamp });
             }
         }
         self.put_away(done, DONE).await
     }
 
     async fn refuse(&mut self, state: State) -> Result<(), Error> {
-        let Some(State { file, digest, faults, .. }) = self.still_there(vec![state]).await?.pop() else { return Ok(()) };
+        let Some((stamp, State { file, digest, faults, .. })) = self.still_there(vec![state]).await?.pop() else { return Ok(()) };
         let (folder, note) = (self.folder.clone(), file.clone());
         let text = serde_json::to_string_pretty(&faults).unwrap_or_default();
         blocking(self.folder.path(), STEP_LIMIT, move || folder.note(QUARANTINE, &note, &text)).await?;
-        self.put_away(vec![(file, digest)], QUARANTINE).await
+        self.put_away(vec![Handled { name: file, digest, stamp }], QUARANTINE).await
     }
 
-    /// Those whose very file still lies in the folder.
-    async fn still_there(&mut self, states: Vec<State>) -> Result<Vec<State>, Error> {
+    /// Those whose very file still lies in the folder, with its stamp.
+    async fn still_there(&mut self, states: Vec<State>) -> Result<Vec<(Stamp, State)>, Error> {
         if states.is_empty() {
-            return Ok(states);
+            return Ok(Vec::new());
         }
         let folder = self.folder.clone();
         let look = move || Ok(states.into_iter().filter_map(|state| Some((folder.stamp(&state.file).ok()?, state))).collect());
@@ -52,7 +52,7 @@ impl FileSource {
         let mut there = Vec::with_capacity(looked.len());
         for (stamp, state) in looked {
             if stamp.text() == state.stamp || self.is_same(&state).await? {
-                there.push(state);
+                there.push((stamp, state));
             }
         }
         Ok(there)
@@ -71,15 +71,15 @@ impl FileSource {
         reading(self.folder.path(), self.folder.which(&state.file), VERIFY_LIMIT, same).await
     }
 
-    /// Moves files with these names and digests into a subfolder.
-    pub(super) async fn put_away(&mut self, files: Vec<(String, String)>, to: &'static str) -> Result<(), Error> {
+    /// Moves files into a subfolder.
+    pub(super) async fn put_away(&mut self, files: Vec<Handled>, to: &'static str) -> Result<(), Error> {
         if files.is_empty() {
             return Ok(());
         }
         let folder = self.folder.clone();
         let moved = blocking(self.folder.path(), STEP_LIMIT, move || folder.put_away(&files, to)).await?;
         if to == DONE {
-            moved.into_iter().for_each(|file| self.away.add(file));
+            moved.into_iter().for_each(|(file, as_read)| self.away.add(file, as_read));
         }
         Ok(())
     }

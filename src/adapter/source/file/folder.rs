@@ -20,11 +20,18 @@ use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use crate::decode::beside::{InFolder, companion};
-pub use put_away::faults_of;
+pub use put_away::{Handled, faults_of};
 pub use scan::{Scan, finished};
 
 /// Files that fit and are looked at in one scan, the first by name; the rest waits until those are put away.
 const SCAN_LIMIT: usize = 50_000;
+
+/// Size and time of the last writing: what a file keeps when it is moved, on a share too.
+pub type Written = (u64, i64, i64);
+
+pub fn written(metadata: &Metadata) -> Written {
+    Stamp::of(metadata).written()
+}
 
 /// What changes when a file is written, replaced or renamed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,6 +52,10 @@ impl Stamp {
             modified: (metadata.mtime(), metadata.mtime_nsec()),
             changed: (metadata.ctime(), metadata.ctime_nsec()),
         }
+    }
+
+    pub fn written(&self) -> Written {
+        (self.size, self.modified.0, self.modified.1)
     }
 
     /// For the position.

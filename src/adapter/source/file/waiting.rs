@@ -4,7 +4,7 @@ use std::{path::Path, time::Duration};
 
 use super::{
     DONE, Error, FileSource, Folder, Picked, STEP_LIMIT, VERIFY_LIMIT, away, blocking,
-    folder::Stamp,
+    folder::{Handled, Stamp},
     past::Known,
     reader, reading,
     returned::{self, Verdict},
@@ -82,7 +82,7 @@ impl FileSource {
             return Ok(Picked::Nothing);
         }
         if matches!(verdict, Verdict::Same | Verdict::Old) {
-            self.pass_over(&state, verdict).await?;
+            self.pass_over(&state, stamp, verdict).await?;
             return Ok(Picked::Nothing);
         }
         let turn = turn.max(self.seen.behind_broken(&state.digest).await.map_err(|error| unreachable(&error))?);
@@ -95,7 +95,7 @@ impl FileSource {
     }
 
     /// Puts a repeat away, for all objects that read it.
-    async fn pass_over(&mut self, state: &State, verdict: Verdict) -> Result<(), Error> {
+    async fn pass_over(&mut self, state: &State, stamp: Stamp, verdict: Verdict) -> Result<(), Error> {
         tracing::info!(system = %self.seen.system, object = %self.seen.object, digest = &state.digest[..16], "file came again");
         if verdict == Verdict::Same {
             let readers = self.readers(&state.file);
@@ -103,7 +103,7 @@ impl FileSource {
                 seen.confirm(&state.file, state.content()).await.map_err(|error| unreachable(&error))?;
             }
         }
-        self.put_away(vec![(state.file.clone(), state.digest.clone())], DONE).await?;
+        self.put_away(vec![Handled { name: state.file.clone(), digest: state.digest.clone(), stamp }], DONE).await?;
         self.seen.repeat(state.content()).await.map_err(|error| unreachable(&error))
     }
 

@@ -102,7 +102,7 @@ pub(super) fn files(inbox: &Path, folder: &str, globs: &[String], known: &Read) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::source::file::folder::Folder;
+    use crate::source::file::folder::{Folder, Handled};
 
     /// The second had lost the day in the middle of its name: `--file` did not find it.
     #[test]
@@ -113,7 +113,8 @@ mod tests {
         for (digest, at) in [("1".repeat(64), 1), ("2".repeat(64), 2)] {
             fs::write(inbox.path().join(&name), &digest).unwrap();
             known.note(&name, &digest, at);
-            folder.put_away(&[(name.clone(), digest)], DONE).unwrap();
+            let stamp = folder.stamp(&name).unwrap();
+            folder.put_away(&[Handled { name: name.clone(), digest, stamp }], DONE).unwrap();
         }
         let mut found = files(inbox.path(), DONE, &globs, &known).unwrap();
         found.sort();
