@@ -36,7 +36,8 @@ pub async fn forget(store: &Store, now: i64, cancel: &CancellationToken) {
     let fetched =
         "state = 'ACKED' AND name NOT IN (SELECT MAX(name) FROM partner_file WHERE state = 'ACKED' GROUP BY partner) AND";
     done.push(in_steps(store, &oldest("partner_file", "at", fetched), &[(now - REPEATS).into()], cancel).await);
-    let files = "UPDATE partner_file SET body = '' WHERE at < $1 AND body <> '' AND state <> 'MADE'";
+    // Of one that was given up only rows for the ledger are left, and its partner may speak of it at any time.
+    let files = "UPDATE partner_file SET body = '' WHERE at < $1 AND body <> '' AND state NOT IN ('MADE', 'VOID')";
     done.push(store.write(files, &[(now - COPIES).into()]).await.map(drop));
     done.push(copies(store, now - COPIES, cancel).await);
     done.push(acknowledged(store, now - REPEATS, cancel).await);

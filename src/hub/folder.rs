@@ -6,6 +6,8 @@
 //! One that could not be put is made anew without what may leave no more.
 //! The partner acknowledges with `.ACK`; with `.ERR` about half a file or a wrong digest the same file is put again.
 
+mod void;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -20,7 +22,7 @@ use super::{Hub, boxes, exchange::seed};
 use affairs::exchange::files::{DELIVERIES, DropBox, Name, line::Form, pack};
 use base::{
     clock,
-    envelope::{Delivery, Event, Outcome, Target},
+    envelope::{Delivery, Outcome, Target},
     error::{Code, Fault},
     govern::{ENDED, partner::QueryEndpoint},
 };
@@ -79,34 +81,6 @@ impl Folder {
         Ok(names)
     }
 
-    /// Gives up files that are not known to have been put and hold something that may leave no more.
-    async fn drop_outdated(&self) -> Result<(), Error> {
-        let sql = "SELECT name, body, at, tries FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries = 0 \
-                   AND (at < $2 OR day <> $3)";
-        for file in
-            self.hub.store.read(sql, &[self.partner.as_str().into(), self.opened.into(), clock::today_in_digits().into()]).await?
-        {
-            let Some(bytes) = self.bytes(&file).await? else { continue };
-            if bytes.split(|byte| *byte == b'\n').any(|line| self.is_outdated(line)) {
-                self.void(file.str(0)).await?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Gives up a file that is not known to have been put. Its deliveries are still on the bus, and go into another.
-    async fn void(&self, name: &str) -> Result<(), Error> {
-        let (mut tx, name) = (self.hub.store.begin().await?, [Arg::from(name)]);
-        let sql =
-            "UPDATE partner_file SET state = 'VOID', body = '', deliveries = 0 WHERE name = $1 AND state = 'MADE' AND tries = 0";
-        if tx.execute(sql, &name).await? == 0 {
-            return Ok(());
-        }
-        let sql = "DELETE FROM partner_file_item WHERE name = $1 AND at >= (SELECT at FROM partner_file WHERE name = $1)";
-        tx.execute(sql, &name).await?;
-        tx.commit().await
-    }
-
     /// The bytes of a file with name, body, time and tries. A damaged one has none and is given up, so that it stops no other.
     async fn bytes(&self, file: &Row) -> Result<Option<Vec<u8>>, Error> {
         let (store, keys, name) = (&self.hub.store, &self.hub.keys, file.str(0));
@@ -118,21 +92,13 @@ impl Folder {
         }
         if file.int(3) == 0 {
             tracing::warn!(subscription = %self.partner, code = %sealed::SEALED, file = name, "a damaged file is made anew");
-            self.void(name).await?;
+            self.void(name, &[]).await?;
         } else {
             tracing::error!(subscription = %self.partner, code = %REFUSED, file = name, "a file that a partner wants again is damaged");
             let sql = "UPDATE partner_file SET state = 'REFUSED', body = '' WHERE name = $1 AND state = 'MADE'";
             store.write(sql, &[name.into()]).await?;
         }
         Ok(None)
-    }
-
-    fn is_outdated(&self, line: &[u8]) -> bool {
-        let Ok(Value::Object(mut event)) = serde_json::from_slice(line) else { return false };
-        // Some partners get it as a text.
-        event.insert("sequence".to_owned(), 0.into());
-        let permit = |event: Event| self.hub.agreements.permit(&self.partner.as_str().into(), &event, clock::today());
-        !matches!(serde_json::from_str(&Value::Object(event).to_string()).map(permit), Ok(Ok(None)))
     }
 
     async fn known(&self, batch: &[Delivery]) -> Result<BTreeMap<String, String>, Error> {
@@ -227,6 +193,7 @@ impl Folder {
             match self.said(&name, &ending, &bytes) {
                 Ok(said) => {
                     self.settle(&stem, said).await.map_err(|error| error.fault())?;
+                    self.prove_if_void(&stem).await.map_err(|error| error.fault())?;
                     self.files.remove(&file, &bytes).await?;
                 }
                 Err(_) if !self.files.is_at_rest(&file) => {}
@@ -254,7 +221,7 @@ impl Folder {
     async fn settle(&self, stem: &str, said: Said) -> Result<(), Error> {
         let store = &self.hub.store;
         if said == Said::Safe {
-            let sql = "UPDATE partner_file SET state = 'ACKED', body = '' WHERE name = $1";
+            let sql = "UPDATE partner_file SET state = 'ACKED', body = '' WHERE name = $1 AND state <> 'VOID'";
             return store.write(sql, &[stem.into()]).await.map(|_| ());
         }
         // After a week its bytes are gone.

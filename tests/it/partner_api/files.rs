@@ -118,7 +118,8 @@ async fn a_damaged_file_stops_only_itself() {
     side.running.stop().await;
 }
 
-/// It may have arrived although the hub saw a fault: under another name its deliveries would come twice.
+/// It may have arrived although the hub saw a fault: under another name its deliveries would come twice. And once it was given up,
+/// the partner's word that it had come left no row in the ledger.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_could_not_be_put_is_kept_as_long_as_it_may_leave() {
     let folder = tempfile::tempdir().unwrap();
@@ -133,9 +134,21 @@ async fn a_file_that_could_not_be_put_is_kept_as_long_as_it_may_leave() {
     let (hub, running) = start(side.dir.path(), &[("finance", &text)]).await;
     tokio::time::sleep(Duration::from_secs(4)).await;
     assert_eq!(count(&hub, "state = 'VOID'").await, 0);
+    let first = hub.store.read("SELECT name, day, seq, deliveries FROM partner_file ORDER BY name", &[]).await.unwrap().remove(0);
     running.stop().await;
     let (hub, running) = start(side.dir.path(), &[("finance", &text.replace("2099-", "2018-"))]).await;
-    eventually(Duration::from_secs(30), "nothing of it is kept", async || count(&hub, "body <> ''").await == 0).await;
+    eventually(Duration::from_secs(30), "it is given up", async || count(&hub, "state <> 'VOID'").await == 0).await;
+    assert_eq!(count(&hub, "body LIKE '%amount%'").await, 0, "no record of it is kept");
+    let (back, name) = (folder.path().join("in"), Name { bank: "finance".to_owned(), day: first.text(1), seq: first.int(2) });
+    let answer = pack::pack(Form::Csv, &name, &[], |_| String::new()).unwrap();
+    std::fs::create_dir(&back).unwrap();
+    for _ in 0..2 {
+        let sql = "SELECT COUNT(*) FROM ledger WHERE kind = 'delivered' AND body LIKE '%' || $1 || '%'";
+        std::fs::write(back.join(format!("{}.ACK", first.text(0))), &answer).unwrap();
+        eventually(Duration::from_secs(30), "its word is taken", async || listed(&back).is_empty()).await;
+        assert_eq!(hub.store.read(sql, &[first.text(0).into()]).await.unwrap()[0].int(0), first.int(3));
+    }
+    assert_eq!(count(&hub, "state <> 'VOID'").await, 0);
     running.stop().await;
 }
 

@@ -1,0 +1,99 @@
+//! Files that are given up before they are known to have been put.
+//!
+//! Such a file may have arrived all the same: a put can go on after its time limit, and the hub can die before it notes one. So the rows
+//! that the ledger would need stay in the place of its bytes, and are written when the partner speaks of the file.
+
+use serde_json::{Value, json};
+
+use super::Folder;
+use base::{clock, envelope::Event, error::Code};
+use store::{
+    Arg, Error,
+    ledger::{Entry, Kind, chain},
+};
+
+/// A file of deliveries is given up, and may have arrived.
+const GIVEN_UP: Code = Code::new(6915);
+
+/// Event, system, bookdate, dataset and body of a row of the ledger. No personal data, so it is not sealed.
+type Proof = (String, String, String, String, Value);
+
+impl Folder {
+    /// Gives up files that are not known to have been put and hold something that may leave no more.
+    pub(super) async fn drop_outdated(&self) -> Result<(), Error> {
+        let sql = "SELECT name, body, at, tries FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries = 0 \
+                   AND (at < $2 OR day <> $3)";
+        for file in
+            self.hub.store.read(sql, &[self.partner.as_str().into(), self.opened.into(), clock::today_in_digits().into()]).await?
+        {
+            let Some(bytes) = self.bytes(&file).await? else { continue };
+            if events(&bytes).any(|event| self.is_outdated(event.as_ref())) {
+                let proofs: Vec<Proof> = events(&bytes).flatten().map(|event| self.proof(file.str(0), &event)).collect();
+                self.void(file.str(0), &proofs).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn is_outdated(&self, event: Option<&Event>) -> bool {
+        let permit = |event: &Event| self.hub.agreements.permit(&self.partner.as_str().into(), event, clock::today());
+        !matches!(event.map(permit), Some(Ok(None)))
+    }
+
+    fn proof(&self, name: &str, event: &Event) -> Proof {
+        let body = json!({ "delivery": event.deliveryid, "occurrence": event.occurrence.as_str(), "purpose": event.purpose,
+            "receipt": name, "subscription": self.partner });
+        let entry = Entry::of(Kind::Delivered, event, body);
+        (entry.event_id, entry.system, entry.bookdate, entry.dataset, entry.body)
+    }
+
+    /// Gives up a file that is not known to have been put. Its deliveries are still on the bus, and go into another.
+    pub(super) async fn void(&self, name: &str, proofs: &[Proof]) -> Result<(), Error> {
+        let args: [Arg; 2] = [name.into(), json!(proofs).to_string().into()];
+        let mut tx = self.hub.store.begin().await?;
+        let sql =
+            "UPDATE partner_file SET state = 'VOID', body = $2, deliveries = 0 WHERE name = $1 AND state = 'MADE' AND tries = 0";
+        if tx.execute(sql, &args).await? == 0 {
+            return Ok(());
+        }
+        let sql = "DELETE FROM partner_file_item WHERE name = $1 AND at >= (SELECT at FROM partner_file WHERE name = $1)";
+        tx.execute(sql, &args[..1]).await?;
+        tx.commit().await?;
+        tracing::warn!(subscription = %self.partner, code = %GIVEN_UP, file = name, "a file is given up that may have arrived");
+        Ok(())
+    }
+
+    /// The partner has spoken of a file, so it has got it: if that one was given up, the ledger learns what was in it, once.
+    pub(super) async fn prove_if_void(&self, name: &str) -> Result<(), Error> {
+        let sql = "SELECT body FROM partner_file WHERE name = $1 AND state = 'VOID' AND body <> ''";
+        let Some(file) = self.hub.store.read(sql, &[name.into()]).await?.pop() else { return Ok(()) };
+        let proofs: Vec<Proof> = serde_json::from_str(file.str(0)).unwrap_or_default();
+        let entry = |(event_id, system, bookdate, dataset, body): Proof| Entry {
+            kind: Kind::Delivered,
+            event_id,
+            system,
+            bookdate,
+            dataset,
+            body,
+        };
+        let entries: Vec<Entry> = proofs.into_iter().map(entry).collect();
+        let mut tx = self.hub.store.begin().await?;
+        if tx.execute("UPDATE partner_file SET body = '' WHERE name = $1 AND body <> ''", &[name.into()]).await? == 0 {
+            return Ok(());
+        }
+        chain::note(&self.hub.keys.ledger, &mut tx, "files", &entries).await?;
+        tx.commit().await?;
+        tracing::error!(subscription = %self.partner, code = %GIVEN_UP, file = name, "a file that was given up has arrived");
+        Ok(())
+    }
+}
+
+/// The details of a file; none for one that is no event.
+fn events(bytes: &[u8]) -> impl Iterator<Item = Option<Event>> {
+    bytes.split(|byte| *byte == b'\n').filter_map(|line| {
+        let Ok(Value::Object(mut event)) = serde_json::from_slice(line) else { return None };
+        // Some partners get it as a text.
+        event.insert("sequence".to_owned(), 0.into());
+        Some(serde_json::from_str::<Event>(&Value::Object(event).to_string()).ok())
+    })
+}
