@@ -70,14 +70,41 @@ async fn large_files_are_bounded_and_may_be_taken_away() {
     assert!(!server.files().join("k1.csv").exists() && server.files().join("k2.csv").exists());
 }
 
+/// A server whose program is started with what stands in a file; at first it refuses removals.
+async fn with_flags(flags: &Path) -> Sshd {
+    fs::write(flags, "-P remove").unwrap();
+    let more = format!("Match Address 127.0.0.1\nForceCommand /usr/lib/openssh/sftp-server $(cat {})", flags.display());
+    Sshd::with(&[("SSHD_MORE", more.as_str())]).await
+}
+
+async fn link_to(server: &Sshd) -> remote::Link {
+    let source: toml::Table = server.source().parse().unwrap();
+    let [address, key, host_key] = ["sftp", "sftp_key", "sftp_host_key"].map(|name| source[name].as_str().unwrap());
+    let place = remote::Options::of(address, key, host_key).place().unwrap().unwrap();
+    remote::Link::open(&place).await.unwrap()
+}
+
+/// Every write began with a removal, which could come late and take the file of the next try.
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_removed_without_need() {
+    let dir = tempfile::tempdir().unwrap();
+    let flags = dir.path().join("flags");
+    let server = with_flags(&flags).await;
+    let folder = server.files().display().to_string();
+    let path = format!("{folder}/a");
+    link_to(&server).await.write(&folder, "a", b"first").await.unwrap();
+    fs::write(&flags, "").unwrap();
+    let link = link_to(&server).await;
+    link.write(&folder, "a", b"second").await.unwrap();
+    assert_eq!(fs::read_to_string(&path).unwrap(), "second");
+}
+
 /// It lay on the server for ever.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_could_not_be_removed_is_removed_later() {
     let place = Place::new().await;
     let flags = place.folder.path().join("flags");
-    fs::write(&flags, "-P remove").unwrap();
-    let more = format!("Match Address 127.0.0.1\nForceCommand /usr/lib/openssh/sftp-server $(cat {})", flags.display());
-    let server = Sshd::with(&[("SSHD_MORE", more.as_str())]).await;
+    let server = with_flags(&flags).await;
     let path = server.files().join("k1.csv");
     fs::write(&path, "A,B\n1,2\n").unwrap();
     let (mut source, mut position) = (open(&place, &format!("{}\nsftp_remove = true", server.source())), Position::default());

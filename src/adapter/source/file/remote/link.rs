@@ -118,8 +118,11 @@ impl Link {
         pour(&mut bytes, &mut file, STEP).await?;
         limited(file.shutdown()).await?.map_err(|error| broken(&error.kind().to_string()))?;
         let path = format!("{folder}/{name}");
-        // A rename of SFTP does not replace.
-        self.remove(&path).await?;
+        // A rename of SFTP does not replace. But a removal that stalls may take the file of the next try, so none is sent without need.
+        // The refusal of a rename cannot tell: a code of a later version of SFTP for it would be no answer to the library.
+        if !limited(self.sftp.symlink_metadata(path.as_str())).await?.is_err_and(|error| is_missing(&error)) {
+            self.remove(&path).await?;
+        }
         limited(self.sftp.rename(part, path)).await?.map_err(|error| classify(&error))
     }
 
