@@ -3,8 +3,9 @@
 mod lying;
 
 use std::{
-    fs::DirEntry,
-    io::ErrorKind,
+    fs::{DirEntry, File, Metadata},
+    io::{ErrorKind, Read},
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     sync::{Mutex, PoisonError},
     time::{Duration, Instant, UNIX_EPOCH},
@@ -16,7 +17,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use adapter::source::{
     self,
     file::{
-        remote::{Link, Options, Place},
+        remote::{Link, Look, Options, Place},
         threads,
     },
 };
@@ -128,6 +129,14 @@ fn stamp(entry: &DirEntry, name: &str) -> Option<Stamp> {
     Some((metadata.len(), i64::try_from(written.as_secs()).ok()?))
 }
 
+/// Removes an open file that has the bytes that were taken. Reading them takes a while on a share, so the name is looked at last.
+fn remove_taken(path: &Path, file: File, taken: &[u8]) -> std::io::Result<()> {
+    let look = |file: Metadata| (file.ino(), file.len(), file.mtime(), file.mtime_nsec());
+    let (opened, mut bytes) = (look(file.metadata()?), Vec::new());
+    file.take(taken.len() as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes == taken && look(std::fs::metadata(path)?) == opened { std::fs::remove_file(path) } else { Ok(()) }
+}
+
 #[async_trait]
 impl Provider for Files {
     async fn ask(&self, _: &Event) -> Reply {
@@ -202,17 +211,16 @@ impl DropBox for Files {
                 let link = Link::open(place).await.map_err(server)?;
                 let bytes = fetch(&link, &format!("{}/in/{name}", base(place))).await;
                 link.close().await;
-                bytes.map_err(server)
+                Ok(bytes.map_err(server)?.map(|(_, bytes)| bytes))
             }
         }
     }
 
     async fn remove(&self, name: &str, taken: &[u8]) -> Result<(), Fault> {
         match &self.place {
-            Where::Disk(_) if self.read(name).await?.as_deref() != Some(taken) => Ok(()),
             Where::Disk(folder) => {
-                let path = folder.join("in").join(name);
-                let remove = move || match std::fs::remove_file(path) {
+                let (path, taken) = (folder.join("in").join(name), taken.to_vec());
+                let remove = move || match File::open(&path).and_then(|file| remove_taken(&path, file, &taken)) {
                     Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
                     other => other,
                 };
@@ -222,7 +230,7 @@ impl DropBox for Files {
                 let link = Link::open(place).await.map_err(server)?;
                 let path = format!("{}/in/{name}", base(place));
                 let done = match fetch(&link, &path).await {
-                    Ok(Some(bytes)) if bytes == taken => link.remove(&path).await,
+                    Ok(Some((look, bytes))) if bytes == taken => link.remove_unchanged(&path, look).await,
                     other => other.map(|_| ()),
                 };
                 link.close().await;
@@ -245,12 +253,13 @@ fn base(place: &Place) -> &str {
     place.path.trim_end_matches('/')
 }
 
-async fn fetch(link: &Link, path: &str) -> Result<Option<Vec<u8>>, source::Error> {
+/// A file of a server, and how it looked before it was read.
+async fn fetch(link: &Link, path: &str) -> Result<Option<(Look, Vec<u8>)>, source::Error> {
     let Some(look) = link.look(path).await? else { return Ok(None) };
     if look.size > MOST_BYTES {
         return Ok(None);
     }
-    link.bytes(path, MOST_BYTES).await.map(Some)
+    link.bytes(path, MOST_BYTES).await.map(|bytes| Some((look, bytes)))
 }
 
 /// The form of files, by what a partner file says.
@@ -275,5 +284,12 @@ mod tests {
             files.remove("a.RSP", taken.as_bytes()).await.unwrap();
             assert_eq!(files.list().await.unwrap().len(), left, "{taken}");
         }
+        // It comes while the first is compared.
+        let path = dir.path().join("in/a.RSP");
+        std::fs::write(&path, "first").unwrap();
+        let first = File::open(&path).unwrap();
+        durable::write(&dir.path().join("in"), "a.RSP", b"other").unwrap();
+        remove_taken(&path, first, b"first").unwrap();
+        assert!(path.exists());
     }
 }

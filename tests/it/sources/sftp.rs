@@ -84,7 +84,8 @@ async fn link_to(server: &Sshd) -> remote::Link {
     remote::Link::open(&place).await.unwrap()
 }
 
-/// Every write began with a removal, which could come late and take the file of the next try.
+/// Every write began with a removal, which could come late and take the file of the next try. And a file that was read was removed
+/// by its name, whatever lay there by then.
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_removed_without_need() {
     let dir = tempfile::tempdir().unwrap();
@@ -95,7 +96,9 @@ async fn nothing_is_removed_without_need() {
     link_to(&server).await.write(&folder, "a", b"first").await.unwrap();
     fs::write(&flags, "").unwrap();
     let link = link_to(&server).await;
+    let first = link.look(&path).await.unwrap().unwrap();
     link.write(&folder, "a", b"second").await.unwrap();
+    link.remove_unchanged(&path, first).await.unwrap();
     assert_eq!(fs::read_to_string(&path).unwrap(), "second");
 }
 

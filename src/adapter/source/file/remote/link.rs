@@ -126,7 +126,13 @@ impl Link {
         limited(self.sftp.rename(part, path)).await?.map_err(|error| classify(&error))
     }
 
-    pub async fn remove(&self, path: &str) -> Result<(), Error> {
+    /// Removes a file that was read, unless its sender has changed or replaced it since. SFTP removes by name alone: one round trip
+    /// stays between the look and the removal.
+    pub async fn remove_unchanged(&self, path: &str, read: Look) -> Result<(), Error> {
+        if self.look(path).await? == Some(read) { self.remove(path).await } else { Ok(()) }
+    }
+
+    async fn remove(&self, path: &str) -> Result<(), Error> {
         match limited(self.sftp.remove_file(path)).await? {
             Err(error) if !is_missing(&error) => Err(classify(&error)),
             _ => Ok(()),

@@ -174,7 +174,7 @@ impl Remote {
         self.note(name, look, &digest).await?;
         tracing::info!(system = %self.system, digest = &digest[..16], bytes = look.size, "file fetched");
         if self.place.remove
-            && let Err(error) = link.remove(&path).await
+            && let Err(error) = link.remove_unchanged(&path, look).await
         {
             let mut left = self.left.lock().await;
             left.truncate(LEFT);
@@ -188,11 +188,7 @@ impl Remote {
     async fn remove_left(&self, link: &Link) {
         let mut left = self.left.lock().await;
         while let Some((path, look)) = left.pop_front() {
-            let removed = match link.look(&path).await {
-                Ok(now) if now == Some(look) => link.remove(&path).await,
-                other => other.map(|_| ()),
-            };
-            if removed.is_err() {
+            if link.remove_unchanged(&path, look).await.is_err() {
                 left.push_back((path, look));
                 return;
             }
