@@ -57,6 +57,7 @@ pub fn begin<'a>(systems: impl Iterator<Item = &'a System>, receivers: &[Subscri
             add(metric, vec![stage.label()], 0);
         }
     }
+    add(Metric::BatchesRepeated, vec![Value::word(Label::Stage, "loop")], 0);
     for failure in FAILURES {
         add(Metric::ConfirmsFailed, vec![Value::word(Label::Outcome, failure)], 0);
     }
