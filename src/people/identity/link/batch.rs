@@ -15,6 +15,7 @@ use super::{
     rules::Rules,
     value::{Day, Kind, Value, hash},
 };
+use crate::identity::number::Class;
 use base::error::Fault;
 
 /// Linked records.
@@ -93,8 +94,8 @@ fn forget_made_up_numbers(rules: &Rules, records: &mut [Record]) {
     }
 }
 
-/// Good numbers first, those that most records have under the same name before others; then what has a home, and says most. What is
-/// left to compare depends on the contents only, and on the id where even those are equal.
+/// Good numbers first, those that most records have under the same name before others; then what has a home, a whole number, and says
+/// most. What is left to compare depends on the contents only, and on the id where even those are equal.
 fn order(rules: &Rules, raws: &[Raw], records: &[Record]) -> Vec<usize> {
     let (number, name) = (rules.of_kind(Kind::Number), rules.of_kind(Kind::Name));
     let held = |record: &Record| {
@@ -128,10 +129,15 @@ fn order(rules: &Rules, raws: &[Raw], records: &[Record]) -> Vec<usize> {
     let has_home = |record: &Record| {
         record.values.iter().flatten().any(|value| matches!(value, Value::Address(home) if home.site.place != 0))
     };
+    // An old or odd number shows that there is a namesake, whose home the records without a number may have.
+    let has_number = |record: &Record| {
+        record.values.iter().flatten().any(|value| matches!(value, Value::Number(given) if given.class != Class::Bad))
+    };
     let rank = |place: &usize| {
         let record = &records[*place];
         let support = held(record).map_or(0, |held| support[&held]);
-        (waits(record), Reverse((support, has_home(record), record.filled())), hash(&terms(record)), raws[*place].id.as_str())
+        let says = (support, has_home(record), has_number(record), record.filled());
+        (waits(record), Reverse(says), hash(&terms(record)), raws[*place].id.as_str())
     };
     let mut places: Vec<usize> = (0..records.len()).collect();
     places.sort_by_cached_key(rank);
