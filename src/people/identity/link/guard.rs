@@ -51,7 +51,8 @@ impl Judge {
     pub(super) fn guard(&self, score: &mut Score, one: &impl Holds, other: &impl Holds) {
         let number = self.number.and_then(|place| score.levels[place]);
         let is_hidden = matches!(number, Some(1..CONFLICT)) && self.good_numbers_contradict(one, other);
-        score.conflict = is_hidden || number.is_some_and(|level| level >= CONFLICT);
+        let is_second = number == Some(DIFFERS) && (self.is_misdated(one, other) || self.is_misdated(other, one));
+        score.conflict = is_hidden || is_second || number.is_some_and(|level| level >= CONFLICT);
         if let Some(place) = self.number {
             score.two_numbers = two_numbers(place, one, other);
         }
@@ -75,7 +76,8 @@ impl Judge {
         let by_documents = number.is_none() && !score.at_home && self.have_two_documents(one, other);
         let by_namesake = number == Some(DIFFERS) && !score.at_home && self.has_a_namesakes_number(score, one, other);
         let by_kin = self.may_be_kin(score) || self.has_a_character_more(score, one, other);
-        score.vetoed = by_number || by_namesake || by_documents || is_hidden || unread || by_name || by_birthday || by_kin;
+        let by_numbers = by_number || by_namesake || by_documents || is_hidden || is_second;
+        score.vetoed = by_numbers || unread || by_name || by_birthday || by_kin;
         score.idle = self.is_idle(score, one, other);
         self.check_needs(score, one, other);
     }
@@ -150,6 +152,18 @@ impl Judge {
                 has_other_home || left.chars().get(..6) != right.chars().get(..6)
             }
             _ => false,
+        })
+    }
+
+    /// Whether a number is odd by the birthday beside it, and has that of the other's good number in it. If the two are one person, the
+    /// number has the right day and is a second valid one: no home outweighs that.
+    fn is_misdated(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let (Some(place), Some(date)) = (self.number, self.rules.of_kind(Kind::Date)) else { return false };
+        one.each(place).any(|value| {
+            let Value::Number(odd) = value else { return false };
+            let is_far = |day: &Value| matches!(day, Value::Date(day) if odd.is_far_from(*day));
+            let is_second = |good: &Value| matches!(good, Value::Number(it) if it.class.is_evidence() && it.birth == odd.birth);
+            one.stated(date).any(is_far) && other.each(place).any(is_second)
         })
     }
 

@@ -209,19 +209,24 @@ impl Number {
         }
     }
 
-    /// Marks the number as odd when its birth date is far from the stated one. What is written for a day that nobody knew contradicts
-    /// nothing: 1 January of the same year, the first day of computers.
+    /// Marks the number as odd when its birth date is far from the stated one.
     pub fn compare_birth(&mut self, stated: Day) {
-        let Some(born) = self.birth.filter(|_| self.class != Class::Bad) else { return };
+        if self.is_far_from(stated) {
+            self.class = Class::Odd;
+        }
+    }
+
+    /// Whether it passes the check and has a birth date far from this one. What is written for a day that nobody knew contradicts
+    /// nothing: 1 January of the same year, the first day of computers.
+    pub fn is_far_from(&self, stated: Day) -> bool {
+        let Some(born) = self.birth.filter(|_| self.class != Class::Bad) else { return false };
         let is_filling = stated.is_epoch() || (stated.is_vague() && i32::from(stated.year) == born.year());
         let far = match stated.date() {
             Some(stated) => (born - stated).whole_days().abs() > super::date::FAR_DAYS,
             // Forms often ask for year and month only; the lunar year may be the one before.
             None => born.year().abs_diff(stated.year.into()) > 1,
         };
-        if far && !is_filling {
-            self.class = Class::Odd;
-        }
+        far && !is_filling
     }
 }
 
