@@ -31,7 +31,7 @@ impl Engine {
         if let Some(holder) = holder {
             return match self.judge.belief(record, self.people.profile(holder)) {
                 Belief::Sure => self.by_number(record, holder),
-                Belief::Slip if !self.fits_another(record, &[holder], Verdict::Link) => self.by_number(record, holder),
+                Belief::Slip if !self.is_no_slip(record, [holder; 2]) => self.by_number(record, holder),
                 // Whoever was born with the holder may be meant as well.
                 Belief::Unread if !self.fits_another(record, &[holder], Verdict::Ask) => self.by_number(record, holder),
                 Belief::Unread => self.by_evidence(record, None),
@@ -57,6 +57,13 @@ impl Engine {
         Linked { person: holder, way: Way::Number, score: None }
     }
 
+    /// Whether a near name under one number is rather that of somebody else than of the holder and the claimant, who may be one.
+    fn is_no_slip(&mut self, record: &Record, than: [PersonNo; 2]) -> bool {
+        // A birthday that was taken from a relative's number hides who is meant, unless it is a twin's.
+        self.fits_another(record, &than, Verdict::Link)
+            || (record.derived != 0 && self.fits_another(&record.without_number(self.judge.number), &than, Verdict::Link))
+    }
+
     /// Whether somebody else fits so well without the number: then the number is a brother's, and the name no slip.
     fn fits_another(&mut self, record: &Record, than: &[PersonNo], least: Verdict) -> bool {
         self.candidates(record);
@@ -79,7 +86,7 @@ impl Engine {
         let holder = self.root(holder);
         if let Some(number) = number.filter(|_| linked.person != holder)
             && self.is_outvoted(number, holder, linked.person)
-            && !self.fits_another(whole, &[holder, linked.person], Verdict::Link)
+            && !self.is_no_slip(whole, [holder, linked.person])
         {
             self.questions.truncate(asked);
             linked.person = self.merge(holder, linked.person);
