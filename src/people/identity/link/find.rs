@@ -4,6 +4,7 @@ use super::{
     engine::Engine,
     outcome::{Choice, Linked, Question, Reason, Verdict, Way},
     people::PersonNo,
+    profile::Holds,
     record::Record,
     score::{Belief, Score},
 };
@@ -62,6 +63,22 @@ impl Engine {
         // A birthday that was taken from a relative's number hides who is meant, unless it is a twin's.
         self.fits_another(record, &than, Verdict::Link)
             || (record.derived != 0 && self.fits_another(&record.without_number(self.judge.number), &than, Verdict::Link))
+            || self.holder_fits_another(than)
+    }
+
+    /// Whether the holder has a single record, and what that says itself fits somebody else: the wrong record may have come first.
+    fn holder_fits_another(&mut self, [holder, claimant]: [PersonNo; 2]) -> bool {
+        let known = self.person(holder);
+        if known.records != 1 {
+            return false;
+        }
+        let values = (0..self.judge.rules.fields.len()).map(|field| known.profile.stated(field).next().cloned()).collect();
+        let word = Record { id: 0, derived: 0, values }.without_number(self.judge.number);
+        // The neighbours of the record in hand are still needed.
+        let near = std::mem::take(&mut self.near);
+        let fits = self.fits_another(&word, &[holder, claimant], Verdict::Link);
+        self.near = near;
+        fits
     }
 
     /// Whether somebody else fits so well without the number: then the number is a brother's, and the name no slip.
