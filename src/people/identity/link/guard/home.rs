@@ -1,0 +1,76 @@
+//! What home and telephone say of a link: one household, somebody who has moved, or a namesake elsewhere.
+
+use super::{DOOR, ELSEWHERE, HOMOPHONE, LETTERS, PLACE, WILD};
+use crate::identity::link::{
+    compare::Level,
+    profile::Holds,
+    rules::Speaks,
+    score::{Judge, Score},
+    value::{Kind, Value},
+};
+
+impl Judge {
+    /// Whether name and birthday are the same, and the other home lies in the county where the number was given out: people move, and
+    /// registers keep where they come from. A namesake lives anywhere.
+    pub(super) fn has_moved(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
+        let is = |kind: Kind, level: Option<Level>| self.level(score, kind) == level;
+        is(Kind::Name, Some(0))
+            && is(Kind::Date, Some(0))
+            && is(Kind::Number, None)
+            && !is(Kind::Category, Some(1))
+            && is(Kind::Address, Some(ELSEWHERE))
+            && (self.comes_from(one, other) || self.comes_from(other, one))
+    }
+
+    fn comes_from(&self, holder: &impl Holds, dweller: &impl Holds) -> bool {
+        let (Some(number), Some(home)) = (self.number, self.rules.of_kind(Kind::Address)) else { return false };
+        let mut pairs = holder.each(number).flat_map(|number| dweller.each(home).map(move |home| (number, home)));
+        pairs.any(|pair| matches!(pair, (Value::Number(number), Value::Address(home)) if home.is_origin_of(number)))
+    }
+
+    /// Whether the household speaks for it; if not, whether name and birthday stand alone.
+    pub(super) fn weigh_home(&self, score: &mut Score) {
+        let least = self.rules.decide.against;
+        let mut against = 0.0;
+        for (field, bits) in self.rules.fields.iter().zip(score.by_field).filter(|(field, _)| field.speaks_of != Speaks::Person) {
+            // To live in one district is nothing in common.
+            score.at_home |= field.speaks_of == Speaks::Household && bits >= least;
+            against += bits_against(field.kind, bits, least);
+        }
+        // Who lives together does not bear one name, however frequent it is; nor do two sisters answer to one sound.
+        let is = |kind: Kind, worst: Level| self.is_within(score, kind, worst);
+        let is_called_so = is(Kind::Name, 0) || (is(Kind::Name, HOMOPHONE) && is(Kind::Category, 0));
+        if is_called_so && (is(Kind::Address, DOOR) || is(Kind::Address, PLACE) && is(Kind::Phone, 0)) {
+            score.person = score.person.max(self.rules.decide.person);
+        }
+        let is_whole = self.level(score, Kind::Name).is_some_and(|level| level <= LETTERS && level != WILD);
+        let has_name = self.rules.of_kind(Kind::Name).is_some();
+        score.alone = !score.at_home && !self.has_number_for_it(score) && (against >= least || (has_name && !is_whole));
+    }
+}
+
+/// What a field of the household says against a link, of the `least` that makes a namesake. Rules may give any number for that.
+fn bits_against(kind: Kind, bits: f32, least: f32) -> f32 {
+    // People have several telephones: another one does not make a namesake by itself.
+    let most = if kind == Kind::Phone { least * 0.9 } else { f32::MAX };
+    (-bits).min(most).max(0.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A negative `against` of the rules ended the program at the first comparison.
+    #[test]
+    fn a_telephone_says_less_than_makes_a_namesake_whatever_the_rules_ask() {
+        for (kind, bits, least, expected) in [
+            (Kind::Address, -20.0, 10.0, 20.0),
+            (Kind::Phone, -20.0, 10.0, 9.0),
+            (Kind::Phone, 5.0, 10.0, 0.0),
+            (Kind::Phone, -20.0, -3.0, 0.0),
+            (Kind::Phone, -20.0, f32::NAN, 20.0),
+        ] {
+            assert!((bits_against(kind, bits, least) - expected).abs() < 0.001, "{bits} of {least}");
+        }
+    }
+}

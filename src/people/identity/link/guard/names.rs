@@ -1,0 +1,115 @@
+//! Names that differ or are known in part: a slip, a new name, or a relative's.
+
+use super::{DROPPED, HOMOPHONE, LETTERS, LOOK_ALIKE, ONE_CHARACTER, PLACE, SURNAME, SWAPPED, WILD};
+use crate::identity::link::{
+    compare::Level,
+    profile::Holds,
+    score::{Judge, Score, is_part},
+    value::{Kind, Value},
+};
+
+impl Judge {
+    /// Whether another name beside the same number is a slip or a new name of the same person, as birthday, sex and home say. What was
+    /// taken from the number says nothing: a son under his father's has no other. A new name asks for more than one record of the old
+    /// or of the new one.
+    pub(super) fn is_vouched(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
+        let is = |kind: Kind, worst: Level| self.is_within(score, kind, worst);
+        let is_same_sex = self.level(score, Kind::Category).is_none_or(|level| level == 0);
+        let is_same = is(Kind::Number, 1) && is_same_sex && (is(Kind::Phone, 0) || is(Kind::Address, PLACE));
+        let (Some(name), Some(date)) = (self.rules.of_kind(Kind::Name), self.rules.of_kind(Kind::Date)) else { return false };
+        let is_known = is(Kind::Name, ONE_CHARACTER) || (is(Kind::Name, SURNAME) && named(name, one).max(named(name, other)) > 1);
+        is_same && is_known && one.stated(date).any(|left| other.stated(date).any(|right| left == right))
+    }
+
+    /// Whether names that are only alike may be those of relatives in one home: of the other sex, as a twin's is; or with no birthday
+    /// to tell by, and with their parts swapped as a father's and a son's are, or masked where sisters differ.
+    pub(super) fn may_be_kin(&self, score: &Score) -> bool {
+        let Some(name @ (HOMOPHONE | LOOK_ALIKE | SWAPPED | WILD | LETTERS | DROPPED)) = self.level(score, Kind::Name) else {
+            return false;
+        };
+        let is_other_sex = self.level(score, Kind::Category) == Some(1) && self.level(score, Kind::Number) != Some(0);
+        let has_no_birthday = self.level(score, Kind::Date).is_none() && !self.has_number_for_it(score);
+        is_other_sex || (has_no_birthday && matches!(name, SWAPPED | WILD))
+    }
+
+    /// Whether a name has a rare character more than several records give, with neither birthday nor number to tell by: 王雨婷 may be
+    /// the sister of 王雨. A former name has any length.
+    pub(in super::super) fn has_a_character_more(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(name) = self.rules.of_kind(Kind::Name).filter(|name| score.levels[*name] == Some(HOMOPHONE)) else {
+            return false;
+        };
+        let has_changed = |value: &Value| matches!(value, Value::Name(it) if it.former != 0);
+        self.level(score, Kind::Date).is_none()
+            && !self.has_number_for_it(score)
+            && (is_longer(name, one, other) || is_longer(name, other, one))
+            && !one.each(name).chain(other.each(name)).any(has_changed)
+    }
+
+    /// Whether both are known as the same relative of somebody only.
+    pub(in super::super) fn are_relatives(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(place) = self.rules.of_kind(Kind::Name) else { return false };
+        let is_relative = |value: &Value| matches!(value, Value::Name(name) if !name.kin.is_own());
+        one.each(place).next().is_some_and(is_relative) && other.each(place).any(is_relative)
+    }
+
+    pub(super) fn are_counted_otherwise(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let names = self.rules.of_kind(Kind::Name).and_then(|place| one.each(place).next().zip(other.each(place).next()));
+        matches!(names, Some((Value::Name(one), Value::Name(other))) if one.kin.is_counted_otherwise(other.kin))
+    }
+
+    /// Whether the two have whole names, of one length or both with a dot, that are two persons', even if a shortened one is the same: that of
+    /// brothers may be.
+    pub(super) fn are_two_names(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(place) = self.rules.of_kind(Kind::Name) else { return false };
+        let field = &self.rules.fields[place];
+        let differ = |is_whole: &dyn Fn(&&Value) -> bool| {
+            let mut pairs = one
+                .each(place)
+                .filter(is_whole)
+                .flat_map(|left| other.each(place).filter(is_whole).map(move |right| (left, right)))
+                .peekable();
+            pairs.peek().is_some()
+                && pairs
+                    .all(|(left, right)| self.compare(field.kind, left, right).is_some_and(|level| field.veto.contains(&level)))
+        };
+        let longest = one.each(place).chain(other.each(place)).map(length).max().unwrap_or(0);
+        (longest > 1 && differ(&|name| length(name) == longest))
+            || differ(&|name| matches!(name, Value::Name(name) if name.has_parts()))
+    }
+
+    /// Whether the names are known in part only, and nothing vouches for the number beside them.
+    pub(in super::super) fn is_unread(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let vouching = &self.rules.decide.vouching;
+        let Some(name) = self.rules.of_kind(Kind::Name).filter(|_| !vouching.is_empty()) else { return false };
+        // Of several names one that is read in full is enough.
+        let least = |place: usize| {
+            let kind = self.rules.fields[place].kind;
+            let pairs =
+                one.each(place).flat_map(|left| other.each(place).filter_map(move |right| self.compare(kind, left, right)));
+            pairs.min()
+        };
+        // Sources with one gap in their characters write one person's name in one way.
+        let is_same = || one.each(name).any(|left| other.each(name).any(|right| left == right));
+        least(name) == Some(WILD) && !is_same() && vouching.iter().all(|place| least(*place) != Some(0))
+    }
+}
+
+/// How many records give a name, but for those that give a part of one: they may be the other's.
+fn named(place: usize, one: &impl Holds) -> u32 {
+    one.each(place).filter(|name| is_part(name)).fold(one.times(place), |times, _| times.saturating_sub(1))
+}
+
+/// Whether a name has more characters than any that several records give of the `known` person.
+pub(in super::super) fn is_longer(name: usize, one: &impl Holds, known: &impl Holds) -> bool {
+    let longest = known.each(name).map(length).max().unwrap_or_default();
+    let is_it = |value: &Value| length(value) > longest && !matches!(value, Value::Name(it) if it.has_parts());
+    longest > 0 && known.times(name) > 1 && one.each(name).any(is_it)
+}
+
+/// Characters of a name, if they are all known.
+fn length(value: &Value) -> usize {
+    match value {
+        Value::Name(name) if !name.is_partial() && !name.is_in_letters() => name.chars.len(),
+        _ => 0,
+    }
+}

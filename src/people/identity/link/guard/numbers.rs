@@ -1,0 +1,105 @@
+//! What identity numbers, and the birthdays in and beside them, say against a link.
+
+use super::{CONFLICT, DOOR, FAR, PLACE, YEAR};
+use crate::identity::link::{
+    profile::Holds,
+    score::{Judge, Score, proven},
+    value::{Kind, Value},
+};
+
+/// Years between a mother and her child at least.
+const GENERATION: u16 = 14;
+
+impl Judge {
+    /// A damaged number beside them is compared more kindly, and would hide it.
+    pub(super) fn good_numbers_contradict(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(place) = self.number else { return false };
+        let is_good = |value: &&Value| matches!(value, Value::Number(number) if number.class.is_evidence());
+        let levels = |left| other.each(place).filter(is_good).filter_map(move |right| self.compare(Kind::Number, left, right));
+        one.each(place).filter(is_good).flat_map(levels).min() >= Some(CONFLICT)
+    }
+
+    /// Whether two numbers have one birthday in them, and another county or home goes with it. A damaged number, or one that somebody
+    /// else holds, says little as a rule; but a slip changes less, a relative has another birthday, and a twin the same county and home.
+    pub(super) fn has_a_namesakes_number(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(place) = self.number else { return false };
+        let has_other_home = self.level(score, Kind::Address).is_some_and(|level| level > PLACE);
+        let mut pairs = one.each(place).flat_map(|left| other.each(place).map(move |right| (left, right)));
+        pairs.any(|pair| match pair {
+            (Value::Number(left), Value::Number(right)) if left.birth.is_some() && left.birth == right.birth => {
+                has_other_home || left.chars().get(..6) != right.chars().get(..6)
+            }
+            _ => false,
+        })
+    }
+
+    /// Whether a number is odd by the birthday beside it, and has that of the other's good number in it. If the two are one person, the
+    /// number has the right day and is a second valid one: no home outweighs that.
+    pub(super) fn is_misdated(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let (Some(place), Some(date)) = (self.number, self.rules.of_kind(Kind::Date)) else { return false };
+        one.each(place).any(|value| {
+            let Value::Number(odd) = value else { return false };
+            let is_far = |day: &Value| matches!(day, Value::Date(day) if odd.is_far_from(*day));
+            let is_second = |good: &Value| matches!(good, Value::Number(it) if it.class.is_evidence() && it.birth == odd.birth);
+            one.stated(date).any(is_far) && other.each(place).any(is_second)
+        })
+    }
+
+    pub(super) fn have_two_documents(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let are_of_one_kind =
+            |place| one.each(place).any(|left| other.each(place).any(|right| self.compare(Kind::Number, left, right).is_some()));
+        self.are_proven(one, other) && !self.number.is_some_and(are_of_one_kind)
+    }
+
+    pub(super) fn are_proven(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        self.number.is_some_and(|place| proven(place, one).next().is_some() && proven(place, other).next().is_some())
+    }
+
+    /// Whether the birthdays are two, and no number speaks for it: in a care home, or a village with one telephone, two do bear one name.
+    /// Within a year one may be a slip, for who lives in the very house.
+    pub(super) fn may_be_namesakes(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(place) = self.rules.of_kind(Kind::Date).filter(|_| self.level(score, Kind::Name).is_some()) else {
+            return false;
+        };
+        match score.levels[place] {
+            _ if self.has_number_for_it(score) => false,
+            Some(YEAR) => !self.is_within(score, Kind::Address, DOOR),
+            Some(FAR) => are_years_apart(place, one, other, 2),
+            _ => false,
+        }
+    }
+
+    /// Whether each has a birthday that several records give, and the other's is far from it. A single one may be a slip, unless a
+    /// generation lies between them and both give one number, whole or damaged: so newborns stand under their mothers' names and numbers.
+    pub(super) fn are_two_birthdays(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(place) = self.rules.of_kind(Kind::Date).filter(|place| score.levels[*place] == Some(FAR)) else { return false };
+        (one.times(place) > 1 && other.times(place) > 1)
+            || ((self.have_one_number(one, other) || self.has_number_for_it(score))
+                && are_years_apart(place, one, other, GENERATION))
+    }
+
+    /// The field of birthdays, if one is wrong beside the very name and number, and says nothing then. The holder's child would be a
+    /// generation younger.
+    pub(in super::super) fn mistyped_birthday(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> Option<usize> {
+        let number = self.number.filter(|_| self.has_number_for_it(score) && self.level(score, Kind::Name) == Some(0))?;
+        let date = self.rules.of_kind(Kind::Date).filter(|date| score.levels[*date] >= Some(YEAR))?;
+        let is_given = |held: &Value| {
+            one.each(number).any(|left| left.term() == held.term()) && other.each(number).any(|right| right.term() == held.term())
+        };
+        let is_held = proven(number, one).chain(proven(number, other)).any(is_given);
+        (is_held && !are_years_apart(date, one, other, GENERATION)).then_some(date)
+    }
+
+    pub(in super::super) fn have_one_birthday(&self, score: &Score) -> bool {
+        self.rules.of_kind(Kind::Date).is_some_and(|place| score.by_field[place] > 0.0)
+    }
+}
+
+/// Whether so many years lie between any birthday of the one and any of the other.
+fn are_years_apart(place: usize, one: &impl Holds, other: &impl Holds, years: u16) -> bool {
+    let are_far = |left: &Value, right: &Value| match (left, right) {
+        (Value::Date(left), Value::Date(right)) => left.year.abs_diff(right.year) >= years,
+        _ => false,
+    };
+    one.each(place).all(|left| other.each(place).all(|right| are_far(left, right)))
+}
