@@ -1,0 +1,123 @@
+//! Standardising the text of a name: one form for each sign, a syllable for each character.
+
+use unicode_normalization::UnicodeNormalization;
+
+use super::{LONGEST, UNREAD, WILD, is_pinyin};
+use crate::identity::link::value::characters;
+use base::domain::{private_use, text::is_dot};
+
+/// Characters, their sounds and the ends of parts. Of a character that was typed as a syllable the sound is known.
+pub(super) fn spelt(folded: &[char]) -> (Vec<char>, Vec<u16>, u32) {
+    let (mut chars, mut sounds, mut ends) = (Vec::with_capacity(folded.len()), Vec::with_capacity(folded.len()), 0);
+    let mut at = 0;
+    while at < folded.len() && chars.len() < LONGEST {
+        let run = folded[at..].iter().take_while(|c| c.is_ascii_alphabetic()).count();
+        // 王丽B is her baby in some hospitals, and no syllable.
+        if run > 0 && (chars.len() < 2 || folded[at..] != ['B']) {
+            let text: String = folded[at..at + run].iter().collect();
+            let syllables = characters::syllables(&text);
+            if chars.len() > 1 && is_again(&sounds, &folded[at..]) {
+                break;
+            }
+            let known = |sound: u16| if is_pinyin(sound) { sound } else { UNREAD };
+            for sound in syllables {
+                chars.push(WILD);
+                sounds.push(known(sound));
+            }
+            at += run;
+            continue;
+        }
+        // 王某英: that one is not said.
+        match if folded[at] == '某' { WILD } else { folded[at] } {
+            ' ' => {}
+            '·' if chars.is_empty() => {}
+            '·' => ends |= 1 << (chars.len() - 1),
+            // One character that was lost leaves one sign for each of its bytes.
+            WILD if chars.last() == Some(&WILD) && sounds.last() == Some(&UNREAD) => {}
+            WILD => {
+                chars.push(WILD);
+                sounds.push(UNREAD);
+            }
+            c => {
+                sounds.push(characters::sound(c, chars.is_empty()));
+                chars.push(c);
+            }
+        }
+        at += 1;
+    }
+    chars.truncate(LONGEST);
+    sounds.truncate(LONGEST);
+    // A dot at the end parts nothing.
+    let inner = 1_u32.checked_shl(u32::try_from(chars.len().saturating_sub(1)).unwrap_or(0)).map_or(u32::MAX, |end| end - 1);
+    (chars, sounds, ends & inner)
+}
+
+/// Whether letters behind characters spell the whole name a second time: 张伟 ZHANG WEI, 金民俊 KIM MINJUN.
+fn is_again(sounds: &[u16], rest: &[char]) -> bool {
+    if !rest.iter().all(|c| c.is_ascii_alphabetic() || matches!(c, ' ' | '·')) {
+        return false;
+    }
+    let text: String = rest.iter().collect();
+    let spelt: Vec<u16> = text.split([' ', '·']).flat_map(characters::syllables).collect();
+    let is_foreign = spelt.first().is_some_and(|sound| !is_pinyin(*sound)) && text.len() > 3;
+    is_foreign || (spelt.len() > 1 && sounds.first() == spelt.first())
+}
+
+/// Dots that would not be dots any more after NFKC.
+pub(super) fn dotted(c: char) -> char {
+    if is_dot(c) { '·' } else { c }
+}
+
+/// Upper case; spaces only as the ends of runs of letters, dots only between characters, all brackets as `(` and `)`.
+pub(super) fn fold(chars: impl Iterator<Item = char>) -> Vec<char> {
+    let mut out: Vec<char> = Vec::with_capacity(8);
+    for c in chars {
+        match c {
+            '\u{3400}'..='\u{9fff}' | '\u{20000}'..='\u{3ffff}' | '〇' => out.push(characters::simplify(c)),
+            '?'
+            | '*'
+            | '×'
+            | '_'
+            | '〓'
+            | '\u{fffd}'
+            | '\u{25a0}'..='\u{25a3}'
+            | '\u{25ab}'
+            | '\u{25af}'
+            | '\u{25cb}'
+            | '\u{25cf}'
+            | '\u{2b1c}' => {
+                out.push(WILD);
+            }
+            '(' | '[' | '{' | '<' | '【' | '〔' | '〈' | '《' | '「' | '『' | '〖' => out.push('('),
+            ')' | ']' | '}' | '>' | '】' | '〕' | '〉' | '》' | '」' | '』' | '〗' => out.push(')'),
+            c if c.is_ascii_alphabetic() => out.push(c.to_ascii_uppercase()),
+            '\u{c0}'..='\u{24f}' | '\u{1e00}'..='\u{1eff}' => out.extend(without_marks(c)),
+            c if is_dot(c)
+                || matches!(c, '.' | '。' | '-' | '—' | '/' | '、') && !out.last().is_some_and(char::is_ascii_alphabetic) =>
+            {
+                out.push('·');
+            }
+            c if c.is_whitespace() || matches!(c, '.' | ',' | '-' | '/' | '\'') => {
+                out.extend(out.last().is_some_and(char::is_ascii_alphabetic).then_some(' '));
+            }
+            c if private_use::is_private(c) => match private_use::standard(c) {
+                known if known != c => out.push(characters::simplify(known)),
+                _ => out.push(WILD),
+            },
+            c if c.is_alphanumeric() => out.extend(c.to_uppercase()),
+            _ => {}
+        }
+    }
+    out
+}
+
+/// A letter as the zone of a passport has it that machines read; a syllable without its tone.
+fn without_marks(c: char) -> impl Iterator<Item = char> {
+    let plain = |c: char| match c {
+        'Đ' | 'Ð' => 'D',
+        'Ł' => 'L',
+        'Ø' => 'O',
+        c => c,
+    };
+    c.to_uppercase().nfd().map(plain).filter(char::is_ascii_alphabetic)
+}
