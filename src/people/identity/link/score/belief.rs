@@ -1,0 +1,105 @@
+//! Whether an equal number or reference is believed beside the other fields.
+
+use super::Judge;
+use crate::identity::{
+    link::{
+        compare::Level,
+        guard::DROPPED,
+        profile::Holds,
+        rules::Speaks,
+        value::{Kind, Value},
+    },
+    number::Class,
+};
+
+/// Whether an equal number is believed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Belief {
+    /// Nothing contradicts.
+    Sure,
+    /// The name is a little different: a slip, or a brother's number.
+    Slip,
+    /// The name can be read in part only, and nothing vouches for the number: it may be a twin's.
+    Unread,
+    /// The number is somebody else's.
+    Clash,
+}
+
+impl Judge {
+    /// Whether a name under somebody's reference is another person's. An equal number outweighs any name, a birthday a small difference.
+    pub fn is_anothers(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(place) = self.rules.of_kind(Kind::Name) else { return false };
+        let (field, score) = (&self.rules.fields[place], self.score(one, other, true));
+        let is = |levels: &[Level]| score.levels[place].is_some_and(|level| levels.contains(&level));
+        let has_number = self.number.is_some_and(|number| score.levels[number] == Some(0));
+        !has_number && (is(&field.clash) || (is(&field.veto) && !self.have_one_birthday(&score)))
+    }
+
+    /// What an equal number is worth beside the other fields.
+    pub fn belief(&self, one: &impl Holds, other: &impl Holds) -> Belief {
+        let mut belief = Belief::Sure;
+        let (mut against, mut is_silent) = (false, false);
+        for (place, field) in self.rules.fields.iter().enumerate().filter(|(place, _)| Some(*place) != self.number) {
+            if field.speaks_of == Speaks::Household && field.kind != Kind::Name && field.clash.is_empty() {
+                continue;
+            }
+            if field.kind == Kind::Name && self.are_of_two_kinds(place, one, other) {
+                is_silent = true;
+                continue;
+            }
+            match self.field(place, field, one, other) {
+                Some((level, _)) if field.clash.contains(&level) && self.are_spellings(place, one, other) => {
+                    belief = Belief::Slip
+                }
+                Some((level, _)) if field.clash.contains(&level) => return Belief::Clash,
+                Some((level, _)) if field.kind == Kind::Name && field.veto.contains(&level) => belief = Belief::Slip,
+                Some((level, _)) if field.kind == Kind::Name => is_silent |= level == DROPPED,
+                Some((_, bits)) => against |= bits < 0.0 && field.speaks_of != Speaks::Household,
+                None => is_silent |= field.kind == Kind::Name,
+            }
+        }
+        // Another birthday or sex beside another name, or one that says little: it is the number that is wrong.
+        match belief {
+            Belief::Slip if against || self.share_a_made_up_number(one, other) => Belief::Clash,
+            Belief::Sure if is_silent && against => Belief::Clash,
+            Belief::Sure if self.is_unread(one, other) => Belief::Unread,
+            belief => belief,
+        }
+    }
+
+    fn share_a_made_up_number(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let is_it = |value: &&Value| matches!(value, Value::Number(number) if number.may_be_made_up());
+        self.number.is_some_and(|place| {
+            one.each(place).filter(is_it).any(|left| other.each(place).any(|right| left.term() == right.term()))
+        })
+    }
+
+    /// Whether two names in letters may be one, as offices write it (LEE MINJUN, YI MIN-JOON): beside a passport, which has no birthday in
+    /// it, both give the same.
+    fn are_spellings(&self, name: usize, one: &impl Holds, other: &impl Holds) -> bool {
+        let (Some(number), Some(date)) = (self.number, self.rules.of_kind(Kind::Date)) else { return false };
+        let is_in_letters = |value: &Value| matches!(value, Value::Name(name) if name.is_in_letters() && name.kin.is_own());
+        let is_document = |value: &&Value| matches!(value, Value::Number(number) if number.class == Class::Document);
+        one.each(name).any(is_in_letters)
+            && other.each(name).any(is_in_letters)
+            && one.each(number).filter(is_document).any(|left| other.each(number).any(|right| left == right))
+            && one.stated(date).any(|left| other.stated(date).any(|right| left == right))
+    }
+
+    /// Whether the names cannot contradict an equal number: one only describes its bearer, or a foreigner's is in letters here and in
+    /// characters there.
+    fn are_of_two_kinds(&self, place: usize, one: &impl Holds, other: &impl Holds) -> bool {
+        let is_foreign = || {
+            let is_it = |value: &Value| matches!(value, Value::Number(number) if number.is_foreign());
+            self.number.is_some_and(|number| one.each(number).any(is_it) && other.each(number).any(is_it))
+        };
+        let mut pairs = one.each(place).flat_map(|left| other.each(place).map(move |right| (left, right))).peekable();
+        pairs.peek().is_some()
+            && pairs.all(|pair| match pair {
+                (Value::Name(left), Value::Name(right)) => {
+                    left.kin.is_own() != right.kin.is_own() || (left.is_in_letters() != right.is_in_letters() && is_foreign())
+                }
+                _ => false,
+            })
+    }
+}

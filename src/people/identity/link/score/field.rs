@@ -1,0 +1,136 @@
+//! The level and the weight of one field, by the best pair of its values.
+
+use super::{Judge, is_part};
+use crate::identity::link::{
+    compare::{self, Level, SWAPPED},
+    guard::{HOMOPHONE, LETTERS, NEAR, VAGUE, YEAR},
+    profile::Holds,
+    rules::Field,
+    value::{Day, Kind, Value, date::FAR_DAYS},
+};
+
+/// How much of a term's rarity counts when the two are only similar.
+const SIMILAR: f32 = 0.5;
+
+/// What is left of a similarity of frequent terms.
+const LEAST: f32 = 0.5;
+/// What a month adds to a year: one in twelve, and a little less since some are by the lunar calendar.
+const MONTH: f32 = 3.0;
+
+impl Judge {
+    /// The best pair of values.
+    pub(super) fn field(&self, place: usize, field: &Field, one: &impl Holds, other: &impl Holds) -> Option<(Level, f32)> {
+        let mut best: Option<(Level, f32)> = None;
+        // Where both have a whole name a part says nothing: 刘 is as like the son's as the father's, and would hide that they differ.
+        let is_hiding = |name: &Value| is_part(name) && !one.each(place).all(is_part) && !other.each(place).all(is_part);
+        for left in telling(place, one).filter(|left| !is_hiding(left)) {
+            for right in telling(place, other).filter(|right| !is_hiding(right)) {
+                if !self.common.is_empty() && left == right && self.is_common(left, one, other) {
+                    continue;
+                }
+                let Some(mut level) = self.compare(field.kind, left, right) else { continue };
+                if let Some(partner) = field.swap_with.filter(|_| level > compare::SWAPPED && field.kind == Kind::Text)
+                    && is_swapped(place, partner, one, other)
+                {
+                    level = SWAPPED;
+                }
+                // The first day of a year is a birthday when a number says so.
+                let is_born = || left == right && self.is_born(left, one, other);
+                if field.kind == Kind::Date
+                    && level > 0
+                    && (is_born() || self.knows_better(one, other, right) || self.knows_better(other, one, left))
+                {
+                    level = 0;
+                }
+                if level == VAGUE {
+                    level = self.against_midyear([left, right], one, other).unwrap_or(level);
+                }
+                let level = field.fold[usize::from(level)];
+                let own =
+                    || if field.kind == Kind::Name { [one.givers(place, left), other.givers(place, right)] } else { [0; 2] };
+                let bits = self.bits(place, field, level, [left, right], own);
+                best = Some(best.map_or((level, bits), |best| telling_more(field.kind, best, (level, bits))));
+            }
+        }
+        best
+    }
+
+    /// Whether a number of either gives that birthday.
+    pub(in super::super) fn is_born(&self, day: &Value, one: &impl Holds, other: &impl Holds) -> bool {
+        let gives = |value: &Value| match (value, day) {
+            (Value::Number(number), Value::Date(day)) => number.birth.is_some() && number.birth == day.date(),
+            _ => false,
+        };
+        self.number.is_some_and(|number| one.each(number).any(gives) || other.each(number).any(gives))
+    }
+
+    /// The level of two days of one year, if one is a 1 July that a number gives: that is no filling, and the other is another day.
+    fn against_midyear(&self, [left, right]: [&Value; 2], one: &impl Holds, other: &impl Holds) -> Option<Level> {
+        let (Value::Date(first), Value::Date(second)) = (left, right) else { return None };
+        let (given, vague, exact) = if first.is_vague() { (left, first, second) } else { (right, second, first) };
+        let days = (vague.date()? - exact.date()?).whole_days().abs();
+        let is_real = vague.month == 7 && !exact.is_vague() && self.is_born(given, one, other);
+        is_real.then_some(if days <= FAR_DAYS { NEAR } else { YEAR })
+    }
+
+    /// Whether a good number has the birthday that somebody without a number gives, whatever stands beside it: often the lunar day.
+    fn knows_better(&self, holder: &impl Holds, other: &impl Holds, day: &Value) -> bool {
+        let (Some(place), Value::Date(day)) = (self.number, day) else { return false };
+        let gives = |value: &Value| matches!(value, Value::Number(number) if number.class.is_evidence() && number.birth.is_some_and(|born| Some(born) == day.date()));
+        other.each(place).next().is_none() && holder.each(place).any(gives)
+    }
+
+    /// What two values weigh, each given by so many `own` records of its side.
+    fn bits(&self, place: usize, field: &Field, level: Level, [left, right]: [&Value; 2], own: impl Fn() -> [u32; 2]) -> f32 {
+        let weights = &self.weights.bits[place];
+        let bits = match (left, right, level) {
+            (Value::Date(left), Value::Date(right), VAGUE) if left.shares_month(*right) => {
+                (weights[usize::from(VAGUE)] + MONTH).min(weights[0])
+            }
+            // Letters tell the sound, also to a model that was fitted to records without any.
+            (Value::Name(_), _, LETTERS) => weights[usize::from(LETTERS)].max(weights[usize::from(HOMOPHONE)]),
+            _ => weights[usize::from(level)],
+        };
+        let average = self.weights.equal[place];
+        if !field.terms || bits <= 0.0 || average <= 0.0 {
+            return bits;
+        }
+        let own = own();
+        let frequency = |value: &Value, own: u32| self.terms.frequency(place, value.term(), own, average);
+        match level {
+            0 => bits + (average / frequency(left, own[0] + own[1])).log2(),
+            // However frequent the names, to be similar speaks for it.
+            _ => (bits + SIMILAR * (average / frequency(left, own[0]).max(frequency(right, own[1]))).log2()).max(bits.min(LEAST)),
+        }
+    }
+}
+
+/// Which of two comparisons in a field counts: as a rule the one that weighs more.
+fn telling_more(kind: Kind, one: (Level, f32), other: (Level, f32)) -> (Level, f32) {
+    match kind {
+        // A spelling that weighs more does not hide from the guards that the name is known better.
+        Kind::Name => (one.0.min(other.0), one.1.max(other.1)),
+        _ if other.1 > one.1 => other,
+        _ => one,
+    }
+}
+
+/// The values of a field, but for a filling or a month where the real birthday is known: strangers have the same, and it would hide that
+/// their birthdays differ. So would a sex that one record gives against three.
+fn telling(place: usize, one: &impl Holds) -> impl Iterator<Item = &Value> {
+    let is_filling = move |day: &Day| {
+        let is_real =
+            |other: &Day| if day.is_epoch() { other.year != day.year } else { other.day != 0 && day.shares_month(*other) };
+        day.is_vague() && one.each(place).any(|other| matches!(other, Value::Date(other) if is_real(other)))
+    };
+    let is_outvoted = move |value: &Value| {
+        let is_usual = |other: &Value| one.givers(place, other) > 2;
+        matches!(value, Value::Category(_)) && one.givers(place, value) == 1 && one.each(place).any(is_usual)
+    };
+    one.each(place).filter(move |value| !matches!(value, Value::Date(day) if is_filling(day)) && !is_outvoted(value))
+}
+
+fn is_swapped(place: usize, partner: usize, one: &impl Holds, other: &impl Holds) -> bool {
+    let near = |left: usize, right: usize| one.each(left).any(|l| other.each(right).any(|r| compare::is_near(l, r)));
+    near(place, partner) && near(partner, place)
+}
