@@ -1,0 +1,174 @@
+//! One pass over the pages of a run: which page comes next, and what its rows are.
+
+use std::{collections::BTreeSet, time::Instant};
+
+use serde_json::Value;
+
+use super::{CURSOR_STUCK, Item, Mark, Next, PAGES_REPEAT, Page, PageRow, Pages, Pass, Place, Sweep, scalar};
+use crate::{
+    decode::jsonfile::{self, field},
+    source::{BadRow, Error, web::end::End, window::fingerprint},
+};
+use base::{
+    clock,
+    error::{Code, Fault},
+};
+use map::data::weight;
+
+/// Pages of one run, which is sorted in memory.
+const PAGES_OF_A_RUN: u64 = 20;
+/// Bytes of one pass over a run.
+const RUN_BYTES: usize = 32 << 20;
+
+impl<P: Pages> Sweep<P> {
+    pub(super) async fn pass(&self, place: &Place) -> Result<Pass, Error> {
+        let mut pass = Pass::default();
+        let (mut seen, mut spoiled_before) = (BTreeSet::new(), false);
+        let mut end = End::default();
+        let mut mark = match self.plan.cursor {
+            true => Mark::Cursor(place.cursor.clone()),
+            false => Mark::Number(place.page.unwrap_or(self.plan.first_page)),
+        };
+        let since = place.since.as_deref().or(self.plan.start.as_deref());
+        for _ in 0..PAGES_OF_A_RUN {
+            let page = match self.pages.page(since, &mark).await {
+                Err(Error::Refused(fault)) if end.may_be(&fault) => {
+                    pass.spoiled |= end.is_in_doubt();
+                    Page::Beyond
+                }
+                page => page?,
+            };
+            let (rows, next) = match page {
+                Page::Rows(rows, next) => (rows, next),
+                Page::Beyond => {
+                    pass.next = None;
+                    break;
+                }
+                Page::Expired => {
+                    pass.expired = true;
+                    break;
+                }
+                Page::Spoiled(faults) => {
+                    self.spoil(&mut pass, &mark, faults);
+                    // One such page is passed over; after a second the server is taken to be broken.
+                    pass.next = if spoiled_before { None } else { following(&mark) };
+                    let Some(next) = pass.next.clone().filter(|_| !std::mem::replace(&mut spoiled_before, true)) else { break };
+                    mark = next;
+                    continue;
+                }
+            };
+            spoiled_before = false;
+            if !self.plan.cursor && end.repeats(rows.iter().map(|(print, _)| *print)) {
+                // Asked for a page beyond the last, some servers give one again; others have one page only, whatever is asked for.
+                if end.short || matches!(&mark, Mark::Number(page) if *page > self.plan.first_page + 1) {
+                    pass.next = None;
+                    break;
+                }
+                return Err(self.refused(PAGES_REPEAT, "two pages are the same", "check the parameters of page and size"));
+            }
+            pass.next = self.next(&mark, rows.len() as u64, next, &mut end);
+            pass.pages += u64::from(!rows.is_empty());
+            self.sort_in(&mut pass, rows);
+            let Some(next) = pass.next.clone().filter(|_| pass.bytes <= RUN_BYTES) else { break };
+            if let Mark::Cursor(Some(cursor)) = &next
+                && (!seen.insert(cursor.clone()) || next == mark)
+            {
+                return Err(self.refused(CURSOR_STUCK, "a cursor leads back to a page before", "check `cursor` and `next`"));
+            }
+            mark = next;
+        }
+        Ok(pass)
+    }
+
+    fn refused(&self, code: Code, message: &str, hint: &str) -> Error {
+        Error::Refused(Fault::new(code, message).in_file(&self.plan.shown).hint(hint))
+    }
+
+    /// The page after one with so many rows.
+    fn next(&self, mark: &Mark, rows: u64, next: Next, end: &mut End) -> Option<Mark> {
+        match (mark, next) {
+            (Mark::Cursor(_), Next::Cursor(next)) => next.map(|cursor| Mark::Cursor(Some(cursor))),
+            (Mark::Number(page), Next::Numbered { total }) => {
+                let (number, after_empty) = ((page + 1).saturating_sub(self.plan.first_page), end.empty);
+                end.note(number, (rows, self.plan.page_size), total);
+                // Totals move, and only ever make the hub ask once more. An empty page is the end when the one after it is, too.
+                let read = number.saturating_mul(rows);
+                let open = total.is_none_or(|total| read < total);
+                let more = rows >= self.plan.page_size || (open && (rows > 0 || !after_empty));
+                more.then_some(Mark::Number(page + 1))
+            }
+            _ => None,
+        }
+    }
+
+    pub(super) fn sort_in(&self, pass: &mut Pass, rows: Vec<PageRow>) {
+        let seen = Instant::now();
+        for (at, (print, row)) in rows.into_iter().enumerate() {
+            let read = row.and_then(|data| {
+                pass.bytes += weight(&data);
+                self.item(data, seen).map_err(|fault| {
+                    let fault = fault.at_row(at as u64 + 1);
+                    vec![match &self.plan.pointer {
+                        Some(pointer) => fault.at_pointer(format!("{pointer}/{at}")),
+                        None => fault,
+                    }]
+                })
+            });
+            match read {
+                Ok(item) => drop(pass.rows.insert((item.key.clone(), item.print), item)),
+                Err(faults) => {
+                    pass.spoiled |= !faults.iter().all(|fault| fault.code == jsonfile::SHAPE);
+                    drop(pass.bad.insert(print, self.bad(format!("unreadable/{print:016x}"), faults, &self.plan.shown)));
+                }
+            }
+        }
+    }
+
+    /// A row that cannot be told apart from others is named by its content, so that it is reported once.
+    fn bad(&self, origin: String, faults: Vec<Fault>, shown: &str) -> BadRow {
+        let faults = faults.into_iter().map(|fault| fault.in_file(shown)).collect();
+        BadRow { object: self.plan.object.clone(), origin, faults, raw: String::new() }
+    }
+
+    /// A page that cannot be read: reported once a day, and asked for again with every sweep.
+    pub(super) fn spoil(&self, pass: &mut Pass, mark: &Mark, faults: Vec<Fault>) {
+        pass.pages += 1;
+        pass.spoiled = true;
+        let code = faults.first().map(|fault| fault.code.to_string()).unwrap_or_default();
+        let page = match mark {
+            Mark::Number(page) => page.to_string(),
+            Mark::Cursor(cursor) => format!("{:016x}", fingerprint(cursor.as_deref().unwrap_or_default(), &Value::Null)),
+        };
+        let origin = format!("page/{page}/{code}/{}", clock::iso_date(clock::today()));
+        let shown = match mark {
+            Mark::Number(page) => format!("{}?page={page}", self.plan.shown),
+            Mark::Cursor(_) => self.plan.shown.clone(),
+        };
+        let bad = self.bad(origin.clone(), faults, &shown);
+        pass.bad.insert(fingerprint(&origin, &Value::Null), bad);
+    }
+
+    fn item(&self, data: Value, seen: Instant) -> Result<Item, Fault> {
+        let shape = |what: &str| Fault::new(jsonfile::SHAPE, what.to_owned());
+        if !data.is_object() {
+            return Err(shape("the row is not an object"));
+        }
+        let updated = scalar(field(&data, &self.plan.updated))
+            .ok_or_else(|| shape("the row has no time of change").at_column(&self.plan.updated))?;
+        let mut parts = Vec::new();
+        for name in &self.plan.key {
+            parts.push(scalar(field(&data, name)).ok_or_else(|| shape("the row has no key").at_column(name))?);
+        }
+        let key = parts.join("\u{1f}");
+        let print = fingerprint(&key, &data);
+        Ok(Item { units: self.plan.units(&updated), updated, key, seen, print, data })
+    }
+}
+
+/// The page after this one, if that can be told without reading it.
+fn following(mark: &Mark) -> Option<Mark> {
+    match mark {
+        Mark::Number(page) => Some(Mark::Number(page + 1)),
+        Mark::Cursor(_) => None,
+    }
+}
