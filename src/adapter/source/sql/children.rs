@@ -6,7 +6,8 @@ use rust_decimal::Decimal;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Error, TOO_MANY_CHILDREN, check_name, connection::Connection, options, query, table::Table, text};
+use super::{TOO_MANY_CHILDREN, check_name, connection::Connection, options, query, table::Table, text};
+use crate::source::Error;
 use base::error::Fault;
 use map::data::Data;
 

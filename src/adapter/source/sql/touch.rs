@@ -6,16 +6,16 @@
 use std::collections::BTreeSet;
 
 use super::{
-    Batch, Error, SqlSource,
+    SqlSource,
     children::{Child, rows_of},
     connection::Connection,
-    fingerprint, options,
+    options,
     place::Place,
     query,
     table::Table,
     text,
 };
-use crate::source::Position;
+use crate::source::{Batch, Error, Position, window::fingerprint};
 use base::error::Fault;
 
 /// Which column of which child says that it has changed.

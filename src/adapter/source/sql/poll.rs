@@ -1,0 +1,192 @@
+//! Polling one table: pages from the stored place up to the first that has news.
+
+use async_trait::async_trait;
+use time::Duration;
+
+use super::{
+    PAGE, STUCK, SqlSource, TOO_MANY_CHILDREN, Upper,
+    place::{self, Place},
+    query,
+    table::Table,
+    text,
+};
+use crate::{
+    load::Loads,
+    source::{Batch, Error, Position, Source, watermark::Kind, window::fingerprint},
+};
+use base::{clock, error::Fault};
+use map::Row;
+
+/// Pages skipped in one read because all their rows were known.
+const PAGES_OF_A_READ: usize = 32;
+/// How far a poll looks back where times are texts: of two layouts the later time may be the smaller text, but not by days.
+const TEXT_OVERLAP: i64 = 2 * clock::DAY_MS;
+
+impl SqlSource {
+    async fn table(&mut self) -> Result<Table, Error> {
+        if let Some(table) = &self.table {
+            return Ok(table.clone());
+        }
+        let mut needed: Vec<String> = self.key.iter().cloned().chain([self.watermark.clone()]).collect();
+        let table = self.connection.table(&self.name).await?.fold(&needed);
+        for child in &mut self.children {
+            needed.push(child.look_up(&self.connection, &table, &self.key).await?);
+        }
+        if let Some(touch) = &mut self.touch {
+            touch.look_up(&self.connection, &self.children).await?;
+        }
+        let table = table.reduce(&self.columns, &needed)?.with_gbk(&self.gbk)?;
+        if self.kind == Kind::Integer && table.has_row_versions(&self.watermark) {
+            // They come as bytes in hexadecimal, whatever a pilot in another database had.
+            self.kind = Kind::RowVersion;
+        }
+        self.table = Some(table.clone());
+        Ok(table)
+    }
+
+    /// Watermarks beyond tomorrow are mistakes: one such row would hide all honest ones after it.
+    pub(super) fn tomorrow(&self) -> Option<String> {
+        let tomorrow = (clock::now() + Duration::DAY).unix_timestamp() * 1000;
+        if self.kind.counts() { None } else { self.kind.text(tomorrow, "") }
+    }
+
+    /// Whether the database compares the times of the watermark as texts.
+    pub(super) fn has_text_times(&self, table: &Table) -> bool {
+        self.kind == Kind::Timestamp && table.is_text(&self.watermark)
+    }
+
+    fn overlap(&self, table: &Table) -> i64 {
+        if self.has_text_times(table) { self.overlap.max(TEXT_OVERLAP) } else { table.overlap(&self.watermark, self.overlap) }
+    }
+
+    /// Where this page must end: tomorrow, or sooner where the run has a bound.
+    fn upper(&self, place: &Place) -> Option<String> {
+        let tomorrow = self.tomorrow();
+        let Some(bound) = &place.bound else { return tomorrow };
+        let units = |text: &str| self.kind.units(text);
+        match tomorrow {
+            Some(tomorrow) if units(&tomorrow) < units(bound) => Some(tomorrow),
+            _ => Some(bound.clone()),
+        }
+    }
+
+    /// Sets the bound of a run that begins. False when the table has nothing below any bound.
+    async fn bound(&self, table: &Table, place: &mut Place) -> Result<bool, Error> {
+        let (Some(upper), None) = (self.upper, &place.bound) else { return Ok(true) };
+        let query = match upper {
+            Upper::Max => query::greatest(table, &self.watermark),
+            Upper::Settled => query::Query { sql: table.dialect.settled().unwrap_or_default().to_owned(), args: Vec::new() },
+        };
+        let answer = self.connection.fetch(query, 1).await?;
+        place.bound = match (upper, answer.value().and_then(|text| text.parse().ok())) {
+            (Upper::Settled, Some(number)) => self.kind.text(number, "0x"),
+            _ => answer.value().map(str::to_owned),
+        };
+        Ok(place.bound.is_some())
+    }
+
+    /// Pages up to the first that has news.
+    async fn pages(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
+        let table = self.table().await?;
+        let mut place = Place::of(position);
+        let mut batch = Batch::default();
+        let read = async {
+            self.report_unreadable(&table, &mut place, &mut batch).await?;
+            self.begin_touched(&mut place).await?;
+            if !self.bound(&table, &mut place).await? {
+                return Ok(());
+            }
+            for _ in 0..PAGES_OF_A_READ {
+                batch.more = self.page(&table, &mut place, &mut batch, max).await?;
+                if !batch.more {
+                    batch.more = self.touched(&table, &mut place, &mut batch, max).await?;
+                }
+                if !batch.more || !batch.rows.is_empty() || !batch.bad.is_empty() {
+                    break;
+                }
+            }
+            Ok(())
+        };
+        let done: Result<(), Error> = read.await;
+        if let Err(error) = done {
+            // The table may have been changed: look it up again next time.
+            self.table = None;
+            return Err(error);
+        }
+        batch.next = place.position();
+        batch.load = self.loads.as_ref().map(Loads::changes);
+        Ok(batch)
+    }
+
+    /// One page. The rows not seen before go into the batch; true when more rows wait.
+    async fn page(&mut self, table: &Table, place: &mut Place, batch: &mut Batch, max: usize) -> Result<bool, Error> {
+        let page = query::page(
+            table,
+            (&self.watermark, self.has_text_times(table)),
+            &self.key,
+            &place.cursor,
+            self.upper(place).as_deref(),
+            max,
+        );
+        let answer = self.connection.fetch(page, table.columns.len()).await?;
+        let full = answer.rows.len() >= max || !answer.complete;
+        let mut rows = table.rows(answer.rows);
+        for child in &self.children {
+            child.nest(&self.connection, &mut rows).await?;
+        }
+        let before = place.cursor.clone();
+        self.states.turn();
+        for data in rows {
+            let mark = text(&data, &self.watermark);
+            let key: Vec<String> = self.key.iter().map(|column| text(&data, column)).collect();
+            let print = fingerprint(&key.join("\u{1f}"), &data);
+            let has_changed = self.states.has_changed(&mark, &key, print);
+            if place.step(self.kind, &mark, &key, print) {
+                self.emit(batch, &mark, &key, print, data);
+            } else if has_changed && batch.again.is_none() {
+                batch.again =
+                    self.kind.units(&mark).and_then(|at| place::asked(self.kind, at.saturating_sub(self.overlap(table))));
+            }
+        }
+        if full && place.cursor == before {
+            let fault = Fault::new(STUCK, "a page of rows does not get past its watermark").in_file(self.name.clone());
+            return Err(Error::Refused(fault.hint("the key must be unique and the watermark exact: no binary floats")));
+        }
+        if full {
+            place.trim(self.kind, self.overlap(table));
+        } else {
+            place.rewind(self.kind, self.overlap(table));
+            batch.again = batch.again.take().or_else(|| place.missed(self.kind, self.overlap(table)));
+        }
+        Ok(full)
+    }
+}
+
+#[async_trait]
+impl Source for SqlSource {
+    fn since(&self, since: &str, known: &Position) -> Option<Position> {
+        Place::since(self.kind, since, known)
+    }
+
+    fn place(&self, row: &Row) -> Option<i64> {
+        self.kind.units(row.data.text(&self.watermark)?)
+    }
+
+    fn reached(&self, known: &Position) -> Option<i64> {
+        Place::of(known).reached(self.kind, self.overlap(self.table.as_ref()?))
+    }
+
+    async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
+        loop {
+            let max = max.min(self.longest).max(2);
+            match self.pages(position, max).await {
+                Err(Error::Refused(fault)) if fault.code == TOO_MANY_CHILDREN && max > 2 => self.longest = max / 2,
+                Ok(batch) => {
+                    self.longest = PAGE.min(self.longest + self.longest.div_ceil(8));
+                    return Ok(batch);
+                }
+                read => return read,
+            }
+        }
+    }
+}
