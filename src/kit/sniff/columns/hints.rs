@@ -1,0 +1,84 @@
+//! What the name of a column says of its values.
+
+use super::{Column, ENOUGH};
+use base::domain::date;
+
+/// Parts of names, and ends of names.
+#[derive(Debug, Clone, Copy)]
+pub struct Hint(&'static [&'static str], &'static [&'static str]);
+
+pub const NAME: Hint = Hint(&["XM", "NAME", "姓名", "名字", "XINGMING"], &["XM"]);
+pub const SEX: Hint = Hint(&["XB", "SEX", "GENDER", "性别", "XINGBIE"], &["XB"]);
+pub const BIRTH: Hint = Hint(&["CSRQ", "BIRTH", "CSNY", "出生", "生日", "CHUSHENG", "SHENGRI"], &[]);
+pub const PHONE: Hint = Hint(&["DH", "PHONE", "MOBILE", "TEL", "LXDH", "SJH", "电话", "手机", "DIANHUA", "SHOUJI"], &["DH"]);
+pub const PLACE: Hint = Hint(&["DIVISION", "AREA", "REGION", "XZQH", "HKDM", "区划", "地区", "户籍"], &["QH", "DM"]);
+pub const HUKOU: Hint = Hint(&["HUKOU", "HKDM", "HKSZ", "HJD", "户籍", "户口"], &[]);
+pub const MONEY: Hint = Hint(&["JE", "MONEY", "AMOUNT", "金额", "元", "JINE"], &["JE"]);
+pub const CHANGED: Hint = Hint(&["UPDATE", "MODIF", "MOD_", "GXSJ", "XGSJ", "TIME", "时间", "SHIJIAN"], &["SJ"]);
+/// Times that move when a row is changed, and times that stay as they were when it was made.
+pub const UPDATED: Hint =
+    Hint(&["UPDATE", "MODIF", "MOD_", "GXSJ", "XGSJ", "GXRQ", "XGRQ", "BGSJ", "更新", "修改", "变更", "GENGXIN", "XIUGAI"], &[]);
+pub const CREATED: Hint = Hint(&["CREATE", "CJSJ", "LRSJ", "DJSJ", "INSERT", "创建", "录入", "登记"], &[]);
+pub const KEY: Hint = Hint(&["BH", "ID", "NO", "编号", "序号", "主键", "流水号", "BIANHAO", "XUHAO"], &["BH", "ID", "NO", "XH"]);
+pub const NATION: Hint = Hint(&["MZ", "NATION", "ETHNIC", "民族", "MINZU"], &["MZ"]);
+pub const ADDRESS: Hint = Hint(&["DZ", "ADDRESS", "住址", "地址", "DIZHI", "ZHUZHI"], &["DZ"]);
+pub const ACCOUNT: Hint =
+    Hint(&["账号", "帐号", "账户", "帐户", "卡号", "存折", "ACCOUNT", "ACCT", "BANK", "YHZH", "YHKH", "ZHANGHAO", "KAHAO"], &[]);
+pub const MYRIADS: Hint = Hint(&["万元", "亿元", "千元", "(万)", "（万）", "WANYUAN"], &["_WY"]);
+pub(super) const DAY: Hint = Hint(&["RQ", "DATE", "日期", "RIQI"], &["RQ"]);
+const MOMENT: Hint =
+    Hint(&["TIME", "GMT", "时间", "日期", "SHIJIAN"], &["SJ", "RQ", "DATE", "EDAT", "_AT", "MODIFIED", "UPDATED", "CREATED"]);
+const DURATION: Hint = Hint(&["TIMEOUT"], &["RUNTIME", "RUN_TIME", "LIFETIME", "COSTTIME", "COST_TIME", "TIMES"]);
+/// 手机 has the initials of 时间: here behind 联系, 联系人 and 本人.
+const MOBILE: Hint = Hint(&[], &["LXSJ", "LXRSJ", "BRSJ"]);
+const LINE: Hint = Hint(&["序号", "行号", "顺序号", "XUHAO"], &[]);
+const PERHAPS_LINE: Hint = Hint(&["XH", "NO", "#"], &[]);
+pub(super) const NUMBER: Hint =
+    Hint(&["SFZ", "IDCARD", "ID_CARD", "ID_NO", "ID_NUM", "身份证", "身份号", "证件号", "SHENFEN"], &["ZJHM"]);
+const MARRIED: Hint = Hint(&["HYZK", "MARITAL", "婚姻"], &[]);
+const SCHOOL: Hint = Hint(&["WHCD", "EDUCATION", "文化", "学历"], &[]);
+const KIN: Hint = Hint(&["RELATION", "YHZGX", "GX", "关系"], &["GX"]);
+/// Code lists by the names of columns: two letters in common are not enough to tell lists apart.
+pub(super) const LISTS: [(Hint, &str); 5] =
+    [(SEX, "sex"), (NATION, "ethnicity"), (MARRIED, "marital_status"), (SCHOOL, "education"), (KIN, "family_relation")];
+
+impl Column {
+    /// Whether the name of the column speaks of this.
+    pub fn hints(&self, at: Hint) -> bool {
+        let name = self.path.last().to_uppercase();
+        at.0.iter()
+            .any(|hint| if hint.len() <= 2 { name == *hint || name.ends_with(&format!("_{hint}")) } else { name.contains(hint) })
+            || at.1.iter().any(|hint| name.ends_with(hint))
+    }
+
+    /// `unix` or `unix_ms` if it holds times that count from 1970. Only the name tells them from the number of a user in `updateBy`.
+    pub fn epoch(&self) -> Option<&'static str> {
+        let have = |fits: &dyn Fn(&str) -> bool| {
+            !self.values.is_empty() && self.values.iter().filter(|value| fits(value)).count() * 100 >= self.values.len() * ENOUGH
+        };
+        if self.hints(BIRTH) {
+            let units = [(3_600_000, "unix_ms"), (3_600, "unix")];
+            return units.into_iter().find(|(hour, _)| have(&|value| is_midnight(value, *hour))).map(|(_, format)| format);
+        }
+        let counts =
+            |length: usize| have(&|value| value.len() == length && value.starts_with('1') && value.parse::<u64>().is_ok());
+        match () {
+            () if !self.hints(MOMENT) || self.hints(DURATION) => None,
+            () if counts(13) => Some("unix_ms"),
+            () => (counts(10) && !self.hints(MOBILE)).then_some("unix"),
+        }
+    }
+
+    /// Whether it only counts the lines: the next file gives the number to another row.
+    pub fn is_line_number(&self) -> bool {
+        let counts = || self.values.iter().zip(1_usize..).all(|(value, line)| value.parse() == Ok(line));
+        self.hints(LINE) || self.hints(PERHAPS_LINE) && counts()
+    }
+}
+
+/// Whether a number is a midnight of China or Greenwich, counted from 1970 with so many units to the hour. A birthday has any number of
+/// digits, and so has the number of a birth certificate.
+fn is_midnight(value: &str, hour: i64) -> bool {
+    let fits = |count: i64| count != 0 && count % hour == 0 && matches!((count / hour).rem_euclid(24), 0 | 15 | 16);
+    value.parse::<i64>().is_ok_and(fits) && date::cn_date(value).is_err()
+}

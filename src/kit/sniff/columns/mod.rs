@@ -1,0 +1,152 @@
+//! What the columns of a file hold: identity numbers, dates, divisions, money, names, phones, codes, keys.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use crate::flow::{ANY, Path};
+use base::domain::text;
+
+mod hints;
+mod sort;
+
+pub use hints::{
+    ACCOUNT, ADDRESS, BIRTH, CHANGED, CREATED, HUKOU, Hint, KEY, MONEY, MYRIADS, NAME, NATION, PHONE, PLACE, SEX, UPDATED,
+};
+use sort::sort;
+pub use sort::{Sort, is_name};
+
+/// Share of the values, in percent, that must have a form.
+const ENOUGH: usize = 80;
+/// What the decoder of a DBF says of each row beside its fields.
+pub const DELETED: &str = "_deleted";
+/// How the date begins that MySQL has where none was given.
+pub const ZERO_DATE: &str = "0000-00-00";
+
+/// A column of a sample.
+#[derive(Debug, Clone)]
+pub struct Column {
+    pub path: Path,
+    pub sort: Sort,
+    /// Percent of the values that are not blank and have the form.
+    pub share: usize,
+    /// Values that are not blank.
+    pub values: Vec<String>,
+    /// Zero dates, which are not among them.
+    pub zeros: usize,
+    /// Every row has a value, all different.
+    pub unique: bool,
+}
+
+/// Every column of the rows, in the order of the first row.
+pub fn of(rows: &[Value]) -> Vec<Column> {
+    let mut paths = Vec::new();
+    for row in rows {
+        paths_of(row, &Path::default(), &mut paths);
+    }
+    paths.into_iter().map(|path| column(path, rows)).collect()
+}
+
+fn paths_of(value: &Value, path: &Path, found: &mut Vec<Path>) {
+    match value {
+        Value::Object(fields) => fields.iter().for_each(|(name, value)| paths_of(value, &path.join(name), found)),
+        Value::Array(items) => items.iter().for_each(|item| paths_of(item, &path.join(ANY), found)),
+        _ if found.contains(path) || path.parts.first().is_some_and(|part| part == DELETED || part.is_empty()) => {}
+        _ => found.push(path.clone()),
+    }
+}
+
+/// Texts at a path, blank ones too.
+pub fn values(value: &Value, parts: &[String], found: &mut Vec<String>) {
+    match (parts.split_first(), value) {
+        (None, Value::String(text)) => found.push(text.trim().to_owned()),
+        (None, Value::Number(number)) => found.push(number.to_string()),
+        (None, Value::Bool(value)) => found.push(value.to_string()),
+        (None, _) => found.push(String::new()),
+        (Some((part, rest)), Value::Array(items)) if part == ANY => items.iter().for_each(|item| values(item, rest, found)),
+        (Some((part, rest)), Value::Object(fields)) => match fields.get(part) {
+            Some(inner) => values(inner, rest, found),
+            None => found.push(String::new()),
+        },
+        _ => {}
+    }
+}
+
+fn column(path: Path, rows: &[Value]) -> Column {
+    let mut all = Vec::new();
+    rows.iter().for_each(|row| values(row, &path.parts, &mut all));
+    let (zeros, values): (Vec<String>, Vec<String>) =
+        all.iter().filter(|value| !text::is_blank(value)).cloned().partition(|value| value.starts_with(ZERO_DATE));
+    let unique = !all.is_empty() && values.iter().collect::<BTreeSet<_>>().len() == all.len();
+    let mut column = Column { path, sort: Sort::Text, share: 100, values, zeros: zeros.len(), unique };
+    (column.sort, column.share) = sort(&column);
+    column
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn columns_are_known_by_their_values() {
+        let rows = [
+            json!({"BH": "RZ1", "XM": "张三", "SFZH": "220171197001010053", "RZSJ": "2017-07-03 09:00:00", "HKDM": "220105", "JE": "12.50", "XB": "1", "DH": "13900000001", "CSRQ": "19700101", "CH": 12}),
+            json!({"BH": "RZ2", "XM": "李四", "SFZH": "", "RZSJ": "2017-07-03 10:00:00", "HKDM": "220104", "JE": "3.00", "XB": "2", "DH": "13900000002", "CSRQ": "19700202", "CH": 12}),
+        ];
+        let found: Vec<_> = of(&rows).into_iter().map(|column| (column.path.to_string(), column.sort)).collect();
+        let sort = |name: &str| found.iter().find(|(path, _)| path == name).map(|(_, sort)| sort.clone()).unwrap();
+        let expected = [
+            ("BH", Sort::Key),
+            ("XM", Sort::Name),
+            ("SFZH", Sort::Identity),
+            ("RZSJ", Sort::Time),
+            ("HKDM", Sort::Division),
+            ("JE", Sort::Money),
+            ("XB", Sort::Code("sex")),
+            ("DH", Sort::Mobile),
+            ("CSRQ", Sort::Date),
+            ("CH", Sort::Integer),
+        ];
+        for (name, expected) in expected {
+            assert_eq!(sort(name), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn values_that_look_like_others() {
+        let cases = [
+            ("救助标准", ["12000.00", "23456.78"], Sort::Money),
+            ("补助", ["300元", "1,200元"], Sort::Money),
+            ("入住", ["2017/3/1", "2017.4.5"], Sort::Date),
+            ("所属期", ["2017年7月", "2017-08"], Sort::Month),
+            ("编号", ["201703310001", "201703310002"], Sort::Key),
+            ("身份证号", ["220105198003150041", "22010519800315004x"], Sort::Identity),
+            ("F3", ["男", "女"], Sort::Code("sex")),
+            ("文化程度", ["高中", "高中"], Sort::Code("education")),
+        ];
+        for (name, values, expected) in cases {
+            let rows = values.map(|value| json!({ name: value }));
+            assert_eq!(of(&rows)[0].sort, expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn counts_from_1970_are_told_from_other_numbers() {
+        for (name, values, expected) in [
+            ("birthday", ["-28800000", "631123200000"], Some("unix_ms")),
+            ("CSRQ", ["-315648000", "631123200"], Some("unix")),
+            ("CSRQ", ["19600101", "19900101"], None),
+            ("birthNo", ["220123456", "220123457"], None),
+            ("GXSJ", ["1499043605", "1499043606"], Some("unix")),
+            ("SWSJ", ["1499043605", "1499043606"], Some("unix")),
+            ("addtime", ["1499043605", "1499043606"], Some("unix")),
+            ("LXSJ", ["1384311234", "1384311235"], None),
+            ("runtime", ["1234567890", "1034567891"], None),
+        ] {
+            let column = of(&values.map(|value| json!({ name: value }))).remove(0);
+            assert_eq!((column.epoch(), column.sort == Sort::Time), (expected, expected.is_some()), "{name}");
+        }
+    }
+}

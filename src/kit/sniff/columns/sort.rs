@@ -1,0 +1,158 @@
+//! The sort of a column, by the form of its values.
+
+use std::collections::BTreeSet;
+
+use super::{
+    Column, ENOUGH,
+    hints::{BIRTH, CHANGED, DAY, KEY, LISTS, MONEY, NAME, NUMBER},
+};
+use base::domain::{bank, codes::CodeLists, date, division, money, phone, resident_id::ResidentId, text, uscc};
+
+/// Most different values of a column of codes.
+const MAX_CODES: usize = 40;
+/// Surnames of nearly everybody.
+const SURNAMES: &str = "王李张刘陈杨赵黄周吴徐孙胡朱高林何郭马罗梁宋郑谢韩唐冯于董萧程曹袁邓许傅沈曾彭吕苏卢蒋蔡贾丁魏薛叶阎余潘杜戴夏钟汪田任姜范方石姚谭廖邹熊金陆郝孔白崔康毛邱秦江史顾侯邵孟龙万段雷钱汤尹黎易常武乔贺赖龚文朴";
+
+/// What a column holds.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Sort {
+    Identity,
+    Uscc,
+    Mobile,
+    BankCard,
+    Date,
+    Time,
+    Month,
+    Division,
+    Money,
+    Integer,
+    /// Values of this code list of the hub.
+    Code(&'static str),
+    Name,
+    Key,
+    Text,
+    Blank,
+}
+
+impl Sort {
+    /// For a comment.
+    pub fn text(&self) -> String {
+        match self {
+            Self::Identity => "identity numbers".into(),
+            Self::Uscc => "social credit codes".into(),
+            Self::Mobile => "mobile numbers".into(),
+            Self::BankCard => "bank cards".into(),
+            Self::Date => "dates".into(),
+            Self::Time => "times".into(),
+            Self::Month => "months".into(),
+            Self::Division => "divisions".into(),
+            Self::Money => "amounts in yuan".into(),
+            Self::Integer => "whole numbers".into(),
+            Self::Code(list) => format!("codes of the list `{list}`"),
+            Self::Name => "names of persons".into(),
+            Self::Key => "a key".into(),
+            Self::Text => "text".into(),
+            Self::Blank => "nothing".into(),
+        }
+    }
+}
+
+/// Whether a value may be of a sort.
+type Fits<'a> = &'a dyn Fn(&str) -> bool;
+
+/// The first sort that enough of the values have.
+pub(super) fn sort(column: &Column) -> (Sort, usize) {
+    if column.values.is_empty() {
+        return (Sort::Blank, 0);
+    }
+    let share = |fits: Fits<'_>| column.values.iter().filter(|value| fits(value)).count() * 100 / column.values.len();
+    let digits = |value: &str| value.bytes().filter(u8::is_ascii_digit).count();
+    let of_days = [DAY, BIRTH, CHANGED].iter().any(|hint| column.hints(*hint));
+    // 12000.00 could be the serial of a day, and 201703310001 a minute: only the name of the column tells.
+    let number = |value: &str| {
+        let plain = value.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+        !of_days && plain && (value.matches('.').count() == 1 || column.hints(KEY) && !value.contains('.'))
+    };
+    let other = |value: &str| division_like(value) || number(value);
+    let day = |value: &str| (6..=23).contains(&digits(value)) && date::cn_date(value).is_ok() && !other(value);
+    let sorts: [(Sort, Fits<'_>); 9] = [
+        (Sort::Identity, &|value| ResidentId::parse(value).is_ok()),
+        (Sort::Uscc, &|value| value.len() == 18 && uscc::uscc(value).is_ok()),
+        (Sort::Mobile, &|value| phone::mobile(value).is_ok()),
+        (Sort::BankCard, &|value| digits(value) >= 16 && bank::card(value).is_ok()),
+        (Sort::Division, &|value| division_like(value)),
+        (Sort::Time, &|value| day(value) && (digits(value) >= 12 || value.contains(':')) && date::cn_time(value).is_ok()),
+        (Sort::Date, &day),
+        (Sort::Money, &|value| value.contains(['.', ',', '元', '¥', '￥']) && money::yuan(value).is_ok()),
+        (Sort::Name, &|value| is_name(value)),
+    ];
+    // 高中 begins like a name.
+    let of_codes = LISTS.iter().any(|(hint, _)| column.hints(*hint));
+    for (sort, fits) in sorts {
+        let share = share(fits);
+        if share >= ENOUGH && (sort != Sort::Name || column.hints(NAME) || share >= 95 && !of_codes) {
+            return (sort, share);
+        }
+    }
+    by_name(column, &share)
+}
+
+/// Sorts for which the values alone say too little.
+fn by_name(column: &Column, share: &dyn Fn(Fits<'_>) -> usize) -> (Sort, usize) {
+    if column.hints(NUMBER) && share(&identity_like) >= ENOUGH {
+        // Wrong ones among them are to be refused, not to be taken for something else.
+        return (Sort::Identity, share(&|value| ResidentId::parse(value).is_ok()));
+    }
+    if column.epoch().is_some() {
+        return (Sort::Time, share(&|value| value.parse::<i64>().is_ok()));
+    }
+    let sexes = share(&|value| matches!(value, "男" | "女"));
+    if sexes >= ENOUGH {
+        return (Sort::Code("sex"), sexes);
+    }
+    let distinct: BTreeSet<&String> = column.values.iter().collect();
+    if let Some((_, list)) = LISTS.iter().find(|(hint, _)| column.hints(*hint)).filter(|_| distinct.len() <= MAX_CODES) {
+        let known = CodeLists::embedded().get(list);
+        let fits = share(&|value| known.is_some_and(|list| list.find(value).is_some()));
+        if fits >= ENOUGH {
+            return (Sort::Code(list), fits);
+        }
+    }
+    let days = share(&|value| date::cn_date(value).is_ok());
+    if days >= ENOUGH && [DAY, BIRTH, CHANGED].iter().any(|hint| column.hints(*hint)) {
+        // Spreadsheets write days as numbers.
+        return (Sort::Date, days);
+    }
+    let whole = share(&|value| value.parse::<i64>().is_ok());
+    if column.hints(MONEY) && share(&|value| money::yuan(value).is_ok()) >= ENOUGH {
+        return (Sort::Money, share(&|value| money::yuan(value).is_ok()));
+    }
+    let months = share(&|value| date::cn_date(value).is_err() && date::yyyymm(value).is_ok());
+    if months >= ENOUGH && !(column.unique && column.hints(KEY)) {
+        return (Sort::Month, months);
+    }
+    if column.unique
+        && column.values.iter().all(|value| value.len() <= 64 && value.is_ascii() && !value.contains([',', ' ']))
+        && (column.hints(KEY) || whole < ENOUGH)
+    {
+        return (Sort::Key, 100);
+    }
+    if whole >= ENOUGH { (Sort::Integer, whole) } else { (Sort::Text, 100) }
+}
+
+fn division_like(value: &str) -> bool {
+    matches!(value.len(), 6 | 9 | 12) && value.bytes().all(|byte| byte.is_ascii_digit()) && division::normalise(value).is_ok()
+}
+
+/// As long as an identity number, whatever its check character says.
+fn identity_like(value: &str) -> bool {
+    let value = text::compact_upper(value, 18);
+    matches!(value.len(), 15 | 18) && value.strip_suffix('X').unwrap_or(&value).bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// Whether a text looks like the name of a person.
+pub fn is_name(value: &str) -> bool {
+    let length = value.chars().count();
+    let first = value.chars().next().is_some_and(|first| SURNAMES.contains(first));
+    (2..=4).contains(&length) && first && value.chars().all(text::is_ideograph) || value.contains('·')
+}
