@@ -26,7 +26,8 @@ const WHOLE: &[(&str, &str)] = &[
     // Once a month, at a start, before a backfill, in a verification.
     ("affairs/settle/desk/clearing.rs", "aid_sale settlement"),
     ("people/identity/prepare.rs", "source_record statement_moved"),
-    ("store/latest.rs", "fence latest"),
+    ("store/latest/compact.rs", "latest"),
+    ("store/latest/read.rs", "fence"),
     ("store/ledger/books.rs", "arrival"),
     ("store/ledger/verify.rs", "ledger_checkpoint"),
     // The store of a trial.

@@ -1,0 +1,187 @@
+//! The latest version of every record, as it came from its source: for those who ask for it or come late.
+//!
+//! Records lie together in packs, compressed and sealed. A batch writes few long rows at the end of one table, and none at a random
+//! place; the fence, whose rows change anyway, says where the latest version of an object lies. Versions that are past stay in their
+//! packs until these are written anew without them ([`tidy`]), a month at the longest.
+
+use crate::{
+    Arg, Error, Tx,
+    pack::{Pack, cut},
+};
+use base::{
+    clock,
+    config::keys::Keys,
+    envelope::{Event, Op},
+};
+
+mod compact;
+mod read;
+
+pub use compact::{hold, tidy};
+pub use read::{kept, last, next, of, quiet_for, unkept};
+
+/// Records of a pack: one is opened for the sake of a single record.
+const ROOM: usize = 256;
+/// Packs that are opened or written anew at once.
+const STEP: usize = 32;
+
+/// What banks and others say of somebody's money is destroyed when its time is over, and so it is kept in one place only.
+const ELSEWHERE: [&str; 2] = ["asset-query", "asset-report"];
+
+/// Whether the latest version of such a record is kept.
+pub fn keeps(event: &Event) -> bool {
+    event.op() != Some(Op::Delete) && !ELSEWHERE.contains(&event.dataset_name())
+}
+
+/// Where the latest version of a record lies.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Place {
+    /// 0 where there is none.
+    pub pack: i64,
+    pub slot: i64,
+}
+
+/// Of what is deleted, or kept elsewhere.
+pub const NOWHERE: Place = Place { pack: 0, slot: -1 };
+
+/// Makes packs. Each writer has its own, so that no two give one number.
+#[derive(Debug)]
+pub struct Packer {
+    lane: u8,
+    last: i64,
+}
+
+impl Packer {
+    pub fn new(lane: u16) -> Self {
+        Self { lane: lane.to_le_bytes()[0], last: 0 }
+    }
+
+    /// Grows with time, so that packs are written one after the other.
+    fn number(&mut self) -> i64 {
+        self.last = micros().max(self.last + 1);
+        (self.last << 8) | i64::from(self.lane)
+    }
+
+    /// Keeps records as they came; where each lies.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn keep(&mut self, tx: &mut Tx, keys: &Keys, records: &[&[u8]]) -> Result<Vec<Place>, Error> {
+        let mut places = Vec::with_capacity(records.len());
+        for now in cut(records, ROOM, |record| record.len()) {
+            let pack = self.number();
+            let args = [pack.into(), number(now.len()).into(), sealed(keys, now)?.into()];
+            tx.put("INSERT INTO latest (pack, records, body) VALUES ($1, $2, $3)", args).await?;
+            places.extend((0..now.len()).map(|slot| Place { pack, slot: number(slot) }));
+        }
+        Ok(places)
+    }
+}
+
+fn micros() -> i64 {
+    i64::try_from(clock::machine().unix_timestamp_nanos() / 1_000).unwrap_or_default()
+}
+
+fn number(count: usize) -> i64 {
+    i64::try_from(count).unwrap_or(i64::MAX)
+}
+
+fn sealed(keys: &Keys, records: &[&[u8]]) -> Result<String, Error> {
+    Ok(keys.seal(&Pack::of(records.iter().copied())?.compressed()?))
+}
+
+/// The records of a pack, in their order.
+fn opened(keys: &Keys, body: &str) -> Result<Vec<Vec<u8>>, Error> {
+    let records = |pack: Vec<u8>| Some(Pack::open(&pack)?.texts()?.into_iter().map(Vec::from).collect());
+    let damaged = || Error::Failed("a pack of records is damaged, or was sealed with other keys".to_owned());
+    keys.open(body).and_then(records).ok_or_else(damaged)
+}
+
+/// Notes that the latest versions of these objects are about to be past; `rows` as JSON, each beginning with an object.
+///
+/// # Errors
+/// The store failed.
+pub async fn passes(tx: &mut Tx, objects: Arg) -> Result<(), Error> {
+    let sql = "INSERT INTO latest_past (pack, records) SELECT fence.pack, COUNT(*) FROM {rows} JOIN fence ON fence.object_id = value ->> 0 \
+               WHERE fence.pack > 0 GROUP BY fence.pack";
+    tx.put(sql, [objects]).await
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::Store;
+
+    async fn store(dir: &std::path::Path) -> Store {
+        Store::scratch(dir).await.unwrap()
+    }
+
+    fn event(object: usize, version: usize) -> Event {
+        let record = json!({ "name": format!("{object} in version {version}"), "more": "x".repeat(object % 50) });
+        let event = Event::new("tekun", format!("e{object}{version}").into(), "person", record);
+        Event { subject: format!("k{object}"), ..event }
+    }
+
+    /// As the router does it: what was the latest version is past, then the fence names the new place.
+    async fn say(store: &Store, keys: &Keys, packer: &mut Packer, events: &[Event]) {
+        let mut tx = store.begin().await.unwrap();
+        let bodies: Vec<Vec<u8>> = events.iter().map(Event::to_bytes).collect();
+        let places = packer.keep(&mut tx, keys, &bodies.iter().map(Vec::as_slice).collect::<Vec<_>>()).await.unwrap();
+        let rows: Value =
+            events.iter().zip(places).map(|(event, place)| json!([event.object_id(), place.pack, place.slot])).collect();
+        passes(&mut tx, (&rows).into()).await.unwrap();
+        let sql = "INSERT INTO fence (object_id, sequence, said, event_id, pack, slot) SELECT value ->> 0, 1, 'upsert:x', 'e', \
+                   CAST(value ->> 1 AS BIGINT), CAST(value ->> 2 AS BIGINT) FROM {rows} WHERE true \
+                   ON CONFLICT (object_id) DO UPDATE SET pack = excluded.pack, slot = excluded.slot";
+        tx.execute(sql, &[(&rows).into()]).await.unwrap();
+        tx.commit().await.unwrap();
+    }
+
+    async fn all(store: &Store, keys: &Keys) -> Vec<String> {
+        let (mut found, mut after) = (Vec::new(), 0);
+        let last = last(store).await.unwrap();
+        while let Some((pack, events)) = next(store, keys, after, last).await.unwrap() {
+            found.extend(events.into_iter().map(|(_, event)| event.data.record["name"].as_str().unwrap().to_owned()));
+            after = pack;
+        }
+        found.sort();
+        found
+    }
+
+    #[tokio::test]
+    async fn each_object_is_there_once_in_its_latest_version_before_and_after_tidying() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys, mut packer) = (store(dir.path()).await, Keys::dry_run(), Packer::new(0));
+        let first: Vec<Event> = (0..600).map(|object| event(object, 1)).collect();
+        say(&store, &keys, &mut packer, &first).await;
+        // Single changes, as they come in the course of a day.
+        for object in 0..200 {
+            say(&store, &keys, &mut packer, &[event(object, 2)]).await;
+        }
+        let mut expected: Vec<String> =
+            (0..600).map(|object| format!("{object} in version {}", if object < 200 { 2 } else { 1 })).collect();
+        expected.sort();
+        assert_eq!(all(&store, &keys).await, expected);
+        let packs =
+            async || store.read("SELECT COUNT(*), CAST(SUM(records) AS BIGINT) FROM latest", &[]).await.unwrap()[0].int(1);
+        assert_eq!(packs().await, 800);
+        store.write("INSERT INTO backfill VALUES ('b', 'p', '', '', 'open', 0, 0, 0, 0, 0, 0, 0)", &[]).await.unwrap();
+        assert_eq!(tidy(&store, &keys).await.unwrap(), 0, "somebody reads them in their order");
+        store.write("DELETE FROM backfill WHERE id = 'b'", &[]).await.unwrap();
+        while tidy(&store, &keys).await.unwrap() > 0 {}
+        assert_eq!((packs().await, all(&store, &keys).await), (600, expected), "what is past is gone");
+        let asked = [event(3, 1).object_id(), event(300, 1).object_id(), "unknown".to_owned()];
+        let mut found: Vec<Event> = of(&store, &keys, &asked).await.unwrap();
+        found.sort_by_key(|event| event.subject.clone());
+        assert_eq!(found, [event(3, 2), event(300, 1)].map(|event| Event { time: found_time(&found, &event), ..event }));
+        let other = Keys { aes: [8; 32], ..keys };
+        assert!(of(&store, &other, &asked).await.is_err(), "sealed");
+    }
+
+    /// Events are made anew for the comparison, a moment later.
+    fn found_time(found: &[Event], event: &Event) -> String {
+        found.iter().find(|one| one.subject == event.subject).map(|one| one.time.clone()).unwrap_or_default()
+    }
+}

@@ -1,0 +1,109 @@
+//! Reading latest versions: those of some objects, or all of them pack by pack.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use serde_json::{Value, json};
+
+use super::{STEP, micros, opened};
+use crate::{Error, Store};
+use base::{config::keys::Keys, envelope::Event};
+
+/// Which of these objects have a latest version, in the order of their ids.
+///
+/// # Errors
+/// The store failed.
+pub async fn kept(store: &Store, objects: &BTreeSet<String>) -> Result<Vec<String>, Error> {
+    let rows: Value = objects.iter().map(|object| json!([object])).collect();
+    let sql = "SELECT object_id FROM fence WHERE pack > 0 AND object_id IN (SELECT value ->> 0 FROM {rows})";
+    let mut kept: Vec<String> = store.read(sql, &[(&rows).into()]).await?.iter().map(|row| row.text(0)).collect();
+    kept.sort_unstable();
+    Ok(kept)
+}
+
+/// The latest versions of these objects, in the order of where they lie. One that was deleted has none.
+///
+/// # Errors
+/// The store failed.
+pub async fn of(store: &Store, keys: &Keys, objects: &[String]) -> Result<Vec<Event>, Error> {
+    let rows: Value = objects.iter().map(|object| json!([object])).collect();
+    // A pack may be written anew between the two questions: then the fence names another.
+    for _ in 0..3 {
+        let sql =
+            "SELECT pack, slot FROM fence WHERE pack > 0 AND object_id IN (SELECT value ->> 0 FROM {rows}) ORDER BY pack, slot";
+        let found = store.read(sql, &[(&rows).into()]).await?;
+        let mut places: BTreeMap<i64, Vec<usize>> = BTreeMap::new();
+        for row in &found {
+            places.entry(row.int(0)).or_default().push(usize::try_from(row.int(1)).unwrap_or_default());
+        }
+        if let Some(events) = read(store, keys, &places).await? {
+            return Ok(events);
+        }
+    }
+    Err(Error::Failed("the latest version of a record is not where the fence says".to_owned()))
+}
+
+/// None if one of the packs is gone.
+async fn read(store: &Store, keys: &Keys, places: &BTreeMap<i64, Vec<usize>>) -> Result<Option<Vec<Event>>, Error> {
+    let (mut events, packs) = (Vec::new(), places.keys().copied().collect::<Vec<_>>());
+    for part in packs.chunks(STEP) {
+        let rows: Value = part.iter().map(|pack| json!([pack])).collect();
+        let sql = "SELECT pack, body FROM latest WHERE pack IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows}) ORDER BY pack";
+        let found = store.read(sql, &[(&rows).into()]).await?;
+        if found.len() < part.len() {
+            return Ok(None);
+        }
+        for row in &found {
+            let records = opened(keys, &row.text(1))?;
+            let slots = places.get(&row.int(0)).into_iter().flatten();
+            events.extend(slots.filter_map(|slot| serde_json::from_slice::<Event>(records.get(*slot)?).ok()));
+        }
+    }
+    Ok(Some(events))
+}
+
+/// What is still the latest version in the next pack after a place, up to a last pack; none if there is no such pack.
+///
+/// # Errors
+/// The store failed.
+pub async fn next(store: &Store, keys: &Keys, after: i64, last: i64) -> Result<Option<(i64, Vec<(i64, Event)>)>, Error> {
+    let sql = "SELECT pack, body FROM latest WHERE pack > $1 AND pack <= $2 ORDER BY pack LIMIT 1";
+    let found = store.read(sql, &[after.into(), last.into()]).await?;
+    let Some(row) = found.first() else { return Ok(None) };
+    let (pack, records) = (row.int(0), opened(keys, &row.text(1))?);
+    let events: Vec<(i64, Event)> =
+        records.iter().zip(0..).filter_map(|(record, slot)| Some((slot, serde_json::from_slice(record).ok()?))).collect();
+    let asked: Value = events.iter().map(|(slot, event)| json!([event.object_id(), slot])).collect();
+    let sql =
+        "SELECT slot FROM {rows} JOIN fence ON object_id = value ->> 0 AND slot = CAST(value ->> 1 AS BIGINT) WHERE pack = $2";
+    let still: BTreeSet<i64> = store.read(sql, &[(&asked).into(), pack.into()]).await?.iter().map(|row| row.int(0)).collect();
+    Ok(Some((pack, events.into_iter().filter(|(slot, _)| still.contains(slot)).collect())))
+}
+
+/// The newest pack; 0 if there is none.
+///
+/// # Errors
+/// The store failed.
+pub async fn last(store: &Store) -> Result<i64, Error> {
+    Ok(store.read("SELECT COALESCE(MAX(pack), 0) FROM latest", &[]).await?.first().map_or(0, |row| row.int(0)))
+}
+
+/// How long ago anything new was kept, by whichever process: packs are numbered by their time.
+///
+/// # Errors
+/// The store failed.
+pub async fn quiet_for(store: &Store) -> Result<Duration, Error> {
+    let passed = micros() - (last(store).await? >> 8);
+    Ok(Duration::from_micros(u64::try_from(passed).unwrap_or_default()))
+}
+
+/// Objects of which the hub has nothing but a hash: they are from before it kept versions.
+///
+/// # Errors
+/// The store failed.
+pub async fn unkept(store: &Store) -> Result<i64, Error> {
+    let sql = "SELECT COUNT(*) FROM fence WHERE pack = 0 AND slot = 0 AND said NOT LIKE 'delete:%'";
+    Ok(store.read(sql, &[]).await?.first().map_or(0, |row| row.int(0)))
+}
