@@ -5,7 +5,7 @@ use std::{
     collections::{HashMap, HashSet},
     num::NonZeroU32,
     sync::{
-        Mutex, MutexGuard, PoisonError,
+        Mutex,
         atomic::{AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
@@ -13,18 +13,17 @@ use std::{
 
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
 
-use super::{
-    guard,
-    webhook::{OUT_OF_TIME, answer, key_held},
-};
+use super::webhook::{OUT_OF_TIME, key_held};
 use base::{
     envelope::{Delivery, Outcome, PartitionKey, SubscriptionId, Target},
     error::{Code, Fault},
 };
 
 pub mod circuit;
+mod doubt;
 
 use circuit::{Admission, Circuit, Pauses, State};
+use doubt::Doubt;
 
 /// The circuit of the partner is open: nothing is sent for a while.
 pub const OPEN: Code = Code::new(6030);
@@ -35,18 +34,10 @@ pub const HUNG: Code = Code::new(6032);
 /// The target gave fewer answers than there were deliveries.
 pub const MISCOUNT: Code = Code::new(6033);
 
-/// Failures that may come from one delivery alone: the partner's service breaks or hangs on what is in it, or says that there is no
-/// such thing.
-const PERHAPS_ITS_OWN: [Code; 5] =
-    [answer::SERVER_ERROR, answer::ENDPOINT, guard::TIMED_OUT, guard::BROKEN_ANSWER, guard::NO_CONNECTION];
-/// How often the partner may fail at a delivery, having taken others each time before, until that one is set aside.
-const GIVE_UP: u32 = 15;
 /// Seconds of its rate that a batch may take: receipts are written at its end.
 const RATED_SECONDS: usize = 10;
 /// How many times its usual size a batch may grow by what is in doubt.
 const DOUBTED_ROOM: usize = 7;
-/// Keys in doubt that are remembered: of some no delivery ever comes again.
-const MOST_DOUBTS: usize = 10_000;
 
 /// What limits a lane.
 #[derive(Debug, Clone, Copy)]
@@ -81,13 +72,6 @@ pub struct Lane {
     doubted: AtomicUsize,
 }
 
-#[derive(Debug, Clone, Copy, Default)]
-struct Doubt {
-    failures: u32,
-    /// Failures while the partner took other deliveries.
-    beside_others: u32,
-}
-
 impl Lane {
     /// A closed circuit and a full rate.
     pub fn new(subscription: SubscriptionId, target: Box<dyn Target>, settings: Settings) -> Self {
@@ -112,15 +96,6 @@ impl Lane {
         let rated = self.rate.as_ref().map_or(usize::MAX, |(rate, _)| (rate.get() as usize).saturating_mul(RATED_SECONDS));
         let usual = self.target.batch_size().min(rated);
         usual.saturating_add(self.doubted.load(Ordering::Relaxed).min(usual.saturating_mul(DOUBTED_ROOM)))
-    }
-
-    /// Whether the partner has failed at the next delivery of this key, perhaps because of what is in it.
-    pub fn is_in_doubt(&self, key: &PartitionKey) -> bool {
-        self.doubts().contains_key(key)
-    }
-
-    fn doubts(&self) -> MutexGuard<'_, HashMap<PartitionKey, Doubt>> {
-        self.doubts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Delivers in the order of each key; one outcome per delivery. Every `Unavailable` says how long to pause.
@@ -234,30 +209,6 @@ impl Lane {
         }
         answers
     }
-
-    /// Remembers at which keys the partner fails. Gives the fault of a delivery that is to blame itself.
-    fn doubt(&self, chunk: &[Delivery], answers: &[Outcome], well: bool) -> Option<Fault> {
-        let mut doubts = self.doubts();
-        for (delivery, _) in chunk.iter().zip(answers).filter(|(_, answer)| !matches!(answer, Outcome::Unavailable { .. })) {
-            doubts.remove(&delivery.event.partitionkey);
-        }
-        let ([delivery], [Outcome::Unavailable { fault, .. }]) = (chunk, answers) else { return None };
-        if !PERHAPS_ITS_OWN.contains(&fault.code) {
-            return None;
-        }
-        if doubts.len() >= MOST_DOUBTS {
-            doubts.clear();
-        }
-        let key = &delivery.event.partitionkey;
-        let doubt = doubts.entry(key.clone()).or_default();
-        doubt.failures += 1;
-        doubt.beside_others += u32::from(well);
-        if doubt.beside_others < GIVE_UP {
-            return None;
-        }
-        doubts.remove(key);
-        Some(fault.clone().hint("the partner takes other deliveries and fails at this one: ask it why, naming the delivery id"))
-    }
 }
 
 /// The rest of a batch after its first `Unavailable`.
@@ -275,74 +226,4 @@ fn open(pause: Duration) -> Outcome {
 
 fn broken(code: Code, message: &str) -> Outcome {
     Outcome::Unavailable { fault: Fault::new(code, message).hint("a fault of the hub: report it"), retry_after: None }
-}
-
-#[cfg(test)]
-mod tests {
-    use async_trait::async_trait;
-
-    use super::*;
-    use base::envelope::{DeliveryId, event::stand_in};
-
-    /// Its service breaks at everything of one key, and takes nothing more of that call.
-    struct Picky;
-
-    #[async_trait]
-    impl Target for Picky {
-        async fn deliver(&self, batch: &[Delivery]) -> Vec<Outcome> {
-            let good = batch.iter().take_while(|delivery| delivery.event.partitionkey.as_str() != "bad").count();
-            let taken = Outcome::Delivered { receipt: "HTTP 204".to_owned() };
-            let failed = Outcome::Unavailable { fault: Fault::new(answer::SERVER_ERROR, "failed"), retry_after: None };
-            (0..batch.len()).map(|index| if index < good { taken.clone() } else { failed.clone() }).collect()
-        }
-    }
-
-    fn delivery(key: &str) -> Delivery {
-        let mut event = stand_in(key.as_bytes());
-        event.partitionkey = key.into();
-        Delivery::new(DeliveryId::new(key), event)
-    }
-
-    #[tokio::test]
-    async fn a_delivery_that_breaks_the_partner_stops_only_itself() {
-        let pauses = Pauses { first: Duration::from_millis(2), most: Duration::from_millis(4) };
-        let lane = Lane::new("bank".into(), Box::new(Picky), Settings { pauses, ..Settings::default() });
-        for round in 0..100 {
-            let outcomes = lane.deliver(&[delivery("bad"), delivery("bad"), delivery(&format!("good{round}"))]).await;
-            assert!(round < 2 || matches!(outcomes[2], Outcome::Delivered { .. }), "{round}: {outcomes:?}");
-            if let Outcome::Refused(fault) = &outcomes[0] {
-                assert_eq!((fault.code, &outcomes[1]), (answer::SERVER_ERROR, &Outcome::Refused(key_held())));
-                assert!(round >= GIVE_UP);
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-        panic!("the bad one was never set aside");
-    }
-
-    #[tokio::test]
-    async fn others_come_beside_what_is_in_doubt() {
-        let pauses = Pauses { first: Duration::from_millis(2), most: Duration::from_millis(4) };
-        let lane = Lane::new("bank".into(), Box::new(Picky), Settings { pauses, ..Settings::default() });
-        let usual = lane.batch_size();
-        // Both fail together, then one alone: from then on their key is in doubt.
-        for more in [0, 0, 2] {
-            lane.deliver(&[delivery("bad"), delivery("bad")]).await;
-            assert_eq!(lane.batch_size(), usual + more);
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-        lane.deliver(&[delivery("good")]).await;
-        assert_eq!(lane.batch_size(), usual);
-    }
-
-    #[tokio::test]
-    async fn a_partner_that_is_away_refuses_nothing() {
-        let pauses = Pauses { first: Duration::from_millis(2), most: Duration::from_millis(4) };
-        let lane = Lane::new("bank".into(), Box::new(Picky), Settings { pauses, ..Settings::default() });
-        for _ in 0..20 {
-            let outcomes = lane.deliver(&[delivery("bad")]).await;
-            assert!(matches!(outcomes[0], Outcome::Unavailable { .. }), "{outcomes:?}");
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    }
 }

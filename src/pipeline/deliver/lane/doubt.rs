@@ -1,0 +1,140 @@
+//! Keys in doubt: finding the one delivery at which a partner always fails, so that it stops only itself.
+
+use std::{
+    collections::HashMap,
+    sync::{MutexGuard, PoisonError},
+};
+
+use super::Lane;
+use crate::deliver::{guard, webhook::answer};
+use base::{
+    envelope::{Delivery, Outcome, PartitionKey},
+    error::{Code, Fault},
+};
+
+/// Failures that may come from one delivery alone: the partner's service breaks or hangs on what is in it, or says that there is no
+/// such thing.
+const PERHAPS_ITS_OWN: [Code; 5] =
+    [answer::SERVER_ERROR, answer::ENDPOINT, guard::TIMED_OUT, guard::BROKEN_ANSWER, guard::NO_CONNECTION];
+/// How often the partner may fail at a delivery, having taken others each time before, until that one is set aside.
+const GIVE_UP: u32 = 15;
+/// Keys in doubt that are remembered: of some no delivery ever comes again.
+const MOST_DOUBTS: usize = 10_000;
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Doubt {
+    pub(super) failures: u32,
+    /// Failures while the partner took other deliveries.
+    beside_others: u32,
+}
+
+impl Lane {
+    /// Whether the partner has failed at the next delivery of this key, perhaps because of what is in it.
+    pub fn is_in_doubt(&self, key: &PartitionKey) -> bool {
+        self.doubts().contains_key(key)
+    }
+
+    pub(super) fn doubts(&self) -> MutexGuard<'_, HashMap<PartitionKey, Doubt>> {
+        self.doubts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Remembers at which keys the partner fails. Gives the fault of a delivery that is to blame itself.
+    pub(super) fn doubt(&self, chunk: &[Delivery], answers: &[Outcome], well: bool) -> Option<Fault> {
+        let mut doubts = self.doubts();
+        for (delivery, _) in chunk.iter().zip(answers).filter(|(_, answer)| !matches!(answer, Outcome::Unavailable { .. })) {
+            doubts.remove(&delivery.event.partitionkey);
+        }
+        let ([delivery], [Outcome::Unavailable { fault, .. }]) = (chunk, answers) else { return None };
+        if !PERHAPS_ITS_OWN.contains(&fault.code) {
+            return None;
+        }
+        if doubts.len() >= MOST_DOUBTS {
+            doubts.clear();
+        }
+        let key = &delivery.event.partitionkey;
+        let doubt = doubts.entry(key.clone()).or_default();
+        doubt.failures += 1;
+        doubt.beside_others += u32::from(well);
+        if doubt.beside_others < GIVE_UP {
+            return None;
+        }
+        doubts.remove(key);
+        Some(fault.clone().hint("the partner takes other deliveries and fails at this one: ask it why, naming the delivery id"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use async_trait::async_trait;
+
+    use super::*;
+    use crate::deliver::{
+        lane::{Settings, circuit::Pauses},
+        webhook::key_held,
+    };
+    use base::envelope::{DeliveryId, Target, event::stand_in};
+
+    /// Its service breaks at everything of one key, and takes nothing more of that call.
+    struct Picky;
+
+    #[async_trait]
+    impl Target for Picky {
+        async fn deliver(&self, batch: &[Delivery]) -> Vec<Outcome> {
+            let good = batch.iter().take_while(|delivery| delivery.event.partitionkey.as_str() != "bad").count();
+            let taken = Outcome::Delivered { receipt: "HTTP 204".to_owned() };
+            let failed = Outcome::Unavailable { fault: Fault::new(answer::SERVER_ERROR, "failed"), retry_after: None };
+            (0..batch.len()).map(|index| if index < good { taken.clone() } else { failed.clone() }).collect()
+        }
+    }
+
+    fn delivery(key: &str) -> Delivery {
+        let mut event = stand_in(key.as_bytes());
+        event.partitionkey = key.into();
+        Delivery::new(DeliveryId::new(key), event)
+    }
+
+    #[tokio::test]
+    async fn a_delivery_that_breaks_the_partner_stops_only_itself() {
+        let pauses = Pauses { first: Duration::from_millis(2), most: Duration::from_millis(4) };
+        let lane = Lane::new("bank".into(), Box::new(Picky), Settings { pauses, ..Settings::default() });
+        for round in 0..100 {
+            let outcomes = lane.deliver(&[delivery("bad"), delivery("bad"), delivery(&format!("good{round}"))]).await;
+            assert!(round < 2 || matches!(outcomes[2], Outcome::Delivered { .. }), "{round}: {outcomes:?}");
+            if let Outcome::Refused(fault) = &outcomes[0] {
+                assert_eq!((fault.code, &outcomes[1]), (answer::SERVER_ERROR, &Outcome::Refused(key_held())));
+                assert!(round >= GIVE_UP);
+                return;
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        panic!("the bad one was never set aside");
+    }
+
+    #[tokio::test]
+    async fn others_come_beside_what_is_in_doubt() {
+        let pauses = Pauses { first: Duration::from_millis(2), most: Duration::from_millis(4) };
+        let lane = Lane::new("bank".into(), Box::new(Picky), Settings { pauses, ..Settings::default() });
+        let usual = lane.batch_size();
+        // Both fail together, then one alone: from then on their key is in doubt.
+        for more in [0, 0, 2] {
+            lane.deliver(&[delivery("bad"), delivery("bad")]).await;
+            assert_eq!(lane.batch_size(), usual + more);
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        lane.deliver(&[delivery("good")]).await;
+        assert_eq!(lane.batch_size(), usual);
+    }
+
+    #[tokio::test]
+    async fn a_partner_that_is_away_refuses_nothing() {
+        let pauses = Pauses { first: Duration::from_millis(2), most: Duration::from_millis(4) };
+        let lane = Lane::new("bank".into(), Box::new(Picky), Settings { pauses, ..Settings::default() });
+        for _ in 0..20 {
+            let outcomes = lane.deliver(&[delivery("bad")]).await;
+            assert!(matches!(outcomes[0], Outcome::Unavailable { .. }), "{outcomes:?}");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+}
