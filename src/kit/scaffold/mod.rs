@@ -13,22 +13,25 @@ use super::{
 };
 use adapter::{golden, sample, source::live::Sight};
 use base::{
-    error::{Code, Fault, nearest},
+    error::{Code, Fault},
     schema::{DatasetSchema, SchemaRegistry},
 };
 
+mod cases;
 mod document;
 mod invent;
 mod key;
 pub(crate) mod keyed;
 mod live;
+mod part;
 mod program;
 mod propose;
 mod render;
 #[cfg(test)]
 mod tests;
 
-use invent::Person;
+use cases::{cases, ending, leaks};
+use part::{in_file, part};
 use program::Draft;
 
 /// The folder of a new adapter is there already, or its name is none.
@@ -37,11 +40,6 @@ pub const NOT_NEW: Code = Code::new(1022);
 pub const FILE: Code = Code::new(1023);
 /// A value of the real sample would land in the invented one.
 pub const LEAK: Code = Code::new(3570);
-
-/// Rows of the golden case with typical rows.
-const TYPICAL: usize = 5;
-
-const MYRIADS: &str = "amounts in 万元 and the like are not mapped: records have yuan (`social-org/org_base.vrl` converts them)";
 
 /// What is asked for.
 pub struct Wish<'a> {
@@ -166,55 +164,6 @@ pub fn make(adapters: &FilePath, registry: &SchemaRegistry, wish: &Wish<'_>) -> 
     Ok(Made { dir, objects, no_sample })
 }
 
-/// The tables of a sample: every sheet of a workbook that has rows, or the file.
-fn in_file(wish: &Wish<'_>, path: &FilePath, bytes: &[u8]) -> Result<Vec<Found>, Vec<Fault>> {
-    let (mut all, mut faults) = (Vec::new(), Vec::new());
-    for form in sniff::tables(bytes, wish.fixed).map_err(|fault| vec![fault])? {
-        match form.rows(bytes) {
-            Ok(rows) => {
-                let name = object_name(path);
-                let object = if all.is_empty() { name } else { format!("{name}{}", all.len() + 1) };
-                all.push(Found { object, form, rows, key: Vec::new() });
-            }
-            Err(more) => faults.extend(more),
-        }
-    }
-    if all.is_empty() { Err(faults) } else { Ok(all) }
-}
-
-fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Found) -> Result<Part<'a>, Fault> {
-    let Found { object, mut form, mut rows, key } = found;
-    let is_json = form.format.ends_with("json");
-    let is_keyed =
-        keyed::are_keyed(&rows) || ["items", "rows"].iter().filter_map(|name| form.option(name)).any(keyed::is_personal);
-    let mut emptied = is_json && keyed::empty(rows.iter_mut().collect());
-    // The columns of a table are no data.
-    emptied |= (is_json || form.format == "xml") && form.header.is_empty() && keyed::strip(rows.iter_mut().collect());
-    let mut columns = columns::of(&rows);
-    let is_all = emptied && columns.iter().all(|column| column.values.is_empty());
-    let within = columns.iter().flat_map(|column| &column.path.parts).any(|name| keyed::has_number(name));
-    if is_all || within || is_keyed {
-        let fault = Fault::new(LEAK, "names of fields are names or numbers of persons");
-        return Err(fault.hint("give the rows as a list, under a name that does not look like a person's"));
-    }
-    // A row is a set of names: the order of the columns is the file's.
-    let header = &form.header;
-    columns.sort_by_key(|column| header.iter().position(|name| *name == column.path.to_string()).unwrap_or(usize::MAX));
-    if form.format == "xlsx" {
-        // Of a long number that Excel took for a number, the last digits are lost.
-        let long = columns.iter().filter(|column| matches!(column.sort, columns::Sort::Identity | columns::Sort::BankCard));
-        let long: Vec<toml::Value> = long.map(|column| column.path.to_string().into()).collect();
-        form.options.insert("text".to_owned(), long.into());
-    }
-    let schema = choose(registry, wish.dataset, &columns)?;
-    propose::settle_codes(schema, &mut columns);
-    let place = |name: &String| columns.iter().position(|column| column.path.to_string() == *name);
-    let key = key.iter().map(place).collect::<Option<Vec<usize>>>().unwrap_or_default();
-    let to_do = columns.iter().any(|column| column.hints(columns::MYRIADS)).then_some(MYRIADS);
-    let to_do = to_do.into_iter().chain(emptied.then_some(keyed::EMPTIED)).collect();
-    Ok(Part { object, form, rows, columns, schema, key, to_do })
-}
-
 fn write(dir: &FilePath, files: &[(String, Vec<u8>)]) -> Result<(), Fault> {
     let samples = dir.join("samples");
     fs::create_dir_all(&samples).map_err(|error| unwritten(&samples, &error))?;
@@ -258,93 +207,4 @@ fn new_folder(adapters: &FilePath, slug: &str) -> Result<PathBuf, Fault> {
         return Err(fault.hint("choose another slug, or take the folder away"));
     }
     Ok(dir)
-}
-
-fn choose<'a>(
-    registry: &'a SchemaRegistry,
-    dataset: Option<&str>,
-    columns: &[columns::Column],
-) -> Result<&'a DatasetSchema, Fault> {
-    let known: Vec<&str> = registry.newest().map(|schema| schema.dataset.as_str()).collect();
-    let found = match dataset {
-        Some(name) => registry.writable(&name.into()),
-        None => propose::dataset(registry, columns),
-    };
-    found.ok_or_else(|| {
-        let name = dataset.unwrap_or_default();
-        let fault = Fault::new(super::lint::UNKNOWN_DATASET, format!("there is no dataset `{name}`"))
-            .expected(format!("one of {}", known.join(", ")));
-        match nearest(name, &known) {
-            Some(near) => fault.hint(format!("did you mean `{near}`?")),
-            None => fault,
-        }
-    })
-}
-
-/// The letters at the beginning of the file's name, in capitals.
-fn object_name(from: &FilePath) -> String {
-    let stem = from.file_stem().map(|stem| stem.to_string_lossy().into_owned()).unwrap_or_default();
-    let letters: String = stem.chars().take_while(|c| c.is_ascii_alphabetic()).collect();
-    if letters.is_empty() { "ROWS".to_owned() } else { letters.to_uppercase() }
-}
-
-fn ending(form: &Form) -> &str {
-    match form.format.as_str() {
-        _ if form.member.is_some() => "zip",
-        "fixed" => "txt",
-        format => format,
-    }
-}
-
-/// Golden cases: typical rows, a row without what may be missing, rows that must be refused.
-fn cases(rows: &[Value], draft: &Draft<'_>) -> [(&'static str, Vec<Value>); 3] {
-    let invented = |place: usize| invent::row(&rows[place % rows.len()], draft.columns, &Person::new(place));
-    let first: Vec<Value> = (0..rows.len().min(TYPICAL)).map(invented).collect();
-    let needed = |path: &Path| {
-        draft.key.iter().any(|key| draft.columns[*key].path == *path)
-            || draft.pairs.values().any(|pair| draft.columns[pair.column].path == *path && is_needed(draft, &pair.pointer))
-    };
-    let mut bare = invented(0);
-    for column in draft.columns.iter().filter(|column| {
-        !needed(&column.path) && !matches!(column.sort, columns::Sort::Division | columns::Sort::Time | columns::Sort::Date)
-    }) {
-        invent::replace(&mut bare, &column.path.parts, &mut |value| *value = Value::String(String::new()));
-    }
-    let (mut keyless, mut wrong) = (invented(0), invented(1));
-    for key in &draft.key {
-        invent::replace(&mut keyless, &draft.columns[*key].path.parts, &mut |value| *value = Value::String(String::new()));
-    }
-    for column in draft.columns.iter().filter(|column| column.sort == columns::Sort::Identity) {
-        invent::replace(&mut wrong, &column.path.parts, &mut |value| {
-            let text = value.as_str().unwrap_or_default();
-            let last = if text.ends_with('0') { '1' } else { '0' };
-            *value = Value::String(format!("{}{last}", text.get(..17).unwrap_or_default()));
-        });
-    }
-    [("first", first), ("blanks", vec![bare]), ("faults", vec![keyless, wrong])]
-}
-
-fn is_needed(draft: &Draft<'_>, pointer: &str) -> bool {
-    draft.schema.fields.iter().any(|field| field.pointer == pointer && field.required) || pointer.ends_with("number")
-}
-
-/// The last look before a sample is written: none of its texts may be a name, number or phone of the real file.
-fn leaks(rendered: &[u8], columns: &[columns::Column]) -> Result<(), Fault> {
-    use columns::Sort;
-    let text = match std::str::from_utf8(rendered) {
-        Ok(text) => text.to_owned(),
-        Err(_) => encoding_rs::GB18030.decode_without_bom_handling(rendered).0.into_owned(),
-    };
-    let personal =
-        columns.iter().filter(|column| matches!(column.sort, Sort::Identity | Sort::Mobile | Sort::BankCard | Sort::Name));
-    // What looks invented in the file itself may come out again.
-    let real = |value: &&String| value.len() > 5 && !invent::is_invented(value);
-    let kept = personal
-        .filter(|column| column.values.iter().filter(real).any(|value| text.contains(value.as_str())))
-        .collect::<Vec<_>>();
-    match kept.first() {
-        None => Ok(()),
-        Some(column) => Err(Fault::new(LEAK, format!("a value of the column `{}` would land in the sample", column.path))
-            .hint("report it; no sample was written")),
-    }
 }

@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use rust_xlsxwriter::Workbook;
 
-use super::*;
+use super::{part::MYRIADS, *};
 use adapter::source::live::{Rows, Shown};
 use base::domain::codes::CodeLists;
 

@@ -1,0 +1,78 @@
+//! The golden cases of a new adapter: invented rows, with no value of the real sample.
+
+use serde_json::Value;
+
+use super::{
+    LEAK,
+    invent::{self, Person},
+    program::Draft,
+};
+use crate::{
+    flow::Path,
+    sniff::{Form, columns},
+};
+use base::error::Fault;
+
+/// Rows of the golden case with typical rows.
+const TYPICAL: usize = 5;
+
+pub(super) fn ending(form: &Form) -> &str {
+    match form.format.as_str() {
+        _ if form.member.is_some() => "zip",
+        "fixed" => "txt",
+        format => format,
+    }
+}
+
+/// Golden cases: typical rows, a row without what may be missing, rows that must be refused.
+pub(super) fn cases(rows: &[Value], draft: &Draft<'_>) -> [(&'static str, Vec<Value>); 3] {
+    let invented = |place: usize| invent::row(&rows[place % rows.len()], draft.columns, &Person::new(place));
+    let first: Vec<Value> = (0..rows.len().min(TYPICAL)).map(invented).collect();
+    let needed = |path: &Path| {
+        draft.key.iter().any(|key| draft.columns[*key].path == *path)
+            || draft.pairs.values().any(|pair| draft.columns[pair.column].path == *path && is_needed(draft, &pair.pointer))
+    };
+    let mut bare = invented(0);
+    for column in draft.columns.iter().filter(|column| {
+        !needed(&column.path) && !matches!(column.sort, columns::Sort::Division | columns::Sort::Time | columns::Sort::Date)
+    }) {
+        invent::replace(&mut bare, &column.path.parts, &mut |value| *value = Value::String(String::new()));
+    }
+    let (mut keyless, mut wrong) = (invented(0), invented(1));
+    for key in &draft.key {
+        invent::replace(&mut keyless, &draft.columns[*key].path.parts, &mut |value| *value = Value::String(String::new()));
+    }
+    for column in draft.columns.iter().filter(|column| column.sort == columns::Sort::Identity) {
+        invent::replace(&mut wrong, &column.path.parts, &mut |value| {
+            let text = value.as_str().unwrap_or_default();
+            let last = if text.ends_with('0') { '1' } else { '0' };
+            *value = Value::String(format!("{}{last}", text.get(..17).unwrap_or_default()));
+        });
+    }
+    [("first", first), ("blanks", vec![bare]), ("faults", vec![keyless, wrong])]
+}
+
+fn is_needed(draft: &Draft<'_>, pointer: &str) -> bool {
+    draft.schema.fields.iter().any(|field| field.pointer == pointer && field.required) || pointer.ends_with("number")
+}
+
+/// The last look before a sample is written: none of its texts may be a name, number or phone of the real file.
+pub(super) fn leaks(rendered: &[u8], columns: &[columns::Column]) -> Result<(), Fault> {
+    use columns::Sort;
+    let text = match std::str::from_utf8(rendered) {
+        Ok(text) => text.to_owned(),
+        Err(_) => encoding_rs::GB18030.decode_without_bom_handling(rendered).0.into_owned(),
+    };
+    let personal =
+        columns.iter().filter(|column| matches!(column.sort, Sort::Identity | Sort::Mobile | Sort::BankCard | Sort::Name));
+    // What looks invented in the file itself may come out again.
+    let real = |value: &&String| value.len() > 5 && !invent::is_invented(value);
+    let kept = personal
+        .filter(|column| column.values.iter().filter(real).any(|value| text.contains(value.as_str())))
+        .collect::<Vec<_>>();
+    match kept.first() {
+        None => Ok(()),
+        Some(column) => Err(Fault::new(LEAK, format!("a value of the column `{}` would land in the sample", column.path))
+            .hint("report it; no sample was written")),
+    }
+}

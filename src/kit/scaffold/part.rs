@@ -1,0 +1,90 @@
+//! From a sample to its tables, each with its columns and the dataset that is proposed for it.
+
+use std::path::Path as FilePath;
+
+use super::{Found, LEAK, Part, Wish, keyed, propose};
+use crate::sniff::{self, columns};
+use base::{
+    error::{Fault, nearest},
+    schema::{DatasetSchema, SchemaRegistry},
+};
+
+pub(super) const MYRIADS: &str =
+    "amounts in 万元 and the like are not mapped: records have yuan (`social-org/org_base.vrl` converts them)";
+
+/// The tables of a sample: every sheet of a workbook that has rows, or the file.
+pub(super) fn in_file(wish: &Wish<'_>, path: &FilePath, bytes: &[u8]) -> Result<Vec<Found>, Vec<Fault>> {
+    let (mut all, mut faults) = (Vec::new(), Vec::new());
+    for form in sniff::tables(bytes, wish.fixed).map_err(|fault| vec![fault])? {
+        match form.rows(bytes) {
+            Ok(rows) => {
+                let name = object_name(path);
+                let object = if all.is_empty() { name } else { format!("{name}{}", all.len() + 1) };
+                all.push(Found { object, form, rows, key: Vec::new() });
+            }
+            Err(more) => faults.extend(more),
+        }
+    }
+    if all.is_empty() { Err(faults) } else { Ok(all) }
+}
+
+pub(super) fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Found) -> Result<Part<'a>, Fault> {
+    let Found { object, mut form, mut rows, key } = found;
+    let is_json = form.format.ends_with("json");
+    let is_keyed =
+        keyed::are_keyed(&rows) || ["items", "rows"].iter().filter_map(|name| form.option(name)).any(keyed::is_personal);
+    let mut emptied = is_json && keyed::empty(rows.iter_mut().collect());
+    // The columns of a table are no data.
+    emptied |= (is_json || form.format == "xml") && form.header.is_empty() && keyed::strip(rows.iter_mut().collect());
+    let mut columns = columns::of(&rows);
+    let is_all = emptied && columns.iter().all(|column| column.values.is_empty());
+    let within = columns.iter().flat_map(|column| &column.path.parts).any(|name| keyed::has_number(name));
+    if is_all || within || is_keyed {
+        let fault = Fault::new(LEAK, "names of fields are names or numbers of persons");
+        return Err(fault.hint("give the rows as a list, under a name that does not look like a person's"));
+    }
+    // A row is a set of names: the order of the columns is the file's.
+    let header = &form.header;
+    columns.sort_by_key(|column| header.iter().position(|name| *name == column.path.to_string()).unwrap_or(usize::MAX));
+    if form.format == "xlsx" {
+        // Of a long number that Excel took for a number, the last digits are lost.
+        let long = columns.iter().filter(|column| matches!(column.sort, columns::Sort::Identity | columns::Sort::BankCard));
+        let long: Vec<toml::Value> = long.map(|column| column.path.to_string().into()).collect();
+        form.options.insert("text".to_owned(), long.into());
+    }
+    let schema = choose(registry, wish.dataset, &columns)?;
+    propose::settle_codes(schema, &mut columns);
+    let place = |name: &String| columns.iter().position(|column| column.path.to_string() == *name);
+    let key = key.iter().map(place).collect::<Option<Vec<usize>>>().unwrap_or_default();
+    let to_do = columns.iter().any(|column| column.hints(columns::MYRIADS)).then_some(MYRIADS);
+    let to_do = to_do.into_iter().chain(emptied.then_some(keyed::EMPTIED)).collect();
+    Ok(Part { object, form, rows, columns, schema, key, to_do })
+}
+
+fn choose<'a>(
+    registry: &'a SchemaRegistry,
+    dataset: Option<&str>,
+    columns: &[columns::Column],
+) -> Result<&'a DatasetSchema, Fault> {
+    let known: Vec<&str> = registry.newest().map(|schema| schema.dataset.as_str()).collect();
+    let found = match dataset {
+        Some(name) => registry.writable(&name.into()),
+        None => propose::dataset(registry, columns),
+    };
+    found.ok_or_else(|| {
+        let name = dataset.unwrap_or_default();
+        let fault = Fault::new(crate::lint::UNKNOWN_DATASET, format!("there is no dataset `{name}`"))
+            .expected(format!("one of {}", known.join(", ")));
+        match nearest(name, &known) {
+            Some(near) => fault.hint(format!("did you mean `{near}`?")),
+            None => fault,
+        }
+    })
+}
+
+/// The letters at the beginning of the file's name, in capitals.
+fn object_name(from: &FilePath) -> String {
+    let stem = from.file_stem().map(|stem| stem.to_string_lossy().into_owned()).unwrap_or_default();
+    let letters: String = stem.chars().take_while(|c| c.is_ascii_alphabetic()).collect();
+    if letters.is_empty() { "ROWS".to_owned() } else { letters.to_uppercase() }
+}
