@@ -7,7 +7,7 @@ use vrl::{
     diagnostic::Label,
 };
 
-use super::{UnaryCall, not_text, with_text};
+use super::calls::{UnaryCall, not_text, with_text};
 use crate::MapContext;
 use base::domain::{
     codes::{CodeList, CodeLists},

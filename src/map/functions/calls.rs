@@ -1,0 +1,164 @@
+//! How VRL calls the hub's functions of one value.
+
+use std::cell::RefCell;
+
+use vrl::compiler::{prelude::*, state::TypeState};
+
+use super::{HMAC_SECRET, Plain, Unary};
+use crate::convert;
+use base::domain::{Refusal, keyed_hash::KeyedHash};
+
+/// Calls `use_text` with the text of a value: strings as they are, numbers as they are written,
+/// `true`, `false`, time stamps as RFC 3339.
+pub(super) fn with_text<T>(value: &Value, use_text: impl FnOnce(&str) -> T) -> Option<T> {
+    match value {
+        Value::String(text) => Some(use_text(text)),
+        Value::Bytes(bytes) => std::str::from_utf8(bytes).ok().map(use_text),
+        Value::Integer(integer) => Some(use_text(&integer.to_string())),
+        Value::Float(float) => Some(use_text(&float.to_string())),
+        Value::Boolean(value) => Some(use_text(if *value { "true" } else { "false" })),
+        Value::Timestamp(moment) => {
+            convert::timestamp(moment.timestamp(), moment.timestamp_subsec_millis()).ok().map(|text| use_text(&text))
+        }
+        // An element of XML with attributes, such as `xsi:type`.
+        Value::Object(members) if members.keys().all(|name| name.starts_with(['@', '#'])) => match members.get("#text")? {
+            Value::String(text) => Some(use_text(text)),
+            Value::Bytes(bytes) => std::str::from_utf8(bytes).ok().map(use_text),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+pub(super) fn not_text(value: &Value) -> ExpressionError {
+    let what = if value.is_null() { "the value is missing" } else { "the value is neither text nor a number" };
+    format!("{what}; expected text or a number").into()
+}
+
+const VALUE: &[Parameter] = &[Parameter::required("value", kind::ANY, "The value.")];
+
+pub(super) struct UnaryFunction(pub(super) &'static Unary);
+
+impl fmt::Debug for UnaryFunction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.0.name)
+    }
+}
+
+impl Function for UnaryFunction {
+    fn identifier(&self) -> &'static str {
+        self.0.name
+    }
+    fn usage(&self) -> &'static str {
+        self.0.usage
+    }
+    fn category(&self) -> &'static str {
+        "Hub"
+    }
+    fn return_kind(&self) -> u16 {
+        kind::BYTES
+    }
+    fn examples(&self) -> &'static [Example] {
+        &[]
+    }
+    fn parameters(&self) -> &'static [Parameter] {
+        VALUE
+    }
+    fn compile(&self, _: &TypeState, _: &mut FunctionCompileContext, arguments: ArgumentList) -> Compiled {
+        Ok(UnaryCall { value: arguments.required("value"), call: self.0.call }.as_expr())
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct UnaryCall {
+    pub(super) value: Box<dyn Expression>,
+    pub(super) call: fn(&str) -> Result<String, Refusal>,
+}
+
+impl FunctionExpression for UnaryCall {
+    fn resolve(&self, ctx: &mut Context) -> Resolved {
+        let value = self.value.resolve(ctx)?;
+        let result = with_text(&value, self.call).ok_or_else(|| not_text(&value))?;
+        result.map(Value::from).map_err(|refusal| refusal.to_string().into())
+    }
+    fn type_def(&self, _: &TypeState) -> TypeDef {
+        TypeDef::bytes().fallible()
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct PlainFunction {
+    pub(super) name: &'static str,
+    pub(super) usage: &'static str,
+    pub(super) plain: Plain,
+}
+
+impl Function for PlainFunction {
+    fn identifier(&self) -> &'static str {
+        self.name
+    }
+    fn usage(&self) -> &'static str {
+        self.usage
+    }
+    fn category(&self) -> &'static str {
+        "Hub"
+    }
+    fn return_kind(&self) -> u16 {
+        if matches!(self.plain, Plain::Is(_)) { kind::BOOLEAN } else { kind::BYTES }
+    }
+    fn examples(&self) -> &'static [Example] {
+        &[]
+    }
+    fn parameters(&self) -> &'static [Parameter] {
+        VALUE
+    }
+    fn compile(&self, _: &TypeState, _: &mut FunctionCompileContext, arguments: ArgumentList) -> Compiled {
+        Ok(PlainCall { value: arguments.required("value"), plain: self.plain }.as_expr())
+    }
+}
+
+#[derive(Debug, Clone)]
+struct PlainCall {
+    value: Box<dyn Expression>,
+    plain: Plain,
+}
+
+impl FunctionExpression for PlainCall {
+    fn resolve(&self, ctx: &mut Context) -> Resolved {
+        let value = self.value.resolve(ctx)?;
+        Ok(match self.plain {
+            Plain::Text(call) => with_text(&value, call).unwrap_or_default().into(),
+            Plain::Hmac => with_text(&value, |text| keyed(ctx, text)).unwrap_or_default().into(),
+            Plain::Is(is_it) => holds(&value, is_it).into(),
+        })
+    }
+    fn type_def(&self, _: &TypeState) -> TypeDef {
+        if matches!(self.plain, Plain::Is(_)) { TypeDef::boolean().infallible() } else { TypeDef::bytes().infallible() }
+    }
+}
+
+fn holds(value: &Value, is_it: fn(&str) -> bool) -> bool {
+    match value {
+        Value::Null => true,
+        Value::Array(items) => items.is_empty(),
+        Value::Object(fields) => {
+            with_text(value, is_it).unwrap_or_else(|| fields.keys().all(|name| name == "@type" || name == "@space"))
+        }
+        value => with_text(value, is_it).unwrap_or(false),
+    }
+}
+
+fn keyed(ctx: &Context, text: &str) -> String {
+    thread_local! {
+        /// The key that was used last, as programs carry it and ready for use: that costs more than a hash.
+        static READY: RefCell<Option<(String, KeyedHash)>> = const { RefCell::new(None) };
+    }
+    // A program never runs without the key: `MapRuntime` cannot be made without one.
+    let Some(key) = ctx.target().get_secret(HMAC_SECRET).filter(|_| !text.is_empty()) else { return String::new() };
+    READY.with_borrow_mut(|ready| {
+        if ready.as_ref().is_none_or(|(known, _)| known != key) {
+            *ready = hex::decode(key).ok().map(|bytes| (key.to_owned(), KeyedHash::new(&bytes)));
+        }
+        ready.as_ref().map(|(_, hash)| hash.hex(text)).unwrap_or_default()
+    })
+}
