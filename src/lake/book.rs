@@ -9,7 +9,7 @@ use rand::Rng as _;
 
 use super::error::Error;
 use base::clock;
-use store::{Arg, Row, Store};
+use store::{Arg, Row, Store, ledger::receipt};
 
 /// Bits of a batch id below its milliseconds.
 const RANDOM_BITS: u32 = 20;
@@ -40,9 +40,9 @@ impl Batch {
         }
     }
 
-    /// What the ledger keeps: any reader of Delta can look the transaction up in the table.
+    /// What the ledger keeps.
     pub(super) fn receipt(&self) -> String {
-        format!("delta:{}@{}", self.app_id, self.txn_version)
+        receipt::of_lake(&self.app_id, self.txn_version)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The road of a record in one process: a scripted source, the router, scripted receivers, on the embedded bus and both stores.
 
+mod ended;
 mod ends;
 mod large;
 mod letters;

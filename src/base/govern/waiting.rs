@@ -33,7 +33,7 @@ impl Agreements {
     ) -> Result<Option<Event>, Fault> {
         let Some(partner) = self.partner(subscription.as_str()) else { return Ok(None) };
         leaving(&partner.agreements, copy, today).ok_or_else(|| {
-            Fault::new(ENDED, "the agreement ran out before the delivery left")
+            Fault::new(ENDED, "the agreement ran out while the delivery waited")
                 .hint("renew the agreement, then `civilhub dead replay`")
         })
     }

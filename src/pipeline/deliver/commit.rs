@@ -5,6 +5,7 @@ use serde::Serialize;
 use super::{
     copies,
     item::{Item, Step},
+    unconfirmed,
     worker::Worker,
 };
 use crate::replay;
@@ -26,6 +27,8 @@ struct Proof<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     receipt: Option<&'a str>,
     subscription: &'a SubscriptionId,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    unconfirmed: bool,
 }
 
 impl Worker {
@@ -94,7 +97,7 @@ impl Worker {
                     "deliver",
                     self.subscription.as_str(),
                     State::Parked,
-                    vec![fault.clone()],
+                    [fault.clone()].into_iter().chain(item.is_unconfirmed.then(unconfirmed)).collect(),
                     &item.received.body,
                 );
                 parked.push((event, letter));
@@ -115,6 +118,8 @@ impl Worker {
         };
         let Delivery { id: delivery, event } = &item.delivery;
         let (occurrence, purpose, receipt) = (event.occurrence.as_str(), event.purpose.as_deref(), item.receipt());
-        Some(Entry::of(kind, event, Proof { code, delivery, occurrence, purpose, receipt, subscription: &self.subscription }))
+        let subscription = &self.subscription;
+        let proof = Proof { code, delivery, occurrence, purpose, receipt, subscription, unconfirmed: item.is_unconfirmed };
+        Some(Entry::of(kind, event, proof))
     }
 }

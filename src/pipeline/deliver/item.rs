@@ -18,6 +18,10 @@ pub(super) struct Item {
     pub state: Step,
     /// Its letter, if it was set aside before.
     pub letter: Option<Held>,
+    /// It was offered without a receipt, or may have been: the bus has handed it out before.
+    pub was_tried: bool,
+    /// It is parked, and the receiver may have it all the same.
+    pub is_unconfirmed: bool,
 }
 
 pub(super) enum Step {
@@ -68,5 +72,6 @@ pub(super) fn open(received: Received, culprit: Option<Fault>) -> Item {
     let event = event.unwrap_or_else(|| stand_in(&received.body).written());
     // Junk may come under any message id, even under one and the same: its bytes tell it apart.
     let id = event.deliveryid.clone().unwrap_or_else(|| DeliveryId::new(event.occurrence.as_str()));
-    Item { delivery: Delivery { id, event: event.into() }, received, state, letter: None }
+    let was_tried = received.redelivered;
+    Item { delivery: Delivery { id, event: event.into() }, received, state, letter: None, was_tried, is_unconfirmed: false }
 }

@@ -13,7 +13,7 @@ use rustc_hash::FxHashSet;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    behind,
+    behind, guard,
     item::{Item, Step, open},
     lane::Lane,
     linger::Linger,
@@ -187,6 +187,7 @@ impl Worker {
         self.skip_known(&mut items).await?;
         let (held_since, mut waited) = (Instant::now(), false);
         loop {
+            self.stop_ended(&mut items).await?;
             let wait = self.attempt(&mut items).await;
             let lap = Lap::begin();
             self.commit(chain, &items).await?;
@@ -263,26 +264,8 @@ impl Worker {
         }
     }
 
-    /// Sets aside what is due under an agreement that has run out, and takes out what its agreement shows no more.
-    fn stop_ended(&self, items: &mut [Item]) {
-        let (today, mut held) = (clock::today(), FxHashSet::default());
-        for item in items.iter_mut().filter(|item| matches!(item.state, Step::Due)) {
-            let event = &item.delivery.event;
-            match self.agreements.permit(&self.subscription, event, today) {
-                Err(fault) => {
-                    held.insert(event.partitionkey.clone());
-                    item.state = Step::Parked(fault);
-                }
-                Ok(_) if held.contains(&event.partitionkey) => item.state = Step::Parked(behind()),
-                Ok(Some(less)) => item.narrow(less),
-                Ok(None) => {}
-            }
-        }
-    }
-
     /// Offers everything that is due. Returns the pause before the rest is offered again, if any is left.
     async fn attempt(&self, items: &mut [Item]) -> Option<Duration> {
-        self.stop_ended(items);
         let due: Vec<usize> = (0..items.len()).filter(|index| matches!(items[*index].state, Step::Due)).collect();
         if due.is_empty() {
             return None;
@@ -300,8 +283,13 @@ impl Worker {
         for (index, outcome) in due.into_iter().zip(outcomes) {
             match outcome {
                 Outcome::Delivered { receipt } => items[index].state = Step::Delivered(receipt),
-                Outcome::Refused(fault) => items[index].state = Step::Parked(fault),
+                Outcome::Refused(fault) => {
+                    // No refusal of the partner: the lane has given up waiting for its answer.
+                    items[index].is_unconfirmed = [guard::TIMED_OUT, guard::BROKEN_ANSWER].contains(&fault.code);
+                    items[index].state = Step::Parked(fault);
+                }
                 Outcome::Unavailable { fault, retry_after } => {
+                    items[index].was_tried = true;
                     tracing::debug!(subscription = %self.subscription, code = %fault.code, "the receiver is not available");
                     wait = wait.max(Some(retry_after.unwrap_or(PAUSE).min(LONGEST_PAUSE)));
                 }

@@ -15,6 +15,11 @@ pub struct Receipt {
     pub word: String,
 }
 
+/// The word of the lake: any reader of Delta can look the transaction up in the table.
+pub fn of_lake(app_id: &str, transaction: i64) -> String {
+    format!("delta:{app_id}@{transaction}")
+}
+
 /// The receipts of a receiver from one moment until before another, the oldest first.
 ///
 /// # Errors

@@ -192,6 +192,11 @@ pub fn first_id(id: &str) -> &str {
     id.split('~').next().unwrap_or(id)
 }
 
+/// What the ledger keeps of a place in a mailbox.
+pub(super) fn receipt(cursor: i64) -> String {
+    format!("cursor {cursor}")
+}
+
 /// Locks the head row of the partner for this transaction, making it if need be.
 async fn lock(tx: &mut Tx, partner: &str) -> Result<Head, Error> {
     // A restored store may not know a mailbox from which its partner has fetched.
@@ -247,9 +252,7 @@ impl Target for Mailbox {
     async fn deliver(&self, batch: &[Delivery]) -> Vec<Outcome> {
         let unavailable = |fault, pause| vec![Outcome::Unavailable { fault, retry_after: pause }; batch.len()];
         match self.boxes.append(&self.partner, batch, self.capacity).await {
-            Ok(Some(cursors)) => {
-                cursors.iter().map(|cursor| Outcome::Delivered { receipt: format!("cursor {cursor}") }).collect()
-            }
+            Ok(Some(cursors)) => cursors.iter().map(|cursor| Outcome::Delivered { receipt: receipt(*cursor) }).collect(),
             Ok(None) => {
                 let fault = Fault::new(FULL, "the partner's mailbox is full").hint("ask the partner to fetch and acknowledge");
                 unavailable(fault, Some(Duration::from_secs(60)))

@@ -1,0 +1,88 @@
+//! An agreement ends between a try that left no receipt and the next. The ledger said nothing of who had the record.
+
+use std::sync::Arc;
+
+use base::govern::{Agreements, keys::GovernKeys};
+use bus::{Bus as _, Settle};
+use serde_json::Value;
+use store::ledger::{Kind, line};
+
+use super::{PATIENCE, Road, ends::said};
+use crate::store::{Db, on_both};
+
+on_both! {
+    what_has_arrived_gets_its_receipt_after_the_end_of_its_agreement
+    a_partner_that_is_called_may_have_what_was_tried
+}
+
+impl Road {
+    /// A lane takes what waits and ends without a commit. The events, in their order.
+    async fn try_in_vain(&self, count: usize) -> Vec<Value> {
+        let (mut consumer, mut taken) = (self.bus.consume(&self.deliveries()[0], 64).await.unwrap(), Vec::new());
+        while taken.len() < count {
+            let more = consumer.next(64, PATIENCE).await.unwrap();
+            assert!(!more.is_empty());
+            taken.extend(more);
+        }
+        consumer.settle(&taken.iter().map(|one| (one.tag, Settle::Requeue)).collect::<Vec<_>>()).await.unwrap();
+        taken.iter().map(|one| serde_json::from_slice(&one.body).unwrap()).collect()
+    }
+
+    /// The receipt that the ledger has of an event, or whether it may have arrived.
+    async fn proven(&self, event: &Value) -> String {
+        let lines = line::of(&self.store, event["id"].as_str()).await.unwrap();
+        let line = lines.iter().find(|line| line.is(Kind::Delivered) || line.is(Kind::Parked)).unwrap().said();
+        let without = if line["unconfirmed"] == true { "perhaps" } else { "no" };
+        line["receipt"].as_str().unwrap_or(without).to_owned()
+    }
+}
+
+async fn what_has_arrived_gets_its_receipt_after_the_end_of_its_agreement(db: Db) {
+    let mut road = Road::new(db, &["bank"]).await;
+    road.read(&[1, 2, 3, 4, 5].map(|sequence| said("P000001", sequence, "1.00"))).await;
+    road.route().await;
+    let events = road.try_in_vain(5).await;
+    for sql in [
+        "INSERT INTO lake_batch (batch_id, dataset, app_id, txn_version, state, version, records, at) \
+         VALUES (1, 'allowance', 'hub', 1, 'done', 1, 1, 0), (2, 'allowance', 'hub', 2, 'pending', -1, 1, 0)",
+        "INSERT INTO partner_file (name, partner, day, seq, state, deliveries, tries, body, at) VALUES ('F1', 'bank', '', 1, 'PUT', 1, 1, '', 0)",
+    ] {
+        road.store.write(sql, &[]).await.unwrap();
+    }
+    let notes = [
+        "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('bank', 7, $1, 0, '', 0)",
+        "INSERT INTO partner_file_item (delivery_id, name, at) VALUES ($1, 'F1', 0)",
+        "INSERT INTO lake_delivery (delivery_id, batch_id) VALUES ($1, 1)",
+        "INSERT INTO lake_delivery (delivery_id, batch_id) VALUES ($1, 2)",
+    ];
+    for (sql, event) in notes.into_iter().zip(&events) {
+        road.store.write(sql, &[event["deliveryid"].as_str().unwrap().into()]).await.unwrap();
+    }
+    road.agree_on(&["bank"], "2202").await;
+    road.settle().await;
+    for (event, proof) in events.iter().zip(["cursor 7", "F1", "delta:hub@1", "perhaps", "no"]) {
+        assert_eq!(road.proven(event).await, proof);
+    }
+    assert_eq!(road.receiver("bank").log(), "", "nothing leaves");
+    assert_eq!(road.books().await, "5 received, 3 delivered, 2 parked");
+}
+
+async fn a_partner_that_is_called_may_have_what_was_tried(db: Db) {
+    let mut road = Road::new(db, &["bank"]).await;
+    let all = [said("P000001", 1, "1.00"), said("P000001", 2, "2.00")];
+    road.read(&all[..1]).await;
+    road.route().await;
+    let tried = road.try_in_vain(1).await;
+    road.read(&all).await;
+    road.route().await;
+    let partners = road.dir.path().join("partners");
+    let file = std::fs::read_to_string(partners.join("bank.toml")).unwrap().replace("[\"22\"]", "[\"2202\"]");
+    let called = "endpoint_networks = [\"127.0.0.0/8\"]\n[transport]\nkind = \"mailbox\"";
+    std::fs::write(partners.join("bank.toml"), file.replace("[transport]\nkind = \"lake\"", called)).unwrap();
+    road.agreements = Arc::new(Agreements::load(&partners, &GovernKeys::new([1; 32])).unwrap());
+    road.settle().await;
+    assert_eq!(road.proven(&tried[0]).await, "perhaps");
+    let letters = road.letters("parked").await;
+    let warned = letters.iter().filter(|letter| letter.faults.to_string().contains("CH-6511"));
+    assert_eq!((letters.len(), warned.map(|letter| letter.code.as_str()).collect::<Vec<_>>()), (2, vec!["CH-5115"]));
+}
