@@ -111,7 +111,7 @@ fn deliveries(citizen: &Citizen) -> comfy_table::Table {
         let (at, receiver, purpose) = (moment(delivery.at), delivery.receiver.clone(), delivery.purpose.clone());
         [
             at,
-            receiver,
+            if delivery.unconfirmed { format!("{receiver} (unconfirmed)") } else { receiver },
             purpose,
             if delivery.withdrawal { format!("{} (withdrawal)", delivery.dataset) } else { delivery.dataset.clone() },
             delivery.system.clone(),

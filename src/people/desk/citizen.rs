@@ -83,7 +83,7 @@ pub struct Agreement {
     pub records: usize,
 }
 
-/// A receipt.
+/// A receipt, or a try without one.
 #[derive(Debug, Serialize)]
 pub struct Delivery {
     pub at: i64,
@@ -97,6 +97,8 @@ pub struct Delivery {
     pub proof: String,
     /// The receiver was told to give a record up.
     pub withdrawal: bool,
+    /// There is no receipt: the receiver may have it.
+    pub unconfirmed: bool,
 }
 
 impl Desk {
@@ -128,12 +130,17 @@ impl Desk {
         lines.sort_by(|one, other| (one.at, &one.chain, one.seq).cmp(&(other.at, &other.chain, other.seq)));
         // One that speaks of the person under two keys counts once.
         lines.dedup();
+        let delivery = |line: &Line| line.said()["delivery"].to_string();
+        let mut listed: BTreeSet<String> = lines.iter().filter(|line| line.is(Kind::Delivered)).map(delivery).collect();
         let mut agreements: BTreeMap<(String, String, String), (BTreeSet<String>, usize)> = BTreeMap::new();
         for line in lines {
             let (body, proof) = (line.said(), line.proof());
             let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-            if line.is(Kind::Delivered) {
+            // Once, and only until a receipt says more.
+            let unconfirmed = line.is(Kind::Parked) && body["unconfirmed"] == true && listed.insert(delivery(&line));
+            if line.is(Kind::Delivered) || unconfirmed {
                 citizen.deliveries.push(Delivery {
+                    unconfirmed,
                     withdrawal: by_routers.contains(&proof) || by_disputes.contains(&line.event_id),
                     at: line.at,
                     receiver: text(&body["subscription"]),

@@ -296,14 +296,15 @@ pub(super) async fn receivers_of_an_old_key_are_told(database: &Database) {
     consumer.settle(&received.iter().map(|received| (received.tag, Settle::Ack)).collect::<Vec<_>>()).await.unwrap();
 
     let view = desk.citizen(&second, false).await.unwrap();
-    assert_eq!((view.deliveries.len(), view.deliveries[0].receiver.as_str()), (1, "bank"));
+    let receivers: Vec<_> = view.deliveries.iter().map(|one| (one.receiver.as_str(), one.unconfirmed)).collect();
+    assert_eq!(receivers, [("bank", false), ("post", true)]);
     assert!(view.agreements.iter().any(|agreement| agreement.agreement == "A-1" && agreement.purpose == "payment"));
     let books = store::ledger::books::books(&desk.store, None, 0).await.unwrap();
     let line = books.iter().find(|line| line.system == "person-index").unwrap();
     assert_eq!((line.received, line.in_flight, line.gap), (2, 2, 0));
 }
 
-/// What router and lane write when a record goes to the bank.
+/// What router and lane write when a record goes to the bank at a second try, perhaps to the post, and not to the court.
 async fn sent(desk: &Desk, event: &str, person: &PersonKey) {
     let entry = |kind, body| Entry {
         kind,
@@ -315,9 +316,13 @@ async fn sent(desk: &Desk, event: &str, person: &PersonKey) {
     };
     let received = entry(Kind::Received, json!({"to": [["bank", "A-1", "payment"]], "persons": [person]}));
     let delivered = entry(Kind::Delivered, json!({"subscription": "bank", "delivery": "d1", "purpose": "payment"}));
+    let parked = |to: &str, id: &str, unconfirmed: bool| {
+        entry(Kind::Parked, json!({"subscription": to, "delivery": id, "purpose": "payment", "unconfirmed": unconfirmed}))
+    };
+    let entries = [received, parked("bank", "d1", true), delivered, parked("post", "d2", true), parked("court", "d3", false)];
     let mut chain = Chain::open(&desk.store, "test", Arc::clone(&desk.keys.ledger)).await.unwrap();
     let mut tx = desk.store.begin().await.unwrap();
-    chain.append(&mut tx, &[received, delivered]).await.unwrap();
+    chain.append(&mut tx, &entries).await.unwrap();
     let sql = "INSERT INTO person_event (person_key, event_id) VALUES ($1, $2)";
     tx.execute(sql, &[person.as_str().into(), event.into()]).await.unwrap();
     tx.commit().await.unwrap();

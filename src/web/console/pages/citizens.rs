@@ -279,12 +279,14 @@ async fn disclosures(console: &Console, lang: Lang, page: Page, citizen: &Citize
     };
     let rows = newest().map(|delivery| {
         let kind = if delivery.withdrawal { lang.t("（撤回通知）", " (withdrawal)") } else { "" };
+        let state =
+            if delivery.unconfirmed { lang.t("可能已接收", "may have it").to_owned() } else { state(&delivery.delivery_id) };
         vec![
             moment(delivery.at).into(),
             console.receiver(lang, &delivery.receiver).into(),
             names::purpose(lang, &delivery.purpose).into(),
             format!("{}{kind}", console.dataset(lang, &delivery.dataset)).into(),
-            state(&delivery.delivery_id).into(),
+            state.into(),
             Cell::link(lang.t("查看", "Look"), format!("/console/records/{}", delivery.event_id)),
         ]
     });
