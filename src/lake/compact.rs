@@ -1,32 +1,15 @@
 //! Merging small files of one partition into one. The rows stay; the log says so (`dataChange = false`).
 
-use std::{collections::HashSet, sync::Arc, time::Duration};
+use std::{collections::HashSet, sync::Arc};
 
 use deltalake_core::{
     arrow::datatypes::{Schema, SchemaRef},
     kernel::{Action, LogicalFileView, Transaction},
-    logstore::object_store::{ObjectStore, ObjectStoreExt as _, buffered::BufWriter, path::Path},
-    parquet::{
-        arrow::{AsyncArrowWriter, arrow_reader::ParquetRecordBatchReaderBuilder},
-        errors::ParquetError,
-    },
 };
 use tokio::sync::Mutex;
 
-use super::{
-    columns::INGEST_DATE,
-    counts,
-    error::Error,
-    file::{self, Stats},
-    small,
-    table::{Table, limited},
-    write::Writer,
-};
+use super::{columns::INGEST_DATE, counts, error::Error, file, merge::Merge, small, table::Table, write::Writer};
 
-/// Rows read at a time.
-const ROWS_AT_ONCE: usize = 1_024;
-/// Bytes that are sent at a time, one part after the other: the least that S3 takes.
-const PART: usize = 5 << 20;
 /// How often the commit is tried while other commits come in between.
 const ATTEMPTS: usize = 20;
 
@@ -111,39 +94,4 @@ fn file_schema(table: &Table) -> Result<SchemaRef, Error> {
     let schema = state.snapshot().arrow_schema();
     let fields: Vec<_> = schema.fields().iter().filter(|field| field.name() != INGEST_DATE).cloned().collect();
     Ok(Arc::new(Schema::new(fields)))
-}
-
-struct Merge {
-    dataset: String,
-    store: Arc<dyn ObjectStore>,
-    schema: SchemaRef,
-    inputs: Vec<Path>,
-    output: Path,
-    limit: Duration,
-}
-
-impl Merge {
-    /// Streams all inputs into the output; holds one input (a small file), one read batch and one row group.
-    async fn run(self) -> Result<(Stats, u64), Error> {
-        let failed = |error: ParquetError| Error::reason(&self.dataset, error);
-        let sink = BufWriter::with_capacity(Arc::clone(&self.store), self.output.clone(), PART).with_max_concurrency(1);
-        let mut writer = AsyncArrowWriter::try_new(sink, Arc::clone(&self.schema), Some(file::properties())).map_err(failed)?;
-        let mut stats = Stats::default();
-        for path in &self.inputs {
-            let bytes = self.limited(async { self.store.get(path).await?.bytes().await }).await?;
-            let bytes = bytes.map_err(|error| Error::reason(&self.dataset, error))?;
-            let opened = ParquetRecordBatchReaderBuilder::try_new(bytes).map_err(failed)?;
-            for batch in opened.with_batch_size(ROWS_AT_ONCE).build().map_err(failed)? {
-                let batch = file::align(&batch.map_err(ParquetError::from).map_err(failed)?, &self.schema).map_err(failed)?;
-                stats.add(&batch);
-                self.limited(writer.write(&batch)).await?.map_err(failed)?;
-            }
-        }
-        self.limited(writer.finish()).await?.map_err(failed)?;
-        Ok((stats, writer.bytes_written() as u64))
-    }
-
-    async fn limited<T>(&self, work: impl Future<Output = T>) -> Result<T, Error> {
-        limited(&self.dataset, self.limit, work).await
-    }
 }

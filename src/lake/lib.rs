@@ -41,6 +41,7 @@ mod entry;
 mod error;
 mod file;
 mod maintain;
+mod merge;
 mod rows;
 mod small;
 pub mod step;

@@ -1,0 +1,152 @@
+//! The rows of small files, streamed into one. A large one is sent in parts, which an object store keeps, unseen by any listing, until
+//! their upload is completed or aborted. The library's own writer cannot abort once it has begun to finish.
+
+use std::{sync::Arc, time::Duration};
+
+use deltalake_core::{
+    arrow::datatypes::SchemaRef,
+    parquet::{
+        arrow::{ArrowWriter, arrow_reader::ParquetRecordBatchReaderBuilder},
+        errors::ParquetError,
+    },
+};
+use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt as _, path::Path};
+
+use super::{
+    error::Error,
+    file::{self, Stats},
+    table::limited,
+};
+
+/// Rows read at a time.
+const ROWS_AT_ONCE: usize = 1_024;
+/// Bytes that are sent at a time, one part after the other: the least that S3 takes.
+const PART: usize = 5 << 20;
+
+/// The upload of the output, from its first part on.
+type Upload = Option<Box<dyn MultipartUpload>>;
+
+pub(super) struct Merge {
+    pub dataset: String,
+    pub store: Arc<dyn ObjectStore>,
+    pub schema: SchemaRef,
+    pub inputs: Vec<Path>,
+    pub output: Path,
+    pub limit: Duration,
+}
+
+impl Merge {
+    /// Statistics and bytes of the output.
+    pub(super) async fn run(self) -> Result<(Stats, u64), Error> {
+        self.whole_or_aborted(None).await
+    }
+
+    async fn whole_or_aborted(&self, mut upload: Upload) -> Result<(Stats, u64), Error> {
+        let merged = self.stream(&mut upload).await;
+        if merged.is_err()
+            && let Some(mut upload) = upload
+            && self.ask(upload.abort()).await.is_err()
+        {
+            tracing::warn!(dataset = %self.dataset, "the parts of a merge that failed may be left in the storage");
+        }
+        merged
+    }
+
+    /// Holds one input (a small file), one read batch and one row group.
+    async fn stream(&self, upload: &mut Upload) -> Result<(Stats, u64), Error> {
+        let failed = |error: ParquetError| Error::reason(&self.dataset, error);
+        let mut writer = ArrowWriter::try_new(Vec::<u8>::new(), Arc::clone(&self.schema), Some(file::properties())).map_err(failed)?;
+        let mut stats = Stats::default();
+        for path in &self.inputs {
+            let bytes = self.ask(async { self.store.get(path).await?.bytes().await }).await?;
+            let opened = ParquetRecordBatchReaderBuilder::try_new(bytes).map_err(failed)?;
+            for batch in opened.with_batch_size(ROWS_AT_ONCE).build().map_err(failed)? {
+                let batch = file::align(&batch.map_err(ParquetError::from).map_err(failed)?, &self.schema).map_err(failed)?;
+                stats.add(&batch);
+                writer.write(&batch).map_err(failed)?;
+                self.send_parts(upload, writer.inner_mut()).await?;
+            }
+        }
+        writer.finish().map_err(failed)?;
+        self.finish(upload, std::mem::take(writer.inner_mut())).await?;
+        Ok((stats, writer.bytes_written() as u64))
+    }
+
+    /// Sends whole parts, and leaves at least a byte for the last.
+    async fn send_parts(&self, upload: &mut Upload, bytes: &mut Vec<u8>) -> Result<(), Error> {
+        while bytes.len() > PART {
+            let begun = match upload.take() {
+                Some(begun) => begun,
+                None => self.ask(self.store.put_multipart(&self.output)).await?,
+            };
+            let part: Vec<u8> = bytes.drain(..PART).collect();
+            self.ask(upload.insert(begun).put_part(part.into())).await?;
+        }
+        Ok(())
+    }
+
+    async fn finish(&self, upload: &mut Upload, mut rest: Vec<u8>) -> Result<(), Error> {
+        self.send_parts(upload, &mut rest).await?;
+        let Some(upload) = upload else { return self.ask(self.store.put(&self.output, rest.into())).await.map(drop) };
+        self.ask(upload.put_part(rest.into())).await?;
+        self.ask(upload.complete()).await.map(drop)
+    }
+
+    /// One answer of the storage, within the time limit.
+    async fn ask<T>(&self, work: impl Future<Output = object_store::Result<T>>) -> Result<T, Error> {
+        limited(&self.dataset, self.limit, work).await?.map_err(|error| Error::reason(&self.dataset, error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use deltalake_core::arrow::datatypes::{DataType, Field, Schema};
+    use object_store::{PutPayload, PutResult, UploadPart, memory::InMemory};
+
+    use super::*;
+
+    fn merge(limit: Duration) -> Merge {
+        let schema = Arc::new(Schema::new(vec![Field::new("sequence", DataType::Int64, true)]));
+        Merge { dataset: "person".into(), store: Arc::new(InMemory::new()), schema, inputs: Vec::new(), output: "a".into(), limit }
+    }
+
+    /// Takes parts and never completes; notes whether it was aborted.
+    #[derive(Debug)]
+    struct Silent(Arc<AtomicBool>);
+
+    #[async_trait::async_trait]
+    impl MultipartUpload for Silent {
+        fn put_part(&mut self, _: PutPayload) -> UploadPart {
+            Box::pin(std::future::ready(Ok(())))
+        }
+
+        async fn complete(&mut self) -> object_store::Result<PutResult> {
+            std::future::pending().await
+        }
+
+        async fn abort(&mut self) -> object_store::Result<()> {
+            self.0.store(true, Ordering::SeqCst);
+            Ok(())
+        }
+    }
+
+    /// Its parts stayed in the bucket for ever.
+    #[tokio::test]
+    async fn an_upload_that_runs_out_of_time_is_aborted() {
+        let aborted = Arc::new(AtomicBool::new(false));
+        let merged = merge(Duration::from_millis(10)).whole_or_aborted(Some(Box::new(Silent(Arc::clone(&aborted))))).await;
+        assert!(matches!(merged, Err(Error::TimedOut { .. })) && aborted.load(Ordering::SeqCst));
+    }
+
+    #[tokio::test]
+    async fn a_file_arrives_whole_however_many_parts_it_has() {
+        for length in [PART, PART + 1, 2 * PART + 1] {
+            let (merge, bytes) = (merge(Duration::from_secs(60)), b"1234567".repeat(length / 7 + 1)[..length].to_vec());
+            merge.finish(&mut None, bytes.clone()).await.unwrap();
+            let arrived = merge.store.get(&merge.output).await.unwrap().bytes().await.unwrap();
+            assert!(arrived == bytes, "{length}");
+        }
+    }
+}
