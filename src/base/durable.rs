@@ -6,6 +6,11 @@ use std::{
     path::Path,
 };
 
+use rustix::{
+    fs::{CWD, RenameFlags, renameat_with},
+    io::Errno,
+};
+
 use crate::private;
 
 /// Bytes in the name of a file, on the file systems of Linux.
@@ -41,6 +46,25 @@ pub fn write(folder: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     flush_folder(folder)
 }
 
+/// Moves a file of the hub's own into a folder that others use, unless its name is taken there; says whether it has.
+pub fn rename_if_free(from: &Path, to: &Path) -> io::Result<bool> {
+    match renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE) {
+        Ok(()) => Ok(true),
+        Err(error) if error == Errno::EXIST => Ok(false),
+        // NFS has no such rename. What fails for another reason fails again.
+        Err(_) => link_if_free(from, to),
+    }
+}
+
+fn link_if_free(from: &Path, to: &Path) -> io::Result<bool> {
+    match fs::hard_link(from, to) {
+        Ok(()) => fs::remove_file(from).map(|()| true),
+        Err(error) if error.kind() == ErrorKind::AlreadyExists || fs::symlink_metadata(to).is_ok() => Ok(false),
+        // Without links a moment is left between look and move.
+        Err(_) => fs::rename(from, to).map(|()| true),
+    }
+}
+
 /// A name with a short ending behind it. One that would get too long loses its middle: patterns go by its beginning and its end.
 pub fn with_ending(name: &str, ending: &str) -> String {
     let over = (name.len() + ending.len()).saturating_sub(LONGEST_NAME);
@@ -61,6 +85,19 @@ mod tests {
         flush_folder(Path::new("/proc")).unwrap();
         flush_name(Path::new("keys.toml")).unwrap();
         assert!(flush_name(Path::new("no-such-folder/keys.toml")).is_err());
+    }
+
+    #[test]
+    fn a_move_replaces_nothing() {
+        for moves in [rename_if_free as fn(&Path, &Path) -> io::Result<bool>, link_if_free] {
+            let dir = tempfile::tempdir().unwrap();
+            let [own, taken, free] = ["own", "taken", "free"].map(|name| dir.path().join(name));
+            fs::write(&own, "own").unwrap();
+            fs::write(&taken, "kept").unwrap();
+            assert_eq!([moves(&own, &taken).unwrap(), moves(&own, &free).unwrap()], [false, true]);
+            assert!(moves(&own, &dir.path().join("other")).is_err(), "it is gone");
+            assert_eq!([taken, free].map(|file| fs::read_to_string(file).unwrap()), ["kept", "own"]);
+        }
     }
 
     #[test]

@@ -18,7 +18,9 @@ use serde::{Deserialize, Serialize};
 use super::{
     DONE, Error, FileSource, Folder, Picked, Position, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT,
     away::own_name,
-    blocking, reader, reading,
+    blocking,
+    folder::{Written, faults_of, written},
+    reader, reading,
     remote::Remote,
     returned::Verdict,
     state::{Noted, Stage, State},
@@ -29,7 +31,7 @@ use crate::{
     glob::matches,
     source::{self, Batch, Source},
 };
-use base::{error::Fault, private};
+use base::{durable, error::Fault, private};
 use entry::{Entry, Read, files};
 
 /// The content of a position: the last file begun, and how far it is unless it is at its end.
@@ -274,10 +276,21 @@ fn back(folder: &Folder, name: &str) -> io::Result<bool> {
     if names.iter().any(|name| fs::symlink_metadata(own(name)).is_ok()) {
         return Ok(false);
     }
+    let mut moved: Vec<(&String, Written)> = Vec::new();
     for name in &names {
-        fs::rename(folder.path().join(name), own(name))?;
+        let before = folder.stamp(name)?.written();
+        if !durable::rename_if_free(&folder.path().join(name), &own(name))? {
+            // One has come since the look. The pair stays together, unless the sender has replaced its other half.
+            if let Some((second, before)) = moved.pop()
+                && fs::symlink_metadata(own(second)).is_ok_and(|now| written(&now) == before)
+            {
+                fs::rename(own(second), folder.path().join(second))?;
+            }
+            return Ok(false);
+        }
+        moved.push((name, before));
     }
     // It is written anew if the file is refused again.
-    let _ = fs::remove_file(folder.path().join(super::folder::faults_of(name)));
+    let _ = fs::remove_file(folder.path().join(faults_of(name)));
     Ok(true)
 }

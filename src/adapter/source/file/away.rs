@@ -12,7 +12,7 @@ use std::{
 
 use super::folder::{Written, written};
 use crate::decode::beside::with_digest;
-use base::private;
+use base::{durable, private};
 
 /// So long a file is looked at after it was put away.
 const WATCHED: Duration = Duration::from_secs(3600);
@@ -43,11 +43,10 @@ impl Away {
             let Ok(metadata) = fs::symlink_metadata(&file) else { continue };
             let home = folder.join(own_name(&file));
             // Where a new file of the name waits, it has its turn first.
-            if written(&metadata) == before || fs::symlink_metadata(&home).is_ok() {
+            if written(&metadata) == before || !durable::rename_if_free(&file, &home)? {
                 watched.push((file, before, since));
                 continue;
             }
-            fs::rename(&file, &home)?;
             back += 1;
         }
         self.files = watched;

@@ -44,8 +44,8 @@ impl Folder {
             return Ok(Some(there.clone()));
         }
         // Where yet another has come, the sender has replaced this one too.
-        for (there, home) in moved.iter().filter(|(_, home)| fs::symlink_metadata(home).is_err()) {
-            fs::rename(there, home)?;
+        for (there, home) in &moved {
+            durable::rename_if_free(there, home)?;
         }
         Ok(None)
     }

@@ -20,7 +20,7 @@ use tokio::{
 use super::folder;
 use crate::{glob, source::Error};
 use base::{
-    clock,
+    clock, durable,
     envelope::System,
     error::{Code, Fault},
     private,
@@ -158,7 +158,7 @@ impl Remote {
         Ok(found)
     }
 
-    /// Fetches one file; false when it changed meanwhile.
+    /// Fetches one file; false when it changed meanwhile, or another of its name has come into the folder.
     async fn one(&self, link: &Link, name: &str, look: Look) -> Result<bool, Error> {
         let path = format!("{}/{name}", self.place.path.trim_end_matches('/'));
         let part = self.inbox.join(format!(".{name}.sftp"));
@@ -170,7 +170,11 @@ impl Remote {
                 return other.map(|_| false);
             }
         };
-        put(&part, &self.inbox.join(name)).map_err(|error| super::disk(&error))?;
+        if !put(&part, &self.inbox.join(name)).map_err(|error| super::disk(&error))? {
+            // Not noted: it is fetched again when that one has been read.
+            let _ = std::fs::remove_file(&part);
+            return Ok(false);
+        }
         self.note(name, look, &digest).await?;
         tracing::info!(system = %self.system, digest = &digest[..16], bytes = look.size, "file fetched");
         if self.place.remove
@@ -233,9 +237,25 @@ impl Remote {
     }
 }
 
-/// Gives a file its name, durably.
-fn put(part: &Path, name: &Path) -> std::io::Result<()> {
+/// Gives a file its name, durably; false if that is taken.
+fn put(part: &Path, name: &Path) -> std::io::Result<bool> {
     private::as_its_folder(part)?;
-    std::fs::rename(part, name)?;
-    base::durable::flush_name(name)
+    let is_put = durable::rename_if_free(part, name)?;
+    durable::flush_name(name).map(|()| is_put)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// It was overwritten unread.
+    #[test]
+    fn a_file_that_came_during_a_fetch_stays() {
+        let folder = tempfile::tempdir().unwrap();
+        let [part, name] = [".a.csv.sftp", "a.csv"].map(|name| folder.path().join(name));
+        std::fs::write(&part, "fetched").unwrap();
+        std::fs::write(&name, "handed in").unwrap();
+        assert!(!put(&part, &name).unwrap());
+        assert_eq!(std::fs::read_to_string(name).unwrap(), "handed in");
+    }
 }
