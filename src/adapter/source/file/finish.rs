@@ -27,18 +27,20 @@ impl FileSource {
         for (stamp, state) in stamps.into_iter().zip(read) {
             if !self.is_wanted(&state.file, state.content()).await? {
                 self.note_sheets(&state.file).await?;
-                done.push(Handled { name: state.file, digest: state.digest, stamp });
+                done.push(Handled { name: state.file, digest: state.digest, stamp, second: state.second });
             }
         }
         self.put_away(done, DONE).await
     }
 
     async fn refuse(&mut self, state: State) -> Result<(), Error> {
-        let Some((stamp, State { file, digest, faults, .. })) = self.still_there(vec![state]).await?.pop() else { return Ok(()) };
+        let Some((stamp, State { file, digest, faults, second, .. })) = self.still_there(vec![state]).await?.pop() else {
+            return Ok(());
+        };
         let (folder, note) = (self.folder.clone(), file.clone());
         let text = serde_json::to_string_pretty(&faults).unwrap_or_default();
         blocking(self.folder.path(), STEP_LIMIT, move || folder.note(QUARANTINE, &note, &text)).await?;
-        self.put_away(vec![Handled { name: file, digest, stamp }], QUARANTINE).await
+        self.put_away(vec![Handled { name: file, digest, stamp, second }], QUARANTINE).await
     }
 
     /// Those whose very file still lies in the folder, with its stamp.

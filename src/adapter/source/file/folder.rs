@@ -151,6 +151,11 @@ impl Folder {
         })
     }
 
+    /// The file that belongs to this one, as it was at the last look.
+    pub fn second_as_looked(&self, name: &str) -> Option<Written> {
+        self.looked.get(name)?.second.as_ref().map(|(_, stamp)| stamp.written())
+    }
+
     /// Tells a file from all others without asking the disk; also from one that took its name before the last look.
     pub fn which(&self, name: &str) -> String {
         let stamp = self.looked.get(name).map(|look| look.stamp.text()).unwrap_or_default();

@@ -4,7 +4,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{folder::Stamp, name};
+use super::{
+    folder::{Stamp, Written},
+    name,
+};
 use crate::{load::Loads, source::Position};
 use base::{clock, envelope::System, error::Fault};
 use store::{Arg, Error, Store};
@@ -36,6 +39,9 @@ pub struct State {
     pub digest: String,
     /// Which file exactly, see `Stamp`.
     pub stamp: String,
+    /// The file that belongs to it, as it was digested.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub second: Option<Written>,
     /// How often this content has come back after another one.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub turn: u32,
@@ -63,6 +69,7 @@ impl State {
             file,
             digest,
             stamp,
+            second: None,
             turn: 0,
             member: 0,
             row: 0,

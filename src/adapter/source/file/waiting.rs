@@ -60,7 +60,8 @@ impl FileSource {
                 self.waiting.push_front(name);
                 return Ok(Some(Picked::Nothing));
             }
-            match self.take_up(State::begun(name.clone(), digest, &stamp), stamp, batch).await? {
+            let state = State { second: self.folder.second_as_looked(&name), ..State::begun(name.clone(), digest, &stamp) };
+            match self.take_up(state, stamp, batch).await? {
                 Picked::Nothing => {}
                 Picked::Refused(_) if !batch.is_empty() => {
                     // It is told of in a batch of its own.
@@ -103,7 +104,8 @@ impl FileSource {
                 seen.confirm(&state.file, state.content()).await.map_err(|error| unreachable(&error))?;
             }
         }
-        self.put_away(vec![Handled { name: state.file.clone(), digest: state.digest.clone(), stamp }], DONE).await?;
+        let file = Handled { name: state.file.clone(), digest: state.digest.clone(), stamp, second: state.second };
+        self.put_away(vec![file], DONE).await?;
         self.seen.repeat(state.content()).await.map_err(|error| unreachable(&error))
     }
 

@@ -114,7 +114,7 @@ mod tests {
             fs::write(inbox.path().join(&name), &digest).unwrap();
             known.note(&name, &digest, at);
             let stamp = folder.stamp(&name).unwrap();
-            folder.put_away(&[Handled { name: name.clone(), digest, stamp }], DONE).unwrap();
+            folder.put_away(&[Handled { name: name.clone(), digest, stamp, second: None }], DONE).unwrap();
         }
         let mut found = files(inbox.path(), DONE, &globs, &known).unwrap();
         found.sort();

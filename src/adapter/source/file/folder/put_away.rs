@@ -14,34 +14,53 @@ pub struct Handled {
     pub name: String,
     pub digest: String,
     pub stamp: Stamp,
+    /// The file that belongs to it, if there was one.
+    pub second: Option<Written>,
 }
 
 impl Folder {
     /// Moves files, each behind the one that belongs to it, into the subfolder `to`; under another name if the name is taken
-    /// there by other content. What a sender has put in the place of one stays. Where they are now, and as what.
+    /// there by other content. What a sender has put in the place of one stays, with the other of its pair.
+    /// Where they are now, and as what.
     pub fn put_away(&self, files: &[Handled], to: &str) -> io::Result<Vec<(PathBuf, Written)>> {
         let folder = self.subfolder(to)?;
         let mut moved = Vec::with_capacity(files.len());
         for file in files {
-            if self.stamp(&file.name)?.written() == file.stamp.written() {
-                moved.extend(self.move_checked(file, &folder)?.map(|path| (path, file.stamp.written())));
+            if let Some(pair) = self.unchanged(file)? {
+                moved.extend(self.move_checked(&pair, &file.digest, &folder)?.map(|path| (path, file.stamp.written())));
             }
         }
         durable::flush_folder(&folder)?;
         Ok(moved)
     }
 
+    /// What is to be moved, in its order and as it was read; nothing if one of them is another now.
+    fn unchanged(&self, file: &Handled) -> io::Result<Option<Vec<(String, Written)>>> {
+        let mut pair = Vec::new();
+        if let Some(name) = self.second(&file.name)? {
+            match self.stamp(&name).map(|stamp| stamp.written()) {
+                Ok(now) if file.second.is_none_or(|read| read == now) => pair.push((name, now)),
+                Ok(_) => return Ok(None),
+                // A try that broke off has moved it.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) => return Err(error),
+            }
+        }
+        pair.push((file.name.clone(), file.stamp.written()));
+        Ok((self.stamp(&file.name)?.written() == file.stamp.written()).then_some(pair))
+    }
+
     /// A move takes whatever has the name when a share comes to it, which may be long after the hub has ceased to wait. So the
     /// thread that moved looks at what it got, and gives back what nobody has read.
-    fn move_checked(&self, file: &Handled, folder: &Path) -> io::Result<Option<PathBuf>> {
-        let mut moved = Vec::new();
-        for name in self.second(&file.name)?.iter().chain([&file.name]) {
-            moved.push((self.move_to(name, folder, &file.digest)?, self.inside(name)?));
+    fn move_checked(&self, pair: &[(String, Written)], digest: &str, folder: &Path) -> io::Result<Option<PathBuf>> {
+        let (mut moved, mut is_read) = (Vec::new(), true);
+        for (name, read) in pair {
+            let there = self.move_to(name, folder, digest)?;
+            is_read &= written(&fs::symlink_metadata(&there)?) == *read;
+            moved.push((there, self.inside(name)?));
         }
-        if let Some((there, _)) = moved.last()
-            && written(&fs::symlink_metadata(there)?) == file.stamp.written()
-        {
-            return Ok(Some(there.clone()));
+        if is_read {
+            return Ok(moved.pop().map(|(there, _)| there));
         }
         // Where yet another has come, the sender has replaced this one too.
         for (there, home) in &moved {
@@ -85,24 +104,32 @@ mod tests {
     use crate::source::file::away::own_name;
 
     fn handled(drop: &Folder, name: &str, digest: &str) -> Handled {
-        Handled { name: name.to_owned(), digest: digest.to_owned(), stamp: drop.stamp(name).unwrap() }
+        let second = drop.second(name).unwrap().map(|second| drop.stamp(&second).unwrap().written());
+        Handled { name: name.to_owned(), digest: digest.to_owned(), stamp: drop.stamp(name).unwrap(), second }
     }
 
     /// It lay in the archive unread, and the books had no gap.
     #[test]
     fn a_file_that_took_the_place_of_one_that_was_read_is_not_put_away() {
-        let folder = tempfile::tempdir().unwrap();
-        let drop = Folder::new(folder.path().into(), vec!["*.dbf".into()], Duration::ZERO).in_pairs(Some("fpt"));
-        let hand_in = |text: &str| ["a.dbf", "a.fpt"].map(|name| fs::write(folder.path().join(name), text).unwrap());
-        let waiting = || ["a.dbf", "a.fpt"].map(|name| fs::read_to_string(folder.path().join(name)).unwrap());
-        hand_in("old");
-        let read = [handled(&drop, "a.dbf", "1111111111111111")];
-        hand_in("newer");
-        assert!(drop.put_away(&read, ".done").unwrap().is_empty());
-        assert_eq!(waiting(), ["newer"; 2], "it came before the last look");
-        assert_eq!(drop.move_checked(&read[0], &folder.path().join(".done")).unwrap(), None);
-        assert_eq!(waiting(), ["newer"; 2], "it came between the last look and the move");
-        assert_eq!(fs::read_dir(folder.path().join(".done")).unwrap().count(), 0);
+        for newer in [["newer", "newer"], ["newer", "old"], ["old", "newer"]] {
+            let folder = tempfile::tempdir().unwrap();
+            let drop = Folder::new(folder.path().into(), vec!["*.dbf".into()], Duration::ZERO).in_pairs(Some("fpt"));
+            let files = ["a.dbf", "a.fpt"].map(|name| folder.path().join(name));
+            let waiting = || files.each_ref().map(|file| fs::read_to_string(file).unwrap());
+            for file in &files {
+                fs::write(file, "old").unwrap();
+            }
+            let read = [handled(&drop, "a.dbf", "1111111111111111")];
+            let pair = drop.unchanged(&read[0]).unwrap().unwrap();
+            for (file, text) in files.iter().zip(newer).filter(|(_, text)| *text != "old") {
+                fs::write(file, text).unwrap();
+            }
+            assert!(drop.put_away(&read, ".done").unwrap().is_empty());
+            assert_eq!(waiting(), newer, "it came before the last look");
+            assert_eq!(drop.move_checked(&pair, &read[0].digest, &folder.path().join(".done")).unwrap(), None);
+            assert_eq!(waiting(), newer, "it came between the last look and the move");
+            assert_eq!(fs::read_dir(folder.path().join(".done")).unwrap().count(), 0);
+        }
     }
 
     #[test]
