@@ -183,8 +183,10 @@ impl Seen {
 
     /// The latest files of an object of the system, the last one first.
     pub async fn latest(&self, object: &str) -> Result<Vec<Noted>, Error> {
-        let sql =
-            format!("SELECT {COLUMNS} FROM file_seen WHERE system = $1 AND object = $2 AND file <> '' ORDER BY at DESC LIMIT $3");
+        // The last condition is that of the index.
+        let sql = format!(
+            "SELECT {COLUMNS} FROM file_seen WHERE system = $1 AND object = $2 AND length(file) > 0 ORDER BY at DESC LIMIT $3"
+        );
         let rows = self.store.read(&sql, &[self.system.as_str().into(), object.into(), LATEST.into()]).await?;
         Ok(rows.iter().map(Noted::of).collect())
     }
