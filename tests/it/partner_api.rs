@@ -7,6 +7,7 @@ mod files;
 mod foreign;
 mod keys_of_others;
 mod late;
+mod pages;
 mod program;
 mod questions;
 mod sandbox;

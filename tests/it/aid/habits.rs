@@ -7,7 +7,7 @@ use serde_json::json;
 use store::Backend;
 
 use super::{
-    side::{FIRST, PHARMACY, Side, number, tag},
+    side::{FIRST, PHARMACY, SECOND, Side, number, tag},
     tills::sale,
 };
 use crate::{
@@ -20,6 +20,7 @@ on_both! {
     lines_are_sent_again_in_other_pieces
     a_day_without_patients_is_checked_by_soap
     a_bill_may_be_late_but_not_of_any_day
+    statements_come_in_pages
 }
 
 async fn a_diagnosis_of_the_insurance_is_admitted(db: Db) {
@@ -144,4 +145,29 @@ async fn a_bill_may_be_late_but_not_of_any_day(db: Db) {
     let bill = json!({ "visit_no": "M1", "total": "60.00", "in_scope": "60.00" });
     assert_eq!(side.post(FIRST, "/v1/aid/settlements", bill, "s").await.0, 201);
     side.running.stop().await;
+}
+
+/// They ended after 500, which a hospital with patients from every county has within a year.
+async fn statements_come_in_pages(db: Db) {
+    let side = Side::start(&db, 1).await;
+    // 167 counties in each of three months.
+    let sql = "WITH RECURSIVE s(n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM s WHERE n < 500) \
+               INSERT INTO aid_statement (clearing_no, month, institution, county, state, lines, aid, adjusted, loss, issued_at, changed_at) \
+               SELECT 'QS' || n, '2017-0' || (9 - n / 167), $1, CAST(220100 + n % 167 AS TEXT), 'ISSUED', 1, 0, 0, 0, 0, 0 FROM s";
+    side.running.hub.store.write(sql, &[FIRST.into()]).await.unwrap();
+    for (query, first, count, next) in [
+        ("", "QS0", 500, json!("QS499")),
+        ("?after=QS499", "QS500", 1, json!(null)),
+        ("?limit=2&after=QS165", "QS166", 2, json!("QS167")),
+    ] {
+        let (_, page) = side.get(FIRST, &format!("/v1/aid/statements{query}")).await;
+        let statements = page["statements"].as_array().unwrap();
+        assert_eq!((&statements[0]["clearing_no"], statements.len(), &page["next"]), (&json!(first), count, &next), "{query}");
+    }
+    for (institution, query) in [(FIRST, "limit=0"), (FIRST, "after=QS501"), (SECOND, "after=QS0")] {
+        assert_eq!(side.get(institution, &format!("/v1/aid/statements?{query}")).await.0, 400, "{query}");
+    }
+    assert_eq!(tag(&side.soap(FIRST, "statements", "<request></request>").await, "next"), "QS499");
+    let last = side.soap(FIRST, "statements", "<request><after>QS499</after></request>").await;
+    assert_eq!([tag(&last, "statementNo"), tag(&last, "next")], ["QS500", ""], "{last}");
 }

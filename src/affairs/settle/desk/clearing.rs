@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::{Desk, Error, NO_STATEMENT, yuan};
+use super::{Desk, Error, NO_STATEMENT, request::bad, yuan};
 use base::{clock, error::Fault};
 use store::{Row, Tx};
 
@@ -169,13 +169,23 @@ impl Desk {
         Ok(statement)
     }
 
-    /// The newest statements of an institution.
+    /// Statements of an institution, the newest month first; with `after`, those behind the one of this number.
     ///
     /// # Errors
-    /// When the store fails.
-    pub async fn statements(&self, institution: &str) -> Result<Vec<Statement>, Error> {
-        let sql = format!("{ISSUED} WHERE institution = $1 ORDER BY month DESC, county LIMIT 500");
-        let rows = self.store.read(&sql, &[institution.into()]).await?;
+    /// The institution has no statement `after`; the store fails.
+    pub async fn statements(&self, institution: &str, after: Option<&str>, limit: i64) -> Result<Vec<Statement>, Error> {
+        let (month, county) = match after {
+            None => ("9999-99".to_owned(), String::new()),
+            Some(number) => {
+                let sql = "SELECT month, county FROM aid_statement WHERE clearing_no = $1 AND institution = $2";
+                let rows = self.store.read(sql, &[number.into(), institution.into()]).await?;
+                rows.first().map(|row| (row.text(0), row.text(1))).ok_or_else(|| bad("after", "`next` of the page before"))?
+            }
+        };
+        let sql = format!(
+            "{ISSUED} WHERE institution = $1 AND month <= $2 AND (month < $2 OR county > $3) ORDER BY month DESC, county LIMIT $4"
+        );
+        let rows = self.store.read(&sql, &[institution.into(), month.into(), county.into(), limit.into()]).await?;
         Ok(rows.iter().map(issued).map(|(statement, sums)| statement.with(sums)).collect())
     }
 }

@@ -24,6 +24,9 @@ use crate::settle::BAD_DAY;
 use base::{clock, domain::date, error::Fault};
 use contract::Contract;
 
+/// Statements of a page, unless fewer are asked for.
+const STATEMENTS: u16 = 500;
+
 /// What an institution may ask.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Call {
@@ -134,7 +137,7 @@ impl Window {
                 let (key, claim) = (text(given, "idem_key")?, words(given, "problem")?);
                 Ok(shown(&self.desk.dispute(&caller.institution, &key, &claim).await?))
             }
-            Call::Statements => Ok(serde_json::json!({ "statements": self.desk.statements(&caller.institution).await? })),
+            Call::Statements => self.statements(caller, given).await,
             Call::Confirm => {
                 let (number, step) = (text(given, "clearing_no")?, super::desk::clearing::Step::Confirm);
                 Ok(shown(&self.desk.step(&number, step, Some(&caller.institution)).await?))
@@ -142,6 +145,17 @@ impl Window {
             Call::TillList => self.till_list(caller).await,
             Call::TillSales => self.till_sales(caller, given).await,
         }
+    }
+
+    /// A page of statements. `limit` counts as a number only, so that of SOAP is always full.
+    async fn statements(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
+        let limit = given.get("limit").and_then(Value::as_u64).and_then(|limit| u16::try_from(limit).ok()).unwrap_or(STATEMENTS);
+        let after = given.get("after").and_then(Value::as_str);
+        let mut found = self.desk.statements(&caller.institution, after, i64::from(limit) + 1).await?;
+        let has_more = found.len() > usize::from(limit);
+        found.truncate(usize::from(limit));
+        let next = found.last().filter(|_| has_more).map(|last| last.clearing_no.as_str());
+        Ok(serde_json::json!({ "statements": found, "next": next }))
     }
 }
 

@@ -14,8 +14,8 @@ use axum::{
 use serde_json::{Map, Value};
 
 use super::{
-    Api, Caller,
-    problem::{BODY, INVALID, KINDS, NOT_ALLOWED, PARAMETER, Problem, UNAVAILABLE},
+    Api, Caller, page,
+    problem::{BODY, INVALID, KINDS, NOT_ALLOWED, Problem, UNAVAILABLE},
     strict,
 };
 use affairs::settle::{
@@ -50,7 +50,7 @@ fn post_for(call: Call) -> MethodRouter<Api> {
 
 fn get_for(call: Call) -> MethodRouter<Api> {
     get(move |State(api): State<Api>, Extension(caller): Extension<Caller>, names: Names, RawQuery(query): RawQuery| async move {
-        answer(&api, &caller, call, names, parameters(query.as_deref())).await
+        answer(&api, &caller, call, names, parameters(call, query.as_deref())).await
     })
 }
 
@@ -68,7 +68,11 @@ async fn answer(
     }
     let site = site(api, caller, &mut given)?;
     let window = api.window.as_ref().ok_or_else(|| Problem::from(UNAVAILABLE))?;
-    let answer = window.call(&site, call, &given).await.map_err(told)?;
+    let answer = window.call(&site, call, &given).await.map_err(|error| match error {
+        // Nothing else is refused of this list.
+        Error::Refused(_) if call == Call::Statements => page::wrong("after"),
+        error => told(error),
+    })?;
     // What was done now; a repeat, and whatever is only looked at, is no new thing.
     let made = matches!(call, Call::Register | Call::Settle | Call::Reverse) && answer["repeated"] == false;
     Ok((if made { StatusCode::CREATED } else { StatusCode::OK }, Json(answer)).into_response())
@@ -131,14 +135,17 @@ fn read(bytes: &[u8]) -> Result<Map<String, Value>, Problem> {
     }
 }
 
-/// The only parameter is `institution`.
-fn parameters(query: Option<&str>) -> Result<Map<String, Value>, Problem> {
+/// `institution`, and of statements the page.
+fn parameters(call: Call, query: Option<&str>) -> Result<Map<String, Value>, Problem> {
     let mut given = Map::new();
     for (name, value) in url::form_urlencoded::parse(query.unwrap_or_default().as_bytes()) {
-        if name != "institution" {
-            return Err(Problem::from(PARAMETER).at("/query").detail("unknown parameter; known: institution"));
-        }
-        given.insert(name.into_owned(), Value::String(value.into_owned()));
+        let value = match (&*name, call) {
+            ("institution", _) | ("after", Call::Statements) => Value::String(value.into_owned()),
+            ("limit", Call::Statements) => Value::from(page::limit(&value)?),
+            (_, Call::Statements) => return Err(page::unknown("institution, after and limit")),
+            _ => return Err(page::unknown("institution")),
+        };
+        given.insert(name.into_owned(), value);
     }
     Ok(given)
 }

@@ -107,10 +107,12 @@ pub async fn list(
     Extension(caller): Extension<Caller>,
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
-    page::none(query.as_deref())?;
-    let sql = format!("{COLUMNS} WHERE partner = $1 ORDER BY at DESC, id LIMIT 100");
-    let rows = api.hub.store.read(&sql, &[caller.partner.as_str().into()]).await?;
-    Ok(Json(json!({ "batches": rows.iter().map(shown).collect::<Vec<_>>() })).into_response())
+    let page = page::page(query.as_deref())?;
+    let sql =
+        format!("{COLUMNS} WHERE partner = $1 AND at <= $2 AND (at < $2 OR id > $3) AND at >= $4 ORDER BY at DESC, id LIMIT $5");
+    let rows = api.hub.store.read(&sql, &page.newest_first(caller.partner.as_str())).await?;
+    let (rows, next) = page::cut(&rows, page.limit, |last| page::cursor(last.int(5), &last.text(0)));
+    Ok(Json(json!({ "batches": rows.iter().map(shown).collect::<Vec<_>>(), "next": next })).into_response())
 }
 
 /// `GET /v1/batches/{id}`

@@ -71,13 +71,21 @@ pub async fn show(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
+    RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
+    let page = page::inside(query.as_deref())?;
     let mut answer = delivery(&one(&api, &caller, &id).await?);
-    let sql = "SELECT id, state, at FROM partner_resend WHERE partner = $1 AND delivery_id = $2 ORDER BY at LIMIT 100";
-    let rows = api.hub.store.read(sql, &[caller.partner.as_str().into(), id.into()]).await?;
+    let sql = "SELECT id, state, at FROM partner_resend WHERE partner = $1 AND delivery_id = $2 AND (at, id) > ($3, $4) \
+               ORDER BY at, id LIMIT $5";
+    let (at, resend) = page.after.unwrap_or_default();
+    let args: [Arg; 5] =
+        [caller.partner.as_str().into(), id.into(), at.into(), resend.into(), (i64::from(page.limit) + 1).into()];
+    let rows = api.hub.store.read(sql, &args).await?;
+    let (rows, next) = page::cut(&rows, page.limit, |last| page::cursor(last.int(2), &last.text(0)));
     let again: Vec<Value> =
         rows.iter().map(|row| json!({ "id": row.text(0), "state": row.text(1), "asked_at": moment(row.int(2)) })).collect();
     answer["resends"] = Value::Array(again);
+    answer["next"] = json!(next);
     Ok(Json(answer).into_response())
 }
 

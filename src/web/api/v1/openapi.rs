@@ -64,7 +64,7 @@ operations! {
     list_events GET "/v1/events" true ["number", "limit"] "" 200 "EventPage", "The mailbox, oldest first, after a cursor; may be repeated" "读取邮箱";
     acknowledge_events POST "/v1/events/ack" true [] "Acknowledgement" 200 "Acknowledged", "Everything up to the cursor is safe with you" "确认已收";
     list_deliveries GET "/v1/deliveries" true ["after", "limit", "from", "to", "state"] "" 200 "DeliveryList", "What was delivered, with receipts; with `state` what was refused, is parked or waits" "交付记录";
-    show_delivery GET "/v1/deliveries/{id}" true [] "" 200 "Delivery", "One delivery and its resends" "单笔交付";
+    show_delivery GET "/v1/deliveries/{id}" true ["after", "limit"] "" 200 "Delivery", "One delivery and a page of its resends" "单笔交付";
     resend_delivery POST "/v1/deliveries/{id}/resend" true [] "" 202 "Resend", "Send one again, under the same delivery id; also one that was set aside, and a query that is open (by its number)" "重新发送";
     list_endpoints GET "/v1/endpoints" true [] "" 200 "EndpointList", "Where deliveries go" "接收地址";
     add_endpoint POST "/v1/endpoints" true [] "NewEndpoint" 201 "Endpoint", "Register an address inside the agreed networks" "登记接收地址";
@@ -73,14 +73,14 @@ operations! {
     replay_endpoint POST "/v1/endpoints/{id}/replay" true [] "Range" 202 "Replay", "Send again what was delivered in a range of time" "按时间重放";
     add_authorisation POST "/v1/authorisations" true [] "Authorisation" 201 "AuthorisationTaken", "Hand in what a household has signed" "提交核对授权";
     revoke_authorisation DELETE "/v1/authorisations/{no}" true [] "" 204 "", "The household takes its authorisation back: what is not sent is not sent any more" "撤销核对授权";
-    list_requests GET "/v1/requests" true [] "" 200 "RequestList", "The caller's verification requests" "核对请求列表";
+    list_requests GET "/v1/requests" true ["after", "limit", "from", "to"] "" 200 "RequestList", "The caller's verification requests, the newest first" "核对请求列表";
     add_request POST "/v1/requests" true [] "VerificationRequest" 202 "RequestTaken", "Ask for the verification of a household under its authorisation" "提交核对请求";
     show_request GET "/v1/requests/{id}" true ["version"] "" 200 "RequestStatus", "State of a request, who did not answer yet, and its newest report" "核对请求状态";
     appeal_request POST "/v1/requests/{id}/appeals" true [] "Appeal" 202 "AppealTaken", "Ask for a second query to one bank; another person at the department decides" "对单家银行反馈提出异议复查";
     answer_query POST "/v1/answers" true [] "Answer" 200 "AnswerTaken", "Answer a query that was fetched from the mailbox" "反馈查询结果";
     list_open_queries GET "/v1/queries/open" true ["after", "limit"] "" 200 "OpenQueryList", "Queries that wait for the caller's answer, the most urgent first" "待反馈查询";
     ask_about POST "/v1/queries/{dataset}" true [] "Question" 200 "QuestionAnswer", "Ask about one person or one case, under an agreement for requests" "按人或按案件查询数据";
-    list_batches GET "/v1/batches" true [] "" 200 "BatchList", "The newest hundred batches" "批次列表";
+    list_batches GET "/v1/batches" true ["after", "limit", "from", "to"] "" 200 "BatchList", "The caller's batches, the newest first" "批次列表";
     add_batch POST "/v1/batches" true [] "Manifest" 201 "Batch", "Announce a file by its manifest" "登记批次";
     show_batch GET "/v1/batches/{id}" true [] "" 200 "Batch", "State and faults of a batch" "批次状态";
     upload_batch PUT "/v1/batches/{id}/file" true [] "BatchFile" 200 "Batch", "The file: one JSON record a line, at most 8 MiB" "上传批次文件";
@@ -105,7 +105,7 @@ operations! {
     show_day GET "/v1/aid/days/{date}" true ["institution"] "" 200 "Day", "All settlements and reversals of a day" "日结算明细";
     check_day POST "/v1/aid/days/{date}" true [] "OwnDay" 200 "DayReport", "Compare the institution's own day: five results" "日对账";
     dispute_difference POST "/v1/aid/disputes" true [] "DifferenceClaim" 200 "Difference", "Say why a difference of the comparison is none" "对账差异申诉";
-    list_statements GET "/v1/aid/statements" true ["institution"] "" 200 "StatementList", "The newest 500 monthly statements, by paying county" "清算单列表";
+    list_statements GET "/v1/aid/statements" true ["institution", "after", "limit"] "" 200 "StatementList", "Monthly statements by paying county, the newest first; 500 unless `limit` is given" "清算单列表";
     confirm_statement POST "/v1/aid/statements/{id}/confirm" true [] "" 200 "Statement", "Agree with a statement" "确认清算单";
     show_till_list GET "/v1/aid/till" true ["institution"] "" 200 "TillList", "Who may buy, for a till without a line; signed, good for a day" "离线资格名单";
     take_till_sales POST "/v1/aid/till" true [] "TillSales" 200 "TillAnswer", "Sales that were made without a line" "上传离线销售";

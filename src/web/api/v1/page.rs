@@ -4,6 +4,7 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use super::problem::{PARAMETER, Problem};
+use store::Arg;
 
 /// Entries of a page: unless asked for, and at most.
 const USUAL: u32 = 100;
@@ -17,6 +18,16 @@ pub struct Page {
     pub after: Option<(i64, String)>,
     pub from: Option<i64>,
     pub to: Option<i64>,
+}
+
+impl Page {
+    /// The parameters of a list that has the newest first, and those of one moment by their id:
+    /// `partner = $1 AND at <= $2 AND (at < $2 OR id > $3) AND at >= $4 ORDER BY at DESC, id LIMIT $5`.
+    pub fn newest_first(&self, partner: &str) -> [Arg; 5] {
+        let to = self.to.unwrap_or(i64::MAX);
+        let (at, id) = self.after.as_ref().filter(|(at, _)| *at < to).map_or((to - 1, ""), |(at, id)| (*at, id.as_str()));
+        [partner.into(), at.into(), id.into(), self.from.unwrap_or(0).into(), (i64::from(self.limit) + 1).into()]
+    }
 }
 
 /// Reads `limit`, `after`, `from` and `to`.
@@ -45,6 +56,12 @@ pub fn page_and(query: Option<&str>, name: &str) -> Result<(Page, Option<String>
         }
     }
     Ok((page(Some(&rest.finish()))?, own))
+}
+
+/// Reads `limit` and `after` of a list inside an answer. Other names are passed over, as its route has always done.
+pub fn inside(query: Option<&str>) -> Result<Page, Problem> {
+    let known = parameters(query).into_iter().filter(|(name, _)| name == "limit" || name == "after");
+    page(Some(&url::form_urlencoded::Serializer::new(String::new()).extend_pairs(known).finish()))
 }
 
 /// Reads `open`, the only parameter, of a bill.
@@ -153,15 +170,18 @@ fn parameters(query: Option<&str>) -> Vec<(String, String)> {
     url::form_urlencoded::parse(query.as_bytes()).map(|(name, value)| (name.into_owned(), value.into_owned())).collect()
 }
 
-fn wrong(name: &str) -> Problem {
+/// The value of a parameter is refused.
+pub(super) fn wrong(name: &str) -> Problem {
     Problem::from(PARAMETER).at(format!("/query/{name}")).detail(format!("`{name}` cannot be used"))
 }
 
-fn unknown(known: &str) -> Problem {
+/// The name of a parameter is refused.
+pub(super) fn unknown(known: &str) -> Problem {
     Problem::from(PARAMETER).at("/query").detail(format!("unknown parameter; known: {known}"))
 }
 
-fn limit(text: &str) -> Result<u32, Problem> {
+/// The value of `limit`.
+pub(super) fn limit(text: &str) -> Result<u32, Problem> {
     text.parse().ok().filter(|limit| (1..=MOST).contains(limit)).ok_or_else(|| wrong("limit"))
 }
 

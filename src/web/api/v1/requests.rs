@@ -68,17 +68,18 @@ pub async fn list(
     Extension(caller): Extension<Caller>,
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
-    page::none(query.as_deref())?;
-    let sql =
-        "SELECT request_no, state, version, at FROM verification WHERE asked_by = $1 ORDER BY at DESC, request_no LIMIT 100";
-    let rows = api.hub.store.read(sql, &[caller.partner.as_str().into()]).await?;
+    let page = page::page(query.as_deref())?;
+    let sql = "SELECT request_no, state, version, at FROM verification WHERE asked_by = $1 \
+               AND at <= $2 AND (at < $2 OR request_no > $3) AND at >= $4 ORDER BY at DESC, request_no LIMIT $5";
+    let rows = api.hub.store.read(sql, &page.newest_first(caller.partner.as_str())).await?;
+    let (rows, next) = page::cut(&rows, page.limit, |last| page::cursor(last.int(3), &last.text(0)));
     let requests: Vec<Value> = rows
         .iter()
         .map(|row| {
             json!({ "request_no": row.text(0), "state": row.text(1), "report_version": row.int(2), "asked_at": moment(row.int(3)) })
         })
         .collect();
-    Ok(Json(json!({ "requests": requests })).into_response())
+    Ok(Json(json!({ "requests": requests, "next": next })).into_response())
 }
 
 /// `GET /v1/requests/{id}`
