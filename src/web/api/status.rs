@@ -1,6 +1,10 @@
 //! The status page: books, queues and dead letters at a glance, without a line of script.
 
-use std::{collections::BTreeMap, fmt::Write, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Write,
+    sync::Arc,
+};
 
 use axum::{
     Json, Router,
@@ -18,7 +22,10 @@ use store::{
     ledger::books::{self, Line},
 };
 
-/// What the page shows.
+/// Days of the books that the page lists whole: it renews itself, and a year has ten thousand lines.
+const DAYS: usize = 7;
+
+/// What the page is made of.
 #[derive(Serialize)]
 pub struct Status {
     pub books: Vec<Line>,
@@ -81,6 +88,16 @@ table{border-collapse:collapse;width:100%;margin:.5rem 0 2rem}th,td{padding:.25r
 th:first-child,td:first-child,th:nth-child(2),td:nth-child(2){text-align:left}.bad{color:#b3261e;font-weight:600}h2{font-size:1.1rem}</style></head><body>\
 <h1>civilhub <small>吉林省民政数据交换枢纽</small></h1><p><a href=\"/console\">控制台 Console</a></p>";
 
+const EARLIER: &str = "<p>更早的日期只列出有搁置、在途或差额的行。Of earlier days only lines with records parked, in flight or in a gap. \
+全部 All: <code>civilhub books</code></p>";
+
+/// The lines of the last days that have any, and earlier ones that are not settled.
+fn listed(books: &[Line]) -> Vec<&Line> {
+    let days: BTreeSet<&str> = books.iter().map(|line| line.date.as_str()).collect();
+    let first = days.into_iter().nth_back(DAYS - 1).unwrap_or_default();
+    books.iter().filter(|line| line.date.as_str() >= first || [line.parked, line.in_flight, line.gap] != [0; 3]).collect()
+}
+
 fn html(status: &Status) -> String {
     let mut page = HEAD.to_owned();
     let heads = [
@@ -96,12 +113,16 @@ fn html(status: &Status) -> String {
         "差额 gap",
         "核销 lost",
     ];
-    let shown = heads.len() - usize::from(status.books.iter().all(|line| line.lost == 0));
-    let rows = status.books.iter().map(|line| {
+    let lines = listed(&status.books);
+    let shown = heads.len() - usize::from(lines.iter().all(|line| line.lost == 0));
+    let rows = lines.iter().map(|line| {
         let numbers = line.numbers().map(|number| number.to_string());
         [line.date.clone(), line.system.clone()].into_iter().chain(numbers).take(shown).collect()
     });
     table(&mut page, "账 Books", &heads[..shown], rows);
+    if lines.len() < status.books.len() {
+        page.push_str(EARLIER);
+    }
     table(
         &mut page,
         "队列 Queues",
@@ -133,4 +154,26 @@ fn table(page: &mut String, title: &str, heads: &[&str], rows: impl Iterator<Ite
 
 fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// It listed every day since the hub began.
+    #[test]
+    fn the_page_has_the_last_days_and_what_is_not_settled() {
+        let mut books = vec![Line::default(); 12];
+        for (line, day) in books.iter_mut().zip(10..) {
+            line.date = format!("2017-07-{day}");
+        }
+        let page = |books: &[Line]| html(&Status { books: books.to_vec(), queues: BTreeMap::new(), dead: Vec::new() });
+        books[0].gap = -1;
+        books[2].in_flight = 1;
+        books[3].parked = 1;
+        let long = page(&books);
+        let missing: Vec<u8> = (10..22).filter(|day| !long.contains(&format!("2017-07-{day}"))).collect();
+        assert_eq!(missing, [11, 14]);
+        assert!(long.contains(EARLIER) && !page(&books[..DAYS]).contains(EARLIER));
+    }
 }
