@@ -164,7 +164,7 @@ groups:
           runbook_url: docs/alerts.md#civilhubredeliveries
 
       - alert: CivilhubBatchesFail
-        expr: sum by (stage) (increase(civilhub_batches_repeated_total[10m])) > 3
+        expr: sum by (stage) (increase(civilhub_batches_repeated_total[10m])) >= 3
         labels:
           severity: ticket
         annotations:

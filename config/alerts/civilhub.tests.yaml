@@ -425,6 +425,24 @@ tests:
             exp_annotations:
               runbook_url: 'docs/alerts.md#civilhubbatchesfail'
               summary: 'whole batches fail in route'
+  - name: CivilhubBatchesFail at the third panic, as /readyz
+    interval: 1m
+    input_series:
+      - series: 'civilhub_batches_repeated_total{stage="loop",instance="a"}'
+        values: '0x10 2 2 2 3x5'
+    alert_rule_test:
+      - eval_time: 13m
+        alertname: CivilhubBatchesFail
+        exp_alerts: []
+      - eval_time: 15m
+        alertname: CivilhubBatchesFail
+        exp_alerts:
+          - exp_labels:
+              stage: loop
+              severity: ticket
+            exp_annotations:
+              runbook_url: 'docs/alerts.md#civilhubbatchesfail'
+              summary: 'whole batches fail in loop'
   - name: CivilhubStoreSlow
     interval: 1m
     input_series:

@@ -53,6 +53,11 @@ async fn ready(State(hub): State<Arc<Hub>>) -> (StatusCode, String) {
         })
     };
     let (store, bus) = tokio::join!(answer(store), answer(bus));
+    readiness(store, bus, hub.index.is_preparing())
+}
+
+/// Status and lines of `/readyz`.
+fn readiness(store: Result<(), String>, bus: Result<(), String>, is_preparing: bool) -> (StatusCode, String) {
     let (mut status, mut text) = (StatusCode::OK, String::new());
     for (name, answer) in [("store", store), ("bus", bus)] {
         record::dependency(name, answer.is_ok());
@@ -62,7 +67,7 @@ async fn ready(State(hub): State<Arc<Hub>>) -> (StatusCode, String) {
         text.push_str(&format!("{name}: {}\n", answer.err().as_deref().unwrap_or("ready")));
     }
     // Or an upgrade would end the routers that work before this one does.
-    if hub.index.is_preparing() {
+    if is_preparing {
         status = StatusCode::SERVICE_UNAVAILABLE;
         text.push_str("persons: the index is being read\n");
     }
@@ -82,5 +87,36 @@ async fn metrics() -> Response {
     match telemetry::text() {
         Ok(text) => ([(header::CONTENT_TYPE, MEDIA_TYPE)], text).into_response(),
         Err(fault) => (StatusCode::INTERNAL_SERVER_ERROR, fault.to_string()).into_response(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use super::*;
+
+    /// Lets a loop panic once, and waits until the metric counts so many.
+    async fn panic_number(number: u32) {
+        let has_panicked = AtomicBool::new(false);
+        lasting::spawn(move || {
+            let is_well = has_panicked.swap(true, Ordering::Relaxed);
+            async move { assert!(is_well) }
+        });
+        let sample = format!("civilhub_batches_repeated_total{{stage=\"loop\"}} {number}");
+        let began = Instant::now();
+        while !telemetry::text().unwrap().lines().any(|line| line == sample) {
+            assert!(began.elapsed() < Duration::from_secs(30), "the metrics lack {sample}");
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    }
+
+    /// Panics count for the whole process, so this stands apart from the tests that run hubs.
+    #[tokio::test]
+    async fn the_third_panic_of_a_loop_is_told_and_the_process_stays_ready() {
+        for (number, loops) in [(1, ""), (2, ""), (3, "loops: three or more panics within ten minutes\n")] {
+            panic_number(number).await;
+            assert_eq!(readiness(Ok(()), Ok(()), false), (StatusCode::OK, format!("store: ready\nbus: ready\n{loops}")));
+        }
     }
 }
