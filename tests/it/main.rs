@@ -34,6 +34,7 @@ mod jobs;
 mod kit;
 mod lake;
 mod ledger;
+mod lists;
 mod loads;
 mod orders;
 mod parting;
