@@ -18,7 +18,7 @@ use super::{
     tables,
     words::{Lang, word},
 };
-use affairs::{correction, disaster};
+use affairs::{correction, disaster, supervise};
 use base::{clock, error::Fault};
 use hub::role::Right;
 use people::identity::{self, hand};
@@ -182,6 +182,7 @@ pub(super) fn zh(lang: Lang, fault: &Fault) -> Option<&'static str> {
         oidc::TOKEN => "统一身份认证的登录凭证未被接受，请重新登录",
         oidc::NO_ACCOUNT => "您的统一身份账号在此没有对应的角色或行政区划，请联系管理员",
         oidc::NOT_BEGUN => "登录已超时或不是从本浏览器发起，请重新登录",
+        supervise::work::OVER => "这条预警刚被接办、转办或已结束，本次未作任何操作，请重新打开页面查看",
         disaster::ILLEGAL_ACT => "这份报告已由他人处理或已重新填报，未作任何操作，请重新打开页面核对",
         disaster::NOT_ABOVE => "这份报告现在不由本单位审核",
         disaster::OPEN_QUESTIONS => "这份报告的数据有疑问：请退回重报，或填写理由说明数字属实后再审核",

@@ -20,7 +20,7 @@ use crate::console::{
     words::{Lang, word},
 };
 use affairs::supervise::work;
-use base::error::Fault;
+use base::{error::Fault, telemetry::log::blank_numbers};
 use hub::role::Right;
 
 /// `GET /console/alerts/{id}`
@@ -34,13 +34,14 @@ async fn sheet(console: &Console, viewer: &Viewer, id: &str) -> Result<Page, Fau
     let names = console.desk()?.index.masked_names(std::iter::once(task.person_key.as_str())).await.map_err(failed)?;
     let file = format!("/console/citizens?key={}", task.person_key);
     let person = names.get(&task.person_key).cloned().unwrap_or_else(|| lang.t("未对应到人员", "nobody").to_owned());
+    let has_file = !task.person_key.is_empty() && viewer.may(Right::Unmask);
     let handed = if task.handed.is_empty() { String::new() } else { place(&task.handed) };
     let mut page = Page::new(&console.rule(lang, &task.rule)).pairs(
         lang.t("概要", "In short"),
         [
             (lang.t("级别", "Grave"), grave(lang, &task.severity)),
             (lang.t("状态", "State"), word(lang, &task.state).into()),
-            (lang.t("对象", "Person"), if task.person_key.is_empty() { person.into() } else { Cell::link(person, file) }),
+            (lang.t("对象", "Person"), if has_file { Cell::link(person, file) } else { person.into() }),
             (lang.t("行政区划", "Division"), place(&task.division).into()),
             (lang.t("涉及金额（元）", "Yuan"), yuan(task.amount).into()),
             (lang.t("期限", "Until"), task.due_on.as_str().into()),
@@ -49,16 +50,19 @@ async fn sheet(console: &Console, viewer: &Viewer, id: &str) -> Result<Page, Fau
         ],
     );
     page = page.with(evidence(console, lang, id).await?).width("wide");
-    if viewer.may(Right::Decide) {
+    // Only a rule opens again what a rule has ended.
+    if viewer.may(Right::Decide) && task.state != "gone" {
         page = page.with(deeds(lang, &task)).width("narrow");
     }
     let acts = work::acts(store, &console.hub.keys, id).await.map_err(failed)?;
-    let row = |act: &work::Act| {
-        vec![moment(act.at).into(), act.officer.as_str().into(), done(lang, &act.act).into(), act.note.as_str().into()]
-    };
     let heads = [lang.t("时间", "at"), lang.t("经办人", "by"), lang.t("办理", "what"), lang.t("意见", "note")];
     let none = lang.t("还没有人办理。", "Nobody has worked on it yet.");
-    Ok(page.table_or(lang.t("办理记录", "What was done"), &heads, acts.iter().map(row).collect(), none))
+    Ok(page.table_or(lang.t("办理记录", "What was done"), &heads, acts.iter().map(|act| row(lang, act)).collect(), none))
+}
+
+/// A note is kept as it was written, and read by every role without a reason.
+fn row(lang: Lang, act: &work::Act) -> Vec<Cell> {
+    vec![moment(act.at).into(), act.officer.as_str().into(), done(lang, &act.act).into(), blank_numbers(&act.note).into()]
 }
 
 fn done(lang: Lang, act: &str) -> &'static str {
@@ -69,5 +73,18 @@ fn done(lang: Lang, act: &str) -> &'static str {
         "suppressed" => lang.t("忽略", "set aside"),
         store::facts::alert::NEW_CAUSE => lang.t("出现新线索，自动重新打开", "opened again by a new cause"),
         _ => lang.t("重新打开", "opened again"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A viewer read and exported the identity number that an officer had noted.
+    #[test]
+    fn a_note_is_shown_without_numbers_of_persons() {
+        let note = "已电话13800001111核实，本人220171197001010053".to_owned();
+        let act = work::Act { at: 0, officer: "li.wei".to_owned(), act: "taken".to_owned(), note };
+        assert_eq!(row(Lang::Zh, &act)[3].text, "已电话***核实，本人***");
     }
 }
