@@ -194,8 +194,8 @@ fn renumbered(lang: Lang, said: &BTreeMap<&str, String>) -> Part {
 fn decision(lang: Lang, item: &Item) -> Part {
     let button = |value, label: &str| Button { name: "answer", value, label: label.to_owned() };
     let later = button("later", lang.t("暂缓处理", "Later"));
+    // Enter presses the first, which changes nobody or asks once more.
     let buttons = match item.is_about_one() {
-        // Enter presses the first, which changes nobody.
         _ if item.is_renumbering() => vec![
             later,
             button("correct", lang.t("原证件号有误", "The earlier number was wrong")),
@@ -203,9 +203,9 @@ fn decision(lang: Lang, item: &Item) -> Part {
             button("accept", lang.t("一人有两个证件号", "One person with both numbers")),
         ],
         true => vec![
+            later,
             button("accept", lang.t("记录正确", "The record is right")),
             button("reject", lang.t("记录有误", "The record is wrong")),
-            later,
         ],
         false => {
             vec![button("accept", lang.t("同一人", "One person")), button("reject", lang.t("非同一人", "Two persons")), later]
@@ -275,7 +275,8 @@ pub(in super::super) async fn answer(State(console): State<Arc<Console>>, Path(i
 
 /// Asks once more before two citizens become one: receivers are told within seconds, and Enter in the field of the reason presses
 /// the first button of a form.
-fn confirm(lang: Lang, sides: &Sides, reason: &str) -> Page {
+fn confirm(lang: Lang, sides: &Sides, answer: Answer, reason: &str) -> Page {
+    let value = if answer == Answer::Correct { "correct" } else { "accept" };
     let item = &sides.item;
     let compared = sides.compare(false);
     let names = compared.iter().find(|one| one.field == "name");
@@ -294,7 +295,7 @@ fn confirm(lang: Lang, sides: &Sides, reason: &str) -> Page {
         action: format!("/console/reviews/{}", item.id),
         method: "post",
         inputs,
-        buttons: vec![Button { name: "answer", value: "accept", label: button.to_owned() }],
+        buttons: vec![Button { name: "answer", value, label: button.to_owned() }],
     };
     let heads = [lang.t("姓名", "name"), lang.t("人员编号", "person key")];
     Page::new(lang.t("疑似重复人员核实", "Identity review"))
@@ -312,8 +313,9 @@ async fn decide(console: &Console, act: &Act, id: &str) -> Result<Decided, Fault
     };
     let reason = format!("{}: {}", act.viewer.name, act.fields.reason()?);
     let sides = sides(console, &act.viewer, id).await?;
-    if answer == Answer::Accept && !sides.item.is_about_one() && act.fields.get("confirmed").is_empty() {
-        return Ok(Decided::Asked(confirm(act.viewer.lang, &sides, act.fields.reason()?)));
+    let merges = matches!(answer, Answer::Accept | Answer::Correct) && !sides.item.is_about_one();
+    if merges && act.fields.get("confirmed").is_empty() {
+        return Ok(Decided::Asked(confirm(act.viewer.lang, &sides, answer, act.fields.reason()?)));
     }
     let _turn = console.writing.lock().await;
     console.desk()?.answer(id, answer, &reason).await.map(|item| Decided::Done(item.change))
