@@ -66,8 +66,8 @@ pub struct Letters {
     pub systems: BTreeMap<String, i64>,
     /// Of deliveries, by receiver.
     pub receivers: BTreeMap<String, i64>,
-    /// By the six digits of the county.
-    pub counties: BTreeMap<String, i64>,
+    /// By the division of the record.
+    pub divisions: BTreeMap<String, i64>,
 }
 
 /// What one look counts.
@@ -112,15 +112,15 @@ pub fn is_fresh(now: i64, at: i64, took: i64) -> bool {
 
 async fn count(store: &Store) -> Result<Letters, Error> {
     let mut letters = Letters { at: clock::millis(), ..Letters::default() };
-    let sql = "SELECT system, subscription, substr(division, 1, 6), COUNT(*) FROM dead WHERE state IN ('parked', 'rejected') \
-               GROUP BY system, subscription, substr(division, 1, 6)";
+    let sql = "SELECT system, subscription, division, COUNT(*) FROM dead WHERE state IN ('parked', 'rejected') \
+               GROUP BY system, subscription, division";
     for row in store.read(sql, &[]).await? {
         let count = row.int(3);
         match row.text(1) {
             none if none.is_empty() => *letters.systems.entry(row.text(0)).or_default() += count,
             receiver => *letters.receivers.entry(receiver).or_default() += count,
         }
-        *letters.counties.entry(row.text(2)).or_default() += count;
+        *letters.divisions.entry(row.text(2)).or_default() += count;
     }
     letters.took = clock::millis() - letters.at;
     Ok(letters)

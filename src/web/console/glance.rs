@@ -69,30 +69,33 @@ pub(super) struct Open {
     pub reviews: BTreeMap<String, i64>,
     pub checks: BTreeMap<String, i64>,
     pub disputes: BTreeMap<String, i64>,
+    /// Alerts that were handed on: their own division, the township, and how many.
+    handed: Vec<(String, String, i64)>,
 }
 
 impl Open {
     /// What of it a viewer may see.
     pub fn waits(&self, viewer: &Viewer) -> Waits {
-        let seen = |all: &BTreeMap<String, i64>| {
-            all.iter().filter(|(division, _)| viewer.sees(division)).map(|(_, count)| count).sum::<i64>()
-        };
+        let seen = |all: &BTreeMap<String, i64>| within(all, &viewer.division);
         Waits {
-            alerts: seen(&self.alerts),
+            alerts: self.alerts_of(&viewer.division),
             reviews: seen(&self.reviews),
             checks: seen(&self.checks),
             disputes: seen(&self.disputes),
         }
     }
 
-    /// Alerts of a division and those below it.
+    /// Alerts of a division and those below it, as its list has them: a township also has what was handed to it.
     pub fn alerts_of(&self, digits: &str) -> i64 {
-        self.alerts
-            .range(digits.to_owned()..)
-            .take_while(|(division, _)| division.starts_with(digits))
-            .map(|(_, count)| count)
-            .sum()
+        let is_township = digits.len() > "220101".len();
+        let handed = self.handed.iter().filter(|(own, to, _)| is_township && to.starts_with(digits) && !own.starts_with(digits));
+        within(&self.alerts, digits) + handed.map(|(.., count)| count).sum::<i64>()
     }
+}
+
+/// The sum over a division and those below it.
+pub(super) fn within(counts: &BTreeMap<String, i64>, digits: &str) -> i64 {
+    counts.range(digits.to_owned()..).take_while(|(division, _)| division.starts_with(digits)).map(|(_, count)| count).sum()
 }
 
 /// The last two looks.
@@ -168,7 +171,9 @@ async fn waiting(store: &Store) -> Result<Open, store::Error> {
     let disputes =
         by_name(store, "SELECT division, COUNT(*) FROM dispute WHERE state IN ('opened', 'sent') GROUP BY division").await?;
     let checks = by_name(store, "SELECT division, COUNT(*) FROM verification WHERE state = 'OPEN' GROUP BY division").await?;
-    Ok(Open { at, took: clock::millis() - at, sums, alerts, reviews, checks, disputes })
+    let sql = "SELECT division, handed, COUNT(*) FROM alert WHERE state = 'open' AND handed <> '' GROUP BY division, handed";
+    let handed = store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.text(1), row.int(2))).collect();
+    Ok(Open { at, took: clock::millis() - at, sums, alerts, reviews, checks, disputes, handed })
 }
 
 async fn turns(store: &Store) -> Result<BTreeMap<String, Turn>, store::Error> {
@@ -196,5 +201,28 @@ pub(super) async fn watch(console: Weak<Console>) {
         drop(console);
         tokio::time::sleep(LOOK_EVERY).await;
         let _ = tokio::time::timeout(IDLE_EVERY, watched.notified()).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A township was told of no alerts while its list had one that the county had handed to it.
+    #[tokio::test]
+    async fn alerts_are_counted_as_they_are_listed() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let sql = "INSERT INTO alert (id, rule, severity, owner, state, person_key, dataset, system, subject, division, object_id, \
+                   event_id, evidence, amount, at, changed_at, reason, handed) \
+                   VALUES ($1, 'R1', 'high', '', 'open', '', '', 's', '', $1, '', '', '[]', 0, 0, 0, '', $2)";
+        for (division, to) in [("220104000000", "220104001"), ("220104001002", "220104001"), ("220104003003", "")] {
+            store.write(sql, &[division.into(), to.into()]).await.unwrap();
+        }
+        let open = waiting(&store).await.unwrap();
+        for (digits, count) in [("", 3), ("220104", 3), ("220104001", 2), ("220104003", 1), ("220105", 0)] {
+            let listed: i64 = Choice::open(digits).sums(&store).await.unwrap().iter().map(|sum| sum.alerts).sum();
+            assert_eq!((open.alerts_of(digits), listed), (count, count), "{digits}");
+        }
     }
 }

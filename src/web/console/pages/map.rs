@@ -6,7 +6,7 @@ use axum::{extract::State, response::Response};
 
 use super::super::{
     Console,
-    glance::Glance,
+    glance::{Glance, within},
     session::Viewer,
     view::{Cell, Page, Part, Tile, moment, show},
 };
@@ -64,16 +64,16 @@ static COUNTIES: LazyLock<Vec<County>> = LazyLock::new(|| {
 
 /// The counties that the viewer may see as tiles, and as rows.
 pub(super) fn counties(viewer: &Viewer, glance: &Glance) -> (Part, Vec<Vec<Cell>>) {
-    let (lang, letters) = (viewer.lang, &glance.screen.letters.counties);
+    let (lang, letters) = (viewer.lang, &glance.screen.letters.divisions);
     let (mut tiles, mut rows) = (Vec::new(), Vec::new());
     for County { digits, name, x, y } in COUNTIES.iter() {
         if !viewer.sees(digits) && !viewer.division.starts_with(digits) {
             continue;
         }
-        let (open, set_aside) = (glance.open.alerts_of(digits), letters.get(digits).copied().unwrap_or_default());
-        let number = open + set_aside;
-        // Who has a township may not ask for its county.
+        // Who has a township sees that much of its county.
         let scope = if viewer.sees(digits) { digits } else { &viewer.division };
+        let (open, set_aside) = (glance.open.alerts_of(scope), within(letters, scope));
+        let number = open + set_aside;
         let href = format!("/console/{}?division={scope}", if open > 0 { "alerts" } else { "failures" });
         tiles.push(Tile { x: x * STEP.0, y: y * STEP.1, name: short(name), number, level: level(number), href });
         rows.push(vec![

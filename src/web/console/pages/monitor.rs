@@ -150,6 +150,10 @@ fn sums(lang: Lang, viewer: &Viewer, glance: &Glance) -> Part {
     let rate: f64 = screen.systems.iter().map(|line| line.rate).sum();
     let waiting: i64 = screen.queues.iter().map(|line| line.messages).sum();
     let oldest = screen.queues.iter().map(|line| line.oldest_seconds).max().unwrap_or_default();
+    let (alerts, reviews) = match viewer.division.is_empty() {
+        true => (lang.t("未处理预警", "Open alerts"), lang.t("待核实人员", "Identity reviews")),
+        false => (lang.t("本区划未处理预警", "Your open alerts"), lang.t("本区划待核实人员", "Your identity reviews")),
+    };
     let mut rows = vec![
         (lang.t("每秒", "Per second"), Cell::from(format!("{rate:.1}"))),
         (lang.t("累计收到", "Received"), thousands(sum(|line| line.received)).into()),
@@ -159,10 +163,10 @@ fn sums(lang: Lang, viewer: &Viewer, glance: &Glance) -> Part {
             lang.t("交换异常", "Set aside"),
             Cell::link(thousands(sum(|line| line.dead) + screen.letters.receivers.values().sum::<i64>()), "/console/failures"),
         ),
-        (lang.t("未处理预警", "Open alerts"), Cell::link(thousands(viewer.waits.alerts), "/console/alerts")),
+        (alerts, Cell::link(thousands(viewer.waits.alerts), "/console/alerts")),
     ];
     if viewer.may(hub::role::Right::Decide) {
-        rows.push((lang.t("待核实人员", "Identity reviews"), Cell::link(thousands(viewer.waits.reviews), "/console/reviews")));
+        rows.push((reviews, Cell::link(thousands(viewer.waits.reviews), "/console/reviews")));
     }
     if glance.requests > 0 {
         rows.push((lang.t("待批申请", "Requests to approve"), Cell::link(thousands(glance.requests), "/console/failures")));
