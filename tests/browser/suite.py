@@ -809,6 +809,7 @@ class Suite:
         page, second = self.login("aud"), self.login("admin")
         self.go(page, "/failures")
         page.get_by_role("row", name="CH-9999").first.get_by_role("link").first.click()
+        page.get_by_text("共 150 条，第 1 / 3 页").wait_for()
         form = page.locator("form[action='/console/sights']")
         form.get_by_label("理由").fill("多人明文测试")
         form.get_by_role("button", name="查看完整信息").click()

@@ -177,12 +177,7 @@ fn tools(viewer: &Viewer, table: &mut Table, wish: &Wish, many: bool) {
         sorted: wish.column.map(|column| (column, wish.down)),
         before: turn(page.checked_sub(1)),
         after: turn(Some(page + 1).filter(|next| *next < pages)),
-        count: match lang {
-            Lang::Zh if pages > 1 => format!("共 {} 条，第 {} / {pages} 页", thousands_of(rows), page + 1),
-            Lang::Zh => format!("共 {} 条", thousands_of(rows)),
-            Lang::En if pages > 1 => format!("{} rows, page {} of {pages}", thousands_of(rows), page + 1),
-            Lang::En => format!("{} rows", thousands_of(rows)),
-        },
+        count: count(lang, rows, page, pages),
         csv: link(&sorted, &down, 0, "csv"),
         xlsx: link(&sorted, &down, 0, "xlsx"),
         search: many,
@@ -191,6 +186,19 @@ fn tools(viewer: &Viewer, table: &mut Table, wish: &Wish, many: bool) {
     }));
     if pages > 1 && table.of.is_none() {
         table.rows = table.rows.drain(..).skip(page * ROWS).take(ROWS).collect();
+    }
+}
+
+/// How many rows there are, which page this is, and whether a file would have fewer.
+fn count(lang: Lang, rows: usize, page: usize, pages: usize) -> String {
+    let (all, most, page) = (thousands_of(rows), thousands_of(MOST_FILE), page + 1);
+    match lang {
+        Lang::Zh if rows > MOST_FILE => format!("共 {all} 条，第 {page} / {pages} 页，导出限前 {most} 条"),
+        Lang::Zh if pages > 1 => format!("共 {all} 条，第 {page} / {pages} 页"),
+        Lang::Zh => format!("共 {all} 条"),
+        Lang::En if rows > MOST_FILE => format!("{all} rows, page {page} of {pages}; a file has the first {most}"),
+        Lang::En if pages > 1 => format!("{all} rows, page {page} of {pages}"),
+        Lang::En => format!("{all} rows"),
     }
 }
 
@@ -243,5 +251,11 @@ mod tests {
         let address = with("/console/alerts?rule=R1&t=0&by=3", &[wish("t", "1"), wish("by", ""), wish("at", "2")]);
         assert_eq!(address, "/console/alerts?rule=R1&t=1&at=2");
         assert_eq!(with("/console/alerts?t=0", &[]), "/console/alerts");
+    }
+
+    #[test]
+    fn a_table_that_is_longer_than_its_file_says_so() {
+        assert_eq!(count(Lang::Zh, 50_000, 0, 1_000), "共 50,000 条，第 1 / 1000 页");
+        assert!(count(Lang::Zh, 50_001, 0, 1_001).ends_with("导出限前 50,000 条"));
     }
 }

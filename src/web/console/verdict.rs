@@ -22,6 +22,7 @@ pub(super) struct Exception {
 /// What there is to say.
 pub(super) struct Verdict {
     pub exceptions: Vec<Exception>,
+    /// Systems that are no exception.
     pub systems: usize,
     /// Receivers that are well, and those that have never come for anything.
     pub receivers: usize,
@@ -36,11 +37,12 @@ impl Verdict {
         let mut exceptions = Vec::new();
         let hub = health::hub(lang, glance);
         exceptions.push(exception(hub, lang.t("数据交换平台", "the hub").to_owned(), "/console/topology".to_owned()));
-        let none = SystemLine::default();
+        let (none, mut systems) = (SystemLine::default(), 0);
         for spec in &console.hub.adapters {
             let slug = spec.slug.as_str();
             let line = glance.screen.systems.iter().find(|line| line.system == slug).unwrap_or(&none);
             let judged = health::system(lang, spec, line, glance.turns.get(slug));
+            systems += usize::from(judged.health >= Health::Away);
             exceptions.push(exception(judged, name(&spec.name, slug), format!("/console/adapters/{slug}")));
         }
         let (mut away, mut receivers) = (0, 0);
@@ -53,7 +55,7 @@ impl Verdict {
         exceptions.extend(examined(console, lang));
         exceptions.retain(|one| one.health < Health::Away);
         exceptions.sort_by_key(|one| one.health);
-        Self { exceptions, systems: console.hub.adapters.len(), receivers, away }
+        Self { exceptions, systems, receivers, away }
     }
 
     /// One sentence when all is well; else what is not.

@@ -23,9 +23,6 @@ use affairs::exchange::roll::{Roll, Source};
 use base::{clock, govern::partner::Partner};
 use store::{Store, ledger::books};
 
-/// Days that can be chosen.
-const DAYS: i64 = 62;
-
 /// `GET /console/books?date=…`
 pub(in super::super) async fn books(State(console): State<Arc<Console>>, viewer: Viewer, RawQuery(query): RawQuery) -> Response {
     let fields = Fields::parse(query.unwrap_or_default().as_bytes());
@@ -56,12 +53,10 @@ fn waiting(console: &Console, lang: Lang, page: Page, glance: &Glance) -> Page {
 
 async fn day(console: &Console, lang: Lang, asked: &str) -> Result<Page, store::Error> {
     let store = &console.hub.store;
-    let days = store.read("SELECT DISTINCT bookdate FROM handed_over ORDER BY bookdate DESC LIMIT $1", &[DAYS.into()]).await?;
-    let days: Vec<String> = days.iter().map(|row| row.text(0)).collect();
-    let newest = days.first().cloned().unwrap_or_else(|| clock::iso_date(clock::today()));
+    let days = store.read("SELECT bookdate FROM handed_over ORDER BY bookdate DESC LIMIT 1", &[]).await?;
+    let newest = days.first().map_or_else(|| clock::iso_date(clock::today()), |row| row.text(0));
     let date = if parse(asked).is_some() { asked.to_owned() } else { newest };
-    let options = days.into_iter().map(|day| (day.clone(), day.clone(), day == date)).collect();
-    let input = Input::Choice { name: "date", label: lang.t("日期", "Day").to_owned(), options };
+    let input = Input::day("date", lang.t("日期", "Day"), &date);
     let form = Form::get(lang.t("选择日期", "Choose a day"), "/console/books", vec![input], lang.t("查看", "Show"));
     let page = Page::new(&format!("{} {date}", lang.t("数据对账", "Reconciliation"))).with(form);
     let page = systems(console, lang, page, &date).await?;

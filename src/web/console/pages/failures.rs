@@ -28,7 +28,7 @@ use store::dead::{self, Filter, Group};
 /// Letters that one person may send on their way again.
 const FOUR_EYES_ABOVE: i64 = 100;
 const MOST_GROUPS: i64 = 200;
-const MOST_LETTERS: i64 = 50;
+const MOST_LETTERS: i64 = 1_000;
 
 /// The fields of a kind of failure, as they stand in addresses and forms.
 const FIELDS: [&str; 7] = ["state", "system", "stage", "subscription", "dataset", "code", "division"];
@@ -133,12 +133,10 @@ async fn letters(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<
         ]
     };
     let heads = [lang.t("记录", "letter"), lang.t("状态", "state"), lang.t("日期", "day"), lang.t("原因", "faults")];
-    let caption = lang.t("异常数据（最早的在前，至多 50 条）", "Dead letters, the oldest first, at most 50");
-    let page = explained(lang, Page::new(lang.t("同类异常数据", "Failures of one kind")), fields.get("code")).table(
-        caption,
-        &heads,
-        letters.iter().map(row).collect(),
-    );
+    let caption = lang.t("异常数据（最早的在前）", "Dead letters, the oldest first");
+    let page = explained(lang, Page::new(lang.t("同类异常数据", "Failures of one kind")), fields.get("code"))
+        .table(caption, &heads, letters.iter().map(row).collect())
+        .cut_at(lang, MOST_LETTERS);
     let hidden = || FIELDS.into_iter().map(|name| Input::hidden(name, fields.get(name))).collect::<Vec<Input>>();
     let page = if viewer.may(Right::Unmask) && !letters.is_empty() {
         page.with(sights::form(console, lang, &filter, hidden()).await?)

@@ -28,6 +28,8 @@ use store::{Error, Store};
 /// Rows of the list of work, and those that are looked at for it, but for alerts: those the store counts.
 const SHOWN: usize = 12;
 const MOST: i64 = 500;
+/// Exceptions that are named.
+const NAMED: usize = 6;
 const DAYS: i64 = 30;
 /// Workdays in which a question about persons is answered.
 const REVIEW_DAYS: u32 = 10;
@@ -53,13 +55,19 @@ async fn compose(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     let (lang, store) = (viewer.lang, &console.hub.store);
     let glance = console.glance().await?;
     let alerts = Alerts::read(console, &viewer.division).await?;
-    let disputed = super::disputes::seen(console, viewer, "open").await?;
+    let mut disputed = super::disputes::seen(console, viewer, "open").await?;
     let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
+    let is_cut = number(disputed.len()) == super::disputes::MOST;
+    // One that is answered waits for its receivers, not for an officer.
+    disputed.retain(|one| matches!(one.state.as_str(), "opened" | "sent"));
     let (mut todo, mut unread) = (Vec::new(), 0);
     if viewer.may(Right::Decide) {
         todo.extend(reviews(console, viewer).await?);
         if number(todo.len()) == MOST {
             unread = (viewer.waits.reviews - MOST).max(0);
+        }
+        if is_cut {
+            unread += (viewer.waits.disputes - number(disputed.len())).max(0);
         }
         todo.extend(disputed.iter().map(|one| dispute(console, lang, one)));
     }
@@ -71,6 +79,7 @@ async fn compose(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     let all = alerts.sums.iter().map(|sum| sum.alerts).sum::<i64>() + number(todo.len()) + unread;
     todo.extend(soonest(console, lang, &alerts.soonest).await?);
     todo.sort_by(|one, other| one.due_on.cmp(&other.due_on));
+    let caption = todo_caption(lang, all);
     let (due, all) = (thousands(due), thousands(all));
     let mut page = Page::new(lang.t("工作台", "My desk"));
     page.counted = moment(glance.at);
@@ -82,13 +91,22 @@ async fn compose(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
         },
     );
     page = page.with(Part::Works(works(console, viewer, &alerts, &disputed).await?));
-    page = todo_table(lang, page, todo, &today).width("wide");
+    page = todo_table(lang, page, &caption, todo, &today).width("wide");
     page = health(console, lang, &glance, page).width("narrow");
     page = page.with(new_alerts(store, viewer).await?).width("half");
     Ok(page.with(money(console, lang, &alerts.sums)).width("half"))
 }
 
-fn todo_table(lang: Lang, page: Page, todo: Vec<ToDo>, today: &str) -> Page {
+/// Of more things than the list has rows it says so.
+fn todo_caption(lang: Lang, all: i64) -> String {
+    match (lang, usize::try_from(all).is_ok_and(|all| all > SHOWN)) {
+        (_, false) => lang.t("待办事项（按期限）", "What waits, by its last day").to_owned(),
+        (Lang::Zh, true) => format!("待办事项（{} 件中期限最近的 {SHOWN} 件，其余见各业务页面）", thousands(all)),
+        (Lang::En, true) => format!("What waits: the first {SHOWN} of {}, the others are on their pages", thousands(all)),
+    }
+}
+
+fn todo_table(lang: Lang, page: Page, caption: &str, todo: Vec<ToDo>, today: &str) -> Page {
     let rows = todo.into_iter().take(SHOWN).map(|one| {
         let late = one.due_on.as_str() <= today;
         let due = if one.due_on == today { lang.t("今日", "today").to_owned() } else { one.due_on.clone() };
@@ -98,13 +116,12 @@ fn todo_table(lang: Lang, page: Page, todo: Vec<ToDo>, today: &str) -> Page {
             Cell::link(one.what, one.href.as_str()),
             one.about.into(),
             amount,
-            Cell::from(due).look(if late { "bad" } else { "" }),
+            Cell::from(due).look(if late { "day bad" } else { "day" }),
             Cell::link(one.verb, one.href.as_str()),
         ]
     });
     let heads = lang.t("级别|事项|对象|涉及金额（元）|期限|操作", "grave|what|about|yuan|until|do");
     let none = lang.t("没有待办事项。", "Nothing waits for you.");
-    let caption = lang.t("待办事项（按期限）", "What waits, by its last day");
     page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), rows.collect(), none)
 }
 
@@ -216,7 +233,7 @@ async fn works(console: &Console, viewer: &Viewer, alerts: &Alerts, disputed: &[
         lines,
     };
     let red = |number: i64| if number > 0 { "bad" } else { "" };
-    Ok(vec![
+    let mut all = vec![
         work(
             lang.t("监管预警", "Alerts"),
             waits.alerts,
@@ -244,7 +261,9 @@ async fn works(console: &Console, viewer: &Viewer, alerts: &Alerts, disputed: &[
                 .into_iter()
                 .collect(),
         ),
-    ])
+    ];
+    all.retain(|work| work.href != "/console/reviews" || viewer.may(Right::Decide));
+    Ok(all)
 }
 
 /// One line when all is well; else the exceptions by their names.
@@ -253,9 +272,12 @@ fn health(console: &Console, lang: Lang, glance: &Glance, page: Page) -> Page {
     let row = |one: &super::super::verdict::Exception| {
         vec![Cell::health(lang, one.health), Cell::link(one.name.as_str(), one.href.as_str())]
     };
-    let mut rows: Vec<Vec<Cell>> = verdict.exceptions.iter().take(6).map(row).collect();
-    let well = if rows.is_empty() { Health::Well } else { Health::Idle };
-    rows.push(vec![Cell::health(lang, well), Cell::link(verdict.sentence(lang), "/console/monitor")]);
+    let mut rows: Vec<Vec<Cell>> = verdict.exceptions.iter().take(NAMED).map(row).collect();
+    if let Some(next) = verdict.exceptions.get(NAMED) {
+        let more = format!("{} {}", lang.t("其余需要关注的：", "More to look at:"), verdict.exceptions.len() - NAMED);
+        rows.push(vec![Cell::health(lang, next.health), Cell::link(more, "/console/monitor")]);
+    }
+    rows.push(vec![Cell::health(lang, Health::Well), Cell::link(verdict.sentence(lang), "/console/monitor")]);
     page.table(lang.t("数据接收与共享", "What flows"), &[lang.t("状态", "state"), lang.t("名称", "name")], rows)
 }
 
@@ -295,7 +317,7 @@ fn money(console: &Console, lang: Lang, alerts: &[Sum]) -> Part {
         share: (fen * 100 / most).max(1),
     };
     let caption = lang.t("待处理预警涉及资金（元）", "Money of open alerts, yuan").to_owned();
-    Part::Shares { caption, bars: sums.into_iter().take(6).map(bar).collect() }
+    Part::Shares { caption, bars: sums.into_iter().map(bar).collect() }
 }
 
 /// `POST /console/find`: from the head of every page.
@@ -317,4 +339,16 @@ pub(in super::super) async fn filter(State(console): State<Arc<Console>>, act: A
     let find = if word.is_empty() { String::new() } else { console.hub.keys.seal(word.as_bytes()) };
     let wishes = [("t", act.fields.get("t").to_owned()), ("find", find)];
     axum::response::IntoResponse::into_response(axum::response::Redirect::to(&super::super::tables::with(&page, &wishes)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Twelve rows passed for all that waits.
+    #[test]
+    fn the_list_of_work_says_when_there_is_more() {
+        assert_eq!(todo_caption(Lang::Zh, 12), "待办事项（按期限）");
+        assert!(todo_caption(Lang::Zh, 13).contains("13 件中期限最近的 12 件"));
+    }
 }

@@ -101,7 +101,7 @@ async fn life(console: &Console, viewer: &Viewer, event: &str, object: &str, rea
 /// Of whom the record speaks.
 fn persons(steps: &[Step]) -> BTreeSet<String> {
     let keys = steps.iter().flat_map(|step| step.detail["persons"].as_array().into_iter().flatten());
-    keys.filter_map(|key| key.as_str().map(str::to_owned)).take(5).collect()
+    keys.filter_map(|key| key.as_str().map(str::to_owned)).collect()
 }
 
 fn summary(console: &Console, lang: Lang, event: &str, division: &str, steps: &[Step]) -> Page {

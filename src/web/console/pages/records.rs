@@ -51,7 +51,8 @@ pub(super) async fn look(console: &Console, viewer: &Viewer, key: &str) -> Respo
                     "None of the province's newest is of this division: look for a number.",
                 ),
             };
-            page.table_or(lang.t("最近的记录", "The newest"), &heads(lang), rows, none)
+            let caption = lang.t("最近的记录（其余的请按编号查找）", "The newest; others are found by their number");
+            page.table_or(caption, &heads(lang), rows, none)
         });
         return show(viewer, newest.map_err(|error| error.fault()));
     }

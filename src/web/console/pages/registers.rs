@@ -57,14 +57,7 @@ async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
     let (seen, sights_of) = rows(store, viewer, &chosen, 0).await.map_err(failed)?;
     let (decided, decided_of) = rows(store, viewer, &chosen, 1).await.map_err(failed)?;
     let page = verified(console, lang, Page::new(lang.t("审计日志", "Audit log")));
-    let day = |name, label: &str| Input::Line {
-        name,
-        label: label.to_owned(),
-        value: fields.get(name).to_owned(),
-        kind: "date",
-        fill: "off",
-        needed: false,
-    };
+    let day = |name: &'static str, label: &str| Input::day(name, label, fields.get(name));
     let inputs = vec![
         day("from", lang.t("开始日期", "From")),
         day("to", lang.t("结束日期", "To")),

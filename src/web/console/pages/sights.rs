@@ -38,11 +38,12 @@ pub(super) async fn form(console: &Console, lang: Lang, filter: &Filter, mut inp
     let fits = fitting(console, filter).await?;
     inputs.push(Input::reason(lang));
     let number = thousands(fits);
+    let these = if fits == MOST { lang.t("最早的", "the oldest") } else { lang.t("这", "these") };
     let caption = match (lang, fits > ALONE) {
         (Lang::Zh, false) => format!("查看这 {number} 条的完整信息"),
         (Lang::En, false) => format!("See these {number} in plain"),
-        (Lang::Zh, true) => format!("查看这 {number} 条的完整信息（超过 {ALONE} 条须由另一人批准）"),
-        (Lang::En, true) => format!("See these {number} in plain (more than {ALONE}: a second person must approve)"),
+        (Lang::Zh, true) => format!("查看{these} {number} 条的完整信息（超过 {ALONE} 条须由另一人批准）"),
+        (Lang::En, true) => format!("See {these} {number} in plain (more than {ALONE}: a second person must approve)"),
     };
     Ok(Form::post(&caption, "/console/sights".to_owned(), inputs, lang.t("查看完整信息", "See them in plain")))
 }
@@ -70,7 +71,7 @@ async fn begin(console: &Console, act: &Act) -> Result<Option<Page>, Fault> {
         requests::file(console, &act.viewer, (Kind::Sight, &filter, fits), &reason).await?;
         return Ok(None);
     }
-    plain(console, &act.viewer, &filter, &reason).await.map(Some)
+    plain(console, &act.viewer, &Filter { limit: ALONE, ..filter }, &reason).await.map(Some)
 }
 
 /// `POST /console/sights/{id}`

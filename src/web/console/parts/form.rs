@@ -18,6 +18,10 @@ impl Input {
         Self::Line { name, label: label.to_owned(), value: value.to_owned(), kind: "text", fill: "off", needed: false }
     }
 
+    pub fn day(name: &'static str, label: &str, value: &str) -> Self {
+        Self::Line { name, label: label.to_owned(), value: value.to_owned(), kind: "date", fill: "off", needed: false }
+    }
+
     /// A password; `fill` tells the browser which one it may offer.
     pub fn secret(name: &'static str, label: &str, fill: &'static str) -> Self {
         Self::Line { name, label: label.to_owned(), value: String::new(), kind: "password", fill, needed: true }

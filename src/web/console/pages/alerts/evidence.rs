@@ -92,7 +92,7 @@ fn said(console: &Console, lang: Lang, dataset: &str, body: &Value) -> Vec<Strin
     let mut lines = Vec::new();
     leaves(body, "", &mut |pointer, value| {
         let known = schema.is_some_and(|schema| schema.fields.iter().any(|field| field.pointer == pointer && field.leaf));
-        if known && !pointer.contains('*') && lines.len() < 8 {
+        if known && !pointer.contains('*') {
             lines.push(format!("{}：{}", name(lang, schema, pointer), masked::value(lang, schema, pointer, value)));
         }
     });

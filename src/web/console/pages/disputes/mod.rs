@@ -32,7 +32,7 @@ use base::{envelope::without_groups, error::Fault, telemetry::log::blank_numbers
 use hub::role::Right;
 use store::ledger::line;
 
-const MOST: i64 = 1_000;
+pub(super) const MOST: i64 = 1_000;
 const UPHOLD: &str = "dispute-uphold";
 
 fn books(console: &Console) -> Books {
