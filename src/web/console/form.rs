@@ -49,7 +49,7 @@ impl Fields {
     /// The reason, at least four characters long.
     pub fn reason(&self) -> Result<&str, Fault> {
         let reason = self.get("reason");
-        if reason.chars().count() < 4 {
+        if typed(reason).chars().count() < 4 {
             return Err(Fault::new(NO_REASON, "this needs a reason").expected("at least four characters, for the ledger"));
         }
         Ok(reason)
@@ -102,7 +102,9 @@ mod tests {
         assert!(fields.reason().is_ok());
         assert_eq!(Fields::parse(b"password=+a+b+").get("password"), " a b ");
         assert_eq!(Fields::parse(b"new=+a+b+").get("new"), " a b ", "as the next login will send it");
-        assert_eq!(Fields::parse(b"reason=abc").reason().map(|_| ()).unwrap_err().code, NO_REASON);
+        for form in ["reason=abc", "reason=a++b", "reason=\u{200b}\u{200b}\u{200b}\u{200b}"] {
+            assert_eq!(Fields::parse(form.as_bytes()).reason().map(|_| ()).unwrap_err().code, NO_REASON);
+        }
     }
 
     #[test]

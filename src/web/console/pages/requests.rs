@@ -94,15 +94,21 @@ pub(super) async fn file(
     (kind, filter, letters): (Kind, &Filter, i64),
     reason: &str,
 ) -> Result<(), Fault> {
+    let _turn = console.writing.lock().await;
+    put(&console.hub.store, &viewer.name, (kind, filter, letters), reason).await.map_err(|error| error.fault())
+}
+
+/// A form that is sent twice asks once.
+async fn put(store: &Store, by: &str, (kind, filter, letters): (Kind, &Filter, i64), reason: &str) -> Result<(), store::Error> {
     let text = serde_json::to_string(filter).unwrap_or_default();
     let now = clock::millis();
-    let id = hex::encode(&Sha256::digest(format!("{}/{now}/{}/{text}", viewer.name, kind.as_str()).as_bytes())[..8]);
+    let id = hex::encode(&Sha256::digest(format!("{by}/{now}/{}/{text}", kind.as_str()).as_bytes())[..8]);
     let sql = "INSERT INTO console_request (id, kind, filter, letters, reason, asked_by, asked_at, state, decided_by, decided_at) \
-               VALUES ($1, $2, $3, $4, $5, $6, $7, 'open', '', 0)";
-    let args =
-        [id.into(), kind.as_str().into(), text.into(), letters.into(), reason.into(), viewer.name.as_str().into(), now.into()];
-    console.hub.store.write(sql, &args).await.map_err(|error| error.fault())?;
-    Ok(())
+               SELECT $1, $2, $3, CAST($4 AS BIGINT), $5, $6, CAST($7 AS BIGINT), 'open', '', 0 WHERE NOT EXISTS \
+               (SELECT 1 FROM console_request WHERE state = 'open' AND kind = $2 AND filter = $3 AND letters = $4 \
+               AND reason = $5 AND asked_by = $6)";
+    let args = [id.into(), kind.as_str().into(), text.into(), letters.into(), reason.into(), by.into(), now.into()];
+    store.write(sql, &args).await.map(drop)
 }
 
 /// Requests that are read, of all divisions, the oldest first.
@@ -247,5 +253,15 @@ mod tests {
         approve().await.unwrap();
         assert_eq!(store.read("SELECT state FROM dead", &[]).await.unwrap()[0].str(0), "replaying");
         assert_eq!(approve().await.unwrap_err().code, not_there().code);
+    }
+
+    #[tokio::test]
+    async fn a_form_that_is_sent_twice_asks_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        for by in ["li", "li", "wang"] {
+            put(&store, by, (Kind::Replay, &Filter::default(), 150), "agreement signed").await.unwrap();
+        }
+        assert_eq!(store.read("SELECT id FROM console_request", &[]).await.unwrap().len(), 2);
     }
 }

@@ -16,7 +16,7 @@ use affairs::{
         work::Task,
     },
 };
-use base::domain::{division, money};
+use base::domain::{division, money, text::is_blank};
 
 /// The graver, the further in front.
 const SEVERITIES: [&str; 3] = ["high", "medium", "low"];
@@ -88,6 +88,9 @@ async fn found(console: &Console, lang: Lang, word: &str) -> Result<Found, store
 
 /// Leading digits of the divisions whose names, as a list shows them, have a word.
 fn places_called(word: &str) -> Vec<String> {
+    // Not `typed`: names have brackets in full width.
+    let word: String = word.chars().filter(|c| !is_blank(c.encode_utf8(&mut [0; 4]))).collect();
+    let word = word.as_str();
     // The name of a place has those above it: if theirs has the word, they stand for it.
     let is_in = |code: u64| place(&format!("{code:012}")).contains(word);
     // Else the word lies in its own part or runs into it, which spares making the names of ten thousand villages.
@@ -119,6 +122,7 @@ mod tests {
         }
         assert_eq!(places_called("长春市南关区"), ["220102"]);
         assert_eq!(places_called("鸿城街道办事处伊水").iter().map(String::len).collect::<Vec<_>>(), [12]);
+        assert_eq!(places_called("长春市 南关区\u{200b}"), ["220102"]);
         assert!(places_called("R1").is_empty());
     }
 }
