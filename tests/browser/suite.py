@@ -688,6 +688,16 @@ class Suite:
         answer = page.request.get(self.hub.address + "/console/ledger")
         assert answer.status == 403 and "CH-8302" in answer.text(), answer.status
 
+    def the_desk_and_agreements_tell_the_truth(self) -> None:
+        page = self.login("ops")
+        self.go(page, "/partners/bank-icbc")
+        assert "证件号码（原文）" in page.get_by_role("region", name="共享协议").inner_text()
+        self.go(page, "")
+        assert page.locator("main a[href='/console/reviews']").count() == 0, "an operator may not go there"
+        flows = page.get_by_role("region", name="数据接收与共享")
+        unwell = flows.locator("a[href^='/console/adapters/']").count()
+        assert int(re.search(r"(\d+) 个业务系统", flows.inner_text())[1]) + unwell <= 28
+
     def a_county_sees_its_county(self):
         page = self.login("county")
         inside, outside = self.hub.inside, self.hub.outside
@@ -900,7 +910,7 @@ class Suite:
 CASES = ["nobody_gets_in", "overview_under_load", "a_login_by_the_provider", "what_no_provider_would_say", "every_page_is_accessible", "a_record_by_its_case_number", "a_failure_is_replayed",
          "a_review_is_decided", "a_merge_is_taken_back", "a_number_is_corrected", "an_alert_is_worked_on", "a_person_has_a_file", "a_correction_is_followed", "a_household_is_checked", "a_disaster_is_worked_on",
          "an_account_is_made", "tables_are_printed", "a_table_is_taken_home", "exports_open_in_libreoffice", "plain_values_need_a_reason", "a_form_from_elsewhere_is_refused", "a_county_sees_its_county",
-         "by_keyboard_alone", "on_a_phone", "what_flows_is_seen", "many_persons_need_two", "a_second_person_approves", "a_password_is_changed",
+         "by_keyboard_alone", "on_a_phone", "what_flows_is_seen", "many_persons_need_two", "the_desk_and_agreements_tell_the_truth", "a_second_person_approves", "a_password_is_changed",
          "a_county_finds_its_work_behind_that_of_others", "out_again"]
 
 

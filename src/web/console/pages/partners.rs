@@ -222,7 +222,7 @@ fn agreements(console: &Console, lang: Lang, page: Page, all: &[Agreement]) -> P
             Lang::Zh => {
                 let dotted = |pointer: &str| pointer.trim_start_matches('/').replace("/*/", ".").replace('/', ".");
                 let known = schema.and_then(|schema| schema.fields.iter().find(|field| dotted(&field.pointer) == path));
-                known.map_or_else(|| "其他字段".to_owned(), |field| field.name().to_owned())
+                known.map_or_else(|| "其他字段".to_owned(), |field| super::life::name(lang, schema, &field.pointer))
             }
             Lang::En => path.to_owned(),
         };

@@ -71,7 +71,7 @@ async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
     let page = page.with(Form::get(caption, "/console/ledger", inputs, lang.t("查询", "Show"))).note("", limit);
     let sights = seen.iter().map(|row| {
         let mut cells = sight(lang, row.at, &row.body, &row.proof);
-        cells.insert(1, about(lang, row));
+        cells.insert(1, about(lang, row, viewer.wish.of(0).file));
         cells
     });
     let mut heads = sight_heads(lang);
@@ -233,15 +233,15 @@ pub(in super::super) async fn check(State(console): State<Arc<Console>>, act: Ac
     Redirect::to("/console/ledger").into_response()
 }
 
-/// Whom or what somebody saw, with the way there.
-fn about(lang: Lang, row: &Written) -> Cell {
+/// Whom or what somebody saw, with the way there; a file has no links, so it has the id.
+fn about(lang: Lang, row: &Written, is_file: bool) -> Cell {
     let body: Value = serde_json::from_str(&row.body).unwrap_or_default();
+    let id = &row.event_id;
+    let link = |text: &str, href: String| if is_file { Cell::from(format!("{text} {id}")) } else { Cell::link(text, href) };
     match body["what"].as_str() {
         _ if row.event_id.is_empty() => lang.t("未查到", "nobody was found").into(),
-        Some("record" | "claim") => Cell::link(lang.t("数据记录", "a record"), format!("/console/records/{}", row.event_id)),
-        Some("citizen" | "review") => {
-            Cell::link(lang.t("服务对象", "a person"), format!("/console/citizens?key={}", row.event_id))
-        }
+        Some("record" | "claim") => link(lang.t("数据记录", "a record"), format!("/console/records/{id}")),
+        Some("citizen" | "review") => link(lang.t("服务对象", "a person"), format!("/console/citizens?key={id}")),
         _ => lang.t("其他", "else").into(),
     }
 }
@@ -288,5 +288,13 @@ mod tests {
             let args = patterns(name).map(store::Arg::from);
             assert_eq!(tx.read(&sql, &args).await.unwrap().len(), found, "{name}, {by}");
         }
+    }
+
+    /// Every row of the file said "a person", and none said which.
+    #[test]
+    fn the_file_of_the_log_says_who_was_seen() {
+        let [event_id, kind, system, body, proof] = ["k1", "seen", "", r#"{"what":"citizen"}"#, ""].map(str::to_owned);
+        let row = Written { at: 0, event_id, kind, system, body, proof };
+        assert_eq!([false, true].map(|is_file| about(Lang::Zh, &row, is_file).text), ["服务对象", "服务对象 k1"]);
     }
 }
