@@ -276,7 +276,21 @@ pub(in super::super) async fn answer(State(console): State<Arc<Console>>, Path(i
 /// Asks once more before two citizens become one: receivers are told within seconds, and Enter in the field of the reason presses
 /// the first button of a form.
 fn confirm(lang: Lang, sides: &Sides, answer: Answer, reason: &str) -> Page {
-    let value = if answer == Answer::Correct { "correct" } else { "accept" };
+    let (value, told, button) = match answer {
+        Answer::Correct => (
+            "correct",
+            lang.t(
+                "改用新证件号的记录将归入该号的持有人，两人可能因此合并，并通知所有接收方",
+                "The record goes to who has its new number; the two may become one, and all receivers are told",
+            ),
+            lang.t("确认更正证件号", "Correct the number"),
+        ),
+        _ => (
+            "accept",
+            lang.t("这两人将合并为一人，并通知所有接收方", "These two become one, and all receivers are told"),
+            lang.t("确认合并为同一人", "They are one person"),
+        ),
+    };
     let item = &sides.item;
     let compared = sides.compare(false);
     let names = compared.iter().find(|one| one.field == "name");
@@ -288,7 +302,6 @@ fn confirm(lang: Lang, sides: &Sides, answer: Answer, reason: &str) -> Page {
         person(item.person_key.as_str(), names.map(|one| &one.person)),
         person(item.other_key.as_str(), names.map(|one| &one.other)),
     ];
-    let button = lang.t("确认合并为同一人", "They are one person");
     let inputs = vec![Input::hidden("reason", reason), Input::hidden("confirmed", "yes")];
     let form = Form {
         caption: lang.t("确认", "Confirm").to_owned(),
@@ -298,9 +311,7 @@ fn confirm(lang: Lang, sides: &Sides, answer: Answer, reason: &str) -> Page {
         buttons: vec![Button { name: "answer", value, label: button.to_owned() }],
     };
     let heads = [lang.t("姓名", "name"), lang.t("人员编号", "person key")];
-    Page::new(lang.t("疑似重复人员核实", "Identity review"))
-        .table(lang.t("这两人将合并为一人，并通知所有接收方", "These two become one, and all receivers are told"), &heads, rows)
-        .with(Part::Form(form))
+    Page::new(lang.t("疑似重复人员核实", "Identity review")).table(told, &heads, rows).with(Part::Form(form))
 }
 
 async fn decide(console: &Console, act: &Act, id: &str) -> Result<Decided, Fault> {
