@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use rust_decimal::Decimal;
 use serde_json::{Map, Value, json};
 
+use super::shared::{self, Said};
 use crate::exchange::{
     Subject,
-    answer::{Account, Answer, item::DEATH},
+    answer::{Answer, item::DEATH},
     book::Books,
     roll::means,
 };
@@ -25,8 +26,6 @@ struct Found {
     mismatches: Vec<Value>,
     outflows: usize,
     by_bank: BTreeMap<String, [Decimal; 2]>,
-    /// In whose answer a joint account stood first, by bank, last digits, currency and amounts.
-    joint: BTreeMap<[String; 5], i64>,
     /// What is no account, by kind: how many, and what they are worth as far as that is known.
     things: BTreeMap<String, (usize, Option<Decimal>)>,
 }
@@ -54,9 +53,6 @@ impl Found {
             }
         }
         for account in &answer.answers {
-            if self.is_counted(provider, member, account) {
-                continue;
-            }
             self.outflows += account.large_outflows.len();
             // What was kept before currencies were read by their list may be written as the bank did.
             let currency = CodeLists::embedded().get("currency").and_then(|list| list.find(&account.currency));
@@ -96,17 +92,6 @@ impl Found {
         self.by_kind.retain(|code, sum| !sum.is_zero() || asked.iter().filter_map(Value::as_str).any(|kind| means(kind, code)));
     }
 
-    /// A joint account stands in the answers about each of its owners, and is the household's only once.
-    fn is_counted(&mut self, provider: &str, member: i64, account: &Account) -> bool {
-        if !account.joint || account.account_tail4.is_empty() {
-            return false;
-        }
-        let text = |amount: &Option<String>| amount.clone().unwrap_or_default();
-        let (tail, currency) = (account.account_tail4.clone(), account.currency.clone());
-        let key = [provider.to_owned(), tail, currency, text(&account.balance), text(&account.wealth_value)];
-        *self.joint.entry(key).or_insert(member) != member
-    }
-
     fn total(&self) -> Decimal {
         let beside = FINANCIAL.iter().filter_map(|kind| self.things.get(*kind)?.1);
         self.by_kind.values().copied().chain(beside).sum()
@@ -130,21 +115,25 @@ pub(super) fn compose(books: &Books, head: &Row, queries: &[&Row]) -> Result<Val
     if let Some(declared) = told.get_mut("declared").and_then(Value::as_object_mut) {
         *declared = by_code(std::mem::take(declared));
     }
-    let (mut found, mut missing, mut answered) = (Found::default(), BTreeMap::<String, Vec<Value>>::new(), 0);
+    let (mut answers, mut missing) = (Vec::new(), BTreeMap::<String, Vec<Value>>::new());
     for row in queries {
         let (provider, member) = (row.text(0), row.int(1));
         if row.text(2) == "ANSWERED" {
-            answered += 1;
             let answer = books.open::<Answer>(&row.text(4))?;
-            found.add(&provider, member, &answer);
             if answer.outcome == "PARTIAL" {
                 let why = json!({ "member": member, "state": "ANSWERED", "code": "", "outcome": "PARTIAL" });
-                missing.entry(provider).or_default().push(why);
+                missing.entry(provider.clone()).or_default().push(why);
             }
+            answers.push(Said { provider, member, answer });
         } else {
             let why = json!({ "member": member, "state": row.text(2), "code": row.text(5) });
             missing.entry(provider).or_default().push(why);
         }
+    }
+    shared::once(&mut answers);
+    let mut found = Found::default();
+    for said in &answers {
+        found.add(&said.provider, said.member, &said.answer);
     }
     found.only_asked(&head.text(4));
     let missing: Vec<Value> =
@@ -167,7 +156,7 @@ pub(super) fn compose(books: &Books, head: &Row, queries: &[&Row]) -> Result<Val
         "members": members.len(),
         "result": if invalid { Some("INVALID") } else if missing.is_empty() { so_far } else { Some("PARTIAL") },
         "result_of_answers": so_far,
-        "coverage": { "asked": queries.len(), "answered": answered, "missing": missing },
+        "coverage": { "asked": queries.len(), "answered": answers.len(), "missing": missing },
         "by_kind": found.by_kind(&told["declared"]),
         "by_bank": found.by_bank.iter().map(|(bank, sums)| json!({ "provider": bank, "deposit_total": money(&sums[0]), "wealth_total": money(&sums[1]) })).collect::<Vec<_>>(),
         "total": money(&found.total()),
@@ -251,20 +240,14 @@ mod tests {
     }
 
     #[test]
-    fn a_joint_account_is_the_households_once() {
+    fn a_debt_is_no_asset_and_takes_none_away() {
         let answer = |accounts: Value| -> Answer {
             let subject = json!({ "name": "王芳", "id_type": "01", "id_number": "220171197001010280" });
             serde_json::from_value(json!({ "query_no": "1", "subject": subject, "outcome": "FOUND", "answers": accounts }))
                 .unwrap()
         };
-        let account = |joint: bool, tail: &str| json!({ "account_tail4": tail, "balance": "500.00", "joint": joint });
         let mut found = Found::default();
-        found.add("ICBC", 0, &answer(json!([account(true, "4567"), account(false, "0001")])));
-        found.add("ICBC", 1, &answer(json!([account(true, "4567"), account(false, "0001"), account(true, "")])));
-        found.add("ABC", 1, &answer(json!([account(true, "4567")])));
-        assert_eq!(found.total(), Decimal::from(2500));
-        assert_eq!(found.by_bank["ICBC"][0], Decimal::from(2000));
-        found.add("ABC", 0, &answer(json!([{ "account_tail4": "0002", "balance": "-2400.00" }])));
-        assert_eq!(found.total(), Decimal::from(2500), "a debt is no asset, and takes none away");
+        found.add("ABC", 0, &answer(json!([{ "balance": "2500.00" }, { "balance": "-2400.00" }])));
+        assert_eq!((found.total(), found.by_bank["ABC"][0]), (Decimal::from(2500), Decimal::from(2500)));
     }
 }

@@ -1,8 +1,9 @@
 //! The report of a household: what was found beside what was declared, who did not answer, and what follows.
 //!
-//! [`compose`] makes its body, [`view`] reads reports and the state of requests.
+//! [`compose`] makes its body, in which [`shared`] leaves what several members own once; [`view`] reads reports and the state of requests.
 
 mod compose;
+mod shared;
 mod view;
 
 use serde_json::{Value, json};

@@ -1,0 +1,107 @@
+//! What belongs to several members stands in the answers about each of them, and is the household's only once.
+
+use std::collections::BTreeMap;
+
+use rust_decimal::Decimal;
+
+use crate::exchange::answer::{Account, Answer, item::Item};
+
+/// The answer in force about one member.
+pub(super) struct Said {
+    pub provider: String,
+    pub member: i64,
+    pub answer: Answer,
+}
+
+/// By what a thing is known in the answers of one provider, and how much of it an entry tells.
+type Mark = ([String; 3], Decimal);
+
+/// Leaves each shared thing in one answer. The answers of a provider stand together.
+pub(super) fn once(all: &mut [Said]) {
+    for answers in all.chunk_by_mut(|one, next| one.provider == next.provider) {
+        keep_largest(answers.iter_mut().map(|said| &mut said.answer.answers).collect(), joint);
+        keep_largest(answers.iter_mut().map(|said| &mut said.answer.items).collect(), house);
+    }
+}
+
+/// Not known by its balance: a correction or an appeal may have reached the answer about one owner only.
+fn joint(account: &Account) -> Option<Mark> {
+    if !account.joint || !is_number(&account.account_tail4) {
+        return None;
+    }
+    let amounts = account.balance.iter().chain(&account.wealth_value).filter_map(|text| text.parse::<Decimal>().ok());
+    let held: Decimal = amounts.filter(Decimal::is_sign_positive).sum();
+    Some(([account.account_tail4.clone(), account.account_type.clone(), account.currency.clone()], held))
+}
+
+/// Nothing marks a house as shared, and the ends of deeds are often alike: all that is told of it must agree.
+fn house(item: &Item) -> Option<Mark> {
+    let key = || [item.number_tail4.clone(), item.name.clone(), item.value.clone().unwrap_or_default()];
+    (item.kind == "HOUSE" && is_number(&item.number_tail4)).then(|| (key(), Decimal::ONE))
+}
+
+/// Files and forms fill their empty places with zeros.
+fn is_number(tail: &str) -> bool {
+    !tail.trim_matches('0').is_empty()
+}
+
+/// Of the lists that have one thing, that which tells most of it keeps it: one card may have several deposits.
+fn keep_largest<T>(lists: Vec<&mut Vec<T>>, mark: fn(&T) -> Option<Mark>) {
+    let mut sums: BTreeMap<[String; 3], BTreeMap<usize, Decimal>> = BTreeMap::new();
+    for (at, list) in lists.iter().enumerate() {
+        for (key, amount) in list.iter().filter_map(mark) {
+            *sums.entry(key).or_default().entry(at).or_default() += amount;
+        }
+    }
+    for (at, list) in lists.into_iter().enumerate() {
+        list.retain(|one| {
+            let told = mark(one).and_then(|(key, _)| sums.get(&key));
+            let largest = told.and_then(|told| told.iter().max_by_key(|(_, sum)| **sum));
+            largest.is_none_or(|(place, _)| *place == at)
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// The amounts that are left of what these providers say under `field`, each about another member.
+    fn left(field: &str, lists: &[(&str, Value)]) -> Vec<String> {
+        let subject = json!({ "name": "王芳", "id_type": "01", "id_number": "220171197001010280" });
+        let mut all = Vec::new();
+        for (member, (provider, list)) in (0_i64..).zip(lists) {
+            let answer = json!({ "query_no": "1", "subject": subject, "outcome": "FOUND", field: list });
+            all.push(Said { provider: (*provider).to_owned(), member, answer: serde_json::from_value(answer).unwrap() });
+        }
+        once(&mut all);
+        let balances = all.iter().flat_map(|said| &said.answer.answers).filter_map(|account| account.balance.clone());
+        balances.chain(all.iter().flat_map(|said| &said.answer.items).filter_map(|item| item.value.clone())).collect()
+    }
+
+    /// After a correction about one owner it counted twice.
+    #[test]
+    fn a_joint_account_is_the_households_once() {
+        let joint = |tail: &str, balance: &str| json!({ "account_tail4": tail, "balance": balance, "joint": true });
+        let (both, own) = (joint("4567", "5"), json!({ "account_tail4": "4567", "balance": "1" }));
+        for (one, bank, other, expected) in [
+            (json!([both, own]), "ICBC", json!([both, own]), vec!["1", "5", "1"]),
+            (json!([joint("4567", "6")]), "ICBC", json!([both]), vec!["6"]),
+            (json!([both]), "ICBC", json!([both, both]), vec!["5", "5"]),
+            (json!([both]), "ABC", json!([both]), vec!["5", "5"]),
+            (json!([joint("", "5")]), "ICBC", json!([joint("", "6")]), vec!["5", "6"]),
+        ] {
+            assert_eq!(left("answers", &[("ICBC", one), (bank, other)]), expected);
+        }
+    }
+
+    /// Spouses who had declared their home were said to have understated it.
+    #[test]
+    fn a_house_of_two_members_is_one_house() {
+        let house = |value: &str| json!({ "kind": "HOUSE", "name": "住宅", "number_tail4": "345号", "value": value, "since": null });
+        let lists = [("housing", json!([house("9")])), ("housing", json!([house("9"), house("7")]))];
+        assert_eq!(left("items", &lists), ["9", "7"]);
+    }
+}
