@@ -10,7 +10,7 @@ use base::error::Fault;
 const FIELDS: [&str; 5] = ["kind", "name", "number", "value", "since"];
 
 /// Kinds that are a sum of money; of the others there may be one.
-const MONEY: [&str; 8] = ["DEPOSIT", "WEALTH", "SECURITY", "INSURANCE", "FUND", "PENSION", "TAX", "WAGE"];
+pub const MONEY: [&str; 8] = ["DEPOSIT", "WEALTH", "SECURITY", "INSURANCE", "FUND", "PENSION", "TAX", "WAGE"];
 /// The kind that says of somebody that he is dead.
 pub const DEATH: &str = "DEATH";
 

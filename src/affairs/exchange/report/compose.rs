@@ -8,7 +8,10 @@ use serde_json::{Map, Value, json};
 use super::shared::{self, Said};
 use crate::exchange::{
     Subject,
-    answer::{Answer, item::DEATH},
+    answer::{
+        Answer,
+        item::{DEATH, MONEY},
+    },
     book::Books,
     roll::means,
 };
@@ -203,8 +206,8 @@ fn discrepancies(found: &Found, told: &Value) -> Vec<Value> {
     }
     for (kind, (_, worth)) in found.things.iter().filter(|(kind, _)| *kind != DEATH) {
         let said = declared.get(kind).and_then(amount).unwrap_or_default();
-        if worth.is_some_and(|worth| worth.is_zero()) && FINANCIAL.contains(&kind.as_str()) {
-            // An empty account with a broker is no more of an asset than one with a bank.
+        if worth.is_some_and(|worth| worth.is_zero()) && MONEY.contains(&kind.as_str()) {
+            // An empty account with a broker or a fund, or a wage of 0.00, is no more to declare than an empty one with a bank.
         } else if said.is_zero() {
             list.push(json!({ "kind": "UNDECLARED_ASSET", "asset": kind }));
         } else if worth.is_some_and(|worth| worth > said) {
@@ -222,7 +225,8 @@ mod tests {
     fn what_is_declared_in_words_is_declared_and_an_empty_depot_is_nothing() {
         let said = json!({ "存款": "300", "deposit": "200.00" });
         let told = json!({ "declared": by_code(said.as_object().unwrap().clone()) });
-        let things = [("SECURITY", Some(Decimal::ZERO)), ("VEHICLE", None)].map(|(kind, worth)| (kind.to_owned(), (1, worth)));
+        let things = [("SECURITY", Some(Decimal::ZERO)), ("FUND", Some(Decimal::ZERO)), ("VEHICLE", None)]
+            .map(|(kind, worth)| (kind.to_owned(), (1, worth)));
         let found = Found { by_kind: [("DEPOSIT", 500.into())].into(), things: things.into(), ..Found::default() };
         assert_eq!(discrepancies(&found, &told), [json!({ "kind": "UNDECLARED_ASSET", "asset": "VEHICLE" })]);
     }
