@@ -88,13 +88,6 @@ impl Found {
         }
     }
 
-    /// Of a kind that was not asked for nobody can say that there is nothing. `request` is the column `kinds`.
-    fn only_asked(&mut self, request: &str) {
-        let request: Value = serde_json::from_str(request).unwrap_or_default();
-        let Some(asked) = request["kinds"].as_array() else { return };
-        self.by_kind.retain(|code, sum| !sum.is_zero() || asked.iter().filter_map(Value::as_str).any(|kind| means(kind, code)));
-    }
-
     fn total(&self) -> Decimal {
         let beside = FINANCIAL.iter().filter_map(|kind| self.things.get(*kind)?.1);
         self.by_kind.values().copied().chain(beside).sum()
@@ -138,12 +131,14 @@ pub(super) fn compose(books: &Books, head: &Row, queries: &[&Row]) -> Result<Val
     for said in &answers {
         found.add(&said.provider, said.member, &said.answer);
     }
-    found.only_asked(&head.text(4));
+    let request: Value = serde_json::from_str(&head.text(4)).unwrap_or_default();
+    // Of a kind that was not asked for nobody can say that there is nothing.
+    found.by_kind.retain(|code, sum| !sum.is_zero() || is_asked(&request, code));
     let missing: Vec<Value> =
         missing.into_iter().map(|(provider, members)| json!({ "provider": provider, "queries": members })).collect();
     // Taken back before it was answered: the household's word did not hold.
     let invalid = queries.iter().any(|row| row.text(2) == "CANCELLED");
-    let limit = limit(&told);
+    let limit = limit(&told).filter(|_| is_about_money(&request) || !found.total().is_zero());
     let per_capita = found.total() / Decimal::from(members.len().max(1));
     let discrepancies = discrepancies(&found, &told);
     let so_far = match limit {
@@ -169,6 +164,16 @@ pub(super) fn compose(books: &Books, head: &Row, queries: &[&Row]) -> Result<Val
         "large_outflows": found.outflows,
         "discrepancies": discrepancies,
     }))
+}
+
+/// `request` is the column `kinds`.
+fn is_asked(request: &Value, code: &str) -> bool {
+    request["kinds"].as_array().is_none_or(|asked| asked.iter().filter_map(Value::as_str).any(|kind| means(kind, code)))
+}
+
+/// The limit is one of money: who has asked for vehicles alone does not know that a household is within it.
+fn is_about_money(request: &Value) -> bool {
+    ["DEPOSIT", "WEALTH"].into_iter().chain(FINANCIAL).any(|code| is_asked(request, code))
 }
 
 /// A household's `存款` is its `DEPOSIT`.

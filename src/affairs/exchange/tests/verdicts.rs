@@ -24,7 +24,8 @@ struct Trial {
 impl Trial {
     async fn new() -> Self {
         let desk = desk().await;
-        authorisation::put(&desk.books, &paper(json!({ "scope": ["DEPOSIT", "WEALTH", "SECURITY"] }))).await.unwrap().unwrap();
+        let scope = json!({ "scope": ["DEPOSIT", "WEALTH", "SECURITY", "VEHICLE"] });
+        authorisation::put(&desk.books, &paper(scope)).await.unwrap().unwrap();
         Self { desk, count: 0 }
     }
 
@@ -116,4 +117,7 @@ async fn a_report_says_nothing_of_what_was_not_asked_or_given() {
     assert_eq!((&report["large_outflows"], &report["foreign_currencies"]), (&json!(0), &json!([])));
     let report = trial.report("CMB", json!({ "standard_month": "0", "declared": {} }), &all).await.unwrap();
     assert_eq!((&report["result"], &report["total"]), (&Value::Null, &json!("570.00")));
+    let car = [has(json!({ "name": "小型轿车", "value": "900000.00" }))];
+    let report = trial.report("public-security", json!({ "kinds": ["VEHICLE"], "declared": {} }), &car).await.unwrap();
+    assert_eq!(report["result"], Value::Null, "nobody was asked about money");
 }
