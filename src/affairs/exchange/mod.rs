@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use base::{
-    domain::text,
+    domain::{resident_id::ResidentId, text},
     envelope::Event,
     error::{Code, Fault},
 };
@@ -82,9 +82,17 @@ impl Subject {
         Self { name: name.to_owned(), id_type: resident(), id_number: id_number.to_owned() }
     }
 
-    /// Whether this person is meant, however name and number are written: `x` or `X` at the end, any middle dot.
+    /// Whether this person is meant, however name and number are written: `x` or `X` at the end, 15 digits or 18, any middle dot.
     fn is(&self, name: &str, id_type: &str, id_number: &str) -> bool {
-        text::nfkc(&self.name) == text::nfkc(name) && self.id_type == id_type && self.number() == number(id_number)
+        text::nfkc(&self.name) == text::nfkc(name) && self.id_type == id_type && upgraded(&self.id_number) == upgraded(id_number)
+    }
+
+    /// Whether both have one number and differ otherwise: one person in two ways, or two under one number.
+    fn clashes(&self, other: &Self) -> bool {
+        // Household registers and driving licences bear the number of the identity card.
+        let is_one_series = self.id_type == other.id_type || ResidentId::parse(&self.id_number).is_ok();
+        let is_repeat = self.is(&other.name, &other.id_type, &other.id_number) && self.number() == other.number();
+        is_one_series && !is_repeat && upgraded(&self.id_number) == upgraded(&other.id_number)
     }
 
     fn number(&self) -> String {
@@ -94,6 +102,11 @@ impl Subject {
 
 fn number(id_number: &str) -> String {
     text::compact_upper(id_number, id_number.len())
+}
+
+/// An identity number with its 18 characters; any other as it is.
+fn upgraded(id_number: &str) -> String {
+    ResidentId::parse(id_number).map_or_else(|_| number(id_number), |id| id.as_str().to_owned())
 }
 
 fn resident() -> String {

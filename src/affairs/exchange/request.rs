@@ -108,6 +108,11 @@ impl Request {
         if let Some(at) = self.members.iter().position(|member| !name::is_plausible(&member.name)) {
             return wrong(&format!("/members/{at}/name"), "the name of a person, in letters and on one line");
         }
+        // The limit is one per head.
+        let clashes = |at: &usize| self.members[..*at].iter().any(|earlier| earlier.clashes(&self.members[*at]));
+        if let Some(at) = (1..self.members.len()).find(clashes) {
+            return wrong(&format!("/members/{at}/id_number"), "each person once, with a number of their own");
+        }
         // What cannot be read would count as nothing declared, or as no limit.
         let amount = |text: &String| money::yuan(text).is_ok_and(|yuan| !yuan.starts_with('-'));
         if !self.standard_month.iter().all(amount) {

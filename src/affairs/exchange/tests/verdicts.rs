@@ -121,3 +121,16 @@ async fn a_report_says_nothing_of_what_was_not_asked_or_given() {
     let report = trial.report("public-security", json!({ "kinds": ["VEHICLE"], "declared": {} }), &car).await.unwrap();
     assert_eq!(report["result"], Value::Null, "nobody was asked about money");
 }
+
+/// One person counted as two and halved the money of each; two counted as one.
+#[tokio::test]
+async fn a_number_is_one_person() {
+    const OLD: &str = "220171700101005";
+    let mut trial = Trial::new().await;
+    for (name, id_type, number) in [("王建国", "01", OLD), ("王建国", "02", WIFE), ("王小明", "01", WIFE)] {
+        let members = json!([{ "name": "王建国", "id_number": WIFE }, { "name": name, "id_type": id_type, "id_number": number }]);
+        assert_eq!(trial.report("CMB", json!({ "members": members }), &[]).await.unwrap_err(), "/members/1/id_number");
+    }
+    let old = json!({ "subject": { "name": "王建国", "id_number": OLD }, "answers": [{ "balance": "5" }] });
+    assert_eq!(trial.report("CMB", json!({}), &[old]).await.unwrap()["total"], "5.00", "an old account has the old number");
+}
