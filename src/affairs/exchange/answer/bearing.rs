@@ -74,12 +74,13 @@ fn worth(item: &Item) -> Option<Decimal> {
     item.value.as_ref()?.parse().ok()
 }
 
-/// Both totals together are the sum of the accounts, with or without the products that are told by name.
+/// Both totals together are the sum of the accounts, with or without the products that are told by name, and what is overdrawn.
 pub(super) fn totals(totals: &Value, accounts: &[Account], items: &[Item]) -> Result<(), Fault> {
     let ([Some(deposit), Some(wealth)], Some(amounts)) = (stated(totals)?, amounts(accounts)) else { return Ok(()) };
-    let found: Decimal = amounts.into_iter().sum();
+    let found: Decimal = amounts.iter().copied().sum();
+    let held: Decimal = amounts.into_iter().filter(Decimal::is_sign_positive).sum();
     let named: Decimal = items.iter().filter(|item| KINDS.contains(&item.kind.as_str())).filter_map(worth).sum();
-    if [found, found + named].contains(&(deposit + wealth)) {
+    if [found, found + named, held, held + named].contains(&(deposit + wealth)) {
         return Ok(());
     }
     Err(wrong("/totals/deposit_total".to_owned(), "both totals together as the accounts have it"))

@@ -67,10 +67,15 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// Whether both say the same, whenever and under whatever number.
+    /// Whether both say the same, whenever, under whatever number and in whatever order.
     pub fn agrees(&self, other: &Self) -> bool {
-        (&self.outcome, &self.answers, &self.items) == (&other.outcome, &other.answers, &other.items)
+        self.outcome == other.outcome && has_same(&self.answers, &other.answers) && has_same(&self.items, &other.items)
     }
+}
+
+fn has_same<T: PartialEq>(one: &[T], other: &[T]) -> bool {
+    let count = |list: &[T], entry: &T| list.iter().filter(|listed| **listed == *entry).count();
+    one.len() == other.len() && one.iter().all(|entry| count(one, entry) == count(other, entry))
 }
 
 /// What became of an answer.
@@ -257,6 +262,12 @@ fn one(
         }
     };
     if query.state == "ANSWERED" && query.answer.as_ref().is_some_and(|before| before.agrees(&answer)) {
+        // It may take back an answer that is still on its way, and that one is then the older.
+        if answer.answered_at > query.answer.as_ref().and_then(|before| before.answered_at) {
+            work.repeated.retain(|row| row[0] != number);
+            work.repeated.push(json!([number, books.seal(&answer), query.sealed]));
+            query.answer = Some(answer);
+        }
         return Taken::Known;
     }
     let corrects = query.state == "ANSWERED";

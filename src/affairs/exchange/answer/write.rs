@@ -22,6 +22,8 @@ pub(super) struct Refused {
 pub(super) struct Work {
     /// Number, outcome, sealed answer, and the sealed answer that it takes the place of.
     pub answered: Vec<Value>,
+    /// Number, sealed answer, and the sealed one that says the same at an earlier time.
+    pub repeated: Vec<Value>,
     pub refused: Vec<Refused>,
     /// Requests that have an answer more, and those of which one was corrected.
     pub requests: Vec<Value>,
@@ -31,7 +33,7 @@ pub(super) struct Work {
 
 impl Work {
     pub fn is_empty(&self) -> bool {
-        self.answered.is_empty() && self.refused.is_empty()
+        self.answered.is_empty() && self.repeated.is_empty() && self.refused.is_empty()
     }
 }
 
@@ -44,6 +46,12 @@ pub(super) async fn write(books: &Books, tx: &mut Tx, provider: &str, work: Work
     if !work.answered.is_empty() {
         // Dated behind the turn: the next report names what was replaced after the last, which may have been issued while we waited.
         answers(tx, &work.answered, clock::millis()).await?;
+    }
+    if !work.repeated.is_empty() {
+        let sql = "UPDATE verification_query SET answer = r.sealed \
+                   FROM (SELECT value ->> 0 AS number, value ->> 1 AS sealed, value ->> 2 AS earlier FROM {rows}) AS r \
+                   WHERE query_no = r.number AND verification_query.answer = r.earlier AND r.earlier <> ''";
+        tx.execute(sql, &[rows(&work.repeated)]).await?;
     }
     let mut entries = work.rows;
     if !work.refused.is_empty() {

@@ -92,6 +92,8 @@ async fn what_changes_no_verdict_is_taken() {
     let with = |field: &str, value: Value| json!({ field: value, "answers": [{ "balance": "5" }] });
     let product = json!([{ "kind": "WEALTH", "name": "稳利", "value": "70" }]);
     let partial = json!({ "outcome": "PARTIAL", "totals": { "deposit_total": "9" }, "answers": [{ "balance": "5" }] });
+    let overdrawn =
+        json!({ "totals": { "deposit_total": "9", "wealth_total": "0" }, "answers": [{ "balance": "9" }, { "balance": "-3" }] });
     for (change, answers) in [
         (json!({ "declared": { "DEPOSIT": "5", "CASH": "200", "WEALTHS": "0" } }), vec![has(json!({ "balance": "5" }))]),
         (json!({}), vec![json!({ "outcome": "NONE", "as_of": "2017-07-03" })]),
@@ -102,6 +104,7 @@ async fn what_changes_no_verdict_is_taken() {
         (json!({}), vec![json!({ "totals": { "deposit_total": "0", "wealth_total": "70" }, "answers": product })]),
         (json!({ "kinds": ["DEPOSIT"] }), vec![with("totals", json!({ "wealth_total": "70" }))]),
         (json!({}), vec![partial]),
+        (json!({}), vec![overdrawn]),
     ] {
         assert_eq!(trial.report("CMB", change, &answers).await.err(), None, "{answers:?}");
     }
@@ -133,4 +136,17 @@ async fn a_number_is_one_person() {
     }
     let old = json!({ "subject": { "name": "王建国", "id_number": OLD }, "answers": [{ "balance": "5" }] });
     assert_eq!(trial.report("CMB", json!({}), &[old]).await.unwrap()["total"], "5.00", "an old account has the old number");
+}
+
+/// The answer of ten o'clock, which the bank had taken back, took the place of that of eleven.
+#[tokio::test]
+async fn the_same_again_is_the_latest_and_corrects_nothing() {
+    let mut trial = Trial::new().await;
+    let at = |hour: u8, one: &str, other: &str| {
+        json!({ "answered_at": format!("2017-07-03T{hour:02}:00:00"), "answers": [{ "balance": one }, { "balance": other }] })
+    };
+    let answers = [at(9, "1", "2"), at(11, "2", "1"), at(10, "90000", "2")];
+    assert_eq!(trial.report("CMB", json!({}), &answers).await.unwrap_err(), "/answered_at");
+    let replaced = trial.desk.books.store.read("SELECT query_no FROM verification_earlier", &[]).await.unwrap();
+    assert!(replaced.is_empty(), "another order is no other answer");
 }
