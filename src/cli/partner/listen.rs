@@ -100,7 +100,7 @@ async fn hand_over(program: &Program, entry: &Value) {
         let why = if entry["withheld"]["code"] == json!(pipeline::deliver::mailbox::DAMAGED) {
             "it is damaged"
         } else {
-            "its agreement has run out"
+            "its agreement or authorisation has ended"
         };
         output::say!("{} withheld: {why}", entry["cursor"]);
         return;

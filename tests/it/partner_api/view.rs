@@ -94,6 +94,10 @@ async fn a_provider_of_vehicles_sees_what_it_owes_and_has_a_query_again() {
         side.get("/v1/requests/HD-1").await["report"]["by_kind"][0]["count"] == 1
     })
     .await;
+    // What lay in the mailbox was handed out after the household had taken its word back.
+    assert_eq!(side.signed("DELETE", "/v1/authorisations/SQ-1", "", &[]).send().await.0, 204);
+    let left = events().await;
+    assert_eq!((&left[0]["event"], &left[0]["withheld"]["code"]), (&Value::Null, &json!("CH-6703")));
     side.running.stop().await;
 }
 

@@ -22,6 +22,7 @@ use store::{
     copies::{self, Kept},
 };
 
+mod consent;
 pub mod routes;
 
 /// The partner has left too many deliveries lying: nothing is added until it fetches some.
@@ -51,6 +52,8 @@ pub struct Letter {
     pub cursor: i64,
     /// The CloudEvent as structured-mode JSON; empty if it is [`DAMAGED`].
     pub body: String,
+    /// A query whose authorisation holds no more: it is not to be shown.
+    pub unauthorised: bool,
 }
 
 /// What one read gave.
@@ -128,7 +131,9 @@ impl Mailboxes {
             }
             taken += 1;
         }
-        Ok(Page { letters: self.letters(partner, &sizes[..taken]).await?, more: sizes.len() > taken })
+        let mut letters = self.letters(partner, &sizes[..taken]).await?;
+        consent::mark(&self.store, &mut letters).await?;
+        Ok(Page { letters, more: sizes.len() > taken })
     }
 
     /// Those of some rows with cursor, size and delivery, unless they were acknowledged since.
@@ -151,7 +156,7 @@ impl Mailboxes {
                 tracing::error!(code = %DAMAGED, subscription = partner, object = id, "a delivery in a mailbox is damaged");
                 record::dead_letter(Stage::Deliver, DAMAGED);
             }
-            Letter { cursor: row.int(0), body }
+            Letter { cursor: row.int(0), body, unauthorised: false }
         };
         Ok(rows.iter().filter(|row| row.int(0) > acknowledged).map(letter).collect())
     }

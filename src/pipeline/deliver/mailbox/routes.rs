@@ -121,9 +121,9 @@ async fn events(
     let (mut events, attributes) = (Vec::with_capacity(page.letters.len()), api.agreements.attributes(&partner));
     let (mut withheld, mut damaged) = (Vec::new(), Vec::new());
     for letter in page.letters {
-        if letter.body.is_empty() {
+        if letter.body.is_empty() || letter.unauthorised {
             withheld.push(letter.cursor);
-            damaged.push(letter.cursor);
+            damaged.extend(letter.body.is_empty().then_some(letter.cursor));
             continue;
         }
         let event = serde_json::from_str::<Event>(&letter.body).map_err(|_| Problem::damaged())?;
@@ -145,7 +145,7 @@ struct Events {
     /// Cursors of what is not shown: who acknowledges them gives it up.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     withheld: Vec<i64>,
-    /// Those of them that are damaged. The others no agreement in force covers.
+    /// Those of them that are damaged. The others no agreement or authorisation in force covers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     damaged: Vec<i64>,
     /// To be given as `after` next time, and to acknowledge what this page holds.

@@ -14,6 +14,7 @@ use super::{
     Api, Caller, body, page,
     problem::{CONFLICT, ENDED, INVALID, Problem},
 };
+use affairs::exchange::REVOKED;
 use base::{
     clock,
     envelope::{Event, SubscriptionId},
@@ -38,6 +39,10 @@ pub async fn list(
 fn shown(api: &Api, caller: &Caller, letter: &Letter) -> Value {
     if letter.body.is_empty() {
         let why = json!({ "code": DAMAGED, "en": "the delivery is damaged", "zh": "交付内容已损坏" });
+        return json!({ "cursor": letter.cursor, "event": null, "withheld": why });
+    }
+    if letter.unauthorised {
+        let why = json!({ "code": REVOKED, "en": "the authorisation is revoked or has run out", "zh": "授权已撤销或到期" });
         return json!({ "cursor": letter.cursor, "event": null, "withheld": why });
     }
     let subscription = SubscriptionId::from(caller.partner.as_str());
