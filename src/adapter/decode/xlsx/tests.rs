@@ -8,6 +8,8 @@ use super::*;
 use crate::decode::{ROW_TOO_LONG, csv};
 use simulate::write::xlsx::{Cell, Sheet, bytes};
 
+mod offices;
+
 const OPTIONS: &str = "columns = ['姓名', '身份证号', '日期']\ntext = ['身份证号']\ndates = ['日期']\nmerged = 'fill'\n";
 
 type Read = Result<serde_json::Value, (u64, Vec<Code>)>;
@@ -353,6 +355,8 @@ fn totals_and_remarks_are_no_records() {
         ["", "平均", "45", "30.5", ""],
         ["累计", "", "1234", "", ""],
         ["", "共计", "2", "", ""],
+        ["乙乡", "小 计", "90", "61", ""],
+        ["合计", "全县", "90", "61", ""],
         ["联系人：李明 电话：0431-1234567", "", "", "", ""],
         ["单位负责人：王芳", "", "", "填表人：李明", ""],
         ["乡镇", "名称", "床位", "入住", "负责人"],

@@ -105,19 +105,24 @@ impl Totals {
         let (no_key, whole_key) = (!key.is_empty() && !key.contains(&true), !key.contains(&false));
         let (sum, remark) = (is_sum(texts), is_remark(texts));
         let sparse = self.is_sparse(texts, sum || remark);
-        if sum && self.adds_up(texts, false) || !whole_key && sparse && self.adds_up(texts, true) {
-            return Is::Total;
-        }
         // 合计 where all others have a number.
         let odd = |(column, text): (&Column, &Option<&str>)| {
             column.is_key && column.kinds != 0 && text.is_some_and(|text| column.kinds & kinds(text) == 0)
         };
-        let alone = !whole_key && texts.iter().flatten().count() == 1;
         let has_odd_key = self.columns.iter().zip(texts).any(odd);
         // A record may have a remark of its own, anywhere but in its key.
-        let keys = self.columns.iter().zip(texts).filter(|(column, _)| column.is_key).map(|(_, text)| *text);
-        let is_keyed =
-            !key.is_empty() && whole_key && self.records[0] > 0 && !has_odd_key && !is_remark(&keys.collect::<Vec<_>>());
+        let keys: Vec<Option<&str>> =
+            self.columns.iter().zip(texts).filter(|(column, _)| column.is_key).map(|(_, text)| *text).collect();
+        let is_keyed = !key.is_empty() && whole_key && self.records[0] > 0 && !has_odd_key && !is_remark(&keys);
+        // So it may speak of a sum, 累计结余 beside a name: where all get the same, its amount is the mean of those above.
+        let words = texts.iter().flatten().filter(|text| number(text).is_none() && text.contains(char::is_alphanumeric));
+        if sum && is_keyed && !sparse && !has_bare_sum(texts) && !is_sum(&keys) && words.count() > 1 {
+            return Is::Record;
+        }
+        if sum && self.adds_up(texts, false) || !whole_key && sparse && self.adds_up(texts, true) {
+            return Is::Total;
+        }
+        let alone = !whole_key && texts.iter().flatten().count() == 1;
         let strange = sparse && (sum || no_key || alone || remark && !is_keyed);
         if strange || sum && has_odd_key { Is::Open } else { Is::Record }
     }
@@ -167,7 +172,7 @@ impl Totals {
     fn let_go(&mut self, at_end: bool, out: &mut Out<'_>) -> Result<(), Stop> {
         for row in std::mem::take(&mut self.held) {
             let texts: Vec<Option<&str>> = self.columns.iter().map(|column| row.data.text(&column.name)).collect();
-            if is_sum(&texts) || at_end && is_remark(&texts) {
+            if is_sum(&texts) || at_end && is_footer(&texts) {
                 out.passed_over += 1;
                 continue;
             }
@@ -190,6 +195,9 @@ fn number(text: &str) -> Option<f64> {
 
 /// Whether the row calls itself a sum: 合计, 全县总数, 以上汇总, 平均.
 fn is_sum(texts: &Texts<'_>) -> bool {
+    if has_bare_sum(texts) {
+        return true;
+    }
     let Some(first) = texts.iter().flatten().find(|text| number(text).is_none()) else { return false };
     let first = nfkc(first);
     let says = |word: &str| first.contains(word);
@@ -201,11 +209,22 @@ fn is_sum(texts: &Texts<'_>) -> bool {
     first.chars().count() <= 12 && (words.into_iter().any(says) || says("平均") && !is_name || says("统计") && !is_office)
 }
 
+/// Whether a cell says nothing else. That need not be the first: a subtotal stands beside the name of its township.
+fn has_bare_sum(texts: &Texts<'_>) -> bool {
+    texts.iter().flatten().any(|text| text.contains('计') && matches!(&*nfkc(text), "合计" | "总计" | "共计" | "小计"))
+}
+
 /// Whether it is filled in as forms are below a table: 制表人：李明.
 fn is_remark(texts: &Texts<'_>) -> bool {
-    let label = |text: &str| {
-        let text = nfkc(text);
-        text.split_once(':').is_some_and(|(label, _)| !label.is_empty() && !label.ends_with(|c: char| c.is_ascii_digit()))
-    };
-    texts.iter().flatten().any(|text| label(text))
+    texts.iter().flatten().any(|text| has_label(text))
+}
+
+/// Whether it begins so, or is mostly so. A name with 新增：待补材料 behind it is somebody who has no number yet.
+fn is_footer(texts: &Texts<'_>) -> bool {
+    let labels: Vec<bool> = texts.iter().flatten().map(|text| has_label(text)).collect();
+    labels.first() == Some(&true) || labels.iter().filter(|label| **label).count() * 2 > labels.len()
+}
+
+fn has_label(text: &str) -> bool {
+    nfkc(text).split_once(':').is_some_and(|(label, _)| !label.is_empty() && !label.ends_with(|c: char| c.is_ascii_digit()))
 }
