@@ -8,7 +8,7 @@ use zip::ZipArchive;
 use super::{Form, LIMIT, distinct, has_usual_name, is_header, persons::above_persons, sniff, text::text};
 use adapter::decode::{
     inflate,
-    xlsx::look::{is_page, look},
+    xlsx::look::{is_page, look, lowest_line},
 };
 use base::domain::text::nfkc;
 
@@ -55,7 +55,7 @@ fn workbook(bytes: &[u8]) -> Form {
     sheets(bytes).into_iter().next().unwrap_or_else(|| Form::new("xlsx", bytes))
 }
 
-/// Every sheet with a header: the row with the most names, perhaps together with the one above it. Sheets that are all alike,
+/// Every sheet with a header: the row with the most names, perhaps together with those above it. Sheets that are all alike,
 /// one for each month say, are one.
 pub fn sheets(bytes: &[u8]) -> Vec<Form> {
     let mut forms: Vec<Form> = Vec::new();
@@ -94,7 +94,8 @@ fn header(rows: &[Vec<String>]) -> Option<Vec<String>> {
             .collect();
         // A title is alone in its row: it is no part of a header.
         let two = Some(both).filter(|_| filled(above) > 1 && filled(row) > 0);
-        for names in [Some(row.clone()), two].into_iter().flatten().filter(|names| filled(names) > 1 && is_header(names)) {
+        let ways = [Some(row.clone()), two, lowest_line(&rows[..=at])];
+        for names in ways.into_iter().flatten().filter(|names| filled(names) > 1 && is_header(names)) {
             if best.as_ref().is_none_or(|best| distinct(best) < distinct(&names)) {
                 best = Some(names);
             }
@@ -102,4 +103,20 @@ fn header(rows: &[Vec<String>]) -> Option<Vec<String>> {
         above = row;
     }
     best
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The draft had `户主` and `配偶`, and neither of their numbers.
+    #[test]
+    fn a_header_with_groups_keeps_every_column() {
+        let names = |text: &str| {
+            let rows: Vec<Vec<String>> = text.lines().map(|line| line.split(',').map(str::to_owned).collect()).collect();
+            header(&rows).unwrap().join(",")
+        };
+        assert_eq!(names("编号,户主,,配偶,\n,姓名,年龄,姓名,年龄\n1,张三,40,李四,41"), "编号,户主/姓名,户主/年龄,配偶/姓名,配偶/年龄");
+        assert_eq!(names("台账\n编号,保障,,,备注\n,人数,,金额\n,男,女\n1,2,3,400,无"), "编号,男,女,金额,备注");
+    }
 }

@@ -1,4 +1,4 @@
-//! The header of a sheet: the first row that has all columns of the adapter, perhaps together with the row above it.
+//! The header of a sheet: the first row that has all columns of the adapter, perhaps together with the two rows above it.
 
 use calamine::{Cell, DataRef};
 
@@ -12,11 +12,15 @@ use base::{domain::text::nfkc, error::Fault};
 /// Rows above the header: titles, who filled it in.
 const TITLE_ROWS: u32 = 30;
 
+/// Places and names of columns, from left to right.
+pub type Names = Vec<(u32, String)>;
+type Line = [(u32, String)];
+
 /// What was seen while the header is looked for.
 #[derive(Default)]
 pub struct Search {
-    /// The texts of the row before.
-    above: Vec<(u32, String)>,
+    /// The texts of the two rows before, the upper one first.
+    above: [Names; 2],
     /// The names of the row most like a header so far, for the fault.
     near: Vec<String>,
 }
@@ -26,33 +30,25 @@ impl Search {
     ///
     /// # Errors
     /// The header names a column twice.
-    pub fn look(&mut self, plan: &Plan, number: u32, cells: &[Cell<DataRef<'_>>]) -> Result<Option<Vec<(u32, String)>>, Fault> {
+    pub fn look(&mut self, plan: &Plan, number: u32, cells: &[Cell<DataRef<'_>>]) -> Result<Option<Names>, Fault> {
         if number >= TITLE_ROWS {
             return Ok(None);
         }
-        let own = texts(cells);
-        let above = std::mem::replace(&mut self.above, own.clone());
-        // A title stands alone in its row.
-        let upper = || above.iter().filter(|_| above.len() > 1);
-        let free = |(at, name): &&(u32, String)| !own.iter().any(|(taken, other)| taken == at || other == name);
-        // What the lower line of a header leaves empty was merged with the upper one, or has its name there.
-        let mut both: Vec<_> = own.iter().chain(upper().filter(free).filter(|(_, name)| is_name(name))).cloned().collect();
-        both.sort();
-        let found = count(plan, &both);
-        if found < plan.columns.len() {
-            if found > plan.columns.iter().filter(|wanted| self.near.contains(wanted)).count() {
-                self.near = both.into_iter().map(|(_, name)| name).collect();
-            }
-            return Ok(None);
+        let own = texts(plan, cells);
+        let [upper, middle] = std::mem::take(&mut self.above);
+        let both = below(&middle, &own);
+        let ways = [has_all(plan, &own).then(|| both.clone()), Some(grouped(&middle, &own)), of_lines(&upper, &middle, &own)];
+        self.above = [middle, own];
+        if let Some(names) = ways.into_iter().flatten().find(|names| has_all(plan, names) && twice(names).is_none()) {
+            return Ok(Some(names));
         }
-        let twice = (1..both.len()).find(|at| both[..*at].iter().any(|(_, name)| *name == both[*at].1));
-        if let Some(at) = twice {
-            let fault = Fault::new(csv::COLUMNS, "the header names a column twice").at_row(u64::from(number) + 1);
-            // In a form the values stand beside their captions: only names of the adapter are told.
-            let (place, name) = &both[at];
-            return Err(fault.at_column(if plan.columns.contains(name) { name.clone() } else { (place + 1).to_string() }));
+        if has_all(plan, &both) {
+            return once(plan, number, both).map(Some);
         }
-        Ok(Some(both))
+        if count(plan, &both) > plan.columns.iter().filter(|wanted| self.near.contains(wanted)).count() {
+            self.near = both.into_iter().map(|(_, name)| name).collect();
+        }
+        Ok(None)
     }
 
     /// The faults of a sheet without a header, one for each missing column.
@@ -68,22 +64,88 @@ impl Search {
     }
 }
 
-fn count(plan: &Plan, names: &[(u32, String)]) -> usize {
+/// The columns of a row below the header that has all of the adapter's once more.
+pub fn again(plan: &Plan, cells: &[Cell<DataRef<'_>>]) -> Option<Names> {
+    // Every row is asked: most are known by one character.
+    let first = plan.columns.first()?.chars().next()?;
+    let may_be = cells.iter().filter_map(|cell| string(cell.get_value())).any(|text| text.contains(first));
+    may_be.then(|| texts(plan, cells)).filter(|names| has_all(plan, names))
+}
+
+/// The names, if each is there once.
+///
+/// # Errors
+/// The header names a column twice.
+pub fn once(plan: &Plan, number: u32, names: Names) -> Result<Names, Fault> {
+    let Some(at) = twice(&names) else { return Ok(names) };
+    let fault = Fault::new(csv::COLUMNS, "the header names a column twice").at_row(u64::from(number) + 1);
+    let fault = fault.hint("rename one of them; below two captions they are `<caption>/<name>` in `columns`");
+    // In a form the values stand beside their captions: only names of the adapter are told.
+    let (place, name) = &names[at];
+    Err(fault.at_column(if plan.columns.contains(name) { name.clone() } else { (place + 1).to_string() }))
+}
+
+/// The names of a header of two or three lines; none unless `own` leaves the first column to a line above it.
+pub fn of_lines(upper: &Line, middle: &Line, own: &Line) -> Option<Names> {
+    let is_lower = |above: &Line, line: &Line| above.first().zip(line.first()).is_some_and(|(above, line)| above.0 < line.0);
+    let above = if is_lower(upper, middle) { grouped(upper, middle) } else { middle.to_vec() };
+    is_lower(&above, own).then(|| grouped(&above, own))
+}
+
+/// What the lower line of a header leaves empty was merged with the upper one, or has its name there.
+fn below(above: &Line, own: &Line) -> Names {
+    // A title stands alone in its row.
+    let upper = above.iter().filter(|(_, name)| above.len() > 1 && is_name(name));
+    let free = upper.filter(|(at, name)| !own.iter().any(|(taken, other)| taken == at || other == name));
+    let mut both: Names = own.iter().chain(free).cloned().collect();
+    both.sort();
+    both
+}
+
+/// The same, and a name that would be there twice has the caption of its group in front: `户主/姓名`, `配偶/姓名`.
+fn grouped(above: &Line, own: &Line) -> Names {
+    let is_taken = |place: u32| own.iter().any(|(at, _)| *at == place);
+    let all: Vec<&str> = own.iter().chain(above.iter().filter(|(at, _)| !is_taken(*at))).map(|(_, name)| name.as_str()).collect();
+    let mut names = own.to_vec();
+    for (at, name) in &mut names {
+        if above.len() > 1
+            && all.iter().filter(|other| **other == name.as_str()).count() > 1
+            && let Some((from, caption)) = above.iter().rfind(|(from, _)| *from <= *at)
+            && is_taken(*from)
+            && is_name(caption)
+        {
+            *name = format!("{caption}/{name}");
+        }
+    }
+    below(above, &names)
+}
+
+fn twice(names: &Line) -> Option<usize> {
+    (1..names.len()).find(|at| names[..*at].iter().any(|(_, name)| *name == names[*at].1))
+}
+
+fn has_all(plan: &Plan, names: &Line) -> bool {
+    count(plan, names) == plan.columns.len()
+}
+
+fn count(plan: &Plan, names: &Line) -> usize {
     plan.columns.iter().filter(|wanted| names.iter().any(|(_, name)| name == *wanted)).count()
 }
 
-/// Places and texts of the cells that may be names.
-fn texts(cells: &[Cell<DataRef<'_>>]) -> Vec<(u32, String)> {
-    let mut names: Vec<(u32, String)> = Vec::new();
-    for cell in cells {
-        let text = match cell.get_value() {
-            DataRef::String(text) => nfkc(text).into_owned(),
-            DataRef::SharedString(text) => nfkc(text).into_owned(),
-            _ => continue,
-        };
-        if !text.is_empty() && text.len() <= 256 {
-            names.push((cell.get_position().1, text));
-        }
+fn string<'v>(value: &'v DataRef<'_>) -> Option<&'v str> {
+    match value {
+        DataRef::String(text) => Some(text.as_str()),
+        DataRef::SharedString(text) => Some(*text),
+        _ => None,
     }
-    names
+}
+
+/// Places and texts of the cells that may be names. A number, such as a year, is one where the adapter asks for it.
+fn texts(plan: &Plan, cells: &[Cell<DataRef<'_>>]) -> Names {
+    let name = |value: &DataRef<'_>| match value {
+        DataRef::Int(number) => Some(number.to_string()).filter(|text| plan.columns.contains(text)),
+        DataRef::Float(number) => Some(number.to_string()).filter(|text| plan.columns.contains(text)),
+        _ => string(value).map(|text| nfkc(text).into_owned()).filter(|text| !text.is_empty() && text.len() <= 256),
+    };
+    cells.iter().filter_map(|cell| Some((cell.get_position().1, name(cell.get_value())?))).collect()
 }

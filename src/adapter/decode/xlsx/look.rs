@@ -5,8 +5,8 @@ use std::{collections::BTreeSet, io::Cursor, panic::catch_unwind};
 use calamine::{Cell, DataRef, Reader, Sheet, Xls, Xlsx};
 
 pub use super::web::is_page;
-use super::{Kind, Limits, Options, cell, old, read, scan::scan, web, zeros::Codes};
-use base::error::Fault;
+use super::{Kind, Limits, Options, cell, head, old, read, scan::scan, web, zeros::Codes};
+use base::{domain::text::nfkc, error::Fault};
 
 /// Worksheets that are looked at.
 const SHEETS: usize = 20;
@@ -55,6 +55,20 @@ pub fn unread(bytes: &[u8], sheets: &[Option<toml::Value>]) -> Result<Vec<usize>
     let read: BTreeSet<usize> = wanted.flat_map(|which| read::places(&names, &which)).collect();
     let is_table = |rows: &Vec<Vec<String>>| rows.iter().filter(|row| is_row(row)).count() > 1;
     Ok((0..).zip(&tables).filter(|(place, rows)| !read.contains(place) && is_table(rows)).map(|(place, _)| place + 1).collect())
+}
+
+/// The names by which columns are read if the last of `rows` is the lowest line of a header of two or three.
+pub fn lowest_line(rows: &[Vec<String>]) -> Option<Vec<String>> {
+    let line = |back: usize| -> head::Names {
+        let cells = rows.iter().rev().nth(back).into_iter().flatten();
+        (0..).zip(cells.map(|cell| nfkc(cell).into_owned())).filter(|(_, name)| !name.is_empty()).collect()
+    };
+    let mut cells = Vec::new();
+    for (at, name) in head::of_lines(&line(2), &line(1), &line(0))? {
+        cells.resize(at as usize, String::new());
+        cells.push(name);
+    }
+    Some(cells)
 }
 
 /// Notes and titles stand alone in their rows.

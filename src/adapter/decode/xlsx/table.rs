@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     Kind, Plan, cell,
-    head::Search,
+    head::{self, Names, Search},
     thread::{Out, Row, Stop},
     totals::Totals,
 };
@@ -61,19 +61,35 @@ impl<'a> Table<'a> {
 
     /// Takes the cells of the next row.
     pub fn row(&mut self, number: u32, cells: &[Cell<DataRef<'_>>], out: &mut Out<'_>) -> Result<(), Stop> {
-        if !self.header.is_empty() {
-            return match self.record(number, cells) {
-                Some(row) => self.totals.take(row, out),
+        if self.header.is_empty() {
+            return match self.search.look(self.plan, number, cells)? {
+                Some(names) => self.begin(names, out),
                 None => Ok(()),
             };
         }
-        if let Some(names) = self.search.look(self.plan, number, cells)? {
-            self.header = names.into_iter().map(|(at, name)| Column { at, kind: self.plan.kind(&name), name }).collect();
-            self.fill = vec![None; self.header.len()];
-            self.totals = Totals::new(self.header.iter().map(|column| column.name.clone()).collect(), &self.plan.key);
-            out.ready()?;
+        // A list that was pasted below the first may have its columns in another order.
+        if let Some(names) = head::again(self.plan, cells).filter(|names| self.has_moved(names)) {
+            out.passed_over += 1;
+            return self.begin(head::once(self.plan, number, names)?, out);
         }
-        Ok(())
+        match self.record(number, cells) {
+            Some(row) => self.totals.take(row, out),
+            None => Ok(()),
+        }
+    }
+
+    /// Rows from here on have these columns.
+    fn begin(&mut self, names: Names, out: &mut Out<'_>) -> Result<(), Stop> {
+        self.header = names.into_iter().map(|(at, name)| Column { at, kind: self.plan.kind(&name), name }).collect();
+        self.fill = vec![None; self.header.len()];
+        let totals = Totals::new(self.header.iter().map(|column| column.name.clone()).collect(), &self.plan.key);
+        std::mem::replace(&mut self.totals, totals).finish(out)?;
+        out.ready()
+    }
+
+    /// Whether a name stands elsewhere than in the header, or in the place of another.
+    fn has_moved(&self, names: &[(u32, String)]) -> bool {
+        names.iter().any(|(at, name)| self.header.iter().any(|column| (column.at == *at) != (column.name == *name)))
     }
 
     /// Ends the sheet; the faults for its missing columns if it had no header.

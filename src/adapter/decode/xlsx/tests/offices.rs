@@ -23,3 +23,27 @@ fn a_person_is_neither_a_total_nor_a_remark() {
     let late = "编号,姓名,住址,备注\nR1,张三,一组,\n,李四,,新增：待补材料\n";
     assert_eq!(fields(options, late, &["姓名"]), [Ok("张三".to_owned()), Err(NO_RECORD)]);
 }
+
+/// The first was refused, of the second the spouse was read as the head, and the third had no header.
+#[test]
+fn a_header_may_have_groups_and_three_lines() {
+    let both = "编号,户主,,配偶,\n,姓名,年龄,姓名,年龄\n1,张三,40,李四,41\n";
+    assert_eq!(fields("columns = ['编号', '配偶/姓名']", both, &["户主/姓名", "配偶/姓名", "配偶/年龄"]), good(&["张三|李四|41"]));
+    let one = "编号,姓名,配偶,\n,,姓名,年龄\n1,张三,李四,41\n";
+    assert_eq!(fields("columns = ['编号', '姓名', '年龄']", one, &["姓名", "配偶/姓名"]), good(&["张三|李四"]));
+    let three = "编号,保障,,,备注\n,人数,,金额,\n,男,女,,\n1,2,3,400,无\n";
+    assert_eq!(fields("columns = ['编号', '女']", three, &["男", "女", "金额", "备注"]), good(&["2|3|400|无"]));
+}
+
+#[test]
+fn a_year_may_name_a_column() {
+    let rows = r#"<row r="2"><c r="A2"><v>2017</v></c></row><row r="3"><c r="A3"><v>480</v></c></row>"#;
+    assert_eq!(read("columns = ['2017']", &raw(&sheet(rows), &[])), [Ok(json!({"2017": "480"}))]);
+}
+
+/// Its header became a record, and what was deducted from its people was what they were paid.
+#[test]
+fn a_second_list_has_its_own_order_of_columns() {
+    let text = "编号,补贴,扣款\nR1,300,1\n制表人：李明,,\n编号,扣款,补贴\nR2,2,200\n";
+    assert_eq!(fields("columns = ['编号', '补贴']\nkey = ['编号']", text, &["补贴", "扣款"]), good(&["300|1", "200|2"]));
+}
