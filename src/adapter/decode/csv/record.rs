@@ -246,7 +246,8 @@ fn quoted(text: &str, delimiter: char) -> (String, Option<usize>) {
     }
 }
 
-fn unwrap_excel(text: &str, place: Range<usize>) -> Range<usize> {
+/// The place of a field without what makes Excel take it for a text.
+pub fn unwrap_excel(text: &str, place: Range<usize>) -> Range<usize> {
     let field = &text.as_bytes()[place.clone()];
     match field {
         [b'=', b'"', .., b'"'] => place.start + 2..place.end - 1,

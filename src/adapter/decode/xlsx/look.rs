@@ -98,7 +98,7 @@ fn sheets(bytes: &[u8], most: u32) -> Option<Sheets> {
 fn web_rows(table: &web::Table, most: u32) -> Vec<Vec<String>> {
     let mut rows = Vec::new();
     for (row, cells) in table.rows.iter().take_while(|(row, _)| *row < most) {
-        cells.iter().for_each(|(column, text)| put(&mut rows, &Cell::new((*row, *column), DataRef::SharedString(text)), false));
+        cells.iter().for_each(|(column, text)| put(&mut rows, &Cell::new((*row, *column), web::value(text)), false));
     }
     rows
 }

@@ -8,9 +8,30 @@ pub fn find(text: &str, wanted: &str) -> Option<usize> {
     text.as_bytes().windows(wanted.len()).position(|part| part.eq_ignore_ascii_case(wanted.as_bytes()))
 }
 
-/// The value of an attribute, whatever its prefix and however it is quoted.
+/// A tag without its brackets, and what follows it. A `>` in quotes does not end it, unless they are not closed before the next tag.
+pub fn tag(text: &str) -> (&str, &str) {
+    let mut from = 0;
+    while let Some(at) = text[from..].find(['>', '=']).map(|at| from + at) {
+        if text[at..].starts_with('>') {
+            return (&text[..at], &text[at + 1..]);
+        }
+        from = at + 1;
+        if let Some(quote) = text[from..].chars().next().filter(|c| matches!(c, '"' | '\''))
+            && let Some(end) = text[from + 1..].find([quote, '<']).map(|end| from + 1 + end)
+            && text[end..].starts_with(quote)
+        {
+            from = end + 1;
+        }
+    }
+    (text, "")
+}
+
+/// The value of an attribute, whatever its prefix and however it is quoted; `name` is in lower case.
 pub fn attribute<'t>(tag: &'t str, name: &str) -> Option<&'t str> {
-    let value = tag.get(find(tag, &format!("{name}="))? + name.len() + 1..)?;
+    let small = tag.to_ascii_lowercase();
+    // `data-colspan` is another one.
+    let mut places = small.match_indices(name).filter(|(at, _)| !tag[..*at].ends_with(|c: char| c.is_alphanumeric() || c == '-'));
+    let value = places.find_map(|(at, _)| tag[at + name.len()..].trim_start().strip_prefix('='))?.trim_start();
     match value.chars().next()? {
         quote @ ('"' | '\'') => value[1..].split(quote).next(),
         _ => value.split(|c: char| c.is_whitespace() || c == '/').next(),
@@ -37,17 +58,22 @@ pub fn resolved(text: &str) -> String {
 
 fn character(name: &str) -> Option<char> {
     match name.to_ascii_lowercase().as_str() {
-        "nbsp" => Some(' '),
+        "nbsp" | "ensp" | "emsp" => Some(' '),
         "lt" => Some('<'),
         "gt" => Some('>'),
         "amp" => Some('&'),
         "quot" => Some('"'),
         "apos" => Some('\''),
         "middot" => Some('·'),
+        "bull" => Some('•'),
+        "mdash" => Some('—'),
+        "ldquo" => Some('“'),
+        "rdquo" => Some('”'),
+        "yen" => Some('¥'),
         other => {
             let digits = other.strip_prefix('#')?;
             let number = digits.strip_prefix('x').map_or_else(|| digits.parse().ok(), |hex| u32::from_str_radix(hex, 16).ok());
-            char::from_u32(number?).filter(|c| !c.is_control())
+            char::from_u32(number?).filter(|c| !c.is_control() || c.is_ascii_whitespace())
         }
     }
 }

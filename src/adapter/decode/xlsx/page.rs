@@ -5,14 +5,16 @@ use std::collections::HashMap;
 use calamine::Dimensions;
 
 use super::{
-    Limits,
-    markup::{attribute, find, number, resolved},
+    BROKEN, Limits,
+    markup::{self, attribute, find, number, resolved},
 };
 use crate::decode::inflate::too_much;
 use base::error::Fault;
 
 /// Tables within one another.
 const DEPTH: usize = 64;
+/// Excel's own word for the value of a formula that has none yet.
+pub const UNCOMPUTED: &str = "#GETTING_DATA";
 
 /// Rows with their numbers from 0, cells with their columns; and regions that reach over several rows.
 #[derive(Debug, Default)]
@@ -39,11 +41,16 @@ impl Table {
 
 /// Those that have rows or a name, in the order in which they end.
 pub fn tables(text: &str, limits: &Limits) -> Result<Vec<Table>, Fault> {
-    let mut page = Page { limits, left: limits.cells, sheet: None, open: Vec::new(), ended: Vec::new() };
+    let mut page =
+        Page { limits, left: limits.cells, in_book: false, ends_rows: false, sheet: None, open: Vec::new(), ended: Vec::new() };
     let mut rest = text;
     while let Some((before, after)) = rest.split_once('<') {
         page.text(&resolved(before));
         rest = page.markup(after)?;
+    }
+    if page.in_book || page.ends_rows && page.open.last().is_some_and(|open| open.cell.is_some() || open.column > 0) {
+        let fault = Fault::new(BROKEN, "this is a web page or XML under the name of a workbook, and it is cut off");
+        return Err(fault.hint("export it again"));
     }
     while !page.open.is_empty() {
         page.end_table()?;
@@ -68,6 +75,10 @@ struct Page<'a> {
     limits: &'a Limits,
     /// Cells that may still come.
     left: u64,
+    /// Excel's XML has begun and not ended.
+    in_book: bool,
+    /// The table being read has the ends of its rows, so a last row without one is not whole.
+    ends_rows: bool,
     /// The name of the next table.
     sheet: Option<String>,
     /// The innermost last.
@@ -87,7 +98,7 @@ impl Page<'_> {
             self.text(text);
             return Ok(rest);
         }
-        let (tag, rest) = after.split_once('>').unwrap_or((after, ""));
+        let (tag, rest) = markup::tag(after);
         let name = tag.split(|c: char| c.is_whitespace() || c == '/').find(|part| !part.is_empty()).unwrap_or_default();
         let has_content = !tag.starts_with('/') && !tag.ends_with('/');
         match name.rsplit(':').next().unwrap_or_default().to_ascii_lowercase().as_str() {
@@ -96,10 +107,13 @@ impl Page<'_> {
                 return Ok(find(rest, &format!("</{name}")).map_or("", |at| &rest[at..]));
             }
             "worksheet" => self.turn_sheet(attribute(tag, "name").map(resolved))?,
+            "workbook" => self.in_book = has_content,
+            "body" | "html" => self.ends_rows = false,
             "table" if tag.starts_with('/') => self.end_table()?,
             "table" => self.begin_table()?,
             "tr" | "row" => self.turn(tag)?,
             "td" | "th" | "cell" => self.cell(tag)?,
+            "data" => self.computed(),
             "br" | "p" | "div" => self.text(" "),
             _ => {}
         }
@@ -109,6 +123,15 @@ impl Page<'_> {
     fn text(&mut self, text: &str) {
         if let Some(Open { cell: Some((cell, ..)), .. }) = self.open.last_mut() {
             cell.push_str(text);
+        }
+    }
+
+    /// The formula of the cell has a value, even if it is empty.
+    fn computed(&mut self) {
+        if let Some(Open { cell: Some((cell, ..)), .. }) = self.open.last_mut()
+            && cell.starts_with(UNCOMPUTED)
+        {
+            cell.clear();
         }
     }
 
@@ -130,6 +153,7 @@ impl Page<'_> {
 
     fn end_table(&mut self) -> Result<(), Fault> {
         self.end_cell()?;
+        self.ends_rows = false;
         let table = self.open.pop().map(|open| open.table).filter(|table| table.name.is_some() || !table.rows.is_empty());
         let Some(table) = table else { return Ok(()) };
         // A single row lays out the text of the cell around it.
@@ -146,6 +170,7 @@ impl Page<'_> {
     /// The beginning or the end of a row.
     fn turn(&mut self, tag: &str) -> Result<(), Fault> {
         self.end_cell()?;
+        self.ends_rows |= tag.starts_with('/');
         let Some(open) = self.open.last_mut() else { return Ok(()) };
         let next = open.row.saturating_add((open.column > 0).into());
         (open.row, open.column) = (next.max(number(tag, "ss:index").unwrap_or_default().saturating_sub(1)), 0);
@@ -168,7 +193,8 @@ impl Page<'_> {
         let Some(open) = self.open.last_mut() else { return Ok(()) };
         open.column = number(tag, "ss:index").map_or(open.column, |place| place.saturating_sub(1));
         let span = |html, excel| number(tag, html).or_else(|| number(tag, excel)?.checked_add(1)).unwrap_or(1).clamp(1, 10_000);
-        open.cell = Some((String::new(), span("rowspan", "ss:mergedown"), span("colspan", "ss:mergeacross")));
+        let text = if attribute(tag, "ss:formula").is_some() { UNCOMPUTED } else { "" };
+        open.cell = Some((text.to_owned(), span("rowspan", "ss:mergedown"), span("colspan", "ss:mergeacross")));
         if tag.ends_with('/') { self.end_cell() } else { Ok(()) }
     }
 

@@ -19,6 +19,8 @@ use base::{domain::text::nfkc, error::Fault};
 fn library(error: &XlsxError) -> Fault {
     match error {
         XlsxError::Password => Fault::new(BROKEN, "the workbook is protected by a password").hint("send it without one"),
+        XlsxError::CellError(_) => Fault::new(BROKEN, "a cell holds an error of a formula that is not known, such as `#SPILL!`")
+            .hint("repair the formula, or paste its value, and send the workbook again"),
         _ => old::broken(),
     }
 }
@@ -143,7 +145,7 @@ fn read_web(tables: &[web::Table], plan: &Plan, out: &mut Out<'_>) -> Result<(),
         let mut table = Table::new(plan, place, rows.name.as_deref().unwrap_or_default(), rows.merged.clone(), false);
         for (number, cells) in &rows.rows {
             let cells: Vec<Cell<DataRef<'_>>> =
-                cells.iter().map(|(column, text)| Cell::new((*number, *column), DataRef::SharedString(text))).collect();
+                cells.iter().map(|(column, text)| Cell::new((*number, *column), web::value(text))).collect();
             table.row(*number, &cells, out)?;
         }
         match table.finish(out)? {

@@ -3,6 +3,7 @@
 
 use std::io::Cursor;
 
+use calamine::{CellErrorType, DataRef};
 use encoding_rs::{GB18030, UTF_8};
 
 pub use super::page::Table;
@@ -44,6 +45,27 @@ pub fn tables(bytes: &[u8], limits: &Limits) -> Result<Option<Found>, Fault> {
         return Err(fault.expected("an .xlsx or .xls file").hint("open it in Excel and save it anew"));
     }
     Ok(Some((kind, tables)))
+}
+
+/// What Excel makes of the text of a cell, where the text itself would be a wrong value. Other numbers keep all their digits.
+pub fn value(text: &str) -> DataRef<'_> {
+    if text == page::UNCOMPUTED {
+        return DataRef::Error(CellErrorType::GettingData);
+    }
+    if text.starts_with('#')
+        && let Ok(error) = text.parse::<CellErrorType>()
+    {
+        return DataRef::Error(error);
+    }
+    // A float as it is stored, 480.10000000000002, or what is left of a long number, 6.21799E+18.
+    let digits = text.split(['E', 'e']).next().unwrap_or_default();
+    if digits.contains('.')
+        && let Ok(number) = text.parse::<f64>()
+        && (digits.len() > 16 && !text.contains('+') && number.abs() < 1e15 || text.contains('+') && number.abs() >= 1e15)
+    {
+        return DataRef::Float(number);
+    }
+    DataRef::SharedString(&text[record::unwrap_excel(text, 0..text.len())])
 }
 
 /// Whether a text has tables in tags.

@@ -47,3 +47,35 @@ fn a_second_list_has_its_own_order_of_columns() {
     let text = "编号,补贴,扣款\nR1,300,1\n制表人：李明,,\n编号,扣款,补贴\nR2,2,200\n";
     assert_eq!(fields("columns = ['编号', '补贴']\nkey = ['编号']", text, &["补贴", "扣款"]), good(&["300|1", "200|2"]));
 }
+
+/// A download that broke off gave the rows before the break, and the last of them without its amount.
+#[test]
+fn a_page_that_is_cut_off_is_refused() {
+    let page = "<table><tr><td>NO</td><td>JE</td></tr><tr><td>A</td><td>12";
+    let book = "<Workbook><Worksheet ss:Name='S'><Table><Row><Cell><Data>NO</Data></Cell></Row>";
+    for (text, end) in [(page, "</table>"), (page, "</body>"), (book, "</Table></Worksheet></Workbook>")] {
+        assert_eq!(verify("columns = ['NO']", text.as_bytes()), Err(BROKEN), "{text}");
+        assert!(verify("columns = ['NO']", format!("{text}{end}").as_bytes()).is_ok(), "{end}");
+    }
+}
+
+#[test]
+fn cells_of_a_page_are_what_excel_makes_of_them() {
+    for (cell, expected) in [
+        ("<td>=\"0123\"", Ok("0123")),
+        ("<td>220171197001010053&#9;", Ok("220171197001010053")),
+        ("<td>艾力&bull;买买提", Ok("艾力•买买提")),
+        ("<td onclick=\"if(a>1)b()\">5", Ok("5")),
+        ("<td width=\"20>5", Ok("5")),
+        ("<td data-colspan=2 rowspan = '1'>480.00", Ok("480.00")),
+        ("<td>480.10000000000002", Ok("480.1")),
+        ("<td>7.0000000000000007E-2", Ok("0.07")),
+        ("<td>6.21799E+18", Err(DIGITS)),
+        ("<td>#N/A", Err(CELL_ERROR)),
+        ("<Cell ss:Formula='=1+2'/>", Err(CELL_ERROR)),
+        ("<Cell ss:Formula='=1+2'> <Data>3</Data></Cell>", Ok("3")),
+    ] {
+        let page = format!("<table><tr><td>JE<td>NO<tr>{cell}<td>A</table>");
+        assert_eq!(fields("columns = ['NO']", &page, &["JE", "NO"]), [expected.map(|text| format!("{text}|A"))], "{cell}");
+    }
+}
