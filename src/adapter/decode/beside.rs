@@ -42,6 +42,8 @@ impl Input for InFolder {
         let Some((folder, name)) = self.path.parent().zip(self.path.file_name().and_then(|name| name.to_str())) else {
             return Ok(None);
         };
+        // A bare name has an empty parent, which cannot be listed.
+        let folder = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
         let Some(found) = companion(folder, name, ending)? else { return Ok(None) };
         let path = folder.join(found);
         let looked = fs::symlink_metadata(&path)?;
@@ -129,4 +131,16 @@ pub fn belongs(other: &str, name: &str, ending: &str) -> bool {
     };
     let split = |name: &str| name.rsplit_once('.').map(|(stem, ending)| (stem.to_lowercase(), ending.to_lowercase()));
     split(other).zip(split(name)).is_some_and(|(other, name)| other.0 == name.0 && other.1 == ending && name.1 != ending)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `adapter run --input T.DBF` said "entity not found" of a file that was there.
+    #[test]
+    fn a_bare_name_lies_in_the_working_folder() {
+        let file = InFolder::new(File::open("/dev/null").unwrap(), PathBuf::from("T.DBF"));
+        assert!(file.beside("fpt").unwrap().is_none());
+    }
 }
