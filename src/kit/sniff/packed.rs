@@ -116,7 +116,10 @@ mod tests {
             let rows: Vec<Vec<String>> = text.lines().map(|line| line.split(',').map(str::to_owned).collect()).collect();
             header(&rows).unwrap().join(",")
         };
-        assert_eq!(names("编号,户主,,配偶,\n,姓名,年龄,姓名,年龄\n1,张三,40,李四,41"), "编号,户主/姓名,户主/年龄,配偶/姓名,配偶/年龄");
+        assert_eq!(
+            names("编号,户主,,配偶,\n,姓名,年龄,姓名,年龄\n1,张三,40,李四,41"),
+            "编号,户主/姓名,户主/年龄,配偶/姓名,配偶/年龄"
+        );
         assert_eq!(names("台账\n编号,保障,,,备注\n,人数,,金额\n,男,女\n1,2,3,400,无"), "编号,男,女,金额,备注");
     }
 }

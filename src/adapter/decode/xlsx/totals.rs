@@ -124,7 +124,11 @@ impl Totals {
         }
         let alone = !whole_key && texts.iter().flatten().count() == 1;
         let strange = sparse && (sum || no_key || alone || remark && !is_keyed);
-        if strange || sum && has_odd_key { Is::Open } else { Is::Record }
+        // Where records are a name and figures, a signature below the names lacks no text.
+        let lacks = |(column, text): (&Column, &Option<&str>)| text.is_none() && column.filled == self.records[0];
+        let is_signature =
+            remark && texts.iter().flatten().all(|text| has_label(text)) && self.columns.iter().zip(texts).any(lacks);
+        if strange || is_signature || sum && has_odd_key { Is::Open } else { Is::Record }
     }
 
     /// Whether the row lacks half of the texts that all records have. Above the first record that is half of all columns, or a third

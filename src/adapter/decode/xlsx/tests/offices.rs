@@ -4,9 +4,8 @@ use super::*;
 
 /// Each row as its fields `names`, with `|` between them; a row that is refused as its code.
 fn fields(options: &str, text: &str, names: &[&str]) -> Vec<Result<String, Code>> {
-    let join = |row: serde_json::Value| {
-        names.iter().map(|name| row[*name].as_str().unwrap_or_default()).collect::<Vec<_>>().join("|")
-    };
+    let join =
+        |row: serde_json::Value| names.iter().map(|name| row[*name].as_str().unwrap_or_default()).collect::<Vec<_>>().join("|");
     read(options, text.as_bytes()).into_iter().map(|row| row.map(join).map_err(|(_, codes)| codes[0])).collect()
 }
 
@@ -28,7 +27,10 @@ fn a_person_is_neither_a_total_nor_a_remark() {
 #[test]
 fn a_header_may_have_groups_and_three_lines() {
     let both = "编号,户主,,配偶,\n,姓名,年龄,姓名,年龄\n1,张三,40,李四,41\n";
-    assert_eq!(fields("columns = ['编号', '配偶/姓名']", both, &["户主/姓名", "配偶/姓名", "配偶/年龄"]), good(&["张三|李四|41"]));
+    assert_eq!(
+        fields("columns = ['编号', '配偶/姓名']", both, &["户主/姓名", "配偶/姓名", "配偶/年龄"]),
+        good(&["张三|李四|41"])
+    );
     let one = "编号,姓名,配偶,\n,,姓名,年龄\n1,张三,李四,41\n";
     assert_eq!(fields("columns = ['编号', '姓名', '年龄']", one, &["姓名", "配偶/姓名"]), good(&["张三|李四"]));
     let three = "编号,保障,,,备注\n,人数,,金额,\n,男,女,,\n1,2,3,400,无\n";
@@ -78,4 +80,10 @@ fn cells_of_a_page_are_what_excel_makes_of_them() {
         let page = format!("<table><tr><td>JE<td>NO<tr>{cell}<td>A</table>");
         assert_eq!(fields("columns = ['NO']", &page, &["JE", "NO"]), [expected.map(|text| format!("{text}|A"))], "{cell}");
     }
+}
+
+#[test]
+fn a_signature_below_names_and_figures_is_no_record() {
+    let text = "乡镇,人数,金额\n甲乡,3,60\n乙乡,4,70\n制表人：李明,,\n";
+    assert_eq!(fields("columns = ['乡镇']\nkey = ['乡镇']", text, &["乡镇"]), good(&["甲乡", "乙乡"]));
 }
