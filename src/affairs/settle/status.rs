@@ -1,5 +1,7 @@
 //! Which status of assistance the records of a person come to on a day.
 
+use std::cmp::Reverse;
+
 use serde_json::Value;
 use time::Date;
 
@@ -17,7 +19,8 @@ pub(super) struct Fact {
     pub body: Value,
 }
 
-/// The foremost category that holds on the day, and where.
+/// The foremost category that holds on the day, and where. Of two records of one category the younger counts: after a move the old
+/// county often ends its case months later.
 pub(super) fn judge(facts: &[Fact], day: Date) -> (Option<(&'static str, &str)>, Option<&'static str>) {
     let date = clock::iso_date(day);
     let died = |fact: &Fact| {
@@ -26,11 +29,22 @@ pub(super) fn judge(facts: &[Fact], day: Date) -> (Option<(&'static str, &str)>,
     if facts.iter().any(died) {
         return (None, Some("the person died before this day"));
     }
-    let held = facts.iter().filter_map(|fact| Some((category(fact, &date)?, fact.division.as_str())));
-    match held.min_by_key(|(category, _)| PRIORITY.iter().position(|known| known == category)) {
-        Some(found) => (Some(found), None),
+    let held = facts.iter().filter_map(|fact| Some((category(fact, &date)?, fact)));
+    match held.min_by_key(|(category, fact)| (PRIORITY.iter().position(|known| known == category), Reverse(began(&fact.body)))) {
+        Some((category, fact)) => (Some((category, fact.division.as_str())), None),
         None => (None, Some("no status of assistance holds on this day")),
     }
+}
+
+/// Digits of the day of application, or of the first month of an entitlement; none where it is not known.
+fn began(body: &Value) -> Option<String> {
+    let since = body["apply_date"].as_str().filter(|_| !is_undated(body)).or_else(|| body["from_month"].as_str())?;
+    Some(since.replace('-', ""))
+}
+
+/// Nobody applies and is granted in one moment: the day of application is not known, and the case may have given before.
+fn is_undated(case: &Value) -> bool {
+    matches!(case["history"].as_array().map(Vec::as_slice), Some([first, second]) if first["at"] == second["at"])
 }
 
 fn category(fact: &Fact, date: &str) -> Option<&'static str> {
@@ -63,8 +77,7 @@ fn in_benefit(case: &Value, date: &str) -> bool {
     let benefit = |state: &str| matches!(state, "IN_BENEFIT" | "ADJUSTED");
     let over = |state: &str| matches!(state, "SUSPENDED" | "TERMINATED");
     let steps = case["history"].as_array().map(Vec::as_slice).unwrap_or_default();
-    // Nobody applies and is granted in one moment: the day of application is not known, and the case may have given before.
-    let undated = matches!(steps, [first, second] if first["at"] == second["at"]);
+    let undated = is_undated(case);
     let applied = undated || case["apply_date"].as_str().is_none_or(|on| on <= date);
     let dated = steps.iter().filter_map(|step| {
         let at = step["at"].as_str()?;
@@ -135,6 +148,26 @@ mod tests {
         let changed = "2017-07-10T09:00:00+08:00";
         let steps = json!([{ "step": "SUBMITTED", "at": changed }, { "step": "IN_BENEFIT", "at": changed }]);
         assert_eq!(dibao("IN_BENEFIT", json!({ "apply_date": "2017-07-10", "history": steps })), Some("DB"));
+    }
+
+    /// The county whose record had the lower id paid, with its cap.
+    #[test]
+    fn after_a_move_the_new_county_pays() {
+        let case = |division: &str, applied: &str, history: Value| {
+            let body = json!({ "category": "RD", "status": "IN_BENEFIT", "apply_date": applied, "history": history });
+            Fact { division: division.to_owned(), ..fact("assistance-case", true, body) }
+        };
+        let step = json!({ "step": "IN_BENEFIT", "at": "2017-06-20T09:00:00+08:00" });
+        let mut facts = [
+            case("old", "2016-01-05", json!([])),
+            case("new", "2017-05-05", json!([])),
+            case("undated", "2017-06-20", json!([step, step])),
+        ];
+        for _ in 0..3 {
+            facts.rotate_left(1);
+            assert_eq!(judge(&facts, date!(2017 - 05 - 04)).0, Some(("DB", "old")));
+            assert_eq!(judge(&facts, date!(2017 - 07 - 03)).0, Some(("DB", "new")));
+        }
     }
 
     #[test]
