@@ -30,6 +30,20 @@ async fn decide(world: &World, deed: Deed) {
     work::act(&world.store, &Keys::dry_run(), &task, &doing).await.unwrap();
 }
 
+/// The alert was gone when the case ended, months after the stay.
+#[tokio::test]
+async fn a_stay_in_the_stated_months_of_a_case_stays_wrong_when_the_case_ends() {
+    let world = World::new().await;
+    let stay = json!({ "category": "LI", "status": "SETTLED", "admit_date": "2016-07-03" });
+    world.tell("s", "medical-settlement", "below", &["p1"], stay).await;
+    for status in ["IN_BENEFIT", "TERMINATED"] {
+        let mut dibao = case("UD", status);
+        dibao["begin_month"] = json!("201602");
+        world.tell("s", "assistance-case", "ud", &["p1"], dibao).await;
+        assert_eq!(world.open().await, ["R5 below"], "{status}");
+    }
+}
+
 /// After the first death of a household was answered, no other raised an alert.
 #[tokio::test]
 async fn a_closed_review_is_opened_by_a_new_cause_and_by_no_old_one() {
