@@ -11,7 +11,7 @@ use ed25519_dalek::{SigningKey, VerifyingKey};
 use serde::Deserialize;
 
 use super::{BAD_KEYS, Before, Keys};
-use crate::{durable, envelope::Ids, error::Fault};
+use crate::{durable, envelope::Ids, error::Fault, written};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -36,7 +36,7 @@ struct FileBefore {
 impl Keys {
     /// Reads the key file; makes one with fresh random keys, readable by its owner only, where there is none.
     pub fn load_or_create(path: &Path) -> Result<Self, Fault> {
-        match fs::read_to_string(path) {
+        match written::read(path) {
             Ok(text) => Self::parse(&text).ok_or_else(|| {
                 fault(path, "the key file is not as expected").expected("hmac, aes and ledger, 64 hex digits each")
             }),
@@ -47,7 +47,7 @@ impl Keys {
 
     /// Reads the key file, for commands that only look: fresh keys beside an old store would make a second, wrong hub of it.
     pub fn load(path: &Path) -> Result<Self, Fault> {
-        match fs::read_to_string(path) {
+        match fs::read(path) {
             Ok(_) => Self::load_or_create(path),
             Err(error) => Err(fault(path, &format!("the key file cannot be read: {}", error.kind()))),
         }
@@ -211,6 +211,20 @@ mod tests {
         old.next().unwrap().replace(&link).unwrap();
         assert!(Keys::load(&shared).unwrap().before.is_some() && link.is_symlink());
         assert_eq!(shared.metadata().unwrap().mode() & 0o777, 0o640);
+    }
+
+    /// A copy that came back from a Windows machine was "invalid data", to be restored from a copy.
+    #[test]
+    fn a_file_is_read_as_editors_save_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("keys.toml");
+        let text = format!("\u{feff}{}", Keys::dry_run().text());
+        let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let gbk = [b"# \xd5\xc5\xc8\xfd\r\n".as_slice(), Keys::dry_run().text().as_bytes()].concat();
+        for bytes in [wide, gbk] {
+            fs::write(&path, bytes).unwrap();
+            assert_eq!(Keys::load(&path).unwrap().aes, Keys::dry_run().aes);
+        }
     }
 
     #[test]
