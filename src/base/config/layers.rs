@@ -1,6 +1,9 @@
 //! Where settings come from, and which lie over which.
 
-use std::path::{Path, PathBuf};
+use std::{
+    ffi::OsString,
+    path::{Path, PathBuf},
+};
 
 use config::{Environment, File, FileFormat};
 
@@ -14,6 +17,10 @@ pub fn found() -> Option<PathBuf> {
 
 /// All layers but the flags, one over the other.
 pub(super) fn merged(file: Option<&Path>) -> Result<config::Config, Vec<Fault>> {
+    let faults: Vec<Fault> = std::env::vars_os().filter_map(unreadable).collect();
+    if !faults.is_empty() {
+        return Err(faults);
+    }
     let own = file.map(layer_of).transpose().map_err(|fault| vec![fault])?.unwrap_or_default();
     let over = |defaults: &[&str]| {
         let defaults: Vec<_> = defaults.iter().map(|text| File::from_str(text, FileFormat::Toml)).collect();
@@ -46,6 +53,12 @@ pub(super) fn layer_of(path: &Path) -> Result<Vec<Box<dyn config::Source + Send 
     };
     let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
     Err(bad(&format!("not TOML: {}", error.message()), Some(path)).at_row(before.matches('\n').count() as u64 + 1))
+}
+
+/// A setting in a variable that is no UTF-8, by its name: the library's own text quotes the value, which may hold a password.
+pub(super) fn unreadable((name, value): (OsString, OsString)) -> Option<Fault> {
+    let name = name.into_string().ok().filter(|name| name.to_uppercase().starts_with("CIVILHUB__") && value.to_str().is_none())?;
+    Some(bad(&format!("the variable `{name}` is no UTF-8"), None).hint("save the file that sets it as UTF-8"))
 }
 
 /// Values stay texts, and become numbers where a key wants one: parsed early, a secret `0123` would lose its zero.

@@ -1,11 +1,14 @@
 //! Settings as people write them.
 
-use std::time::Duration;
+use std::{ffi::OsString, os::unix::ffi::OsStringExt, time::Duration};
 
 use config::{File, FileFormat};
 use secrecy::ExposeSecret;
 
-use super::{layers::environment, *};
+use super::{
+    layers::{environment, unreadable},
+    *,
+};
 use crate::error::Faults;
 
 fn load(text: &str) -> Result<Config, Vec<Fault>> {
@@ -109,6 +112,16 @@ fn a_fault_of_the_syntax_has_its_line_and_quotes_nothing() {
     let faults = load("[bus]\nurl = \"amqp://u:geheim@h/v\n").unwrap_err();
     assert!(faults[0].place.row.is_some(), "{faults:?}");
     assert!(!Faults(faults).to_string().contains("geheim"));
+}
+
+/// The whole address, password and all, stood in the journal.
+#[test]
+fn a_variable_in_gbk_is_named_and_not_quoted() {
+    let gbk = || OsString::from_vec(b"postgres://hub:geheim@db/\xc3\xf1\xd5\xfe".to_vec());
+    let said = unreadable(("CIVILHUB__STORE__URL".into(), gbk())).unwrap().to_string();
+    assert!(said.contains("`CIVILHUB__STORE__URL`") && !said.contains("geheim"), "{said}");
+    assert!(unreadable(("OLDPWD".into(), gbk())).is_none());
+    assert!(unreadable(("CIVILHUB__HUB__DATA".into(), "民政".into())).is_none());
 }
 
 #[test]
