@@ -45,13 +45,13 @@ pub fn access(value: impl Fn(&str) -> Option<String>) -> HashMap<String, String>
 }
 
 /// The fault of a folder whose tables could be made and never read: the library decodes the paths of a log once too often, and
-/// looks for those of `a%20b` in `a b`.
+/// looks for those of `a%20b` in `a b`. It takes no name in GBK either.
 pub fn misread(folder: &std::path::Path) -> Option<Fault> {
     let folder = std::path::absolute(folder).ok()?;
     let is_escape = |three: &[u8]| three[0] == b'%' && three[1..].iter().all(u8::is_ascii_hexdigit);
-    folder.as_os_str().as_encoded_bytes().windows(3).any(is_escape).then(|| {
+    folder.to_str().is_none_or(|path| path.as_bytes().windows(3).any(is_escape)).then(|| {
         let message = format!("no table can be read under `{}`", folder.display());
-        let fault = Fault::new(LOCATION, message).expected("a path without `%` before two hexadecimal digits");
+        let fault = Fault::new(LOCATION, message).expected("a path in UTF-8, without `%` before two hexadecimal digits");
         fault.hint("set `lake.url` to another folder; a blank is written as it is")
     })
 }
@@ -175,6 +175,8 @@ mod tests {
         let located = |name: &str| crate::location(dir.path().join(name).to_str().unwrap());
         assert_eq!(located("a%20b/lake").unwrap_err().fault().code, LOCATION);
         assert!(!dir.path().join("a%20b").exists());
+        let gbk: std::ffi::OsString = std::os::unix::ffi::OsStringExt::from_vec(b"\xc3\xf1\xd5\xfe".to_vec());
+        assert!(misread(&dir.path().join(gbk)).is_some());
         for name in ["a b", "湖%zz", "100%", "a#b?c"] {
             assert!(located(name).is_ok(), "{name}");
         }

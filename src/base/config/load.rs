@@ -51,6 +51,8 @@ impl Config {
         let is_spread = self.bus.kind == BusKind::Rabbitmq && self.retention.ledger.is_some();
         let rules = [
             (strange, "hub.roles", "adapters, router, deliver, exchange, api"),
+            // The address of the store is a text, and would name another folder.
+            (self.store.url.is_empty() && self.hub.data.to_str().is_none(), "hub.data", "a path in UTF-8"),
             (self.bus.partitions == 0, "bus.partitions", "1 or more"),
             (self.bus.prefetch == 0, "bus.prefetch", "1 or more"),
             (self.bus.confirm_timeout.is_zero(), "bus.confirm_timeout", "longer than nothing, such as 30s"),

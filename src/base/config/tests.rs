@@ -124,6 +124,13 @@ fn a_variable_in_gbk_is_named_and_not_quoted() {
     assert!(unreadable(("CIVILHUB__HUB__DATA".into(), "民政".into())).is_none());
 }
 
+/// Keys were made there, and the start ended with "check that the server runs".
+#[test]
+fn a_data_folder_with_a_name_in_gbk_is_refused() {
+    let data = PathBuf::from(OsString::from_vec(b"/srv/\xc3\xf1\xd5\xfe".to_vec()));
+    assert!(Faults(Config::load(None, Some(&data)).unwrap_err()).to_string().contains("`hub.data`"));
+}
+
 #[test]
 fn a_value_of_the_wrong_kind_is_named() {
     for (text, part) in [
