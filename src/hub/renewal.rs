@@ -90,6 +90,7 @@ fn entries(folder: &Path) -> Vec<PathBuf> {
 
 /// The hub with what its folders say now, on the same store, bus and person index.
 fn renewed(hub: &Hub) -> Result<Hub, Vec<Fault>> {
+    shipped::put_back(&hub.config).map_err(|fault| vec![fault])?;
     let plans = Plans::changed(&hub.config, &hub.keys)?;
     let adapters = connected(plans.adapters, &hub.config.hub.systems, hub.file.as_deref())?;
     let context = SourceContext { store: hub.store.clone(), inbox: hub.config.inbox(), env: hub.config.env.clone() };

@@ -88,9 +88,29 @@ pub fn adapters_to_change(dir: PathBuf) -> Result<PathBuf, Fault> {
     Ok(here.to_owned())
 }
 
+/// Writes the files of the program again where the configuration names them and they are gone: a hub runs for months, and many
+/// systems remove temporary files after ten days.
+///
+/// # Errors
+/// The files could not be written out.
+pub fn put_back(config: &Config) -> Result<(), Fault> {
+    let (paths, name) = (&config.paths, name());
+    let mut folders = [&paths.adapters, &paths.schemas, &paths.partners].into_iter().flat_map(|path| path.ancestors());
+    let below = folders.find(|folder| folder.ends_with(&name)).and_then(Path::parent);
+    below.map_or(Ok(()), |below| written_below(below).map(drop))
+}
+
+/// Of the folder with the files.
+fn name() -> String {
+    format!("civilhub-{}-{DIGEST}", rustix::process::geteuid().as_raw())
+}
+
 fn written_out() -> Result<PathBuf, Fault> {
-    let folder = std::env::temp_dir();
-    write_out(&folder).map_err(|error| {
+    written_below(&std::env::temp_dir())
+}
+
+fn written_below(folder: &Path) -> Result<PathBuf, Fault> {
+    write_out(folder).map_err(|error| {
         Fault::new(NOT_WRITTEN, format!("the files of the program could not be written out: {error}"))
             .in_file(folder.display().to_string())
             .hint("name another folder for temporary files in TMPDIR, or write the files out with `civilhub init --all`")
@@ -101,7 +121,7 @@ fn written_out() -> Result<PathBuf, Fault> {
 /// and closed to them is used.
 fn write_out(below: &Path) -> io::Result<PathBuf> {
     let user = rustix::process::geteuid().as_raw();
-    let root = below.join(format!("civilhub-{user}-{DIGEST}"));
+    let root = below.join(name());
     if let Ok(metadata) = fs::symlink_metadata(&root) {
         if !metadata.is_dir() || metadata.uid() != user || metadata.mode() & 0o022 != 0 {
             return Err(io::Error::other(format!("`{}` belongs to somebody else", root.display())));
@@ -112,7 +132,7 @@ fn write_out(below: &Path) -> io::Result<PathBuf> {
         // Something that tidies old files has been here.
         fs::remove_dir_all(&root)?;
     }
-    let fresh = below.join(format!("civilhub-{user}-{DIGEST}.{}", std::process::id()));
+    let fresh = below.join(format!("{}.{}", name(), std::process::id()));
     let _ = fs::remove_dir_all(&fresh);
     DirBuilder::new().mode(0o700).create(&fresh)?;
     let written = fill(&fresh).and_then(|()| fs::rename(&fresh, &root));
@@ -159,6 +179,21 @@ mod tests {
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "nothing half-written is left");
         fs::set_permissions(&root, fs::Permissions::from_mode(0o777)).unwrap();
         assert!(write_out(dir.path()).is_err(), "others may have written into it");
+    }
+
+    /// A running hub took up no change of a partner any more: it found no adapter for its systems.
+    #[test]
+    fn what_was_removed_under_a_running_hub_is_put_back() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = write_out(dir.path()).unwrap();
+        fs::remove_dir_all(&root).unwrap();
+        let mut config = Config::load(None, None).unwrap();
+        config.paths.adapters = dir.path().join("adapters");
+        put_back(&config).unwrap();
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0, "a folder of the operator stays as it is");
+        config.paths.schemas = root.join("schemas");
+        put_back(&config).unwrap();
+        assert!(config.paths.schemas.join("common/v1.json").is_file());
     }
 
     #[test]
