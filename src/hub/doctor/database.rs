@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Category::Database, Check, Finding, Reading, Seen, Status};
+use super::{Category::Database, Check, Finding, Reading, Seen, Status, start::is_store};
 use base::{
     config::{Config, origin::without_secrets},
     error::{Code, Fault},
@@ -47,6 +47,9 @@ async fn look(url: &str, connections: u32, pre: bool) -> Seen {
         return Finding::fault(Database, &error.fault()).into();
     }
     let shown = without_secrets(url);
+    if !is_store(url) {
+        return refused(&Trouble::Url, &shown).into();
+    }
     match look_twice(url).await {
         Err(Trouble::NoFile) if pre => {
             Finding::ok(Database, format!("there is no `{shown}` yet; the first start makes it")).into()

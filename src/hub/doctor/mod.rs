@@ -39,7 +39,7 @@ pub use clocks::Reading;
 pub use history::has_records;
 pub use orders::impersonal;
 pub use pem::look as certificates;
-pub use start::{impairs, stops};
+pub use start::{impairs, misspelt, stops};
 
 /// Nothing is wrong with what a check looked at.
 pub const IN_ORDER: Code = Code::new(8200);

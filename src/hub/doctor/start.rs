@@ -1,10 +1,13 @@
 //! What a start reads beside schemas, adapters and partners: settings of log and traces, the model, the rules, the policy, the archive.
 
+use url::Url;
+
 use super::{Category::Configuration, Check, Finding, Status};
 use affairs::{settle::policy::Policy, supervise::rule};
 use base::{
-    config::Config,
+    config::{BAD_CONFIG, BusKind, Config},
     error::Fault,
+    servers,
     telemetry::{export, log},
 };
 use people::identity::link::Model;
@@ -15,6 +18,30 @@ pub fn stops(config: &Config) -> Vec<Fault> {
         .into_iter()
         .flatten()
         .collect()
+}
+
+/// Addresses that a start cannot use, by their form alone. They are not quoted: they may hold passwords.
+pub fn misspelt(config: &Config) -> Vec<Fault> {
+    let is_node = |url: &String| Url::parse(url).is_ok_and(|url| matches!(url.scheme(), "amqp" | "amqps"));
+    let is_broker = |url: &str| !servers::has_bare_password(url) && servers::each(url).iter().all(is_node);
+    let has_port = |address: &str| address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+    let (bus, tls) = (&config.bus, &config.tls.listen);
+    let rules = [
+        (is_store(&config.store_url()), "store.url", "sqlite:///path/hub.db or postgres://user:password@host/db"),
+        (bus.kind == BusKind::Embedded || is_broker(&bus.url), "bus.url", "amqp://user:password@host:5672/vhost"),
+        (has_port(&config.http.listen), "http.listen", "127.0.0.1:8080"),
+        (tls.is_empty() || has_port(tls), "tls.listen", "0.0.0.0:8443"),
+    ];
+    let fault = |(_, key, form): (bool, &str, &str)| {
+        let fault = Fault::new(BAD_CONFIG, format!("`{key}` is no address that the hub can start with")).expected(form);
+        if key.ends_with(".url") { fault.hint(servers::ENCODE_PASSWORD) } else { fault }
+    };
+    rules.into_iter().filter(|(is_good, ..)| !*is_good).map(fault).collect()
+}
+
+/// Whether it has the form that a store is opened with. The library takes more: other databases, and a blank in front.
+pub(super) fn is_store(url: &str) -> bool {
+    ["sqlite:", "postgres:", "postgresql:"].iter().any(|scheme| url.starts_with(scheme)) && !servers::has_bare_password(url)
 }
 
 /// What a hub starts with, and then has no supervision or no settlement.
@@ -33,4 +60,29 @@ pub(super) fn check(config: &Config) -> Check {
         let warn = |fault: Fault| Finding { status: Status::Warn, ..fail(fault) };
         stops(&config).into_iter().chain(archive).map(fail).chain(impairs(&config).into_iter().map(warn)).collect::<Vec<_>>()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `check` had no word for any of them.
+    #[test]
+    fn addresses_that_a_start_refuses_are_named_and_not_quoted() {
+        let mut config = Config::load(None, None).unwrap();
+        config.bus.kind = BusKind::Rabbitmq;
+        for (store, bus, listen, faults) in [
+            ("", "amqps://u:geheim%23@a:5671,b:5671/%2f", "[::]:8080", 0),
+            ("postgresql://u:geheim@a,b/hub", "amqp://a", "localhost:0", 0),
+            ("postgres://u:geheim#1@a/hub", "amqp://u:geheim#1@a/v", "8080", 4),
+            (" postgres://u:geheim@a/hub", "a:5672", "127.0.0.1：8080", 4),
+            ("jdbc:postgresql://a/hub?password=geheim", "amqp://a", "127.0.0.1:8080", 1),
+        ] {
+            (config.store.url, config.bus.url) = (store.to_owned(), bus.to_owned());
+            (config.http.listen, config.tls.listen) = (listen.to_owned(), listen.to_owned());
+            let found = misspelt(&config);
+            assert_eq!(found.len(), faults, "{store}: {found:?}");
+            assert!(found.iter().all(|fault| !fault.to_string().contains("geheim")));
+        }
+    }
 }
