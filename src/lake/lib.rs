@@ -61,7 +61,7 @@ pub use error::{
     UNREACHABLE,
 };
 pub use maintain::Upkeep;
-pub use storage::{access, misread};
+pub use storage::{access, endpoint, misread};
 
 /// The JSON Schema from which a dataset's table gets its columns.
 #[derive(Debug, Clone)]

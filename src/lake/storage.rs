@@ -44,6 +44,11 @@ pub fn access(value: impl Fn(&str) -> Option<String>) -> HashMap<String, String>
     names.filter_map(|name| Some((name.to_owned(), value(name).filter(|value| !value.is_empty())?))).collect()
 }
 
+/// The address of the object store's server in what [`access`] has found, if it is named.
+pub fn endpoint(access: &HashMap<String, String>) -> Option<&str> {
+    ENDPOINTS.iter().find_map(|name| access.get(*name)).map(String::as_str)
+}
+
 /// The fault of a folder whose tables could be made and never read: the library decodes the paths of a log once too often, and
 /// looks for those of `a%20b` in `a b`. It takes no name in GBK either.
 pub fn misread(folder: &std::path::Path) -> Option<Fault> {
@@ -92,7 +97,7 @@ pub(super) fn server(url: &Url, access: &HashMap<String, String>) -> Result<Amaz
     let (Some(key), Some(secret)) = (value(KEY), value(SECRET)) else {
         return Err(Fault::new(NO_ACCESS, format!("`{url}` needs a key")).hint(format!("set {KEY} and {SECRET}")));
     };
-    let endpoint = ENDPOINTS.iter().find_map(|name| value(name));
+    let endpoint = endpoint(access);
     let mut client = ClientOptions::new().with_timeout(ANSWER);
     client = client.with_allow_http(endpoint.is_some_and(|address| address.starts_with("http://")));
     if let Some(file) = value(AUTHORITIES) {

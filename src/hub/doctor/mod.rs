@@ -17,6 +17,7 @@ pub(crate) mod pem;
 mod plans;
 mod process;
 mod processes;
+mod proxy;
 mod reach;
 mod shelf;
 mod sources;

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use super::{Category::Disk, Check, Finding, folders};
+use super::{Category::Disk, Check, Finding, folders, proxy};
 use base::{config::Config, error::Code};
 
 /// The file system of the lake has no hard links.
@@ -26,10 +26,12 @@ pub(super) fn check(config: &Config) -> Check {
     }
     let access = lake::access(|name| config.variable(name));
     Check::new(Disk, "the lake", 20, async move {
-        match lake::prove(&root, &access, LIMIT).await {
+        let proven = match lake::prove(&root, &access, LIMIT).await {
             Ok(()) => Finding::ok(Disk, "the server of the lake takes what is written and writes over nothing"),
             Err(error) => Finding::fault(Disk, &error.fault()),
-        }
+        };
+        let proxied = lake::endpoint(&access).and_then(|address| proxy::on_the_way(Disk, "the server of the lake", address));
+        proxied.into_iter().chain([proven]).collect::<Vec<_>>()
     })
 }
 

@@ -7,7 +7,7 @@ use url::Url;
 
 use super::{
     Category::Sources,
-    Check, Finding, Seen, reach,
+    Check, Finding, Seen, proxy, reach,
     wire::{self, Door},
 };
 use adapter::{
@@ -130,10 +130,12 @@ async fn service(slug: &str, address: &str) -> Seen {
         return fail("its address cannot be read");
     };
     let place = format!("source `{slug}` at {}:{}", door.host, door.port);
-    match knock(&door).await {
+    let mut seen = match knock(&door).await {
         Ok(sight) => reach::seen(sight, Finding::ok(Sources, format!("{place} opens")), &place),
         Err(closed) => Finding::fail(Sources, UNREACHABLE, format!("{place}: {}", closed.why()), HINT).into(),
-    }
+    };
+    seen.findings.extend(proxy::on_the_way(Sources, &place, address));
+    seen
 }
 
 async fn knock(door: &Door) -> Result<wire::Sight, wire::Closed> {
