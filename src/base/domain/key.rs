@@ -7,8 +7,18 @@ pub fn shown(key: &str) -> &str {
     if is_personal(key) { "***" } else { key }
 }
 
-/// Whether a part of a key is a name, or the number of a person, a mobile or a bank card: columns are shifted, and some systems know
-/// people by their telephones. Spaces do not count.
+/// The number of a case without the day in it, where that may be a birth date: `220171TK********525051`. Extreme-poverty support has
+/// no day of application, and its numbers take the day of admission or of birth; a number does not say which.
+pub fn without_birth_date(number: &str) -> String {
+    let digits = |part: &str, count: usize| part.len() == count && part.bytes().all(|byte| byte.is_ascii_digit());
+    match number.split_once("TK") {
+        Some((county, rest)) if digits(county, 6) && digits(rest, 14) => format!("{county}TK********{}", &rest[8..]),
+        _ => number.to_owned(),
+    }
+}
+
+/// Whether a part of a key is a name, a birth date, or the number of a person, a mobile or a bank card: columns are shifted, and some
+/// systems know people by their telephones. Spaces do not count.
 fn is_personal(key: &str) -> bool {
     // The reference of a person who has none but a number.
     if key.starts_with("hash:") {
@@ -21,7 +31,8 @@ fn is_personal(key: &str) -> bool {
     }
     // One number of ten passes the check of cards by chance: those of China begin with 62.
     let is_number = |part: &str| phone::mobile(part).is_ok() || (part.starts_with("62") && bank::card(part).is_ok());
-    has_identity_number(&key) || has_name(&key) || key.split(|c: char| !c.is_ascii_alphanumeric()).any(is_number)
+    let is_telling = |part: &str| is_number(part) || without_birth_date(part) != part;
+    has_identity_number(&key) || has_name(&key) || key.split(|c: char| !c.is_ascii_alphanumeric()).any(is_telling)
 }
 
 /// Two ideographs in a row may be a name, whatever stands beside them.
@@ -79,6 +90,17 @@ mod tests {
         assert_eq!(shown(&hidden), hidden);
         for key in ["", "card:", "17", "SQ22017100000001", "吉民救字2017第1号", "a13800001111b", "2017070300000001"] {
             assert!(!is_personal(key), "{key}");
+        }
+    }
+
+    /// Every viewer read the birth date in it.
+    #[test]
+    fn the_day_in_a_number_of_extreme_poverty_support_is_not_shown() {
+        assert_eq!(without_birth_date("220171TK19500209525051"), "220171TK********525051");
+        assert_eq!(shown("case:220171TK19500209525051"), "***");
+        // A case of the subsistence allowance, a batch, a payment.
+        for key in ["220171UD20170703000001", "220171TK20170701", "220171TK2017070100000003"] {
+            assert_eq!((without_birth_date(key).as_str(), shown(key)), (key, key));
         }
     }
 

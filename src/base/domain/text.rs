@@ -63,6 +63,12 @@ pub fn mask(text: &str) -> String {
     text.chars().enumerate().map(|(place, c)| if place < head || place + tail >= count { c } else { '*' }).collect()
 }
 
+/// What pages and commands show of a field of a person. The mask of an identity number hides the birth date alone, so a birth date
+/// beside it keeps no digit.
+pub fn mask_field(field: &str, text: &str) -> String {
+    if field == "birth_date" { "*".repeat(text.chars().count()) } else { mask(text) }
+}
+
 /// The half-width form of one full-width character.
 pub fn half_width(c: char) -> char {
     match c {
@@ -134,6 +140,18 @@ mod tests {
         for (from, to) in cases {
             assert_eq!(nfkc(from), to);
             assert_eq!(nfkc(to), to, "a second time changes nothing");
+        }
+    }
+
+    /// `220171********0053` stood beside `19******01`, which gave away century and day.
+    #[test]
+    fn masked_fields_do_not_add_up_to_an_identity_number() {
+        for (field, text, shown) in [
+            ("id_number", "220171197001010053", "220171********0053"),
+            ("birth_date", "1970-01-01", "**********"),
+            ("name", "张三", "张*"),
+        ] {
+            assert_eq!(mask_field(field, text), shown, "{field}");
         }
     }
 

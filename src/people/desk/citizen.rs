@@ -11,7 +11,7 @@ use crate::identity::{
     household::{self, Household},
     person::{Filed, Person, shown},
 };
-use base::{domain::text::mask, envelope::PersonKey, error::Fault};
+use base::{domain::text::mask_field, envelope::PersonKey, error::Fault};
 use store::{
     Error,
     ledger::{
@@ -167,16 +167,16 @@ impl Desk {
 }
 
 fn held(person: Person, households: Vec<Household>, plain: bool) -> Citizen {
-    let show = |text: &str| if plain { text.to_owned() } else { mask(text) };
+    let show = |field: &str, text: &str| if plain { text.to_owned() } else { mask_field(field, text) };
     let golden = person.golden.0.iter();
-    let golden =
-        golden.map(|(field, word)| (field.clone(), json!({"value": show(&word.value), "system": word.system, "at": word.at})));
+    let golden = golden
+        .map(|(field, word)| (field.clone(), json!({"value": show(field, &word.value), "system": word.system, "at": word.at})));
     Citizen {
         golden: golden.collect(),
         numbers: person
             .numbers
             .iter()
-            .map(|(text, class, since)| Number { number: show(text), class: class.clone(), since: *since })
+            .map(|(text, class, since)| Number { number: show("id_number", text), class: class.clone(), since: *since })
             .collect(),
         records: person.records.iter().map(|filed| record(filed, plain)).collect(),
         former_keys: person.former_keys.into_iter().map(|(key, _)| key).collect(),

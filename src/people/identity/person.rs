@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::{StoreIndex, golden, golden::Golden, lore, number::is_dummy, standard::Said};
-use base::{domain::text::mask, envelope::PersonKey};
+use base::{domain::text::mask_field, envelope::PersonKey};
 use store::{Arg, Error};
 
 /// A record of a person, and what it said when.
@@ -135,6 +135,6 @@ impl StoreIndex {
 
 /// What a statement says, by field; masked unless `plain`.
 pub fn shown(said: &Said, plain: bool) -> BTreeMap<&'static str, String> {
-    let show = |text: &str| if plain { text.to_owned() } else { mask(text) };
-    Said::FIELDS.into_iter().filter_map(|field| Some((field, show(said.get(field)?)))).collect()
+    let show = |field: &str, text: &str| if plain { text.to_owned() } else { mask_field(field, text) };
+    Said::FIELDS.into_iter().filter_map(|field| Some((field, show(field, said.get(field)?)))).collect()
 }

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{desk::is_personal, words::Lang};
 use base::{
-    domain::{codes::CodeLists, resident_id::has_identity_number},
+    domain::{codes::CodeLists, key::without_birth_date, resident_id::has_identity_number},
     schema::{DatasetSchema, Field, Kind},
 };
 
@@ -25,7 +25,7 @@ pub(super) fn value(lang: Lang, schema: Option<&DatasetSchema>, pointer: &str, v
         return lang.t(if *is { "是" } else { "否" }, &text).to_owned();
     }
     if let Some(field) = field.filter(|field| is_shown(field, &text)) {
-        return named(lang, &field.kind, text);
+        return named(lang, &field.kind, without_birth_date(&text));
     }
     match lang {
         Lang::Zh => format!("***（{} 字）", text.chars().count()),
