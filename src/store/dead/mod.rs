@@ -288,6 +288,10 @@ pub fn masked(bytes: &[u8], is_event: bool) -> Value {
         Some(record) => mask(record),
         None => mask(&mut body),
     }
+    // It has no key: who guesses the few values that are hidden could tell by it when the guess is right.
+    if let Some(hash) = body.get_mut("contenthash") {
+        *hash = json!("***");
+    }
     // Keys of some sources are long enough to hold an identity number, and shifted columns put a name there.
     if let Some(subject) = body.get_mut("subject").filter(|subject| subject.is_string()) {
         *subject = json!(blank_numbers(base::domain::key::shown(subject.as_str().unwrap_or_default())));

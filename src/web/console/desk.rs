@@ -301,6 +301,13 @@ mod tests {
         assert_eq!(body["subject"], "***");
     }
 
+    /// Guesses of name and identity number could be tried against it.
+    #[test]
+    fn a_masked_event_has_no_hash_of_its_record() {
+        let event = json!({ "contenthash": "ab".repeat(32), "data": { "record": { "name": "王芳" } } });
+        assert_eq!(store::dead::masked(event.to_string().as_bytes(), true)["contenthash"], "***");
+    }
+
     /// One hidden key in 130 was hidden once more, and its record was not found.
     #[test]
     fn a_hidden_key_is_looked_for_as_it_stands() {
