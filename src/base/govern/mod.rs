@@ -23,6 +23,7 @@ pub mod agreement;
 pub mod example;
 pub mod file;
 pub mod form;
+pub mod halves;
 pub mod kept;
 pub mod keys;
 pub mod network;

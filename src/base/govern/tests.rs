@@ -6,6 +6,7 @@ use time::macros::date;
 use super::{partner::Within, *};
 use crate::envelope::{EventId, Occurrence, PartitionKey, Quality, QualityLevel, System, event::SpecVersion};
 
+mod halves;
 mod waiting;
 
 const TODAY: Date = date!(2017 - 07 - 03);

@@ -8,7 +8,7 @@ use time::Date;
 use super::output;
 use base::{
     clock,
-    govern::{agreement::Agreement, partner::Partner},
+    govern::{agreement::Agreement, halves, partner::Partner},
 };
 use hub::Plans;
 
@@ -29,7 +29,7 @@ pub(super) fn run(plans: &Plans, format: output::Format) -> anyhow::Result<ExitC
     Ok(ExitCode::SUCCESS)
 }
 
-/// One sentence for each agreement that ran out or runs out within thirty days.
+/// One sentence for each agreement that ran out or runs out within thirty days, and for each number that is hidden in vain.
 pub(in crate::cli) fn warnings(partner: &Partner, today: Date) -> Vec<String> {
     let sentence = |agreement: &Agreement| {
         let (left, last) = (agreement.days_left(today), clock::iso_date(agreement.valid_to));
@@ -44,7 +44,7 @@ pub(in crate::cli) fn warnings(partner: &Partner, today: Date) -> Vec<String> {
             _ => format!("{name} runs out in {left} days ({last})"),
         })
     };
-    partner.agreements.iter().filter_map(sentence).collect()
+    partner.agreements.iter().filter_map(sentence).chain(halves::warnings(partner)).collect()
 }
 
 /// The next end of an agreement that is in force or yet to come.

@@ -15,7 +15,7 @@ use base::{
     clock,
     config::{Config, keys::Keys},
     error::Code,
-    govern::{agreement::Agreement, partner::Partner},
+    govern::{agreement::Agreement, halves, partner::Partner},
     schema::SchemaRegistry,
 };
 use bus::Queue;
@@ -30,6 +30,8 @@ pub const NOT_AN_ADAPTER: Code = Code::new(8283);
 pub const RUN_OUT: Code = Code::new(8284);
 /// An agreement runs out soon.
 pub const RUNS_OUT: Code = Code::new(8285);
+/// Other fields of a partner give away an identity number that an agreement hides.
+pub const GIVEN_AWAY: Code = Code::new(8289);
 
 /// Days before the end of an agreement from which on there is a warning.
 const SOON_DAYS: i64 = 30;
@@ -154,6 +156,9 @@ fn partners(config: &Config, registry: &SchemaRegistry, plans: &mut Plans) {
             .findings
             .push(Finding::ok(Agreements, format!("{} partners have {count} agreements, all in force", plans.partners.len())));
     }
+    let hint = "make the number `hashed`, or take the other field out or give it another form";
+    let halves = plans.partners.iter().flat_map(halves::warnings);
+    plans.findings.extend(halves.map(|message| Finding::warn(Agreements, GIVEN_AWAY, message, hint)));
 }
 
 fn validity(partner: &Partner, today: Date) -> Vec<Finding> {

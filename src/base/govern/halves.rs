@@ -1,0 +1,43 @@
+//! Fields of a partner that give it an identity number which its agreements mean to hide.
+//!
+//! The form `masked` hides the birth date in the number and nothing else. Receivers know that form, so it stays, and the department
+//! is warned.
+
+use super::{agreement::Agreement, form::Form, partner::Partner};
+
+/// One sentence for each hidden number that other fields give away. All agreements of a partner count: it can join what it receives.
+pub fn warnings(partner: &Partner) -> Vec<String> {
+    let birth = partner.agreements.iter().find_map(|agreement| Some((agreement, birth_date(agreement)?)));
+    let mut found = Vec::new();
+    for agreement in &partner.agreements {
+        let certificate = plain(agreement, |field| field.ends_with("disability_no")).map(|field| (agreement, field));
+        for (field, form) in &agreement.fields {
+            let is_number = field.ends_with("id_number");
+            let by = match form {
+                Form::Masked if is_number => certificate.or(birth),
+                Form::Hashed if is_number => certificate,
+                // The certificate begins with the identity number, and its mask leaves some ten numbers to a birth date.
+                Form::Masked if field.ends_with("disability_no") => birth,
+                _ => None,
+            };
+            if let Some((other, telling)) = by {
+                let name = format!("{}: agreement `{}`", partner.slug, agreement.id);
+                found.push(format!("{name} has `{field}` {form}, but `{telling}` of `{}` gives away what that hides", other.id));
+            }
+        }
+    }
+    found
+}
+
+/// A field that may hold a birth date. So do the case numbers of extreme-poverty support, and the allowance for the old begins in a
+/// month of birth, which leaves some three days that fit the check digit.
+fn birth_date(agreement: &Agreement) -> Option<&str> {
+    plain(agreement, |field| {
+        field.ends_with("birth_date")
+            || matches!((agreement.dataset.as_str(), field), ("assistance-case", "case_no") | ("welfare-entitlement", "from_month"))
+    })
+}
+
+fn plain(agreement: &Agreement, is_meant: impl Fn(&str) -> bool) -> Option<&str> {
+    agreement.fields.iter().find(|(field, form)| **form == Form::Plain && is_meant(field.as_str())).map(|(field, _)| field.as_str())
+}

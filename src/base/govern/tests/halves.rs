@@ -1,0 +1,33 @@
+//! Agreements that give both halves of an identity number.
+
+use super::*;
+
+fn warnings_of(all: &[(&str, &str)]) -> Vec<String> {
+    let mut text = "slug = 'bank'\nname = '银行'\n[transport]\nkind = 'mailbox'\n".to_owned();
+    for (number, (dataset, fields)) in all.iter().enumerate() {
+        text += &format!(
+            "[[agreement]]\nid = 'a{number}'\ndataset = '{dataset}'\npurpose = 'payroll'\nlegal_basis = '…'\n\
+             valid_from = '2017-01-01'\nvalid_to = '2027-12-31'\ndivisions = ['22']\nfields = {{ {fields} }}\n"
+        );
+    }
+    let (_guard, dir) = folder(&[("bank.toml", &text)]);
+    crate::govern::halves::warnings(&Agreements::load(&dir, &keys()).unwrap().partners()[0])
+}
+
+#[test]
+fn a_hidden_number_beside_what_gives_it_away_is_warned_of() {
+    for (dataset, fields, count) in [
+        ("person", "id_number = 'masked', birth_date = 'plain'", 1),
+        ("person", "id_number = 'masked', birth_date = 'coarse'", 0),
+        ("person", "id_number = 'hashed', birth_date = 'plain'", 0),
+        ("person", "id_number = 'hashed', disability_no = 'plain'", 1),
+        ("person", "disability_no = 'masked', birth_date = 'plain'", 1),
+        ("assistance-case", "applicant_id_number = 'masked', case_no = 'plain'", 1),
+        ("assistance-case", "applicant_id_number = 'masked', case_no = 'hashed'", 0),
+        ("welfare-entitlement", "person_id_number = 'masked', from_month = 'plain'", 1),
+    ] {
+        assert_eq!(warnings_of(&[(dataset, fields)]).len(), count, "{fields}");
+    }
+    let apart = warnings_of(&[("assistance-payment", "payee_id_number = 'masked'"), ("person", "birth_date = 'plain'")]);
+    assert_eq!(apart, ["bank: agreement `a0` has `payee_id_number` masked, but `birth_date` of `a1` gives away what that hides"]);
+}
