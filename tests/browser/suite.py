@@ -434,6 +434,11 @@ class Suite:
             page.get_by_role("navigation", name="本页内容").get_by_role("link", name=tab, exact=True).click()
         seen = page.get_by_role("region", name="查阅记录").inner_text()
         assert "rev" in seen and "来信核实" in seen, seen
+        key = next(row["event_id"] for row in reversed(self.hub.ledger()) if "来信核实" in str(row["body"].get("reason")))
+        page = self.login("admin")
+        for _ in range(2):
+            self.go(page, "/citizens?key=" + key)
+        assert page.get_by_role("region", name="查阅记录").get_by_role("row", name="脱敏").count() == 1, "a masked look is one row"
 
     def a_correction_is_followed(self):
         event = self.hub.delivered()
@@ -614,6 +619,7 @@ class Suite:
         assert own.locator("h1").inner_text() == "账号管理"
         self.go(page, "/ledger")
         assert "新建账号：zhao.lei，安全管理员，全省" in page.locator("main").inner_text(), "the audit log says whose account it is"
+        assert "登录成功" in page.get_by_role("region", name="登录记录").get_by_role("row", name="zhao.lei").inner_text()
 
     def a_password_is_changed(self):
         """By the account that was made before: the code of its login is good no more."""

@@ -59,8 +59,10 @@ pub enum Kind {
     Resumed,
     /// A human decided about persons, with a reason.
     Decided,
-    /// A human saw personal values in plain, with a reason.
+    /// A human saw personal values in plain, with a reason; or the file of a person, masked.
     Seen,
+    /// Somebody came into the console, left it, or was refused.
+    Login,
     /// A verification was asked for, under an authorisation; or the owner of a disputed record.
     Asked,
     /// A verification or an answer was refused.
@@ -100,6 +102,7 @@ impl Kind {
             Self::Resumed => "resumed",
             Self::Decided => "decided",
             Self::Seen => "seen",
+            Self::Login => "login",
             Self::Asked => "asked",
             Self::Refused => "refused",
             Self::Answered => "answered",

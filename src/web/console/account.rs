@@ -3,15 +3,12 @@
 use serde::Serialize;
 use serde_json::json;
 
-use hub::{
-    oidc::Guest,
-    role::{BAD_ACCOUNT, Role, check_name},
-};
+use hub::role::{BAD_ACCOUNT, Role, check_name};
 
-use super::{LOGIN, WRONG_ACCOUNT, desk::CHAIN, password, session, totp};
+use super::{LOGIN, WRONG_ACCOUNT, desk::CHAIN, logins, password, session, totp};
 use base::{clock, config::keys::Keys, domain::division, error::Fault, telemetry::log::blank_numbers};
 use store::{
-    Arg, Row, Store,
+    Arg, Row, Store, Tx,
     ledger::{Entry, Kind, chain},
 };
 
@@ -103,12 +100,12 @@ pub(super) async fn renew(store: &Store, keys: &Keys, who: (&str, &str), [old, c
     let failed = |error: store::Error| error.fault();
     let mut tx = store.begin().await.map_err(failed)?;
     // Not over the password of a reset.
-    let sql = "UPDATE console_user SET password = $2 WHERE name = $1 AND password = $3";
-    if tx.execute(sql, &[name.into(), stored.into(), proven.into()]).await.map_err(failed)? == 0 {
-        return Err(refused());
-    }
+    let sql = "UPDATE console_user SET password = $2 WHERE name = $1 AND password = $3 RETURNING name, role, division";
+    let rows = tx.read(sql, &[name.into(), stored.into(), proven.into()]).await.map_err(failed)?;
+    let Some(row) = rows.first() else { return Err(refused()) };
     let sql = "DELETE FROM console_session WHERE name = $1 AND id <> $2";
     tx.execute(sql, &[name.into(), own.into()]).await.map_err(failed)?;
+    note(keys, &mut tx, ("password", name), row).await.map_err(failed)?;
     tx.commit().await.map_err(failed)
 }
 
@@ -143,46 +140,22 @@ async fn noted(store: &Store, keys: &Keys, (deed, by): (&str, &str), sql: &str, 
     if matches!(deed, "reset" | "disable") {
         tx.execute("DELETE FROM console_session WHERE name = $1", &[row.str(0).into()]).await?;
     }
+    note(keys, &mut tx, (deed, by), row).await?;
+    tx.commit().await.map(|()| 1)
+}
+
+/// Says in the audit log what was done to an account; `row` begins with its name, role and division.
+pub(super) async fn note(keys: &Keys, tx: &mut Tx, (deed, by): (&str, &str), row: &Row) -> Result<(), store::Error> {
     let name = blank_numbers(row.str(0));
     let entry = Entry {
         kind: Kind::Decided,
         event_id: format!("account {name}"),
-        system: "console".to_owned(),
+        system: logins::SYSTEM.to_owned(),
         bookdate: clock::iso_date(clock::today()),
         dataset: "account".to_owned(),
         body: json!({ "decision": format!("account-{deed}"), "account": name, "role": row.str(1), "division": row.str(2), "by": by }),
     };
-    chain::note(&keys.ledger, &mut tx, CHAIN, &[entry]).await?;
-    tx.commit().await.map(|()| 1)
-}
-
-/// The account of somebody whom the login provider knows: made at the first login, with the role and division of this one.
-pub(super) async fn welcome(store: &Store, guest: &Guest) -> Result<Account, Fault> {
-    let failed = |error: store::Error| error.fault();
-    let args = [
-        guest.name.as_str().into(),
-        guest.role.as_str().into(),
-        guest.division.as_str().into(),
-        guest.origin.as_str().into(),
-        clock::millis().into(),
-    ];
-    // Without password and second factor nobody logs in to it here. Who is known by another name keeps that one.
-    let make = "INSERT INTO console_user (name, role, division, password, totp, totp_step, state, failures, locked_until, created_at, origin) \
-                SELECT $1, $2, $3, '', '', 0, 'active', 0, 0, $5, $4 \
-                WHERE NOT EXISTS (SELECT 1 FROM console_user WHERE origin = $4) ON CONFLICT (name) DO NOTHING";
-    let renew = format!("UPDATE console_user SET role = $1, division = $2 WHERE origin = $3 RETURNING {COLUMNS}");
-    let mut tx = store.begin().await.map_err(failed)?;
-    tx.execute(make, &args).await.map_err(failed)?;
-    let rows = tx.read(&renew, &[args[1].clone(), args[2].clone(), args[3].clone()]).await.map_err(failed)?;
-    tx.commit().await.map_err(failed)?;
-    let Some(found) = rows.first().map(account) else {
-        return Err(Fault::new(WRONG_ACCOUNT, "another account has the name that the provider gives")
-            .hint("`civilhub console user list` shows it; a name belongs to one person"));
-    };
-    if found.state == "active" {
-        return Ok(found);
-    }
-    Err(Fault::new(LOGIN, "the account is closed").hint("`civilhub console user enable` opens it"))
+    chain::note(&keys.ledger, tx, CHAIN, &[entry]).await
 }
 
 /// All accounts.
@@ -204,27 +177,36 @@ fn refused() -> Fault {
     Fault::new(LOGIN, "name, password or code are not right, or the account is locked")
 }
 
+/// That answer, after the audit log has been told which of them it was.
+async fn refuse(store: &Store, keys: &Keys, name: &str, why: &str) -> Result<String, Fault> {
+    logins::refused(store, keys, name, why).await?;
+    Err(refused())
+}
+
 /// Begins the session of a login, by the stored password that it has proven; the word of its cookie.
-pub(super) async fn enter(store: &Store, name: &str, proven: &str) -> Result<String, Fault> {
+pub(super) async fn enter(store: &Store, keys: &Keys, name: &str, proven: &str) -> Result<String, Fault> {
     let word = session::begin(store, name, ("", String::new())).await.map_err(|error| error.fault())?;
     // Looked at afterwards: a reset has changed the password by now, or will end this session. As a write, which waits for a reset
     // that has ended the sessions and is not committed yet.
     let sql = "UPDATE console_user SET state = 'active' WHERE name = $1 AND password = $2 AND state = 'active'";
     let rows = store.write(sql, &[name.into(), proven.into()]).await.map_err(|error| error.fault())?;
-    if rows == 0 { Err(refused()) } else { Ok(word) }
+    if rows == 0 {
+        return refuse(store, keys, name, logins::BARRED).await;
+    }
+    logins::note(store, keys, name, logins::ENTERED).await.map(|()| word)
 }
 
 /// Tries a login; the stored password that it has proven.
 pub(super) async fn login(store: &Store, keys: &Keys, name: &str, secret: &str, code: &str) -> Result<String, Fault> {
     let failed = |error: store::Error| error.fault();
-    let sql = format!("SELECT {COLUMNS}, password, totp, totp_step FROM console_user WHERE name = $1");
+    let sql = format!("SELECT {COLUMNS}, password, totp, totp_step, failures FROM console_user WHERE name = $1");
     let rows = store.read(&sql, &[name.into()]).await.map_err(failed)?;
     let (stored, given) = (rows.first().map(|row| row.text(7)), secret.to_owned());
     let fits = tokio::task::spawn_blocking(move || password::fits(&given, stored.as_deref())).await.unwrap_or(false);
-    let Some(row) = rows.first() else { return Err(refused()) };
+    let Some(row) = rows.first() else { return refuse(store, keys, "", logins::UNKNOWN).await };
     let (found, now) = (account(row), clock::millis());
     if found.state != "active" || found.locked_until > now {
-        return Err(refused());
+        return refuse(store, keys, name, logins::BARRED).await;
     }
     // Sealed under newer keys: no failure of the officer, and nothing that may lock the account.
     let key = keys.open(row.str(8)).ok_or_else(refused)?;
@@ -233,7 +215,8 @@ pub(super) async fn login(store: &Store, keys: &Keys, name: &str, secret: &str, 
         let sql = "UPDATE console_user SET locked_until = CASE WHEN failures + 1 >= $2 THEN $3 ELSE locked_until END, \
                    failures = CASE WHEN failures + 1 >= $2 THEN 0 ELSE failures + 1 END WHERE name = $1";
         store.write(sql, &[name.into(), MOST_FAILURES.into(), (now + LOCKED_MILLIS).into()]).await.map_err(failed)?;
-        return Err(refused());
+        let why = if row.int(10) + 1 >= MOST_FAILURES { logins::LOCKED } else { logins::WRONG };
+        return refuse(store, keys, name, why).await;
     };
     spend(store, name, row.str(7), step).await.map(|()| row.text(7))
 }
@@ -304,12 +287,12 @@ mod tests {
         add(&store, &keys, &New { name: "li.wei", role: Role::Viewer, division: "", password }, "li").await.unwrap();
         let proven = store.read("SELECT password FROM console_user", &[]).await.unwrap()[0].text(0);
         spend(&store, "li.wei", &proven, 1).await.unwrap();
-        enter(&store, "li.wei", &proven).await.unwrap();
+        enter(&store, &keys, "li.wei", &proven).await.unwrap();
         store.write("UPDATE console_user SET locked_until = $1", &[i64::MAX.into()]).await.unwrap();
         assert_eq!(spend(&store, "li.wei", &proven, 2).await.unwrap_err().code, LOGIN);
         reset(&store, &keys, "li.wei", "another password of length", "li").await.unwrap();
         assert_eq!(spend(&store, "li.wei", &proven, 2).await.unwrap_err().code, LOGIN);
-        assert_eq!(enter(&store, "li.wei", &proven).await.unwrap_err().code, LOGIN);
+        assert_eq!(enter(&store, &keys, "li.wei", &proven).await.unwrap_err().code, LOGIN);
     }
 
     /// A process that died between the two left a new password and the old sessions.
@@ -349,5 +332,26 @@ mod tests {
         for (fault, word) in faults.iter().zip(["密码", "行政区划", "用户名"]) {
             assert!(zh(Lang::Zh, fault).is_some_and(|text| text.contains(word)), "{word}");
         }
+    }
+
+    #[tokio::test]
+    async fn logins_and_a_new_password_are_in_the_audit_log() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let (keys, password, other) = (Keys::dry_run(), "a password of some length", "another password of length");
+        add(&store, &keys, &New { name: "li.wei", role: Role::Viewer, division: "", password }, "li").await.unwrap();
+        let stored = store.read("SELECT password, totp FROM console_user", &[]).await.unwrap();
+        enter(&store, &keys, "li.wei", stored[0].str(0)).await.unwrap();
+        let code = totp::code(&keys.open(stored[0].str(1)).unwrap(), totp::step(clock::millis()));
+        renew(&store, &keys, ("li.wei", "own"), [password, &code, other]).await.unwrap();
+        store.write("UPDATE console_user SET failures = 3", &[]).await.unwrap();
+        for name in ["li.wei", "li.wei", "li.wei", other] {
+            assert_eq!(login(&store, &keys, name, password, "").await.unwrap_err().code, LOGIN);
+        }
+        let sql = "SELECT COALESCE(body ->> 'decision', body ->> 'outcome') FROM ledger ORDER BY chain, seq";
+        let rows: Vec<String> = store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
+        assert_eq!(rows, ["account-add", "account-password", "entered", "wrong", "locked", "barred", "unknown"]);
+        let all = store.read("SELECT event_id || body FROM ledger", &[]).await.unwrap();
+        assert!(all.iter().all(|row| !row.str(0).contains(other)), "a password was typed for the name");
     }
 }

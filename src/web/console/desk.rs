@@ -31,6 +31,8 @@ pub(super) const CHAIN: &str = "console";
 /// Pauses between two looks for persons that have changed.
 const NAMES_EVERY: Duration = Duration::from_secs(10);
 const BRIEFLY: Duration = Duration::from_millis(20);
+/// How long the pages of a masked file count as one look.
+const ONE_LOOK_MILLIS: i64 = 10 * 60 * 1000;
 /// Records of one case that are listed.
 pub(super) const MOST_HITS: i64 = 50;
 /// Rows that are looked at of each router for the newest records.
@@ -69,10 +71,10 @@ const STEPS: [Kind; 10] = [
 /// What lies ready for its receiver.
 pub(super) const LYING: &str = "lying";
 
-/// What somebody is about to see in plain.
+/// What somebody is about to see.
 #[derive(Clone, Copy)]
 pub(super) struct Sight<'a> {
-    /// `record`, `claim`, `review` or `citizen`.
+    /// `record`, `claim`, `review` or `citizen`; `masked` for the file of a person without a reason.
     pub what: &'a str,
     /// Id of the event, or key of the person.
     pub about: &'a str,
@@ -268,6 +270,13 @@ pub(super) async fn file_names(console: Weak<Console>) {
         drop(console);
         tokio::time::sleep(if more || undated { BRIEFLY } else { NAMES_EVERY }).await;
     }
+}
+
+/// Whether the ledger has a look of this officer at a person from the last minutes: each sorting and each export asks for the page again.
+pub(super) async fn has_looked(store: &Store, name: &str, key: &str) -> Result<bool, store::Error> {
+    let sql = "SELECT body FROM ledger WHERE event_id = $1 AND kind = 'seen' AND at > $2";
+    let rows = store.read(sql, &[key.into(), (clock::millis() - ONE_LOOK_MILLIS).into()]).await?;
+    Ok(rows.iter().any(|row| serde_json::from_str::<Value>(row.str(0)).is_ok_and(|body| body["by"] == name)))
 }
 
 /// The division of each event, as the router counted it.

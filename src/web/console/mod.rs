@@ -15,6 +15,7 @@ mod glance;
 mod guard;
 mod health;
 mod help;
+mod logins;
 mod masked;
 mod names;
 mod pages;
@@ -26,6 +27,7 @@ mod tables;
 mod totp;
 mod verdict;
 mod view;
+mod welcome;
 mod words;
 
 use std::{

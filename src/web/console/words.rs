@@ -97,6 +97,7 @@ const WORDS: &[(&str, &str)] = &[
     ("record", "数据记录"),
     ("review", "人员核实"),
     ("citizen", "服务对象档案"),
+    ("masked", "服务对象档案（脱敏）"),
     ("claim", "更正申请"),
     ("active", "正常"),
     ("disabled", "已停用"),

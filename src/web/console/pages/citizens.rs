@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::{
     super::{
         Console,
-        desk::{Sight, divisions, is_personal, not_there, refusal, shown_key},
+        desk::{Sight, divisions, has_looked, is_personal, not_there, refusal, shown_key},
         fetch,
         form::{Act, Fields, typed},
         masked, names,
@@ -148,6 +148,10 @@ async fn file(console: &Console, viewer: &Viewer, key: &str, reason: Option<&str
         console.saw(viewer, &[sight], reason).await?;
     }
     let citizen = console.desk()?.citizen(&key.into(), reason.is_some()).await?;
+    // Masked, it still tells what somebody gets.
+    if reason.is_none() && !has_looked(store, &viewer.name, key).await.map_err(failed)? {
+        console.saw(viewer, &[Sight { what: "masked", about: key, system: people::desk::SYSTEM, dataset: "person" }], "").await?;
+    }
     let tabs = [
         ("who", "基本信息", "Who"),
         ("gets", "待遇", "Benefits"),
@@ -297,7 +301,7 @@ async fn disclosures(console: &Console, lang: Lang, page: Page, citizen: &Citize
     Ok(page.cut_if(lang, citizen.deliveries.len() > MOST_DELIVERIES))
 }
 
-/// Who saw the data of this person, or of records that name it, in plain.
+/// Who opened the file of this person, or saw records that name it in plain.
 async fn sights(console: &Console, lang: Lang, page: Page, keys: &str) -> Result<Page, store::Error> {
     let sql = "SELECT at, body, chain, seq FROM ledger WHERE kind = 'seen' AND event_id IN \
                (SELECT value ->> 0 FROM {rows} UNION SELECT event_id FROM person_event \
@@ -307,8 +311,8 @@ async fn sights(console: &Console, lang: Lang, page: Page, keys: &str) -> Result
         .iter()
         .map(|row| super::registers::sight(lang, row.int(0), &row.text(1), &format!("{}#{}", row.text(2), row.int(3))));
     let heads = super::registers::sight_heads(lang);
-    let none = lang.t("没有人查看过该人员的完整信息。", "Nobody saw it in plain.");
-    Ok(page.table_or(lang.t("查阅记录", "Who saw it in plain"), &heads, rows.collect(), none).cut_at(lang, MOST))
+    let none = lang.t("没有人查阅过该人员的信息。", "Nobody looked at it.");
+    Ok(page.table_or(lang.t("查阅记录", "Who looked"), &heads, rows.collect(), none).cut_at(lang, MOST))
 }
 
 async fn corrections(console: &Console, lang: Lang, page: Page, keys: &str) -> Result<Page, store::Error> {

@@ -18,7 +18,7 @@ use super::{
         desk::{LYING, Sight, divisions, not_there, shown_key},
         faults, fetch,
         form::{Act, Fields},
-        masked, names,
+        logins, masked, names,
         session::Viewer,
         view::{self, Cell, Form, Health, Input, Page, Part, moment, place, show},
         words::{Lang, word},
@@ -57,7 +57,8 @@ async fn life(console: &Console, viewer: &Viewer, event: &str, object: &str, rea
     let failed = |error: store::Error| error.fault();
     let (lang, store) = (viewer.lang, &console.hub.store);
     let steps = trace::steps(store, event).await.map_err(failed)?;
-    let first = steps.first().ok_or_else(not_there)?;
+    // Rows about accounts and logins are no record, and are for auditors.
+    let first = steps.first().filter(|first| first.system != logins::SYSTEM).ok_or_else(not_there)?;
     let division = divisions(store, &[event]).await.map_err(failed)?.remove(event).unwrap_or_default();
     if !viewer.sees(&division) {
         return Err(not_there());

@@ -12,7 +12,7 @@ use super::super::{
     Console, account,
     form::{Act, Fields, foreign, is_own, typed},
     guard::{cookie, secure},
-    password,
+    logins, password,
     session::{self, COOKIE, LANGUAGE, LIFE_SECONDS, Viewer},
     view::{Button, Form, Input, Page, Part, fault, render},
     words::Lang,
@@ -110,7 +110,7 @@ async fn attempt(console: &Console, fields: &Fields) -> Result<String, Fault> {
     let name = typed(fields.get("name"));
     let proven = account::login(&console.hub.store, &console.hub.keys, &name, secret, &code).await?;
     drop(turn);
-    account::enter(&console.hub.store, &name, &proven).await
+    account::enter(&console.hub.store, &console.hub.keys, &name, &proven).await
 }
 
 /// Gives the browser its session and the page that was asked for.
@@ -125,6 +125,9 @@ pub(in super::super) async fn leave(State(console): State<Arc<Console>>, act: Ac
         Ok(token) => token,
         Err(error) => return fault(&act.viewer, &error.fault()),
     };
+    if let Err(found) = logins::note(&console.hub.store, &console.hub.keys, &act.viewer.name, logins::LEFT).await {
+        return fault(&act.viewer, &found);
+    }
     let gone = format!("{COOKIE}=; Path=/console; HttpOnly; SameSite=Lax; Max-Age=0");
     let onward = match (&console.provider, token) {
         (Some(provider), Some(token)) => super::oidc::onward(&console, provider, &token).await,

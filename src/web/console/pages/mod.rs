@@ -9,6 +9,7 @@ mod citizens;
 mod decisions;
 mod disasters;
 mod disputes;
+mod entrances;
 mod failures;
 mod home;
 mod life;

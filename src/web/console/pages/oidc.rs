@@ -10,13 +10,15 @@ use axum::{
 
 use super::{
     super::{
-        Console, account,
+        Console,
         desk::not_there,
         form::Fields,
         guard::{cookie, secure},
-        oidc::{MOST_SECONDS, Provider},
+        logins,
+        oidc::{MOST_SECONDS, NO_ACCOUNT, Provider, TOKEN},
         session::{self, Viewer},
         view::fault,
+        welcome::welcome,
     },
     login::{back, entered},
 };
@@ -65,16 +67,16 @@ async fn enter(console: &Console, headers: &HeaderMap, query: &str) -> Result<(S
     let provider = console.provider.as_ref().ok_or_else(not_there)?;
     console.admit_login()?;
     let fields = Fields::parse(query.as_bytes());
-    let came = provider
-        .finish(
-            &console.hub.keys,
-            cookie(headers, COOKIE).unwrap_or_default(),
-            ["state", "code", "error"].map(|name| fields.get(name)),
-        )
-        .await?;
-    let account = account::welcome(&console.hub.store, &came.guest).await?;
-    let token = console.hub.keys.seal(came.token.as_bytes());
-    let word = session::begin(&console.hub.store, &account.name, (&came.sid, token)).await.map_err(|error| error.fault())?;
+    let (store, keys) = (&console.hub.store, &console.hub.keys);
+    let said = ["state", "code", "error"].map(|name| fields.get(name));
+    let came = provider.finish(keys, cookie(headers, COOKIE).unwrap_or_default(), said).await;
+    if came.as_ref().is_err_and(|found| matches!(found.code, TOKEN | NO_ACCOUNT)) {
+        logins::refused(store, keys, "", logins::NOT_ACCEPTED).await?;
+    }
+    let came = came?;
+    let name = welcome(store, keys, &came.guest).await?;
+    let word = session::begin(store, &name, (&came.sid, keys.seal(came.token.as_bytes()))).await.map_err(|error| error.fault())?;
+    logins::note(store, keys, &name, logins::BY_PROVIDER).await?;
     Ok((word, back(&came.page)))
 }
 

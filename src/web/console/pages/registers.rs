@@ -1,4 +1,4 @@
-//! The audit log: who saw whom and why, what was decided, and whether nothing of it was changed.
+//! The audit log: who saw whom and why, what was decided, who logged in, and whether nothing of it was changed.
 
 use std::sync::{Arc, PoisonError};
 
@@ -13,12 +13,13 @@ use super::{
         Console,
         desk::CHAIN,
         form::{Act, Fields, typed},
+        logins,
         session::Viewer,
         tables::MOST_FILE,
         view::{self, Cell, Form, Input, Page, moment, show, thousands},
         words::{Lang, word},
     },
-    decisions,
+    decisions, entrances,
 };
 use base::{clock, domain::date, error::Fault};
 use hub::role::Right;
@@ -65,8 +66,8 @@ async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
     ];
     let caption = lang.t("按日期和操作人查询", "By date and officer");
     let limit = lang.t(
-        "控制台和命令行的记录各取最近 2,000 条（导出时 50,000 条），更早的请按日期查询。",
-        "Of the console and of commands the newest 2,000 rows each are read, 50,000 for a file; older ones are found by their date.",
+        "控制台、命令行和登录的记录各取最近 2,000 条（导出时 50,000 条），更早的请按日期查询。",
+        "Of the console, of commands and of logins the newest 2,000 rows each are read, 50,000 for a file; older ones are found by their date.",
     );
     let page = page.with(Form::get(caption, "/console/ledger", inputs, lang.t("查询", "Show"))).note("", limit);
     let sights = seen.iter().map(|row| {
@@ -76,7 +77,7 @@ async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
     });
     let mut heads = sight_heads(lang);
     heads.insert(1, lang.t("查看对象", "whom"));
-    let caption = lang.t("谁查看过完整信息（最近的在前）", "Who saw what in plain, the newest first");
+    let caption = lang.t("查阅记录（最近的在前）", "Who looked at what, the newest first");
     let page = part(lang, page.table(caption, &heads, sights.collect()), sights_of);
     let rows = decided.iter().map(|row| {
         let body: Value = serde_json::from_str(&row.body).unwrap_or_default();
@@ -87,7 +88,20 @@ async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
     });
     let heads = lang.t("时间|操作人|决定|理由|凭证", "at|by|what|reason|proof");
     let caption = lang.t("人工决定（最近的在前）", "Decisions of people, the newest first");
-    Ok(part(lang, page.table(caption, &heads.split('|').collect::<Vec<_>>(), rows.collect()), decided_of))
+    let page = part(lang, page.table(caption, &heads.split('|').collect::<Vec<_>>(), rows.collect()), decided_of);
+    logged_in(console, viewer, &chosen, page).await.map_err(failed)
+}
+
+/// The third table.
+async fn logged_in(console: &Console, viewer: &Viewer, chosen: &Chosen, page: Page) -> Result<Page, store::Error> {
+    let (lang, (found, of)) = (viewer.lang, rows(&console.hub.store, viewer, chosen, 2).await?);
+    let row = |one: &Written| {
+        let [name, outcome] = entrances::cells(lang, &one.body);
+        vec![moment(one.at).into(), name, outcome, Cell::code(one.proof.as_str())]
+    };
+    let heads: Vec<&str> = lang.t("时间|用户名|结果|凭证", "at|account|outcome|proof").split('|').collect();
+    let caption = lang.t("登录记录（最近的在前）", "Logins, the newest first");
+    Ok(part(lang, page.table(caption, &heads, found.iter().map(row).collect()), of))
 }
 
 /// Says that the last table is a page of so many rows, if it is.
@@ -101,7 +115,8 @@ struct Chosen {
     /// The rows of each chain, from behind the first to the second.
     console: (i64, i64),
     operator: (i64, i64),
-    /// How the row of this officer looks, in both chains; empty for all.
+    logins: (i64, i64),
+    /// How the row of this officer looks, in each chain; empty for all.
     by: [String; 3],
 }
 
@@ -117,7 +132,7 @@ impl Chosen {
             Ok::<_, store::Error>((before(from, i64::MIN).await?, before(to, i64::MAX).await?))
         };
         let by = patterns(fields.get("by"));
-        Ok(Self { console: range(CHAIN).await?, operator: range("operator").await?, by })
+        Ok(Self { console: range(CHAIN).await?, operator: range("operator").await?, logins: range(logins::CHAIN).await?, by })
     }
 }
 
@@ -153,7 +168,7 @@ struct Written {
     proof: String,
 }
 
-/// Of the newest rows of the chosen log those for one of the two tables: who saw what, or what was decided. Only those of the wanted
+/// Of the newest rows of the chosen log those for one of the tables: who saw what, what was decided, or logins. Only those of the wanted
 /// page are read, with the number of all; or all of them, where the table is sorted or searched.
 async fn rows(
     store: &Store,
@@ -166,12 +181,15 @@ async fn rows(
     let newest = |chain: &str, (from, to): (i64, i64)| {
         format!(
             "SELECT * FROM (SELECT at, kind, event_id, body, chain, seq, system FROM ledger WHERE chain = '{chain}' \
-             AND seq > {from} AND seq <= {to} AND {IS_BY} ORDER BY seq DESC LIMIT {most}) AS {chain}"
+             AND seq > {from} AND seq <= {to} AND {IS_BY} ORDER BY seq DESC LIMIT {most}) AS of_{chain}"
         )
     };
     let is_sight = format!("chain = '{CHAIN}' AND kind = '{}'", Kind::Seen.as_str());
     let wanted = if table == 0 { is_sight } else { format!("NOT ({is_sight})") };
-    let parts = [newest(CHAIN, chosen.console), newest("operator", chosen.operator)].join(" UNION ALL ");
+    let parts = match table {
+        2 => newest(logins::CHAIN, chosen.logins),
+        _ => [newest(CHAIN, chosen.console), newest("operator", chosen.operator)].join(" UNION ALL "),
+    };
     let (log, by) = (format!("FROM ({parts}) AS log WHERE {wanted}"), chosen.by.each_ref().map(|text| text.as_str().into()));
     let count = store.read(&format!("SELECT COUNT(*) {log}"), &by).await?.first().map_or(0, |row| row.int(0));
     let count = usize::try_from(count).unwrap_or_default();
@@ -241,7 +259,7 @@ fn about(lang: Lang, row: &Written, is_file: bool) -> Cell {
     match body["what"].as_str() {
         _ if row.event_id.is_empty() => lang.t("未查到", "nobody was found").into(),
         Some("record" | "claim") => link(lang.t("数据记录", "a record"), format!("/console/records/{id}")),
-        Some("citizen" | "review") => link(lang.t("服务对象", "a person"), format!("/console/citizens?key={id}")),
+        Some("citizen" | "review" | "masked") => link(lang.t("服务对象", "a person"), format!("/console/citizens?key={id}")),
         _ => lang.t("其他", "else").into(),
     }
 }

@@ -1,0 +1,66 @@
+//! Accounts of those whom the login provider knows: it says who they are, and at each login what they may do.
+
+use super::{LOGIN, WRONG_ACCOUNT, account::note, logins};
+use base::{clock, config::keys::Keys, error::Fault};
+use hub::oidc::Guest;
+use store::{Arg, Row, Store};
+
+/// The name of the account: made at the first login, with the role and division of this one.
+pub(super) async fn welcome(store: &Store, keys: &Keys, guest: &Guest) -> Result<String, Fault> {
+    let Some(found) = follow(store, keys, guest).await.map_err(|error| error.fault())? else {
+        logins::refused(store, keys, "", logins::NOT_ACCEPTED).await?;
+        return Err(Fault::new(WRONG_ACCOUNT, "another account has the name that the provider gives")
+            .hint("`civilhub console user list` shows it; a name belongs to one person"));
+    };
+    if found.str(3) == "active" {
+        return Ok(found.text(0));
+    }
+    logins::refused(store, keys, found.str(0), logins::BARRED).await?;
+    Err(Fault::new(LOGIN, "the account is closed").hint("`civilhub console user enable` opens it"))
+}
+
+/// Makes the account what the provider says, with a row in the audit log where that is news; its name, role, division and state.
+async fn follow(store: &Store, keys: &Keys, guest: &Guest) -> Result<Option<Row>, store::Error> {
+    let args: [Arg; 5] = [
+        guest.role.as_str().into(),
+        guest.division.as_str().into(),
+        guest.origin.as_str().into(),
+        guest.name.as_str().into(),
+        clock::millis().into(),
+    ];
+    // Without password and second factor nobody logs in to it here. Who is known by another name keeps that one.
+    let make = "INSERT INTO console_user (name, role, division, password, totp, totp_step, state, failures, locked_until, created_at, origin) \
+                SELECT $4, $1, $2, '', '', 0, 'active', 0, 0, $5, $3 \
+                WHERE NOT EXISTS (SELECT 1 FROM console_user WHERE origin = $3) ON CONFLICT (name) DO NOTHING";
+    let change = "UPDATE console_user SET role = $1, division = $2 WHERE origin = $3 AND (role <> $1 OR division <> $2)";
+    let mut tx = store.begin().await?;
+    let made = tx.execute(make, &args).await?;
+    let changed = tx.execute(change, &args[..3]).await?;
+    let found = tx.read("SELECT name, role, division, state FROM console_user WHERE origin = $1", &args[2..3]).await?.pop();
+    if let Some(row) = found.as_ref().filter(|_| made + changed > 0) {
+        note(keys, &mut tx, (if made > 0 { "provided" } else { "role" }, row.str(0)), row).await?;
+    }
+    tx.commit().await?;
+    Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use hub::role::Role;
+
+    use super::*;
+
+    /// The provider made an account an administrator, and the audit log did not know.
+    #[tokio::test]
+    async fn what_the_provider_changes_is_in_the_audit_log() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        for role in [Role::Viewer, Role::Viewer, Role::Administrator] {
+            let guest = Guest { name: "li.wei".to_owned(), role, division: String::new(), origin: "1".to_owned() };
+            assert_eq!(welcome(&store, &keys, &guest).await.unwrap(), "li.wei");
+        }
+        let sql = "SELECT (body ->> 'decision') || ' ' || (body ->> 'role') FROM ledger ORDER BY seq";
+        let rows: Vec<String> = store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
+        assert_eq!(rows, ["account-provided viewer", "account-role administrator"]);
+    }
+}
