@@ -475,7 +475,7 @@ class Suite:
         form.get_by_role("button", name="提交").click()
         assert "未另行登记" in page.get_by_role("alert").inner_text()
         auditor = self.login("aud")
-        self.go(auditor, "/ledger?by=rev")
+        self.go(auditor, "/ledger?officer=rev")
         log = auditor.locator("main").inner_text()
         assert all(word in log for word in ("申请数据更正", "确有出入", "原值无误")), log
         assert "与档案不一致" not in log and "已与档案核对" not in log, "what is sealed is not in the ledger"
@@ -678,8 +678,11 @@ class Suite:
             page.get_by_label("开始日期").fill(today)
             page.get_by_label("操作人").fill(by)
             page.locator("form[method=get]").get_by_role("button", name="查询").click()
-            page.wait_for_url(re.compile(f"by={by}"))
+            page.wait_for_url(re.compile(f"officer={by}"))
             assert ("浏览器测试：信访核查" in page.locator("main").inner_text()) == found, by
+        self.go(page, "/ledger?officer=aud")
+        page.get_by_role("region", name="查阅记录").get_by_role("link", name="时间").click()
+        assert "officer=aud" in page.url and "浏览器测试：信访核查" in page.locator("main").inner_text(), "sorting keeps the officer"
         self.go(page, "/ledger?to=2017-01-01")
         assert "浏览器测试：信访核查" not in page.locator("main").inner_text(), "nothing was looked at then"
         seen = [row for row in self.hub.ledger() if row["kind"] == "seen" and row["event_id"] == letter["event_id"]]

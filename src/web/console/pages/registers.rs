@@ -62,7 +62,7 @@ async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
     let inputs = vec![
         day("from", lang.t("开始日期", "From")),
         day("to", lang.t("结束日期", "To")),
-        Input::line("by", lang.t("操作人（用户名）", "Officer, by the name of the account"), fields.get("by")),
+        Input::line("officer", lang.t("操作人（用户名）", "Officer, by the name of the account"), fields.get("officer")),
     ];
     let caption = lang.t("按日期和操作人查询", "By date and officer");
     let limit = lang.t(
@@ -131,7 +131,8 @@ impl Chosen {
             };
             Ok::<_, store::Error>((before(from, i64::MIN).await?, before(to, i64::MAX).await?))
         };
-        let by = patterns(fields.get("by"));
+        // Not `by`: in an address that is the column by which a table is sorted.
+        let by = patterns(fields.get("officer"));
         Ok(Self { console: range(CHAIN).await?, operator: range("operator").await?, logins: range(logins::CHAIN).await?, by })
     }
 }
