@@ -349,6 +349,27 @@ class Suite:
             page.get_by_role("region", name="办理记录").get_by_text(told, exact=True).first.wait_for()
         assert "已办结" in page.locator("dl").first.inner_text()
 
+    def a_township_works_on_what_it_was_handed(self) -> None:
+        page = self.login("rev")
+        self.go(page, "/alerts")
+        for href in page.get_by_role("region", name="监管预警（按期限）").locator("tbody a").evaluate_all("all => all.map(one => one.href)"):
+            page.goto(href)
+            if page.locator("select[name=to] option").count() > 2:
+                break
+        town, other = (page.locator("select[name=to] option").nth(at).get_attribute("value") for at in (1, 2))
+        page.locator("select[name=to]").select_option(town)
+        page.get_by_label("理由").fill("浏览器测试：请入户核查")
+        page.get_by_role("button", name="转办", exact=True).click()
+        page.get_by_text("请入户核查").wait_for()
+        self.hub.account("town", "reviewer", town)
+        page = self.login("town")
+        assert page.goto(href).status == 200
+        for link in page.locator("main a").evaluate_all("all => all.map(one => one.href)"):
+            assert page.request.get(link).status == 200, link
+        assert not page.get_by_role("button", name="转办", exact=True).count()
+        form = {"csrf": page.locator("input[name=csrf]").first.get_attribute("value"), "deed": "handed", "to": other, "reason": "浏览器测试：再转办"}
+        assert page.request.post(href, form=form).status == 404
+
     def a_table_is_taken_home(self):
         """Sorted, searched, and as a workbook and a text with the same rows."""
         page = self.login("rev")
@@ -917,7 +938,7 @@ class Suite:
 
 
 CASES = ["nobody_gets_in", "overview_under_load", "a_login_by_the_provider", "what_no_provider_would_say", "every_page_is_accessible", "a_record_by_its_case_number", "a_failure_is_replayed",
-         "a_review_is_decided", "a_merge_is_taken_back", "a_number_is_corrected", "an_alert_is_worked_on", "a_person_has_a_file", "a_correction_is_followed", "a_household_is_checked", "a_disaster_is_worked_on",
+         "a_review_is_decided", "a_merge_is_taken_back", "a_number_is_corrected", "an_alert_is_worked_on", "a_township_works_on_what_it_was_handed", "a_person_has_a_file", "a_correction_is_followed", "a_household_is_checked", "a_disaster_is_worked_on",
          "an_account_is_made", "tables_are_printed", "a_table_is_taken_home", "exports_open_in_libreoffice", "plain_values_need_a_reason", "a_form_from_elsewhere_is_refused", "a_county_sees_its_county",
          "by_keyboard_alone", "on_a_phone", "what_flows_is_seen", "many_persons_need_two", "the_desk_and_agreements_tell_the_truth", "a_second_person_approves", "a_password_is_changed",
          "a_county_finds_its_work_behind_that_of_others", "out_again"]

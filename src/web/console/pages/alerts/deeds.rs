@@ -13,7 +13,6 @@ use crate::console::{
     form::{Act, foreign},
     session::Viewer,
     view::{self, Button, Form, Input, Part},
-    words::Lang,
 };
 use affairs::supervise::work::{self, Deed, Doing, Task};
 use base::{domain::division, error::Fault};
@@ -26,24 +25,35 @@ pub(super) async fn seen(console: &Console, viewer: &Viewer, id: &str) -> Result
     if viewer.sees(&task.division) || handed { Ok(task) } else { Err(not_there()) }
 }
 
-/// What may be done now.
-pub(super) fn deeds(lang: Lang, task: &Task) -> Part {
-    let button = |deed: Deed, label: &str| Button { name: "deed", value: deed.as_str(), label: label.to_owned() };
-    let county = task.division.get(..6).unwrap_or(&task.division);
+/// The townships to which an account of that division may hand an alert, by their digits: those of the alert's county, and none for
+/// an account that is itself below a county.
+fn townships(own: &str, of_alert: &str) -> Vec<(String, &'static str)> {
+    if own.len() > "220101".len() {
+        return Vec::new();
+    }
+    let county = of_alert.get(..6).unwrap_or(of_alert);
     let towns = division::all().into_iter().filter(|one| one.level == 4 && one.until.is_none());
-    let towns = towns.map(|one| (one.code.to_string(), one.name)).filter(|(code, _)| code.starts_with(county));
-    let mut options = vec![(String::new(), lang.t("不转办", "nobody").to_owned(), true)];
-    options.extend(towns.map(|(code, name)| (code.get(..9).unwrap_or(&code).to_owned(), name.to_owned(), false)));
+    towns.map(|one| ((one.code / 1_000).to_string(), one.name)).filter(|(digits, _)| digits.starts_with(county)).collect()
+}
+
+/// What may be done now.
+pub(super) fn deeds(viewer: &Viewer, task: &Task) -> Part {
+    let lang = viewer.lang;
+    let button = |deed: Deed, label: &str| Button { name: "deed", value: deed.as_str(), label: label.to_owned() };
     let mut inputs = vec![Input::hidden("hands", format!("{}/{}", task.handed, task.officer)), Input::reason(lang)];
     let buttons = match task.state.as_str() {
         "open" => {
-            inputs.push(Input::Choice { name: "to", label: lang.t("转办乡镇（街道）", "Township").to_owned(), options });
-            vec![
-                button(Deed::Take, lang.t("由我办理", "I take it")),
-                button(Deed::Hand, lang.t("转办", "Hand it on")),
-                button(Deed::Close, lang.t("办结", "Close it")),
-                button(Deed::SetAside, lang.t("忽略", "Set it aside")),
-            ]
+            let mut buttons = vec![button(Deed::Take, lang.t("由我办理", "I take it"))];
+            let towns = townships(&viewer.division, &task.division);
+            if !towns.is_empty() {
+                let mut options = vec![(String::new(), lang.t("不转办", "nobody").to_owned(), true)];
+                options.extend(towns.into_iter().map(|(digits, name)| (digits, name.to_owned(), false)));
+                inputs.push(Input::Choice { name: "to", label: lang.t("转办乡镇（街道）", "Township").to_owned(), options });
+                buttons.push(button(Deed::Hand, lang.t("转办", "Hand it on")));
+            }
+            buttons.push(button(Deed::Close, lang.t("办结", "Close it")));
+            buttons.push(button(Deed::SetAside, lang.t("忽略", "Set it aside")));
+            buttons
         }
         _ => vec![button(Deed::OpenAgain, lang.t("重新打开", "Open it again"))],
     };
@@ -69,11 +79,25 @@ async fn work_on(console: &Console, act: &Act, id: &str) -> Result<(), Fault> {
         handed.clone_into(&mut task.handed);
         officer.clone_into(&mut task.officer);
     }
-    let below = to.len() == 9 && to.starts_with(task.division.get(..6).unwrap_or_default());
-    if deed == Deed::Hand && !below {
-        return Err(Fault::new(NOT_THERE, "no township was chosen").expected("a township of the county"));
+    if deed == Deed::Hand && townships(&act.viewer.division, &task.division).iter().all(|(digits, _)| digits != to) {
+        return Err(Fault::new(NOT_THERE, "no township was chosen").expected("a township of the county, chosen by an office above it"));
     }
     let _turn = console.writing.lock().await;
     let doing = Doing { deed, officer: &act.viewer.name, to: if deed == Deed::Hand { to } else { "" }, note };
     work::act(&console.hub.store, &console.hub.keys, &task, &doing).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A township gave work, and with it the sight of a person, to its neighbour.
+    #[test]
+    fn only_an_office_above_them_hands_an_alert_to_townships() {
+        for own in ["", "2201", "220104"] {
+            let towns = townships(own, "220104000000");
+            assert!(!towns.is_empty() && towns.iter().all(|(digits, _)| digits.len() == 9 && digits.starts_with("220104")));
+        }
+        assert!(townships("220104001", "220104000000").is_empty());
+    }
 }

@@ -6,17 +6,18 @@ use serde_json::{Value, json};
 
 use crate::console::{
     Console,
-    desk::not_there,
+    desk::{divisions, not_there},
     masked,
     pages::{life::name, sights::leaves},
+    session::Viewer,
     view::{Health, Part, Step, moment},
     words::Lang,
 };
 use base::error::Fault;
 
 /// What shows it, in the order of time: each record with what it says.
-pub(super) async fn evidence(console: &Console, lang: Lang, id: &str) -> Result<Part, Fault> {
-    let store = &console.hub.store;
+pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Result<Part, Fault> {
+    let (lang, store) = (viewer.lang, &console.hub.store);
     let sql = "SELECT object_id, evidence, dataset, system, event_id, at FROM alert WHERE id = $1";
     let found = store.read(sql, &[id.into()]).await.map_err(|error| error.fault())?;
     let Some(row) = found.first() else { return Err(not_there()) };
@@ -30,6 +31,9 @@ pub(super) async fn evidence(console: &Console, lang: Lang, id: &str) -> Result<
     let sql =
         "SELECT object_id, dataset, system, event_id, body, at FROM fact WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
     let facts = store.read(sql, &[Value::Array(objects).to_string().into()]).await.map_err(|error| error.fault())?;
+    let events: Vec<&str> = facts.iter().map(|fact| fact.str(3)).chain([row.str(4)]).collect();
+    let places = divisions(store, &events).await.map_err(|error| error.fault())?;
+    let sees = |event: &str| viewer.sees(places.get(event).map_or("", String::as_str));
     let mut steps: BTreeMap<(String, String), Step> = BTreeMap::new();
     for fact in &facts {
         let (dataset, event) = (fact.text(1), fact.text(3));
@@ -46,7 +50,7 @@ pub(super) async fn evidence(console: &Console, lang: Lang, id: &str) -> Result<
             bodies: Vec::new(),
             href: format!("/console/records/{event}?object={}", fact.text(0)),
         };
-        steps.insert((at, fact.text(0)), step);
+        steps.insert((at, fact.text(0)), within(lang, step, sees(&event)));
     }
     // Rules keep nothing of some records: then the record itself is all there is to look at.
     if !steps.keys().any(|(_, object)| *object == row.text(0)) {
@@ -60,11 +64,21 @@ pub(super) async fn evidence(console: &Console, lang: Lang, id: &str) -> Result<
             bodies: Vec::new(),
             href: format!("/console/records/{}?object={}", row.text(4), row.text(0)),
         };
-        steps.insert((at, row.text(0)), step);
+        steps.insert((at, row.text(0)), within(lang, step, sees(row.str(4))));
     }
     Ok(Part::Steps {
         caption: lang.t("为什么预警", "Why there is an alert").to_owned(), steps: steps.into_values().collect()
     })
+}
+
+/// An alert may be handed down, or rest on a record of another county: what shows it is told, but the record stays with its division.
+fn within(lang: Lang, mut step: Step, is_seen: bool) -> Step {
+    if !is_seen {
+        step.href.clear();
+        let text = lang.t("该记录不属于本行政区划，详情请向上级民政部门了解。", "The record is not of your division: ask the office above.");
+        step.lines.push(text.to_owned());
+    }
+    step
 }
 
 /// The day that a fact is about.

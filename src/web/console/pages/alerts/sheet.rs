@@ -14,7 +14,10 @@ use super::{
 };
 use crate::console::{
     Console,
-    pages::registers::yuan,
+    pages::{
+        citizens::{in_scope, keys_of},
+        registers::yuan,
+    },
     session::Viewer,
     view::{Cell, Page, moment, place, show},
     words::{Lang, word},
@@ -34,7 +37,10 @@ async fn sheet(console: &Console, viewer: &Viewer, id: &str) -> Result<Page, Fau
     let names = console.desk()?.index.masked_names(std::iter::once(task.person_key.as_str())).await.map_err(failed)?;
     let file = format!("/console/citizens?key={}", task.person_key);
     let person = names.get(&task.person_key).cloned().unwrap_or_else(|| lang.t("未对应到人员", "nobody").to_owned());
-    let has_file = !task.person_key.is_empty() && viewer.may(Right::Unmask);
+    let has_file = !task.person_key.is_empty() && viewer.may(Right::Unmask) && {
+        let keys = keys_of(store, &task.person_key).await.map_err(failed)?;
+        in_scope(console, viewer, &keys).await.map_err(failed)?
+    };
     let handed = if task.handed.is_empty() { String::new() } else { place(&task.handed) };
     let mut page = Page::new(&console.rule(lang, &task.rule)).pairs(
         lang.t("概要", "In short"),
@@ -49,10 +55,10 @@ async fn sheet(console: &Console, viewer: &Viewer, id: &str) -> Result<Page, Fau
             (lang.t("已转办", "Handed to"), handed.into()),
         ],
     );
-    page = page.with(evidence(console, lang, id).await?).width("wide");
+    page = page.with(evidence(console, viewer, id).await?).width("wide");
     // Only a rule opens again what a rule has ended.
     if viewer.may(Right::Decide) && task.state != "gone" {
-        page = page.with(deeds(lang, &task)).width("narrow");
+        page = page.with(deeds(viewer, &task)).width("narrow");
     }
     let acts = work::acts(store, &console.hub.keys, id).await.map_err(failed)?;
     let heads = [lang.t("时间", "at"), lang.t("经办人", "by"), lang.t("办理", "what"), lang.t("意见", "note")];
