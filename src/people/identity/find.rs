@@ -99,6 +99,9 @@ impl StoreIndex {
         Ok(former.iter().map(|row| row.text(0).into()).chain([key]).collect())
     }
 
+    /// Persons that [`Self::by_name`] gives at most: of the whole province, for an officer of one county.
+    pub const MOST_NAMESAKES: i64 = 1_000;
+
     /// Persons of this name whose number ends so. Who came a moment ago is filed first, so that an officer who has just seen a
     /// record finds its person.
     ///
@@ -110,8 +113,8 @@ impl StoreIndex {
             return Ok(Vec::new());
         }
         self.file_names().await?;
-        let sql = "SELECT person_key FROM person_find WHERE hash = $1 ORDER BY person_key LIMIT 20";
-        Ok(self.store.read(sql, &[hash.into()]).await?.iter().map(|row| row.text(0).into()).collect())
+        let sql = "SELECT person_key FROM person_find WHERE hash = $1 ORDER BY person_key LIMIT $2";
+        Ok(self.store.read(sql, &[hash.into(), Self::MOST_NAMESAKES.into()]).await?.iter().map(|row| row.text(0).into()).collect())
     }
 
     /// The names of persons as lists show them, under the keys that are asked for.

@@ -33,8 +33,10 @@ const NAMES_EVERY: Duration = Duration::from_secs(10);
 const BRIEFLY: Duration = Duration::from_millis(20);
 /// How long the pages of a masked file count as one look.
 const ONE_LOOK_MILLIS: i64 = 10 * 60 * 1000;
-/// Records of one case that are listed.
-pub(super) const MOST_HITS: i64 = 50;
+/// Records of one case that are read, of all divisions.
+const MOST_OF_CASE: i64 = 1_000;
+/// The newest records that are listed.
+const MOST_HITS: usize = 50;
 /// Rows that are looked at of each router for the newest records.
 const NEWEST: i64 = 200;
 
@@ -127,17 +129,18 @@ pub(super) fn refusal() -> Fault {
 }
 
 impl Console {
-    /// Records by the source's own key, or by the number of their case: exact, by an index, never by a part of it.
+    /// Records by the source's own key, or by the number of their case: exact, by an index, never by a part of it. And whether the
+    /// case may have more than were read.
     ///
     /// # Errors
     /// The word is a personal value: matching would tell who is in the hub.
-    pub(super) async fn find(&self, viewer: &Viewer, key: &str) -> Result<Vec<Hit>, Fault> {
+    pub(super) async fn find(&self, viewer: &Viewer, key: &str) -> Result<(Vec<Hit>, bool), Fault> {
         // A source's own key may be in full width: it is tried as it stands first.
-        let (hits, meant) = (self.find_exactly(viewer, key).await?, typed(key));
-        if hits.is_empty() && meant != key && !meant.is_empty() { self.find_exactly(viewer, &meant).await } else { Ok(hits) }
+        let (found, meant) = (self.find_exactly(viewer, key).await?, typed(key));
+        if found.0.is_empty() && meant != key && !meant.is_empty() { self.find_exactly(viewer, &meant).await } else { Ok(found) }
     }
 
-    async fn find_exactly(&self, viewer: &Viewer, key: &str) -> Result<Vec<Hit>, Fault> {
+    async fn find_exactly(&self, viewer: &Viewer, key: &str) -> Result<(Vec<Hit>, bool), Fault> {
         refuse_personal(key)?;
         let mut hits = self.by_subject(key).await.map_err(|error| error.fault())?;
         // As it stood on a page of ours.
@@ -147,13 +150,15 @@ impl Console {
         let case = KeyedHash::new(&self.hub.keys.hmac).hex(key)[..32].to_owned();
         let sql = "SELECT f.event_id, f.object_id, f.system, f.dataset, f.subject FROM fact_link l JOIN fact f ON f.object_id = l.object_id \
                    WHERE l.kind = 'case' AND l.value = $1 ORDER BY f.at, f.object_id LIMIT $2";
-        for row in self.hub.store.read(sql, &[case.into(), MOST_HITS.into()]).await.map_err(|error| error.fault())? {
-            if hits.iter().all(|hit| hit.object_id != row.text(1)) {
+        let rows = self.hub.store.read(sql, &[case.into(), MOST_OF_CASE.into()]).await.map_err(|error| error.fault())?;
+        let is_cut = i64::try_from(rows.len()) == Ok(MOST_OF_CASE);
+        for row in rows {
+            if hits.iter().all(|hit| hit.object_id != row.str(1)) {
                 let [event_id, object_id, system, dataset, subject] = [0, 1, 2, 3, 4].map(|column| row.text(column));
                 hits.push(Hit { event_id, object_id, system, dataset, subject, ..Hit::default() });
             }
         }
-        self.complete(viewer, hits).await.map_err(|error| error.fault())
+        Ok((self.complete(viewer, hits).await.map_err(|error| error.fault())?, is_cut))
     }
 
     /// The records that the routers have counted last, the newest first.
@@ -167,7 +172,7 @@ impl Console {
         hits.sort_by(|a, b| b.at.cmp(&a.at).then_with(|| a.event_id.cmp(&b.event_id)));
         hits.dedup_by(|a, b| a.event_id == b.event_id);
         let mut hits = self.complete(viewer, hits).await?;
-        hits.truncate(usize::try_from(MOST_HITS).unwrap_or(usize::MAX));
+        hits.truncate(MOST_HITS);
         Ok(hits)
     }
 

@@ -26,13 +26,15 @@ use super::{
 };
 use base::{clock, domain::text::compact_upper, envelope::PersonKey, error::Fault};
 use hub::role::Right;
-use people::desk::citizen::Citizen;
+use people::{desk::citizen::Citizen, identity::StoreIndex};
 use store::{Store, dead::json_ids};
 
 /// Rows of each list.
 const MOST: i64 = 200;
 /// Rows of the list of deliveries.
 const MOST_DELIVERIES: usize = 500;
+/// Persons of one name that are listed: each is a row in the audit log.
+const NAMESAKES: usize = 20;
 /// Characters at the end of an identity number that are asked for beside a name.
 const END: usize = 4;
 
@@ -100,22 +102,29 @@ async fn found(console: &Console, act: &Act) -> Result<Page, Fault> {
         Some((name, end)) => index.by_name(&name, &end).await.map_err(failed)?,
         None => index.by_number(who).await.map_err(failed)?.into_iter().collect(),
     };
-    let mut seen = Vec::new();
+    let (mut seen, mut is_cut) = (Vec::new(), i64::try_from(keys.len()) == Ok(StoreIndex::MOST_NAMESAKES));
     for key in keys {
         let all = keys_of(&console.hub.store, key.as_str()).await.map_err(failed)?;
-        if in_scope(console, viewer, &all).await.map_err(failed)? {
-            seen.push(key);
+        if !in_scope(console, viewer, &all).await.map_err(failed)? {
+            continue;
         }
+        if seen.len() == NAMESAKES {
+            is_cut = true;
+            break;
+        }
+        seen.push(key);
     }
+    let more = viewer.lang.t("符合的人员较多，未能全部列出，请按身份证号查询。", "More persons fit than are listed: ask by the identity number.");
+    let told = |page: Page| if is_cut { page.note("", more) } else { page };
     match seen.as_slice() {
         // That somebody looked for a person who is not there is written down too: a search is a look.
         [] => {
             let sight = Sight { what: "citizen", about: "", system: people::desk::SYSTEM, dataset: "person" };
             console.saw(viewer, &[sight], reason).await?;
-            Err(not_there())
+            if is_cut { ask(viewer, "").map(told) } else { Err(not_there()) }
         }
-        [one] => file(console, viewer, one.as_str(), Some(reason)).await,
-        many => several(console, viewer, many, reason).await,
+        [one] if !is_cut => file(console, viewer, one.as_str(), Some(reason)).await,
+        many => several(console, viewer, many, reason).await.map(told),
     }
 }
 

@@ -24,7 +24,7 @@ use super::{
         words::{Lang, word},
     },
     decisions,
-    payload::{Payload, Side, held},
+    payload::{Payload, Side, held, left_out},
     sights::leaves,
 };
 use base::{error::Fault, schema::DatasetSchema};
@@ -80,6 +80,7 @@ async fn life(console: &Console, viewer: &Viewer, event: &str, object: &str, rea
         |step: &Step| step.what == "delivered" && step.detail["delivery"].as_str().is_some_and(|id| lying.contains_key(id));
     let shown = steps.iter().map(|step| step_of(console, lang, step, &payloads, (reason.is_some(), lies(step)))).collect();
     page = page.with(Part::Steps { caption: lang.t("流转记录", "Its life").to_owned(), steps: shown });
+    page = page.with_some(left_out(lang, &steps).map(|text| Part::Note { look: "", text }));
     page = compare(console, lang, page, schema, &payloads, reason.is_some());
     if reason.is_none() && viewer.may(Right::Unmask) {
         let inputs = vec![Input::hidden("object", object), Input::reason(lang)];

@@ -10,7 +10,7 @@ use base::{
 };
 use store::{Error, Row, copies::Kept, dead, latest, ledger::trace::Step};
 
-/// Bodies that are shown of one record.
+/// Dead letters of one record whose bodies are shown.
 const MOST: i64 = 20;
 
 /// Whose word a payload is.
@@ -108,6 +108,15 @@ pub(super) async fn held(console: &Console, event: &str, object: &str, steps: &[
     Ok(held)
 }
 
+/// What a page says where a record has more dead letters than [`held`] opens.
+pub(super) fn left_out(lang: Lang, steps: &[Step]) -> Option<String> {
+    let all = i64::try_from(steps.iter().filter(|step| step.proof.starts_with("dead ")).count()).unwrap_or(i64::MAX);
+    (all > MOST).then(|| match lang {
+        Lang::Zh => format!("这条记录有 {all} 条异常数据，本页只显示最早 {MOST} 条的内容，其余见“交换异常”。"),
+        Lang::En => format!("Of its {all} dead letters the first {MOST} are shown with their bodies; the page of failures has all."),
+    })
+}
+
 /// The object that a record speaks of, by what the ledger has of it.
 async fn object_in(console: &Console, event: &str, steps: &[Step]) -> Result<String, Error> {
     let Some(step) = steps.iter().find(|step| step.what == "received") else { return Ok(String::new()) };
@@ -149,4 +158,17 @@ async fn delivered(console: &Console, steps: &[Step]) -> Result<Vec<Payload>, Er
         Some(Payload { side, step: step.proof.clone(), delivered: true, bytes, is_event: true, whole: true })
     };
     Ok(steps.iter().filter_map(payload).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bodies_that_are_left_out_are_told_of() {
+        let [what, proof, system, dataset] = ["dead letter, parked", "dead 1", "", ""].map(str::to_owned);
+        let steps = vec![Step { at: 0, what, proof, system, dataset, detail: Value::Null }; 21];
+        assert!(left_out(Lang::En, &steps[1..]).is_none());
+        assert!(left_out(Lang::En, &steps).is_some_and(|text| text.contains("21")));
+    }
 }

@@ -9,7 +9,7 @@ use axum::{
 
 use super::super::{
     Console,
-    desk::{Hit, MOST_HITS, is_personal, refusal},
+    desk::{Hit, is_personal, refusal},
     form::{Act, Fields, typed},
     session::Viewer,
     view::{self, Cell, Form, Input, Page, moment, place, show},
@@ -56,8 +56,8 @@ pub(super) async fn look(console: &Console, viewer: &Viewer, key: &str) -> Respo
         });
         return show(viewer, newest.map_err(|error| error.fault()));
     }
-    let hits = match console.find(viewer, key).await {
-        Ok(hits) => hits,
+    let (hits, is_cut) = match console.find(viewer, key).await {
+        Ok(found) => found,
         Err(fault) => return view::fault(viewer, &fault),
     };
     if hits.is_empty()
@@ -70,7 +70,7 @@ pub(super) async fn look(console: &Console, viewer: &Viewer, key: &str) -> Respo
         "Nothing was found. Numbers are matched whole, never in part; or it lies in another division.",
     );
     let rows = hits.iter().map(|hit| row(console, lang, hit)).collect();
-    show(viewer, Ok(page.table_or(lang.t("结果", "Found"), &heads(lang), rows, none).cut_at(lang, MOST_HITS)))
+    show(viewer, Ok(page.table_or(lang.t("结果", "Found"), &heads(lang), rows, none).cut_if(lang, is_cut)))
 }
 
 fn heads(lang: Lang) -> Vec<&'static str> {
