@@ -104,6 +104,8 @@ class Suite:
         text = page.locator("main").inner_text()
         sentence = re.search(r"[A-Za-z]{2,}(?: [a-z]{2,}){2,}", text)
         assert not sentence, (where, sentence[0])
+        raw = re.search(r"[a-z][\w.-]*#\d+|\b(?:family|member):\w+", text)
+        assert not raw, (where, raw[0])
         if not self.slugs:
             self.slugs = [one["system"] for one in self.hub.json("adapter", "list")] + [one["partner"] for one in self.hub.json("partner", "list")]
             self.slugs = [slug for slug in self.slugs if "-" in slug]
@@ -450,6 +452,7 @@ class Suite:
             page.get_by_role("region", name="基本信息").wait_for()
             assert number not in page.url and name in page.locator("main").inner_text(), "who gave a reason sees it in plain"
         self.check(page, "file")
+        assert not re.search(r"console#|family:|member:", page.locator("main").inner_text())
         self.both(page, "file")
         for tab in ("待遇", "数据共享记录", "查阅记录", "数据更正"):
             page.get_by_role("navigation", name="本页内容").get_by_role("link", name=tab, exact=True).click()

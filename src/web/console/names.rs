@@ -61,6 +61,41 @@ const STEPS: [(&str, &str); 5] = [
     ("unknown-state", "案件状态无法识别"),
 ];
 
+/// Chains of the ledger of which there is one.
+const CHAINS: [(&str, &str); 6] = [
+    ("console", "控制台"),
+    ("login", "登录"),
+    ("operator", "人工操作"),
+    ("correction", "数据更正"),
+    ("files", "文件交换"),
+    ("unsent", "未推送数据"),
+];
+
+/// What adapters write before the number under which a system has a person.
+const REFERENCES: [(&str, &str); 21] = [
+    ("accept", "受理单"),
+    ("account", "账户"),
+    ("adoption", "收养登记"),
+    ("apply", "申请"),
+    ("card", "卡"),
+    ("certificate", "证书"),
+    ("child", "儿童"),
+    ("event", "事件"),
+    ("family", "家庭"),
+    ("head", "户主"),
+    ("member", "家庭成员"),
+    ("official", "工作人员"),
+    ("order", "订单"),
+    ("party", "当事人"),
+    ("person", "人员"),
+    ("request", "申请"),
+    ("rescue", "救助"),
+    ("resident", "入住人员"),
+    ("soldier", "退役士兵"),
+    ("subsidy", "补贴"),
+    ("volunteer", "志愿者"),
+];
+
 fn find(list: &[(&str, &'static str)], slug: &str) -> Option<&'static str> {
     list.iter().find(|(known, _)| *known == slug).map(|(_, zh)| *zh)
 }
@@ -88,7 +123,30 @@ pub(super) fn form(lang: Lang, form: &str) -> &str {
     lang.t(zh, form)
 }
 
+/// Under what a system has a person: `family:162` is 家庭 162.
+pub(super) fn reference(lang: Lang, text: &str) -> String {
+    let known = text.split_once(':').and_then(|(kind, number)| Some(format!("{} {number}", find(&REFERENCES, kind)?)));
+    known.filter(|_| lang == Lang::Zh).unwrap_or_else(|| text.to_owned())
+}
+
 impl Console {
+    /// Which row of which chain proves something, or which dead letter.
+    pub(super) fn proof(&self, lang: Lang, proof: &str) -> String {
+        if lang == Lang::En {
+            return proof.to_owned();
+        }
+        let Some((chain, row)) = proof.rsplit_once('#') else { return proof.replacen("dead ", "异常数据 ", 1) };
+        let name = match chain.split_once('.') {
+            Some(("router", "priority")) => "校验分发（灾情优先）".to_owned(),
+            Some(("router", number)) => format!("校验分发（第 {number} 组）"),
+            Some(("deliver", slug)) => format!("推送（{}）", self.receiver(lang, slug)),
+            Some(("resend", slug)) => format!("补发（{}）", self.receiver(lang, slug)),
+            Some(("adapter", rest)) => format!("读取（{}）", self.system(lang, rest.split('.').next().unwrap_or_default())),
+            _ => find(&CHAINS, chain).map_or_else(|| self.system(lang, chain), str::to_owned),
+        };
+        format!("{name}日志第 {row} 条")
+    }
+
     pub(super) fn system(&self, lang: Lang, slug: &str) -> String {
         let known = self.hub.adapters.iter().find(|spec| spec.slug.as_str() == slug).map(|spec| spec.name.as_str());
         lang.t(known.or_else(|| find(&OWN, slug)).unwrap_or("其他系统"), slug).to_owned()
@@ -143,5 +201,16 @@ impl Console {
             (_, Some(("records", number))) => format!("待处理：第 {number} 组"),
             _ => "异常数据".to_owned(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reference_has_its_kind_in_chinese() {
+        assert_eq!(["family:162", "A:1", "***"].map(|text| reference(Lang::Zh, text)), ["家庭 162", "A:1", "***"]);
+        assert_eq!(reference(Lang::En, "family:162"), "family:162");
     }
 }

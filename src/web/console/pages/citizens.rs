@@ -239,7 +239,7 @@ fn records(console: &Console, lang: Lang, page: Page, citizen: &Citizen) -> Page
             .join("；");
         vec![
             console.system(lang, &record.system).into(),
-            shown_key(&record.reference).into(),
+            names::reference(lang, &shown_key(&record.reference)).into(),
             says.into(),
             moment(record.since).into(),
         ]
@@ -316,9 +316,10 @@ async fn sights(console: &Console, lang: Lang, page: Page, keys: &str) -> Result
                (SELECT value ->> 0 FROM {rows} UNION SELECT event_id FROM person_event \
                WHERE records <> '' AND person_key IN (SELECT value ->> 0 FROM {rows})) ORDER BY at DESC LIMIT $2";
     let rows = console.hub.store.read(sql, &[keys.into(), MOST.into()]).await?;
-    let rows = rows
-        .iter()
-        .map(|row| super::registers::sight(lang, row.int(0), &row.text(1), &format!("{}#{}", row.text(2), row.int(3))));
+    let rows = rows.iter().map(|row| {
+        let proof = console.proof(lang, &format!("{}#{}", row.str(2), row.int(3)));
+        super::registers::sight(lang, row.int(0), row.str(1), &proof)
+    });
     let heads = super::registers::sight_heads(lang);
     let none = lang.t("没有人查阅过该人员的信息。", "Nobody looked at it.");
     Ok(page.table_or(lang.t("查阅记录", "Who looked"), &heads, rows.collect(), none).cut_at(lang, MOST))

@@ -144,7 +144,7 @@ fn step_of(console: &Console, lang: Lang, step: &Step, payloads: &[Payload], (pl
         what,
         health,
         lines: lines(console, lang, step),
-        proof: step.proof.clone(),
+        proof: console.proof(lang, &step.proof),
         bodies,
         href: String::new(),
     }

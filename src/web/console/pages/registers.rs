@@ -71,7 +71,7 @@ async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
     );
     let page = page.with(Form::get(caption, "/console/ledger", inputs, lang.t("查询", "Show"))).note("", limit);
     let sights = seen.iter().map(|row| {
-        let mut cells = sight(lang, row.at, &row.body, &row.proof);
+        let mut cells = sight(lang, row.at, &row.body, &console.proof(lang, &row.proof));
         cells.insert(1, about(lang, row, viewer.wish.of(0).file));
         cells
     });
@@ -84,7 +84,8 @@ async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
         let about = decisions::about(console, lang, &row.system, &body).unwrap_or_default();
         let what = decisions::what(lang, &row.kind, &body) + &about;
         let reason = decisions::reason(lang, body["reason"].as_str().unwrap_or_default());
-        vec![moment(row.at).into(), decisions::by(&body).into(), what.into(), reason.into(), Cell::code(row.proof.as_str())]
+        let proof = Cell::code(console.proof(lang, &row.proof));
+        vec![moment(row.at).into(), decisions::by(&body).into(), what.into(), reason.into(), proof]
     });
     let heads = lang.t("时间|操作人|决定|理由|凭证", "at|by|what|reason|proof");
     let caption = lang.t("人工决定（最近的在前）", "Decisions of people, the newest first");
@@ -97,7 +98,7 @@ async fn logged_in(console: &Console, viewer: &Viewer, chosen: &Chosen, page: Pa
     let (lang, (found, of)) = (viewer.lang, rows(&console.hub.store, viewer, chosen, 2).await?);
     let row = |one: &Written| {
         let [name, outcome] = entrances::cells(lang, &one.body);
-        vec![moment(one.at).into(), name, outcome, Cell::code(one.proof.as_str())]
+        vec![moment(one.at).into(), name, outcome, Cell::code(console.proof(lang, &one.proof))]
     };
     let heads: Vec<&str> = lang.t("时间|用户名|结果|凭证", "at|account|outcome|proof").split('|').collect();
     let caption = lang.t("登录记录（最近的在前）", "Logins, the newest first");
