@@ -125,7 +125,11 @@ pub(super) fn form(lang: Lang, form: &str) -> &str {
 
 /// Under what a system has a person: `family:162` is 家庭 162.
 pub(super) fn reference(lang: Lang, text: &str) -> String {
-    let known = text.split_once(':').and_then(|(kind, number)| Some(format!("{} {number}", find(&REFERENCES, kind)?)));
+    let known = text.split_once(':').and_then(|(kind, number)| match number.split_once("#/") {
+        // One that has no number of its own is filed under its place in a record.
+        Some((record, _)) => Some(format!("记录 {record}")),
+        None => Some(format!("{} {number}", find(&REFERENCES, kind)?)),
+    });
     known.filter(|_| lang == Lang::Zh).unwrap_or_else(|| text.to_owned())
 }
 
@@ -137,7 +141,7 @@ impl Console {
         }
         let Some((chain, row)) = proof.rsplit_once('#') else { return proof.replacen("dead ", "异常数据 ", 1) };
         let name = match chain.split_once('.') {
-            Some(("router", "priority")) => "校验分发（灾情优先）".to_owned(),
+            Some(("router", number)) if number.parse::<u16>() == Ok(bus::PRIORITY) => "校验分发（灾情优先）".to_owned(),
             Some(("router", number)) => format!("校验分发（第 {number} 组）"),
             Some(("deliver", slug)) => format!("推送（{}）", self.receiver(lang, slug)),
             Some(("resend", slug)) => format!("补发（{}）", self.receiver(lang, slug)),
@@ -211,6 +215,7 @@ mod tests {
     #[test]
     fn a_reference_has_its_kind_in_chinese() {
         assert_eq!(["family:162", "A:1", "***"].map(|text| reference(Lang::Zh, text)), ["家庭 162", "A:1", "***"]);
+        assert_eq!(reference(Lang::Zh, "funeral-record:7#/person_key"), "记录 7");
         assert_eq!(reference(Lang::En, "family:162"), "family:162");
     }
 }
