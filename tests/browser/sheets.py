@@ -36,6 +36,9 @@ def same(page, cell, end):
     page, cell = page.strip(), cell.strip()
     if page == cell or AGE.search(page) and AGE.search(cell):
         return True
+    # A file of the audit log has the id where the page has a link.
+    if page in ("服务对象", "数据记录") and cell.startswith(page + " "):
+        return True
     if end != ".csv":
         return False
     if cell in ("'" + page, page + ":00"):
