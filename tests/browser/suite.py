@@ -465,6 +465,10 @@ class Suite:
         assert page.get_by_role("region", name="查阅记录").get_by_role("row", name="脱敏").count() == 1, "a masked look is one row"
 
     def a_correction_is_followed(self):
+        def answer(page, outcome):
+            page.locator("select[name=answer]").select_option(outcome)
+            page.get_by_role("button", name="提交答复").click()
+
         event = self.hub.delivered()
         page = self.login("rev")
         self.go(page, "/records/" + event)
@@ -483,15 +487,19 @@ class Suite:
         page.get_by_role("button", name="查看完整信息").click()
         page.get_by_text("与档案不一致").wait_for()
         page.get_by_label("答复理由").fill("浏览器测试：确有出入")
-        page.get_by_role("button", name="确有错误").click()
+        page.get_by_label("答复理由").press("Enter")
+        page.get_by_text("请先选择答复结论").wait_for()
+        page.goto(stale.url)
+        page.get_by_label("答复理由").fill("浏览器测试：确有出入")
+        answer(page, "uphold")
         page.get_by_text("等待来源系统更正").wait_for()
         stale.get_by_label("答复理由").fill("浏览器测试：另一个窗口")
-        stale.get_by_role("button", name="原值无误").click()
+        answer(stale, "reject")
         assert "CH-8003" in stale.get_by_role("alert").inner_text(), "an answer that it has not seen is not overturned"
         page.get_by_label("答复理由").fill("浏览器测试：已与档案核对")
-        page.get_by_role("button", name="原值无误").click()
+        answer(page, "reject")
         page.wait_for_load_state()
-        assert not page.get_by_role("button", name="原值无误").count(), "it is answered"
+        assert not page.get_by_role("button", name="提交答复").count(), "it is answered"
         self.go(page, "/records/" + event)
         assert "@office" not in page.locator("main").inner_text()
         form.locator("select").select_option("/amount")
@@ -641,6 +649,8 @@ class Suite:
         assert not own.locator("#pages").get_by_role("link", name="审计日志").count(), "accounts and nothing else"
         self.go(own, "/accounts")
         assert own.locator("h1").inner_text() == "账号管理"
+        own.get_by_role("button", name="停用账号").click()
+        assert "请先选择账号" in own.get_by_role("alert").inner_text(), "the button alone closes nobody"
         self.go(page, "/ledger")
         assert "新建账号：zhao.lei，安全管理员，全省" in page.locator("main").inner_text(), "the audit log says whose account it is"
         assert "登录成功" in page.get_by_role("region", name="登录记录").get_by_role("row", name="zhao.lei").inner_text()

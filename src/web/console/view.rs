@@ -165,7 +165,7 @@ pub(super) fn fault(viewer: &Viewer, fault: &Fault) -> Response {
 /// What a fault of the console says in Chinese; others are shown as the command line shows them.
 pub(super) fn zh(lang: Lang, fault: &Fault) -> Option<&'static str> {
     let text = match fault.code {
-        BAD_ACCOUNT | FORBIDDEN | NOT_THERE if exactly(fault).is_some() => exactly(fault)?,
+        BAD_ACCOUNT | FORBIDDEN | NOT_THERE | WRONG_ACCOUNT if exactly(fault).is_some() => exactly(fault)?,
         correction::NO_FIELD => "该字段没有推送给任何对接单位，请选择已推送的字段",
         correction::NO_WORDS => "理由不能超过 1,000 字",
         correction::NOT_RECEIVED => "这条记录没有推送给任何对接单位，不能在此申请更正",
@@ -212,6 +212,9 @@ fn exactly(fault: &Fault) -> Option<&'static str> {
         "the password is too short or too long" => "密码过短或过长，至少须 12 位",
         "the name cannot be used" => "用户名须为 2 至 32 位，以小写字母开头，只含小写字母、数字和 - . _",
         "there is no such division" => "没有这个行政区划：请填写 4、6、9 或 12 位代码，全省留空",
+        "there is an account of this name" => "已有这个用户名；如未记下验证器密钥，请重置该账号",
+        "there is no such account, or its password is elsewhere" => "请先选择账号；统一身份认证的账号不能在此重置",
+        "no answer was chosen" => "请先选择答复结论",
         "nobody closes the own account" => "不能停用本人的账号",
         "this is the work of an account of the province" => "此项工作须由省级账号办理",
         "no township was chosen" => "请先选择要转办的乡镇（街道）",

@@ -50,7 +50,9 @@ fn sheet(lang: Lang, accounts: &[Account]) -> Page {
     let secret = |label: &str| Input::secret("password", label, "new-password");
     let names = |what: &str| {
         let own = accounts.iter().filter(|one| one.login == "hub" || what != "reset");
-        let options = own.map(|one| (one.name.clone(), one.name.clone(), false)).collect();
+        // None is chosen beforehand: the button alone would close the first of the list.
+        let none = (String::new(), lang.t("请选择", "choose").to_owned(), true);
+        let options = std::iter::once(none).chain(own.map(|one| (one.name.clone(), one.name.clone(), false))).collect();
         Input::Choice { name: "name", label: lang.t("用户名", "Name").to_owned(), options }
     };
     let deed = |deed: &'static str| Input::hidden("deed", deed);

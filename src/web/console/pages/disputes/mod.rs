@@ -12,12 +12,12 @@ use serde_json::{Value, json};
 
 use super::{
     super::{
-        Console,
+        Console, NOT_THERE,
         desk::{divisions, not_there},
         form::{Act, Fields, foreign},
         names,
         session::Viewer,
-        view::{self, Button, Cell, Form, Input, Page, Part, moment, show},
+        view::{self, Cell, Form, Input, Page, Part, moment, show},
         words::{Lang, word},
     },
     life::name,
@@ -175,19 +175,21 @@ fn outcome(lang: Lang, one: &Dispute) -> &'static str {
     }
 }
 
+/// A choice and one button: of two buttons Enter would press the first, and a reason that was meant to be sealed would be in the ledger.
 fn answers(lang: Lang, one: &Dispute) -> Part {
-    let button = |value, label: &str| Button { name: "answer", value, label: label.to_owned() };
-    let buttons = vec![
-        button("uphold", lang.t("确有错误，由来源系统更正", "It is wrong: its system corrects it")),
-        button("reject", lang.t("原值无误", "It is right")),
+    let options = [
+        ("", lang.t("请选择", "choose")),
+        ("uphold", lang.t("确有错误，由来源系统更正", "It is wrong: its system corrects it")),
+        ("reject", lang.t("原值无误", "It is right")),
     ];
-    let (caption, action) = (lang.t("答复", "Answer").to_owned(), format!("/console/disputes/{}", one.id));
+    let options = options.map(|(value, text)| (value.to_owned(), text.to_owned(), value.is_empty())).to_vec();
+    let choice = Input::Choice { name: "answer", label: lang.t("答复结论", "Outcome").to_owned(), options };
     let label = lang.t(
         "答复理由（原值无误：告知申请单位；确有错误：记入审计日志）",
         "Why (if it is right, who asked is told; if it is wrong, this goes into the ledger)",
     );
-    let inputs = vec![Input::hidden("upheld", if one.promised_at > 0 { "yes" } else { "" }), Input::why(label)];
-    Part::Form(Form { caption, action, method: "post", inputs, buttons })
+    let inputs = vec![Input::hidden("upheld", if one.promised_at > 0 { "yes" } else { "" }), choice, Input::why(label)];
+    Form::post(lang.t("答复", "Answer"), format!("/console/disputes/{}", one.id), inputs, lang.t("提交答复", "Send the answer"))
 }
 
 /// A claim and the reason of a rejection speak of the values of a person, and are sealed with the dispute: the ledger is for ever.
@@ -208,6 +210,7 @@ pub(in super::super) async fn reply(State(console): State<Arc<Console>>, Path(id
         let (said, decision) = match act.fields.get("answer") {
             "uphold" => (Answer::Upheld, UPHOLD),
             "reject" => (Answer::Rejected, "dispute-reject"),
+            "" => return Err(Fault::new(NOT_THERE, "no answer was chosen")),
             _ => return Err(foreign()),
         };
         let one = find(&console, &act.viewer, &id).await?;
