@@ -26,12 +26,15 @@ pub(super) fn once(all: &mut [Said]) {
 
 /// Not known by its balance: a correction or an appeal may have reached the answer about one owner only.
 fn joint(account: &Account) -> Option<Mark> {
-    if !account.joint || !is_number(&account.account_tail4) {
+    let tail = &account.account_tail4;
+    if !account.joint || tail.is_empty() {
         return None;
     }
     let amounts = account.balance.iter().chain(&account.wealth_value).filter_map(|text| text.parse::<Decimal>().ok());
     let held: Decimal = amounts.filter(Decimal::is_sign_positive).sum();
-    Some(([account.account_tail4.clone(), account.account_type.clone(), account.currency.clone()], held))
+    // Where the end is masked, only the amount tells two accounts apart.
+    let known_by = if is_number(tail) { tail.clone() } else { format!("{tail} {held}") };
+    Some(([known_by, account.account_type.clone(), account.currency.clone()], held))
 }
 
 /// Nothing marks a house as shared, and the ends of deeds are often alike: all that is told of it must agree.
@@ -40,9 +43,10 @@ fn house(item: &Item) -> Option<Mark> {
     (item.kind == "HOUSE" && is_number(&item.number_tail4)).then(|| (key(), Decimal::ONE))
 }
 
-/// Files and forms fill their empty places with zeros.
+/// Not `****`, `不详` or the zeros with which forms fill their empty places. Deeds end in `号`, so three digits do.
 fn is_number(tail: &str) -> bool {
-    !tail.trim_matches('0').is_empty()
+    let digits = || tail.bytes().filter(u8::is_ascii_digit);
+    digits().count() >= 3 && digits().any(|digit| digit != b'0')
 }
 
 /// Of the lists that have one thing, that which tells most of it keeps it: one card may have several deposits.
@@ -92,6 +96,8 @@ mod tests {
             (json!([both]), "ICBC", json!([both, both]), vec!["5", "5"]),
             (json!([both]), "ABC", json!([both]), vec!["5", "5"]),
             (json!([joint("", "5")]), "ICBC", json!([joint("", "6")]), vec!["5", "6"]),
+            (json!([joint("****", "5")]), "ICBC", json!([joint("****", "6")]), vec!["5", "6"]),
+            (json!([joint("0000", "5")]), "ICBC", json!([joint("0000", "5")]), vec!["5"]),
         ] {
             assert_eq!(left("answers", &[("ICBC", one), (bank, other)]), expected);
         }
@@ -103,5 +109,7 @@ mod tests {
         let house = |value: &str| json!({ "kind": "HOUSE", "name": "住宅", "number_tail4": "345号", "value": value, "since": null });
         let lists = [("housing", json!([house("9")])), ("housing", json!([house("9"), house("7")]))];
         assert_eq!(left("items", &lists), ["9", "7"]);
+        let unnumbered = json!([{ "kind": "HOUSE", "name": "住宅", "number_tail4": "不详", "value": "9", "since": null }]);
+        assert_eq!(left("items", &[("housing", unnumbered.clone()), ("housing", unnumbered)]), ["9", "9"]);
     }
 }
