@@ -87,12 +87,19 @@ impl Subject {
         text::nfkc(&self.name) == text::nfkc(name) && self.id_type == id_type && upgraded(&self.id_number) == upgraded(id_number)
     }
 
-    /// Whether both have one number and differ otherwise: one person in two ways, or two under one number.
+    /// Whether both have one number, and would be counted wrongly: one person as two, or two under a placeholder as one.
     fn clashes(&self, other: &Self) -> bool {
-        // Household registers and driving licences bear the number of the identity card.
-        let is_one_series = self.id_type == other.id_type || ResidentId::parse(&self.id_number).is_ok();
-        let is_repeat = self.is(&other.name, &other.id_type, &other.id_number) && self.number() == other.number();
-        is_one_series && !is_repeat && upgraded(&self.id_number) == upgraded(&other.id_number)
+        if upgraded(&self.id_number) != upgraded(&other.id_number) {
+            return false;
+        }
+        let (is_identity, has_name) =
+            (ResidentId::parse(&self.id_number).is_ok(), text::nfkc(&self.name) == text::nfkc(&other.name));
+        if self.id_type != other.id_type {
+            // Household registers bear the number of the identity card. Under another name it is a child with that of a parent.
+            return is_identity && has_name;
+        }
+        // A second name beside an identity number may be a former one.
+        self.number() != other.number() || !(has_name || is_identity)
     }
 
     fn number(&self) -> String {

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use time::{Date, OffsetDateTime, macros::format_description};
 
 use super::{
-    BAD_PURPOSE, NOT_ANSWERED, OTHER_REQUEST, Subject, UNREADABLE,
-    authorisation::{self, Refusal, Wanted},
+    BAD_PURPOSE, INCOMPLETE, NOT_ANSWERED, OTHER_REQUEST, Subject, UNREADABLE,
+    authorisation::{self, Refusal, Stored, Wanted},
     book::{Books, TRIES, entry},
     roll::{Roll, Source, means},
 };
@@ -153,6 +153,14 @@ impl Request {
         self.members.iter().filter(|member| seen.insert((member.id_type.clone(), member.number()))).cloned().collect()
     }
 
+    /// Whether a second name under one number is a member of its own in the authorisation, and so no former name.
+    fn loses_member(&self, stored: &Stored, subjects: &[Subject]) -> bool {
+        stored.authorisation.members.iter().any(|signed| {
+            let is_among = |list: &[Subject]| list.iter().any(|one| one.is(&signed.name, &signed.id_type, &signed.id_number));
+            is_among(&self.members) && !is_among(subjects)
+        })
+    }
+
     fn purpose_is_good(&self) -> bool {
         let Some((category, occasion)) = self.purpose.split_once('-') else { return false };
         ["UD", "RD", "TK", "TA", "LI"].contains(&category) && ["NEW", "REVIEW", "COMPLAINT"].contains(&occasion)
@@ -186,7 +194,9 @@ async fn try_begin(books: &Books, request: &Request, by: &str) -> Result<Begun, 
         let (division, kinds, today) = (request.division.as_str(), request.kinds.as_slice(), clock::today());
         authorisation::judge(stored.as_ref(), &Wanted { division, kinds, subjects: &subjects, today }).and_then(|()| {
             let answered = |kind: &String| sources.iter().any(|source| source.answers.kinds.iter().any(|own| means(kind, own)));
-            if kinds.iter().all(answered) {
+            if stored.as_ref().is_some_and(|stored| request.loses_member(stored, &subjects)) {
+                Err(Refusal(INCOMPLETE, "two members of the authorisation have one number"))
+            } else if kinds.iter().all(answered) {
                 Ok(())
             } else {
                 Err(Refusal(NOT_ANSWERED, "nobody is connected who answers a kind of the request"))

@@ -10,7 +10,7 @@ use super::{
         authorisation,
         drive::pass,
         report,
-        request::{begin, query_no},
+        request::{Begun, begin, query_no},
     },
     Desk, Street, WIFE, ask, desk, paper,
 };
@@ -130,12 +130,36 @@ async fn a_report_says_nothing_of_what_was_not_asked_or_given() {
 async fn a_number_is_one_person() {
     const OLD: &str = "220171700101005";
     let mut trial = Trial::new().await;
-    for (name, id_type, number) in [("王建国", "01", OLD), ("王建国", "02", WIFE), ("王小明", "01", WIFE)] {
-        let members = json!([{ "name": "王建国", "id_number": WIFE }, { "name": name, "id_type": id_type, "id_number": number }]);
+    let person = |name: &str, id_type: &str, number: &str| {
+        json!({ "name": name, "id_type": id_type, "id_number": number })
+    };
+    let head = person("王建国", "01", WIFE);
+    for members in [
+        json!([head, person("王建国", "01", OLD)]),
+        json!([head, person("王建国", "02", WIFE)]),
+        json!([person("王大宝", "99", "X1"), person("王小宝", "99", "X1")]),
+    ] {
         assert_eq!(trial.report("CMB", json!({ "members": members }), &[]).await.unwrap_err(), "/members/1/id_number");
     }
+    let renamed = json!({ "members": [head, person("王卫东", "01", WIFE)] });
+    assert_eq!(trial.report("CMB", renamed, &[json!({ "outcome": "NONE" })]).await.unwrap()["members"], 1, "a former name");
     let old = json!({ "subject": { "name": "王建国", "id_number": OLD }, "answers": [{ "balance": "5" }] });
     assert_eq!(trial.report("CMB", json!({}), &[old]).await.unwrap()["total"], "5.00", "an old account has the old number");
+}
+
+#[tokio::test]
+async fn a_child_under_the_number_of_a_parent_is_a_head_or_is_refused() {
+    let desk = desk().await;
+    for (id_type, heads) in [("99", Some(2)), ("01", None)] {
+        let members = json!([{ "name": "王建国", "id_number": WIFE }, { "name": "王小明", "id_type": id_type, "id_number": WIFE }]);
+        let mut signed = members.clone();
+        signed[0]["signed"] = true.into();
+        signed[1]["guardian"] = "王建国".into();
+        authorisation::put(&desk.books, &paper(json!({ "no": id_type, "members": signed }))).await.unwrap().unwrap();
+        let request = ask(json!({ "request_no": id_type, "authorisation": id_type, "members": members, "providers": ["CMB"] }));
+        let begun = begin(&desk.books, &request, "operator").await.unwrap();
+        assert_eq!(if let Begun::Open { queries, .. } = begun { Some(queries) } else { None }, heads, "{id_type}");
+    }
 }
 
 /// The answer of ten o'clock, which the bank had taken back, took the place of that of eleven.
