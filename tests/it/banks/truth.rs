@@ -96,6 +96,8 @@ pub async fn compare(street: &Street, count: usize) {
             "EXCEED"
         } else if mismatch {
             "INCONSISTENT"
+        } else if foreign {
+            "PARTIAL"
         } else {
             "WITHIN"
         };

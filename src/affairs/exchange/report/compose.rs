@@ -1,6 +1,6 @@
 //! The body of a report, from the answers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use rust_decimal::Decimal;
 use serde_json::{Map, Value, json};
@@ -25,7 +25,8 @@ const STANDARDS: u32 = 24;
 #[derive(Default)]
 struct Found {
     by_kind: BTreeMap<&'static str, Decimal>,
-    foreign: BTreeSet<String>,
+    /// What is held in each other currency.
+    foreign: BTreeMap<String, Decimal>,
     mismatches: Vec<Value>,
     outflows: usize,
     by_bank: BTreeMap<String, [Decimal; 2]>,
@@ -60,15 +61,15 @@ impl Found {
             // What was kept before currencies were read by their list may be written as the bank did.
             let currency = CodeLists::embedded().get("currency").and_then(|list| list.find(&account.currency));
             let currency = currency.map_or(account.currency.as_str(), |entry| &entry.code);
-            if currency != "CNY" {
-                // Rates are not the hub's business: the officer sees that there is something.
-                self.foreign.insert(currency.to_owned());
-                continue;
-            }
             // The limit is one of assets: what is owed on one account hides nothing on another.
             let held = |text: &str| text.parse::<Decimal>().ok().filter(Decimal::is_sign_positive);
             let amount = |text: &Option<String>| text.as_deref().and_then(held).unwrap_or(Decimal::ZERO);
-            self.bank(provider, amount(&account.balance), amount(&account.wealth_value));
+            let (deposit, wealth) = (amount(&account.balance), amount(&account.wealth_value));
+            if currency == "CNY" {
+                self.bank(provider, deposit, wealth);
+            } else {
+                *self.foreign.entry(currency.to_owned()).or_default() += deposit + wealth;
+            }
         }
     }
 
@@ -91,6 +92,12 @@ impl Found {
     fn total(&self) -> Decimal {
         let beside = FINANCIAL.iter().filter_map(|kind| self.things.get(*kind)?.1);
         self.by_kind.values().copied().chain(beside).sum()
+    }
+
+    /// One line for each other currency in which there is money.
+    fn foreign_totals(&self) -> Vec<Value> {
+        let held = self.foreign.iter().filter(|(_, sum)| !sum.is_zero());
+        held.map(|(currency, sum)| json!({ "currency": currency, "total": format!("{sum:.2}") })).collect()
     }
 
     /// One line for each kind, beside what the household declared of it.
@@ -144,6 +151,8 @@ pub(super) fn compose(books: &Books, head: &Row, queries: &[&Row]) -> Result<Val
     let so_far = match limit {
         Some(limit) if per_capita > limit => Some("EXCEED"),
         _ if !discrepancies.is_empty() => Some("INCONSISTENT"),
+        // Rates are not the hub's business, so it cannot tell.
+        Some(_) if !found.foreign_totals().is_empty() => Some("PARTIAL"),
         // Without a standard there are sums, and nothing to hold them against.
         limit => limit.map(|_| "WITHIN"),
     };
@@ -160,7 +169,8 @@ pub(super) fn compose(books: &Books, head: &Row, queries: &[&Row]) -> Result<Val
         "total": money(&found.total()),
         "per_capita": money(&per_capita.round_dp(2)),
         "limit_per_capita": limit.as_ref().map(money),
-        "foreign_currencies": found.foreign,
+        "foreign_currencies": found.foreign.keys().collect::<Vec<_>>(),
+        "foreign_totals": found.foreign_totals(),
         "large_outflows": found.outflows,
         "discrepancies": discrepancies,
     }))

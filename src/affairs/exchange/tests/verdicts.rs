@@ -70,6 +70,23 @@ async fn money_counts_once_however_it_is_told() {
     assert_eq!(report["total"], "90000.00", "a debt takes no asset away");
 }
 
+/// A million dollars were within the limit.
+#[tokio::test]
+async fn nobody_is_within_the_limit_beside_money_that_is_in_no_sum() {
+    let mut trial = Trial::new().await;
+    let million = json!([{ "currency": "USD", "total": "1000000.00" }]);
+    for (yuan, dollars, result, totals) in [
+        ("5", "1000000", "PARTIAL", million.clone()),
+        ("20000", "1000000", "EXCEED", million),
+        ("5", "0", "WITHIN", json!([])),
+        ("5", "-70", "WITHIN", json!([])),
+    ] {
+        let answer = json!({ "answers": [{ "balance": yuan }, { "currency": "USD", "balance": dollars }] });
+        let report = trial.report("CMB", json!({}), &[answer]).await.unwrap();
+        assert_eq!((&report["result"], &report["foreign_totals"]), (&json!(result), &totals), "{report}");
+    }
+}
+
 #[tokio::test]
 async fn what_would_hide_money_is_refused() {
     let mut trial = Trial::new().await;

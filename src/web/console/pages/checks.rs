@@ -15,7 +15,7 @@ use super::super::{
     view::{self, Cell, Form, Health, Input, Page, moment, place, show},
     words::Lang,
 };
-use affairs::exchange::{Subject, owed, roll::Source};
+use affairs::exchange::{Subject, owed, report, roll::Source};
 use base::{clock, domain::text::mask, error::Fault};
 use hub::role::Right;
 use store::{
@@ -160,6 +160,21 @@ pub(in super::super) async fn one(State(console): State<Arc<Console>>, viewer: V
     show(&viewer, sheet(&console, &viewer, &request).await)
 }
 
+/// Says why a report is partial although everybody may have answered. One that cannot be opened hides nothing else of the page.
+async fn with_foreign_money(page: Page, console: &Console, lang: Lang, request: &str) -> Page {
+    let books = console.hub.books();
+    match report::newest(&books, request).await {
+        Ok(Some(newest)) if newest["result_of_answers"] == "PARTIAL" => page.note(
+            "",
+            lang.t(
+                "该户有外币资产，报告未计入合计，也未作出结论：请按报告中的金额折算后判断。",
+                "The household has money in other currencies. The report gives the amounts and no verdict: convert them and judge.",
+            ),
+        ),
+        _ => page,
+    }
+}
+
 async fn sheet(console: &Console, viewer: &Viewer, request: &str) -> Result<Page, Fault> {
     let (lang, row) = (viewer.lang, seen(console, viewer, request).await?);
     let asked = asked(&console.hub.store, request).await.map_err(|error| error.fault())?;
@@ -172,6 +187,7 @@ async fn sheet(console: &Console, viewer: &Viewer, request: &str) -> Result<Page
             (lang.t("申请时间", "Asked at"), moment(row.int(2)).into()),
         ],
     );
+    let page = with_foreign_money(page, console, lang, request).await;
     let none = Asked::default();
     let row = |source: &Source| {
         let one = asked.get(source.code()).unwrap_or(&none);
