@@ -16,7 +16,7 @@ use serde_json::{Map, Value};
 
 use adapter::decode::xml::{Rules, document};
 use affairs::exchange::{BAD_ANSWER, answer::refusal::Refusal};
-use base::error::Fault;
+use base::{domain::codes::CodeLists, error::Fault};
 
 /// Largest answer, as of the client that reads it.
 const MOST_BYTES: u64 = 64 * 1024;
@@ -38,6 +38,8 @@ const ACCOUNT: &[(&str, &str)] = &[
 /// What is no account.
 const ITEM: &[(&str, &str)] = &[("Kind", "kind"), ("Name", "name"), ("Number", "number"), ("Value", "value"), ("Since", "since")];
 const OUTFLOW: &[(&str, &str)] = &[("Date", "date"), ("Amount", "amount")];
+/// Attributes that say in what an amount is counted, as ISO 20022 and UBL have them.
+const MEASURES: [&str; 5] = ["@ccy", "@currency", "@currencycode", "@currencyid", "@unit"];
 
 fn element(name: &str, text: &str) -> String {
     format!("<{name}>{}</{name}>", escaped(text))
@@ -118,9 +120,17 @@ fn row(bytes: &[u8], path: &str) -> Result<Map<String, Value>, Fault> {
     row.data.as_object().cloned().ok_or_else(wrong)
 }
 
+/// Attributes say how an element is written, not what it holds; but passed over, `Ccy="USD"` or `unit="万元"` would make yuan of it.
+fn is_passed_over(name: &str, value: &Value) -> bool {
+    let is_yuan = |said: &str| {
+        let currency = CodeLists::embedded().get("currency").and_then(|list| list.find(said));
+        matches!(said.to_lowercase().as_str(), "" | "元" | "yuan") || currency.is_some_and(|entry| entry.code == "CNY")
+    };
+    name.starts_with('@') && (!MEASURES.contains(&name.to_lowercase().as_str()) || value.as_str().is_some_and(is_yuan))
+}
+
 fn put(fields: &mut Map<String, Value>, known: &[(&str, &str)], name: String, value: Value) {
-    // Attributes say how an element is written, not what it holds.
-    if name.starts_with('@') {
+    if is_passed_over(&name, &value) {
         return;
     }
     let name = known.iter().find(|(element, _)| *element == name).map_or(name, |(_, field)| (*field).to_owned());
@@ -130,7 +140,7 @@ fn put(fields: &mut Map<String, Value>, known: &[(&str, &str)], name: String, va
 /// The text of an element that has attributes beside it.
 fn plain(value: Value) -> Value {
     match value {
-        Value::Object(mut members) if members.keys().all(|name| name == "#text" || name.starts_with('@')) => {
+        Value::Object(mut members) if members.iter().all(|(name, said)| name == "#text" || is_passed_over(name, said)) => {
             members.remove("#text").unwrap_or_default()
         }
         other => other,
@@ -140,7 +150,7 @@ fn plain(value: Value) -> Value {
 /// An element that may be there several times, without those that are empty.
 fn listed(value: Value) -> Vec<Value> {
     let list = if let Value::Array(list) = value { list } else { vec![value] };
-    list.into_iter().filter(|one| one != "").collect()
+    list.into_iter().filter(|one| one != "" && !one.is_null()).collect()
 }
 
 fn account(element: Value) -> Value {
@@ -188,6 +198,20 @@ mod tests {
             (&account["balance"], &account["joint"], &account["large_outflows"][0]["amount"]),
             (&json!("5.00"), &json!("true"), &json!("9.00"))
         );
+    }
+
+    /// Dollars and tens of thousands counted as yuan.
+    #[test]
+    fn an_attribute_that_changes_an_amount_is_handed_on_to_be_refused() {
+        for (account, expected) in [
+            ("><Balance Ccy='USD'>5</Balance>", json!({ "balance": { "@Ccy": "USD", "#text": "5" } })),
+            (" unit='万元'><Balance>5</Balance>", json!({ "@unit": "万元", "balance": "5" })),
+            (" unit='元'><Balance Ccy='CNY'>5</Balance>", json!({ "balance": "5" })),
+            ("><LargeOutflow xmlns:x='urn:x' x:nil='true'/>", json!({ "large_outflows": [] })),
+        ] {
+            let text = format!("<AssetAnswer><Account{account}</Account></AssetAnswer>");
+            assert_eq!(answer(text.as_bytes()).unwrap()["answers"][0], expected);
+        }
     }
 
     #[test]
