@@ -42,7 +42,7 @@ pub const ENTITY: Code = Code::new(3453);
 pub const DEPTH: Code = Code::new(3454);
 /// An element has more attributes than the limit.
 pub const ATTRIBUTES: Code = Code::new(3455);
-/// The path to the rows leads nowhere.
+/// The path to the rows leads nowhere, or a row lies beside it.
 pub const PATH: Code = Code::new(3456);
 /// The document, or one token of it, is larger than the limit.
 pub const TOO_LARGE: Code = Code::new(3457);

@@ -179,3 +179,15 @@ fn rows_in_another_case_are_no_empty_list() {
     assert!(document(b"<all><added/><removed><item/></removed></all>", &added).unwrap().rows.is_empty());
     assert!(document(b"<list><count>0</count></list>", &rules).unwrap().rows.is_empty());
 }
+
+/// Beside right ones they were left out without a word; ADO writes its new rows so.
+#[test]
+fn a_row_beside_the_path_is_refused() {
+    let rows = "<item a='1'/><insert><item a='2'/></insert><ITEM><a>3</a></ITEM><item a='4'/>";
+    check(&list(rows), &[Ok(json!({"@a": "1"})), Err((2, PATH)), Err((3, PATH)), Ok(json!({"@a": "4"}))]);
+    let rules = Rules::new(&"rows = 'all/list/item'".parse().unwrap()).unwrap();
+    let text = b"<all><before><item a='1'/></before><list><head><item>0</item></head><item/></list><LIST><item/></LIST></all>";
+    let read = document(text, &rules).unwrap();
+    assert!(matches!(read.rows[..], [Ok(_), Ok(_)]), "{:?}", read.rows);
+    assert_eq!(read.header["item"], "0");
+}

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::decode::{BadRow, Decoded, ENCODING, ROW_TOO_LONG, UNREADABLE, charset::Charset};
 use base::error::Fault;
-use map::data::{Facts, no_facts};
+use map::data::{Data, Facts, no_facts};
 
 const XML: XmlVersion = XmlVersion::Implicit1_0;
 /// Facts outside the rows that are kept, and the length of each.
@@ -38,7 +38,8 @@ pub struct Walker {
     depth: usize,
     matched: usize,
     parent_seen: bool,
-    /// An element would be on the path but for the case of its name.
+    /// An element was a row, and one would have been but for its depth or the case of its name.
+    found: bool,
     nearly: bool,
     number: u64,
     header: Map<String, Value>,
@@ -59,6 +60,8 @@ pub struct Walker {
 enum Step {
     More,
     Row,
+    /// An element among the rows that has their name, in another case or further down.
+    Stray,
     End,
 }
 
@@ -71,6 +74,7 @@ impl Walker {
             keeps: true,
             begun: false,
             rooted: false,
+            found: false,
             nearly: false,
             depth: 0,
             matched: 0,
@@ -110,6 +114,11 @@ impl Walker {
             match self.outside(events)? {
                 Step::More => {}
                 Step::Row => return self.row(events).map(Some),
+                Step::Stray => {
+                    if let Some(bad) = self.stray(events)? {
+                        return Ok(Some(Err(bad)));
+                    }
+                }
                 Step::End => self.over = true,
             }
         }
@@ -177,22 +186,21 @@ impl Walker {
             return Err(Fault::new(DEPTH, format!("elements nest deeper than {DEEPEST}")));
         }
         let local = start.local_name();
-        let wanted = self.rules.path.get(self.depth).filter(|_| self.matched == self.depth);
-        self.nearly |= wanted.is_some_and(|name| name != local.as_ref() && name.eq_ignore_ascii_case(local.as_ref()));
-        let is_row = self.rules.path.last().is_some_and(|row| row.eq_ignore_ascii_case(local.as_ref()));
-        self.nearly |= is_row && self.matched + 1 == self.rules.path.len() && wanted.is_none_or(|name| name != local.as_ref());
-        if wanted.is_some_and(|name| name == local.as_ref()) {
+        let name: &str = local.as_ref();
+        let wanted = self.rules.path[self.matched].as_str();
+        let (is_child, is_named) = (self.matched == self.depth, wanted.eq_ignore_ascii_case(name));
+        if is_named && self.matched + 1 == self.rules.path.len() {
+            let is_row = is_child && wanted == name;
+            self.leaf = None;
+            self.first = Some(start.to_owned());
+            return Ok(if is_row { Step::Row } else { Step::Stray });
+        }
+        if is_named && is_child {
             self.matched += 1;
             self.parent_seen |= self.matched + 1 == self.rules.path.len();
-            if self.matched == self.rules.path.len() {
-                self.matched -= 1;
-                self.leaf = None;
-                self.first = Some(start.to_owned());
-                return Ok(Step::Row);
-            }
         }
         self.depth += 1;
-        let name = local.as_ref().to_owned();
+        let name = name.to_owned();
         self.facts = None;
         let header = &mut self.header;
         attributes(start, |attribute, value| {
@@ -229,7 +237,7 @@ impl Walker {
         if self.depth > 0 || !self.rooted {
             return Err(Fault::new(SYNTAX, "the document ends too early").hint("it was cut, or is empty; ask for it again"));
         }
-        if !self.parent_seen || ((self.rules.path.len() == 1 || self.nearly) && self.number == 0) {
+        if !self.parent_seen || ((self.rules.path.len() == 1 || self.nearly) && !self.found) {
             let fault = Fault::new(PATH, "the document has no rows where the adapter expects them");
             return Err(fault
                 .expected(format!("elements `{}`", self.rules.path.join("/")))
@@ -238,11 +246,39 @@ impl Walker {
         Ok(Step::End)
     }
 
-    /// Reads a row from behind its start tag to its end.
     fn row<'a>(&mut self, events: &mut impl Events<'a>) -> Result<Result<Decoded, BadRow>, Fault> {
         self.number += 1;
+        self.found = true;
         let rules = Arc::clone(&self.rules);
         let mut builder = Builder::new(&rules, self.keeps, &self.usual);
+        self.fill(&mut builder, events)?;
+        Ok(self.finish(builder).map_err(|fault| BadRow::new(self.number, vec![fault], events.tape())))
+    }
+
+    /// It is not read as a row: ADO keeps new rows a level down, and deleted ones too. Without fields it is a fact, such as a return code.
+    fn stray<'a>(&mut self, events: &mut impl Events<'a>) -> Result<Option<BadRow>, Fault> {
+        self.nearly = true;
+        let name: String = self.first.as_ref().map(|start| start.local_name().as_ref().to_owned()).unwrap_or_default();
+        let (rules, mut usual) = (Arc::clone(&self.rules), Usual::default());
+        let mut builder = Builder::new(&rules, true, &usual);
+        self.fill(&mut builder, events)?;
+        if let Ok(Value::Object(fields)) = builder.finish(&mut usual).map(Data::into_json)
+            && fields.keys().all(|field| field == "#text")
+        {
+            self.facts = None;
+            keep(&mut self.header, name, fields.get("#text").and_then(Value::as_str).unwrap_or_default().to_owned());
+            return Ok(None);
+        }
+        self.number += 1;
+        let fault = Fault::new(PATH, "a row lies deeper than the others, or has their name in another case")
+            .expected(format!("elements `{}`", rules.path.join("/")))
+            .hint("have the sender write all rows alike; the others are read");
+        Ok(Some(BadRow::new(self.number, vec![fault], events.tape())))
+    }
+
+    /// Reads an element from behind its start tag to its end.
+    fn fill<'a>(&mut self, builder: &mut Builder<'_>, events: &mut impl Events<'a>) -> Result<(), Fault> {
+        let rules = Arc::clone(&self.rules);
         if let Some(start) = self.first.take() {
             builder.open(&start);
         }
@@ -250,7 +286,7 @@ impl Walker {
         let mut buffer = std::mem::take(&mut self.buffer);
         loop {
             let taken = match events.next(&mut buffer, true) {
-                Ok(event) => self.take(&mut builder, &event),
+                Ok(event) => self.take(builder, &event),
                 Err(error) => Err(broken(events.stop(), Some(&error), &rules)),
             };
             if taken.map_err(|fault| fault.at_row(events.line()))? {
@@ -263,7 +299,7 @@ impl Walker {
             }
         }
         self.buffer = buffer;
-        Ok(self.finish(builder).map_err(|fault| BadRow::new(self.number, vec![fault], events.tape())))
+        Ok(())
     }
 
     /// One event of a row; true at its end.
