@@ -167,6 +167,19 @@ impl Layout {
         (blank && counted.all(is_there)).then_some(content)
     }
 
+    /// Whether a line of another length owes it to a text that has moved the fields behind it, and not to blanks at its end: the
+    /// text is padded by characters or by columns, has `?` for a rare character, or runs over the end of its field.
+    pub fn is_shifted(&self, record: &Record, line: &[u8]) -> bool {
+        let content = self.content();
+        if line.len() == content {
+            return false;
+        }
+        let Ok(text) = self.charset.decode(line) else { return false };
+        let columns: usize = text.chars().map(|c| if c.is_ascii() && c != '?' { 1 } else { 2 }).sum();
+        let runs_over = |field: &Field| line[field.end() - 1..].iter().take(2).all(|byte| !byte.is_ascii());
+        text.chars().count() == content || columns == content || (line.len() > content && record.fields.iter().any(runs_over))
+    }
+
     /// Whether blanks are missing at the end of a line.
     pub fn is_short(&self, line: &[u8]) -> bool {
         line.len() < self.content()

@@ -75,7 +75,7 @@ impl Format for Fixed {
 
     fn rows(&self, input: Box<dyn Input>) -> Result<Box<dyn RowReader>, Vec<Fault>> {
         let lines = Lines::new(input, self.layout.longest());
-        Ok(Box::new(Rows { lines, layout: self.layout.clone(), facts: no_facts(), shortened: false, ended: false }))
+        Ok(Box::new(Rows { lines, layout: self.layout.clone(), facts: no_facts(), shortened: false, exact: false, ended: false }))
     }
 }
 
@@ -159,6 +159,8 @@ struct Rows {
     facts: Facts,
     /// Lines before lacked their last blanks.
     shortened: bool,
+    /// A line before had the length of the layout: nobody has added blanks to all.
+    exact: bool,
     ended: bool,
 }
 
@@ -178,7 +180,12 @@ impl Rows {
             let expected = format!("{} bytes before the line end, or fewer where blanks are missing", layout.content());
             return Err(vec![Fault::new(RECORD_LENGTH, message).expected(expected)]);
         };
+        if self.exact && record.role == Role::Detail && layout.is_shifted(record, &line.bytes) {
+            let fault = Fault::new(RECORD_LENGTH, "a text of the record has moved the fields behind it").expected("widths in bytes");
+            return Err(vec![fault.hint("have each field filled or cut to its length in bytes")]);
+        }
         self.shortened |= short;
+        self.exact |= line.bytes.len() == layout.content();
         let (texts, cut) = fields(record, layout.charset, bytes)?;
         let data = Data::from(Cells::new(&record.names, texts));
         if record.role != Role::Detail {
@@ -212,11 +219,11 @@ fn fields(record: &Record, charset: Charset, bytes: &[u8]) -> Result<(Texts, Vec
     if faults.is_empty() { Ok((texts, cut)) } else { Err(faults) }
 }
 
-/// The next line with anything but blanks.
+/// The next line with anything but blanks and the end mark of DOS.
 fn written(lines: &mut Lines<'_>) -> std::io::Result<Option<Line>> {
     loop {
         match lines.read_filled()? {
-            Some(line) if !line.too_long && line.bytes.iter().all(|byte| matches!(byte, b' ' | b'\t' | 0)) => {}
+            Some(line) if !line.too_long && line.bytes.iter().all(|byte| matches!(byte, b' ' | b'\t' | 0 | 0x1a)) => {}
             line => return Ok(line),
         }
     }

@@ -158,3 +158,14 @@ fn fields_that_are_padded_by_characters_refuse_the_file() {
     let faults = fixed().verify(&mut Cursor::new([head(1, 48_050), GBK.encode(&record).0.into_owned()].concat())).unwrap_err();
     assert!(faults[0].message.contains("padded by characters"), "{faults:?}");
 }
+
+/// The end of such a record was taken for blanks too many or too few, and 480.50 read as 0.48 or 4805.00.
+#[test]
+fn a_name_that_moves_the_fields_behind_it_costs_its_record() {
+    for name in ["王小明    ", "李?   ", "李㐀   ", "a阿不都热"] {
+        let record = format!("D0002{name}00048050{:10}\r\n", "");
+        let record = encoding_rs::GB18030.encode(&record).0.into_owned();
+        let rows = read([head(2, 0), record, detail(3, "李?", 200), b"\x1a\r\n".to_vec()].concat());
+        assert!(matches!(rows[..], [Err((2, RECORD_LENGTH)), Ok(_)]), "{name}: {rows:?}");
+    }
+}
