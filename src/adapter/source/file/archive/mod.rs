@@ -107,12 +107,15 @@ impl Archive {
 impl Format for Archive {
     fn verify(&self, input: &mut dyn Input) -> Result<u64, Vec<Fault>> {
         let mut archive = self.open(input).map_err(|fault| vec![fault])?;
-        if archive.members.is_empty() {
+        if archive.members.iter().all(|(name, _)| is_litter(name)) {
             let fault = Fault::new(NOTHING, "no file of the archive is one that is read");
             return Err(vec![fault.expected(self.files.join(", ")).hint("compare the names in the archive with `files`")]);
         }
         let (mut count, mut refused, mut good) = (0, Vec::new(), false);
         for index in 0..archive.members.len() {
+            if is_litter(&archive.members[index].0) {
+                continue;
+            }
             let mut member = archive.load(index).map_err(|fault| vec![fault])?;
             match self.inner.verify(&mut member) {
                 Ok(rows) => (count, good) = (count + rows, true),
@@ -135,7 +138,7 @@ struct Opened<R> {
     zip: ZipArchive<BufReader<R>>,
     /// All files, by name.
     entries: Vec<(String, usize)>,
-    /// Those that are read.
+    /// Those that fit `files`. Litter among them is not read but keeps its number, by which a reading is resumed.
     members: Vec<(String, usize)>,
     budget: Budget,
     second: Option<&'static str>,
@@ -198,6 +201,9 @@ impl Rows {
     /// Goes to the next member; a fault if it is refused whole.
     fn begin(&mut self) -> Result<(), Vec<Fault>> {
         self.at += 1;
+        if is_litter(&self.archive.members[self.at - 1].0) {
+            return Ok(());
+        }
         let mut member = self.archive.load(self.at - 1).map_err(|fault| vec![fault])?;
         self.inner.verify(&mut member)?;
         member.bytes.set_position(0);
@@ -262,6 +268,11 @@ fn decoded(raw: &[u8]) -> Option<String> {
     }
     let old = GBK.decode_without_bom_handling_and_without_replacement(raw).map(|text| text.into_owned());
     old.or_else(|| unicode.map(str::to_owned))
+}
+
+/// What macOS packs beside each file, and Office leaves beside an open one, under that file's name.
+fn is_litter(name: &str) -> bool {
+    ["._", "~$"].iter().any(|mark| base(name).starts_with(*mark))
 }
 
 fn base(name: &str) -> &str {

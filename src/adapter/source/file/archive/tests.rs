@@ -53,6 +53,15 @@ fn members_are_read_by_name_and_a_bad_one_stops_only_itself() {
     assert_eq!(verify(&json(), &pack(&[("c.txt", b"{")])), Err(vec![NOTHING]));
 }
 
+/// Each was a dead letter, for which a full load is held.
+#[test]
+fn what_macos_and_office_leave_beside_a_file_is_not_read() {
+    let bytes = pack(&[("__MACOSX/d/._a.json", b"\0\x05\x16\x07"), ("d/a.json", b"[{}]"), ("d/~$a.json", b"\x05admin")]);
+    assert_eq!(verify(&json(), &bytes), Ok(1));
+    assert_eq!(read(&json(), &bytes), [(2, "d/a.json".to_owned(), Ok("{}".to_owned()))]);
+    assert_eq!(verify(&json(), &pack(&[("._a.json", b"x")])), Err(vec![NOTHING]));
+}
+
 /// Runs out of threads at an empty file.
 struct Short;
 
