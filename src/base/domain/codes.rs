@@ -70,7 +70,8 @@ impl CodeList {
     pub fn translation(name: &str, pairs: impl IntoIterator<Item = (String, String)>) -> Self {
         let mut list = Self { name: name.to_owned(), ..Self::default() };
         for (from, code) in pairs {
-            list.index.insert(key(&from), list.entries.len());
+            // The form in which `a` is compared must not hide an `A` of the table.
+            list.index.entry(key(&from)).or_insert(list.entries.len());
             list.index.insert(from, list.entries.len());
             list.entries.push(Entry { code, ..Entry::default() });
         }
@@ -281,5 +282,7 @@ mod tests {
         let list = CodeList::translation("SEX", [("男".to_owned(), "1".to_owned()), ("M".to_owned(), "1".to_owned())]);
         assert_eq!(list.find("m").unwrap().code, "1");
         assert!(list.find("1").is_none());
+        let list = CodeList::translation("LB", [("A".to_owned(), "1".to_owned()), ("a".to_owned(), "2".to_owned())]);
+        assert_eq!(["A", "a"].map(|value| list.find(value).unwrap().code.as_str()), ["1", "2"]);
     }
 }

@@ -30,7 +30,7 @@ pub fn fen(value: &str) -> Result<String, Refusal> {
 pub fn yuan(value: &str) -> Result<String, Refusal> {
     const EXPECTED: &str = "an amount in yuan with at most two decimals, such as 480.00";
     let mut digits = figure(value.trim().trim_end_matches('元'));
-    if let Some(at) = digits.find(['¥', '￥']).filter(|at| *at <= 1) {
+    if let Some(at) = digits.find(['¥', '￥']).filter(|at| matches!(&digits[..*at], "" | "-" | "+")) {
         digits = format!("{}{}", &digits[..at], digits[at..].trim_start_matches(['¥', '￥', ' ']));
     }
     // Before decimals, spaces stand between thousands.
@@ -59,7 +59,8 @@ fn figure(value: &str) -> String {
     let mut gap = None;
     for c in value.trim().chars().map(text::half_width) {
         if figure.len() > LONGEST {
-            break;
+            // Its beginning would be another amount.
+            return String::new();
         }
         if c.is_whitespace() {
             gap = Some(if c == '\n' || gap.is_some() { '\n' } else { ' ' });
@@ -71,10 +72,14 @@ fn figure(value: &str) -> String {
     figure
 }
 
-/// Whether behind each comma there are three digits, and the end, a point or another comma.
+/// Whether behind each comma there are three digits, and the end, a point or another comma. `1200,300` may be two amounts, `0,500` a half.
 fn groups(digits: &str) -> bool {
     let whole = digits.split('.').next().unwrap_or_default();
-    !digits[whole.len()..].contains(',') && !whole.starts_with(',') && whole.split(',').skip(1).all(|group| group.len() == 3)
+    let leads = |first: &str| (1..=3).contains(&first.len()) && first != "0";
+    let grouped = whole.split_once(',').is_none_or(|(first, rest)| {
+        leads(first.trim_start_matches(['-', '+'])) && rest.split(',').all(|group| group.len() == 3)
+    });
+    grouped && !digits[whole.len()..].contains(',')
 }
 
 fn render(amount: Decimal, expected: &'static str) -> Result<String, Refusal> {
@@ -117,6 +122,7 @@ mod tests {
             ("４８０元", "480.00"),
             ("-0.005000e", ""),
             ("-12.30", "-12.30"),
+            ("-001,480.00", "-1480.00"),
             (".00", "0.00"),
             ("-.5", "-0.50"),
             ("- ¥ 480 元", "-480.00"),
@@ -148,6 +154,11 @@ mod tests {
             "300元 50元",
             "12元5",
             "300¥200",
+            "3￥200",
+            "1200,300",
+            "1200 300.00",
+            "0,500",
+            &format!("{:0>42}", 480),
             &"1".repeat(1_000_000),
         ] {
             assert!(yuan(bad).is_err(), "{bad}");
