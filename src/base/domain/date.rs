@@ -27,26 +27,33 @@ pub fn cn_date(value: &str) -> Result<Date, Refusal> {
     if let Some(day) = serial(&text) {
         return Ok(day);
     }
-    not_a_span(&text, EXPECTED_DATE)?;
-    let day = |text: &str| parse_time(text).map(|moment| if has_zone(text) { day_of(moment) } else { moment.date() });
+    not_a_span(value, &text, EXPECTED_DATE)?;
+    // A midnight is a day in whatever zone it is written: Python gives Shanghai +08:06.
+    let is_moment = |text: &str, moment: OffsetDateTime| has_zone(text) && moment.time() != Time::MIDNIGHT;
+    let day = |text: &str| parse_time(text).map(|moment| if is_moment(text, moment) { day_of(moment) } else { moment.date() });
     let day = day(&text).or_else(|| day(&spelled::plain(value)?));
     day.ok_or_else(|| refuse(&text, "the date has a wrong form or does not exist", EXPECTED_DATE))
 }
 
 /// The day of a moment in China. Programs write a day as its midnight, which was an hour earlier in the summers of 1986 to 1991
-/// and in much of the 1940s.
+/// and in much of the 1940s, and by older tables of zones nearly six minutes earlier until 1928.
 pub fn day_of(moment: OffsetDateTime) -> Date {
     let shown = DateTime::from_timestamp(moment.unix_timestamp(), 0).map(|moment| moment.with_timezone(&Shanghai).time());
-    let ahead = Duration::hours((shown == Some(NaiveTime::MIN)).into());
+    let utc = moment.checked_to_offset(UtcOffset::UTC).unwrap_or(moment);
+    let is_mean_time = utc.year() < 1928 && (utc.hour(), utc.minute()) == (15, 54);
+    let ahead = Duration::hours((is_mean_time || shown == Some(NaiveTime::MIN)).into());
     moment.saturating_add(ahead).checked_to_offset(CHINA).unwrap_or(moment).date()
 }
 
 /// A moment; without a zone it is China Standard Time, a date alone is its midnight.
 pub fn cn_time(value: &str) -> Result<OffsetDateTime, Refusal> {
     let text = tidy(value);
-    not_a_span(&text, EXPECTED_TIME)?;
+    not_a_span(value, &text, EXPECTED_TIME)?;
+    if is_noon_or_midnight(value) {
+        return Err(Refusal::new(DATE, "the time may be noon or midnight", EXPECTED_TIME));
+    }
     let moment = unix(&text).or_else(|| serial_time(&text)).or_else(|| parse_time(&text));
-    let moment = moment.or_else(|| parse_time(&spelled::plain(value)?));
+    let moment = moment.or_else(|| parse_time(&spelled::plain(value)?)).and_then(|moment| moment.checked_to_offset(CHINA));
     moment.ok_or_else(|| refuse(&text, "the time has a wrong form or does not exist", EXPECTED_TIME))
 }
 
@@ -63,8 +70,23 @@ pub fn since_1970(value: &str, unit: i64) -> Result<OffsetDateTime, Refusal> {
     moment.filter(|moment| (1800..2200).contains(&moment.year())).ok_or_else(|| refuse("the time is centuries away"))
 }
 
-/// In `9:00-11:00` the second time would be taken for a zone, in which it is the next day in China.
-fn not_a_span(text: &str, expected: &'static str) -> Result<(), Refusal> {
+/// People mean noon by `上午12点`. Programs mean midnight, and write it with colons or with its seconds.
+fn is_noon_or_midnight(value: &str) -> bool {
+    let clock = value.split_once("上午").map_or("", |(_, clock)| clock.trim_start());
+    let unit = clock.strip_prefix("12").or_else(|| clock.strip_prefix("十二"));
+    unit.is_some_and(|unit| unit.starts_with(['点', '时']) && !unit.contains('秒'))
+}
+
+/// In `9:00-11:00` the second time would be taken for a zone, in which it is the next day in China; in `2017年1-3月` and `2017.1-3`
+/// the second month for a day.
+fn not_a_span(value: &str, text: &str, expected: &'static str) -> Result<(), Refusal> {
+    let mut signs = value.chars().take(LONGEST).map(text::half_width).filter(|c| !c.is_ascii_digit() && !c.is_whitespace());
+    if matches!(
+        (signs.next(), signs.next(), signs.next()),
+        (Some('年' | '.' | '/'), Some('-'), _) | (_, Some('-' | '.' | '/'), Some('月'))
+    ) {
+        return Err(Refusal::new(DATE, "the date is a span of months", expected));
+    }
     let (from, to) = text.split_once(' ').and_then(|(_, clock)| clock.split_once('-')).unwrap_or_default();
     let from = from.trim();
     let is_hour = digits(to) != Some(4) && from.contains(':') && from.trim_end_matches(':').split(':').count() <= 2;
@@ -92,6 +114,10 @@ fn has_zone(text: &str) -> bool {
 /// A month as `yyyymm`; of a date its month is taken.
 pub fn yyyymm(value: &str) -> Result<String, Refusal> {
     let text = tidy(value);
+    // A spreadsheet takes `2017.10` for a number and drops its zero.
+    if value.trim().strip_suffix(".1").and_then(digits) == Some(4) {
+        return Err(Refusal::new(DATE, "the month may be January or October", EXPECTED_MONTH));
+    }
     let month = match digits(&text) {
         Some(6) => number(&text[..4]).zip(number(&text[4..])),
         Some(_) => None,
@@ -150,6 +176,7 @@ fn unix(text: &str) -> Option<OffsetDateTime> {
     OffsetDateTime::from_unix_timestamp_nanos(i128::from(millis) * 1_000_000).ok()?.checked_to_offset(CHINA)
 }
 
+/// In the zone in which it is written.
 fn parse_time(text: &str) -> Option<OffsetDateTime> {
     if let Some(length) = digits(text) {
         return compact(text, length);
@@ -164,7 +191,7 @@ fn parse_time(text: &str) -> Option<OffsetDateTime> {
         return Some(day.midnight().assume_offset(CHINA));
     }
     let (clock, zone) = split_zone(clock)?;
-    PrimitiveDateTime::new(day, clock_time(clock)?).assume_offset(zone).checked_to_offset(CHINA)
+    Some(PrimitiveDateTime::new(day, clock_time(clock)?).assume_offset(zone))
 }
 
 /// `yyyymmdd`, `yyyymmddhhmm`, `yyyymmddhhmmss`.
@@ -207,7 +234,7 @@ fn split_zone(clock: &str) -> Option<(&str, UtcOffset)> {
         _ => return None,
     };
     let sign: i8 = if clock.as_bytes()[place] == b'-' { -1 } else { 1 };
-    let (hours, minutes) = (i8::try_from(hours).ok()?, i8::try_from(minutes).ok()?);
+    let (hours, minutes) = (i8::try_from(hours).ok().filter(|hours| *hours <= 14)?, i8::try_from(minutes).ok()?);
     Some((clock[..place].trim(), UtcOffset::from_hms(sign * hours, sign * minutes, 0).ok()?))
 }
 
@@ -336,10 +363,10 @@ mod tests {
 
     #[test]
     fn months() {
-        for text in ["201707", "2017-07", "2017/7", "2017年7月", "2017-07-31", "20170703"] {
+        for text in ["201707", "2017-07", "2017/7", "2017年7月", "2017-07-31", "20170703", "2017.7"] {
             assert_eq!(yyyymm(text).unwrap(), "201707", "{text}");
         }
-        for text in ["", "201713", "2017", "07-2017", "201700", "2017年"] {
+        for text in ["", "201713", "2017", "07-2017", "201700", "2017年", "2017.1", "2017年1-3月", "2017.1-12"] {
             assert!(yyyymm(text).is_err(), "{text}");
         }
     }

@@ -149,9 +149,15 @@ impl<'a> Parts<'a> {
             "cst" => "",
             // China's summer time; any later one is Chicago's.
             "cdt" => (number(year)? <= 1991).then_some("+09")?,
+            // `上午9:00-11:00` and `9点-11点` are spans of hours.
+            zone if zone.strip_prefix('-').is_some_and(|to| digits(to) != Some(4)) && !self.has_seconds() => return None,
             zone => zone,
         };
         Some(format!("{}-{month}-{} {}{zone}", number(year)?, number(day)?, self.time()?))
+    }
+
+    fn has_seconds(&self) -> bool {
+        self.clock.is_some_and(|clock| digits(clock) == Some(6) || clock.trim_end_matches(':').split([':', '.']).count() > 2)
     }
 
     fn time(&self) -> Option<String> {
