@@ -43,6 +43,7 @@ pub mod diagnose;
 pub mod functions;
 mod input;
 pub mod output;
+mod reference;
 mod row;
 
 pub use input::Input;
@@ -63,6 +64,8 @@ pub const PROGRAM_CRASHED: Code = Code::new(3005);
 pub const OUTPUT_INVALID: Code = Code::new(3006);
 /// The row is nested too deeply to be mapped.
 pub const ROW_TOO_DEEP: Code = Code::new(3007);
+/// A field that the mapping program reads is only a reference to another place of its document.
+pub const REFERENCE: Code = Code::new(3010);
 
 /// Steps any row may take, and further ones for every value in it, so that a list of rows nested in one may be long.
 const BASE_STEPS: u64 = 20_000;
@@ -190,6 +193,11 @@ impl Mapper {
     pub fn run(&self, runtime: &mut MapRuntime, row: &Row) -> Result<Vec<Mapped>, Vec<Fault>> {
         let mut values = 0;
         let value = convert::row_to_vrl(&row.data, &mut values).ok_or_else(|| too_deep(row))?;
+        if row.data.cells().is_none()
+            && let Some(fault) = reference::fault(&row.data, &self.program.info().target_queries)
+        {
+            return Err(vec![place(fault, row)]);
+        }
         let mut beside = self.beside(runtime, row).ok_or_else(|| too_deep(row))?;
         let metadata = std::mem::replace(&mut beside.value, Value::Null);
         let mut target = TargetValue { value, metadata, secrets: std::mem::take(&mut runtime.secrets) };

@@ -399,3 +399,15 @@ fn speed() {
     // A bound for a debug build; the real figure is the one printed.
     assert!(rows > 10, "slower than 50 rows a second even for a debug build");
 }
+
+/// The second member of a household came without what the household says.
+#[test]
+fn a_reference_that_the_program_reads_refuses_the_row() {
+    let data = json!({"no": 2, "home": {"$ref": "$[0].home"}, "kin": [{"$ref": "1"}], "pay": [{"fen": 5, "of": {"$ref": ".."}}]});
+    for expression in [".home.phone", ".home", ".kin", ".kin[0].name"] {
+        assert_eq!(only(eval(expression, data.clone()).unwrap_err()).code, REFERENCE, "{expression}");
+    }
+    for expression in [".no", ".pay", ".pay[0].fen", r#"[.home."$ref", .home.phone]"#] {
+        assert!(eval(expression, data.clone()).is_ok(), "{expression}");
+    }
+}
