@@ -58,7 +58,7 @@ pub async fn compare(street: &Street, count: usize) {
         let report =
             report::newest(&books, &format!("HD-{place}")).await.unwrap().unwrap_or_else(|| panic!("HD-{place} has no report"));
         let (mut missing, mut sums) = (BTreeMap::<String, Vec<Value>>::new(), BTreeMap::<String, Decimal>::new());
-        let (mut foreign, mut mismatch, mut total) = (false, false, Decimal::ZERO);
+        let (mut foreign, mut mismatch, mut total) = (Decimal::ZERO, false, Decimal::ZERO);
         for bank in banks() {
             for (member, person) in ask.members.iter().enumerate() {
                 let fate = fate(&bank.code, Speech::of(&bank.transport), &person.id_number);
@@ -77,7 +77,7 @@ pub async fn compare(street: &Street, count: usize) {
                         *sums.entry(bank.code.clone()).or_default() += amount;
                         total += amount;
                     }
-                    Some(_) => foreign = true,
+                    Some((_, amount)) => foreign += amount,
                     None => {}
                 }
             }
@@ -90,13 +90,13 @@ pub async fn compare(street: &Street, count: usize) {
             .map(|(bank, sum)| json!({ "provider": bank, "deposit_total": format!("{sum:.2}"), "wealth_total": "0.00" }))
             .collect();
         assert_eq!(report["by_bank"], json!(found), "HD-{place}");
-        assert_eq!((&report["total"], report["foreign_currencies"] == json!(["USD"])), (&json!(format!("{total:.2}")), foreign));
-        let over = total / Decimal::from(ask.members.len()) > Decimal::from(11_520);
-        let so_far = if over {
+        assert_eq!((&report["total"], report["foreign_currencies"] == json!(["USD"])), (&json!(format!("{total:.2}")), !foreign.is_zero()));
+        let is_over = |sum: Decimal| sum / Decimal::from(ask.members.len()) > Decimal::from(11_520);
+        let so_far = if is_over(total) {
             "EXCEED"
         } else if mismatch {
             "INCONSISTENT"
-        } else if foreign {
+        } else if is_over(total + foreign * Decimal::from(30)) {
             "PARTIAL"
         } else {
             "WITHIN"

@@ -20,6 +20,8 @@ use store::{Error, Row};
 
 /// The limit of a person is so many monthly standards [assumed by the domain brief].
 const STANDARDS: u32 = 24;
+/// No unit of a currency is worth so many yuan; the dearest, the dinar of Kuwait, is at about 23.
+const DEAREST: u32 = 30;
 
 /// Sums of one household.
 #[derive(Default)]
@@ -100,6 +102,14 @@ impl Found {
         held.map(|(currency, sum)| json!({ "currency": currency, "total": format!("{sum:.2}") })).collect()
     }
 
+    /// What the household has at the most, whatever the rates are. There is no such bound for metals, whose codes begin with X.
+    fn at_most(&self) -> Option<Decimal> {
+        let mut held = self.foreign.iter().filter(|(_, sum)| !sum.is_zero());
+        held.try_fold(self.total(), |total, (currency, sum)| {
+            (currency.len() == 3 && !currency.starts_with('X')).then(|| total + *sum * Decimal::from(DEAREST))
+        })
+    }
+
     /// One line for each kind, beside what the household declared of it.
     fn by_kind(&self, declared: &Value) -> Vec<Value> {
         let money = |amount: &Decimal| format!("{amount:.2}");
@@ -146,13 +156,14 @@ pub(super) fn compose(books: &Books, head: &Row, queries: &[&Row]) -> Result<Val
     // Taken back before it was answered: the household's word did not hold.
     let invalid = queries.iter().any(|row| row.text(2) == "CANCELLED");
     let limit = limit(&told).filter(|_| is_about_money(&request) || !found.total().is_zero());
-    let per_capita = found.total() / Decimal::from(members.len().max(1));
+    let heads = Decimal::from(members.len().max(1));
+    let per_capita = found.total() / heads;
     let discrepancies = discrepancies(&found, &told);
     let so_far = match limit {
         Some(limit) if per_capita > limit => Some("EXCEED"),
         _ if !discrepancies.is_empty() => Some("INCONSISTENT"),
         // Rates are not the hub's business, so it cannot tell.
-        Some(_) if !found.foreign_totals().is_empty() => Some("PARTIAL"),
+        Some(limit) if found.at_most().is_none_or(|most| most / heads > limit) => Some("PARTIAL"),
         // Without a standard there are sums, and nothing to hold them against.
         limit => limit.map(|_| "WITHIN"),
     };

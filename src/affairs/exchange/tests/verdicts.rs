@@ -72,12 +72,13 @@ async fn money_counts_once_however_it_is_told() {
 
 /// A million dollars were within the limit.
 #[tokio::test]
-async fn nobody_is_within_the_limit_beside_money_that_is_in_no_sum() {
+async fn nobody_is_within_the_limit_beside_foreign_money_that_may_exceed_it() {
     let mut trial = Trial::new().await;
     let million = json!([{ "currency": "USD", "total": "1000000.00" }]);
     for (yuan, dollars, result, totals) in [
         ("5", "1000000", "PARTIAL", million.clone()),
         ("20000", "1000000", "EXCEED", million),
+        ("5", "100", "WITHIN", json!([{ "currency": "USD", "total": "100.00" }])),
         ("5", "0", "WITHIN", json!([])),
         ("5", "-70", "WITHIN", json!([])),
     ] {
