@@ -55,7 +55,8 @@ impl Merge {
     /// Holds one input (a small file), one read batch and one row group.
     async fn stream(&self, upload: &mut Upload) -> Result<(Stats, u64), Error> {
         let failed = |error: ParquetError| Error::reason(&self.dataset, error);
-        let mut writer = ArrowWriter::try_new(Vec::<u8>::new(), Arc::clone(&self.schema), Some(file::properties())).map_err(failed)?;
+        let mut writer =
+            ArrowWriter::try_new(Vec::<u8>::new(), Arc::clone(&self.schema), Some(file::properties())).map_err(failed)?;
         let mut stats = Stats::default();
         for path in &self.inputs {
             let bytes = self.ask(async { self.store.get(path).await?.bytes().await }).await?;
@@ -109,7 +110,14 @@ mod tests {
 
     fn merge(limit: Duration) -> Merge {
         let schema = Arc::new(Schema::new(vec![Field::new("sequence", DataType::Int64, true)]));
-        Merge { dataset: "person".into(), store: Arc::new(InMemory::new()), schema, inputs: Vec::new(), output: "a".into(), limit }
+        Merge {
+            dataset: "person".into(),
+            store: Arc::new(InMemory::new()),
+            schema,
+            inputs: Vec::new(),
+            output: "a".into(),
+            limit,
+        }
     }
 
     /// Takes parts and never completes; notes whether it was aborted.

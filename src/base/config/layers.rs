@@ -57,7 +57,8 @@ pub(super) fn layer_of(path: &Path) -> Result<Vec<Box<dyn config::Source + Send 
 
 /// A setting in a variable that is no UTF-8, by its name: the library's own text quotes the value, which may hold a password.
 pub(super) fn unreadable((name, value): (OsString, OsString)) -> Option<Fault> {
-    let name = name.into_string().ok().filter(|name| name.to_uppercase().starts_with("CIVILHUB__") && value.to_str().is_none())?;
+    let name =
+        name.into_string().ok().filter(|name| name.to_uppercase().starts_with("CIVILHUB__") && value.to_str().is_none())?;
     Some(bad(&format!("the variable `{name}` is no UTF-8"), None).hint("save the file that sets it as UTF-8"))
 }
 

@@ -76,9 +76,9 @@ fn figure(value: &str) -> String {
 fn groups(digits: &str) -> bool {
     let whole = digits.split('.').next().unwrap_or_default();
     let leads = |first: &str| (1..=3).contains(&first.len()) && first != "0";
-    let grouped = whole.split_once(',').is_none_or(|(first, rest)| {
-        leads(first.trim_start_matches(['-', '+'])) && rest.split(',').all(|group| group.len() == 3)
-    });
+    let grouped = whole
+        .split_once(',')
+        .is_none_or(|(first, rest)| leads(first.trim_start_matches(['-', '+'])) && rest.split(',').all(|group| group.len() == 3));
     grouped && !digits[whole.len()..].contains(',')
 }
 

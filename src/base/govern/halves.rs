@@ -34,10 +34,17 @@ pub fn warnings(partner: &Partner) -> Vec<String> {
 fn birth_date(agreement: &Agreement) -> Option<&str> {
     plain(agreement, |field| {
         field.ends_with("birth_date")
-            || matches!((agreement.dataset.as_str(), field), ("assistance-case", "case_no") | ("welfare-entitlement", "from_month"))
+            || matches!(
+                (agreement.dataset.as_str(), field),
+                ("assistance-case", "case_no") | ("welfare-entitlement", "from_month")
+            )
     })
 }
 
 fn plain(agreement: &Agreement, is_meant: impl Fn(&str) -> bool) -> Option<&str> {
-    agreement.fields.iter().find(|(field, form)| **form == Form::Plain && is_meant(field.as_str())).map(|(field, _)| field.as_str())
+    agreement
+        .fields
+        .iter()
+        .find(|(field, form)| **form == Form::Plain && is_meant(field.as_str()))
+        .map(|(field, _)| field.as_str())
 }

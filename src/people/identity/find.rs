@@ -114,7 +114,13 @@ impl StoreIndex {
         }
         self.file_names().await?;
         let sql = "SELECT person_key FROM person_find WHERE hash = $1 ORDER BY person_key LIMIT $2";
-        Ok(self.store.read(sql, &[hash.into(), Self::MOST_NAMESAKES.into()]).await?.iter().map(|row| row.text(0).into()).collect())
+        Ok(self
+            .store
+            .read(sql, &[hash.into(), Self::MOST_NAMESAKES.into()])
+            .await?
+            .iter()
+            .map(|row| row.text(0).into())
+            .collect())
     }
 
     /// The names of persons as lists show them, under the keys that are asked for.

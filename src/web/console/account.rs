@@ -329,7 +329,8 @@ mod tests {
     fn a_chinese_page_says_what_is_wrong_with_an_account() {
         use super::super::{view::zh, words::Lang};
         let faults = [stored("short").unwrap_err(), seen_from("2201x").unwrap_err(), check_name("王芳").unwrap_err()];
-        for (fault, word) in faults.iter().chain([&changed(Ok(0)).unwrap_err()]).zip(["密码", "行政区划", "用户名", "选择账号"]) {
+        for (fault, word) in faults.iter().chain([&changed(Ok(0)).unwrap_err()]).zip(["密码", "行政区划", "用户名", "选择账号"])
+        {
             assert!(zh(Lang::Zh, fault).is_some_and(|text| text.contains(word)), "{word}");
         }
     }

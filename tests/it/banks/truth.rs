@@ -90,7 +90,10 @@ pub async fn compare(street: &Street, count: usize) {
             .map(|(bank, sum)| json!({ "provider": bank, "deposit_total": format!("{sum:.2}"), "wealth_total": "0.00" }))
             .collect();
         assert_eq!(report["by_bank"], json!(found), "HD-{place}");
-        assert_eq!((&report["total"], report["foreign_currencies"] == json!(["USD"])), (&json!(format!("{total:.2}")), !foreign.is_zero()));
+        assert_eq!(
+            (&report["total"], report["foreign_currencies"] == json!(["USD"])),
+            (&json!(format!("{total:.2}")), !foreign.is_zero())
+        );
         let is_over = |sum: Decimal| sum / Decimal::from(ask.members.len()) > Decimal::from(11_520);
         let so_far = if is_over(total) {
             "EXCEED"

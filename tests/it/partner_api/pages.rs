@@ -37,7 +37,10 @@ async fn every_list_leads_to_its_end(db: Db) {
              kinds, members, declared) SELECT v.*, 'REFUSED', 0, '', '', '', '', '', '', '', '' FROM {ROWS}"
         ),
         format!("INSERT INTO partner_resend (id, partner, at, delivery_id, state) SELECT v.*, 'd1', 'sent' FROM {ROWS}"),
-        format!("INSERT INTO receipt (delivery_id, subscription, receipt, at) VALUES ('d1', 'finance', '204', {})", clock::millis()),
+        format!(
+            "INSERT INTO receipt (delivery_id, subscription, receipt, at) VALUES ('d1', 'finance', '204', {})",
+            clock::millis()
+        ),
     ] {
         side.running.hub.store.write(&sql, &[]).await.unwrap();
     }

@@ -181,7 +181,8 @@ impl Rows {
             return Err(vec![Fault::new(RECORD_LENGTH, message).expected(expected)]);
         };
         if self.exact && record.role == Role::Detail && layout.is_shifted(record, &line.bytes) {
-            let fault = Fault::new(RECORD_LENGTH, "a text of the record has moved the fields behind it").expected("widths in bytes");
+            let fault =
+                Fault::new(RECORD_LENGTH, "a text of the record has moved the fields behind it").expected("widths in bytes");
             return Err(vec![fault.hint("have each field filled or cut to its length in bytes")]);
         }
         self.shortened |= short;

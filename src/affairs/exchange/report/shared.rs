@@ -106,7 +106,8 @@ mod tests {
     /// Spouses who had declared their home were said to have understated it.
     #[test]
     fn a_house_of_two_members_is_one_house() {
-        let house = |value: &str| json!({ "kind": "HOUSE", "name": "住宅", "number_tail4": "345号", "value": value, "since": null });
+        let house =
+            |value: &str| json!({ "kind": "HOUSE", "name": "住宅", "number_tail4": "345号", "value": value, "since": null });
         let lists = [("housing", json!([house("9")])), ("housing", json!([house("9"), house("7")]))];
         assert_eq!(left("items", &lists), ["9", "7"]);
         let unnumbered = json!([{ "kind": "HOUSE", "name": "住宅", "number_tail4": "不详", "value": "9", "since": null }]);

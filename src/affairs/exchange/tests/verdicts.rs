@@ -148,9 +148,7 @@ async fn a_report_says_nothing_of_what_was_not_asked_or_given() {
 async fn a_number_is_one_person() {
     const OLD: &str = "220171700101005";
     let mut trial = Trial::new().await;
-    let person = |name: &str, id_type: &str, number: &str| {
-        json!({ "name": name, "id_type": id_type, "id_number": number })
-    };
+    let person = |name: &str, id_type: &str, number: &str| json!({ "name": name, "id_type": id_type, "id_number": number });
     let head = person("王建国", "01", WIFE);
     for members in [
         json!([head, person("王建国", "01", OLD)]),
@@ -169,7 +167,8 @@ async fn a_number_is_one_person() {
 async fn a_child_under_the_number_of_a_parent_is_a_head_or_is_refused() {
     let desk = desk().await;
     for (id_type, heads) in [("99", Some(2)), ("01", None)] {
-        let members = json!([{ "name": "王建国", "id_number": WIFE }, { "name": "王小明", "id_type": id_type, "id_number": WIFE }]);
+        let members =
+            json!([{ "name": "王建国", "id_number": WIFE }, { "name": "王小明", "id_type": id_type, "id_number": WIFE }]);
         let mut signed = members.clone();
         signed[0]["signed"] = true.into();
         signed[1]["guardian"] = "王建国".into();
@@ -184,9 +183,7 @@ async fn a_child_under_the_number_of_a_parent_is_a_head_or_is_refused() {
 #[tokio::test]
 async fn the_same_again_is_the_latest_and_corrects_nothing() {
     let mut trial = Trial::new().await;
-    let at = |hour: u8, one: &str, other: &str| {
-        json!({ "answered_at": format!("2017-07-03T{hour:02}:00:00"), "answers": [{ "balance": one }, { "balance": other }] })
-    };
+    let at = |hour: u8, one: &str, other: &str| json!({ "answered_at": format!("2017-07-03T{hour:02}:00:00"), "answers": [{ "balance": one }, { "balance": other }] });
     let answers = [at(9, "1", "2"), at(11, "2", "1"), at(10, "90000", "2")];
     assert_eq!(trial.report("CMB", json!({}), &answers).await.unwrap_err(), "/answered_at");
     let replaced = trial.desk.books.store.read("SELECT query_no FROM verification_earlier", &[]).await.unwrap();

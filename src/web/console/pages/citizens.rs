@@ -114,7 +114,9 @@ async fn found(console: &Console, act: &Act) -> Result<Page, Fault> {
         }
         seen.push(key);
     }
-    let more = viewer.lang.t("符合的人员较多，未能全部列出，请按身份证号查询。", "More persons fit than are listed: ask by the identity number.");
+    let more = viewer
+        .lang
+        .t("符合的人员较多，未能全部列出，请按身份证号查询。", "More persons fit than are listed: ask by the identity number.");
     let told = |page: Page| if is_cut { page.note("", more) } else { page };
     match seen.as_slice() {
         // That somebody looked for a person who is not there is written down too: a search is a look.

@@ -23,7 +23,11 @@ pub(super) fn cells(lang: Lang, body: &str) -> [Cell; 2] {
         NOT_ACCEPTED => lang.t("失败：统一身份认证的凭证或账号未被接受", "refused: the provider's token or account"),
         _ => lang.t("其他", outcome),
     };
-    let last = if body["last"] == true { lang.t("（当日此后的失败不再记录）", "; later refusals of this day have no row") } else { "" };
+    let last = if body["last"] == true {
+        lang.t("（当日此后的失败不再记录）", "; later refusals of this day have no row")
+    } else {
+        ""
+    };
     let look = if matches!(outcome, ENTERED | BY_PROVIDER | LEFT) { "" } else { "bad" };
     let name = body["by"].as_str().filter(|name| !name.is_empty()).unwrap_or("–");
     [name.into(), Cell::from(format!("{said}{last}")).look(look)]

@@ -75,7 +75,8 @@ async fn enter(console: &Console, headers: &HeaderMap, query: &str) -> Result<(S
     }
     let came = came?;
     let name = welcome(store, keys, &came.guest).await?;
-    let word = session::begin(store, &name, (&came.sid, keys.seal(came.token.as_bytes()))).await.map_err(|error| error.fault())?;
+    let word =
+        session::begin(store, &name, (&came.sid, keys.seal(came.token.as_bytes()))).await.map_err(|error| error.fault())?;
     logins::note(store, keys, &name, logins::BY_PROVIDER).await?;
     Ok((word, back(&came.page)))
 }

@@ -113,7 +113,9 @@ pub(super) fn left_out(lang: Lang, steps: &[Step]) -> Option<String> {
     let all = i64::try_from(steps.iter().filter(|step| step.proof.starts_with("dead ")).count()).unwrap_or(i64::MAX);
     (all > MOST).then(|| match lang {
         Lang::Zh => format!("这条记录有 {all} 条异常数据，本页只显示最早 {MOST} 条的内容，其余见“交换异常”。"),
-        Lang::En => format!("Of its {all} dead letters the first {MOST} are shown with their bodies; the page of failures has all."),
+        Lang::En => {
+            format!("Of its {all} dead letters the first {MOST} are shown with their bodies; the page of failures has all.")
+        }
     })
 }
 

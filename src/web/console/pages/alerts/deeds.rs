@@ -48,7 +48,9 @@ pub(super) fn deeds(viewer: &Viewer, task: &Task) -> Part {
             if !towns.is_empty() {
                 let mut options = vec![(String::new(), lang.t("不转办", "nobody").to_owned(), true)];
                 options.extend(towns.into_iter().map(|(digits, name)| (digits, name.to_owned(), false)));
-                inputs.push(Input::Choice { name: "to", label: lang.t("转办乡镇（街道）", "Township").to_owned(), options });
+                inputs.push(Input::Choice {
+                    name: "to", label: lang.t("转办乡镇（街道）", "Township").to_owned(), options
+                });
                 buttons.push(button(Deed::Hand, lang.t("转办", "Hand it on")));
             }
             buttons.push(button(Deed::Close, lang.t("办结", "Close it")));
@@ -80,7 +82,9 @@ async fn work_on(console: &Console, act: &Act, id: &str) -> Result<(), Fault> {
         officer.clone_into(&mut task.officer);
     }
     if deed == Deed::Hand && townships(&act.viewer.division, &task.division).iter().all(|(digits, _)| digits != to) {
-        return Err(Fault::new(NOT_THERE, "no township was chosen").expected("a township of the county, chosen by an office above it"));
+        return Err(
+            Fault::new(NOT_THERE, "no township was chosen").expected("a township of the county, chosen by an office above it")
+        );
     }
     let _turn = console.writing.lock().await;
     let doing = Doing { deed, officer: &act.viewer.name, to: if deed == Deed::Hand { to } else { "" }, note };

@@ -75,7 +75,8 @@ pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Re
 fn within(lang: Lang, mut step: Step, is_seen: bool) -> Step {
     if !is_seen {
         step.href.clear();
-        let text = lang.t("该记录不属于本行政区划，详情请向上级民政部门了解。", "The record is not of your division: ask the office above.");
+        let text = lang
+            .t("该记录不属于本行政区划，详情请向上级民政部门了解。", "The record is not of your division: ask the office above.");
         step.lines.push(text.to_owned());
     }
     step
