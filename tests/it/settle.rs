@@ -30,6 +30,7 @@ on_both! {
     reconciliation_finds_every_difference_and_no_other
     the_home_county_pays
     what_was_cleared_is_put_right_by_the_next_statement
+    the_loss_of_a_sale_waits_with_its_line
     a_difference_is_disputed_and_decided
     the_window_is_told_who_is_entitled
 }
@@ -240,6 +241,23 @@ async fn what_was_cleared_is_put_right_by_the_next_statement(db: Db) {
         (next[0].lines, next[0].adjusted.as_str(), next[0].payable.as_str(), next[0].waiting),
         (0, "-600.00", "-600.00", 1)
     );
+}
+
+/// The loss was paid while its line waited, and stayed paid when the sale was reversed.
+async fn the_loss_of_a_sale_waits_with_its_line(db: Db) {
+    let store = db.open().await;
+    let desk = desk(&store);
+    let ready = reconciled(&desk, &store, "v1", "220105").await;
+    let waiting = desk.settle(&request("v2", json!({}))).await.unwrap().settle_no;
+    let sql = "INSERT INTO aid_sale (institution, till, seq, request_hash, person, county, state, reason, settle_no, aid, loss, late, \
+               sold_on, sold_at, at, clearing_no) \
+               VALUES ('220105H00001', $1, 1, '', '', '220105', 'loss', '', $1, 0, $2, 0, '2017-07-03', 0, 0, '')";
+    for (line, fen) in [(ready.as_str(), 100_i64), ("", 200), (waiting.as_str(), 400)] {
+        store.write(sql, &[line.into(), fen.into()]).await.unwrap();
+    }
+    for month in [desk.clearing("2017-07").await.unwrap(), desk.issue("2017-07").await.unwrap()] {
+        assert_eq!((month[0].loss.as_str(), month[0].waiting_aid.as_str()), ("3.00", "604.00"), "{}", month[0].state);
+    }
 }
 
 async fn a_difference_is_disputed_and_decided(db: Db) {

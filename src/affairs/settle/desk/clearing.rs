@@ -68,6 +68,8 @@ struct Sums {
 
 /// Reconciled, in no statement yet.
 const READY: &str = "status = 'RECONCILED' AND recon = 'MATCH'";
+/// The line of a till's sale, while it is in no statement. The loss waits with it: the sale may yet be reversed.
+const OPEN_LINE: &str = "SELECT 1 FROM settlement l WHERE l.settle_no = aid_sale.settle_no AND l.clearing_no = ''";
 const ISSUED: &str = "SELECT clearing_no, state, institution, county, lines, aid, adjusted, loss FROM aid_statement";
 
 /// What the statement of a row of `table` is called; the month is the second parameter.
@@ -93,9 +95,10 @@ impl Desk {
              AND (adjusts = 1 OR (reverses = '' AND status IN ('SETTLED', 'RECONCILED'))) GROUP BY institution, county",
             number("settlement")
         );
+        let waits = format!("CASE WHEN EXISTS ({OPEN_LINE} AND NOT ({READY})) THEN loss ELSE 0 END");
         let lost = format!(
-            "SELECT {}, institution, county, CAST(0 AS BIGINT), CAST(0 AS BIGINT), CAST(0 AS BIGINT), CAST(SUM(loss) AS BIGINT), \
-             CAST(0 AS BIGINT), CAST(0 AS BIGINT) FROM aid_sale WHERE loss > 0 AND clearing_no = '' AND substr(sold_on, 1, 7) <= $1 \
+            "SELECT {}, institution, county, CAST(0 AS BIGINT), CAST(0 AS BIGINT), CAST(0 AS BIGINT), CAST(SUM(loss - {waits}) AS BIGINT), \
+             CAST(0 AS BIGINT), CAST(SUM({waits}) AS BIGINT) FROM aid_sale WHERE loss > 0 AND clearing_no = '' AND substr(sold_on, 1, 7) <= $1 \
              GROUP BY institution, county",
             number("aid_sale")
         );
@@ -121,7 +124,7 @@ impl Desk {
         let args = [month.into(), number.as_str().into()];
         for (table, ready) in [
             ("settlement", format!("{READY} AND (reverses = '' OR adjusts = 1) AND substr(settled_on, 1, 7) <= $1")),
-            ("aid_sale", "loss > 0 AND substr(sold_on, 1, 7) <= $1".to_owned()),
+            ("aid_sale", format!("loss > 0 AND substr(sold_on, 1, 7) <= $1 AND NOT EXISTS ({OPEN_LINE})")),
         ] {
             let name = self::number(table);
             let fresh = format!("NOT EXISTS (SELECT 1 FROM aid_statement s WHERE s.clearing_no = {name})");
