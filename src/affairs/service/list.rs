@@ -45,7 +45,7 @@ pub struct Line {
 pub async fn view(store: &Store, stem: &str) -> Result<Vec<Line>, Error> {
     let sql = "SELECT dept, SUM(CASE WHEN ended_at = 0 THEN 1 ELSE 0 END), \
                SUM(CASE WHEN ended_at = 0 AND state <> 'SUSPENDED' AND due_on >= $2 AND yellow_on <= $2 THEN 1 ELSE 0 END), \
-               SUM(CASE WHEN ended_at = 0 AND state <> 'SUSPENDED' AND due_on <> '' AND due_on < $2 THEN 1 ELSE 0 END), \
+               SUM(CASE WHEN ended_at = 0 AND (state <> 'SUSPENDED' OR escalated_at > 0) AND due_on <> '' AND due_on < $2 THEN 1 ELSE 0 END), \
                SUM(CASE WHEN ended_at > 0 THEN 1 ELSE 0 END), SUM(CASE WHEN score > 0 AND auto = 0 THEN 1 ELSE 0 END), \
                CAST(SUM(CASE WHEN auto = 0 THEN score ELSE 0 END) AS BIGINT) \
                FROM service_matter WHERE state <> 'JOINED' AND substr(division, 1, length($1)) = $1 GROUP BY dept";
@@ -92,7 +92,8 @@ pub struct Filter {
 /// The store fails.
 pub async fn list(store: &Store, filter: &Filter) -> Result<Vec<Matter>, Error> {
     let sql = "SELECT body FROM service_matter WHERE ($1 = '' OR dept = $1) AND ($2 = '' AND state <> 'JOINED' OR state = $2 OR $2 = 'open' AND ended_at = 0) \
-               AND substr(division, 1, length($3)) = $3 AND ($4 = '' OR ended_at = 0 AND state <> 'SUSPENDED' AND due_on <> '' AND due_on < $4) \
+               AND substr(division, 1, length($3)) = $3 \
+               AND ($4 = '' OR ended_at = 0 AND (state <> 'SUSPENDED' OR escalated_at > 0) AND due_on <> '' AND due_on < $4) \
                AND ($5 = '' OR partner = '' AND state IN ('ACCEPTED', 'DISPATCHED')) \
                ORDER BY CASE WHEN ended_at = 0 THEN 0 ELSE 1 END, due_on, opened_at, id LIMIT $6";
     let flag = |set: bool| if set { clock::iso_date(clock::today()) } else { String::new() };

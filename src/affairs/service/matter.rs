@@ -101,7 +101,8 @@ impl Matter {
 
     /// How it stands in time today.
     pub fn light(&self) -> due::Light {
-        if !self.is_open() || self.state == "SUSPENDED" {
+        // A pause that begins after the last day does not make up for it.
+        if !self.is_open() || self.state == "SUSPENDED" && self.escalated_at == 0 {
             return due::Light::Green;
         }
         due::light(&self.yellow_on, &self.due_on, clock::today())

@@ -199,6 +199,7 @@ fn what_was_suspended_on_its_last_day_was_not_overdue() {
         matter.escalated_at = at(11, 0);
         matter.enter("follow", "SUSPENDED", "platform-community", at(day, 16), String::new());
         assert_eq!(matter.escalated_at > 0, stays, "{day}");
+        assert_eq!(matter.light() == due::Light::Red, stays, "{day}");
     }
 }
 
