@@ -42,6 +42,11 @@ async fn a_stay_in_the_stated_months_of_a_case_stays_wrong_when_the_case_ends() 
         world.tell("s", "assistance-case", "ud", &["p1"], dibao).await;
         assert_eq!(world.open().await, ["R5 below"], "{status}");
     }
+    // Where no step says when it ended, the window does not grant its category either.
+    let mut dibao = case("UD", "IN_BENEFIT");
+    (dibao["begin_month"], dibao["status"]) = (json!("201602"), json!("TERMINATED"));
+    world.tell("s", "assistance-case", "ud", &["p1"], dibao).await;
+    assert!(world.open().await.is_empty());
 }
 
 /// After the first death of a household was answered, no other raised an alert.
