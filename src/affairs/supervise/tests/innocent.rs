@@ -115,3 +115,49 @@ async fn only_dibao_needs_a_filing() {
     }
     assert_eq!(world.open().await, ["R7-unfiled RD"]);
 }
+
+#[tokio::test]
+async fn the_banks_line_of_a_quarter_is_due_as_the_quarter_is() {
+    let world = World::new().await;
+    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-04-20" })).await;
+    for period in ["201706", "201709"] {
+        let mut grant = super::grant("UD", period, "622", "王丽");
+        grant["quality"] = json!([{ "rule": "period-is-a-quarter", "level": "fix", "field": "period" }]);
+        world.tell("s", "assistance-payment", &format!("grant-{period}"), &["p1"], grant).await;
+        world.tell("bank", "assistance-payment", period, &["a1"], payment(period, "PAID", "622", "王丽")).await;
+    }
+    assert_eq!(world.open().await, ["R1 201709", "R1 grant-201709"]);
+}
+
+/// The hit was on the case with the higher id, and on one whose last month lay before the application for the other.
+#[tokio::test]
+async fn after_a_move_the_case_that_is_left_behind_is_hit() {
+    let world = World::new().await;
+    for (subject, person, applied, end) in [
+        ("a-old", "p1", "2015-01-05", None),
+        ("b-new", "p1", "2016-01-05", None),
+        ("c-new", "p2", "2016-01-05", None),
+        ("d-old", "p2", "2015-01-05", None),
+        ("e-over", "p3", "2015-01-05", Some("201512")),
+        ("f-new", "p3", "2016-01-05", None),
+    ] {
+        let mut dibao = case("RD", "IN_BENEFIT");
+        (dibao["apply_date"], dibao["end_month"]) = (json!(applied), json!(end));
+        world.tell("s", "assistance-case", subject, &[person], dibao).await;
+    }
+    assert_eq!(world.open().await, ["R2 a-old", "R2 d-old"]);
+}
+
+#[tokio::test]
+async fn a_living_subsidy_may_last_as_long_as_the_last_case() {
+    let world = World::new().await;
+    let mut again = case("UD", "TERMINATED");
+    again["end_month"] = json!("201803");
+    for (person, to) in [("p1", "201803"), ("p2", "201804")] {
+        world.tell("s", "assistance-case", &format!("first-{person}"), &[person], case("UD", "TERMINATED")).await;
+        world.tell("s", "assistance-case", &format!("again-{person}"), &[person], again.clone()).await;
+        let living = json!({ "kind": "DIS_LIVING", "status": "active", "to_month": to });
+        world.tell("s", "welfare-entitlement", person, &[person], living).await;
+    }
+    assert_eq!(world.open().await, ["R3-living p2"]);
+}
