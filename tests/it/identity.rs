@@ -66,6 +66,7 @@ mod model;
 mod province;
 mod turning;
 mod years;
+mod zeros;
 
 /// Runs one test on every store there is.
 macro_rules! on_every_store {
@@ -134,6 +135,12 @@ on_every_store! {
     a_question_goes_with_the_record_that_raised_it
     a_number_goes_back_with_the_correction
     a_number_goes_back_when_its_owner_comes_later
+}
+
+on_every_store! {
+    zeros:
+    a_number_that_ends_in_zeros_finds_who_alone_has_no_other
+    a_start_finds_stored_persons_whose_number_ends_in_zeros
 }
 
 on_every_store! {

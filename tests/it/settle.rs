@@ -16,7 +16,7 @@ use affairs::settle::{
     policy::Policy,
 };
 use base::config::keys::Keys;
-use people::identity::IdentityKeys;
+use people::identity::{IdentityKeys, PersonIndex, PersonQuery, StoreIndex};
 use serde_json::{Value, json};
 use store::Store;
 
@@ -33,6 +33,7 @@ on_both! {
     the_loss_of_a_sale_waits_with_its_line
     a_difference_is_disputed_and_decided
     the_window_is_told_who_is_entitled
+    the_window_finds_a_number_that_ends_in_zeros
 }
 
 fn desk(store: &Store) -> Desk {
@@ -339,6 +340,31 @@ async fn the_window_is_told_who_is_entitled(db: Db) {
     assert_ne!(fresh.snapshot, told.snapshot);
     assert_eq!(code(desk(&store).eligibility("220171197001010054", day("2017-07-03")).await), BAD_REQUEST);
     assert!(!desk(&store).eligibility("22017119700101007X", day("2017-07-03")).await.is_ok_and(|told| told.eligible));
+}
+
+/// It was taken for one that a spreadsheet has cut, and its bearer got no aid.
+async fn the_window_finds_a_number_that_ends_in_zeros(db: Db) {
+    let (store, number) = (db.open().await, "220171195006013000");
+    let index = StoreIndex::new(store.clone(), IdentityKeys::of(&Keys::dry_run())).unwrap();
+    let day = base::domain::date::cn_date("2017-07-03").unwrap();
+    // With the twin it shows that it was cut.
+    for (name, is_eligible) in [("王金花", true), ("王银花", false)] {
+        let query = PersonQuery {
+            system: "s".into(),
+            reference: name.to_owned(),
+            name: Some(name.to_owned()),
+            number: Some(number.to_owned()),
+            birth_date: None,
+            sex: None,
+            address: None,
+            phone: None,
+            event: "e".into(),
+        };
+        let key = index.resolve(&[query]).await.unwrap().remove(0).key;
+        let case = json!({ "category": "TK", "status": "IN_BENEFIT", "apply_date": "2016-01-05" });
+        fact(&store, key.as_str(), &[("person", key.as_str())], case).await;
+        assert_eq!(desk(&store).eligibility(number, day).await.unwrap().eligible, is_eligible, "{name}");
+    }
 }
 
 /// `settle quote` as a user starts it.

@@ -4,7 +4,7 @@
 //! that, and a settlement under the old one by rule R5. The version of an answer is a digest of the records it stands on.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -30,7 +30,7 @@ use base::{
     envelope::unlike_numbers,
     error::Fault,
 };
-use people::identity::{IdentityKeys, number::is_dummy};
+use people::identity::{IdentityKeys, number::is_dummy, zeros};
 use store::{Row, Store};
 
 /// Longest that an answer is given again without a look at the records.
@@ -131,15 +131,18 @@ const RECORDS: &str = "WITH asked AS (SELECT DISTINCT value ->> 0 AS p FROM {row
      FROM wanted e CROSS JOIN fact f WHERE f.object_id = e.o AND f.deleted = 0 AND (e.home = 1 AND f.dataset = 'household' \
      OR e.home = 0 AND f.dataset IN ('assistance-case', 'welfare-entitlement', 'funeral-record')) ORDER BY e.p, f.object_id";
 
-/// Numbers of all who are named by a record of assistance of a county, or live with somebody who is.
+/// Numbers of all who are named by a record of assistance of a county, or live with somebody who is. One that ends in 000 is in the
+/// person's profile.
 const RESIDENTS: &str = "WITH cases AS (SELECT object_id AS o FROM fact WHERE deleted = 0 \
      AND dataset IN ('assistance-case', 'welfare-entitlement') AND substr(division, 1, 6) = $1), \
      near AS (SELECT o FROM cases UNION SELECT b.object_id FROM cases CROSS JOIN fact_link a CROSS JOIN fact_link b \
      WHERE a.object_id = cases.o AND a.kind = 'household' AND a.gone = 0 AND b.kind = 'household' AND b.value = a.value AND b.gone = 0), \
      people AS (SELECT DISTINCT l.value AS k FROM near CROSS JOIN fact_link l \
      WHERE l.object_id = near.o AND l.kind = 'person' AND l.gone = 0) \
-     SELECT DISTINCT i.number_hash, i.number FROM people LEFT JOIN person_redirect r ON r.old_key = people.k \
-     JOIN person_identifier i ON i.person_key = COALESCE(r.new_key, people.k) WHERE i.active = 1";
+     SELECT i.number, '' FROM people LEFT JOIN person_redirect r ON r.old_key = people.k \
+     JOIN person_identifier i ON i.person_key = COALESCE(r.new_key, people.k) WHERE i.active = 1 \
+     UNION SELECT '', p.profile FROM people LEFT JOIN person_redirect r ON r.old_key = people.k CROSS JOIN person p \
+     WHERE p.person_key = COALESCE(r.new_key, people.k) AND p.uncut_hash <> ''";
 
 impl Register {
     pub fn new(store: Store, keys: Keys) -> Self {
@@ -159,7 +162,7 @@ impl Register {
         Ok((number, found))
     }
 
-    /// What holds for each number, in standard form, on its day: two questions to the store, however many there are.
+    /// What holds for each number, in standard form, on its day: three questions to the store at most, however many there are.
     pub(super) async fn all(&self, asked: &[(String, Date)]) -> Result<Vec<Arc<Snapshot>>, store::Error> {
         // Nobody has the empty hash.
         let hash_of = |number: &str| if is_dummy(number) { String::new() } else { self.identity.number_hash(number) };
@@ -168,7 +171,9 @@ impl Register {
         let missing: Vec<Value> =
             keys.iter().zip(&found).filter(|(_, known)| known.is_none()).map(|((hash, _), _)| json!([hash])).collect();
         if !missing.is_empty() {
-            let known = self.read(&Value::Array(missing).to_string()).await?;
+            let numbers: Vec<&str> =
+                asked.iter().zip(&found).filter(|(_, known)| known.is_none()).map(|((number, _), _)| number.as_str()).collect();
+            let known = self.read(&Value::Array(missing).to_string(), &numbers).await?;
             for (key, slot) in keys.into_iter().zip(&mut found).filter(|(_, slot)| slot.is_none()) {
                 let fresh = Arc::new(Snapshot::of(known.get(&key.0), key.1));
                 self.cache.insert(key, Arc::clone(&fresh));
@@ -181,14 +186,18 @@ impl Register {
     /// Numbers of those whom the records of a county may entitle.
     pub(super) async fn residents(&self, county: &str) -> Result<Vec<String>, store::Error> {
         let rows = self.store.read(RESIDENTS, &[county.into()]).await?;
-        Ok(rows.iter().filter_map(|row| self.identity.number(&row.text(1))).collect())
+        let number = |row: &Row| self.identity.number(row.str(0)).or_else(|| zeros::of_profile(&self.identity, row.str(1)));
+        Ok(rows.iter().filter_map(number).collect::<BTreeSet<_>>().into_iter().collect())
     }
 
-    async fn read(&self, hashes: &str) -> Result<FxHashMap<String, Known>, store::Error> {
+    async fn read(&self, hashes: &str, numbers: &[&str]) -> Result<FxHashMap<String, Known>, store::Error> {
         let mut known: FxHashMap<String, Known> = FxHashMap::default();
         for row in self.store.read(PERSONS, &[hashes.into()]).await? {
             let name = self.identity.name(&row.text(2)).unwrap_or_default();
             known.insert(row.text(0), Known { person: row.text(1), name: mask(&name), ..Known::default() });
+        }
+        for bearer in zeros::bearers(&self.store, &self.identity, numbers).await? {
+            known.entry(bearer.hash).or_insert_with(|| Known { person: bearer.key, name: mask(&bearer.name), ..Known::default() });
         }
         if known.is_empty() {
             return Ok(known);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{StoreIndex, golden, number, standard::Said};
+use super::{StoreIndex, golden, number, standard::Said, zeros};
 use base::{
     domain::text::{compact_upper, mask, nfkc},
     envelope::PersonKey,
@@ -73,7 +73,10 @@ impl StoreIndex {
         let (text, _) = number::classify(number, None, None);
         let sql = "SELECT person_key FROM person_identifier WHERE number_hash = $1 AND active = 1";
         let rows = self.store.read(sql, &[self.lore.keys.number_hash(&text).into()]).await?;
-        Ok(rows.first().map(|row| row.text(0).into()))
+        if let Some(row) = rows.first() {
+            return Ok(Some(row.text(0).into()));
+        }
+        Ok(zeros::bearers(&self.store, &self.lore.keys, &[number]).await?.pop().map(|bearer| bearer.key.into()))
     }
 
     /// Who holds an identity number and is called so in some record: who asks must know both.

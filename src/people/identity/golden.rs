@@ -73,14 +73,16 @@ fn flaw(value: Option<&Value>) -> u8 {
         Some(Value::Name(name)) => u8::from(name.chars.contains(&WILD)),
         Some(Value::Number(number)) => match number.class {
             Class::Strong => 0,
-            Class::Old | Class::Document => 1,
-            Class::Odd => 2,
-            Class::Bad => 3,
+            Class::Old => 1,
+            Class::Bad if number.uncut().is_some() => 2,
+            Class::Document => 3,
+            Class::Odd => 4,
+            Class::Bad => 5,
         },
         Some(Value::Date(day)) => u8::from(day.is_vague()),
         Some(_) => 0,
         // 不详, 1900-01-01, 13800000000.
-        None => 4,
+        None => 6,
     }
 }
 

@@ -35,6 +35,8 @@ pub(super) struct Hot {
     pub(super) blocks: Blocks,
     /// Who holds a number.
     holders: FxHashMap<[u8; 12], u32>,
+    /// Who gives or gave a valid number that ends in 000, by its term.
+    pub(super) uncut: FxHashMap<u64, BTreeSet<u32>>,
     /// By place.
     briefs: Vec<Brief>,
     /// How many records bear a name; under 0 all of them.
@@ -65,6 +67,7 @@ impl Hot {
             turn: None,
             blocks: Blocks::new(rules.decide.block),
             holders: FxHashMap::default(),
+            uncut: FxHashMap::default(),
             briefs: Vec::new(),
             names: FxHashMap::default(),
             redirects: FxHashMap::default(),
@@ -91,6 +94,11 @@ impl Hot {
     /// Who holds a number.
     pub(super) fn holder(&self, hash: &str) -> Option<u32> {
         self.holders.get(&shorter(hash)).map(|person| self.root(*person))
+    }
+
+    /// Who gives or gave the [uncut](Self::uncut) numbers of these terms.
+    pub(super) fn givers(&self, numbers: impl Iterator<Item = u64>) -> BTreeSet<u32> {
+        numbers.filter_map(|number| self.uncut.get(&number)).flatten().map(|person| self.root(*person)).collect()
     }
 
     /// Whether a person is known to hold a strong number of a resident, and to be called otherwise.
@@ -145,6 +153,9 @@ impl Hot {
 
     pub(super) fn put(&mut self, found: &Found, person: u32) {
         found.keys.iter().for_each(|key| self.blocks.put(*key, person));
+        if let Some(number) = found.uncut {
+            self.uncut.entry(number).or_default().insert(person);
+        }
         let brief = self.brief(person);
         brief.sound = brief.sound.and(found.sound);
         brief.is_loose |= found.is_loose;

@@ -62,6 +62,8 @@ pub(super) async fn load<'a>(
     statements.extend(disputed(hot, &statements, &seats));
     let near = neighbours(hot, &statements, &seats);
     seat(tx, (lore, hot), near, &mut seats).await?;
+    let givers_of_uncut = fellows(hot, &statements, &seats);
+    seat(tx, (lore, hot), givers_of_uncut, &mut seats).await?;
     let mut batch = Batch::new(lore, hot.last);
     // In the order of their age: of two who turn out to be one, the older keeps the key.
     let places: FxHashMap<u32, PersonNo> =
@@ -146,6 +148,12 @@ fn neighbours(hot: &Hot, statements: &[Arc<Statement>], seats: &BTreeMap<u32, Ar
         persons.extend(near.filter(|near| !(is_numbered && is_left_out(near))).map(|near| near.person));
     }
     persons
+}
+
+/// All who give a valid number ending in 000 that the statements or the seats give: it links only while no twin has it too.
+fn fellows(hot: &Hot, statements: &[Arc<Statement>], seats: &BTreeMap<u32, Arc<Seat>>) -> BTreeSet<u32> {
+    let given = statements.iter().filter_map(|statement| statement.found.uncut);
+    hot.givers(given.chain(seats.values().flat_map(|seat| seat.uncut())))
 }
 
 /// Whether all statements give a number under one name, which is that of its holder too. Under any other it may be a relative's.

@@ -9,6 +9,7 @@ use super::{
     link::{
         Engine, Model, Record, Rules, Weights, keys,
         value::{Kind, Value, hash},
+        zeros,
     },
     number::Class,
     sound::Sound,
@@ -44,6 +45,8 @@ pub(super) struct Found {
     pub(super) sound: Sound,
     /// No number ties it to its person: it may turn out to be another's.
     pub(super) is_loose: bool,
+    /// The term of its number, if that is valid and ends in 000.
+    pub(super) uncut: Option<u64>,
 }
 
 impl Statement {
@@ -153,7 +156,8 @@ impl Lore {
         found.sort_unstable();
         found.dedup();
         let is_tied = |place: usize| matches!(&record.values[place], Some(Value::Number(number)) if number.class.is_evidence());
-        Found { keys: found, sound: Sound::of(record), is_loose: !self.number.is_some_and(is_tied) }
+        let uncut = zeros::given(&self.rules, record).map(|number| number.term());
+        Found { keys: found, sound: Sound::of(record), is_loose: !self.number.is_some_and(is_tied), uncut }
     }
 
     fn make(&self, id: &str, said: Arc<Said>) -> Statement {

@@ -49,6 +49,7 @@ pub mod timings;
 mod turn;
 pub mod why;
 mod write;
+pub mod zeros;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};

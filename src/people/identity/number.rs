@@ -1,6 +1,6 @@
 //! Identity numbers as evidence: how much one proves.
 
-use super::link::value::{Day, Name, Number};
+use super::link::value::{Day, Kind, Name, Number, Value};
 
 /// What a number proves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,6 +54,14 @@ pub fn classify(text: &str, stated_birth: Option<&str>, name: Option<&str>) -> (
 /// Whether it is made of 1900-01-01. Earlier versions took such a number for somebody's, and their stores still say so.
 pub fn is_dummy(text: &str) -> bool {
     Number::read(text).is_some_and(|number| number.is_dummy())
+}
+
+/// The number in standard form, if it is valid and ends in 000. [`classify`] takes it for one that a spreadsheet has cut.
+pub(super) fn uncut(text: &str) -> Option<Number> {
+    match Value::read(Kind::Number, text)? {
+        Value::Number(number) => number.uncut(),
+        _ => None,
+    }
 }
 
 fn plain(c: char) -> char {

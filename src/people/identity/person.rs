@@ -4,7 +4,14 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{StoreIndex, golden, golden::Golden, lore, number::is_dummy, standard::Said};
+use super::{
+    StoreIndex, golden,
+    golden::Golden,
+    lore,
+    number::{Class, is_dummy},
+    standard::Said,
+    zeros,
+};
 use base::{domain::text::mask_field, envelope::PersonKey};
 use store::{Arg, Error};
 
@@ -83,18 +90,24 @@ impl StoreIndex {
         let reviews =
             "SELECT id FROM review_item WHERE state = 'open' AND (person_key = $1 OR other_key = $1) ORDER BY opened_at, id";
         let reviews = self.store.read(reviews, &[key.as_str().into()]).await?;
-        let numbers = self.numbers(&key).await?;
+        let numbers = self.numbers(&key, &golden).await?;
         let open_reviews = reviews.iter().map(|row| row.text(0)).collect();
         Ok(Some(Person { key, former_keys, golden, numbers, records, told_apart, open_reviews }))
     }
 
-    async fn numbers(&self, key: &PersonKey) -> Result<Vec<(String, String, i64)>, Error> {
+    async fn numbers(&self, key: &PersonKey, golden: &Golden) -> Result<Vec<(String, String, i64)>, Error> {
         let sql = "SELECT number, class, since FROM person_identifier WHERE person_key = $1 AND active = 1 ORDER BY since, class";
         let mut numbers = Vec::new();
         for row in self.store.read(sql, &[key.as_str().into()]).await? {
             numbers.push((self.lore.keys.open(lore::NUMBER, &row.text(0))?, row.text(1), row.int(2)));
         }
         numbers.retain(|(number, ..)| !is_dummy(number));
+        if let Some((number, word)) = zeros::of_golden(golden).zip(golden.0.get("id_number"))
+            && numbers.iter().all(|(held, ..)| held != number.text())
+            && self.by_number(number.text()).await?.as_ref() == Some(key)
+        {
+            numbers.push((number.text().to_owned(), Class::Strong.as_str().to_owned(), word.at));
+        }
         Ok(numbers)
     }
 

@@ -62,6 +62,7 @@ impl StoreIndex {
         self.keys_checked.get_or_try_init(|| self.check_keys()).await?;
         self.is_preparing.store(true, Ordering::Relaxed);
         drop(self.built(tell).await?);
+        Box::pin(self.file_bearers()).await?;
         self.keep_up().await?;
         self.is_preparing.store(false, Ordering::Relaxed);
         Ok(())

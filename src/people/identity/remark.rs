@@ -1,6 +1,10 @@
 //! Doubts about whom a record means: they travel beside the record, stand beside the link, and name reviews.
 
-use super::{link::Reason, number::Class, standard::Standard};
+use super::{
+    link::Reason,
+    number::{Class, uncut},
+    standard::Standard,
+};
 use base::envelope::{Quality, QualityLevel};
 
 /// Number held by a person whose name is clearly another.
@@ -35,9 +39,10 @@ pub(super) fn quality(rule: &str) -> Quality {
 
 /// A number that was given but proves nothing deserves a remark.
 pub(super) fn on_number(asked: &Standard) -> Option<Quality> {
-    match asked.number.as_ref()?.class {
+    let number = asked.number.as_ref()?;
+    match number.class {
         Class::Odd => Some(quality("number-odd")),
-        Class::Bad => Some(quality("number-bad")),
+        Class::Bad => uncut(&number.text).is_none().then(|| quality("number-bad")),
         Class::Strong | Class::Old | Class::Document => None,
     }
 }

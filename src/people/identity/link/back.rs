@@ -10,6 +10,7 @@ use super::{
     record::Record,
     score::Score,
     value::Kind,
+    zeros::is_named,
 };
 
 /// Records of a person that may still move. Who has more is known well enough.
@@ -46,6 +47,8 @@ impl Engine {
         let most = self.judge.rules.decide.compare;
         let mut strays = Vec::new();
         self.misfits(self.root(person), &mut strays);
+        // What came by a number that ends in 000 may be of either now.
+        self.other_givers(self.root(person)).for_each(|other| self.misfits(other, &mut strays));
         for place in 0..self.near.ranked.len().min(most) {
             let (person, other) = (self.root(person), self.root(self.near.ranked[place].person));
             if person != other {
@@ -64,7 +67,11 @@ impl Engine {
     /// Records that would not be linked to their person if they came only now.
     fn misfits(&self, person: PersonNo, strays: &mut Vec<Stray>) {
         let known = self.person(person);
-        let fits = |record: &Record| self.verdict(&self.fit(record, known)) == Verdict::Link;
+        let fits = |record: &Record| {
+            let score = self.fit(record, known);
+            // Where a number that ends in 000 holds them together no more, the record without a name is the one that goes.
+            self.verdict(&score) == Verdict::Link || (score.uncut.is_some() && is_named(&self.judge.rules, record))
+        };
         if known.records > 1 {
             strays.extend(known.loose.iter().filter(|record| !fits(record)).map(|record| (person, vec![Arc::clone(record)])));
         }

@@ -14,6 +14,7 @@ use super::{
     rounded::doubt_rounded_numbers,
     rules::Rules,
     value::{Day, Kind, Value, hash},
+    zeros,
 };
 use crate::identity::number::Class;
 use base::error::Fault;
@@ -124,6 +125,8 @@ fn order(rules: &Rules, raws: &[Raw], records: &[Record]) -> Vec<usize> {
             first != sound && (!is_whole(record) || whole.contains(&(number, first)))
         })
     };
+    // So does a record without a name whose number ends in 000: by then it shows whether twins give that.
+    let is_nameless = |record: &Record| zeros::given(rules, record).is_some() && !zeros::is_named(rules, record);
     let terms = |record: &Record| record.values.iter().map(|value| value.as_ref().map(Value::term)).collect::<Vec<_>>();
     // Without a home a namesake's record links by name and birthday, and its telephone would bring those that have another.
     let has_home = |record: &Record| {
@@ -137,7 +140,7 @@ fn order(rules: &Rules, raws: &[Raw], records: &[Record]) -> Vec<usize> {
         let record = &records[*place];
         let support = held(record).map_or(0, |held| support[&held]);
         let says = (support, has_home(record), has_number(record), record.filled());
-        (waits(record), Reverse(says), hash(&terms(record)), raws[*place].id.as_str())
+        (waits(record) || is_nameless(record), Reverse(says), hash(&terms(record)), raws[*place].id.as_str())
     };
     let mut places: Vec<usize> = (0..records.len()).collect();
     places.sort_by_cached_key(rank);

@@ -23,12 +23,16 @@ impl Engine {
         let mut best: Option<(PersonNo, Score)> = None;
         let mut second: Option<(PersonNo, Score)> = None;
         let mut barred: Option<(PersonNo, Score)> = None;
+        let mut bearer: Option<(PersonNo, Score)> = None;
         for place in 0..self.near.ranked.len().min(most) {
             let Near { shared, person, .. } = self.near.ranked[place];
             if shared < NEAR_ENOUGH && self.people.has_another_number(record, person) {
                 continue;
             }
             let score = self.compare(record, person);
+            if self.is_bearer(&score) && bearer.is_none_or(|(_, most)| score.bits > most.bits) {
+                bearer = Some((person, score));
+            }
             if score.two_numbers {
                 if barred.is_none_or(|(_, most)| score.bits > most.bits) {
                     barred = Some((person, score));
@@ -39,7 +43,11 @@ impl Engine {
                 second = Some((person, score));
             }
         }
-        let choice = self.decide(best, second);
+        let choice = match (self.decide(best, second), bearer) {
+            // Who has the same first fifteen digits weighs as much.
+            (Choice::New | Choice::Ask(Reason::Uncertain, ..), Some((person, score))) => Choice::Same(person, score),
+            (choice, _) => choice,
+        };
         let is_asked = matches!(choice, Choice::Ask(..));
         (choice, barred.filter(|(_, score)| !is_asked && self.is_doubtful(score)))
     }
@@ -85,6 +93,9 @@ impl Engine {
 
     /// What a score comes to.
     pub(super) fn verdict(&self, score: &Score) -> Verdict {
+        if self.is_bearer(score) {
+            return Verdict::Link;
+        }
         let decide = &self.judge.rules.decide;
         let link = self.threshold();
         if score.bits < decide.review + (link - decide.link) || score.two_numbers || score.nameless {

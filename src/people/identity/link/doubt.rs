@@ -1,7 +1,7 @@
 //! [`Doubt`]: in what way somebody without a number falls short of a person whom they resemble.
 
 use super::{
-    compare::Level,
+    compare::{Level, TWO_EDITS},
     engine::{Engine, Verdict},
     guard::{DOOR, DROPPED, ELSEWHERE, NEAR, ONE_CHARACTER, PLACE, SURNAME, is_longer},
     people::PersonNo,
@@ -9,9 +9,6 @@ use super::{
     score::{Score, is_part},
     value::{Kind, Value},
 };
-
-/// The worst level at which a damaged number speaks for two being one.
-const TWO_EDITS: Level = 2;
 
 /// Records that are in doubt in one way are somebody else's about equally often, but for how much else they share.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

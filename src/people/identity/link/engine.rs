@@ -1,5 +1,7 @@
 //! The linking engine: one record after the other finds its person, or becomes a new one.
 
+use std::collections::BTreeSet;
+
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{
@@ -12,6 +14,7 @@ use super::{
     rules::Rules,
     score::Judge,
     value::Kind,
+    zeros,
 };
 
 pub(super) use super::outcome::{Choice, Verdict};
@@ -39,6 +42,8 @@ pub struct Engine {
     pub(super) blocks: Blocks,
     /// Who holds a strong number.
     pub(super) holders: FxHashMap<u64, PersonNo>,
+    /// Who gives or gave a valid number that ends in 000.
+    pub(super) uncut: FxHashMap<u64, BTreeSet<PersonNo>>,
     /// How many records of a person give a number that somebody with another name holds.
     pub(super) claims: FxHashMap<(u64, PersonNo), u32>,
     /// Pairs that a human has told apart.
@@ -68,6 +73,7 @@ impl Engine {
             people: People::new(rules.of_kind(Kind::Number)),
             judge: Judge::new(rules, weights),
             holders: FxHashMap::default(),
+            uncut: FxHashMap::default(),
             claims: FxHashMap::default(),
             cannot: FxHashSet::default(),
             doubted: FxHashSet::default(),
@@ -117,6 +123,7 @@ impl Engine {
     pub(super) fn absorb(&mut self, record: &Record, person: PersonNo) {
         self.people.change(person, |profile| profile.absorb(record));
         self.keep_loose(record, person);
+        self.note_giver(zeros::given(&self.judge.rules, record), person);
         for key in &self.keys {
             self.blocks.put(*key, person);
         }

@@ -5,12 +5,15 @@ use super::{
     people::{Person, PersonNo},
     record::Record,
     score::Belief,
+    zeros,
 };
 
 impl Engine {
     /// A place for a person of the index and all that is known of it. Call it in the order of their age.
     pub fn seat(&mut self, person: Person) -> PersonNo {
-        self.people.add(person)
+        let place = self.people.add(person);
+        self.note_giver(zeros::given(&self.judge.rules, self.people.profile(place)), place);
+        place
     }
 
     /// The same anew, when a record has changed its word: the old one is nobody's any more.

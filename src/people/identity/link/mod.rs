@@ -44,6 +44,7 @@ mod terms;
 pub mod train;
 mod twins;
 pub mod value;
+pub(super) mod zeros;
 
 pub use back::Moved;
 pub use engine::{Engine, Linked, Question, Reason, Way};

@@ -76,7 +76,7 @@ impl Record {
             (_, Some(Value::Number(number))) => {
                 let is_described = texts.get(name).and_then(Option::as_deref).and_then(unnamed) == Some(Unnamed::Somebody);
                 // A foundling's own number has the day that the institution gives; any other is that of who found it.
-                let born = number.birth.map(|born| Value::Date(Day::of(born)));
+                let born = number.birth.or_else(|| number.uncut()?.birth).map(|born| Value::Date(Day::of(born)));
                 if is_described && !(born.is_some() && self.values.contains(&born)) {
                     given = None;
                 }

@@ -6,7 +6,7 @@ mod simple;
 mod text;
 
 pub use name::NAME;
-pub use number::{GROUP, NUMBER};
+pub use number::{GROUP, NUMBER, TWO_EDITS};
 pub use simple::{ADDRESS, CATEGORY, DATE, PHONE};
 pub use text::{CODE, TEXT};
 

@@ -12,7 +12,8 @@ use crate::identity::{
 pub const NUMBER: [&str; 6] = ["equal", "one-edit", "two-edits", "differs", "conflict", "sibling"];
 const EQUAL: Level = 0;
 const ONE_EDIT: Level = 1;
-const TWO_EDITS: Level = 2;
+/// The worst level at which a damaged number speaks for two being one.
+pub const TWO_EDITS: Level = 2;
 /// Of two numbers one at least is damaged: no more than a doubt.
 const DIFFERS: Level = 3;
 /// Two good numbers.
@@ -34,7 +35,9 @@ pub(super) fn compare(one: &Number, other: &Number) -> Option<Level> {
     }
     let (left, right) = (one.chars(), other.chars());
     if left.contains(&HIDDEN) || right.contains(&HIDDEN) {
-        return hidden(left, right);
+        // Cut or not, a number that passes the check has no slip in its first digits.
+        let are_valid = || [one, other].iter().all(|number| number.class == Class::Strong || number.uncut().is_some());
+        return hidden(left, right).map(|level| if level == DIFFERS && are_valid() { CONFLICT } else { level });
     }
     if left == right && one.may_be_made_up() {
         return Some(TWO_EDITS);
@@ -115,6 +118,9 @@ mod tests {
         check("110105********003X", "11010519491231002X", Some("differs"));
         check("110105********1053", "11010519491231002X", Some("conflict"));
         check("220171197001010000", "220171197001018011", Some("two-edits"));
+        check("220171195006013000", "220171195006013027", Some("two-edits"));
+        check("220171195006013000", "220171195006015022", Some("conflict"));
+        check("220171195006014000", "220171195006015022", Some("differs"));
         check("220171198203151104", "220171198203151115", Some("two-edits"));
         check("220171198203151100", "220171198203151115", Some("two-edits"));
         check("2.201711982031511E17", "220171198203151115", Some("two-edits"));

@@ -47,6 +47,8 @@ pub struct Score {
     pub lacks_need: bool,
     /// One of the two has neither a name nor a number that could be compared: nobody can say who that is.
     pub nameless: bool,
+    /// The term of a valid number that ends in 000, if it may make the two one.
+    pub uncut: Option<u64>,
 }
 
 /// Compares by rules and weights.
@@ -82,6 +84,7 @@ impl Judge {
         }
         self.sum(&mut score);
         self.guard(&mut score, one, other);
+        score.uncut = self.uncut_of_both(&score, one, other);
         score
     }
 

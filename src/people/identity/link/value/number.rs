@@ -33,6 +33,8 @@ pub struct Number {
     pub birth: Option<Date>,
     /// Numbers of different forms say nothing of one another: 0 for residents, else by the kind of document.
     pub form: u16,
+    /// Its last digits are hidden as a spreadsheet's zeros, though it passes the check with them.
+    may_be_uncut: bool,
 }
 
 impl Number {
@@ -54,7 +56,7 @@ impl Number {
             [] | [b'1'..=b'7', b'1'..=b'4'] => Self::of_resident(&run[..18]),
             _ => None,
         });
-        let mut good = runs.filter(|number| number.class == Class::Strong);
+        let mut good = runs.filter(|number| number.class == Class::Strong || number.may_be_uncut);
         good.next().filter(|first| good.all(|other| other == *first))
     }
 
@@ -70,7 +72,7 @@ impl Number {
         let mut chars = [0; LONGEST];
         chars[..document.plain.len()].copy_from_slice(document.plain.as_bytes());
         let length = u8::try_from(document.plain.len()).unwrap_or_default();
-        Self { chars, length, class: Class::Document, birth: None, form: document.form }
+        Self { chars, length, class: Class::Document, birth: None, form: document.form, may_be_uncut: false }
     }
 
     fn of_resident(text: &str) -> Option<Self> {
@@ -109,17 +111,19 @@ impl Number {
     }
 
     fn of_any(mut chars: [u8; LONGEST], length: usize) -> Self {
+        let digits = length == 18 && chars[..17].iter().all(u8::is_ascii_digit);
+        let birth = if digits { date(&chars) } else { None };
+        let is_valid = birth.is_some() && check(&chars) == chars[17];
         // A spreadsheet that took the number for a quantity has kept fifteen digits of it. One good number in a thousand looks so.
         if length == 18 && chars.ends_with(b"000\0\0") {
             // Four zeros behind a birthday are what clerks write who know no more.
             let is_filled = chars[14] == b'0' && chars[..14].iter().all(u8::is_ascii_digit) && date(&chars).is_some();
             let known = if is_filled { 14 } else { 15 };
             chars[known..18].fill(HIDDEN);
+            return Self { chars, length: 18, class: Class::Bad, birth: None, form: 0, may_be_uncut: is_valid };
         }
-        let digits = length == 18 && chars[..17].iter().all(u8::is_ascii_digit);
-        let birth = if digits { date(&chars) } else { None };
-        let class = if birth.is_some() && check(&chars) == chars[17] { Class::Strong } else { Class::Bad };
-        Self { chars, length: u8::try_from(length).unwrap_or(0), class, birth, form: 0 }
+        let class = if is_valid { Class::Strong } else { Class::Bad };
+        Self { chars, length: u8::try_from(length).unwrap_or(0), class, birth, form: 0, may_be_uncut: false }
     }
 
     fn of_15(old: [u8; LONGEST]) -> Self {
@@ -129,12 +133,12 @@ impl Number {
         chars[8..17].copy_from_slice(&old[6..15]);
         let birth = if chars[..17].iter().all(u8::is_ascii_digit) { date(&chars) } else { None };
         if birth.is_none() {
-            return Self { chars: old, length: 15, class: Class::Bad, birth: None, form: 0 };
+            return Self { chars: old, length: 15, class: Class::Bad, birth: None, form: 0, may_be_uncut: false };
         }
         chars[17] = check(&chars);
         // Sequences 996 to 999 marked people born in the 19th century (GB 11643-1989): the century cannot be told.
         let class = if matches!(&chars[14..17], b"996" | b"997" | b"998" | b"999") { Class::Odd } else { Class::Old };
-        Self { chars, length: 18, class, birth, form: 0 }
+        Self { chars, length: 18, class, birth, form: 0, may_be_uncut: false }
     }
 
     /// The characters, upper case.
@@ -174,6 +178,18 @@ impl Number {
     /// Whether its sequence is 000. Programs make such a number of county and birthday, the same for twins; but it may be somebody's own.
     pub fn may_be_made_up(&self) -> bool {
         self.form == 0 && self.class != Class::Bad && self.chars[14..].starts_with(b"000")
+    }
+
+    /// The strong number that it is, if it is valid, ends in 000 and no spreadsheet has cut it. An old one may come to the same.
+    pub fn uncut(&self) -> Option<Self> {
+        let is_it = match self.class {
+            Class::Bad => self.may_be_uncut,
+            Class::Old => self.chars().ends_with(b"000"),
+            _ => false,
+        };
+        let chars = is_it.then(|| self.chars.map(|c| if c == HIDDEN { b'0' } else { c }))?;
+        let uncut = Self { chars, length: 18, class: Class::Strong, birth: date(&chars), form: 0, may_be_uncut: false };
+        (!uncut.is_dummy()).then_some(uncut)
     }
 
     /// Whether it is made of the day that programs write for an unknown one: it is the same for a whole county, and nobody's.
@@ -295,6 +311,18 @@ mod tests {
         assert!(Number::read("11010519491231002X、220171197001010053").is_none(), "whose is which?");
         assert_eq!(Number::read("220171××××××××0053"), Number::read("220171********0053"));
         check_class("22017119700101005399", Class::Bad);
+    }
+
+    #[test]
+    fn zeros_that_pass_the_check_may_be_the_numbers_own() {
+        let uncut = |text: &str| Number::read(text).unwrap().uncut().map(|number| number.text().to_owned());
+        let valid = "220171195006013000";
+        for text in [valid, "身份证:220171195006013000", "220171500601300"] {
+            assert_eq!(uncut(text).as_deref(), Some(valid), "{text}");
+        }
+        for text in ["220171195006014000", "220171195006013***", "220171197001010053", "220171190001010000"] {
+            assert_eq!(uncut(text), None, "{text}");
+        }
     }
 
     #[test]

@@ -1,0 +1,125 @@
+//! Valid numbers that end in 000. One citizen in 1,100 has such a number, and so have one in eleven whose number a spreadsheet has cut:
+//! twins, and others of one county and birthday. It weighs as fifteen digits do, and finds its bearer only while nothing tells of a cut.
+
+use std::collections::BTreeSet;
+
+use super::{
+    compare::TWO_EDITS,
+    engine::Engine,
+    people::PersonNo,
+    profile::Holds,
+    rules::Rules,
+    score::{Judge, Score, is_part},
+    value::{Kind, Number, Value},
+};
+
+/// The [uncut](Number::uncut) number of a record or person, unless the birthday beside it says that it is a relative's.
+pub fn given(rules: &Rules, one: &impl Holds) -> Option<Number> {
+    let number = one.each(rules.of_kind(Kind::Number)?).filter_map(of_resident).find_map(Number::uncut)?;
+    let is_far = |value: &Value| matches!(value, Value::Date(day) if number.is_far_from(*day));
+    let is_anothers = rules.of_kind(Kind::Date).is_some_and(|date| all(one.stated(date), is_far));
+    (!is_anothers).then_some(number)
+}
+
+/// The same of somebody who has no other valid number of a resident.
+pub fn claimed(rules: &Rules, one: &impl Holds) -> Option<Number> {
+    let number = given(rules, one)?;
+    let is_other = |other: &Number| other.uncut().map_or_else(|| other.class.is_evidence(), |other| other != number);
+    let has_other = one.each(rules.of_kind(Kind::Number)?).filter_map(of_resident).any(is_other);
+    (!has_other).then_some(number)
+}
+
+/// The same of somebody whose own it can be.
+fn borne(rules: &Rules, one: &impl Holds) -> Option<Number> {
+    let number = claimed(rules, one)?;
+    let is_cut = rules.of_kind(Kind::Category).is_some_and(|sex| all(one.each(sex), |sex| shows_a_cut(&number, sex)));
+    (!is_cut).then_some(number)
+}
+
+/// Whether it stands beside a man: the seventeenth digit of a man's number is odd.
+pub fn shows_a_cut(number: &Number, sex: &Value) -> bool {
+    number.sex().is_some() && Value::read(Kind::Category, "1").as_ref() == Some(sex)
+}
+
+/// Whether a value tells twins apart.
+pub fn is_whole_name(value: &Value) -> bool {
+    matches!(value, Value::Name(_)) && !is_part(value)
+}
+
+pub(super) fn is_named(rules: &Rules, one: &impl Holds) -> bool {
+    rules.of_kind(Kind::Name).is_some_and(|name| one.each(name).any(is_whole_name))
+}
+
+fn of_resident(value: &Value) -> Option<&Number> {
+    match value {
+        Value::Number(number) if number.form == 0 => Some(number),
+        _ => None,
+    }
+}
+
+/// Whether there are values, and all are so.
+fn all<'v>(values: impl Iterator<Item = &'v Value>, is_so: impl Fn(&Value) -> bool) -> bool {
+    let mut values = values.peekable();
+    values.peek().is_some() && values.all(is_so)
+}
+
+impl Judge {
+    /// The term of such a number, if it can be the own one of both, and they have one name or one of them has none.
+    pub(super) fn uncut_of_both(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> Option<u64> {
+        let level = self.number.and_then(|place| score.levels[place]);
+        if level != Some(TWO_EDITS) || score.vetoed || score.other_veto {
+            return None;
+        }
+        let number = borne(&self.rules, one)?;
+        let may_be_one = self.is_within(score, Kind::Name, 0) || !is_named(&self.rules, one) || !is_named(&self.rules, other);
+        (may_be_one && borne(&self.rules, other)? == number).then(|| number.term())
+    }
+}
+
+impl Engine {
+    /// Whether two are one by such a number. Where two named persons give it, a record without a name may be of either.
+    pub(super) fn is_bearer(&self, score: &Score) -> bool {
+        let is_shared = |number| self.givers(number).into_iter().filter(|giver| self.has_a_name(*giver)).count() > 1;
+        score.uncut.is_some_and(|number| self.judge.is_within(score, Kind::Name, 0) || !is_shared(number))
+    }
+
+    /// Who else gives the number of a person.
+    pub(super) fn other_givers(&self, person: PersonNo) -> impl Iterator<Item = PersonNo> {
+        let givers = given(&self.judge.rules, self.people.profile(person)).map(|number| self.givers(number.term()));
+        givers.into_iter().flatten().filter(move |giver| *giver != person)
+    }
+
+    /// Makes those one whom the number of this term would have linked.
+    pub fn join_bearers(&mut self, number: u64) {
+        let mut givers = Vec::from_iter(self.givers(number));
+        // One name under two keys would look like twins to those who have none.
+        givers.sort_by_key(|giver| !self.has_a_name(*giver));
+        for (place, later) in givers.iter().enumerate() {
+            for earlier in &givers[..place] {
+                let (one, other) = (self.root(*earlier), self.root(*later));
+                if one != other
+                    && !self.are_told_apart(one, other)
+                    && self.is_bearer(&self.judge.score(self.people.profile(one), self.people.profile(other), true))
+                {
+                    self.merge(one, other);
+                }
+            }
+        }
+    }
+
+    pub(super) fn note_giver(&mut self, number: Option<Number>, person: PersonNo) {
+        if let Some(number) = number {
+            self.uncut.entry(number.term()).or_default().insert(person);
+        }
+    }
+
+    /// Who gives the number of this term now.
+    fn givers(&self, number: u64) -> BTreeSet<PersonNo> {
+        let gives = |giver: &PersonNo| given(&self.judge.rules, self.people.profile(*giver)).is_some_and(|it| it.term() == number);
+        self.uncut.get(&number).into_iter().flatten().map(|giver| self.root(*giver)).filter(gives).collect()
+    }
+
+    fn has_a_name(&self, person: PersonNo) -> bool {
+        is_named(&self.judge.rules, self.people.profile(person))
+    }
+}

@@ -1,0 +1,166 @@
+//! Whom a valid number that ends in 000 finds. A spreadsheet may have left the same of several numbers, so nobody holds it: it stands
+//! beside each person who claims it, is derived anew with the golden record, and finds the only one of them who has a name.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use serde_json::Value as Json;
+
+use super::{
+    IdentityKeys, StoreIndex,
+    golden::{self, Golden},
+    hot::{Hot, place},
+    link::{
+        PersonNo,
+        profile::Profile,
+        value::{Kind, Number, Value},
+        zeros::{claimed, is_whole_name, shows_a_cut},
+    },
+    load,
+    lore::Lore,
+    number::uncut,
+    prepare,
+    seat::Seat,
+    turn, write,
+};
+use store::{Arg, Error, Store, Tx};
+
+/// Numbers that a start looks at in one transaction.
+const PAGE: usize = 500;
+
+/// A number that no record gives any more is held still, and is the better one.
+const CLAIMANTS: &str = "SELECT p.uncut_hash, p.person_key, p.profile FROM {rows} CROSS JOIN person p \
+     WHERE p.uncut_hash = value ->> 0 AND p.uncut_hash <> '' AND p.state = 'active' AND NOT EXISTS \
+     (SELECT 1 FROM person_identifier i WHERE i.person_key = p.person_key AND i.active = 1 AND i.class <> 'document')";
+/// What stands beside persons, and an event that speaks of each.
+const FILED: &str = "SELECT p.seq, p.uncut_hash, COALESCE((SELECT MIN(s.event_id) FROM source_record s \
+     WHERE s.person_key = p.person_key), '') FROM {rows} JOIN person p ON p.seq = CAST(value ->> 0 AS BIGINT)";
+
+/// Whom such a number finds.
+pub struct Bearer {
+    /// Of the number.
+    pub hash: String,
+    pub key: String,
+    /// Empty where no record gives one.
+    pub name: String,
+    is_named: bool,
+    is_cut: bool,
+}
+
+/// The bearers of those among the numbers that are valid and end in 000; without any the store is not asked. Who holds a number in
+/// `person_identifier` comes first: fifteen digits of the old kind were not cut.
+///
+/// # Errors
+/// The store failed.
+pub async fn bearers(store: &Store, keys: &IdentityKeys, numbers: &[&str]) -> Result<Vec<Bearer>, Error> {
+    let hash_of = |number: Number| keys.number_hash(number.text());
+    let hashes: BTreeSet<String> = numbers.iter().copied().filter_map(uncut).map(hash_of).collect();
+    if hashes.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut claimants: BTreeMap<String, Vec<Bearer>> = BTreeMap::new();
+    for row in store.read(CLAIMANTS, &[Arg::rows(hashes)]).await? {
+        let golden = golden::open(keys, row.str(2))?;
+        // A router of an earlier version changes a person and leaves the hash.
+        let Some(number) = of_golden(&golden).filter(|number| keys.number_hash(number.text()) == row.str(0)) else { continue };
+        let text = |field: &str| golden.0.get(field).map(|word| word.value.clone()).unwrap_or_default();
+        let is_named = Value::read(Kind::Name, &text("name")).is_some_and(|name| is_whole_name(&name));
+        let is_cut = Value::read(Kind::Category, &text("sex")).is_some_and(|sex| shows_a_cut(&number, &sex));
+        let claimant = Bearer { hash: row.text(0), key: row.text(1), name: text("name"), is_named, is_cut };
+        claimants.entry(row.text(0)).or_default().push(claimant);
+    }
+    Ok(claimants.into_values().filter_map(sole).collect())
+}
+
+fn sole(mut claimants: Vec<Bearer>) -> Option<Bearer> {
+    if claimants.iter().any(|claimant| claimant.is_named) {
+        claimants.retain(|claimant| claimant.is_named);
+    }
+    let last = claimants.pop()?;
+    (claimants.is_empty() && !last.is_cut).then_some(last)
+}
+
+/// The number in a person's sealed profile, if it is such a one. Others may claim it too.
+pub fn of_profile(keys: &IdentityKeys, profile: &str) -> Option<String> {
+    Some(of_golden(&golden::open(keys, profile).ok()?)?.text().to_owned())
+}
+
+pub(super) fn of_golden(golden: &Golden) -> Option<Number> {
+    uncut(&golden.0.get("id_number")?.value)
+}
+
+/// The hash that stands beside a person; empty for nearly all.
+pub(super) fn claim(seat: &Seat, lore: &Lore) -> String {
+    if seat.uncut().next().is_none() {
+        return String::new();
+    }
+    let mut profile = Profile::default();
+    seat.heard.iter().filter(|heard| !heard.doubted).for_each(|heard| profile.absorb(&heard.statement.record));
+    claimed(&lore.rules, &profile).map(|number| lore.keys.number_hash(number.text())).unwrap_or_default()
+}
+
+impl StoreIndex {
+    /// Earlier versions took each such number for a cut one: they filed nobody under it, and made a person of each record that has no name.
+    /// It is looked for at every start, since a router of theirs may have gone on beside the new ones.
+    pub(super) async fn file_bearers(&self) -> Result<(), Error> {
+        let numbers: Vec<u64> = self.hot.lock().await.uncut.keys().copied().collect();
+        for page in numbers.chunks(PAGE) {
+            let mut hot = self.hot.lock().await;
+            let mut tx = self.store.begin().await?;
+            let turn = turn::hold(&mut tx).await?;
+            if prepare::forget_if_ahead(&self.lore, &mut hot, turn) {
+                return Err(Error::Taken("the store is behind the person index".to_owned()));
+            }
+            prepare::catch_up(&mut tx, &self.lore, &mut hot, turn).await?;
+            file(&mut tx, (&self.lore, &*hot), page).await?;
+            tx.commit().await?;
+        }
+        Ok(())
+    }
+}
+
+/// Joins and files the givers of those numbers of which one giver has another hash beside it than it should.
+async fn file(tx: &mut Tx, (lore, hot): (&Lore, &Hot), numbers: &[u64]) -> Result<(), Error> {
+    let places = Vec::from_iter(hot.givers(numbers.iter().copied()));
+    let seats = load::read(tx, lore, &places).await?;
+    let rows = tx.read(FILED, &[Arg::rows(&places)]).await?;
+    let filed: BTreeMap<i64, (&str, &str)> = rows.iter().map(|row| (row.int(0), (row.str(1), row.str(2)))).collect();
+    let of = |seat: &Seat| filed.get(&seat.seq).copied().unwrap_or_default();
+    let mut unfiled: BTreeSet<u64> = BTreeSet::new();
+    let mut changed: BTreeSet<u32> = BTreeSet::new();
+    for seat in seats.iter().filter(|seat| of(seat).0 != claim(seat, lore)) {
+        unfiled.extend(seat.uncut().filter(|number| numbers.contains(number)));
+        changed.insert(place(seat.seq));
+    }
+    if changed.is_empty() {
+        return Ok(());
+    }
+    turn::hold_to_change(tx).await?;
+    let at = turn::moment(tx).await?;
+    let mut retired: Vec<Json> = Vec::new();
+    for [old, new] in joined((lore, hot), &seats, &unfiled) {
+        retired.push(write::retired_row(old.key.as_str(), new.key.as_str(), "evidence", of(old).1, at));
+        changed.remove(&place(old.seq));
+        changed.insert(place(new.seq));
+    }
+    write::retire(tx, retired).await?;
+    let seats = load::read(tx, lore, &Vec::from_iter(changed)).await?;
+    let rows = write::golden_rows(seats.iter().map(|seat| &**seat), lore)?;
+    write::over(tx, write::CHANGE_PERSONS, rows, &[]).await
+}
+
+/// Who turns out to be whom by these numbers. The seats are in the order of their age.
+fn joined<'s>((lore, hot): (&Lore, &Hot), seats: &'s [Arc<Seat>], numbers: &BTreeSet<u64>) -> Vec<[&'s Seat; 2]> {
+    let mut engine = lore.engine();
+    let places: BTreeMap<u32, PersonNo> = seats.iter().map(|seat| (place(seat.seq), engine.seat(seat.linked()))).collect();
+    for (one, other) in &hot.apart {
+        if let (Some(one), Some(other)) = (places.get(&hot.root(*one)), places.get(&hot.root(*other))) {
+            engine.tell_apart(*one, *other);
+        }
+    }
+    numbers.iter().for_each(|number| engine.join_bearers(*number));
+    let retired = places.into_values().filter(|person| engine.root(*person) != *person);
+    retired.map(|person| [&*seats[person as usize], &*seats[engine.root(person) as usize]]).collect()
+}

@@ -1,0 +1,64 @@
+//! Valid numbers that end in 000: a citizen's own, or what a spreadsheet has left. They were all taken for the second, and found nobody.
+
+use people::identity::PersonQuery;
+
+use super::{
+    Database, count,
+    linking::{HOME, invariants, said},
+    one, rules,
+};
+
+const ZEROS: &str = "220171195006013000";
+/// Cut to fifteen digits it is [`ZEROS`].
+const TRUE: &str = "220171195006013027";
+
+fn woman(reference: &str, name: &str, number: &str) -> PersonQuery {
+    said("a", reference, [name, number, "1950-06-01", "2", HOME, ""])
+}
+
+fn nameless(reference: &str, number: &str) -> PersonQuery {
+    said("b", reference, ["", number, "", "", "", ""])
+}
+
+pub(super) async fn a_number_that_ends_in_zeros_finds_who_alone_has_no_other(database: &Database) {
+    let index = database.index().await;
+    let found = async |number| index.by_number(number).await.unwrap();
+    let hers = one(&index, woman("1", "王金花", ZEROS)).await;
+    assert!(rules(&hers).is_empty());
+    assert_eq!(one(&index, nameless("1", ZEROS)).await.key, hers.key);
+    assert_eq!(index.holder("王金花", ZEROS).await.unwrap().as_ref(), Some(&hers.key));
+    assert_eq!(index.person(&hers.key).await.unwrap().unwrap().numbers[0].0, ZEROS);
+
+    // Another router: it knows of her by the store.
+    let twin = one(&database.index().await, woman("2", "王银花", ZEROS)).await;
+    assert_ne!(twin.key, hers.key);
+    assert_eq!(found(ZEROS).await, None);
+    assert_eq!(index.records(&hers.key).await.unwrap().len(), 1, "the record without a name may be the twin's");
+
+    assert_eq!(one(&index, woman("2", "王银花", TRUE)).await.key, twin.key);
+    assert_eq!([found(ZEROS).await, found(TRUE).await], [Some(hers.key), Some(twin.key)]);
+    invariants(&database.open().await).await;
+}
+
+pub(super) async fn a_start_finds_stored_persons_whose_number_ends_in_zeros(database: &Database) {
+    let (before, store) = (database.index().await, database.open().await);
+    let hers = one(&before, woman("1", "王金花", ZEROS)).await.key;
+    for (reference, number) in [("kept", ZEROS), ("x", "220171198001010001"), ("y", "220171199102020002")] {
+        one(&before, nameless(reference, number)).await;
+    }
+    // As an earlier version left it: a person for each record without a name, and no hash.
+    let said = "UPDATE source_record SET said_id = (SELECT said_id FROM source_record WHERE reference = 'kept') WHERE system = 'b'";
+    for sql in [said, "UPDATE person SET uncut_hash = ''"] {
+        store.write(sql, &[]).await.unwrap();
+    }
+    assert_eq!((before.by_number(ZEROS).await.unwrap(), count(&store, "person WHERE state = 'active'").await), (None, 3));
+
+    for _ in 0..2 {
+        let index = database.index().await;
+        index.prepare(&|_, _| {}).await.unwrap();
+        assert_eq!(index.by_number(ZEROS).await.unwrap().as_ref(), Some(&hers));
+        assert_eq!(index.records(&hers).await.unwrap().len(), 4);
+        assert_eq!(count(&store, "identity_event WHERE kind = 'person.merged'").await, 2);
+    }
+    invariants(&store).await;
+}
