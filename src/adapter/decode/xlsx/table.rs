@@ -68,7 +68,7 @@ impl<'a> Table<'a> {
             };
         }
         // A list that was pasted below the first may have its columns in another order.
-        if let Some(names) = head::again(self.plan, cells).filter(|names| self.has_moved(names)) {
+        if let Some(names) = head::again(self.plan, cells).filter(|names| self.is_header(names) && self.has_moved(names)) {
             out.passed_over += 1;
             return self.begin(head::once(self.plan, number, names)?, out);
         }
@@ -85,6 +85,12 @@ impl<'a> Table<'a> {
         let totals = Totals::new(self.header.iter().map(|column| column.name.clone()).collect(), &self.plan.key);
         std::mem::replace(&mut self.totals, totals).finish(out)?;
         out.ready()
+    }
+
+    /// One or two names may be values: 姓名 in a column that says what was corrected.
+    fn is_header(&self, names: &[(u32, String)]) -> bool {
+        let known = names.iter().filter(|(_, name)| self.header.iter().any(|column| column.name == *name));
+        self.plan.columns.len() > 2 || known.count() * 2 > names.len()
     }
 
     /// Whether a name stands elsewhere than in the header, or in the place of another.

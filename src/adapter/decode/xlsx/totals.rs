@@ -39,6 +39,8 @@ pub struct Totals {
     columns: Vec<Column>,
     /// Records in all, and since the last subtotal.
     records: [u32; 2],
+    /// A record has spoken of a sum: here such words are values.
+    speaks_of_sums: bool,
     /// Rows about which only the end of the sheet decides.
     held: Vec<Decoded>,
 }
@@ -115,8 +117,8 @@ impl Totals {
             self.columns.iter().zip(texts).filter(|(column, _)| column.is_key).map(|(_, text)| *text).collect();
         let is_keyed = !key.is_empty() && whole_key && self.records[0] > 0 && !has_odd_key && !is_remark(&keys);
         // So it may speak of a sum, 累计结余 beside a name: where all get the same, its amount is the mean of those above.
-        let words = texts.iter().flatten().filter(|text| number(text).is_none() && text.contains(char::is_alphanumeric));
-        if sum && is_keyed && !sparse && !has_bare_sum(texts) && !is_sum(&keys) && words.count() > 1 {
+        let is_value = sum && (self.speaks_of_sums || !ends_in_sum(texts)) && !has_bare_sum(texts);
+        if is_value && is_keyed && !sparse && !is_sum(&keys) && words(texts) > 1 {
             return Is::Record;
         }
         if sum && self.adds_up(texts, false) || !whole_key && sparse && self.adds_up(texts, true) {
@@ -161,6 +163,7 @@ impl Totals {
 
     fn add(&mut self, texts: &Texts<'_>) {
         self.records = self.records.map(|records| records + 1);
+        self.speaks_of_sums |= is_sum(texts);
         for (column, text) in self.columns.iter_mut().zip(texts) {
             let Some(text) = text else { continue };
             column.filled += 1;
@@ -216,6 +219,17 @@ fn is_sum(texts: &Texts<'_>) -> bool {
 /// Whether a cell says nothing else. That need not be the first: a subtotal stands beside the name of its township.
 fn has_bare_sum(texts: &Texts<'_>) -> bool {
     texts.iter().flatten().any(|text| text.contains('计') && matches!(&*nfkc(text), "合计" | "总计" | "共计" | "小计"))
+}
+
+/// 全县合计 is a total, 累计结余 an item.
+fn ends_in_sum(texts: &Texts<'_>) -> bool {
+    let ends = |text: &str| ["合计", "总计", "共计", "小计", "汇总"].into_iter().any(|word| text.ends_with(word));
+    texts.iter().flatten().any(|text| ends(&nfkc(text)))
+}
+
+/// How many texts are neither figures nor dashes.
+fn words(texts: &Texts<'_>) -> usize {
+    texts.iter().flatten().filter(|text| number(text).is_none() && text.contains(char::is_alphanumeric)).count()
 }
 
 /// Whether it is filled in as forms are below a table: 制表人：李明.

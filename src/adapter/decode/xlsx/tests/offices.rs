@@ -87,3 +87,14 @@ fn a_signature_below_names_and_figures_is_no_record() {
     let text = "乡镇,人数,金额\n甲乡,3,60\n乙乡,4,70\n制表人：李明,,\n";
     assert_eq!(fields("columns = ['乡镇']\nkey = ['乡镇']", text, &["乡镇"]), good(&["甲乡", "乙乡"]));
 }
+
+#[test]
+fn a_total_may_have_a_key_and_a_record_the_name_of_a_column() {
+    let options = "columns = ['编号']\nkey = ['编号']";
+    let total = "编号,乡镇,单位,金额\n11,甲乡,甲院,300\n12,乙乡,乙院,200\n13,全县合计,民政局,500\n";
+    assert_eq!(fields(options, total, &["编号"]), good(&["11", "12"]));
+    let item = "编号,项目,姓名,金额\n11,补贴合计,张三,300\n12,补贴合计,李四,300\n";
+    assert_eq!(fields(options, item, &["编号"]), good(&["11", "12"]));
+    let corrected = "编号,姓名,更正项\n11,张三,编号\n12,李四,住址\n";
+    assert_eq!(fields(options, corrected, &["编号"]), good(&["11", "12"]));
+}
