@@ -8,10 +8,10 @@ use serde_json::{Map, Value, json};
 use super::{
     Kind, Plan, cell,
     head::{self, Names, Search},
-    thread::{Out, Row, Stop},
+    thread::{Out, Stop},
     totals::Totals,
 };
-use crate::decode::{BadRow, Decoded, ROW_TOO_LONG};
+use crate::decode::{Decoded, ROW_TOO_LONG};
 use base::error::Fault;
 use map::data::Facts;
 
@@ -73,7 +73,7 @@ impl<'a> Table<'a> {
             return self.begin(head::once(self.plan, number, names)?, out);
         }
         match self.record(number, cells) {
-            Some(row) => self.totals.take(row, out),
+            Some((row, faults)) => self.totals.take(row, faults, out),
             None => Ok(()),
         }
     }
@@ -106,7 +106,8 @@ impl<'a> Table<'a> {
         self.totals.finish(out).map(|()| None)
     }
 
-    fn record(&mut self, number: u32, cells: &[Cell<DataRef<'_>>]) -> Option<Row> {
+    /// What can be read of a row, and why the rest cannot.
+    fn record(&mut self, number: u32, cells: &[Cell<DataRef<'_>>]) -> Option<(Decoded, Vec<Fault>)> {
         let shown = u64::from(number) + 1;
         let (mut data, mut faults, mut bytes) = (Map::new(), Vec::new(), 0);
         let mut blank = true;
@@ -137,12 +138,11 @@ impl<'a> Table<'a> {
             return None;
         }
         let place = self.place * SHEET_ROWS + shown;
-        if !faults.is_empty() {
-            let faults = faults.into_iter().map(|fault| fault.at_row(shown)).collect();
-            return Some(Err(BadRow::new(place, faults, Value::Object(data).to_string().as_bytes())));
+        if faults.is_empty() {
+            self.fill_in(number, &mut data);
         }
-        self.fill_in(number, &mut data);
-        Some(Ok(Decoded { number: place, data: Value::Object(data).into(), meta: Arc::clone(&self.facts) }))
+        let row = Decoded { number: place, data: Value::Object(data).into(), meta: Arc::clone(&self.facts) };
+        Some((row, faults.into_iter().map(|fault| fault.at_row(shown)).collect()))
     }
 
     /// Notes the values of merged regions that begin in this row.

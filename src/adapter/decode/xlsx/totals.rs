@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::{
     NO_RECORD,
-    thread::{Out, Row, Stop},
+    thread::{Out, Stop},
 };
 use crate::decode::{BadRow, Decoded, csv::habit::kinds};
 use base::{domain::text::nfkc, error::Fault};
@@ -63,17 +63,15 @@ impl Totals {
         Self { columns: names.into_iter().map(column).collect(), ..Self::default() }
     }
 
-    /// Hands a record on; counts what is none.
-    pub fn take(&mut self, row: Row, out: &mut Out<'_>) -> Result<(), Stop> {
-        let row = match row {
-            Ok(row) => row,
-            Err(bad) => {
-                self.let_go(false, out)?;
-                return out.push(Err(bad));
-            }
-        };
+    /// Hands a record on, or refuses it for its `faults`; counts what is none.
+    pub fn take(&mut self, row: Decoded, faults: Vec<Fault>, out: &mut Out<'_>) -> Result<(), Stop> {
         let texts: Vec<Option<&str>> = self.columns.iter().map(|column| row.data.text(&column.name)).collect();
-        match self.judge(&texts) {
+        let is = if faults.is_empty() { self.judge(&texts) } else { self.judge_by_words(&texts) };
+        match is {
+            Is::Record if !faults.is_empty() => {
+                self.let_go(false, out)?;
+                out.push(Err(refused(&row, faults)))
+            }
             Is::Record => {
                 self.add(&texts);
                 self.let_go(false, out)?;
@@ -133,6 +131,15 @@ impl Totals {
         if strange || is_signature || sum && has_odd_key { Is::Open } else { Is::Record }
     }
 
+    /// Of a row that cannot be read whole, such as a total whose `=SUM` nobody has computed, only plain words count.
+    fn judge_by_words(&self, texts: &Texts<'_>) -> Is {
+        let is_below = self.records[0] > 0 && is_sum(texts) && (ends_in_sum(texts) || words(texts) == 1);
+        if !self.speaks_of_sums && (is_below || has_bare_sum(texts)) {
+            return Is::Total;
+        }
+        if is_footer(texts) && !is_sum(texts) && self.judge(texts) == Is::Open { Is::Open } else { Is::Record }
+    }
+
     /// Whether the row lacks half of the texts that all records have. Above the first record that is half of all columns, or a third
     /// for a row that `says` that it is none.
     fn is_sparse(&self, texts: &Texts<'_>, says: bool) -> bool {
@@ -185,11 +192,14 @@ impl Totals {
             }
             let fault = Fault::new(NO_RECORD, "the row has no key and hardly anything that the others have");
             let fault = fault.expected("a whole record, a total of the rows above, or a remark below the table");
-            let raw = Value::clone(&row.data).to_string();
-            out.push(Err(BadRow::new(row.number, vec![fault.hint("complete the row in the workbook")], raw.as_bytes())))?;
+            out.push(Err(refused(&row, vec![fault.hint("complete the row in the workbook")])))?;
         }
         Ok(())
     }
+}
+
+fn refused(row: &Decoded, faults: Vec<Fault>) -> BadRow {
+    BadRow::new(row.number, faults, Value::clone(&row.data).to_string().as_bytes())
 }
 
 /// A number with what is counted behind it: `1,200.50`, `60张`.

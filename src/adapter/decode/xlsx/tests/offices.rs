@@ -98,3 +98,19 @@ fn a_total_may_have_a_key_and_a_record_the_name_of_a_column() {
     let corrected = "编号,姓名,更正项\n11,张三,编号\n12,李四,住址\n";
     assert_eq!(fields(options, corrected, &["编号"]), good(&["11", "12"]));
 }
+
+/// Every workbook of a program that leaves `=SUM` to Excel gave a dead letter.
+#[test]
+fn a_total_needs_no_computed_sum() {
+    let last = |label: &str| {
+        let mut book = rust_xlsxwriter::Workbook::new();
+        let sheet = book.add_worksheet();
+        sheet.write_row(0, 0, ["乡镇", "金额"]).unwrap().write_row(1, 0, ["甲乡", "60"]).unwrap();
+        sheet.write(2, 0, label).unwrap().write_formula(2, 1, "=SUM(B2:B2)").unwrap();
+        read("columns = ['乡镇']\nkey = ['乡镇']", &book.save_to_buffer().unwrap()).split_off(1)
+    };
+    for label in ["合 计", "全县合计", "平均", "填表日期："] {
+        assert!(last(label).is_empty(), "{label}");
+    }
+    assert_eq!(last("乙乡"), [Err((3, vec![CELL_ERROR]))]);
+}
