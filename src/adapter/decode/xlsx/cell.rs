@@ -20,7 +20,7 @@ pub fn text(cell: &DataRef<'_>, kind: Kind, is_1904: bool) -> Result<Option<Stri
         DataRef::Bool(value) => Some(if *value { "TRUE" } else { "FALSE" }.to_owned()),
         DataRef::Int(value) => number(*value as f64, kind, is_1904).map(Some)?,
         DataRef::Float(value) => number(*value, kind, is_1904).map(Some)?,
-        DataRef::DateTime(value) if value.is_datetime() && (0.0..END_OF_TIME).contains(&value.as_f64()) => Some(moment(value)),
+        DataRef::DateTime(value) if value.is_datetime() && is_moment(value.as_f64()) => Some(moment(value)),
         DataRef::DateTime(value) => number(value.as_f64(), Kind::Any, is_1904).map(Some)?,
         DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => some(text, kind)?,
         DataRef::Error(CellErrorType::GettingData) => {
@@ -56,13 +56,20 @@ fn number(value: f64, kind: Kind, is_1904: bool) -> Result<String, Fault> {
     if value.fract() == 0.0 && value.abs() >= most {
         return Err(no_digits());
     }
-    // A year, 2017.7 and 30 days are typed into such columns, too, and are no days of 1900 to 1905.
-    if kind == Kind::Date && (2200.0..END_OF_TIME).contains(&value) {
+    // 30 days are typed into such columns, too, and are no day of 1900.
+    if kind == Kind::Date && value >= 2200.0 && is_moment(value) {
         return Ok(moment(&ExcelDateTime::new(value, ExcelDateTimeType::DateTime, is_1904)));
     }
     // What Excel shows: 480.1, not the 480.10000000000002 of the file.
     let shown: f64 = format!("{value:.14e}").parse().unwrap_or(value);
     Ok(shown.to_string())
+}
+
+/// Whether a serial is meant as one. 2017.7, 201707 and 170703 were typed, and are no days of 1905, 2452 or 2367; 1900-01-01,
+/// 2999-12-31 and 9999-12-31 stand for no day and for no end.
+fn is_moment(serial: f64) -> bool {
+    let is_typed = (1900.0..2100.0).contains(&serial) || (120_000.0..400_000.0).contains(&serial);
+    (0.0..END_OF_TIME).contains(&serial) && !is_typed
 }
 
 fn moment(value: &ExcelDateTime) -> String {

@@ -114,3 +114,15 @@ fn a_total_needs_no_computed_sum() {
     }
     assert_eq!(last("乙乡"), [Err((3, vec![CELL_ERROR]))]);
 }
+
+#[test]
+fn a_month_that_was_typed_into_a_cell_for_days_is_no_day() {
+    let (mut book, day) = (rust_xlsxwriter::Workbook::new(), rust_xlsxwriter::Format::new().set_num_format("yyyy-mm-dd"));
+    let sheet = book.add_worksheet().write(0, 0, "A").unwrap();
+    for (row, number) in (1..).zip([2017.7, 201_707.0, 1200.0, 42_919.0, 2_958_465.0]) {
+        sheet.write_number_with_format(row, 0, number, &day).unwrap();
+    }
+    sheet.write_number(6, 0, 201_707.0).unwrap();
+    let expected = ["2017.7", "201707", "1903-04-14", "2017-07-03", "9999-12-31", "201707"].map(|text| Ok(json!({"A": text})));
+    assert_eq!(read("columns = ['A']\ndates = ['A']", &book.save_to_buffer().unwrap()), expected);
+}
