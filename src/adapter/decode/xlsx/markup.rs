@@ -29,8 +29,9 @@ pub fn tag(text: &str) -> (&str, &str) {
 /// The value of an attribute, whatever its prefix and however it is quoted; `name` is in lower case.
 pub fn attribute<'t>(tag: &'t str, name: &str) -> Option<&'t str> {
     let small = tag.to_ascii_lowercase();
-    // `data-colspan` is another one.
-    let mut places = small.match_indices(name).filter(|(at, _)| !tag[..*at].ends_with(|c: char| c.is_alphanumeric() || c == '-'));
+    // `data-colspan` is another one, and `this.value=` a script.
+    let begins = |at: usize| tag[..at].ends_with(|c: char| c.is_whitespace() || matches!(c, ':' | '"' | '\''));
+    let mut places = small.match_indices(name).filter(|(at, _)| begins(*at));
     let value = places.find_map(|(at, _)| tag[at + name.len()..].trim_start().strip_prefix('='))?.trim_start();
     match value.chars().next()? {
         quote @ ('"' | '\'') => value[1..].split(quote).next(),

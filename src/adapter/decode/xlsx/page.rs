@@ -67,6 +67,8 @@ struct Open {
     column: u32,
     /// The text of the cell being read, with the rows and columns that it reaches over.
     cell: Option<(String, u32, u32)>,
+    /// The number that Excel keeps beside what that cell shows.
+    stored: Option<f64>,
     /// By column: the last row that a cell from above reaches.
     reached: HashMap<u32, u32>,
 }
@@ -114,6 +116,7 @@ impl Page<'_> {
             "tr" | "row" => self.turn(tag)?,
             "td" | "th" | "cell" => self.cell(tag)?,
             "data" => self.computed(),
+            "input" => self.text(&typed(tag)),
             "br" | "p" | "div" => self.text(" "),
             _ => {}
         }
@@ -194,12 +197,13 @@ impl Page<'_> {
         open.column = number(tag, "ss:index").map_or(open.column, |place| place.saturating_sub(1));
         let span = |html, excel| number(tag, html).or_else(|| number(tag, excel)?.checked_add(1)).unwrap_or(1).clamp(1, 10_000);
         let text = if attribute(tag, "ss:formula").is_some() { UNCOMPUTED } else { "" };
+        open.stored = attribute(tag, "x:num").and_then(|number| number.parse().ok());
         open.cell = Some((text.to_owned(), span("rowspan", "ss:mergedown"), span("colspan", "ss:mergeacross")));
         if tag.ends_with('/') { self.end_cell() } else { Ok(()) }
     }
 
     fn end_cell(&mut self) -> Result<(), Fault> {
-        let Some(Open { table, row, column, cell, reached }) = self.open.last_mut() else { return Ok(()) };
+        let Some(Open { table, row, column, cell, stored, reached }) = self.open.last_mut() else { return Ok(()) };
         let Some((text, rows, columns)) = cell.take() else { return Ok(()) };
         self.left = self.left.checked_sub(1).ok_or_else(|| too_much("there are more cells", self.limits.cells, "cells"))?;
         while reached.get(column).is_some_and(|last| last >= row) {
@@ -208,7 +212,7 @@ impl Page<'_> {
         let most = u32::try_from(self.limits.last_column).unwrap_or(u32::MAX);
         let behind = column.checked_add(columns).filter(|behind| *behind <= most);
         let behind = behind.ok_or_else(|| too_much("a cell stands in a column beyond", most.into(), "columns"))?;
-        let value = (*column, text.trim().to_owned());
+        let value = (*column, stored.and_then(|number| unrounded(number, &text)).unwrap_or_else(|| text.trim().to_owned()));
         match table.rows.last_mut().filter(|(last, _)| last == row) {
             Some((_, cells)) => cells.push(value),
             None => table.rows.push((*row, vec![value])),
@@ -221,4 +225,26 @@ impl Page<'_> {
         *column = behind;
         Ok(())
     }
+}
+
+/// What a field of a form shows.
+fn typed(tag: &str) -> String {
+    let kind = attribute(tag, "type").unwrap_or_default().to_ascii_lowercase();
+    let is_text = matches!(kind.as_str(), "" | "text" | "number" | "tel" | "email" | "date" | "month" | "time");
+    attribute(tag, "value").filter(|_| is_text).map(resolved).unwrap_or_default()
+}
+
+/// The number of a cell that shows it rounded, in percent, in 万元 or as `####`. Dates and codes such as `000123` are what is shown.
+fn unrounded(number: f64, shown: &str) -> Option<String> {
+    // In this form it is known as a number that has lost digits.
+    if number.abs() >= 1e15 {
+        return Some(format!("{number:.14e}"));
+    }
+    let digits = shown.trim_matches(|c: char| !c.is_ascii_digit());
+    let is_rounded = |figure: f64| {
+        let is_near = [1.0, 100.0, 1e-3, 1e-4].into_iter().any(|scale: f64| (number.abs() * scale - figure).abs() < 0.51);
+        is_near && (figure != number || digits.contains(','))
+    };
+    let is_number = digits.is_empty() || digits.contains("E+") || digits.replace(',', "").parse::<f64>().is_ok_and(is_rounded);
+    is_number.then(|| number.to_string())
 }

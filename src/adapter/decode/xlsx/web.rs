@@ -59,7 +59,7 @@ pub fn value(text: &str) -> DataRef<'_> {
     }
     // A float as it is stored, 480.10000000000002, or what is left of a long number, 6.21799E+18.
     let digits = text.split(['E', 'e']).next().unwrap_or_default();
-    let is_float = |number: f64| if number.abs() < 1e15 { digits.len() > 16 } else { text.contains('+') };
+    let is_float = |number: f64| if number.abs() < 1e15 { digits.len() > 16 } else { digits.len() < text.len() };
     if digits.contains('.')
         && let Ok(number) = text.parse::<f64>()
         && is_float(number)
