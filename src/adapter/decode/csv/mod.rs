@@ -4,28 +4,30 @@
 //! stray quote would swallow the rows after it: a record of several lines that does not have the right number of fields
 //! is refused as its first line alone, and its other lines are read again as records.
 
-use std::io::{self, Read, SeekFrom};
+use std::io::{Read, SeekFrom};
 
 use md5::{Digest, Md5};
 use serde::Deserialize;
 
 use super::{
-    BadRow, Decoded, Format, Input, ROW_TOO_LONG, RowReader,
+    BadRow, Decoded, Format, Input, RowReader,
     charset::{Charset, Watch},
     mark, options, unreadable,
 };
 use base::error::{Code, Fault};
-use map::data::{Cells, Names, Texts};
+use map::data::{Cells, Names};
 
 pub(in crate::decode) mod habit;
 pub(in crate::decode) mod header;
 pub(in crate::decode) mod record;
+pub(in crate::decode) mod split;
 #[cfg(test)]
 mod tests;
 mod twins;
 
 use habit::Habit;
 use record::{Record, Records};
+use split::Splitter;
 use twins::Twins;
 
 /// A column the adapter needs is not in the header line, or the header names a column twice.
@@ -163,15 +165,8 @@ impl Format for Csv {
         drop(beginning);
         let mut records = self.records(input)?;
         let columns = self.start(&mut records)?.into_iter().collect();
-        Ok(Box::new(Rows {
-            records,
-            ahead: None,
-            columns,
-            delimiter,
-            habit,
-            twins: Twins::new(self.twins.clone()),
-            ended: false,
-        }))
+        let (splitter, twins) = (Splitter::new(records, habit), Twins::new(self.twins.clone()));
+        Ok(Box::new(Rows { splitter, columns, twins, ended: false }))
     }
 }
 
@@ -190,68 +185,16 @@ fn md5_of(input: &mut dyn Input, length: u64) -> std::io::Result<String> {
 }
 
 struct Rows<'a> {
-    records: Records<'a>,
-    /// A record that was looked at before its turn.
-    ahead: Option<Record>,
+    splitter: Splitter<'a>,
     columns: Names,
-    delimiter: u8,
-    habit: Habit,
     twins: Twins,
     ended: bool,
 }
 
 impl Rows<'_> {
-    /// The next record, or the one that was looked at already.
-    fn next_record(&mut self) -> io::Result<Option<Record>> {
-        match self.ahead.take() {
-            Some(record) => Ok(Some(record)),
-            None => self.records.next(),
-        }
-    }
-
     fn decode(&mut self, record: &Record) -> Result<Decoded, Fault> {
-        if record.too_long {
-            return Err(Fault::new(ROW_TOO_LONG, "the row is longer than `row_limit`"));
-        }
-        if record.open_quote {
-            return Err(
-                Fault::new(QUOTE, "a quoted field does not end").expected("a closing `\"`, or `\"\"` for a quote in the text")
-            );
-        }
-        let text = self.records.charset.decode(&record.bytes)?;
-        let mut fields = record::fields(text.into_owned(), self.delimiter, self.columns.len());
-        if fields.len() == self.columns.len() {
-            self.habit.see(&fields);
-        } else if self.is_whole(&fields, record.open_line)? {
-            fields.fit(self.columns.len());
-        } else {
-            let fault = Fault::new(FIELD_COUNT, format!("the row has {} fields", fields.len()));
-            return Err(fault.expected(format!("{} fields as in the header", self.columns.len())));
-        }
-        let data = Cells::new(&self.columns, fields).into();
+        let data = Cells::new(&self.columns, self.splitter.fields(record)?).into();
         Ok(Decoded { number: record.number, meta: self.twins.facts(&data), data })
-    }
-
-    /// Whether nothing but empty fields at its end is missing, or is too much: spreadsheets leave them out or add one.
-    fn is_whole(&mut self, fields: &Texts, open_line: bool) -> Result<bool, Fault> {
-        let width = self.columns.len();
-        if fields.len() > width {
-            return Ok(self.habit.has_empty_end(fields, width));
-        }
-        // A transfer that broke off: its last field may be the beginning of an amount.
-        if open_line && self.habit.is_full(width) {
-            return Ok(false);
-        }
-        // A field that stands alone is a remark below the table.
-        if (fields.len() == 1 && width > 2) || !self.habit.begins_a_row(fields) {
-            return Ok(false);
-        }
-        self.ahead = self.next_record().map_err(|error| unreadable(&error))?;
-        let Some(next) = self.ahead.as_ref().filter(|next| !next.too_long && !next.open_quote) else { return Ok(true) };
-        let Ok(text) = self.records.charset.decode(&next.bytes) else { return Ok(true) };
-        let next = record::fields(text.into_owned(), self.delimiter, width);
-        // A line end in the midst of a field cuts a row in two.
-        Ok(fields.len() + next.len() != width + 1 || self.habit.begins_a_row(&next))
     }
 }
 
@@ -260,14 +203,14 @@ impl RowReader for Rows<'_> {
         if self.ended {
             return None;
         }
-        match self.next_record() {
+        match self.splitter.next() {
             Ok(Some(record)) => {
                 Some(self.decode(&record).map_err(|fault| BadRow::new(record.number, vec![fault], &record.bytes)))
             }
             Ok(None) => None,
             Err(error) => {
                 self.ended = true;
-                Some(Err(BadRow::new(self.records.line(), vec![unreadable(&error)], &[])))
+                Some(Err(BadRow::new(self.splitter.records.line(), vec![unreadable(&error)], &[])))
             }
         }
     }

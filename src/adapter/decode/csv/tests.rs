@@ -4,7 +4,7 @@ use encoding_rs::GB18030;
 use serde_json::{Value, json};
 
 use super::{header::FAULTS_SHOWN, *};
-use crate::decode::{EMPTY, ENCODING, NUL};
+use crate::decode::{EMPTY, ENCODING, NUL, ROW_TOO_LONG};
 
 fn csv(options: &str) -> Csv {
     Csv::new(&options.parse().unwrap()).unwrap()

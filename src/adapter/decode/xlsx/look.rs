@@ -24,7 +24,7 @@ pub fn look(bytes: &[u8], rows: u32) -> Result<Sheets, Fault> {
     let (limits, is_old) = (Limits::of(&Options::default()), old::is_old(bytes));
     if is_old {
         old::scan(&old::stream(bytes, &limits)?, &limits)?;
-    } else if let Some((_, tables)) = web::tables(bytes, &limits)? {
+    } else if let Some((_, tables)) = web::tables(bytes, &limits, None)? {
         return Ok(tables.iter().take(SHEETS).map(|table| web_rows(table, rows)).collect());
     } else {
         scan(bytes, &limits)?;

@@ -33,6 +33,7 @@ mod scan;
 mod table;
 #[cfg(test)]
 mod tests;
+mod text;
 mod thread;
 mod totals;
 mod web;

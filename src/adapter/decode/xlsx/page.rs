@@ -23,6 +23,8 @@ pub struct Table {
     pub name: Option<String>,
     pub rows: Vec<(u32, Vec<(u32, String)>)>,
     pub merged: Vec<Dimensions>,
+    /// By row of a text: why its cells may not be the ones that were meant.
+    pub faults: HashMap<u32, Fault>,
 }
 
 impl Table {

@@ -33,7 +33,7 @@ pub fn read(bytes: Vec<u8>, plan: &Plan, scanned: bool, out: &mut Out<'_>) -> Re
     if old::is_old(&bytes) {
         return read_old(bytes, plan, scanned, out);
     }
-    if let Some((kind, tables)) = web::tables(&bytes, &plan.limits)? {
+    if let Some((kind, tables)) = web::tables(&bytes, &plan.limits, Some(plan))? {
         let named =
             |fault: Fault| Fault { message: format!("this is {kind} under the name of a workbook; {}", fault.message), ..fault };
         return read_web(&tables, plan, out).map_err(|stop| match stop {
@@ -146,7 +146,7 @@ fn read_web(tables: &[web::Table], plan: &Plan, out: &mut Out<'_>) -> Result<(),
         for (number, cells) in &rows.rows {
             let cells: Vec<Cell<DataRef<'_>>> =
                 cells.iter().map(|(column, text)| Cell::new((*number, *column), web::value(text))).collect();
-            table.row(*number, &cells, out)?;
+            table.line(*number, &cells, rows.faults.get(number).cloned(), out)?;
         }
         match table.finish(out)? {
             None => (found.any, place) = (true, place + 1),

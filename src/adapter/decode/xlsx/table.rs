@@ -61,6 +61,11 @@ impl<'a> Table<'a> {
 
     /// Takes the cells of the next row.
     pub fn row(&mut self, number: u32, cells: &[Cell<DataRef<'_>>], out: &mut Out<'_>) -> Result<(), Stop> {
+        self.line(number, cells, None, out)
+    }
+
+    /// The same for a line of a text, which may have a fault as a whole.
+    pub fn line(&mut self, number: u32, cells: &[Cell<DataRef<'_>>], fault: Option<Fault>, out: &mut Out<'_>) -> Result<(), Stop> {
         if self.header.is_empty() {
             return match self.search.look(self.plan, number, cells)? {
                 Some(names) => self.begin(names, out),
@@ -72,7 +77,7 @@ impl<'a> Table<'a> {
             out.passed_over += 1;
             return self.begin(head::once(self.plan, number, names)?, out);
         }
-        match self.record(number, cells) {
+        match self.record(number, cells, fault) {
             Some((row, faults)) => self.totals.take(row, faults, out),
             None => Ok(()),
         }
@@ -107,10 +112,10 @@ impl<'a> Table<'a> {
     }
 
     /// What can be read of a row, and why the rest cannot.
-    fn record(&mut self, number: u32, cells: &[Cell<DataRef<'_>>]) -> Option<(Decoded, Vec<Fault>)> {
+    fn record(&mut self, number: u32, cells: &[Cell<DataRef<'_>>], fault: Option<Fault>) -> Option<(Decoded, Vec<Fault>)> {
         let shown = u64::from(number) + 1;
-        let (mut data, mut faults, mut bytes) = (Map::new(), Vec::new(), 0);
-        let mut blank = true;
+        let (mut data, mut faults, mut bytes) = (Map::new(), Vec::from_iter(fault), 0);
+        let mut blank = faults.is_empty();
         for column in &self.header {
             let cell =
                 cells.iter().rev().find(|cell| cell.get_position().1 == column.at).map_or(&DataRef::Empty, Cell::get_value);

@@ -137,3 +137,16 @@ fn a_month_that_was_typed_into_a_cell_for_days_is_no_day() {
     let expected = ["2017.7", "201707", "1903-04-14", "2017-07-03", "9999-12-31", "201707"].map(|text| Ok(json!({"A": text})));
     assert_eq!(read("columns = ['A']\ndates = ['A']", &book.save_to_buffer().unwrap()), expected);
 }
+
+/// 1,200.00 was 1, and a stray quote made one cell of the rows up to the next.
+#[test]
+fn a_text_has_the_checks_of_a_csv() {
+    let amounts = |rows: &str| {
+        let text = format!("名册\n编号,姓名,金额,备注\nR1,张三,480.00,无\n{rows}");
+        fields("columns = ['编号', '金额']\nkey = ['编号']", &text, &["金额"]).split_off(1)
+    };
+    assert_eq!(amounts("R2,李四,1,200.00,\nR3,王五,5\n"), [Err(csv::FIELD_COUNT), Ok("5".to_owned())]);
+    assert_eq!(amounts("R2,\"李四,3,\nR3,王五,5,\"无\"\n"), [Err(csv::QUOTE), Ok("5".to_owned())]);
+    assert_eq!(amounts("R2,李四,4"), [Err(csv::FIELD_COUNT)], "cut off");
+    assert!(amounts("合计,,480.00\n制表人：李明\n").is_empty());
+}

@@ -1,0 +1,82 @@
+//! A text with tabs between its cells, or else with commas, under the name of a workbook. Below its header it is read as a CSV is.
+
+use std::io::{self, Cursor};
+
+use calamine::Cell;
+
+use super::{Limits, Plan, head::Search, page::Table, web};
+use crate::decode::{
+    charset::Charset,
+    csv::{
+        habit::Habit,
+        record::{self, Record, Records},
+        split::Splitter,
+    },
+    inflate::too_much,
+    unreadable,
+};
+use base::error::Fault;
+
+/// Longest row.
+const ROW_BYTES: usize = 1 << 20;
+
+/// Its table, if it is one. Without a `plan` no header is known, and no row is held against it.
+///
+/// # Errors
+/// It has more than a workbook may have, or its header names a column twice.
+pub fn tables(text: &str, limits: &Limits, plan: Option<&Plan>) -> Result<Vec<Table>, Fault> {
+    let unread = |error: io::Error| unreadable(&error);
+    let delimiter = if text.contains('\t') { b'\t' } else { b',' };
+    let open = || Records::new(Cursor::new(text), ROW_BYTES, delimiter, Charset::Utf8, false);
+    let mut sheet = Sheet { table: Table::default(), delimiter, left: limits.cells, limits };
+    let (mut records, mut search) = (open(), Search::default());
+    while records.width == 0
+        && let Some(record) = records.next().map_err(unread)?
+    {
+        sheet.push(&record, None)?;
+        let (Some(plan), Some((row, texts))) = (plan, sheet.table.rows.last()) else { continue };
+        let cells: Vec<_> = texts.iter().map(|(column, text)| Cell::new((*row, *column), web::value(text))).collect();
+        if let Some(names) = search.look(plan, *row, &cells)? {
+            records.width = names.last().map_or(0, |(at, _)| *at as usize + 1).max(texts.len());
+        }
+    }
+    if records.width > 0 {
+        let mut beginning = open();
+        for _ in &sheet.table.rows {
+            beginning.next().map_err(unread)?;
+        }
+        beginning.width = records.width;
+        let mut splitter = Splitter::new(records, Habit::of(&mut beginning, delimiter).map_err(unread)?);
+        while let Some(record) = splitter.next().map_err(unread)? {
+            sheet.push(&record, splitter.fields(&record).err())?;
+        }
+    }
+    // One column is a message, no table.
+    Ok(if sheet.table.rows.iter().any(|(_, cells)| cells.len() > 1) { vec![sheet.table] } else { Vec::new() })
+}
+
+/// The table while it is read.
+struct Sheet<'a> {
+    table: Table,
+    delimiter: u8,
+    /// Cells that may still come.
+    left: u64,
+    limits: &'a Limits,
+}
+
+impl Sheet<'_> {
+    /// A row with a fault keeps its cells: it may be a total or a remark.
+    fn push(&mut self, record: &Record, fault: Option<Fault>) -> Result<(), Fault> {
+        let fields = record::fields(String::from_utf8_lossy(&record.bytes).into_owned(), self.delimiter, 16);
+        let left = self.left.checked_sub(fields.len() as u64);
+        self.left = left.ok_or_else(|| too_much("there are more cells", self.limits.cells, "cells"))?;
+        let row = u32::try_from(record.number).unwrap_or(u32::MAX) - 1;
+        let cells = (0..).zip(fields.iter()).map(|(column, text)| (column, text.unwrap_or_default().trim().to_owned()));
+        self.table.rows.push((row, cells.collect()));
+        self.table.faults.extend(fault.map(|fault| (row, fault)));
+        if self.table.faults.len() as u64 > self.limits.last_row {
+            return Err(too_much("there are more rows that cannot be read", self.limits.last_row, "rows"));
+        }
+        Ok(())
+    }
+}
