@@ -19,6 +19,7 @@ use map::data::{Cells, Names};
 
 pub(in crate::decode) mod habit;
 pub(in crate::decode) mod header;
+mod joined;
 pub(in crate::decode) mod record;
 pub(in crate::decode) mod split;
 #[cfg(test)]
@@ -26,6 +27,7 @@ mod tests;
 mod twins;
 
 use habit::Habit;
+use joined::{Joined, Line};
 use record::{Record, Records};
 use split::Splitter;
 use twins::Twins;
@@ -111,6 +113,11 @@ impl Csv {
         Ok(Records::new(input, self.limit, self.delimiter, marked.unwrap_or(self.charset), self.trailer))
     }
 
+    /// What knows the header, which `records` have just passed, when it comes again.
+    fn joined(&self, header: &[String], records: &Records) -> Joined {
+        Joined::new(if self.header { header } else { &[] }, &self.columns, records)
+    }
+
     /// Compares the control line `EOF,count,md5` with the file: `count` data records, MD5 of every byte before the line.
     fn check_trailer(&self, line: Option<&Record>, count: u64, input: &mut dyn Input) -> Result<(), Vec<Fault>> {
         let form = "`EOF,<number of data rows>,<MD5 of all bytes before this line>`";
@@ -142,19 +149,23 @@ impl Format for Csv {
     fn verify(&self, input: &mut dyn Input) -> Result<u64, Vec<Fault>> {
         let read_error = |error: std::io::Error| vec![unreadable(&error)];
         let mut records = self.records(&mut *input)?;
-        self.start(&mut records)?;
-        let charset = records.charset;
-        let (mut count, mut watch) = (0, Watch::default());
+        let header = self.start(&mut records)?;
+        let (charset, joined) = (records.charset, self.joined(&header, &records));
+        let (mut count, mut headers, mut watch) = (0, 0, Watch::default());
         while let Some(record) = records.next().map_err(read_error)? {
             count += 1;
-            watch.row(charset, record.number, &record.bytes);
+            match joined.line(&record) {
+                Line::Row => watch.row(charset, record.number, &record.bytes),
+                Line::Header => headers += 1,
+                Line::Other => return Err(vec![joined::refusal(record.number)]),
+            }
         }
         let trailer = records.trailer.take();
         drop(records);
         if self.trailer {
             self.check_trailer(trailer.as_ref(), count, input)?;
         }
-        watch.verdict(charset).map_or(Ok(count), |fault| Err(vec![fault]))
+        watch.verdict(charset).map_or(Ok(count - headers), |fault| Err(vec![fault]))
     }
 
     fn rows(&self, mut input: Box<dyn Input>) -> Result<Box<dyn RowReader>, Vec<Fault>> {
@@ -164,9 +175,10 @@ impl Format for Csv {
         let habit = Habit::of(&mut beginning, delimiter).map_err(|error| vec![unreadable(&error)])?;
         drop(beginning);
         let mut records = self.records(input)?;
-        let columns = self.start(&mut records)?.into_iter().collect();
+        let header = self.start(&mut records)?;
+        let joined = self.joined(&header, &records);
         let (splitter, twins) = (Splitter::new(records, habit), Twins::new(self.twins.clone()));
-        Ok(Box::new(Rows { splitter, columns, twins, ended: false }))
+        Ok(Box::new(Rows { splitter, columns: header.into_iter().collect(), joined, twins, passed_over: 0, ended: false }))
     }
 }
 
@@ -187,11 +199,23 @@ fn md5_of(input: &mut dyn Input, length: u64) -> std::io::Result<String> {
 struct Rows<'a> {
     splitter: Splitter<'a>,
     columns: Names,
+    joined: Joined,
     twins: Twins,
+    passed_over: u64,
     ended: bool,
 }
 
 impl Rows<'_> {
+    /// The next record that is not the header again.
+    fn next_record(&mut self) -> std::io::Result<Option<Record>> {
+        loop {
+            match self.splitter.next()? {
+                Some(record) if self.joined.line(&record) == Line::Header => self.passed_over += 1,
+                record => return Ok(record),
+            }
+        }
+    }
+
     fn decode(&mut self, record: &Record) -> Result<Decoded, Fault> {
         let data = Cells::new(&self.columns, self.splitter.fields(record)?).into();
         Ok(Decoded { number: record.number, meta: self.twins.facts(&data), data })
@@ -203,7 +227,7 @@ impl RowReader for Rows<'_> {
         if self.ended {
             return None;
         }
-        match self.splitter.next() {
+        match self.next_record() {
             Ok(Some(record)) => {
                 Some(self.decode(&record).map_err(|fault| BadRow::new(record.number, vec![fault], &record.bytes)))
             }
@@ -213,5 +237,9 @@ impl RowReader for Rows<'_> {
                 Some(Err(BadRow::new(self.splitter.records.line(), vec![unreadable(&error)], &[])))
             }
         }
+    }
+
+    fn passed_over(&self) -> u64 {
+        self.passed_over
     }
 }

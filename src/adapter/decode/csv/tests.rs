@@ -235,3 +235,15 @@ fn twins_are_counted_in_their_order_and_a_repeated_line_is_none() {
     assert_eq!(twins, [None, None, Some(1), None, Some(1), Some(2)]);
     assert!(Csv::new(&"columns = ['NO']\ntwins = ['XM']".parse().unwrap()).is_err());
 }
+
+/// What was deducted from the people of the second file was what they were paid, and its header was one of them.
+#[test]
+fn files_that_were_joined_have_one_order_of_columns() {
+    let first = "编号,补贴,扣款\nR1,300,1\n";
+    for options in ["", "columns = ['编号']"] {
+        assert_eq!(verify(options, &gb(&format!("{first}编号,扣款,补贴\nR2,2,200\n"))), Err(vec![COLUMNS]), "{options}");
+        let same = format!("\u{feff}{first}").repeat(2);
+        assert_eq!((verify(options, same.as_bytes()), read(options, same.as_bytes()).len()), (Ok(2), 2), "{options}");
+        assert_eq!(verify(options, &gb(&format!("{first}R2,编号,2\n"))), Ok(2), "{options}");
+    }
+}
