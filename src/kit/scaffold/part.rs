@@ -11,6 +11,7 @@ use base::{
 
 pub(super) const MYRIADS: &str =
     "amounts in 万元 and the like are not mapped: records have yuan (`social-org/org_base.vrl` converts them)";
+const DBT: &str = "memo fields are null: those of dBase (.DBT) are not read; have the table saved by FoxPro (.FPT)";
 
 /// The tables of a sample: every sheet of a workbook that has rows, or the file.
 pub(super) fn in_file(wish: &Wish<'_>, path: &FilePath, bytes: &[u8]) -> Result<Vec<Found>, Vec<Fault>> {
@@ -57,7 +58,8 @@ pub(super) fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Fou
     let place = |name: &String| columns.iter().position(|column| column.path.to_string() == *name);
     let key = key.iter().map(place).collect::<Option<Vec<usize>>>().unwrap_or_default();
     let to_do = columns.iter().any(|column| column.hints(columns::MYRIADS)).then_some(MYRIADS);
-    let to_do = to_do.into_iter().chain(emptied.then_some(keyed::EMPTIED)).collect();
+    let has_dbt = form.option("memo") == Some("none");
+    let to_do = to_do.into_iter().chain(emptied.then_some(keyed::EMPTIED)).chain(has_dbt.then_some(DBT)).collect();
     Ok(Part { object, form, rows, columns, schema, key, to_do })
 }
 

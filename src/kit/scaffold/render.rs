@@ -119,6 +119,11 @@ fn dbf(rows: &[Value], original: &[u8]) -> Vec<u8> {
             let name = field[..11].split(|byte| *byte == 0).next().unwrap_or_default();
             let name = GB18030.decode_without_bom_handling(name).0.trim().to_owned();
             let length = usize::from(field[16]) + if field[11] == b'C' { usize::from(field[17]) << 8 } else { 0 };
+            // A sample has no file of memos: its records point to none.
+            if field[11] == b'M' {
+                bytes.resize(bytes.len() + length, if length == 4 { 0 } else { b' ' });
+                continue;
+            }
             let mut text = cell(row, &Path::row(vec![name]));
             // A date comes out of the decoder with dashes and goes into the file without.
             if field[11] == b'D' {

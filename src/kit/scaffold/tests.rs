@@ -156,6 +156,16 @@ fn a_row_that_a_dbf_has_deleted_is_a_deletion() {
     assert!(program.contains("if ._deleted == true { op = \"delete\" }") && program.contains("\"op\": op"), "{program}");
 }
 
+/// They were null in every row, and nothing said so.
+#[test]
+fn the_memos_of_a_table_are_read() {
+    let dir = tempfile::tempdir().unwrap();
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../../adapters/tekun/samples/tk.201708-quirks.zip");
+    let made = made_in(dir.path(), From::File(FilePath::new(sample)), "person").unwrap();
+    assert_eq!(made.objects[0].form.option("memo"), Some("fpt"));
+    assert!(!fs::read_to_string(made.dir.join("samples/tk.first.expected.ndjson")).unwrap().contains("CH-342"));
+}
+
 /// The program that is made from what a system shows, and what is left to do.
 fn live_draft(source: &str, options: &str, key: &[&str], rows: Rows) -> (String, Vec<&'static str>) {
     let key = key.iter().map(ToString::to_string).collect();

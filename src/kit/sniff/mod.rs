@@ -149,7 +149,11 @@ fn dbf(bytes: &[u8]) -> Option<Form> {
     let header = usize::from(u16::from_le_bytes([*bytes.get(8)?, *bytes.get(9)?]));
     let records = bytes.get(header..).filter(|_| version && header >= 33)?;
     let utf8 = !records.is_ascii() && encoding(records) == "UTF-8";
-    let form = Form::new("dbf", bytes).with("encoding", if utf8 { "UTF-8" } else { "GBK" });
+    let mut form = Form::new("dbf", bytes).with("encoding", if utf8 { "UTF-8" } else { "GBK" });
+    if bytes[32..header].chunks_exact(32).take_while(|field| field[0] != 0x0d).any(|field| field[11] == b'M') {
+        // dBase keeps its memos in a .DBT, which is not read.
+        form = form.with("memo", if matches!(bytes[0], 0x83 | 0x8b | 0xcb) { "none" } else { "fpt" });
+    }
     // Writers outside of China put the code page of their own Windows there.
     let known = matches!(bytes.get(29)?, 0x00 | 0x4d | 0x7a);
     Some(if known { form } else { form.with("code_page", "ignore") })
@@ -165,17 +169,25 @@ fn has_usual_name(cells: &[String]) -> bool {
     cells.iter().any(|cell| ["姓名", "名称", "编号", "序号"].iter().any(|word| cell.ends_with(word)))
 }
 
-/// Names of columns have letters and no long numbers, and most columns have one. Each is there once, or the row is plainly a header, of
-/// which the decoder tells. `填报单位：…` is a line above the table.
+/// The year that a cell may be.
+fn year(cell: &str) -> Option<u16> {
+    cell.parse().ok().filter(|year| (1900..2100).contains(year))
+}
+
+/// Names of columns have letters and no long numbers, or are years in their order, and most columns have one. Each is there once, or the
+/// row is plainly a header, of which the decoder tells. `填报单位：…` is a line above the table.
 fn is_header(cells: &[String]) -> bool {
     let names: Vec<&String> = cells.iter().filter(|cell| !cell.is_empty()).collect();
     let named = |cell: &String| {
         let long = cell.split(|c: char| !c.is_ascii_digit()).any(|digits| digits.len() >= DIGITS);
         !long && cell.len() <= 256 && cell.chars().any(|c| c.is_ascii_alphabetic() || is_ideograph(c))
     };
+    let years: Vec<u16> = names.iter().filter_map(|cell| year(cell)).collect();
+    let in_order = years.len() > 1 && years.windows(2).all(|pair| pair[0].abs_diff(pair[1]) == 1);
+    let by_years = years.len() < names.len() && (in_order || has_usual_name(cells));
     names.len() * 2 > cells.len()
         && (distinct(cells) == names.len() || has_usual_name(cells))
-        && names.iter().all(|cell| named(cell))
+        && names.iter().all(|cell| named(cell) || by_years && year(cell).is_some())
         && names.iter().filter(|cell| cell.trim_end_matches('：').contains('：')).count() * 2 <= names.len()
 }
 
@@ -274,6 +286,13 @@ mod tests {
         let twice = format!("编号,姓名,号码,备注,备注\n{rows}");
         let faults = sniff(twice.as_bytes(), None).unwrap().rows(twice.as_bytes()).unwrap_err();
         assert!(faults[0].message.contains("`备注` twice"), "{faults:?}");
+    }
+
+    #[test]
+    fn years_may_name_columns() {
+        let header = |text: &str| sniff(text.as_bytes(), None).unwrap().header.join(",");
+        assert_eq!(header("乡镇,2016,2017\n甲乡,1200,1300\n乙乡,3400,3500\n"), "乡镇,2016,2017");
+        assert_eq!(header("甲乡,2016,2017\n乙乡,2011,2015\n丙乡,2012,2014\n"), "F1,F2,F3");
     }
 
     /// One of the two fields was lost without a word.

@@ -1,6 +1,6 @@
 //! What stands where a name of a field is expected, and is a person's. Names of fields are printed and kept in drafts.
 
-use super::{columns::is_name, has_usual_name, is_header};
+use super::{columns::is_name, has_usual_name, is_header, year};
 use base::domain::{
     resident_id::ResidentId,
     text::{is_ideograph, nfkc},
@@ -55,7 +55,8 @@ fn heads_names(row: &[String], below: &[Vec<String>]) -> bool {
 
 /// Whether a row of words has a cell like the others of its column: a name among names, `A001` among `A002`, or a value that comes again.
 fn is_like_others(row: &[String], rows: &[Vec<String>]) -> bool {
-    let shape = |cell: &str| cell.replace(|c: char| c.is_ascii_digit(), "0");
+    // A year above amounts of four digits is not like them.
+    let shape = |cell: &str| (cell.replace(|c: char| c.is_ascii_digit(), "0"), year(cell).is_some());
     row.iter().enumerate().any(|(at, cell)| {
         // A header may be repeated on each page.
         let others = rows.iter().filter(|other| other.as_slice() != row).filter_map(|other| other.get(at));
