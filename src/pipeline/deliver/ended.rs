@@ -7,13 +7,13 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{
-    behind,
+    UNCONFIRMED, behind,
     item::{Item, Step},
     mailbox,
     worker::Worker,
 };
 use base::{clock, govern::partner::Transport};
-use store::{Arg, Error, Store, ledger::receipt};
+use store::{Arg, Error, Store, dead::json_ids, ledger::receipt};
 
 impl Worker {
     /// Sets aside what is due under an agreement that has run out, and takes out what its agreement shows no more.
@@ -36,6 +36,8 @@ impl Worker {
         }
         let ids = Arg::rows(items.iter().map(|item| &item.delivery.id));
         let noted = Box::pin(noted(&self.store, ids)).await?;
+        let letters = json_ids(items.iter().filter_map(|item| Some(item.letter.as_ref()?.id.as_str())));
+        let warned = Box::pin(warned(&self.store, letters)).await?;
         let mut held = FxHashSet::default();
         for (index, item) in items.iter_mut().enumerate().filter(|(_, item)| matches!(item.state, Step::Due)) {
             let (note, key) = (noted.get(item.delivery.id.as_str()), &item.delivery.event.partitionkey);
@@ -43,7 +45,8 @@ impl Worker {
                 item.state = Step::Delivered(receipt.clone());
             } else if let Some(fault) = stopped.remove(&index).or_else(|| held.contains(key).then(behind)) {
                 held.insert(key.clone());
-                item.is_unconfirmed = note.is_some() || item.was_tried && !self.notes_all();
+                let was_tried = item.was_tried || item.letter.as_ref().is_some_and(|letter| warned.contains(&letter.id));
+                item.is_unconfirmed = note.is_some() || was_tried && !self.notes_all();
                 item.state = Step::Parked(fault);
             }
         }
@@ -58,6 +61,13 @@ impl Worker {
             Transport::Webhook(_) | Transport::Files(_) => false,
         })
     }
+}
+
+/// Those of some dead letters that say that the receiver may have them: the bus takes their replay for a first try.
+async fn warned(store: &Store, letters: String) -> Result<FxHashSet<String>, Error> {
+    let rows = store.read("SELECT id, faults FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows})", &[letters.into()]).await?;
+    let code = UNCONFIRMED.to_string();
+    Ok(rows.iter().filter(|row| row.str(1).contains(&code)).map(|row| row.text(0)).collect())
 }
 
 /// The receipts that another try would bring, by delivery; none for one that was begun and is not known to have arrived.

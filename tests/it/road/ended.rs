@@ -7,7 +7,7 @@ use bus::{Bus as _, Settle};
 use serde_json::Value;
 use store::ledger::{Kind, line};
 
-use super::{PATIENCE, Road, ends::said};
+use super::{PATIENCE, Road, ends::said, outcome::code};
 use crate::store::{Db, on_both};
 
 on_both! {
@@ -82,6 +82,9 @@ async fn a_partner_that_is_called_may_have_what_was_tried(db: Db) {
     road.agreements = Arc::new(Agreements::load(&partners, &GovernKeys::new([1; 32])).unwrap());
     road.settle().await;
     assert_eq!(road.proven(&tried[0]).await, "perhaps");
+    // A replay that came before the new agreement took the warning away.
+    assert!(road.replay(code("CH-5115")).await > 0);
+    road.settle().await;
     let letters = road.letters("parked").await;
     let warned = letters.iter().filter(|letter| letter.faults.to_string().contains("CH-6511"));
     assert_eq!((letters.len(), warned.map(|letter| letter.code.as_str()).collect::<Vec<_>>()), (2, vec!["CH-5115"]));
