@@ -125,8 +125,9 @@ pub(in super::super) async fn leave(State(console): State<Arc<Console>>, act: Ac
         Ok(token) => token,
         Err(error) => return fault(&act.viewer, &error.fault()),
     };
+    // The session is over and the form cannot be sent again: that of the provider must end too.
     if let Err(found) = logins::note(&console.hub.store, &console.hub.keys, &act.viewer.name, logins::LEFT).await {
-        return fault(&act.viewer, &found);
+        tracing::error!(code = %found.code, "a logout has no row in the audit log");
     }
     let gone = format!("{COOKIE}=; Path=/console; HttpOnly; SameSite=Lax; Max-Age=0");
     let onward = match (&console.provider, token) {
