@@ -183,11 +183,20 @@ fn rows_in_another_case_are_no_empty_list() {
 /// Beside right ones they were left out without a word; ADO writes its new rows so.
 #[test]
 fn a_row_beside_the_path_is_refused() {
-    let rows = "<item a='1'/><insert><item a='2'/></insert><ITEM><a>3</a></ITEM><item a='4'/>";
+    let rows = "<item a='1'/><rs:insert><item a='2'/></rs:insert><ITEM><a>3</a></ITEM><item a='4'/>";
     check(&list(rows), &[Ok(json!({"@a": "1"})), Err((2, PATH)), Err((3, PATH)), Ok(json!({"@a": "4"}))]);
     let rules = Rules::new(&"rows = 'all/list/item'".parse().unwrap()).unwrap();
     let text = b"<all><before><item a='1'/></before><list><head><item>0</item></head><item/></list><LIST><item/></LIST></all>";
     let read = document(text, &rules).unwrap();
     assert!(matches!(read.rows[..], [Ok(_), Ok(_)]), "{:?}", read.rows);
     assert_eq!(read.header["item"], "0");
+}
+
+/// They were refused as rows that lie too deep, and with them a pushed delivery or the deletions of a full load.
+#[test]
+fn rows_of_another_list_are_no_fault() {
+    let removed = "<removed><item a='1'/></removed>";
+    check(&list(removed), &[]);
+    let rows = format!("{removed}<item><children><item a='2'/></children></item><data><item a='3'/></data>");
+    check(&list(&rows), &[Ok(json!({"children": {"item": {"@a": "2"}}}))]);
 }

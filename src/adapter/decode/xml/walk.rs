@@ -25,6 +25,10 @@ const FACTS: usize = 64;
 const FACT_BYTES: usize = 4096;
 /// Names longer than this are no names: the parser keeps those of all open elements.
 const NAME_BYTES: usize = 256;
+/// Where ADO keeps the new and the changed rows of a list.
+const PENDING: [&str; 2] = ["rs:insert", "rs:update"];
+/// Names that say nothing of the rows in them. Any other, such as `removed`, may be that of another list.
+const WRAPPERS: [&str; 6] = ["all", "data", "items", "list", "records", "rows"];
 
 /// Walks through a document, row by row. It does not hold the document: the events are handed to each step.
 pub struct Walker {
@@ -41,6 +45,8 @@ pub struct Walker {
     /// An element was a row, and one would have been but for its depth or the case of its name.
     found: bool,
     nearly: bool,
+    /// The name, with its prefix, of the last element that stood where rows do and was none.
+    aside: String,
     number: u64,
     header: Map<String, Value>,
     /// The same as it stands beside rows, until there is more of it.
@@ -60,7 +66,7 @@ pub struct Walker {
 enum Step {
     More,
     Row,
-    /// An element among the rows that has their name, in another case or further down.
+    /// An element among the rows that has their name in another case, or a pending row of ADO.
     Stray,
     End,
 }
@@ -76,6 +82,7 @@ impl Walker {
             rooted: false,
             found: false,
             nearly: false,
+            aside: String::new(),
             depth: 0,
             matched: 0,
             number: 0,
@@ -189,13 +196,18 @@ impl Walker {
         let name: &str = local.as_ref();
         let wanted = self.rules.path[self.matched].as_str();
         let (is_child, is_named) = (self.matched == self.depth, wanted.eq_ignore_ascii_case(name));
-        if is_named && self.matched + 1 == self.rules.path.len() {
+        let is_last = self.matched + 1 == self.rules.path.len();
+        if is_last && is_named && (is_child || PENDING.contains(&self.aside.as_str())) {
             let is_row = is_child && wanted == name;
             self.leaf = None;
             self.first = Some(start.to_owned());
             return Ok(if is_row { Step::Row } else { Step::Stray });
         }
-        if is_named && is_child {
+        if is_last && is_child {
+            self.aside = start.name().as_ref().to_owned();
+        } else if is_last && is_named {
+            self.nearly |= WRAPPERS.iter().any(|wrapper| wrapper.eq_ignore_ascii_case(&self.aside));
+        } else if is_named && is_child {
             self.matched += 1;
             self.parent_seen |= self.matched + 1 == self.rules.path.len();
         }
@@ -255,7 +267,8 @@ impl Walker {
         Ok(self.finish(builder).map_err(|fault| BadRow::new(self.number, vec![fault], events.tape())))
     }
 
-    /// It is not read as a row: ADO keeps new rows a level down, and deleted ones too. Without fields it is a fact, such as a return code.
+    /// It is not read as a row: of a changed one ADO writes the former state and a part of the new.
+    /// Without fields it is a fact, such as a return code.
     fn stray<'a>(&mut self, events: &mut impl Events<'a>) -> Result<Option<BadRow>, Fault> {
         self.nearly = true;
         let name: String = self.first.as_ref().map(|start| start.local_name().as_ref().to_owned()).unwrap_or_default();
