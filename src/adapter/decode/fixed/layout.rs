@@ -171,13 +171,18 @@ impl Layout {
     /// text is padded by characters or by columns, has `?` for a rare character, or runs over the end of its field.
     pub fn is_shifted(&self, record: &Record, line: &[u8]) -> bool {
         let content = self.content();
-        if line.len() == content {
-            return false;
-        }
         let Ok(text) = self.charset.decode(line) else { return false };
         let columns: usize = text.chars().map(|c| if c.is_ascii() && c != '?' { 1 } else { 2 }).sum();
-        let runs_over = |field: &Field| line[field.end() - 1..].iter().take(2).all(|byte| !byte.is_ascii());
+        // By just as many bytes as the line has too many: `男` and `汉` in two fields touch each other too.
+        let runs_over = |field: &Field| {
+            line[field.end() - 1..].iter().take_while(|byte| !byte.is_ascii()).count() == line.len() - content + 1
+        };
         text.chars().count() == content || columns == content || (line.len() > content && record.fields.iter().any(runs_over))
+    }
+
+    /// Whether a line has more bytes than the layout allows for.
+    pub fn is_long(&self, line: &[u8]) -> bool {
+        line.len() > self.content() && line.len() != self.length
     }
 
     /// Whether blanks are missing at the end of a line.

@@ -75,7 +75,16 @@ impl Format for Fixed {
 
     fn rows(&self, input: Box<dyn Input>) -> Result<Box<dyn RowReader>, Vec<Fault>> {
         let lines = Lines::new(input, self.layout.longest());
-        Ok(Box::new(Rows { lines, layout: self.layout.clone(), facts: no_facts(), shortened: false, exact: false, ended: false }))
+        Ok(Box::new(Rows {
+            lines,
+            ahead: None,
+            layout: self.layout.clone(),
+            facts: no_facts(),
+            shortened: false,
+            lengths: Lengths::default(),
+            broken: 0,
+            ended: false,
+        }))
     }
 }
 
@@ -152,21 +161,66 @@ fn has_point(amount: Option<&str>) -> bool {
     amount.is_some_and(|amount| amount.contains('.'))
 }
 
+/// What the lines that were read say of the lengths in a file. Where they vary, a length proves nothing.
+#[derive(Default)]
+struct Lengths {
+    /// A line had the length of the layout.
+    exact: bool,
+    /// A detail had fewer blanks at its end, or more.
+    short: bool,
+    long: bool,
+}
+
+impl Lengths {
+    fn is_unusual(&self, layout: &Layout, line: &[u8]) -> bool {
+        self.exact && ((!self.short && layout.is_short(line)) || (!self.long && layout.is_long(line)))
+    }
+
+    fn note(&mut self, layout: &Layout, role: Role, line: &[u8]) {
+        self.exact |= line.len() == layout.content();
+        self.short |= role == Role::Detail && layout.is_short(line);
+        self.long |= role == Role::Detail && layout.is_long(line);
+    }
+}
+
 struct Rows {
     lines: Lines<'static>,
+    /// The next line, where it had to be looked at.
+    ahead: Option<Line>,
     layout: Layout,
     /// What stands beside every row: the fields of the header record.
     facts: Facts,
     /// Lines before lacked their last blanks.
     shortened: bool,
-    /// A line before had the length of the layout: nobody has added blanks to all.
-    exact: bool,
+    lengths: Lengths,
+    /// The number of the second line of the last record that had a line break in it.
+    broken: u64,
     ended: bool,
 }
 
 impl Rows {
+    /// The next line. One that is unusually short, and fills a record together with the line behind it, was broken in a field.
+    fn line(&mut self) -> std::io::Result<Option<Line>> {
+        let line = if self.ahead.is_some() { self.ahead.take() } else { written(&mut self.lines)? };
+        if let Some(line) = &line
+            && self.lengths.is_unusual(&self.layout, &line.bytes)
+        {
+            self.ahead = written(&mut self.lines)?;
+            if let Some(next) = &self.ahead
+                && next.offset + next.bytes.len() as u64 == line.offset + self.layout.content() as u64
+            {
+                self.broken = next.number;
+            }
+        }
+        Ok(line)
+    }
+
     /// The row of a detail line; `None` for a header or trailer.
     fn decode(&mut self, line: &Line) -> Result<Option<Decoded>, Vec<Fault>> {
+        if line.number <= self.broken {
+            let fault = Fault::new(RECORD_LENGTH, "a field of the record has a line break").expected("one line for each record");
+            return Err(vec![fault.hint("have the line break taken out at the source")]);
+        }
         let layout = &self.layout;
         let Some(record) = layout.record_of(&line.bytes) else {
             let fault = Fault::new(RECORD_TYPE, "the record begins with an unknown type");
@@ -180,13 +234,13 @@ impl Rows {
             let expected = format!("{} bytes before the line end, or fewer where blanks are missing", layout.content());
             return Err(vec![Fault::new(RECORD_LENGTH, message).expected(expected)]);
         };
-        if self.exact && record.role == Role::Detail && layout.is_shifted(record, &line.bytes) {
+        if record.role == Role::Detail && self.lengths.is_unusual(layout, &line.bytes) && layout.is_shifted(record, &line.bytes) {
             let fault =
                 Fault::new(RECORD_LENGTH, "a text of the record has moved the fields behind it").expected("widths in bytes");
             return Err(vec![fault.hint("have each field filled or cut to its length in bytes")]);
         }
         self.shortened |= short;
-        self.exact |= line.bytes.len() == layout.content();
+        self.lengths.note(layout, record.role, &line.bytes);
         let (texts, cut) = fields(record, layout.charset, bytes)?;
         let data = Data::from(Cells::new(&record.names, texts));
         if record.role != Role::Detail {
@@ -239,7 +293,7 @@ fn trim_spaces(bytes: &[u8]) -> &[u8] {
 impl RowReader for Rows {
     fn next(&mut self) -> Option<Result<Decoded, BadRow>> {
         while !self.ended {
-            let line = match written(&mut self.lines) {
+            let line = match self.line() {
                 Ok(Some(line)) => line,
                 Ok(None) => return None,
                 Err(error) => {

@@ -169,3 +169,36 @@ fn a_name_that_moves_the_fields_behind_it_costs_its_record() {
         assert!(matches!(rows[..], [Err((2, RECORD_LENGTH)), Ok(_)]), "{name}: {rows:?}");
     }
 }
+
+/// Which lines are read, of a layout without types that has a name, a sex, a people and a grade in twelve bytes.
+fn taken(options: &str, text: &str) -> Vec<bool> {
+    let fields = "{ name = 'XM', offset = 1, length = 6 }, { name = 'XB', offset = 7, length = 2 }, \
+                  { name = 'MZ', offset = 9, length = 2 }, { name = 'DJ', offset = 11, length = 2 }";
+    let fixed = Fixed::new(&format!("{options}\nrecord = [{{ fields = [{fields}] }}]").parse().unwrap()).unwrap();
+    let charset = if options.contains("UTF-8") { encoding_rs::UTF_8 } else { GBK };
+    let mut rows = fixed.rows(Box::new(Cursor::new(charset.encode(text).0.into_owned()))).unwrap();
+    std::iter::from_fn(|| rows.next()).map(|row| row.is_ok()).collect()
+}
+
+/// They were taken for records whose fields have moved.
+#[test]
+fn lines_may_have_several_lengths() {
+    for (options, rest) in [
+        ("record_length = 14", "张三  1 0102AB\n张三  1 0102  "),
+        ("", "张三  男汉02 \n张三  1 0102  "),
+        ("", "张三  1 01\n李?   1 012"),
+        ("encoding = 'UTF-8'", "张三1 0102 \n张三1 0102  "),
+    ] {
+        assert_eq!(taken(options, &format!("Li    1 0102\n{rest}\n")), [true; 3], "{rest}");
+    }
+}
+
+/// Each half passed for a record without its last blanks.
+#[test]
+fn a_line_break_in_a_field_makes_no_second_record() {
+    let whole = "Li    1 0102\r\n";
+    for broken in ["Li\r\nNa1 0102\r\n", "Li\nNa 1 0102\r\n"] {
+        assert_eq!(taken("", &[whole, broken, whole].concat()), [true, false, false, true], "{broken}");
+    }
+    assert_eq!(taken("", &[whole, "Li\r\nLi\r\nLi    01\r\n"].concat()), [true; 4], "where lines are short anyway");
+}
