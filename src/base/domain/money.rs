@@ -29,15 +29,17 @@ pub fn fen(value: &str) -> Result<String, Refusal> {
 /// thousands: `12,50` may be twelve yuan and a half, or a slip.
 pub fn yuan(value: &str) -> Result<String, Refusal> {
     const EXPECTED: &str = "an amount in yuan with at most two decimals, such as 480.00";
-    let mut digits = figure(value.trim().trim_end_matches('元'));
+    let mut digits = figure(value.trim().trim_end_matches(['元', '¥', '￥']));
     if let Some(at) = digits.find(['¥', '￥']).filter(|at| matches!(&digits[..*at], "" | "-" | "+")) {
         digits = format!("{}{}", &digits[..at], digits[at..].trim_start_matches(['¥', '￥', ' ']));
     }
+    // A mask such as `9999,999.99` or `0,000.00` has printed it.
+    let is_masked = digits.contains(',') && digits.contains('.');
     // Before decimals, spaces stand between thousands.
     if digits.split_once('.').is_some_and(|(whole, _)| whole.contains(' ')) {
         digits = digits.replace(' ', ",");
     }
-    if !groups(&digits) {
+    if !groups(&digits, is_masked) {
         return Err(Refusal::new(MONEY, "the amount has a comma that is not between thousands", EXPECTED));
     }
     digits.retain(|c| c != ',');
@@ -59,6 +61,9 @@ fn figure(value: &str) -> String {
     let mut gap = None;
     for c in value.trim().chars().map(text::half_width) {
         if figure.len() > LONGEST {
+            if c == '0' && figure.contains('.') {
+                continue;
+            }
             // Its beginning would be another amount.
             return String::new();
         }
@@ -73,9 +78,9 @@ fn figure(value: &str) -> String {
 }
 
 /// Whether behind each comma there are three digits, and the end, a point or another comma. `1200,300` may be two amounts, `0,500` a half.
-fn groups(digits: &str) -> bool {
+fn groups(digits: &str, is_masked: bool) -> bool {
     let whole = digits.split('.').next().unwrap_or_default();
-    let leads = |first: &str| (1..=3).contains(&first.len()) && first != "0";
+    let leads = |first: &str| !first.is_empty() && (is_masked || (first != "0" && first.trim_start_matches('0').len() <= 3));
     let grouped = whole
         .split_once(',')
         .is_none_or(|(first, rest)| leads(first.trim_start_matches(['-', '+'])) && rest.split(',').all(|group| group.len() == 3));
@@ -123,6 +128,12 @@ mod tests {
             ("-0.005000e", ""),
             ("-12.30", "-12.30"),
             ("-001,480.00", "-1480.00"),
+            ("1,200", "1200.00"),
+            ("0001,200", "1200.00"),
+            ("0,480.00", "480.00"),
+            ("1200,300.00", "1200300.00"),
+            ("480.00￥", "480.00"),
+            ("480.500000000000000000000000000000000000000000000", "480.50"),
             (".00", "0.00"),
             ("-.5", "-0.50"),
             ("- ¥ 480 元", "-480.00"),
