@@ -81,10 +81,12 @@ fn is_noon_or_midnight(value: &str) -> bool {
 /// the second month for a day.
 fn not_a_span(value: &str, text: &str, expected: &'static str) -> Result<(), Refusal> {
     let mut signs = value.chars().take(LONGEST).map(text::half_width).filter(|c| !c.is_ascii_digit() && !c.is_whitespace());
-    if matches!(
-        (signs.next(), signs.next(), signs.next()),
-        (Some('年' | '.' | '/'), Some('-'), _) | (_, Some('-' | '.' | '/'), Some('月'))
-    ) {
+    let is_months = match (signs.next(), signs.next(), signs.next()) {
+        (Some('年' | '.' | '/'), Some('-'), None) => text.rsplit('-').next().and_then(number).is_none_or(|to| to <= 12),
+        (_, Some('-' | '.' | '/'), Some('月')) => true,
+        _ => false,
+    };
+    if is_months {
         return Err(Refusal::new(DATE, "the date is a span of months", expected));
     }
     let (from, to) = text.split_once(' ').and_then(|(_, clock)| clock.split_once('-')).unwrap_or_default();
@@ -114,10 +116,6 @@ fn has_zone(text: &str) -> bool {
 /// A month as `yyyymm`; of a date its month is taken.
 pub fn yyyymm(value: &str) -> Result<String, Refusal> {
     let text = tidy(value);
-    // A spreadsheet takes `2017.10` for a number and drops its zero.
-    if value.trim().strip_suffix(".1").and_then(digits) == Some(4) {
-        return Err(Refusal::new(DATE, "the month may be January or October", EXPECTED_MONTH));
-    }
     let month = match digits(&text) {
         Some(6) => number(&text[..4]).zip(number(&text[4..])),
         Some(_) => None,
@@ -366,7 +364,8 @@ mod tests {
         for text in ["201707", "2017-07", "2017/7", "2017年7月", "2017-07-31", "20170703", "2017.7"] {
             assert_eq!(yyyymm(text).unwrap(), "201707", "{text}");
         }
-        for text in ["", "201713", "2017", "07-2017", "201700", "2017年", "2017.1", "2017年1-3月", "2017.1-12"] {
+        assert_eq!(yyyymm("2017.1").unwrap(), "201701");
+        for text in ["", "201713", "2017", "07-2017", "201700", "2017年", "2017年1-3月", "2017.1-12"] {
             assert!(yyyymm(text).is_err(), "{text}");
         }
     }

@@ -11,7 +11,7 @@ const END_OF_TIME: f64 = 2_958_466.0;
 /// The text of a cell; nothing for an empty one.
 ///
 /// # Errors
-/// [`DIGITS`] for a long number stored as a number, [`CELL_ERROR`] for a formula that failed or was not computed.
+/// [`DIGITS`] for a long number or the month `2017.10` stored as a number, [`CELL_ERROR`] for a formula that failed or was not computed.
 pub fn text(cell: &DataRef<'_>, kind: Kind, is_1904: bool) -> Result<Option<String>, Fault> {
     Ok(match cell {
         DataRef::Empty => None,
@@ -62,7 +62,12 @@ fn number(value: f64, kind: Kind, is_1904: bool) -> Result<String, Fault> {
     }
     // What Excel shows: 480.1, not the 480.10000000000002 of the file.
     let shown: f64 = format!("{value:.14e}").parse().unwrap_or(value);
-    Ok(shown.to_string())
+    let shown = shown.to_string();
+    if kind == Kind::Date && (1900.0..2100.0).contains(&value) && shown.ends_with(".1") {
+        let fault = Fault::new(DIGITS, "a month is stored as a number, and may be January or October").expected("text or a date");
+        return Err(fault.hint("format the column as text and type the months in again"));
+    }
+    Ok(shown)
 }
 
 /// Whether a serial is meant as one. 2017.7, 201707 and 170703 were typed, and are no days of 1905, 2452 or 2367; 1900-01-01,

@@ -295,6 +295,14 @@ fn a_year_or_a_count_of_days_is_no_day() {
     assert_eq!(read("columns = ['A']\ndates = ['A']", &raw(&sheet(rows), &[])), expected);
 }
 
+/// October became January.
+#[test]
+fn a_month_that_may_have_lost_its_zero_is_refused() {
+    let rows = r#"<row r="2"><c r="A2"><v>2017.1</v></c></row><row r="3"><c r="A3" t="str"><v>2017.1</v></c></row>"#;
+    let expected = [Err((2, vec![DIGITS])), Ok(json!({"A": "2017.1"}))];
+    assert_eq!(read("columns = ['A']\ndates = ['A']", &raw(&sheet(rows), &[])), expected);
+}
+
 /// One sheet after another, with the number of the sheet before that of the row.
 #[test]
 fn a_pattern_reads_many_sheets_as_one() {
