@@ -26,8 +26,9 @@ pub(super) fn fault(row: &Json, queries: &[OwnedTargetPath]) -> Option<Fault> {
     })
 }
 
+/// With other fields it is a value of its own, such as a link of MongoDB with its `$id`.
 fn is_reference(value: &Json) -> bool {
-    value.get(MARK).is_some()
+    value.as_object().is_some_and(|fields| fields.len() == 1 && fields.contains_key(MARK))
 }
 
 fn has_any(value: &Json) -> bool {
@@ -38,12 +39,14 @@ fn has_any(value: &Json) -> bool {
     }
 }
 
-/// On the way, at its end, or as an item of a list there. An index stands for any item.
+/// On the way, at its end, or as an item of a list there.
 fn meets(value: &Json, path: &[OwnedSegment]) -> bool {
     match (value, path) {
         _ if is_reference(value) => true,
-        (Json::Array(items), [] | [OwnedSegment::Index(_), ..]) => {
-            items.iter().any(|item| meets(item, path.get(1..).unwrap_or_default()))
+        (Json::Array(items), []) => items.iter().any(|item| meets(item, path)),
+        (Json::Array(items), [OwnedSegment::Index(index), rest @ ..]) => {
+            let place = if *index < 0 { items.len().checked_add_signed(*index) } else { Some(index.unsigned_abs()) };
+            place.and_then(|place| items.get(place)).is_some_and(|item| meets(item, rest))
         }
         (_, [OwnedSegment::Field(name), rest @ ..]) => value.get(name.as_str()).is_some_and(|field| meets(field, rest)),
         _ => false,

@@ -411,3 +411,10 @@ fn a_reference_that_the_program_reads_refuses_the_row() {
         assert!(eval(expression, data.clone()).is_ok(), "{expression}");
     }
 }
+
+#[test]
+fn a_link_with_fields_and_another_item_of_a_list_refuse_nothing() {
+    let data = json!({"home": {"$ref": "homes", "$id": "7"}, "kin": [{"no": 1}, {"$ref": "1"}]});
+    assert_eq!(eval(r#"[.home."$id", .kin[0].no]"#, data.clone()).unwrap(), json!(["7", 1]));
+    assert_eq!(only(eval(".kin[-1].no", data).unwrap_err()).code, REFERENCE);
+}
