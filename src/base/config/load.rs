@@ -49,7 +49,11 @@ impl Config {
         let brief = |time: Option<Duration>| time.is_some_and(|time| time < DAY);
         let strange = self.hub.roles.iter().any(|role| !ROLES.contains(&role.as_str()));
         let is_spread = self.bus.kind == BusKind::Rabbitmq && self.retention.ledger.is_some();
+        // Only a shell knows `~`. A hub that has its keys in such a place already stays there.
+        let is_astray = (self.hub.data.as_os_str().is_empty() || self.hub.data.starts_with("~")) && !self.may_have_keys();
+        let archive = &self.retention.archive;
         let rules = [
+            (is_astray, "hub.data", "the path of a folder, without `~` in front; `.` is the working folder"),
             (strange, "hub.roles", "adapters, router, deliver, exchange, api"),
             // The address of the store is a text, and would name another folder.
             (self.store.url.is_empty() && self.hub.data.to_str().is_none(), "hub.data", "a path in UTF-8"),
@@ -64,7 +68,7 @@ impl Config {
             (brief(self.retention.ledger), "retention.ledger", "1d or longer, or nothing"),
             // The folder of one process may be that of a pod, and gone with it.
             (
-                is_spread && self.retention.archive.is_empty(),
+                (is_spread && archive.is_empty()) || (archive.contains("://") && !archive.starts_with("s3://")),
                 "retention.archive",
                 "s3://bucket/folder, or a lasting folder that all processes share",
             ),
@@ -77,6 +81,11 @@ impl Config {
         ];
         let wrong = rules.into_iter().filter(|(wrong, ..)| *wrong);
         wrong.map(|(_, key, expected)| bad(&format!("`{key}` does not make sense"), file).expected(expected)).collect()
+    }
+
+    /// Of a key file that is named, and mostly mounted, nothing tells whether a hub has run with it.
+    fn may_have_keys(&self) -> bool {
+        !self.keys.file.as_os_str().is_empty() || self.key_file().exists()
     }
 
     /// A hub would begin anew beside its old keys and bus.

@@ -131,6 +131,22 @@ fn a_data_folder_with_a_name_in_gbk_is_refused() {
     assert!(Faults(Config::load(None, Some(&data)).unwrap_err()).to_string().contains("`hub.data`"));
 }
 
+/// Keys and records went into the working folder, into one named `~`, and into one named `oss:`.
+#[test]
+fn what_only_looks_like_a_place_is_refused() {
+    for (text, is_good) in [
+        ("hub.data = ''", false),
+        ("hub.data = '~/d'", false),
+        ("retention.archive = 'oss://civil/archive'", false),
+        ("retention.archive = 'file:///srv/archive'", false),
+        ("hub.data = '~d'", true),
+        ("hub.data = ''\nkeys.file = '/run/keys.toml'", true),
+        ("retention.archive = 's3://civil/archive'", true),
+    ] {
+        assert_eq!(load(text).is_ok(), is_good, "{text}");
+    }
+}
+
 #[test]
 fn a_value_of_the_wrong_kind_is_named() {
     for (text, part) in [
