@@ -19,6 +19,7 @@ use tempfile::TempDir;
 
 pub mod databases;
 mod dialects;
+mod edges;
 mod families;
 mod file;
 pub mod http;

@@ -121,7 +121,7 @@ pub async fn rows_of(connection: &Connection, table: &Table, column: &str, value
 }
 
 /// Without what databases commonly overlook when they join: case, padding, and the zeros around a number.
-fn loosely(value: &str) -> String {
+pub(super) fn loosely(value: &str) -> String {
     let value = value.trim().trim_start_matches('0');
     let whole = value.split_once('.').filter(|(_, decimals)| decimals.bytes().all(|digit| digit == b'0'));
     whole.map_or(value, |(whole, _)| whole).to_lowercase()

@@ -22,6 +22,7 @@ mod catalogue;
 mod children;
 mod connection;
 mod dialect;
+mod edge;
 mod emit;
 mod gbk;
 pub mod live;

@@ -5,6 +5,7 @@ use time::Duration;
 
 use super::{
     PAGE, STUCK, SqlSource, TOO_MANY_CHILDREN, Upper,
+    edge::cursor_key,
     place::{self, Place},
     query,
     table::Table,
@@ -126,11 +127,14 @@ impl SqlSource {
             &self.key,
             &place.cursor,
             self.upper(place).as_deref(),
-            max,
+            max + 1,
         );
         let answer = self.connection.fetch(page, table.columns.len()).await?;
-        let full = answer.rows.len() >= max || !answer.complete;
+        let full = answer.rows.len() > max || !answer.complete;
         let mut rows = table.rows(answer.rows);
+        if full {
+            self.cut(&mut rows, place, batch);
+        }
         for child in &self.children {
             child.nest(&self.connection, &mut rows).await?;
         }
@@ -141,7 +145,7 @@ impl SqlSource {
             let key: Vec<String> = self.key.iter().map(|column| text(&data, column)).collect();
             let print = fingerprint(&key.join("\u{1f}"), &data);
             let has_changed = self.states.has_changed(&mark, &key, print);
-            if place.step(self.kind, &mark, &key, print) {
+            if place.step(self.kind, &mark, &cursor_key(&data, &self.key), print) {
                 self.emit(batch, &mark, &key, print, data);
             } else if has_changed && batch.again.is_none() {
                 batch.again =

@@ -21,6 +21,9 @@ pub enum Cursor {
     After(String, Vec<String>),
 }
 
+/// Stands for NULL in the key of a cursor; Unicode keeps this code point out of all texts.
+pub const NULL: &str = "\u{fffe}";
+
 /// Builds statements; collects the parameters.
 struct Builder {
     dialect: Dialect,
@@ -42,7 +45,33 @@ impl Builder {
     /// `a op x` where the column and its type come from the table.
     fn compare(&mut self, table: &Table, column: &str, op: &str, value: &str) -> String {
         let parameter = self.bind(table.kind(column), value);
-        format!("{} {op} {parameter}", table.column(column))
+        let name = table.column(column);
+        if !table.is_untyped(column) {
+            return format!("{name} {op} {parameter}");
+        }
+        let other = format!("WHEN 'blob' THEN unhex({parameter}) ELSE {parameter} + 0");
+        format!("{name} {op} CASE typeof({name}) WHEN 'text' THEN {parameter} {other} END")
+    }
+
+    /// What comes behind a value of a key in the order of the database. NULL has its place there, and no comparison finds it.
+    fn behind(&mut self, table: &Table, column: &str, value: &str) -> String {
+        let is_null_last = matches!(self.dialect, Dialect::Postgres | Dialect::Kingbase | Dialect::Oracle);
+        let name = table.column(column);
+        match (value == NULL, is_null_last) {
+            (false, false) => self.compare(table, column, ">", value),
+            (false, true) => format!("({} OR {name} IS NULL)", self.compare(table, column, ">", value)),
+            (true, false) => format!("{name} IS NOT NULL"),
+            (true, true) => "1 = 0".to_owned(),
+        }
+    }
+
+    /// A value in a list. What has no type is listed as text, as bytes, and as the number that is written so.
+    fn listed(&mut self, table: &Table, column: &str, value: &str) -> String {
+        let text = self.bind(table.kind(column), value);
+        if !table.is_untyped(column) {
+            return text;
+        }
+        format!("{text}, unhex({text}), CASE WHEN CAST({text} + 0 AS TEXT) = {text} THEN {text} + 0 END")
     }
 }
 
@@ -69,9 +98,8 @@ pub fn page(
         Cursor::After(mark, after) => {
             // The first condition is implied by the second: it is there for the index.
             conditions.push(builder.compare(table, watermark, ">=", mark));
-            let columns: Vec<&str> = std::iter::once(watermark).chain(key.iter().map(String::as_str)).collect();
-            let values: Vec<&str> = std::iter::once(mark.as_str()).chain(after.iter().map(String::as_str)).collect();
-            conditions.push(later(&mut builder, table, &columns, &values));
+            let greater = builder.compare(table, watermark, ">", mark);
+            conditions.push(later(&mut builder, table, greater, (watermark, mark.as_str()), (key, after.as_slice())));
         }
     }
     match upper {
@@ -97,13 +125,19 @@ pub fn greatest(table: &Table, watermark: &str) -> Query {
 }
 
 /// `(a > x OR (a = x AND (b > y OR …)))`: row values compared column by column, which every database knows.
-fn later(builder: &mut Builder, table: &Table, columns: &[&str], values: &[&str]) -> String {
-    let greater = builder.compare(table, columns[0], ">", values[0]);
-    if columns.len() == 1 || values.len() == 1 {
-        return greater;
-    }
-    let equal = builder.compare(table, columns[0], "=", values[0]);
-    let rest = later(builder, table, &columns[1..], &values[1..]);
+/// `greater` is `a > x`; the other columns and their values follow.
+fn later(
+    builder: &mut Builder,
+    table: &Table,
+    greater: String,
+    (column, value): (&str, &str),
+    others: (&[String], &[String]),
+) -> String {
+    let ([next, columns @ ..], [its, values @ ..]) = others else { return greater };
+    let equal =
+        if value == NULL { format!("{} IS NULL", table.column(column)) } else { builder.compare(table, column, "=", value) };
+    let behind = builder.behind(table, next, its);
+    let rest = later(builder, table, behind, (next.as_str(), its.as_str()), (columns, values));
     format!("({greater} OR ({equal} AND {rest}))")
 }
 
@@ -130,7 +164,7 @@ pub fn unreadable(table: &Table, watermark: &str, upper: Option<&str>, texts: bo
 /// The child rows of a whole page.
 pub fn children(table: &Table, on: &str, parents: &[String], limit: usize) -> Query {
     let mut builder = Builder::of(table);
-    let list: Vec<String> = parents.iter().map(|parent| builder.bind(table.kind(on), parent)).collect();
+    let list: Vec<String> = parents.iter().map(|parent| builder.listed(table, on, parent)).collect();
     let on = table.column(on);
     // Oracle takes no more than a thousand values in one list.
     let lists: Vec<String> = list.chunks(1000).map(|part| format!("{on} IN ({})", part.join(", "))).collect();
@@ -154,7 +188,7 @@ mod tests {
         let query = page(&table(Dialect::Postgres), ("T", false), &["ID".into()], &cursor, None, 10);
         let stamp = |n| format!("CAST(${n} AS timestamp without time zone)");
         let condition = format!(
-            "source.\"T\" >= {} AND (source.\"T\" > {} OR (source.\"T\" = {} AND source.\"ID\" > CAST($4 AS integer))) AND source.\"T\" IS NOT NULL",
+            "source.\"T\" >= {} AND (source.\"T\" > {} OR (source.\"T\" = {} AND (source.\"ID\" > CAST($4 AS integer) OR source.\"ID\" IS NULL))) AND source.\"T\" IS NOT NULL",
             stamp(1),
             stamp(2),
             stamp(3)

@@ -56,9 +56,18 @@ impl Table {
     }
 
     /// A column of [`Self::relation`], not of what the statement selects: there it is text, and PostgreSQL would sort by that,
-    /// 1000 before 101.
+    /// 1000 before 101. MySQL sorts the words of an `ENUM` or `SET` as they were declared, and compares them as texts.
     pub fn column(&self, name: &str) -> String {
-        format!("{SOURCE}.{}", self.dialect.quote(name))
+        let column = format!("{SOURCE}.{}", self.dialect.quote(name));
+        let is_listed = matches!(self.dialect, Dialect::MySql | Dialect::OldMySql) && matches!(self.kind(name), "enum" | "set");
+        if is_listed { format!("CAST({column} AS CHAR)") } else { column }
+    }
+
+    /// Whether SQLite leaves a parameter a text, which is greater than all numbers and less than all bytes: it does beside a column
+    /// without a type, such as one that a view computes.
+    pub fn is_untyped(&self, column: &str) -> bool {
+        let kind = self.kind(column).to_ascii_lowercase();
+        self.dialect == Dialect::Sqlite && (kind.is_empty() || kind == "any" || kind.contains("blob"))
     }
 
     pub fn kind(&self, column: &str) -> &str {

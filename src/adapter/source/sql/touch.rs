@@ -9,6 +9,7 @@ use super::{
     SqlSource,
     children::{Child, rows_of},
     connection::Connection,
+    edge::cursor_key,
     options,
     place::Place,
     query,
@@ -78,9 +79,8 @@ impl SqlSource {
         }
         for row in rows {
             let key = text(&row, &child.on);
-            if seen.step(self.kind, &text(&row, &touch.column), std::slice::from_ref(&key), fingerprint(&key, &row))
-                && !key.is_empty()
-            {
+            let at = cursor_key(&row, std::slice::from_ref(&child.on));
+            if seen.step(self.kind, &text(&row, &touch.column), &at, fingerprint(&key, &row)) && !key.is_empty() {
                 parents.insert(key);
             }
         }

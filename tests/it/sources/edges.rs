@@ -1,0 +1,64 @@
+//! Rows at the edge of a page of a table: keys that the database orders otherwise than it compares them.
+
+use super::{
+    databases::{Db, Road},
+    *,
+};
+
+/// The column `n` of all rows of a table that are read from a position on, sorted.
+async fn read(place: &Place, db: &Db, object: &str, position: &mut Position) -> Vec<u32> {
+    let (rows, faults) = drain(&mut *db.source(place, object), position).await;
+    assert!(faults.is_empty(), "{object}: {faults:?}");
+    let mut numbers: Vec<u32> = rows.iter().map(|row| row["n"].as_str().unwrap().parse().unwrap()).collect();
+    numbers.sort_unstable();
+    numbers
+}
+
+fn object(table: &str, key: &str) -> String {
+    format!("table = '{table}'\nkey = [{key}]\nwatermark = 'rv'\nwatermark_format = 'integer'\noverlap = 0")
+}
+
+/// With a NULL in the key, one key twice, or in two cases, the row behind the edge was never read.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_row_lies_between_two_pages() {
+    for road in [Road::Sqlite, Road::Postgres, Road::MariaDb] {
+        let place = Place::new().await;
+        let db = Db::open(&place, road).await;
+        let keys = ["NULL", "'a'", "'A'", "'b'", "'b'"];
+        let rows: Vec<String> = (0..20).map(|n| format!("({n}, NULLIF({}, 2), {}, 7)", n / 5, keys[n % 5])).collect();
+        db.run("CREATE TABLE t (n INTEGER, h INTEGER, k VARCHAR(9), rv INTEGER)").await;
+        db.run(&format!("INSERT INTO t VALUES {}", rows.join(", "))).await;
+        let numbers = read(&place, &db, &object("t", "'h', 'k'"), &mut Position::default()).await;
+        assert_eq!(numbers, Vec::from_iter(0..20), "{road:?}");
+        let (_, faults) = drain(&mut *db.source(&place, &object("t", "'rv'")), &mut Position::default()).await;
+        assert_eq!(faults.iter().map(|fault| fault.code.to_string()).collect::<Vec<_>>(), ["CH-2073"], "{road:?}");
+    }
+}
+
+/// All rows with a word that was declared later and is a smaller text were passed over.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_may_be_an_enum() {
+    let place = Place::new().await;
+    let db = Db::open(&place, Road::MariaDb).await;
+    db.run("CREATE TABLE t (n INTEGER, k ENUM('urban', 'rural'), rv INTEGER)").await;
+    let rows: Vec<String> = (0..8).map(|n| format!("({n}, {}, 7)", 1 + n / 4)).collect();
+    db.run(&format!("INSERT INTO t VALUES {}", rows.join(", "))).await;
+    assert_eq!(read(&place, &db, &object("t", "'k', 'n'"), &mut Position::default()).await, Vec::from_iter(0..8));
+}
+
+/// Only the first page of such a view was ever read, and no parent had children.
+#[tokio::test]
+async fn numbers_and_bytes_of_sqlite_need_no_type() {
+    let place = Place::new().await;
+    let db = Db::sqlite(&place).await;
+    db.run("CREATE TABLE t (n, k BLOB, made); CREATE VIEW v AS SELECT n + 0 AS n, k, COALESCE(made, 0) AS rv FROM t").await;
+    let rows: Vec<String> = (0..12).map(|n| format!("({n}, x'a{n:x}', {})", 9 + n / 5)).collect();
+    db.run(&format!("INSERT INTO t VALUES {}", rows.join(", "))).await;
+    for key in ["n", "k"] {
+        let object = object("v", &format!("'{key}'"));
+        assert_eq!(read(&place, &db, &object, &mut Position::default()).await, Vec::from_iter(0..12), "{key}");
+        let object = format!("{object}\nchildren = [{{ name = 'C', table = 't', on = '{key}' }}]");
+        let (rows, _) = drain(&mut *db.source(&place, &object), &mut Position::default()).await;
+        assert!(rows.iter().all(|row| row["C"].as_array().unwrap().len() == 1), "{key}");
+    }
+}
