@@ -52,6 +52,10 @@ impl Kind {
     /// The text of a place on the scale, written like `like`, a text of the same source.
     pub fn text(self, units: i64, like: &str) -> Option<String> {
         match self {
+            // In a column of text `005020` comes before `4019`, and `1510` before `509`.
+            Self::Integer if !like.is_empty() && like.bytes().all(|byte| byte.is_ascii_digit()) => {
+                return Some(format!("{:0width$}", units.max(0), width = like.len()));
+            }
             Self::Integer | Self::UnixMillis => return Some(units.to_string()),
             Self::Unix => return Some(units.div_euclid(1000).to_string()),
             Self::RowVersion if like.starts_with("0x") => return Some(format!("0x{:016X}", units.max(0))),
@@ -159,7 +163,8 @@ mod tests {
         assert_eq!(earlier(Kind::Timestamp, "2017-07-03T00:01:00"), "2017-07-02T23:56:00");
         assert_eq!(earlier(Kind::Timestamp, "2017-07-03 00:01:00.0000000 +08:00"), "2017-07-02 23:56:00.000 +08:00");
         assert_eq!(earlier(Kind::Timestamp, "2017-07-03 00:01:00.0"), "2017-07-02 23:56:00");
-        assert_eq!(Kind::Integer.text(Kind::Integer.units("1000").unwrap() - 10, "1000").unwrap(), "990");
+        assert_eq!(Kind::Integer.text(Kind::Integer.units("1000").unwrap() - 10, "1000").unwrap(), "0990");
+        assert_eq!([4019, -5].map(|units| Kind::Integer.text(units, "005019").unwrap()), ["004019", "000000"]);
         assert_eq!(earlier(Kind::Unix, "1499043660"), "1499043360");
         assert_eq!(earlier(Kind::UnixMillis, "1499043660123"), "1499043360123");
         let version = Kind::RowVersion.units("0x00000000000007D1").unwrap();

@@ -62,3 +62,16 @@ async fn numbers_and_bytes_of_sqlite_need_no_type() {
         assert!(rows.iter().all(|row| row["C"].as_array().unwrap().len() == 1), "{key}");
     }
 }
+
+/// The poll looked back to `4019`, behind which no text of the column comes.
+#[tokio::test]
+async fn a_counter_may_be_a_text_of_one_length() {
+    let place = Place::new().await;
+    let db = Db::sqlite(&place).await;
+    db.run("CREATE TABLE t (n INTEGER, rv TEXT)").await;
+    let (object, mut position) = (object("t", "'n'").replace("overlap = 0", ""), Position::default());
+    for n in [5019, 5020] {
+        db.run(&format!("INSERT INTO t VALUES ({n}, '{n:06}')")).await;
+        assert_eq!(read(&place, &db, &object, &mut position).await, [n]);
+    }
+}
