@@ -5,6 +5,9 @@ use std::collections::BTreeSet;
 use super::client::is_denial;
 use base::error::Fault;
 
+/// Totals move while one reads: by so many rows they may be wrong.
+const MOVES: u64 = 2;
+
 /// What the pages of one pass were like.
 #[derive(Default)]
 pub struct End {
@@ -18,6 +21,15 @@ pub struct End {
     as_long: bool,
     /// The total says that there are more.
     unread: bool,
+    /// The last page that had rows was a whole one, and the total counts more behind it.
+    is_cut: bool,
+    /// Some page was as long as an earlier one: that is the length of the server's pages.
+    has_length: bool,
+    /// The number of the first page of this pass, and the rows since.
+    first: Option<u64>,
+    given: u64,
+    /// As the last page with rows told it: an empty one may be a failure that counts nothing.
+    total: Option<u64>,
 }
 
 impl End {
@@ -26,6 +38,27 @@ impl End {
         (self.short, self.empty, self.as_long) = (rows < asked, rows == 0, rows > 0 && rows == self.longest);
         self.longest = self.longest.max(rows);
         self.unread = rows > 0 && total.is_some_and(|total| number.saturating_mul(self.longest) < total);
+        self.has_length |= self.as_long;
+        self.first = self.first.or(Some(number));
+        self.given += rows;
+        self.total = if rows > 0 { total } else { self.total.or(total) };
+        if rows > 0 {
+            let counted = number.saturating_mul(self.longest).saturating_add(MOVES);
+            self.is_cut = (!self.short || self.as_long) && total.is_some_and(|total| counted < total);
+        }
+    }
+
+    /// Whether the pages have ended where the total says that they go on.
+    pub fn is_cut(&self) -> bool {
+        self.is_cut
+    }
+
+    /// The total, if pages that have ended are a page or a tenth short of it. Less may be rows that the server counts and hides.
+    pub fn missed(&self, asked: u64) -> Option<u64> {
+        let (total, length) = (self.total?, if self.has_length { self.longest } else { asked });
+        let given = self.first?.saturating_sub(1).saturating_mul(length).saturating_add(self.given);
+        let missing = total.saturating_sub(given);
+        (self.is_cut || (missing > MOVES && missing >= length.min(total / 10))).then_some(total)
     }
 
     /// Whether a page has rows, and none that a page before did not have.

@@ -1,13 +1,16 @@
 //! Pages that change while they are read.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::{
+    ops::Range,
+    sync::atomic::{AtomicBool, AtomicUsize, Ordering},
+};
 
 use async_trait::async_trait;
 use serde_json::json;
 
 use super::{
     plan::Plan,
-    sweep::{Mark, Next, Page, Pages, Sweep},
+    sweep::{BELOW_TOTAL, Mark, Next, Page, Pages, Sweep},
 };
 use crate::source::{Error, Position, Source};
 use base::envelope::System;
@@ -81,5 +84,46 @@ async fn a_row_that_goes_back_is_asked_for_once() {
         let batch = sweep.read(&position, 10).await.unwrap();
         assert_eq!((batch.rows.len(), batch.again.as_deref()), expected);
         position = batch.next;
+    }
+}
+
+/// Pages by their number: the rows of each and the total that it tells.
+struct Counting(fn(u64) -> (Range<u64>, Option<u64>));
+
+#[async_trait]
+impl Pages for Counting {
+    async fn page(&self, _: Option<&str>, mark: &Mark) -> Result<Page, Error> {
+        let Mark::Number(page) = mark else { return Ok(Page::Beyond) };
+        let (rows, total) = (self.0)(*page);
+        let rows = rows.map(|no| (no, Ok(json!({ "no": no, "at": "2017-07-03 09:00:00" }))));
+        Ok(Page::Rows(rows.collect(), Next::Numbered { total }))
+    }
+}
+
+fn part(page: u64, size: u64, all: u64) -> Range<u64> {
+    (page - 1) * size..all.min(page * size)
+}
+
+/// The total only ever made the hub ask on: 10 of 25 rows came without a word, and the next poll began behind them.
+#[tokio::test]
+async fn pages_are_held_against_their_total() {
+    for (name, pages, expected) in [
+        ("counts from 0", Counting(|page| (part(page + 1, 10, 25), Some(25))), (15, true, true)),
+        ("counts from 0, long", Counting(|page| (part(page + 1, 10, 255), Some(255))), (245, true, true)),
+        ("has other parameters", Counting(|_| (0..4, Some(25))), (4, true, true)),
+        ("fails with no rows", Counting(|page| (part(page, 10, 10), (page == 1).then_some(25))), (10, true, false)),
+        ("caps", Counting(|page| (part(page, 4, 78), Some(78))), (78, false, true)),
+        ("moves", Counting(|page| (part(page, 10, 20), Some(22))), (20, false, true)),
+        ("hides a few", Counting(|page| (part(page, 10, 95), Some(99))), (95, false, true)),
+    ] {
+        let mut sweep = Sweep::new(Plan { page_size: 10, ..plan() }, pages);
+        let (mut position, mut rows, mut is_told, mut more) = (Position::default(), 0, false, true);
+        while more {
+            let batch = sweep.read(&position, 1000).await.unwrap();
+            rows += batch.rows.len();
+            is_told |= batch.bad.iter().any(|bad| bad.faults[0].code == BELOW_TOTAL);
+            (position, more) = (batch.next, batch.more);
+        }
+        assert_eq!((rows, is_told, position.0["since"].is_string()), expected, "{name}");
     }
 }

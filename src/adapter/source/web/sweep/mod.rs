@@ -33,6 +33,8 @@ pub use pages::{Mark, Next, Page, PageRow, Pages};
 
 /// The server gives the same page whatever page is asked for.
 pub const PAGES_REPEAT: Code = Code::new(2082);
+/// The pages have fewer rows than the server counts.
+pub const BELOW_TOTAL: Code = Code::new(2086);
 /// A cursor leads back to where it was.
 pub const CURSOR_STUCK: Code = Code::new(3472);
 /// Cursors run out faster than pages are read.

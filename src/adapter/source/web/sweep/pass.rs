@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Instant};
 
 use serde_json::Value;
 
-use super::{CURSOR_STUCK, Item, Mark, Next, PAGES_REPEAT, Page, PageRow, Pages, Pass, Place, Sweep, scalar};
+use super::{BELOW_TOTAL, CURSOR_STUCK, Item, Mark, Next, PAGES_REPEAT, Page, PageRow, Pages, Pass, Place, Sweep, scalar};
 use crate::{
     decode::jsonfile::{self, field},
     source::{BadRow, Error, web::end::End, window::fingerprint},
@@ -77,7 +77,18 @@ impl<P: Pages> Sweep<P> {
             }
             mark = next;
         }
-        Ok(pass)
+        Ok(self.counted(pass, &end))
+    }
+
+    /// Holds pages that have ended against their total: a difference is reported once a day. Where they break off, the sweep stays.
+    fn counted(&self, mut pass: Pass, end: &End) -> Pass {
+        let Some(total) = end.missed(self.plan.page_size).filter(|_| pass.next.is_none() && !pass.spoiled) else { return pass };
+        pass.spoiled = end.is_cut();
+        let fault = Fault::new(BELOW_TOTAL, format!("the server counts {total} rows, and its pages have fewer"));
+        let fault = fault.hint("check `first_page`, `page_size` and the names of the parameters, then `civilhub adapter reread`");
+        let origin = format!("total/{}", clock::iso_date(clock::today()));
+        pass.bad.insert(fingerprint(&origin, &Value::Null), self.bad(origin, vec![fault], &self.plan.shown));
+        pass
     }
 
     fn refused(&self, code: Code, message: &str, hint: &str) -> Error {
