@@ -76,8 +76,8 @@ impl Hotline {
         let own = steps > 1 && !disorder && Random::new(self.start.seed, "own-unit", caller.who.no).chance(OWN_UNIT);
         if own {
             event["divisionCode"] = json!(county);
-            // Fraud is a household's; of the bureau it is favouritism.
-            if event["category"] == "04" {
+            // These are about a household or a home; of the bureau it is favouritism.
+            if matches!(event["category"].as_str(), Some("02" | "04" | "09")) {
                 event["category"] = json!("01");
             }
         }

@@ -41,7 +41,7 @@ async fn a_funeral_benefit_a_cut_name_a_new_code_and_a_neighbours_fraud_accuse_n
         let org = json!({ "uscc": format!("51{now}MJ0000000X"), "type": "1", "old_reg_no": format!("吉{old}社证字第000001号") });
         world.tell("social-org", "social-organization", old, &[], org).await;
     }
-    for category in ["04", "05"] {
+    for category in ["02", "04", "05", "08", "09"] {
         let complaint =
             json!({ "category": category, "assigned_to": "220105004000", "target": { "division_code": "220105004000" } });
         world.tell("hotline", "complaint", category, &[], complaint).await;
