@@ -78,7 +78,9 @@ fn in_benefit(case: &Value, date: &str) -> bool {
     let over = |state: &str| matches!(state, "SUSPENDED" | "TERMINATED");
     let steps = case["history"].as_array().map(Vec::as_slice).unwrap_or_default();
     let undated = is_undated(case);
-    let applied = undated || case["apply_date"].as_str().is_none_or(|on| on <= date);
+    // The day of entering a home stands in for that of application: the case may be known from before.
+    let known = case["known_from"].as_str().is_some_and(|on| on <= date);
+    let applied = undated || known || case["apply_date"].as_str().is_none_or(|on| on <= date);
     let dated = steps.iter().filter_map(|step| {
         let at = step["at"].as_str()?;
         Some((at.get(..10)?, at, step["step"].as_str()?))
@@ -126,6 +128,11 @@ mod tests {
         assert_eq!(dibao("IN_BENEFIT", json!({})), Some("DB"));
         assert_eq!(dibao("IN_BENEFIT", json!({ "begin_month": "201708" })), None);
         assert_eq!(dibao("IN_BENEFIT", json!({ "apply_date": "2017-07-04" })), None);
+        let entered = json!([{ "step": "IN_BENEFIT", "at": "2017-08-10T00:00:00+08:00" }]);
+        for (known, expected) in [("2017-07-03", Some("DB")), ("2017-07-04", None)] {
+            let more = json!({ "apply_date": "2017-08-10", "known_from": known, "history": entered });
+            assert_eq!(dibao("IN_BENEFIT", more), expected, "{known}");
+        }
         let steps = json!([{ "step": "IN_BENEFIT", "at": "2017-02-01T09:00:00+08:00" }, { "step": "TERMINATED", "at": "2017-07-04T09:00:00+08:00" }]);
         assert_eq!(dibao("TERMINATED", json!({ "history": steps })), Some("DB"));
         let steps = json!([{ "step": "IN_BENEFIT", "at": "2017-02-01T09:00:00+08:00" }, { "step": "TERMINATED", "at": "2017-07-03T09:00:00+08:00" }]);

@@ -56,12 +56,15 @@ pub(super) fn is_kept(dataset: &str, record: &Value) -> bool {
 }
 
 /// What only the remarks beside a record tell: whether the period of a payment is the last month of a quarter that it is for, and
-/// from which day a case is known whose day of application is a stand-in.
+/// from which day a case is known whose day of application is a stand-in. Who enters a home may have been supported for years.
 pub(super) fn remarked(event: &Event) -> Option<(&'static str, Cow<'_, Value>)> {
     let has = |rule: &str| event.data.quality.iter().any(|remark| remark.rule == rule);
     match event.dataset_name() {
         "assistance-payment" => Some(("quarter", Cow::Owned(has("period-is-a-quarter").into()))),
         "assistance-case" if has("apply-date-unknown") => Some((KNOWN_FROM, Cow::Owned(event.time.get(..10)?.into()))),
+        "assistance-case" if has("apply-date-from-admission") => {
+            Some((KNOWN_FROM, Cow::Borrowed(event.data.record.get("apply_date")?)))
+        }
         _ => None,
     }
 }

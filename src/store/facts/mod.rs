@@ -36,7 +36,7 @@ pub struct Fact {
     pub deleted: bool,
     /// The fields that are kept, as JSON.
     pub body: Vec<u8>,
-    /// Of a case without a beginning: the day of this record, as the body has it.
+    /// Of a case without a beginning: the day of this record, or of entering a home, as the body has it.
     pub known_from: Option<String>,
     /// Kind and value.
     pub links: Vec<(&'static str, String)>,

@@ -124,6 +124,27 @@ async fn a_case_without_a_beginning_keeps_its_alerts_when_it_changes() {
     assert_eq!(world.open().await, ["R3 care", "R5 stay"]);
 }
 
+/// The day of entering a home was taken for the beginning of the support, and the stays before it were called wrong.
+#[tokio::test]
+async fn who_enters_a_home_was_supported_before() {
+    let world = World::new().await;
+    let tekun = |day: &str, rule: &str, time: &str| {
+        json!({ "category": "TK", "status": "IN_BENEFIT", "apply_date": day, "time": format!("{time}T00:00:00+08:00"),
+            "history": [{ "step": "IN_BENEFIT", "at": format!("{day}T00:00:00+08:00") }],
+            "quality": [{ "rule": rule, "level": "warn", "field": "apply_date" }] })
+    };
+    world.tell("tekun", "assistance-case", "p1", &["p1"], tekun("2006-01-01", "apply-date-unknown", "2017-07-01")).await;
+    for person in ["p1", "p2"] {
+        let entered = tekun("2018-01-10", "apply-date-from-admission", "2018-02-01");
+        world.tell("tekun", "assistance-case", person, &[person], entered).await;
+        for (category, day) in [("TK", "2017-09-03"), ("LI", "2017-09-03"), ("DB", "2018-01-10")] {
+            let stay = json!({ "category": category, "status": "SETTLED", "admit_date": day });
+            world.tell("med-aid", "medical-settlement", &format!("{category}-{person}"), &[person], stay).await;
+        }
+    }
+    assert_eq!(world.open().await, ["R5 DB-p1", "R5 DB-p2", "R5 LI-p1"]);
+}
+
 /// Who had ever been called an orphan could be settled for as one.
 #[tokio::test]
 async fn an_orphans_allowance_excuses_a_stay_in_its_months_and_until_it_is_deleted() {
