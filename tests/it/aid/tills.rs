@@ -97,6 +97,16 @@ async fn a_pharmacy_sells_without_a_line(db: Db) {
     assert_eq!(year, 30_000);
     let desk = side.running.hub.store.read("SELECT COUNT(*) FROM aid_sale WHERE loss > 0", &[]).await.unwrap();
     assert_eq!(desk[0].int(0), 2, "both losses wait for the statement");
+    // What the till gave was a difference, and a decision for the pharmacy took the whole sale back.
+    let sql = "SELECT idem_key, settled_on FROM settlement WHERE visit_no = 'OFFLINE-B-2'";
+    let sold = side.running.hub.store.read(sql, &[]).await.unwrap();
+    let (key, day) = (sold[0].text(0), format!("/v1/aid/days/{}", sold[0].text(1)));
+    for (aid, result) in [("80.00", "STATUS_DIFF"), ("40.00", "STATUS_DIFF"), ("60.00", "AMOUNT_DIFF")] {
+        // Amounts are compared first; with another status the line is not reconciled, and may still be reversed.
+        let file = json!({ "lines": [{ "idem_key": key, "aid_pay": aid, "status": "REVERSED" }] });
+        let (_, told) = side.post(PHARMACY, &day, file, &format!("day-{aid}")).await;
+        assert_eq!(told["results"][result], 1, "{aid}: {told}");
+    }
     let back = format!("/v1/aid/settlements/{}/reverse", of(&left, 2)["settle_no"].as_str().unwrap());
     let (status, told) = side.post(PHARMACY, &back, json!({ "reason": "退药" }), "t5").await;
     assert!(status < 300, "{told}");

@@ -105,9 +105,15 @@ impl Desk {
         }
         let mut tx = self.turn(institution).await?;
         // An adjustment is between the county and the statement.
-        let sql = "SELECT idem_key, aid, status FROM settlement WHERE institution = $1 AND settled_on = $2 AND adjusts = 0";
+        let sql = "SELECT idem_key, aid, status, COALESCE((SELECT MAX(a.loss) FROM aid_sale a WHERE a.person = settlement.person \
+                   AND a.institution = settlement.institution AND a.settle_no = settlement.settle_no), 0) \
+                   FROM settlement WHERE institution = $1 AND settled_on = $2 AND adjusts = 0";
         for row in tx.read(sql, &[institution.into(), date.into()]).await? {
-            lines.entry(row.text(0)).or_default().0 = Some((row.int(1), row.text(2)));
+            let (hub, site) = lines.entry(row.text(0)).or_default();
+            // A till may tell what it gave: the aid and the county's loss.
+            let given = row.int(1) + row.int(3);
+            let aid = if site.as_ref().is_some_and(|(told, _)| *told == given) { given } else { row.int(1) };
+            *hub = Some((aid, row.text(2)));
         }
         let compared: Vec<Compared> = lines.into_iter().map(|(key, (hub, site))| compare(key, hub, site)).collect();
         let decided = decided(&mut tx, institution, date).await?;
