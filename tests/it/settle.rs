@@ -250,10 +250,13 @@ async fn the_loss_of_a_sale_waits_with_its_line(db: Db) {
     let desk = desk(&store);
     let ready = reconciled(&desk, &store, "v1", "220105").await;
     let waiting = desk.settle(&request("v2", json!({}))).await.unwrap().settle_no;
+    // As an earlier version left a sale that was taken back.
+    let gone = desk.settle(&request("v3", json!({}))).await.unwrap().settle_no;
+    desk.reverse(&gone, "brought back", false).await.unwrap();
     let sql = "INSERT INTO aid_sale (institution, till, seq, request_hash, person, county, state, reason, settle_no, aid, loss, late, \
                sold_on, sold_at, at, clearing_no) \
                VALUES ('220105H00001', $1, 1, '', '', '220105', 'loss', '', $1, 0, $2, 0, '2017-07-03', 0, 0, '')";
-    for (line, fen) in [(ready.as_str(), 100_i64), ("", 200), (waiting.as_str(), 400)] {
+    for (line, fen) in [(ready.as_str(), 100_i64), ("", 200), (waiting.as_str(), 400), (gone.as_str(), 800)] {
         store.write(sql, &[line.into(), fen.into()]).await.unwrap();
     }
     for month in [desk.clearing("2017-07").await.unwrap(), desk.issue("2017-07").await.unwrap()] {

@@ -96,10 +96,11 @@ impl Desk {
             number("settlement")
         );
         let waits = format!("CASE WHEN EXISTS ({OPEN_LINE} AND NOT ({READY})) THEN loss ELSE 0 END");
+        // Earlier versions left the loss of a sale that was reversed.
         let lost = format!(
             "SELECT {}, institution, county, CAST(0 AS BIGINT), CAST(0 AS BIGINT), CAST(0 AS BIGINT), CAST(SUM(loss - {waits}) AS BIGINT), \
              CAST(0 AS BIGINT), CAST(SUM({waits}) AS BIGINT) FROM aid_sale WHERE loss > 0 AND clearing_no = '' AND substr(sold_on, 1, 7) <= $1 \
-             GROUP BY institution, county",
+             AND NOT EXISTS ({OPEN_LINE} AND l.status = 'REVERSED') GROUP BY institution, county",
             number("aid_sale")
         );
         for sql in [open, lost] {
