@@ -28,6 +28,34 @@ async fn gaps_close_from_either_side(side: &Side) {
     assert_eq!(marked.iter().map(|row| row.int(0)).collect::<Vec<_>>(), [1, 5, 6], "no other is read again");
 }
 
+/// What the till gave was a difference, and a decision for the pharmacy took the whole sale back.
+async fn what_was_given_is_no_difference(side: &Side) {
+    let sql = "SELECT idem_key, settled_on FROM settlement WHERE visit_no = 'OFFLINE-B-2'";
+    let sold = side.running.hub.store.read(sql, &[]).await.unwrap();
+    let (key, day) = (sold[0].text(0), format!("/v1/aid/days/{}", sold[0].text(1)));
+    for (aid, result) in [("80.00", "STATUS_DIFF"), ("40.00", "STATUS_DIFF"), ("60.00", "AMOUNT_DIFF")] {
+        // Amounts are compared first; with another status the line is not reconciled, and may still be reversed.
+        let file = json!({ "lines": [{ "idem_key": key, "aid_pay": aid, "status": "REVERSED" }] });
+        let (_, told) = side.post(PHARMACY, &day, file, &format!("day-{aid}")).await;
+        assert_eq!(told["results"][result], 1, "{aid}: {told}");
+    }
+}
+
+/// It counted against the limit beside itself, and the pharmacy bore it.
+async fn a_reversed_sale_may_come_again(side: &Side) {
+    let send = async |sales: Value, key: &str| {
+        side.post(PHARMACY, "/v1/aid/till", json!({ "till": "C", "sales": sales }), key).await.1["results"][0].clone()
+    };
+    let first = send(json!([sale(1, 2, "90.00", 2), sale(2, 2, "90.00", 2)]), "c1").await;
+    let back = format!("/v1/aid/settlements/{}/reverse", first["settle_no"].as_str().unwrap());
+    let (status, told) = side.post(PHARMACY, &back, json!({ "reason": "金额有误" }), "c2").await;
+    assert!(status < 300, "{told}");
+    for (seq, state) in [(3, "settled"), (4, "refused")] {
+        let again = send(json!([sale(seq, 2, "80.00", 2)]), &format!("c{seq}")).await;
+        assert_eq!(again["state"], state, "{again}");
+    }
+}
+
 async fn a_pharmacy_sells_without_a_line(db: Db) {
     let side = Side::start(&db, 3).await;
     let (status, told) = side.post(PHARMACY, "/v1/aid/eligibility", json!({ "id_number": number(0) }), "e").await;
@@ -97,22 +125,14 @@ async fn a_pharmacy_sells_without_a_line(db: Db) {
     assert_eq!(year, 30_000);
     let desk = side.running.hub.store.read("SELECT COUNT(*) FROM aid_sale WHERE loss > 0", &[]).await.unwrap();
     assert_eq!(desk[0].int(0), 2, "both losses wait for the statement");
-    // What the till gave was a difference, and a decision for the pharmacy took the whole sale back.
-    let sql = "SELECT idem_key, settled_on FROM settlement WHERE visit_no = 'OFFLINE-B-2'";
-    let sold = side.running.hub.store.read(sql, &[]).await.unwrap();
-    let (key, day) = (sold[0].text(0), format!("/v1/aid/days/{}", sold[0].text(1)));
-    for (aid, result) in [("80.00", "STATUS_DIFF"), ("40.00", "STATUS_DIFF"), ("60.00", "AMOUNT_DIFF")] {
-        // Amounts are compared first; with another status the line is not reconciled, and may still be reversed.
-        let file = json!({ "lines": [{ "idem_key": key, "aid_pay": aid, "status": "REVERSED" }] });
-        let (_, told) = side.post(PHARMACY, &day, file, &format!("day-{aid}")).await;
-        assert_eq!(told["results"][result], 1, "{aid}: {told}");
-    }
+    what_was_given_is_no_difference(&side).await;
     let back = format!("/v1/aid/settlements/{}/reverse", of(&left, 2)["settle_no"].as_str().unwrap());
     let (status, told) = side.post(PHARMACY, &back, json!({ "reason": "退药" }), "t5").await;
     assert!(status < 300, "{told}");
     let desk = side.running.hub.store.read("SELECT seq FROM aid_sale WHERE loss > 0 AND clearing_no = ''", &[]).await.unwrap();
     assert!(matches!(&desk[..], [sale] if sale.int(0) == 8), "that of a sale that is taken back does not");
     gaps_close_from_either_side(&side).await;
+    a_reversed_sale_may_come_again(&side).await;
 
     // The list of the evening was handed out after midnight too: on New Year's Day with the caps of the old year.
     clock::advance(std::time::Duration::from_secs(86_400));

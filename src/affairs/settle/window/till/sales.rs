@@ -169,7 +169,7 @@ impl Window {
         Ok(tx.read(sql, &[rows.into()]).await?.iter().map(|row| ((row.text(0), row.int(1)), (row.int(2), row.int(3)))).collect())
     }
 
-    /// Sales of these persons that were heard after the first of the batch was made.
+    /// Sales of these persons that were heard after the first of the batch was made. One that was reversed costs nothing, and may come again.
     async fn unheard(
         &self,
         tx: &mut Tx,
@@ -179,7 +179,8 @@ impl Window {
         let first = fresh.iter().map(|(sale, _)| sale.sold_at).min().unwrap_or_default();
         let persons: BTreeSet<[String; 1]> = fresh.iter().map(|(sale, _)| [self.desk.hash.hex(&sale.number)]).collect();
         let sql = "SELECT person, sold_at, at, aid + loss, till FROM aid_sale WHERE institution = $2 AND at > $3 AND state IN ('settled', 'loss') \
-                   AND person IN (SELECT value ->> 0 FROM {rows})";
+                   AND person IN (SELECT value ->> 0 FROM {rows}) \
+                   AND COALESCE((SELECT l.status FROM settlement l WHERE l.settle_no = aid_sale.settle_no), '') <> 'REVERSED'";
         let args = [json!(persons).to_string().into(), till.caller.institution.as_str().into(), first.into()];
         let mut unheard: FxHashMap<String, Vec<Heard>> = FxHashMap::default();
         for row in tx.read(sql, &args).await? {
