@@ -8,9 +8,10 @@ const ENDS: &str = "某X氏生士姐志傅师夫任理爷娘妈叔伯婶哥嫂�
 /// What follows a whole name, too.
 const POLITE: [[char; 2]; 3] = [['先', '生'], ['女', '士'], ['同', '志']];
 /// Behind 老 and 小 these are surnames; 小红 and 小梅 are whole names among Mongols.
-const FREQUENT: &str = "王李张刘陈杨黄赵吴周徐孙马朱胡郭何罗郑梁谢宋唐许韩冯邓曹彭肖董袁潘于蒋蔡杜魏吕姜崔朴";
+pub(super) const FREQUENT: &str = "王李张刘陈杨黄赵吴周徐孙马朱胡郭何罗郑梁谢宋唐许韩冯邓曹彭肖董袁潘于蒋蔡杜魏吕姜崔朴";
 /// Surnames of two characters: 欧阳小妹 is a name.
-const COMPOUND: [&str; 12] = ["欧阳", "司马", "上官", "诸葛", "东方", "皇甫", "尉迟", "慕容", "司徒", "公孙", "令狐", "长孙"];
+const COMPOUND: &str =
+    "欧阳 司马 上官 诸葛 东方 皇甫 尉迟 慕容 司徒 公孙 令狐 长孙 南宫 西门 鲜于 独孤 司空 夏侯 端木 申屠 呼延 完颜 淳于 澹台";
 
 /// What a form of address tells of the name; any other name as it is.
 pub(super) fn without_title(chars: &[char]) -> &[char] {
@@ -40,7 +41,7 @@ pub(super) fn sex_of(titled: &[char]) -> Option<&'static str> {
 }
 
 pub(super) fn is_compound(chars: &[char]) -> bool {
-    COMPOUND.iter().any(|name| name.chars().eq(chars.iter().copied()))
+    COMPOUND.split(' ').any(|name| name.chars().eq(chars.iter().copied()))
 }
 
 #[cfg(test)]

@@ -5,7 +5,10 @@ mod relation;
 
 pub use relation::Kin;
 
-use super::{name::WILD, title::is_compound};
+use super::{
+    name::WILD,
+    title::{FREQUENT, is_compound},
+};
 use base::domain::text::is_ideograph;
 use relation::{CHILD, DAUGHTER, ENDS, SEX, SON, described, ended, numbered, unheard_of};
 
@@ -19,6 +22,8 @@ const SINGLE: &str = "婴父母夫妻孩妈爸婿媳孙B";
 const TELLING: &str = "子女儿婴孩毛崽父母爸妈夫妻胎脐亲友属护陪承";
 /// What wards write before a name, which is the mother's.
 const NEWBORN: [&str; 5] = ["新生儿", "婴儿", "男婴", "女婴", "早产儿"];
+/// With 小子, 丫头 or 姑娘 behind one of these, old people of the countryside stand in the register: 吴二小子.
+const CALLED: &str = "大二三四五六七八九小老黑白胖";
 
 /// What a name says: the characters of who is named, and who is meant. Brackets are `(` and `)`, whatever they were.
 pub(super) fn read(mut chars: Vec<char>) -> (Vec<char>, Kin) {
@@ -97,7 +102,22 @@ fn outside(chars: &[char]) -> Vec<char> {
     chars.iter().copied().filter(keep).collect()
 }
 
+/// Whether an own name only looks like a relative's description. Its bearer would lose the number, by which hospitals ask.
+fn only_looks_so(chars: &[char]) -> bool {
+    match chars {
+        // 王之双: a surname alone describes nobody.
+        [_, '之', _] => true,
+        // 张王之涵 has the surnames of both parents.
+        [_, second, '之', last] => FREQUENT.contains(*second) && described(&[*last]).is_none(),
+        [_, which, '小', '子'] | [_, which, '丫', '头'] | [_, which, '姑', '娘'] => CALLED.contains(*which),
+        _ => false,
+    }
+}
+
 fn in_words(chars: Vec<char>) -> (Vec<char>, Kin) {
+    if only_looks_so(&chars) {
+        return (chars, Kin::OWN);
+    }
     if let Some(at) = chars.iter().rposition(|c| matches!(c, '之' | '的')).filter(|at| *at > 0) {
         let rest = &chars[at + 1..];
         if let Some(kin) = described(rest) {
@@ -249,6 +269,18 @@ mod tests {
             ("王丽(已故)(大)", "王丽"),
         ] {
             assert_eq!(of(text), (own.to_owned(), Kin::OWN), "{text}");
+        }
+    }
+
+    /// Their numbers were taken for those of relatives, so no hospital found them.
+    #[test]
+    fn names_that_look_like_descriptions_are_own() {
+        for text in "王之双 李之女 张王之涵 李杨之一 南宫之涵 鲜于长女 夏侯小妹 吴二小子 韩三丫头 包白姑娘".split(' ')
+        {
+            assert_eq!(of(text), (text.to_owned(), Kin::OWN), "{text}");
+        }
+        for text in ["李杨之子", "李杨宝宝", "南宫丽之女", "张三女儿", "王丽丫头"] {
+            assert!(!of(text).1.is_own(), "{text}");
         }
     }
 
