@@ -12,7 +12,10 @@ use super::{
     thread::{Out, Stop},
 };
 use crate::decode::{BadRow, Decoded, csv::habit::kinds};
-use base::{domain::text::nfkc, error::Fault};
+use base::{
+    domain::{resident_id::ResidentId, text::nfkc},
+    error::Fault,
+};
 
 /// Rows that may stand below a table; of more, those are no remarks.
 const HELD: usize = 20;
@@ -223,7 +226,10 @@ fn is_sum(texts: &Texts<'_>) -> bool {
     let is_name =
         matches!(first.chars().collect::<Vec<_>>()[..], [surname, '平', '均'] if !"总人户日月年县市乡镇".contains(surname));
     let is_office = ["局", "站", "科", "处", "所", "队", "会", "中心", "公司"].into_iter().any(says);
-    first.chars().count() <= 12 && (words.into_iter().any(says) || says("平均") && !is_name || says("统计") && !is_office)
+    let says_so = words.into_iter().any(says) || says("平均") && !is_name || says("统计") && !is_office;
+    // So may 张小计, who has an identity number.
+    let is_person = || first.chars().count() == 3 && texts.iter().flatten().any(|text| ResidentId::parse(text).is_ok());
+    first.chars().count() <= 12 && says_so && !is_person()
 }
 
 /// Whether a cell says nothing else. That need not be the first: a subtotal stands beside the name of its township.

@@ -23,6 +23,13 @@ fn a_person_is_neither_a_total_nor_a_remark() {
     assert_eq!(fields(options, late, &["姓名"]), [Ok("张三".to_owned()), Err(NO_RECORD)]);
 }
 
+/// He was passed over, for he gets what the one above him gets.
+#[test]
+fn a_name_that_ends_as_a_total_does_is_told_by_its_identity_number() {
+    let text = "编号,姓名,身份证号,金额\n11,张三,220171197001010053,300\n12,张小计,220171200909090027,300\n13,总合计,,600\n";
+    assert_eq!(fields("columns = ['编号', '姓名']\nkey = ['编号']", text, &["姓名"]), good(&["张三", "张小计"]));
+}
+
 /// The first was refused, of the second the spouse was read as the head, and the third had no header.
 #[test]
 fn a_header_may_have_groups_and_three_lines() {
