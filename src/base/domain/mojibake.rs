@@ -14,6 +14,9 @@ use crate::error::Code;
 /// Text was decoded with the wrong character set and cannot be brought back.
 pub const MOJIBAKE: Code = Code::new(3107);
 
+/// Surnames whose bytes in GBK begin a Chinese character in UTF-8.
+const SURNAMES: [char; 5] = ['濮', '宓', '璩', '骞', '蹇'];
+
 /// The repaired text, or the text itself if it shows no sign of damage.
 pub fn repair(text: &str) -> Result<Cow<'_, str>, Refusal> {
     if text.contains('\u{fffd}') {
@@ -74,7 +77,10 @@ fn from_gbk(text: &str) -> Option<String> {
         return None;
     }
     let (bytes, _, lost) = GBK.encode(text);
-    if lost {
+    // 濮洪波 would give 姺鲨. Damaged text seldom has none but common characters.
+    let is_common = |pair: &[u8]| matches!(pair, [0xb0..=0xf7, 0xa1..=0xfe]);
+    let is_name = text.starts_with(SURNAMES) && bytes.len() == 6 && bytes.chunks(2).all(is_common);
+    if lost || is_name {
         return None;
     }
     // Right text in GBK is almost never valid UTF-8, and where it is, it does not give Chinese characters (联通 gives Greek).
@@ -116,7 +122,7 @@ mod tests {
             }
         }
         // UTF-8 read as GBK survives only where the bytes pair up.
-        for text in ["吉林", "长春市民"] {
+        for text in ["吉林", "长春市民", "姜波"] {
             let broken = GBK.decode_without_bom_handling_and_without_replacement(text.as_bytes()).unwrap().into_owned();
             assert_eq!(repair(&broken).unwrap(), text);
         }
@@ -127,6 +133,14 @@ mod tests {
         for text in ["", "abc", "吉林省", "联通", "José", "Müller", "阿不都·热合曼", "5°", "𠮷田", "10m²", "½"]
         {
             assert_eq!(repair(text).unwrap(), text);
+        }
+    }
+
+    /// Each became two other characters.
+    #[test]
+    fn a_name_that_is_utf8_by_chance_stays() {
+        for name in ["濮洪波", "宓翠华", "骞存福"] {
+            assert_eq!(repair(name).unwrap(), name);
         }
     }
 
