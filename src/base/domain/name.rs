@@ -2,6 +2,8 @@
 
 use pinyin::ToPinyin;
 
+use super::{private_use::is_private, text::is_dot};
+
 /// Characters that the table of readings lacks, with a common one of the same sound.
 const SAME: [(char, char); 3] = [('𠮷', '吉'), ('〇', '零'), ('䶮', '龑')];
 
@@ -11,9 +13,8 @@ const MOST: usize = 80;
 /// Whether a text can be a person's name in a file for others: letters, rare characters of old systems among them, with what joins
 /// or follows them. A line break would be another line there, and a first `=` a formula.
 pub fn is_plausible(name: &str) -> bool {
-    let private = |letter: char| matches!(letter, '\u{e000}'..='\u{f8ff}');
-    let letter = |letter: char| letter.is_alphabetic() || private(letter) || letter == '?';
-    let joins = |letter: char| letter.is_numeric() || " ·•・.．-－'’`,，、()（）\u{3000}".contains(letter);
+    let letter = |letter: char| letter.is_alphabetic() || is_private(letter) || matches!(letter, '?' | '？');
+    let joins = |letter: char| letter.is_numeric() || is_dot(letter) || " .-－'’`,，、()（）\u{3000}".contains(letter);
     let name = name.trim_matches([' ', '\u{3000}']);
     name.chars().count() <= MOST && name.starts_with(letter) && name.chars().all(|one| letter(one) || joins(one))
 }
@@ -49,6 +50,15 @@ mod tests {
             ["", " ", "=HYPERLINK(\"http://x\")", "+86", "-王丽", "@王丽", "王丽\n李强", "王\t丽", "王丽\u{0}", "王<b>", "\"王丽"]
         {
             assert!(!is_plausible(text), "{text:?}");
+        }
+    }
+
+    /// No bank could be asked about their households.
+    #[test]
+    fn any_rare_character_and_any_middle_dot_may_stand_in_a_name() {
+        for name in ["张\u{f0001}", "李？", "阿不都\u{2027}热合曼", "阿不都\u{ff65}热合曼", "阿不都．热合曼"]
+        {
+            assert!(is_plausible(name), "{name}");
         }
     }
 
