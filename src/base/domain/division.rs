@@ -154,8 +154,10 @@ pub fn path(value: &str) -> Result<Vec<&'static str>, Refusal> {
 
 /// Whether identity numbers may begin with these six digits: a county of Jilin that is or was, or any of another province.
 pub fn is_issuing_place(six: &str) -> bool {
-    six.len() == 6
-        && if six.starts_with(JILIN) { find(six).is_some_and(|division| division.level >= 2) } else { is_province(six) }
+    let is_listed = |code: &str| find(code).is_some_and(|division| division.level >= 2);
+    // GB/T 2260 gives 01 to the districts of a city together (市辖区); the tables leave it out.
+    let is_of_districts = || six.strip_suffix("01").is_some_and(|city| is_listed(&format!("{city}00")));
+    six.len() == 6 && if six.starts_with(JILIN) { is_listed(six) || is_of_districts() } else { is_province(six) }
 }
 
 fn is_province(code: &str) -> bool {
@@ -243,6 +245,12 @@ mod tests {
         {
             assert!(township(county, name).is_err(), "{county} {name}");
         }
+    }
+
+    /// Such a number was refused by adapters and at the hospital's window.
+    #[test]
+    fn a_number_may_have_the_code_of_the_districts_of_a_city() {
+        assert_eq!(["220101", "220801", "220001", "229901"].map(is_issuing_place), [true, true, false, false]);
     }
 
     #[test]
