@@ -105,8 +105,8 @@ fn outside(chars: &[char]) -> Vec<char> {
 /// Whether an own name only looks like a relative's description. Its bearer would lose the number, by which hospitals ask.
 fn only_looks_so(chars: &[char]) -> bool {
     match chars {
-        // 王之双: a surname alone describes nobody.
-        [_, '之', _] => true,
+        // 王之双 is a name; 王之女 is what a ward writes in haste.
+        [_, '之', last] => !"子女婴父母夫妻".contains(*last),
         // 张王之涵 has the surnames of both parents.
         [_, second, '之', last] => FREQUENT.contains(*second) && described(&[*last]).is_none(),
         [_, which, '小', '子'] | [_, which, '丫', '头'] | [_, which, '姑', '娘'] => CALLED.contains(*which),
@@ -275,11 +275,11 @@ mod tests {
     /// Their numbers were taken for those of relatives, so no hospital found them.
     #[test]
     fn names_that_look_like_descriptions_are_own() {
-        for text in "王之双 李之女 张王之涵 李杨之一 南宫之涵 鲜于长女 夏侯小妹 吴二小子 韩三丫头 包白姑娘".split(' ')
+        for text in "王之双 张王之涵 李杨之一 南宫之涵 鲜于长女 夏侯小妹 吴二小子 韩三丫头 包白姑娘".split(' ')
         {
             assert_eq!(of(text), (text.to_owned(), Kin::OWN), "{text}");
         }
-        for text in ["李杨之子", "李杨宝宝", "南宫丽之女", "张三女儿", "王丽丫头"] {
+        for text in ["王之女", "李杨之子", "李杨宝宝", "南宫丽之女", "张三女儿", "王丽丫头"] {
             assert!(!of(text).1.is_own(), "{text}");
         }
     }
