@@ -197,7 +197,11 @@ impl Register {
             known.insert(row.text(0), Known { person: row.text(1), name: mask(&name), ..Known::default() });
         }
         for bearer in zeros::bearers(&self.store, &self.identity, numbers).await? {
-            known.entry(bearer.hash).or_insert_with(|| Known { person: bearer.key, name: mask(&bearer.name), ..Known::default() });
+            known.entry(bearer.hash).or_insert_with(|| Known {
+                person: bearer.key,
+                name: mask(&bearer.name),
+                ..Known::default()
+            });
         }
         if known.is_empty() {
             return Ok(known);

@@ -47,7 +47,8 @@ pub(super) async fn a_start_finds_stored_persons_whose_number_ends_in_zeros(data
         one(&before, nameless(reference, number)).await;
     }
     // As an earlier version left it: a person for each record without a name, and no hash.
-    let said = "UPDATE source_record SET said_id = (SELECT said_id FROM source_record WHERE reference = 'kept') WHERE system = 'b'";
+    let said =
+        "UPDATE source_record SET said_id = (SELECT said_id FROM source_record WHERE reference = 'kept') WHERE system = 'b'";
     for sql in [said, "UPDATE person SET uncut_hash = ''"] {
         store.write(sql, &[]).await.unwrap();
     }

@@ -36,7 +36,8 @@ impl Joined {
         let names = if columns.is_empty() || header.is_empty() { header } else { columns };
         let wanted: Vec<String> = names.iter().filter(|name| !name.is_empty()).cloned().collect();
         let first = wanted.first().map_or("", String::as_str);
-        let sign = if records.charset == Charset::Utf8 { first.as_bytes().to_vec() } else { GB18030.encode(first).0.into_owned() };
+        let sign =
+            if records.charset == Charset::Utf8 { first.as_bytes().to_vec() } else { GB18030.encode(first).0.into_owned() };
         Self { header: header.to_vec(), wanted, sign, charset: records.charset, delimiter: records.delimiter }
     }
 

@@ -65,7 +65,13 @@ impl<'a> Table<'a> {
     }
 
     /// The same for a line of a text, which may have a fault as a whole.
-    pub fn line(&mut self, number: u32, cells: &[Cell<DataRef<'_>>], fault: Option<Fault>, out: &mut Out<'_>) -> Result<(), Stop> {
+    pub fn line(
+        &mut self,
+        number: u32,
+        cells: &[Cell<DataRef<'_>>],
+        fault: Option<Fault>,
+        out: &mut Out<'_>,
+    ) -> Result<(), Stop> {
         if self.header.is_empty() {
             return match self.search.look(self.plan, number, cells)? {
                 Some(names) => self.begin(names, out),

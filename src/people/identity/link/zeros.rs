@@ -115,7 +115,8 @@ impl Engine {
 
     /// Who gives the number of this term now.
     fn givers(&self, number: u64) -> BTreeSet<PersonNo> {
-        let gives = |giver: &PersonNo| given(&self.judge.rules, self.people.profile(*giver)).is_some_and(|it| it.term() == number);
+        let gives =
+            |giver: &PersonNo| given(&self.judge.rules, self.people.profile(*giver)).is_some_and(|it| it.term() == number);
         self.uncut.get(&number).into_iter().flatten().map(|giver| self.root(*giver)).filter(gives).collect()
     }
 
