@@ -141,8 +141,9 @@ const RESIDENTS: &str = "WITH cases AS (SELECT object_id AS o FROM fact WHERE de
      WHERE l.object_id = near.o AND l.kind = 'person' AND l.gone = 0) \
      SELECT i.number, '' FROM people LEFT JOIN person_redirect r ON r.old_key = people.k \
      JOIN person_identifier i ON i.person_key = COALESCE(r.new_key, people.k) WHERE i.active = 1 \
-     UNION SELECT '', p.profile FROM people LEFT JOIN person_redirect r ON r.old_key = people.k CROSS JOIN person p \
-     WHERE p.person_key = COALESCE(r.new_key, people.k) AND p.uncut_hash <> ''";
+     UNION SELECT '', p.profile FROM people LEFT JOIN person_redirect r ON r.old_key = people.k \
+     CROSS JOIN person_uncut u CROSS JOIN person p \
+     WHERE u.person_key = COALESCE(r.new_key, people.k) AND u.number_hash <> '' AND p.person_key = u.person_key";
 
 impl Register {
     pub fn new(store: Store, keys: Keys) -> Self {

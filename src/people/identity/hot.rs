@@ -36,7 +36,7 @@ pub(super) struct Hot {
     /// Who holds a number.
     holders: FxHashMap<[u8; 12], u32>,
     /// Who gives or gave a valid number that ends in 000, by its term.
-    pub(super) uncut: FxHashMap<u64, BTreeSet<u32>>,
+    uncut: FxHashMap<u64, BTreeSet<u32>>,
     /// By place.
     briefs: Vec<Brief>,
     /// How many records bear a name; under 0 all of them.
@@ -99,6 +99,15 @@ impl Hot {
     /// Who gives or gave the [uncut](Self::uncut) numbers of these terms.
     pub(super) fn givers(&self, numbers: impl Iterator<Item = u64>) -> BTreeSet<u32> {
         numbers.filter_map(|number| self.uncut.get(&number)).flatten().map(|person| self.root(*person)).collect()
+    }
+
+    /// Every such number, beside each of them.
+    pub(super) fn all_givers(&self) -> Vec<(u64, u32)> {
+        let mut all = Vec::new();
+        for (number, persons) in &self.uncut {
+            all.extend(persons.iter().map(|person| (*number, self.root(*person))));
+        }
+        all
     }
 
     /// Whether a person is known to hold a strong number of a resident, and to be called otherwise.

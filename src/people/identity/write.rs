@@ -18,10 +18,10 @@ use super::{
 };
 use store::{Arg, Error, Rows, Tx};
 
-const ADD_PERSONS: &str = "INSERT INTO person (person_key, state, profile, version, created_at, seq, turn, uncut_hash) \
+const ADD_PERSONS: &str = "INSERT INTO person (person_key, state, profile, version, created_at, seq, turn) \
      SELECT value ->> 0, 'active', value ->> 1, 1, $2, CAST(value ->> 2 AS BIGINT), \
-     (SELECT turn FROM identity_turn WHERE name = 'index'), value ->> 3 FROM {rows}";
-pub(super) const CHANGE_PERSONS: &str = "UPDATE person SET version = version + 1, profile = value ->> 1, uncut_hash = value ->> 3, \
+     (SELECT turn FROM identity_turn WHERE name = 'index') FROM {rows}";
+pub(super) const CHANGE_PERSONS: &str = "UPDATE person SET version = version + 1, profile = value ->> 1, \
      turn = (SELECT turn FROM identity_turn WHERE name = 'index') FROM {rows} WHERE person_key = value ->> 0";
 const ADD_NUMBERS: &str = "INSERT INTO person_identifier (number_hash, person_key, number, class, active, event_id, since) \
      SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, 1, value ->> 4, $2 FROM {rows} \
@@ -94,6 +94,7 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, lore: &Lore) -> Re
     let now = [Arg::Int(batch.now)];
     over(tx, ADD_PERSONS, persons(batch, lore, true)?, &now).await?;
     over(tx, CHANGE_PERSONS, persons(batch, lore, false)?, &[]).await?;
+    over(tx, zeros::CLAIM, claims(batch, lore), &[]).await?;
     over(tx, ADD_STATEMENTS, statements(batch, lore)?, &[]).await?;
     over(tx, ADD_LINKS, links(batch, false), &now).await?;
     over(tx, ADD_SAID, said(batch), &now).await?;
@@ -179,11 +180,15 @@ fn persons(batch: &Batch<'_>, lore: &Lore, is_new: bool) -> Result<Rows, Error> 
     golden_rows(touched.filter(|seat| seat.is_new == is_new), lore)
 }
 
-/// Key, sealed golden record, place and [claim](zeros::claim) of each person.
+fn claims(batch: &Batch<'_>, lore: &Lore) -> Rows {
+    zeros::claims(batch.touched.iter().map(|person| batch.person(*person)), lore)
+}
+
+/// Key, sealed golden record and place of each person.
 pub(super) fn golden_rows<'s>(seats: impl Iterator<Item = &'s Seat>, lore: &Lore) -> Result<Rows, Error> {
     let seats: BTreeMap<_, _> = seats.map(|seat| (&seat.key, seat)).collect();
     let sealed = |seat: &Seat| golden::seal(&lore.keys, &golden::golden(&lore.rules, &seat.voices()));
-    seats.into_iter().map(|(key, seat)| Ok((key, sealed(seat)?, seat.seq, zeros::claim(seat, lore)))).collect()
+    seats.into_iter().map(|(key, seat)| Ok((key, sealed(seat)?, seat.seq))).collect()
 }
 
 fn statements(batch: &Batch<'_>, lore: &Lore) -> Result<Rows, Error> {

@@ -22,21 +22,26 @@ use super::{
     lore::Lore,
     number::uncut,
     prepare,
-    seat::Seat,
+    seat::{Heard, Seat},
     turn, write,
 };
-use store::{Arg, Error, Store, Tx};
+use store::{Arg, Error, Rows, Store, Tx};
 
 /// Numbers that a start looks at in one transaction.
 const PAGE: usize = 500;
 
 /// A number that no record gives any more is held still, and is the better one.
-const CLAIMANTS: &str = "SELECT p.uncut_hash, p.person_key, p.profile FROM {rows} CROSS JOIN person p \
-     WHERE p.uncut_hash = value ->> 0 AND p.uncut_hash <> '' AND p.state = 'active' AND NOT EXISTS \
+const CLAIMANTS: &str = "SELECT u.number_hash, p.person_key, p.profile FROM {rows} CROSS JOIN person_uncut u CROSS JOIN person p \
+     WHERE u.number_hash = value ->> 0 AND p.person_key = u.person_key AND p.state = 'active' AND NOT EXISTS \
      (SELECT 1 FROM person_identifier i WHERE i.person_key = p.person_key AND i.active = 1 AND i.class <> 'document')";
-/// What stands beside persons, and an event that speaks of each.
-const FILED: &str = "SELECT p.seq, p.uncut_hash, COALESCE((SELECT MIN(s.event_id) FROM source_record s \
-     WHERE s.person_key = p.person_key), '') FROM {rows} JOIN person p ON p.seq = CAST(value ->> 0 AS BIGINT)";
+pub(super) const CLAIM: &str = "INSERT INTO person_uncut (person_key, number_hash) SELECT value ->> 0, value ->> 1 FROM {rows} \
+     WHERE 1 = 1 ON CONFLICT (person_key) DO UPDATE SET number_hash = excluded.number_hash";
+/// Rows: the places of persons.
+const UNFILED: &str = "SELECT p.seq FROM {rows} JOIN person p ON p.seq = CAST(value ->> 0 AS BIGINT) \
+     WHERE NOT EXISTS (SELECT 1 FROM person_uncut u WHERE u.person_key = p.person_key)";
+/// An event that speaks of each person: a merge names what showed it.
+const EVENTS: &str = "SELECT s.person_key, MIN(s.event_id) FROM {rows} CROSS JOIN source_record s WHERE s.person_key = value ->> 0 \
+     GROUP BY s.person_key";
 
 /// Whom such a number finds.
 pub struct Bearer {
@@ -63,7 +68,7 @@ pub async fn bearers(store: &Store, keys: &IdentityKeys, numbers: &[&str]) -> Re
     let mut claimants: BTreeMap<String, Vec<Bearer>> = BTreeMap::new();
     for row in store.read(CLAIMANTS, &[Arg::rows(hashes)]).await? {
         let golden = golden::open(keys, row.str(2))?;
-        // A router of an earlier version changes a person and leaves the hash.
+        // The row outlasts the records that gave the number.
         let Some(number) = of_golden(&golden).filter(|number| keys.number_hash(number.text()) == row.str(0)) else { continue };
         let text = |field: &str| golden.0.get(field).map(|word| word.value.clone()).unwrap_or_default();
         let is_named = Value::read(Kind::Name, &text("name")).is_some_and(|name| is_whole_name(&name));
@@ -91,11 +96,16 @@ pub(super) fn of_golden(golden: &Golden) -> Option<Number> {
     uncut(&golden.0.get("id_number")?.value)
 }
 
-/// The hash that stands beside a person; empty for nearly all.
-pub(super) fn claim(seat: &Seat, lore: &Lore) -> String {
-    if seat.uncut().next().is_none() {
-        return String::new();
-    }
+/// Rows for [`CLAIM`], of the few among these persons in whose records such a number stands.
+pub(super) fn claims<'s>(seats: impl Iterator<Item = &'s Seat>, lore: &Lore) -> Rows {
+    let has_one = |heard: &Heard| heard.statement.said.number.as_deref().and_then(uncut).is_some();
+    let seats = seats.filter(|seat| seat.heard.iter().any(has_one));
+    let claims: BTreeMap<_, _> = seats.map(|seat| (&seat.key, claim(seat, lore))).collect();
+    claims.into_iter().collect()
+}
+
+/// The hash that stands beside a person; empty where the number cannot be the only one of that person.
+fn claim(seat: &Seat, lore: &Lore) -> String {
     let mut profile = Profile::default();
     seat.heard.iter().filter(|heard| !heard.doubted).for_each(|heard| profile.absorb(&heard.statement.record));
     claimed(&lore.rules, &profile).map(|number| lore.keys.number_hash(number.text())).unwrap_or_default()
@@ -105,9 +115,9 @@ impl StoreIndex {
     /// Earlier versions took each such number for a cut one: they filed nobody under it, and made a person of each record that has no name.
     /// It is looked for at every start, since a router of theirs may have gone on beside the new ones.
     pub(super) async fn file_bearers(&self) -> Result<(), Error> {
-        let numbers: Vec<u64> = self.hot.lock().await.uncut.keys().copied().collect();
+        let numbers = self.unfiled().await?;
         for page in numbers.chunks(PAGE) {
-            let mut hot = self.hot.lock().await;
+            let mut hot = self.built(&|_, _| {}).await?;
             let mut tx = self.store.begin().await?;
             let turn = turn::hold(&mut tx).await?;
             if prepare::forget_if_ahead(&self.lore, &mut hot, turn) {
@@ -119,40 +129,48 @@ impl StoreIndex {
         }
         Ok(())
     }
+
+    /// The terms of the numbers that somebody gives who has no row. As a rule there are none, and no router has waited for that.
+    async fn unfiled(&self) -> Result<Vec<u64>, Error> {
+        let givers = self.hot.lock().await.all_givers();
+        let mut numbers: BTreeSet<u64> = BTreeSet::new();
+        for page in givers.chunks(load::PAGE) {
+            let places = [Arg::rows(page.iter().map(|(_, person)| *person))];
+            let rows = self.store.read(UNFILED, &places).await?;
+            let unfiled: BTreeSet<u32> = rows.iter().map(|row| place(row.int(0))).collect();
+            numbers.extend(page.iter().filter(|(_, person)| unfiled.contains(person)).map(|(number, _)| *number));
+        }
+        Ok(Vec::from_iter(numbers))
+    }
 }
 
-/// Joins and files the givers of those numbers of which one giver has another hash beside it than it should.
+/// Joins the givers of these numbers, and gives each who is left a row. A second time it changes nothing.
 async fn file(tx: &mut Tx, (lore, hot): (&Lore, &Hot), numbers: &[u64]) -> Result<(), Error> {
     let places = Vec::from_iter(hot.givers(numbers.iter().copied()));
     let seats = load::read(tx, lore, &places).await?;
-    let rows = tx.read(FILED, &[Arg::rows(&places)]).await?;
-    let filed: BTreeMap<i64, (&str, &str)> = rows.iter().map(|row| (row.int(0), (row.str(1), row.str(2)))).collect();
-    let of = |seat: &Seat| filed.get(&seat.seq).copied().unwrap_or_default();
-    let mut unfiled: BTreeSet<u64> = BTreeSet::new();
-    let mut changed: BTreeSet<u32> = BTreeSet::new();
-    for seat in seats.iter().filter(|seat| of(seat).0 != claim(seat, lore)) {
-        unfiled.extend(seat.uncut().filter(|number| numbers.contains(number)));
-        changed.insert(place(seat.seq));
-    }
-    if changed.is_empty() {
-        return Ok(());
-    }
+    let joined = joined((lore, hot), &seats, numbers);
+    let keys = [Arg::rows(joined.iter().map(|[old, _]| &old.key))];
+    let events: BTreeMap<String, String> = tx.read(EVENTS, &keys).await?.iter().map(|row| (row.text(0), row.text(1))).collect();
     turn::hold_to_change(tx).await?;
     let at = turn::moment(tx).await?;
+    let mut left = BTreeSet::from_iter(places);
     let mut retired: Vec<Json> = Vec::new();
-    for [old, new] in joined((lore, hot), &seats, &unfiled) {
-        retired.push(write::retired_row(old.key.as_str(), new.key.as_str(), "evidence", of(old).1, at));
-        changed.remove(&place(old.seq));
-        changed.insert(place(new.seq));
+    for [old, new] in joined {
+        let event = events.get(old.key.as_str()).map_or("", String::as_str);
+        retired.push(write::retired_row(old.key.as_str(), new.key.as_str(), "evidence", event, at));
+        left.remove(&place(old.seq));
     }
     write::retire(tx, retired).await?;
-    let seats = load::read(tx, lore, &Vec::from_iter(changed)).await?;
-    let rows = write::golden_rows(seats.iter().map(|seat| &**seat), lore)?;
-    write::over(tx, write::CHANGE_PERSONS, rows, &[]).await
+    let seats = load::read(tx, lore, &Vec::from_iter(left)).await?;
+    let profiles = write::golden_rows(seats.iter().map(|seat| &**seat), lore)?;
+    // Also of who gives the number no more, or each start would look again.
+    let rows: Rows = seats.iter().map(|seat| (&seat.key, claim(seat, lore))).collect();
+    write::over(tx, write::CHANGE_PERSONS, profiles, &[]).await?;
+    write::over(tx, CLAIM, rows, &[]).await
 }
 
 /// Who turns out to be whom by these numbers. The seats are in the order of their age.
-fn joined<'s>((lore, hot): (&Lore, &Hot), seats: &'s [Arc<Seat>], numbers: &BTreeSet<u64>) -> Vec<[&'s Seat; 2]> {
+fn joined<'s>((lore, hot): (&Lore, &Hot), seats: &'s [Arc<Seat>], numbers: &[u64]) -> Vec<[&'s Seat; 2]> {
     let mut engine = lore.engine();
     let places: BTreeMap<u32, PersonNo> = seats.iter().map(|seat| (place(seat.seq), engine.seat(seat.linked()))).collect();
     for (one, other) in &hot.apart {

@@ -46,20 +46,27 @@ pub(super) async fn a_start_finds_stored_persons_whose_number_ends_in_zeros(data
     for (reference, number) in [("kept", ZEROS), ("x", "220171198001010001"), ("y", "220171199102020002")] {
         one(&before, nameless(reference, number)).await;
     }
+    let parted = one(&before, nameless("z", "220171198903030003")).await.key;
+    let mut tx = store.begin().await.unwrap();
+    before.tell_apart(&mut tx, &hers, &parted, "split").await.unwrap();
+    tx.commit().await.unwrap();
     // As an earlier version left it: a person for each record without a name, and no hash.
-    let said =
-        "UPDATE source_record SET said_id = (SELECT said_id FROM source_record WHERE reference = 'kept') WHERE system = 'b'";
-    for sql in [said, "UPDATE person SET uncut_hash = ''"] {
+    let said = "UPDATE source_record SET said_id = (SELECT said_id FROM source_record WHERE reference = 'kept') WHERE system = 'b'";
+    for sql in [said, "DELETE FROM person_uncut"] {
         store.write(sql, &[]).await.unwrap();
     }
-    assert_eq!((before.by_number(ZEROS).await.unwrap(), count(&store, "person WHERE state = 'active'").await), (None, 3));
+    assert_eq!((before.by_number(ZEROS).await.unwrap(), count(&store, "person WHERE state = 'active'").await), (None, 4));
 
+    let mut turns = Vec::new();
     for _ in 0..2 {
         let index = database.index().await;
         index.prepare(&|_, _| {}).await.unwrap();
         assert_eq!(index.by_number(ZEROS).await.unwrap().as_ref(), Some(&hers));
         assert_eq!(index.records(&hers).await.unwrap().len(), 4);
         assert_eq!(count(&store, "identity_event WHERE kind = 'person.merged'").await, 2);
+        assert_eq!(index.current(&parted).await.unwrap(), parted, "a human has told it apart");
+        turns.push(store.read("SELECT turn FROM identity_turn WHERE name = 'index'", &[]).await.unwrap()[0].int(0));
     }
+    assert_eq!(turns[0], turns[1], "the second start has nothing to do");
     invariants(&store).await;
 }

@@ -9,7 +9,7 @@ use crate::identity::{
     remark::OTHER_NAME,
     seat::{Heard, Seat},
     standard::Number,
-    write,
+    write, zeros,
 };
 use base::{clock, envelope::PersonKey, error::Fault};
 use store::{Arg, Error, Rows, Tx};
@@ -118,6 +118,7 @@ impl StoreIndex {
     }
 
     async fn put(&self, tx: &mut Tx, seats: &[Seat]) -> Result<(), Error> {
-        write::over(tx, write::CHANGE_PERSONS, write::golden_rows(seats.iter(), &self.lore)?, &[]).await
+        write::over(tx, write::CHANGE_PERSONS, write::golden_rows(seats.iter(), &self.lore)?, &[]).await?;
+        write::over(tx, zeros::CLAIM, zeros::claims(seats.iter(), &self.lore), &[]).await
     }
 }
