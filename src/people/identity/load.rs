@@ -13,9 +13,10 @@ use super::{
     hot::{Hot, place},
     intent::Known,
     link::{
-        PersonNo,
+        PersonNo, Rules,
         blocks::{Near, Ranking},
         engine::NEAR_ENOUGH,
+        zeros::joining,
     },
     lore::{Lore, Statement},
     number::{Class, is_dummy},
@@ -62,7 +63,7 @@ pub(super) async fn load<'a>(
     statements.extend(disputed(hot, &statements, &seats));
     let near = neighbours(hot, &statements, &seats);
     seat(tx, (lore, hot), near, &mut seats).await?;
-    let givers_of_uncut = fellows(hot, &statements, &seats);
+    let givers_of_uncut = fellows((&lore.rules, hot), &statements, &seats);
     seat(tx, (lore, hot), givers_of_uncut, &mut seats).await?;
     let mut batch = Batch::new(lore, hot.last);
     // In the order of their age: of two who turn out to be one, the older keeps the key.
@@ -151,9 +152,10 @@ fn neighbours(hot: &Hot, statements: &[Arc<Statement>], seats: &BTreeMap<u32, Ar
 }
 
 /// All who give a valid number ending in 000 that the statements or the seats give: it links only while no twin has it too.
-fn fellows(hot: &Hot, statements: &[Arc<Statement>], seats: &BTreeMap<u32, Arc<Seat>>) -> BTreeSet<u32> {
-    let given = statements.iter().filter_map(|statement| statement.found.uncut);
-    hot.givers(given.chain(seats.values().flat_map(|seat| seat.uncut())))
+fn fellows((rules, hot): (&Rules, &Hot), statements: &[Arc<Statement>], seats: &BTreeMap<u32, Arc<Seat>>) -> BTreeSet<u32> {
+    let said = statements.iter().filter_map(|statement| joining(rules, &*statement.record));
+    let seated = seats.values().filter_map(|seat| joining(rules, &*seat.profile));
+    hot.givers(said.chain(seated).map(|number| number.term()))
 }
 
 /// Whether all statements give a number under one name, which is that of its holder too. Under any other it may be a relative's.

@@ -136,11 +136,6 @@ impl Seat {
         self.heard.iter().any(|heard| !heard.doubted && heard.statement.name.is_some_and(|(name, _)| name == term))
     }
 
-    /// The terms of the valid numbers ending in 000 that its records give.
-    pub(super) fn uncut(&self) -> impl Iterator<Item = u64> {
-        self.heard.iter().filter_map(|heard| heard.statement.found.uncut)
-    }
-
     /// Its records' words, for the golden record.
     pub(super) fn voices<'s>(&'s self) -> Vec<Voice<'s>> {
         let voice = |heard: &'s Heard| {

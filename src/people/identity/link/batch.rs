@@ -126,7 +126,7 @@ fn order(rules: &Rules, raws: &[Raw], records: &[Record]) -> Vec<usize> {
         })
     };
     // So does a record without a name whose number ends in 000: by then it shows whether twins give that.
-    let is_nameless = |record: &Record| zeros::given(rules, record).is_some() && !zeros::is_named(rules, record);
+    let is_nameless = |record: &Record| zeros::joining(rules, record).is_some() && !zeros::is_named(rules, record);
     let terms = |record: &Record| record.values.iter().map(|value| value.as_ref().map(Value::term)).collect::<Vec<_>>();
     // Without a home a namesake's record links by name and birthday, and its telephone would bring those that have another.
     let has_home = |record: &Record| {

@@ -123,7 +123,7 @@ impl Engine {
     pub(super) fn absorb(&mut self, record: &Record, person: PersonNo) {
         self.people.change(person, |profile| profile.absorb(record));
         self.keep_loose(record, person);
-        self.note_giver(zeros::given(&self.judge.rules, record), person);
+        self.note_giver(zeros::joining(&self.judge.rules, record), person);
         for key in &self.keys {
             self.blocks.put(*key, person);
         }

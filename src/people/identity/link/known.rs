@@ -12,7 +12,7 @@ impl Engine {
     /// A place for a person of the index and all that is known of it. Call it in the order of their age.
     pub fn seat(&mut self, person: Person) -> PersonNo {
         let place = self.people.add(person);
-        self.note_giver(zeros::given(&self.judge.rules, self.people.profile(place)), place);
+        self.note_giver(zeros::joining(&self.judge.rules, self.people.profile(place)), place);
         place
     }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use super::{
     compare::TWO_EDITS,
     engine::Engine,
+    guard::PLACE,
     people::PersonNo,
     profile::Holds,
     rules::Rules,
@@ -21,7 +22,12 @@ pub fn given(rules: &Rules, one: &impl Holds) -> Option<Number> {
     (!is_anothers).then_some(number)
 }
 
-/// The same of somebody who has no other valid number of a resident.
+/// The same, if it may join records. Four zeros are what clerks write for all of a county and birthday.
+pub fn joining(rules: &Rules, one: &impl Holds) -> Option<Number> {
+    given(rules, one).filter(|number| !number.may_be_made_up())
+}
+
+/// The given number of somebody who has no other valid number of a resident.
 pub fn claimed(rules: &Rules, one: &impl Holds) -> Option<Number> {
     let number = given(rules, one)?;
     let is_other = |other: &Number| other.uncut().map_or_else(|| other.class.is_evidence(), |other| other != number);
@@ -29,9 +35,9 @@ pub fn claimed(rules: &Rules, one: &impl Holds) -> Option<Number> {
     (!has_other).then_some(number)
 }
 
-/// The same of somebody whose own it can be.
+/// The same of somebody whose own it can be, if it may join records.
 fn borne(rules: &Rules, one: &impl Holds) -> Option<Number> {
-    let number = claimed(rules, one)?;
+    let number = claimed(rules, one).filter(|number| !number.may_be_made_up())?;
     let is_cut = rules.of_kind(Kind::Category).is_some_and(|sex| all(one.each(sex), |sex| shows_a_cut(&number, sex)));
     (!is_cut).then_some(number)
 }
@@ -64,14 +70,16 @@ fn all<'v>(values: impl Iterator<Item = &'v Value>, is_so: impl Fn(&Value) -> bo
 }
 
 impl Judge {
-    /// The term of such a number, if it can be the own one of both, and they have one name or one of them has none.
+    /// The term of such a number, if it can be the own one of both, and they have one name or one of them has none and no other home.
     pub(super) fn uncut_of_both(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> Option<u64> {
         let level = self.number.and_then(|place| score.levels[place]);
         if level != Some(TWO_EDITS) || score.vetoed || score.other_veto {
             return None;
         }
         let number = borne(&self.rules, one)?;
-        let may_be_one = self.is_within(score, Kind::Name, 0) || !is_named(&self.rules, one) || !is_named(&self.rules, other);
+        let lacks_name = !is_named(&self.rules, one) || !is_named(&self.rules, other);
+        let has_other_home = self.level(score, Kind::Address).is_some_and(|level| level > PLACE);
+        let may_be_one = self.is_within(score, Kind::Name, 0) || (lacks_name && !has_other_home);
         (may_be_one && borne(&self.rules, other)? == number).then(|| number.term())
     }
 }
@@ -85,7 +93,7 @@ impl Engine {
 
     /// Who else gives the number of a person.
     pub(super) fn other_givers(&self, person: PersonNo) -> impl Iterator<Item = PersonNo> {
-        let givers = given(&self.judge.rules, self.people.profile(person)).map(|number| self.givers(number.term()));
+        let givers = joining(&self.judge.rules, self.people.profile(person)).map(|number| self.givers(number.term()));
         givers.into_iter().flatten().filter(move |giver| *giver != person)
     }
 

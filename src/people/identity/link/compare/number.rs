@@ -35,8 +35,9 @@ pub(super) fn compare(one: &Number, other: &Number) -> Option<Level> {
     }
     let (left, right) = (one.chars(), other.chars());
     if left.contains(&HIDDEN) || right.contains(&HIDDEN) {
-        // Cut or not, a number that passes the check has no slip in its first digits.
-        let are_valid = || [one, other].iter().all(|number| number.class == Class::Strong || number.uncut().is_some());
+        // Cut or not, a number that passes the check has no slip in its first digits. One that is filled up has the office's county.
+        let is_valid = |number: &Number| number.class == Class::Strong || number.uncut().is_some_and(|it| !it.may_be_made_up());
+        let are_valid = || is_valid(one) && is_valid(other);
         return hidden(left, right).map(|level| if level == DIFFERS && are_valid() { CONFLICT } else { level });
     }
     if left == right && one.may_be_made_up() {
@@ -120,6 +121,7 @@ mod tests {
         check("220171197001010000", "220171197001018011", Some("two-edits"));
         check("220171195006013000", "220171195006013027", Some("two-edits"));
         check("220171195006013000", "220171195006015022", Some("conflict"));
+        check("220171194709120000", "220171195006015022", Some("differs"));
         check("220171195006014000", "220171195006015022", Some("differs"));
         check("220171198203151104", "220171198203151115", Some("two-edits"));
         check("220171198203151100", "220171198203151115", Some("two-edits"));
