@@ -51,7 +51,8 @@ pub(super) async fn a_start_finds_stored_persons_whose_number_ends_in_zeros(data
     before.tell_apart(&mut tx, &hers, &parted, "split").await.unwrap();
     tx.commit().await.unwrap();
     // As an earlier version left it: a person for each record without a name, and no hash.
-    let said = "UPDATE source_record SET said_id = (SELECT said_id FROM source_record WHERE reference = 'kept') WHERE system = 'b'";
+    let said =
+        "UPDATE source_record SET said_id = (SELECT said_id FROM source_record WHERE reference = 'kept') WHERE system = 'b'";
     for sql in [said, "DELETE FROM person_uncut"] {
         store.write(sql, &[]).await.unwrap();
     }
