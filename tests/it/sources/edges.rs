@@ -63,6 +63,17 @@ async fn numbers_and_bytes_of_sqlite_need_no_type() {
     }
 }
 
+/// Behind a text, which SQLite makes 0 of, all numbers came again and filled the page.
+#[tokio::test]
+async fn a_key_without_a_type_may_hold_numbers_and_texts() {
+    let place = Place::new().await;
+    let db = Db::sqlite(&place).await;
+    db.run("CREATE TABLE t (n INTEGER, k, rv)").await;
+    let row = |n: u32| if n < 5 { format!("({n}, {n}, 7)") } else { format!("({n}, 'k{n}', 7)") };
+    db.run(&format!("INSERT INTO t VALUES {}", (0..12).map(row).collect::<Vec<_>>().join(", "))).await;
+    assert_eq!(read(&place, &db, &object("t", "'k'"), &mut Position::default()).await, Vec::from_iter(0..12));
+}
+
 /// The poll looked back to `4019`, behind which no text of the column comes.
 #[tokio::test]
 async fn a_counter_may_be_a_text_of_one_length() {

@@ -49,8 +49,21 @@ impl Builder {
         if !table.is_untyped(column) {
             return format!("{name} {op} {parameter}");
         }
-        let other = format!("WHEN 'blob' THEN unhex({parameter}) ELSE {parameter} + 0");
-        format!("{name} {op} CASE typeof({name}) WHEN 'text' THEN {parameter} {other} END")
+        let bytes = format!("WHEN typeof({name}) = 'blob' THEN unhex({parameter})");
+        let number = format!("WHEN typeof({name}) <> 'text' AND {} THEN {parameter} + 0", is_number(&parameter));
+        format!("{name} {op} CASE {bytes} {number} ELSE {parameter} END")
+    }
+
+    /// `a >= x`, so that the index of the column finds where to begin. Without a type that takes a bound which is the same for all
+    /// rows: the number while such numbers are left, else the text, which comes behind all numbers.
+    fn at_least(&mut self, table: &Table, column: &str, value: &str) -> String {
+        let exact = self.compare(table, column, ">=", value);
+        if !table.is_untyped(column) {
+            return exact;
+        }
+        let (name, least) = (table.column(column), self.bind(table.kind(column), value));
+        let left = format!("EXISTS (SELECT 1 FROM {} WHERE {name} >= {least} + 0 AND {name} < '')", table.relation());
+        format!("{exact} AND {name} >= CASE WHEN {} AND {left} THEN {least} + 0 ELSE {least} END", is_number(&least))
     }
 
     /// What comes behind a value of a key in the order of the database. NULL has its place there, and no comparison finds it.
@@ -58,6 +71,11 @@ impl Builder {
         let is_null_last = matches!(self.dialect, Dialect::Postgres | Dialect::Kingbase | Dialect::Oracle);
         let name = table.column(column);
         match (value == NULL, is_null_last) {
+            // Behind a word that no row has any more, all come again.
+            (false, _) if table.is_enum(column) => {
+                let word = self.compare(table, column, "=", value);
+                format!("{name} + 0 > COALESCE((SELECT {name} + 0 FROM {} WHERE {word} LIMIT 1), -1)", table.relation())
+            }
             (false, false) => self.compare(table, column, ">", value),
             (false, true) => format!("({} OR {name} IS NULL)", self.compare(table, column, ">", value)),
             (true, false) => format!("{name} IS NOT NULL"),
@@ -73,6 +91,11 @@ impl Builder {
         }
         format!("{text}, unhex({text}), CASE WHEN CAST({text} + 0 AS TEXT) = {text} THEN {text} + 0 END")
     }
+}
+
+/// Whether SQLite takes the whole text of a parameter for a number.
+fn is_number(parameter: &str) -> String {
+    format!("CAST({parameter} AS NUMERIC) = {parameter}")
 }
 
 /// The texts of times whose order is that of the times: year, month and day have their places.
@@ -94,10 +117,10 @@ pub fn page(
     }
     match cursor {
         Cursor::Start => {}
-        Cursor::From(from) => conditions.push(builder.compare(table, watermark, ">=", from)),
+        Cursor::From(from) => conditions.push(builder.at_least(table, watermark, from)),
         Cursor::After(mark, after) => {
             // The first condition is implied by the second: it is there for the index.
-            conditions.push(builder.compare(table, watermark, ">=", mark));
+            conditions.push(builder.at_least(table, watermark, mark));
             let greater = builder.compare(table, watermark, ">", mark);
             conditions.push(later(&mut builder, table, greater, (watermark, mark.as_str()), (key, after.as_slice())));
         }
@@ -196,6 +219,30 @@ mod tests {
         assert!(query.sql.contains(&condition), "{}", query.sql);
         assert!(query.sql.ends_with("ORDER BY source.\"T\", source.\"ID\" LIMIT 10"), "{}", query.sql);
         assert_eq!(query.args.len(), 4);
+    }
+
+    /// Each page walked the index from its first entry.
+    #[tokio::test]
+    async fn a_watermark_without_a_type_is_sought_in_its_index() {
+        use sqlx::{AssertSqlSafe, Connection, Row, SqliteConnection};
+        let mut db = SqliteConnection::connect("sqlite::memory:").await.unwrap();
+        sqlx::raw_sql("CREATE TABLE t (ID, T); CREATE INDEX changes ON t (T, ID)").execute(&mut db).await.unwrap();
+        let columns = ["ID", "T"].map(|name| Column { name: name.to_owned(), kind: String::new(), gbk: false }).to_vec();
+        let table = Table { columns, name: "t".into(), ..table(Dialect::Sqlite) };
+        let query = page(&table, ("T", false), &["ID".into()], &Cursor::From("7".into()), Some("9"), 10);
+        let plan = sqlx::query::<sqlx::Sqlite>(AssertSqlSafe(format!("EXPLAIN QUERY PLAN {}", query.sql)));
+        let plan = query.args.into_iter().fold(plan, |plan, arg| plan.bind(arg));
+        let steps: Vec<String> = plan.fetch_all(&mut db).await.unwrap().iter().map(|step| step.get("detail")).collect();
+        assert!(steps[0].starts_with("SEARCH"), "{steps:?}");
+    }
+
+    /// Sorted as texts, all rows behind the cursor were sorted for each page.
+    #[test]
+    fn an_enum_keeps_the_order_of_its_index() {
+        let mut table = table(Dialect::MySql);
+        table.columns[0].kind = "enum".to_owned();
+        let query = page(&table, ("T", false), &["ID".into()], &Cursor::Start, None, 10);
+        assert!(query.sql.ends_with("ORDER BY source.`T`, source.`ID` LIMIT 10"), "{}", query.sql);
     }
 
     #[test]

@@ -56,11 +56,14 @@ impl Table {
     }
 
     /// A column of [`Self::relation`], not of what the statement selects: there it is text, and PostgreSQL would sort by that,
-    /// 1000 before 101. MySQL sorts the words of an `ENUM` or `SET` as they were declared, and compares them as texts.
+    /// 1000 before 101.
     pub fn column(&self, name: &str) -> String {
-        let column = format!("{SOURCE}.{}", self.dialect.quote(name));
-        let is_listed = matches!(self.dialect, Dialect::MySql | Dialect::OldMySql) && matches!(self.kind(name), "enum" | "set");
-        if is_listed { format!("CAST({column} AS CHAR)") } else { column }
+        format!("{SOURCE}.{}", self.dialect.quote(name))
+    }
+
+    /// MySQL sorts the words of an `ENUM` or `SET` by their numbers, as they were declared, and compares them as texts.
+    pub fn is_enum(&self, column: &str) -> bool {
+        matches!(self.dialect, Dialect::MySql | Dialect::OldMySql) && matches!(self.kind(column), "enum" | "set")
     }
 
     /// Whether SQLite leaves a parameter a text, which is greater than all numbers and less than all bytes: it does beside a column
