@@ -46,6 +46,20 @@ async fn a_key_may_be_an_enum() {
     assert_eq!(read(&place, &db, &object("t", "'k', 'n'"), &mut Position::default()).await, Vec::from_iter(0..8));
 }
 
+/// The hints spoke of rights and names, which were in order.
+#[tokio::test(flavor = "multi_thread")]
+async fn what_postgresql_cannot_page_is_named() {
+    let place = Place::new().await;
+    let db = Db::open(&place, Road::Postgres).await;
+    db.run("CREATE TYPE e AS ENUM ('a'); CREATE TABLE t (k e, rv INTEGER); CREATE MATERIALIZED VIEW m AS SELECT * FROM t").await;
+    let position = Position(json!({ "watermark": "7", "key": ["a"] }));
+    for (table, cause) in [("t", "enum"), ("m", "materialized view")] {
+        let read = db.source(&place, &object(table, "'k'")).read(&position, 3).await;
+        let Err(Error::Refused(fault)) = read else { panic!("{table}") };
+        assert!(fault.hint.as_deref().is_some_and(|hint| hint.contains(cause)), "{table}");
+    }
+}
+
 /// Only the first page of such a view was ever read, and no parent had children.
 #[tokio::test]
 async fn numbers_and_bytes_of_sqlite_need_no_type() {

@@ -97,9 +97,10 @@ impl Connection {
             (None, Road::Native(_)) => Vec::new(),
         };
         let real = found.first().and_then(|row| row.get(2)).map(str::to_owned).ok_or_else(|| {
-            let fault =
-                Fault::new(TABLE, format!("there is no table `{name}`")).hint("check `table`, and that the account may read it");
-            Error::Refused(fault)
+            let hides_views = matches!(dialect, Dialect::Postgres | Dialect::Kingbase);
+            let views = if hides_views { "; a materialized view is read through a plain view on it" } else { "" };
+            let fault = Fault::new(TABLE, format!("there is no table `{name}`"));
+            Error::Refused(fault.hint(format!("check `table`, and that the account may read it{views}")))
         })?;
         let mut columns = Vec::new();
         for row in found.iter().filter(|row| row.get(2) == Some(&real)) {

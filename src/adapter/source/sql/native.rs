@@ -37,6 +37,10 @@ const LONG_SILENCE: Duration = Duration::from_secs(600);
 const KEPT_WITH: usize = 32;
 /// KiB of an SQLite file that a connection keeps, as its pragma writes them: rows are read once, and each object has its connections.
 const CACHE: &str = "-512";
+/// PostgreSQL's code for a comparison that a type does not have, and what it means here.
+const NO_OPERATOR: &str = "42883";
+const INCOMPARABLE: &str =
+    "a column of `key`, `watermark` or `on` cannot be compared, as an enum of PostgreSQL: read a view that casts it to text";
 
 /// A pool made at the first query, so that options can be checked outside a runtime; clones share it.
 #[derive(Clone)]
@@ -213,7 +217,8 @@ fn classify(error: &sqlx::Error) -> Error {
                 || code == "26";
             if lasting {
                 let fault = Fault::new(REFUSED, format!("the database refused the statement, code {code}"));
-                return Error::Refused(fault.hint("check the account's rights, `table` and `columns`"));
+                let hint = if code == NO_OPERATOR { INCOMPARABLE } else { "check the account's rights, `table` and `columns`" };
+                return Error::Refused(fault.hint(hint));
             }
             unreachable(format!("the database failed, code {code}"))
         }
