@@ -63,7 +63,7 @@ fn envelope(operation: &str, document: &str) -> Vec<u8> {
 
 fn document(rows: &str) -> String {
     format!(
-        "<?xml version=\"1.0\" encoding=\"GBK\"?><response><returnCode>00000</returnCode><total>2</total><list>{rows}</list></response>"
+        "<?xml version=\"1.0\" encoding=\"GBK\"?><response><returnCode>00000</returnCode><total>7</total><list>{rows}</list></response>"
     )
 }
 

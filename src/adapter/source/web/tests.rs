@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::{
     plan::Plan,
-    sweep::{BELOW_TOTAL, Mark, Next, Page, Pages, Sweep},
+    sweep::{Mark, Next, Page, Pages, Sweep},
 };
 use crate::source::{Error, Position, Source};
 use base::envelope::System;
@@ -117,13 +117,17 @@ async fn pages_are_held_against_their_total() {
         ("hides a few", Counting(|page| (part(page, 10, 95), Some(99))), (95, false, true)),
     ] {
         let mut sweep = Sweep::new(Plan { page_size: 10, ..plan() }, pages);
-        let (mut position, mut rows, mut is_told, mut more) = (Position::default(), 0, false, true);
-        while more {
+        let (mut position, mut rows, mut moved) = (Position::default(), 0, Vec::new());
+        while moved.len() < 2 {
             let batch = sweep.read(&position, 1000).await.unwrap();
+            assert!(batch.bad.is_empty(), "{name}: good servers count otherwise too");
             rows += batch.rows.len();
-            is_told |= batch.bad.iter().any(|bad| bad.faults[0].code == BELOW_TOTAL);
-            (position, more) = (batch.next, batch.more);
+            position = batch.next;
+            if !batch.more {
+                moved.push(position.0["since"].is_string());
+            }
         }
-        assert_eq!((rows, is_told, position.0["since"].is_string()), expected, "{name}");
+        assert_eq!((rows, sweep.has_warned.load(Ordering::Relaxed), moved[0]), expected, "{name}");
+        assert!(moved[1], "{name}: a server with a limit for one question would never give the rest");
     }
 }

@@ -8,7 +8,7 @@
 //! A server that hands out cursors keeps its order itself: its runs are read once. A cursor that has run out costs the run:
 //! it begins again at the stored time of change.
 
-use std::{collections::BTreeMap, time::Instant};
+use std::{collections::BTreeMap, sync::atomic::AtomicBool, time::Instant};
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -59,6 +59,9 @@ struct Place {
     high: Option<i64>,
     /// The last pass over some run still showed new rows: the next sweep begins where this one began.
     unsettled: bool,
+    /// The sweep before broke off below its total and is asked for once more. No more: a server may have a limit for one question.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    retried: bool,
     /// When this sweep began, in milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     began: Option<i64>,
@@ -72,6 +75,8 @@ pub struct Sweep<P> {
     pages: P,
     run: Option<Run>,
     states: States,
+    /// The log has said that the pages have fewer rows than their total.
+    pub(super) has_warned: AtomicBool,
 }
 
 /// Pages read together; what is left of them, the newest first.
@@ -95,6 +100,8 @@ struct Pass {
     /// Pages or rows that could not be read: the sweep must not move on past them.
     spoiled: bool,
     expired: bool,
+    /// The pages ended with a whole one, and the total counts more.
+    is_cut: bool,
     next: Option<Mark>,
 }
 
@@ -110,7 +117,7 @@ struct Item {
 
 impl<P: Pages> Sweep<P> {
     pub fn new(plan: Plan, pages: P) -> Self {
-        Self { plan, pages, run: None, states: States::default() }
+        Self { plan, pages, run: None, states: States::default(), has_warned: AtomicBool::new(false) }
     }
 
     async fn fetch(&self, place: &Place) -> Result<Run, Error> {
@@ -140,7 +147,7 @@ impl<P: Pages> Sweep<P> {
             all.rows.extend(again.rows);
             settled = all.rows.len() == before;
             all.bad.extend(again.bad);
-            (all.next, all.expired) = (again.next, again.expired);
+            (all.next, all.expired, all.is_cut) = (again.next, again.expired, again.is_cut);
             all.spoiled |= again.spoiled;
         }
         if all.expired {
@@ -151,7 +158,9 @@ impl<P: Pages> Sweep<P> {
         if !settled {
             tracing::warn!(system = %self.plan.system, object = %self.plan.object, "pages do not settle; they will be read again");
         }
-        let at = Place { unsettled: place.unsettled || !settled || all.spoiled, ..place.clone() };
+        let retries = all.is_cut && !place.retried;
+        let retried = if all.next.is_none() { retries } else { place.retried };
+        let at = Place { unsettled: place.unsettled || !settled || all.spoiled || retries, retried, ..place.clone() };
         Ok(Some(Run { at, rows, bad: all.bad, next: all.next }))
     }
 }

@@ -1,6 +1,6 @@
 //! One pass over the pages of a run: which page comes next, and what its rows are.
 
-use std::{collections::BTreeSet, time::Instant};
+use std::{collections::BTreeSet, sync::atomic::Ordering, time::Instant};
 
 use serde_json::Value;
 
@@ -77,18 +77,20 @@ impl<P: Pages> Sweep<P> {
             }
             mark = next;
         }
-        Ok(self.counted(pass, &end))
+        if pass.next.is_none() && !pass.spoiled {
+            pass.is_cut = end.is_cut();
+            self.warn_below_total(place, &end);
+        }
+        Ok(pass)
     }
 
-    /// Holds pages that have ended against their total: a difference is reported once a day. Where they break off, the sweep stays.
-    fn counted(&self, mut pass: Pass, end: &End) -> Pass {
-        let Some(total) = end.missed(self.plan.page_size).filter(|_| pass.next.is_none() && !pass.spoiled) else { return pass };
-        pass.spoiled = end.is_cut();
-        let fault = Fault::new(BELOW_TOTAL, format!("the server counts {total} rows, and its pages have fewer"));
-        let fault = fault.hint("check `first_page`, `page_size` and the names of the parameters, then `civilhub adapter reread`");
-        let origin = format!("total/{}", clock::iso_date(clock::today()));
-        pass.bad.insert(fingerprint(&origin, &Value::Null), self.bad(origin, vec![fault], &self.plan.shown));
-        pass
+    /// Only the log is told, and once: good servers count rows before `since` too, or other things than rows.
+    fn warn_below_total(&self, place: &Place, end: &End) {
+        let Some(rows) = end.missed(self.plan.page_size).filter(|_| place.since.is_none() || end.is_cut()) else { return };
+        if !self.has_warned.swap(true, Ordering::Relaxed) {
+            let (system, object) = (&self.plan.system, &self.plan.object);
+            tracing::warn!(system = %system, object = %object, code = %BELOW_TOTAL, rows, "the server counts more rows than its pages have");
+        }
     }
 
     fn refused(&self, code: Code, message: &str, hint: &str) -> Error {
