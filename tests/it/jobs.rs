@@ -169,10 +169,27 @@ async fn from_the_program_to_the_first_record_and_its_table() {
     prints("citizens", "(3, 2)\n");
 }
 
+/// A key that came back by a split took all rows along that it had ever had, also those of a citizen who stayed.
+#[tokio::test]
+async fn a_row_that_stays_behind_in_a_split_is_counted_where_it_stays() {
+    let tables = r#"
+        CREATE TABLE person AS FROM (VALUES ('merged', 'b', 'a', NULL, 20), ('split', 'a', 'a', '{"split_key":"b","events":["goes"]}', 30))
+            t(op, subject, person_key, extra, sequence);
+        CREATE TABLE records AS SELECT event_id, 'b' AS person_key, to_timestamp(millis / 1000) AS row_taken_at
+            FROM (VALUES ('goes', 10), ('stays', 10), ('later', 40), ('undated', NULL)) t(event_id, millis)"#;
+    let recipe = job("lake.md", "citizens");
+    let query = recipe.split(r#"""""#).nth(1).unwrap();
+    let program = "import duckdb, sys; duckdb.execute(sys.argv[1]); print(sorted(duckdb.sql(sys.argv[2]).fetchall()))";
+    let python = script("foreign.sh", &[]).await;
+    let output = Command::new(&python).args(["-c", program, tables, query]).output().unwrap();
+    let expected = "[('goes', 'b'), ('later', 'b'), ('stays', 'a'), ('undated', 'b')]\n";
+    assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{}", String::from_utf8_lossy(&output.stderr));
+}
+
 /// The time at the source decided among versions of one sequence, where the router goes by their order; and a merge was a person.
 #[tokio::test]
 async fn the_latest_version_in_the_lake_is_that_of_the_router() {
-    let rows = "(SELECT 's' AS system, CASE WHEN row_taken_at = 1 THEN 2 ELSE 1 END AS ingest_date, * FROM (VALUES \
+    let rows = "(SELECT 's' AS system, 0 AS n, CASE WHEN row_taken_at = 1 THEN 2 ELSE 1 END AS ingest_date, * FROM (VALUES \
                 ('changed', 'upsert', 5, 12, 1), ('changed', 'upsert', 5, 9, 2), \
                 ('deleted', 'upsert', 5, 12, 3), ('deleted', 'delete', 5, 9, 4), \
                 ('early', 'upsert', 5, 12, NULL), ('early', 'delete', 5, 9, NULL), \
