@@ -12,7 +12,7 @@ use deltalake_core::arrow::{
     },
     error::ArrowError,
 };
-use serde_json::{Map, Value};
+use serde_json::{Map, Number, Value};
 use time::{Date, Month, OffsetDateTime, format_description::well_known::Rfc3339};
 
 use super::{
@@ -120,7 +120,8 @@ impl Misfits {
             let others: Vec<_> = self.0[1..].iter().map(|(pointer, kind)| format!("`{pointer}` ({})", kind.expected())).collect();
             message = format!("{message}; nor do {}", others.join(", "));
         }
-        let hint = "correct the record at its source, or deliver the field to the lake in plain form or not at all";
+        let hint = "correct the record at its source, or deliver the field to the lake in plain form or not at all and back-fill; \
+                    then discard this delivery";
         Some(Fault::new(MISFIT, message).at_pointer(pointer).expected(kind.expected()).hint(hint))
     }
 }
@@ -187,7 +188,7 @@ fn read(kind: Kind, value: &Value) -> Option<Cell<'_>> {
     match (kind, value) {
         (_, Value::Null) => Some(Cell::Null),
         (Kind::Text, Value::String(text)) => Some(Cell::Text(text)),
-        (Kind::Long, Value::Number(number)) => number.as_i64().map(Cell::Long),
+        (Kind::Long, Value::Number(number)) => whole(number).map(Cell::Long),
         (Kind::Money, Value::String(text)) => cents(text).map(Cell::Money),
         (Kind::Date, Value::String(text)) => days(text).map(Cell::Date),
         (Kind::Time, Value::String(text)) => micros(text).map(Cell::Time),
@@ -195,6 +196,11 @@ fn read(kind: Kind, value: &Value) -> Option<Cell<'_>> {
         (Kind::Json, value) => Some(Cell::Json(value.to_string())),
         _ => None,
     }
+}
+
+/// To JSON Schema `3.0` is an integer, and a program that divides or rounds writes it so.
+fn whole(number: &Number) -> Option<i64> {
+    number.as_i64().or_else(|| number.to_string().strip_suffix(".0")?.parse().ok())
 }
 
 /// `-?d{1,10}.dd` as a whole number of cents.

@@ -129,6 +129,13 @@ fn values_arrive_typed() {
     assert!(column("extra").is_null(0) && column("quality").is_null(0));
 }
 
+/// The router let `3.0` pass as an integer, and the lake parked it with all later versions of its record.
+#[test]
+fn a_whole_number_may_have_a_point() {
+    let row = one_row(&all_kinds(), json!({ "count": -3.0 }));
+    assert_eq!(row.column_by_name("count").unwrap().as_primitive::<Int64Type>().value(0), -3);
+}
+
 #[test]
 fn withheld_fields_are_null_and_unknown_ones_are_kept() {
     let row = one_row(&all_kinds(), json!({ "aaa": 1, "count": null, "name": "x", "zzz": { "k": "v" }, "none": null }));
