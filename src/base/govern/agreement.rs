@@ -145,7 +145,7 @@ impl Agreement {
             Verdict::Expired
         } else if !self.divisions.iter().any(|prefix| event.division.starts_with(prefix.as_str())) {
             Verdict::OtherDivision
-        } else if !self.filter.iter().all(|(field, wanted)| fits(&event.data.record, field, wanted).unwrap_or(partial)) {
+        } else if !self.filter.iter().all(|(field, wanted)| admits(&event.data.record, field, wanted, partial)) {
             Verdict::FilteredOut
         } else if !self.is_own(&event.data.record, partial) {
             Verdict::NotOwn
@@ -158,9 +158,27 @@ impl Agreement {
 
     fn is_own(&self, record: &Value, partial: bool) -> bool {
         let Some(field) = &self.own else { return true };
-        let found: Vec<Option<bool>> = self.codes.iter().map(|code| fits(record, field, &Value::from(code.as_str()))).collect();
-        found.contains(&Some(true)) || partial && !found.is_empty() && found.iter().all(Option::is_none)
+        self.codes.iter().any(|code| admits(record, field, &Value::from(code.as_str()), partial))
     }
+}
+
+/// Whether a field has the value, or a `partial` record says nothing of it.
+fn admits(record: &Value, field: &str, wanted: &Value, partial: bool) -> bool {
+    fits(record, field, wanted) == Some(true) || partial && !tells(record, field)
+}
+
+/// Null tells nothing: so a table of deletions has the columns that are not its key.
+fn tells(record: &Value, field: &str) -> bool {
+    match (record, field.split_once('.')) {
+        (Value::Array(items), _) => items.iter().any(|item| tells(item, field)),
+        (_, Some((head, rest))) => tells(&record[head], rest),
+        (_, None) => !record[field].is_null(),
+    }
+}
+
+/// To JSON Schema `1.0` is the integer 1.
+fn is_same(value: &Value, wanted: &Value) -> bool {
+    value == wanted || value.is_f64() && value.as_f64() == wanted.as_f64()
 }
 
 /// Compares a field (dotted; of a list any element) with a value; `None` if the record does not have it.
@@ -172,7 +190,7 @@ pub(super) fn fits(record: &Value, field: &str, wanted: &Value) -> Option<bool> 
     let value = record.get(head)?;
     match (rest, value) {
         (Some(rest), inner) => fits(inner, rest, wanted),
-        (None, Value::Array(items)) => Some(items.contains(wanted)),
-        (None, value) => Some(value == wanted),
+        (None, Value::Array(items)) => Some(items.iter().any(|item| is_same(item, wanted))),
+        (None, value) => Some(is_same(value, wanted)),
     }
 }

@@ -6,6 +6,7 @@ use time::macros::date;
 use super::{partner::Within, *};
 use crate::envelope::{EventId, Occurrence, PartitionKey, Quality, QualityLevel, System, event::SpecVersion};
 
+mod filter;
 mod halves;
 mod waiting;
 
