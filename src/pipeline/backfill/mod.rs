@@ -14,7 +14,7 @@ use base::{
     clock,
     config::keys::Keys,
     envelope::{Event, Occurrence},
-    govern::Agreements,
+    govern::{Agreements, Outgoing},
 };
 use store::{
     Error, Row, Store,
@@ -143,7 +143,7 @@ pub async fn preview(store: &Store, keys: &Keys, agreements: &Agreements, asked:
     let (mut counts, mut after, last) = (Counts::new(), 0, latest::last(store).await?);
     while let Some((pack, events)) = latest::next(store, keys, after, last).await? {
         for event in events.into_iter().filter_map(|(_, event)| late(event, ("preview", ""), asked)) {
-            for outgoing in agreements.outgoing(&event, clock::today()) {
+            for outgoing in copies(agreements, &event) {
                 *counts.entry((event.dataset().as_str().to_owned(), outgoing.agreement)).or_default() += 1;
             }
         }
@@ -164,4 +164,39 @@ fn late(event: Event, (id, day): (&str, &str), asked: &Asked) -> Option<Event> {
         traceparent: None,
         ..event
     })
+}
+
+/// What the router will make of a record. As it is kept a person lacks fields that the router fills in, and `where` may name them.
+fn copies(agreements: &Agreements, event: &Event) -> Vec<Outgoing> {
+    if event.dataset_name() != "person" {
+        return agreements.outgoing(event, clock::today());
+    }
+    let mut person = event.clone();
+    person.complete_person();
+    agreements.outgoing(&person, clock::today())
+}
+
+#[cfg(test)]
+mod tests {
+    use base::{envelope::EventId, govern::keys::GovernKeys};
+
+    use super::*;
+
+    /// A partner that gets the living only had those that came, and none of those that were known.
+    #[test]
+    fn a_known_person_is_judged_with_what_the_router_fills_in() {
+        let text = "slug = 'office'\nname = '单位'\n[transport]\nkind = 'mailbox'\n\
+                    [[agreement]]\nid = 'living'\ndataset = 'person'\npurpose = 'statistics'\nlegal_basis = '…'\n\
+                    valid_from = '2000-01-01'\nvalid_to = '2999-12-31'\ndivisions = ['22']\n\
+                    where = { alive = true, 'source_refs.system' = 'tekun' }\nfields = { sex = 'plain' }\n";
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("office.toml"), text).unwrap();
+        let agreements = Agreements::load(dir.path(), &GovernKeys::new([7; 32])).unwrap();
+        for (system, record, expected) in
+            [("tekun", json!({}), 1), ("tekun", json!({ "alive": false }), 0), ("funeral", json!({}), 0)]
+        {
+            let person = Event::new(system, EventId::new("e1"), "person", record);
+            assert_eq!(copies(&agreements, &person).len(), expected, "{system}");
+        }
+    }
 }

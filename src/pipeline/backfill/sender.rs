@@ -10,7 +10,7 @@ use std::{
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use super::{Asked, COLUMNS, Order, late, order};
+use super::{Asked, COLUMNS, Order, copies, late, order};
 use base::{
     clock,
     config::keys::Keys,
@@ -222,7 +222,7 @@ impl Sender {
         let mut going = Vec::new();
         for event in portion {
             let event = late(event, (&order.id, &day), &asked);
-            going.extend(event.filter(|event| !self.agreements.outgoing(event, clock::today()).is_empty()));
+            going.extend(event.filter(|event| !copies(&self.agreements, event).is_empty()));
         }
         let began = Instant::now();
         self.publish(going.iter().map(Message::record).collect()).await?;

@@ -1,6 +1,6 @@
 //! Reconcile: every person reference of a batch gets its key from the master person index, in one call.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use super::{Fate, Item, households};
 use base::{
@@ -105,12 +105,10 @@ fn fill(event: &mut Event, slot: &PersonSlot, pointer: &str, key: &PersonKey, ha
     if !pointer.is_empty() || event.dataset_name() != "person" {
         return;
     }
-    let source = json!([{ "system": event.system_name(), "key": event.subject }]);
-    if let Some(record) = event.data.record.as_object_mut() {
-        if let Some(number) = slot.stated(record).number.map(|number| hash.hex(number)) {
-            record.insert("id_number_hash".to_owned(), Value::String(number));
-        }
-        record.entry("alive").or_insert(Value::Bool(true));
-        record.insert("source_refs".to_owned(), source);
+    if let Some(record) = event.data.record.as_object_mut()
+        && let Some(number) = slot.stated(record).number.map(|number| hash.hex(number))
+    {
+        record.insert("id_number_hash".to_owned(), Value::String(number));
     }
+    event.complete_person();
 }

@@ -3,9 +3,21 @@
 use std::borrow::Cow;
 
 use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::{BACKFILL, Event, Op};
 use crate::envelope::id::{Dataset, System, bytes_of, first_version, object_of};
+
+impl Event {
+    /// Gives a record of `person` those of the router's fields that follow from the event alone.
+    pub fn complete_person(&mut self) {
+        let source = json!([{ "system": self.system_name(), "key": self.subject }]);
+        if let Some(record) = self.data.record.as_object_mut() {
+            record.entry("alive").or_insert(Value::Bool(true));
+            record.insert("source_refs".to_owned(), source);
+        }
+    }
+}
 
 impl<R> Event<R> {
     /// Identity of the source object that it speaks of.
