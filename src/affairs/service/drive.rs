@@ -149,12 +149,7 @@ const UNREACHED: &str = "SELECT id, opened_at FROM service_matter m WHERE state 
 /// The store fails.
 pub async fn tick(desk: &Desk, now: i64) -> Result<usize, Error> {
     let today = clock::iso_date(due::day(now));
-    let overdue = change(desk, OVERDUE, ["".into(), today.as_str().into()], |matter| {
-        matter.escalated_at = now;
-        let subdistrict = matter.subdistrict();
-        matter.note("escalate", &subdistrict, now, String::new());
-    })
-    .await;
+    let overdue = change(desk, OVERDUE, ["".into(), today.as_str().into()], |matter| matter.escalate(now)).await;
     let sql = "SELECT body, ended_at, id FROM service_matter WHERE state IN ('COMPLETED', 'REJECTED') AND ended_at < $1 \
                AND (ended_at, id) > ($2, $3) ORDER BY ended_at, id LIMIT $4";
     let since = now - due::EVALUATION_DAYS * clock::DAY_MS;

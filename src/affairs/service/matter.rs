@@ -138,6 +138,17 @@ impl Matter {
         }
         state.clone_into(&mut self.state);
         self.note(act, by, at, note);
+        // The clock passes over what is suspended, and may not have come by since the last day.
+        if state == "SUSPENDED" && self.escalated_at == 0 && due::day(self.suspended_at) > due::day_of(&self.due_on) {
+            self.escalate(at);
+        }
+    }
+
+    /// Its time is over: the subdistrict has it.
+    pub(super) fn escalate(&mut self, at: i64) {
+        self.escalated_at = at;
+        let subdistrict = self.subdistrict();
+        self.note("escalate", &subdistrict, at, String::new());
     }
 
     /// The clock begins.

@@ -193,10 +193,10 @@ fn a_score_that_was_given_in_time_holds_whenever_it_is_told() {
 
 #[test]
 fn what_was_suspended_on_its_last_day_was_not_overdue() {
-    for (day, stays) in [(10, false), (11, true)] {
+    for (day, escalated_at, stays) in [(10, at(11, 0), false), (11, at(11, 0), true), (10, 0, false), (11, 0, true)] {
         let mut matter = dispatched("02001");
         assert_eq!(matter.due_on, "2017-07-10");
-        matter.escalated_at = at(11, 0);
+        matter.escalated_at = escalated_at;
         matter.enter("follow", "SUSPENDED", "platform-community", at(day, 16), String::new());
         assert_eq!(matter.escalated_at > 0, stays, "{day}");
         assert_eq!(matter.light() == due::Light::Red, stays, "{day}");
