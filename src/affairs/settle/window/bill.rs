@@ -2,6 +2,7 @@
 
 use rust_decimal::Decimal;
 use serde_json::{Map, Value, json};
+use time::Date;
 
 use super::{
     Caller, Window, day_or_today, shown,
@@ -80,12 +81,7 @@ impl Window {
         // What is said at the discharge is newer than the admission.
         let mut details = visit.details;
         details.extend(self::details(given, &visit.service)?);
-        if let Some(left) = given.get("discharge_date").and_then(Value::as_str) {
-            let left =
-                date::cn_date(left).map_err(|refusal| Fault::new(BAD_DAY, refusal.message).at_pointer("/discharge_date"))?;
-            if left < visit.admitted {
-                return Err(Fault::new(BAD_DAY, "the discharge lies before the admission").at_pointer("/discharge_date").into());
-            }
+        if let Some(left) = discharged(given, visit.admitted)? {
             details.insert("discharge_date".to_owned(), clock::iso_date(left).into());
         }
         Ok(Request {
@@ -144,6 +140,18 @@ impl Window {
         self.disclosed(caller, &snapshot).await?;
         Ok(visit)
     }
+}
+
+/// The day of the discharge. Forms leave it blank for outpatients, and before the patient has left.
+fn discharged(given: &Map<String, Value>, admitted: Date) -> Result<Option<Date>, Fault> {
+    let Some(left) = given.get("discharge_date").and_then(Value::as_str).filter(|text| !text.trim().is_empty()) else {
+        return Ok(None);
+    };
+    let left = date::cn_date(left).map_err(|refusal| Fault::new(BAD_DAY, refusal.message).at_pointer("/discharge_date"))?;
+    if left < admitted {
+        return Err(Fault::new(BAD_DAY, "the discharge lies before the admission").at_pointer("/discharge_date"));
+    }
+    Ok(Some(left))
 }
 
 /// What a field holds that is not one text: a number, or a list. It is held against the visit as far as it can be read.
@@ -206,6 +214,13 @@ mod tests {
             let given = Map::from_iter([("id_number".to_owned(), said.clone())]);
             assert_eq!(odd(&given, "id_number").iter().any(|said| is_another(said, patient)), another, "{said}");
         }
+    }
+
+    #[test]
+    fn a_blank_discharge_is_none() {
+        let admitted = time::macros::date!(2017 - 07 - 03);
+        let left = |day: &str| discharged(&Map::from_iter([("discharge_date".to_owned(), json!(day))]), admitted).ok();
+        assert_eq!(["", " ", "2017-07-03", "2017-07-02"].map(left), [Some(None), Some(None), Some(Some(admitted)), None]);
     }
 
     #[test]
