@@ -50,6 +50,23 @@ pub(super) async fn a_number_goes_back_when_its_owner_comes_later(database: &Dat
     the_number_is_his(&desk).await;
 }
 
+/// The question about the two stayed open, and with it the alert of the one's death on the other's case.
+#[tokio::test]
+async fn a_number_that_goes_back_ends_the_question_about_it() {
+    let database = Database::sqlite();
+    let desk = database.desk().await;
+    for record in [daughter(NUMBERS[0]), father("2"), daughter(NUMBERS[1])] {
+        one(&desk.index, record).await;
+    }
+    let asked = desk.index.reviews(Some("open"), None, 10).await.unwrap();
+    assert_eq!(asked.len(), 2);
+    let renumbering = asked.iter().find(|item| item.person_key == item.other_key).unwrap();
+    Box::pin(desk.answer(&renumbering.id, Answer::Correct, "seen the cards")).await.unwrap();
+    assert_eq!(count(&desk.store, "review_item WHERE state = 'open'").await, 0);
+    assert_eq!(count(&desk.store, "review_item WHERE decision = 'parted'").await, 1);
+    the_number_is_his(&desk).await;
+}
+
 /// His system masks it now: that is no word against it.
 pub(super) async fn a_number_that_is_only_masked_stays(database: &Database) {
     let desk = database.desk().await;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::identity::{StoreIndex, hot::place, link::dispute::Dispute, load, lore::Statement, remark::OTHER_NAME, seat::Seat};
-use base::{envelope::PersonKey, error::Fault};
+use base::{clock, envelope::PersonKey, error::Fault};
 use store::{Error, Tx};
 
 /// A person, and who has no number and was asked about for giving one of that person's.
@@ -11,6 +11,10 @@ const SIDES: &str = "SELECT seq FROM person WHERE person_key IN (SELECT $1 UNION
      LEFT JOIN person_redirect d ON d.old_key = q.person_key \
      WHERE q.other_key IN (SELECT $1 UNION SELECT old_key FROM person_redirect WHERE new_key = $1) AND q.reason = $2 \
      AND NOT EXISTS (SELECT 1 FROM person_identifier i WHERE i.person_key = COALESCE(d.new_key, q.person_key) AND i.active = 1))";
+/// What a human has put off is in that human's hands.
+const PARTED: &str = "UPDATE review_item SET state = 'closed', decision = 'parted', closed_at = $4 \
+     WHERE person_key IN ($1, $2) AND other_key IN ($1, $2) AND person_key <> other_key AND reason = $3 \
+     AND closed_at = 0 AND postponed_at = 0";
 
 impl StoreIndex {
     /// Gives a number of a person to the claimant that has the better word for it, if there is just one.
@@ -27,6 +31,9 @@ impl StoreIndex {
                 better.extend(self.is_better((number, word), [held, claimant], are_two).then_some(&claimant.key));
             }
             if let [claimant] = better[..] {
+                if held.numbers.len() > 1 {
+                    part(tx, [claimant, holder]).await.map_err(|error| error.fault())?;
+                }
                 // One at a time: that the holder has another number may have been the reason.
                 return self.rebuild(tx, &[claimant, holder]).await;
             }
@@ -49,6 +56,14 @@ impl StoreIndex {
             (two[0].without(number, &self.lore.rules).linked(), two[1].sources(number).cmp(&two[0].sources(number)));
         engine.settle(Dispute { number: &word.record, holder, claimant, bare, word: None, sources })
     }
+}
+
+/// Each has a number of their own now. While their question is open, the rules take the death of one for the other's.
+async fn part(tx: &mut Tx, two: [&PersonKey; 2]) -> Result<(), Error> {
+    let args = [two[0].as_str().into(), two[1].as_str().into(), OTHER_NAME.into(), clock::millis().into()];
+    tx.execute(PARTED, &args).await?;
+    let persons: store::Rows = two.into_iter().collect();
+    store::facts::look_again(tx, persons).await
 }
 
 /// By what somebody claims this number, who claims no other.
