@@ -72,13 +72,14 @@ impl Notes {
 
     /// A row that could not be mapped: what it became before is not gone.
     pub fn unmapped(&mut self, hash: &KeyedHash, key: &[String], data: &Value) {
-        let id = row_id(hash, key, data);
-        // Earlier versions saw no field within another: what they noted is found by the id that they gave it.
-        let earlier = id_of(hash, key.iter().map(|column| data.get(column)));
-        if earlier != id {
-            self.unmapped.push(earlier);
-        }
-        self.unmapped.push(id);
+        // Earlier versions took a key as it was spelled, and saw no field within another: what they noted is found by their ids.
+        let mut ids = vec![
+            id_of(hash, key.iter().map(|column| data.get(column).cloned())),
+            id_of(hash, key.iter().map(|column| field(data, column).cloned())),
+            row_id(hash, key, data),
+        ];
+        ids.dedup();
+        self.unmapped.append(&mut ids);
         self.refused += 1;
     }
 }
@@ -103,12 +104,22 @@ pub async fn sequences(store: &Store, system: &System, load: &Load, ids: &[Strin
 }
 
 fn row_id(hash: &KeyedHash, key: &[String], data: &Value) -> String {
-    id_of(hash, key.iter().map(|column| field(data, column)))
+    id_of(hash, key.iter().map(|column| field(data, column).map(plain)))
+}
+
+/// A key without what exports and spreadsheets change: blanks around it, zeros before it, its case, whether it is a number.
+/// Where that makes two keys one, a deletion waits while the other row is refused.
+fn plain(value: &Value) -> Value {
+    match value {
+        Value::String(text) => Value::String(text.trim().trim_start_matches('0').to_ascii_uppercase()),
+        Value::Number(number) => plain(&Value::String(number.to_string())),
+        other => other.clone(),
+    }
 }
 
 /// A value that is missing counts as null.
-fn id_of<'a>(hash: &KeyedHash, values: impl Iterator<Item = Option<&'a Value>>) -> String {
-    let values: Vec<Option<&Value>> = values.collect();
+fn id_of(hash: &KeyedHash, values: impl Iterator<Item = Option<Value>>) -> String {
+    let values: Vec<Option<Value>> = values.collect();
     hash.hex(&format!("row\n{}", json!(values)))
 }
 
@@ -255,10 +266,26 @@ mod tests {
         let (hash, key) = (KeyedHash::new(b"key"), ["meta.no".to_owned()]);
         let of = |values: &str| hash.hex(&format!("row\n{values}"));
         let row = json!({ "meta": { "no": 1 } });
-        assert_eq!(row_id(&hash, &key, &row), of("[1]"));
-        assert_eq!(row_id(&hash, &key, &json!({ "meta.no": 2, "meta": { "no": 1 } })), of("[2]"));
+        assert_eq!(row_id(&hash, &key, &row), of(r#"["1"]"#));
+        assert_eq!(row_id(&hash, &key, &json!({ "meta.no": 2, "meta": { "no": 1 } })), of(r#"["2"]"#));
         let mut notes = Notes::default();
         notes.unmapped(&hash, &key, &row);
-        assert_eq!(notes.unmapped, [of("[null]"), of("[1]")], "what an earlier version noted is not gone");
+        assert_eq!(notes.unmapped, [of("[null]"), of("[1]"), of(r#"["1"]"#)], "what an earlier version noted is not gone");
+    }
+
+    /// The row was not recognised, and its record was deleted.
+    #[test]
+    fn a_refused_row_is_known_in_another_spelling() {
+        let (hash, key) = (KeyedHash::new(b"key"), ["no".to_owned()]);
+        let is_known = |before: Value, now: Value| {
+            let mut notes = Notes::default();
+            notes.unmapped(&hash, &key, &json!({ "no": now }));
+            notes.unmapped.contains(&row_id(&hash, &key, &json!({ "no": before })))
+        };
+        for (before, now) in [("007", "7"), ("7", "007"), ("7", "7 "), ("7 ", "7"), ("7x", "7X")] {
+            assert!(is_known(json!(before), json!(now)), "{before}, {now}");
+        }
+        assert!(is_known(json!("007"), json!(7)));
+        assert!(!is_known(json!("70"), json!("7")));
     }
 }
