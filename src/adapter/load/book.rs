@@ -157,6 +157,8 @@ impl Book<'_> {
         self.deletes(tx, notes).await?;
         if let Some(full) = full {
             self.unmapped(tx, notes, full).await?;
+            // Nobody knows how many rows a gap has; one is enough to hold the deletions.
+            let unread = unread.max(usize::from(self.load.ended && self.load.has_gaps));
             self.progress(tx, notes, full, unread).await?;
         }
         Ok(())

@@ -116,7 +116,7 @@ impl Loads {
     /// What is read of a table or polled source day by day.
     pub fn changes(&self) -> Load {
         let (keys, max_drop, file) = (self.keys.clone(), self.max_drop, self.keys.clone());
-        Load { keys, max_drop, full: None, file, dated: None, ended: false, listed: false }
+        Load { keys, max_drop, full: None, file, dated: None, ended: false, listed: false, has_gaps: false }
     }
 
     /// Whether a file holds every row.
@@ -144,6 +144,7 @@ impl Loads {
             dated: day.map(|day| Dated { id: id.to_owned(), day }),
             ended: false,
             listed: false,
+            has_gaps: false,
         }
     }
 }
@@ -166,6 +167,8 @@ pub struct Load {
     pub ended: bool,
     /// A whole source was gone through and no file of some day: what it does not have is gone, however new it is.
     pub listed: bool,
+    /// The source may have more than it gave: its pages broke off or did not come to rest.
+    pub has_gaps: bool,
 }
 
 /// What is needed to tell that a file comes after a later one.

@@ -12,7 +12,10 @@ use super::{
     plan::Plan,
     sweep::{Mark, Next, Page, Pages, Sweep},
 };
-use crate::source::{Error, Position, Source};
+use crate::{
+    load::Loads,
+    source::{Error, Position, Source},
+};
 use base::envelope::System;
 
 /// Two pages of one row each; the first row changes after it was read once, within the same second.
@@ -129,5 +132,18 @@ async fn pages_are_held_against_their_total() {
         }
         assert_eq!((rows, sweep.has_warned.load(Ordering::Relaxed), moved[0]), expected, "{name}");
         assert!(moved[1], "{name}: a server with a limit for one question would never give the rest");
+    }
+}
+
+/// What lay behind the last page was deleted, although the total counted it.
+#[tokio::test]
+async fn a_list_that_breaks_off_has_gaps() {
+    for (pages, has_gaps) in
+        [(Counting(|page| (part(page, 10, 20), Some(24))), true), (Counting(|page| (part(page, 10, 24), Some(24))), false)]
+    {
+        let loads = Loads::of_table("PAY", &mut "load = 'full'".parse().unwrap()).unwrap();
+        let mut sweep = Sweep::new(Plan { page_size: 10, loads, ..plan() }, pages);
+        let batch = sweep.read(&Position::default(), 1000).await.unwrap();
+        assert_eq!((batch.more, batch.load.unwrap().has_gaps), (false, has_gaps));
     }
 }

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::{Item, Mark, Pages, Place, Run, Sweep};
 use crate::{
-    load::Loads,
+    load::Load,
     source::{
         Batch, Position,
         watermark::Kind,
@@ -35,7 +35,8 @@ impl<P: Pages> Sweep<P> {
 
     /// Emits from the run up to `max` rows, and moves the place on.
     pub(super) fn emit(&mut self, run: &mut Run, max: usize) -> Batch {
-        let mut batch = Batch { load: self.plan.loads.as_ref().map(Loads::changes), ..Batch::default() };
+        let load = self.plan.loads.as_ref().map(|loads| Load { has_gaps: run.at.unsettled, ..loads.changes() });
+        let mut batch = Batch { load, ..Batch::default() };
         let mut place = run.at.clone();
         let mut window = Window::from_json(&place.window);
         for (print, bad) in std::mem::take(&mut run.bad) {
