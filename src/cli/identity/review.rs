@@ -60,6 +60,8 @@ enum Command {
     /// They are two, and stay two; or the record is wrong.
     Reject(Decision),
     /// The earlier number of the record was a mistake: it goes to the person of its new one.
+    ///
+    /// Of one number under two names: its holder has it by mistake, and it goes to the other. Also after `reject`, which takes it back.
     Correct(Joining),
     /// To the end of the queue.
     Later(Decision),
@@ -189,7 +191,11 @@ async fn ask(desk: &Desk, plain: bool) -> anyhow::Result<ExitCode> {
             continue;
         }
         print(&sides, plain);
-        let correct = if sides.renumbered.is_some() { " (c)orrect: the earlier number was a mistake," } else { "" };
+        let correct = match sides.renumbered {
+            Some(_) => " (c)orrect: the earlier number was a mistake,",
+            None if sides.item.is_claim() => " (c)orrect: two, and the number is the first one's,",
+            None => "",
+        };
         let answer = match line(&format!("(a)ccept: one person, (r)eject: two,{correct} (l)ater, (s)kip, (q)uit? "))?.as_deref() {
             Some("a" | "accept") => Answer::Accept,
             Some("r" | "reject") => Answer::Reject,

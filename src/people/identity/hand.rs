@@ -1,5 +1,6 @@
 //! Merging and splitting by hand, and taking back what was merged or split, by whomever.
 
+mod award;
 mod back;
 mod correct;
 mod part;

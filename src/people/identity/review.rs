@@ -10,7 +10,7 @@ use super::{
     StoreIndex,
     hand::Parted,
     person::{Filed, shown},
-    remark::TWO_NUMBERS,
+    remark::{OTHER_NAME, TWO_NUMBERS},
     standard::Said,
     why::why,
 };
@@ -158,6 +158,20 @@ impl Item {
     /// Whether a known record has raised it by another number: nothing is weighed then.
     pub fn is_renumbering(&self) -> bool {
         self.reason == TWO_NUMBERS && self.fields.as_array().is_none_or(Vec::is_empty)
+    }
+
+    /// Whether the one person gave a number that the other held.
+    pub fn is_claim(&self) -> bool {
+        self.reason == OTHER_NAME && !self.is_about_one()
+    }
+
+    /// The answer that may replace the one given. Both say that these are two; whose the number is may come out later.
+    pub fn other_answer(&self) -> Option<Answer> {
+        match self.decision.as_str() {
+            "rejected" if self.is_claim() => Some(Answer::Correct),
+            "corrected" if self.is_claim() => Some(Answer::Reject),
+            _ => None,
+        }
     }
 
     /// Whether it is about one person and not about two.

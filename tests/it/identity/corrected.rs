@@ -2,7 +2,7 @@
 
 use people::{
     desk::Desk,
-    identity::{Evidence, PersonIndex, PersonQuery, review::Answer},
+    identity::{Evidence, PersonIndex, PersonQuery, hand::NO_CORRECTION, review::{Answer, DECIDED}},
 };
 
 use super::{
@@ -64,6 +64,38 @@ async fn a_number_that_goes_back_ends_the_question_about_it() {
     Box::pin(desk.answer(&renumbering.id, Answer::Correct, "seen the cards")).await.unwrap();
     assert_eq!(count(&desk.store, "review_item WHERE state = 'open'").await, 0);
     assert_eq!(count(&desk.store, "review_item WHERE decision = 'parted'").await, 1);
+    the_number_is_his(&desk).await;
+}
+
+/// A stranger's death came first and was deleted: no source had anything to correct, and the number stayed the stranger's.
+#[tokio::test]
+async fn a_human_gives_a_number_to_its_claimant_and_back() {
+    for answers in [&[Answer::Correct][..], &[Answer::Reject, Answer::Correct, Answer::Reject, Answer::Correct]] {
+        let database = Database::sqlite();
+        let desk = database.desk().await;
+        let stranger = said("funeral", "1", ["秦守礼", NUMBERS[0], "", "", "", ""]);
+        let (first, his) = (one(&desk.index, stranger.clone()).await.key, one(&desk.index, father("2")).await.key);
+        let id = desk.index.reviews(Some("open"), None, 10).await.unwrap().remove(0).id;
+        for answer in answers.iter().copied() {
+            desk.answer(&id, answer, "seen the card").await.unwrap();
+            assert_eq!(desk.answer(&id, answer, "once more").await.unwrap_err().code, DECIDED);
+            let holder = if answer == Answer::Correct { &his } else { &first };
+            assert_eq!(desk.index.by_number(NUMBERS[0]).await.unwrap().as_ref(), Some(holder));
+        }
+        let again = one(&desk.index, stranger).await;
+        assert_eq!((&again.key, rules(&again)), (&first, vec!["number-held-by-other-name"]));
+        the_number_is_his(&desk).await;
+    }
+}
+
+#[tokio::test]
+async fn a_number_that_has_gone_over_is_not_given_again() {
+    let database = Database::sqlite();
+    let desk = database.desk().await;
+    desk.index.resolve(&[daughter(NUMBERS[0]), father("2"), of("b", father("2"))]).await.unwrap();
+    let id = desk.index.reviews(Some("open"), None, 10).await.unwrap().remove(0).id;
+    desk.answer(&id, Answer::Reject, "seen the cards").await.unwrap();
+    assert_eq!(desk.answer(&id, Answer::Correct, "seen the cards").await.unwrap_err().code, NO_CORRECTION);
     the_number_is_his(&desk).await;
 }
 

@@ -58,8 +58,8 @@ impl StoreIndex {
     }
 }
 
-/// Each has a number of their own now. While their question is open, the rules take the death of one for the other's.
-async fn part(tx: &mut Tx, two: [&PersonKey; 2]) -> Result<(), Error> {
+/// It is settled whose the number is. While their question is open, the rules take the death of one for the other's.
+pub(super) async fn part(tx: &mut Tx, two: [&PersonKey; 2]) -> Result<(), Error> {
     let args = [two[0].as_str().into(), two[1].as_str().into(), OTHER_NAME.into(), clock::millis().into()];
     tx.execute(PARTED, &args).await?;
     let persons: store::Rows = two.into_iter().collect();

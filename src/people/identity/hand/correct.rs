@@ -25,7 +25,7 @@ pub const NO_CORRECTION: Code = Code::new(5023);
 const CORRECTED: &str = "corrected";
 
 const OWNER: &str = "SELECT person_key FROM source_record WHERE reference_id = $1";
-const WORD: &str = "SELECT sealed FROM statement WHERE said_id = $1";
+pub(super) const WORD: &str = "SELECT sealed FROM statement WHERE said_id = $1";
 const RECORDS: &str = "SELECT s.reference_id, t.said_id, t.sealed, s.remarks FROM source_record s \
      JOIN statement t ON t.said_id = s.said_id WHERE s.person_key = $1";
 const HOLDER: &str = "SELECT p.seq FROM person_identifier i JOIN person p ON p.person_key = i.person_key \
@@ -126,7 +126,7 @@ impl StoreIndex {
     }
 }
 
-async fn one(tx: &mut Tx, sql: &'static str, id: &str) -> Result<String, Fault> {
+pub(super) async fn one(tx: &mut Tx, sql: &'static str, id: &str) -> Result<String, Fault> {
     tx.read(sql, &[id.into()]).await.map_err(failed)?.first().map(|row| row.text(0)).ok_or_else(no_correction)
 }
 

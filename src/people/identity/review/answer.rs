@@ -24,7 +24,7 @@ pub enum Answer {
     Accept,
     /// They are two, for ever; or the record is wrong.
     Reject,
-    /// The earlier number of the record was a mistake.
+    /// The earlier number of the record was a mistake; or the holder of a number has it by mistake.
     Correct,
     /// To the end of the queue.
     Later,
@@ -61,7 +61,7 @@ impl StoreIndex {
         let sql = format!("SELECT {COLUMNS}, {STAKE} FROM review_item WHERE id = $1");
         let rows = tx.read(&sql, &[id.into()]).await.map_err(|error| error.fault())?;
         let mut item = rows.first().map(Item::of).ok_or_else(no_review)?;
-        if item.state != "open" {
+        if item.state != "open" && item.other_answer() != Some(answer) {
             let fault = Fault::new(DECIDED, format!("the review was decided before: {}", item.decision));
             return Err(fault.hint("`civilhub identity undo` takes a merge back, and the question is open again"));
         }
@@ -79,6 +79,10 @@ impl StoreIndex {
                 let despite = despite || self.is_undone(tx, &item.person_key, &item.other_key).await?;
                 let key = self.accept(tx, &mut item, despite).await?;
                 item.alike = self.accept_alike(tx, &item, &key, reason, stale).await?;
+            }
+            Answer::Correct if item.is_claim() => Box::pin(self.award(tx, &item, [&item.other_key, &item.person_key])).await?,
+            Answer::Reject if item.state != "open" => {
+                Box::pin(self.award(tx, &item, [&item.person_key, &item.other_key])).await?;
             }
             Answer::Correct => self.correct(tx, &mut item, despite).await?,
             Answer::Reject if item.is_about_one() => {}

@@ -55,6 +55,7 @@ async fn decided(console: &Console, viewer: &Viewer) -> Result<Page, Fault> {
     for row in rows.into_iter().filter(|row| row.system == SYSTEM) {
         let body: Value = serde_json::from_str(&row.body).unwrap_or_default();
         let what = match body["decision"].as_str() {
+            Some("corrected") if body["about"] == "number-held-by-other-name" => lang.t("证件号转移", "number given over"),
             Some("merged" | "accepted" | "corrected") if body["persons"][0] != body["persons"][1] => lang.t("合并", "merged"),
             Some("split") => lang.t("拆分", "split"),
             Some("undone") => lang.t("撤销", "taken back"),

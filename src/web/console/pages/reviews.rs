@@ -127,7 +127,7 @@ async fn question(console: &Console, viewer: &Viewer, id: &str, reason: Option<&
             &[lang.t("字段", "field"), lang.t("比较", "comparison")],
             compared.iter().map(|one| vec![field(lang, one.field).into(), compared_in_words(lang, one).into()]).collect(),
         );
-    if item.state != "open" {
+    if item.state != "open" && item.other_answer().is_none() {
         return Ok(page);
     }
     let page = match &sides.renumbered {
@@ -194,8 +194,11 @@ fn renumbered(lang: Lang, said: &BTreeMap<&str, String>) -> Part {
 fn decision(lang: Lang, item: &Item) -> Part {
     let button = |value, label: &str| Button { name: "answer", value, label: label.to_owned() };
     let later = button("later", lang.t("暂缓处理", "Later"));
+    let award = button("correct", lang.t("非同一人，证件号属于人员甲", "Two persons, and the number is the first one's"));
     // Enter presses the first, which changes nobody or asks once more.
     let buttons = match item.is_about_one() {
+        _ if item.other_answer() == Some(Answer::Correct) => vec![award],
+        _ if item.other_answer().is_some() => vec![button("reject", lang.t("退回证件号", "Give the number back"))],
         _ if item.is_renumbering() => vec![
             later,
             button("correct", lang.t("原证件号有误", "The earlier number was wrong")),
@@ -208,7 +211,8 @@ fn decision(lang: Lang, item: &Item) -> Part {
             button("reject", lang.t("记录有误", "The record is wrong")),
         ],
         false => {
-            vec![button("accept", lang.t("同一人", "One person")), button("reject", lang.t("非同一人", "Two persons")), later]
+            let both = [button("accept", lang.t("同一人", "One person")), button("reject", lang.t("非同一人", "Two persons"))];
+            both.into_iter().chain(item.is_claim().then_some(award)).chain([later]).collect()
         }
     };
     let (caption, action) = (lang.t("决定", "Decide").to_owned(), format!("/console/reviews/{}", item.id));
@@ -277,6 +281,16 @@ pub(in super::super) async fn answer(State(console): State<Arc<Console>>, Path(i
 /// the first button of a form.
 fn confirm(lang: Lang, sides: &Sides, answer: Answer, reason: &str) -> Page {
     let (value, told, button) = match answer {
+        Answer::Correct if sides.item.is_claim() => (
+            "correct",
+            lang.t("证件号将由第二人转归第一人", "The number goes from the second person to the first"),
+            lang.t("确认转移证件号", "Give the number over"),
+        ),
+        Answer::Reject => (
+            "reject",
+            lang.t("证件号将由第一人退回第二人", "The number goes back from the first person to the second"),
+            lang.t("确认退回证件号", "Give the number back"),
+        ),
         Answer::Correct => (
             "correct",
             lang.t(
@@ -325,7 +339,8 @@ async fn decide(console: &Console, act: &Act, id: &str) -> Result<Decided, Fault
     let reason = format!("{}: {}", act.viewer.name, act.fields.reason()?);
     let sides = sides(console, &act.viewer, id).await?;
     let merges = matches!(answer, Answer::Accept | Answer::Correct) && !sides.item.is_about_one();
-    if merges && act.fields.get("confirmed").is_empty() {
+    let is_revised = sides.item.other_answer() == Some(answer);
+    if (merges || is_revised) && act.fields.get("confirmed").is_empty() {
         return Ok(Decided::Asked(confirm(act.viewer.lang, &sides, answer, act.fields.reason()?)));
     }
     let _turn = console.writing.lock().await;

@@ -1,0 +1,42 @@
+//! A human says whose a number is, where no record will: that of its holder may be deleted, and its source has nothing to correct.
+//!
+//! Every record stays with its person and no key changes.
+
+use super::{
+    NO_CORRECTION,
+    back::part,
+    correct::{WORD, one},
+};
+use crate::identity::{StoreIndex, hot::place, load, review::Item, write};
+use base::{envelope::PersonKey, error::Fault};
+use store::{Error, Rows, Tx};
+
+impl StoreIndex {
+    /// Gives the number that a question is about from one of its persons to the other, and tells the two apart.
+    pub(in crate::identity) async fn award(&self, tx: &mut Tx, item: &Item, [from, to]: [&PersonKey; 2]) -> Result<(), Fault> {
+        let failed = |error: Error| error.fault();
+        let ((from, from_seq), (to, to_seq)) = (self.held(tx, from).await?, self.held(tx, to).await?);
+        let word = self.lore.open(&item.said_id, &one(tx, WORD, &item.said_id).await?).map_err(failed)?;
+        let number = &word.number.as_ref().ok_or_else(cannot_go)?.hash;
+        let seats = load::read(tx, &self.lore, &[place(from_seq), place(to_seq)]).await.map_err(failed)?;
+        let holds = seats.iter().any(|seat| seat.key == from && seat.numbers.contains(number));
+        // That somebody has two numbers is another decision.
+        let claims = seats.iter().any(|seat| seat.key == to && seat.numbers.is_empty() && seat.word_with(number).is_some());
+        if !(holds && claims) {
+            return Err(cannot_go());
+        }
+        self.tell_apart(tx, &from, &to, "review").await?;
+        let mut moved = Rows::default();
+        moved.push((number.as_str(), to.as_str()));
+        write::over(tx, write::HAND_OVER, moved, &[]).await.map_err(failed)?;
+        // Each alone: together, the first would get every number that both give.
+        self.rebuild_one(tx, &from).await?;
+        self.rebuild_one(tx, &to).await?;
+        part(tx, [&to, &from]).await.map_err(failed)
+    }
+}
+
+fn cannot_go() -> Fault {
+    Fault::new(NO_CORRECTION, "the number has left its holder, or the other person has another one or gives it no more")
+        .hint("`civilhub citizen KEY` shows the numbers and records of each")
+}
