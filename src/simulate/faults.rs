@@ -215,6 +215,9 @@ impl Recorded {
         if self.number.is_empty() {
             words.push("no_number");
         }
+        if self.number.contains('*') {
+            words.push("masked_number");
+        }
         words.extend(self.kind.map(Kind::word));
         if self.other_name {
             words.push("name_variant");

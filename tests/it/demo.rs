@@ -7,6 +7,7 @@ mod alerts;
 mod commands;
 pub mod lake;
 mod truth;
+mod window;
 
 use std::{
     path::Path,
@@ -70,6 +71,7 @@ async fn a_demo_balances_finds_every_planted_fault_and_repeats_without_effect() 
     truth::judge(data, &books).await;
     lake::agrees(data).await;
     commands::work(data);
+    window::knows_everybody(data).await;
 
     let again = program::Done::from(demo().output().unwrap());
     assert_eq!(again.code, Some(0), "{}{}", again.stdout, again.stderr);

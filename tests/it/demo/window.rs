@@ -1,0 +1,70 @@
+//! The settlement window against the simulator's persons. It told women whose numbers end in 000 that nobody is known by them.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
+
+use base::{clock, config::keys::Keys, domain::text::mask};
+use people::identity::{IdentityKeys, StoreIndex};
+use serde_json::{Value, json};
+use store::Store;
+
+use super::program::expect;
+
+/// What the simulator plants in place of a good number. Beside these only a row that is refused makes nobody known.
+const SPOILED: [&str; 4] = ["no_number", "masked_number", "wrong_check_digit", "number_left_out"];
+
+type Line = BTreeMap<String, String>;
+
+/// Whoever has a good row with the own number is found by it, under the own name, and is nobody else.
+pub async fn knows_everybody(data: &Path) {
+    let persons = table(data, "persons.csv");
+    let names = numbered(&persons, &table(data, "faults.csv"));
+    assert!(names.len() > 500, "a poor sample of persons: {}", names.len());
+    let misspelt = persons.iter().filter(|line| line["as_recorded"].contains("name_variant"));
+    let misspelt: BTreeSet<&String> = misspelt.map(|line| &line["number"]).collect();
+
+    let answers = ask(data, &names);
+    assert_eq!(answers.len(), names.len());
+    let store = Store::open(&format!("sqlite://{}", data.join("hub.db").display())).await.unwrap();
+    let keys = Keys::load_or_create(&data.join("keys.toml")).unwrap();
+    let index = StoreIndex::new(store.clone(), IdentityKeys::of(&keys)).unwrap();
+    let mut found = BTreeMap::new();
+    for ((number, name), answer) in names.iter().zip(&answers) {
+        assert!(answer["snapshot"].as_str().is_some_and(|snapshot| snapshot != "none"), "{number} {name}: {answer}");
+        // Some systems give a number and no name.
+        if let Some(shown) = answer["name"].as_str().filter(|_| !misspelt.contains(number)) {
+            assert_eq!(shown, mask(name), "{number} {name}");
+        }
+        let key = index.by_number(number).await.unwrap().unwrap_or_else(|| panic!("no officer finds {number} {name}"));
+        let key = index.current(&key).await.unwrap();
+        assert_eq!(found.insert(key, number), None, "one person with {number} {name}");
+    }
+    store.close().await;
+}
+
+/// True names by number, of those whose number stands whole in a row that is not refused.
+fn numbered(persons: &[Line], faults: &[Line]) -> BTreeMap<String, String> {
+    let row = |line: &Line| (line["system"].clone(), line["key"].clone());
+    let refused: BTreeSet<_> = faults.iter().filter(|line| line["outcome"] == "rejected").map(row).collect();
+    let is_spoiled = |line: &Line| line["as_recorded"].split(';').any(|word| SPOILED.contains(&word));
+    let good = persons.iter().filter(|line| !is_spoiled(line) && !refused.contains(&row(line)));
+    good.map(|line| (line["number"].clone(), line["name"].clone())).collect()
+}
+
+/// What the window says today of each number, in their order.
+fn ask(data: &Path, names: &BTreeMap<String, String>) -> Vec<Value> {
+    let today = clock::iso_date(clock::today());
+    let asked: Vec<Value> = names.keys().map(|number| json!({ "op": "checkEligibility", "id_number": number, "date": today })).collect();
+    let folder = tempfile::tempdir().unwrap();
+    let input = folder.path().join("asked.json");
+    std::fs::write(&input, Value::Array(asked).to_string()).unwrap();
+    let done = expect(0, &["settle", "run", "--input", input.to_str().unwrap(), "--data", data.to_str().unwrap()]);
+    done.stdout.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["answer"].clone()).collect()
+}
+
+fn table(data: &Path, name: &str) -> Vec<Line> {
+    let mut reader = csv::Reader::from_path(data.join("province/truth").join(name)).unwrap();
+    reader.deserialize().map(Result::unwrap).collect()
+}
