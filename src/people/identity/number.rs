@@ -1,6 +1,7 @@
 //! Identity numbers as evidence: how much one proves.
 
 use super::link::value::{Day, Kind, Name, Number, Value};
+use base::domain::unnamed::{Unnamed, unnamed};
 
 /// What a number proves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,6 +52,18 @@ pub fn classify(text: &str, stated_birth: Option<&str>, name: Option<&str>) -> (
     }
 }
 
+/// Whether the name describes somebody, so that the number beside it is taken for another's: a mother's, or that of who reports.
+pub fn is_anothers(text: &str, stated_birth: Option<&str>, name: &str) -> bool {
+    let Some(mut number) = Number::read(text).filter(|number| !number.is_dummy()) else { return false };
+    if let Some(Value::Name(mut name)) = Value::read(Kind::Name, name) {
+        name.settle(&mut number);
+        return number.is_lent();
+    }
+    let born = number.birth.or_else(|| number.uncut()?.birth).map(Day::of);
+    let is_foundlings = born.is_some() && born == stated_birth.and_then(Day::read);
+    unnamed(name) == Some(Unnamed::Somebody) && !is_foundlings
+}
+
 /// Whether it is made of 1900-01-01. Earlier versions took such a number for somebody's, and their stores still say so.
 pub fn is_dummy(text: &str) -> bool {
     Number::read(text).is_some_and(|number| number.is_dummy())
@@ -96,5 +109,13 @@ mod tests {
         check("军字第1号", None, "军字第1号", Class::Bad);
         check("m 1234-5678", None, "M12345678", Class::Document);
         assert_eq!(classify("11010519491231002X", None, Some("王丽之子")).1, Class::Odd);
+    }
+
+    #[test]
+    fn a_number_beside_a_description_is_anothers() {
+        let is = |name: &str, birth: Option<&str>| is_anothers("220171197001010053", birth, name);
+        assert!(is("李杨宝宝", Some("1970-01-01")) && is("王丽之子", None) && is("哑巴", None));
+        assert!(!is("王丽", Some("1980-05-05")) && !is("不详", None) && !is("王丽(夫)", None));
+        assert!(!is_anothers("220171200909090027", Some("2009-09-09"), "弃婴"));
     }
 }

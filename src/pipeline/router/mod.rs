@@ -14,6 +14,7 @@ mod partition;
 mod proof;
 mod reconcile;
 mod supervise;
+mod unfound;
 mod versions;
 mod withdraw;
 
@@ -118,7 +119,7 @@ pub(crate) struct Item {
     pub renews: bool,
     /// Of that word the hub has a hash only.
     pub was_bare: bool,
-    /// What the watch over cases found.
+    /// What the watch over cases found, and a number that finds nobody.
     pub flags: Vec<cases::Flag>,
     /// What rules may ask of it, once it is dispatched.
     pub fact: Option<Fact>,

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use super::{Fate, Item, households};
+use super::{Fate, Item, households, unfound};
 use base::{
     domain::keyed_hash::KeyedHash,
     envelope::{Event, PersonKey, Quality},
@@ -43,14 +43,16 @@ pub(crate) async fn reconcile(
         Records::News => index.resolve(&queries).await?,
         Records::Known => index.recall(&queries).await?,
     };
-    for ((number, slot, pointer), answer) in places.into_iter().zip(answers) {
+    for (((number, slot, pointer), answer), query) in places.into_iter().zip(answers).zip(&queries) {
         let item = &mut items[number];
+        unfound::of_person(item, query, &answer.remarks);
         item.event.data.quality.extend(answer.remarks.into_iter().map(|remark| placed(remark, slot, &pointer)));
         item.proxies.extend(PROXIES.contains(&slot.fields.key.as_str()).then_some(item.persons.len()));
         item.persons.push(answer.key.as_str().to_owned());
         item.marks.push(answer.record);
         fill(&mut item.event, slot, &pointer, &answer.key, hash);
     }
+    items.iter_mut().filter(|item| matches!(item.fate, Fate::Open)).for_each(unfound::of_death);
     households::fill(items, records, index).await
 }
 

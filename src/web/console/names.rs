@@ -53,12 +53,13 @@ const OFFICES: [(&str, &str); 12] = [
 ];
 
 /// Findings of the watch over cases and matters, which are no rules of a file.
-const STEPS: [(&str, &str); 5] = [
+const STEPS: [(&str, &str); 6] = [
     ("service-overdue", "服务事项超期未办结"),
     ("illegal-step", "办理环节不合规定"),
     ("step-skipped", "缺少办理环节"),
     ("publicity-short", "公示不足七日"),
     ("unknown-state", "案件状态无法识别"),
+    ("number-not-used", "姓名疑为称谓，身份证号未被采用"),
 ];
 
 /// Chains of the ledger of which there is one.

@@ -7,7 +7,7 @@ use serde_json::json;
 use store::Backend;
 
 use super::{
-    side::{FIRST, PHARMACY, SECOND, Side, number, tag},
+    side::{FIRST, PHARMACY, SECOND, Side, number, publish, tag},
     tills::sale,
 };
 use crate::{
@@ -21,6 +21,7 @@ on_both! {
     a_day_without_patients_is_checked_by_soap
     a_bill_may_be_late_but_not_of_any_day
     statements_come_in_pages
+    the_office_hears_of_whom_no_number_finds
 }
 
 async fn a_diagnosis_of_the_insurance_is_admitted(db: Db) {
@@ -50,6 +51,24 @@ async fn a_diagnosis_of_the_insurance_is_admitted(db: Db) {
     let sql = "SELECT object_id FROM fact WHERE dataset = 'medical-settlement'";
     let is_record = async || side.running.hub.store.read(sql, &[]).await.unwrap().len() == 1;
     eventually(Duration::from_secs(30), "the schema takes it", is_record).await;
+    side.running.stop().await;
+}
+
+/// They got no aid, and nobody was told.
+async fn the_office_hears_of_whom_no_number_finds(db: Db) {
+    let side = Side::start(&db, 0).await;
+    let hub = &side.running.hub;
+    for (person, name) in ["李杨宝宝", "哑巴", "王建国"].into_iter().enumerate() {
+        let case = format!("220171UD20170105{person:06}");
+        let record = json!({ "case_no": case, "category": "UD", "applicant_name": name, "applicant_id_number": number(person),
+            "household_ref": format!("family:{case}"), "division_code": "220171001001", "apply_date": "2017-01-05", "status": "IN_BENEFIT",
+            "covered_count": 1, "near_relative": false, "history": [{ "step": "IN_BENEFIT", "at": "2017-02-01T09:00:00+08:00" }] });
+        publish(hub, "assistance-case", &case, record).await;
+    }
+    side.running.wait_until_drained().await;
+    let sql = "SELECT subject FROM alert WHERE rule = 'number-not-used' AND state = 'open' ORDER BY subject";
+    let told: Vec<String> = hub.store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
+    assert_eq!(told, ["220171UD20170105000000", "220171UD20170105000001"]);
     side.running.stop().await;
 }
 

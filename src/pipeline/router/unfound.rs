@@ -1,0 +1,39 @@
+//! Records that give or end aid, and whose number does not lead to their person. 李杨宝宝 may be an own name or a newborn's under its
+//! mother's number, and nothing in a record tells which: adapters take the birthday from the number. So the office is told.
+
+use serde_json::json;
+
+use super::Item;
+use base::{cases::Flag, domain::unnamed::unnamed, envelope::Quality, error::Code};
+use people::identity::{PersonQuery, number::is_anothers};
+
+/// The number beside a name that only describes somebody is not taken for that person's.
+const NUMBER_NOT_USED: Code = Code::new(7412);
+/// By these the settlement window entitles.
+const ENTITLING: [&str; 3] = ["assistance-case", "household", "welfare-entitlement"];
+
+/// Flags a record by one of its persons; `remarks` are the index's about that one.
+pub(super) fn of_person(item: &mut Item, query: &PersonQuery, remarks: &[Quality]) {
+    let (Some(name), Some(number)) = (&query.name, &query.number) else { return };
+    // A relative's number is remarked as odd. Other names are not read a second time.
+    let is_suspect = ENTITLING.contains(&item.event.dataset_name()) && (!remarks.is_empty() || unnamed(name).is_some());
+    if is_suspect && is_anothers(number, query.birth_date.as_deref(), name) {
+        flag(item);
+    }
+}
+
+/// Flags a cremation whose number the adapter has left out.
+pub(super) fn of_death(item: &mut Item) {
+    let is_left_out = |remark: &Quality| remark.rule == "id-number-without-name";
+    if item.event.dataset_name() == "funeral-record" && item.event.data.quality.iter().any(is_left_out) {
+        flag(item);
+    }
+}
+
+fn flag(item: &mut Item) {
+    let flag = Flag { code: NUMBER_NOT_USED, rule: "number-not-used", severity: "medium", field: "name", evidence: json!({}) };
+    // What one receiver gets late was flagged when it came.
+    if item.event.backfill.is_none() && !item.flags.contains(&flag) {
+        item.flags.push(flag);
+    }
+}
