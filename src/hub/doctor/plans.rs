@@ -162,7 +162,7 @@ fn partners(config: &Config, registry: &SchemaRegistry, plans: &mut Plans) {
 }
 
 fn validity(partner: &Partner, today: Date) -> Vec<Finding> {
-    let hint = "agree on a new term and set `valid_to` in the partner's file, or take the agreement out";
+    let hint = "agree on a new term and set `valid_to` in the partner's file, or take the agreement out if another partner receives the dataset";
     // Another of the same dataset that holds on that day.
     let followed = |agreement: &Agreement, day: Date| {
         partner.agreements.iter().any(|other| {
