@@ -56,7 +56,8 @@ fn numbered(persons: &[Line], faults: &[Line]) -> BTreeMap<String, String> {
 /// What the window says today of each number, in their order.
 fn ask(data: &Path, names: &BTreeMap<String, String>) -> Vec<Value> {
     let today = clock::iso_date(clock::today());
-    let asked: Vec<Value> = names.keys().map(|number| json!({ "op": "checkEligibility", "id_number": number, "date": today })).collect();
+    let asked: Vec<Value> =
+        names.keys().map(|number| json!({ "op": "checkEligibility", "id_number": number, "date": today })).collect();
     let folder = tempfile::tempdir().unwrap();
     let input = folder.path().join("asked.json");
     std::fs::write(&input, Value::Array(asked).to_string()).unwrap();

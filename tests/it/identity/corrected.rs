@@ -2,7 +2,11 @@
 
 use people::{
     desk::Desk,
-    identity::{Evidence, PersonIndex, PersonQuery, hand::NO_CORRECTION, review::{Answer, DECIDED}},
+    identity::{
+        Evidence, PersonIndex, PersonQuery,
+        hand::NO_CORRECTION,
+        review::{Answer, DECIDED},
+    },
 };
 
 use super::{
