@@ -44,8 +44,27 @@ impl Sale {
         let given = given(sale, &amounts)?;
         let number = standard(&text(sale, "id_number")?)?;
         let sold_at = i64::try_from(moment.unix_timestamp_nanos() / 1_000_000).unwrap_or(i64::MAX);
-        let content = hash.hex(&json!([seq, number, sold_at, given, format!("{amounts:?}")]).to_string());
-        Ok(Self { seq, number, sold_at, sold_on: clock::in_china(moment).date(), amounts, given, content })
+        let sale = Self { seq, number, sold_at, sold_on: clock::in_china(moment).date(), amounts, given, content: String::new() };
+        Ok(Self { content: sale.hashed(&sale.amounts, hash), ..sale })
+    }
+
+    /// Whether a stored hash is that of this sale. Hashes tell an amount that was left out (`0`) from one of `0.00`, so both are tried.
+    pub(super) fn is(&self, stored: &str, hash: &KeyedHash) -> bool {
+        let spelled = |stated: u32| {
+            let mut amounts = self.amounts.clone();
+            let Amounts { basic_pay, critical_pay, commercial_pay, hospital_discount, special_pay, .. } = &mut amounts;
+            for (bit, paid) in [basic_pay, critical_pay, commercial_pay, hospital_discount, special_pay].into_iter().enumerate() {
+                if paid.is_zero() {
+                    *paid = if stated & (1 << bit) == 0 { Decimal::ZERO } else { Decimal::new(0, 2) };
+                }
+            }
+            amounts
+        };
+        self.content == stored || (0..32).any(|stated| self.hashed(&spelled(stated), hash) == stored)
+    }
+
+    fn hashed(&self, amounts: &Amounts, hash: &KeyedHash) -> String {
+        hash.hex(&json!([self.seq, self.number, self.sold_at, self.given, format!("{amounts:?}")]).to_string())
     }
 }
 
@@ -67,4 +86,26 @@ fn given(sale: &Map<String, Value>, bill: &Amounts) -> Result<i64, Fault> {
         return Ok(fen(given));
     }
     Err(bad("aid_pay", "what the pharmacy gave: more than 0, and no more than was in scope and nobody else paid"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A repeat that wrote 0 for what the first try left out was refused as another sale.
+    #[test]
+    fn an_amount_of_nothing_may_be_left_out_of_a_repeat() {
+        let hash = KeyedHash::new(&[7; 32]);
+        let with = |field: &str, paid: Value| {
+            let mut sale = json!({ "seq": 1, "sold_at": "2017-07-03T09:00:00+08:00", "id_number": "220171197001010053",
+                "total": 80, "in_scope": 80, "aid_pay": 10 });
+            sale[field] = paid;
+            Sale::read(&sale, &hash).unwrap()
+        };
+        let same = [with("total", json!("80.00")), with("basic_pay", json!(0)), with("special_pay", json!("0.00"))];
+        for sale in &same {
+            assert!(same.iter().all(|first| sale.is(&first.content, &hash)));
+            assert!(!sale.is(&with("basic_pay", json!(1)).content, &hash));
+        }
+    }
 }

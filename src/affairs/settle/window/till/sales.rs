@@ -267,10 +267,10 @@ impl Window {
         let sql = "SELECT seq, request_hash, state, reason, settle_no, aid, loss, late FROM aid_sale WHERE institution = $2 AND till = $3 \
                    AND seq IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows}) ORDER BY seq";
         let args = [Value::Array(rows).to_string().into(), till.caller.institution.as_str().into(), till.name.into()];
-        let content: BTreeMap<i64, &str> = sales.iter().map(|sale| (sale.seq, sale.content.as_str())).collect();
+        let sent: BTreeMap<i64, &Sale> = sales.iter().map(|sale| (sale.seq, sale)).collect();
         let shown = |row: &store::Row| {
             let seq = row.int(0);
-            if content.get(&seq).is_none_or(|content| *content != row.text(1)) {
+            if sent.get(&seq).is_none_or(|sale| !sale.is(row.str(1), &self.desk.hash)) {
                 tracing::error!(code = %KEY_REUSED, "a till used a number for another sale");
                 let fault = Fault::new(KEY_REUSED, "the number was used for another sale")
                     .hint("a till that begins anew needs a name of its own: `till`");
