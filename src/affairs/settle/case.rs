@@ -73,11 +73,7 @@ impl Amounts {
         };
         if let Some((at, key)) = fields.into_iter().find(|(at, key)| !at.is_empty() || !known.contains(&key.as_str())) {
             let fault = Fault::new(BAD_CASE, "a field is not known").at_pointer(format!("{at}/{key}"));
-            return Err(fault.meant(
-                key,
-                known.into_iter().filter(|name| !name.is_empty()),
-                "docs/settlement.md lists the fields",
-            ));
+            return Err(with_hint(fault, key, known));
         }
         // Amounts beside `input` count too. What was used of the year is the desk's own knowledge, and not taken from the caller.
         let [mut bill, mut input] = [bill.clone(), input.clone()];
@@ -360,6 +356,15 @@ pub(super) fn plain(number: &serde_json::Number) -> String {
     let Ok(exact) = text.parse::<Decimal>().or_else(|_| Decimal::from_scientific(&text)) else { return text };
     let fen = exact.round_dp(2);
     if (exact - fen).abs() < Decimal::new(1, 6) { fen.to_string() } else { exact.to_string() }
+}
+
+/// Names the field that was meant. An amount must not be sent to `insurance_type`, where it would not lessen the aid.
+fn with_hint(fault: Fault, key: &str, mut known: Vec<&str>) -> Fault {
+    let bare = key.to_lowercase().replace('_', "");
+    let of_soap = [("insurancepay", "basic_pay"), ("illnesspay", "critical_pay"), ("insuranceexpense", "in_scope")];
+    let key = of_soap.into_iter().find(|(soap, _)| bare.starts_with(*soap)).map_or(key, |(_, field)| field);
+    known.retain(|name| !name.is_empty() && (*name != "insurance_type" || bare.contains("ty")));
+    fault.meant(key, known, "docs/settlement.md lists the fields")
 }
 
 /// A name that is nearly the name of an amount is a slip of the pen, and an amount that is left out costs somebody money.

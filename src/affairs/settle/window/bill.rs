@@ -241,4 +241,16 @@ mod tests {
         assert!([json!(""), json!("ALL"), json!(0), json!(-900), json!("630"), json!("270.00")].into_iter().all(is_whole));
         assert!(!is_whole(json!("100.00")));
     }
+
+    /// The hint for `insurancePay` was `insurance_type`, where a number was passed over: who followed it got more aid.
+    #[test]
+    fn an_amount_is_not_sent_to_the_type_of_insurance() {
+        let one = |field: &str, value: Value| Map::from_iter([(field.to_owned(), value)]);
+        let hint = |field: &str| Amounts::of_bill(&one(field, json!(60)), &BESIDE).unwrap_err().hint.unwrap();
+        assert!(hint("insurancePay").contains("`basic_pay`") && hint("insuranceType").contains("`insurance_type`"));
+        assert!(!hint("insurance_amount").contains("`insurance_type`"));
+        let read = |value: Value| details(&one("insurance_type", value), "pharmacy").ok().map(Value::Object);
+        assert_eq!(read(json!(310)), Some(json!({ "insurance_type": "310" })));
+        assert_eq!((read(json!(7)), read(json!(60.5))), (Some(json!({})), None));
+    }
 }

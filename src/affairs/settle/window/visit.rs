@@ -270,10 +270,13 @@ pub(super) fn details(given: &Map<String, Value>, service: &str) -> Result<Map<S
         let code = diagnosis::icd10(code).ok_or_else(|| bad("icd10", "a code of ICD-10 such as I63.9 or I63.900x001"))?;
         details.insert("icd10".to_owned(), code.into());
     }
-    if let Some(code) = said("insurance_type") {
-        let known = CodeLists::embedded().get("insurance_type").and_then(|codes| codes.find(code));
-        let known = known.ok_or_else(|| bad("insurance_type", "a code of `insurance_type`"))?;
-        details.insert("insurance_type".to_owned(), known.code.as_str().into());
+    let find = |code: &str| CodeLists::embedded().get("insurance_type")?.find(code).map(|known| Value::from(known.code.as_str()));
+    // Another whole number may be a code of the institution's own; one with fen is an amount in the wrong field.
+    let is_read = |number: &String| find(number).is_some() || number.trim_end_matches('0').trim_end_matches('.').contains('.');
+    let number = given.get("insurance_type").filter(|code| code.is_number()).map(Value::to_string).filter(is_read);
+    if let Some(code) = said("insurance_type").or(number.as_deref()) {
+        let known = find(code).ok_or_else(|| bad("insurance_type", "a code of `insurance_type`"))?;
+        details.insert("insurance_type".to_owned(), known);
     }
     Ok(details)
 }
