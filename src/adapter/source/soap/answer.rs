@@ -9,6 +9,8 @@ use base::error::Fault;
 /// What an envelope holds.
 pub enum Answer {
     Document(Document),
+    /// Nothing at `payload`: the end of the pages, or else this fault.
+    Blank(Fault),
     /// `lasting` when the service blames the request: no retry mends it.
     Fault {
         lasting: bool,
@@ -58,11 +60,15 @@ impl Reader {
         if let Some(fault) = body.get("Fault") {
             return Ok(soap_fault(fault));
         }
-        let Some(Value::String(text)) = self.payload.iter().try_fold(&body, |value, name| value.get(name)).map(text_of) else {
-            return Err(shape());
+        let text = match self.payload.iter().try_fold(&body, |value, name| value.get(name)).map(text_of) {
+            Some(Value::String(text)) => text.trim_start(),
+            Some(Value::Null) => return Ok(Answer::Blank(shape())),
+            _ => return Err(shape()),
         };
-        let document = xml::document(text.trim_start().as_bytes(), &self.document)?;
-        Ok(Answer::Document(document))
+        match xml::document(text.as_bytes(), &self.document) {
+            Err(fault) if text.is_empty() => Ok(Answer::Blank(fault)),
+            document => document.map(Answer::Document),
+        }
     }
 }
 

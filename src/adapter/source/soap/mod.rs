@@ -151,7 +151,7 @@ pub fn rows_of(options: &ObjectOptions, bytes: &[u8]) -> Result<Vec<Result<Decod
     load::strip(&mut table);
     let operation: Operation = options::read(&table)?;
     match reader(&operation)?.read(bytes) {
-        Ok(Answer::Fault { lasting: _, fault }) => Err(vec![fault]),
+        Ok(Answer::Fault { lasting: _, fault } | Answer::Blank(fault)) => Err(vec![fault]),
         Ok(Answer::Document(document)) => match judge(&operation, &document) {
             Some((_, fault)) => Err(vec![fault]),
             None => Ok(document.rows),
@@ -191,28 +191,46 @@ struct Service {
 impl Pages for Service {
     async fn page(&self, since: Option<&str>, mark: &Mark) -> Result<Page, Error> {
         let page = if let Mark::Number(page) = mark { *page } else { self.operation.first_page };
+        page_or_end(page, self.operation.first_page, |page| self.ask(since, page)).await
+    }
+}
+
+/// A page, or the fault of a blank answer.
+type Heard = Result<Page, Fault>;
+
+/// Two blank answers are the end of the pages. One alone, or one for the first page, may be a failure behind which rows wait.
+async fn page_or_end<F: Future<Output = Result<Heard, Error>>>(page: u64, first: u64, ask: impl Fn(u64) -> F) -> Result<Page, Error> {
+    let fault = match ask(page).await? {
+        Ok(page) => return Ok(page),
+        Err(fault) => fault,
+    };
+    let is_end = page > first && ask(page + 1).await?.is_err();
+    Ok(if is_end { Page::Beyond } else { Page::Spoiled(vec![fault]) })
+}
+
+impl Service {
+    async fn ask(&self, since: Option<&str>, page: u64) -> Result<Heard, Error> {
         let post = self.template.fill(page, self.operation.page_size, since.unwrap_or_default());
         // A SOAP fault comes with status 500.
         let ask = Ask { url: self.url.clone(), shown: &self.operation.operation, post: Some(post), reads: &[200, 500] };
         self.client.fetch(&ask, &|status, bytes| self.read(status, bytes)).await
     }
-}
 
-impl Service {
-    fn read(&self, status: u16, bytes: Option<Vec<u8>>) -> Verdict<Page> {
-        let Some(bytes) = bytes else { return Verdict::Done(Page::Spoiled(vec![too_large()])) };
+    fn read(&self, status: u16, bytes: Option<Vec<u8>>) -> Verdict<Heard> {
+        let Some(bytes) = bytes else { return Verdict::Done(Ok(Page::Spoiled(vec![too_large()]))) };
         let document = match self.reader.read(&bytes) {
             Ok(Answer::Document(document)) if status == 200 => document,
             Ok(Answer::Fault { lasting, fault }) => {
                 return if lasting { Verdict::Lasting(fault) } else { Verdict::Passing(fault) };
             }
-            Err(fault) if status == 200 => return Verdict::Done(Page::Spoiled(vec![fault])),
+            Ok(Answer::Blank(fault)) if status == 200 => return Verdict::Done(Err(fault)),
+            Err(fault) if status == 200 => return Verdict::Done(Ok(Page::Spoiled(vec![fault]))),
             _ => return Verdict::Passing(Fault::new(super::UNREACHABLE, "the server failed")),
         };
         match judge(&self.operation, &document) {
             Some((true, fault)) => Verdict::Lasting(fault),
             Some((false, fault)) => Verdict::Passing(fault),
-            None => Verdict::Done(self.page_of(document)),
+            None => Verdict::Done(Ok(self.page_of(document))),
         }
     }
 
@@ -248,3 +266,23 @@ fn judge(operation: &Operation, document: &Document) -> Option<(bool, Fault)> {
 
 /// Largest document inside an envelope.
 const DOCUMENT_LIMIT: u64 = BODY_LIMIT as u64;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// An empty `return` behind the last page was a page that cannot be read, so that no sweep was ever whole.
+    #[tokio::test]
+    async fn two_blank_answers_behind_the_first_page_are_the_end() {
+        let reader = Reader::new("g", None, "D/r", &[]).unwrap();
+        let answer = reader.read(b"<Envelope><Body><gResponse><return/></gResponse></Body></Envelope>");
+        let Ok(Answer::Blank(blank)) = answer else { panic!("not blank") };
+        let ask = |page: u64| {
+            let heard = if page == 4 { Ok(Page::Rows(Vec::new(), Next::Numbered { total: None })) } else { Err(blank.clone()) };
+            std::future::ready(Ok::<Heard, Error>(heard))
+        };
+        assert!(matches!(page_or_end(1, 1, ask).await, Ok(Page::Spoiled(_))));
+        assert!(matches!(page_or_end(3, 1, ask).await, Ok(Page::Spoiled(_))));
+        assert!(matches!(page_or_end(5, 1, ask).await, Ok(Page::Beyond)));
+    }
+}
