@@ -122,6 +122,18 @@ fn a_typed_county_figure_gives_way_to_its_townships() {
     assert_eq!(json!(at(&reports, "220200000000", "13T20:00:00").totals), json!({ "A01": 1, "A02": 40 }));
 }
 
+/// The dead fell from 12 to 2 with the first township, and nothing said so.
+#[test]
+fn more_dead_in_the_report_of_a_county_stay_in_sight() {
+    let dead = |place: &str, time: &str, dead: i64| report(place, 1, "INITIAL", time, json!({ "A03": dead }));
+    let reports = [dead(COUNTY, "13T19:00:00", 12), dead(TOWN, "13T20:00:00", 2), dead(OTHER, "13T21:00:00", 10)];
+    let higher = |time: &str| {
+        let all = at(&reports, "220200000000", time).places.higher;
+        all.iter().map(|one| format!("{} {} {}", one.division, one.typed, one.counted)).collect::<String>()
+    };
+    assert_eq!(["13T19:30:00", "13T20:30:00", "13T21:30:00"].map(higher), ["", "220221000000 12 2", ""]);
+}
+
 #[test]
 fn one_place_in_two_events_that_are_one_counts_once() {
     let mut other = report(TOWN, 1, "INITIAL", "13T21:00:00", json!({ "A02": 120 }));

@@ -63,9 +63,20 @@ pub struct Places {
     pub refused: Vec<Refused>,
     /// Reports that count while a question about them is open.
     pub asked: Vec<Asked>,
+    /// Counties and prefectures whose own report counts no more, and has more dead and missing than the places below. For officers.
+    #[serde(skip)]
+    pub higher: Vec<Higher>,
     /// When the report was due that is missing of each silent or stale place.
     #[serde(skip)]
     pub due: BTreeMap<String, i64>,
+}
+
+/// Dead and missing as a county or prefecture typed them, and as they count.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Higher {
+    pub division: String,
+    pub typed: Decimal,
+    pub counted: Decimal,
 }
 
 /// Questions about a report that its county has not answered yet.
@@ -121,6 +132,11 @@ struct Counted<'a> {
 }
 
 impl Counted<'_> {
+    /// Dead and missing.
+    fn lost(&self) -> Decimal {
+        ["A03", "A04"].iter().filter_map(|code| self.figures.get(*code)).sum()
+    }
+
     /// The newer report, with the newer figures: that nothing is new in one event takes nothing from the other.
     fn or_newer(self, other: Self) -> Self {
         let time = |report: &Report| (report.as_of, report.submitted_at);
@@ -135,7 +151,11 @@ impl Counted<'_> {
 pub fn roll_up(event_no: &str, reports: &[Report], of: &str, at: i64) -> View {
     let mut places = Places::default();
     let below: Vec<&Report> = reports.iter().filter(|report| report.division.starts_with(stem(of))).collect();
-    let counted = without_proxies(newest(&below, at, &mut places));
+    let all = newest(&below, at, &mut places);
+    let typed = all.iter().filter(|(place, _)| level(place) < 4).map(|(place, one)| (place.clone(), one.lost()));
+    let typed: Vec<(String, Decimal)> = typed.collect();
+    let counted = without_proxies(all);
+    places.higher = typed.into_iter().filter_map(|(place, typed)| higher(place, typed, &counted)).collect();
     let townships: Vec<&String> = TOWNSHIPS.iter().filter(|code| code.starts_with(stem(of))).collect();
     note_missing(&counted, &townships, at, &mut places);
     let questions = check::questions(below.iter().copied().filter(|report| report.as_of <= at));
@@ -235,6 +255,13 @@ fn without_proxies(mut counted: BTreeMap<String, Counted<'_>>) -> BTreeMap<Strin
     counted
 }
 
+/// The first township that reports takes the place of its whole county: the fall must not pass unseen.
+fn higher(division: String, typed: Decimal, all: &BTreeMap<String, Counted<'_>>) -> Option<Higher> {
+    let below = all.iter().filter(|(place, _)| place.starts_with(stem(&division)));
+    let counted: Decimal = below.map(|(_, one)| one.lost()).sum();
+    (typed > counted).then_some(Higher { division, typed, counted })
+}
+
 fn note_missing(counted: &BTreeMap<String, Counted<'_>>, townships: &[&String], at: i64, places: &mut Places) {
     places.townships = townships.len();
     places.counted = counted.len();
@@ -305,9 +332,8 @@ fn main_hazard(counted: &BTreeMap<String, Counted<'_>>) -> String {
 
 fn direct(counted: &BTreeMap<String, Counted<'_>>) -> Vec<Direct> {
     let mut counties: BTreeMap<String, Decimal> = BTreeMap::new();
-    for (place, Counted { figures, .. }) in counted.iter().filter(|(place, _)| level(place) >= 3) {
-        let lost = ["A03", "A04"].iter().filter_map(|code| figures.get(*code)).sum::<Decimal>();
-        *counties.entry(whole(&place[..6])).or_default() += lost;
+    for (place, one) in counted.iter().filter(|(place, _)| level(place) >= 3) {
+        *counties.entry(whole(&place[..6])).or_default() += one.lost();
     }
     counties
         .into_iter()

@@ -7,7 +7,7 @@ use super::{
     },
     names::{place_in, place_of},
 };
-use affairs::disaster::view::View;
+use affairs::disaster::view::{Higher, View};
 
 /// Places of a kind that are named; of more the number is enough.
 const NAMED: usize = 12;
@@ -64,11 +64,18 @@ pub(super) fn others(lang: Lang, page: Page, seen: &View) -> Page {
         ),
     ];
     let rows = rows.into_iter().filter(|(.., codes)| !codes.is_empty());
-    let rows: Vec<Vec<Cell>> = rows
+    let mut rows: Vec<Vec<Cell>> = rows
         .map(|(health, what, codes)| {
             vec![Cell::health(lang, health), what.into(), Cell::number(codes.len()), named(codes).into()]
         })
         .collect();
+    for Higher { division, typed, counted } in &places.higher {
+        let what = match lang {
+            Lang::Zh => format!("本级填报死亡失踪 {typed} 人，未计入；按下级已报的 {counted} 人汇总"),
+            Lang::En => format!("itself reported {typed} dead and missing; the {counted} of the places below it count"),
+        };
+        rows.push(vec![Cell::health(lang, Health::Bad), what.into(), Cell::number(1_usize), place_in(&seen.division, division).into()]);
+    }
     if rows.is_empty() {
         return page;
     }
