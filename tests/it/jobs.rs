@@ -184,6 +184,10 @@ async fn a_row_that_stays_behind_in_a_split_is_counted_where_it_stays() {
     let output = Command::new(&python).args(["-c", program, tables, query]).output().unwrap();
     let expected = "[('goes', 'b'), ('later', 'b'), ('stays', 'a'), ('undated', 'b')]\n";
     assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{}", String::from_utf8_lossy(&output.stderr));
+    // A table that has had no row since the upgrade lacks the column.
+    let old = format!("{tables}; ALTER TABLE records DROP row_taken_at");
+    let output = Command::new(&python).args(["-c", program, &old, query]).output().unwrap();
+    assert_eq!(String::from_utf8_lossy(&output.stdout), expected.replace("'a'", "'b'"), "{output:?}");
 }
 
 /// The time at the source decided among versions of one sequence, where the router goes by their order; and a merge was a person.
