@@ -84,5 +84,6 @@ fn about(fault: Fault, slug: &str) -> Fault {
 fn warnings(plans: &Plans) -> Vec<String> {
     let (today, partners) = (clock::today(), plans.agreements.partners());
     let keys = plans.adapters.iter().flat_map(|spec| lint::personal_keys(spec, &plans.registry)).map(|fault| fault.to_string());
-    partners.iter().flat_map(|partner| super::partner::warnings(partner, today)).chain(keys).collect()
+    let unmet = partners.iter().flat_map(|partner| doctor::unmet(partner, &plans.registry));
+    partners.iter().flat_map(|partner| super::partner::warnings(partner, today)).chain(unmet).chain(keys).collect()
 }

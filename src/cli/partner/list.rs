@@ -22,7 +22,7 @@ pub(super) fn run(plans: &Plans, format: output::Format) -> anyhow::Result<ExitC
     let heads = ["partner", "name", "endpoint", "datasets", "agreements", "runs out"];
     output::say!("{}", output::table(heads, partners.iter().map(|partner| cells(partner, today))));
     for partner in partners {
-        for warning in warnings(partner, today) {
+        for warning in warnings(partner, today).into_iter().chain(hub::doctor::unmet(partner, &plans.registry)) {
             eprintln!("warning {warning}");
         }
     }

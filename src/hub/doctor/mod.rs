@@ -22,6 +22,7 @@ mod reach;
 mod shelf;
 mod sources;
 mod start;
+mod unmet;
 mod wire;
 
 use std::{future::Future, path::Path, pin::Pin, time::Duration};
@@ -41,6 +42,7 @@ pub use history::has_records;
 pub use orders::impersonal;
 pub use pem::look as certificates;
 pub use start::{impairs, misspelt, stops};
+pub use unmet::unmet;
 
 /// Nothing is wrong with what a check looked at.
 pub const IN_ORDER: Code = Code::new(8200);

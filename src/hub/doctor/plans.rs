@@ -8,6 +8,7 @@ use time::Date;
 use super::{
     Category::{Adapters, Agreements, Schemas},
     Finding,
+    unmet::{NEVER_MET, unmet},
 };
 use crate::{Secrets, tables};
 use adapter::spec::{self, AdapterSpec};
@@ -159,6 +160,9 @@ fn partners(config: &Config, registry: &SchemaRegistry, plans: &mut Plans) {
     let hint = "make the number `hashed`, or take the other field out or give it another form";
     let halves = plans.partners.iter().flat_map(halves::warnings);
     plans.findings.extend(halves.map(|message| Finding::warn(Agreements, GIVEN_AWAY, message, hint)));
+    let hint = "write the value as the schema has it: a code in quotes";
+    let never = plans.partners.iter().flat_map(|partner| unmet(partner, registry));
+    plans.findings.extend(never.map(|message| Finding::warn(Agreements, NEVER_MET, message, hint)));
 }
 
 fn validity(partner: &Partner, today: Date) -> Vec<Finding> {
