@@ -222,7 +222,10 @@ fn standing(view: &View) -> String {
         text.push_str(&format!("; the figures are of emergency level {level}"));
     }
     for one in &places.higher {
-        text.push_str(&format!("; {} itself reported {} dead and missing, the places below it {}", one.division, one.typed, one.counted));
+        text.push_str(&format!(
+            "; {} itself reported {} dead and missing, the places below it {}",
+            one.division, one.typed, one.counted
+        ));
     }
     for county in &view.direct {
         text.push_str(&format!("; {} reports directly: {} dead and missing", county.county, county.dead_and_missing));

@@ -178,7 +178,7 @@ fn tells(record: &Value, field: &str) -> bool {
 
 /// To JSON Schema `1.0` is the integer 1.
 fn is_same(value: &Value, wanted: &Value) -> bool {
-    value == wanted || value.is_f64() && wanted.is_i64() && value.to_string() == format!("{wanted}.0")
+    value == wanted || value.is_f64() && wanted.is_i64() && value.to_string().strip_suffix(".0") == Some(&wanted.to_string())
 }
 
 /// Compares a field (dotted; of a list any element) with a value; `None` if the record does not have it.

@@ -54,8 +54,7 @@ mod tests {
     fn a_number_is_never_a_code() {
         let schemas = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../schemas");
         let registry = SchemaRegistry::load(&schemas, Arc::new(|_: &str, _: &str| Some(true))).unwrap();
-        let may =
-            |dataset: &str, field: &str, wanted: Value| may_hold(registry.latest(&dataset.into()).unwrap(), field, &wanted);
+        let may = |dataset: &str, field: &str, wanted: Value| may_hold(registry.latest(&dataset.into()).unwrap(), field, &wanted);
         assert!(may("person", "sex", json!("1")) && !may("person", "sex", json!(1)));
         assert!(may("household", "members.name", json!("a")) && !may("household", "members.name", json!(true)));
     }

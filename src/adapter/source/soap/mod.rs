@@ -199,7 +199,11 @@ impl Pages for Service {
 type Heard = Result<Page, Fault>;
 
 /// Two blank answers are the end of the pages. One alone, or one for the first page, may be a failure behind which rows wait.
-async fn page_or_end<F: Future<Output = Result<Heard, Error>>>(page: u64, first: u64, ask: impl Fn(u64) -> F) -> Result<Page, Error> {
+async fn page_or_end<F: Future<Output = Result<Heard, Error>>>(
+    page: u64,
+    first: u64,
+    ask: impl Fn(u64) -> F,
+) -> Result<Page, Error> {
     let fault = match ask(page).await? {
         Ok(page) => return Ok(page),
         Err(fault) => fault,

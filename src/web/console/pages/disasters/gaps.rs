@@ -74,7 +74,12 @@ pub(super) fn others(lang: Lang, page: Page, seen: &View) -> Page {
             Lang::Zh => format!("本级填报死亡失踪 {typed} 人，未计入；按下级已报的 {counted} 人汇总"),
             Lang::En => format!("itself reported {typed} dead and missing; the {counted} of the places below it count"),
         };
-        rows.push(vec![Cell::health(lang, Health::Bad), what.into(), Cell::number(1_usize), place_in(&seen.division, division).into()]);
+        rows.push(vec![
+            Cell::health(lang, Health::Bad),
+            what.into(),
+            Cell::number(1_usize),
+            place_in(&seen.division, division).into(),
+        ]);
     }
     if rows.is_empty() {
         return page;
