@@ -92,6 +92,23 @@ async fn a_human_gives_a_number_to_its_claimant_and_back() {
     }
 }
 
+/// Both answers were refused then, and no new question came.
+#[tokio::test]
+async fn a_number_that_records_took_back_can_be_given_again() {
+    let database = Database::sqlite();
+    let desk = database.desk().await;
+    let hers = one(&desk.index, daughter(NUMBERS[0])).await.key;
+    one(&desk.index, father("2")).await;
+    let id = desk.index.reviews(Some("open"), None, 10).await.unwrap().remove(0).id;
+    desk.answer(&id, Answer::Correct, "seen the cards").await.unwrap();
+    one(&desk.index, of("b", daughter(NUMBERS[0]))).await;
+    assert_eq!(desk.index.by_number(NUMBERS[0]).await.unwrap(), Some(hers));
+    for answer in [Answer::Reject, Answer::Correct] {
+        desk.answer(&id, answer, "seen the cards").await.unwrap();
+    }
+    the_number_is_his(&desk).await;
+}
+
 #[tokio::test]
 async fn a_number_that_has_gone_over_is_not_given_again() {
     let database = Database::sqlite();

@@ -7,7 +7,13 @@ use super::{
     back::part,
     correct::{WORD, one},
 };
-use crate::identity::{StoreIndex, hot::place, load, review::Item, write};
+use crate::identity::{
+    StoreIndex,
+    hot::place,
+    load,
+    review::{Answer, Item},
+    write,
+};
 use base::{envelope::PersonKey, error::Fault};
 use store::{Error, Rows, Tx};
 
@@ -19,10 +25,14 @@ impl StoreIndex {
         let word = self.lore.open(&item.said_id, &one(tx, WORD, &item.said_id).await?).map_err(failed)?;
         let number = &word.number.as_ref().ok_or_else(cannot_go)?.hash;
         let seats = load::read(tx, &self.lore, &[place(from_seq), place(to_seq)]).await.map_err(failed)?;
-        let holds = seats.iter().any(|seat| seat.key == from && seat.numbers.contains(number));
+        let has = |key: &PersonKey| seats.iter().any(|seat| seat.key == *key && seat.numbers.contains(number));
+        // New records have taken it back, and nobody is asked about these two again: this question must go on taking answers.
+        if item.other_answer() == Some(Answer::Reject) && has(&to) {
+            return Ok(());
+        }
         // That somebody has two numbers is another decision.
         let claims = seats.iter().any(|seat| seat.key == to && seat.numbers.is_empty() && seat.word_with(number).is_some());
-        if !(holds && claims) {
+        if !(has(&from) && claims) {
             return Err(cannot_go());
         }
         self.tell_apart(tx, &from, &to, "review").await?;
