@@ -54,20 +54,10 @@ async fn decided(console: &Console, viewer: &Viewer) -> Result<Page, Fault> {
     let (mut shown, has_older) = (Vec::new(), i64::try_from(rows.len()) == Ok(NEWEST));
     for row in rows.into_iter().filter(|row| row.system == SYSTEM) {
         let body: Value = serde_json::from_str(&row.body).unwrap_or_default();
-        let what = match body["decision"].as_str() {
-            Some("corrected") if body["about"] == "number-held-by-other-name" => lang.t("证件号转移", "number given over"),
-            Some("merged" | "accepted" | "corrected") if body["persons"][0] != body["persons"][1] => lang.t("合并", "merged"),
-            Some("split") => lang.t("拆分", "split"),
-            Some("undone") => lang.t("撤销", "taken back"),
-            _ => continue,
-        };
+        let Some((what, href)) = listed(lang, &body) else { continue };
         let key = body["persons"][0].as_str().unwrap_or_default();
         let keys = keys_of(store, key).await.map_err(|error| error.fault())?;
         if shown.len() < MOST && in_scope(console, viewer, &keys).await.map_err(|error| error.fault())? {
-            let href = match body["change"].as_str() {
-                Some(id) if !id.is_empty() => address(id),
-                _ => format!("/console/changes?key={key}"),
-            };
             let reason = body["reason"].as_str().unwrap_or_default();
             shown.push(vec![moment(row.at).into(), what.into(), reason.into(), Cell::link(lang.t("查看", "Look"), href)]);
         }
@@ -77,6 +67,26 @@ async fn decided(console: &Console, viewer: &Viewer) -> Result<Page, Fault> {
     let caption = lang.t("人工决定（最近的在前）", "Decisions of people, the newest first");
     let is_cut = has_older || shown.len() == MOST;
     Ok(Page::new(lang.t("合并与拆分", "Merges and splits")).table_or(caption, &heads, shown, none).cut_if(lang, is_cut))
+}
+
+/// What a decision is called, and where it can be changed. Whose a number is, is said at its question, which is in no other list.
+fn listed(lang: Lang, body: &Value) -> Option<(&'static str, String)> {
+    let are_two = body["persons"][0] != body["persons"][1];
+    let is_claim = are_two && body["about"] == "number-held-by-other-name";
+    let question = || format!("/console/reviews/{}", body["review"].as_str().unwrap_or_default());
+    let what = match body["decision"].as_str()? {
+        "corrected" if is_claim => return Some((lang.t("证件号转移", "number given over"), question())),
+        "rejected" if is_claim => return Some((lang.t("认定为非同一人", "two persons"), question())),
+        "merged" | "accepted" | "corrected" if are_two => lang.t("合并", "merged"),
+        "split" => lang.t("拆分", "split"),
+        "undone" => lang.t("撤销", "taken back"),
+        _ => return None,
+    };
+    let href = match body["change"].as_str() {
+        Some(id) if !id.is_empty() => address(id),
+        _ => format!("/console/changes?key={}", body["persons"][0].as_str().unwrap_or_default()),
+    };
+    Some((what, href))
 }
 
 /// Everything that happened to one person, by evidence too.
@@ -236,4 +246,24 @@ async fn take_back(console: &Console, act: &Act, id: &str) -> Result<String, Fau
     check(console, &act.viewer, change.person_key.as_str()).await?;
     let _turn = console.writing.lock().await;
     Ok(desk.undo(id, &reason).await?.change)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// No page led to a closed question, where a number is given over or back.
+    #[test]
+    fn a_decision_about_a_number_leads_to_its_question() {
+        let href = |decision: &str, about: &str| {
+            let body = json!({ "decision": decision, "about": about, "review": "1", "persons": ["a", "b"], "change": "" });
+            listed(Lang::Zh, &body).map(|(_, href)| href)
+        };
+        for decision in ["corrected", "rejected"] {
+            assert_eq!(href(decision, "number-held-by-other-name").as_deref(), Some("/console/reviews/1"));
+        }
+        assert_eq!(href("rejected", "uncertain-match"), None);
+    }
 }
