@@ -41,6 +41,15 @@ async fn what_was_given_is_no_difference(side: &Side) {
     }
 }
 
+/// The twin of that sale differed by the loss.
+async fn what_was_taken_back_is_no_difference(side: &Side) {
+    let sql = "SELECT idem_key, settled_on FROM settlement WHERE visit_no = 'OFFLINE-B-2' AND reverses <> ''";
+    let twin = side.running.hub.store.read(sql, &[]).await.unwrap();
+    let file = json!({ "lines": [{ "idem_key": twin[0].text(0), "aid_pay": "-80.00", "status": "SETTLED" }] });
+    let (_, told) = side.post(PHARMACY, &format!("/v1/aid/days/{}", twin[0].text(1)), file, "day-twin").await;
+    assert_eq!(told["results"]["MATCH"], 1, "{told}");
+}
+
 /// It counted against the limit beside itself, and the pharmacy bore it.
 async fn a_reversed_sale_may_come_again(side: &Side) {
     let send = async |sales: Value, key: &str| {
@@ -131,6 +140,7 @@ async fn a_pharmacy_sells_without_a_line(db: Db) {
     assert!(status < 300, "{told}");
     let desk = side.running.hub.store.read("SELECT seq FROM aid_sale WHERE loss > 0 AND clearing_no = ''", &[]).await.unwrap();
     assert!(matches!(&desk[..], [sale] if sale.int(0) == 8), "that of a sale that is taken back does not");
+    what_was_taken_back_is_no_difference(&side).await;
     gaps_close_from_either_side(&side).await;
     a_reversed_sale_may_come_again(&side).await;
 

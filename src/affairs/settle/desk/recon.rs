@@ -106,11 +106,12 @@ impl Desk {
         let mut tx = self.turn(institution).await?;
         // An adjustment is between the county and the statement.
         let sql = "SELECT idem_key, aid, status, COALESCE((SELECT MAX(a.loss) FROM aid_sale a WHERE a.person = settlement.person \
-                   AND a.institution = settlement.institution AND a.settle_no = settlement.settle_no), 0) \
+                   AND a.institution = settlement.institution AND a.settle_no = COALESCE(NULLIF(settlement.reverses, ''), settlement.settle_no)), 0) \
+                   * CASE WHEN reverses = '' THEN 1 ELSE -1 END \
                    FROM settlement WHERE institution = $1 AND settled_on = $2 AND adjusts = 0";
         for row in tx.read(sql, &[institution.into(), date.into()]).await? {
             let (hub, site) = lines.entry(row.text(0)).or_default();
-            // A till may tell what it gave: the aid and the county's loss.
+            // A till may tell what it gave, or took back: the aid and the county's loss.
             let given = row.int(1) + row.int(3);
             let aid = if site.as_ref().is_some_and(|(told, _)| *told == given) { given } else { row.int(1) };
             *hub = Some((aid, row.text(2)));
