@@ -283,12 +283,12 @@ fn confirm(lang: Lang, sides: &Sides, answer: Answer, reason: &str) -> Page {
     let (value, told, button) = match answer {
         Answer::Correct if sides.item.is_claim() => (
             "correct",
-            lang.t("证件号将由第二人转归第一人", "The number goes from the second person to the first"),
+            lang.t("证件号将由人员乙转归人员甲", "The number goes from the second person to the first"),
             lang.t("确认转移证件号", "Give the number over"),
         ),
         Answer::Reject => (
             "reject",
-            lang.t("证件号将由第一人退回第二人", "The number goes back from the first person to the second"),
+            lang.t("证件号将由人员甲退回人员乙", "The number goes back from the first person to the second"),
             lang.t("确认退回证件号", "Give the number back"),
         ),
         Answer::Correct => (
