@@ -5,14 +5,19 @@ use serde_json::{Map, Value};
 use adapter::decode::Decoded;
 use base::json;
 
-/// CSV with a header; nothing when the rows do not have the same columns.
+/// CSV with a header; nothing when the rows do not have the same columns, or one names them all and would be a second header.
 pub fn csv(rows: &[Decoded]) -> Option<Vec<u8>> {
     let columns: Vec<&String> = rows.first()?.data.as_object()?.keys().collect();
     let mut text = line(columns.iter().map(|name| name.as_str()));
     for row in rows {
         let fields = row.data.as_object()?;
         let values: Option<Vec<&str>> = columns.iter().map(|name| fields.get(*name)?.as_str()).collect();
-        text.push_str(&line(values?.into_iter()));
+        let values = values?;
+        let is_named = |name: &&String| name.is_empty() || values.iter().any(|value| value.trim().eq_ignore_ascii_case(name));
+        if columns.iter().all(is_named) {
+            return None;
+        }
+        text.push_str(&line(values.into_iter()));
     }
     Some(text.into_bytes())
 }
