@@ -39,7 +39,8 @@ impl Road {
 
 async fn what_has_arrived_gets_its_receipt_after_the_end_of_its_agreement(db: Db) {
     let mut road = Road::new(db, &["bank"]).await;
-    road.read(&[1, 2, 3, 4, 5].map(|sequence| said("P000001", sequence, "1.00"))).await;
+    road.read(&[(1, "1.00"), (2, "2.00"), (3, "3.00"), (4, "4.00"), (5, "5.00")].map(|(at, amount)| said("P000001", at, amount)))
+        .await;
     road.route().await;
     let events = road.try_in_vain(5).await;
     for sql in [
