@@ -23,7 +23,7 @@ pub fn is_plausible(name: &str) -> bool {
 /// `wang li`. A character without a known reading is `?`, as old systems write it.
 pub fn sound(name: &str) -> String {
     let bare = name.split(['(', '（']).next().unwrap_or_default();
-    let letters = bare.chars().filter(|letter| letter.is_alphanumeric() || *letter == '?');
+    let letters = bare.chars().filter(|letter| letter.is_alphanumeric() || is_private(*letter) || matches!(letter, '?' | '？'));
     letters.map(syllable).collect::<Vec<_>>().join(" ")
 }
 
@@ -69,6 +69,8 @@ mod tests {
         assert_eq!(sound("阿不都·热合曼"), sound("阿不都热合曼"));
         assert_eq!(sound("张𠮷"), sound("张吉"));
         assert_ne!(sound("王建国"), sound("王建军"));
-        assert_eq!(sound("李?"), "li ?");
+        for name in ["李?", "李？", "李\u{f0001}"] {
+            assert_eq!(sound(name), "li ?");
+        }
     }
 }

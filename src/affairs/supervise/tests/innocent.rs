@@ -161,3 +161,16 @@ async fn a_living_subsidy_may_last_as_long_as_the_last_case() {
     }
     assert_eq!(world.open().await, ["R3-living p2"]);
 }
+
+#[tokio::test]
+async fn a_rare_character_that_a_bank_cannot_write_accuses_nobody() {
+    let world = World::new().await;
+    for (place, holder) in ["王??国", "王？国", "王??", "李??国"].into_iter().enumerate() {
+        let (account, key) = (format!("62{place}"), format!("line{place}"));
+        let mut due = payment("201603", "PAID", &account, "王建国");
+        due["case_no"] = json!(format!("220105UD2016010500000{place}"));
+        world.tell("urban-dibao", "assistance-payment", &format!("due{place}"), &[account.as_str()], due).await;
+        world.tell("fund-payment", "assistance-payment", &key, &[key.as_str()], payment("201603", "PAID", &account, holder)).await;
+    }
+    assert_eq!(world.open().await, ["R8 line3"]);
+}
