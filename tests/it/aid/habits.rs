@@ -58,11 +58,12 @@ async fn a_diagnosis_of_the_insurance_is_admitted(db: Db) {
 async fn the_office_hears_of_whom_no_number_finds(db: Db) {
     let side = Side::start(&db, 0).await;
     let hub = &side.running.hub;
-    for (person, name) in ["李杨宝宝", "哑巴", "王建国"].into_iter().enumerate() {
+    let cases = [("李杨宝宝", "IN_BENEFIT"), ("哑巴", "IN_BENEFIT"), ("王建国", "IN_BENEFIT"), ("王丽之子", "TERMINATED")];
+    for (person, (name, status)) in cases.into_iter().enumerate() {
         let case = format!("220171UD20170105{person:06}");
         let record = json!({ "case_no": case, "category": "UD", "applicant_name": name, "applicant_id_number": number(person),
-            "household_ref": format!("family:{case}"), "division_code": "220171001001", "apply_date": "2017-01-05", "status": "IN_BENEFIT",
-            "covered_count": 1, "near_relative": false, "history": [{ "step": "IN_BENEFIT", "at": "2017-02-01T09:00:00+08:00" }] });
+            "household_ref": format!("family:{case}"), "division_code": "220171001001", "apply_date": "2017-01-05", "status": status,
+            "covered_count": 1, "near_relative": false, "history": [{ "step": status, "at": "2017-02-01T09:00:00+08:00" }] });
         publish(hub, "assistance-case", &case, record).await;
     }
     side.running.wait_until_drained().await;
