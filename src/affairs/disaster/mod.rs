@@ -9,6 +9,7 @@
 
 pub mod act;
 pub mod check;
+mod counted;
 pub mod course;
 pub mod due;
 pub mod figures;
