@@ -6,18 +6,20 @@ use quick_xml::{
     Error, XmlVersion,
     events::{BytesDecl, BytesStart, Event},
 };
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use super::{
     DECLARED, DEEPEST, DEPTH, DTD, PATH, Rules, SYNTAX, TOKEN_BYTES, TOO_LARGE,
-    build::{Builder, Usual, attributes, bare_ampersand, resolve},
+    build::{Usual, attributes, resolve},
     events::Events,
     misfit,
     text::{MISFIT, Stop},
 };
-use crate::decode::{BadRow, Decoded, ENCODING, ROW_TOO_LONG, UNREADABLE, charset::Charset};
+use crate::decode::{BadRow, Decoded, UNREADABLE, charset::Charset};
 use base::error::Fault;
-use map::data::{Data, Facts, no_facts};
+use map::data::Facts;
+
+mod row;
 
 const XML: XmlVersion = XmlVersion::Implicit1_0;
 /// Facts outside the rows that are kept, and the length of each.
@@ -256,106 +258,6 @@ impl Walker {
                 .hint("compare `rows` with the document"));
         }
         Ok(Step::End)
-    }
-
-    fn row<'a>(&mut self, events: &mut impl Events<'a>) -> Result<Result<Decoded, BadRow>, Fault> {
-        self.number += 1;
-        self.found = true;
-        let rules = Arc::clone(&self.rules);
-        let mut builder = Builder::new(&rules, self.keeps, &self.usual);
-        self.fill(&mut builder, events)?;
-        Ok(self.finish(builder).map_err(|fault| BadRow::new(self.number, vec![fault], events.tape())))
-    }
-
-    /// It is not read as a row: of a changed one ADO writes the former state and a part of the new.
-    /// Without fields it is a fact, such as a return code.
-    fn stray<'a>(&mut self, events: &mut impl Events<'a>) -> Result<Option<BadRow>, Fault> {
-        self.nearly = true;
-        let name: String = self.first.as_ref().map(|start| start.local_name().as_ref().to_owned()).unwrap_or_default();
-        let (rules, mut usual) = (Arc::clone(&self.rules), Usual::default());
-        let mut builder = Builder::new(&rules, true, &usual);
-        self.fill(&mut builder, events)?;
-        if let Ok(Value::Object(fields)) = builder.finish(&mut usual).map(Data::into_json)
-            && fields.keys().all(|field| field == "#text")
-        {
-            self.facts = None;
-            keep(&mut self.header, name, fields.get("#text").and_then(Value::as_str).unwrap_or_default().to_owned());
-            return Ok(None);
-        }
-        self.number += 1;
-        let fault = Fault::new(PATH, "a row lies deeper than the others, or has their name in another case")
-            .expected(format!("elements `{}`", rules.path.join("/")))
-            .hint("have the sender write all rows alike; the others are read");
-        Ok(Some(BadRow::new(self.number, vec![fault], events.tape())))
-    }
-
-    /// Reads an element from behind its start tag to its end.
-    fn fill<'a>(&mut self, builder: &mut Builder<'_>, events: &mut impl Events<'a>) -> Result<(), Fault> {
-        let rules = Arc::clone(&self.rules);
-        if let Some(start) = self.first.take() {
-            builder.open(&start);
-        }
-        let begin = events.given();
-        let mut buffer = std::mem::take(&mut self.buffer);
-        loop {
-            let taken = match events.next(&mut buffer, true) {
-                Ok(event) => self.take(builder, &event),
-                Err(error) => Err(broken(events.stop(), Some(&error), &rules)),
-            };
-            if taken.map_err(|fault| fault.at_row(events.line()))? {
-                break;
-            }
-            if events.given() - begin > rules.row_bytes {
-                let fault = Fault::new(ROW_TOO_LONG, "the row is too long");
-                builder
-                    .refuse(fault.expected(format!("at most {} bytes", rules.row_bytes)).hint("raise `row_limit` if it is good"));
-            }
-        }
-        self.buffer = buffer;
-        Ok(())
-    }
-
-    /// One event of a row; true at its end.
-    fn take(&self, builder: &mut Builder<'_>, event: &Event<'_>) -> Result<bool, Fault> {
-        match event {
-            Event::Start(start) => {
-                if start.name().as_ref().len() > NAME_BYTES {
-                    return Err(Fault::new(TOO_LARGE, "the name of an element is too long"));
-                }
-                if builder.depth() + self.depth >= DEEPEST {
-                    return Err(Fault::new(DEPTH, format!("elements nest deeper than {DEEPEST}")));
-                }
-                builder.open(start);
-            }
-            Event::End(_) => return Ok(builder.close()),
-            Event::Text(text) => match text.xml_content(XML) {
-                // References are events of their own.
-                text if text.contains('&') => builder.refuse(bare_ampersand()),
-                text => builder.text(&text),
-            },
-            Event::CData(text) => builder.text(&text.xml_content(XML)),
-            Event::GeneralRef(reference) => builder.reference(reference),
-            Event::Eof => return Err(Fault::new(SYNTAX, "the document ends in the midst of a row")),
-            Event::DocType(_) => return Err(Fault::new(DTD, "the document has a DTD in the midst of a row")),
-            Event::Decl(_) => return Err(Fault::new(SYNTAX, "an XML declaration stands in the midst of a row")),
-            Event::Empty(_) | Event::Comment(_) | Event::PI(_) => {}
-        }
-        Ok(false)
-    }
-
-    fn finish(&mut self, builder: Builder<'_>) -> Result<Decoded, Fault> {
-        let beyond_ascii = builder.beyond_ascii;
-        let row = builder.finish(&mut self.usual);
-        let misfit = row.as_ref().is_err_and(|fault| fault.code == ENCODING);
-        self.chinese += u64::from(beyond_ascii || misfit);
-        self.misfits += u64::from(misfit);
-        let data = row?;
-        if !self.keeps {
-            return Ok(Decoded { number: self.number, data, meta: no_facts() });
-        }
-        let header = &self.header;
-        let facts = || if header.is_empty() { no_facts() } else { json!({ "header": header }).into() };
-        Ok(Decoded { number: self.number, data, meta: Arc::clone(self.facts.get_or_insert_with(facts)) })
     }
 
     /// The fault of a document that is in another charset throughout; known at its end.
