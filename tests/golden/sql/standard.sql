@@ -2,10 +2,10 @@ SELECT "ID", "MOD_TIME", "JE", "RV" FROM "dibao"."T_HJXX" source FETCH FIRST 500
 
 SELECT "ID", "MOD_TIME", "JE", "RV" FROM "dibao"."T_HJXX" source WHERE source."MOD_TIME" IS NOT NULL ORDER BY source."MOD_TIME", source."ID" FETCH FIRST 512 ROWS ONLY;
 
-SELECT "ID", "MOD_TIME", "JE", "RV" FROM "dibao"."T_HJXX" source WHERE source."MOD_TIME" >= CAST(? AS TIMESTAMP) AND (source."MOD_TIME" > CAST(? AS TIMESTAMP) OR (source."MOD_TIME" = CAST(? AS TIMESTAMP) AND source."ID" > ?)) AND source."MOD_TIME" <= CAST(? AS TIMESTAMP) ORDER BY source."MOD_TIME", source."ID" FETCH FIRST 512 ROWS ONLY;
+SELECT "ID", "MOD_TIME", "JE", "RV" FROM "dibao"."T_HJXX" source WHERE source."MOD_TIME" >= CAST(? AS TIMESTAMP) AND (source."MOD_TIME" > CAST(? AS TIMESTAMP) OR (source."MOD_TIME" = CAST(? AS TIMESTAMP) AND (source."ID" > ? OR source."ID" IS NULL))) AND source."MOD_TIME" <= CAST(? AS TIMESTAMP) ORDER BY source."MOD_TIME", source."ID" FETCH FIRST 512 ROWS ONLY;
 -- 2017-07-03 09:00:00 | 2017-07-03 09:00:00 | 2017-07-03 09:00:00 | 7 | 2017-07-03 09:00:00
 
-SELECT "ID", "MOD_TIME", "JE", "RV" FROM "dibao"."T_HJXX" source WHERE source."RV" >= CAST(? AS DECIMAL(38, 0)) AND (source."RV" > CAST(? AS DECIMAL(38, 0)) OR (source."RV" = CAST(? AS DECIMAL(38, 0)) AND source."ID" > ?)) AND source."RV" IS NOT NULL ORDER BY source."RV", source."ID" FETCH FIRST 512 ROWS ONLY;
+SELECT "ID", "MOD_TIME", "JE", "RV" FROM "dibao"."T_HJXX" source WHERE source."RV" >= CAST(? AS DECIMAL(38, 0)) AND (source."RV" > CAST(? AS DECIMAL(38, 0)) OR (source."RV" = CAST(? AS DECIMAL(38, 0)) AND (source."ID" > ? OR source."ID" IS NULL))) AND source."RV" IS NOT NULL ORDER BY source."RV", source."ID" FETCH FIRST 512 ROWS ONLY;
 -- 00000000000007D1 | 00000000000007D1 | 00000000000007D1 | 7
 
 SELECT "RV" FROM "dibao"."T_HJXX" source WHERE source."RV" IS NOT NULL ORDER BY source."RV" DESC FETCH FIRST 1 ROWS ONLY;

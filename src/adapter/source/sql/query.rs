@@ -68,7 +68,8 @@ impl Builder {
 
     /// What comes behind a value of a key in the order of the database. NULL has its place there, and no comparison finds it.
     fn behind(&mut self, table: &Table, column: &str, value: &str) -> String {
-        let is_null_last = matches!(self.dialect, Dialect::Postgres | Dialect::Kingbase | Dialect::Oracle);
+        // Standard SQL leaves it open. It is what PostgreSQL and its kin get behind ODBC, and most that put NULL first are known by name.
+        let is_null_last = matches!(self.dialect, Dialect::Postgres | Dialect::Kingbase | Dialect::Oracle | Dialect::Generic);
         let name = table.column(column);
         match (value == NULL, is_null_last) {
             // Behind a word that no row has any more, all come again.
