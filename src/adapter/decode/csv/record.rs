@@ -83,8 +83,9 @@ impl<'a> Records<'a> {
             let too_long = line.too_long || bytes.len() > self.limit;
             // The line goes on in a quoted field: those before it need not be looked at again.
             let open = self.ends_open(&[&b"\""[..], &line.bytes[..]].concat());
+            let is_other = self.is_record_with_quote(&line.bytes);
             taken.push(line);
-            if too_long {
+            if too_long || is_other {
                 break;
             }
             if !open {
@@ -98,6 +99,12 @@ impl<'a> Records<'a> {
             self.back.push_front(line);
         }
         Ok(Record { open_quote: true, ..single(first) })
+    }
+
+    /// Whether a line has all fields by itself, and its first quote stands in the midst of a text, where it ends no field.
+    fn is_record_with_quote(&self, line: &[u8]) -> bool {
+        let behind = memchr::memchr(b'"', line).and_then(|at| line.get(at + 1));
+        behind.is_some_and(|byte| ![b'"', b' ', self.delimiter].contains(byte)) && self.width_of(line) == self.width
     }
 
     fn next_line(&mut self) -> io::Result<Option<Line>> {

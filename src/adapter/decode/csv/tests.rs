@@ -62,6 +62,9 @@ fn a_stray_quote_does_not_swallow_the_rows_up_to_the_next_quote() {
     let rows = read("", b"A,B\n\"1,2\n3,4\n5,\"6\"\n7,8\n");
     assert_eq!(rows[0], Err((2, QUOTE)));
     assert_eq!(rows.iter().filter(|row| row.is_ok()).count(), 3);
+    // Both in one column: joined, the lines have as many fields as one.
+    let rows = read("", b"A,B\n\"1,2\n3,4\n5\"x,6\n");
+    assert_eq!(rows, [Err((2, QUOTE)), Ok(json!({"A": "3", "B": "4"})), Ok(json!({"A": "5\"x", "B": "6"}))]);
 }
 
 #[test]
