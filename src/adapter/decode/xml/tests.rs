@@ -197,6 +197,8 @@ fn a_row_beside_the_path_is_refused() {
 fn rows_of_another_list_are_no_fault() {
     let removed = "<removed><item a='1'/></removed>";
     check(&list(removed), &[]);
+    let rules = Rules::new(&"rows = 'D/r'".parse().unwrap()).unwrap();
+    assert!(document(b"<D><l><r><a>1</a></r></l></D>", &rules).is_err(), "a list of any other name may be ours");
     let rows = format!("{removed}<item><children><item a='2'/></children></item><data><item a='3'/></data>");
     check(&list(&rows), &[Ok(json!({"children": {"item": {"@a": "2"}}}))]);
 }

@@ -170,7 +170,9 @@ async fn a_rare_character_that_a_bank_cannot_write_accuses_nobody() {
         let mut due = payment("201603", "PAID", &account, "王建国");
         due["case_no"] = json!(format!("220105UD2016010500000{place}"));
         world.tell("urban-dibao", "assistance-payment", &format!("due{place}"), &[account.as_str()], due).await;
-        world.tell("fund-payment", "assistance-payment", &key, &[key.as_str()], payment("201603", "PAID", &account, holder)).await;
+        world
+            .tell("fund-payment", "assistance-payment", &key, &[key.as_str()], payment("201603", "PAID", &account, holder))
+            .await;
     }
     assert_eq!(world.open().await, ["R8 line3"]);
 }

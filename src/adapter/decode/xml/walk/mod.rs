@@ -29,8 +29,8 @@ const FACT_BYTES: usize = 4096;
 const NAME_BYTES: usize = 256;
 /// Where ADO keeps the new and the changed rows of a list.
 const PENDING: [&str; 2] = ["rs:insert", "rs:update"];
-/// Names that say nothing of the rows in them. Any other, such as `removed`, may be that of another list.
-const WRAPPERS: [&str; 6] = ["all", "data", "items", "list", "records", "rows"];
+/// Parts of the names of lists that another object reads: a document may have nothing else. Any other name may hide our rows.
+const REMOVALS: [&str; 6] = ["remov", "delet", "cancel", "before", "删除", "注销"];
 
 /// Walks through a document, row by row. It does not hold the document: the events are handed to each step.
 pub struct Walker {
@@ -208,7 +208,8 @@ impl Walker {
         if is_last && is_child {
             self.aside = start.name().as_ref().to_owned();
         } else if is_last && is_named {
-            self.nearly |= WRAPPERS.iter().any(|wrapper| wrapper.eq_ignore_ascii_case(&self.aside));
+            let around = self.aside.to_lowercase();
+            self.nearly |= !REMOVALS.iter().any(|part| around.contains(part));
         } else if is_named && is_child {
             self.matched += 1;
             self.parent_seen |= self.matched + 1 == self.rules.path.len();
