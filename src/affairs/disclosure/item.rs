@@ -11,8 +11,9 @@ pub const WITHHELD: &str = "***";
 
 /// Longest name of a person; those of minorities are long.
 const LONGEST: usize = 20;
-/// What tells of an illness, a disability or a loss. No name of a person has these words.
-const ILLNESS: &str = "病 症 癌 瘤 残 障 瘫 聋 哑 盲 痴 癫 痫 梗 肝 肾 肺 精神 透析 艾滋 中风 结核 尿毒 抑郁 自闭 弱智 失明 失能 截肢 孤儿 已故 死亡";
+/// What tells of an illness, a disability, a loss, a ward or a prison. No name of a person has these words.
+const ILLNESS: &str = "病 症 癌 瘤 残 障 瘫 聋 哑 盲 痴 癫 痫 梗 肝 肾 肺 精神 透析 艾滋 中风 结核 尿毒 抑郁 自闭 弱智 失明 失能 截肢 孤儿 已故 死亡 \
+    白血 梅毒 麻风 低智 吸毒 服刑 孤女 弃婴 监护 代养";
 /// Common surnames, with which hardly any given name begins.
 const SURNAMES: &str =
     "王李张刘陈杨黄赵吴周徐孙马朱胡郭何高罗郑梁谢宋唐许韩冯邓曹彭曾肖田董袁潘于蒋蔡余杜苏程魏吕丁任沈姚卢姜崔朴";
@@ -72,9 +73,10 @@ fn is_amount(text: &str) -> bool {
 /// A telephone number of an office: digits and hyphens, too short for an identity number.
 pub(super) fn hotline(text: &str) -> Option<&str> {
     let good = (5..=14).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
-    // A mobile number is somebody's own.
-    let is_mobile = |number: &str| number.len() == 11 && number.starts_with('1');
+    // A mobile number is somebody's own, also with a digit too many or too few. 010 is Beijing.
+    let is_mobile = |number: &str, least: usize| number.len() >= least && number.starts_with('1') && !number.starts_with("10");
     let digits = text.replace('-', "");
     let bare = digits.trim_start_matches('0');
-    (good && !is_mobile(bare) && !bare.strip_prefix("86").is_some_and(is_mobile)).then_some(text)
+    // An office's number may begin with 861 too, and have an extension.
+    (good && !is_mobile(bare, 10) && !bare.strip_prefix("86").is_some_and(|rest| is_mobile(rest, 11))).then_some(text)
 }

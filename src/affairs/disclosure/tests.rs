@@ -153,6 +153,11 @@ fn what_only_looks_like_a_name_is_withheld() {
         ("李四艾滋", WITHHELD),
         ("王五瘫痪", WITHHELD),
         ("郑十孤儿", WITHHELD),
+        ("李四梅毒", WITHHELD),
+        ("赵六吸毒", WITHHELD),
+        ("孤女王丽", WITHHELD),
+        ("王丽弃婴", WITHHELD),
+        ("阿里·买买提监护人王强", WITHHELD),
         ("张伟李娜", WITHHELD),
         ("张王小明", "张王小明"),
         ("斯琴高娃", "斯琴高娃"),
@@ -176,6 +181,10 @@ fn what_only_looks_like_a_name_is_withheld() {
         [Some("0431-88880001"), Some("12345"), None, None, None]
     );
     assert_eq!(["138-0000-0000", "013800000000", "86-13800000000"].map(super::item::hotline), [None; 3]);
+    assert_eq!(["13800000000-1", "138000000001", "1380000000"].map(super::item::hotline), [None; 3]);
+    for office in ["010-88880001", "0431-12349", "86130001-8001", "400-888-0001"] {
+        assert_eq!(super::item::hotline(office), Some(office));
+    }
 }
 
 proptest! {
