@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::{Part, program::is_of_row, render};
+use super::{Part, program::is_of_row, propose, render};
 use crate::sniff::columns::{Column, KEY, PHONE, Sort};
 
 const SHARED: &str =
     "rows of the sample share the key and would overwrite each other: name another `key`, here and in the program";
+const BORROWED: &str = "the key is the number of a spouse, guardian or head of household: is each row about that person?";
 
 /// Proposes the key of a part whose source tells none.
 pub(super) fn settle(part: &mut Part<'_>) {
@@ -17,13 +18,23 @@ pub(super) fn settle(part: &mut Part<'_>) {
     if BTreeSet::from_iter(&keys).len() < keys.len() {
         part.to_do.push(SHARED);
     }
+    if part.key.iter().any(|place| is_borrowed(&part.columns[*place])) {
+        part.to_do.push(BORROWED);
+    }
+}
+
+fn is_borrowed(column: &Column) -> bool {
+    column.sort == Sort::Identity && !propose::others(column).is_empty()
 }
 
 /// A column that is called a key and is one; in a list of persons their numbers; else whatever differs in each row, a number of a
 /// person last, for the next payment has the same; else the first two columns.
 fn proposed(columns: &[Column], of_persons: bool) -> Vec<usize> {
     let lasting = |column: &Column| !column.is_line_number() && !column.hints(PHONE);
-    let first = |fits: &dyn Fn(&Column) -> bool| columns.iter().position(|one| is_of_row(one) && lasting(one) && fits(one));
+    let first = |fits: &dyn Fn(&Column) -> bool| {
+        let fitting = columns.iter().enumerate().filter(|&(_, one)| is_of_row(one) && lasting(one) && fits(one));
+        fitting.min_by_key(|&(_, one)| is_borrowed(one)).map(|(place, _)| place)
+    };
     // The row of totals has no number.
     let differ = |column: &Column| BTreeSet::from_iter(&column.values).len() == column.values.len();
     first(&|column| column.sort == Sort::Key && column.hints(KEY))

@@ -11,6 +11,10 @@ use base::{
 
 pub(super) const MYRIADS: &str =
     "amounts in 万元 and the like are not mapped: records have yuan (`social-org/org_base.vrl` converts them)";
+pub(super) const ANOTHER: &str =
+    "a name, number or telephone of a spouse, guardian or the like is mapped as the person's own: take it out unless it is";
+pub(super) const ZERO_SEX: &str =
+    "sex is written 0 and 1, and the hub reads 0 as unknown and 1 as male: say what they mean in `[codes.sex]`";
 const DBT: &str = "memo fields are null: those of dBase (.DBT) are not read; have the table saved by FoxPro (.FPT)";
 
 /// The tables of a sample: every sheet of a workbook that has rows, or the file.
@@ -59,8 +63,20 @@ pub(super) fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Fou
     let key = key.iter().map(place).collect::<Option<Vec<usize>>>().unwrap_or_default();
     let to_do = columns.iter().any(|column| column.hints(columns::MYRIADS)).then_some(MYRIADS);
     let has_dbt = form.option("memo") == Some("none");
-    let to_do = to_do.into_iter().chain(emptied.then_some(keyed::EMPTIED)).chain(has_dbt.then_some(DBT)).collect();
+    let doubts = [
+        (emptied, keyed::EMPTIED),
+        (has_dbt, DBT),
+        (propose::takes_another(schema, &columns), ANOTHER),
+        (columns.iter().any(is_sex_from_zero), ZERO_SEX),
+    ];
+    let to_do = to_do.into_iter().chain(doubts.into_iter().filter_map(|(holds, text)| holds.then_some(text))).collect();
     Ok(Part { object, form, rows, columns, schema, key, to_do })
+}
+
+/// GB/T 2261.1 has 0 for unknown, so that no row is refused where a system has it for women or men.
+fn is_sex_from_zero(column: &columns::Column) -> bool {
+    let has = |code: &str| column.values.iter().any(|value| value == code);
+    column.sort == columns::Sort::Code("sex") && has("0") && !has("2")
 }
 
 fn choose<'a>(

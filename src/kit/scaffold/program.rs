@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     flow::{ANY, Path},
-    sniff::columns::{ACCOUNT, BIRTH, CHANGED, CREATED, Column, DELETED, HUKOU, MYRIADS, Sort, UPDATED, ZERO_DATE},
+    sniff::columns::{ACCOUNT, BIRTH, CHANGED, CREATED, Column, DELETED, FEN, HUKOU, MYRIADS, Sort, UPDATED, ZERO_DATE},
 };
 use base::{
     envelope::event::PROVINCE,
@@ -249,7 +249,8 @@ fn path(column: &Column) -> String {
 /// For a comment, which a line break in the name would end.
 fn said(column: &Column) -> String {
     let name = column.path.last().replace(char::is_control, " ");
-    format!("{name} holds {} ({} % of {})", column.sort.text(), column.share, column.values.len())
+    let holds = if column.sort == Sort::Money && column.hints(FEN) { "amounts in fen".to_owned() } else { column.sort.text() };
+    format!("{name} holds {holds} ({} % of {})", column.share, column.values.len())
 }
 
 /// The time in a column. `cn_time` knows counts from 1970 by their length, which those of birthdays do not have.
@@ -262,6 +263,7 @@ fn expression(field: &Field, column: &Column) -> Option<String> {
     Some(match (&field.kind, &column.sort) {
         (Kind::Code(list), _) => format!("code!(\"{list}\", {at})"),
         (Kind::Money, _) if column.hints(MYRIADS) => return None,
+        (Kind::Money, _) if column.hints(FEN) => format!("fen!({at})"),
         (Kind::Money, _) => format!("yuan!({at})"),
         (Kind::Date, _) if column.epoch().is_some() => format!("cn_date!({})", moment(column)),
         (Kind::Date, _) => format!("cn_date!({at})"),

@@ -14,8 +14,10 @@ const MIN_SCORE: i32 = 4;
 const MISSING: i32 = 12;
 
 /// Who else stands in the row of a person.
-const OTHERS: [&str; 14] =
-    ["户主", "监护", "配偶", "经办", "代理", "联系人", "父", "母", "jhr", "jbr", "hzxm", "guardian", "spouse", "agent"];
+const OTHERS: [&str; 11] = ["户主", "监护", "配偶", "经办", "代理", "联系人", "父", "母", "guardian", "spouse", "agent"];
+/// The same in initials of pinyin. `hz` and `po` alone are parts of too many names.
+const INITIALS: [(&str, &str); 6] =
+    [("jhr", "监护"), ("jbr", "经办"), ("hzxm", "户主"), ("hzsfz", "户主"), ("poxm", "配偶"), ("posfz", "配偶")];
 
 /// A column for a field, and how sure it is.
 #[derive(Debug, Clone)]
@@ -117,9 +119,12 @@ fn score(schema: &DatasetSchema, field: &Field, column: &Column) -> i32 {
     if slot.is_some_and(|of| is(&of.reference)) && !column.values.iter().any(|value| value.contains(':')) {
         return 0;
     }
+    let heading = column.path.last();
     let by_person = slot.map_or(0, |of| match &column.sort {
         Sort::Identity if is(&of.number) => 12,
         Sort::Name if is(&of.name) => 10,
+        // A few rare surnames make a text of the column, which still comes before the names of guardians.
+        Sort::Text if is(&of.name) && (heading.ends_with("姓名") || heading.eq_ignore_ascii_case("XM")) => 6,
         Sort::Date | Sort::Time if is(&of.birth_date) && column.hints(BIRTH) => 10,
         Sort::Code("sex") if is(&of.sex) => 10,
         Sort::Mobile if is(&of.phone) => 10,
@@ -148,8 +153,23 @@ fn score(schema: &DatasetSchema, field: &Field, column: &Column) -> i32 {
 
 /// Whether a column tells of somebody beside the person of the record.
 fn is_of_another(field: &Field, column: &Column) -> bool {
+    others(column).iter().any(|word| !field.name_zh.contains(*word) && !field.name().contains(*word))
+}
+
+/// The words for other persons in the name of a column.
+pub(super) fn others(column: &Column) -> Vec<&'static str> {
     let path = column.path.to_string().to_lowercase();
-    OTHERS.iter().any(|word| path.contains(word) && !field.name_zh.contains(word) && !field.name().contains(word))
+    let spelled = INITIALS.into_iter().filter(|(initials, _)| path.contains(*initials)).map(|(_, word)| word);
+    OTHERS.into_iter().filter(|word| path.contains(*word)).chain(spelled).collect()
+}
+
+/// Whether somebody else's name, number or telephone goes to a field, for want of a better column.
+pub(super) fn takes_another(schema: &DatasetSchema, columns: &[Column]) -> bool {
+    let pairs = pairs(schema, columns);
+    top(schema).any(|field| {
+        let column = pairs.get(&field.pointer).map(|pair| &columns[pair.column]);
+        column.is_some_and(|one| matches!(one.sort, Sort::Identity | Sort::Name | Sort::Mobile) && is_of_another(field, one))
+    })
 }
 
 /// How much the two names say the same.

@@ -2,7 +2,10 @@ use std::sync::Arc;
 
 use rust_xlsxwriter::Workbook;
 
-use super::{part::MYRIADS, *};
+use super::{
+    part::{ANOTHER, MYRIADS, ZERO_SEX},
+    *,
+};
 use adapter::source::live::{Rows, Shown};
 use base::domain::codes::CodeLists;
 
@@ -135,6 +138,30 @@ fn a_key_that_rows_share_is_not_proposed_without_a_word() {
 fn ten_thousands_of_yuan_are_no_yuan() {
     let (program, to_do) = draft("捐赠编号,金额（万元）\nJZ001,1.50\nJZ002,20.00\n", "donation").unwrap();
     assert!(!program.contains("yuan!(") && to_do == [MYRIADS], "{program}");
+}
+
+#[test]
+fn fen_are_no_yuan() {
+    let (program, _) = draft("业务单号,金额(分)\nFF001,52300\nFF002,52301\n", "assistance-payment").unwrap();
+    assert!(program.contains("record.amount = fen!("), "{program}");
+}
+
+/// The key was the number of the spouse, and the name that of the head of the household.
+#[test]
+fn nobody_is_taken_for_the_person_without_a_word() {
+    let [a, b] = NUMBERS;
+    let list = format!("HZXM,XM,POSFZH,SFZH\n郭建军,欧阳春,{b},{a}\n何秀兰,马志强,{a},{b}\n");
+    let (program, to_do) = draft(list, "person").unwrap();
+    assert!(program.contains("key = resident_id!(.SFZH)") && to_do.is_empty(), "{program}");
+    assert!(!program.contains(".HZXM") && !program.contains(".POSFZH"), "{program}");
+    let (_, to_do) = draft(format!("姓名,配偶身份证号\n郭建军,{a}\n何秀兰,{b}\n"), "person").unwrap();
+    assert!(to_do.len() == 2 && to_do[0] == ANOTHER && to_do[1].starts_with("the key is"), "{to_do:?}");
+}
+
+#[test]
+fn a_sex_of_zero_and_one_is_told() {
+    let [a, b] = NUMBERS;
+    assert_eq!(draft(format!("姓名,身份证号,性别\n郭建军,{a},1\n何秀兰,{b},0\n"), "person").unwrap().1, [ZERO_SEX]);
 }
 
 #[test]

@@ -25,6 +25,7 @@ pub const ADDRESS: Hint = Hint(&["DZ", "ADDRESS", "住址", "地址", "DIZHI", "
 pub const ACCOUNT: Hint =
     Hint(&["账号", "帐号", "账户", "帐户", "卡号", "存折", "ACCOUNT", "ACCT", "BANK", "YHZH", "YHKH", "ZHANGHAO", "KAHAO"], &[]);
 pub const MYRIADS: Hint = Hint(&["万元", "亿元", "千元", "(万)", "（万）", "WANYUAN"], &["_WY"]);
+pub const FEN: Hint = Hint(&["(分)", "（分）", ":分)", "：分）"], &["_FEN", "_分", "/分"]);
 pub(super) const DAY: Hint = Hint(&["RQ", "DATE", "日期", "RIQI"], &["RQ"]);
 const MOMENT: Hint =
     Hint(&["TIME", "GMT", "时间", "日期", "SHIJIAN"], &["SJ", "RQ", "DATE", "EDAT", "_AT", "MODIFIED", "UPDATED", "CREATED"]);
