@@ -84,6 +84,8 @@ async fn through(
     let failed = |text: String| Fault::new(NOT_LOOKED_THROUGH, format!("`{object}` could not be looked through")).hint(text);
     let (mut sight, mut doubts) = (Sight::default(), FxHashSet::default());
     let (mut passed, mut reached) = (Passed::default(), None);
+    // Several rows may close one letter: the versions of an object, or the rows of a file that was refused whole.
+    let mut closed: FxHashSet<u64> = FxHashSet::default();
     loop {
         let batch = source.read(&position, BATCH).await.map_err(|error| failed(error.to_string()))?;
         let mut parts = reader.read(&batch).await.map_err(|error| failed(error.to_string()))?;
@@ -96,7 +98,7 @@ async fn through(
         parts.missing.extend(parts.items.iter().filter_map(missed));
         sight.rows += (batch.rows.len() + batch.bad.len()) as u64;
         sight.refused += (parts.refused.len() + batch.bad.len()) as u64;
-        sight.mended += (parts.over.len() + parts.replaced.len()) as u64;
+        closed.extend(parts.over.iter().chain(&parts.replaced).map(|letter| print(letter)));
         sight.missing += parts.missing.len() as u64;
         let room = SUSPECTS.saturating_sub(sight.suspects.len());
         sight.suspects.extend(parts.missing.into_iter().take(room));
@@ -112,14 +114,14 @@ async fn through(
         if !batch.more {
             sight.changed += doubts.len() as u64;
             sight.missing += passed.behind();
-            return Ok(Sight { object, ..sight });
+            return Ok(Sight { object, mended: closed.len() as u64, ..sight });
         }
     }
 }
 
-/// A hash of an object's id is enough to count it. A part of the id is not: neighbours begin alike.
-fn print(object: &str) -> u64 {
-    FxBuildHasher.hash_one(object)
+/// A hash of an id is enough to count it. A part of the id is not: neighbours begin alike.
+fn print(id: &str) -> u64 {
+    FxBuildHasher.hash_one(id)
 }
 
 impl Sight {

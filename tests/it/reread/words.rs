@@ -20,6 +20,18 @@ on_both! {
     what_an_older_store_does_not_know
     unchanged_records_are_delivered_when_asked_for
     a_reading_that_is_killed_goes_on
+    a_look_counts_a_dead_letter_once
+}
+
+/// Each later version of the object counted the letter again.
+async fn a_look_counts_a_dead_letter_once(db: Db) {
+    let place = Place::new(db, FILES).await;
+    fs::create_dir_all(place.inbox()).unwrap();
+    let rows = [Said("P000001", "2017-07-03 09:00:00", "1.00", "amount"), Said("P000001", "2017-07-03 09:00:01", "2.00", "")];
+    fs::write(place.inbox().join("a.csv"), csv(&rows)).unwrap();
+    place.run().await;
+    place.program(MENDED);
+    assert_eq!((place.letters().await, place.look().await.mended), (1, 1));
 }
 
 /// Two files say something of one object at the same moment, and the later one holds.
