@@ -23,6 +23,7 @@ mod shelf;
 mod sources;
 mod start;
 mod unmet;
+mod unserved;
 mod wire;
 
 use std::{future::Future, path::Path, pin::Pin, time::Duration};
@@ -244,7 +245,7 @@ fn checks(config: &Config, file: Option<&Path>, pre: bool) -> Vec<Check> {
     checks.extend(broker::check(config, &plans.queues(config), pre));
     checks.extend(reach::checks(&plans.partners));
     checks.extend(sources::checks(config, &plans.adapters));
-    checks.extend((!pre).then(|| orders::check(config, &plans.adapters)));
+    checks.extend((!pre).then(|| orders::check(config, &plans.adapters, &plans.partners)));
     checks.extend((!pre).then(|| history::check(config)));
     checks.extend((!pre).then(|| history::archive(config)));
     checks.extend((!pre).then(|| history::lake(config)));

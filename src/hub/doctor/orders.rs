@@ -4,10 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use super::{
     Category::{Partners, Sources},
-    Check, Finding,
+    Check, Finding, unserved,
 };
 use adapter::{again::audit, spec::AdapterSpec};
-use base::{config::Config, error::Code};
+use base::{config::Config, error::Code, govern::partner::Partner};
 use store::{
     Store,
     control::{self, Subject},
@@ -22,11 +22,12 @@ pub const FAILS: Code = Code::new(8276);
 
 pub(super) const LIMIT: Duration = Duration::from_secs(5);
 
-pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>]) -> Check {
+pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]) -> Check {
+    let partners: Vec<String> = partners.iter().map(|partner| partner.slug.as_str().to_owned()).collect();
     let (url, adapters) = (config.store_url(), adapters.to_vec());
     Check::new(Sources, "pauses and audits", 15, async move {
         // A store that is away, not there or older than the program is a finding of its own check.
-        let looked = tokio::time::timeout(LIMIT, look(&url, &adapters)).await;
+        let looked = tokio::time::timeout(LIMIT, look(&url, &adapters, &partners)).await;
         looked.ok().and_then(Result::ok).unwrap_or_default()
     })
 }
@@ -47,12 +48,13 @@ pub fn impersonal(mut finding: Finding) -> Finding {
     finding
 }
 
-async fn look(url: &str, adapters: &[Arc<AdapterSpec>]) -> Result<Vec<Finding>, store::Error> {
+async fn look(url: &str, adapters: &[Arc<AdapterSpec>], partners: &[String]) -> Result<Vec<Finding>, store::Error> {
     let Some(store) = opened(url).await? else { return Ok(Vec::new()) };
     let (paused, found) = (control::look(&store).await, audit::found(&store).await);
     let failed = store.read("SELECT system, reason FROM source_turn WHERE reason <> ''", &[]).await;
+    let unserved = unserved::look(&store, partners).await;
     store.close().await;
-    let mut findings = Vec::new();
+    let mut findings = unserved?;
     for row in failed?.iter().filter(|row| adapters.iter().any(|spec| spec.slug.as_str() == row.str(0))) {
         let message = format!("the last turn of source `{}` failed: {}", row.str(0), row.str(1));
         findings.push(Finding::warn(
