@@ -77,6 +77,16 @@ pub fn rfc3339(moment: OffsetDateTime) -> String {
     moment.format(&Rfc3339).unwrap_or_default()
 }
 
+/// The same of the second in which a time in milliseconds lies; empty for what is in no year.
+pub fn rfc3339_of(millis: i64) -> String {
+    OffsetDateTime::from_unix_timestamp(millis.div_euclid(1000)).map(rfc3339).unwrap_or_default()
+}
+
+/// The day that is written as `yyyy-mm-dd`.
+pub fn parse_day(text: &str) -> Option<Date> {
+    Date::parse(text, format_description!("[year]-[month]-[day]")).ok()
+}
+
 /// `yyyy-mm-dd`, the day of the books.
 pub fn iso_date(day: Date) -> String {
     format!("{:04}-{:02}-{:02}", day.year(), u8::from(day.month()), day.day())
@@ -94,13 +104,22 @@ pub fn day_of(millis: i64) -> String {
 
 /// When a day of the books begins, for the time columns of the store.
 pub fn beginning_of(day: &str) -> Option<i64> {
-    let day = Date::parse(day, format_description!("[year]-[month]-[day]")).ok()?;
-    Some(day.midnight().assume_offset(CHINA).unix_timestamp() * 1000)
+    parse_day(day).map(midnight)
+}
+
+/// When a day begins in China, in the unit of [`millis`].
+pub fn midnight(day: Date) -> i64 {
+    millis_of(day.midnight().assume_offset(CHINA))
 }
 
 /// Milliseconds since 1970, for the time columns of the store.
 pub fn millis() -> i64 {
-    i64::try_from(now().unix_timestamp_nanos() / 1_000_000).unwrap_or(i64::MAX)
+    millis_of(now())
+}
+
+/// The same of any moment.
+pub fn millis_of(moment: OffsetDateTime) -> i64 {
+    moment.unix_timestamp() * 1000 + i64::from(moment.millisecond())
 }
 
 /// A time as settings write it: `500ms`, `20s`, `5m`, `2h`, `1d`. Who writes `9999999d` means for ever, and gets a thousand years.
@@ -128,6 +147,14 @@ mod tests {
         let midnight = 1_499_011_200_000;
         assert_eq!([midnight - 1, midnight].map(day_of), ["2017-07-02", "2017-07-03"]);
         assert_eq!([beginning_of("2017-07-03"), beginning_of("2017-7"), beginning_of("")], [Some(midnight), None, None]);
+    }
+
+    #[test]
+    fn a_time_lies_in_its_own_second_and_millisecond_also_before_1970() {
+        let shown = [1_499_011_200_999, -1, i64::MAX].map(rfc3339_of);
+        assert_eq!(shown, ["2017-07-03T00:00:00+08:00", "1970-01-01T07:59:59+08:00", ""]);
+        let after = |micros: i64| millis_of(OffsetDateTime::UNIX_EPOCH + time::Duration::microseconds(micros));
+        assert_eq!([1_001_999, -1].map(after), [1_001, -1]);
     }
 
     /// The first lay before every calendar, the second was negative as the lake counts, the third beyond every timer.

@@ -104,8 +104,7 @@ pub(crate) fn limit(text: &str) -> Result<i64, std::num::ParseIntError> {
 
 /// A day as an argument, `yyyy-mm-dd`.
 pub(crate) fn day(text: &str) -> Result<String, String> {
-    let format = time::macros::format_description!("[year]-[month]-[day]");
-    time::Date::parse(text, &format).map(base::clock::iso_date).map_err(|_| "not a day such as 2017-07-03".to_owned())
+    base::clock::parse_day(text).map(base::clock::iso_date).ok_or_else(|| "not a day such as 2017-07-03".to_owned())
 }
 
 /// A table with these headings; align it, print it.

@@ -6,7 +6,6 @@
 use std::{sync::Arc, time::Duration};
 
 use serde_json::{Value, json};
-use time::OffsetDateTime;
 use tokio_util::sync::CancellationToken;
 
 use super::Hub;
@@ -91,7 +90,7 @@ fn events(hub: &Hub, batch: &Found, bytes: &[u8], day: &str) -> Vec<Event> {
     let (id, partner, dataset, at) = (batch.text(0), batch.text(1), batch.text(2), batch.int(4));
     let key = hub.agreements.partner(&partner).and_then(|found| found.sends.get(&dataset).cloned()).unwrap_or_default();
     let maker = EventMaker::of(System::from(partner.as_str()), &hub.keys);
-    let moment = OffsetDateTime::from_unix_timestamp(at / 1000).map(clock::rfc3339).unwrap_or_default();
+    let moment = clock::rfc3339_of(at);
     let records = bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<Value>(line).ok());
     let event = |(number, record): (usize, Value)| {
         let place = Row {

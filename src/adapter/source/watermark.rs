@@ -35,8 +35,8 @@ impl Kind {
     /// The place of `text` on the scale of this kind: milliseconds since 1970, or the counter itself.
     pub fn units(self, text: &str) -> Option<i64> {
         match self {
-            Self::Digits => digits(text).map(millis),
-            Self::Timestamp => timestamp(text).map(millis),
+            Self::Digits => digits(text).map(clock::millis_of),
+            Self::Timestamp => timestamp(text).map(clock::millis_of),
             Self::Integer | Self::UnixMillis => text.trim().parse().ok(),
             Self::RowVersion => i64::from_str_radix(text.trim().trim_start_matches("0x"), 16).ok(),
             Self::Unix => text.trim().parse::<i64>().ok()?.checked_mul(1000),
@@ -91,10 +91,6 @@ fn written_like(moment: OffsetDateTime, like: &str) -> Option<String> {
     let has_fraction = stamp.contains('.') && stamp != like || moment.millisecond() > 0;
     let fraction = if has_fraction { format!(".{:03}", moment.millisecond()) } else { String::new() };
     Some(format!("{whole}{fraction}{}", &like[stamp.len()..]))
-}
-
-fn millis(moment: OffsetDateTime) -> i64 {
-    i64::try_from(moment.unix_timestamp_nanos().div_euclid(1_000_000)).unwrap_or_default()
 }
 
 fn digits(text: &str) -> Option<OffsetDateTime> {

@@ -90,8 +90,7 @@ impl Dispute {
 
     /// Workdays from today to the last one, this one not counted; below zero when it is over.
     pub fn workdays_left(&self) -> i64 {
-        let format = time::macros::format_description!("[year]-[month]-[day]");
-        let Ok(due) = time::Date::parse(&self.due_on, &format) else { return 0 };
+        let Some(due) = clock::parse_day(&self.due_on) else { return 0 };
         let today = clock::today();
         let (from, to, sign) = if due >= today { (today, due, 1) } else { (due, today, -1) };
         let mut days = 0;

@@ -74,7 +74,7 @@ fn published(report: &Map<String, Value>) -> Option<Published> {
     let known = |name: &str| NAMES.iter().find(|(own, _)| *own == name).map_or(name, |(_, code)| code).to_owned();
     let figures = report.iter().filter(|(name, _)| *name != "source" && *name != "as_of");
     let figures = figures.map(|(name, value)| (known(name), value.clone())).collect();
-    (as_of > 0).then(|| Published { source, as_of: report::shown(as_of), figures })
+    (as_of > 0).then(|| Published { source, as_of: clock::rfc3339_of(as_of), figures })
 }
 
 /// Keeps published figures; the same source and time again replaces what it said.
@@ -111,7 +111,7 @@ pub async fn of(store: &Store, event_no: &str, at: i64) -> Result<Vec<Published>
         .iter()
         .map(|row| Published {
             source: row.text(0),
-            as_of: report::shown(row.int(1)),
+            as_of: clock::rfc3339_of(row.int(1)),
             figures: serde_json::from_str(&row.text(2)).unwrap_or_default(),
         })
         .collect())

@@ -168,15 +168,10 @@ pub async fn events_below(store: &Store, stems: &[&str]) -> Result<Vec<Summary>,
             hazard: row.text(1),
             reports: row.int(2),
             places: row.int(3),
-            newest_as_of: shown(row.int(4)),
+            newest_as_of: clock::rfc3339_of(row.int(4)),
             merged_into: row.text(5),
         })
         .collect())
-}
-
-/// A time as people and machines read it.
-pub(super) fn shown(millis: i64) -> String {
-    OffsetDateTime::from_unix_timestamp(millis.div_euclid(1000)).map_or_else(|_| String::new(), clock::rfc3339)
 }
 
 #[cfg(test)]

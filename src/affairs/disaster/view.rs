@@ -13,13 +13,11 @@ use super::{
     DIRECT, Report, check,
     counted::{Counted, newest, without_proxies},
     due::{self, Level},
-    level,
-    report::shown,
-    stem,
+    level, stem,
     sums::{as_stated, emergency, sum},
     whole,
 };
-use base::domain::division;
+use base::{clock, domain::division};
 
 pub use super::places::{Asked, Higher, Late, Places, Refused};
 
@@ -90,7 +88,7 @@ pub fn roll_up(event_no: &str, reports: &[Report], of: &str, at: i64) -> View {
         event_no: event_no.to_owned(),
         division: of.to_owned(),
         name: division::full_name(of).unwrap_or_default(),
-        as_of: shown(at),
+        as_of: clock::rfc3339_of(at),
         hazard: main_hazard(&counted),
         emergency_level: emergency(&totals),
         totals: totals.iter().map(|(code, value)| (code.clone(), as_stated(code, *value))).collect(),

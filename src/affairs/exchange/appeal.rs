@@ -178,10 +178,9 @@ pub async fn list(books: &Books, request_no: Option<&str>) -> Result<Vec<Value>,
     let sql = "SELECT id, request_no, provider, state, asked_by, decided_by, at FROM verification_appeal \
                WHERE request_no = $1 OR $1 = '' ORDER BY CASE state WHEN 'OPEN' THEN 0 ELSE 1 END, at DESC LIMIT $2";
     let rows = books.store.read(sql, &[request_no.unwrap_or_default().into(), LISTED.into()]).await?;
-    let moment = |millis: i64| time::OffsetDateTime::from_unix_timestamp(millis / 1000).map(clock::rfc3339).ok();
     let shown = |row: &Row| {
         json!({ "appeal": row.text(0), "request_no": row.text(1), "provider": row.text(2), "state": row.text(3),
-            "asked_by": row.text(4), "decided_by": row.text(5), "asked_at": moment(row.int(6)) })
+            "asked_by": row.text(4), "decided_by": row.text(5), "asked_at": clock::rfc3339_of(row.int(6)) })
     };
     Ok(rows.iter().map(shown).collect())
 }

@@ -4,7 +4,6 @@ mod clauses;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use time::{Date, macros::format_description};
 
 use super::{
     UNREADABLE,
@@ -60,10 +59,6 @@ pub struct Stored {
     pub revoked: bool,
 }
 
-fn day(text: &str) -> Option<Date> {
-    Date::parse(text, format_description!("[year]-[month]-[day]")).ok()
-}
-
 /// Checks the form; what it allows is checked when it is used.
 pub fn check(authorisation: &Authorisation) -> Result<(), Fault> {
     let wrong = |pointer: &str, expected: &str| {
@@ -77,7 +72,7 @@ pub fn check(authorisation: &Authorisation) -> Result<(), Fault> {
     if !digits(&authorisation.division, 12) {
         return wrong("/division", "a division code of 12 digits");
     }
-    let (signed, end) = (day(&authorisation.signed_at), day(&authorisation.valid_to));
+    let (signed, end) = (clock::parse_day(&authorisation.signed_at), clock::parse_day(&authorisation.valid_to));
     if signed.is_none() || end.is_none() || end < signed {
         return wrong("/valid_to", "two days like 2017-07-03, the end not before the signature");
     }

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use time::OffsetDateTime;
 
 use super::{
     Subject,
@@ -83,7 +82,7 @@ pub async fn ready(
         let Some(subject) = usize::try_from(row.int(1)).ok().and_then(|member| subjects.get(member)) else { continue };
         let number = row.text(0);
         let partner = books.roll.find(provider).map_or(provider, |source| source.partner.as_str());
-        let due_at = OffsetDateTime::from_unix_timestamp(row.int(9) / 1000).map(clock::rfc3339).ok();
+        let due_at = Some(clock::rfc3339_of(row.int(9))).filter(|at| !at.is_empty());
         let facts = Facts { number: &number, provider, partner, as_of: &row.text(4), division: &row.text(5), due_at };
         let event = cut(agreements, &facts, subject);
         ready.queries.push(Query { number, attempts: row.int(2), event });

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use time::OffsetDateTime;
 
 use super::{
     book::{Books, entry},
@@ -35,9 +34,8 @@ pub async fn list(books: &Books, provider: &str, after: (i64, &str), limit: i64)
 }
 
 fn owed(row: &Row, refused: Option<&Value>) -> Owed {
-    let moment = |millis: i64| OffsetDateTime::from_unix_timestamp(millis / 1000).map(clock::rfc3339).ok();
     let delivery = row.optional_text(1).filter(|id| !id.is_empty());
-    let shown = json!({ "query_no": row.text(0), "delivery_id": delivery, "asked_at": moment(row.int(2)), "due_at": moment(row.int(3)),
+    let shown = json!({ "query_no": row.text(0), "delivery_id": delivery, "asked_at": clock::rfc3339_of(row.int(2)), "due_at": clock::rfc3339_of(row.int(3)),
         "refused": refused });
     Owed { number: row.text(0), due_at: row.int(3), shown }
 }

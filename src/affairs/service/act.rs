@@ -151,12 +151,12 @@ pub(super) fn apply(keys: &Keys, matter: &mut Matter, who: &Who, said: &Said) ->
     }
     if let Some(last) = last.filter(|last| said.at > 0 && said.at < last.at) {
         let fault = Fault::new(OVERTAKEN, "a later step is known already").at_pointer("/at");
-        return Err(fault.expected(format!("a time from {} on", super::matter::moment(last.at))));
+        return Err(fault.expected(format!("a time from {} on", clock::rfc3339_of(last.at))));
     }
     // A wrong year would stop the clock for a year. Who knows the day only says midnight.
     if said.at > 0 && said.at < matter.opened_at - clock::DAY_MS {
         let fault = Fault::new(OVERTAKEN, "the step lies before its matter").at_pointer("/at");
-        return Err(fault.expected(format!("a time from {} on", super::matter::moment(matter.opened_at))));
+        return Err(fault.expected(format!("a time from {} on", clock::rfc3339_of(matter.opened_at))));
     }
     let at = if said.at > 0 { said.at } else { clock::millis() };
     check(matter, said)?;

@@ -9,7 +9,7 @@ use super::{
     Desk, NO_MATTER,
     due::Light,
     items,
-    matter::{Matter, moment},
+    matter::Matter,
     request::{self, Request},
     telling,
     work::{find, matter},
@@ -163,8 +163,8 @@ fn some(text: &str) -> Option<&str> {
 /// The store fails.
 pub async fn whole(desk: &Desk, matter: &Matter) -> Result<Value, Error> {
     let requests = request::of_matters(&desk.store, &[&matter.id]).await?;
-    let request = |one: &Request| json!({ "system": one.system, "request_no": one.request_no, "status": one.status, "link": one.link, "first_at": moment(one.first_at) });
-    let step = |one: &super::matter::Step| json!({ "act": one.act, "state": one.state, "dept": one.dept, "by": one.by, "at": moment(one.at) });
+    let request = |one: &Request| json!({ "system": one.system, "request_no": one.request_no, "status": one.status, "link": one.link, "first_at": clock::rfc3339_of(one.first_at) });
+    let step = |one: &super::matter::Step| json!({ "act": one.act, "state": one.state, "dept": one.dept, "by": one.by, "at": clock::rfc3339_of(one.at) });
     let id = [matter.id.as_str().into()];
     let sql = "SELECT system, case_no, status FROM service_case WHERE matter = $1 ORDER BY system, case_no";
     let cases = desk.store.read(sql, &id).await?;
@@ -178,8 +178,10 @@ pub async fn whole(desk: &Desk, matter: &Matter) -> Result<Value, Error> {
     shown["course"] = matter.course.iter().map(step).collect();
     shown["cases"] =
         cases.iter().map(|row| json!({ "system": row.text(0), "case_no": row.text(1), "status": row.text(2) })).collect();
-    shown["told"] =
-        told.iter().map(|row| json!({ "partner": row.text(0), "state": row.text(1), "at": moment(row.int(2)) })).collect();
+    shown["told"] = told
+        .iter()
+        .map(|row| json!({ "partner": row.text(0), "state": row.text(1), "at": clock::rfc3339_of(row.int(2)) }))
+        .collect();
     Ok(shown)
 }
 

@@ -199,7 +199,7 @@ impl Matter {
             fresh && step.state != JOINED
         });
         let one = |step: &Step| {
-            let mut line = json!({ "step": step.state, "at": moment(step.at) });
+            let mut line = json!({ "step": step.state, "at": clock::rfc3339_of(step.at) });
             if !step.dept.is_empty() {
                 line["dept"] = json!(step.dept);
             }
@@ -213,20 +213,15 @@ impl Matter {
         let mut record = json!({ "item_code": self.item, "dept": self.dept, "division_code": self.division, "status": self.state,
             "steps": self.steps() });
         if self.accepted_at > 0 {
-            record["accepted_at"] = json!(moment(self.accepted_at));
+            record["accepted_at"] = json!(clock::rfc3339_of(self.accepted_at));
             record["due_at"] = json!(due::end_of(&self.due_on));
         }
         if self.ended_at > 0 && matches!(self.state.as_str(), "COMPLETED" | "EVALUATED") {
-            record["completed_at"] = json!(moment(self.ended_at));
+            record["completed_at"] = json!(clock::rfc3339_of(self.ended_at));
         }
         if self.score > 0 {
             record["score"] = json!(self.score);
         }
         record
     }
-}
-
-/// A time in milliseconds as records have it.
-pub(super) fn moment(millis: i64) -> String {
-    time::OffsetDateTime::from_unix_timestamp(millis.div_euclid(1000)).map_or_else(|_| String::new(), clock::rfc3339)
 }

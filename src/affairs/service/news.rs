@@ -185,7 +185,7 @@ fn case(object: String, event: &Event) -> Option<(String, Value)> {
         let first = date::cn_date(&format!("{}-{}-01", month.get(..4)?, month.get(4..6)?)).ok()?;
         (text("person_key"), text("entitlement_no"), first.checked_add(time::Duration::days(30))?)
     };
-    let until = (day.next_day()?.midnight().assume_offset(clock::CHINA)).unix_timestamp() * 1000;
+    let until = clock::midnight(day.next_day()?);
     let at = millis(&json!(event.time));
     let row = json!({ "id": object, "sys": event.system_name(), "set": dataset.as_str(), "no": number, "p": person,
         "st": text("status"), "at": at, "seq": event.sequence, "until": until, "items": answered_by(record),

@@ -4,7 +4,7 @@ use super::{
     Desk, ILLEGAL_STEP, NO_DEPARTMENT, NO_MATTER, NO_WORDS, OVER, OVERTAKEN,
     act::{Said, Who, apply, legal},
     due, follow, items, link,
-    matter::{LONGEST, Matter, moment},
+    matter::{LONGEST, Matter},
     news, partners,
     request::{self, Request},
     work::Work,
@@ -20,7 +20,7 @@ use base::{
 /// Milliseconds of an hour of a day of July 2017, in China.
 fn at(day: u8, hour: u8) -> i64 {
     let day = time::Date::from_calendar_date(2017, time::Month::July, day).unwrap();
-    day.with_hms(hour, 0, 0).unwrap().assume_offset(clock::CHINA).unix_timestamp() * 1000
+    clock::millis_of(day.with_hms(hour, 0, 0).unwrap().assume_offset(clock::CHINA))
 }
 
 fn keys() -> Keys {
@@ -344,7 +344,7 @@ async fn noted(words: &[(&str, u8)], batch: usize) -> Request {
     let dir = tempfile::tempdir().unwrap();
     let store = store::Store::scratch(dir.path()).await.unwrap();
     let event = |&(status, day): &(&str, u8)| {
-        let time = moment(at(day, 9));
+        let time = clock::rfc3339_of(at(day, 9));
         let end = matches!(status, "COMPLETED" | "EVALUATED").then_some(&time);
         let record = serde_json::json!({ "request_no": "SQ1", "status": status, "completed_at": end });
         let event = Event::new("assist-hall", format!("e{day}").into(), "service-request", record);

@@ -3,10 +3,10 @@
 use std::fmt;
 
 use serde_json::Value;
-use time::{Date, macros::format_description};
+use time::Date;
 
 use super::keys::PartnerKeys;
-use crate::envelope::DeliveryId;
+use crate::{clock, envelope::DeliveryId};
 
 /// The form of a delivered field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -169,7 +169,7 @@ fn coarse(kind: Kind, text: &str, today: Date) -> Option<String> {
     if digits && text.len() == 12 {
         return Some(format!("{}000000", &text[..6]));
     }
-    if let Some(day) = text.get(..10).and_then(|day| Date::parse(day, format_description!("[year]-[month]-[day]")).ok()) {
+    if let Some(day) = text.get(..10).and_then(clock::parse_day) {
         return Some(if kind == Kind::BirthDate { age_band(day, today) } else { text[..7].to_owned() });
     }
     money_band(text)

@@ -136,8 +136,8 @@ pub(super) async fn reports(store: &Store, event: &str, of: &str, format: output
     if format.is_json() {
         let lines = reports.iter().map(|report| {
             json!({
-                "report": report.key, "type": report.report_type, "status": report.status, "as_of": time(report.as_of),
-                "submitted_at": time(report.submitted_at), "late_minutes": minutes(report.late()), "reason": report.reason,
+                "report": report.key, "type": report.report_type, "status": report.status, "as_of": clock::rfc3339_of(report.as_of),
+                "submitted_at": clock::rfc3339_of(report.submitted_at), "late_minutes": minutes(report.late()), "reason": report.reason,
                 "questions": asked(report),
             })
         });
@@ -145,7 +145,14 @@ pub(super) async fn reports(store: &Store, event: &str, of: &str, format: output
     }
     let rows = reports.iter().map(|report| {
         let late = minutes(report.late()).to_string();
-        [report.key.clone(), report.report_type.clone(), report.status.clone(), time(report.as_of), late, report.reason.clone()]
+        [
+            report.key.clone(),
+            report.report_type.clone(),
+            report.status.clone(),
+            clock::rfc3339_of(report.as_of),
+            late,
+            report.reason.clone(),
+        ]
     });
     output::say!("{}", output::table(["report", "type", "state", "figures of", "minutes late", "reason"], rows));
     for report in &reports {
@@ -154,8 +161,4 @@ pub(super) async fn reports(store: &Store, event: &str, of: &str, format: output
         }
     }
     Ok(())
-}
-
-fn time(millis: i64) -> String {
-    OffsetDateTime::from_unix_timestamp(millis.div_euclid(1000)).map_or_else(|_| String::new(), clock::rfc3339)
 }

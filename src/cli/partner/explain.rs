@@ -5,7 +5,7 @@ mod input;
 use std::{path::PathBuf, process::ExitCode};
 
 use serde_json::{Map, Value, json};
-use time::{Date, macros::format_description};
+use time::Date;
 
 use super::{no_such_partner, output};
 use base::{
@@ -35,7 +35,7 @@ pub(super) fn run(plans: &Plans, question: &Question, format: output::Format) ->
     let Some(partner) = plans.agreements.partner(&question.partner) else {
         return Err(no_such_partner(&question.partner, &plans.agreements).into());
     };
-    let day = question.on.as_deref().and_then(|day| Date::parse(day, format_description!("[year]-[month]-[day]")).ok());
+    let day = question.on.as_deref().and_then(clock::parse_day);
     let today = day.unwrap_or_else(clock::today);
     let records = records(&question.record)?;
     let many = records.len() > 1;

@@ -105,20 +105,25 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 
 fn list(found: &[keys::Key], format: output::Format) -> anyhow::Result<()> {
     let now = clock::millis();
-    let moment = |millis: i64| time::OffsetDateTime::from_unix_timestamp(millis / 1000).map(clock::rfc3339).unwrap_or_default();
-    let end = |key: &keys::Key| if key.valid_to == 0 { String::new() } else { moment(key.valid_to) };
+    let end = |key: &keys::Key| if key.valid_to == 0 { String::new() } else { clock::rfc3339_of(key.valid_to) };
     if format.is_json() {
         let rows: Vec<Value> = found
             .iter()
             .map(|key| {
-                json!({ "keyid": key.id(), "public_key": key.public, "added_at": moment(key.added_at),
+                json!({ "keyid": key.id(), "public_key": key.public, "added_at": clock::rfc3339_of(key.added_at),
                     "valid_to": Some(end(key)).filter(|end| !end.is_empty()), "valid": key.is_valid(now) })
             })
             .collect();
         return output::json(&rows);
     }
     let rows = found.iter().map(|key| {
-        [key.id(), key.public.clone(), moment(key.added_at), end(key), if key.is_valid(now) { "good" } else { "over" }.to_owned()]
+        [
+            key.id(),
+            key.public.clone(),
+            clock::rfc3339_of(key.added_at),
+            end(key),
+            if key.is_valid(now) { "good" } else { "over" }.to_owned(),
+        ]
     });
     output::say!("{}", output::table(["keyid", "public key", "added", "good until", "state"], rows));
     Ok(())

@@ -104,10 +104,9 @@ async fn list(sites: &Sites, format: output::Format) -> anyhow::Result<()> {
     if format.is_json() {
         return output::json(&found);
     }
-    let moment = |millis: i64| time::OffsetDateTime::from_unix_timestamp(millis / 1000).map(clock::rfc3339).unwrap_or_default();
     let rows = found.into_iter().map(|site| {
-        let ended = if site.ended_at == 0 { String::new() } else { moment(site.ended_at) };
-        [site.institution, site.partner, site.networks.join(" "), moment(site.added_at), ended]
+        let ended = if site.ended_at == 0 { String::new() } else { clock::rfc3339_of(site.ended_at) };
+        [site.institution, site.partner, site.networks.join(" "), clock::rfc3339_of(site.added_at), ended]
     });
     output::say!("{}", output::table(["institution", "partner", "networks", "connected", "ended"], rows));
     Ok(())

@@ -98,8 +98,7 @@ pub(super) fn moment(millis: i64) -> String {
     if millis == 0 {
         return String::new();
     }
-    let at = time::OffsetDateTime::from_unix_timestamp_nanos(i128::from(millis) * 1_000_000);
-    let text = at.map(clock::rfc3339).unwrap_or_default();
+    let text = clock::rfc3339_of(millis);
     text.get(..19).unwrap_or(&text).replace('T', " ")
 }
 

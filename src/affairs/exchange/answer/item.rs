@@ -2,10 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use time::{Date, macros::format_description};
 
 use super::fields::{Fields, says_nothing};
-use base::error::Fault;
+use base::{clock, error::Fault};
 
 const FIELDS: [&str; 5] = ["kind", "name", "number", "value", "since"];
 
@@ -52,7 +51,7 @@ pub(super) fn item(value: &Value, at: usize, own: &[String]) -> Result<Item, Fau
     if !MONEY.contains(&kind.as_str()) && kind != DEATH && name.is_none() {
         return Err(fields.wrong("name", "what it is"));
     }
-    if since.is_some_and(|day| Date::parse(day, format_description!("[year]-[month]-[day]")).is_err()) {
+    if since.is_some_and(|day| clock::parse_day(day).is_none()) {
         return Err(fields.wrong("since", "a day like 2017-07-03"));
     }
     let tail: Vec<char> = fields.text("number")?.unwrap_or_default().chars().rev().take(4).collect();

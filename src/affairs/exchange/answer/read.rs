@@ -10,7 +10,7 @@ use super::{
     item,
 };
 use crate::exchange::{Subject, resident, roll::means};
-use base::{domain::date, error::Fault};
+use base::{clock, domain::date, error::Fault};
 
 /// Fields of an answer. Those behind `answers` are attributes of the dataset `asset-query` that a provider may repeat.
 const ANSWER: [&str; 10] =
@@ -78,8 +78,7 @@ pub(super) fn read(value: &Value, own: &[String]) -> Result<Answer, Fault> {
 /// Milliseconds. Without a zone it is China's time; a day alone does not say which of its answers is the later.
 fn moment(text: &str) -> Option<i64> {
     let local = || date::cn_time(text).ok().filter(|moment| moment.time() != Time::MIDNIGHT);
-    let moment = OffsetDateTime::parse(text, &Rfc3339).ok().or_else(local)?;
-    i64::try_from(moment.unix_timestamp_nanos() / 1_000_000).ok()
+    OffsetDateTime::parse(text, &Rfc3339).ok().or_else(local).map(clock::millis_of)
 }
 
 /// Whom an answer is about.

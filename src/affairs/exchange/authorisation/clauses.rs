@@ -2,9 +2,10 @@
 
 use time::Date;
 
-use super::{Authorisation, Member, Stored, day};
+use super::{Authorisation, Member, Stored};
 use crate::exchange::{EXPIRED, INCOMPLETE, NO_AUTHORISATION, OTHER_DIVISION, OUT_OF_SCOPE, REVOKED, Subject, roll::means};
 use base::{
+    clock,
     domain::{codes::CodeLists, resident_id::ResidentId},
     error::Code,
 };
@@ -42,7 +43,7 @@ pub(in crate::exchange) fn stands(stored: Option<&Stored>, wanted: &Wanted<'_>) 
     if stored.revoked {
         return Err(Refusal(REVOKED, "the household has revoked the authorisation"));
     }
-    let (signed, end) = (day(&authorisation.signed_at), day(&authorisation.valid_to));
+    let (signed, end) = (clock::parse_day(&authorisation.signed_at), clock::parse_day(&authorisation.valid_to));
     if signed.is_none_or(|signed| wanted.today < signed) || end.is_none_or(|end| end < wanted.today) {
         return Err(Refusal(EXPIRED, "the authorisation does not hold on this day"));
     }
@@ -72,7 +73,7 @@ fn is_within(scope: &[String], kind: &str) -> bool {
 
 /// Whether somebody is asked about who was signed for as a child and is none any more. The others have signed for themselves.
 fn is_outgrown(authorisation: &Authorisation, wanted: &Wanted<'_>) -> bool {
-    let Some(signed) = day(&authorisation.signed_at) else { return false };
+    let Some(signed) = clock::parse_day(&authorisation.signed_at) else { return false };
     let mut grown = authorisation.members.iter().filter(|member| is_child(member, signed) && !is_child(member, wanted.today));
     grown.any(|member| wanted.subjects.iter().any(|subject| subject.is(&member.name, &member.id_type, &member.id_number)))
 }
@@ -91,7 +92,7 @@ fn is_child(member: &Member, on: Date) -> bool {
 
 fn birth(member: &Member) -> Option<Date> {
     let number = (member.id_type == "01").then(|| ResidentId::parse(&member.id_number).ok()).flatten();
-    number.map(|number| number.birth_date()).or_else(|| day(member.birth_date.as_deref()?))
+    number.map(|number| number.birth_date()).or_else(|| clock::parse_day(member.birth_date.as_deref()?))
 }
 
 fn age(birth: Date, today: Date) -> i32 {

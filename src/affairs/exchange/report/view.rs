@@ -65,9 +65,8 @@ async fn versions(books: &Books, request_no: &str) -> Result<Vec<Value>, Error> 
     let sql = "SELECT version, report_no, result, at FROM verification_report WHERE request_no = $1 ORDER BY version";
     let rows = books.store.read(sql, &[request_no.into()]).await?;
     let shown = |(at, row): (usize, &Row)| {
-        let issued = time::OffsetDateTime::from_unix_timestamp(row.int(3) / 1000).map(clock::rfc3339).ok();
         json!({ "version": row.int(0), "report_no": row.text(1), "result": row.optional_text(2).filter(|result| !result.is_empty()),
-            "issued_at": issued, "replaced_by": rows.get(at + 1).map(|next| next.text(1)) })
+            "issued_at": clock::rfc3339_of(row.int(3)), "replaced_by": rows.get(at + 1).map(|next| next.text(1)) })
     };
     Ok(rows.iter().enumerate().map(shown).collect())
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use time::{Date, macros::format_description};
 
 use crate::exchange::{
     Subject, UNREADABLE,
@@ -80,8 +79,7 @@ impl Request {
         if self.operator.trim().is_empty() || self.operator.chars().count() > 60 {
             return wrong("/operator", "who asks, 1 to 60 characters");
         }
-        let day = Date::parse(&self.as_of, format_description!("[year]-[month]-[day]"));
-        if !day.is_ok_and(|day| day <= clock::today()) {
+        if clock::parse_day(&self.as_of).is_none_or(|day| day > clock::today()) {
             return wrong("/as_of", "a day like 2017-07-03, not in the future");
         }
         let members = self.members.iter().all(|member| !member.name.trim().is_empty() && !member.id_number.trim().is_empty());

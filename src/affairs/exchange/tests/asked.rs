@@ -127,7 +127,7 @@ fn batch_answers_are_due_after_five_workdays() {
     use time::macros::date;
     let due = request::due(Within::Workdays(5), date!(2017 - 09 - 28), 0);
     // Friday 29 and Saturday 30 September (worked), then the week of the National Day; 9, 10 and 11 October.
-    assert_eq!(time::OffsetDateTime::from_unix_timestamp(due / 1000).map(clock::rfc3339).unwrap(), "2017-10-11T17:00:00+08:00");
+    assert_eq!(clock::rfc3339_of(due), "2017-10-11T17:00:00+08:00");
     assert_eq!(request::due(Within::Time(std::time::Duration::from_secs(7200)), date!(2017 - 09 - 28), 0), 7_200_000);
 }
 

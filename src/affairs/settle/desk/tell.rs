@@ -111,7 +111,7 @@ fn message(row: &Row, body: &[u8], hash: &KeyedHash) -> Option<Message> {
     let place = institution.get(..6).and_then(|code| division::normalise(code).ok()).unwrap_or_else(|| row.text(15));
     let mut event = Event {
         subject: number,
-        time: moment(row.int(13)),
+        time: clock::rfc3339_of(row.int(13)),
         division: place,
         sequence,
         partitionkey: PartitionKey::new(format!("{institution}-{}", row.text(3))),
@@ -120,10 +120,6 @@ fn message(row: &Row, body: &[u8], hash: &KeyedHash) -> Option<Message> {
     };
     event.data.quality = quality;
     Some(Message::record(&event))
-}
-
-fn moment(millis: i64) -> String {
-    time::OffsetDateTime::from_unix_timestamp(millis / 1000).map(clock::rfc3339).unwrap_or_default()
 }
 
 fn record(row: &Row, body: &Value) -> (Value, Vec<Quality>) {
@@ -141,7 +137,7 @@ fn record(row: &Row, body: &Value) -> (Value, Vec<Quality>) {
         "settle_no": row.text(0), "idem_key": row.text(1), "institution_code": format!("med-aid:{}", row.text(2)), "visit_no": visit,
         "service": row.text(5), "person_id_number": body["person"], "category": row.text(4), "policy_version": body["policy_version"],
         "eligibility_snapshot": some("snapshot").unwrap_or_else(|| "unstated".into()),
-        "admit_date": body["admit_date"], "status": status, "settled_at": moment(row.int(13)), "offline": visit.starts_with("OFFLINE-"),
+        "admit_date": body["admit_date"], "status": status, "settled_at": clock::rfc3339_of(row.int(13)), "offline": visit.starts_with("OFFLINE-"),
         "total": format!("{:.2}", yuan(row.int(10))), "aid_pay": format!("{:.2}", yuan(row.int(11))), "personal_pay": format!("{:.2}", yuan(row.int(12))),
     });
     for name in ["in_scope", "basic_pay", "critical_pay", "commercial_pay", "hospital_discount", "special_pay"] {

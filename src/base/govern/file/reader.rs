@@ -2,7 +2,7 @@
 
 use std::{cell::RefCell, ops::Range, time::Duration};
 
-use time::{Date, macros::format_description};
+use time::Date;
 use toml::{
     Spanned,
     de::{DeTable, DeValue},
@@ -143,7 +143,7 @@ impl<'a> Section<'a> {
             DeValue::Datetime(moment) => moment.to_string(),
             _ => String::new(),
         };
-        let day = Date::parse(&text, format_description!("[year]-[month]-[day]")).ok();
+        let day = clock::parse_day(&text);
         if day.is_none() {
             self.invalid(key, "a day like 2017-07-01");
         }

@@ -9,7 +9,7 @@ use axum::{
 use hmac::{Hmac, KeyInit, Mac};
 use serde_json::json;
 use sha2::Sha256;
-use time::{Date, macros::format_description};
+use time::Date;
 
 use super::{
     Api, Caller, aside, moment, page,
@@ -35,15 +35,10 @@ struct Bill<'a> {
     deliveries: usize,
 }
 
-fn day(text: &str) -> Option<Date> {
-    Date::parse(text, format_description!("[year]-[month]-[day]")).ok()
-}
-
 /// The lines of a day in China: delivery, moment, receipt.
 async fn lines(api: &Api, &Bill { partner, day, open, made_at, deliveries }: &Bill<'_>) -> Result<(usize, String), Problem> {
-    let start = |day: Date| page::moment(&format!("{}T00:00:00+08:00", clock::iso_date(day))).unwrap_or_default();
-    let end = day.next_day().map_or(i64::MAX, start);
-    let mut rows = receipt::between(&api.hub.store, partner, start(day), end).await?;
+    let (start, end) = (clock::midnight(day), day.next_day().map_or(i64::MAX, clock::midnight));
+    let mut rows = receipt::between(&api.hub.store, partner, start, end).await?;
     rows.truncate(deliveries);
     let mut text = "delivery_id,delivered_at,receipt\n".to_owned();
     for row in &rows {
@@ -54,7 +49,7 @@ async fn lines(api: &Api, &Bill { partner, day, open, made_at, deliveries }: &Bi
         text.push_str(&format!("{},{},\"{receipt}\"\n", row.delivery, moment(row.at).unwrap_or_default()));
     }
     if open {
-        text.push_str(&aside::section(api, partner, start(day), end.min(made_at + 1)).await?);
+        text.push_str(&aside::section(api, partner, start, end.min(made_at + 1)).await?);
     }
     Ok((rows.len(), text))
 }
@@ -67,7 +62,7 @@ pub async fn show(
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
     let open = page::open(query.as_deref())?;
-    let Some(date) = day(&date) else {
+    let Some(date) = clock::parse_day(&date) else {
         return Err(Problem::from(PARAMETER).at("/path/date").detail("a day like 2017-07-03"));
     };
     let bill = Bill { partner: &caller.partner, day: date, open, made_at: clock::millis(), deliveries: usize::MAX };
@@ -106,7 +101,7 @@ fn read<'a>(api: &Api, token: &'a str) -> Option<(Bill<'a>, &'a str)> {
     mac(api, text)?.verify_slice(&hex::decode(tag).ok()?).ok()?;
     let [partner, date, open, made_at, deliveries, sha256] = text.split('.').collect::<Vec<_>>()[..] else { return None };
     let (made_at, deliveries) = (made_at.parse().ok()?, deliveries.parse().ok()?);
-    Some((Bill { partner, day: day(date)?, open: open.parse().ok()?, made_at, deliveries }, sha256))
+    Some((Bill { partner, day: clock::parse_day(date)?, open: open.parse().ok()?, made_at, deliveries }, sha256))
 }
 
 /// `GET /v1/files/{token}`: the link itself is the permission.

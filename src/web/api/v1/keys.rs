@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
-    Api, Caller, body,
+    Api, Caller, body, moment,
     problem::{CONFLICT, INVALID, NOT_FOUND, Problem},
 };
 use base::{
@@ -52,7 +52,6 @@ impl Key {
     }
 
     fn show(&self, used: i64) -> Value {
-        let moment = |millis: i64| time::OffsetDateTime::from_unix_timestamp(millis / 1000).map(clock::rfc3339).ok();
         json!({
             "keyid": self.id(),
             "serial": self.serial,

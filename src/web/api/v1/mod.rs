@@ -160,5 +160,5 @@ pub fn routes(hub: Arc<Hub>) -> Router {
 
 /// A moment in milliseconds, as answers show it.
 fn moment(millis: i64) -> Option<String> {
-    time::OffsetDateTime::from_unix_timestamp(millis / 1000).map(base::clock::rfc3339).ok()
+    Some(base::clock::rfc3339_of(millis)).filter(|text| !text.is_empty())
 }

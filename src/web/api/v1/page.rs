@@ -191,7 +191,7 @@ const LAST: i64 = 253_402_271_999_000;
 /// RFC 3339 to milliseconds.
 pub fn moment(text: &str) -> Option<i64> {
     let moment = OffsetDateTime::parse(text, &Rfc3339).ok()?;
-    i64::try_from(moment.unix_timestamp_nanos() / 1_000_000).ok().map(|millis| millis.min(LAST))
+    Some(base::clock::millis_of(moment).min(LAST))
 }
 
 /// The same where nobody has escaped the `+` of `+08:00`, which a query turns into a space.
@@ -225,7 +225,7 @@ mod tests {
     #[test]
     fn the_end_of_time_can_be_shown() {
         let last = moment("9999-12-31T23:59:59Z").unwrap();
-        let shown = OffsetDateTime::from_unix_timestamp(last / 1000).map(base::clock::rfc3339).unwrap();
+        let shown = base::clock::rfc3339_of(last);
         assert_eq!((shown.as_str(), moment(&shown)), ("9999-12-31T23:59:59+08:00", Some(last)));
     }
 }

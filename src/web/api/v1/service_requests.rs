@@ -54,7 +54,7 @@ fn event(api: &Api, caller: &Caller, mut record: Map<String, Value>) -> Result<E
     if !STATES.iter().any(|state| status == *state) {
         return Err(invalid("/status", &STATES.join(", ")));
     }
-    let moment = time::OffsetDateTime::from_unix_timestamp(at / 1000).map(clock::rfc3339).unwrap_or_default();
+    let moment = clock::rfc3339_of(at);
     record.entry("channel").or_insert_with(|| json!("web"));
     record.insert("dept".to_owned(), json!(item.dept));
     record.insert("steps".to_owned(), json!([{ "step": status, "at": moment, "dept": item.dept }]));

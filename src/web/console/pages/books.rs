@@ -6,7 +6,6 @@ use axum::{
     extract::{RawQuery, State},
     response::Response,
 };
-use time::{Date, macros::format_description};
 
 use super::{
     super::{
@@ -55,17 +54,13 @@ async fn day(console: &Console, lang: Lang, asked: &str) -> Result<Page, store::
     let store = &console.hub.store;
     let days = store.read("SELECT bookdate FROM handed_over ORDER BY bookdate DESC LIMIT 1", &[]).await?;
     let newest = days.first().map_or_else(|| clock::iso_date(clock::today()), |row| row.text(0));
-    let date = if parse(asked).is_some() { asked.to_owned() } else { newest };
+    let date = if clock::parse_day(asked).is_some() { asked.to_owned() } else { newest };
     let input = Input::day("date", lang.t("日期", "Day"), &date);
     let form = Form::get(lang.t("选择日期", "Choose a day"), "/console/books", vec![input], lang.t("查看", "Show"));
     let page = Page::new(&format!("{} {date}", lang.t("数据对账", "Reconciliation"))).with(form);
     let page = systems(console, lang, page, &date).await?;
     let page = queries(store, &console.hub.books().roll, lang, page, &date).await?;
     settlements(store, lang, page, &date).await
-}
-
-fn parse(date: &str) -> Option<Date> {
-    Date::parse(date, format_description!("[year]-[month]-[day]")).ok()
 }
 
 async fn systems(console: &Console, lang: Lang, page: Page, date: &str) -> Result<Page, store::Error> {
@@ -92,7 +87,7 @@ async fn systems(console: &Console, lang: Lang, page: Page, date: &str) -> Resul
 
 /// What was asked of each provider on that day, and what became of it: asked = answered + failed + expired + cancelled + open.
 async fn queries(store: &Store, roll: &Roll, lang: Lang, page: Page, date: &str) -> Result<Page, store::Error> {
-    let from = parse(date).map_or(0, |day| day.midnight().assume_offset(clock::CHINA).unix_timestamp() * 1000);
+    let from = clock::beginning_of(date).unwrap_or(0);
     let to = from + clock::DAY_MS;
     let sql =
         "SELECT provider, state, COUNT(*) FROM verification_query WHERE sent_at >= $1 AND sent_at < $2 GROUP BY provider, state";

@@ -44,7 +44,7 @@ impl Sale {
         let amounts = Amounts::of_bill(sale, &["seq", "sold_at", "id_number", "name", "aid_pay", "personal_pay"])?;
         let given = given(sale, &amounts)?;
         let number = standard(&text(sale, "id_number")?)?;
-        let sold_at = i64::try_from(moment.unix_timestamp_nanos() / 1_000_000).unwrap_or(i64::MAX);
+        let sold_at = clock::millis_of(moment);
         let sale = Self { seq, number, sold_at, sold_on: clock::in_china(moment).date(), amounts, given, content: String::new() };
         Ok(Self { content: sale.hashed(&sale.amounts, hash), ..sale })
     }

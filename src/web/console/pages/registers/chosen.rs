@@ -29,7 +29,7 @@ impl Chosen {
         let (from, to) = (day("from"), day("to").and_then(time::Date::next_day));
         let range = async |chain: &str| {
             let before = async |day: Option<time::Date>, open: i64| match day {
-                Some(day) => place(store, chain, day.midnight().assume_offset(clock::CHINA).unix_timestamp() * 1000).await,
+                Some(day) => place(store, chain, clock::midnight(day)).await,
                 None => Ok(open),
             };
             Ok::<_, store::Error>((before(from, i64::MIN).await?, before(to, i64::MAX).await?))
