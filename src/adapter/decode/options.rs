@@ -2,7 +2,10 @@
 
 use serde::de::DeserializeOwned;
 
-use base::error::{Code, Fault, nearest};
+use base::{
+    clock,
+    error::{Code, Fault, nearest},
+};
 
 /// An option is not known to this kind or format.
 pub const UNKNOWN_OPTION: Code = Code::new(2003);
@@ -71,17 +74,8 @@ impl OneOrMany {
 
 /// A length of time such as `300`, `"2s"`, `"5m"`, `"1h"`, `"500ms"`, in milliseconds; a bare number is seconds.
 pub fn millis(text: &str) -> Option<i64> {
-    let digits = text.len() - text.trim_start_matches(|c: char| c.is_ascii_digit()).len();
-    let (number, unit) = text.split_at(digits);
-    let factor = match unit.trim() {
-        "ms" => 1,
-        "" | "s" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        _ => return None,
-    };
-    number.parse::<i64>().ok()?.checked_mul(factor)
+    let time = clock::duration(text).or_else(|| clock::duration(&format!("{text}s")))?;
+    i64::try_from(time.as_millis()).ok()
 }
 
 #[cfg(test)]
@@ -117,5 +111,6 @@ mod tests {
         let read = ["300", "2s", "5m", "1h", "500ms", "1d"].map(|text| millis(text).unwrap());
         assert_eq!(read, [300_000, 2_000, 300_000, 3_600_000, 500, 86_400_000]);
         assert_eq!((millis("5x"), millis("m"), millis("")), (None, None, None));
+        assert_eq!(millis("9999999d"), Some(365_000 * clock::DAY_MS), "for ever can be taken from today");
     }
 }
