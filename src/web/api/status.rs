@@ -13,6 +13,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
+use quick_xml::escape::escape;
 use serde::Serialize;
 
 use super::shared::Shared;
@@ -145,15 +146,11 @@ fn table(page: &mut String, title: &str, heads: &[&str], rows: impl Iterator<Ite
     for row in rows {
         page.push_str("<tr>");
         for cell in row {
-            let _ = write!(page, "<td>{}</td>", escape(&cell));
+            let _ = write!(page, "<td>{}</td>", escape(cell));
         }
         page.push_str("</tr>");
     }
     page.push_str("</tbody></table>");
-}
-
-fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
 #[cfg(test)]

@@ -118,19 +118,15 @@ fn figures(lang: Lang, page: Page, scene: &Scene, report: &Report, questions: &[
 fn check_it(lang: Lang, scene: &Scene, report: &Report, doubtful: bool) -> Part {
     let mut inputs = hidden(scene, report);
     if doubtful {
-        inputs.push(reason(lang.t("说明：疑问数据为何属实", "Why the doubtful figures are right")));
+        inputs.push(Input::why(lang.t("说明：疑问数据为何属实", "Why the doubtful figures are right")));
     }
     form(lang, scene, inputs, true)
 }
 
 fn return_it(lang: Lang, scene: &Scene, report: &Report) -> Part {
     let mut inputs = hidden(scene, report);
-    inputs.push(reason(lang.t("退回理由（填报单位可见）", "Reason, for the place that entered it")));
+    inputs.push(Input::why(lang.t("退回理由（填报单位可见）", "Reason, for the place that entered it")));
     form(lang, scene, inputs, false)
-}
-
-fn reason(label: &str) -> Input {
-    Input::Line { name: "reason", label: label.to_owned(), value: String::new(), kind: "text", fill: "off", needed: true }
 }
 
 fn hidden(scene: &Scene, report: &Report) -> Vec<Input> {
