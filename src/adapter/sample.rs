@@ -120,8 +120,7 @@ fn rows(spec: &AdapterSpec, object: &ObjectSpec, path: &Path, input: &Opener<'_>
         let unreadable = |error| vec![decode::unreadable(&error)];
         let mut bytes = Vec::new();
         input()?.take(ANSWER_LIMIT).read_to_end(&mut bytes).map_err(unreadable)?;
-        let options = ObjectOptions { name: object.name.clone(), key: object.key.clone(), options: object.options.clone() };
-        return Ok(Box::new(Answer(soap::rows_of(&options, &bytes)?.into_iter())));
+        return Ok(Box::new(Answer(soap::rows_of(&ObjectOptions::from(object), &bytes)?.into_iter())));
     }
     let format = format_of(spec, object, path)?;
     format.verify(&mut *input()?)?;

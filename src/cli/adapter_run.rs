@@ -131,12 +131,7 @@ impl Mapping {
             choose(&spec, Path::new(""), Some(name))?;
         }
         let wanted: Vec<&ObjectSpec> = spec.objects.iter().filter(|one| object.is_none_or(|name| one.name == name)).collect();
-        let options = |object: &&ObjectSpec| ObjectOptions {
-            name: object.name.clone(),
-            key: object.key.clone(),
-            options: object.options.clone(),
-        };
-        let objects: Vec<ObjectOptions> = wanted.iter().map(options).collect();
+        let objects: Vec<ObjectOptions> = wanted.iter().copied().map(ObjectOptions::from).collect();
         let context =
             SourceContext { store: Store::open("sqlite::memory:").await?, inbox: config.inbox(), env: config.env.clone() };
         let sources = source::open(&spec.slug, &spec.source, &objects, &context).map_err(Faults)?;

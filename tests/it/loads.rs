@@ -103,7 +103,7 @@ impl Cards {
     /// Reads all files there are and comes to rest.
     async fn read(&self) {
         let context = SourceContext { store: self.store.clone(), inbox: self.inbox(), env: Default::default() };
-        let objects: Vec<ObjectOptions> = self.spec.objects.iter().map(options).collect();
+        let objects: Vec<ObjectOptions> = self.spec.objects.iter().map(ObjectOptions::from).collect();
         let objects = source::open(&self.spec.slug, &self.spec.source, &objects, &context).unwrap();
         let (cancel, idle) = (CancellationToken::new(), Arc::new(AtomicBool::new(false)));
         let bus: Arc<dyn Bus> = Arc::<EmbeddedBus>::clone(&self.bus);
@@ -142,10 +142,6 @@ impl Cards {
     async fn sql(&self, sql: &str) {
         self.store.write(sql, &[]).await.unwrap();
     }
-}
-
-fn options(object: &adapter::spec::ObjectSpec) -> ObjectOptions {
-    ObjectOptions { name: object.name.clone(), key: object.key.clone(), options: object.options.clone() }
 }
 
 fn cards(numbers: impl IntoIterator<Item = u32>) -> Vec<String> {

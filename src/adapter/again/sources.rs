@@ -14,12 +14,13 @@ use base::error::Faults;
 
 /// The objects of an adapter, as far as their source is concerned.
 pub fn options_of(spec: &AdapterSpec) -> Vec<ObjectOptions> {
-    let options = |object: &ObjectSpec| ObjectOptions {
-        name: object.name.clone(),
-        key: object.key.clone(),
-        options: object.options.clone(),
-    };
-    spec.objects.iter().map(options).collect()
+    spec.objects.iter().map(ObjectOptions::from).collect()
+}
+
+impl From<&ObjectSpec> for ObjectOptions {
+    fn from(object: &ObjectSpec) -> Self {
+        Self { name: object.name.clone(), key: object.key.clone(), options: object.options.clone() }
+    }
 }
 
 /// What an object is read from.

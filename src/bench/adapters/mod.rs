@@ -11,7 +11,6 @@ use serde::Serialize;
 
 use adapter::{
     event::EventMaker,
-    source::ObjectOptions,
     spec::{AdapterSpec, ObjectSpec},
 };
 use base::{
@@ -196,11 +195,6 @@ impl Speed {
 
 fn not_measured(what: &str) -> Fault {
     Fault::new(NOT_MEASURED, what).hint("run it in the project's folder, with the adapters and samples that came with it")
-}
-
-/// The options of an object as its source sees them.
-fn options_of(object: &ObjectSpec) -> ObjectOptions {
-    ObjectOptions { name: object.name.clone(), key: object.key.clone(), options: object.options.clone() }
 }
 
 #[cfg(test)]

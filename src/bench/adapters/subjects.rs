@@ -14,12 +14,12 @@ use tokio::runtime::Handle;
 use super::{
     Bare, Decode, Subject, Wish, bare,
     material::{self, File},
-    not_measured, options_of, tables,
+    not_measured, tables,
 };
 use adapter::{
     decode::{self, BadRow, Decoded, Format, Input},
     load, sample,
-    source::{file::files_of, http_pull, http_push, soap},
+    source::{ObjectOptions, file::files_of, http_pull, http_push, soap},
     spec::{AdapterSpec, ObjectSpec},
 };
 use base::error::Fault;
@@ -163,7 +163,7 @@ fn xml(made: &Made<'_>) -> Result<Parts, Fault> {
 fn soap(made: &Made<'_>) -> Result<Parts, Fault> {
     let operation = made.object.options.get("operation").and_then(toml::Value::as_str).unwrap_or_default();
     let pages = material::soap(&made.sample, operation, made.rows)?;
-    let object = options_of(made.object);
+    let object = ObjectOptions::from(made.object);
     let read =
         move |bytes: &[u8]| soap::rows_of(&object, bytes).map(|rows| rows.into_iter().map(|row| row.map_err(|bad| bad.faults)));
     let read = move |bytes: &[u8]| Ok(read(bytes)?.map(|row| row.map(|row| row.data.into_json())).collect());
@@ -173,7 +173,7 @@ fn soap(made: &Made<'_>) -> Result<Parts, Fault> {
 fn json(made: &Made<'_>) -> Result<Parts, Fault> {
     let items = made.object.options.get("items").and_then(toml::Value::as_str).unwrap_or_default().to_owned();
     let pages = material::pages(&made.sample, &items, made.rows)?;
-    let object = options_of(made.object);
+    let object = ObjectOptions::from(made.object);
     Ok(pages_of(made, pages, move |page| bare::json(page, &items), move |page| http_pull::rows_of(&object, page)))
 }
 
@@ -196,7 +196,7 @@ fn sql(made: &Made<'_>) -> Result<Parts, Fault> {
         let (path, runtime) = (path.clone(), runtime.clone());
         Box::new(move || runtime.block_on(tables::bare(&path, "SELECT * FROM subsidy ORDER BY updated_at, id")))
     };
-    let (spec, object) = (made.spec.clone(), options_of(made.object));
+    let (spec, object) = (made.spec.clone(), ObjectOptions::from(made.object));
     let decode: Decode = Box::new(move |each| runtime.block_on(tables::read(&spec, &object, &path, each)));
     Ok((rows, bytes, bare, decode))
 }
