@@ -2,7 +2,6 @@
 
 use std::{path::Path, sync::Arc, time::Duration};
 
-use ed25519_dalek::SigningKey;
 use serde_json::json;
 use store::{
     Error, Store,
@@ -15,9 +14,7 @@ use store::{
         chain::Chain,
         line,
         root::Root,
-        trace,
-        verify::{self, Report},
-        whole,
+        trace, whole,
     },
 };
 use tempfile::TempDir;
@@ -28,7 +25,10 @@ use base::{
     envelope::{ContentHash, DeliveryId, EventId, Occurrence, Place},
 };
 
-use crate::store::{Db, on_both};
+use crate::{
+    ledger::{key, verified},
+    store::{Db, on_both},
+};
 
 on_both! {
     what_is_old_leaves_the_store_and_is_found
@@ -46,10 +46,6 @@ on_both! {
 }
 
 const DAY: u64 = 86_400;
-
-fn key() -> Arc<SigningKey> {
-    Arc::new(SigningKey::from_bytes(&[7; 32]))
-}
 
 /// Event, occurrence and delivery of a record. Every fourth is of a store of data format 1.
 fn ids(n: usize) -> (EventId, Occurrence, DeliveryId) {
@@ -95,10 +91,6 @@ async fn with_a_past(db: &Db) -> (Store, TempDir) {
 async fn keep_400_days(store: &Store) -> Result<i64, Error> {
     let before = clock::millis() - i64::try_from(400 * DAY * 1000).unwrap();
     close(store, &key(), before, &CancellationToken::new()).await
-}
-
-async fn verified(store: &Store) -> Report {
-    verify::verify(store, &key().verifying_key()).await.unwrap()
 }
 
 /// The numbers of the router's lines behind one, as `ledger export` reads them.

@@ -9,14 +9,13 @@ use axum::http::{HeaderMap, HeaderValue};
 use base::{
     clock,
     config::{Config, keys::Keys},
-    envelope::{ContentHash, Event, EventId, Occurrence},
+    envelope::Event,
     govern::{Agreements, keys::GovernKeys},
     signature::{
         algorithm::{self, Algorithm, Sign},
         sign::Signer,
     },
 };
-use bus::{Confirm, Message, Route};
 use civilhub::roles::{Role, Running};
 use hub::Hub;
 use serde_json::{Value, json};
@@ -29,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 use web::api::v1::keys as partner_keys;
 
 use crate::support::{
-    described, eventually,
+    described, events, eventually,
     hub::{Backends, HubFolder, Plan, total},
     meddled::mute,
     postgres::Postgres,
@@ -113,22 +112,13 @@ impl World {
             "payee_name": "王建国", "account_no": "6228650220171234568", "bank_code": "JLBANK", "amount": "480.00",
             "status": "SENT", "sent_at": "2017-07-10T09:00:00+08:00" });
         record.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
-        let content = ContentHash::of(&record);
-        let id = EventId::derive(&"fund-payment".into(), "assistance-payment", NUMBER, &content, sequence);
-        let event: Event = serde_json::from_value(json!({
-            "specversion": "1.0", "id": id, "source": "/systems/fund-payment", "type": "assistance-payment.upsert", "subject": NUMBER,
-            "time": "2017-07-10T09:00:00+08:00", "dataschema": "assistance-payment/v1", "datacontenttype": "application/json",
-            "division": division, "sequence": sequence, "partitionkey": NUMBER, "contenthash": content,
-            "occurrence": Occurrence::derive(&id, "test"), "bookdate": "2017-07-10", "data": { "record": record }
-        }))
-        .unwrap();
+        let said = events::said("fund-payment", "assistance-payment", (NUMBER, sequence), "2017-07-10T09:00:00+08:00", record);
+        let event = Event { division: division.to_owned(), ..said };
         // The bus may bring it twice.
         for _ in 0..2 {
-            let route = Route::Records { topic: event.routing_key(), key: event.partitionkey.clone() };
-            let message = Message { route, id: event.id.to_string(), body: event.to_bytes().into() };
-            assert_eq!(self.hub.bus.publish(vec![message]).await, [Confirm::Stored]);
+            events::publish(&self.hub, &event).await;
         }
-        id.to_string()
+        event.id.to_string()
     }
 
     async fn call(&self, who: usize, method: &'static str, path: &str, body: &str, key: &str) -> (u16, Value) {

@@ -11,10 +11,7 @@ pub mod receiver;
 use std::time::Duration;
 
 use base::{
-    envelope::{
-        ContentHash, Data, Delivery, DeliveryId, Event, EventId, Occurrence, Outcome, PartitionKey, SubscriptionId, System,
-        event::SpecVersion,
-    },
+    envelope::{ContentHash, Delivery, DeliveryId, Event, EventId, Occurrence, Outcome, PartitionKey, SubscriptionId, System},
     error::Code,
     govern::partner::{Signing, Webhook as Settings},
 };
@@ -36,29 +33,17 @@ fn delivery(number: usize, key: &str) -> Delivery {
     let occurrence = Occurrence::derive(&event_id, "file#1");
     let id = DeliveryId::derive(&occurrence, &subscription);
     let event = Event {
-        specversion: SpecVersion::V1,
         occurrence,
-        id: event_id,
-        source: "/systems/urban-dibao".to_owned(),
-        kind: "assistance-payment.upsert".to_owned(),
         subject: format!("P{number:04}"),
         time: "2017-07-03T09:00:00+08:00".to_owned(),
-        dataschema: "assistance-payment/v1".to_owned(),
-        widens: false,
-        datacontenttype: "application/json".to_owned(),
         division: "220102003001".to_owned(),
         sequence: number as i64,
         partitionkey: PartitionKey::from(key),
-        contenthash: content,
         bookdate: "2017-07-03".to_owned(),
         purpose: Some("payroll".to_owned()),
-        authorization: None,
-        traceparent: None,
         deliveryid: Some(id.clone()),
         subscription: Some(subscription),
-        dueat: None,
-        backfill: None,
-        data: Data { record, quality: Vec::new() },
+        ..Event::new("urban-dibao", event_id, "assistance-payment", record)
     };
     Delivery::new(id, event)
 }

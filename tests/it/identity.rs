@@ -201,9 +201,7 @@ async fn one(index: &StoreIndex, query: PersonQuery) -> Resolution {
 fn number(n: u32) -> String {
     let day = n / 900 % 28 + 1;
     let body = format!("220171197001{day:02}{:03}", n % 900 + 1);
-    let weights = [7, 9, 10, 5, 8, 4, 2, 1, 6, 3, 7, 9, 10, 5, 8, 4, 2];
-    let sum: u32 = body.bytes().zip(weights).map(|(digit, weight)| u32::from(digit - b'0') * weight).sum();
-    format!("{body}{}", char::from(b"10X98765432"[(sum % 11) as usize]))
+    format!("{body}{}", simulate::numbers::resident_check(&body))
 }
 
 async fn count(store: &Store, what: &str) -> i64 {

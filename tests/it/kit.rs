@@ -6,7 +6,10 @@ use encoding_rs::GB18030;
 use serde_json::Value;
 use simulate::write::xlsx::{Cell, Sheet, bytes};
 
-use super::support::program;
+use super::support::{
+    folders::{copy, files_below},
+    program,
+};
 
 mod live;
 mod play;
@@ -62,19 +65,6 @@ fn room(adapter: &[(&str, &str)]) -> tempfile::TempDir {
         fs::write(path, text).unwrap();
     }
     dir
-}
-
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let path = entry.unwrap().path();
-        let target = to.join(path.file_name().unwrap());
-        if path.is_dir() {
-            copy(&path, &target);
-        } else {
-            fs::copy(&path, target).unwrap();
-        }
-    }
 }
 
 /// Runs the program in a folder: exit code, and everything it said.
@@ -200,7 +190,7 @@ fn nothing_of_a_real_file_lands_in_a_new_adapter() {
     let (code, said) = run_in(dir.path(), &["adapter", "new", "shelter", "--from", "rz.csv", "--dataset", "person"]);
     assert_eq!(code, Some(0), "{said}");
     let mut texts = said;
-    for entry in walkdir(&dir.path().join("adapters")) {
+    for entry in files_below(&dir.path().join("adapters")) {
         texts.push_str(&String::from_utf8_lossy(&fs::read(entry).unwrap()));
     }
     for value in real.lines().skip(1).flat_map(|line| line.split(',')) {
@@ -215,15 +205,6 @@ fn nothing_of_a_real_file_lands_in_a_new_adapter() {
     for line in ["- delimiter: ,", "- column LXDH: is there", "+ column SJHM: mobile numbers"] {
         assert!(said.contains(line), "{line}\n{said}");
     }
-}
-
-fn walkdir(dir: &Path) -> Vec<std::path::PathBuf> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(dir).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() { found.extend(walkdir(&path)) } else { found.push(path) }
-    }
-    found
 }
 
 /// Lists as offices save them: with a semicolon and decimal commas in GB18030, as "Unicode text", with titles and empty columns

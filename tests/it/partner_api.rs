@@ -28,14 +28,14 @@ use base::{
         sign::Signer,
     },
 };
-use bus::{Confirm, Message, Route};
+use bus::{Confirm, Message};
 use civilhub::roles::{Role, Running};
 use hub::Hub;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use web::api::v1::keys;
 
-use crate::support::{described, eventually};
+use crate::support::{described, events, eventually};
 
 const PARTNER: &str = "\
 slug = \"finance\"\nname = \"财政厅\"\nmay = [\"verification\"]\nrequests_per_second = 1000\nendpoint_networks = [\"127.0.0.0/8\"]\n\
@@ -146,18 +146,8 @@ impl Side {
     async fn publish(&self, number: &str) {
         let record = json!({ "payment_no": number, "batch_no": "220171UD20170701", "purpose": "UD", "period": "201707", "payee_name": "王建国",
             "account_no": "6228650220171234568", "bank_code": "JLBANK", "amount": "480.00", "status": "SENT", "sent_at": "2017-07-10T09:00:00+08:00" });
-        let content = ContentHash::of(&record);
-        let id = EventId::derive(&"fund-payment".into(), "assistance-payment", number, &content, 0);
-        let event: Event = serde_json::from_value(json!({
-            "specversion": "1.0", "id": id, "source": "/systems/fund-payment", "type": "assistance-payment.upsert", "subject": number,
-            "time": "2017-07-10T09:00:00+08:00", "dataschema": "assistance-payment/v1", "datacontenttype": "application/json",
-            "division": "220171000000", "sequence": 1, "partitionkey": number, "contenthash": content, "occurrence": Occurrence::derive(&id, "test"), "bookdate": "2017-07-10",
-            "data": { "record": record }
-        }))
-        .unwrap();
-        let route = Route::Records { topic: event.routing_key(), key: event.partitionkey.clone() };
-        let message = Message { route, id: event.id.to_string(), body: event.to_bytes().into() };
-        assert_eq!(self.running.hub.bus.publish(vec![message]).await, [Confirm::Stored]);
+        let said = events::said("fund-payment", "assistance-payment", (number, 0), "2017-07-10T09:00:00+08:00", record);
+        events::publish(&self.running.hub, &Event { division: "220171000000".to_owned(), sequence: 1, ..said }).await;
     }
 
     /// What was set aside, for whoever reads a failure.

@@ -18,9 +18,7 @@ use time::{Date, macros::date};
 /// An invented number of the functional zone 220171 with a right check digit.
 fn id(birth: &str, serial: u16) -> String {
     let digits = format!("220171{birth}{serial:03}");
-    let weights = [7, 9, 10, 5, 8, 4, 2, 1, 6, 3, 7, 9, 10, 5, 8, 4, 2];
-    let sum: u32 = digits.bytes().zip(weights).map(|(digit, weight)| u32::from(digit - b'0') * weight).sum();
-    format!("{digits}{}", char::from(b"10X98765432"[(sum % 11) as usize]))
+    format!("{digits}{}", simulate::numbers::resident_check(&digits))
 }
 
 fn text(text: &str) -> Cell {

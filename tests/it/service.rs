@@ -15,13 +15,12 @@ use axum::http::{HeaderMap, HeaderValue};
 use base::{
     clock,
     config::Config,
-    envelope::{ContentHash, Event, EventId, Occurrence},
+    envelope::Event,
     signature::{
         algorithm::{self, Algorithm, Sign},
         sign::Signer,
     },
 };
-use bus::{Confirm, Message, Route};
 use civilhub::roles::{Role, Running};
 use hub::Hub;
 use serde_json::{Value, json};
@@ -30,7 +29,7 @@ use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 use web::api::v1::keys as partner_keys;
 
-use crate::support::{described, eventually, postgres::Postgres};
+use crate::support::{described, events, eventually, postgres::Postgres};
 
 /// Gets every record, so that none is without an agreement.
 const STATISTICS: &str = "slug = \"statistics\"\nname = \"测试\"\n[transport]\nkind = \"mailbox\"\n[[agreement]]\nid = \"all\"\n\
@@ -120,20 +119,11 @@ impl World {
     }
 
     async fn publish(&self, system: &str, dataset: &str, (subject, sequence): (&str, i64), at: &str, record: Value) {
-        let content = ContentHash::of(&record);
-        let id = EventId::derive(&system.into(), dataset, subject, &content, sequence);
-        let event: Event = serde_json::from_value(json!({
-            "specversion": "1.0", "id": id, "source": format!("/systems/{system}"), "type": format!("{dataset}.upsert"),
-            "subject": subject, "time": at, "dataschema": format!("{dataset}/v1"), "datacontenttype": "application/json",
-            "division": "220171001001", "sequence": sequence, "partitionkey": subject, "contenthash": content,
-            "occurrence": Occurrence::derive(&id, "test"), "bookdate": "2017-07-10", "data": { "record": record }
-        }))
-        .unwrap();
+        let said = events::said(system, dataset, (subject, sequence), at, record);
+        let event = Event { division: "220171001001".to_owned(), bookdate: "2017-07-10".to_owned(), ..said };
         // The bus may bring it twice.
         for _ in 0..2 {
-            let route = Route::Records { topic: event.routing_key(), key: event.partitionkey.clone() };
-            let message = Message { route, id: event.id.to_string(), body: event.to_bytes().into() };
-            assert_eq!(self.hub.bus.publish(vec![message]).await, [Confirm::Stored]);
+            events::publish(&self.hub, &event).await;
         }
     }
 

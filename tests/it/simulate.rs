@@ -37,19 +37,8 @@ async fn a_province_of_twenty_thousand_reads_back() {
 
 /// Every file below a folder with its bytes.
 fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let mut found = BTreeMap::new();
-    let mut folders = vec![dir.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(folder).unwrap() {
-            let path = entry.unwrap().path();
-            if path.is_dir() {
-                folders.push(path);
-            } else {
-                found.insert(path.strip_prefix(dir).unwrap().to_owned(), std::fs::read(&path).unwrap());
-            }
-        }
-    }
-    found
+    let read = |path: PathBuf| (path.strip_prefix(dir).unwrap().to_owned(), std::fs::read(&path).unwrap());
+    crate::support::folders::files_below(dir).into_iter().map(read).collect()
 }
 
 fn table(path: &Path) -> Vec<HashMap<String, String>> {

@@ -12,16 +12,16 @@ use std::{
 
 use base::{
     config::Config,
-    envelope::{ContentHash, Data, Event, EventId, Occurrence, PartitionKey, event::SpecVersion},
+    envelope::{Event, PartitionKey},
 };
-use bus::{Confirm, Message, Queue, Route};
+use bus::{Confirm, Message, Queue};
 use civilhub::roles::{Role, Running};
 use hub::Hub;
 use serde_json::json;
 use store::ledger::books;
 use stub::{Mood, Stub};
 
-use crate::support::eventually;
+use crate::support::{events::said, eventually};
 
 /// Deliveries of one measurement, and how far they are apart: a steady stream below what the machine can do.
 const RECORDS: usize = 400;
@@ -40,32 +40,12 @@ fn event(number: usize) -> Event {
         "payee_name": "王建国", "account_no": "6228650220171234568", "bank_code": "JLBANK", "amount": "480.00", "status": "SENT",
         "sent_at": "2017-07-10T09:00:00+08:00"
     });
-    let content = ContentHash::of(&record);
-    let id = EventId::derive(&"fund-payment".into(), dataset, &number.to_string(), &content, 0);
     Event {
-        specversion: SpecVersion::V1,
-        occurrence: Occurrence::derive(&id, "test"),
-        id,
-        source: "/systems/fund-payment".to_owned(),
-        kind: format!("{dataset}.upsert"),
         subject: format!("P{number}"),
-        time: "2017-07-10T09:00:00+08:00".to_owned(),
-        dataschema: format!("{dataset}/v1"),
-        widens: false,
-        datacontenttype: "application/json".to_owned(),
         division: "220171000000".to_owned(),
         sequence: 1,
         partitionkey: PartitionKey::new(format!("case:{}", number % 64)),
-        contenthash: content,
-        bookdate: "2017-07-10".to_owned(),
-        purpose: None,
-        authorization: None,
-        traceparent: None,
-        deliveryid: None,
-        subscription: None,
-        dueat: None,
-        backfill: None,
-        data: Data { record, quality: Vec::new() },
+        ..said("fund-payment", dataset, (&number.to_string(), 0), "2017-07-10T09:00:00+08:00", record)
     }
 }
 
@@ -104,9 +84,7 @@ async fn publish(hub: &Hub, first: usize, count: usize) -> Vec<Instant> {
     let mut tick = tokio::time::interval(APART);
     for number in first..first + count {
         tick.tick().await;
-        let event = event(number);
-        let route = Route::Records { topic: event.routing_key(), key: event.partitionkey.clone() };
-        let message = Message { route, id: event.id.to_string(), body: event.to_bytes().into() };
+        let message = Message::record(&event(number));
         moments.push(Instant::now());
         assert_eq!(hub.bus.publish(vec![message]).await, [Confirm::Stored]);
     }

@@ -9,11 +9,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::support::http;
+use crate::support::{events::said, http};
 use async_trait::async_trait;
 use base::{
     config::Config,
-    envelope::{ContentHash, Data, Event, EventId, Occurrence, PartitionKey, System, event::SpecVersion},
+    envelope::{Event, PartitionKey},
     telemetry::trace::{Context, stamp},
 };
 use bus::{Bus, Confirm, Consumer, Depth, Message, Queue, Route, Topology};
@@ -69,42 +69,17 @@ fn request(number: u32, source: &str) -> Event {
         "request_no": format!("JZ{number:04}"), "item_code": "01008", "dept": "01", "channel": "window", "division_code": "220171001001",
         "applicant_name": "金哲洙", "status": "ACCEPTED", "steps": [{ "step": "ACCEPTED", "at": "2017-07-03T09:00:00+08:00" }]
     });
-    let contenthash = ContentHash::of(&record);
-    let id = EventId::derive(&System::from(source), "service-request", &number.to_string(), &contenthash, 0);
     Event {
-        specversion: SpecVersion::V1,
-        occurrence: Occurrence::derive(&id, "file#1"),
-        id,
-        source: format!("/systems/{source}"),
-        kind: "service-request.upsert".to_owned(),
         subject: format!("JZ{number:04}"),
-        time: "2017-07-03T09:00:00+08:00".to_owned(),
-        dataschema: "service-request/v1".to_owned(),
-        widens: false,
-        datacontenttype: "application/json".to_owned(),
         division: "220171001001".to_owned(),
         sequence: 1,
         partitionkey: PartitionKey::from(format!("{number:032x}")),
-        contenthash,
-        bookdate: "2017-07-03".to_owned(),
-        purpose: None,
-        authorization: None,
-        traceparent: None,
-        deliveryid: None,
-        subscription: None,
-        dueat: None,
-        backfill: None,
-        data: Data { record, quality: Vec::new() },
+        ..said(source, "service-request", (&number.to_string(), 0), "2017-07-03T09:00:00+08:00", record)
     }
 }
 
 async fn publish(hub: &Hub, events: &[Event]) {
-    let message = |event: &Event| Message {
-        route: Route::Records { topic: event.routing_key(), key: event.partitionkey.clone() },
-        id: event.id.to_string(),
-        body: event.to_bytes().into(),
-    };
-    let confirms = hub.bus.publish(events.iter().map(message).collect()).await;
+    let confirms = hub.bus.publish(events.iter().map(Message::record).collect()).await;
     assert!(confirms.iter().all(|confirm| *confirm == Confirm::Stored), "{confirms:?}");
 }
 

@@ -20,20 +20,9 @@ pub(crate) fn files(folder: &str, end: &str) -> Vec<(PathBuf, String)> {
 }
 
 fn list(folder: &str, end: &str) -> Vec<(PathBuf, String)> {
-    let mut found = Vec::new();
-    let mut folders = vec![root().join(folder)];
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(&folder).unwrap() {
-            let path = entry.unwrap().path();
-            if path.is_dir() {
-                folders.push(path);
-            } else if path.to_str().unwrap().ends_with(end) {
-                found.push((path.strip_prefix(root()).unwrap().to_owned(), fs::read_to_string(&path).unwrap()));
-            }
-        }
-    }
-    found.sort();
-    found
+    let files = crate::support::folders::files_below(&root().join(folder));
+    let read = |path: PathBuf| (path.strip_prefix(root()).unwrap().to_owned(), fs::read_to_string(&path).unwrap());
+    files.into_iter().filter(|path| path.to_str().unwrap().ends_with(end)).map(read).collect()
 }
 
 /// The text without `#[cfg(test)] mod tests { … }` at its end and without comments.

@@ -7,13 +7,12 @@ use axum::http::{HeaderMap, HeaderValue};
 use base::{
     clock,
     config::Config,
-    envelope::{ContentHash, Event, EventId, Occurrence},
+    envelope::Event,
     signature::{
         algorithm::{self, Algorithm, Sign},
         sign::Signer,
     },
 };
-use bus::{Confirm, Message, Route};
 use civilhub::roles::{Role, Running};
 use hmac::{Hmac, KeyInit, Mac};
 use hub::Hub;
@@ -22,7 +21,10 @@ use sha2::Sha256;
 use tempfile::TempDir;
 use web::api::v1::keys;
 
-use crate::{store::Db, support::described};
+use crate::{
+    store::Db,
+    support::{described, events},
+};
 
 pub(crate) const FIRST: &str = "220171H00001";
 pub(crate) const SECOND: &str = "220171H00002";
@@ -45,9 +47,7 @@ pub(crate) struct Side {
 /// An identity number of the demonstration zone.
 pub(crate) fn number(serial: usize) -> String {
     let body = format!("220171{:04}0101{:03}", 1940 + serial / 900, serial % 900 + 1);
-    let weights = [7, 9, 10, 5, 8, 4, 2, 1, 6, 3, 7, 9, 10, 5, 8, 4, 2];
-    let sum: usize = body.bytes().zip(weights).map(|(digit, weight)| usize::from(digit - b'0') * weight).sum();
-    format!("{body}{}", ["1", "0", "X", "9", "8", "7", "6", "5", "4", "3", "2"][sum % 11])
+    format!("{body}{}", simulate::numbers::resident_check(&body))
 }
 
 impl Side {
@@ -202,16 +202,7 @@ pub(crate) async fn know(running: &Running, people: usize) {
 }
 
 pub(crate) async fn publish(hub: &Arc<Hub>, dataset: &str, key: &str, record: Value) {
-    let content = ContentHash::of(&record);
-    let id = EventId::derive(&"med-aid".into(), dataset, key, &content, 1);
-    let event: Event = serde_json::from_value(json!({
-        "specversion": "1.0", "id": id, "source": "/systems/med-aid", "type": format!("{dataset}.upsert"), "subject": key,
-        "time": "2017-07-03T09:00:00+08:00", "dataschema": format!("{dataset}/v1"), "datacontenttype": "application/json",
-        "division": record["division_code"], "sequence": clock::millis(), "partitionkey": key, "contenthash": content,
-        "occurrence": Occurrence::derive(&id, "test"), "bookdate": "2017-07-03", "data": { "record": record }
-    }))
-    .unwrap();
-    let route = Route::Records { topic: event.routing_key(), key: event.partitionkey.clone() };
-    let message = Message { route, id: event.id.to_string(), body: event.to_bytes().into() };
-    assert_eq!(hub.bus.publish(vec![message]).await, [Confirm::Stored]);
+    let division = record["division_code"].as_str().unwrap().to_owned();
+    let said = events::said("med-aid", dataset, (key, 1), "2017-07-03T09:00:00+08:00", record);
+    events::publish(hub, &Event { division, sequence: clock::millis(), ..said }).await;
 }

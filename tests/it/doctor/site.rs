@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use tokio::{process::Command, sync::OnceCell};
 
 use super::doors::http;
-use crate::support::program::PROGRAM;
+use crate::support::{folders::copy, program::PROGRAM};
 
 /// Data folder of a hub that has run once: keys, store, bus.
 static RUN_ONCE: OnceCell<TempDir> = OnceCell::const_new();
@@ -208,16 +208,4 @@ pub fn fails(findings: &[Value]) -> Vec<&str> {
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
-}
-
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        if entry.file_type().unwrap().is_dir() {
-            copy(&entry.path(), &to.join(entry.file_name()));
-        } else {
-            fs::copy(entry.path(), to.join(entry.file_name())).unwrap();
-        }
-    }
 }

@@ -43,9 +43,7 @@ const fn field(name: &'static str, kind: u8, length: u8) -> Field {
 /// An invented number with a serial of three digits and a right check digit.
 fn id(serial: &str) -> String {
     let digits = format!("22017119700101{serial}");
-    let weights = [7, 9, 10, 5, 8, 4, 2, 1, 6, 3, 7, 9, 10, 5, 8, 4, 2];
-    let sum: u32 = digits.bytes().zip(weights).map(|(digit, weight)| u32::from(digit - b'0') * weight).sum();
-    format!("{digits}{}", char::from(b"10X98765432"[(sum % 11) as usize]))
+    format!("{digits}{}", simulate::numbers::resident_check(&digits))
 }
 
 /// A table of rows with township, amount and memo block each, and one memo. The amount is the serial of the person, too.

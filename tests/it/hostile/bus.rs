@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
 use base::{
     config::{BusKind, Config},
-    envelope::{ContentHash, Data, Event, EventId, NOT_AN_EVENT, Occurrence, PartitionKey, event::SpecVersion},
+    envelope::{Event, NOT_AN_EVENT, PartitionKey},
 };
 use bus::{Confirm, Message, Route};
 use bytes::Bytes;
@@ -16,7 +16,7 @@ use store::{
     ledger::books,
 };
 
-use crate::support::{broker::Broker, eventually, unique};
+use crate::support::{broker::Broker, events::said, eventually, unique};
 
 fn event(number: usize) -> Event {
     let record = json!({
@@ -25,32 +25,12 @@ fn event(number: usize) -> Event {
         "hazard": "010200", "occurred_at": "2017-07-13T18:00:00+08:00", "as_of": "2017-07-13T19:00:00+08:00",
         "submitted_at": "2017-07-13T19:30:00+08:00", "indicators": { "A02": number }, "status": "ENTERED"
     });
-    let content = ContentHash::of(&record);
-    let id = EventId::derive(&"disaster-report".into(), "disaster-report", &number.to_string(), &content, 0);
     Event {
-        specversion: SpecVersion::V1,
-        occurrence: Occurrence::derive(&id, "test"),
-        id,
-        source: "/systems/disaster-report".to_owned(),
-        kind: "disaster-report.upsert".to_owned(),
         subject: format!("E{number}"),
-        time: "2017-07-13T19:30:00+08:00".to_owned(),
-        dataschema: "disaster-report/v1".to_owned(),
-        widens: false,
-        datacontenttype: "application/json".to_owned(),
         division: "220221100000".to_owned(),
         sequence: i64::try_from(number).unwrap(),
         partitionkey: PartitionKey::from("one"),
-        contenthash: content,
-        bookdate: "2017-07-13".to_owned(),
-        purpose: None,
-        authorization: None,
-        traceparent: None,
-        deliveryid: None,
-        subscription: None,
-        dueat: None,
-        backfill: None,
-        data: Data { record, quality: Vec::new() },
+        ..said("disaster-report", "disaster-report", (&number.to_string(), 0), "2017-07-13T19:30:00+08:00", record)
     }
 }
 

@@ -2,17 +2,12 @@
 
 use super::*;
 
-fn files(folder: &Path) -> Vec<std::path::PathBuf> {
-    let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    entries.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
-}
-
 /// What commands make of settings, partners, rules, schemas and an adapter that were all saved so.
 fn read_after(save: fn(&str) -> Vec<u8>) -> Vec<String> {
     let dir = room(&[]);
     copy(Path::new("adapters/hotline"), &dir.path().join("adapters/hotline"));
     fs::write(dir.path().join("own.toml"), "[paths]\ninbox = \"民政收件\"\n").unwrap();
-    for file in files(dir.path()).iter().filter(|file| !file.parent().unwrap().ends_with("samples")) {
+    for file in files_below(dir.path()).iter().filter(|file| !file.parent().unwrap().ends_with("samples")) {
         fs::write(file, save(&fs::read_to_string(file).unwrap())).unwrap();
         fs::write(file.with_file_name(format!("._{}", file.file_name().unwrap().display())), b"\0\x05\x16\x07").unwrap();
     }

@@ -1,17 +1,10 @@
 //! Keys that OpenSSL made, and keys for OpenSSL.
 
-use std::process::Command;
-
 use base::signature::algorithm::{as_pem, public, secret};
 use secrecy::ExposeSecret;
 
 use super::*;
-
-fn openssl(words: &str, dir: &Path) -> String {
-    let output = Command::new("openssl").args(words.split(' ')).current_dir(dir).output().unwrap();
-    assert!(output.status.success(), "{words}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
-}
+use crate::support::certificates::openssl;
 
 #[test]
 fn a_key_is_the_same_here_and_there() {
@@ -23,8 +16,8 @@ fn a_key_is_the_same_here_and_there() {
         ("genpkey -algorithm EC -pkeyopt ec_paramgen_curve:SM2 -out key", Algorithm::Sm2),
     ];
     for (words, name) in made {
-        openssl(words, dir.path());
-        let theirs = public(&openssl("pkey -in key -pubout", dir.path())).unwrap();
+        openssl(dir.path(), words);
+        let theirs = public(&openssl(dir.path(), "pkey -in key -pubout")).unwrap();
         let ours = secret(&std::fs::read_to_string(dir.path().join("key")).unwrap().into()).unwrap();
         assert_eq!((ours.algorithm(), ours.public().write()), (name, theirs.write()), "{words}");
         assert!(theirs.verify(b"text", &ours.sign(b"text").unwrap()));
@@ -32,10 +25,10 @@ fn a_key_is_the_same_here_and_there() {
     for name in Algorithm::ALL {
         let (short, ours) = algorithm::generate(name).unwrap();
         std::fs::write(dir.path().join("key"), as_pem(&short).unwrap().expose_secret()).unwrap();
-        assert_eq!(public(&openssl("pkey -in key -pubout", dir.path())).unwrap().write(), ours.write(), "{name:?}");
+        assert_eq!(public(&openssl(dir.path(), "pkey -in key -pubout")).unwrap().write(), ours.write(), "{name:?}");
     }
-    openssl("genpkey -algorithm ed25519 -aes256 -pass pass:secret -out locked", dir.path());
-    openssl("genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-384 -out other", dir.path());
+    openssl(dir.path(), "genpkey -algorithm ed25519 -aes256 -pass pass:secret -out locked");
+    openssl(dir.path(), "genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-384 -out other");
     for (file, told) in [("locked", "password"), ("other", "kind")] {
         let fault = secret(&std::fs::read_to_string(dir.path().join(file)).unwrap().into()).map(|_| ()).unwrap_err();
         assert!(fault.message.contains(told) && fault.hint.is_some(), "{fault}");
@@ -59,7 +52,7 @@ async fn a_secret_key_that_is_sent_in_is_refused_by_name_and_kept_nowhere() {
 #[test]
 fn a_key_is_found_among_what_stands_around_it() {
     let dir = tempfile::tempdir().unwrap();
-    let run = |words: &str| openssl(words, dir.path());
+    let run = |words: &str| openssl(dir.path(), words);
     for curve in ["prime256v1", "SM2"] {
         run(&format!("ecparam -name {curve} -genkey -out key"));
         run("req -x509 -key key -subj /CN=bank -out certificate");

@@ -15,6 +15,8 @@ pub mod cluster;
 pub mod collector;
 pub mod demo;
 pub mod described;
+pub mod events;
+pub mod folders;
 pub mod http;
 pub mod hub;
 pub mod look;

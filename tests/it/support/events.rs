@@ -1,0 +1,25 @@
+//! Events as an adapter would make them, for tests that begin at the bus.
+
+use base::envelope::{ContentHash, Event, EventId, Occurrence, PartitionKey};
+use bus::{Confirm, Message};
+use hub::Hub;
+use serde_json::Value;
+
+/// What a system says of the object `key` at `time`, booked on that day; a test changes the rest.
+pub fn said(system: &str, dataset: &str, (key, sequence): (&str, i64), time: &str, record: Value) -> Event {
+    let id = EventId::derive(&system.into(), dataset, key, &ContentHash::of(&record), sequence);
+    Event {
+        subject: key.to_owned(),
+        time: time.to_owned(),
+        sequence,
+        partitionkey: PartitionKey::from(key),
+        occurrence: Occurrence::derive(&id, "test"),
+        bookdate: time[..10].to_owned(),
+        ..Event::new(system, id, dataset, record)
+    }
+}
+
+/// Hands it to the router.
+pub async fn publish(hub: &Hub, event: &Event) {
+    assert_eq!(hub.bus.publish(vec![Message::record(event)]).await, [Confirm::Stored]);
+}
