@@ -1,6 +1,6 @@
 //! The keys of one batch before they are stored: under which ids records and rows are known, and what their deletions would say.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -33,10 +33,8 @@ pub struct Gone {
 pub struct Notes {
     /// The last word about each key of the batch, by its id: the store must not be told twice in one statement.
     pub(super) said: BTreeMap<String, Said>,
-    /// Rows that are there but could not be mapped, by their id.
-    pub(super) unmapped: Vec<String>,
-    /// How many they are.
-    pub(super) refused: i64,
+    /// Rows that are there but could not be mapped.
+    pub(super) unmapped: Vec<Unmapped>,
     pub(super) newest: Option<(i64, String)>,
     pub(super) oldest: Option<i64>,
 }
@@ -46,6 +44,14 @@ pub(super) struct Said {
     pub(super) sequence: i64,
     /// None when the source deleted it.
     pub(super) gone: Option<Gone>,
+}
+
+pub(super) struct Unmapped {
+    /// What it may have been noted under.
+    pub(super) ids: Vec<String>,
+    /// Hash of the whole row.
+    content: String,
+    lacks_key: bool,
 }
 
 impl Notes {
@@ -76,8 +82,16 @@ impl Notes {
         ];
         ids.dedup();
         ids.extend(undamaged(hash, key, data));
-        self.unmapped.append(&mut ids);
-        self.refused += 1;
+        let is_blank = |value: &Value| value.is_null() || value.as_str().is_some_and(|text| text.trim().is_empty());
+        let lacks_key = key.iter().any(|column| field(data, column).is_none_or(is_blank));
+        self.unmapped.push(Unmapped { ids, content: hash.hex(&format!("stranger\n{data}")), lacks_key });
+    }
+
+    /// The contents of the refused rows that have none of these ids. Where a table or service is listed only of those without a key:
+    /// such a source gives its keys itself, and its deletions would wait every night for some new row that was refused.
+    pub(super) fn strangers(&self, known: &BTreeSet<String>, is_listed: bool) -> BTreeSet<&str> {
+        let strange = self.unmapped.iter().filter(|row| !row.ids.iter().any(|id| known.contains(id)));
+        strange.filter(|row| row.lacks_key || !is_listed).map(|row| row.content.as_str()).collect()
     }
 }
 
@@ -152,7 +166,7 @@ mod tests {
         assert_eq!(row_id(&hash, &key, &json!({ "meta.no": 2, "meta": { "no": 1 } })), of(r#"["2"]"#));
         let mut notes = Notes::default();
         notes.unmapped(&hash, &key, &row);
-        assert_eq!(notes.unmapped, [of("[null]"), of("[1]"), of(r#"["1"]"#)], "what an earlier version noted is not gone");
+        assert_eq!(notes.unmapped[0].ids, [of("[null]"), of("[1]"), of(r#"["1"]"#)], "what an earlier version noted is not gone");
     }
 
     /// The row was not recognised, and its record was deleted.
@@ -162,7 +176,7 @@ mod tests {
         let is_known = |before: Value, now: Value| {
             let mut notes = Notes::default();
             notes.unmapped(&hash, &key, &json!({ "no": now }));
-            notes.unmapped.contains(&row_id(&hash, &key, &json!({ "no": before })))
+            notes.unmapped[0].ids.contains(&row_id(&hash, &key, &json!({ "no": before })))
         };
         for (before, now) in [("007", "7"), ("7", "007"), ("7", "7 "), ("7 ", "7"), ("7x", "7X"), ("k0", "K?"), ("07", "?7")] {
             assert!(is_known(json!(before), json!(now)), "{before}, {now}");
@@ -170,5 +184,15 @@ mod tests {
         assert!(is_known(json!("007"), json!(7)));
         assert!(!is_known(json!("70"), json!("7")));
         assert!(!is_known(json!("L0"), json!("K?")) && !is_known(json!("K0"), json!("K1")), "other deletions do not wait");
+    }
+
+    #[test]
+    fn of_a_table_only_rows_without_a_key_are_strangers() {
+        let (hash, key, mut notes) = (KeyedHash::new(b"key"), ["no".to_owned()], Notes::default());
+        for row in [json!({ "no": 1 }), json!({ "no": 2 }), json!({ "no": " " }), json!({ "no": null }), json!({}), json!({})] {
+            notes.unmapped(&hash, &key, &row);
+        }
+        let known = BTreeSet::from([row_id(&hash, &key, &json!({ "no": 1 }))]);
+        assert_eq!([false, true].map(|is_listed| notes.strangers(&known, is_listed).len()), [4, 3]);
     }
 }
