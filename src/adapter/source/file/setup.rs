@@ -94,7 +94,7 @@ fn folders(
             system: system.clone(),
             inbox,
             globs: folder.all_globs(),
-            settle,
+            settle: given.settle_there(settle),
             again: false,
             left: Arc::default(),
         });
