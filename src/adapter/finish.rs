@@ -5,7 +5,7 @@
 
 use crate::{
     hand_over::HandOver,
-    load::{LOAD_HELD, gone, held, strangers},
+    load::{LOAD_HELD, gone, held},
     source::{BadRow, Batch},
 };
 use base::{clock, error::Fault, telemetry::record};
@@ -43,9 +43,7 @@ impl Ended {
 
 /// Takes every ended or released load of an object to its end. False if cancelled before.
 pub async fn finish(hand_over: &mut HandOver, object: &str) -> Result<bool, Error> {
-    let system = hand_over.spec.slug.clone();
     for load in ended(hand_over, object).await? {
-        strangers::clear(&hand_over.shared.store, (system.as_str(), load.keys.as_str()), &load.id, load.state == "deleting").await?;
         let deleting = if load.state == "ended" { decide(hand_over, object, &load).await? } else { Some(load) };
         if let Some(load) = deleting
             && !delete(hand_over, object, &load).await?
@@ -53,6 +51,7 @@ pub async fn finish(hand_over: &mut HandOver, object: &str) -> Result<bool, Erro
             return Ok(false);
         }
     }
+    let system = hand_over.spec.slug.clone();
     gone::sweep(&hand_over.shared.store, system.as_str()).await?;
     record::loads_held(&system, held::count(&hand_over.shared.store, system.as_str()).await?);
     Ok(true)
@@ -159,13 +158,13 @@ fn alert(object: &str, load: &Ended, (known, vanished): (i64, i64), is_refused: 
     let why = match load.unread {
         0 if is_refused => ", and no row could be mapped".to_owned(),
         0 => String::new(),
-        unread => format!(", and {unread} rows could not be read or were refused without a known key"),
+        unread => format!(", and {unread} rows could not be read or have no key"),
     };
     let what = if load.is_late { "came with this late file and are not in a later full file" } else { "vanished" };
     let fault = Fault::new(LOAD_HELD, format!("the full load is held: {vanished} of {known} keys {what}{why}"))
         .in_file(load.file.as_str())
         .expected(format!("at most {} % vanished, and every row readable", load.max_drop as f64 / 10_000.0))
-        .hint(format!("nothing was deleted; see `civilhub adapter load list` and the refused rows, then `release` or `drop` {}", load.id));
+        .hint(format!("nothing was deleted; see `civilhub adapter load list`, then `release` or `drop` {}", load.id));
     let origin = format!("{}#load", load.id);
     BadRow { object: object.to_owned(), origin, faults: vec![fault], raw: String::new() }
 }

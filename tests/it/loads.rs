@@ -42,7 +42,7 @@ on_both! {
     a_name_alone_deletes_nothing
     a_large_drop_is_held_until_somebody_decides
     a_file_that_is_not_whole_deletes_nothing
-    a_row_with_a_damaged_key_holds_the_deletions
+    a_row_without_a_key_holds_the_deletions_and_a_new_one_does_not
     deletions_that_are_made_again_are_the_same
     a_load_waits_for_the_routers_and_a_small_file_does_not
     a_great_load_goes_in_batches
@@ -359,27 +359,19 @@ async fn a_file_that_is_not_whole_deletes_nothing(db: Db) {
     assert_eq!(cards_of.loads("held").await[0].vanished, 2);
 }
 
-/// Its card was deleted.
-async fn a_row_with_a_damaged_key_holds_the_deletions(db: Db) {
+/// The card whose number was emptied was deleted.
+async fn a_row_without_a_key_holds_the_deletions_and_a_new_one_does_not(db: Db) {
     let cards_of = Cards::new(db).await;
-    let read = async |day: u32, first: u32, refused: &[&str]| {
-        let refused: Vec<String> = refused.iter().map(|row| (*row).to_owned()).collect();
-        cards_of.put(&format!("full2017060{day}.csv"), [cards(first..20), refused].concat());
+    let read = async |name: &str, first: u32, row: &str| {
+        cards_of.put(name, [cards(first..20), vec![row.to_owned()]].concat());
         cards_of.read().await;
-        (cards_of.deleted().await.len(), cards_of.loads("held").await)
+        cards_of.deleted().await
     };
-    read(1, 0, &[",rubbish,"]).await;
-    let (deleted, held) = read(2, 1, &[",rubbish,"]).await;
-    assert_eq!((deleted, held.len()), (1, 0), "it was there when no card was missing");
-    let damaged = [",rubbish,", ",much,", "C0#!,much,"];
-    for day in [3, 4] {
-        let (deleted, held) = read(day, day, &damaged).await;
-        assert_eq!((deleted, held.len(), held[0].unread), (1, 1, 2), "{day}");
-    }
-    assert!(held::release(&cards_of.store, &cards_of.loads("held").await[0].id, "they have left").await.unwrap());
-    cards_of.read().await;
-    let (deleted, held) = read(5, 5, &damaged).await;
-    assert_eq!((deleted, held.len()), (5, 0), "a release is asked for once");
+    read("full20170601.csv", 1, "C00000,100,").await;
+    assert_eq!(read("full20170701.csv", 1, "C00400,much,").await, names(["C00000"]));
+    assert_eq!(read("full20170801.csv", 2, ",much,").await, names(["C00000"]));
+    let held = cards_of.loads("held").await;
+    assert_eq!((held.len(), held[0].unread, held[0].vanished), (1, 1, 2));
 }
 
 async fn deletions_that_are_made_again_are_the_same(db: Db) {

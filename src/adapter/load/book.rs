@@ -1,6 +1,6 @@
 //! The keys of loads in the store: noted with the position of the batch that had them, by statements for whole batches.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 pub use super::notes::{Gone, Notes, gone, key_id};
 use super::{Load, late};
@@ -37,14 +37,10 @@ impl Book<'_> {
         self.upserts(tx, notes, full, late.as_deref()).await?;
         self.deletes(tx, notes).await?;
         if let Some(full) = full {
-            let known = self.unmapped(tx, notes, full).await?;
-            let strangers = self.strangers(tx, notes, &known, full).await?;
-            if self.load.ended {
-                self.forget_strangers(tx, full).await?;
-            }
+            self.unmapped(tx, notes, full).await?;
             // Nobody knows how many rows a gap has; one is enough to hold the deletions.
-            let unread = unread.max(usize::from(self.load.ended && self.load.has_gaps));
-            self.progress(tx, notes, full, unread, strangers).await?;
+            let unread = (unread + notes.keyless).max(usize::from(self.load.ended && self.load.has_gaps));
+            self.progress(tx, notes, full, unread).await?;
         }
         Ok(())
     }
@@ -92,20 +88,17 @@ impl Book<'_> {
         tx.execute(sql, &[rows.into(), self.system.as_str().into(), self.keys_name()]).await.map(drop)
     }
 
-    /// Marks the keys of refused rows, and gives the ids of the rows that have some.
-    async fn unmapped(&self, tx: &mut Tx, notes: &Notes, full: &str) -> Result<BTreeSet<String>, Error> {
+    async fn unmapped(&self, tx: &mut Tx, notes: &Notes, full: &str) -> Result<(), Error> {
         if notes.unmapped.is_empty() {
-            return Ok(BTreeSet::new());
+            return Ok(());
         }
-        let rows: Rows = notes.unmapped.iter().flat_map(|row| &row.ids).collect();
-        let sql = "UPDATE load_key SET load_id = $4 WHERE system = $2 AND keys = $3 AND row_id IN (SELECT value ->> 0 FROM {rows}) \
-                   RETURNING row_id";
-        let marked = tx.read(sql, &[rows.into(), self.system.as_str().into(), self.keys_name(), full.into()]).await?;
-        Ok(marked.iter().map(|row| row.text(0)).collect())
+        let rows: Rows = notes.unmapped.iter().collect();
+        let sql =
+            "UPDATE load_key SET load_id = $4 WHERE system = $2 AND keys = $3 AND row_id IN (SELECT value ->> 0 FROM {rows})";
+        tx.execute(sql, &[rows.into(), self.system.as_str().into(), self.keys_name(), full.into()]).await.map(drop)
     }
 
-    /// `strangers` of the refused rows count as unread instead.
-    async fn progress(&self, tx: &mut Tx, notes: &Notes, full: &str, unread: usize, strangers: i64) -> Result<(), Error> {
+    async fn progress(&self, tx: &mut Tx, notes: &Notes, full: &str, unread: usize) -> Result<(), Error> {
         let (sequence, occurred_at) = match self.load.listed {
             true => (i64::MAX, clock::rfc3339(clock::in_china(clock::now()))),
             false => notes.newest.clone().unwrap_or((i64::MIN, String::new())),
@@ -119,11 +112,11 @@ impl Book<'_> {
             if self.load.ended { "ended" } else { "reading" }.into(),
             sequence.into(),
             occurred_at.into(),
-            i64::try_from(unread).unwrap_or(i64::MAX).saturating_add(strangers).into(),
+            i64::try_from(unread).unwrap_or(i64::MAX).into(),
             self.load.max_drop.into(),
             clock::millis().into(),
             late::day(self.load).into(),
-            (i64::try_from(notes.unmapped.len()).unwrap_or(i64::MAX) - strangers).into(),
+            notes.refused.into(),
             notes.oldest.unwrap_or(i64::MAX).into(),
         ];
         let sql = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, deleted, at, note, day, refused, oldest) \

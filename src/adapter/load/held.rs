@@ -20,7 +20,7 @@ pub struct Summary {
     pub vanished: i64,
     /// Deletions made so far.
     pub deleted: i64,
-    /// Rows nobody could read, and refused ones that may be any of those that vanished.
+    /// Rows nobody could read, and refused ones without a key.
     pub unread: i64,
     /// The set share, in millionths.
     pub max_drop: i64,

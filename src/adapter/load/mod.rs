@@ -19,7 +19,6 @@ pub(crate) mod gone;
 pub mod held;
 mod late;
 mod notes;
-pub(crate) mod strangers;
 
 /// A full load is held: too many rows vanished, or some could not be read.
 pub const LOAD_HELD: Code = Code::new(3510);

@@ -1,6 +1,6 @@
 //! The keys of one batch before they are stored: under which ids records and rows are known, and what their deletions would say.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -33,8 +33,12 @@ pub struct Gone {
 pub struct Notes {
     /// The last word about each key of the batch, by its id: the store must not be told twice in one statement.
     pub(super) said: BTreeMap<String, Said>,
-    /// Rows that are there but could not be mapped.
-    pub(super) unmapped: Vec<Unmapped>,
+    /// Rows that are there but could not be mapped, by their id.
+    pub(super) unmapped: Vec<String>,
+    /// How many of them have a key.
+    pub(super) refused: i64,
+    /// How many have none: like a row that nobody can read, each may be any of those that vanished.
+    pub(super) keyless: usize,
     pub(super) newest: Option<(i64, String)>,
     pub(super) oldest: Option<i64>,
 }
@@ -44,14 +48,6 @@ pub(super) struct Said {
     pub(super) sequence: i64,
     /// None when the source deleted it.
     pub(super) gone: Option<Gone>,
-}
-
-pub(super) struct Unmapped {
-    /// What it may have been noted under.
-    pub(super) ids: Vec<String>,
-    /// Hash of the whole row.
-    content: String,
-    lacks_key: bool,
 }
 
 impl Notes {
@@ -82,16 +78,12 @@ impl Notes {
         ];
         ids.dedup();
         ids.extend(undamaged(hash, key, data));
-        let is_blank = |value: &Value| value.is_null() || value.as_str().is_some_and(|text| text.trim().is_empty());
-        let lacks_key = key.iter().any(|column| field(data, column).is_none_or(is_blank));
-        self.unmapped.push(Unmapped { ids, content: hash.hex(&format!("stranger\n{data}")), lacks_key });
-    }
-
-    /// The contents of the refused rows that have none of these ids. Where a table or service is listed only of those without a key:
-    /// such a source gives its keys itself, and its deletions would wait every night for some new row that was refused.
-    pub(super) fn strangers(&self, known: &BTreeSet<String>, is_listed: bool) -> BTreeSet<&str> {
-        let strange = self.unmapped.iter().filter(|row| !row.ids.iter().any(|id| known.contains(id)));
-        strange.filter(|row| row.lacks_key || !is_listed).map(|row| row.content.as_str()).collect()
+        self.unmapped.append(&mut ids);
+        if is_keyless(key, data) {
+            self.keyless += 1;
+        } else {
+            self.refused += 1;
+        }
     }
 }
 
@@ -104,11 +96,22 @@ fn row_id(hash: &KeyedHash, key: &[String], data: &Value) -> String {
     id_of(hash, key.iter().map(|column| field(data, column).map(plain)))
 }
 
+/// Whether a key is empty, or has lost too much to be [tried](undamaged). One that is only unknown is that of a new row: new rows are
+/// refused in every great load, and must not keep the dead from being deleted.
+fn is_keyless(key: &[String], data: &Value) -> bool {
+    let is_blank = |value: &Value| value.is_null() || value.as_str().is_some_and(|text| text.trim().is_empty());
+    lost(key, data) > 1 || key.iter().all(|column| field(data, column).is_none_or(is_blank))
+}
+
+/// How many characters a key has lost.
+fn lost(key: &[String], data: &Value) -> usize {
+    key.iter().filter_map(|column| field(data, column)?.as_str()).map(|text| text.matches(LOST).count()).sum()
+}
+
 /// The ids that a key may have had before it lost one character: `K?` is any of `K0` to `KZ`. Only their deletions wait while the row
 /// is refused. Keys are kept as hashes, so they must be tried, and more damage would make too many.
 fn undamaged(hash: &KeyedHash, key: &[String], data: &Value) -> Vec<String> {
-    let lost: usize = key.iter().filter_map(|column| field(data, column)?.as_str()).map(|text| text.matches(LOST).count()).sum();
-    if lost != 1 {
+    if lost(key, data) != 1 {
         return Vec::new();
     }
     let with = |value: &Value, sign: char| match value {
@@ -166,7 +169,7 @@ mod tests {
         assert_eq!(row_id(&hash, &key, &json!({ "meta.no": 2, "meta": { "no": 1 } })), of(r#"["2"]"#));
         let mut notes = Notes::default();
         notes.unmapped(&hash, &key, &row);
-        assert_eq!(notes.unmapped[0].ids, [of("[null]"), of("[1]"), of(r#"["1"]"#)], "what an earlier version noted is not gone");
+        assert_eq!(notes.unmapped, [of("[null]"), of("[1]"), of(r#"["1"]"#)], "what an earlier version noted is not gone");
     }
 
     /// The row was not recognised, and its record was deleted.
@@ -176,7 +179,7 @@ mod tests {
         let is_known = |before: Value, now: Value| {
             let mut notes = Notes::default();
             notes.unmapped(&hash, &key, &json!({ "no": now }));
-            notes.unmapped[0].ids.contains(&row_id(&hash, &key, &json!({ "no": before })))
+            notes.unmapped.contains(&row_id(&hash, &key, &json!({ "no": before })))
         };
         for (before, now) in [("007", "7"), ("7", "007"), ("7", "7 "), ("7 ", "7"), ("7x", "7X"), ("k0", "K?"), ("07", "?7")] {
             assert!(is_known(json!(before), json!(now)), "{before}, {now}");
@@ -187,12 +190,13 @@ mod tests {
     }
 
     #[test]
-    fn of_a_table_only_rows_without_a_key_are_strangers() {
-        let (hash, key, mut notes) = (KeyedHash::new(b"key"), ["no".to_owned()], Notes::default());
-        for row in [json!({ "no": 1 }), json!({ "no": 2 }), json!({ "no": " " }), json!({ "no": null }), json!({}), json!({})] {
-            notes.unmapped(&hash, &key, &row);
+    fn a_key_may_be_empty_in_part() {
+        let key = ["no".to_owned(), "part".to_owned()];
+        for row in [json!({}), json!({ "no": " ", "part": null }), json!({ "no": "K??", "part": 1 })] {
+            assert!(is_keyless(&key, &row), "{row}");
         }
-        let known = BTreeSet::from([row_id(&hash, &key, &json!({ "no": 1 }))]);
-        assert_eq!([false, true].map(|is_listed| notes.strangers(&known, is_listed).len()), [4, 3]);
+        for row in [json!({ "no": 0 }), json!({ "no": "K1", "part": "" }), json!({ "no": "K?" })] {
+            assert!(!is_keyless(&key, &row), "{row}");
+        }
     }
 }
