@@ -11,8 +11,8 @@ use base::error::Fault;
 /// Largest file that is fetched when the adapter does not say.
 const LIMIT: u64 = 4 << 30;
 /// SFTP does not tell that a file is still open, and what is written after its removal is lost without a word to anybody. Any line
-/// stalls for the two seconds that do for a folder.
-const BEFORE_REMOVAL: Duration = Duration::from_secs(30);
+/// stalls for the two seconds that do for a folder. The wait is not interrupted, so it must end within the 25 s that a hub has to stop.
+const BEFORE_REMOVAL: Duration = Duration::from_secs(15);
 
 /// As written in `[source]`, with `settle` of the drop folder beside them.
 #[derive(Default, Deserialize)]
@@ -166,6 +166,6 @@ mod tests {
     #[test]
     fn a_file_that_is_to_be_removed_settles_longer() {
         let seconds = |text: &str| toml::from_str::<Options>(text).unwrap().settle_there(Duration::from_secs(2)).as_secs();
-        assert_eq!(["", "sftp_remove = true", "sftp_remove = true\nsettle = '2s'"].map(seconds), [2, 30, 2]);
+        assert_eq!(["", "sftp_remove = true", "sftp_remove = true\nsettle = '2s'"].map(seconds), [2, 15, 2]);
     }
 }
