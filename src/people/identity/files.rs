@@ -9,7 +9,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{
     hot::place,
-    lore::Lore,
+    lore::{Lore, Statement},
     standard::{Said, Standard},
 };
 use base::envelope::PersonKey;
@@ -72,6 +72,12 @@ impl Files {
         Ok(rows.iter().map(|row| (row.str(0).into(), place(row.int(1)))).collect())
     }
 
+    /// Whether the record is on file under this very name.
+    pub(super) fn has_name_of(&self, asked: &Standard) -> bool {
+        let mut said = asked.ids().into_iter().filter_map(|id| self.by_reference.get(id)?.said.as_ref());
+        said.any(|said| said.name == asked.said.name)
+    }
+
     /// Forgets all records but those that are still to be decided: one new record does not bring in the persons of thousands.
     pub(super) fn keep_those_of(&mut self, open: &[&Standard]) {
         let ids: FxHashSet<&str> = open.iter().flat_map(|asked| asked.ids()).collect();
@@ -119,6 +125,21 @@ impl Files {
         }
         Ok(files)
     }
+}
+
+/// What the records of these ids say, as far as they are on file.
+pub(super) async fn words(store: &Store, lore: &Lore, ids: &[String]) -> Result<FxHashMap<String, Arc<Statement>>, Error> {
+    let mut words = FxHashMap::default();
+    if ids.is_empty() {
+        return Ok(words);
+    }
+    let wanted = Arg::rows(ids.iter().map(|id| (id, "")));
+    for row in store.read(ON_FILE, &[wanted]).await? {
+        if let Some((id, sealed)) = row.optional_str(3).and_then(|other| other.split_once(' ')) {
+            words.insert(row.text(0), lore.statement(id, &Arc::new(lore.unseal(sealed)?)));
+        }
+    }
+    Ok(words)
 }
 
 fn references<'a>(asked: &[&'a Standard]) -> Wanted<'a> {

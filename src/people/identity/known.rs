@@ -5,7 +5,8 @@
 use rustc_hash::FxHashSet;
 
 use super::{
-    Evidence, PersonQuery, Resolution, StoreIndex, files::Files, follow::Mark, load, remark, standard::Standard, timings::Part,
+    Evidence, PersonQuery, Resolution, StoreIndex, files::Files, follow::Mark, load, places, remark, standard::Standard,
+    timings::Part,
 };
 use store::Error;
 
@@ -34,9 +35,16 @@ impl StoreIndex {
     pub(super) async fn known(&self, batch: &[PersonQuery]) -> Result<Known, Error> {
         self.keys_checked.get_or_try_init(|| self.check_keys()).await?;
         let clock = self.timings.clock();
-        let asked: Vec<Standard> = batch.iter().map(|query| Standard::of(query, &self.lore.keys)).collect();
+        let mut asked: Vec<Standard> = batch.iter().map(|query| Standard::of(query, &self.lore.keys)).collect();
         let clock = self.timings.lap(Part::Standard, clock);
         let mut files = Files::read(&self.store, &self.lore, &asked.iter().collect::<Vec<_>>()).await?;
+        let kept = places::kept((&self.store, &self.lore), batch, &asked, &files).await?;
+        if !kept.is_empty() {
+            for (at, standard) in kept {
+                asked[at] = standard;
+            }
+            files = Files::read(&self.store, &self.lore, &asked.iter().collect::<Vec<_>>()).await?;
+        }
         let mut found: Vec<Option<Resolution>> = asked.iter().map(|asked| said_before(&files, asked)).collect();
         leave_open(&asked, &mut found);
         files.keep_those_of(&open(&asked, &found));

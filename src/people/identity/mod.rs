@@ -36,6 +36,7 @@ mod load;
 mod lore;
 pub mod number;
 pub mod person;
+mod places;
 mod prepare;
 pub mod rehearsal;
 mod remark;

@@ -14,13 +14,25 @@ const YOUNGER: [&str; 3] = ["蒋文竹", NUMBERS[2], ""];
 const AUNT: [&str; 3] = ["韩淑芬", "", "1941-03-05"];
 
 /// A version of the household: name, number and birth date of each member.
-async fn listed(index: &StoreIndex, event: &str, members: &[[&str; 3]]) -> Vec<PersonKey> {
+fn version(event: &str, members: &[[&str; 3]]) -> Vec<PersonQuery> {
     let mut batch = Vec::new();
     for (place, [name, number, birth]) in members.iter().copied().enumerate() {
         let member = said("a", &format!("household:F1#/members/{place}/person_key"), [name, number, birth, "", "", ""]);
         batch.push(PersonQuery { event: event.into(), ..member });
     }
-    index.resolve(&batch).await.unwrap().into_iter().map(|answer| answer.key).collect()
+    batch
+}
+
+async fn keys(index: &StoreIndex, batch: &[PersonQuery]) -> Vec<PersonKey> {
+    index.resolve(batch).await.unwrap().into_iter().map(|answer| answer.key).collect()
+}
+
+async fn listed(index: &StoreIndex, event: &str, members: &[[&str; 3]]) -> Vec<PersonKey> {
+    keys(index, &version(event, members)).await
+}
+
+const fn named(name: &str) -> [&str; 3] {
+    [name, "", ""]
 }
 
 /// Reviewers were asked whether each member is the one who had the place before, also of twins.
@@ -37,4 +49,36 @@ async fn a_list_in_another_order_raises_no_question() {
     // She has no number and is listed no more: this may be her new name.
     listed(&index, "4", &[FATHER, ELDER, YOUNGER, ["赵桂花", "", ""]]).await;
     assert_eq!(count(&store, "review_item WHERE reason = 'reference-held-by-other-name'").await, 1);
+}
+
+/// Each became a second person; of two with like names each became the other, and twins became one.
+#[tokio::test]
+async fn members_without_a_number_keep_their_persons_in_another_order() {
+    let database = Database::sqlite();
+    let (index, store) = (database.index().await, database.open().await);
+    let twins = [["鲁文兰", "", "2010-02-03"], ["鲁文竹", "", "2010-02-03"]];
+    let mut members = vec![named("韩淑芬"), twins[0], twins[1], named("姜丽"), named("姜丽华")];
+    let forth = version("1", &members);
+    members.reverse();
+    let both = keys(&index, &[forth, version("2", &members)].concat()).await;
+    assert!(both.iter().eq(both.iter().rev()));
+    let (first, asked) = (&both[..5], count(&store, "review_item").await);
+    assert_eq!(listed(&index, "3", &members).await, both[5..]);
+    // A new member takes the first place, and then moves as well.
+    let grown = listed(&index, "4", &[named("韩淑"), named("韩淑芬")]).await;
+    assert!(!first.contains(&grown[0]) && grown[1] == first[0]);
+    let last = listed(&index, "5", &[["姜丽", NUMBERS[0], ""], named("韩淑芬"), named("韩淑")]).await;
+    assert_eq!([&last[0], &last[1], &last[2]], [&first[3], &first[0], &grown[0]]);
+    assert_eq!((count(&store, "person").await, count(&store, "review_item").await), (6, asked));
+}
+
+#[tokio::test]
+async fn a_name_that_may_be_anothers_finds_no_member() {
+    let database = Database::sqlite();
+    let index = database.index().await;
+    let first = listed(&index, "1", &[named("沈丽"), AUNT, named("新生儿"), named("沈丽之子")]).await;
+    let others = [named("沈丽"), named("沈丽之子"), named("沈丽"), ["韩淑芬", "", "1999-08-17"], named("新生儿")];
+    let second = listed(&index, "2", &others).await;
+    assert_eq!(second[0], first[0]);
+    assert!([1, 2, 3, 4].iter().all(|place| !first.contains(&second[*place])));
 }

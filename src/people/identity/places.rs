@@ -1,0 +1,140 @@
+//! A member of a household who has no reference keeps the place in the list under which it was filed. Sources sort their lists
+//! as they like, and without a number nothing else would find the member again.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use rustc_hash::FxHashMap;
+
+use super::{
+    PersonQuery,
+    files::{self, Files},
+    link::value::Value,
+    lore::{Lore, Statement},
+    standard::Standard,
+};
+use store::{Error, Store};
+
+/// So many members has a household at most.
+const PLACES: usize = 20;
+
+/// What the records that are on file say, by their ids.
+type Words = FxHashMap<String, Arc<Statement>>;
+
+/// One mention of a member.
+struct Member<'a> {
+    /// Its place in the batch.
+    at: usize,
+    /// Its place in the list.
+    place: usize,
+    asked: &'a Standard,
+}
+
+/// The members of one household, in all its versions of a batch.
+struct List<'a> {
+    system: &'a str,
+    /// Their references up to the place.
+    path: &'a str,
+    members: Vec<Member<'a>>,
+    /// The id of each place.
+    ids: Vec<String>,
+}
+
+/// The queries that are filed under another place than they have now: where each stands in the batch, and its form at that place.
+pub(super) async fn kept(
+    (store, lore): (&Store, &Lore),
+    batch: &[PersonQuery],
+    asked: &[Standard],
+    files: &Files,
+) -> Result<Vec<(usize, Standard)>, Error> {
+    let lists = changed(lore, batch, asked, files);
+    let places: Vec<String> = lists.iter().flat_map(|list| list.ids.clone()).collect();
+    let mut words = files::words(store, lore, &places).await?;
+    let named: Vec<String> = lists.iter().flat_map(|list| list.named(lore, &words)).map(|(_, id)| id).collect();
+    let more = files::words(store, lore, &named).await?;
+    words.extend(more);
+    let mut kept = Vec::new();
+    for list in &lists {
+        for (at, place) in list.moved(lore, &words) {
+            let query = PersonQuery { reference: list.reference(place), ..batch[at].clone() };
+            kept.push((at, Standard::of(&query, &lore.keys)));
+        }
+    }
+    Ok(kept)
+}
+
+/// The lists in which somebody is not on file where he or she stands.
+fn changed<'a>(lore: &Lore, batch: &'a [PersonQuery], asked: &'a [Standard], files: &Files) -> Vec<List<'a>> {
+    let mut all: BTreeMap<(&str, &str), Vec<Member<'a>>> = BTreeMap::new();
+    for (at, (query, asked)) in batch.iter().zip(asked).enumerate() {
+        if let Some((path, place)) = place_of(&query.reference) {
+            all.entry((query.system.as_str(), path)).or_default().push(Member { at, place, asked });
+        }
+    }
+    let mut lists = Vec::new();
+    for ((system, path), members) in all {
+        if !members.iter().all(|member| files.has_name_of(member.asked)) {
+            let mut list = List { system, path, members, ids: Vec::new() };
+            list.ids = (0..PLACES).map(|place| lore.keys.reference_id(system, &list.reference(place))).collect();
+            lists.push(list);
+        }
+    }
+    lists
+}
+
+/// `household:F1#/members/2/person_key`. Other lists are of strangers, who may well bear one name.
+fn place_of(reference: &str) -> Option<(&str, usize)> {
+    let (path, place) = reference.strip_suffix("/person_key")?.rsplit_once('/')?;
+    (path.starts_with("household:") && path.ends_with("#/members")).then_some((path, place.parse().ok()?))
+}
+
+impl List<'_> {
+    fn reference(&self, place: usize) -> String {
+        format!("{}/{place}/person_key", self.path)
+    }
+
+    /// Places that are taken, and the id of each member who came to one of them after somebody else.
+    fn named(&self, lore: &Lore, words: &Words) -> Vec<(usize, String)> {
+        let mut named = Vec::new();
+        for place in (0..PLACES).filter(|place| words.contains_key(&self.ids[*place])) {
+            for name in self.members.iter().filter_map(|member| member.asked.said.name.as_deref()) {
+                named.push((place, lore.keys.named_id(self.system, &self.reference(place), name)));
+            }
+        }
+        named
+    }
+
+    /// Who has moved, and from which place: the name stands once in the list, and was filed at that place alone.
+    fn moved(&self, lore: &Lore, words: &Words) -> Vec<(usize, usize)> {
+        let ids = self.ids.iter().cloned().enumerate().chain(self.named(lore, words));
+        let mut filed: Vec<(usize, Arc<Statement>)> =
+            ids.filter_map(|(place, id)| Some((place, Arc::clone(words.get(&id)?)))).collect();
+        let mut moved = Vec::new();
+        for member in &self.members {
+            let now = lore.of(member.asked);
+            let namesakes: Vec<_> = filed.iter().filter(|(_, before)| before.said.name == now.said.name).collect();
+            let is_hers = |place: &usize| namesakes.iter().all(|(other, before)| other == place && fits(before, &now));
+            let former = namesakes.first().map(|(place, _)| *place).filter(is_hers);
+            let place = former.filter(|_| self.is_alone(member)).unwrap_or(member.place);
+            moved.extend((place != member.place).then_some((member.at, place)));
+            // The next version may be in this batch too.
+            filed.push((place, now));
+        }
+        moved
+    }
+
+    fn is_alone(&self, member: &Member<'_>) -> bool {
+        let mut others =
+            self.members.iter().filter(|other| other.asked.event == member.asked.event && other.place != member.place);
+        others.all(|other| other.asked.said.name != member.asked.said.name)
+    }
+}
+
+/// Whether two words under one name are of one member. The next baby is 新生儿 or 王丽之子 too; and where both give a number, that decides.
+fn fits(before: &Statement, now: &Statement) -> bool {
+    let is_own =
+        |value: &Value| matches!(value, Value::Name(name) if name.kin.is_own() && !name.is_partial() && !name.is_surname());
+    let differ = |pair: (&Option<Value>, &Option<Value>)| matches!(pair, (Some(one), Some(other)) if one.term() != other.term());
+    (before.number.is_none() || now.number.is_none())
+        && now.record.values.iter().flatten().any(is_own)
+        && !before.record.values.iter().zip(now.record.values.iter()).any(differ)
+}
