@@ -137,6 +137,9 @@ fn in_words(chars: Vec<char>) -> (Vec<char>, Kin) {
     if let Some((name, kin)) = behind_a_newborn(&chars) {
         return (name.to_vec(), kin);
     }
+    if let Some(found) = beside_letters(&chars) {
+        return found;
+    }
     if !chars.last().is_some_and(|last| ENDS.contains(*last)) {
         return (chars, Kin::OWN);
     }
@@ -156,6 +159,18 @@ fn behind_a_newborn(chars: &[char]) -> Option<(&[char], Kin)> {
     let (word, name) = chars.split_at(NEWBORN.iter().find(is_first)?.chars().count());
     let name = name.strip_prefix(&['·']).unwrap_or(name);
     Some((name, described(word)?)).filter(|_| count(name) >= 2)
+}
+
+/// `B/O王丽`; `王丽B1` and `王丽B2`, her twins.
+fn beside_letters(chars: &[char]) -> Option<(Vec<char>, Kin)> {
+    if let [before @ .., 'B', '1'..='9'] = chars {
+        let name = ended(before);
+        let is_named = count(name) >= 2 && name.last().is_some_and(|c| is_ideograph(*c));
+        return is_named.then(|| (name.to_vec(), Kin(CHILD).counted(numbered(chars).1)));
+    }
+    let (letters, name) = chars.split_at(chars.iter().position(|c| !c.is_ascii()).filter(|at| *at > 1)?);
+    let spaced = letters.iter().chain(&[' ']).chain(name).copied().collect();
+    Some(in_letters(spaced)).filter(|(_, kin)| !kin.is_own())
 }
 
 /// `BABY OF WANG LI`, `B/O WANG LI`, `WANG LI BABY`.
@@ -238,6 +253,8 @@ mod tests {
         assert_eq!(of("王丽之子A").1, of("王丽之子1").1);
         assert_eq!(of("BABY OF WANG LI"), of("WANG LI BABY"));
         assert_eq!(of("B O WANG LI"), of("WANG LI BABY"));
+        assert_eq!(of("B O王丽"), of("王丽BB"));
+        assert_eq!([of("王丽B1"), of("王丽·B2")], [of("王丽大宝"), of("王丽二宝")]);
         assert_eq!(of("SON OF WANG LI"), ("WANG LI".to_owned(), son));
     }
 
