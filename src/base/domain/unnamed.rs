@@ -52,10 +52,11 @@ const BEGINNINGS: &str = "匿名 佚名 三无 不详 不明 不知名 不知姓
      流浪女 流浪老 流浪儿 流浪乞讨 爱心人士 爱心市民 好心人 热心人 热心市民 热心群众 unknown unidentified unnamed anonymous noname";
 /// Wherever these stand, nobody is named.
 const PARTS: &str = "无名氏 无名男 无名女 无名尸 无名婴 无名儿 无名童 无名老 无名者 无名人 弃婴 弃儿 弃童 尸";
-/// Descriptions as a whole; a running number may follow.
+/// Descriptions as a whole; a sex and a running number may follow.
 const WHOLE: &str = "无名 男 女 婴 婴儿 男婴 女婴 双胞胎 新生儿 新生婴儿 初生婴儿 孤儿 幼儿 儿童 小孩 孩子 男孩 女孩 男童 女童 男子 女子 男性 女性 老人 老头 \
      死婴 死胎 胎儿 市民 群众 村民 居民 哑巴 老太太 老太婆 老大爷 某某 某某某 某男 某女 受助人 受助人员 救助对象 救助人员 智障人员 精神病人 聋哑人 患者 病人 家属 监护人 户主 之子 之女 之婴 儿子 女儿 长子 \
-     次子 长女 次女 妻 妻子 夫 丈夫 爱人 父亲 母亲 babyboy babygirl baby infant newborn johndoe janedoe";
+     次子 长女 次女 妻 妻子 夫 丈夫 爱人 父亲 母亲 早产儿 引产儿 引产胎儿 捡拾婴儿 捡拾儿童 暂无姓名 无姓名 路倒 绿色通道 智障 聋哑 残肢 无名白骨 无名遗体 \
+     无名死者 babyboy babygirl baby infant newborn johndoe janedoe";
 
 /// Whether a text names nobody, and why. Empty text does.
 pub fn unnamed(text: &str) -> Option<Unnamed> {
@@ -63,7 +64,7 @@ pub fn unnamed(text: &str) -> Option<Unnamed> {
     // A name that is none begins with one of few characters, or has one that no name has.
     let first = text.chars().next().map_or(' ', plain);
     let is_suspect =
-        " 无不未暂没空保待同略本姓测弃匿佚拒身流乞爱好热男女婴双新初孤幼儿小孩老某受救智精聋患病家监户之长次妻夫丈父母死胎市群村居哑-"
+        " 无不未暂没空保待同略本姓测弃匿佚拒身流乞爱好热男女婴双新初孤幼儿小孩老某受救智精聋患病家监户之长次妻夫丈父母死胎市群村居哑早引捡路绿残-"
             .contains(first);
     if !is_suspect && !first.is_ascii() && !text.contains(['弃', '尸', '棄', '屍', '无', '無']) {
         return None;
@@ -74,10 +75,11 @@ pub fn unnamed(text: &str) -> Option<Unnamed> {
     }
     let word =
         plain.trim_end_matches(|c: char| c.is_ascii_digit() || matches!(c, '号' | '甲' | '乙' | '丙' | '一' | '二' | '三'));
+    let sexless = word.strip_suffix(['男', '女']).unwrap_or(word);
     let is_one = |words: &str, fits: &dyn Fn(&str) -> bool| words.split_ascii_whitespace().any(fits);
     let is_somebody = is_one(BEGINNINGS, &|start| plain.starts_with(start))
         || is_one(PARTS, &|part| plain.contains(part))
-        || is_one(WHOLE, &|whole| whole == word || whole == plain)
+        || is_one(WHOLE, &|whole| whole == word || whole == sexless || whole == plain)
         || (plain.ends_with("无名") && plain.chars().count() > 3);
     is_somebody.then_some(Unnamed::Somebody)
 }
@@ -129,6 +131,11 @@ mod tests {
             "热心市民王女士",
             "女婴1",
             "新生儿",
+            "新生儿男",
+            "智障女2",
+            "引产胎儿",
+            "暂无姓名",
+            "路倒",
             "之子",
             "待取名",
             "死胎",
@@ -146,7 +153,7 @@ mod tests {
 
     #[test]
     fn names_are_names() {
-        let names = "王芳 无双 张无名 辛弃疾 未来 老舍 家明 男男 小孩儿 李不凡 王丽之子 Nana 婴宁 好日 爱华 同同 本山 长孙无忌 无名小吃店 流浪动物救助站";
+        let names = "王芳 无双 张无名 辛弃疾 未来 老舍 家明 男男 小孩儿 李不凡 王丽之子 Nana 婴宁 好日 爱华 同同 本山 长孙无忌 路遥 李亚男 无名小吃店 流浪动物救助站";
         for text in names.split(' ').chain(["Baby Kim"]) {
             assert_eq!(unnamed(text), None, "{text}");
         }
