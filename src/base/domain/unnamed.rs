@@ -75,7 +75,8 @@ pub fn unnamed(text: &str) -> Option<Unnamed> {
     }
     let word =
         plain.trim_end_matches(|c: char| c.is_ascii_digit() || matches!(c, '号' | '甲' | '乙' | '丙' | '一' | '二' | '三'));
-    let sexless = word.strip_suffix(['男', '女']).unwrap_or(word);
+    // 男男 is a name.
+    let sexless = word.strip_suffix(['男', '女']).filter(|rest| rest.chars().nth(1).is_some()).unwrap_or(word);
     let is_one = |words: &str, fits: &dyn Fn(&str) -> bool| words.split_ascii_whitespace().any(fits);
     let is_somebody = is_one(BEGINNINGS, &|start| plain.starts_with(start))
         || is_one(PARTS, &|part| plain.contains(part))
