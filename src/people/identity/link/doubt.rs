@@ -45,6 +45,7 @@ impl Engine {
         let elsewhere = judge.level(&score, Kind::Address) == Some(ELSEWHERE);
         let is_alike = !score.other_veto
             && !judge.has_a_character_more(&score, one, known)
+            && !judge.are_only_housed_together(&score, one, known)
             && self.has_more_than_a_name(&score, known.times(name));
         let doubt = match score.levels[name] {
             None if has_one_birthday && self.is_at_home(&score) && are_in_two_scripts(name, one, known) => Doubt::TwoScripts,

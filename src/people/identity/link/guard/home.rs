@@ -28,6 +28,23 @@ impl Judge {
         pairs.any(|pair| matches!(pair, (Value::Number(number), Value::Address(home)) if home.is_origin_of(number)))
     }
 
+    /// Whether neither birthday nor number tells, and all that the two have of a home in common is a care home or a collective household.
+    /// Strangers of one name live there, and give the telephone of the house.
+    pub(in super::super) fn are_only_housed_together(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(home) = self.rules.of_kind(Kind::Address) else { return false };
+        let is_collective = |value: &Value| matches!(value, Value::Address(it) if it.inside.is_collective());
+        let is_own_home = |left: &Value, right: &Value| {
+            !is_collective(left)
+                && !is_collective(right)
+                && self.compare(Kind::Address, left, right).is_some_and(|level| level <= PLACE)
+        };
+        self.level(score, Kind::Date).is_none()
+            && !self.has_number_for_it(score)
+            && self.is_within(score, Kind::Address, PLACE)
+            && one.each(home).chain(other.each(home)).any(is_collective)
+            && !one.each(home).any(|left| other.each(home).any(|right| is_own_home(left, right)))
+    }
+
     /// Whether the household speaks for it; if not, whether name and birthday stand alone.
     pub(super) fn weigh_home(&self, score: &mut Score) {
         let least = self.rules.decide.against;
@@ -59,6 +76,25 @@ fn bits_against(kind: Kind, bits: f32, least: f32) -> f32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::identity::link::tests::{HOME, check};
+
+    /// A name and the address of an institution made two residents one.
+    #[test]
+    fn a_name_at_a_collective_address_is_a_question() {
+        let of = |number, born, home, phone| ["汪秀英", number, born, "女", home, phone];
+        let (number, born, phone) = ("220171198203150243", "1982-03-15", "14005802577");
+        for home in ["长春市朝阳区前进大街2699号集体户", "长春市社会福利院", "榆树市大岭镇敬老院"]
+        {
+            for pair in [[of("", "", home, phone); 2], [of(number, born, home, ""), of("", "", home, "")]] {
+                assert!(!check(&pair, &["0", "1"]).engine.questions.is_empty(), "{home}");
+            }
+            check(&[of("", born, home, ""); 2], &["0", "0"]);
+            check(&[of(number, "", home, ""); 2], &["0", "0"]);
+            // She has a home of her own too.
+            check(&[of(number, born, home, ""), of(number, born, HOME, ""), of("", "", HOME, "")], &["0"; 3]);
+        }
+        check(&[of("", "", "南关区民康路18号幸福养老院3楼301室", ""); 2], &["0", "0"]);
+    }
 
     /// A negative `against` of the rules ended the program at the first comparison.
     #[test]

@@ -80,7 +80,8 @@ impl Judge {
         let by_namesake = number == Some(DIFFERS) && !score.at_home && self.has_a_namesakes_number(score, one, other);
         let by_kin = self.may_be_kin(score) || self.has_a_character_more(score, one, other);
         let by_numbers = by_number || by_namesake || by_documents || is_hidden || is_second;
-        score.vetoed = by_numbers || unread || by_name || by_birthday || by_kin;
+        let by_home = self.are_only_housed_together(score, one, other);
+        score.vetoed = by_numbers || unread || by_name || by_birthday || by_kin || by_home;
         score.idle = self.is_idle(score, one, other);
         self.check_needs(score, one, other);
     }

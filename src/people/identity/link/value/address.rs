@@ -60,8 +60,8 @@ impl Address {
         let full = whole.fold(hash(&district.or(city)), |full, part| join(full, hash(part)));
         let full = if stages == [0; 2] { full } else { join(full, hash(&stages)) };
         let [city, district] = [city, district].map(|name| name.map_or(0, |name| short(hash(name))));
-        let (town, inside) =
-            (site::town(&parts, numbers), Inside::of(parts.last().copied().unwrap_or_default(), numbers, stages));
+        let town = site::town(&parts, numbers);
+        let inside = Inside::of(parts.last().copied().unwrap_or_default(), numbers, stages).within(&rest);
         Some(Self { full, site: Site::of(&parts, numbers), also: Site::beside(&parts, numbers), district, city, town, inside })
     }
 

@@ -11,6 +11,13 @@ use super::{
 const STAGES: [char; 2] = ['期', '区'];
 /// No estate has more quarters: 二七区 is a district.
 const MOST_QUARTERS: u32 = 20;
+/// Where strangers are registered together.
+const COLLECTIVE: [&str; 10] =
+    ["集体户", "福利院", "福利中心", "敬老院", "养老院", "护理院", "光荣院", "老年公寓", "养老中心", "救助站"];
+/// Words say which of the counts is the building and which the stairway.
+const NAMED: u8 = 1;
+/// One of [`COLLECTIVE`], and no room in it.
+const SHARED: u8 = 2;
 
 /// Hashes, 0 for what is not said.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
@@ -19,7 +26,8 @@ pub struct Inside {
     stages: [u8; 2],
     /// Building and stairway (单元); or the first two numbers, where words do not say which is which.
     counts: [u16; 2],
-    are_named: bool,
+    /// [`NAMED`] and [`SHARED`]. A byte more would make every value of every record eight longer.
+    marks: u8,
     /// Whether the first number counts groups of houses or houses; nothing, where the words do not say.
     of_group: Option<bool>,
     /// Room in a large house, or house of a village's group.
@@ -52,7 +60,21 @@ impl Inside {
             are_named &= at == 0 && (word.starts_with(['栋', '幢', '座']) || word.starts_with("号楼"));
         }
         let of_group = is_house(numbers).then_some(false);
-        Self { stages, counts: if are_named { named } else { in_order }, are_named, of_group, room: room.map_or(0, count) }
+        let (counts, marks) = if are_named { (named, NAMED) } else { (in_order, 0) };
+        Self { stages, counts, marks, of_group, room: room.map_or(0, count) }
+    }
+
+    /// The same, with what the words of the whole `address` say of the house.
+    pub(super) fn within(mut self, address: &str) -> Self {
+        if self.room == 0 && COLLECTIVE.iter().any(|word| address.contains(*word)) {
+            self.marks |= SHARED;
+        }
+        self
+    }
+
+    /// Whether it is a care home or a collective household as a whole.
+    pub fn is_collective(self) -> bool {
+        self.marks & SHARED != 0
     }
 
     /// Whether a part that both say is another.
@@ -60,7 +82,7 @@ impl Inside {
         let (left, right) = (self.counts, other.counts);
         // The 3 of 12号3-501 may be a building or a stairway.
         let is_among = |few: [u16; 2], all: [u16; 2]| few.iter().all(|count| *count == 0 || all.contains(count));
-        let by_counts = if (self.are_named && other.are_named) || !(left.contains(&0) || right.contains(&0)) {
+        let by_counts = if (self.marks & other.marks & NAMED) != 0 || !(left.contains(&0) || right.contains(&0)) {
             differ(left[0], right[0]) || differ(left[1], right[1])
         } else {
             !is_among(left, right) && !is_among(right, left)
