@@ -97,9 +97,18 @@ pub(super) async fn taken_up(config: &Config, store: &Store, keys: &Keys) -> any
     }
 }
 
+/// No process takes an order for a system that it does not connect. A warning only: the one that reads may have other settings.
+pub(super) fn warn_unless_connected(config: &Config, system: &str) {
+    let systems = &config.hub.systems;
+    if !systems.is_empty() && !systems.iter().any(|name| name == system) {
+        eprintln!("warning: `hub.systems` does not name `{system}`; a hub with these settings does not read it");
+    }
+}
+
 /// Has a system read at once.
 pub(super) async fn read_now(global: &Global, system: &str) -> anyhow::Result<ExitCode> {
-    let (_, store) = global.store().await?;
+    let (config, store) = global.store().await?;
+    warn_unless_connected(&config, system);
     store.migrate().await.map_err(|error| error.fault())?;
     control::read_now(&store, system).await.map_err(|error| error.fault())?;
     output::say!("a running hub reads `{system}` now");

@@ -4,7 +4,13 @@ use std::{path::Path, process::ExitCode, sync::Arc};
 
 use serde_json::json;
 
-use super::{Global, adapter::find, control::By, output, trace::moment};
+use super::{
+    Global,
+    adapter::find,
+    control::{By, warn_unless_connected},
+    output,
+    trace::moment,
+};
 use adapter::{
     again::{
         look::{Sight, look},
@@ -110,6 +116,7 @@ pub(super) async fn run(global: &Global, dir: &Path, args: Args) -> anyhow::Resu
         output::if_cut(orders.len(), SHOWN, "`civilhub ledger export` has every order");
         return status(&orders, args.format);
     }
+    warn_unless_connected(&config, &args.system);
     ask(&store, &keys, &spec, &asked, &args.by, args.format).await
 }
 

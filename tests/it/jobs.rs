@@ -212,8 +212,10 @@ async fn a_record_that_did_not_arrive_is_found_and_goes_on() {
     let start = "sed -i 's/^# systems = .*/systems = [\"funeral\"]/' civilhub.toml\nsystemctl start civilhub";
     machine.follow(start, &[]);
     machine.put(CREMATIONS, "var/lib/civilhub/data/inbox/funeral/HH201707.DBF");
-    machine.follow("civilhub adapter read-now funeral", &[]);
+    assert!(!machine.follow("civilhub adapter read-now funeral", &[]).contains("hub.systems"));
     machine.arrives([3, 0, 0, 3]).await;
+    let other = machine.follow("civilhub adapter read-now marriage", &[]);
+    assert!(other.contains("`hub.systems` does not name `marriage`"), "{other}");
     let told = machine.follow(&job("missing-record.md", "missing"), &[]);
     assert!(told.contains("CH-5303") && told.contains("3 "), "{told}");
     machine.arrives([3, 3, 0, 0]).await;
