@@ -139,7 +139,7 @@ async fn groups(store: &Store, division: &str, limit: i64, format: output::Forma
         let (letters, first, last) = (group.letters.to_string(), moment(group.first), moment(group.last));
         [group.state, letters, group.code, group.system, group.stage, group.subscription, group.dataset, first, last]
     });
-    let heads = ["state", "letters", "code", "system", "stage", "receiver", "dataset", "first", "last"];
+    let heads = ["state", "count", "code", "system", "stage", "receiver", "dataset", "first", "last"];
     output::say!("{}", output::table(heads, rows));
     Ok(ExitCode::SUCCESS)
 }
