@@ -39,7 +39,7 @@ impl Register for Disasters {
 #[async_trait]
 impl Register for Notices {
     fn follows(&self, dataset: &str) -> bool {
-        dataset == "disclosure-notice"
+        matches!(dataset, "disclosure-notice" | "assistance-case")
     }
 
     async fn note(&self, tx: &mut Tx, keys: &Keys, events: &[&Event]) -> Result<(), Error> {

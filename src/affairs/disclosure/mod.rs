@@ -2,8 +2,9 @@
 //! approval, which run from a day to a day) as a feed for everybody.
 //!
 //! A notice is kept with the batch of the router ([`note`]), and only what a notice may show is kept: [`item`] builds it up
-//! from nothing. On the day after its last one it is in no answer any more.
+//! from nothing. On the day after its last one it is in no answer any more; [`heads`] knows whom it must not name before that.
 
+mod heads;
 mod item;
 mod store;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use time::Date;
 
-use super::{Item, Notice, item, title};
+use super::{Item, Notice, heads, item, title};
 use base::{
     clock,
     config::keys::Keys,
@@ -20,16 +20,23 @@ const UPSERT: &str = "INSERT INTO public_notice (object_id, kind, division, from
      from_date = excluded.from_date, to_date = excluded.to_date, hotline = excluded.hotline, body = excluded.body, \
      sequence = excluded.sequence WHERE excluded.sequence >= public_notice.sequence";
 
-/// Keeps the notices among events that passed, each under the id of its object: part of the router's transaction.
+/// Keeps the notices among events that passed, each under the id of its object, and what cases say against a name in one: part of
+/// the router's transaction.
 ///
 /// # Errors
 /// When the store fails.
 pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a Event>) -> Result<(), Error> {
     // Of one notice the last word of the batch holds.
     let mut last: BTreeMap<String, &Event> = BTreeMap::new();
-    for event in events.filter(|event| event.dataset_name() == "disclosure-notice") {
-        last.insert(event.object_id(), event);
+    let mut cases = Vec::new();
+    for event in events {
+        if event.dataset_name() == "disclosure-notice" {
+            last.insert(event.object_id(), event);
+        } else if event.dataset_name() == "assistance-case" {
+            cases.push(event);
+        }
     }
+    heads::note(tx, keys, &cases).await?;
     let (gone, kept): (Vec<_>, Vec<_>) = last.iter().partition(|(_, event)| event.op() == Some(Op::Delete));
     if !kept.is_empty() {
         let rows: Vec<Value> = kept.iter().map(|(object, event)| row(keys, object, event)).collect();
@@ -75,8 +82,20 @@ pub async fn standing(
     let day = clock::iso_date(day);
     let [first, last] = division::range(stem);
     let args: [Arg; 3] = [first.as_str().into(), last.as_str().into(), day.as_str().into()];
-    let pages = Pages::new(store, sql, &args, vec![(2, after.0.into()), (0, after.1.into())], limit);
-    let (mut notices, shut) = pages.open(|row| notice(keys, &row)).await?;
+    let mut pages = Pages::new(store, sql, &args, vec![(2, after.0.into()), (0, after.1.into())], limit);
+    let (mut notices, mut shut) = (Vec::new(), None);
+    while let Some(rows) = pages.read().await? {
+        let mut opened = Vec::new();
+        for row in rows {
+            match notice(keys, &row) {
+                Ok(one) => opened.push(one),
+                Err(error) => shut = Some(error),
+            }
+        }
+        let shown = heads::screened(store, keys, &day, opened).await?;
+        pages.note(Ok(shown.len()))?;
+        notices.extend(shown);
+    }
     if let Some(error) = shut {
         if notices.is_empty() {
             return Err(error);

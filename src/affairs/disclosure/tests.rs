@@ -3,9 +3,13 @@ use serde_json::{Value, json};
 use time::macros::date;
 
 use super::{item::WITHHELD, *};
-use ::store::Store;
+use ::store::{
+    Store,
+    facts::{self, Fact},
+};
 use base::{
     config::keys::Keys,
+    domain::keyed_hash::KeyedHash,
     envelope::{event::stand_in, object_of},
 };
 
@@ -46,6 +50,21 @@ impl World {
             ..event.clone()
         };
         let mut tx = self.store.begin().await.unwrap();
+        note(&mut tx, &self.keys, std::iter::once(&event)).await.unwrap();
+        tx.commit().await.unwrap();
+    }
+
+    /// A case of rural dibao of 王建国, with some fields put in place of others, as the router keeps it.
+    async fn case(&self, change: Value) {
+        let mut event = stand_in(change.to_string().as_bytes());
+        let mut record = json!({ "category": "RD", "status": "IN_BENEFIT", "division_code": "220171001001",
+            "applicant_name": "王建国", "applicant_id_number": "220171197001010053" });
+        record.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
+        (event.kind, event.data.record) = ("assistance-case.upsert".to_owned(), record);
+        let persons = ["p1".to_owned()];
+        let fact = Fact::of(&event, &event.object_id(), &persons, &KeyedHash::new(&self.keys.hmac)).unwrap();
+        let mut tx = self.store.begin().await.unwrap();
+        facts::store(&mut tx, &self.keys, &[fact]).await.unwrap();
         note(&mut tx, &self.keys, std::iter::once(&event)).await.unwrap();
         tx.commit().await.unwrap();
     }
@@ -104,6 +123,41 @@ async fn only_what_a_notice_may_show_is_shown_or_kept() {
     let earlier = json!([{ "head_name": "李四艾滋", "covered_count": 1, "amount_month": "480.00" }]).to_string();
     world.store.write("UPDATE public_notice SET body = $1", &[world.keys.seal(earlier.as_bytes()).into()]).await.unwrap();
     assert_eq!(world.on(date!(2017 - 07 - 05), "22").await[0].items[0].head_name, WITHHELD, "what an earlier version kept");
+}
+
+/// A list without a last day named it for ever.
+#[tokio::test]
+async fn a_household_that_has_left_dibao_is_on_no_list_of_its_time() {
+    let world = World::new().await;
+    let ended = |category: &str| {
+        let history = json!([{ "step": "TERMINATED", "at": "2017-07-05T10:00:00+08:00" }]);
+        json!({ "category": category, "status": "TERMINATED", "history": history })
+    };
+    world.case(ended("RD")).await;
+    world.note("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
+    let (last, next) = (date!(2017 - 07 - 05), date!(2017 - 07 - 06));
+    assert_eq!((world.on(last, "22").await.len(), world.on(next, "22").await.len()), (1, 0));
+    world.note("elsewhere", &event(json!({ "kind": "LIST", "division_code": "220171002200" }), "upsert", 1)).await;
+    let page = standing(&world.store, &world.keys, next, "22", ("", ""), 1).await.unwrap();
+    assert_eq!(page[0].division, "220171002200", "the page is full all the same");
+    world.note("anew", &event(json!({ "kind": "LIST", "from_date": "2017-07-06" }), "upsert", 1)).await;
+    world.note("change", &event(json!({ "kind": "CHANGE" }), "upsert", 1)).await;
+    assert_eq!(world.on(next, "22").await.len(), 3);
+    for corrected in [json!({}), ended("TA")] {
+        world.case(corrected).await;
+        assert_eq!(world.on(next, "22").await.len(), 4);
+    }
+}
+
+#[tokio::test]
+async fn a_head_who_is_a_child_is_not_named() {
+    let world = World::new().await;
+    let today = base::clock::today();
+    world.note("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
+    for (age, shown) in [(12, WITHHELD), (19, "王建国")] {
+        world.case(json!({ "applicant_id_number": format!("220171{}01010053", today.year() - age) })).await;
+        assert_eq!(world.on(today, "22").await[0].items[0].head_name, shown);
+    }
 }
 
 #[test]
