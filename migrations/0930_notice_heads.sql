@@ -1,8 +1,8 @@
--- Heads of households whom a notice must not name: their dibao has ended, or they are children. Other cases have no row.
+-- What each case says of its applicant, whom a notice must not name when the dibao has ended, or as a child.
 CREATE TABLE notice_head (
     object_id TEXT PRIMARY KEY,      -- of the case
-    event_id TEXT NOT NULL,          -- the row holds until the case has another record
     head TEXT NOT NULL,              -- keyed hash of village and name
+    in_dibao BIGINT NOT NULL,        -- 1 from the approval of dibao to its end
     left_on TEXT NOT NULL,           -- `yyyy-mm-dd`, or empty
     child_until TEXT NOT NULL        -- the year of the eighteenth birthday, or empty
 );

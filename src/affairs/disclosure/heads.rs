@@ -1,7 +1,8 @@
 //! Whom a notice must not name, by what the cases say: a list no household that has left dibao, and no notice a child.
 //!
-//! A line has a village and a name and no number, so a namesake in the village is taken for the same: better a name too few in
-//! public than one too many. Notices stay as they came and are screened when they are read, so it does not matter which comes first.
+//! A line has a village and a name and no number, so all cases of that name in the village count: one of a child hides the name,
+//! and one that gives dibao keeps it on the list, which the law wants whole. Notices stay as they came and are screened when they are
+//! read, so it does not matter which comes first.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,52 +13,68 @@ use base::{
     clock,
     config::keys::Keys,
     domain::{keyed_hash::KeyedHash, text::nfkc},
-    envelope::Event,
+    envelope::{Event, Op},
 };
 use store::{Arg, Error, Row, Store, Tx};
 
-const UPSERT: &str = "INSERT INTO notice_head (object_id, event_id, head, left_on, child_until) \
-     SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4 FROM {rows} WHERE true \
-     ON CONFLICT (object_id) DO UPDATE SET event_id = excluded.event_id, head = excluded.head, left_on = excluded.left_on, \
+const UPSERT: &str = "INSERT INTO notice_head (object_id, head, in_dibao, left_on, child_until) \
+     SELECT value ->> 0, value ->> 1, CAST(value ->> 2 AS BIGINT), value ->> 3, value ->> 4 FROM {rows} WHERE true \
+     ON CONFLICT (object_id) DO UPDATE SET head = excluded.head, in_dibao = excluded.in_dibao, left_on = excluded.left_on, \
      child_until = excluded.child_until";
 
-/// A later record of the case takes a row back by being its fact: so a case that goes on costs the router no statement.
-const KNOWN: &str = "SELECT h.head, h.left_on, h.child_until FROM (SELECT value ->> 0 AS id FROM {rows}) g CROSS JOIN notice_head h \
-     WHERE h.head = g.id AND NOT EXISTS \
-     (SELECT 1 FROM fact f WHERE f.object_id = h.object_id AND f.event_id <> h.event_id AND f.deleted = 0)";
+/// A deleted case keeps nobody on a list, and puts nobody back on one.
+const DELETED: &str = "UPDATE notice_head SET in_dibao = 0 WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
 
-/// Keeps those of the cases that have ended, or are a child's.
+const KNOWN: &str = "SELECT h.head, h.left_on, h.child_until, h.in_dibao FROM (SELECT value ->> 0 AS id FROM {rows}) g \
+     CROSS JOIN notice_head h WHERE h.head = g.id";
+
+/// Keeps what the last record of each case says of its applicant.
 pub(super) async fn note(tx: &mut Tx, keys: &Keys, cases: &[&Event]) -> Result<(), Error> {
-    let year = clock::today().year();
-    let last: BTreeMap<String, Value> = cases.iter().filter_map(|event| row(keys, event, year)).collect();
-    if last.is_empty() {
+    if cases.is_empty() {
         return Ok(());
     }
-    let rows = Value::Array(last.into_values().collect()).to_string();
-    tx.put(UPSERT, [Arg::from(rows)]).await
+    let (hash, year) = (KeyedHash::new(&keys.hmac), clock::today().year());
+    let (mut rows, mut deleted) = (BTreeMap::new(), BTreeSet::new());
+    for event in cases {
+        let object = event.object_id();
+        if event.op() == Some(Op::Delete) {
+            deleted.insert(object.clone());
+        } else {
+            deleted.remove(&object);
+        }
+        // A deletion may have nothing but the key.
+        if let Some(row) = row(&hash, &object, event, year) {
+            rows.insert(object, row);
+        }
+    }
+    if !rows.is_empty() {
+        let rows = Value::Array(rows.into_values().collect()).to_string();
+        tx.put(UPSERT, [Arg::from(rows)]).await?;
+    }
+    if !deleted.is_empty() {
+        let deleted = Arg::rows(&deleted);
+        tx.put(DELETED, [deleted]).await?;
+    }
+    Ok(())
 }
 
-fn row(keys: &Keys, event: &Event, year: i32) -> Option<(String, Value)> {
+fn row(hash: &KeyedHash, object: &str, event: &Event, year: i32) -> Option<Value> {
     let record = &event.data.record;
     let text = |field: &str| record[field].as_str().unwrap_or_default();
-    let has_left = text("status") == "TERMINATED" && matches!(text("category"), "UD" | "RD");
-    let born = text("applicant_id_number").get(6..10).and_then(|born| born.parse::<i32>().ok());
-    let child_until = born.map(|born| born + 18).filter(|until| *until >= year);
-    if !has_left && child_until.is_none() {
-        return None;
-    }
+    let (name, status) = (record["applicant_name"].as_str()?, record["status"].as_str()?);
+    let is_dibao = matches!(text("category"), "UD" | "RD");
+    let in_dibao = is_dibao && matches!(status, "APPROVED" | "IN_BENEFIT" | "ADJUSTED" | "SUSPENDED");
     let ends = record["history"].as_array().into_iter().flatten().filter(|step| step["step"] == "TERMINATED");
     let ended = ends.filter_map(|step| step["at"].as_str()).max().unwrap_or(event.time.as_str());
-    let left_on = ended.get(..10).filter(|_| has_left).unwrap_or_default();
-    let child_until = child_until.map(|until| until.to_string()).unwrap_or_default();
-    let head = head(&KeyedHash::new(&keys.hmac), text("division_code"), text("applicant_name"));
-    let object = event.object_id();
-    let row = json!([object, event.id.as_str(), head, left_on, child_until]);
-    Some((object, row))
+    let left_on = ended.get(..10).filter(|_| is_dibao && status == "TERMINATED").unwrap_or_default();
+    let born = text("applicant_id_number").get(6..10).and_then(|born| born.parse::<i32>().ok());
+    let child_until = born.map(|born| born + 18).filter(|until| *until >= year).map(|until| until.to_string());
+    let head = head(hash, text("division_code"), name);
+    Some(json!([object, head, i64::from(in_dibao), left_on, child_until.unwrap_or_default()]))
 }
 
 fn head(hash: &KeyedHash, village: &str, name: &str) -> String {
-    hash.hex(&format!("head/{village}/{}", nfkc(name)))
+    hash.hex(&format!("head/{village}/{}", nfkc(name)))[..32].to_owned()
 }
 
 /// The notices as they may be shown on a day, `yyyy-mm-dd`. A list whose households have all left is none.
@@ -85,7 +102,8 @@ pub(super) async fn screened(store: &Store, keys: &Keys, day: &str, mut notices:
                 WITHHELD.clone_into(&mut item.head_name);
             }
             // A list that begins after the end of a case is of a new one.
-            notice.kind != "LIST" || !cases.iter().any(|case| (notice.from.as_str()..day).contains(&case.str(1)))
+            let has_left = cases.iter().any(|case| (notice.from.as_str()..day).contains(&case.str(1)));
+            notice.kind != "LIST" || !has_left || cases.iter().any(|case| case.int(3) != 0)
         });
         !had_lines || !notice.items.is_empty()
     });

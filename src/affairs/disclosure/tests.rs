@@ -3,13 +3,9 @@ use serde_json::{Value, json};
 use time::macros::date;
 
 use super::{item::WITHHELD, *};
-use ::store::{
-    Store,
-    facts::{self, Fact},
-};
+use ::store::Store;
 use base::{
     config::keys::Keys,
-    domain::keyed_hash::KeyedHash,
     envelope::{event::stand_in, object_of},
 };
 
@@ -54,19 +50,14 @@ impl World {
         tx.commit().await.unwrap();
     }
 
-    /// A case of rural dibao of 王建国, with some fields put in place of others, as the router keeps it.
-    async fn case(&self, change: Value) {
-        let mut event = stand_in(change.to_string().as_bytes());
+    /// A case of rural dibao of 王建国, with some fields put in place of others.
+    async fn case(&self, object: &str, change: Value) {
+        let mut event = stand_in(b"");
         let mut record = json!({ "category": "RD", "status": "IN_BENEFIT", "division_code": "220171001001",
             "applicant_name": "王建国", "applicant_id_number": "220171197001010053" });
         record.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
         (event.kind, event.data.record) = ("assistance-case.upsert".to_owned(), record);
-        let persons = ["p1".to_owned()];
-        let fact = Fact::of(&event, &event.object_id(), &persons, &KeyedHash::new(&self.keys.hmac)).unwrap();
-        let mut tx = self.store.begin().await.unwrap();
-        facts::store(&mut tx, &self.keys, &[fact]).await.unwrap();
-        note(&mut tx, &self.keys, std::iter::once(&event)).await.unwrap();
-        tx.commit().await.unwrap();
+        self.note(object, &event).await;
     }
 
     async fn on(&self, day: time::Date, stem: &str) -> Vec<Notice> {
@@ -133,7 +124,7 @@ async fn a_household_that_has_left_dibao_is_on_no_list_of_its_time() {
         let history = json!([{ "step": "TERMINATED", "at": "2017-07-05T10:00:00+08:00" }]);
         json!({ "category": category, "status": "TERMINATED", "history": history })
     };
-    world.case(ended("RD")).await;
+    world.case("rural", ended("RD")).await;
     world.note("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
     let (last, next) = (date!(2017 - 07 - 05), date!(2017 - 07 - 06));
     assert_eq!((world.on(last, "22").await.len(), world.on(next, "22").await.len()), (1, 0));
@@ -143,8 +134,19 @@ async fn a_household_that_has_left_dibao_is_on_no_list_of_its_time() {
     world.note("anew", &event(json!({ "kind": "LIST", "from_date": "2017-07-06" }), "upsert", 1)).await;
     world.note("change", &event(json!({ "kind": "CHANGE" }), "upsert", 1)).await;
     assert_eq!(world.on(next, "22").await.len(), 3);
+    // A household that has moved from one dibao to the other, or a namesake, was taken off the list too.
+    for (status, shown) in [("SUBMITTED", 3), ("IN_BENEFIT", 4)] {
+        world.case("urban", json!({ "category": "UD", "status": status })).await;
+        assert_eq!(world.on(next, "22").await.len(), shown, "{status}");
+    }
+    let mut deletion = stand_in(b"");
+    "assistance-case.delete".clone_into(&mut deletion.kind);
+    for object in ["urban", "rural"] {
+        world.note(object, &deletion).await;
+        assert_eq!(world.on(next, "22").await.len(), 3, "{object}");
+    }
     for corrected in [json!({}), ended("TA")] {
-        world.case(corrected).await;
+        world.case("rural", corrected).await;
         assert_eq!(world.on(next, "22").await.len(), 4);
     }
 }
@@ -155,7 +157,7 @@ async fn a_head_who_is_a_child_is_not_named() {
     let today = base::clock::today();
     world.note("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
     for (age, shown) in [(12, WITHHELD), (19, "王建国")] {
-        world.case(json!({ "applicant_id_number": format!("220171{}01010053", today.year() - age) })).await;
+        world.case("rural", json!({ "applicant_id_number": format!("220171{}01010053", today.year() - age) })).await;
         assert_eq!(world.on(today, "22").await[0].items[0].head_name, shown);
     }
 }
