@@ -43,6 +43,8 @@ pub struct Watch {
     stage: &'static str,
     child: Option<probe::Child>,
     convicted: FxHashSet<String>,
+    /// The message that was in hand alone when the store went away or had no room. That was counted and was no death.
+    excused: Option<String>,
 }
 
 impl Watch {
@@ -50,7 +52,7 @@ impl Watch {
     pub async fn open(store: &Store, stage: &'static str, child: Option<&probe::Child>) -> Result<Self, Error> {
         let rows = store.read("SELECT message_id FROM attempt WHERE stage = $1", &[convicted(stage).into()]).await?;
         let convicted = rows.iter().map(|row| row.text(0)).collect();
-        Ok(Self { store: store.clone(), stage, child: child.cloned(), convicted })
+        Ok(Self { store: store.clone(), stage, child: child.cloned(), convicted, excused: None })
     }
 
     /// Counts one more attempt for every redelivered message and returns the suspects: index in the batch, attempts.
@@ -137,7 +139,7 @@ impl<'a> Trial<'a> {
 
     /// Call it before a part is handled: a message that has been in hand alone too often is the culprit.
     pub async fn in_hand(&mut self, batch: &[Received], part: &Range<usize>) -> Result<(), Error> {
-        if part.len() != 1 || self.most(part.start) > 1 {
+        if !self.is_alone(part) || self.watch.excused.take_if(|id| *id == batch[part.start].id).is_some() {
             return Ok(());
         }
         let counted = count(&self.watch.store, &alone(self.watch.stage), &[batch[part.start].id.as_str()], 1).await?;
@@ -146,6 +148,19 @@ impl<'a> Trial<'a> {
             self.convict(batch, part.start, self.suspects.get(&part.start).copied().unwrap_or(deaths));
         }
         Ok(())
+    }
+
+    /// Call it when the store failed at a part. No record makes a store go away or fills its disk, so however long that lasts,
+    /// it counts once. Any other failure may come from the record, and counts like a death.
+    pub fn failed(&mut self, batch: &[Received], part: &Range<usize>, error: &Error) {
+        if matches!(error, Error::Unreachable(_) | Error::NoRoom(_)) && self.is_alone(part) && self.culprit(part.start).is_none()
+        {
+            self.watch.excused = Some(batch[part.start].id.clone());
+        }
+    }
+
+    fn is_alone(&self, part: &Range<usize>) -> bool {
+        part.len() == 1 && self.most(part.start) == 1
     }
 
     fn convict(&mut self, batch: &[Received], index: usize, attempts: i64) {

@@ -145,6 +145,28 @@ async fn without_a_child_only_a_message_that_was_alone_too_often_is_convicted() 
 }
 
 #[tokio::test]
+async fn a_store_that_is_away_or_full_convicts_nobody_and_a_statement_that_always_fails_does() {
+    let (store, _dir) = store().await;
+    let why = String::new;
+    for (id, error, convicts) in [
+        ("away", Error::Unreachable(why()), false),
+        ("full", Error::NoRoom(why()), false),
+        ("refused", Error::Failed(why()), true),
+    ] {
+        let batch = [received(id, true, "")];
+        let mut watch = watch(&store, "route", None).await;
+        for attempt in 2..=12 + 2 * GIVE_UP {
+            let mut trial = Trial::of(&mut watch, &batch).await.unwrap();
+            trial.in_hand(&batch, &(0..1)).await.unwrap();
+            assert_eq!(trial.culprit(0).is_some(), convicts && attempt >= 12 + GIVE_UP, "{id}, attempt {attempt}");
+            // Once it is convicted, a full disk does not set it free.
+            let full = Error::NoRoom(why());
+            trial.failed(&batch, &(0..1), if attempt > 12 + GIVE_UP && convicts { &full } else { &error });
+        }
+    }
+}
+
+#[tokio::test]
 async fn parts_get_smaller_with_the_attempts() {
     let (store, _dir) = store().await;
     let mut watch = watch(&store, "route", None).await;

@@ -141,7 +141,10 @@ impl Worker {
                         return Ok(true);
                     }
                 }
-                Err(error) => return self.again(consumer, &batch[part.start..], &error, cancel).await,
+                Err(error) => {
+                    trial.failed(batch, &part, &error);
+                    return self.again(consumer, &batch[part.start..], &error, cancel).await;
+                }
             }
         }
         Ok(false)

@@ -84,7 +84,10 @@ async fn work(
         let step = Step::new(Stage::Route).records(part.len());
         match step.run(handle(router, writing, batch, part.clone(), &trial, cancel)).await {
             Ok(items) => consumer.settle(&settle(&batch[part], &items)).await?,
-            Err(error) => return again(consumer, &batch[part.start..], &error).await,
+            Err(error) => {
+                trial.failed(batch, &part, &error);
+                return again(consumer, &batch[part.start..], &error).await;
+            }
         }
     }
     Ok(())
