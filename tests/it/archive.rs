@@ -247,11 +247,13 @@ async fn what_stands_beside_a_part_is_verified(db: Db) {
              VALUES ('deliver.bank', {seq}, 0, 'delivered', 'e', 's', 'd', 'd', '{{}}', '00')"
         )
     };
-    let deleted = [
+    let changed = [
         "DELETE FROM ledger_shelf WHERE chain = 'deliver.bank'",
         "DELETE FROM ledger_mark WHERE chain = 'router.0' AND place = 3",
+        "UPDATE ledger_part SET until = 1 WHERE chain = 'deliver.bank'",
+        "UPDATE ledger_part SET since = since + 1 WHERE chain = 'router.0'",
     ];
-    for (count, sql) in (1..).zip([row(0).as_str(), row(5).as_str()].into_iter().chain(deleted)) {
+    for (count, sql) in (1..).zip([row(0).as_str(), row(5).as_str()].into_iter().chain(changed)) {
         store.write(sql, &[]).await.unwrap();
         assert_eq!(faults(&store).await.matches("CH-8101").count(), count, "{sql}");
     }

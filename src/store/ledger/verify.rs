@@ -154,8 +154,14 @@ async fn beside(store: &Store, part: &Part, lines: &[Line]) -> Result<Vec<Fault>
     let (mut faults, mut index) = (Vec::new(), Index::default());
     lines.iter().for_each(|line| index.add(line));
     // Of a part that was closed a moment ago only the end is at hand.
-    if lines.first().is_some_and(|line| line.seq == part.first) && !index.is_kept(store, part).await? {
+    let first = lines.first().filter(|line| line.seq == part.first);
+    if first.is_some() && !index.is_kept(store, part).await? {
         faults.push(hidden(&part.chain, part.last, "`ledger_shelf` or `ledger_mark`"));
+    }
+    // Bills and searches choose parts by their times, and the next part follows from the hash.
+    let ends_otherwise = lines.last().is_some_and(|line| line.at != part.until || line.hash != part.hash);
+    if ends_otherwise || first.is_some_and(|line| line.at != part.since) {
+        faults.push(hidden(&part.chain, part.last, "`ledger_part`"));
     }
     let mut seq = lines.first().map_or(part.last, |line| line.seq - 1);
     while seq < part.last {
@@ -206,9 +212,9 @@ async fn verify_chain(store: &Store, chain: &str, marks: &Marks, report: &mut Re
     unsigned(store, chain, report).await
 }
 
-/// Who asks for an event of this pack or part would not be told of it.
+/// Who asks for an event or a day of this pack or part would not be told of it.
 fn hidden(chain: &str, seq: i64, table: &str) -> Fault {
-    let fault = Fault::new(BROKEN, "the rows that end here are whole, but not all of them are found by their events");
+    let fault = Fault::new(BROKEN, "the rows that end here are whole, but not all of them are found by their events and days");
     fault
         .in_file(chain)
         .at_row(seq.unsigned_abs())
