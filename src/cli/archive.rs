@@ -6,6 +6,9 @@ use super::{Global, ledger::print, output, trace::moment};
 use base::{clock, envelope::PersonKey};
 use store::ledger::{archive, line};
 
+/// What routers and lanes write; other chains stay in the store.
+const KINDS: [&str; 8] = ["received", "delivered", "rejected", "parked", "superseded", "duplicate", "flagged", "replayed"];
+
 #[derive(clap::Args)]
 pub(super) struct Args {
     #[command(subcommand)]
@@ -28,8 +31,8 @@ enum Command {
         system: Option<String>,
         #[arg(long)]
         dataset: Option<String>,
-        /// received, delivered, rejected, parked, superseded, duplicate or flagged.
-        #[arg(long)]
+        /// Only rows of this kind.
+        #[arg(long, value_parser = KINDS)]
         kind: Option<String>,
         /// Only events that speak of this person.
         #[arg(long, value_name = "KEY")]
@@ -81,4 +84,20 @@ fn list(parts: &[archive::Part]) {
     let (rows, bytes) = parts.iter().fold((0, 0), |(rows, bytes), part| (rows + part.rows(), bytes + part.bytes));
     let chains: BTreeSet<&str> = parts.iter().map(|part| part.chain.as_str()).collect();
     output::say!("{rows} rows of {} chains in {bytes} bytes", chains.len());
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Args as _;
+
+    use super::Args;
+
+    /// A misspelt one found nothing, as if nothing had been delivered.
+    #[test]
+    fn a_kind_that_the_archive_never_has_is_refused() {
+        for (kind, is_known) in [("delivered", true), ("replayed", true), ("deliverd", false)] {
+            let command = Args::augment_args(clap::Command::new("archive"));
+            assert_eq!(command.try_get_matches_from(["archive", "search", "--kind", kind]).is_ok(), is_known, "{kind}");
+        }
+    }
 }
