@@ -206,6 +206,7 @@ async fn a_tail_that_is_cut_is_found(db: Db) {
     let old = store.read("SELECT seq, hash, signature FROM ledger_head", &[]).await.unwrap();
     append(&store, &mut chain, &entries(600, 600)).await.unwrap();
     let mut kept = Root::take(&store, &key()).await.unwrap();
+    assert_eq!(kept.key, hex::encode(key().verifying_key().as_bytes()), "by it others check the signature");
     assert_eq!(
         found(&Report { faults: kept.compare(&store, &[key().verifying_key()]).await.unwrap(), ..Report::default() }),
         [""; 0]

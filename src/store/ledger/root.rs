@@ -27,6 +27,10 @@ pub struct Root {
     pub chains: Vec<End>,
     /// Ed25519 over [`Root::text`], in hex digits.
     pub signature: String,
+    /// The public key of that time in hex digits, for whoever checks this root or a file of the archive without the hub. The hub
+    /// itself believes its key file alone.
+    #[serde(default)]
+    pub key: String,
 }
 
 impl Root {
@@ -37,7 +41,8 @@ impl Root {
     pub async fn take(store: &Store, key: &SigningKey) -> Result<Self, Error> {
         let rows = store.read("SELECT chain, seq, hash FROM ledger_head WHERE seq > 0 ORDER BY chain", &[]).await?;
         let chains = rows.iter().map(|row| End { chain: row.text(0), seq: row.int(1), hash: row.text(2) }).collect();
-        let mut root = Self { at: clock::rfc3339(clock::now()), chains, signature: String::new() };
+        let public = hex::encode(key.verifying_key().as_bytes());
+        let mut root = Self { at: clock::rfc3339(clock::now()), chains, signature: String::new(), key: public };
         root.signature = hex::encode(key.sign(root.text().as_bytes()).to_bytes());
         Ok(root)
     }
