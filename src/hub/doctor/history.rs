@@ -125,10 +125,12 @@ async fn ask<T, F: Future<Output = Result<T, store::Error>>>(url: &str, question
 }
 
 fn advice(rows: i64) -> Option<Finding> {
-    let message = || format!("{rows} rows of the ledger are older than 400 days: some {} GB of the store", (rows * ROW) >> 30);
+    let bytes = rows * ROW;
+    let size = if bytes < (10 << 30) { format!("{} MB", bytes >> 20) } else { format!("{} GB", bytes >> 30) };
+    let message = format!("{rows} rows of the ledger are older than 400 days: some {size} of the store");
     let hint =
         "`retention.ledger = \"400d\"` moves them to the archive, where they are still found; `retention.receipts` frees more";
-    (rows >= MANY).then(|| Finding::warn(Database, FILLS, message(), hint))
+    (rows >= MANY).then(|| Finding::warn(Database, FILLS, message, hint))
 }
 
 #[cfg(test)]
@@ -138,6 +140,7 @@ mod tests {
     #[test]
     fn it_says_what_would_be_saved() {
         assert!(advice(MANY - 1).is_none());
+        assert!(advice(MANY).unwrap().message.contains("some 276 MB"), "it said 0 GB");
         assert!(advice(90_000_000).unwrap().message.contains("some 24 GB"));
     }
 }
