@@ -9,7 +9,10 @@ use ed25519_dalek::{Signature, Signer, Verifier};
 use serde_json::{Value, json};
 
 use self::tables::{Sort, Table, tables};
-use crate::{Arg, Error, Row, Store, ledger::chain::head_text};
+use crate::{
+    Arg, Error, Row, Store,
+    ledger::{chain::head_text, root},
+};
 use base::config::keys::Keys;
 
 /// Rows that are looked at in one go: some hold a hundred records each.
@@ -133,14 +136,14 @@ async fn rewrite(
     Ok(count)
 }
 
-/// Signs the ends and checkpoints of all chains anew that the key before has signed; how many. One that neither has signed stays as
+/// Signs the roots, ends and checkpoints of all chains anew that the key before has signed; how many. One that neither has signed stays as
 /// it is, for `ledger verify` to find.
 ///
 /// # Errors
 /// The store failed; what was signed anew stays so.
 pub async fn sign_anew(store: &Store, keys: &Keys) -> Result<u64, Error> {
     let Some(before) = &keys.before else { return Ok(0) };
-    let mut count = 0;
+    let mut count = root::sign_anew(store, &before.ledger, &keys.ledger).await?;
     for table in ["ledger_head", "ledger_checkpoint"] {
         let rows = store.read(&format!("SELECT chain, seq, hash, signature FROM {table}"), &[]).await?;
         let changed: Vec<Value> = rows

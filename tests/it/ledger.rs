@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use base::config::keys::{Before, Keys};
 use ed25519_dalek::SigningKey;
 use serde_json::json;
 use store::{
@@ -9,7 +10,7 @@ use store::{
     ledger::{
         Entry, Kind,
         chain::Chain,
-        root::Root,
+        root::{self, Root},
         verify::{self, Report},
     },
 };
@@ -22,6 +23,8 @@ on_both! {
     two_writers_do_not_fork_a_chain
     every_tampering_is_found_at_its_row
     a_tail_that_is_cut_is_found
+    a_chain_that_was_removed_with_its_head_is_missed
+    roots_of_the_store_outlast_a_change_of_keys
     a_verification_beside_a_writer_finds_nothing
 }
 
@@ -229,6 +232,51 @@ async fn a_tail_that_is_cut_is_found(db: Db) {
     assert_eq!(found(&against(&kept).await), ["CH-8102 c:1200"], "a chain that was taken away whole");
     kept.chains.clear();
     assert_eq!(found(&against(&kept).await), ["CH-8103 :0"], "a root that was changed");
+}
+
+/// It gave "0 faults".
+async fn a_chain_that_was_removed_with_its_head_is_missed(db: Db) {
+    let store = db.open().await;
+    let write = async |name: &str, from: usize| {
+        append(&store, &mut Chain::open(&store, name, key()).await.unwrap(), &entries(from, 3)).await.unwrap();
+    };
+    let after = async |statements: &[&str]| {
+        for sql in statements {
+            store.write(sql, &[]).await.unwrap();
+        }
+        root::keep(&store, &key()).await.unwrap();
+        found(&verified(&store).await).join(", ")
+    };
+    write("deliver.bank", 0).await;
+    let receipt = "INSERT INTO receipt (delivery_id, subscription, at, receipt) VALUES ('d', 'bank', 1, 'ok')";
+    assert_eq!(after(&[receipt]).await, "");
+    write("router.0", 0).await;
+    assert_eq!(after(&[]).await, "");
+    assert_eq!(after(&[]).await, "");
+    let roots = store.read("SELECT seq FROM ledger_root", &[]).await.unwrap();
+    assert_eq!(roots.len(), 2, "one for each new chain, none while nothing happens");
+    let removed = ["DELETE FROM ledger WHERE chain = 'router.0'", "DELETE FROM ledger_head WHERE chain = 'router.0'"];
+    assert_eq!(after(&removed).await, "CH-8102 router.0:0");
+    write("router.0", 9).await;
+    write("router.1", 0).await;
+    assert_eq!(after(&[]).await, "CH-8101 router.0:3", "neither a chain in its place nor a later root hides it");
+    let all = ["DELETE FROM ledger", "DELETE FROM ledger_head", "DELETE FROM ledger_root"];
+    assert_eq!(after(&all).await, "CH-8102 deliver.bank:0", "its receipts tell");
+    store.write("DROP TABLE ledger_root", &[]).await.unwrap();
+    assert_eq!(found(&verified(&store).await), ["CH-8102 deliver.bank:0"], "in a store of data format 1 too");
+}
+
+async fn roots_of_the_store_outlast_a_change_of_keys(db: Db) {
+    let store = db.open().await;
+    good(&store).await;
+    root::keep(&store, &key()).await.unwrap();
+    let before = Some(Before { aes: [0; 32], ledger: key().verifying_key() });
+    let keys = Keys { ledger: Arc::new(SigningKey::from_bytes(&[8; 32])), before, ..Keys::dry_run() };
+    assert_eq!(store::reseal::sign_anew(&store, &keys).await.unwrap(), 2, "the head and the root");
+    let new = keys.ledger.verifying_key();
+    assert_eq!(found(&verify::verify(&store, &new).await.unwrap()), [""; 0]);
+    store.write(r#"UPDATE ledger_root SET root = replace(root, '"c"', '"d"')"#, &[]).await.unwrap();
+    assert_eq!(found(&verify::verify(&store, &new).await.unwrap()), ["CH-8103 ledger_root:1"]);
 }
 
 async fn a_verification_beside_a_writer_finds_nothing(db: Db) {

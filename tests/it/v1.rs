@@ -51,6 +51,9 @@ async fn a_hub_of_the_first_version_goes_on_where_it_was_killed() {
     lake::agrees(&data).await;
     let verified = expect(0, &["ledger", "verify", "--data", folder]).stdout;
     assert!(verified.contains(" 0 faults"), "{verified}");
+    let store = store::Store::open(&base::config::sqlite::url(&data.join("hub.db"))).await.unwrap();
+    assert!(!store.read("SELECT seq FROM ledger_root", &[]).await.unwrap().is_empty(), "the hub takes roots by itself");
+    store.close().await;
     // The keys of that time open what was sealed with them.
     let letters = program::json(&data, &["dead", "list", "-o", "json"]);
     let id = letters[0]["id"].as_str().unwrap_or_else(|| panic!("{letters}"));

@@ -34,7 +34,7 @@ use base::{
 use bus::Depth;
 use store::{
     Error, Row, Store,
-    ledger::{books, lost::Late},
+    ledger::{books, lost::Late, root},
     process::{self, Process},
 };
 
@@ -122,6 +122,7 @@ impl Watch {
             }
             if looks.is_multiple_of(SUM_EVERY) {
                 unrouted = Unrouted::count(&hub.store, &mut late).await.ok();
+                self.keep_root().await;
             }
             if looks.is_multiple_of(FORGET_EVERY)
                 && let Err(error) = process::forget(&hub.store).await
@@ -141,7 +142,17 @@ impl Watch {
     /// The last look, when all tasks have ended: nobody will miss this process.
     pub async fn goodbye(mut self) {
         (self.me.ended, self.exact) = (true, true);
+        // While it counts as running: a change of keys is not finished before.
+        self.keep_root().await;
         self.look().await;
+    }
+
+    async fn keep_root(&self) {
+        if self.me.covers("router")
+            && let Err(error) = root::keep(&self.hub.store, &self.hub.keys.ledger).await
+        {
+            tracing::debug!(%error, "no root of the ledger could be kept");
+        }
     }
 
     async fn look(&mut self) {

@@ -1,5 +1,8 @@
-//! The ends of all chains at one moment, signed in one text. The store alone cannot show that a whole chain was taken away, or
-//! its tail with all signatures beyond it: a root that is kept elsewhere, and sealed there by somebody's time stamp, can.
+//! The ends of all chains at one moment, signed in one text: it shows that a whole chain was taken away, or its tail with all
+//! signatures beyond it.
+//!
+//! The hub keeps roots in the store, where every machine finds them and where they go back in time with a restore. Against one who
+//! removes those too only a root helps that is kept elsewhere, and sealed there by somebody's time stamp.
 
 use ed25519_dalek::{Signature, Signer, SigningKey, Verifier, VerifyingKey};
 use serde::{Deserialize, Serialize};
@@ -41,10 +44,28 @@ impl Root {
     pub async fn take(store: &Store, key: &SigningKey) -> Result<Self, Error> {
         let rows = store.read("SELECT chain, seq, hash FROM ledger_head WHERE seq > 0 ORDER BY chain", &[]).await?;
         let chains = rows.iter().map(|row| End { chain: row.text(0), seq: row.int(1), hash: row.text(2) }).collect();
-        let public = hex::encode(key.verifying_key().as_bytes());
-        let mut root = Self { at: clock::rfc3339(clock::now()), chains, signature: String::new(), key: public };
-        root.signature = hex::encode(key.sign(root.text().as_bytes()).to_bytes());
-        Ok(root)
+        Ok(Self { at: clock::rfc3339(clock::now()), chains, signature: String::new(), key: String::new() }.signed(key))
+    }
+
+    fn signed(self, key: &SigningKey) -> Self {
+        let signature = hex::encode(key.sign(self.text().as_bytes()).to_bytes());
+        Self { signature, key: hex::encode(key.verifying_key().as_bytes()), ..self }
+    }
+
+    fn is_signed(&self, keys: &[VerifyingKey]) -> bool {
+        let bytes = hex::decode(&self.signature).unwrap_or_default();
+        Signature::from_slice(&bytes)
+            .is_ok_and(|signature| keys.iter().any(|key| key.verify(self.text().as_bytes(), &signature).is_ok()))
+    }
+
+    /// Whether it is worth keeping behind that one: it knows of another chain, or of more rows on another day.
+    fn is_due(&self, last: &Self) -> bool {
+        let is_new = |end: &End| last.chains.iter().all(|known| known.chain != end.chain);
+        self.chains.iter().any(is_new) || (self.chains != last.chains && self.at.get(..10) != last.at.get(..10))
+    }
+
+    fn line(&self) -> String {
+        serde_json::to_string(self).unwrap_or_default()
     }
 
     /// What the signature covers: a line for each chain.
@@ -58,10 +79,7 @@ impl Root {
     /// # Errors
     /// When the store fails.
     pub async fn compare(&self, store: &Store, keys: &[VerifyingKey]) -> Result<Vec<Fault>, Error> {
-        let bytes = hex::decode(&self.signature).unwrap_or_default();
-        let signed = Signature::from_slice(&bytes)
-            .is_ok_and(|signature| keys.iter().any(|key| key.verify(self.text().as_bytes(), &signature).is_ok()));
-        if !signed {
+        if !self.is_signed(keys) {
             let fault = Fault::new(FORGED, format!("the signature of the root of {} does not match", self.at));
             return Ok(vec![fault.hint("the root was changed, or `keys.toml` is not the one of this store")]);
         }
@@ -82,6 +100,41 @@ impl Root {
         }
         Ok(faults)
     }
+}
+
+/// Keeps the root of now in the store, if one is due. None replaces an earlier one, which may know of a chain that is gone. Of
+/// processes that do it at once one succeeds.
+///
+/// # Errors
+/// When the store fails.
+pub async fn keep(store: &Store, key: &SigningKey) -> Result<(), Error> {
+    let newest = store.read("SELECT seq, root FROM ledger_root ORDER BY seq DESC LIMIT 1", &[]).await?;
+    let seq = newest.first().map_or(0, |row| row.int(0));
+    let last = newest.first().and_then(|row| serde_json::from_str::<Root>(row.str(1)).ok());
+    let root = Root::take(store, key).await?;
+    if !root.chains.is_empty() && last.is_none_or(|last| root.is_due(&last)) {
+        let sql = "INSERT INTO ledger_root (seq, root) VALUES ($1, $2) ON CONFLICT DO NOTHING";
+        store.write(sql, &[seq.saturating_add(1).into(), root.line().into()]).await?;
+    }
+    Ok(())
+}
+
+/// The roots of the store by their numbers, the newest first; none in the place of one that these keys have not signed.
+pub(super) async fn kept(store: &Store, keys: &[VerifyingKey]) -> Result<Vec<(i64, Option<Root>)>, Error> {
+    let rows = store.read_if_there("ledger_root", "SELECT seq, root FROM ledger_root ORDER BY seq DESC", &[]).await?;
+    let read = |text: &str| serde_json::from_str::<Root>(text).ok().filter(|root| root.is_signed(keys));
+    Ok(rows.iter().map(|row| (row.int(0), read(row.str(1)))).collect())
+}
+
+/// Signs the roots of the store anew that the key before has signed; how many.
+pub(crate) async fn sign_anew(store: &Store, before: &VerifyingKey, key: &SigningKey) -> Result<u64, Error> {
+    let mut count = 0;
+    for (seq, root) in kept(store, std::slice::from_ref(before)).await? {
+        let Some(root) = root else { continue };
+        let sql = "UPDATE ledger_root SET root = $2 WHERE seq = $1";
+        count += store.write(sql, &[seq.into(), root.signed(key).line().into()]).await?;
+    }
+    Ok(count)
 }
 
 /// The hash of a row, in the store or in the archive.

@@ -1,8 +1,8 @@
 //! `civilhub ledger verify`: recomputes every chain and names every place where it is broken.
 //!
-//! What it cannot see, because nothing in the store contradicts it: a whole chain removed with its head and checkpoints,
-//! and a tail removed with the checkpoints beyond it while the head row is put back to an older one that was signed. A
-//! [`super::root`] that was kept somewhere else shows both. Who has the signing key can write anything.
+//! That a chain must be there it knows from the roots in the store, and that of a lane from its receipts too. What it cannot see,
+//! because nothing in the store contradicts it: a chain or a tail that was removed with all that speaks of it, as in an older copy of
+//! the store. A [`super::root`] that was kept somewhere else shows that. Who has the signing key can write anything.
 //!
 //! A hub may go on writing and archiving: a chain is verified as far as it was signed when the verification began.
 
@@ -16,7 +16,7 @@ use super::{
     chain::{GENESIS, head_text},
     line::Line,
     near::Near,
-    page,
+    page, root,
     whole::{self, Piece},
 };
 use crate::{Error, Row, Store};
@@ -24,9 +24,9 @@ use base::error::{Code, Fault};
 
 /// A row of the ledger was changed, removed or inserted.
 pub const BROKEN: Code = Code::new(8101);
-/// Rows at the end of a chain are missing: its signed end or a checkpoint lies beyond what is there.
+/// Rows at the end of a chain are missing: its signed end, a checkpoint or a root lies beyond what is there.
 pub const CUT: Code = Code::new(8102);
-/// The signature of a chain's end or of a checkpoint is not ours.
+/// The signature of a chain's end, a checkpoint or a root is not ours.
 pub const FORGED: Code = Code::new(8103);
 
 /// What a verification found.
@@ -46,17 +46,48 @@ pub async fn verify(store: &Store, key: &VerifyingKey) -> Result<Report, Error> 
 pub async fn verify_by(store: &Store, keys: &[VerifyingKey]) -> Result<Report, Error> {
     let mut report = Report::default();
     let mut ends: BTreeMap<String, Marks> = BTreeMap::new();
+    // Before the heads: a receipt is committed with the head of its chain.
+    let receivers = receivers(store).await?;
     for row in store.read("SELECT chain, seq, hash, signature FROM ledger_head UNION ALL SELECT chain, seq, hash, signature FROM ledger_checkpoint", &[]).await? {
         ends.entry(row.text(0)).or_default().add(&row, keys, &mut report);
     }
+    // The oldest has the last word: a chain that was removed may have grown again to where it ended.
+    for (seq, root) in root::kept(store, keys).await? {
+        let Some(root) = root else {
+            let fault = Fault::new(FORGED, "the signature of a root does not match").in_file("ledger_root");
+            report.faults.push(fault.at_row(seq.unsigned_abs()).hint("compare with a backup of the store"));
+            continue;
+        };
+        for end in root.chains {
+            ends.entry(end.chain).or_default().0.insert(end.seq, end.hash);
+        }
+    }
     for chain in whole::chains(store).await? {
         ends.entry(chain).or_default();
+    }
+    for chain in receivers.iter().map(|receiver| format!("deliver.{receiver}")).filter(|chain| !ends.contains_key(chain)) {
+        let fault = Fault::new(CUT, "the receiver has receipts, and there is nothing of its chain").in_file(chain);
+        report.faults.push(fault.hint("the chain was removed with its signed end"));
     }
     for (chain, marks) in &ends {
         report.chains += 1;
         verify_chain(store, chain, marks, &mut report).await?;
     }
     Ok(report)
+}
+
+/// Who has receipts. A store that no newer program has opened has no index for that: there some of the receipts must do.
+async fn receivers(store: &Store) -> Result<Vec<String>, Error> {
+    if store.read_if_there("ledger_root", "SELECT COUNT(*) FROM ledger_root", &[]).await?.is_empty() {
+        let sql = "SELECT DISTINCT subscription FROM (SELECT subscription FROM receipt LIMIT 1000000) AS sample";
+        return Ok(store.read(sql, &[]).await?.iter().map(|row| row.text(0)).collect());
+    }
+    let (mut receivers, mut found) = (Vec::new(), store.read("SELECT MIN(subscription) FROM receipt", &[]).await?);
+    while let Some(name) = found.first().and_then(|row| row.optional_text(0)) {
+        found = store.read("SELECT MIN(subscription) FROM receipt WHERE subscription > $1", &[name.as_str().into()]).await?;
+        receivers.push(name);
+    }
+    Ok(receivers)
 }
 
 /// Signed places of one chain: sequence number to hash.
@@ -209,7 +240,7 @@ async fn verify_chain(store: &Store, chain: &str, marks: &Marks, report: &mut Re
         report.faults.push(fault.hint("rows were removed from the end"));
         return Ok(());
     }
-    unsigned(store, chain, report).await
+    unsigned(store, chain, end, report).await
 }
 
 /// Who asks for an event or a day of this pack or part would not be told of it.
@@ -221,11 +252,12 @@ fn hidden(chain: &str, seq: i64, table: &str) -> Fault {
         .hint(format!("rows of {table} were changed or removed: take them from a backup"))
 }
 
-/// Rows beyond the head. Rows and head are written in one transaction: one statement sees both or neither.
-async fn unsigned(store: &Store, chain: &str, report: &mut Report) -> Result<(), Error> {
+/// Rows beyond the head; those up to `end` were there, if only in the archive. Rows and head are written in one transaction: one
+/// statement sees both or neither.
+async fn unsigned(store: &Store, chain: &str, end: i64, report: &mut Report) -> Result<(), Error> {
     let sql = "SELECT (SELECT MAX(seq) FROM ledger WHERE chain = $1), (SELECT MAX(seq) FROM ledger_head WHERE chain = $1)";
     let rows = store.read(sql, &[chain.into()]).await?;
-    let Some((last, head)) = rows.first().map(|row| (row.int(0), row.int(1))) else { return Ok(()) };
+    let Some((last, head)) = rows.first().map(|row| (row.int(0).max(end), row.int(1))) else { return Ok(()) };
     if last > head {
         let fault = Fault::new(CUT, format!("the signed end of the chain is row {head}, but it has row {last}"));
         report.faults.push(

@@ -9,9 +9,9 @@ use crate::tidy::{code, files, is_test};
 
 /// Tables that grow with days, systems, partners or what people do by hand.
 const SMALL: &str = "aid_site aid_statement astray attempt audit backfill cannot_link console_session console_user control disaster_merge \
-     full_load handed_over held hourly identity_key_check identity_late identity_turn latest_past ledger_head ledger_part mailbox_head owed \
-     partner_endpoint partner_file partner_key position process queue_depth reread restored source_columns source_turn tally tally_past \
-     unit_population verification_appeal written_off";
+     full_load handed_over held hourly identity_key_check identity_late identity_turn latest_past ledger_head ledger_part ledger_root \
+     mailbox_head owed partner_endpoint partner_file partner_key position process queue_depth reread restored source_columns source_turn \
+     tally tally_past unit_population verification_appeal written_off";
 
 /// Files below `src` with the tables that they read whole.
 const WHOLE: &[(&str, &str)] = &[
@@ -29,7 +29,7 @@ const WHOLE: &[(&str, &str)] = &[
     ("store/latest/compact.rs", "latest"),
     ("store/latest/read.rs", "fence"),
     ("store/ledger/books.rs", "arrival"),
-    ("store/ledger/verify.rs", "ledger_checkpoint"),
+    ("store/ledger/verify.rs", "ledger_checkpoint receipt"),
     // The store of a trial.
     ("cli/partner/conformance.rs", "verification_query"),
     ("people/identity/rehearsal.rs", "source_record"),
