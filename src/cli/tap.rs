@@ -1,12 +1,6 @@
 //! `civilhub tap <queue> [--masked]`
 
-use std::{
-    fs,
-    os::unix::fs::{DirBuilderExt, MetadataExt},
-    path::{Path, PathBuf},
-    process::ExitCode,
-    time::Duration,
-};
+use std::{fs, os::unix::fs::MetadataExt, path::Path, process::ExitCode, time::Duration};
 
 use serde_json::{Value, json};
 
@@ -16,7 +10,11 @@ use base::{
     config::{BusKind, Config},
     error::Fault,
 };
-use bus::{Queue, embedded::EmbeddedBus, rabbit::tap};
+use bus::{
+    Queue,
+    embedded::{EmbeddedBus, copy},
+    rabbit::tap,
+};
 use store::dead;
 
 #[derive(clap::Args)]
@@ -75,6 +73,7 @@ fn show(id: &str, body: &[u8], masked: bool) {
 /// What waits in the embedded bus. A running hub holds its folder: then a copy is looked at. So it is for another user, such as root:
 /// opening a bus writes files, and the hub could not write those again.
 async fn waiting(config: &Config, queue: &Queue, count: usize) -> anyhow::Result<Vec<(String, bytes::Bytes)>> {
+    copy::sweep(&config.hub.data);
     let folder = config.bus_dir();
     if !folder.is_dir() {
         let fault = Fault::new(output::NO_STORE, format!("there is no bus at `{}`", folder.display()));
@@ -85,15 +84,15 @@ async fn waiting(config: &Config, queue: &Queue, count: usize) -> anyhow::Result
     if is_ours && !held {
         return Ok(peek(&folder, queue, count).await?);
     }
-    let copy = config.hub.data.join(format!(".tap-{}", std::process::id()));
+    let place = copy::place(&config.hub.data);
     let mut looked =
         Err(Fault::new(output::NO_STORE, "the bus could not be copied").hint("try again when it is less busy, or stop the hub"));
     // The hub goes on writing: a copy may catch it between two files.
     for _ in 0..5 {
-        if copied(&folder, &copy).is_ok() {
-            looked = peek(&copy, queue, count).await;
+        if let Ok(_held) = copy::make(&folder, &place) {
+            looked = peek(&place, queue, count).await;
         }
-        let _ = fs::remove_dir_all(&copy);
+        let _ = fs::remove_dir_all(&place);
         if looked.is_ok() {
             break;
         }
@@ -107,19 +106,4 @@ async fn peek(folder: &Path, queue: &Queue, count: usize) -> Result<Vec<(String,
     let messages = bus.peek(queue, count).await.map_err(|error| error.fault());
     bus.close().await;
     Ok(messages?.into_iter().map(|message| (message.id, message.body)).collect())
-}
-
-/// For the owner only, as the folder itself should be.
-fn copied(from: &Path, to: &PathBuf) -> std::io::Result<()> {
-    fs::DirBuilder::new().mode(0o700).create(to)?;
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        let target = to.join(entry.file_name());
-        if entry.file_type()?.is_dir() {
-            copied(&entry.path(), &target)?;
-        } else {
-            fs::copy(entry.path(), target)?;
-        }
-    }
-    Ok(())
 }

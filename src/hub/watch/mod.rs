@@ -31,7 +31,7 @@ use base::{
         record,
     },
 };
-use bus::Depth;
+use bus::{Depth, embedded::copy};
 use store::{
     Error, Row, Store,
     ledger::{books, lost::Late, root},
@@ -123,6 +123,9 @@ impl Watch {
             if looks.is_multiple_of(SUM_EVERY) {
                 unrouted = Unrouted::count(&hub.store, &mut late).await.ok();
                 self.keep_root().await;
+                let data = hub.config.hub.data.clone();
+                // A large copy must not keep this process from saying that it lives.
+                drop(tokio::task::spawn_blocking(move || copy::sweep(&data)));
             }
             if looks.is_multiple_of(FORGET_EVERY)
                 && let Err(error) = process::forget(&hub.store).await
