@@ -17,7 +17,7 @@ use store::{
     process,
 };
 
-/// Old rows of the ledger fill the store.
+/// Old rows of the ledger, or old receipts, fill the store.
 pub const FILLS: Code = Code::new(8209);
 
 /// A table of the lake gets so many commits that their files cost more than its rows.
@@ -33,20 +33,34 @@ const AGE_MS: i64 = 400 * clock::DAY_MS;
 const MANY: i64 = 1_000_000;
 /// Bytes that a row takes with its indexes, less those by which it is found in the archive.
 const ROW: i64 = 290;
+/// Bytes of a record's row in `arrival` and of one receipt, with their indexes.
+const RECORD: i64 = 390;
 /// Commits of a day beyond what a first load and the hub's own pace make.
 const MANY_COMMITS: i64 = 10_000;
 /// So long a gap is told. It stays in the books of its day until it is written off, also when the source was read again.
 const GAP_MS: i64 = 7 * clock::DAY_MS;
 
 pub(super) fn check(config: &Config) -> Check {
-    let (url, kept) = (config.store_url(), config.retention.ledger.is_none());
+    let (url, ledger, receipts) = (config.store_url(), config.retention.ledger.is_none(), config.retention.receipts.is_none());
     Check::new(Database, "the age of the ledger", 20, async move {
-        if !kept {
+        if !ledger && !receipts {
             return Vec::new();
         }
-        let rows = ask(&url, |store| async move { close::older(&store, clock::millis() - AGE_MS).await }).await;
-        rows.and_then(advice).into_iter().collect()
+        let before = clock::millis() - AGE_MS;
+        let counts = ask(&url, |store| async move {
+            let rows = if ledger { close::older(&store, before).await? } else { 0 };
+            let records = if receipts { delivered_before(&store, before).await? } else { 0 };
+            Ok((rows, records))
+        });
+        let (rows, records) = counts.await.unwrap_or_default();
+        advice(rows).into_iter().chain(advice_on_receipts(records)).collect()
     })
+}
+
+/// Records of the days before a moment whose receipts the store still has.
+async fn delivered_before(store: &Store, before: i64) -> Result<i64, store::Error> {
+    let sql = "SELECT COALESCE(CAST(SUM(records) AS BIGINT), 0) FROM tally WHERE what = 'delivered' AND bookdate < $1";
+    Ok(store.read_if_there("tally", sql, &[clock::day_of(before).into()]).await?.first().map_or(0, |row| row.int(0)))
 }
 
 pub(super) fn archive(config: &Config) -> Check {
@@ -124,9 +138,21 @@ async fn ask<T, F: Future<Output = Result<T, store::Error>>>(url: &str, question
     tokio::time::timeout(LIMIT, asked).await.ok()?
 }
 
+fn size(bytes: i64) -> String {
+    if bytes < (10 << 30) { format!("{} MB", bytes >> 20) } else { format!("{} GB", bytes >> 30) }
+}
+
+/// The counters know records, not how many receivers each had.
+fn advice_on_receipts(records: i64) -> Option<Finding> {
+    let size = size(records * RECORD);
+    let message =
+        format!("{records} records were delivered over 400 days ago: with one receipt each, some {size} of the store");
+    let hint = "`retention.receipts = \"400d\"` forgets their receipts once `retention.ledger` has moved their proof to the archive";
+    (records >= MANY).then(|| Finding::warn(Database, FILLS, message, hint))
+}
+
 fn advice(rows: i64) -> Option<Finding> {
-    let bytes = rows * ROW;
-    let size = if bytes < (10 << 30) { format!("{} MB", bytes >> 20) } else { format!("{} GB", bytes >> 30) };
+    let size = size(rows * ROW);
     let message = format!("{rows} rows of the ledger are older than 400 days: some {size} of the store");
     let hint =
         "`retention.ledger = \"400d\"` moves them to the archive, where they are still found; `retention.receipts` frees more";
@@ -142,5 +168,17 @@ mod tests {
         assert!(advice(MANY - 1).is_none());
         assert!(advice(MANY).unwrap().message.contains("some 276 MB"), "it said 0 GB");
         assert!(advice(90_000_000).unwrap().message.contains("some 24 GB"));
+    }
+
+    #[tokio::test]
+    async fn receipts_are_told_by_the_counters_of_old_days() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let sql = "INSERT INTO tally (bookdate, system, what, records) VALUES ('2017-07-03', 'a', 'delivered', 1000000), \
+                   ('2017-07-03', 'a', 'parked', 5), ('2017-07-04', 'a', 'delivered', 7)";
+        store.write(sql, &[]).await.unwrap();
+        let records = delivered_before(&store, clock::beginning_of("2017-07-04").unwrap()).await.unwrap();
+        assert!(advice_on_receipts(records).unwrap().message.contains("some 371 MB"));
+        assert!(advice_on_receipts(records - 1).is_none());
     }
 }
