@@ -24,6 +24,7 @@ on_both! {
     every_tampering_is_found_at_its_row
     a_tail_that_is_cut_is_found
     a_chain_that_was_removed_with_its_head_is_missed
+    a_root_does_not_outvote_a_head
     roots_of_the_store_outlast_a_change_of_keys
     a_verification_beside_a_writer_finds_nothing
 }
@@ -264,6 +265,22 @@ async fn a_chain_that_was_removed_with_its_head_is_missed(db: Db) {
     assert_eq!(after(&all).await, "CH-8102 deliver.bank:0", "its receipts tell");
     store.write("DROP TABLE ledger_root", &[]).await.unwrap();
     assert_eq!(found(&verified(&store).await), ["CH-8102 deliver.bank:0"], "in a store of data format 1 too");
+}
+
+/// Other rows, a root over their end and the true head back in its place gave "0 faults".
+async fn a_root_does_not_outvote_a_head(db: Db) {
+    let store = db.open().await;
+    good(&store).await;
+    let head = store.read("SELECT hash, signature FROM ledger_head", &[]).await.unwrap();
+    for sql in ["DELETE FROM ledger", "DELETE FROM ledger_head"] {
+        store.write(sql, &[]).await.unwrap();
+    }
+    let other = Arc::new(SigningKey::from_bytes(&[8; 32]));
+    append(&store, &mut Chain::open(&store, "c", other).await.unwrap(), &entries(50, 12)).await.unwrap();
+    root::keep(&store, &key()).await.unwrap();
+    let args = [head[0].text(0).into(), head[0].text(1).into()];
+    store.write("UPDATE ledger_head SET hash = $1, signature = $2", &args).await.unwrap();
+    assert_eq!(found(&verified(&store).await), ["CH-8101 c:12"]);
 }
 
 async fn roots_of_the_store_outlast_a_change_of_keys(db: Db) {

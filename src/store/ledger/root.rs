@@ -119,9 +119,9 @@ pub async fn keep(store: &Store, key: &SigningKey) -> Result<(), Error> {
     Ok(())
 }
 
-/// The roots of the store by their numbers, the newest first; none in the place of one that these keys have not signed.
+/// The roots of the store by their numbers; none in the place of one that these keys have not signed.
 pub(super) async fn kept(store: &Store, keys: &[VerifyingKey]) -> Result<Vec<(i64, Option<Root>)>, Error> {
-    let rows = store.read_if_there("ledger_root", "SELECT seq, root FROM ledger_root ORDER BY seq DESC", &[]).await?;
+    let rows = store.read_if_there("ledger_root", "SELECT seq, root FROM ledger_root ORDER BY seq", &[]).await?;
     let read = |text: &str| serde_json::from_str::<Root>(text).ok().filter(|root| root.is_signed(keys));
     Ok(rows.iter().map(|row| (row.int(0), read(row.str(1)))).collect())
 }

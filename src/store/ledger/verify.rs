@@ -51,7 +51,6 @@ pub async fn verify_by(store: &Store, keys: &[VerifyingKey]) -> Result<Report, E
     for row in store.read("SELECT chain, seq, hash, signature FROM ledger_head UNION ALL SELECT chain, seq, hash, signature FROM ledger_checkpoint", &[]).await? {
         ends.entry(row.text(0)).or_default().add(&row, keys, &mut report);
     }
-    // The oldest has the last word: a chain that was removed may have grown again to where it ended.
     for (seq, root) in root::kept(store, keys).await? {
         let Some(root) = root else {
             let fault = Fault::new(FORGED, "the signature of a root does not match").in_file("ledger_root");
@@ -59,7 +58,7 @@ pub async fn verify_by(store: &Store, keys: &[VerifyingKey]) -> Result<Report, E
             continue;
         };
         for end in root.chains {
-            ends.entry(end.chain).or_default().0.insert(end.seq, end.hash);
+            ends.entry(end.chain).or_default().mark(end.seq, end.hash);
         }
     }
     for chain in whole::chains(store).await? {
@@ -109,7 +108,13 @@ impl Marks {
                     .hint("compare with a backup of the store"),
             );
         }
-        self.0.insert(seq, hash);
+        self.mark(seq, hash);
+    }
+
+    /// No row fits a place with two hashes: a root signs what stood in a head, and must not outvote the head that was truly signed.
+    fn mark(&mut self, seq: i64, hash: String) {
+        let agrees = self.0.get(&seq).is_none_or(|known| *known == hash);
+        self.0.insert(seq, if agrees { hash } else { String::new() });
     }
 }
 
