@@ -145,8 +145,8 @@ impl Watch {
     /// The last look, when all tasks have ended: nobody will miss this process.
     pub async fn goodbye(mut self) {
         (self.me.ended, self.exact) = (true, true);
-        // While it counts as running: a change of keys is not finished before.
-        self.keep_root().await;
+        // While it counts as running: a change of keys is not finished before. A store that is away is not waited for twice.
+        let _ = timeout(LIMIT, self.keep_root()).await;
         self.look().await;
     }
 
