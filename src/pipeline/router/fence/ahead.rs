@@ -21,7 +21,7 @@ impl Known {
                 code = %AHEAD,
                 event_id = first,
                 records,
-                "records are dropped as older than a word whose time has not come yet"
+                "records are dropped as older than a version whose time has not come yet"
             );
         }
     }
