@@ -136,11 +136,11 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::Request { input, format } => ask(&books, &input, format).await,
         Command::Status { request, format } => {
             let status = report::status(&books, &request).await.map_err(|error| error.fault())?;
-            show(&status.ok_or_else(no_request)?, format)
+            show(&status.ok_or_else(|| Fault::new(NO_REQUEST, "there is no request of this number"))?, format)
         }
         Command::Report { request, version, format } => {
             let report = report::version(&books, &request, version).await.map_err(|error| error.fault())?;
-            show(&report.ok_or_else(no_request)?, format)
+            show(&report.ok_or_else(no_report)?, format)
         }
         Command::Appeal { request, provider, reason, by } => {
             output::say!("{}", appeal::ask(&books, &request, &provider, Word { by: &by, reason: &reason }).await?);
@@ -170,7 +170,7 @@ fn appeals(found: &[Value], format: output::Format) -> anyhow::Result<ExitCode> 
     Ok(output::findings(found.iter().any(|row| row["state"] == "OPEN")))
 }
 
-fn no_request() -> Fault {
+fn no_report() -> Fault {
     Fault::new(NO_REQUEST, "there is no request of this number, or no report of it yet")
         .hint("`civilhub verify status` tells how far it is")
 }

@@ -310,8 +310,12 @@ fn the_household_of_the_page_is_verified() {
         authorised = civilhub(&["verify", "authorise", "--input", "paper.json"]).output().unwrap();
     }
     let asked = civilhub(&["verify", "request", "--input", "request.json"]).output().unwrap();
+    let unknown = civilhub(&["verify", "status", "HD2"]).output().unwrap();
     hub.kill().unwrap();
     hub.wait().unwrap();
     fs::remove_dir_all(&dir).unwrap();
     assert!(authorised.status.success() && asked.status.success(), "{authorised:?} {asked:?}");
+    // It told who had asked for the status to ask for the status.
+    let told = String::from_utf8_lossy(&unknown.stderr);
+    assert!(told.contains("CH-6714") && !told.contains("verify status"), "{told}");
 }
