@@ -83,8 +83,14 @@ mod tests {
     fn a_name_at_a_collective_address_is_a_question() {
         let of = |number, born, home, phone| ["汪秀英", number, born, "女", home, phone];
         let (number, born, phone) = ("220171198203150243", "1982-03-15", "14005802577");
-        for home in ["长春市朝阳区前进大街2699号集体户", "长春市社会福利院", "榆树市大岭镇敬老院"]
-        {
+        for home in [
+            "长春市朝阳区前进大街2699号集体户",
+            "长春市社会福利院",
+            "榆树市大岭镇敬老院",
+            "榆树市健康路1号人民医院",
+            "榆树市民康路88号正阳街道办事处",
+            "榆树市大岭镇人民政府",
+        ] {
             for pair in [[of("", "", home, phone); 2], [of(number, born, home, ""), of("", "", home, "")]] {
                 assert!(!check(&pair, &["0", "1"]).engine.questions.is_empty(), "{home}");
             }
@@ -94,6 +100,7 @@ mod tests {
             check(&[of(number, born, home, ""), of(number, born, HOME, ""), of("", "", HOME, "")], &["0"; 3]);
         }
         check(&[of("", "", "南关区民康路18号幸福养老院3楼301室", ""); 2], &["0", "0"]);
+        check(&[of("", "", "榆树市医院路18号", ""); 2], &["0", "0"]);
     }
 
     /// A negative `against` of the rules ended the program at the first comparison.

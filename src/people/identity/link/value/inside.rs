@@ -14,9 +14,11 @@ const MOST_QUARTERS: u32 = 20;
 /// Where strangers are registered together.
 const COLLECTIVE: [&str; 10] =
     ["集体户", "福利院", "福利中心", "敬老院", "养老院", "护理院", "光荣院", "老年公寓", "养老中心", "救助站"];
+/// Whose address clerks write for those whose own they do not know. It ends so: 医院路 and 政府街 have homes. 办事处 is spelt 街道 here.
+const OFFICES: [&str; 8] = ["医院", "卫生院", "服务中心", "街道", "政府", "民政局", "派出所", "村部"];
 /// Words say which of the counts is the building and which the stairway.
 const NAMED: u8 = 1;
-/// One of [`COLLECTIVE`], and no room in it.
+/// One of [`COLLECTIVE`] or [`OFFICES`], and no room in it.
 const SHARED: u8 = 2;
 
 /// Hashes, 0 for what is not said.
@@ -66,13 +68,14 @@ impl Inside {
 
     /// The same, with what the words of the whole `address` say of the house.
     pub(super) fn within(mut self, address: &str) -> Self {
-        if self.room == 0 && COLLECTIVE.iter().any(|word| address.contains(*word)) {
+        let is_office = || OFFICES.iter().any(|word| address.ends_with(*word));
+        if self.room == 0 && (COLLECTIVE.iter().any(|word| address.contains(*word)) || is_office()) {
             self.marks |= SHARED;
         }
         self
     }
 
-    /// Whether it is a care home or a collective household as a whole.
+    /// Whether it is a care home, an office or a collective household as a whole.
     pub fn is_collective(self) -> bool {
         self.marks & SHARED != 0
     }
