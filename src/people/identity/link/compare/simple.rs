@@ -46,9 +46,10 @@ fn of_two_days(one: Day, other: Day) -> Level {
     }
 }
 
-/// Of two years alone a digit is not one of eight: 1941 and 1981 are father and son.
+/// Of two years alone a digit is not one of eight: 1941 and 1981 are father and son, 1952 and 1955 brothers or namesakes. An age that
+/// was guessed is off by less.
 fn are_years_apart(one: Day, other: Day) -> bool {
-    one.is_vague() && other.is_vague() && one.year.abs_diff(other.year) >= 10
+    one.is_vague() && other.is_vague() && one.year.abs_diff(other.year) > 2
 }
 
 /// Days of two calendars that are not exactly each other's, or a birthday in a neighbouring year.
@@ -139,6 +140,7 @@ mod tests {
         assert_eq!(level("1953-08-25", "1953-09-11"), "near");
         assert_eq!(level("1953-08-25", "1953-12-11"), "year");
         assert_eq!(level("1953-08-25", "1966-12-11"), "none");
+        assert_eq!([level("1952-01-01", "1955-01-01"), level("1952-07-01", "1958-07-01"), level("1952", "1955")], ["none"; 3]);
         assert_eq!(level("1953-08-25", "1970-01-01"), "");
         assert_eq!(level("1970-01-01", "1970-01-01"), "vague", "two who did not know the day");
     }
