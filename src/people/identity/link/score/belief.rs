@@ -12,6 +12,9 @@ use crate::identity::{
     number::Class,
 };
 
+/// The examples of GB 11643, which clerks type for those who have no number.
+const TEXTBOOK: [&str; 2] = ["11010519491231002X", "440524188001010014"];
+
 /// Whether an equal number is believed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Belief {
@@ -67,8 +70,12 @@ impl Judge {
         }
     }
 
+    /// Among the many who give such a number some have names that differ in one character.
     fn share_a_made_up_number(&self, one: &impl Holds, other: &impl Holds) -> bool {
-        let is_it = |value: &&Value| matches!(value, Value::Number(number) if number.may_be_made_up());
+        let is_it = |value: &&Value| match value {
+            Value::Number(it) => it.may_be_made_up() || TEXTBOOK.contains(&it.text()) || self.common.contains(&it.term()),
+            _ => false,
+        };
         self.number.is_some_and(|place| {
             one.each(place).filter(is_it).any(|left| other.each(place).any(|right| left.term() == right.term()))
         })
@@ -101,5 +108,26 @@ impl Judge {
                 }
                 _ => false,
             })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::identity::link::{Record, tests::check};
+
+    /// Who gave it first gathered all of a like name, and then all of a name like theirs.
+    #[test]
+    fn another_character_beside_a_filler_is_no_slip() {
+        let of = |name, number| [name, number, "", "", "", ""];
+        for number in TEXTBOOK {
+            assert!(!check(&[of("王桂兰", number), of("王桂芝", number)], &["0", "1"]).engine.questions.is_empty());
+        }
+        let mut judge = check(&[], &[]).engine.judge;
+        let texts = |name| of(name, "220171198203150243").map(|text| (!text.is_empty()).then(|| text.to_owned()));
+        let [one, other] = ["王桂兰", "王桂芝"].map(|name| Record::of(&judge.rules, &texts(name)));
+        assert_eq!(judge.belief(&one, &other), Belief::Slip);
+        judge.common.extend(one.strong(judge.number));
+        assert_eq!((judge.belief(&one, &other), judge.belief(&one, &one)), (Belief::Clash, Belief::Sure));
     }
 }
