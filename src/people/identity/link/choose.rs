@@ -102,7 +102,7 @@ impl Engine {
             return Verdict::Apart;
         }
         let sure = score.bits >= link && score.person >= decide.person && !(score.alone && score.bits < decide.alone);
-        match sure && !score.vetoed && !score.lacks_need {
+        match sure && !score.vetoed && !score.housed_together && !score.lacks_need {
             true => Verdict::Link,
             // That two live together is no question, and neither is a birthday that two names or sexes have in common.
             false if score.person < decide.person / 2.0 || score.idle => Verdict::Apart,

@@ -88,8 +88,9 @@ impl Engine {
         (0..self.near.ranked.len().min(most)).any(|place| {
             let person = self.near.ranked[place].person;
             self.counts.comparisons += 1;
-            // A brother has a number of his own as a rule.
-            let score = Score { two_numbers: false, ..self.judge.score(record, self.people.profile(person), false) };
+            // A brother has a number of his own as a rule, and may live in the same care home.
+            let score = self.judge.score(record, self.people.profile(person), false);
+            let score = Score { two_numbers: false, housed_together: false, ..score };
             !than.contains(&person) && self.verdict(&score) >= least
         })
     }

@@ -78,6 +78,17 @@ mod tests {
     use super::*;
     use crate::identity::link::tests::{HOME, check};
 
+    /// She went for a slip in her sister's name.
+    #[test]
+    fn a_sisters_number_in_a_care_home_is_no_slip() {
+        let (hers, sisters) = ("220171198506200244", "220171198203150243");
+        for home in ["长春市朝阳区前进大街2699号集体户", "长春市社会福利院"] {
+            let of = |name, number, born| [name, number, born, "女", home, "14005802577"];
+            let (sister, she) = (of("汪秀英", sisters, "1982-03-15"), of("汪秀兰", hers, "1985-06-20"));
+            check(&[sister, sister, she, she, of("汪秀兰", sisters, "")], &["0", "0", "2", "2", "4"]);
+        }
+    }
+
     /// A name and the address of an institution made two residents one.
     #[test]
     fn a_name_at_a_collective_address_is_a_question() {

@@ -60,6 +60,7 @@ impl Judge {
             score.two_numbers = two_numbers(place, one, other);
         }
         self.weigh_home(score);
+        score.housed_together = self.are_only_housed_together(score, one, other);
         score.alone = score.alone && !self.has_moved(score, one, other);
         let vetoes = |place: usize| score.levels[place].is_some_and(|level| self.rules.fields[place].veto.contains(&level));
         let clashes = |place: usize| score.levels[place].is_some_and(|level| self.rules.fields[place].clash.contains(&level));
@@ -80,8 +81,7 @@ impl Judge {
         let by_namesake = number == Some(DIFFERS) && !score.at_home && self.has_a_namesakes_number(score, one, other);
         let by_kin = self.may_be_kin(score) || self.has_a_character_more(score, one, other);
         let by_numbers = by_number || by_namesake || by_documents || is_hidden || is_second;
-        let by_home = self.are_only_housed_together(score, one, other);
-        score.vetoed = by_numbers || unread || by_name || by_birthday || by_kin || by_home;
+        score.vetoed = by_numbers || unread || by_name || by_birthday || by_kin;
         score.idle = self.is_idle(score, one, other);
         self.check_needs(score, one, other);
     }

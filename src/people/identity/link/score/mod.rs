@@ -32,6 +32,8 @@ pub struct Score {
     pub vetoed: bool,
     /// The same, of fields other than the number.
     pub other_veto: bool,
+    /// No birthday, and only a collective address in common: that links nobody, but shows who else may be meant.
+    pub housed_together: bool,
     /// The two have different strong numbers.
     pub two_numbers: bool,
     /// Their numbers contradict one another, strong or not.
