@@ -6,6 +6,7 @@ use std::{
     io::{self, Read, Seek, SeekFrom},
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
+    sync::{Arc, OnceLock},
 };
 
 use super::Input;
@@ -13,32 +14,47 @@ use super::Input;
 /// Endings of files that belong to another file and are never read by themselves.
 pub const COMPANIONS: [&str; 1] = ["fpt"];
 
+/// Whether the disk or the share failed. That a file is gone, is still held by its writer or points beyond its end is its own matter.
+pub(crate) fn is_of_disk(error: &io::Error) -> bool {
+    use io::ErrorKind::{Interrupted, InvalidInput, NotFound, ResourceBusy};
+    error.raw_os_error().is_some() && !matches!(error.kind(), Interrupted | InvalidInput | NotFound | ResourceBusy)
+}
+
+/// The first failure of the disk under an open file. Formats take it for a damaged file or for its end, each in its own words.
+#[derive(Clone, Default)]
+pub(crate) struct Disk(Arc<OnceLock<i32>>);
+
+impl Disk {
+    fn note(&self, error: &io::Error) {
+        if let Some(number) = error.raw_os_error().filter(|_| is_of_disk(error)) {
+            let _ = self.0.set(number);
+        }
+    }
+
+    /// Fails if the disk has: then nothing counts that a format says of the file.
+    pub(crate) fn check(&self) -> io::Result<()> {
+        self.0.get().map_or(Ok(()), |number| Err(io::Error::from_raw_os_error(*number)))
+    }
+}
+
 /// An open file that knows where it lies.
 pub struct InFolder {
     file: File,
     path: PathBuf,
+    disk: Disk,
 }
 
 impl InFolder {
     pub fn new(file: File, path: PathBuf) -> Self {
-        Self { file, path }
+        Self { file, path, disk: Disk::default() }
     }
-}
 
-impl Read for InFolder {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.file.read(buffer)
+    /// How it goes with the disk under this file and those beside it.
+    pub(crate) fn disk(&self) -> Disk {
+        self.disk.clone()
     }
-}
 
-impl Seek for InFolder {
-    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
-        self.file.seek(to)
-    }
-}
-
-impl Input for InFolder {
-    fn beside(&self, ending: &str) -> io::Result<Option<Box<dyn Input>>> {
+    fn open_beside(&self, ending: &str) -> io::Result<Option<Box<dyn Input>>> {
         let Some((folder, name)) = self.path.parent().zip(self.path.file_name().and_then(|name| name.to_str())) else {
             return Ok(None);
         };
@@ -53,7 +69,25 @@ impl Input for InFolder {
         if !looked.is_file() || (looked.dev(), looked.ino()) != (opened.dev(), opened.ino()) {
             return Err(io::Error::from(io::ErrorKind::InvalidInput));
         }
-        Ok(Some(Box::new(file)))
+        Ok(Some(Box::new(Self { file, path, disk: self.disk() })))
+    }
+}
+
+impl Read for InFolder {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.file.read(buffer).inspect_err(|error| self.disk.note(error))
+    }
+}
+
+impl Seek for InFolder {
+    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
+        self.file.seek(to).inspect_err(|error| self.disk.note(error))
+    }
+}
+
+impl Input for InFolder {
+    fn beside(&self, ending: &str) -> io::Result<Option<Box<dyn Input>>> {
+        self.open_beside(ending).inspect_err(|error| self.disk.note(error))
     }
 }
 

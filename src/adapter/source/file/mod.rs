@@ -12,7 +12,7 @@ use tokio::{task::JoinError, time::error::Elapsed};
 
 use super::{Error, Position, UNREACHABLE};
 use crate::{
-    decode::{Format, RowReader, shortage},
+    decode::{Format, RowReader, beside::Disk, shortage},
     load::Loads,
 };
 use base::error::{Code, Fault};
@@ -92,6 +92,7 @@ struct Open {
     state: State,
     stamp: Stamp,
     rows: Box<dyn RowReader>,
+    disk: Disk,
 }
 
 enum Picked {

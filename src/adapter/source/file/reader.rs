@@ -34,12 +34,13 @@ pub(super) fn verify(folder: &Folder, format: &dyn Format, state: State, stamp: 
     if opened != stamp {
         return Ok(Picked::Nothing);
     }
-    let verified = format.verify(&mut file).and_then(|records| {
-        let (again, _) = folder.input(&state.file).map_err(|error| vec![decode::unreadable(&error)])?;
-        Ok((records, format.rows(Box::new(again))?))
-    });
+    let (again, _) = folder.input(&state.file)?;
+    let disk = again.disk();
+    let verified = format.verify(&mut file).and_then(|records| Ok((records, format.rows(Box::new(again))?)));
+    file.disk().check()?;
+    disk.check()?;
     match verified {
-        Ok((records, rows)) => Ok(Picked::Open(Open { state: State { records, ..state }, stamp, rows })),
+        Ok((records, rows)) => Ok(Picked::Open(Open { state: State { records, ..state }, stamp, rows, disk })),
         Err(faults) => {
             shortage::among(&faults)?;
             Ok(Picked::Refused(State { stage: Stage::Refused, faults, ..state }))
@@ -54,6 +55,7 @@ pub fn resume(folder: &Folder, format: &dyn Format, state: State) -> io::Result<
         return Err(io::Error::from(io::ErrorKind::InvalidData));
     }
     let (file, _) = folder.input(&state.file)?;
+    let disk = file.disk();
     let mut rows = format.rows(Box::new(file)).or_else(|faults| {
         shortage::among(&faults)?;
         Err(io::Error::from(io::ErrorKind::InvalidData))
@@ -67,7 +69,7 @@ pub fn resume(folder: &Folder, format: &dyn Format, state: State) -> io::Result<
         };
         last = (member(&*rows), number);
     }
-    Ok(Open { state, stamp, rows })
+    Ok(Open { state, stamp, rows, disk })
 }
 
 fn member(rows: &dyn RowReader) -> u32 {
@@ -84,7 +86,9 @@ pub fn fill(folder: &Folder, object: &str, mut open: Open, mut batch: Batch, max
     let rows = batch.rows.iter().map(|row| row.data.weight());
     let mut bytes: usize = rows.chain(batch.bad.iter().map(|bad| bad.raw.len())).sum();
     loop {
-        match open.rows.next() {
+        let next = open.rows.next();
+        open.disk.check()?;
+        match next {
             Some(Ok(decoded)) => {
                 (open.state.member, open.state.row) = (member(&*open.rows), decoded.number);
                 bytes += decoded.data.weight();
@@ -197,6 +201,42 @@ mod tests {
         fn next(&mut self) -> Option<Result<decode::Decoded, decode::BadRow>> {
             Some(Err(decode::BadRow::new(1, vec![shortage::run_out()], &[])))
         }
+    }
+
+    /// Takes a read that fails for the end of the file.
+    struct Ends;
+    struct Ending(Box<dyn Input>);
+
+    impl Format for Ends {
+        fn verify(&self, _: &mut dyn Input) -> Result<u64, Vec<Fault>> {
+            Ok(1)
+        }
+
+        fn rows(&self, input: Box<dyn Input>) -> Result<Box<dyn RowReader>, Vec<Fault>> {
+            Ok(Box::new(Ending(input)))
+        }
+    }
+
+    impl RowReader for Ending {
+        fn next(&mut self) -> Option<Result<decode::Decoded, decode::BadRow>> {
+            assert!(io::copy(&mut self.0, &mut io::sink()).is_err());
+            None
+        }
+    }
+
+    /// After one failed read a good file was quarantined, or put away as read with the rest of its rows.
+    #[test]
+    fn a_disk_that_fails_is_no_verdict_on_a_file() {
+        // A regular file whose first byte cannot be read.
+        let folder = Folder::new("/proc/self".into(), vec!["*".into()], Duration::ZERO);
+        let (_held, stamp) = folder.open("mem").unwrap();
+        assert!(decode::beside::is_of_disk(&identify(&folder, "mem").unwrap_err()));
+        assert!(!decode::beside::is_of_disk(&identify(&folder, "gone").unwrap_err()));
+        let state = State::begun("mem".into(), String::new(), &stamp);
+        let format = decode::open("ndjson", &toml::Table::new()).unwrap();
+        assert!(verify(&folder, &*format, state.clone(), stamp).is_err());
+        let Ok(Picked::Open(open)) = verify(&folder, &Ends, state, stamp) else { panic!("nothing was read yet") };
+        assert!(fill(&folder, "A", open, Batch::default(), 1).is_err());
     }
 
     /// Good files were quarantined, or taken for changed, while the process had too many open.

@@ -11,7 +11,10 @@ use super::{
     state::{Seen, Stage, State},
     unreachable,
 };
-use crate::{decode::shortage, glob};
+use crate::{
+    decode::{beside, shortage},
+    glob,
+};
 
 impl FileSource {
     /// The next file, digested and verified; what the server has comes when nothing is left here.
@@ -41,6 +44,8 @@ impl FileSource {
             let (folder, file) = (self.folder.clone(), name.clone());
             let identify = move || match reader::identify(&folder, &file) {
                 Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => Ok(None),
+                // It has not changed, and keeps its turn.
+                Err(error) if beside::is_of_disk(&error) => Err(error),
                 found => Ok(Some(shortage::or_none(found)?.filter(|(stamp, _)| folder.is_as_looked(&file, stamp)))),
             };
             let Some(found) = reading(self.folder.path(), self.folder.which(&name), VERIFY_LIMIT, identify).await? else {
