@@ -165,8 +165,10 @@ pub(super) fn routine(error: &dyn DatabaseError) -> Option<&str> {
 
 /// SQLite's 14 (the file cannot be opened), and the SQLSTATE classes of PostgreSQL that speak of the connection, not of the statement: no connection (08), who are you (28),
 /// no such database (3D), no resources (53: too many connections, no memory), the server is stopping or starting (57P).
+/// Its own time limits are as ours: of a statement (57014), a lock (55P03) and a transaction (25P03, 25P04).
 fn is_away(code: &str) -> bool {
-    code == "14" || code.len() == 5 && ["08", "28", "3D", "57P", "53300", "53200"].iter().any(|class| code.starts_with(class))
+    let classes = ["08", "28", "3D", "57P", "53300", "53200", "57014", "55P03", "25P03", "25P04"];
+    code == "14" || code.len() == 5 && classes.iter().any(|class| code.starts_with(class))
 }
 
 #[cfg(test)]
@@ -180,7 +182,7 @@ mod tests {
 
     #[test]
     fn codes_of_the_connection_mean_unreachable() {
-        for code in ["14", "08006", "28P01", "3D000", "57P01", "53300"] {
+        for code in ["14", "08006", "28P01", "3D000", "57P01", "53300", "57014", "55P03"] {
             assert!(is_away(code), "{code}");
         }
         // SQLite has numbers; 53 alone would also be a full disk, which no retry mends.
