@@ -43,7 +43,7 @@ pub struct Watch {
     stage: &'static str,
     child: Option<probe::Child>,
     convicted: FxHashSet<String>,
-    /// The message that was in hand alone when the store went away or had no room. That was counted and was no death.
+    /// The message that was in hand alone when the store went away or had no room, and whose count could not be taken back.
     excused: Option<String>,
 }
 
@@ -151,11 +151,17 @@ impl<'a> Trial<'a> {
     }
 
     /// Call it when the store failed at a part. No record makes a store go away or fills its disk, so however long that lasts,
-    /// it counts once. Any other failure may come from the record, and counts like a death.
-    pub fn failed(&mut self, batch: &[Received], part: &Range<usize>, error: &Error) {
-        if matches!(error, Error::Unreachable(_) | Error::NoRoom(_)) && self.is_alone(part) && self.culprit(part.start).is_none()
-        {
-            self.watch.excused = Some(batch[part.start].id.clone());
+    /// it does not count. Any other failure may come from the record, and counts like a death.
+    pub async fn failed(&mut self, batch: &[Received], part: &Range<usize>, error: &Error) {
+        let is_away = matches!(error, Error::Unreachable(_) | Error::NoRoom(_));
+        if !is_away || !self.is_alone(part) || self.culprit(part.start).is_some() {
+            return;
+        }
+        // In the store if it can be: a watch ends with its consumer, which a broker takes away every half hour of such a wait.
+        let id = &batch[part.start].id;
+        let sql = "UPDATE attempt SET attempts = attempts - 1 WHERE message_id = $1 AND stage = $2";
+        if self.watch.store.write(sql, &[id.as_str().into(), alone(self.watch.stage).into()]).await.is_err() {
+            self.watch.excused = Some(id.clone());
         }
     }
 

@@ -154,14 +154,15 @@ async fn a_store_that_is_away_or_full_convicts_nobody_and_a_statement_that_alway
         ("refused", Error::Failed(why()), true),
     ] {
         let batch = [received(id, true, "")];
-        let mut watch = watch(&store, "route", None).await;
         for attempt in 2..=12 + 2 * GIVE_UP {
+            // The consumer, or the process, begins anew each time.
+            let mut watch = watch(&store, "route", None).await;
             let mut trial = Trial::of(&mut watch, &batch).await.unwrap();
             trial.in_hand(&batch, &(0..1)).await.unwrap();
             assert_eq!(trial.culprit(0).is_some(), convicts && attempt >= 12 + GIVE_UP, "{id}, attempt {attempt}");
             // Once it is convicted, a full disk does not set it free.
             let full = Error::NoRoom(why());
-            trial.failed(&batch, &(0..1), if attempt > 12 + GIVE_UP && convicts { &full } else { &error });
+            trial.failed(&batch, &(0..1), if attempt > 12 + GIVE_UP && convicts { &full } else { &error }).await;
         }
     }
 }

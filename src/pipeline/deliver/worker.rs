@@ -142,7 +142,7 @@ impl Worker {
                     }
                 }
                 Err(error) => {
-                    trial.failed(batch, &part, &error);
+                    trial.failed(batch, &part, &error).await;
                     return self.again(consumer, &batch[part.start..], &error, cancel).await;
                 }
             }

@@ -85,7 +85,7 @@ async fn work(
         match step.run(handle(router, writing, batch, part.clone(), &trial, cancel)).await {
             Ok(items) => consumer.settle(&settle(&batch[part], &items)).await?,
             Err(error) => {
-                trial.failed(batch, &part, &error);
+                trial.failed(batch, &part, &error).await;
                 return again(consumer, &batch[part.start..], &error).await;
             }
         }
