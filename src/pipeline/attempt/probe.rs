@@ -28,8 +28,12 @@ impl Child {
         while next < bodies.len() {
             match self.survived(&bodies[next..]).await {
                 Some(survived) if next + survived < bodies.len() => {
-                    fatal.push(next + survived);
-                    next += survived + 1;
+                    next += survived;
+                    // A machine that runs short of memory or stalls ends a child too: the record must end a second one.
+                    if self.survived(&bodies[next..=next]).await == Some(0) {
+                        fatal.push(next);
+                    }
+                    next += 1;
                 }
                 _ => break,
             }

@@ -32,6 +32,13 @@ async fn a_child_that_dies_convicts_the_record_it_was_given() {
 }
 
 #[tokio::test]
+async fn a_child_that_is_killed_once_convicts_nobody() {
+    let dir = tempfile::tempdir().unwrap();
+    let once = format!("if mkdir '{}/killed'; then kill -9 $$; fi; {DIES}", dir.path().display());
+    assert_eq!(fatal(&child("echo ready", &once), &["a", "boom", "c"]).await, [1]);
+}
+
+#[tokio::test]
 async fn a_child_that_hangs_or_does_not_read_convicts_in_time() {
     let started = Instant::now();
     let hangs = child("echo ready", "case $line in 626f6f6d) sleep 60;; esac");
