@@ -32,6 +32,22 @@ const TIME_LIMIT: Duration = Duration::from_secs(2);
 /// How many steps pass between two looks at the clock.
 const CLOCK_STRIDE: u64 = 256;
 
+/// The time of one row. It begins anew once: a machine that stood still, however long, says nothing about the row in hand.
+struct Patience {
+    since: Instant,
+    is_renewed: bool,
+}
+
+impl Patience {
+    fn is_over(&mut self, now: Instant) -> bool {
+        if now.duration_since(self.since) <= TIME_LIMIT {
+            return false;
+        }
+        self.since = now;
+        std::mem::replace(&mut self.is_renewed, true)
+    }
+}
+
 /// The state of one mapping worker: reused for every row, bound to no program.
 pub struct MapRuntime {
     runtime: Runtime,
@@ -116,11 +132,11 @@ impl Mapper {
     pub(super) fn resolve(&self, runtime: &mut MapRuntime, target: &mut dyn Target, steps: u64) -> Result<Value, Box<Fault>> {
         runtime.runtime.clear();
         let zone = runtime.zone;
-        let started = Instant::now();
+        let mut patience = Patience { since: Instant::now(), is_renewed: false };
         let mut left = steps;
         let mut control = || {
             left = left.saturating_sub(1);
-            let late = left.is_multiple_of(CLOCK_STRIDE) && started.elapsed() > TIME_LIMIT;
+            let late = left.is_multiple_of(CLOCK_STRIDE) && patience.is_over(Instant::now());
             if left == 0 || late { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
         let engine = &mut runtime.runtime;
@@ -179,4 +195,18 @@ fn too_deep(row: &Row) -> Vec<Fault> {
     let fault =
         Fault::new(ROW_TOO_DEEP, "the row is nested too deeply").expected(format!("at most {} levels", convert::MAX_DEPTH));
     vec![place(fault, row)]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each pause of the machine had the row in hand refused.
+    #[test]
+    fn one_stall_ends_no_program() {
+        let since = Instant::now();
+        let mut patience = Patience { since, is_renewed: false };
+        let over = [1, 600, 601, 603].map(|seconds| patience.is_over(since + Duration::from_secs(seconds)));
+        assert_eq!(over, [false, false, false, true]);
+    }
 }
