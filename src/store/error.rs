@@ -22,6 +22,7 @@ pub const NO_ROOM: Code = Code::new(8004);
 pub const POOLED: Code = Code::new(8006);
 
 const READ_ONLY: &str = "it only reads, as a standby or a recovery that has paused does (code 25006)";
+const TIME_IS_UP: &str = "the server has cancelled the work, as it does at a time limit of its own";
 
 /// Why the store failed.
 #[derive(Debug, thiserror::Error)]
@@ -50,6 +51,8 @@ impl Error {
             Self::Unreachable(why) if why == READ_ONLY => {
                 Fault::new(UNREACHABLE, self.to_string()).hint("promote it, or name the primary in `store.url`")
             }
+            Self::Unreachable(why) if why.starts_with(TIME_IS_UP) => Fault::new(UNREACHABLE, self.to_string())
+                .hint("see who holds locks; raise `lock_timeout` and `statement_timeout` for the user of the hub"),
             Self::Unreachable(_) => Fault::new(UNREACHABLE, self.to_string()).hint("check `store.url` and that the server runs"),
             Self::Taken(_) => Fault::new(TAKEN, self.to_string()).hint("try again"),
             Self::NoRoom(_) => {
@@ -79,6 +82,7 @@ impl From<sqlx::Error> for Error {
                 let text = format!("code {code}, constraint {}", database.constraint().unwrap_or("none"));
                 match &*code {
                     "25006" => Self::Unreachable(READ_ONLY.to_owned()),
+                    code if is_time_limit(code) => Self::Unreachable(format!("{TIME_IS_UP} (code {code})")),
                     code if is_away(code) => Self::Unreachable(text),
                     code if is_taken(code) || database.is_unique_violation() => Self::Taken(text),
                     code if is_no_room(code) => Self::NoRoom(text),
@@ -165,10 +169,13 @@ pub(super) fn routine(error: &dyn DatabaseError) -> Option<&str> {
 
 /// SQLite's 14 (the file cannot be opened), and the SQLSTATE classes of PostgreSQL that speak of the connection, not of the statement: no connection (08), who are you (28),
 /// no such database (3D), no resources (53: too many connections, no memory), the server is stopping or starting (57P).
-/// Its own time limits are as ours: of a statement (57014), a lock (55P03) and a transaction (25P03, 25P04).
 fn is_away(code: &str) -> bool {
-    let classes = ["08", "28", "3D", "57P", "53300", "53200", "57014", "55P03", "25P03", "25P04"];
-    code == "14" || code.len() == 5 && classes.iter().any(|class| code.starts_with(class))
+    code == "14" || code.len() == 5 && ["08", "28", "3D", "57P", "53300", "53200"].iter().any(|class| code.starts_with(class))
+}
+
+/// PostgreSQL's own time limits, which count as ours do: of a statement, a lock, an idle transaction and any transaction.
+fn is_time_limit(code: &str) -> bool {
+    matches!(code, "57014" | "55P03" | "25P03" | "25P04")
 }
 
 #[cfg(test)]
@@ -181,8 +188,14 @@ mod tests {
     }
 
     #[test]
+    fn a_server_at_its_time_limit_is_not_said_to_be_down() {
+        assert_eq!(["57014", "55P03", "57P01", "23505"].map(is_time_limit), [true, true, false, false]);
+        assert!(Error::Unreachable(format!("{TIME_IS_UP} (code 57014)")).fault().to_string().contains("`statement_timeout`"));
+    }
+
+    #[test]
     fn codes_of_the_connection_mean_unreachable() {
-        for code in ["14", "08006", "28P01", "3D000", "57P01", "53300", "57014", "55P03"] {
+        for code in ["14", "08006", "28P01", "3D000", "57P01", "53300"] {
             assert!(is_away(code), "{code}");
         }
         // SQLite has numbers; 53 alone would also be a full disk, which no retry mends.
