@@ -22,6 +22,11 @@ impl Tries {
         self.taken.take().is_some_and(|file| on_the_disk && !self.failed.insert(file))
     }
 
+    /// Whether there are files, and each of them has failed on the disk.
+    pub fn have_failed(&self, files: &[String]) -> bool {
+        !files.is_empty() && files.iter().all(|file| self.failed.contains(file))
+    }
+
     /// Forgets files that are gone: the next of such a name is another.
     pub fn keep(&mut self, waiting: &[String]) {
         self.failed.retain(|file| waiting.contains(file));
@@ -51,5 +56,7 @@ mod tests {
         }
         tries.keep(&["b".to_owned()]);
         assert_eq!(tries.failed, BTreeSet::from(["b".to_owned()]));
+        let files = ["b", "c"].map(str::to_owned);
+        assert_eq!([0, 1, 2].map(|count| tries.have_failed(&files[..count])), [false, true, false]);
     }
 }

@@ -25,6 +25,13 @@ impl FileSource {
             }
             self.bring_back().await?;
             let ready = self.ready_names().await?;
+            // A file that always fails never leaves the folder empty, and must not keep those of the server away.
+            if let Some(remote) = &self.remote
+                && self.tries.have_failed(&ready)
+            {
+                // Nor may a server that fails keep this file from its next try; that is told once the folder is empty.
+                let _ = remote.fetch().await;
+            }
             self.line_up(ready).await?;
             if let Some(picked) = self.next_waiting(&[]).await? {
                 return Ok(picked);
