@@ -138,9 +138,10 @@ impl Visit<'_> {
             Ok(damaged) => damaged,
             Err(fault) => return Ok(Err(fault)),
         };
-        // `MADE` too: the same refusal is read again if the hub died while it was looked at.
-        let sql = "UPDATE verification_file SET state = 'MADE', next_at = $2, refusals = refusals + 1 \
-                   WHERE name = $1 AND state IN ('MADE', 'PUT', 'ACKED') AND refusals + 1 < $3";
+        // `MADE` too: the same refusal is read again if the hub died or its store failed while it was looked at. It counts once.
+        let sql = "UPDATE verification_file SET state = 'MADE', next_at = $2, \
+                   refusals = refusals + CASE state WHEN 'MADE' THEN 0 ELSE 1 END \
+                   WHERE name = $1 AND (state = 'MADE' OR (state IN ('PUT', 'ACKED') AND refusals + 1 < $3))";
         let args: [Arg; 3] = [self.name.stem().into(), self.now.into(), MOST_TRIES.into()];
         if on_the_way && self.books.store.write(sql, &args).await? == 1 {
             // Acknowledged or not, they go again under their numbers.
@@ -169,14 +170,15 @@ impl Visit<'_> {
 
     /// Takes the file out of the folder; a failure is mended by the next pass.
     async fn done(&self, ending: &str) -> Result<(), Error> {
-        if let Err(fault) = self.folder.remove(self.file, self.bytes).await {
-            tracing::warn!(code = %fault.code, "a file of a bank is removed later");
-            return Ok(());
-        }
         if ending == "ERR" {
-            // The next refusal of the same request file is the same bytes, and means the next half file.
+            // The next refusal of the same request file is the same bytes, and means the next half file. Forgotten first:
+            // once this one has left the folder, nothing would try it again.
             let sql = "DELETE FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest = $3";
             self.books.store.write(sql, &[self.bank.into(), self.file.into(), self.digest().into()]).await?;
+        }
+        if let Err(fault) = self.folder.remove(self.file, self.bytes).await {
+            tracing::warn!(code = %fault.code, "a file of a bank is removed later");
+            self.seen().note(&[]).await?;
         }
         Ok(())
     }

@@ -1,5 +1,7 @@
 //! Answers that lie in the folder of a bank.
 
+use std::cell::Cell;
+
 use async_trait::async_trait;
 use base::{clock, error::Fault};
 use serde_json::json;
@@ -9,7 +11,7 @@ use super::{
         authorisation,
         drive::{house, pass},
         files::{
-            DropBox, Name, QUERIES,
+            DropBox, FILE_DIGEST, Name, QUERIES,
             line::{self, Form},
             pack::pack,
             send::{make, send},
@@ -19,6 +21,11 @@ use super::{
     },
     Desk, Street, WIFE, ask, desk, paper,
 };
+
+thread_local! {
+    /// How often the test of this thread has had a file removed.
+    static REMOVED: Cell<usize> = const { Cell::new(0) };
+}
 
 /// A folder with one file.
 struct Lone(String, Vec<u8>);
@@ -46,6 +53,7 @@ impl DropBox for Lone {
     }
 
     async fn remove(&self, _: &str, _: &[u8]) -> Result<(), Fault> {
+        REMOVED.set(REMOVED.get() + 1);
         Ok(())
     }
 
@@ -95,10 +103,15 @@ async fn sent(desk: &Desk) -> usize {
 
 /// CITIC says something about the file in which the query of a request is.
 async fn say(desk: &Desk, request: &str, ending: &str, details: &[Vec<u8>]) {
+    take(&desk.books, "CITIC", &word(desk, request, ending, details).await, clock::millis()).await.unwrap();
+}
+
+/// The folder in which it says so.
+async fn word(desk: &Desk, request: &str, ending: &str, details: &[Vec<u8>]) -> Lone {
     let rows = desk.books.store.read("SELECT file FROM verification_query WHERE request_no = $1", &[request.into()]).await;
     let file = format!("{}.{ending}", rows.unwrap()[0].text(0));
     let bytes = pack(Form::Csv, &Name::parse(QUERIES, &file).unwrap().0, details, |_| String::new()).unwrap();
-    take(&desk.books, "CITIC", &Lone(file, bytes), clock::millis()).await.unwrap();
+    Lone(file, bytes)
 }
 
 async fn states(desk: &Desk) -> Vec<String> {
@@ -163,4 +176,24 @@ async fn a_bank_that_refuses_a_reminder_refuses_no_query() {
     assert_eq!(states(&desk).await, ["ACKED", "SENT"]);
     say(&desk, "HD2", "ERR", &refusal).await;
     assert_eq!(states(&desk).await, ["ACKED", "REFUSED"]);
+}
+
+/// Each pass counted it anew, and after five the query was refused. Removed and not forgotten, it hid the next one.
+#[tokio::test]
+async fn half_a_file_counts_once_however_long_the_store_fails() {
+    for failing in ["UPDATE ON verification_query", "INSERT ON verification_file_seen", "DELETE ON verification_file_seen"] {
+        let desk = before_the_reminder().await;
+        let (store, removed) = (&desk.books.store, REMOVED.get());
+        let folder = word(&desk, "HD1", "ERR", &[format!("E,{FILE_DIGEST},half\r\n").into_bytes()]).await;
+        store.write(&format!("CREATE TRIGGER held BEFORE {failing} BEGIN SELECT RAISE(ABORT, 'held'); END"), &[]).await.unwrap();
+        for _ in 0..6 {
+            assert!(take(&desk.books, "CITIC", &folder, 0).await.is_err(), "{failing}");
+        }
+        assert_eq!(REMOVED.get(), removed, "{failing}");
+        store.write("DROP TRIGGER held", &[]).await.unwrap();
+        take(&desk.books, "CITIC", &folder, 0).await.unwrap();
+        let file = store.read("SELECT state, refusals FROM verification_file", &[]).await.unwrap();
+        assert_eq!((file[0].str(0), file[0].int(1)), ("MADE", 1), "{failing}");
+        assert_eq!(states(&desk).await, ["SENT"], "{failing}");
+    }
 }
