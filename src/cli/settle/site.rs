@@ -82,14 +82,15 @@ pub(super) async fn connect(
         return Err(Fault::new(NOT_CONNECTED, "this is no code of an institution").expected("2 to 32 letters and digits").into());
     }
     let networks: Vec<String> = networks.iter().map(ToString::to_string).collect();
-    let secret = sites.connect(institution, partner, &networks).await.map_err(|error| error.fault())?;
-    let mut answer = json!({ "institution": institution, "partner": partner, "networks": networks, "secret": secret });
+    let mut answer = json!({ "institution": institution, "partner": partner, "networks": networks });
     if let Some(public) = public {
         let text = base::written::read(public).unwrap_or_else(|_| public.to_owned());
         let key = algorithm::public(&text)?;
         let added = add(&sites.store, &format!("{partner}:{institution}"), key.as_ref()).await?;
         answer["keyid"] = added.id().into();
     }
+    // Last: after a secret that nobody was shown, the next one would end the one in use at once.
+    answer["secret"] = sites.connect(institution, partner, &networks).await.map_err(|error| error.fault())?.into();
     Ok(answer)
 }
 
@@ -114,12 +115,36 @@ async fn list(sites: &Sites, format: output::Format) -> anyhow::Result<()> {
 
 async fn end(sites: &Sites, institution: &str) -> anyhow::Result<ExitCode> {
     let site = sites.find(institution).await.map_err(|error| error.fault())?;
-    let ended = sites.end(institution).await.map_err(|error| error.fault())?;
+    // Its keys first: the partner API asks for nothing else, and an institution that is ended is not found again.
     if let Some(site) = site {
         let holder = format!("{}:{institution}", site.partner);
         for key in keys::of(&sites.store, &holder).await.map_err(|error| error.fault())? {
             keys::retire(&sites.store, &holder, key.serial).await.map_err(|error| error.fault())?;
         }
     }
+    let ended = sites.end(institution).await.map_err(|error| error.fault())?;
     Ok(output::findings(!ended))
+}
+
+#[cfg(test)]
+mod tests {
+    use base::{config::keys::Keys, signature::algorithm::Algorithm};
+
+    use super::*;
+
+    /// `connect` used up the secret that the hospital had; `end` left its keys good, also when it was given again.
+    #[tokio::test]
+    async fn a_command_that_fails_at_the_keys_can_be_given_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let sites = Sites { store: Store::scratch(dir.path()).await.unwrap(), keys: Keys::dry_run() };
+        let public = algorithm::generate(Algorithm::Ed25519).unwrap().1.write();
+        let first = connect(&sites, "H1", "hospitals", &[], Some(&public)).await.unwrap();
+        sites.store.write("ALTER TABLE partner_key RENAME TO away", &[]).await.unwrap();
+        assert!(connect(&sites, "H1", "hospitals", &[], Some(&public)).await.is_err());
+        assert_eq!(json!(sites.find("H1").await.unwrap().unwrap().secrets), json!([first["secret"]]));
+        assert!(end(&sites, "H1").await.is_err());
+        sites.store.write("ALTER TABLE away RENAME TO partner_key", &[]).await.unwrap();
+        end(&sites, "H1").await.unwrap();
+        assert_ne!(keys::of(&sites.store, "hospitals:H1").await.unwrap()[0].valid_to, 0);
+    }
 }
