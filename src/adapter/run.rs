@@ -19,12 +19,13 @@ use super::{
     },
     finish, load,
     seen::Turns,
-    source::Source,
+    source::{self, Source},
     spec::{AdapterSpec, print},
 };
 use crate::hand_over::{HandOver, Shared};
 use base::{
     clock,
+    envelope::Dataset,
     telemetry::{
         export::Lap,
         record,
@@ -116,15 +117,24 @@ impl Poller {
         step.unwrap_or_else(|_| Err("a row made it panic".to_owned()))
     }
 
-    /// Reads every object to its end; why the last one failed that did. It does not keep the next one from its turn.
+    /// Reads every object to its end; why the last one failed that did. It does not keep the next one from its turn, unless
+    /// the store has failed and both write one dataset: what is overtaken would be old news, and reach nobody.
     async fn turn(&mut self) -> Option<String> {
-        let mut failed = None;
+        let (mut failed, mut behind) = (None, Vec::<Dataset>::new());
         for next in 0..self.objects.len() {
             // One that gives way goes on right after the other, before any later object.
             let mut due = vec![next];
             while let Some(at) = due.pop() {
                 let (object, source) = &mut self.objects[at];
-                if let Err(reason) = drain(object, source.as_mut(), &self.spec, &self.shared, &self.idle).await {
+                let datasets = self.spec.object(object).map_or(&[][..], |object| &object.datasets);
+                if datasets.iter().any(|dataset| behind.contains(dataset)) {
+                    continue;
+                }
+                let drained = drain(object, source.as_mut(), &self.spec, &self.shared, &self.idle).await;
+                if let Err(Failure { reason, is_of_store }) = drained {
+                    if is_of_store {
+                        behind.extend_from_slice(datasets);
+                    }
                     tracing::warn!(system = %self.spec.slug, object = object.as_str(), reason, "the source is tried again");
                     record::source_failed(&self.spec.slug);
                     failed = Some(format!("{object}: {reason}"));
@@ -144,6 +154,24 @@ impl Poller {
     }
 }
 
+/// Why an object was not read to its end.
+struct Failure {
+    reason: String,
+    is_of_store: bool,
+}
+
+impl From<store::Error> for Failure {
+    fn from(error: store::Error) -> Self {
+        Self { reason: error.to_string(), is_of_store: true }
+    }
+}
+
+impl From<source::Error> for Failure {
+    fn from(error: source::Error) -> Self {
+        Self { reason: error.to_string(), is_of_store: error.is_of_store() }
+    }
+}
+
 /// Reads one object until it has nothing more.
 async fn drain(
     object: &str,
@@ -151,12 +179,11 @@ async fn drain(
     spec: &Arc<AdapterSpec>,
     shared: &Shared,
     idle: &AtomicBool,
-) -> Result<(), String> {
-    let text = |error: &dyn std::error::Error| error.to_string();
-    let mut position = known(&shared.store, spec.slug.as_str(), object).await.map_err(|error| text(&error))?;
-    let mut hand_over = HandOver::new(Arc::clone(spec), object, shared.clone()).await.map_err(|error| text(&error))?;
+) -> Result<(), Failure> {
+    let mut position = known(&shared.store, spec.slug.as_str(), object).await?;
+    let mut hand_over = HandOver::new(Arc::clone(spec), object, shared.clone()).await?;
     let with_loads = spec.object(object).is_some_and(|object| load::has_options(&object.options));
-    if with_loads && !finish::finish(&mut hand_over, object).await.map_err(|error| text(&error))? {
+    if with_loads && !finish::finish(&mut hand_over, object).await? {
         return Ok(());
     }
     let (mut has_more, mut unpaced) = (false, 0);
@@ -167,7 +194,7 @@ async fn drain(
         };
         // To ask whether there is anything needs no turn: mostly there is not.
         let (read, turn) = if has_more { shared.hands.read(reading).await } else { (reading.await, None) };
-        let (batch, lap) = read.map_err(|error| text(&error))?;
+        let (batch, lap) = read?;
         hand_over.reading = Some(lap);
         let nothing = batch.rows.is_empty() && batch.bad.is_empty();
         if !nothing {
@@ -176,21 +203,22 @@ async fn drain(
         // Before the position is stored, which forgets it.
         if batch.again.is_some() {
             let asked = Asked { object: Some(object.to_owned()), since: batch.again.clone(), ..Asked::default() };
-            order::ask(&shared.store, &shared.keys, spec, &asked, "the hub").await.map_err(|fault| fault.to_string())?;
+            let ordered = order::ask(&shared.store, &shared.keys, spec, &asked, "the hub").await;
+            ordered.map_err(|fault| Failure { reason: fault.to_string(), is_of_store: false })?;
         }
         if batch.is_below_total {
-            audit::note_below_total(&shared.store, spec.slug.as_str(), object).await.map_err(|error| text(&error))?;
+            audit::note_below_total(&shared.store, spec.slug.as_str(), object).await?;
         }
         if !(nothing && batch.next == position) {
             let turn = if turn.is_some() { turn } else { shared.hands.turn().await };
-            if !hand_over.batch(&batch, Some((object, &position))).await.map_err(|error| text(&error))? {
+            if !hand_over.batch(&batch, Some((object, &position))).await? {
                 return Ok(());
             }
             drop(turn);
-            source.stored(&batch.next).await.map_err(|error| text(&error))?;
+            source.stored(&batch.next).await?;
             // Before the next file is read: it would mark the same keys.
             let ended = batch.load.as_ref().is_some_and(|load| load.ended);
-            if ended && !finish::finish(&mut hand_over, object).await.map_err(|error| text(&error))? {
+            if ended && !finish::finish(&mut hand_over, object).await? {
                 return Ok(());
             }
         }

@@ -38,6 +38,7 @@ use crate::{
 on_both! {
     what_vanished_is_deleted_and_nothing_newer
     a_backlog_is_read_by_its_days
+    no_object_overtakes_one_at_which_the_store_fails
     a_late_file_undoes_no_later_one
     a_name_alone_deletes_nothing
     a_large_drop_is_held_until_somebody_decides
@@ -103,6 +104,10 @@ impl Cards {
 
     /// Reads all files there are and comes to rest.
     async fn read(&self) {
+        self.read_until(async |is_idle| is_idle).await;
+    }
+
+    async fn read_until(&self, is_over: impl AsyncFn(bool) -> bool) {
         let context = SourceContext { store: self.store.clone(), inbox: self.inbox(), env: Default::default() };
         let objects: Vec<ObjectOptions> = self.spec.objects.iter().map(ObjectOptions::from).collect();
         let objects = source::open(&self.spec.slug, &self.spec.source, &objects, &context).unwrap();
@@ -119,7 +124,7 @@ impl Cards {
         let every = Duration::from_secs(3600);
         let poller = Poller { objects, spec: Arc::clone(&self.spec), shared, every, idle: Arc::clone(&idle), again: None };
         let running = tokio::spawn(poller.run());
-        eventually(Duration::from_secs(60), "the files are read", async || idle.load(Ordering::Acquire)).await;
+        eventually(Duration::from_secs(60), "the files are read", async || is_over(idle.load(Ordering::Acquire)).await).await;
         cancel.cancel();
         running.await.unwrap();
     }
@@ -458,4 +463,20 @@ async fn a_parent_that_its_child_brings_again_counts_once(db: Db) {
     cards_of.read().await;
     let received: i64 = books::books(&cards_of.store, None, 0).await.unwrap().iter().map(|line| line.received).sum();
     assert_eq!((cards_of.events().await.len(), received), (2 * 1103, 2 * 1102));
+}
+
+/// The bank's answers were read before the payments, which were old news then and reached nobody.
+async fn no_object_overtakes_one_at_which_the_store_fails(db: Db) {
+    let mut cards_of = Cards::new(db).await;
+    let adapter = cards_of.dir.path().join("card");
+    fs::write(adapter.join("adapter.toml"), ADAPTER.replace("load = \"delta\"\nkeys = \"CARD\"\n", "")).unwrap();
+    cards_of.spec = Arc::new(AdapterSpec::load(&adapter).unwrap());
+    cards_of.put("full20170601.csv", cards([1]));
+    cards_of.put("delta20170602.csv", cards([2]));
+    cards_of.sql("ALTER TABLE full_load RENAME TO away").await;
+    cards_of.read_until(async |_| !cards_of.store.read("SELECT system FROM source_turn", &[]).await.unwrap().is_empty()).await;
+    assert!(cards_of.events().await.is_empty());
+    cards_of.sql("ALTER TABLE away RENAME TO full_load").await;
+    cards_of.read().await;
+    assert_eq!(cards_of.events().await.len(), 4);
 }

@@ -51,6 +51,20 @@ pub enum Error {
     Refused(Fault),
 }
 
+const NO_STORE: &str = "the store of the hub does not answer";
+
+impl Error {
+    /// Not the source has failed, but the store in which the hub keeps what it knows of it.
+    pub(crate) fn of_store(error: &store::Error) -> Self {
+        Self::Unreachable(Fault::new(UNREACHABLE, NO_STORE).hint(error.fault().to_string()))
+    }
+
+    /// Whether [`Self::of_store`] has made it.
+    pub(crate) fn is_of_store(&self) -> bool {
+        matches!(self, Self::Unreachable(fault) if fault.message == NO_STORE)
+    }
+}
+
 /// One legacy system, or one object of it.
 #[async_trait]
 pub trait Source: Send {
