@@ -117,8 +117,8 @@ impl Poller {
         step.unwrap_or_else(|_| Err("a row made it panic".to_owned()))
     }
 
-    /// Reads every object to its end; why the last one failed that did. It does not keep the next one from its turn, unless
-    /// the store has failed and both write one dataset: what is overtaken would be old news, and reach nobody.
+    /// Reads every object to its end; why the last one failed that did. Later ones of its datasets wait for it while
+    /// the store fails or its source says so: what is overtaken would be old news, and reach nobody. A bus that fails is waited for.
     async fn turn(&mut self) -> Option<String> {
         let (mut failed, mut behind) = (None, Vec::<Dataset>::new());
         for next in 0..self.objects.len() {
@@ -128,11 +128,15 @@ impl Poller {
                 let (object, source) = &mut self.objects[at];
                 let datasets = self.spec.object(object).map_or(&[][..], |object| &object.datasets);
                 if datasets.iter().any(|dataset| behind.contains(dataset)) {
+                    behind.extend_from_slice(datasets);
                     continue;
                 }
-                let drained = drain(object, source.as_mut(), &self.spec, &self.shared, &self.idle).await;
-                if let Err(Failure { reason, is_of_store }) = drained {
-                    if is_of_store {
+                if let Err(failure) = drain(object, source.as_mut(), &self.spec, &self.shared, &self.idle).await {
+                    let (reason, keeps_turn) = match failure {
+                        Failure::Store(reason) => (reason, true),
+                        Failure::Source(error) => (error.to_string(), source.keeps_turn(&error)),
+                    };
+                    if keeps_turn {
                         behind.extend_from_slice(datasets);
                     }
                     tracing::warn!(system = %self.spec.slug, object = object.as_str(), reason, "the source is tried again");
@@ -155,20 +159,20 @@ impl Poller {
 }
 
 /// Why an object was not read to its end.
-struct Failure {
-    reason: String,
-    is_of_store: bool,
+enum Failure {
+    Store(String),
+    Source(source::Error),
 }
 
 impl From<store::Error> for Failure {
     fn from(error: store::Error) -> Self {
-        Self { reason: error.to_string(), is_of_store: true }
+        Self::Store(error.to_string())
     }
 }
 
 impl From<source::Error> for Failure {
     fn from(error: source::Error) -> Self {
-        Self { reason: error.to_string(), is_of_store: error.is_of_store() }
+        Self::Source(error)
     }
 }
 
@@ -204,7 +208,7 @@ async fn drain(
         if batch.again.is_some() {
             let asked = Asked { object: Some(object.to_owned()), since: batch.again.clone(), ..Asked::default() };
             let ordered = order::ask(&shared.store, &shared.keys, spec, &asked, "the hub").await;
-            ordered.map_err(|fault| Failure { reason: fault.to_string(), is_of_store: false })?;
+            ordered.map_err(|fault| Failure::Store(fault.to_string()))?;
         }
         if batch.is_below_total {
             audit::note_below_total(&shared.store, spec.slug.as_str(), object).await?;

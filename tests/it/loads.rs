@@ -38,7 +38,7 @@ use crate::{
 on_both! {
     what_vanished_is_deleted_and_nothing_newer
     a_backlog_is_read_by_its_days
-    no_object_overtakes_one_at_which_the_store_fails
+    no_object_overtakes_one_at_which_store_or_folder_fails
     a_late_file_undoes_no_later_one
     a_name_alone_deletes_nothing
     a_large_drop_is_held_until_somebody_decides
@@ -466,7 +466,7 @@ async fn a_parent_that_its_child_brings_again_counts_once(db: Db) {
 }
 
 /// The bank's answers were read before the payments, which were old news then and reached nobody.
-async fn no_object_overtakes_one_at_which_the_store_fails(db: Db) {
+async fn no_object_overtakes_one_at_which_store_or_folder_fails(db: Db) {
     let mut cards_of = Cards::new(db).await;
     let adapter = cards_of.dir.path().join("card");
     fs::write(adapter.join("adapter.toml"), ADAPTER.replace("load = \"delta\"\nkeys = \"CARD\"\n", "")).unwrap();
@@ -474,9 +474,22 @@ async fn no_object_overtakes_one_at_which_the_store_fails(db: Db) {
     cards_of.put("full20170601.csv", cards([1]));
     cards_of.put("delta20170602.csv", cards([2]));
     cards_of.sql("ALTER TABLE full_load RENAME TO away").await;
-    cards_of.read_until(async |_| !cards_of.store.read("SELECT system FROM source_turn", &[]).await.unwrap().is_empty()).await;
+    let failed = "SELECT system FROM source_turn WHERE reason <> ''";
+    cards_of.read_until(async |_| !cards_of.store.read(failed, &[]).await.unwrap().is_empty()).await;
     assert!(cards_of.events().await.is_empty());
     cards_of.sql("ALTER TABLE away RENAME TO full_load").await;
     cards_of.read().await;
     assert_eq!(cards_of.events().await.len(), 4);
+    // A file that is refused cannot be put away.
+    let folder = cards_of.inbox().join("card");
+    for name in [".quarantine", "full20170603.csv"] {
+        fs::write(folder.join(name), "").unwrap();
+    }
+    cards_of.put("delta20170604.csv", cards([3]));
+    cards_of.sql("DELETE FROM source_turn").await;
+    cards_of.read_until(async |_| !cards_of.store.read(failed, &[]).await.unwrap().is_empty()).await;
+    assert_eq!(cards_of.events().await.len(), 4);
+    fs::remove_file(folder.join(".quarantine")).unwrap();
+    cards_of.read().await;
+    assert_eq!(cards_of.events().await.len(), 6);
 }

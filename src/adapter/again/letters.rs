@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     refused::OF_LETTER,
-    source::{Batch, Error, Position, Source},
+    source::{Batch, Error, Position, Source, UNREACHABLE},
 };
 use base::{config::keys::Keys, envelope::System, error::Fault};
 use map::{Row, data::no_facts};
@@ -43,7 +43,9 @@ impl Source for Letters {
             last.id.as_str().into(),
             i64::try_from(max).unwrap_or(i64::MAX).into(),
         ];
-        let letters = self.store.read(sql, &args).await.map_err(|error| Error::of_store(&error))?;
+        let letters = self.store.read(sql, &args).await.map_err(|error| {
+            Error::Unreachable(Fault::new(UNREACHABLE, "the store of the hub does not answer").hint(error.fault().to_string()))
+        })?;
         let mut batch = Batch { more: letters.len() >= max, ..Batch::default() };
         for letter in &letters {
             last = Place { place: letter.int(1), id: letter.text(0) };

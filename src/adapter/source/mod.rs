@@ -51,20 +51,6 @@ pub enum Error {
     Refused(Fault),
 }
 
-const NO_STORE: &str = "the store of the hub does not answer";
-
-impl Error {
-    /// Not the source has failed, but the store in which the hub keeps what it knows of it.
-    pub(crate) fn of_store(error: &store::Error) -> Self {
-        Self::Unreachable(Fault::new(UNREACHABLE, NO_STORE).hint(error.fault().to_string()))
-    }
-
-    /// Whether [`Self::of_store`] has made it.
-    pub(crate) fn is_of_store(&self) -> bool {
-        matches!(self, Self::Unreachable(fault) if fault.message == NO_STORE)
-    }
-}
-
 /// One legacy system, or one object of it.
 #[async_trait]
 pub trait Source: Send {
@@ -100,6 +86,12 @@ pub trait Source: Send {
     async fn stored(&mut self, position: &Position) -> Result<(), Error> {
         let _ = position;
         Ok(())
+    }
+
+    /// Whether later objects of its datasets wait for it after this failure.
+    fn keeps_turn(&self, error: &Error) -> bool {
+        let _ = error;
+        false
     }
 
     /// The object of its system that it has stopped for since this was last asked: that one goes first, and it has more after that.

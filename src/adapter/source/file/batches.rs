@@ -33,7 +33,9 @@ impl Source for FileSource {
             Ok(batch) if !alone && self.loads.is_none() => self.share(batch, max).await,
             read => read,
         };
-        if read.as_ref().is_err_and(|error| !self.tries.lets_pass(error)) {
+        let passes = read.as_ref().is_err_and(|error| self.tries.lets_pass(error));
+        self.tries.all_passed = passes && self.waiting.is_empty();
+        if read.is_err() && !passes {
             self.waiting.clear();
         }
         let batch = read?;
@@ -47,6 +49,11 @@ impl Source for FileSource {
             Some(state) => self.finish(state).await,
             None => Ok(()),
         }
+    }
+
+    /// They wait as its own later files do: not for one that is at fault itself, nor for what a server refuses.
+    fn keeps_turn(&self, error: &Error) -> bool {
+        matches!(error, Error::Unreachable(_)) && !self.tries.all_passed
     }
 
     fn gave_way(&mut self) -> Option<String> {

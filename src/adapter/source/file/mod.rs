@@ -10,7 +10,7 @@ use std::{collections::VecDeque, path::Path, sync::Arc, time::Duration};
 
 use tokio::{task::JoinError, time::error::Elapsed};
 
-use super::{Error, Position};
+use super::{Error, Position, UNREACHABLE};
 use crate::{
     decode::{Format, RowReader, beside::Disk, shortage},
     load::Loads,
@@ -140,5 +140,5 @@ fn disk(error: &std::io::Error) -> Error {
 }
 
 fn unreachable(error: &store::Error) -> Error {
-    Error::of_store(error)
+    Error::Unreachable(Fault::new(UNREACHABLE, "the store of the hub does not answer").hint(error.fault().to_string()))
 }

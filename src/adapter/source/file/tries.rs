@@ -12,6 +12,8 @@ use super::{Error, FOLDER};
 pub(super) struct Tries {
     /// The file that this read has taken off the list, unless it joins others: they must not lose their turn with it.
     pub taken: Option<String>,
+    /// This read failed at a file that lets the others pass, and none is left behind it.
+    pub all_passed: bool,
     failed: BTreeSet<String>,
 }
 
