@@ -38,6 +38,9 @@ pub(super) async fn patiently<T, F: Future<Output = Result<T, Fault>>>(
 /// Returns once the books have caught up with what a partner names, at once if they are not behind.
 async fn wait(books: &Books, partner: &str, what: &What) -> Result<(), Fault> {
     let Some(named) = named(books, partner, what).await.map_err(failed)? else { return Ok(()) };
+    if !is_ahead(books, partner, &named).await.map_err(failed)? || is_query(books, &named).await.map_err(failed)? {
+        return Ok(());
+    }
     let began = Instant::now();
     while is_ahead(books, partner, &named).await.map_err(failed)? {
         if began.elapsed() > PATIENCE {
@@ -80,6 +83,13 @@ async fn is_ahead(books: &Books, partner: &str, named: &Named) -> Result<bool, E
     let sql = "SELECT at FROM mailbox WHERE delivery_id = $1 AND partner = $2 AND at > $3";
     let args = [delivery.into(), partner.into(), (clock::millis() - LATELY).into()];
     Ok(!store.read(sql, &args).await?.is_empty() || is_open(books, partner, named).await?)
+}
+
+/// A query of a verification lies in a mailbox too, and never gets a receipt. It is found by its time, which has an index: it was
+/// noted as sent just before it was put there.
+async fn is_query(books: &Books, named: &Named) -> Result<bool, Error> {
+    let sql = "SELECT query_no FROM verification_query WHERE sent_at > $2 AND delivery_id = $1 LIMIT 1";
+    Ok(!books.store.read(sql, &[named.delivery.as_str().into(), (clock::millis() - 2 * LATELY).into()]).await?.is_empty())
 }
 
 /// Whether the lane has this delivery still before it or in its hands.

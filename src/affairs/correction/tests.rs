@@ -290,6 +290,12 @@ async fn a_partner_that_is_quicker_than_the_books_waits_for_them() {
     };
     assert_eq!([ask("m", &id).await, ask("m", &placed).await], [Err(NOT_RECEIVED); 2], "somebody else's");
     assert_eq!(tokio::join!(ask("p", &id), ask("p", &placed)), (Err(NOT_NOTED), Err(NOT_NOTED)));
+    // For the receipt of a query it waited an hour.
+    let query = "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, next_at, \
+                 attempts, sent_at, answered_at, delivery_id) VALUES ('Q', 'HD1', 0, 'P', 'ACKED', '', '', '', 0, 0, 1, $2, 0, $1)";
+    store.write(query, &[id.as_str().into(), clock::millis().into()]).await.unwrap();
+    assert_eq!(ask("p", &id).await, Err(NOT_RECEIVED));
+    store.write("DELETE FROM verification_query", &[]).await.unwrap();
     let late = async {
         tokio::time::sleep(std::time::Duration::from_millis(200)).await;
         world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
