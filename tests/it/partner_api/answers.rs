@@ -34,6 +34,18 @@ async fn one_answer_for_each_idempotency_key() {
     assert_eq!(side.post("/v1/batches", manifest, personal).await, first);
     let keys = store.read("SELECT idempotency_key FROM api_answer", &[]).await.unwrap();
     assert!(keys.len() == 1 && keys[0].text(0) != personal);
+    // A rotation whose answer was not kept was done again, which ended the key in use.
+    let sql = "INSERT INTO partner_endpoint (id, partner, url, state, secret, next_secret, at) \
+               VALUES ('ep_1', 'finance', 'http://127.0.0.1/', 'active', $1, '', 0)";
+    let secret = side.running.hub.keys.seal(format!("whsk_{}=", "A".repeat(43)).as_bytes());
+    store.write(sql, &[secret.into()]).await.unwrap();
+    store.write("CREATE TRIGGER held BEFORE UPDATE ON api_answer BEGIN SELECT RAISE(ABORT, 'held'); END", &[]).await.unwrap();
+    assert_eq!(side.post("/v1/endpoints/ep_1/rotate", json!({}), "rot").await.0, 503);
+    store.write("DROP TRIGGER held", &[]).await.unwrap();
+    for (key, signing) in [("rot", 2), ("rot", 2), ("end", 1)] {
+        let (_, endpoint) = side.post("/v1/endpoints/ep_1/rotate", json!({}), key).await;
+        assert_eq!(endpoint["public_keys"].as_array().map(Vec::len), Some(signing), "{key}");
+    }
     side.running.stop().await;
 }
 

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::{
     Api, Caller, body,
-    idempotency::Asked,
+    idempotency::{self, Asked},
     page,
     problem::{CONFLICT, INVALID, NOT_ALLOWED, NOT_FOUND, Problem, UNAVAILABLE},
 };
@@ -137,6 +137,7 @@ pub async fn rotate(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
+    Extension(request): Extension<Asked>,
 ) -> Result<Response, Problem> {
     if id == OWN {
         return Err(Problem::from(CONFLICT).detail("the keys of this endpoint are in the partner file: ask the department"));
@@ -145,9 +146,14 @@ pub async fn rotate(
     let (secret, next) = (row.text(3), row.text(4));
     let (secret, next) =
         if next.is_empty() { (secret, api.hub.keys.seal(fresh_secret()?.as_bytes())) } else { (next, String::new()) };
-    let sql = "UPDATE partner_endpoint SET secret = $3, next_secret = $4 WHERE partner = $1 AND id = $2";
-    api.hub.store.write(sql, &[caller.partner.as_str().into(), id.as_str().into(), secret.into(), next.into()]).await?;
-    Ok(Json(shown(&api, &find(&api, &caller, &id).await?)?).into_response())
+    let sql = "UPDATE partner_endpoint SET secret = $3, next_secret = $4 WHERE partner = $1 AND id = $2 \
+               RETURNING id, url, state, secret, next_secret";
+    let mut tx = api.hub.store.begin().await?;
+    let rows = tx.read(sql, &[caller.partner.as_str().into(), id.as_str().into(), secret.into(), next.into()]).await?;
+    let answer = shown(&api, rows.first().ok_or_else(|| Problem::from(NOT_FOUND))?)?;
+    // Done anew, it would be the second call, and end the key that the partner still checks with.
+    idempotency::commit(&api, &request, tx, &answer.to_string()).await?;
+    Ok(Json(answer).into_response())
 }
 
 /// `DELETE /v1/endpoints/{id}`

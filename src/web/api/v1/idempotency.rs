@@ -14,13 +14,18 @@ use super::{
     questions,
 };
 use base::{clock, domain::keyed_hash::KeyedHash, envelope::id, telemetry::log::blank_numbers};
+use store::{Arg, Tx};
 
 /// A request that was begun and not ended for so long belonged to a process that died: it is done anew. What it did is safe,
-/// for everything that a handler writes has an id derived from the request.
+/// for everything that a handler writes has an id derived from the request, or is committed with its answer ([`commit`]).
 const ABANDONED: i64 = 60_000;
 
 /// Longest answer that is kept.
 const LONGEST: usize = 16 << 20;
+
+/// The first answer that is kept stays.
+const KEEP: &str = "UPDATE api_answer SET state = 'done', status = $3, body = $4 \
+                    WHERE partner = $1 AND idempotency_key = $2 AND state = 'open'";
 
 /// A request by its partner, key and content.
 #[derive(Clone)]
@@ -47,6 +52,12 @@ impl Asked {
     /// The key as the store has it: a partner may make its keys of identity numbers.
     fn stored_key(&self, api: &Api) -> String {
         if blank_numbers(&self.key) == self.key { self.key.clone() } else { KeyedHash::new(&api.hub.keys.hmac).hex(&self.key) }
+    }
+
+    /// The arguments of [`KEEP`].
+    fn answered(&self, api: &Api, status: StatusCode, body: &[u8]) -> [Arg; 4] {
+        let (status, body) = (i64::from(status.as_u16()), api.hub.keys.seal(body));
+        [self.partner.as_str().into(), self.stored_key(api).into(), status.into(), body.into()]
     }
 }
 
@@ -116,23 +127,27 @@ pub async fn begin(api: &Api, asked: &Asked) -> Result<Option<Kept>, Problem> {
     Ok(Some(Kept { status, body }))
 }
 
+/// Commits work that must not be done twice together with its answer, a 200: either a repeat finds that, or nothing was done.
+pub(super) async fn commit(api: &Api, asked: &Asked, mut tx: Tx, body: &str) -> Result<(), Problem> {
+    if tx.execute(KEEP, &asked.answered(api, StatusCode::OK, body.as_bytes())).await? == 0 {
+        return Err(IN_FLIGHT.into());
+    }
+    Ok(tx.commit().await?)
+}
+
 /// Keeps the answer. A failure that may pass is not kept: the next try may do better.
 pub async fn end(api: &Api, asked: &Asked, response: Response, trace: &str) -> Response {
     let (parts, body) = response.into_parts();
     let Ok(bytes) = to_bytes(body, LONGEST).await else { return StatusCode::INTERNAL_SERVER_ERROR.into_response() };
     // An error is kept with the trace id that the caller is given now.
     let bytes = parts.extensions.get::<Told>().map_or(bytes, |told| Bytes::from(told.0.body(trace).to_string()));
-    let key = [asked.partner.as_str().into(), asked.stored_key(api).into()];
     // Also the limit of a day: who asks again when it was told to must not hear the refusal of yesterday.
     let passes = parts.headers.contains_key(header::RETRY_AFTER);
     let kept = if parts.status.is_server_error() || passes {
-        let sql = "DELETE FROM api_answer WHERE partner = $1 AND idempotency_key = $2";
-        api.hub.store.write(sql, &key).await
+        let sql = "DELETE FROM api_answer WHERE partner = $1 AND idempotency_key = $2 AND state = 'open'";
+        api.hub.store.write(sql, &[asked.partner.as_str().into(), asked.stored_key(api).into()]).await
     } else {
-        let sql = "UPDATE api_answer SET state = 'done', status = $3, body = $4 WHERE partner = $1 AND idempotency_key = $2";
-        let [partner, name] = key;
-        let args = [partner, name, i64::from(parts.status.as_u16()).into(), api.hub.keys.seal(&bytes).into()];
-        api.hub.store.write(sql, &args).await
+        api.hub.store.write(KEEP, &asked.answered(api, parts.status, &bytes)).await
     };
     match kept {
         Ok(_) => Response::from_parts(parts, Body::from(bytes)),
