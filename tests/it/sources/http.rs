@@ -284,7 +284,7 @@ async fn a_busy_server_is_given_time_and_a_broken_one_is_unreachable() {
     let place = Place::new().await;
     let (legacy, source) = legacy().await;
     *legacy.rows.lock().unwrap() = vec![row("A", "2017-07-03 09:00:00")];
-    *legacy.first.lock().unwrap() = vec![(503, "0"), (429, "1")];
+    *legacy.first.lock().unwrap() = vec![(408, "0"), (503, "0"), (429, "1")];
     let started = std::time::Instant::now();
     let batch = place.open(&source, PULL).unwrap().read(&Position::default(), 9).await.unwrap();
     assert!(batch.rows.len() == 1 && started.elapsed() >= Duration::from_secs(1), "Retry-After was not obeyed");

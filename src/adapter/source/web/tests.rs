@@ -1,6 +1,7 @@
 //! Pages that change while they are read.
 
 use std::{
+    collections::BTreeSet,
     ops::Range,
     sync::atomic::{AtomicBool, AtomicUsize, Ordering},
 };
@@ -9,6 +10,7 @@ use async_trait::async_trait;
 use serde_json::json;
 
 use super::{
+    client::of_no_use,
     plan::Plan,
     sweep::{Mark, Next, Page, Pages, Sweep},
 };
@@ -146,5 +148,47 @@ async fn a_list_that_breaks_off_has_gaps() {
         let mut sweep = Sweep::new(Plan { page_size: 10, loads, ..plan() }, pages);
         let batch = sweep.read(&Position::default(), 1000).await.unwrap();
         assert_eq!((batch.more, batch.load.unwrap().has_gaps), (false, has_gaps));
+    }
+}
+
+/// 44 rows in pages of two, which are two runs; some of the calls have the answer of a gateway.
+struct Behind {
+    calls: AtomicUsize,
+    failing: Range<usize>,
+    answer: fn(u64) -> Result<Page, Error>,
+}
+
+#[async_trait]
+impl Pages for Behind {
+    async fn page(&self, since: Option<&str>, mark: &Mark) -> Result<Page, Error> {
+        match mark {
+            Mark::Number(page) if self.failing.contains(&self.calls.fetch_add(1, Ordering::Relaxed)) => (self.answer)(*page),
+            _ => Counting(|page| (part(page, 2, 44), None)).page(since, mark).await,
+        }
+    }
+}
+
+/// Wherever so many calls in a row fail, one sweep has all rows, refuses nothing and holds no load.
+async fn nothing_is_left_of(failures: usize, answer: fn(u64) -> Result<Page, Error>) {
+    for first in 0..50 {
+        let pages = Behind { calls: AtomicUsize::new(0), failing: first..first + failures, answer };
+        let loads = Loads::of_table("PAY", &mut "load = 'full'".parse().unwrap()).unwrap();
+        let mut sweep = Sweep::new(Plan { page_size: 2, loads, ..plan() }, pages);
+        let (mut position, mut rows, mut more) = (Position::default(), BTreeSet::new(), true);
+        while more {
+            let Ok(batch) = sweep.read(&position, 1000).await else { continue };
+            assert!(batch.bad.is_empty() && !batch.load.unwrap().has_gaps, "{failures} from call {first}");
+            rows.extend(batch.rows.into_iter().map(|row| row.origin));
+            (position, more) = (batch.next, batch.more);
+        }
+        assert_eq!(rows.len(), 44, "{failures} from call {first}");
+    }
+}
+
+/// It was taken for the end: the rows behind it never came, and a full load deleted them.
+#[tokio::test]
+async fn a_404_of_a_gateway_is_not_the_end_of_the_pages() {
+    for failures in [1, 5] {
+        nothing_is_left_of(failures, |page| if page == 1 { Err(Error::Refused(of_no_use(404))) } else { Ok(Page::Beyond) }).await;
     }
 }

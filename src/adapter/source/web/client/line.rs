@@ -153,7 +153,7 @@ impl Line {
         }
         match status {
             StatusCode::TOO_MANY_REQUESTS => again(pause, "the server asked for a pause"),
-            _ if status.is_server_error() => again(pause, "the server failed"),
+            _ if status.is_server_error() || status == StatusCode::REQUEST_TIMEOUT => again(pause, "the server failed"),
             StatusCode::UNAUTHORIZED => Ok(Try::Done(Reply::Unauthorized)),
             _ => Err(Error::Refused(refused(status, ask.shown))),
         }

@@ -101,7 +101,10 @@ struct Pass {
     bytes: usize,
     /// Pages or rows that could not be read: the sweep must not move on past them.
     spoiled: bool,
+    /// The cursor has run out, or the page that the run begins with is gone.
     expired: bool,
+    /// The pages ended with "there is no such page", which a gateway says too while its server is away.
+    is_beyond: bool,
     /// The pages ended with a whole one, and the total counts more.
     is_cut: bool,
     is_below_total: bool,
@@ -129,18 +132,19 @@ impl<P: Pages> Sweep<P> {
             if let Some(run) = self.settle(&place).await? {
                 return Ok(run);
             }
-            tracing::info!(system = %self.plan.system, object = %self.plan.object, "a cursor ran out; the run begins again");
+            tracing::info!(system = %self.plan.system, object = %self.plan.object, "a cursor or a page is gone; the run begins again");
             (place.page, place.cursor) = (None, None);
         }
         let fault = Fault::new(CURSOR_EXPIRED, "cursors of the server run out while its pages are read");
         Err(Error::Unreachable(fault.in_file(&self.plan.shown).hint("ask for smaller pages, or for cursors that live longer")))
     }
 
-    /// Passes over one run until nothing new turns up; none when its cursor has run out.
+    /// Passes over one run until two have as many pages and nothing new turns up; none when it has expired.
     async fn settle(&self, place: &Place) -> Result<Option<Run>, Error> {
         let mut all = self.pass(place).await?;
-        // A run that does not begin at the first page has more than one, unless the server failed without saying so.
-        let mut settled = self.plan.cursor || (all.pages <= 1 && place.page.is_none());
+        // Behind a whole page, and in a run that does not begin at the first one, the server may have failed without saying so.
+        let is_short = all.pages <= 1 && (all.rows.len() as u64) < self.plan.page_size;
+        let mut settled = self.plan.cursor || (is_short && place.page.is_none() && !all.is_beyond);
         for _ in 1..PASSES {
             if settled || all.expired {
                 break;
@@ -148,7 +152,9 @@ impl<P: Pages> Sweep<P> {
             let again = self.pass(place).await?;
             let before = all.rows.len();
             all.rows.extend(again.rows);
-            settled = all.rows.len() == before;
+            // A pass that broke off shows nothing new either.
+            settled = all.rows.len() == before && all.pages == again.pages;
+            all.pages = again.pages;
             all.bad.extend(again.bad);
             (all.next, all.expired, all.is_cut) = (again.next, again.expired, again.is_cut);
             all.is_below_total = again.is_below_total;

@@ -41,7 +41,9 @@ impl<P: Pages> Sweep<P> {
             let (rows, next) = match page {
                 Page::Rows(rows, next) => (rows, next),
                 Page::Beyond => {
-                    pass.next = None;
+                    (pass.next, pass.is_beyond) = (None, true);
+                    // A later run begins with a page that was there a moment ago: the list has shrunk, or the server is away.
+                    pass.expired = place.page.is_some_and(|first| mark == Mark::Number(first));
                     break;
                 }
                 Page::Expired => {
