@@ -174,7 +174,7 @@ async fn answers_that_cannot_be_read_cost_themselves() {
         (envelope("<![CDATA[<response><list/></respons>]]>"), "CH-3450"),
     ];
     for (text, code) in cases {
-        *service.first.lock().unwrap() = vec![(200, text)];
+        *service.first.lock().unwrap() = vec![(200, text); 2];
         let batch = place.open(&source, QUERY).unwrap().read(&Position::default(), 9).await.unwrap();
         let codes: Vec<String> = batch.bad.iter().map(|bad| bad.faults[0].code.to_string()).collect();
         assert_eq!(codes, [code], "{:?}", batch.bad);

@@ -192,3 +192,9 @@ async fn a_404_of_a_gateway_is_not_the_end_of_the_pages() {
         nothing_is_left_of(failures, |page| if page == 1 { Err(Error::Refused(of_no_use(404))) } else { Ok(Page::Beyond) }).await;
     }
 }
+
+/// It stayed as a dead letter, although the next pass had read the page.
+#[tokio::test]
+async fn one_answer_that_broke_off_is_asked_for_again() {
+    nothing_is_left_of(1, |_| Ok(Page::Spoiled(Vec::new()))).await;
+}

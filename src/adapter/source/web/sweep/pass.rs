@@ -31,7 +31,7 @@ impl<P: Pages> Sweep<P> {
         };
         let since = place.since.as_deref().or(self.plan.start.as_deref());
         for _ in 0..PAGES_OF_A_RUN {
-            let page = match self.pages.page(since, &mark).await {
+            let page = match self.page(since, &mark).await {
                 Err(Error::Refused(fault)) if end.may_be(&fault) => {
                     pass.spoiled |= end.is_in_doubt();
                     Page::Beyond
@@ -84,6 +84,12 @@ impl<P: Pages> Sweep<P> {
             pass.is_below_total = self.is_below_total(place, &end);
         }
         Ok(pass)
+    }
+
+    /// A page that cannot be read is asked for once more: an answer without a length may have broken off, or be a gateway's own.
+    async fn page(&self, since: Option<&str>, mark: &Mark) -> Result<Page, Error> {
+        let page = self.pages.page(since, mark).await?;
+        if matches!(page, Page::Spoiled(_)) { self.pages.page(since, mark).await } else { Ok(page) }
     }
 
     /// A warning and no dead letter: good servers count rows before `since` too, or other things than rows. The log is told once.
