@@ -125,7 +125,11 @@ impl Speech {
 
     fn read(self, answer: &Answer) -> Option<Value> {
         match self {
-            Self::Json => json::strict(written::text(&answer.body).ok()?.as_bytes(), &json::Limits::default()).ok(),
+            Self::Json => {
+                let value = json::strict(written::text(&answer.body).ok()?.as_bytes(), &json::Limits::default()).ok()?;
+                // Gateways tell of their own failures with status 200 and JSON: the bank may never have seen the query.
+                ["query_no", "subject", "outcome"].into_iter().any(|name| value.get(name).is_some()).then_some(value)
+            }
             _ => query_xml::answer(&answer.body).ok(),
         }
     }
@@ -162,6 +166,15 @@ mod tests {
             let answer = Answer { status: StatusCode::from_u16(status).unwrap(), headers, body: vec![b'<'; length].into() };
             let reply = Speech::Json.reply(&answer);
             assert!(matches!(&reply, Reply::Unavailable(fault) if fault.message.contains(cause)), "{reply:?}");
+        }
+    }
+
+    /// It was refused as a wrong answer, and so the query counted as taken and was never sent again.
+    #[test]
+    fn json_of_a_gateway_is_no_answer() {
+        for (body, is_answer) in [(r#"{"code":503,"msg":"busy"}"#, false), ("null", false), (r#"{"outcome":"NONE"}"#, true)] {
+            let reply = Speech::Json.reply(&Answer { status: StatusCode::OK, headers: HeaderMap::new(), body: body.into() });
+            assert_eq!(matches!(reply, Reply::Answer(_)), is_answer, "{body}");
         }
     }
 }
