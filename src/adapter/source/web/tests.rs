@@ -193,6 +193,20 @@ async fn a_404_of_a_gateway_is_not_the_end_of_the_pages() {
     }
 }
 
+/// The poll ends, and neither the next one nor a full load takes its rows for all.
+#[tokio::test]
+async fn a_list_that_ends_before_a_later_run_has_gaps() {
+    let answer: fn(u64) -> Result<Page, Error> =
+        |page| Ok(if page == 1 { Page::Rows(Vec::new(), Next::Numbered { total: None }) } else { Page::Beyond });
+    let pages = Behind { calls: AtomicUsize::new(0), failing: 40..usize::MAX, answer };
+    let loads = Loads::of_table("PAY", &mut "load = 'full'".parse().unwrap()).unwrap();
+    let mut sweep = Sweep::new(Plan { page_size: 2, loads, ..plan() }, pages);
+    let first = sweep.read(&Position::default(), 1000).await.unwrap();
+    let last = sweep.read(&first.next, 1000).await.unwrap();
+    assert_eq!((first.rows.len(), last.more, last.next.0["since"].is_string()), (40, false, false));
+    assert!(last.load.unwrap().has_gaps);
+}
+
 /// It stayed as a dead letter, although the next pass had read the page.
 #[tokio::test]
 async fn one_answer_that_broke_off_is_asked_for_again() {

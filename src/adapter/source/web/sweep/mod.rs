@@ -101,7 +101,6 @@ struct Pass {
     bytes: usize,
     /// Pages or rows that could not be read: the sweep must not move on past them.
     spoiled: bool,
-    /// The cursor has run out, or the page that the run begins with is gone.
     expired: bool,
     /// The pages ended with "there is no such page", which a gateway says too while its server is away.
     is_beyond: bool,
@@ -132,14 +131,14 @@ impl<P: Pages> Sweep<P> {
             if let Some(run) = self.settle(&place).await? {
                 return Ok(run);
             }
-            tracing::info!(system = %self.plan.system, object = %self.plan.object, "a cursor or a page is gone; the run begins again");
+            tracing::info!(system = %self.plan.system, object = %self.plan.object, "a cursor ran out; the run begins again");
             (place.page, place.cursor) = (None, None);
         }
         let fault = Fault::new(CURSOR_EXPIRED, "cursors of the server run out while its pages are read");
         Err(Error::Unreachable(fault.in_file(&self.plan.shown).hint("ask for smaller pages, or for cursors that live longer")))
     }
 
-    /// Passes over one run until two have as many pages and nothing new turns up; none when it has expired.
+    /// Passes over one run until two have as many pages and nothing new turns up; none when its cursor has run out.
     async fn settle(&self, place: &Place) -> Result<Option<Run>, Error> {
         let mut all = self.pass(place).await?;
         // Behind a whole page, and in a run that does not begin at the first one, the server may have failed without saying so.

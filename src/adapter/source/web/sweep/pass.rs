@@ -31,7 +31,9 @@ impl<P: Pages> Sweep<P> {
         };
         let since = place.since.as_deref().or(self.plan.start.as_deref());
         for _ in 0..PAGES_OF_A_RUN {
-            let page = match self.page(since, &mark).await {
+            // A later run begins with a page that was there a moment ago.
+            let was_there = place.page.is_some_and(|first| mark == Mark::Number(first));
+            let page = match self.page(since, &mark, was_there).await {
                 Err(Error::Refused(fault)) if end.may_be(&fault) => {
                     pass.spoiled |= end.is_in_doubt();
                     Page::Beyond
@@ -42,8 +44,8 @@ impl<P: Pages> Sweep<P> {
                 Page::Rows(rows, next) => (rows, next),
                 Page::Beyond => {
                     (pass.next, pass.is_beyond) = (None, true);
-                    // A later run begins with a page that was there a moment ago: the list has shrunk, or the server is away.
-                    pass.expired = place.page.is_some_and(|first| mark == Mark::Number(first));
+                    // The list has shrunk, and rows may have moved to pages that were read before.
+                    pass.spoiled |= was_there;
                     break;
                 }
                 Page::Expired => {
@@ -86,10 +88,17 @@ impl<P: Pages> Sweep<P> {
         Ok(pass)
     }
 
-    /// A page that cannot be read is asked for once more: an answer without a length may have broken off, or be a gateway's own.
-    async fn page(&self, since: Option<&str>, mark: &Mark) -> Result<Page, Error> {
-        let page = self.pages.page(since, mark).await?;
-        if matches!(page, Page::Spoiled(_)) { self.pages.page(since, mark).await } else { Ok(page) }
+    /// A page that cannot be read or is gone is asked for once more: the answer may have broken off, or be a gateway's own.
+    async fn page(&self, since: Option<&str>, mark: &Mark, was_there: bool) -> Result<Page, Error> {
+        match self.pages.page(since, mark).await? {
+            Page::Spoiled(_) => {}
+            // While the server is away its first page fails, and the sweep waits where it is.
+            Page::Beyond if was_there => {
+                self.pages.page(since, &Mark::Number(self.plan.first_page)).await?;
+            }
+            page => return Ok(page),
+        }
+        self.pages.page(since, mark).await
     }
 
     /// A warning and no dead letter: good servers count rows before `since` too, or other things than rows. The log is told once.
