@@ -92,6 +92,25 @@ async fn a_row_that_goes_back_is_asked_for_once() {
     }
 }
 
+/// One page whose row says something else at each call, and 404 behind it.
+struct Busy(AtomicUsize);
+
+#[async_trait]
+impl Pages for Busy {
+    async fn page(&self, _: Option<&str>, mark: &Mark) -> Result<Page, Error> {
+        let row = json!({ "no": 1, "at": "2017-07-03 09:00:00", "views": self.0.fetch_add(1, Ordering::Relaxed) });
+        Ok(if *mark == Mark::Number(1) { Page::Rows(vec![(1, Ok(row))], Next::Numbered { total: None }) } else { Page::Beyond })
+    }
+}
+
+/// If it had to be the same in two passes, each poll would begin where the one before did.
+#[tokio::test]
+async fn a_single_page_that_always_changes_moves_on() {
+    let mut sweep = Sweep::new(plan(), Busy(AtomicUsize::new(0)));
+    let batch = sweep.read(&Position::default(), 10).await.unwrap();
+    assert!(!batch.more && batch.next.0["since"].is_string());
+}
+
 /// Pages by their number: the rows of each and the total that it tells.
 struct Counting(fn(u64) -> (Range<u64>, Option<u64>));
 

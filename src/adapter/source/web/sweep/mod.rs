@@ -141,9 +141,11 @@ impl<P: Pages> Sweep<P> {
     /// Passes over one run until two have as many pages and nothing new turns up; none when its cursor has run out.
     async fn settle(&self, place: &Place) -> Result<Option<Run>, Error> {
         let mut all = self.pass(place).await?;
-        // Behind a whole page, and in a run that does not begin at the first one, the server may have failed without saying so.
-        let is_short = all.pages <= 1 && (all.rows.len() as u64) < self.plan.page_size;
-        let mut settled = self.plan.cursor || (is_short && place.page.is_none() && !all.is_beyond);
+        // The rows of a single page have no other to move to. A run that does not begin at the first page has more than one.
+        let is_single = |pages: u64| pages <= 1 && place.page.is_none();
+        // Behind a whole page the server may have failed without saying so.
+        let is_sure = (all.rows.len() as u64) < self.plan.page_size && !all.is_beyond;
+        let mut settled = self.plan.cursor || (is_single(all.pages) && is_sure);
         for _ in 1..PASSES {
             if settled || all.expired {
                 break;
@@ -152,7 +154,7 @@ impl<P: Pages> Sweep<P> {
             let before = all.rows.len();
             all.rows.extend(again.rows);
             // A pass that broke off shows nothing new either.
-            settled = all.rows.len() == before && all.pages == again.pages;
+            settled = all.pages == again.pages && (all.rows.len() == before || is_single(all.pages));
             all.pages = again.pages;
             all.bad.extend(again.bad);
             (all.next, all.expired, all.is_cut) = (again.next, again.expired, again.is_cut);
