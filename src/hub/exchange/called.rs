@@ -45,7 +45,7 @@ impl Provider for Called {
         let number = record["query_no"].as_str().unwrap_or_default();
         let body = if self.speech == Speech::Json { record.to_string() } else { query_xml::query(record) };
         let reply = match self.call(number, body).await {
-            Ok(answer) => self.speech.reply(&answer),
+            Ok(answer) => self.speech.reply(&answer, number),
             Err(error) => away(&error.to_string()),
         };
         self.warn(&reply);
@@ -62,7 +62,7 @@ impl Provider for Called {
             return away("the provider cannot be reached");
         };
         match answer.status.as_u16() {
-            200 => self.speech.read(&answer).map_or(Reply::Acknowledged, Reply::Answer),
+            200 => self.speech.read(&answer, &refusal.query_no).map_or(Reply::Acknowledged, Reply::Answer),
             408 | 429 | 500..=599 => away("the provider cannot answer now"),
             // One that knows no refusals has been told all the same.
             _ => Reply::Acknowledged,
@@ -109,11 +109,11 @@ impl Called {
 }
 
 impl Speech {
-    /// What the answer to a query means.
-    fn reply(self, answer: &Answer) -> Reply {
+    /// What the answer to the query with this number means.
+    fn reply(self, answer: &Answer, number: &str) -> Reply {
         match answer.status.as_u16() {
             202 => Reply::Acknowledged,
-            200 => self.read(answer).map_or_else(|| away(unreadable(answer)), Reply::Answer),
+            200 => self.read(answer, number).map_or_else(|| away(unreadable(answer)), Reply::Answer),
             409 => Reply::Conflict,
             // 403 and 404 speak of the address, not of the query.
             status @ (400 | 413 | 422) => Reply::Refused(format!("status {status}")),
@@ -123,12 +123,15 @@ impl Speech {
         }
     }
 
-    fn read(self, answer: &Answer) -> Option<Value> {
+    fn read(self, answer: &Answer, number: &str) -> Option<Value> {
         match self {
             Self::Json => {
-                let value = json::strict(written::text(&answer.body).ok()?.as_bytes(), &json::Limits::default()).ok()?;
+                let text = written::text(&answer.body).ok()?;
+                let value = json::strict(text.as_bytes(), &json::Limits::default()).ok()?;
                 // Gateways tell of their own failures with status 200 and JSON: the bank may never have seen the query.
-                ["query_no", "subject", "outcome"].into_iter().any(|name| value.get(name).is_some()).then_some(value)
+                // One that names the query has, and must hear what is wrong with its answer.
+                let has_field = ["query_no", "subject", "outcome"].into_iter().any(|name| value.get(name).is_some());
+                (has_field || text.contains(number)).then_some(value)
             }
             _ => query_xml::answer(&answer.body).ok(),
         }
@@ -164,7 +167,7 @@ mod tests {
         ] {
             let headers = packed.then_some((header::CONTENT_ENCODING, HeaderValue::from_static("gzip"))).into_iter().collect();
             let answer = Answer { status: StatusCode::from_u16(status).unwrap(), headers, body: vec![b'<'; length].into() };
-            let reply = Speech::Json.reply(&answer);
+            let reply = Speech::Json.reply(&answer, "Q-1");
             assert!(matches!(&reply, Reply::Unavailable(fault) if fault.message.contains(cause)), "{reply:?}");
         }
     }
@@ -172,8 +175,15 @@ mod tests {
     /// It was refused as a wrong answer, and so the query counted as taken and was never sent again.
     #[test]
     fn json_of_a_gateway_is_no_answer() {
-        for (body, is_answer) in [(r#"{"code":503,"msg":"busy"}"#, false), ("null", false), (r#"{"outcome":"NONE"}"#, true)] {
-            let reply = Speech::Json.reply(&Answer { status: StatusCode::OK, headers: HeaderMap::new(), body: body.into() });
+        for (body, is_answer) in [
+            (r#"{"code":503,"msg":"busy"}"#, false),
+            ("null", false),
+            (r#"{"outcome":"NONE"}"#, true),
+            (r#"{"queryNo":"Q-1","result":"NONE"}"#, true),
+            (r#"{"code":0,"data":{"query_no":"Q-1","outcome":"NONE"}}"#, true),
+        ] {
+            let answer = Answer { status: StatusCode::OK, headers: HeaderMap::new(), body: body.into() };
+            let reply = Speech::Json.reply(&answer, "Q-1");
             assert_eq!(matches!(reply, Reply::Answer(_)), is_answer, "{body}");
         }
     }

@@ -77,9 +77,9 @@ async fn a_bank_with_an_authority_of_its_own_is_asked_and_may_answer_in_gbk() {
         ("127.0.0.1:0".into(), dir.path().join("bank.pem"), dir.path().join("bank.key"));
     let listener = hub::tls::Secured::open(&files, &cancel).await.unwrap();
     let url = format!("https://{}", listener.address());
-    let bank = axum::Router::new().fallback(async |_: String| encoding_rs::GBK.encode("\"王建国\"").0.into_owned());
+    let bank = axum::Router::new().fallback(async |_: String| encoding_rs::GBK.encode(r#"{"subject":"王建国"}"#).0.into_owned());
     tokio::spawn(axum::serve(listener, bank).into_future());
-    for (authority, expected) in [("bank", Some(json!("王建国"))), ("other", None)] {
+    for (authority, expected) in [("bank", Some(json!({ "subject": "王建国" }))), ("other", None)] {
         let file = crate::support::partners::text("bank-icbc.toml");
         let file = file.replace("${BANK_ICBC_QUERY_URL}", &format!("{url}\"\nca_file = \"../{authority}-ca.pem"));
         let (hub, running) = start_with(dir.path(), &[("bank-icbc", &file)], |_| {}).await;
