@@ -28,19 +28,18 @@ impl Agreements {
 
     /// As [`Agreements::load`], and datasets and fields must be known ones.
     pub fn load_checked(dir: &Path, keys: &GovernKeys, known: &Known<'_>) -> Result<Self, Vec<Fault>> {
-        let (agreements, faults) = Self::load_good(dir, keys, known, None);
+        let (agreements, faults) = Self::load_good(dir, keys, known, None).map_err(|fault| vec![fault])?;
         if faults.is_empty() { Ok(agreements) } else { Err(faults) }
     }
 
     /// The partners whose files are good, or were when they were last kept, and what is wrong with files.
-    pub fn load_good(dir: &Path, keys: &GovernKeys, known: &Known<'_>, kept: Option<&Kept>) -> (Self, Vec<Fault>) {
-        let files = match files(dir) {
-            Ok(files) => files,
-            Err(fault) => return (Self::default(), vec![fault]),
-        };
+    ///
+    /// # Errors
+    /// The folder cannot be listed, which is not the end of every agreement.
+    pub fn load_good(dir: &Path, keys: &GovernKeys, known: &Known<'_>, kept: Option<&Kept>) -> Result<(Self, Vec<Fault>), Fault> {
         let mut partners = Vec::new();
         let mut faults = Vec::new();
-        for path in files {
+        for path in files(dir)? {
             let partner = read(&path).map_err(|fault| vec![fault]).and_then(|text| {
                 let partner = file::read(&path, &text, keys, known)?;
                 kept.iter().for_each(|kept| kept.note(&path, &text));
@@ -55,7 +54,7 @@ impl Agreements {
             faults.extend((!is_first).then(|| twice(partner)));
             is_first
         });
-        (Self::new(partners, keys), faults)
+        Ok((Self::new(partners, keys), faults))
     }
 }
 

@@ -475,14 +475,15 @@ fn the_last_good_version_holds_while_a_file_has_a_fault() {
     let (_guard, dir) = folder(&[("bank-jlbank.toml", BANK)]);
     let kept = Kept::in_data(&dir);
     let known = Known { datasets: Vec::new(), fields: &|_| None, required: Vec::new(), schemas: String::new() };
-    let load = || Agreements::load_good(&dir, &keys(), &known, Some(&kept));
+    let load = || Agreements::load_good(&dir, &keys(), &known, Some(&kept)).unwrap();
     assert_eq!((load().0.partners().len(), load().1.len()), (1, 0));
     let file = dir.join("bank-jlbank.toml");
     std::fs::write(&file, BANK.replace("rate_per_second", "rate_per_secund")).unwrap();
     let (agreements, faults) = load();
     assert_eq!((agreements.partners()[0].slug.as_str(), faults.len()), ("bank-jlbank", 1));
-    let (fresh, _) = Agreements::load_good(&dir, &keys(), &known, None);
+    let (fresh, _) = Agreements::load_good(&dir, &keys(), &known, None).unwrap();
     assert!(fresh.partners().is_empty(), "off line it is a fault and nothing else");
     std::fs::remove_file(file).unwrap();
     assert!(load().0.partners().is_empty(), "a file that was taken away ends its partner");
+    assert!(Agreements::load_good(&dir.join("away"), &keys(), &known, Some(&kept)).is_err(), "a listing that fails ends none");
 }
