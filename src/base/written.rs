@@ -53,8 +53,28 @@ fn has_utf8(bytes: &[u8]) -> bool {
 /// Whether nothing is there. `exists` says so too of what lies in a folder that may not be entered, or on a disk that fails.
 /// A working folder that is shut, as that of root after `sudo -u`, is nobody's choice, and counts as empty.
 pub fn is_missing(path: &Path) -> bool {
-    let is_none = |error: io::Error| matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory);
-    fs::metadata(path).is_err_and(is_none) || (path.is_relative() && !Path::new(".").exists())
+    fs::metadata(path).is_err_and(|error| is_none(&error)) || (path.is_relative() && !Path::new(".").exists())
+}
+
+/// As `is_file`, but what a disk fails to show counts: who reads it learns the rest. What is shut to this user is not meant for them.
+pub fn may_be_file(path: &Path) -> bool {
+    may_be(path, fs::Metadata::is_file)
+}
+
+/// The same for `is_dir`.
+pub fn may_be_folder(path: &Path) -> bool {
+    may_be(path, fs::Metadata::is_dir)
+}
+
+fn may_be(path: &Path, is: fn(&fs::Metadata) -> bool) -> bool {
+    match fs::metadata(path) {
+        Ok(found) => is(&found),
+        Err(error) => !is_none(&error) && error.kind() != io::ErrorKind::PermissionDenied,
+    }
+}
+
+fn is_none(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
 }
 
 /// The TOML files of a folder by their names, without a Mac's twins and an editor's locks.
@@ -92,6 +112,8 @@ mod tests {
         std::os::unix::fs::symlink("circle", dir.path().join("circle")).unwrap();
         for (name, missing) in [("none", true), ("file/rules", true), ("file", false), ("circle/rules", false)] {
             assert_eq!(is_missing(&dir.path().join(name)), missing, "{name}");
+            assert_eq!(may_be_file(&dir.path().join(name)), !missing, "{name}");
+            assert_eq!(may_be_folder(&dir.path().join(name)), name == "circle/rules", "{name}");
         }
     }
 }

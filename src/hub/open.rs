@@ -123,9 +123,12 @@ impl Hub {
 /// The key file cannot be read or made, or is missing and the store was made with one or cannot be asked.
 pub async fn own_keys(config: &Config) -> Result<Keys, Fault> {
     let file = config.key_file();
-    if matches!(file.try_exists(), Ok(false)) && has_keys(&config.store_url()).await.map_err(|error| error.fault())? {
+    if !file.exists() && has_keys(&config.store_url()).await.map_err(|error| error.fault())? {
         // Another process of a new hub may have made both meanwhile.
-        return Keys::load(&file).map_err(|_| {
+        return Keys::load(&file).map_err(|unread| {
+            if !matches!(file.try_exists(), Ok(false)) {
+                return unread;
+            }
             let fault = Fault::new(WRONG_KEY, "there is no key file, and the store was made with one");
             fault.in_file(file.display().to_string()).hint("restore it from its copy, or give `keys.file`")
         });
@@ -135,7 +138,7 @@ pub async fn own_keys(config: &Config) -> Result<Keys, Fault> {
 
 /// Whether a hub has settled its keys in the store; none is made for the question.
 async fn has_keys(url: &str) -> Result<bool, store::Error> {
-    if sqlite::file(url).is_some_and(|file| !file.is_file()) {
+    if sqlite::file(url).is_some_and(|file| !base::written::may_be_file(&file)) {
         return Ok(false);
     }
     let store = Store::open(url).await?;

@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeSet,
-    fs,
+    fs, io,
     path::{Path, PathBuf},
     sync::{
         OnceLock,
@@ -46,8 +46,9 @@ pub fn is_adapter(folder: &Path) -> bool {
 }
 
 fn all(dir: &Path, when: Compiled) -> Loaded {
-    let entries = match fs::read_dir(dir) {
-        Ok(entries) => entries.flatten().map(|entry| entry.path()),
+    let listed = fs::read_dir(dir).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+    let entries = match listed {
+        Ok(entries) => entries.into_iter().map(|entry| entry.path()),
         Err(error) => return (Vec::new(), vec![unreadable(dir, &error)]),
     };
     let mut folders: Vec<PathBuf> = entries.filter(|path| is_adapter(path)).collect();

@@ -12,7 +12,8 @@ use crate::error::Fault;
 
 /// The configuration file that holds when none is named: that of the working folder, then that of the machine.
 pub fn found() -> Option<PathBuf> {
-    [Path::new("civilhub.toml").to_owned(), Path::new(SYSTEM).join("civilhub.toml")].into_iter().find(|file| file.is_file())
+    let files = [Path::new("civilhub.toml").to_owned(), Path::new(SYSTEM).join("civilhub.toml")];
+    files.into_iter().find(|file| crate::written::may_be_file(file))
 }
 
 /// All layers but the flags, one over the other.

@@ -78,7 +78,7 @@ impl Folder {
             let Some(name) = path.file_name().and_then(|name| name.to_str()).filter(|name| !name.starts_with('.')) else {
                 continue;
             };
-            if path.is_dir() && name != "examples" && depth < DEEPEST_FOLDER {
+            if crate::written::may_be_folder(&path) && name != "examples" && depth < DEEPEST_FOLDER {
                 self.read_dir(&path, &format!("{prefix}{name}/"), depth + 1, faults);
             } else if name.ends_with(".json") {
                 self.read_file(&path, format!("{prefix}{name}"), faults);
@@ -217,4 +217,18 @@ fn overlay(target: Value, mut beside: Map<String, Value>) -> Value {
 fn is_remark(keyword: &str) -> bool {
     matches!(keyword, "title" | "description" | "default" | "examples" | "deprecated" | "readOnly" | "writeOnly" | "$schema")
         || matches!(keyword, "x-sensitivity" | "x-name" | "x-filled-by")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Its dataset was left out without a word.
+    #[test]
+    fn a_folder_that_cannot_be_looked_at_is_a_fault() {
+        let (dir, mut faults) = (tempfile::tempdir().unwrap(), Vec::new());
+        std::os::unix::fs::symlink("donation", dir.path().join("donation")).unwrap();
+        Folder::read(dir.path(), &mut faults);
+        assert!(faults.len() == 1 && faults[0].code == UNREADABLE, "{faults:?}");
+    }
 }
