@@ -47,9 +47,9 @@ impl Renewal {
     }
 
     /// Waits for a change without a fault; the hub as it is from then on. A change with faults is told once, and the hub goes on
-    /// as it was.
+    /// as it was. It is read a second time, though: a read that failed once must not keep an agreement from ending.
     pub async fn next(&mut self, hub: &Arc<Hub>) -> Arc<Hub> {
-        let mut before = self.judged.clone();
+        let (mut before, mut told) = (self.judged.clone(), None);
         loop {
             tokio::time::sleep(EVERY).await;
             let looked = Arc::clone(hub);
@@ -58,11 +58,13 @@ impl Renewal {
             if !still || now == self.judged {
                 continue;
             }
-            self.judged = now;
+            let judged = std::mem::replace(&mut self.judged, now);
             let looked = Arc::clone(hub);
             match tokio::task::spawn_blocking(move || renewed(&looked)).await {
                 Ok(Ok(hub)) => return Arc::new(hub),
+                Ok(Err(_)) if told.as_ref() == Some(&self.judged) => told = None,
                 Ok(Err(faults)) => {
+                    told = Some(std::mem::replace(&mut self.judged, judged));
                     tracing::error!(error = %Faults(faults), "changed adapters or partners have faults; the hub goes on with those it has");
                 }
                 Err(_) => {
