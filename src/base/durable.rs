@@ -59,9 +59,17 @@ pub fn rename_if_free(from: &Path, to: &Path) -> io::Result<bool> {
 fn link_if_free(from: &Path, to: &Path) -> io::Result<bool> {
     match fs::hard_link(from, to) {
         Ok(()) => fs::remove_file(from).map(|()| true),
-        Err(error) if error.kind() == ErrorKind::AlreadyExists || fs::symlink_metadata(to).is_ok() => Ok(false),
+        Err(error) if error.kind() == ErrorKind::AlreadyExists || is_taken(to)? => Ok(false),
         // Without links a moment is left between look and move.
         Err(_) => fs::rename(from, to).map(|()| true),
+    }
+}
+
+/// Whether something has this name. A look that fails does not say that it is free.
+pub fn is_taken(path: &Path) -> io::Result<bool> {
+    match fs::symlink_metadata(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
+        looked => looked.map(|_| true),
     }
 }
 
@@ -96,6 +104,7 @@ mod tests {
             fs::write(&taken, "kept").unwrap();
             assert_eq!([moves(&own, &taken).unwrap(), moves(&own, &free).unwrap()], [false, true]);
             assert!(moves(&own, &dir.path().join("other")).is_err(), "it is gone");
+            assert!(is_taken(&taken).unwrap() && !is_taken(&own).unwrap() && is_taken(&taken.join("below")).is_err());
             assert_eq!([taken, free].map(|file| fs::read_to_string(file).unwrap()), ["kept", "own"]);
         }
     }

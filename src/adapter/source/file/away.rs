@@ -40,10 +40,13 @@ impl Away {
         let mut back = 0;
         let mut watched = Vec::new();
         for (file, before, since) in self.files.drain(..) {
-            let Ok(metadata) = fs::symlink_metadata(&file) else { continue };
+            let is_grown = match fs::symlink_metadata(&file) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                looked => looked.is_ok_and(|now| written(&now) != before),
+            };
             let home = folder.join(own_name(&file));
             // Where a new file of the name waits, it has its turn first.
-            if written(&metadata) == before || !durable::rename_if_free(&file, &home)? {
+            if !is_grown || !durable::rename_if_free(&file, &home)? {
                 watched.push((file, before, since));
                 continue;
             }
@@ -63,8 +66,15 @@ impl Away {
 pub fn written_since(archive: &Path) -> io::Result<Vec<String>> {
     private::no_link_of_others(archive)?;
     let was_written = |file: Metadata| file.is_file() && (file.mtime(), file.mtime_nsec()) == (file.ctime(), file.ctime_nsec());
-    let written = entries(archive)?.flatten().filter(|entry| entry.metadata().is_ok_and(was_written));
-    Ok(written.filter_map(|entry| entry.file_name().into_string().ok()).collect())
+    let mut names = Vec::new();
+    for entry in entries(archive)? {
+        let entry = entry?;
+        // Of one that cannot be looked at, the content tells.
+        if entry.metadata().ok().is_none_or(was_written) {
+            names.extend(entry.file_name().into_string().ok());
+        }
+    }
+    Ok(names)
 }
 
 /// Sets the time of the inode of a file that is as it was read, or it would be digested at every start.
@@ -169,5 +179,19 @@ mod tests {
     fn a_file_has_its_own_name_again() {
         assert_eq!(own_name(Path::new("x/.done/a.csv.0123456789abcdef")), "a.csv");
         assert_eq!(own_name(Path::new("x/.done/a.csv")), "a.csv");
+    }
+
+    /// What was written into it later was not read.
+    #[test]
+    fn a_file_that_cannot_be_looked_at_stays_watched() {
+        let (folder, mut away) = (tempfile::tempdir().unwrap(), Away::default());
+        let done = folder.path().join(".done");
+        fs::write(&done, "no folder").unwrap();
+        away.grew(done.join("a.csv"));
+        assert_eq!(away.bring_back(folder.path()).unwrap(), 0);
+        fs::remove_file(&done).unwrap();
+        fs::create_dir(&done).unwrap();
+        fs::write(done.join("a.csv"), "x").unwrap();
+        assert_eq!(away.bring_back(folder.path()).unwrap(), 1);
     }
 }

@@ -7,12 +7,12 @@ mod put_away;
 mod scan;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs::{self, File, Metadata},
     io::{self, Read},
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -76,6 +76,8 @@ pub struct Folder {
     /// Ending of the file that belongs to each file, if one does.
     companion: Option<&'static str>,
     looked: Arc<BTreeMap<String, Look>>,
+    /// Files that could not be looked at in the last scan. Copies share it: that of a scan that fails is not kept.
+    failed: Arc<Mutex<BTreeSet<String>>>,
     scan_limit: usize,
 }
 
@@ -90,7 +92,8 @@ struct Look {
 
 impl Folder {
     pub fn new(path: PathBuf, globs: Vec<String>, settle: Duration) -> Self {
-        Self { path, globs, others: None, settle, companion: None, looked: Arc::default(), scan_limit: SCAN_LIMIT }
+        let (looked, failed) = (Arc::default(), Arc::default());
+        Self { path, globs, others: None, settle, companion: None, looked, failed, scan_limit: SCAN_LIMIT }
     }
 
     /// Files come in pairs, the second with this ending.
@@ -129,6 +132,14 @@ impl Folder {
         if metadata.is_file() { Ok(Stamp::of(&metadata)) } else { Err(io::Error::from(io::ErrorKind::InvalidInput)) }
     }
 
+    /// The same; none of what is gone or no regular file.
+    pub fn stamp_if_there(&self, name: &str) -> io::Result<Option<Stamp>> {
+        match self.stamp(name) {
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidInput) => Ok(None),
+            stamp => stamp.map(Some),
+        }
+    }
+
     /// Opens a regular file directly in the folder. A link put in its place between look and opening is noticed.
     pub fn open(&self, name: &str) -> io::Result<(File, Stamp)> {
         let looked = self.stamp(name)?;
@@ -146,7 +157,7 @@ impl Folder {
     /// Whether a file, and what belongs to it, is as it was at the last look.
     pub fn is_as_looked(&self, name: &str, stamp: &Stamp) -> bool {
         self.looked.get(name).is_some_and(|look| {
-            let same = |(second, before): &(String, Stamp)| self.stamp(second).is_ok_and(|now| now == *before);
+            let same = |(second, before): &(String, Stamp)| !self.stamp_if_there(second).is_ok_and(|now| now != Some(*before));
             look.stamp == *stamp && look.second.as_ref().is_none_or(same)
         })
     }

@@ -71,7 +71,7 @@ impl Folder {
 
     fn move_to(&self, name: &str, folder: &Path, digest: &str) -> io::Result<PathBuf> {
         let mut target = folder.join(name);
-        if fs::symlink_metadata(&target).is_ok() {
+        if durable::is_taken(&target)? {
             target = folder.join(durable::with_ending(name, &format!(".{}", &digest[..DIGEST.min(digest.len())])));
         }
         fs::rename(self.inside(name)?, &target)?;

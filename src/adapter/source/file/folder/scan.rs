@@ -1,13 +1,20 @@
 //! Which files of a drop folder are ready: those that fit, and have not changed for the settle time.
 
-use std::{collections::BTreeSet, ffi::OsStr, fs, io, os::unix::ffi::OsStrExt, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    ffi::OsStr,
+    fs, io,
+    os::unix::ffi::OsStrExt,
+    sync::{Arc, PoisonError},
+    time::Duration,
+};
 
 use encoding_rs::GB18030;
 use tokio::time::Instant;
 
 use super::{Folder, Look};
 use crate::{decode::beside::Seconds, glob::matches};
-use base::private;
+use base::{durable, private};
 
 /// Ready files, and how long to wait for the others.
 pub struct Scan {
@@ -23,29 +30,24 @@ impl Folder {
     pub fn scan(&mut self) -> io::Result<Scan> {
         private::folder_in(&self.path)?;
         let (names, strays) = self.first_names()?;
-        let (mut looked, mut failed) = (Vec::new(), None);
         let ending = self.companion.filter(|_| !names.is_empty());
         let beside = match ending {
-            Some(ending) => Seconds::among(self.listing()?, &names, ending),
+            Some(ending) => self.seconds(&names, ending)?,
             None => Vec::new(),
         };
         let seconds = Seconds::of(&beside, ending.unwrap_or_default());
+        let (mut looked, mut failed) = (Vec::new(), Vec::new());
+        let mut stamp_of = |name: &str| self.stamp_if_there(name).map_err(|error| failed.push((name.to_owned(), error))).ok()?;
         for name in &names {
-            let stamp = match self.stamp(name) {
-                Ok(stamp) => stamp,
-                // Gone meanwhile, or no regular file.
-                Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidInput) => continue,
-                Err(error) => {
-                    failed = Some(error);
-                    continue;
-                }
-            };
-            let second = seconds.find(name).and_then(|second| Some((second.to_owned(), self.stamp(second).ok()?)));
+            let Some(stamp) = stamp_of(name) else { continue };
+            let second = seconds.find(name).and_then(|second| Some((second.to_owned(), stamp_of(second)?)));
             let before = self.looked.get(name).filter(|before| before.stamp == stamp && before.second == second);
             looked.push((name.clone(), before.map(|before| before.since), stamp, second));
         }
-        // The others come first; but a folder that may be listed and not entered is no empty one.
-        if let Some(error) = failed.filter(|_| looked.is_empty()) {
+        // Only a file that fails again lets the others pass; and a folder that may be listed and not entered is no empty one.
+        let failing = failed.iter().map(|(name, _)| name.clone()).collect();
+        let known = std::mem::replace(&mut *self.failed.lock().unwrap_or_else(PoisonError::into_inner), failing);
+        if let Some((_, error)) = failed.into_iter().find(|(name, _)| looked.is_empty() || !known.contains(name)) {
             return Err(error);
         }
         // Files that are new settle together, or the order of their names would be lost.
@@ -62,16 +64,25 @@ impl Folder {
         Ok(scan)
     }
 
-    /// All names, one by one: there may be millions.
-    fn listing(&self) -> io::Result<impl Iterator<Item = String>> {
-        let entries = fs::read_dir(&self.path)?.flatten();
-        Ok(entries.filter_map(move |entry| entry.file_name().into_string().map_or_else(|raw| self.rename(&raw), Some)))
+    /// All names, one by one: there may be millions. A listing that breaks off is no shorter one: later files would pass earlier ones.
+    fn listing(&self) -> io::Result<impl Iterator<Item = io::Result<String>>> {
+        let name = move |entry: fs::DirEntry| entry.file_name().into_string().map_or_else(|raw| self.rename(&raw), Some);
+        Ok(fs::read_dir(&self.path)?.filter_map(move |entry| entry.map(name).transpose()))
+    }
+
+    /// The files with an ending that belong to these.
+    fn seconds(&self, firsts: &[String], ending: &str) -> io::Result<Vec<String>> {
+        let mut ended = Ok(());
+        let all = self.listing()?.map_while(|name| name.map_err(|error| ended = Err(error)).ok());
+        let seconds = Seconds::among(all, firsts, ending);
+        ended.map(|()| seconds)
     }
 
     /// The first names that fit, in their order, and the number of strays.
     fn first_names(&self) -> io::Result<(Vec<String>, usize)> {
         let (mut names, mut strays) = (BTreeSet::new(), 0);
         for name in self.listing()? {
+            let name = name?;
             if self.wants(&name) {
                 names.insert(name);
                 if names.len() > self.scan_limit {
@@ -84,17 +95,18 @@ impl Folder {
         Ok((Vec::from_iter(names), strays))
     }
 
-    /// The files that fit, settled or not.
+    /// The files that fit, settled or not; also those that cannot be looked at just now.
     pub fn names(&self) -> io::Result<Vec<String>> {
-        let names = fs::read_dir(&self.path)?.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-        Ok(names.filter(|name| self.wants(name) && self.stamp(name).is_ok()).take(self.scan_limit).collect())
+        let waits = |name: &String| self.wants(name) && !matches!(self.stamp_if_there(name), Ok(None));
+        let name = |entry: fs::DirEntry| entry.file_name().into_string().ok().filter(waits);
+        fs::read_dir(&self.path)?.filter_map(|entry| entry.map(name).transpose()).take(self.scan_limit).collect()
     }
 
     /// Programs on a Chinese Windows send names in GBK: such a file gets its name in UTF-8, once no other has it.
     fn rename(&self, raw: &OsStr) -> Option<String> {
         let name = GB18030.decode_without_bom_handling(raw.as_bytes()).0.into_owned();
-        let to = self.inside(&name).ok().filter(|to| finished(&name) && fs::symlink_metadata(to).is_err())?;
-        fs::rename(self.path.join(raw), to).ok().map(|()| name)
+        let to = self.inside(&name).ok().filter(|_| finished(&name))?;
+        durable::rename_if_free(&self.path.join(raw), &to).ok()?.then_some(name)
     }
 
     pub(super) fn wants(&self, name: &str) -> bool {
@@ -161,6 +173,14 @@ mod tests {
         // Rights do not keep out root. This path leads to the folder, and is too long with the name of the file.
         let long = format!("{}{}", folder.path().display(), "/.".repeat((4000 - folder.path().as_os_str().len()) / 2));
         assert!(fs::read_dir(&long).is_ok());
-        assert!(Folder::new(long.into(), vec!["*.csv".into()], Duration::ZERO).scan().is_err());
+        let drop = || Folder::new(long.as_str().into(), vec!["*.csv".into()], Duration::ZERO);
+        let mut alone = drop();
+        assert!(alone.scan().is_err() && alone.scan().is_err());
+        // After one failed look a later file was read before it.
+        fs::write(folder.path().join("b.csv"), "").unwrap();
+        let mut both = drop();
+        assert_eq!(both.names().unwrap().len(), 2);
+        assert!(both.scan().is_err());
+        assert_eq!(both.scan().unwrap().ready, ["b.csv"]);
     }
 }
