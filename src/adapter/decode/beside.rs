@@ -20,6 +20,14 @@ pub(crate) fn is_of_disk(error: &io::Error) -> bool {
     error.raw_os_error().is_some() && !matches!(error.kind(), Interrupted | InvalidInput | NotFound | ResourceBusy)
 }
 
+/// None of a file that is gone, has changed or is shut to the hub. A disk that fails says none of these.
+pub(crate) fn unless_gone<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if is_of_disk(&error) && error.kind() != io::ErrorKind::PermissionDenied => Err(error),
+        other => Ok(other.ok()),
+    }
+}
+
 /// The first failure of the disk under an open file. Formats take it for a damaged file or for its end, each in its own words.
 #[derive(Clone, Default)]
 pub(crate) struct Disk(Arc<OnceLock<i32>>);
@@ -176,5 +184,13 @@ mod tests {
     fn a_bare_name_lies_in_the_working_folder() {
         let file = InFolder::new(File::open("/dev/null").unwrap(), PathBuf::from("T.DBF"));
         assert!(file.beside("fpt").unwrap().is_none());
+    }
+
+    /// `adapter reread` passed such a file over, and was done.
+    #[test]
+    fn a_file_is_not_gone_when_its_disk_fails() {
+        // ENOENT, EACCES; EIO, EMFILE, ESTALE.
+        let fails = [2, 13, 5, 24, 116].map(|number| unless_gone::<()>(Err(io::Error::from_raw_os_error(number))).is_err());
+        assert_eq!(fails, [false, false, true, true, true]);
     }
 }

@@ -11,7 +11,7 @@ use super::{
     state::{Stage, State},
 };
 use crate::{
-    decode::shortage,
+    decode::beside::unless_gone,
     load::Load,
     source::{Batch, Error, Position, Source},
 };
@@ -126,7 +126,7 @@ impl FileSource {
     async fn again(&mut self, state: State) -> Result<Option<Open>, Error> {
         let (folder, format) = (self.folder.clone(), Arc::clone(&self.format));
         let file = folder.which(&state.file);
-        reading(self.folder.path(), file, VERIFY_LIMIT, move || shortage::or_none(reader::resume(&folder, &*format, state))).await
+        reading(self.folder.path(), file, VERIFY_LIMIT, move || unless_gone(reader::resume(&folder, &*format, state))).await
     }
 
     /// Adds rows of a file to a batch.

@@ -7,7 +7,7 @@ use super::{
     state::{Stage, State},
     unreachable,
 };
-use crate::decode::shortage;
+use crate::decode::beside::unless_gone;
 
 impl FileSource {
     pub(super) async fn finish(&mut self, mut state: State) -> Result<(), Error> {
@@ -49,7 +49,13 @@ impl FileSource {
             return Ok(Vec::new());
         }
         let folder = self.folder.clone();
-        let look = move || Ok(states.into_iter().filter_map(|state| Some((folder.stamp(&state.file).ok()?, state))).collect());
+        let look = move || {
+            let mut looked = Vec::new();
+            for state in states {
+                looked.extend(unless_gone(folder.stamp(&state.file))?.map(|stamp| (stamp, state)));
+            }
+            Ok(looked)
+        };
         let looked: Vec<(Stamp, State)> = blocking(self.folder.path(), STEP_LIMIT, look).await?;
         let mut there = Vec::with_capacity(looked.len());
         for (stamp, state) in looked {
@@ -69,7 +75,7 @@ impl FileSource {
             return Ok(false);
         }
         let (folder, file, digest) = (self.folder.clone(), state.file.clone(), state.content().to_owned());
-        let same = move || Ok(shortage::or_none(reader::identify(&folder, &file))?.is_some_and(|(_, found)| found == digest));
+        let same = move || Ok(unless_gone(reader::identify(&folder, &file))?.is_some_and(|(_, found)| found == digest));
         reading(self.folder.path(), self.folder.which(&state.file), VERIFY_LIMIT, same).await
     }
 

@@ -58,6 +58,7 @@ pub fn resume(folder: &Folder, format: &dyn Format, state: State) -> io::Result<
     let disk = file.disk();
     let mut rows = format.rows(Box::new(file)).or_else(|faults| {
         shortage::among(&faults)?;
+        disk.check()?;
         Err(io::Error::from(io::ErrorKind::InvalidData))
     })?;
     let mut last = (0, 0);
@@ -78,7 +79,7 @@ fn member(rows: &dyn RowReader) -> u32 {
 
 /// Adds rows of a file to a batch, at least one, until it has `max`, or 16 MiB of them. The file is given back unless it is at its end.
 pub fn fill(folder: &Folder, object: &str, mut open: Open, mut batch: Batch, max: usize) -> io::Result<(Batch, Option<Open>)> {
-    if folder.stamp(&open.state.file).ok() != Some(open.stamp) {
+    if decode::beside::unless_gone(folder.stamp(&open.state.file))? != Some(open.stamp) {
         // Of a file that joins others no row is known yet: it settles first.
         return Ok((if open.state.behind.is_empty() { gone(object, open.state) } else { batch }, None));
     }

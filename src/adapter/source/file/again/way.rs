@@ -4,7 +4,7 @@ use std::{fs, io, path::Path, time::Duration};
 
 use super::{Again, entry::Entry};
 use crate::{
-    decode::shortage,
+    decode::beside::unless_gone,
     glob::matches,
     source::file::{
         Error, Folder, Picked, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT,
@@ -35,7 +35,7 @@ impl Again {
     pub(super) async fn begin(&mut self, entry: &Entry) -> Result<Picked, Error> {
         let (folder, name) = (self.turn_to(entry), entry.name.clone());
         let file = folder.which(&name);
-        let found = reading(&self.inbox, file, VERIFY_LIMIT, move || shortage::or_none(reader::identify(&folder, &name))).await?;
+        let found = reading(&self.inbox, file, VERIFY_LIMIT, move || unless_gone(reader::identify(&folder, &name))).await?;
         let Some((stamp, content)) = found else { return Ok(Picked::Nothing) };
         let own = entry.own();
         let digest = self.files.seen.digest(&own, &content).await.map_err(|error| unreachable(&error))?;
