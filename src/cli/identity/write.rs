@@ -39,11 +39,28 @@ impl Write for Out {
     }
 }
 
+/// A share tells that it is full when the file is synced, or closed, which nobody hears.
+struct Synced(File);
+
+impl Write for Synced {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        match self.0.sync_data() {
+            // A pipe or a device.
+            Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
+            done => done,
+        }
+    }
+}
+
 /// The file, or standard output for `-`.
 fn open(path: &Path) -> anyhow::Result<Box<dyn Write>> {
     Ok(match path.to_str() {
         Some("-") => Box::new(BufWriter::new(Out(io::stdout().lock()))),
-        _ => Box::new(BufWriter::new(File::create(path).map_err(|error| fault(path, &error))?)),
+        _ => Box::new(BufWriter::new(Synced(File::create(path).map_err(|error| fault(path, &error))?))),
     })
 }
 
@@ -181,5 +198,10 @@ mod tests {
         std::fs::write(&input, "").unwrap();
         std::os::unix::fs::symlink(&input, &link).unwrap();
         assert!(is_same(&input, &link) && !is_same(&input, &new) && !is_same(Path::new("-"), Path::new("-")));
+    }
+
+    #[test]
+    fn what_cannot_be_synced_takes_a_result() {
+        text(Path::new("/dev/null"), "x").unwrap();
     }
 }
