@@ -163,7 +163,8 @@ pub fn good_agreements(
     };
     let datasets = registry.newest().map(|schema| schema.dataset.as_str()).collect();
     let known = Known { datasets, fields: &fields, required, schemas: config.schemas_url() };
-    let (agreements, faults) = Agreements::load_good(&config.paths.partners, &govern, &known, kept).map_err(|fault| vec![fault])?;
+    let (agreements, faults) =
+        Agreements::load_good(&config.paths.partners, &govern, &known, kept).map_err(|fault| vec![fault])?;
     let missing: Vec<&String> = config.hub.partners.iter().filter(|name| agreements.partner(name).is_none()).collect();
     match (missing.first(), faults.is_empty()) {
         (None, _) => Ok((agreements, faults)),

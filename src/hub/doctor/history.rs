@@ -145,9 +145,9 @@ fn size(bytes: i64) -> String {
 /// The counters know records, not how many receivers each had.
 fn advice_on_receipts(records: i64) -> Option<Finding> {
     let size = size(records * RECORD);
-    let message =
-        format!("{records} records were delivered over 400 days ago: with one receipt each, some {size} of the store");
-    let hint = "`retention.receipts = \"400d\"` forgets their receipts once `retention.ledger` has moved their proof to the archive";
+    let message = format!("{records} records were delivered over 400 days ago: with one receipt each, some {size} of the store");
+    let hint =
+        "`retention.receipts = \"400d\"` forgets their receipts once `retention.ledger` has moved their proof to the archive";
     (records >= MANY).then(|| Finding::warn(Database, FILLS, message, hint))
 }
 

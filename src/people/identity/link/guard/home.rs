@@ -142,7 +142,9 @@ mod tests {
         // Whether two are joined, and whether a human is asked, where so many `bearers` are among so many `records`.
         let link = |days: [&str; 2], home: &str, (bearers, records): (u32, u32)| {
             let mut engine = check(&[], &[]).engine;
-            let texts = |born: &str| ["金英子", "", born, "女", home, "14005802577"].map(|text| (!text.is_empty()).then(|| text.to_owned()));
+            let texts = |born: &str| {
+                ["金英子", "", born, "女", home, "14005802577"].map(|text| (!text.is_empty()).then(|| text.to_owned()))
+            };
             let [one, other] = days.map(|born| Record::of(&engine.judge.rules, &texts(born)));
             engine.judge.terms.know(0, one.each(0).next().unwrap().term(), bearers, records);
             let persons = [engine.link(&one).person, engine.link(&other).person];
