@@ -63,12 +63,9 @@ impl<P: Pages> Sweep<P> {
             };
             spoiled_before = false;
             if !self.plan.cursor && end.repeats(rows.iter().map(|(print, _)| *print)) {
-                // Asked for a page beyond the last, some servers give one again; others have one page only, whatever is asked for.
-                if end.short || matches!(&mark, Mark::Number(page) if *page > self.plan.first_page + 1) {
-                    pass.next = None;
-                    break;
-                }
-                return Err(self.refused(PAGES_REPEAT, "two pages are the same", "check the parameters of page and size"));
+                self.may_repeat(&mark, &end)?;
+                pass.next = None;
+                break;
             }
             pass.next = self.next(&mark, rows.len() as u64, next, &mut end);
             pass.pages += u64::from(!rows.is_empty());
@@ -99,6 +96,14 @@ impl<P: Pages> Sweep<P> {
             page => return Ok(page),
         }
         self.pages.page(since, mark).await
+    }
+
+    /// Asked for a page beyond the last, some servers give one again; others have one page only, whatever is asked for.
+    fn may_repeat(&self, mark: &Mark, end: &End) -> Result<(), Error> {
+        if end.short || matches!(mark, Mark::Number(page) if *page > self.plan.first_page + 1) {
+            return Ok(());
+        }
+        Err(self.refused(PAGES_REPEAT, "two pages are the same", "check the parameters of page and size"))
     }
 
     /// A warning and no dead letter: good servers count rows before `since` too, or other things than rows. The log is told once.
