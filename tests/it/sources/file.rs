@@ -47,6 +47,23 @@ async fn files_keep_their_order_while_the_store_fails() {
     assert_eq!(drain(&mut *source, &mut position).await.0, [json!({"A": "1"}), json!({"A": "2"}), json!({"A": "3"})]);
 }
 
+/// Every read began with it and failed, and no later file came.
+#[tokio::test]
+async fn the_file_of_the_position_stops_no_other_for_good() {
+    let place = Place::new().await;
+    for (stage, told) in [("open", vec![FILE_CHANGED]), ("gone", vec![]), ("read", vec![]), ("refused", vec![])] {
+        fs::write(place.drop_folder().join(format!("{stage}.csv")), format!("A\n{stage}\n")).unwrap();
+        // Every look at so long a name fails.
+        let (file, digest) = ("a".repeat(300), "0".repeat(64));
+        let mut position = Position(json!({"file": file, "digest": digest, "stamp": "", "row": 1, "records": 2, "stage": stage}));
+        let mut source = place.open(SOURCE, CSV).unwrap();
+        assert!(source.read(&position, 3).await.is_err(), "one failure says nothing of the file");
+        let (rows, faults) = drain(&mut *source, &mut position).await;
+        assert_eq!(rows, [json!({"A": stage})]);
+        assert_eq!(faults.iter().map(|fault| fault.code).collect::<Vec<_>>(), told);
+    }
+}
+
 #[tokio::test]
 async fn the_same_content_is_not_read_twice_whatever_its_name() {
     let place = Place::new().await;

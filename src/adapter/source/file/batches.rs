@@ -69,10 +69,15 @@ impl FileSource {
             self.finish(state.clone()).await?;
             let state = State { behind: Vec::new(), ..state };
             match state.stage {
-                Stage::Open => return self.go_on(state, max).await,
+                Stage::Open => {
+                    let read = self.go_on(state.clone(), max).await;
+                    let batch = self.unless_at_fault(&state.file, read).await?;
+                    return Ok(batch.unwrap_or_else(|| reader::gone(&self.seen.object, state)));
+                }
                 // It may have come back as it was: the rows it gave are counted.
                 Stage::Gone => {
-                    if let Some(open) = self.again(State { stage: Stage::Open, ..state }).await? {
+                    let opened = self.again(State { stage: Stage::Open, ..state.clone() }).await;
+                    if let Some(open) = self.unless_at_fault(&state.file, opened).await?.flatten() {
                         return self.batch(open, Batch::default(), max).await;
                     }
                 }
@@ -132,9 +137,10 @@ impl FileSource {
     /// Adds rows of a file to a batch.
     pub(super) async fn batch(&mut self, open: Open, batch: Batch, max: usize) -> Result<Batch, Error> {
         let (folder, object) = (self.folder.clone(), self.seen.object.clone());
-        let file = folder.which(&open.state.file);
+        let (file, own) = (folder.which(&open.state.file), open.state.file.clone());
         let (mut batch, open) =
             reading(self.folder.path(), file, STEP_LIMIT, move || reader::fill(&folder, &object, open, batch, max)).await?;
+        self.tries.forget(&own);
         self.open = open.map(|open| Open { state: State { behind: Vec::new(), ..open.state }, ..open });
         batch.load = State::of(&batch.next).and_then(|state| self.load(&state));
         Ok(batch)

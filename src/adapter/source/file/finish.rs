@@ -1,7 +1,7 @@
 //! What follows a stored position: its files are noted as seen and put away. Each step is safe to repeat.
 
 use super::{
-    DONE, Error, FileSource, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT, blocking,
+    DONE, Error, FileSource, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT, blocking, disk,
     folder::{Handled, Stamp},
     reader, reading,
     state::{Stage, State},
@@ -49,16 +49,12 @@ impl FileSource {
             return Ok(Vec::new());
         }
         let folder = self.folder.clone();
-        let look = move || {
-            let mut looked = Vec::new();
-            for state in states {
-                looked.extend(unless_gone(folder.stamp(&state.file))?.map(|stamp| (stamp, state)));
-            }
-            Ok(looked)
-        };
-        let looked: Vec<(Stamp, State)> = blocking(self.folder.path(), STEP_LIMIT, look).await?;
+        let look = move || Ok(states.into_iter().map(|state| (unless_gone(folder.stamp(&state.file)), state)).collect());
+        let looked: Vec<(std::io::Result<Option<Stamp>>, State)> = blocking(self.folder.path(), STEP_LIMIT, look).await?;
         let mut there = Vec::with_capacity(looked.len());
         for (stamp, state) in looked {
+            let stamp = stamp.map_err(|error| disk(&error));
+            let Some(stamp) = self.unless_at_fault(&state.file, stamp).await?.flatten() else { continue };
             if stamp.text() == state.stamp || self.is_same(&state).await? {
                 there.push((stamp, state));
             }
@@ -76,7 +72,8 @@ impl FileSource {
         }
         let (folder, file, digest) = (self.folder.clone(), state.file.clone(), state.content().to_owned());
         let same = move || Ok(unless_gone(reader::identify(&folder, &file))?.is_some_and(|(_, found)| found == digest));
-        reading(self.folder.path(), self.folder.which(&state.file), VERIFY_LIMIT, same).await
+        let found = reading(self.folder.path(), self.folder.which(&state.file), VERIFY_LIMIT, same).await;
+        Ok(self.unless_at_fault(&state.file, found).await? == Some(true))
     }
 
     /// Moves files into a subfolder.

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Error, FOLDER};
+use super::{Error, FOLDER, FileSource, STEP_LIMIT, blocking};
 
 /// The files of one object that were tried in vain.
 #[derive(Default)]
@@ -20,8 +20,12 @@ pub(super) struct Tries {
 impl Tries {
     /// Notes a failure; whether the files behind the one that was taken go on without it.
     pub fn lets_pass(&mut self, error: &Error) -> bool {
-        let on_the_disk = matches!(error, Error::Unreachable(fault) if fault.code == FOLDER);
-        self.taken.take().is_some_and(|file| on_the_disk && !self.failed.insert(file))
+        self.taken.take().is_some_and(|file| is_on_the_disk(error) && !self.failed.insert(file))
+    }
+
+    /// A file has given rows: its next failure is a first one.
+    pub fn forget(&mut self, file: &str) {
+        self.failed.remove(file);
     }
 
     /// Whether there are files, and each of them has failed on the disk.
@@ -32,6 +36,24 @@ impl Tries {
     /// Forgets files that are gone: the next of such a name is another.
     pub fn keep(&mut self, waiting: &[String]) {
         self.failed.retain(|file| waiting.contains(file));
+    }
+}
+
+fn is_on_the_disk(error: &Error) -> bool {
+    matches!(error, Error::Unreachable(fault) if fault.code == FOLDER)
+}
+
+impl FileSource {
+    /// What was found of a file that the position names; none if it is at fault itself. Every read begins with that file.
+    pub(super) async fn unless_at_fault<T>(&mut self, file: &str, found: Result<T, Error>) -> Result<Option<T>, Error> {
+        if found.as_ref().is_err_and(is_on_the_disk) {
+            let folder = self.folder.clone();
+            blocking(self.folder.path(), STEP_LIMIT, move || folder.names()).await?;
+            if !self.tries.failed.insert(file.to_owned()) {
+                return Ok(None);
+            }
+        }
+        found.map(Some)
     }
 }
 
