@@ -44,17 +44,12 @@ impl Folder {
             let before = self.looked.get(name).filter(|before| before.stamp == stamp && before.second == second);
             looked.push((name.clone(), before.map(|before| before.since), stamp, second));
         }
-        // Only a file that fails again lets the others pass; and a folder that may be listed and not entered is no empty one.
-        let failing = failed.iter().map(|(name, _)| name.clone()).collect();
-        let known = std::mem::replace(&mut *self.failed.lock().unwrap_or_else(PoisonError::into_inner), failing);
-        if let Some((_, error)) = failed.into_iter().find(|(name, _)| looked.is_empty() || !known.contains(name)) {
-            return Err(error);
-        }
+        let ready = self.failing_again(failed, looked.is_empty())?;
         // Files that are new settle together, or the order of their names would be lost.
         let now = Instant::now();
         let look = |(name, since, stamp, second)| (name, Look { stamp, second, since: Option::unwrap_or(since, now) });
         self.looked = Arc::new(looked.into_iter().map(look).collect());
-        let mut scan = Scan { ready: Vec::new(), wait: None, strays };
+        let mut scan = Scan { ready, wait: None, strays };
         for (name, look) in &*self.looked {
             match self.settle.checked_sub(now.duration_since(look.since)).filter(|left| !left.is_zero()) {
                 None => scan.ready.push(name.clone()),
@@ -62,6 +57,22 @@ impl Folder {
             }
         }
         Ok(scan)
+    }
+
+    /// Only a file that fails again lets the others pass. Where there is no other, such files are given back to be tried: the folder is
+    /// not empty, and reading them says why without stopping what waits for the folder.
+    fn failing_again(&self, failed: Vec<(String, io::Error)>, are_all: bool) -> io::Result<Vec<String>> {
+        let names: Vec<String> = failed.iter().map(|(name, _)| name.clone()).collect();
+        let failing = names.iter().cloned().collect();
+        let known = std::mem::replace(&mut *self.failed.lock().unwrap_or_else(PoisonError::into_inner), failing);
+        if let Some((_, error)) = failed.into_iter().find(|(name, _)| !known.contains(name)) {
+            return Err(error);
+        }
+        if names.is_empty() || !are_all {
+            return Ok(Vec::new());
+        }
+        // A folder that may be listed and not entered is at fault itself.
+        fs::metadata(self.path.join(".")).map(|_| names)
     }
 
     /// All names, one by one: there may be millions. A listing that breaks off is no shorter one: later files would pass earlier ones.
@@ -175,7 +186,9 @@ mod tests {
         assert!(fs::read_dir(&long).is_ok());
         let drop = || Folder::new(long.as_str().into(), vec!["*.csv".into()], Duration::ZERO);
         let mut alone = drop();
-        assert!(alone.scan().is_err() && alone.scan().is_err());
+        assert!(alone.scan().is_err());
+        // Every scan failed for it: nothing more was fetched, and later objects waited for good.
+        assert_eq!(alone.scan().unwrap().ready.len(), 1);
         // After one failed look a later file was read before it.
         fs::write(folder.path().join("b.csv"), "").unwrap();
         let mut both = drop();
