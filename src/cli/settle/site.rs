@@ -114,16 +114,10 @@ async fn list(sites: &Sites, format: output::Format) -> anyhow::Result<()> {
 }
 
 async fn end(sites: &Sites, institution: &str) -> anyhow::Result<ExitCode> {
-    let site = sites.find(institution).await.map_err(|error| error.fault())?;
-    // Its keys first: the partner API asks for nothing else, and an institution that is ended is not found again.
-    if let Some(site) = site {
-        let holder = format!("{}:{institution}", site.partner);
-        for key in keys::of(&sites.store, &holder).await.map_err(|error| error.fault())? {
-            keys::retire(&sites.store, &holder, key.serial).await.map_err(|error| error.fault())?;
-        }
-    }
+    // Whether it is connected or not: the partner API asks for nothing but the key.
+    let retired = keys::retire_seat(&sites.store, institution).await.map_err(|error| error.fault())?;
     let ended = sites.end(institution).await.map_err(|error| error.fault())?;
-    Ok(output::findings(!ended))
+    Ok(output::findings(!ended && !retired))
 }
 
 #[cfg(test)]
@@ -146,5 +140,22 @@ mod tests {
         sites.store.write("ALTER TABLE away RENAME TO partner_key", &[]).await.unwrap();
         end(&sites, "H1").await.unwrap();
         assert_ne!(keys::of(&sites.store, "hospitals:H1").await.unwrap()[0].valid_to, 0);
+    }
+
+    /// Keys stayed good after a `connect` that failed, and under an earlier partner; no command could end them.
+    #[tokio::test]
+    async fn an_end_finds_every_key_of_the_institution_and_no_other() {
+        let dir = tempfile::tempdir().unwrap();
+        let sites = Sites { store: Store::scratch(dir.path()).await.unwrap(), keys: Keys::dry_run() };
+        let public = algorithm::generate(Algorithm::Ed25519).unwrap().1;
+        let holders =
+            [("hospitals:H1", true), ("pharmacies:H1", true), ("hospitals:XH1", false), ("hospitals:H10", false), ("H1", false)];
+        for (holder, _) in holders {
+            add(&sites.store, holder, public.as_ref()).await.unwrap();
+        }
+        assert_eq!(end(&sites, "H1").await.unwrap(), ExitCode::SUCCESS);
+        for (holder, is_ended) in holders {
+            assert_eq!(keys::of(&sites.store, holder).await.unwrap()[0].valid_to != 0, is_ended, "{holder}");
+        }
     }
 }

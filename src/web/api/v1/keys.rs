@@ -125,7 +125,14 @@ pub async fn retire(store: &Store, partner: &str, serial: i64) -> Result<bool, E
     Ok(store.write(END, &[partner.into(), serial.into(), clock::millis().into()]).await? > 0)
 }
 
-/// The same by another key of the partner, which must still be good: two that end each other would leave none.
+/// The same for all keys of an institution, under whichever partner; says whether there was one to end.
+pub async fn retire_seat(store: &Store, institution: &str) -> Result<bool, Error> {
+    let sql = "UPDATE partner_key SET valid_to = $2 \
+               WHERE substr(partner, length(partner) - length($1) + 1) = $1 AND (valid_to = 0 OR valid_to > $2)";
+    Ok(store.write(sql, &[format!(":{institution}").into(), clock::millis().into()]).await? > 0)
+}
+
+/// Ends a key by another key of the partner, which must still be good: two that end each other would leave none.
 async fn retire_by(store: &Store, caller: &Caller, serial: i64) -> Result<bool, Problem> {
     let (mut tx, partner) = (store.begin().await?, caller.partner.as_str());
     tx.take_turn(&format!("keys of {partner}")).await?;
