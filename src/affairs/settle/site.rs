@@ -34,15 +34,19 @@ pub struct Sites {
 
 const COLUMNS: &str = "institution, partner, networks, added_at, ended_at, secret, old_secret, old_until";
 
+/// A secret for [`Sites::connect`].
+pub fn fresh_secret() -> String {
+    let mut bytes = [0_u8; 32];
+    rand::rng().fill_bytes(&mut bytes);
+    hex::encode(bytes)
+}
+
 impl Sites {
-    /// Connects an institution, or gives a connected one the next secret, and returns that: it is shown once.
+    /// Connects an institution, or gives a connected one the next secret.
     ///
     /// # Errors
     /// When the store fails.
-    pub async fn connect(&self, institution: &str, partner: &str, networks: &[String]) -> Result<String, Error> {
-        let mut bytes = [0_u8; 32];
-        rand::rng().fill_bytes(&mut bytes);
-        let secret = hex::encode(bytes);
+    pub async fn connect(&self, institution: &str, partner: &str, networks: &[String], secret: &str) -> Result<(), Error> {
         let now = clock::millis();
         let sql = "INSERT INTO aid_site (institution, partner, networks, secret, old_secret, old_until, added_at, ended_at) \
                    VALUES ($1, $2, $3, $4, '', 0, $5, 0) ON CONFLICT (institution) DO UPDATE SET partner = excluded.partner, \
@@ -56,8 +60,7 @@ impl Sites {
             now.into(),
             (now + OVERLAP).into(),
         ];
-        self.store.write(sql, &args).await?;
-        Ok(secret)
+        self.store.write(sql, &args).await.map(drop)
     }
 
     /// An institution that is connected now.

@@ -59,7 +59,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let network = ["127.0.0.0/8".parse().map_err(|error| failed(&error))?];
     let mut connected = Vec::new();
     for (institution, partner, ..) in SITES {
-        connected.push(connect(&sites, institution, partner, &network, args.public.as_deref()).await?);
+        connected.push(connect(&sites, institution, partner, &network, args.public.as_deref(), |_| Ok(())).await?);
     }
     known(&hub).await?;
     let listen = running.listen.map(|listen| listen.to_string()).unwrap_or_default();

@@ -1,11 +1,11 @@
 //! `civilhub settle site connect|list|end`
 
-use std::process::ExitCode;
+use std::{io::Write, process::ExitCode};
 
 use serde_json::{Value, json};
 
 use super::super::{Global, output};
-use affairs::settle::site::Sites;
+use affairs::settle::site::{Sites, fresh_secret};
 use base::{
     clock,
     error::{Code, Fault, Faults},
@@ -61,7 +61,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
                 let fault = Fault::new(NOT_CONNECTED, format!("`{partner}` is no partner that may settle"));
                 return Err(fault.expected("hospitals, pharmacies or a partner whose file has `may = [\"settlement\"]`").into());
             }
-            output::json(&connect(&sites, &institution, &partner, &network, public.as_deref()).await?)?;
+            connect(&sites, &institution, &partner, &network, public.as_deref(), show).await?;
         }
         Command::List(format) => list(&sites, format).await?,
         Command::End { institution } => return end(&sites, &institution).await,
@@ -69,13 +69,19 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     Ok(ExitCode::SUCCESS)
 }
 
-/// Connects an institution; what its engineer has to know.
+/// Fails without a reader, as [`output::json`] does not. In one piece: a reader may leave after the line that it wants.
+fn show(answer: &Value) -> std::io::Result<()> {
+    std::io::stdout().lock().write_all(format!("{answer:#}\n").as_bytes())
+}
+
+/// Connects an institution; what its engineer has to know, which `show` gets before the secret is stored.
 pub(super) async fn connect(
     sites: &Sites,
     institution: &str,
     partner: &str,
     networks: &[Network],
     public: Option<&str>,
+    show: fn(&Value) -> std::io::Result<()>,
 ) -> anyhow::Result<Value> {
     let plain = (2..=32).contains(&institution.len()) && institution.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'_');
     if !plain {
@@ -89,8 +95,16 @@ pub(super) async fn connect(
         let added = add(&sites.store, &format!("{partner}:{institution}"), key.as_ref()).await?;
         answer["keyid"] = added.id().into();
     }
+    let secret = fresh_secret();
+    answer["secret"] = secret.as_str().into();
+    show(&answer).map_err(|error| {
+        Fault::new(NOT_CONNECTED, format!("the secret cannot be shown: {}", error.kind())).hint("give the command again")
+    })?;
     // Last: after a secret that nobody was shown, the next one would end the one in use at once.
-    answer["secret"] = sites.connect(institution, partner, &networks).await.map_err(|error| error.fault())?.into();
+    sites.connect(institution, partner, &networks, &secret).await.map_err(|error| {
+        output::remark(format_args!("do not hand this secret on: give the command again"));
+        error.fault()
+    })?;
     Ok(answer)
 }
 
@@ -128,13 +142,14 @@ mod tests {
 
     /// `connect` used up the secret that the hospital had; `end` left its keys good, also when it was given again.
     #[tokio::test]
-    async fn a_command_that_fails_at_the_keys_can_be_given_again() {
+    async fn a_command_that_fails_halfway_can_be_given_again() {
         let dir = tempfile::tempdir().unwrap();
         let sites = Sites { store: Store::scratch(dir.path()).await.unwrap(), keys: Keys::dry_run() };
         let public = algorithm::generate(Algorithm::Ed25519).unwrap().1.write();
-        let first = connect(&sites, "H1", "hospitals", &[], Some(&public)).await.unwrap();
+        let first = connect(&sites, "H1", "hospitals", &[], Some(&public), |_| Ok(())).await.unwrap();
+        assert!(connect(&sites, "H1", "hospitals", &[], None, |_| Err(std::io::ErrorKind::BrokenPipe.into())).await.is_err());
         sites.store.write("ALTER TABLE partner_key RENAME TO away", &[]).await.unwrap();
-        assert!(connect(&sites, "H1", "hospitals", &[], Some(&public)).await.is_err());
+        assert!(connect(&sites, "H1", "hospitals", &[], Some(&public), |_| Ok(())).await.is_err());
         assert_eq!(json!(sites.find("H1").await.unwrap().unwrap().secrets), json!([first["secret"]]));
         assert!(end(&sites, "H1").await.is_err());
         sites.store.write("ALTER TABLE away RENAME TO partner_key", &[]).await.unwrap();

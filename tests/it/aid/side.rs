@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
-use affairs::settle::site::Sites;
+use affairs::settle::site::{Sites, fresh_secret};
 use axum::http::{HeaderMap, HeaderValue};
 use base::{
     clock,
@@ -92,7 +92,8 @@ impl Side {
     async fn connect(&mut self, hub: &Arc<Hub>) {
         let sites = Sites { store: hub.store.clone(), keys: hub.keys.clone() };
         for (institution, partner) in [(FIRST, "hospitals"), (SECOND, "hospitals"), (PHARMACY, "pharmacies")] {
-            let secret = sites.connect(institution, partner, &["127.0.0.0/8".to_owned()]).await.unwrap();
+            let secret = fresh_secret();
+            sites.connect(institution, partner, &["127.0.0.0/8".to_owned()], &secret).await.unwrap();
             let (key, public) = algorithm::generate(Algorithm::Ed25519).unwrap();
             let added =
                 keys::add(&hub.store, &format!("{partner}:{institution}"), public.as_ref(), "test").await.unwrap().unwrap();
