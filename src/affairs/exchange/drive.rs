@@ -10,7 +10,7 @@ use futures_util::{StreamExt, stream};
 use serde_json::{Value, json};
 
 use super::{
-    BAD_ANSWER, NO_AGREEMENT, Provider, REVOKED, Reply, UNAVAILABLE, WRONG_SUBJECT,
+    BAD_ANSWER, NO_AGREEMENT, NOT_SENT, Provider, REVOKED, Reply, UNAVAILABLE, WRONG_SUBJECT,
     answer::{self, Taken, refusal},
     book::Books,
     due::{self, Query},
@@ -211,10 +211,14 @@ pub fn pause(attempts: i64) -> i64 {
     PAUSE.saturating_mul(1 << attempts.clamp(0, 16)).min(LONGEST_PAUSE)
 }
 
-/// Overdue queries: their report can be issued without them. Those whose answers were refused have failed.
+/// Overdue queries: their report can be issued without them. Those whose answers were refused have failed. One that was never
+/// tried, or whose only file was never put, says so: without a code it would be the silence of its provider.
 async fn expire(books: &Books, now: i64) -> Result<usize, Error> {
-    let sql = "UPDATE verification_query SET state = CASE WHEN fault IN ($2, $3) THEN 'FAILED' ELSE 'EXPIRED' END \
+    let sql = "UPDATE verification_query SET state = CASE WHEN fault IN ($2, $3) THEN 'FAILED' ELSE 'EXPIRED' END, \
+               fault = CASE WHEN fault = '' AND (attempts = 0 OR attempts = 1 AND state = 'SENT' AND EXISTS \
+               (SELECT 1 FROM verification_file f WHERE f.name = verification_query.file AND f.state IN ('MADE', 'VOID'))) \
+               THEN $4 ELSE fault END \
                WHERE state IN ('CREATED', 'SENT', 'ACKED') AND due_at <= $1";
-    let args = [now.into(), BAD_ANSWER.to_string().into(), WRONG_SUBJECT.to_string().into()];
+    let args = [now.into(), BAD_ANSWER.to_string().into(), WRONG_SUBJECT.to_string().into(), NOT_SENT.to_string().into()];
     Ok(usize::try_from(books.store.write(sql, &args).await?).unwrap_or_default())
 }

@@ -65,6 +65,8 @@ pub const NO_REQUEST: Code = Code::new(6714);
 pub const NO_AGREEMENT: Code = Code::new(6715);
 /// Nobody is connected who answers this kind of query.
 pub const NOT_ANSWERED: Code = Code::new(6716);
+/// The time of a query ran out before it had left the hub.
+pub const NOT_SENT: Code = Code::new(6718);
 
 /// A person as a provider may know it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]

@@ -105,6 +105,7 @@ pub async fn compare(street: &Street, count: usize) {
             "WITHIN"
         };
         let result = if missing.is_empty() { so_far } else { "PARTIAL" };
+        let so_far = (report["coverage"]["answered"] != 0).then_some(so_far);
         assert_eq!((&report["result"], &report["result_of_answers"]), (&json!(result), &json!(so_far)), "HD-{place}");
     }
     let sql = "SELECT provider, state, outcome, COUNT(*) FROM verification_query GROUP BY provider, state, outcome";

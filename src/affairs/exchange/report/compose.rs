@@ -160,6 +160,8 @@ pub(super) fn compose(books: &Books, head: &Row, queries: &[&Row]) -> Result<Val
     let per_capita = found.total() / heads;
     let discrepancies = discrepancies(&found, &told);
     let so_far = match limit {
+        // Nobody has said that there is nothing.
+        _ if answers.is_empty() => None,
         Some(limit) if per_capita > limit => Some("EXCEED"),
         _ if !discrepancies.is_empty() => Some("INCONSISTENT"),
         // Rates are not the hub's business, so it cannot tell.

@@ -17,6 +17,7 @@ use super::{
             send::{make, send},
             take::take,
         },
+        report,
         request::{begin, query_no},
     },
     Desk, Street, WIFE, ask, desk, paper,
@@ -195,5 +196,25 @@ async fn half_a_file_counts_once_however_long_the_store_fails() {
         let file = store.read("SELECT state, refusals FROM verification_file", &[]).await.unwrap();
         assert_eq!((file[0].str(0), file[0].int(1)), ("MADE", 1), "{failing}");
         assert_eq!(states(&desk).await, ["SENT"], "{failing}");
+    }
+}
+
+/// After a stop of the hub the report blamed a bank that was never asked, and by no answer at all the household was `WITHIN`.
+#[tokio::test]
+async fn a_query_that_never_left_is_not_the_silence_of_its_bank() {
+    for (file, code) in [("none", "CH-6718"), ("made", "CH-6718"), ("put", "")] {
+        let desk = desk().await;
+        authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
+        begin(&desk.books, &ask(json!({ "providers": ["CITIC"] })), "operator").await.unwrap();
+        if file == "made" {
+            make(&desk.books, &desk.agreements, "CITIC", Form::Csv, clock::millis()).await.unwrap();
+        } else if file == "put" {
+            assert_eq!(sent(&desk).await, 1);
+        }
+        house(&desk.books, clock::millis() + 60 * clock::DAY_MS).await.unwrap();
+        let told = report::newest(&desk.books, "HD1").await.unwrap().unwrap();
+        let why = &told["coverage"]["missing"][0]["queries"][0];
+        assert_eq!(why, &json!({ "member": 0, "state": "EXPIRED", "code": code }), "{file}");
+        assert_eq!((told["result"].as_str(), told["result_of_answers"].as_str()), (Some("PARTIAL"), None), "{file}");
     }
 }
