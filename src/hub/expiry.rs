@@ -9,7 +9,7 @@ use base::clock;
 use pipeline::deliver::mailbox;
 use store::{Arg, Error, Store};
 
-/// So long a repeat of a delivery is recognised by its id.
+/// So long a repeat of a delivery is recognised by its id; and so long at most a copy waits for a partner that may still need it.
 const REPEATS: i64 = 30 * clock::DAY_MS;
 /// A stored answer of the partner API is good so long.
 const ANSWERS: i64 = 2 * clock::DAY_MS;
@@ -25,12 +25,15 @@ pub async fn forget(store: &Store, now: i64, cancel: &CancellationToken) {
         // By the clock that judges signatures.
         ("api_nonce", "expires_at", clock::machine().unix_timestamp() * 1000),
         ("api_answer", "at", now - ANSWERS),
-        ("partner_resend", "at", now - COPIES),
         ("partner_file_item", "at", now - REPEATS),
         // Older deliveries that are pushed again the fence recognises by their content.
         ("push_seen", "at", now - REPEATS),
     ] {
         done.push(in_steps(store, &oldest(table, time, ""), &[before.into()], cancel).await);
+    }
+    // An open one is ended by who sends it. One that is lost may have waited for a month, and its partner is still to read that.
+    for (only, kept) in [("state IN ('sent', 'refused') AND", COPIES), ("state = 'lost' AND", 2 * REPEATS)] {
+        done.push(in_steps(store, &oldest("partner_resend", "at", only), &[(now - kept).into()], cancel).await);
     }
     // The last one says that its partner has ever fetched anything.
     let fetched =
@@ -39,7 +42,7 @@ pub async fn forget(store: &Store, now: i64, cancel: &CancellationToken) {
     // Of one that was given up only rows for the ledger are left, and its partner may speak of it at any time.
     let files = "UPDATE partner_file SET body = '' WHERE at < $1 AND body <> '' AND state NOT IN ('MADE', 'VOID')";
     done.push(store.write(files, &[(now - COPIES).into()]).await.map(drop));
-    done.push(copies(store, now - COPIES, cancel).await);
+    done.push(copies(store, now, cancel).await);
     done.push(acknowledged(store, now - REPEATS, cancel).await);
     if let Some(error) = done.into_iter().find_map(Result::err) {
         tracing::warn!(%error, "what was kept for partners for some days is forgotten a minute later");
@@ -59,12 +62,17 @@ async fn in_steps(store: &Store, sql: &str, args: &[Arg], cancel: &CancellationT
 }
 
 /// Partner by partner, as their index has them; also of those that have left.
-async fn copies(store: &Store, before: i64, cancel: &CancellationToken) -> Result<(), Error> {
+async fn copies(store: &Store, now: i64, cancel: &CancellationToken) -> Result<(), Error> {
     let (sql, mut partner) = (oldest("partner_sent", "at", "partner = $2 AND"), String::new());
     loop {
         let next = "SELECT partner FROM partner_sent WHERE partner > $1 ORDER BY partner LIMIT 1";
         let Some(row) = store.read(next, &[partner.into()]).await?.pop() else { return Ok(()) };
         partner = row.text(0);
+        // All stay from the oldest that is asked for again: its bytes may lie in the row of another.
+        let asked = "SELECT COALESCE(MIN((SELECT s.at FROM partner_sent s WHERE s.delivery_id = r.delivery_id)), $2) \
+                     FROM partner_resend r WHERE r.state = 'open' AND r.partner = $1";
+        let wanted = store.read(asked, &[partner.as_str().into(), now.into()]).await?.first().map_or(now, |row| row.int(0));
+        let before = wanted.clamp(now - REPEATS, now - COPIES);
         in_steps(store, &sql, &[before.into(), partner.as_str().into()], cancel).await?;
     }
 }

@@ -6,13 +6,19 @@ use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::Hub;
-use base::envelope::{Delivery, DeliveryId, Event, Outcome, Written};
+use base::{
+    envelope::{Delivery, DeliveryId, Event, Outcome, Written},
+    error::Code,
+};
 use pipeline::deliver::{lane::Lane, webhook::KEY_HELD};
 use store::{
     Arg, Error,
     copies::Kept,
     ledger::{Entry, Kind, chain::Chain},
 };
+
+/// The copy of a delivery that was asked for again is gone or damaged.
+const LOST: Code = Code::new(6908);
 
 const EVERY: Duration = Duration::from_secs(1);
 /// Longest pause that a receiver may ask for.
@@ -72,7 +78,7 @@ const SETTLE: &str = "UPDATE partner_resend SET state = value ->> 1 FROM {rows} 
 
 /// The next ones in the order in which they were delivered; those that cannot go are settled.
 async fn due(hub: &Hub, lane: &Lane, boxed: bool) -> Result<(Vec<Asked>, Vec<Delivery>), Error> {
-    let sql = "SELECT r.id, r.delivery_id FROM partner_resend r JOIN partner_sent s ON s.delivery_id = r.delivery_id \
+    let sql = "SELECT r.id, r.delivery_id FROM partner_resend r LEFT JOIN partner_sent s ON s.delivery_id = r.delivery_id \
                WHERE r.state = 'open' AND r.partner = $1 \
                AND NOT EXISTS (SELECT 1 FROM control WHERE kind = 'partner' AND name = r.partner AND paused = 1) \
                ORDER BY r.at, s.at, s.turn, r.id LIMIT $2";
@@ -95,8 +101,12 @@ async fn due(hub: &Hub, lane: &Lane, boxed: bool) -> Result<(Vec<Asked>, Vec<Del
         batch.push(Delivery { id: DeliveryId::new(name.as_str()), event: Arc::new(less.map_or(event, Event::written)) });
         asked.push(Asked { id, delivery });
     }
+    let lost = ended.iter().filter(|(_, state)| *state == "lost").count();
     if !ended.is_empty() {
         hub.store.write(SETTLE, &[Arg::rows(ended)]).await?;
+    }
+    if lost > 0 {
+        tracing::error!(subscription = %partner, code = %LOST, deliveries = lost, "what was asked for again has no copy any more");
     }
     Ok((asked, batch))
 }

@@ -133,6 +133,11 @@ async fn nothing_is_sent_again_under_an_agreement_that_has_ended() {
     let state = async || side.get(&path).await["resends"][0]["state"].clone();
     eventually(Duration::from_secs(20), "it is dealt with", async || state().await != "open").await;
     assert_eq!(state().await, "refused");
+    // One whose copy had gone stayed open.
+    let store = &side.running.hub.store;
+    store.write("DELETE FROM partner_sent", &[]).await.unwrap();
+    store.write("UPDATE partner_resend SET state = 'open'", &[]).await.unwrap();
+    eventually(Duration::from_secs(20), "it is lost", async || state().await == "lost").await;
     side.running.stop().await;
 }
 

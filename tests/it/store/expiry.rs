@@ -19,6 +19,7 @@ const NOW: i64 = 100 * DAY;
 
 on_both! {
     many_copies_go_in_steps_and_young_ones_stay
+    a_copy_that_is_asked_for_again_waits_thirty_days
     ids_of_pushes_stay_thirty_days
     files_that_a_partner_has_fetched_go_but_for_the_last
     a_refused_file_goes_when_its_letter_is_closed
@@ -46,6 +47,24 @@ async fn many_copies_go_in_steps_and_young_ones_stay(db: Db) {
     let left = store.read("SELECT partner, at FROM partner_sent ORDER BY partner", &[]).await.unwrap();
     let left: Vec<(String, i64)> = left.iter().map(|row| (row.text(0), row.int(1))).collect();
     assert_eq!(left, [("a-bank".to_owned(), over), ("young".to_owned(), NOW)]);
+}
+
+/// It went after seven days, and so did the request for it, without a word.
+async fn a_copy_that_is_asked_for_again_waits_thirty_days(db: Db) {
+    let store = db.open().await;
+    let copies = [("a1", 10), ("a2", 9), ("b1", 9), ("c1", 31), ("d1", 8), ("d2", 1)].map(|(id, days)| (id, NOW - days * DAY));
+    let sql = "INSERT INTO partner_sent (delivery_id, partner, dataset, at, body) \
+               SELECT value ->> 0, SUBSTR(value ->> 0, 1, 1), 'person', CAST(value ->> 1 AS BIGINT), '' FROM {rows}";
+    store.write(sql, &[Arg::rows(copies)]).await.unwrap();
+    let asked = [("a2", "open"), ("b0", "lost"), ("b1", "sent"), ("c1", "open"), ("d2", "open")];
+    let sql = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) \
+               SELECT value ->> 0, SUBSTR(value ->> 0, 1, 1), value ->> 0, value ->> 1, CAST($2 AS BIGINT) FROM {rows}";
+    store.write(sql, &[Arg::rows(asked), (NOW - 8 * DAY).into()]).await.unwrap();
+    forget(&store, NOW, &CancellationToken::new()).await;
+    for (table, expected) in [("partner_sent", "a2 d2"), ("partner_resend", "a2 b0 c1 d2")] {
+        let left = store.read(&format!("SELECT delivery_id FROM {table} ORDER BY delivery_id"), &[]).await.unwrap();
+        assert_eq!(left.iter().map(|row| row.text(0)).collect::<Vec<_>>().join(" "), expected, "{table}");
+    }
 }
 
 async fn files_that_a_partner_has_fetched_go_but_for_the_last(db: Db) {
