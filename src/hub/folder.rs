@@ -36,6 +36,9 @@ const MOST: usize = 1000;
 const TRIES: i64 = 5;
 const EVERY: Duration = Duration::from_secs(1);
 
+/// Ends a file that its partner wants again and cannot have.
+const NOT_AGAIN: &str = "UPDATE partner_file SET state = 'REFUSED', body = '' WHERE name = $1 AND state = 'MADE'";
+
 /// What a partner says of a file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Said {
@@ -95,8 +98,7 @@ impl Folder {
             self.void(name, &[]).await?;
         } else {
             tracing::error!(subscription = %self.partner, code = %REFUSED, file = name, "a file that a partner wants again is damaged");
-            let sql = "UPDATE partner_file SET state = 'REFUSED', body = '' WHERE name = $1 AND state = 'MADE'";
-            store.write(sql, &[name.into()]).await?;
+            store.write(NOT_AGAIN, &[name.into()]).await?;
         }
         Ok(None)
     }
@@ -145,6 +147,11 @@ impl Folder {
     async fn put(&self, sql: &str, which: Arg) -> Result<(), Fault> {
         for row in self.hub.store.read(sql, &[which]).await.map_err(|error| error.fault())? {
             let Some(bytes) = self.bytes(&row).await.map_err(|error| error.fault())? else { continue };
+            if row.int(3) > 0 && self.is_outdated(&bytes) {
+                tracing::error!(subscription = %self.partner, code = %REFUSED, file = row.str(0), "a file that a partner wants again may leave no more");
+                self.hub.store.write(NOT_AGAIN, &[row.text(0).into()]).await.map_err(|error| error.fault())?;
+                continue;
+            }
             self.files.put(&format!("{}.REQ", row.text(0)), &bytes).await?;
             let sql = "UPDATE partner_file SET state = 'PUT', tries = tries + 1 WHERE name = $1 AND state = 'MADE'";
             self.hub.store.write(sql, &[row.text(0).into()]).await.map_err(|error| error.fault())?;
@@ -224,7 +231,7 @@ impl Folder {
             let sql = "UPDATE partner_file SET state = 'ACKED', body = '' WHERE name = $1 AND state <> 'VOID'";
             return store.write(sql, &[stem.into()]).await.map(|_| ());
         }
-        // After a week its bytes are gone.
+        // After thirty days its bytes are gone.
         let sql = "UPDATE partner_file SET state = 'MADE' WHERE name = $1 AND state = 'PUT' AND tries < $2 AND body <> ''";
         if said == Said::Damaged && store.write(sql, &[stem.into(), TRIES.into()]).await? == 1 {
             return Ok(());

@@ -27,7 +27,7 @@ impl Folder {
             self.hub.store.read(sql, &[self.partner.as_str().into(), self.opened.into(), clock::today_in_digits().into()]).await?
         {
             let Some(bytes) = self.bytes(&file).await? else { continue };
-            if events(&bytes).any(|event| self.is_outdated(event.as_ref())) {
+            if self.is_outdated(&bytes) {
                 let proofs: Vec<Proof> = events(&bytes).flatten().map(|event| self.proof(file.str(0), &event)).collect();
                 self.void(file.str(0), &proofs).await?;
             }
@@ -35,9 +35,10 @@ impl Folder {
         Ok(())
     }
 
-    fn is_outdated(&self, event: Option<&Event>) -> bool {
+    /// Whether a file holds something that may leave no more.
+    pub(super) fn is_outdated(&self, bytes: &[u8]) -> bool {
         let permit = |event: &Event| self.hub.agreements.permit(&self.partner.as_str().into(), event, clock::today());
-        !matches!(event.map(permit), Some(Ok(None)))
+        events(bytes).any(|event| !matches!(event.as_ref().map(permit), Some(Ok(None))))
     }
 
     fn proof(&self, name: &str, event: &Event) -> Proof {

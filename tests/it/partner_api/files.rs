@@ -87,10 +87,17 @@ async fn a_file_that_could_not_be_put_does_not_outlive_its_agreement() {
     side.publish("220171UD2017070100000001").await;
     let is_made = async || !side.running.hub.store.read("SELECT name FROM partner_file", &[]).await.unwrap().is_empty();
     eventually(Duration::from_secs(30), "the file is made", is_made).await;
+    let first = side.running.hub.store.read("SELECT body FROM partner_file", &[]).await.unwrap()[0].text(0);
     side.running.stop().await;
     std::fs::remove_file(&out).unwrap();
     let (_, running) = start(side.dir.path(), &[("finance", &text.replace("amount = \"plain\"", ""))]).await;
     running.wait_until_drained().await;
+    // Nor does one that its partner wants again: the first file stands for it.
+    let store = &running.hub.store;
+    let sql = "UPDATE partner_file SET state = 'MADE', tries = 1, body = $1 WHERE state = 'VOID'";
+    assert_eq!(store.write(sql, &[first.into()]).await.unwrap(), 1);
+    let sql = "SELECT name FROM partner_file WHERE state = 'REFUSED'";
+    eventually(Duration::from_secs(20), "it is given up", async || store.read(sql, &[]).await.unwrap().len() == 1).await;
     running.stop().await;
     let files: Vec<String> = listed(&out).iter().map(|name| std::fs::read_to_string(out.join(name)).unwrap()).collect();
     assert!(matches!(&files[..], [file] if file.contains("220171UD2017070100000001") && !file.contains("480.00")), "{files:?}");

@@ -74,6 +74,8 @@ async fn files_that_a_partner_has_fetched_go_but_for_the_last(db: Db) {
         ("a2", "PUT", 2),
         ("a3", "ACKED", NOW),
         ("a4", "ACKED", NOW),
+        ("a5", "PUT", NOW - 8 * DAY),
+        ("a6", "REFUSED", NOW - 8 * DAY),
         ("b1", "ACKED", 1),
         ("b2", "ACKED", 2),
         ("b3", "VOID", 2),
@@ -83,7 +85,7 @@ async fn files_that_a_partner_has_fetched_go_but_for_the_last(db: Db) {
     store.write(sql, &[Arg::rows(files)]).await.unwrap();
     forget(&store, NOW, &CancellationToken::new()).await;
     let left = store.read("SELECT name || body FROM partner_file ORDER BY name", &[]).await.unwrap();
-    assert_eq!(left.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["a2", "a3+", "a4+", "b2", "b3+"]);
+    assert_eq!(left.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["a2", "a3+", "a4+", "a5+", "a6", "b2", "b3+"]);
 }
 
 async fn a_refused_file_goes_when_its_letter_is_closed(db: Db) {
