@@ -31,8 +31,8 @@ pub async fn forget(store: &Store, now: i64, cancel: &CancellationToken) {
     ] {
         done.push(in_steps(store, &oldest(table, time, ""), &[before.into()], cancel).await);
     }
-    // An open one is ended by who sends it. One that is lost may have waited for a month, and its partner is still to read that.
-    for (only, kept) in [("state IN ('sent', 'refused') AND", COPIES), ("state = 'lost' AND", 2 * REPEATS)] {
+    // An open one is ended by who sends it. One that failed may have waited for a month, and its partner is still to read that.
+    for (only, kept) in [("state = 'sent' AND", COPIES), ("state IN ('lost', 'refused') AND", 2 * REPEATS)] {
         done.push(in_steps(store, &oldest("partner_resend", "at", only), &[(now - kept).into()], cancel).await);
     }
     // The last one says that its partner has ever fetched anything.
@@ -65,17 +65,17 @@ async fn in_steps(store: &Store, sql: &str, args: &[Arg], cancel: &CancellationT
 
 /// Partner by partner, as their index has them; also of those that have left.
 async fn copies(store: &Store, now: i64, cancel: &CancellationToken) -> Result<(), Error> {
-    let (sql, mut partner) = (oldest("partner_sent", "at", "partner = $2 AND"), String::new());
+    // With one that is asked for again stays its batch, which has one time: its bytes may lie in the row of another.
+    let asked = "SELECT DISTINCT s.at FROM partner_resend r JOIN partner_sent s ON s.delivery_id = r.delivery_id \
+                 WHERE r.state = 'open' AND r.partner = $2";
+    let only = format!("partner = $2 AND (at < $3 OR at NOT IN ({asked})) AND");
+    let (sql, mut partner) = (oldest("partner_sent", "at", &only), String::new());
     loop {
         let next = "SELECT partner FROM partner_sent WHERE partner > $1 ORDER BY partner LIMIT 1";
         let Some(row) = store.read(next, &[partner.into()]).await?.pop() else { return Ok(()) };
         partner = row.text(0);
-        // All stay from the oldest that is asked for again: its bytes may lie in the row of another.
-        let asked = "SELECT COALESCE(MIN((SELECT s.at FROM partner_sent s WHERE s.delivery_id = r.delivery_id)), $2) \
-                     FROM partner_resend r WHERE r.state = 'open' AND r.partner = $1";
-        let wanted = store.read(asked, &[partner.as_str().into(), now.into()]).await?.first().map_or(now, |row| row.int(0));
-        let before = wanted.clamp(now - REPEATS, now - COPIES);
-        in_steps(store, &sql, &[before.into(), partner.as_str().into()], cancel).await?;
+        let args = [(now - COPIES).into(), partner.as_str().into(), (now - REPEATS).into()];
+        in_steps(store, &sql, &args, cancel).await?;
     }
 }
 

@@ -52,16 +52,18 @@ async fn many_copies_go_in_steps_and_young_ones_stay(db: Db) {
 /// It went after seven days, and so did the request for it, without a word.
 async fn a_copy_that_is_asked_for_again_waits_thirty_days(db: Db) {
     let store = db.open().await;
-    let copies = [("a1", 10), ("a2", 9), ("b1", 9), ("c1", 31), ("d1", 8), ("d2", 1)].map(|(id, days)| (id, NOW - days * DAY));
+    // `a3` is of the batch of `a2`; `a4` is not, and nobody has asked for it.
+    let copies = [("a1", 10), ("a2", 9), ("a3", 9), ("a4", 8), ("b1", 9), ("c1", 31), ("d1", 8), ("d2", 1)];
+    let copies = copies.map(|(id, days)| (id, NOW - days * DAY));
     let sql = "INSERT INTO partner_sent (delivery_id, partner, dataset, at, body) \
                SELECT value ->> 0, SUBSTR(value ->> 0, 1, 1), 'person', CAST(value ->> 1 AS BIGINT), '' FROM {rows}";
     store.write(sql, &[Arg::rows(copies)]).await.unwrap();
-    let asked = [("a2", "open"), ("b0", "lost"), ("b1", "sent"), ("c1", "open"), ("d2", "open")];
+    let asked = [("a2", "open"), ("b0", "lost"), ("b1", "sent"), ("b2", "refused"), ("c1", "open"), ("d2", "open")];
     let sql = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) \
                SELECT value ->> 0, SUBSTR(value ->> 0, 1, 1), value ->> 0, value ->> 1, CAST($2 AS BIGINT) FROM {rows}";
     store.write(sql, &[Arg::rows(asked), (NOW - 8 * DAY).into()]).await.unwrap();
     forget(&store, NOW, &CancellationToken::new()).await;
-    for (table, expected) in [("partner_sent", "a2 d2"), ("partner_resend", "a2 b0 c1 d2")] {
+    for (table, expected) in [("partner_sent", "a2 a3 d2"), ("partner_resend", "a2 b0 b2 c1 d2")] {
         let left = store.read(&format!("SELECT delivery_id FROM {table} ORDER BY delivery_id"), &[]).await.unwrap();
         assert_eq!(left.iter().map(|row| row.text(0)).collect::<Vec<_>>().join(" "), expected, "{table}");
     }
