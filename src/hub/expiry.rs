@@ -40,9 +40,11 @@ pub async fn forget(store: &Store, now: i64, cancel: &CancellationToken) {
         "state = 'ACKED' AND name NOT IN (SELECT MAX(name) FROM partner_file WHERE state = 'ACKED' GROUP BY partner) AND";
     done.push(in_steps(store, &oldest("partner_file", "at", fetched), &[(now - REPEATS).into()], cancel).await);
     // Of one that was given up only rows for the ledger are left, and its partner may speak of it at any time.
-    // One that is not answered yet may be wanted again: its `.ERR` may lie in a folder that is away.
+    // One that is not answered yet may be wanted again: its `.ERR` may lie in a folder that is away. Not so with a partner
+    // that never answers: all its files would stay.
     let files = "UPDATE partner_file SET body = '' WHERE at < $1 AND body <> '' AND state NOT IN ('MADE', 'VOID') \
-                 AND (state <> 'PUT' OR at < $2)";
+                 AND (state <> 'PUT' OR at < $2 \
+                 OR NOT EXISTS (SELECT 1 FROM partner_file f WHERE f.partner = partner_file.partner AND f.state = 'ACKED'))";
     done.push(store.write(files, &[(now - COPIES).into(), (now - REPEATS).into()]).await.map(drop));
     done.push(copies(store, now, cancel).await);
     done.push(acknowledged(store, now - REPEATS, cancel).await);

@@ -231,7 +231,7 @@ impl Folder {
             let sql = "UPDATE partner_file SET state = 'ACKED', body = '' WHERE name = $1 AND state <> 'VOID'";
             return store.write(sql, &[stem.into()]).await.map(|_| ());
         }
-        // After thirty days its bytes are gone.
+        // Its bytes may have gone with time.
         let sql = "UPDATE partner_file SET state = 'MADE' WHERE name = $1 AND state = 'PUT' AND tries < $2 AND body <> ''";
         if said == Said::Damaged && store.write(sql, &[stem.into(), TRIES.into()]).await? == 1 {
             return Ok(());

@@ -81,13 +81,14 @@ async fn files_that_a_partner_has_fetched_go_but_for_the_last(db: Db) {
         ("b1", "ACKED", 1),
         ("b2", "ACKED", 2),
         ("b3", "VOID", 2),
+        ("c1", "PUT", NOW - 8 * DAY),
     ];
     let sql = "INSERT INTO partner_file SELECT value ->> 0, SUBSTR(value ->> 0, 1, 1), '', 1, value ->> 1, 1, 1, '+', \
                CAST(value ->> 2 AS BIGINT) FROM {rows}";
     store.write(sql, &[Arg::rows(files)]).await.unwrap();
     forget(&store, NOW, &CancellationToken::new()).await;
     let left = store.read("SELECT name || body FROM partner_file ORDER BY name", &[]).await.unwrap();
-    assert_eq!(left.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["a2", "a3+", "a4+", "a5+", "a6", "b2", "b3+"]);
+    assert_eq!(left.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["a2", "a3+", "a4+", "a5+", "a6", "b2", "b3+", "c1"]);
 }
 
 async fn a_refused_file_goes_when_its_letter_is_closed(db: Db) {
