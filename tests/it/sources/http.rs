@@ -224,6 +224,23 @@ async fn pages_by_offset_bring_every_row() {
     }
 }
 
+/// The total of the failure was taken for that of the page, and so the list had ended.
+#[tokio::test]
+async fn a_failure_within_a_page_by_offset_is_not_the_end() {
+    let place = Place::new().await;
+    let calls = Arc::new(AtomicUsize::new(0));
+    let answer = move |Query(query): Query<BTreeMap<String, String>>| async move {
+        let total = if calls.fetch_add(1, Ordering::SeqCst) == 1 { 0 } else { 4 };
+        let all = (0..total).map(|n| row(&format!("A{n}"), "2017-07-03 09:00:00"));
+        let list: Vec<Value> = all.skip(query["skip"].parse().unwrap()).take(3).collect();
+        axum::Json(json!({ "data": { "list": list, "total": total } }))
+    };
+    let base = serve(Router::new().route("/api/accept", get(answer))).await;
+    let object = format!("{PULL}\noffset = 'skip'\ntotal = '/data/total'");
+    let mut pull = place.open(&format!("kind = 'http_pull'\nbase = '{base}'"), &object).unwrap();
+    assert_eq!(pull.read(&Position::default(), 9).await.unwrap().rows.len(), 4);
+}
+
 /// On a server that caps its pages each is short, and any refusal was taken for the end: the older rows were never asked for again.
 #[tokio::test]
 async fn a_refusal_between_capped_pages_loses_no_row() {

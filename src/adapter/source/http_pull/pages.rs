@@ -52,14 +52,16 @@ impl Json {
         let size = self.endpoint.page_size;
         let mut at = page.saturating_sub(self.endpoint.first_page).saturating_mul(size);
         let end = at.saturating_add(size);
-        let (mut rows, mut bytes) = (Vec::<PageRow>::new(), 0_usize);
+        let (mut rows, mut bytes, mut total) = (Vec::<PageRow>::new(), 0_usize, None::<u64>);
         loop {
             let url = self.page_url(since, Some((name, at.saturating_add(self.endpoint.first_offset).to_string())), end - at);
-            let (mut more, total) = match self.ask(url, at == 0).await? {
-                Page::Rows(more, Next::Numbered { total }) => (more, total),
+            let (mut more, told) = match self.ask(url, at == 0).await? {
+                Page::Rows(more, Next::Numbered { total: told }) => (more, told),
                 Page::Beyond if !rows.is_empty() => (Vec::new(), None),
                 other => return Ok(other),
             };
+            // An answer without rows may be a failure that counts nothing.
+            total = if more.is_empty() { total.or(told) } else { told };
             // What a server gives beyond the size is of the next page, which would else seem to repeat this one.
             more.truncate(usize::try_from(end - at).unwrap_or(usize::MAX));
             at = at.saturating_add(more.len() as u64);

@@ -39,7 +39,7 @@ impl Pages for Changing {
     }
 }
 
-fn plan() -> Plan {
+pub(super) fn plan() -> Plan {
     Plan {
         system: System::from("toy"),
         object: "PAY".to_owned(),

@@ -79,7 +79,8 @@ impl<P: Pages> Sweep<P> {
             None => (None, None),
         };
         let took = place.began.take_if(|_| ended).map_or(0, |began| clock::millis() - began);
-        if let (true, Some(high), Some(newest)) = (ended, place.high, &place.newest) {
+        let is_whole = ended && !std::mem::take(&mut place.unsettled);
+        if let (true, Some(high), Some(newest)) = (is_whole, place.high, &place.newest) {
             // One row of a clock that is fast must not hide all that change after it.
             let mut from = high.min(clock::now().unix_timestamp() * 1000).saturating_sub(self.plan.overlap);
             // A row of the first pages may have changed long before the newest one of the last pages did.
@@ -87,10 +88,8 @@ impl<P: Pages> Sweep<P> {
                 let before = place.since.as_deref().and_then(|since| self.plan.kind_of(since).units(since));
                 from = from.saturating_sub(took / 1_000 * 1_000 + 1_000).max(before.unwrap_or(i64::MIN).min(from));
             }
-            if !std::mem::take(&mut place.unsettled) {
-                window.forget_before(from);
-                place.since = self.plan.kind_of(newest).text(from, newest).or_else(|| place.since.take());
-            }
+            window.forget_before(from);
+            place.since = self.plan.kind_of(newest).text(from, newest).or_else(|| place.since.take());
         }
     }
 }

@@ -28,6 +28,8 @@ use map::Row;
 mod emit;
 mod pages;
 mod pass;
+#[cfg(test)]
+mod tests;
 
 pub use pages::{Mark, Next, Page, PageRow, Pages};
 
@@ -57,7 +59,7 @@ struct Place {
     /// The newest change seen, as text and as its place in time.
     newest: Option<String>,
     high: Option<i64>,
-    /// The last pass over some run still showed new rows: the next sweep begins where this one began.
+    /// The last pass over some run still showed new rows, or no row at all: the next sweep begins where this one began.
     unsettled: bool,
     /// The sweep before broke off below its total and is asked for once more. No more: a server may have a limit for one question.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -102,8 +104,8 @@ struct Pass {
     /// Pages or rows that could not be read: the sweep must not move on past them.
     spoiled: bool,
     expired: bool,
-    /// The pages ended with "there is no such page", which a gateway says too while its server is away.
-    is_beyond: bool,
+    /// A page had no rows or was not there, which a busy server and its gateway say too.
+    has_blank: bool,
     /// The pages ended with a whole one, and the total counts more.
     is_cut: bool,
     is_below_total: bool,
@@ -144,7 +146,7 @@ impl<P: Pages> Sweep<P> {
         // The rows of a single page have no other to move to. A run that does not begin at the first page has more than one.
         let is_single = |pages: u64| pages <= 1 && place.page.is_none();
         // Behind a whole page the server may have failed without saying so.
-        let is_sure = (all.rows.len() as u64) < self.plan.page_size && !all.is_beyond;
+        let is_sure = (all.rows.len() as u64) < self.plan.page_size && !all.has_blank;
         let mut settled = self.plan.cursor || (is_single(all.pages) && is_sure);
         for _ in 1..PASSES {
             if settled || all.expired {
@@ -171,7 +173,10 @@ impl<P: Pages> Sweep<P> {
         }
         let retries = all.is_cut && !place.retried;
         let retried = if all.next.is_none() { retries } else { place.retried };
-        let at = Place { unsettled: place.unsettled || !settled || all.spoiled || retries, retried, ..place.clone() };
+        // Two passes agree also when the server fails at every page. Only behind a cursor may a run be rightly empty.
+        let is_silent = all.pages == 0 && all.next.is_none() && place.cursor.is_none();
+        let unsettled = place.unsettled || !settled || all.spoiled || retries || is_silent;
+        let at = Place { unsettled, retried, ..place.clone() };
         Ok(Some(Run { at, rows, bad: all.bad, next: all.next, is_below_total: all.is_below_total }))
     }
 }
@@ -181,7 +186,7 @@ impl<P: Pages> Source for Sweep<P> {
     /// One page, not a run of them.
     async fn glance(&mut self, max: usize) -> Result<Batch, Error> {
         let (place, mut pass) = (Place::default(), Pass::default());
-        let first = if self.plan.cursor { Mark::Cursor(None) } else { Mark::Number(self.plan.first_page) };
+        let first = self.first_of(&place);
         match self.pages.page(self.plan.start.as_deref(), &first).await? {
             Page::Rows(rows, _) => self.sort_in(&mut pass, rows),
             Page::Spoiled(faults) => self.spoil(&mut pass, &first, faults),

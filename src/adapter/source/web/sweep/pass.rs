@@ -23,14 +23,13 @@ const RUN_BYTES: usize = 32 << 20;
 impl<P: Pages> Sweep<P> {
     pub(super) async fn pass(&self, place: &Place) -> Result<Pass, Error> {
         let mut pass = Pass::default();
-        let (mut seen, mut spoiled_before) = (BTreeSet::new(), false);
+        let (mut seen, mut spoiled_before, mut asked) = (BTreeSet::new(), false, 0);
         let mut end = End::default();
-        let mut mark = match self.plan.cursor {
-            true => Mark::Cursor(place.cursor.clone()),
-            false => Mark::Number(place.page.unwrap_or(self.plan.first_page)),
-        };
+        let mut mark = self.first_of(place);
         let since = place.since.as_deref().or(self.plan.start.as_deref());
-        for _ in 0..PAGES_OF_A_RUN {
+        // The next run begins with the last page of this one, and knows by its rows that the server is there.
+        while asked < PAGES_OF_A_RUN || end.empty {
+            asked += 1;
             // A later run begins with a page that was there a moment ago.
             let was_there = place.page.is_some_and(|first| mark == Mark::Number(first));
             let page = match self.page(since, &mark, was_there).await {
@@ -43,7 +42,7 @@ impl<P: Pages> Sweep<P> {
             let (rows, next) = match page {
                 Page::Rows(rows, next) => (rows, next),
                 Page::Beyond => {
-                    (pass.next, pass.is_beyond) = (None, true);
+                    (pass.next, pass.has_blank) = (None, true);
                     // The list has shrunk, and rows may have moved to pages that were read before.
                     pass.spoiled |= was_there;
                     break;
@@ -69,6 +68,7 @@ impl<P: Pages> Sweep<P> {
             }
             pass.next = self.next(&mark, rows.len() as u64, next, &mut end);
             pass.pages += u64::from(!rows.is_empty());
+            pass.has_blank |= rows.is_empty();
             self.sort_in(&mut pass, rows);
             let Some(next) = pass.next.clone().filter(|_| pass.bytes <= RUN_BYTES) else { break };
             if let Mark::Cursor(Some(cursor)) = &next
@@ -83,6 +83,14 @@ impl<P: Pages> Sweep<P> {
             pass.is_below_total = self.is_below_total(place, &end);
         }
         Ok(pass)
+    }
+
+    /// The page with which the run at this place begins.
+    pub(super) fn first_of(&self, place: &Place) -> Mark {
+        match self.plan.cursor {
+            true => Mark::Cursor(place.cursor.clone()),
+            false => Mark::Number(place.page.unwrap_or(self.plan.first_page)),
+        }
     }
 
     /// A page that cannot be read or is gone is asked for once more: the answer may have broken off, or be a gateway's own.

@@ -1,0 +1,104 @@
+//! Answers without rows: the end of the pages, or a server that fails with a status of success.
+
+use std::{
+    collections::BTreeSet,
+    ops::Range,
+    sync::atomic::{AtomicUsize, Ordering},
+};
+
+use async_trait::async_trait;
+use serde_json::json;
+
+use super::{Mark, Next, Page, Pages, Sweep};
+use crate::{
+    load::Loads,
+    source::{
+        Error, Position, Source,
+        web::{plan::Plan, tests::plan},
+    },
+};
+
+/// So many rows in pages of two; some of the calls are answered without rows.
+struct Busy {
+    rows: u64,
+    calls: AtomicUsize,
+    failing: Range<usize>,
+    /// With status 204, not with `null` for the rows.
+    is_bare: bool,
+}
+
+#[async_trait]
+impl Pages for Busy {
+    async fn page(&self, _: Option<&str>, mark: &Mark) -> Result<Page, Error> {
+        let fails = self.failing.contains(&self.calls.fetch_add(1, Ordering::Relaxed));
+        if fails && self.is_bare {
+            return Ok(Page::Beyond);
+        }
+        let page: u64 = match mark {
+            Mark::Number(page) => *page,
+            Mark::Cursor(cursor) => cursor.as_deref().map_or(1, |cursor| cursor.parse().unwrap()),
+        };
+        let numbers = ((page - 1) * 2..self.rows.min(page * 2)).filter(|_| !fails);
+        let rows: Vec<_> = numbers.map(|no| (no, Ok(json!({ "no": no, "at": "2017-07-03 09:00:00" })))).collect();
+        let next = match mark {
+            Mark::Number(_) => Next::Numbered { total: None },
+            Mark::Cursor(_) => Next::Cursor((rows.len() == 2).then(|| (page + 1).to_string())),
+        };
+        Ok(Page::Rows(rows, next))
+    }
+}
+
+fn busy(rows: u64, failing: Range<usize>, is_bare: bool) -> Busy {
+    Busy { rows, calls: AtomicUsize::new(0), failing, is_bare }
+}
+
+fn sweep<P: Pages>(cursor: bool, pages: P) -> Sweep<P> {
+    let loads = Loads::of_table("PAY", &mut "load = 'full'".parse().unwrap()).unwrap();
+    Sweep::new(Plan { page_size: 2, cursor, loads, ..plan() }, pages)
+}
+
+/// The rows of one poll, and whether they count as all: a full load deletes the others, and the next poll begins behind them.
+async fn poll<P: Pages>(sweep: &mut Sweep<P>, position: &mut Position) -> (u64, bool) {
+    let mut rows = BTreeSet::new();
+    loop {
+        let batch = sweep.read(position, 1000).await.unwrap();
+        rows.extend(batch.rows.into_iter().map(|row| row.origin));
+        *position = batch.next;
+        if !batch.more {
+            let is_whole = !batch.load.unwrap().has_gaps;
+            assert!(batch.bad.is_empty() && position.0["since"].is_string() == is_whole);
+            return (rows.len() as u64, is_whole);
+        }
+    }
+}
+
+/// One such answer costs nothing. Where they go on, what came before them does not count as all.
+async fn no_failure_is_the_end(cursor: bool) {
+    // 38 and 40 rows end where a run does.
+    for (rows, is_bare) in [(1, true), (3, false), (38, false), (40, false), (43, false), (43, true)] {
+        for first in [0, 1, 2, 5, 18, 19, 20, 21, 25, 39, 40, 41, 42, 43, 99] {
+            let read = poll(&mut sweep(cursor, busy(rows, first..first + 1, is_bare)), &mut Position::default()).await;
+            assert_eq!(read, (rows, true), "call {first}, {is_bare}");
+            for end in [first + 4, usize::MAX] {
+                let (read, is_whole) = poll(&mut sweep(cursor, busy(rows, first..end, is_bare)), &mut Position::default()).await;
+                assert!(read == rows || !is_whole, "{read} of {rows}, calls {first} to {end}, {is_bare}");
+            }
+        }
+    }
+}
+
+/// Two passes without any row agreed, and a short second page was taken for the only one.
+#[tokio::test]
+async fn a_busy_server_does_not_end_numbered_pages() {
+    no_failure_is_the_end(false).await;
+}
+
+/// It began behind the newest row of a poll that had broken off.
+#[tokio::test]
+async fn a_poll_without_rows_does_not_move_the_next_one() {
+    let (mut sweep, mut position) = (sweep(false, busy(9, 2..30, false)), Position::default());
+    assert_eq!(poll(&mut sweep, &mut position).await, (4, false));
+    assert_eq!(poll(&mut sweep, &mut position).await, (0, false));
+    sweep.pages.failing = 0..0;
+    assert_eq!(poll(&mut sweep, &mut position).await, (5, true));
+}
