@@ -25,11 +25,10 @@ use base::{
 };
 use map::Row;
 
+mod ask;
 mod emit;
 mod pages;
 mod pass;
-#[cfg(test)]
-mod tests;
 
 pub use pages::{Mark, Next, Page, PageRow, Pages};
 
@@ -235,3 +234,6 @@ fn scalar(value: Option<&Value>) -> Option<String> {
         _ => None,
     }
 }
+
+#[cfg(test)]
+mod tests;

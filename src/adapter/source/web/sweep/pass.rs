@@ -32,7 +32,7 @@ impl<P: Pages> Sweep<P> {
             asked += 1;
             // A later run begins with a page that was there a moment ago.
             let was_there = place.page.is_some_and(|first| mark == Mark::Number(first));
-            let page = match self.page(since, &mark, was_there).await {
+            let page = match self.page(since, &mark, was_there, &mut pass).await {
                 Err(Error::Refused(fault)) if end.may_be(&fault) => {
                     pass.spoiled |= end.is_in_doubt();
                     Page::Beyond
@@ -83,27 +83,6 @@ impl<P: Pages> Sweep<P> {
             pass.is_below_total = self.is_below_total(place, &end);
         }
         Ok(pass)
-    }
-
-    /// The page with which the run at this place begins.
-    pub(super) fn first_of(&self, place: &Place) -> Mark {
-        match self.plan.cursor {
-            true => Mark::Cursor(place.cursor.clone()),
-            false => Mark::Number(place.page.unwrap_or(self.plan.first_page)),
-        }
-    }
-
-    /// A page that cannot be read or is gone is asked for once more: the answer may have broken off, or be a gateway's own.
-    async fn page(&self, since: Option<&str>, mark: &Mark, was_there: bool) -> Result<Page, Error> {
-        match self.pages.page(since, mark).await? {
-            Page::Spoiled(_) => {}
-            // While the server is away its first page fails, and the sweep waits where it is.
-            Page::Beyond if was_there => {
-                self.pages.page(since, &Mark::Number(self.plan.first_page)).await?;
-            }
-            page => return Ok(page),
-        }
-        self.pages.page(since, mark).await
     }
 
     /// Asked for a page beyond the last, some servers give one again; others have one page only, whatever is asked for.

@@ -93,6 +93,30 @@ async fn a_busy_server_does_not_end_numbered_pages() {
     no_failure_is_the_end(false).await;
 }
 
+/// They are read once, and one such answer ended them.
+#[tokio::test]
+async fn a_busy_server_does_not_end_pages_by_cursor() {
+    no_failure_is_the_end(true).await;
+}
+
+/// Two rows, an empty page, and its cursor has run out by then.
+struct Forgetting(AtomicUsize);
+
+#[async_trait]
+impl Pages for Forgetting {
+    async fn page(&self, since: Option<&str>, mark: &Mark) -> Result<Page, Error> {
+        if *mark != Mark::Cursor(None) && self.0.fetch_add(1, Ordering::Relaxed) > 0 {
+            return Ok(Page::Expired);
+        }
+        busy(2, 0..0, false).page(since, mark).await
+    }
+}
+
+#[tokio::test]
+async fn a_cursor_that_is_forgotten_at_its_end_has_ended() {
+    assert_eq!(poll(&mut sweep(true, Forgetting(AtomicUsize::new(0))), &mut Position::default()).await, (2, true));
+}
+
 /// It began behind the newest row of a poll that had broken off.
 #[tokio::test]
 async fn a_poll_without_rows_does_not_move_the_next_one() {

@@ -1,0 +1,60 @@
+//! Asking for one page, and once more where its answer may be that of a failure.
+
+use super::{Mark, Next, Page, Pages, Pass, Place, Sweep};
+use crate::source::{Error, web::client::is_denial};
+
+impl<P: Pages> Sweep<P> {
+    /// The page with which the run at this place begins.
+    pub(super) fn first_of(&self, place: &Place) -> Mark {
+        match self.plan.cursor {
+            true => Mark::Cursor(place.cursor.clone()),
+            false => Mark::Number(place.page.unwrap_or(self.plan.first_page)),
+        }
+    }
+
+    /// A page that cannot be read or is gone is asked for once more: the answer may have broken off, or be a gateway's own.
+    pub(super) async fn page(&self, since: Option<&str>, mark: &Mark, was_there: bool, pass: &mut Pass) -> Result<Page, Error> {
+        let page = match self.pages.page(since, mark).await? {
+            Page::Spoiled(_) => self.pages.page(since, mark).await?,
+            // While the server is away its first page fails, and the sweep waits where it is.
+            Page::Beyond if was_there => {
+                self.pages.page(since, &Mark::Number(self.plan.first_page)).await?;
+                self.pages.page(since, mark).await?
+            }
+            page => page,
+        };
+        if self.plan.cursor && is_blank(&page) { self.confirm_end(since, mark, pass).await } else { Ok(page) }
+    }
+
+    /// Pages by cursor have no second pass. An answer with neither rows nor a cursor is their end when it comes again after the
+    /// first page has shown that the server is there.
+    async fn confirm_end(&self, since: Option<&str>, mark: &Mark, pass: &mut Pass) -> Result<Page, Error> {
+        let is_away = |page: &Page| is_blank(page) || matches!(page, Page::Spoiled(_));
+        let mut first = self.pages.page(since, &Mark::Cursor(None)).await?;
+        if is_away(&first) {
+            first = self.pages.page(since, &Mark::Cursor(None)).await?;
+        }
+        if *mark == Mark::Cursor(None) {
+            return Ok(first);
+        }
+        if is_away(&first) {
+            pass.spoiled = true;
+            return Ok(Page::Beyond);
+        }
+        // Some servers forget a cursor that has come to its end.
+        match self.pages.page(since, mark).await {
+            Ok(Page::Expired) => Ok(Page::Beyond),
+            Err(Error::Refused(fault)) if !is_denial(&fault) => Ok(Page::Beyond),
+            page => page,
+        }
+    }
+}
+
+/// Whether an answer has neither rows nor a cursor.
+fn is_blank(page: &Page) -> bool {
+    match page {
+        Page::Rows(rows, next) => rows.is_empty() && matches!(next, Next::Cursor(None)),
+        Page::Beyond => true,
+        Page::Spoiled(_) | Page::Expired => false,
+    }
+}
