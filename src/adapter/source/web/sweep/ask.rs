@@ -13,7 +13,10 @@ impl<P: Pages> Sweep<P> {
     }
 
     /// A page that cannot be read or is gone is asked for once more: the answer may have broken off, or be a gateway's own.
-    pub(super) async fn page(&self, since: Option<&str>, mark: &Mark, was_there: bool, pass: &mut Pass) -> Result<Page, Error> {
+    pub(super) async fn page(&self, place: &Place, mark: &Mark, pass: &mut Pass) -> Result<Page, Error> {
+        let since = place.since.as_deref().or(self.plan.start.as_deref());
+        // A later run begins with a page that was there a moment ago.
+        let was_there = place.page.is_some_and(|first| *mark == Mark::Number(first));
         let page = match self.pages.page(since, mark).await? {
             Page::Spoiled(_) => self.pages.page(since, mark).await?,
             // While the server is away its first page fails, and the sweep waits where it is.

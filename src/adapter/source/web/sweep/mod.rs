@@ -172,7 +172,8 @@ impl<P: Pages> Sweep<P> {
         }
         let retries = all.is_cut && !place.retried;
         let retried = if all.next.is_none() { retries } else { place.retried };
-        // Two passes agree also when the server fails at every page. Only behind a cursor may a run be rightly empty.
+        // Two passes agree also when the server fails at every page, or the list has shrunk and its rows have moved to the run
+        // before. Only behind a cursor may a run be rightly empty.
         let is_silent = all.pages == 0 && all.next.is_none() && place.cursor.is_none();
         let unsettled = place.unsettled || !settled || all.spoiled || retries || is_silent;
         let at = Place { unsettled, retried, ..place.clone() };

@@ -26,13 +26,10 @@ impl<P: Pages> Sweep<P> {
         let (mut seen, mut spoiled_before, mut asked) = (BTreeSet::new(), false, 0);
         let mut end = End::default();
         let mut mark = self.first_of(place);
-        let since = place.since.as_deref().or(self.plan.start.as_deref());
         // The next run begins with the last page of this one, and knows by its rows that the server is there.
         while asked < PAGES_OF_A_RUN || end.empty {
             asked += 1;
-            // A later run begins with a page that was there a moment ago.
-            let was_there = place.page.is_some_and(|first| mark == Mark::Number(first));
-            let page = match self.page(since, &mark, was_there, &mut pass).await {
+            let page = match self.page(place, &mark, &mut pass).await {
                 Err(Error::Refused(fault)) if end.may_be(&fault) => {
                     pass.spoiled |= end.is_in_doubt();
                     Page::Beyond
@@ -43,8 +40,6 @@ impl<P: Pages> Sweep<P> {
                 Page::Rows(rows, next) => (rows, next),
                 Page::Beyond => {
                     (pass.next, pass.has_blank) = (None, true);
-                    // The list has shrunk, and rows may have moved to pages that were read before.
-                    pass.spoiled |= was_there;
                     break;
                 }
                 Page::Expired => {
