@@ -26,7 +26,20 @@ impl<P: Pages> Sweep<P> {
             }
             page => page,
         };
-        if self.plan.cursor && is_blank(&page) { self.confirm_end(since, mark, pass).await } else { Ok(page) }
+        if self.plan.cursor && is_blank(&page) && !self.is_quiet(place, pass) {
+            return self.confirm_end(since, mark, pass).await;
+        }
+        Ok(page)
+    }
+
+    /// Whether the next poll asks for the same again, so that a wrong end costs nothing. Full loads and whatever else is read once
+    /// begin at a place without a window.
+    pub(super) fn is_quiet(&self, place: &Place, pass: &Pass) -> bool {
+        let follows_a_sweep = place.began.is_none() && !place.window.is_null();
+        let since = place.since.as_deref().and_then(|since| self.plan.kind_of(since).units(since));
+        let newest = pass.rows.values().filter_map(|item| item.units).chain(place.high).max();
+        let moves = newest.is_some_and(|newest| since.is_none_or(|since| since < newest.saturating_sub(self.plan.overlap)));
+        follows_a_sweep && (pass.pages == 0 || !moves)
     }
 
     /// Pages by cursor have no second pass. An answer with neither rows nor a cursor is their end when it comes again after the

@@ -5,6 +5,9 @@
 //! shows nothing new, sorted here by (updated, key), and rows that were already emitted with the same content are passed
 //! over. The next poll asks again from `overlap` before the newest row, and before that for as long as a slow sweep took.
 //!
+//! A busy server may answer without rows. So such an end is asked for again before the position moves or a full load deletes,
+//! and a sweep without any row does neither.
+//!
 //! A server that hands out cursors keeps its order itself: its runs are read once. A cursor that has run out costs the run:
 //! it begins again at the stored time of change.
 
@@ -127,9 +130,10 @@ impl<P: Pages> Sweep<P> {
     }
 
     async fn fetch(&self, place: &Place) -> Result<Run, Error> {
-        let mut place = Place { began: place.began.or_else(|| Some(clock::millis())), ..place.clone() };
+        let (mut place, began) = (place.clone(), place.began.unwrap_or_else(clock::millis));
         for _ in 0..=RESTARTS {
-            if let Some(run) = self.settle(&place).await? {
+            if let Some(mut run) = self.settle(&place).await? {
+                run.at.began = Some(began);
                 return Ok(run);
             }
             tracing::info!(system = %self.plan.system, object = %self.plan.object, "a cursor ran out; the run begins again");
@@ -146,7 +150,7 @@ impl<P: Pages> Sweep<P> {
         let is_single = |pages: u64| pages <= 1 && place.page.is_none();
         // Behind a whole page the server may have failed without saying so.
         let is_sure = (all.rows.len() as u64) < self.plan.page_size && !all.has_blank;
-        let mut settled = self.plan.cursor || (is_single(all.pages) && is_sure);
+        let mut settled = self.plan.cursor || (is_single(all.pages) && (is_sure || self.is_quiet(place, &all)));
         for _ in 1..PASSES {
             if settled || all.expired {
                 break;

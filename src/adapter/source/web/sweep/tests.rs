@@ -126,3 +126,30 @@ async fn a_poll_without_rows_does_not_move_the_next_one() {
     sweep.pages.failing = 0..0;
     assert_eq!(poll(&mut sweep, &mut position).await, (5, true));
 }
+
+/// The calls of one poll.
+async fn calls(sweep: &mut Sweep<Busy>, position: &mut Position) -> usize {
+    *position = sweep.read(position, 1000).await.unwrap().next;
+    sweep.pages.calls.swap(0, Ordering::Relaxed)
+}
+
+/// Each poll of a quiet source asked for its end twice, although the next one asks for the same.
+#[tokio::test]
+async fn an_end_is_asked_for_again_only_before_the_position_moves() {
+    // Calls of a poll without news, of one that has no rows, and of one that moves the position if there are rows.
+    for (cursor, rows, expected) in [(false, 0, [2, 2, 2]), (false, 1, [3, 2, 6]), (true, 0, [1, 1, 1]), (true, 2, [2, 1, 4])] {
+        let (mut sweep, mut position) = (sweep(cursor, busy(rows, 0..0, false)), Position::default());
+        // The second catches up where the first was slow.
+        for _ in 0..2 {
+            calls(&mut sweep, &mut position).await;
+        }
+        let before = position.clone();
+        let quiet = calls(&mut sweep, &mut position).await;
+        sweep.pages.rows = 0;
+        let empty = calls(&mut sweep, &mut position).await;
+        assert_eq!(position, before);
+        sweep.pages.rows = rows;
+        position.0["since"] = json!("2017-07-03 08:00:00");
+        assert_eq!([quiet, empty, calls(&mut sweep, &mut position).await], expected, "{cursor}, {rows}");
+    }
+}
