@@ -89,8 +89,8 @@ async fn waiting(config: &Config, queue: &Queue, count: usize) -> anyhow::Result
         Err(Fault::new(output::NO_STORE, "the bus could not be copied").hint("try again when it is less busy, or stop the hub"));
     // The hub goes on writing: a copy may catch it between two files.
     for _ in 0..5 {
-        if let Ok(_held) = copy::make(&folder, &place) {
-            looked = peek(&place, queue, count).await;
+        if let Ok((bus, _held)) = copy::make(&folder, &place) {
+            looked = peek(&bus, queue, count).await;
         }
         let _ = fs::remove_dir_all(&place);
         if looked.is_ok() {

@@ -14,17 +14,19 @@ pub fn place(data: &Path) -> PathBuf {
     data.join(format!("{PREFIX}{}", std::process::id()))
 }
 
-/// Copies a bus. [`sweep`] leaves the copy alone while the answer is held.
+/// Copies a bus into a place and says where it is. [`sweep`] leaves the place alone while the file is held.
 ///
 /// # Errors
 /// A file cannot be read or written, or went away meanwhile.
-pub fn make(from: &Path, to: &Path) -> io::Result<File> {
+pub fn make(from: &Path, to: &Path) -> io::Result<(PathBuf, File)> {
     folder(to)?;
     let held = File::open(to)?;
     // Where folders cannot be locked, nothing is swept either.
     let _ = held.lock();
-    fill(from, to)?;
-    Ok(held)
+    // A folder of its own, since a bus that is opened locks its folder too.
+    let bus = to.join("bus");
+    fill(from, &bus)?;
+    Ok((bus, held))
 }
 
 /// Removes the copies in a data folder whose processes have died, as far as this user may.
@@ -46,11 +48,11 @@ fn folder(path: &Path) -> io::Result<()> {
 }
 
 fn fill(from: &Path, to: &Path) -> io::Result<()> {
+    folder(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let target = to.join(entry.file_name());
         if entry.file_type()?.is_dir() {
-            folder(&target)?;
             fill(&entry.path(), &target)?;
         } else {
             fs::copy(entry.path(), target)?;
@@ -72,7 +74,7 @@ mod tests {
             fs::create_dir_all(path.join("keyspaces")).unwrap();
             fs::write(path.join("keyspaces/0"), "").unwrap();
         }
-        let _held = make(&bus, &used).unwrap();
+        let (used, _held) = make(&bus, &used).unwrap();
         sweep(data.path());
         assert_eq!([bus, left, used].map(|path| path.join("keyspaces/0").exists()), [true, false, true]);
     }
