@@ -230,6 +230,6 @@ async fn count(store: &Store, stage: &str, ids: &[&str], first: i64) -> Result<F
 }
 
 fn fault(attempts: i64) -> Fault {
-    Fault::new(CRASHES, format!("the record made the process die; parked at attempt {attempts}"))
+    Fault::new(CRASHES, format!("the record made the process die, or the store refused it; parked at attempt {attempts}"))
         .hint("report it with the event id; `civilhub dead replay` sends it again after the program is mended")
 }
