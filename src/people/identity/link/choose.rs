@@ -54,7 +54,7 @@ impl Engine {
 
     fn decide(&self, best: Option<(PersonNo, Score)>, second: Option<(PersonNo, Score)>) -> Choice {
         if let Some((person, score)) = best {
-            let verdict = self.verdict_to_join(&score);
+            let verdict = self.verdict(&score);
             if let (Verdict::Link, Some((other, there))) = (verdict, second)
                 && self.is_as_likely([&score, &there], [person, other])
             {
@@ -89,13 +89,6 @@ impl Engine {
     pub(super) fn are_two(&self, one: PersonNo, other: PersonNo) -> bool {
         let score = self.judge.score(self.people.profile(one), self.people.profile(other), true);
         self.are_told_apart(one, other) || (score.two_numbers || score.conflict) && !(score.at_home && self.is_doubtful(&score))
-    }
-
-    /// What a score comes to for two who are not one yet. Who may be a neighbour is not joined, but still is a rival, shows that a
-    /// number is a brother's, and stays where a link was made: a name becomes frequent by the records of others.
-    pub(super) fn verdict_to_join(&self, score: &Score) -> Verdict {
-        let verdict = self.verdict(score);
-        if score.among_many { verdict.min(Verdict::Ask) } else { verdict }
     }
 
     /// What a score comes to.

@@ -15,8 +15,6 @@ use super::{
 pub(super) enum Doubt {
     /// The same name and too little beside it, or another home: somebody who moved, or a namesake.
     Namesake { elsewhere: bool },
-    /// A frequent name in one village, and no full birthday.
-    Neighbour,
     /// A part of the name is missing, or it is a relative's shorter one.
     Shortened { elsewhere: bool },
     /// A name in letters and one in characters that say nothing of one another, with one birthday and one home.
@@ -40,7 +38,7 @@ impl Engine {
         let name = judge.rules.of_kind(Kind::Name)?;
         let is_worse = |kind: Kind, worst: Level| judge.level(&score, kind).is_some_and(|level| level > worst);
         let is_barred = is_worse(Kind::Category, 0) || is_worse(Kind::Number, TWO_EDITS) || judge.are_relatives(one, known);
-        if is_barred || one.times(name).min(known.times(name)) == 0 || self.verdict_to_join(&score) == Verdict::Link {
+        if is_barred || one.times(name).min(known.times(name)) == 0 || self.verdict(&score) == Verdict::Link {
             return None;
         }
         let has_one_birthday = judge.is_within(&score, Kind::Date, 0);
@@ -51,7 +49,6 @@ impl Engine {
             && self.has_more_than_a_name(&score, known.times(name));
         let doubt = match score.levels[name] {
             None if has_one_birthday && self.is_at_home(&score) && are_in_two_scripts(name, one, known) => Doubt::TwoScripts,
-            Some(..DROPPED) if is_alike && score.among_many => Doubt::Neighbour,
             Some(..DROPPED) if is_alike => Doubt::Namesake { elsewhere },
             // Clerks drop characters and add none: 高飞敏 is the sister of a 高敏 whom several records know, unless a birthday tells.
             Some(DROPPED) if is_alike && (judge.level(&score, Kind::Date).is_some() || !is_longer(name, one, known)) => {

@@ -44,7 +44,7 @@ impl Engine {
     pub(super) fn merge_if_sure(&mut self, one: PersonNo, other: PersonNo) {
         let (left, right) = (self.people.profile(one), self.people.profile(other));
         let score = self.judge.score(left, right, true);
-        let sure = self.verdict_to_join(&score) == Verdict::Link && !self.are_told_apart(one, other);
+        let sure = self.verdict(&score) == Verdict::Link && !self.are_told_apart(one, other);
         if sure && !self.has_rival(other, one, &score) && !self.has_rival(one, other, &score) {
             self.merge(one, other);
         }

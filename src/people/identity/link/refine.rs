@@ -77,7 +77,7 @@ impl Engine {
         for ((one, other), score) in known.iter().filter(|(_, score)| self.verdict(score) != Verdict::Apart) {
             neighbours.entry(*one).or_default().push((*other, score));
             neighbours.entry(*other).or_default().push((*one, score));
-            if self.verdict_to_join(score) == Verdict::Link {
+            if self.verdict(score) == Verdict::Link {
                 order.push((*one, *other, score));
             }
         }
@@ -89,7 +89,7 @@ impl Engine {
                 continue;
             }
             let score = self.judge.score(&*self.person(left).profile, &*self.person(right).profile, true);
-            if self.verdict_to_join(&score) == Verdict::Link && !self.are_told_apart(left, right) {
+            if self.verdict(&score) == Verdict::Link && !self.are_told_apart(left, right) {
                 survivors.insert(self.merge(left, right));
             }
         }
@@ -140,7 +140,7 @@ impl Engine {
         let mut questions = std::mem::take(&mut self.questions);
         questions.retain_mut(|question| self.is_still_open(question));
         for ((one, other), score) in known {
-            let reason = match (score.two_numbers, self.verdict_to_join(score)) {
+            let reason = match (score.two_numbers, self.verdict(score)) {
                 (true, _) if self.is_doubtful(score) => Reason::TwoValidNumbers,
                 (false, Verdict::Link) => Reason::Ambiguous,
                 (false, Verdict::Ask) => Reason::Uncertain,

@@ -8,10 +8,6 @@ use super::rules::Rules;
 const TRUST_IN_AVERAGE: f32 = 1_000.0;
 /// Records that a person has as a rule. More of one person do not make a name more frequent.
 const OF_A_PERSON: u32 = 3;
-/// Of a name that one in so many bears, every tenth village of a thousand has a second bearer.
-const FREQUENT: u32 = 10_000;
-/// Records that one person may have and not yet be linked to.
-const MOST_OF_ONE: u32 = 12;
 
 /// How often each value of a field was seen.
 #[derive(Debug, Default)]
@@ -39,12 +35,6 @@ impl Terms {
     pub fn know(&mut self, field: usize, term: u64, count: u32, records: u32) {
         self.counts[field].insert(term, count);
         self.records[field] = records;
-    }
-
-    /// Whether many records have the value beside the `own` of those who are compared.
-    pub(super) fn is_frequent(&self, field: usize, term: u64, own: u32) -> bool {
-        let count = self.counts[field].get(&term).copied().unwrap_or(0);
-        count.saturating_sub(own) > (self.records[field] / FREQUENT).max(MOST_OF_ONE)
     }
 
     /// The share of records that have a value, of which so many are the `own` of those who are compared.

@@ -1,12 +1,12 @@
 //! What home and telephone say of a link: one household, somebody who has moved, or a namesake elsewhere.
 
-use super::{DOOR, ELSEWHERE, HOMOPHONE, LETTERS, PLACE, VAGUE, WILD};
+use super::{DOOR, ELSEWHERE, HOMOPHONE, LETTERS, PLACE, WILD};
 use crate::identity::link::{
     compare::Level,
     profile::Holds,
     rules::Speaks,
     score::{Judge, Score},
-    value::{Address, Kind, Value},
+    value::{Kind, Value},
 };
 
 impl Judge {
@@ -31,36 +31,17 @@ impl Judge {
     /// Whether neither birthday nor number tells, and all that the two have of a home in common is a care home or a collective household.
     /// Strangers of one name live there, and give the telephone of the house.
     pub(in super::super) fn are_only_housed_together(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
-        self.level(score, Kind::Date).is_none() && self.meet_only_at(score, one, other, |home| home.inside.is_collective())
-    }
-
-    /// Whether two who would be linked have no more in common than a frequent name, a village or group of houses, and at best a
-    /// year of birth. A telephone tells nothing there: it may be the accountant's.
-    pub(super) fn may_be_neighbours(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
-        let name = self.rules.of_kind(Kind::Name).filter(|_| score.bits >= self.rules.decide.link && !score.other_veto);
-        let Some(name) = name else { return false };
-        let is_dated = self.rules.of_kind(Kind::Date).is_some_and(|date| match score.levels[date] {
-            // A month weighs more than its year.
-            Some(VAGUE) => score.by_field[date] > self.weights.bits[date][usize::from(VAGUE)],
-            level => level.is_some_and(|level| level < VAGUE),
-        });
-        let is_frequent =
-            |value: &Value| self.terms.is_frequent(name, value.term(), one.givers(name, value) + other.givers(name, value));
-        !is_dated
-            && self.meet_only_at(score, one, other, |home| home.site.door == 0 || home.inside.is_of_many())
-            && one.each(name).chain(other.each(name)).any(is_frequent)
-    }
-
-    /// Whether no number speaks for it, and the two have an address in common, but none that is not `shared`.
-    fn meet_only_at(&self, score: &Score, one: &impl Holds, other: &impl Holds, shared: fn(&Address) -> bool) -> bool {
         let Some(home) = self.rules.of_kind(Kind::Address) else { return false };
-        let is_shared = |value: &Value| matches!(value, Value::Address(it) if shared(it));
+        let is_collective = |value: &Value| matches!(value, Value::Address(it) if it.inside.is_collective());
         let is_own_home = |left: &Value, right: &Value| {
-            !is_shared(left) && !is_shared(right) && self.compare(Kind::Address, left, right).is_some_and(|level| level <= PLACE)
+            !is_collective(left)
+                && !is_collective(right)
+                && self.compare(Kind::Address, left, right).is_some_and(|level| level <= PLACE)
         };
-        !self.has_number_for_it(score)
+        self.level(score, Kind::Date).is_none()
+            && !self.has_number_for_it(score)
             && self.is_within(score, Kind::Address, PLACE)
-            && one.each(home).chain(other.each(home)).any(is_shared)
+            && one.each(home).chain(other.each(home)).any(is_collective)
             && !one.each(home).any(|left| other.each(home).any(|right| is_own_home(left, right)))
     }
 
@@ -95,10 +76,7 @@ fn bits_against(kind: Kind, bits: f32, least: f32) -> f32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::identity::link::{
-        Record,
-        tests::{HOME, check},
-    };
+    use crate::identity::link::tests::{HOME, check};
 
     /// She went for a slip in her sister's name.
     #[test]
@@ -134,34 +112,6 @@ mod tests {
         }
         check(&[of("", "", "南关区民康路18号幸福养老院3楼301室", ""); 2], &["0", "0"]);
         check(&[of("", "", "榆树市医院路18号", ""); 2], &["0", "0"]);
-    }
-
-    /// A village's group counted as a house, and 1 January as the rest of the evidence.
-    #[test]
-    fn a_frequent_name_in_a_village_is_a_question() {
-        // Whether two are joined, and whether a human is asked, where so many `bearers` are among so many `records`.
-        let link = |days: [&str; 2], home: &str, (bearers, records): (u32, u32)| {
-            let mut engine = check(&[], &[]).engine;
-            let texts = |born: &str| {
-                ["金英子", "", born, "女", home, "14005802577"].map(|text| (!text.is_empty()).then(|| text.to_owned()))
-            };
-            let [one, other] = days.map(|born| Record::of(&engine.judge.rules, &texts(born)));
-            engine.judge.terms.know(0, one.each(0).next().unwrap().term(), bearers, records);
-            let persons = [engine.link(&one).person, engine.link(&other).person];
-            (persons[0] == persons[1], !engine.questions.is_empty())
-        };
-        let (frequent, joined, asked) = ((50, 100_000), (true, false), (false, true));
-        for home in ["榆树市大岭镇双井村", "榆树市大岭镇双井村3社", "榆树市正阳街道3委5组"] {
-            for days in [["", ""], ["1952-05-06", ""], ["1952-01-01"; 2], ["1952-05-06", "1952-07-01"]] {
-                assert_eq!([home, HOME].map(|home| link(days, home, frequent)), [asked, joined], "{home} {days:?}");
-            }
-            for born in ["1952-05-06", "1952-05"] {
-                assert_eq!(link(["1952-05-06", born], home, frequent), joined, "{home} {born}");
-            }
-            for rare in [(14, 5_000), (50, 1_000_000)] {
-                assert_eq!(link([""; 2], home, rare), joined, "{home} {rare:?}");
-            }
-        }
     }
 
     /// A negative `against` of the rules ended the program at the first comparison.

@@ -84,7 +84,6 @@ impl Judge {
         score.vetoed = by_numbers || unread || by_name || by_birthday || by_kin;
         score.idle = self.is_idle(score, one, other);
         self.check_needs(score, one, other);
-        score.among_many = self.may_be_neighbours(score, one, other);
     }
 
     /// Whether another person fits nearly as well as the best. A twin does not, where the name is read in full and is not the twin's; nor does

@@ -40,8 +40,6 @@ pub struct Score {
     pub conflict: bool,
     /// Home or telephone speak for it.
     pub at_home: bool,
-    /// A frequent name, no full birthday and no house in common: so the namesakes of a village look.
-    pub among_many: bool,
     /// Name and birthday only speak for it, and the name is another or the household's fields are against: so namesakes
     /// look.
     pub alone: bool,

@@ -20,8 +20,6 @@ const OFFICES: [&str; 8] = ["医院", "卫生院", "服务中心", "街道", "�
 const NAMED: u8 = 1;
 /// One of [`COLLECTIVE`] or [`OFFICES`], and no room in it.
 const SHARED: u8 = 2;
-/// The group of a village or ward, and no house in it.
-const GROUP: u8 = 4;
 
 /// Hashes, 0 for what is not said.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
@@ -30,7 +28,7 @@ pub struct Inside {
     stages: [u8; 2],
     /// Building and stairway (单元); or the first two numbers, where words do not say which is which.
     counts: [u16; 2],
-    /// [`NAMED`], [`SHARED`] and [`GROUP`]. A byte more would make every value of every record eight longer.
+    /// [`NAMED`] and [`SHARED`]. A byte more would make every value of every record eight longer.
     marks: u8,
     /// Whether the first number counts groups of houses or houses; nothing, where the words do not say.
     of_group: Option<bool>,
@@ -42,8 +40,7 @@ impl Inside {
     /// Reads the `numbers` behind the last named `part` of an address.
     pub(super) fn of(part: &str, numbers: &str, stages: [u8; 2]) -> Self {
         if is_group(numbers) {
-            let (room, marks) = runs(numbers).nth(1).map_or((0, GROUP), |house| (count(house), 0));
-            return Self { stages, marks, of_group: Some(true), room, ..Self::default() };
+            return Self { stages, of_group: Some(true), room: runs(numbers).nth(1).map_or(0, count), ..Self::default() };
         }
         // The first number of a street is no building's: an estate may stand behind it.
         let outer = if is_ward(numbers) { 2 } else { usize::from(is_of_street(part, numbers)) };
@@ -66,7 +63,6 @@ impl Inside {
         }
         let of_group = is_house(numbers).then_some(false);
         let (counts, marks) = if are_named { (named, NAMED) } else { (in_order, 0) };
-        let marks = if is_ward(numbers) && runs(numbers).nth(2).is_none() { marks | GROUP } else { marks };
         Self { stages, counts, marks, of_group, room: room.map_or(0, count) }
     }
 
@@ -82,11 +78,6 @@ impl Inside {
     /// Whether it is a care home, an office or a collective household as a whole.
     pub fn is_collective(self) -> bool {
         self.marks & SHARED != 0
-    }
-
-    /// Whether it is that, or a group of houses as a whole.
-    pub fn is_of_many(self) -> bool {
-        self.marks & (SHARED | GROUP) != 0
     }
 
     /// Whether a part that both say is another.
