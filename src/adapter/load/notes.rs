@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use crate::decode::jsonfile::field;
 use base::{domain::keyed_hash::KeyedHash, envelope::Op};
-use map::{Mapped, Row};
+use map::{Mapped, Row, data::Data};
 
 /// What a transmission leaves in the place of a character that it has lost.
 const LOST: [char; 2] = ['?', char::REPLACEMENT_CHARACTER];
@@ -53,7 +53,7 @@ pub(super) struct Said {
 impl Notes {
     /// A row that was mapped.
     pub fn mapped(&mut self, hash: &KeyedHash, key: &[String], row: &Row, outputs: &[Mapped]) {
-        let row = row_id(hash, key, &row.data);
+        let row = id_of_data(hash, key, &row.data);
         for output in outputs.iter().filter(|output| output.op != Op::Event) {
             let id = key_id(hash, output);
             let gone = (output.op == Op::Upsert).then(|| gone(output));
@@ -94,6 +94,14 @@ pub fn key_id(hash: &KeyedHash, output: &Mapped) -> String {
 
 fn row_id(hash: &KeyedHash, key: &[String], data: &Value) -> String {
     id_of(hash, key.iter().map(|column| field(data, column).map(plain)))
+}
+
+/// The [`row_id`], without making JSON of a whole flat row for the sake of its key.
+fn id_of_data(hash: &KeyedHash, key: &[String], data: &Data) -> String {
+    match data.cells() {
+        Some(_) => id_of(hash, key.iter().map(|column| data.text(column).map(|text| plain(&Value::from(text))))),
+        None => row_id(hash, key, data),
+    }
 }
 
 /// Whether a key is empty, or has lost too much to be [tried](undamaged). One that is only unknown is that of a new row: new rows are
@@ -158,6 +166,17 @@ pub fn gone(output: &Mapped) -> Gone {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use map::data::{Cells, Names, Texts};
+
+    #[test]
+    fn a_flat_row_has_the_id_of_its_json() {
+        let names: Names = ["no", "a.b", "none", "twice", "twice"].map(str::to_owned).into_iter().collect();
+        let mut texts = Texts::default();
+        [Some(" 07x"), Some(""), None, Some("1"), Some("2")].into_iter().for_each(|text| texts.push(text));
+        let (hash, data) = (KeyedHash::new(b"key"), Data::from(Cells::new(&names, texts)));
+        let key = ["no", "a.b", "none", "twice", "no.within", "missing"].map(str::to_owned);
+        assert_eq!(id_of_data(&hash, &key, &data), row_id(&hash, &key, &data));
+    }
 
     /// All rows had one id, that of null.
     #[test]
