@@ -143,7 +143,9 @@ impl Subject {
     fn decoder(&self) -> Counted {
         let mut rows = 0;
         (self.decode)(&mut |row| {
-            rows += u64::from(std::hint::black_box(row).data.is_object());
+            // A look at its data would make JSON of a flat row, which the mapping does without.
+            drop(std::hint::black_box(row));
+            rows += 1;
             Ok(())
         })?;
         Ok(rows)
