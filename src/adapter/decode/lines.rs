@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader};
 use super::{Input, mark};
 
 /// One physical line, without its end; the first one without a mark of UTF-8.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct Line {
     /// Counted from 1.
     pub number: u64,
@@ -29,13 +29,16 @@ pub struct Lines<'a> {
     ending: usize,
     /// The last byte of a line end.
     end: u8,
+    /// Memory for the next line.
+    spare: Vec<u8>,
 }
 
 impl<'a> Lines<'a> {
     pub fn new(input: impl Input + 'a, limit: usize) -> Self {
-        // One byte of room for the CR that is taken off again.
         let input: Box<dyn Input + 'a> = Box::new(input);
-        Self { input: BufReader::with_capacity(64 * 1024, input), limit: limit + 1, number: 0, offset: 0, ending: 0, end: b'\n' }
+        let input = BufReader::with_capacity(64 * 1024, input);
+        // One byte of room for the CR that is taken off again.
+        Self { input, limit: limit + 1, number: 0, offset: 0, ending: 0, end: b'\n', spare: Vec::new() }
     }
 
     /// The number of the last line read.
@@ -43,8 +46,30 @@ impl<'a> Lines<'a> {
         self.number
     }
 
-    /// The next line that is not blank: a file may be nothing but line ends, and a line for each would take long.
+    /// Takes the bytes of a line that is done with: the next line needs no memory of its own.
+    pub fn reuse(&mut self, bytes: Vec<u8>) {
+        self.spare = bytes;
+    }
+
+    /// The next line that is not blank. Nearly all lie whole in the buffer, are within the limit and end with LF.
+    #[inline]
     pub fn read_filled(&mut self) -> std::io::Result<Option<Line>> {
+        // Empty before the first line, which may have a mark.
+        let buffer = self.input.buffer();
+        let Some(end) = memchr::memchr(self.end, buffer).filter(|end| self.end == b'\n' && (2..self.limit).contains(end)) else {
+            return self.read_behind_blanks();
+        };
+        let (offset, ending_before, mut bytes) = (self.offset, self.ending, std::mem::take(&mut self.spare));
+        self.ending = 1 + usize::from(buffer[end - 1] == b'\r');
+        bytes.clear();
+        bytes.extend_from_slice(&buffer[..end + 1 - self.ending]);
+        self.input.consume(end + 1);
+        (self.offset, self.number) = (offset + end as u64 + 1, self.number + 1);
+        Ok(Some(Line { number: self.number, bytes, offset, ending: self.ending, ending_before, too_long: false }))
+    }
+
+    /// A file may be nothing but line ends, and a line for each would take long.
+    fn read_behind_blanks(&mut self) -> std::io::Result<Option<Line>> {
         loop {
             let buffer = self.input.fill_buf()?;
             let (mut at, mut lines) = (0, 0);
@@ -155,6 +180,20 @@ mod tests {
             found.push((line.number, usize::try_from(line.offset).unwrap(), line.bytes));
         }
         assert_eq!(found, [(4, text.find('a').unwrap(), b"a".to_vec()), (100_005, text.find('b').unwrap(), b"b".to_vec())]);
+    }
+
+    #[test]
+    fn a_line_in_the_buffer_is_read_like_any_other() {
+        let pieces = ["\n", "\r\n", "\r", "a", "bcd", "\x1a", "\u{feff}"];
+        for number in 0..pieces.len().pow(5) {
+            let text: String = (0..5).map(|place| pieces[number / pieces.len().pow(place) % pieces.len()]).collect();
+            let [mut quick, mut plain] = [&text; 2].map(|text| Lines::new(Cursor::new(text), 3));
+            while let Some(line) = quick.read_filled().unwrap() {
+                assert_eq!(Some(&line), plain.read_behind_blanks().unwrap().as_ref(), "{text:?}");
+                quick.reuse(line.bytes);
+            }
+            assert_eq!(plain.read_behind_blanks().unwrap(), None, "{text:?}");
+        }
     }
 
     #[test]

@@ -159,6 +159,7 @@ impl Format for Csv {
                 Line::Header => headers += 1,
                 Line::Other => return Err(vec![joined::refusal(record.number)]),
             }
+            records.reuse(record);
         }
         let trailer = records.trailer.take();
         drop(records);
@@ -229,7 +230,9 @@ impl RowReader for Rows<'_> {
         }
         match self.next_record() {
             Ok(Some(record)) => {
-                Some(self.decode(&record).map_err(|fault| BadRow::new(record.number, vec![fault], &record.bytes)))
+                let row = self.decode(&record).map_err(|fault| BadRow::new(record.number, vec![fault], &record.bytes));
+                self.splitter.records.reuse(record);
+                Some(row)
             }
             Ok(None) => None,
             Err(error) => {

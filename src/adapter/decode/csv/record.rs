@@ -56,6 +56,12 @@ impl<'a> Records<'a> {
         self.lines.number()
     }
 
+    /// Takes a record that is done with: the next one needs no memory of its own.
+    pub fn reuse(&mut self, record: Record) {
+        self.lines.reuse(record.bytes);
+    }
+
+    #[inline]
     pub fn next(&mut self) -> io::Result<Option<Record>> {
         let first = loop {
             let Some(line) = self.next_line()? else { return Ok(None) };
@@ -69,7 +75,7 @@ impl<'a> Records<'a> {
             self.trailer = Some(single(first));
             return Ok(None);
         }
-        if first.too_long || !self.opens(&first.bytes) {
+        if first.too_long || !self.ends_open(&first.bytes) {
             return Ok(Some(single(first)));
         }
         self.joined(first).map(Some)
@@ -110,6 +116,7 @@ impl<'a> Records<'a> {
         behind.is_some_and(|byte| ![b'"', b' ', self.delimiter].contains(byte)) && self.width_of(line) == self.width
     }
 
+    #[inline]
     fn next_line(&mut self) -> io::Result<Option<Line>> {
         while let Some(line) = self.back.pop_front() {
             if !line.bytes.is_empty() || line.too_long {
@@ -135,33 +142,23 @@ impl<'a> Records<'a> {
         Ok(end)
     }
 
-    fn opens(&self, bytes: &[u8]) -> bool {
-        // Only a quote at the start of a field opens one, and most rows have none there. No second byte of a character is a
-        // quote; one may look like the delimiter, which the scan finds out.
-        let starts = |at: usize| at == 0 || bytes[at - 1] == self.delimiter;
-        memchr::memchr_iter(b'"', bytes).any(starts) && self.ends_open(bytes)
-    }
-
     fn ends_open(&self, bytes: &[u8]) -> bool {
+        // Only a quote at the start of a field opens one. No second byte of a character is a quote.
+        let starts = |at: usize| at == 0 || bytes[at - 1] == self.delimiter;
+        let mut quotes = memchr::memchr_iter(b'"', bytes);
         if self.delimiter >= 0x40 {
-            return self.scan(bytes).1;
+            // One may look like such a delimiter, which the scan finds out.
+            return quotes.any(starts) && self.scan(bytes).1;
         }
-        // Such a delimiter is no part of a character: whole fields can be passed over.
-        let mut rest = bytes;
-        loop {
-            if let Some(quoted) = rest.strip_prefix(b"\"") {
-                let Some(close) = memchr::memchr(b'"', quoted) else { return true };
-                rest = &quoted[close + 1..];
-                if rest.starts_with(b"\"") {
-                    // A quote in the text: the field goes on as if it began with it.
-                    continue;
-                }
-            }
-            match memchr::memchr(self.delimiter, rest) {
-                Some(end) => rest = &rest[end + 1..],
-                None => return false,
+        let mut behind_close = 0;
+        while let Some(at) = quotes.next() {
+            // Right behind a closing quote it is a quote in the text: the field goes on as if it began with it.
+            if starts(at) || at == behind_close {
+                let Some(close) = quotes.next() else { return true };
+                behind_close = close + 1;
             }
         }
+        false
     }
 
     fn width_of(&self, bytes: &[u8]) -> usize {
@@ -197,4 +194,29 @@ impl<'a> Records<'a> {
 fn single(line: Line) -> Record {
     let Line { number, offset, bytes, too_long, ending, .. } = line;
     Record { number, offset, bytes, too_long, open_quote: false, open_line: ending == 0 }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_quotes_alone_tell_whether_a_line_ends_open() {
+        let records = Records::new(io::Cursor::new(""), 100, b',', Charset::Utf8, false);
+        for length in 0..=7 {
+            for number in 0..3_usize.pow(length) {
+                let line: Vec<u8> = (0..length).map(|place| b"\",a"[number / 3_usize.pow(place) % 3]).collect();
+                assert_eq!(records.ends_open(&line), is_open(&line), "{}", line.escape_ascii());
+            }
+        }
+    }
+
+    /// Field by field.
+    fn is_open(line: &[u8]) -> bool {
+        let behind = |bytes: &[u8], wanted: u8| bytes.iter().position(|byte| *byte == wanted).map(|at| at + 1);
+        let next_field = |bytes: &[u8]| behind(bytes, b',').is_some_and(|at| is_open(&bytes[at..]));
+        let Some(quoted) = line.strip_prefix(b"\"") else { return next_field(line) };
+        let Some(rest) = behind(quoted, b'"').map(|at| &quoted[at..]) else { return true };
+        if rest.starts_with(b"\"") { is_open(rest) } else { next_field(rest) }
+    }
 }

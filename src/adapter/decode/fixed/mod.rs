@@ -57,6 +57,7 @@ impl Format for Fixed {
             is_wider |= line.bytes.len() > self.layout.content() + 2;
             watch.row(self.layout.charset, line.number, &line.bytes);
             totals.add(&self.layout, &line).map_err(|fault| vec![fault.at_row(line.number)])?;
+            lines.reuse(line.bytes);
         }
         if lines.number() == 0 {
             return Err(vec![Fault::new(EMPTY, "the file is empty").expected("fixed-width records")]);

@@ -163,7 +163,10 @@ impl RowReader for Rows {
                 }
             };
             match self.decode(&line) {
-                Ok(Some(row)) => return Some(Ok(row)),
+                Ok(Some(row)) => {
+                    self.lines.reuse(line.bytes);
+                    return Some(Ok(row));
+                }
                 Ok(None) => {}
                 Err(faults) => return Some(Err(BadRow::new(line.number, faults, &line.bytes))),
             }
