@@ -126,7 +126,8 @@ pub struct Watch {
 
 impl Watch {
     pub fn row(&mut self, charset: Charset, number: u64, bytes: &[u8]) {
-        if bytes.is_ascii() {
+        // One row in the declared charset settles it.
+        if self.foreign < self.beyond_ascii || bytes.is_ascii() {
             return;
         }
         let foreign = match charset {
@@ -195,6 +196,7 @@ mod tests {
         }
         assert_eq!(watch.verdict(Charset::Gb18030).unwrap().place.row, Some(2));
         watch.row(Charset::Gb18030, 3, &gb);
+        watch.row(Charset::Gb18030, 4, "李四,吉林".as_bytes());
         assert_eq!(watch.verdict(Charset::Gb18030), None);
     }
 
