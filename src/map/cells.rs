@@ -45,6 +45,7 @@ pub struct Texts {
 
 impl Texts {
     /// Room for so many texts of so many bytes in all.
+    #[inline]
     pub fn with_capacity(count: usize, bytes: usize) -> Self {
         Self { all: String::with_capacity(bytes), places: Vec::with_capacity(count) }
     }
@@ -54,6 +55,7 @@ impl Texts {
         Self { all, places }
     }
 
+    #[inline]
     pub fn push(&mut self, text: Option<&str>) {
         let start = self.all.len();
         self.places.push(text.map(|text| {
@@ -76,6 +78,7 @@ impl Texts {
         self.places.resize(count, Some(end..end));
     }
 
+    #[inline]
     pub fn get(&self, place: usize) -> Option<&str> {
         self.of(self.places.get(place)?.as_ref())
     }
@@ -97,6 +100,7 @@ impl Texts {
         self.places.is_empty()
     }
 
+    #[inline]
     fn of(&self, place: Option<&Range<usize>>) -> Option<&str> {
         self.all.get(place?.clone())
     }

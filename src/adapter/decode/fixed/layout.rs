@@ -77,9 +77,9 @@ pub struct Record {
 
 impl Record {
     /// The trimmed text of a field that holds ASCII only, such as a number.
-    pub fn ascii(&self, name: &str, record: &[u8]) -> Option<String> {
+    pub fn ascii<'a>(&self, name: &str, record: &'a [u8]) -> Option<&'a str> {
         let field = self.fields.iter().find(|field| field.name == name)?;
-        std::str::from_utf8(field.of(record)).ok().map(|text| text.trim().to_owned())
+        std::str::from_utf8(field.of(record)).ok().map(str::trim)
     }
 }
 

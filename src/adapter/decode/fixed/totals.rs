@@ -23,7 +23,7 @@ pub(super) struct Totals {
 impl Totals {
     pub(super) fn add(&mut self, layout: &Layout, line: &Line) -> Result<(), Fault> {
         let Some(record) = layout.record_of(&line.bytes) else { return Ok(()) };
-        let text = |name: &Option<String>| name.as_ref().and_then(|name| record.ascii(name, &line.bytes));
+        let text = |name: &Option<String>| name.as_ref().and_then(|name| record.ascii(name, &line.bytes)).map(str::to_owned);
         match record.role {
             Role::Header => {
                 self.headers += 1;
@@ -37,7 +37,7 @@ impl Totals {
                 self.details += 1;
                 // An amount that cannot be read makes the sum differ, which is what it should do.
                 let amount = layout.sum_of.as_ref().and_then(|name| record.ascii(name, &line.bytes));
-                let sum = &mut self.sums[usize::from(has_point(amount.as_deref()))];
+                let sum = &mut self.sums[usize::from(has_point(amount))];
                 *sum = sum.saturating_add(amount.and_then(|amount| amount.parse().ok()).unwrap_or_default());
             }
             Role::Trailer => {
