@@ -62,13 +62,15 @@ impl Totals {
     /// Hands a record on, or refuses it for its `faults`; counts what is none.
     pub fn take(&mut self, row: Decoded, faults: Vec<Fault>, out: &mut Out<'_>) -> Result<(), Stop> {
         let texts: Vec<Option<&str>> = self.columns.iter().map(|column| row.data.text(&column.name)).collect();
-        let is = if faults.is_empty() { self.judge(&texts) } else { self.judge_by_words(&texts) };
+        let sum = is_sum(&texts);
+        let is = if faults.is_empty() { self.judge(&texts, sum) } else { self.judge_by_words(&texts, sum) };
         match is {
             Is::Record if !faults.is_empty() => {
                 self.let_go(false, out)?;
                 out.push(Err(refused(&row, faults)))
             }
             Is::Record => {
+                self.speaks_of_sums |= sum;
                 self.add(&texts);
                 self.let_go(false, out)?;
                 out.push(Ok(row))
@@ -91,15 +93,20 @@ impl Totals {
         self.let_go(true, out)
     }
 
-    fn judge(&self, texts: &Texts<'_>) -> Is {
+    /// `sum` is whether the row calls itself one.
+    fn judge(&self, texts: &Texts<'_>, sum: bool) -> Is {
         let again = self.columns.iter().zip(texts).all(|(column, text)| text.is_none_or(|text| nfkc(text) == column.name));
         if again {
             return Is::Total;
         }
-        let key: Vec<bool> =
-            self.columns.iter().zip(texts).filter(|(column, _)| column.is_key).map(|(_, text)| text.is_some()).collect();
-        let (no_key, whole_key) = (!key.is_empty() && !key.contains(&true), !key.contains(&false));
-        let (sum, remark) = (is_sum(texts), is_remark(texts));
+        let keys: Vec<Option<&str>> =
+            self.columns.iter().zip(texts).filter(|(column, _)| column.is_key).map(|(_, text)| *text).collect();
+        let (no_key, whole_key) = (!keys.is_empty() && keys.iter().all(Option::is_none), keys.iter().all(Option::is_some));
+        let remark = is_remark(texts);
+        // Nearly every row.
+        if whole_key && !sum && !remark {
+            return Is::Record;
+        }
         let sparse = self.is_sparse(texts, sum || remark);
         // 合计 where all others have a number.
         let odd = |(column, text): (&Column, &Option<&str>)| {
@@ -107,9 +114,7 @@ impl Totals {
         };
         let has_odd_key = self.columns.iter().zip(texts).any(odd);
         // A record may have a remark of its own, anywhere but in its key.
-        let keys: Vec<Option<&str>> =
-            self.columns.iter().zip(texts).filter(|(column, _)| column.is_key).map(|(_, text)| *text).collect();
-        let is_keyed = !key.is_empty() && whole_key && self.records[0] > 0 && !has_odd_key && !is_remark(&keys);
+        let is_keyed = !keys.is_empty() && whole_key && self.records[0] > 0 && !has_odd_key && !is_remark(&keys);
         // So it may speak of a sum, 累计结余 beside a name: where all get the same, its amount is the mean of those above.
         let is_value = sum && (self.speaks_of_sums || !ends_in_sum(texts)) && !has_bare_sum(texts);
         if is_value && is_keyed && !sparse && !is_sum(&keys) && words(texts) > 1 {
@@ -128,12 +133,12 @@ impl Totals {
     }
 
     /// Of a row that cannot be read whole, such as a total whose `=SUM` nobody has computed, only plain words count.
-    fn judge_by_words(&self, texts: &Texts<'_>) -> Is {
-        let is_below = self.records[0] > 0 && is_sum(texts) && (ends_in_sum(texts) || words(texts) == 1);
+    fn judge_by_words(&self, texts: &Texts<'_>, sum: bool) -> Is {
+        let is_below = self.records[0] > 0 && sum && (ends_in_sum(texts) || words(texts) == 1);
         if !self.speaks_of_sums && (is_below || has_bare_sum(texts)) {
             return Is::Total;
         }
-        if is_footer(texts) && !is_sum(texts) && self.judge(texts) == Is::Open { Is::Open } else { Is::Record }
+        if is_footer(texts) && !sum && self.judge(texts, sum) == Is::Open { Is::Open } else { Is::Record }
     }
 
     /// Whether the row lacks half of the texts that all records have. Above the first record that is half of all columns, or a third
@@ -166,7 +171,6 @@ impl Totals {
 
     fn add(&mut self, texts: &Texts<'_>) {
         self.records = self.records.map(|records| records + 1);
-        self.speaks_of_sums |= is_sum(texts);
         for (column, text) in self.columns.iter_mut().zip(texts) {
             let Some(text) = text else { continue };
             column.filled += 1;

@@ -1,5 +1,7 @@
 //! What the words of a row say by themselves: a number, a sum, a remark as forms have it below a table.
 
+use std::borrow::Cow;
+
 use base::domain::{
     resident_id::ResidentId,
     text::{SURNAMES, nfkc},
@@ -7,13 +9,16 @@ use base::domain::{
 
 /// Longest number that is added up; longer ones are numbers of something.
 const DIGITS: usize = 10;
+/// The characters of which [`nfkc`] makes a colon.
+const COLONS: [char; 5] = [':', '：', '\u{fe55}', '\u{fe13}', '\u{2a74}'];
 
 /// The texts of a row in the order of the columns.
 pub(super) type Texts<'r> = [Option<&'r str>];
 
 /// A number with what is counted behind it: `1,200.50`, `60张`.
 pub(super) fn number(text: &str) -> Option<f64> {
-    let text = text.trim().replace(',', "");
+    let text = text.trim();
+    let text = if text.bytes().any(|byte| byte == b',') { Cow::Owned(text.replace(',', "")) } else { Cow::Borrowed(text) };
     let digits = text.trim_end_matches(|c: char| !c.is_ascii_digit());
     let unit = text[digits.len()..].chars().count();
     (unit <= 2 && digits.len() <= DIGITS).then(|| digits.parse().ok()).flatten()
@@ -26,6 +31,10 @@ pub(super) fn is_sum(texts: &Texts<'_>) -> bool {
     }
     let Some(first) = texts.iter().flatten().find(|text| number(text).is_none()) else { return false };
     let first = nfkc(first);
+    // Every row is asked, and each of the words below has one of these.
+    if !first.contains(['计', '总', '均']) {
+        return false;
+    }
     let says = |word: &str| first.contains(word);
     let words = ["合计", "总计", "共计", "小计", "累计", "总数", "总额", "总和", "汇总"];
     // 县统计局 and 王平均 may give or get just what all others do.
@@ -68,5 +77,27 @@ pub(super) fn is_footer(texts: &Texts<'_>) -> bool {
 }
 
 pub(super) fn has_label(text: &str) -> bool {
-    nfkc(text).split_once(':').is_some_and(|(label, _)| !label.is_empty() && !label.ends_with(|c: char| c.is_ascii_digit()))
+    let is_label = |label: &str| !label.is_empty() && !label.ends_with(|c: char| c.is_ascii_digit());
+    text.contains(COLONS) && nfkc(text).split_once(':').is_some_and(|(label, _)| is_label(label))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_label_ends_in_any_colon() {
+        for c in '\0'..='\u{ffff}' {
+            let text = format!("a{c}");
+            assert_eq!(has_label(&text), nfkc(&text).contains(':'), "{c:?}");
+        }
+    }
+
+    #[test]
+    fn every_word_for_a_sum_is_heard() {
+        for word in ["合计", "总计", "共计", "小计", "累计", "总数", "总额", "总和", "汇总", "平均", "统计"] {
+            assert!(is_sum(&[Some("1,200"), None, Some(format!("全县{word}").as_str())]), "{word}");
+        }
+        assert!(!is_sum(&[Some("1,200"), Some("全县")]));
+    }
 }
