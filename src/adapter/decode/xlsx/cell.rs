@@ -1,5 +1,7 @@
 //! One cell as text.
 
+use std::borrow::Cow;
+
 use calamine::{CellErrorType, DataRef, ExcelDateTime, ExcelDateTimeType};
 
 use super::{CELL_ERROR, DIGITS, Kind};
@@ -12,16 +14,16 @@ const END_OF_TIME: f64 = 2_958_466.0;
 ///
 /// # Errors
 /// [`DIGITS`] for a long number or the month `2017.10` stored as a number, [`CELL_ERROR`] for a formula that failed or was not computed.
-pub fn text(cell: &DataRef<'_>, kind: Kind, is_1904: bool) -> Result<Option<String>, Fault> {
+pub fn text<'c>(cell: &'c DataRef<'_>, kind: Kind, is_1904: bool) -> Result<Option<Cow<'c, str>>, Fault> {
     Ok(match cell {
         DataRef::Empty => None,
         DataRef::String(text) => some(text, kind)?,
         DataRef::SharedString(text) => some(text, kind)?,
-        DataRef::Bool(value) => Some(if *value { "TRUE" } else { "FALSE" }.to_owned()),
-        DataRef::Int(value) => number(*value as f64, kind, is_1904).map(Some)?,
-        DataRef::Float(value) => number(*value, kind, is_1904).map(Some)?,
-        DataRef::DateTime(value) if value.is_datetime() && is_moment(value.as_f64()) => Some(moment(value)),
-        DataRef::DateTime(value) => number(value.as_f64(), Kind::Any, is_1904).map(Some)?,
+        DataRef::Bool(value) => Some(Cow::Borrowed(if *value { "TRUE" } else { "FALSE" })),
+        DataRef::Int(value) => Some(number(*value as f64, kind, is_1904)?.into()),
+        DataRef::Float(value) => Some(number(*value, kind, is_1904)?.into()),
+        DataRef::DateTime(value) if value.is_datetime() && is_moment(value.as_f64()) => Some(moment(value).into()),
+        DataRef::DateTime(value) => Some(number(value.as_f64(), Kind::Any, is_1904)?.into()),
         DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => some(text, kind)?,
         DataRef::Error(CellErrorType::GettingData) => {
             let fault = Fault::new(CELL_ERROR, "the cell has a formula that nobody has computed").expected("a value");
@@ -34,7 +36,7 @@ pub fn text(cell: &DataRef<'_>, kind: Kind, is_1904: bool) -> Result<Option<Stri
     })
 }
 
-fn some(text: &str, kind: Kind) -> Result<Option<String>, Fault> {
+fn some(text: &str, kind: Kind) -> Result<Option<Cow<'_, str>>, Fault> {
     // What a spreadsheet shows of a long number, saved as text: 2.20171E+17.
     let lost = |text: &str| {
         text.split_once(['E', 'e']).is_some_and(|(head, power)| head.parse::<f64>().is_ok() && power.starts_with('+'))
@@ -42,7 +44,7 @@ fn some(text: &str, kind: Kind) -> Result<Option<String>, Fault> {
     if kind == Kind::Text && lost(text.trim()) {
         return Err(no_digits());
     }
-    Ok((!base::domain::text::is_blank(text)).then(|| text.to_owned()))
+    Ok((!base::domain::text::is_blank(text)).then_some(Cow::Borrowed(text)))
 }
 
 fn no_digits() -> Fault {

@@ -130,5 +130,5 @@ fn put(rows: &mut Vec<Vec<String>>, cell: &Cell<DataRef<'_>>, is_1904: bool) {
     if cells.len() <= column {
         cells.resize(column + 1, String::new());
     }
-    cells[column] = cell::text(cell.get_value(), Kind::Any, is_1904).ok().flatten().unwrap_or_default();
+    cells[column] = cell::text(cell.get_value(), Kind::Any, is_1904).ok().flatten().unwrap_or_default().into_owned();
 }

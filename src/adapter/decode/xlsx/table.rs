@@ -1,9 +1,9 @@
 //! The rows of one sheet: cells under the names of the header, with the values of merged regions.
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 use calamine::{Cell, DataRef, Dimensions};
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
 use super::{
     Kind, Plan, cell,
@@ -13,7 +13,7 @@ use super::{
 };
 use crate::decode::{Decoded, ROW_TOO_LONG};
 use base::error::Fault;
-use map::data::Facts;
+use map::data::{self, Cells, Data, Facts, Texts};
 
 /// Added to the numbers of rows for each sheet before this one, where several are read as one: no number comes twice.
 const SHEET_ROWS: u64 = 10_000_000;
@@ -35,11 +35,13 @@ pub struct Table<'a> {
     search: Search,
     /// Empty until it is found.
     header: Vec<Column>,
+    /// Those of the header, which its rows share.
+    names: data::Names,
     totals: Totals,
     /// Regions of more than one row; the next one is the last.
     merged: Vec<Dimensions>,
     /// By column of the header: the last row of a merged region, and its value.
-    fill: Vec<Option<(u32, Value)>>,
+    fill: Vec<Option<(u32, String)>>,
 }
 
 impl<'a> Table<'a> {
@@ -53,6 +55,7 @@ impl<'a> Table<'a> {
             is_1904,
             search: Search::default(),
             header: Vec::new(),
+            names: std::iter::empty::<String>().collect(),
             totals: Totals::default(),
             merged,
             fill: Vec::new(),
@@ -93,7 +96,8 @@ impl<'a> Table<'a> {
     fn begin(&mut self, names: Names, out: &mut Out<'_>) -> Result<(), Stop> {
         self.header = names.into_iter().map(|(at, name)| Column { at, kind: self.plan.kind(&name), name }).collect();
         self.fill = vec![None; self.header.len()];
-        let totals = Totals::new(self.header.iter().map(|column| column.name.clone()).collect(), &self.plan.key);
+        self.names = self.header.iter().map(|column| column.name.clone()).collect();
+        let totals = Totals::new(self.names.to_vec(), &self.plan.key);
         std::mem::replace(&mut self.totals, totals).finish(out)?;
         out.ready()
     }
@@ -120,65 +124,75 @@ impl<'a> Table<'a> {
     /// What can be read of a row, and why the rest cannot.
     fn record(&mut self, number: u32, cells: &[Cell<DataRef<'_>>], fault: Option<Fault>) -> Option<(Decoded, Vec<Fault>)> {
         let shown = u64::from(number) + 1;
-        let (mut data, mut faults, mut bytes) = (Map::new(), Vec::from_iter(fault), 0);
-        let mut blank = faults.is_empty();
-        for column in &self.header {
+        let mut values: Vec<Option<Cow<'_, str>>> = vec![None; self.header.len()];
+        let (mut faults, mut unreadable, mut bytes) = (Vec::from_iter(fault), Vec::new(), 0);
+        for (place, column) in self.header.iter().enumerate() {
             let cell =
                 cells.iter().rev().find(|cell| cell.get_position().1 == column.at).map_or(&DataRef::Empty, Cell::get_value);
             bytes += length(cell);
             if bytes > self.plan.limits.row {
                 let fault = Fault::new(ROW_TOO_LONG, "the texts of the row are too long");
                 faults.push(fault.expected(format!("at most {} bytes", self.plan.limits.row)));
-                blank = false;
+                unreadable.extend(place..self.header.len());
                 break;
             }
             match cell::text(cell, column.kind, self.is_1904) {
-                Ok(text) => {
-                    blank &= text.is_none();
-                    data.insert(column.name.clone(), text.map_or(Value::Null, Value::from));
-                }
-                Err(_) if self.plan.unread.contains(&column.name) => drop(data.insert(column.name.clone(), Value::Null)),
+                Ok(text) => values[place] = text,
+                Err(_) if self.plan.unread.contains(&column.name) => {}
                 Err(fault) => {
-                    blank = false;
                     faults.push(fault.at_column(column.name.clone()));
+                    unreadable.push(place);
                 }
             }
         }
-        self.start_regions(number, &data);
-        if blank {
-            return None;
-        }
-        let place = self.place * SHEET_ROWS + shown;
+        self.start_regions(number, &values);
         if faults.is_empty() {
-            self.fill_in(number, &mut data);
+            if values.iter().all(Option::is_none) {
+                return None;
+            }
+            self.fill_in(number, &mut values);
         }
-        let row = Decoded { number: place, data: Value::Object(data).into(), meta: Arc::clone(&self.facts) };
+        let data = self.data(&values, &unreadable);
+        let row = Decoded { number: self.place * SHEET_ROWS + shown, data, meta: Arc::clone(&self.facts) };
         Some((row, faults.into_iter().map(|fault| fault.at_row(shown)).collect()))
     }
 
+    /// The values under their names. Columns that are `unreadable` are left out: they are not empty.
+    fn data(&self, values: &[Option<Cow<'_, str>>], unreadable: &[usize]) -> Data {
+        let mut texts = Texts::with_capacity(values.len(), values.iter().flatten().map(|text| text.len()).sum());
+        values.iter().for_each(|text| texts.push(text.as_deref()));
+        let mut data = Data::from(Cells::new(&self.names, texts));
+        for place in unreadable {
+            if let Some(fields) = data.as_object_mut() {
+                fields.remove(&self.header[*place].name);
+            }
+        }
+        data
+    }
+
     /// Notes the values of merged regions that begin in this row.
-    fn start_regions(&mut self, number: u32, data: &Map<String, Value>) {
+    fn start_regions(&mut self, number: u32, values: &[Option<Cow<'_, str>>]) {
         while let Some(region) = self.merged.pop_if(|region| region.start.0 <= number) {
             if region.start.0 < number {
                 continue;
             }
-            let value = self.header.iter().find(|column| column.at == region.start.1).and_then(|column| data.get(&column.name));
-            let Some(value) = value.filter(|value| !value.is_null()) else { continue };
+            let place = self.header.iter().position(|column| column.at == region.start.1);
+            let Some(value) = place.and_then(|place| values[place].as_deref()) else { continue };
             for (column, fill) in self.header.iter().zip(&mut self.fill) {
                 if (region.start.1..=region.end.1).contains(&column.at) {
-                    *fill = Some((region.end.0, value.clone()));
+                    *fill = Some((region.end.0, value.to_owned()));
                 }
             }
         }
     }
 
-    fn fill_in(&self, number: u32, data: &mut Map<String, Value>) {
-        for (column, fill) in self.header.iter().zip(&self.fill) {
-            if let Some((last, value)) = fill
+    fn fill_in(&self, number: u32, values: &mut [Option<Cow<'_, str>>]) {
+        for (value, fill) in values.iter_mut().zip(&self.fill) {
+            if let Some((last, text)) = fill
                 && *last >= number
-                && data.get(&column.name).is_none_or(Value::is_null)
+                && value.is_none()
             {
-                data.insert(column.name.clone(), value.clone());
+                *value = Some(Cow::Owned(text.clone()));
             }
         }
     }

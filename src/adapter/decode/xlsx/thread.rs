@@ -91,7 +91,8 @@ impl RowReader for Rows {
         loop {
             if let Some(row) = self.rows.next() {
                 self.last = row.as_ref().map_or_else(|bad| bad.number, |row| row.number);
-                return Some(row);
+                // Counties add columns of their own. Of JSON all are noted, of cells only those that came last: see `seen`.
+                return Some(row.map(|row| Decoded { data: row.data.into_json().into(), ..row }));
             }
             if self.ended {
                 return None;

@@ -61,7 +61,7 @@ impl Totals {
 
     /// Hands a record on, or refuses it for its `faults`; counts what is none.
     pub fn take(&mut self, row: Decoded, faults: Vec<Fault>, out: &mut Out<'_>) -> Result<(), Stop> {
-        let texts: Vec<Option<&str>> = self.columns.iter().map(|column| row.data.text(&column.name)).collect();
+        let texts = self.texts(&row);
         let sum = is_sum(&texts);
         let is = if faults.is_empty() { self.judge(&texts, sum) } else { self.judge_by_words(&texts, sum) };
         match is {
@@ -91,6 +91,13 @@ impl Totals {
     /// The end of the sheet: what is held stands below the table.
     pub fn finish(mut self, out: &mut Out<'_>) -> Result<(), Stop> {
         self.let_go(true, out)
+    }
+
+    fn texts<'r>(&self, row: &'r Decoded) -> Vec<Option<&'r str>> {
+        match row.data.cells() {
+            Some(cells) => cells.texts().iter().collect(),
+            None => self.columns.iter().map(|column| row.data.text(&column.name)).collect(),
+        }
     }
 
     /// `sum` is whether the row calls itself one.
@@ -185,7 +192,7 @@ impl Totals {
     /// Decides about the rows that are held.
     fn let_go(&mut self, at_end: bool, out: &mut Out<'_>) -> Result<(), Stop> {
         for row in std::mem::take(&mut self.held) {
-            let texts: Vec<Option<&str>> = self.columns.iter().map(|column| row.data.text(&column.name)).collect();
+            let texts = self.texts(&row);
             if is_sum(&texts) || at_end && is_footer(&texts) {
                 out.passed_over += 1;
                 continue;

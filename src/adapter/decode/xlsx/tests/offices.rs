@@ -180,3 +180,15 @@ fn an_empty_result_is_believed_of_a_program_that_computes() {
     book[height..height + 2].copy_from_slice(&[0xd7, 0]);
     assert_eq!(read("columns = ['NO']", &book)[0], Ok(json!({"NO": "A", "JE": null})));
 }
+
+#[test]
+fn a_refused_row_shows_what_could_be_read_of_it() {
+    let mut book = ledger();
+    book.push(row("张三", Cell::Number(220_171_197_001_010_053.0), Cell::Blank, Cell::Number(1.0)));
+    book.push(row("李四", Cell::Blank, Cell::text("2017年7月3日或者4日"), Cell::Number(2.0)));
+    let book = Box::new(Cursor::new(bytes(&[book]).unwrap()));
+    let mut rows = xlsx(&format!("{OPTIONS}row_limit = 20")).rows(book).unwrap();
+    let mut raw = || serde_json::from_slice::<serde_json::Value>(&rows.next().unwrap().unwrap_err().raw).unwrap();
+    assert_eq!(raw(), json!({"姓名": "张三", "日期": null, "金额": "1"}));
+    assert_eq!(raw(), json!({"姓名": "李四", "身份证号": null}));
+}
