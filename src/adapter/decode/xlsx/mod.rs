@@ -167,8 +167,14 @@ impl Plan {
 /// the limits of a workbook.
 pub struct Xlsx {
     plan: Plan,
-    /// Digest of the last workbook that passed the scan: a file is verified and then read, and need not be scanned twice.
-    scanned: Mutex<Option<[u8; 32]>>,
+    last: Mutex<Option<Last>>,
+}
+
+/// The last workbook that passed the scan: a file is verified and then read, and need not be scanned twice.
+struct Last {
+    digest: [u8; 32],
+    /// From its verification until they are asked for, if they are few enough.
+    rows: Option<thread::Rows>,
 }
 
 impl Xlsx {
@@ -198,18 +204,25 @@ impl Xlsx {
         }
         let fill_merged = given.merged.as_deref() == Some("fill");
         let plan = Plan { sheet, columns, key, unread, text, dates, fill_merged, limits };
-        if faults.is_empty() { Ok(Self { plan, scanned: Mutex::new(None) }) } else { Err(faults) }
+        if faults.is_empty() { Ok(Self { plan, last: Mutex::new(None) }) } else { Err(faults) }
     }
 
-    fn open(&self, input: &mut dyn Input) -> Result<thread::Rows, Vec<Fault>> {
+    /// The digest of a workbook, and its rows.
+    fn open(&self, input: &mut dyn Input) -> Result<([u8; 32], thread::Rows), Vec<Fault>> {
         let bytes = inflate::whole(input, self.plan.limits.file).map_err(|fault| vec![fault])?;
         let bytes = Cursor::into_inner(bytes);
         let digest: [u8; 32] = Sha256::digest(&bytes).into();
-        let last = || self.scanned.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = *last() == Some(digest);
-        let rows = thread::Rows::start(bytes, self.plan.clone(), known)?;
-        *last() = Some(digest);
-        Ok(rows)
+        let rows = match self.remember(None).filter(|last| last.digest == digest) {
+            Some(Last { rows: Some(rows), .. }) => rows,
+            known => thread::Rows::start(bytes, self.plan.clone(), known.is_some())?,
+        };
+        self.remember(Some(Last { digest, rows: None }));
+        Ok((digest, rows))
+    }
+
+    /// Returns what was remembered before.
+    fn remember(&self, last: Option<Last>) -> Option<Last> {
+        std::mem::replace(&mut *self.last.lock().unwrap_or_else(PoisonError::into_inner), last)
     }
 }
 
@@ -225,10 +238,13 @@ fn which(sheet: Option<toml::Value>) -> Result<Which, Fault> {
 
 impl Format for Xlsx {
     fn verify(&self, input: &mut dyn Input) -> Result<u64, Vec<Fault>> {
-        self.open(input)?.count()
+        let (digest, rows) = self.open(input)?;
+        let (count, rows) = rows.count()?;
+        self.remember(Some(Last { digest, rows }));
+        Ok(count)
     }
 
     fn rows(&self, mut input: Box<dyn Input>) -> Result<Box<dyn RowReader>, Vec<Fault>> {
-        Ok(Box::new(self.open(&mut *input)?))
+        Ok(Box::new(self.open(&mut *input)?.1))
     }
 }

@@ -12,6 +12,8 @@ use base::error::Fault;
 
 /// Rows handed over at once, and the bytes that end such a portion early.
 const PORTION: (usize, usize) = (64, 1 << 20);
+/// Bytes of rows that are kept from the verification. A workbook with more is read a second time.
+const KEPT: usize = 16 << 20;
 
 pub type Row = Result<Decoded, BadRow>;
 
@@ -71,13 +73,27 @@ impl Rows {
         }
     }
 
-    /// Reads to the end.
-    pub fn count(self) -> Result<u64, Vec<Fault>> {
-        let mut count = 0;
+    /// Reads to the end: how many rows there are, and the rows once more if they are few enough to be kept.
+    pub fn count(self) -> Result<(u64, Option<Self>), Vec<Fault>> {
+        if self.ended {
+            return Ok((self.rows.len() as u64, Some(self)));
+        }
+        let (mut count, mut bytes, mut kept) = (0, 0, Vec::new());
         loop {
             match self.from.recv() {
-                Ok(Message::Rows(rows)) => count += rows.len() as u64,
-                Ok(Message::End(_)) => return Ok(count),
+                Ok(Message::Rows(rows)) => {
+                    count += rows.len() as u64;
+                    bytes += rows.iter().map(weight).sum::<usize>();
+                    if bytes <= KEPT {
+                        kept.extend(rows);
+                    } else {
+                        kept = Vec::new();
+                    }
+                }
+                Ok(Message::End(passed_over)) => {
+                    let again = Self { rows: kept.into_iter(), passed_over, ended: true, ..self };
+                    return Ok((count, (bytes <= KEPT).then_some(again)));
+                }
                 Ok(Message::Refused(faults)) => return Err(faults),
                 Ok(Message::Ready) => {}
                 Err(_) => return Err(vec![crashed()]),
@@ -121,6 +137,11 @@ impl RowReader for Rows {
     }
 }
 
+/// Bytes that a row takes in memory, roughly. Each of its cells may have a fault.
+fn weight(row: &Row) -> usize {
+    row.as_ref().map_or_else(|bad| bad.raw.len() + bad.faults.len() * 1024, |row| row.data.weight())
+}
+
 /// The reading thread is gone: the library panicked.
 fn crashed() -> Fault {
     Fault::new(BROKEN, "the workbook cannot be read").hint("open it in Excel and save it anew")
@@ -145,7 +166,7 @@ impl<'a> Out<'a> {
     }
 
     pub fn push(&mut self, row: Row) -> Result<(), Stop> {
-        self.bytes += row.as_ref().map_or(4096, |row| row.data.weight());
+        self.bytes += weight(&row);
         self.rows.push(row);
         if self.rows.len() < PORTION.0 && self.bytes < PORTION.1 { Ok(()) } else { self.flush() }
     }
@@ -154,5 +175,25 @@ impl<'a> Out<'a> {
         self.bytes = 0;
         let rows = std::mem::take(&mut self.rows);
         if rows.is_empty() { Ok(()) } else { self.to.send(Message::Rows(rows)).map_err(|_| Stop::Unwanted) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rows_are_kept_whole_or_not_at_all() {
+        for (sizes, expected) in [([1, KEPT / 2, 1], Some(3)), ([1, KEPT, 1], None)] {
+            let (to, from) = sync_channel(4);
+            for size in sizes {
+                let row = BadRow { number: 1, faults: Vec::new(), raw: vec![0; size] };
+                to.send(Message::Rows(vec![Err(row)])).unwrap();
+            }
+            to.send(Message::End(0)).unwrap();
+            let rows = Rows { from, rows: Vec::new().into_iter(), last: 0, passed_over: 0, ended: false };
+            let (count, kept) = rows.count().unwrap();
+            assert_eq!((count, kept.map(|kept| kept.rows.len())), (3, expected));
+        }
     }
 }

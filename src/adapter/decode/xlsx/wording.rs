@@ -95,7 +95,8 @@ mod tests {
 
     #[test]
     fn every_word_for_a_sum_is_heard() {
-        for word in ["合计", "总计", "共计", "小计", "累计", "总数", "总额", "总和", "汇总", "平均", "统计"] {
+        for word in ["合计", "总计", "共计", "小计", "累计", "总数", "总额", "总和", "汇总", "平均", "统计"]
+        {
             assert!(is_sum(&[Some("1,200"), None, Some(format!("全县{word}").as_str())]), "{word}");
         }
         assert!(!is_sum(&[Some("1,200"), Some("全县")]));

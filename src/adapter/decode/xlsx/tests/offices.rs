@@ -192,3 +192,23 @@ fn a_refused_row_shows_what_could_be_read_of_it() {
     assert_eq!(raw(), json!({"姓名": "张三", "日期": null, "金额": "1"}));
     assert_eq!(raw(), json!({"姓名": "李四", "身份证号": null}));
 }
+
+#[test]
+fn rows_that_are_kept_from_the_verification_are_those_of_the_same_workbook() {
+    let all = |format: &Xlsx, text: &str| {
+        let mut rows = format.rows(Box::new(Cursor::new(text.to_owned()))).unwrap();
+        (std::iter::from_fn(|| rows.next()).collect::<Vec<_>>(), rows.passed_over())
+    };
+    let options = "columns = ['编号', '姓名']\nkey = ['编号']";
+    let one = "编号,姓名,住址,金额\n11,张三,一组,300\n12,李四,二组,200\n,合计,,500\n,王五,,\n";
+    let other = one.replace("张三", "赵六");
+    let format = xlsx(options);
+    for text in [one, other.as_str()] {
+        for _ in 0..2 {
+            assert_eq!(format.verify(&mut Cursor::new(one)).unwrap(), 3);
+        }
+        for _ in 0..2 {
+            assert_eq!(all(&format, text), all(&xlsx(options), text));
+        }
+    }
+}
