@@ -170,10 +170,10 @@ pub struct Xlsx {
     last: Mutex<Option<Last>>,
 }
 
-/// The last workbook that passed the scan: a file is verified and then read, and need not be scanned twice.
+/// The workbook that was verified last, until one is opened: a file is verified and then read, and need not be scanned twice.
 struct Last {
     digest: [u8; 32],
-    /// From its verification until they are asked for, if they are few enough.
+    /// If they are few enough to be kept.
     rows: Option<thread::Rows>,
 }
 
@@ -209,14 +209,14 @@ impl Xlsx {
 
     /// The digest of a workbook, and its rows.
     fn open(&self, input: &mut dyn Input) -> Result<([u8; 32], thread::Rows), Vec<Fault>> {
+        let last = self.remember(None);
         let bytes = inflate::whole(input, self.plan.limits.file).map_err(|fault| vec![fault])?;
         let bytes = Cursor::into_inner(bytes);
         let digest: [u8; 32] = Sha256::digest(&bytes).into();
-        let rows = match self.remember(None).filter(|last| last.digest == digest) {
+        let rows = match last.filter(|last| last.digest == digest) {
             Some(Last { rows: Some(rows), .. }) => rows,
             known => thread::Rows::start(bytes, self.plan.clone(), known.is_some())?,
         };
-        self.remember(Some(Last { digest, rows: None }));
         Ok((digest, rows))
     }
 

@@ -209,6 +209,7 @@ fn rows_that_are_kept_from_the_verification_are_those_of_the_same_workbook() {
         }
         for _ in 0..2 {
             assert_eq!(all(&format, text), all(&xlsx(options), text));
+            assert!(format.remember(None).is_none(), "what comes after a reading is a new file, also in a benchmark");
         }
     }
 }
