@@ -4,7 +4,7 @@
 //! another. So everything that could make it slow or large is counted first, with the same XML parser, on what really
 //! comes out of the archive. A declared dimension is not even looked at: neither we nor the library's cell reader use it.
 
-use std::io::Cursor;
+use std::{borrow::Cow, io::Cursor};
 
 use quick_xml::{
     Reader,
@@ -109,7 +109,8 @@ fn part(text: &str, is_xml: bool, counts: &mut Counts, limits: &Limits) -> Resul
 
 fn element(element: &BytesStart<'_>, counts: &mut Counts, place: &mut Place, limits: &Limits) -> Result<(), Fault> {
     let most = limits.attributes;
-    if element.attributes().with_checks(false).take(most + 1).count() > most {
+    // Each takes a byte at least, and the tags of cells are short.
+    if element.attributes_raw().len() > most && element.attributes().with_checks(false).take(most + 1).count() > most {
         return Err(too_much("an element has more attributes", most as u64, "attributes"));
     }
     let over = |count: &mut u64, limit: u64, what: &str, unit: &str| {
@@ -149,8 +150,8 @@ fn on_sheet(place: &Place, limits: &Limits) -> Result<(), Fault> {
     Ok(())
 }
 
-fn attribute(element: &BytesStart<'_>, name: &str) -> Option<String> {
-    element.try_get_attribute(name).ok().flatten().map(|attribute| attribute.value.into_owned())
+fn attribute<'e>(element: &'e BytesStart<'_>, name: &str) -> Option<Cow<'e, str>> {
+    element.try_get_attribute(name).ok().flatten().map(|attribute| attribute.value)
 }
 
 /// `B7` as row 6 and column 1.

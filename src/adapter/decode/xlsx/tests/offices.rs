@@ -182,6 +182,17 @@ fn an_empty_result_is_believed_of_a_program_that_computes() {
 }
 
 #[test]
+fn the_limit_of_attributes_holds_for_the_shortest() {
+    let with = |attributes: &str| {
+        let book = raw(&sheet(""), &[("xl/other.xml", format!("<x{attributes}/>").as_bytes())]);
+        verify("columns = ['A']\nattribute_limit = 8", &book)
+    };
+    for one in [" a=''", " a"] {
+        assert_eq!((with(&one.repeat(8)), with(&one.repeat(9))), (Ok(0), Err(inflate::LIMIT)), "{one}");
+    }
+}
+
+#[test]
 fn a_refused_row_shows_what_could_be_read_of_it() {
     let mut book = ledger();
     book.push(row("张三", Cell::Number(220_171_197_001_010_053.0), Cell::Blank, Cell::Number(1.0)));
