@@ -40,6 +40,15 @@ pub struct Division {
 
 static TABLE: LazyLock<FxHashMap<u64, Division>> = LazyLock::new(table);
 
+/// The townships of each county.
+static TOWNSHIPS: LazyLock<FxHashMap<u64, Vec<&'static Division>>> = LazyLock::new(|| {
+    let mut townships: FxHashMap<u64, Vec<&'static Division>> = FxHashMap::default();
+    for division in TABLE.values().filter(|division| division.level == 4) {
+        townships.entry(division.parent).or_default().push(division);
+    }
+    townships
+});
+
 fn table() -> FxHashMap<u64, Division> {
     let mut table = FxHashMap::default();
     for line in CURRENT.lines().skip(1) {
@@ -115,7 +124,7 @@ pub fn township(county: &str, name: &str) -> Result<String, Refusal> {
     let county =
         widen(&county).filter(|code| TABLE.contains_key(code)).ok_or_else(|| refuse("no division ever had this code"))?;
     let name = text::nfkc(name);
-    let of_county = || TABLE.values().filter(|division| division.level == 4 && division.parent == county);
+    let of_county = || TOWNSHIPS.get(&county).into_iter().flatten().copied();
     let same = |division: &&Division| {
         division.name == name || (!without_kind(&name).is_empty() && without_kind(division.name) == without_kind(&name))
     };
@@ -257,6 +266,14 @@ mod tests {
         for (county, name) in [("220171", "南岭街道办事处"), ("220171", ""), ("220171", "街道"), ("220199", "临河街道")]
         {
             assert!(township(county, name).is_err(), "{county} {name}");
+        }
+    }
+
+    #[test]
+    fn every_township_is_found_in_its_own_county() {
+        for division in TABLE.values().filter(|division| division.level == 4 && text::nfkc(division.name) == division.name) {
+            let found = find(&township(&division.parent.to_string(), division.name).unwrap()).unwrap();
+            assert_eq!((found.level, found.parent, found.name), (4, division.parent, division.name));
         }
     }
 
