@@ -4,6 +4,8 @@
 mod plain;
 mod spelled;
 
+use std::borrow::Cow;
+
 use chrono::{DateTime, NaiveTime};
 use chrono_tz::Asia::Shanghai;
 use time::{Date, Duration, OffsetDateTime, Time, UtcOffset, macros::date};
@@ -133,13 +135,17 @@ pub fn yyyymm(value: &str) -> Result<String, Refusal> {
 }
 
 /// Half width, trimmed, Chinese units as dashes and colons, bounded.
-fn tidy(value: &str) -> String {
-    let text: String = value.trim().chars().take(LONGEST + 1).map(text::half_width).collect();
+fn tidy(value: &str) -> Cow<'_, str> {
+    let value = value.trim();
+    if value.len() <= LONGEST && value.is_ascii() {
+        return Cow::Borrowed(value);
+    }
+    let text: String = value.chars().take(LONGEST + 1).map(text::half_width).collect();
     if text.is_ascii() {
-        return text;
+        return Cow::Owned(text);
     }
     let text = text.replace(['年', '月'], "-").replace('日', " ").replace(['时', '分'], ":").replace('秒', "");
-    text.trim_end_matches(['-', ':', ' ']).to_owned()
+    Cow::Owned(text.trim_end_matches(['-', ':', ' ']).to_owned())
 }
 
 /// `yyyy-mm` and nothing more.

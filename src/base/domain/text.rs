@@ -81,6 +81,9 @@ pub fn half_width(c: char) -> char {
 /// Half width, upper case, without spaces: the form of codes and numbers. Stops after `limit` characters and one,
 /// so that a huge text costs nothing and is still seen to be too long.
 pub fn compact_upper(text: &str, limit: usize) -> String {
+    if text.len() <= limit && text.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return text.to_ascii_uppercase();
+    }
     text.chars().map(half_width).filter(|c| !c.is_whitespace()).map(|c| c.to_ascii_uppercase()).take(limit + 1).collect()
 }
 
@@ -176,6 +179,17 @@ mod tests {
     #[test]
     fn blanks() {
         assert!(is_blank("") && is_blank(" \u{3000}\t") && is_blank("\0\0") && !is_blank(" 0"));
+    }
+
+    /// A wide space changes nothing but the way that is taken.
+    #[test]
+    fn ascii_is_made_compact_like_any_text() {
+        for c in '\0'..='\u{7f}' {
+            for limit in 0..5 {
+                let text = format!("a{c}1");
+                assert_eq!(compact_upper(&text, limit), compact_upper(&format!("\u{3000}{text}"), limit), "{c:?} {limit}");
+            }
+        }
     }
 
     #[test]
