@@ -51,10 +51,10 @@ impl EventMaker {
             specversion: SpecVersion::V1,
             id,
             source: self.source.clone(),
-            kind: format!("{}.{}", mapped.dataset, mapped.op.as_str()),
+            kind: [dataset, ".", mapped.op.as_str()].concat(),
             subject,
             time: mapped.occurred_at,
-            dataschema: format!("{}/v{}", mapped.dataset, mapped.version),
+            dataschema: [dataset, "/v", mapped.version.to_string().as_str()].concat(),
             widens: mapped.version > 1,
             datacontenttype: "application/json".to_owned(),
             division: mapped.division,
@@ -76,7 +76,7 @@ impl EventMaker {
 
     /// Of an event as one of the outputs of a row.
     pub fn occurrence(&self, id: &EventId, row: &Row, output: usize) -> Occurrence {
-        let origin = format!("{}/{output}", row.origin);
+        let origin = [row.origin.as_str(), "/", output.to_string().as_str()].concat();
         match self.shelf.as_ref().and_then(|_| Place::of_row(&row.origin)) {
             Some(place) => Occurrence::at(&place, id, &origin),
             None => Occurrence::derive(id, &origin),
@@ -93,8 +93,8 @@ impl EventMaker {
     /// Keyed, because a plain hash of an identity number is found by trying all numbers.
     fn partition(&self, mapped: &Mapped) -> PartitionKey {
         let hash = match &mapped.partition {
-            Some(partition) => self.hash.hex(&format!("partition\n{partition}")),
-            None => self.hash.hex(&format!("object\n{}\n{}\n{}", self.system, mapped.dataset, mapped.key)),
+            Some(partition) => self.hash.hex(&["partition\n", partition.as_str()].concat()),
+            None => self.hash.hex(&["object", self.system.as_str(), mapped.dataset.as_str(), mapped.key.as_str()].join("\n")),
         };
         PartitionKey::new(&hash[..32])
     }
@@ -147,6 +147,7 @@ mod tests {
         let said = ContentHash::of(&json!({"op": "upsert", "record": event.data.record}));
         let said = ContentHash::new(KeyedHash::new(b"test").hex(said.as_str()));
         assert_eq!(event.id, EventId::derive(&System::from("tekun"), "person", "R1", &said, 7));
+        assert_eq!(event.occurrence, Occurrence::derive(&event.id, "f#1/0"));
     }
 
     #[test]
@@ -217,7 +218,9 @@ mod tests {
         };
         assert_eq!(with(Some("220105198003150042"), "a"), with(Some("220105198003150042"), "b"));
         assert_ne!(with(None, "a"), with(None, "b"));
-        assert_eq!(with(Some("x"), "a").as_str().len(), 32);
+        for (partition, hashed) in [(Some("x"), "partition\nx"), (None, "object\ntekun\nperson\na")] {
+            assert_eq!(with(partition, "a").as_str(), &KeyedHash::new(b"test").hex(hashed)[..32]);
+        }
         let other = EventMaker::new(System::from("tekun"), KeyedHash::new(b"other")).make(mapped("a"), &row("f#1"), "2017-07-03");
         assert_ne!(other.partitionkey, with(None, "a"));
     }
