@@ -75,6 +75,21 @@ impl Connection {
         }
     }
 
+    /// The first `limit` rows of statements whose answers follow one another. No more of them are run than it takes.
+    pub async fn fetch_parts(&self, parts: Vec<Query>, columns: usize, limit: usize) -> Result<Answer, Error> {
+        let mut whole = Answer::empty();
+        for part in parts {
+            let answer = self.fetch(part, columns).await?;
+            whole.rows.extend(answer.rows);
+            whole.complete = answer.complete;
+            if !whole.complete || whole.rows.len() >= limit {
+                break;
+            }
+        }
+        whole.rows.truncate(limit);
+        Ok(whole)
+    }
+
     /// What is really spoken: by the driver's word where the adapter says nothing, and by the version of the server.
     pub async fn spoken(&self) -> Result<Dialect, Error> {
         let mut dialect = self.dialect;

@@ -94,6 +94,11 @@ impl Place {
         }
     }
 
+    /// Whether more rows bear the watermark of the cursor than the window holds. Without a measure nobody has counted them.
+    pub fn is_in_crowd(&self, kind: Kind) -> bool {
+        matches!(&self.cursor, Cursor::After(mark, _) if kind.units(mark).is_none_or(|units| self.floor > Some(units)))
+    }
+
     pub fn position(self) -> Position {
         let (watermark, key) = match self.cursor {
             Cursor::Start => (None, None),
@@ -252,6 +257,19 @@ mod tests {
         };
         let (now, many) = (clock::now().unix_timestamp() - 1, crate::source::window::CAPACITY + 1);
         assert_eq!([after(many, now), after(many - 1, now), after(many, now - 90_000)], [Some(now.to_string()), None, None]);
+    }
+
+    #[test]
+    fn a_crowd_is_known_by_the_position_until_it_is_passed() {
+        let mut place = Place::default();
+        let mut read = |mark: &str, rows: std::ops::Range<u64>| {
+            rows.for_each(|row| _ = place.step(Kind::Integer, mark, &[row.to_string()], row));
+            place.trim(Kind::Integer, 1000);
+            place = Place::of(&std::mem::take(&mut place).position());
+            place.is_in_crowd(Kind::Integer)
+        };
+        let many = crate::source::window::CAPACITY as u64 + 1;
+        assert_eq!([read("7", 0..2), read("7", 2..many), read("7", many..many + 2), read("8", 0..2)], [false, true, true, false]);
     }
 
     /// An audit beside a run of pages told of rows that the next poll would find.

@@ -133,15 +133,15 @@ impl SqlSource {
 
     /// One page. The rows not seen before go into the batch; true when more rows wait.
     async fn page(&mut self, table: &Table, place: &mut Place, batch: &mut Batch, max: usize) -> Result<bool, Error> {
-        let page = query::page(
+        let page = query::parts(
             table,
             (&self.watermark, self.has_text_times(table)),
             &self.key,
-            &place.cursor,
+            (&place.cursor, place.is_in_crowd(self.kind)),
             self.upper(place).as_deref(),
             max + 1,
         );
-        let answer = self.connection.fetch(page, table.columns.len()).await?;
+        let answer = self.connection.fetch_parts(page, table.columns.len(), max + 1).await?;
         let full = answer.rows.len() > max || !answer.complete;
         let mut rows = table.rows(answer.rows);
         if full {

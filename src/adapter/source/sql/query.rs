@@ -66,6 +66,11 @@ impl Builder {
         format!("{exact} AND {name} >= CASE WHEN {} AND {left} THEN {least} + 0 ELSE {least} END", is_number(&least))
     }
 
+    /// `a = x`, where NULL is a value like others.
+    fn equal(&mut self, table: &Table, column: &str, value: &str) -> String {
+        if value == NULL { format!("{} IS NULL", table.column(column)) } else { self.compare(table, column, "=", value) }
+    }
+
     /// What comes behind a value of a key in the order of the database. NULL has its place there, and no comparison finds it.
     fn behind(&mut self, table: &Table, column: &str, value: &str) -> String {
         let name = table.column(column);
@@ -111,9 +116,6 @@ pub fn page(
 ) -> Query {
     let mut builder = Builder::of(table);
     let mut conditions = Vec::new();
-    if texts {
-        conditions.push(format!("{} {ORDERED}", table.column(watermark)));
-    }
     match cursor {
         Cursor::Start => {}
         Cursor::From(from) => conditions.push(builder.at_least(table, watermark, from)),
@@ -123,6 +125,58 @@ pub fn page(
             let greater = builder.compare(table, watermark, ">", mark);
             conditions.push(later(&mut builder, table, greater, (watermark, mark.as_str()), (key, after.as_slice())));
         }
+    }
+    ordered(builder, conditions, table, (watermark, texts), key, upper, limit)
+}
+
+/// The rows of [`page`] as statements whose answers follow one another. An index finds no more than the watermark of a page, and is
+/// walked from there to the key: in a crowd each page would take longer than the one before. The beginning of a part it finds at once.
+pub fn parts(
+    table: &Table,
+    (watermark, texts): (&str, bool),
+    key: &[String],
+    (cursor, is_in_crowd): (&Cursor, bool),
+    upper: Option<&str>,
+    limit: usize,
+) -> Vec<Query> {
+    let helps = is_in_crowd && !table.is_untyped(watermark) && !table.order.is_padded(watermark);
+    let (Cursor::After(mark, after), true) = (cursor, helps) else {
+        return vec![page(table, (watermark, texts), key, cursor, upper, limit)];
+    };
+    let keys = key.iter().zip(after).map(|(column, value)| (column.as_str(), value.as_str()));
+    let values: Vec<(&str, &str)> = std::iter::once((watermark, mark.as_str())).chain(keys).collect();
+    let mut parts = Vec::new();
+    for (at, &(column, value)) in values.iter().enumerate().rev() {
+        let mut part = |last: &dyn Fn(&mut Builder) -> String| {
+            let mut builder = Builder::of(table);
+            let mut conditions: Vec<_> = values[..at].iter().map(|(column, value)| builder.equal(table, column, value)).collect();
+            conditions.push(last(&mut builder));
+            parts.push(ordered(builder, conditions, table, (watermark, texts), key, upper, limit));
+        };
+        if at == 0 {
+            part(&|builder| builder.compare(table, column, ">", value));
+        } else if value != NULL && table.order.is_null_last(table.dialect) {
+            part(&|builder| builder.compare(table, column, ">", value));
+            part(&|builder| builder.equal(table, column, NULL));
+        } else {
+            part(&|builder| builder.behind(table, column, value));
+        }
+    }
+    parts
+}
+
+/// The first rows by watermark and key that meet the conditions, whose parameters `builder` has.
+fn ordered(
+    mut builder: Builder,
+    mut conditions: Vec<String>,
+    table: &Table,
+    (watermark, texts): (&str, bool),
+    key: &[String],
+    upper: Option<&str>,
+    limit: usize,
+) -> Query {
+    if texts {
+        conditions.insert(0, format!("{} {ORDERED}", table.column(watermark)));
     }
     match upper {
         Some(upper) => conditions.push(builder.compare(table, watermark, "<=", upper)),
@@ -156,8 +210,7 @@ fn later(
     others: (&[String], &[String]),
 ) -> String {
     let ([next, columns @ ..], [its, values @ ..]) = others else { return greater };
-    let equal =
-        if value == NULL { format!("{} IS NULL", table.column(column)) } else { builder.compare(table, column, "=", value) };
+    let equal = builder.equal(table, column, value);
     let behind = builder.behind(table, next, its);
     let rest = later(builder, table, behind, (next.as_str(), its.as_str()), (columns, values));
     format!("({greater} OR ({equal} AND {rest}))")
@@ -244,6 +297,24 @@ mod tests {
         assert!(query.sql.contains(&condition), "{}", query.sql);
         assert!(query.sql.ends_with("ORDER BY source.\"T\", source.\"ID\" LIMIT 10"), "{}", query.sql);
         assert_eq!(query.args.len(), 4);
+    }
+
+    /// Each page of a mass update walked the index from the first row of the update.
+    #[test]
+    fn a_page_in_a_crowd_has_no_alternatives() {
+        let cursor = Cursor::After("2017-07-03 09:00:00".into(), vec!["7".into()]);
+        let parts = parts(&table(Dialect::Postgres), ("T", false), &["ID".into()], (&cursor, true), None, 10);
+        let stamp = "CAST($1 AS timestamp without time zone)";
+        let expected = [
+            format!("= {stamp} AND source.\"ID\" > CAST($2 AS integer)"),
+            format!("= {stamp} AND source.\"ID\" IS NULL"),
+            format!("> {stamp}"),
+        ];
+        assert_eq!(parts.len(), expected.len());
+        for (part, condition) in parts.iter().zip(expected) {
+            let condition = format!("WHERE source.\"T\" {condition} AND source.\"T\" IS NOT NULL ORDER BY");
+            assert!(part.sql.contains(&condition), "{}", part.sql);
+        }
     }
 
     /// Each page walked the index from its first entry.

@@ -133,3 +133,27 @@ fn a_column_with_zones_is_compared_with_a_time_that_has_one() {
     }
     assert_eq!(Dialect::Mssql.argument("datetime2", "2017-07-03 09:00:00"), "2017-07-03 09:00:00");
 }
+
+/// From every row, with NULL in either column of the key, and with pages that end in any part.
+#[tokio::test]
+async fn the_parts_of_a_page_have_its_rows() {
+    use sqlx::Connection as _;
+    let folder = tempfile::tempdir().unwrap();
+    let url = format!("sqlite://{}?mode=rwc", folder.path().join("old.db").display());
+    let make = "CREATE TABLE t (T INTEGER, A INTEGER, B INTEGER);
+                WITH n(v) AS (VALUES (NULL), (1), (2), (3)) INSERT INTO t SELECT x.v, y.v, z.v FROM n x, n y, n z";
+    let mut database = sqlx::SqliteConnection::connect(&url).await.unwrap();
+    sqlx::raw_sql(make).execute(&mut database).await.unwrap();
+    let connection = super::connection::Connection::new(&url, None).unwrap();
+    let (table, key) = (connection.table("t").await.unwrap(), ["A".to_owned(), "B".to_owned()]);
+    let all = connection.fetch(query::page(&table, ("T", false), &key, &Cursor::Start, Some("2"), 99), 3).await.unwrap();
+    let all = table.rows(all.rows);
+    assert_eq!(all.len(), 32);
+    for (at, row) in all.iter().enumerate() {
+        let cursor = Cursor::After(super::text(row, "T"), super::edge::cursor_key(row, &key));
+        let parts = query::parts(&table, ("T", false), &key, (&cursor, true), Some("2"), 6);
+        assert_eq!(parts.len(), 3);
+        let page = table.rows(connection.fetch_parts(parts, 3, 6).await.unwrap().rows);
+        assert_eq!(page, all[at + 1..all.len().min(at + 7)], "{cursor:?}");
+    }
+}

@@ -72,8 +72,9 @@ impl SqlSource {
         };
         let child = &self.children[touch.child];
         let mut seen = Place::of(&Position(place.touched.clone()));
-        let page = query::page(marks, (&touch.column, false), std::slice::from_ref(&child.on), &seen.cursor, None, max);
-        let answer = self.connection.fetch(page, marks.columns.len()).await?;
+        let from = (&seen.cursor, seen.is_in_crowd(self.kind));
+        let page = query::parts(marks, (&touch.column, false), std::slice::from_ref(&child.on), from, None, max);
+        let answer = self.connection.fetch_parts(page, marks.columns.len(), max).await?;
         let full = answer.rows.len() >= max || !answer.complete;
         let mut parents = BTreeSet::new();
         let mut rows = marks.rows(answer.rows);
