@@ -4,10 +4,8 @@
 //! has already emitted from those it has not. It is part of the position, so it must stay small: it forgets from the
 //! old end, which costs a repeat at worst, and a repeat has no effect downstream.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use serde::Serialize;
-use serde_json::{Map, Value};
+use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 /// How many rows are remembered; 16 hex digits each in the position.
@@ -16,56 +14,68 @@ pub const CAPACITY: usize = 10_000;
 /// Fingerprints of emitted rows by the place of their watermark.
 #[derive(Debug, Default, Clone, PartialEq)]
 pub struct Window {
-    rows: BTreeMap<i64, BTreeSet<u64>>,
-    count: usize,
+    /// In order, each once. One list, since all of it is read and written for each page, and most rows come at its end.
+    rows: Vec<(i64, u64)>,
 }
 
 impl Window {
     pub fn from_json(value: &Value) -> Self {
-        let mut window = Self::default();
+        let mut rows = Vec::new();
         for (units, prints) in value.as_object().into_iter().flatten() {
-            let (Ok(units), Some(prints)) = (units.parse(), prints.as_str()) else { continue };
-            for print in prints.as_bytes().chunks(16) {
-                let print = std::str::from_utf8(print).ok().and_then(|print| u64::from_str_radix(print, 16).ok());
-                window.insert(units, print.unwrap_or_default());
-            }
+            let (Ok(units), Some(prints)) = (units.parse::<i64>(), prints.as_str()) else { continue };
+            rows.extend(prints.as_bytes().chunks(16).map(|digits| (units, of_hex(digits))));
         }
-        window
+        // As texts, 1000 comes before 999.
+        rows.sort();
+        rows.dedup();
+        Self { rows }
     }
 
     pub fn to_json(&self) -> Value {
-        let text = |prints: &BTreeSet<u64>| prints.iter().map(|print| format!("{print:016x}")).collect::<String>();
-        Value::Object(self.rows.iter().map(|(units, prints)| (units.to_string(), text(prints).into())).collect::<Map<_, _>>())
+        let member = |rows: &[(i64, u64)]| {
+            let mut digits = Vec::with_capacity(16 * rows.len());
+            rows.iter().for_each(|(_, print)| digits.extend_from_slice(&hex_of(*print)));
+            (rows[0].0.to_string(), Value::String(String::from_utf8(digits).unwrap_or_default()))
+        };
+        Value::Object(self.rows.chunk_by(|one, next| one.0 == next.0).map(member).collect())
     }
 
     /// Remembers a row; false when it was known.
     pub fn insert(&mut self, units: i64, print: u64) -> bool {
-        let new = self.rows.entry(units).or_default().insert(print);
-        self.count += usize::from(new);
-        new
+        let Err(at) = self.rows.binary_search(&(units, print)) else { return false };
+        self.rows.insert(at, (units, print));
+        true
     }
 
     /// Forgets rows before `floor`.
     pub fn forget_before(&mut self, floor: i64) {
-        self.rows = self.rows.split_off(&floor);
-        self.count = self.rows.values().map(BTreeSet::len).sum();
+        let old = self.rows.partition_point(|(units, _)| *units < floor);
+        self.rows.drain(..old);
     }
 
     /// Forgets whole watermarks from the old end until [`CAPACITY`] is kept. True when something was forgotten: looking
     /// back further than [`Self::oldest`] would repeat rows.
     pub fn shrink(&mut self) -> bool {
-        let before = self.rows.len();
-        while self.count > CAPACITY {
-            let Some((_, prints)) = self.rows.pop_first() else { break };
-            self.count -= prints.len();
-        }
-        self.rows.len() < before
+        let Some(&(last, _)) = self.rows.iter().nth_back(CAPACITY) else { return false };
+        let old = self.rows.partition_point(|(units, _)| *units <= last);
+        self.rows.drain(..old);
+        true
     }
 
     /// The oldest place that is remembered.
     pub fn oldest(&self) -> Option<i64> {
-        self.rows.first_key_value().map(|(units, _)| *units)
+        self.rows.first().map(|(units, _)| *units)
     }
+}
+
+/// As `{:016x}`, which takes several times as long.
+fn hex_of(print: u64) -> [u8; 16] {
+    std::array::from_fn(|at| b"0123456789abcdef"[(print >> (60 - 4 * at)) as usize & 15])
+}
+
+/// Without a branch, which random digits would mislead: `a` is 0x61. What is no digit gives a fingerprint that no row has.
+fn of_hex(digits: &[u8]) -> u64 {
+    digits.iter().fold(0, |print, digit| print << 4 | u64::from((digit & 15) + 9 * (digit >> 6)))
 }
 
 /// Eight bytes of SHA-256 over the key and the content of a row.
@@ -92,18 +102,26 @@ mod tests {
     }
 
     #[test]
+    fn it_is_stored_as_the_released_version_stored_it() {
+        let stored = serde_json::json!({"1000": "00000000000000090123456789abcdef", "999": "fedcba9876543210"});
+        let window = Window::from_json(&stored);
+        assert_eq!(window.rows, [(999, 0xfedc_ba98_7654_3210), (1000, 9), (1000, 0x0123_4567_89ab_cdef)]);
+        assert_eq!(window.to_json(), stored);
+    }
+
+    #[test]
     fn it_never_grows_beyond_its_capacity() {
         let mut window = Window::default();
         for row in 0..3 * CAPACITY as u64 {
             window.insert(i64::try_from(row).unwrap() / 100, row);
             window.shrink();
         }
-        assert!(window.count <= CAPACITY);
+        assert_eq!((window.shrink(), window.rows.len(), window.oldest()), (false, CAPACITY, Some(200)));
         // One watermark with more rows than fit is forgotten whole.
         let mut window = Window::default();
         for row in 0..=CAPACITY as u64 {
             window.insert(1, row);
         }
-        assert_eq!((window.shrink(), window.count, window.oldest()), (true, 0, None));
+        assert_eq!((window.shrink(), window.rows.len(), window.oldest()), (true, 0, None));
     }
 }

@@ -12,7 +12,7 @@ const SLOW_CLOCK: i64 = clock::DAY_MS;
 /// How long a change that is counted may take to be committed.
 const COMMITTED: i64 = 300_000;
 
-/// As it stands in the store.
+/// As it stands in the store, but for `window` and `touched`: they are large, and serde would copy them for each page.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Stored {
@@ -26,11 +26,8 @@ struct Stored {
     checked: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     bound: Option<String>,
-    #[serde(skip_serializing_if = "Value::is_null")]
-    touched: Value,
     #[serde(skip_serializing_if = "Unseen::is_empty")]
     unseen: Unseen,
-    window: Value,
 }
 
 /// Where reading goes on.
@@ -54,13 +51,16 @@ pub struct Place {
 
 impl Place {
     pub fn of(position: &Position) -> Self {
-        let stored: Stored = serde_json::from_value(position.0.clone()).unwrap_or_default();
+        Self::from_json(&position.0)
+    }
+
+    pub fn from_json(json: &Value) -> Self {
+        let Ok(stored) = Stored::deserialize(json) else { return Self::default() };
         let cursor = match (stored.watermark, stored.key) {
             (None, _) => Cursor::Start,
             (Some(mark), None) => Cursor::From(mark),
             (Some(mark), Some(key)) => Cursor::After(mark, key),
         };
-        let window = Window::from_json(&stored.window);
         Self {
             cursor,
             last: stored.last,
@@ -68,9 +68,9 @@ impl Place {
             floor: stored.floor,
             checked: stored.checked,
             bound: stored.bound,
-            touched: stored.touched,
+            touched: json["touched"].clone(),
             unseen: stored.unseen,
-            window,
+            window: Window::from_json(&json["window"]),
         }
     }
 
@@ -107,8 +107,13 @@ impl Place {
         };
         let window = self.window.to_json();
         let Self { last, high, floor, checked, bound, touched, unseen, .. } = self;
-        let stored = Stored { watermark, key, last, high, floor, checked, bound, touched, unseen, window };
-        Position(serde_json::to_value(stored).unwrap_or_default())
+        let stored = Stored { watermark, key, last, high, floor, checked, bound, unseen };
+        let mut json = serde_json::to_value(stored).unwrap_or_default();
+        json["window"] = window;
+        if !touched.is_null() {
+            json["touched"] = touched;
+        }
+        Position(json)
     }
 
     /// Moves past a row; true when it was not emitted before with this content.
@@ -245,6 +250,17 @@ mod tests {
         }
         assert_eq!(Place::since(Kind::Integer, "yesterday", &Position::default()), None);
         assert_eq!(Place::since(Kind::Timestamp, "4711", &Position::default()), None);
+    }
+
+    #[test]
+    fn a_stored_position_is_written_as_it_was_read() {
+        let plain = serde_json::json!({"watermark": "7", "key": ["1"], "last": ["7", ["1"]], "high": 7, "floor": null,
+            "checked": "2017-07-03", "window": {"7": "0123456789abcdef"}});
+        let mut full = plain.clone();
+        (full["touched"], full["bound"]) = (plain.clone(), "9".into());
+        for json in [plain, full] {
+            assert_eq!(Place::from_json(&json).position().0, json);
+        }
     }
 
     #[test]

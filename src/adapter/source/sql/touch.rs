@@ -16,7 +16,7 @@ use super::{
     table::Table,
     text,
 };
-use crate::source::{Batch, Error, Position, watermark::Kind, window::fingerprint};
+use crate::source::{Batch, Error, watermark::Kind, window::fingerprint};
 use base::error::Fault;
 
 /// Which column of which child says that it has changed.
@@ -71,7 +71,7 @@ impl SqlSource {
             return Ok(false);
         };
         let child = &self.children[touch.child];
-        let mut seen = Place::of(&Position(place.touched.clone()));
+        let mut seen = Place::from_json(&place.touched);
         let from = (&seen.cursor, seen.is_in_crowd(self.kind));
         let page = query::parts(marks, (&touch.column, false), std::slice::from_ref(&child.on), from, None, max);
         let answer = self.connection.fetch_parts(page, marks.columns.len(), max).await?;
