@@ -6,7 +6,8 @@
 
 use serde::Serialize;
 use serde_json::Value;
-use sha2::{Digest, Sha256};
+
+use base::sha;
 
 /// How many rows are remembered; 16 hex digits each in the position.
 pub const CAPACITY: usize = 10_000;
@@ -80,12 +81,10 @@ fn of_hex(digits: &[u8]) -> u64 {
 
 /// Eight bytes of SHA-256 over the key and the content of a row.
 pub fn fingerprint(key: &str, content: &impl Serialize) -> u64 {
-    let mut hash = Sha256::new();
-    hash.update((key.len() as u64).to_be_bytes());
-    hash.update(key);
+    let mut bytes = sha::framed(b"", [key]);
     // Text keys and plain values: it cannot fail.
-    hash.update(serde_json::to_vec(content).unwrap_or_default());
-    hash.finalize()[..8].iter().fold(0, |print, byte| print << 8 | u64::from(*byte))
+    _ = serde_json::to_writer(&mut bytes, content);
+    sha::sha256(&bytes)[..8].iter().fold(0, |print, byte| print << 8 | u64::from(*byte))
 }
 
 #[cfg(test)]
@@ -107,6 +106,12 @@ mod tests {
         let window = Window::from_json(&stored);
         assert_eq!(window.rows, [(999, 0xfedc_ba98_7654_3210), (1000, 9), (1000, 0x0123_4567_89ab_cdef)]);
         assert_eq!(window.to_json(), stored);
+    }
+
+    /// Origins, and so the ids of events, are made of it.
+    #[test]
+    fn a_fingerprint_stays_what_it_was() {
+        assert_eq!(fingerprint("A7", &serde_json::json!({"XM": "张三"})), 0x91ce_c381_28ee_748d);
     }
 
     #[test]
