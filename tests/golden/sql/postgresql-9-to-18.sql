@@ -18,6 +18,9 @@ SELECT CAST("ID" AS TEXT), CAST("MOD_TIME" AS TEXT), CAST("JE" AS TEXT), CAST("R
 
 SELECT CAST("ID" AS TEXT), CAST("MOD_TIME" AS TEXT), CAST("JE" AS TEXT), CAST("RV" AS TEXT) FROM "dibao"."T_HJXX" source WHERE source."MOD_TIME" IS NOT NULL ORDER BY source."MOD_TIME", source."ID" LIMIT 512;
 
+SELECT CAST("ID" AS TEXT), CAST("MOD_TIME" AS TEXT), CAST("JE" AS TEXT), CAST("RV" AS TEXT) FROM "dibao"."T_HJXX" source WHERE source."MOD_TIME" = CAST($1 AS timestamp without time zone) AND source."ID" >= CAST($2 AS character varying) AND source."ID" > CAST($3 AS character varying) AND source."MOD_TIME" <= CAST($4 AS timestamp without time zone) ORDER BY source."MOD_TIME", source."ID" LIMIT 512;
+-- 2017-07-03 09:00:00 | 7 | 7 | 2017-07-03 09:00:00
+
 SELECT CAST("ID" AS TEXT), CAST("MOD_TIME" AS TEXT), CAST("JE" AS TEXT), CAST("RV" AS TEXT) FROM "dibao"."T_HJXX" source WHERE source."MOD_TIME" >= CAST($1 AS timestamp without time zone) AND (source."MOD_TIME" > CAST($2 AS timestamp without time zone) OR (source."MOD_TIME" = CAST($3 AS timestamp without time zone) AND (source."ID" > CAST($4 AS character varying) OR source."ID" IS NULL))) AND source."MOD_TIME" <= CAST($5 AS timestamp without time zone) ORDER BY source."MOD_TIME", source."ID" LIMIT 512;
 -- 2017-07-03 09:00:00 | 2017-07-03 09:00:00 | 2017-07-03 09:00:00 | 7 | 2017-07-03 09:00:00
 

@@ -12,6 +12,9 @@ SELECT "ID", "MOD_TIME", "JE", "RV" FROM "dibao"."T_HJXX" source LIMIT 500;
 
 SELECT "ID", "MOD_TIME", "JE", "RV" FROM "dibao"."T_HJXX" source WHERE source."MOD_TIME" IS NOT NULL ORDER BY source."MOD_TIME", source."ID" LIMIT 512;
 
+SELECT "ID", "MOD_TIME", "JE", "RV" FROM "dibao"."T_HJXX" source WHERE source."MOD_TIME" = $1 AND source."ID" >= $2 AND source."ID" > $3 AND source."MOD_TIME" <= $4 ORDER BY source."MOD_TIME", source."ID" LIMIT 512;
+-- 2017-07-03 09:00:00 | 7 | 7 | 2017-07-03 09:00:00
+
 SELECT "ID", "MOD_TIME", "JE", "RV" FROM "dibao"."T_HJXX" source WHERE source."MOD_TIME" >= $1 AND (source."MOD_TIME" > $2 OR (source."MOD_TIME" = $3 AND source."ID" > $4)) AND source."MOD_TIME" <= $5 ORDER BY source."MOD_TIME", source."ID" LIMIT 512;
 -- 2017-07-03 09:00:00 | 2017-07-03 09:00:00 | 2017-07-03 09:00:00 | 7 | 2017-07-03 09:00:00
 

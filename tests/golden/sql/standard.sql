@@ -2,6 +2,9 @@ SELECT "ID", "MOD_TIME", "JE", "RV" FROM "dibao"."T_HJXX" source FETCH FIRST 500
 
 SELECT "ID", "MOD_TIME", "JE", "RV" FROM "dibao"."T_HJXX" source WHERE source."MOD_TIME" IS NOT NULL ORDER BY source."MOD_TIME", source."ID" FETCH FIRST 512 ROWS ONLY;
 
+SELECT "ID", "MOD_TIME", "JE", "RV" FROM "dibao"."T_HJXX" source WHERE source."MOD_TIME" = CAST(? AS TIMESTAMP) AND source."ID" >= ? AND source."ID" > ? AND source."MOD_TIME" <= CAST(? AS TIMESTAMP) ORDER BY source."MOD_TIME", source."ID" FETCH FIRST 512 ROWS ONLY;
+-- 2017-07-03 09:00:00 | 7 | 7 | 2017-07-03 09:00:00
+
 SELECT "ID", "MOD_TIME", "JE", "RV" FROM "dibao"."T_HJXX" source WHERE source."MOD_TIME" >= CAST(? AS TIMESTAMP) AND (source."MOD_TIME" > CAST(? AS TIMESTAMP) OR (source."MOD_TIME" = CAST(? AS TIMESTAMP) AND (source."ID" > ? OR source."ID" IS NULL))) AND source."MOD_TIME" <= CAST(? AS TIMESTAMP) ORDER BY source."MOD_TIME", source."ID" FETCH FIRST 512 ROWS ONLY;
 -- 2017-07-03 09:00:00 | 2017-07-03 09:00:00 | 2017-07-03 09:00:00 | 7 | 2017-07-03 09:00:00
 

@@ -75,19 +75,17 @@ impl Connection {
         }
     }
 
-    /// The first `limit` rows of statements whose answers follow one another. No more of them are run than it takes.
-    pub async fn fetch_parts(&self, parts: Vec<Query>, columns: usize, limit: usize) -> Result<Answer, Error> {
-        let mut whole = Answer::empty();
-        for part in parts {
-            let answer = self.fetch(part, columns).await?;
-            whole.rows.extend(answer.rows);
-            whole.complete = answer.complete;
-            if !whole.complete || whole.rows.len() >= limit {
+    /// The answer of the first statement that fills a page of `limit` rows, else of the last. Answers are never joined: a row that is
+    /// committed between two statements could belong to the first, and the rows of the second would take the cursor past it.
+    pub async fn fetch_page(&self, beginnings: Vec<Query>, columns: usize, limit: usize) -> Result<Answer, Error> {
+        let mut answer = Answer::empty();
+        for query in beginnings {
+            answer = self.fetch(query, columns).await?;
+            if !answer.complete || answer.rows.len() >= limit {
                 break;
             }
         }
-        whole.rows.truncate(limit);
-        Ok(whole)
+        Ok(answer)
     }
 
     /// What is really spoken: by the driver's word where the adapter says nothing, and by the version of the server.

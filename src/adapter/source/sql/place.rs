@@ -94,9 +94,9 @@ impl Place {
         }
     }
 
-    /// Whether more rows bear the watermark of the cursor than the window holds. Without a measure nobody has counted them.
+    /// Whether more rows bear the watermark of the cursor than the window holds. Those of a text are not counted.
     pub fn is_in_crowd(&self, kind: Kind) -> bool {
-        matches!(&self.cursor, Cursor::After(mark, _) if kind.units(mark).is_none_or(|units| self.floor > Some(units)))
+        matches!(&self.cursor, Cursor::After(mark, _) if kind.units(mark).is_some_and(|units| self.floor > Some(units)))
     }
 
     pub fn position(self) -> Position {
@@ -286,6 +286,7 @@ mod tests {
         };
         let many = crate::source::window::CAPACITY as u64 + 1;
         assert_eq!([read("7", 0..2), read("7", 2..many), read("7", many..many + 2), read("8", 0..2)], [false, true, true, false]);
+        assert!(!place.is_in_crowd(Kind::Text), "each poll would take several statements");
     }
 
     /// An audit beside a run of pages told of rows that the next poll would find.

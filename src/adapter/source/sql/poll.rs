@@ -133,7 +133,7 @@ impl SqlSource {
 
     /// One page. The rows not seen before go into the batch; true when more rows wait.
     async fn page(&mut self, table: &Table, place: &mut Place, batch: &mut Batch, max: usize) -> Result<bool, Error> {
-        let page = query::parts(
+        let page = query::beginnings(
             table,
             (&self.watermark, self.has_text_times(table)),
             &self.key,
@@ -141,7 +141,7 @@ impl SqlSource {
             self.upper(place).as_deref(),
             max + 1,
         );
-        let answer = self.connection.fetch_parts(page, table.columns.len(), max + 1).await?;
+        let answer = self.connection.fetch_page(page, table.columns.len(), max + 1).await?;
         let full = answer.rows.len() > max || !answer.complete;
         let mut rows = table.rows(answer.rows);
         if full {

@@ -66,6 +66,14 @@ impl Builder {
         format!("{exact} AND {name} >= CASE WHEN {} AND {left} THEN {least} + 0 ELSE {least} END", is_number(&least))
     }
 
+    /// What comes behind a value that is not NULL and the values of the columns that follow.
+    fn after(&mut self, table: &Table, (column, value): (&str, &str), others: (&[String], &[String])) -> String {
+        // The first condition is there for the index.
+        let least = self.at_least(table, column, value);
+        let greater = self.compare(table, column, ">", value);
+        format!("{least} AND {}", later(self, table, greater, (column, value), others))
+    }
+
     /// `a = x`, where NULL is a value like others.
     fn equal(&mut self, table: &Table, column: &str, value: &str) -> String {
         if value == NULL { format!("{} IS NULL", table.column(column)) } else { self.compare(table, column, "=", value) }
@@ -119,19 +127,15 @@ pub fn page(
     match cursor {
         Cursor::Start => {}
         Cursor::From(from) => conditions.push(builder.at_least(table, watermark, from)),
-        Cursor::After(mark, after) => {
-            // The first condition is implied by the second: it is there for the index.
-            conditions.push(builder.at_least(table, watermark, mark));
-            let greater = builder.compare(table, watermark, ">", mark);
-            conditions.push(later(&mut builder, table, greater, (watermark, mark.as_str()), (key, after.as_slice())));
-        }
+        Cursor::After(mark, after) => conditions.push(builder.after(table, (watermark, mark.as_str()), (key, after.as_slice()))),
     }
     ordered(builder, conditions, table, (watermark, texts), key, upper, limit)
 }
 
-/// The rows of [`page`] as statements whose answers follow one another. An index finds no more than the watermark of a page, and is
-/// walked from there to the key: in a crowd each page would take longer than the one before. The beginning of a part it finds at once.
-pub fn parts(
+/// Statements that each give a beginning of [`page`], the narrowest first and the page itself last. An index finds no more than the
+/// watermark of a page, and is walked from there to the key: in a crowd each page would take longer than the one before. Where the
+/// columns before one of the key are given, it finds that too.
+pub fn beginnings(
     table: &Table,
     (watermark, texts): (&str, bool),
     key: &[String],
@@ -139,30 +143,23 @@ pub fn parts(
     upper: Option<&str>,
     limit: usize,
 ) -> Vec<Query> {
-    let helps = is_in_crowd && !table.is_untyped(watermark) && !table.order.is_padded(watermark);
-    let (Cursor::After(mark, after), true) = (cursor, helps) else {
-        return vec![page(table, (watermark, texts), key, cursor, upper, limit)];
-    };
-    let keys = key.iter().zip(after).map(|(column, value)| (column.as_str(), value.as_str()));
-    let values: Vec<(&str, &str)> = std::iter::once((watermark, mark.as_str())).chain(keys).collect();
-    let mut parts = Vec::new();
-    for (at, &(column, value)) in values.iter().enumerate().rev() {
-        let mut part = |last: &dyn Fn(&mut Builder) -> String| {
-            let mut builder = Builder::of(table);
-            let mut conditions: Vec<_> = values[..at].iter().map(|(column, value)| builder.equal(table, column, value)).collect();
-            conditions.push(last(&mut builder));
-            parts.push(ordered(builder, conditions, table, (watermark, texts), key, upper, limit));
-        };
-        if at == 0 {
-            part(&|builder| builder.compare(table, column, ">", value));
-        } else if value != NULL && table.order.is_null_last(table.dialect) {
-            part(&|builder| builder.compare(table, column, ">", value));
-            part(&|builder| builder.equal(table, column, NULL));
-        } else {
-            part(&|builder| builder.behind(table, column, value));
+    let mut statements = vec![page(table, (watermark, texts), key, cursor, upper, limit)];
+    // MySQL finds the key of a page by itself, and may choose a worse plan for a beginning.
+    let helps = is_in_crowd && !matches!(table.dialect, Dialect::MySql | Dialect::OldMySql);
+    let is_sought = |column: &str| !table.is_untyped(column) && !table.order.is_padded(column);
+    let (Cursor::After(mark, after), true) = (cursor, helps && is_sought(watermark)) else { return statements };
+    for (at, (column, value)) in key.iter().zip(after).enumerate() {
+        if value == NULL || !is_sought(column) {
+            continue;
         }
+        let mut builder = Builder::of(table);
+        let mut conditions = vec![builder.equal(table, watermark, mark)];
+        conditions.extend(key[..at].iter().zip(after).map(|(column, value)| builder.equal(table, column, value)));
+        conditions.push(builder.after(table, (column.as_str(), value.as_str()), (&key[at + 1..], &after[at + 1..])));
+        statements.push(ordered(builder, conditions, table, (watermark, texts), key, upper, limit));
     }
-    parts
+    statements.reverse();
+    statements
 }
 
 /// The first rows by watermark and key that meet the conditions, whose parameters `builder` has.
@@ -297,24 +294,6 @@ mod tests {
         assert!(query.sql.contains(&condition), "{}", query.sql);
         assert!(query.sql.ends_with("ORDER BY source.\"T\", source.\"ID\" LIMIT 10"), "{}", query.sql);
         assert_eq!(query.args.len(), 4);
-    }
-
-    /// Each page of a mass update walked the index from the first row of the update.
-    #[test]
-    fn a_page_in_a_crowd_has_no_alternatives() {
-        let cursor = Cursor::After("2017-07-03 09:00:00".into(), vec!["7".into()]);
-        let parts = parts(&table(Dialect::Postgres), ("T", false), &["ID".into()], (&cursor, true), None, 10);
-        let stamp = "CAST($1 AS timestamp without time zone)";
-        let expected = [
-            format!("= {stamp} AND source.\"ID\" > CAST($2 AS integer)"),
-            format!("= {stamp} AND source.\"ID\" IS NULL"),
-            format!("> {stamp}"),
-        ];
-        assert_eq!(parts.len(), expected.len());
-        for (part, condition) in parts.iter().zip(expected) {
-            let condition = format!("WHERE source.\"T\" {condition} AND source.\"T\" IS NOT NULL ORDER BY");
-            assert!(part.sql.contains(&condition), "{}", part.sql);
-        }
     }
 
     /// Each page walked the index from its first entry.

@@ -44,7 +44,7 @@ fn statements(dialect: Dialect, version: &str, kinds: [&str; 4]) -> Vec<Query> {
     all.extend([catalogue::columns(spoken), catalogue::key(spoken)].into_iter().flatten().map(|catalogue| plain(catalogue.sql)));
     all.push(query::some(&table, 500));
     all.push(query::page(&table, ("MOD_TIME", false), &key, &Cursor::Start, None, 512));
-    all.push(query::page(&table, ("MOD_TIME", false), &key, &after, Some(&time), 512));
+    all.extend(query::beginnings(&table, ("MOD_TIME", false), &key, (&after, true), Some(&time), 512));
     all.push(query::page(&table, ("RV", false), &key, &counted, None, 512));
     all.push(query::greatest(&table, "RV"));
     all.push(query::unreadable(&table, "MOD_TIME", Some(&time), false));
@@ -134,9 +134,9 @@ fn a_column_with_zones_is_compared_with_a_time_that_has_one() {
     assert_eq!(Dialect::Mssql.argument("datetime2", "2017-07-03 09:00:00"), "2017-07-03 09:00:00");
 }
 
-/// From every row, with NULL in either column of the key, and with pages that end in any part.
+/// From every row, with NULL in either column of the key, and with pages that any of the statements fills.
 #[tokio::test]
-async fn the_parts_of_a_page_have_its_rows() {
+async fn a_page_in_a_crowd_has_the_same_rows() {
     use sqlx::Connection as _;
     let folder = tempfile::tempdir().unwrap();
     let url = format!("sqlite://{}?mode=rwc", folder.path().join("old.db").display());
@@ -151,9 +151,22 @@ async fn the_parts_of_a_page_have_its_rows() {
     assert_eq!(all.len(), 32);
     for (at, row) in all.iter().enumerate() {
         let cursor = Cursor::After(super::text(row, "T"), super::edge::cursor_key(row, &key));
-        let parts = query::parts(&table, ("T", false), &key, (&cursor, true), Some("2"), 6);
-        assert_eq!(parts.len(), 3);
-        let page = table.rows(connection.fetch_parts(parts, 3, 6).await.unwrap().rows);
-        assert_eq!(page, all[at + 1..all.len().min(at + 7)], "{cursor:?}");
+        for limit in [2, 6] {
+            let beginnings = query::beginnings(&table, ("T", false), &key, (&cursor, true), Some("2"), limit);
+            assert_eq!(beginnings.len(), 1 + key.iter().filter(|column| row.text(column).is_some()).count());
+            let page = table.rows(connection.fetch_page(beginnings, 3, limit).await.unwrap().rows);
+            assert_eq!(page, all[at + 1..all.len().min(at + 1 + limit)], "{cursor:?}");
+        }
+    }
+}
+
+/// Joined answers would pass over a row that is committed between their statements.
+#[tokio::test]
+async fn a_page_is_the_answer_of_one_statement() {
+    let connection = super::connection::Connection::new("sqlite:?mode=memory", None).unwrap();
+    for (limit, expected) in [(1, "narrow"), (2, "whole")] {
+        let statements = ["narrow", "whole"].map(|word| Query { sql: format!("SELECT '{word}'"), args: Vec::new() });
+        let answer = connection.fetch_page(statements.to_vec(), 1, limit).await.unwrap();
+        assert_eq!((answer.rows.len(), answer.value()), (1, Some(expected)));
     }
 }

@@ -73,8 +73,8 @@ impl SqlSource {
         let child = &self.children[touch.child];
         let mut seen = Place::from_json(&place.touched);
         let from = (&seen.cursor, seen.is_in_crowd(self.kind));
-        let page = query::parts(marks, (&touch.column, false), std::slice::from_ref(&child.on), from, None, max);
-        let answer = self.connection.fetch_parts(page, marks.columns.len(), max).await?;
+        let page = query::beginnings(marks, (&touch.column, false), std::slice::from_ref(&child.on), from, None, max);
+        let answer = self.connection.fetch_page(page, marks.columns.len(), max).await?;
         let full = answer.rows.len() >= max || !answer.complete;
         let mut parents = BTreeSet::new();
         let mut rows = marks.rows(answer.rows);
