@@ -31,7 +31,7 @@ enum Command {
         #[command(flatten)]
         format: output::Format,
     },
-    /// Print where all chains end now, signed, as a line of JSON to be kept elsewhere.
+    /// Print where all chains end now, signed, as a line of JSON to be kept elsewhere. Exit code 1 if one is left out for a wrong signature.
     Root,
     /// Print all rows as NDJSON.
     Export {
@@ -62,9 +62,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         }
         Command::Root => {
             let keys = Keys::load(&config.key_file())?;
-            let root = Root::take(&store, &keys.ledger).await.map_err(|error| error.fault())?;
+            let (root, faults) = Root::take(&store, &keys).await.map_err(|error| error.fault())?;
             output::say!("{}", serde_json::to_string(&root)?);
-            Ok(ExitCode::SUCCESS)
+            output::report(&faults);
+            Ok(output::findings(!faults.is_empty()))
         }
         Command::Export { date } => {
             export(&store, date.as_deref().unwrap_or_default()).await?;

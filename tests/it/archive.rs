@@ -26,7 +26,7 @@ use base::{
 };
 
 use crate::{
-    ledger::{key, verified},
+    ledger::{key, keys, verified},
     store::{Db, on_both},
 };
 
@@ -111,7 +111,7 @@ async fn count(store: &Store) -> i64 {
 async fn what_is_old_leaves_the_store_and_is_found(db: Db) {
     let (store, _folder) = with_a_past(&db).await;
     let (event, occurrence, delivery) = ids(777);
-    let (root, before) = (Root::take(&store, &key()).await.unwrap(), trace::trace(&store, event.as_str()).await.unwrap());
+    let (root, before) = (Root::take(&store, &keys()).await.unwrap().0, trace::trace(&store, event.as_str()).await.unwrap());
     assert_eq!(before.len(), 2);
     let old = async || older(&store, clock::millis() - 86_400_000).await.unwrap();
     assert_eq!(old().await, 5_000);

@@ -25,12 +25,17 @@ on_both! {
     a_tail_that_is_cut_is_found
     a_chain_that_was_removed_with_its_head_is_missed
     a_root_does_not_outvote_a_head
+    a_root_leaves_out_a_forged_head_and_no_other
     roots_of_the_store_outlast_a_change_of_keys
     a_verification_beside_a_writer_finds_nothing
 }
 
 pub fn key() -> Arc<SigningKey> {
     Arc::new(SigningKey::from_bytes(&[7; 32]))
+}
+
+pub fn keys() -> Keys {
+    Keys { ledger: key(), ..Keys::dry_run() }
 }
 
 fn entries(from: usize, count: usize) -> Vec<Entry> {
@@ -209,7 +214,7 @@ async fn a_tail_that_is_cut_is_found(db: Db) {
     append(&store, &mut chain, &entries(0, 600)).await.unwrap();
     let old = store.read("SELECT seq, hash, signature FROM ledger_head", &[]).await.unwrap();
     append(&store, &mut chain, &entries(600, 600)).await.unwrap();
-    let mut kept = Root::take(&store, &key()).await.unwrap();
+    let mut kept = Root::take(&store, &keys()).await.unwrap().0;
     assert_eq!(kept.key, hex::encode(key().verifying_key().as_bytes()), "by it others check the signature");
     assert_eq!(
         found(&Report { faults: kept.compare(&store, &[key().verifying_key()]).await.unwrap(), ..Report::default() }),
@@ -245,7 +250,7 @@ async fn a_chain_that_was_removed_with_its_head_is_missed(db: Db) {
         for sql in statements {
             store.write(sql, &[]).await.unwrap();
         }
-        root::keep(&store, &key()).await.unwrap();
+        root::keep(&store, &keys()).await.unwrap();
         found(&verified(&store).await).join(", ")
     };
     write("deliver.bank", 0).await;
@@ -276,17 +281,33 @@ async fn a_root_does_not_outvote_a_head(db: Db) {
         store.write(sql, &[]).await.unwrap();
     }
     let other = Arc::new(SigningKey::from_bytes(&[8; 32]));
+    let before = Some(Before { aes: [0; 32], ledger: other.verifying_key() });
     append(&store, &mut Chain::open(&store, "c", other).await.unwrap(), &entries(50, 12)).await.unwrap();
-    root::keep(&store, &key()).await.unwrap();
+    assert_eq!(root::keep(&store, &Keys { before, ..keys() }).await.unwrap(), [], "the key before is ours");
     let args = [head[0].text(0).into(), head[0].text(1).into()];
     store.write("UPDATE ledger_head SET hash = $1, signature = $2", &args).await.unwrap();
     assert_eq!(found(&verified(&store).await), ["CH-8101 c:12"]);
 }
 
+/// The hub signed whatever stood in a head.
+async fn a_root_leaves_out_a_forged_head_and_no_other(db: Db) {
+    let store = db.open().await;
+    for (name, key) in [("forged", Arc::new(SigningKey::from_bytes(&[8; 32]))), ("true", key())] {
+        append(&store, &mut Chain::open(&store, name, key).await.unwrap(), &entries(0, 3)).await.unwrap();
+    }
+    for _ in 0..2 {
+        let faults = root::keep(&store, &keys()).await.unwrap();
+        assert_eq!(found(&Report { faults, ..Report::default() }), ["CH-8103 forged:3"]);
+    }
+    let kept = store.read("SELECT root FROM ledger_root", &[]).await.unwrap();
+    let root: Root = serde_json::from_str(kept[0].str(0)).unwrap();
+    assert_eq!((kept.len(), root.chains.len(), root.chains[0].chain.as_str()), (1, 1, "true"));
+}
+
 async fn roots_of_the_store_outlast_a_change_of_keys(db: Db) {
     let store = db.open().await;
     good(&store).await;
-    root::keep(&store, &key()).await.unwrap();
+    root::keep(&store, &keys()).await.unwrap();
     let before = Some(Before { aes: [0; 32], ledger: key().verifying_key() });
     let keys = Keys { ledger: Arc::new(SigningKey::from_bytes(&[8; 32])), before, ..Keys::dry_run() };
     assert_eq!(store::reseal::sign_anew(&store, &keys).await.unwrap(), 2, "the head and the root");

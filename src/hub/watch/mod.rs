@@ -151,10 +151,16 @@ impl Watch {
     }
 
     async fn keep_root(&self) {
-        if self.me.covers("router")
-            && let Err(error) = root::keep(&self.hub.store, &self.hub.keys.ledger).await
-        {
-            tracing::debug!(%error, "no root of the ledger could be kept");
+        if !self.me.covers("router") {
+            return;
+        }
+        match root::keep(&self.hub.store, &self.hub.keys).await {
+            Ok(faults) => {
+                for fault in faults {
+                    tracing::error!(code = %fault.code, error = %fault, "a chain is left out of the root of the ledger");
+                }
+            }
+            Err(error) => tracing::warn!(%error, "no root of the ledger could be kept; it is tried again in a minute"),
         }
     }
 

@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     archive, page,
-    verify::{BROKEN, CUT, FORGED},
+    verify::{BROKEN, CUT, FORGED, forged},
 };
 use crate::{Error, Store};
-use base::{clock, error::Fault};
+use base::{clock, config::keys::Keys, error::Fault};
 
 /// Where a chain ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,14 +37,21 @@ pub struct Root {
 }
 
 impl Root {
-    /// The root of now.
+    /// The root of now, and a fault for each chain that it leaves out: it does not vouch for an end that the hub has not signed.
     ///
     /// # Errors
     /// When the store fails.
-    pub async fn take(store: &Store, key: &SigningKey) -> Result<Self, Error> {
-        let rows = store.read("SELECT chain, seq, hash FROM ledger_head WHERE seq > 0 ORDER BY chain", &[]).await?;
-        let chains = rows.iter().map(|row| End { chain: row.text(0), seq: row.int(1), hash: row.text(2) }).collect();
-        Ok(Self { at: clock::rfc3339(clock::now()), chains, signature: String::new(), key: String::new() }.signed(key))
+    pub async fn take(store: &Store, keys: &Keys) -> Result<(Self, Vec<Fault>), Error> {
+        let rows = store.read("SELECT chain, seq, hash, signature FROM ledger_head WHERE seq > 0 ORDER BY chain", &[]).await?;
+        let (signers, mut chains, mut faults) = (keys.signers(), Vec::new(), Vec::new());
+        for row in &rows {
+            match forged(row, &signers) {
+                Some(fault) => faults.push(fault),
+                None => chains.push(End { chain: row.text(0), seq: row.int(1), hash: row.text(2) }),
+            }
+        }
+        let root = Self { at: clock::rfc3339(clock::now()), chains, signature: String::new(), key: String::new() };
+        Ok((root.signed(&keys.ledger), faults))
     }
 
     fn signed(self, key: &SigningKey) -> Self {
@@ -103,20 +110,20 @@ impl Root {
 }
 
 /// Keeps the root of now in the store, if one is due. None replaces an earlier one, which may know of a chain that is gone. Of
-/// processes that do it at once one succeeds.
+/// processes that do it at once one succeeds. Answers the faults of [`Root::take`], also where no root is due.
 ///
 /// # Errors
 /// When the store fails.
-pub async fn keep(store: &Store, key: &SigningKey) -> Result<(), Error> {
+pub async fn keep(store: &Store, keys: &Keys) -> Result<Vec<Fault>, Error> {
     let newest = store.read("SELECT seq, root FROM ledger_root ORDER BY seq DESC LIMIT 1", &[]).await?;
     let seq = newest.first().map_or(0, |row| row.int(0));
     let last = newest.first().and_then(|row| serde_json::from_str::<Root>(row.str(1)).ok());
-    let root = Root::take(store, key).await?;
+    let (root, faults) = Root::take(store, keys).await?;
     if !root.chains.is_empty() && last.is_none_or(|last| root.is_due(&last)) {
         let sql = "INSERT INTO ledger_root (seq, root) VALUES ($1, $2) ON CONFLICT DO NOTHING";
         store.write(sql, &[seq.saturating_add(1).into(), root.line().into()]).await?;
     }
-    Ok(())
+    Ok(faults)
 }
 
 /// The roots of the store by their numbers; none in the place of one that these keys have not signed.

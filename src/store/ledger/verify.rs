@@ -89,26 +89,26 @@ async fn receivers(store: &Store) -> Result<Vec<String>, Error> {
     Ok(receivers)
 }
 
+/// The fault of a head or checkpoint that none of these keys has signed; the row has chain, place, hash and signature.
+pub(super) fn forged(row: &Row, keys: &[VerifyingKey]) -> Option<Fault> {
+    let (chain, seq) = (row.text(0), row.int(1));
+    let (text, bytes) = (head_text(&chain, seq, row.str(2)), hex::decode(row.str(3)).unwrap_or_default());
+    let is_ours = |signature: Signature| keys.iter().any(|key| key.verify(text.as_bytes(), &signature).is_ok());
+    if Signature::from_slice(&bytes).is_ok_and(is_ours) {
+        return None;
+    }
+    let fault = Fault::new(FORGED, "the signature does not match").in_file(chain).at_row(seq.unsigned_abs());
+    Some(fault.hint("compare with a backup of the store"))
+}
+
 /// Signed places of one chain: sequence number to hash.
 #[derive(Default)]
 struct Marks(BTreeMap<i64, String>);
 
 impl Marks {
     fn add(&mut self, row: &Row, keys: &[VerifyingKey], report: &mut Report) {
-        let (chain, seq, hash) = (row.text(0), row.int(1), row.text(2));
-        let bytes = hex::decode(row.text(3)).unwrap_or_default();
-        let good = Signature::from_slice(&bytes).is_ok_and(|signature| {
-            keys.iter().any(|key| key.verify(head_text(&chain, seq, &hash).as_bytes(), &signature).is_ok())
-        });
-        if !good {
-            report.faults.push(
-                Fault::new(FORGED, "the signature does not match")
-                    .in_file(chain)
-                    .at_row(seq.unsigned_abs())
-                    .hint("compare with a backup of the store"),
-            );
-        }
-        self.mark(seq, hash);
+        report.faults.extend(forged(row, keys));
+        self.mark(row.int(1), row.text(2));
     }
 
     /// No row fits a place with two hashes: a root signs what stood in a head, and must not outvote the head that was truly signed.
