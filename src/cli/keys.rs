@@ -2,13 +2,15 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
-use super::{Global, output};
+use serde_json::json;
+
+use super::{Global, control::user, output};
 use base::{
     config::keys::{BAD_KEYS, Keys},
     error::{Code, Fault},
 };
 use people::identity::keys::PURPOSES;
-use store::{process, reseal};
+use store::{Store, control::Actor, process, reseal};
 
 /// The change of the keys cannot go on yet.
 pub const NOT_ROTATED: Code = Code::new(1044);
@@ -78,6 +80,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     };
     let sealed = reseal::reseal(&store, &keys, &PURPOSES, &tell).await.map_err(|error| error.fault())?;
     let signed = reseal::sign_anew(&store, &keys).await.map_err(|error| error.fault())?;
+    note(&store, &keys).await.map_err(|error| error.fault())?;
     let both = out.with_extension(format!("until-{}.toml", base::clock::millis()));
     keys.replace(&both)?;
     Keys { before: None, ..keys }.replace(&out)?;
@@ -86,4 +89,11 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         both.display()
     );
     Ok(ExitCode::SUCCESS)
+}
+
+/// From here on the keys before open nothing in the store.
+async fn note(store: &Store, keys: &Keys) -> Result<(), store::Error> {
+    let mut tx = store.begin().await?;
+    Actor::new(&user(), keys).decided(&mut tx, "", json!({ "decision": "keys-rotate" })).await?;
+    tx.commit().await
 }

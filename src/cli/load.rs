@@ -2,9 +2,10 @@
 
 use std::process::ExitCode;
 
-use super::{Global, output};
+use super::{Global, audit, control::user, output};
 use adapter::load::held;
 use base::error::Fault;
+use store::control::Actor;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -36,28 +37,32 @@ enum Command {
 struct Decision {
     /// Id of the load, from the list.
     id: String,
-    /// Why; kept with the load.
+    /// Why; kept with the load and in the ledger.
     #[arg(long)]
     reason: String,
 }
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
-    let (_, store) = global.store().await?;
-    let (decision, done) = match args.command {
+    let (config, store) = global.store().await?;
+    let (decision, releases) = match args.command {
         Command::List { state, limit, format } => {
             let loads = held::list(&store, state.as_deref(), limit).await.map_err(|error| error.fault())?;
             output::if_limited(loads.len(), limit);
             return list(&loads, format);
         }
-        Command::Release(decision) => {
-            (held::release(&store, &decision.id, &decision.reason).await, "is released; a running hub deletes what vanished")
-        }
-        Command::Drop(decision) => {
-            (held::give_up(&store, &decision.id, &decision.reason).await, "is dropped; nothing is deleted")
-        }
+        Command::Release(decision) => (decision, true),
+        Command::Drop(decision) => (decision, false),
     };
-    if decision.map_err(|error| error.fault())? {
+    let (who, keys) = (user(), audit::keys(&config, &store).await?);
+    let by = Actor { name: &who, keys: keys.as_ref() };
+    let (found, done) = if releases {
+        (held::release(&store, &decision.id, &decision.reason, by).await, "is released; a running hub deletes what vanished")
+    } else {
+        (held::give_up(&store, &decision.id, &decision.reason, by).await, "is dropped; nothing is deleted")
+    };
+    if found.map_err(|error| error.fault())? {
         output::say!("the load {done}");
+        audit::warn_without(by.keys);
         return Ok(ExitCode::SUCCESS);
     }
     let fault = Fault::new(output::NOT_FOUND, "no held load has this id");

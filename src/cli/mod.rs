@@ -19,6 +19,7 @@ mod adapter_new;
 mod adapter_run;
 mod adapter_test;
 mod archive;
+mod audit;
 mod bench;
 mod bench_adapters;
 mod bench_crowd;

@@ -4,7 +4,7 @@ use std::{path::PathBuf, process::ExitCode};
 
 use serde_json::json;
 
-use super::{Global, control, keys_of, output};
+use super::{Global, audit, control, output};
 use affairs::supervise::{
     BAD_RULE, NO_ALERT,
     engine::{Engine, Found},
@@ -197,14 +197,11 @@ async fn suppress(global: &Global, id: &str, reason: &str) -> anyhow::Result<()>
         return Err(Fault::new(NO_ALERT, "an alert is suppressed with a reason only").hint("say why with --reason").into());
     }
     let (config, store) = global.store().await?;
-    // The released version asks for no key file here.
-    let keys = if std::fs::File::open(config.key_file()).is_ok() { Some(keys_of(&config, &store).await?) } else { None };
+    let keys = audit::keys(&config, &store).await?;
     store.migrate().await.map_err(|error| error.fault())?;
     if work::suppress(&store, keys.as_ref(), id, &control::user(), reason.trim()).await? {
         output::say!("the alert is suppressed");
-        if keys.is_none() {
-            output::remark(format_args!("warning: the key file cannot be read, so the ledger does not say who did it and why"));
-        }
+        audit::warn_without(keys.as_ref());
     } else {
         output::say!("the alert is suppressed already, and keeps its first reason");
     }

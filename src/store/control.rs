@@ -1,6 +1,8 @@
 //! What operators ask of running processes, over the store: pauses of systems and partners, a turn at once, sources to be read
 //! again. A command line beside a hub needs nothing else to be heard within a second.
 
+mod actor;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -12,6 +14,7 @@ use serde::Serialize;
 use serde_json::json;
 use tokio::sync::watch;
 
+pub use self::actor::Actor;
 use crate::{
     Error, Row, Store,
     ledger::{Entry, Kind, chain::note},

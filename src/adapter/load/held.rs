@@ -1,9 +1,10 @@
 //! Loads as the command line shows and decides them.
 
 use serde::Serialize;
+use serde_json::json;
 
 use base::{clock, telemetry::log::blank_numbers};
-use store::{Error, Row, Store};
+use store::{Error, Row, Store, control::Actor};
 
 /// One full load.
 #[derive(Debug, Serialize)]
@@ -54,18 +55,25 @@ fn summary(row: &Row) -> Summary {
 }
 
 /// Lets a held load make its deletions: a running hub makes them at its next look. False if no such load is held.
-pub async fn release(store: &Store, id: &str, reason: &str) -> Result<bool, Error> {
-    decide(store, id, reason, "deleting").await
+pub async fn release(store: &Store, id: &str, reason: &str, by: Actor<'_>) -> Result<bool, Error> {
+    decide(store, id, reason, ("deleting", "load-release"), by).await
 }
 
 /// Gives a held load's deletions up: what vanished stays until a later full load decides. False if no such load is held.
-pub async fn give_up(store: &Store, id: &str, reason: &str) -> Result<bool, Error> {
-    decide(store, id, reason, "dropped").await
+pub async fn give_up(store: &Store, id: &str, reason: &str, by: Actor<'_>) -> Result<bool, Error> {
+    decide(store, id, reason, ("dropped", "load-drop"), by).await
 }
 
-async fn decide(store: &Store, id: &str, reason: &str, state: &str) -> Result<bool, Error> {
-    let sql = "UPDATE full_load SET state = $2, note = $3, at = $4 WHERE id = $1 AND state = 'held'";
-    Ok(store.write(sql, &[id.into(), state.into(), blank_numbers(reason).into(), clock::millis().into()]).await? > 0)
+async fn decide(store: &Store, id: &str, reason: &str, (state, decision): (&str, &str), by: Actor<'_>) -> Result<bool, Error> {
+    let sql = "UPDATE full_load SET state = $2, note = $3, at = $4 WHERE id = $1 AND state = 'held' RETURNING system, object, vanished";
+    let (mut tx, reason) = (store.begin().await?, blank_numbers(reason));
+    let rows = tx.read(sql, &[id.into(), state.into(), reason.as_str().into(), clock::millis().into()]).await?;
+    for row in &rows {
+        let said = json!({ "decision": decision, "load": id, "object": row.str(1), "vanished": row.int(2), "reason": reason });
+        by.decided(&mut tx, row.str(0), said).await?;
+    }
+    tx.commit().await?;
+    Ok(!rows.is_empty())
 }
 
 /// How many loads of a system are held.

@@ -2,9 +2,10 @@
 
 use rand::RngCore;
 use serde::Serialize;
+use serde_json::json;
 
 use base::{clock, config::keys::Keys};
-use store::{Error, Row, Store};
+use store::{Error, Row, Store, control::Actor};
 
 /// Milliseconds that the secret before the current one stays good.
 const OVERLAP: i64 = 7 * clock::DAY_MS;
@@ -42,11 +43,11 @@ pub fn fresh_secret() -> String {
 }
 
 impl Sites {
-    /// Connects an institution, or gives a connected one the next secret.
+    /// Connects an institution, or gives a connected one the next secret; the ledger says by whom.
     ///
     /// # Errors
     /// When the store fails.
-    pub async fn connect(&self, institution: &str, partner: &str, networks: &[String], secret: &str) -> Result<(), Error> {
+    pub async fn connect(&self, institution: &str, partner: &str, networks: &[String], secret: &str, by: &str) -> Result<(), Error> {
         let now = clock::millis();
         let sql = "INSERT INTO aid_site (institution, partner, networks, secret, old_secret, old_until, added_at, ended_at) \
                    VALUES ($1, $2, $3, $4, '', 0, $5, 0) ON CONFLICT (institution) DO UPDATE SET partner = excluded.partner, \
@@ -60,7 +61,11 @@ impl Sites {
             now.into(),
             (now + OVERLAP).into(),
         ];
-        self.store.write(sql, &args).await.map(drop)
+        let mut tx = self.store.begin().await?;
+        tx.execute(sql, &args).await?;
+        let said = json!({ "decision": "site-connect", "partner": partner, "institution": institution, "networks": networks });
+        Actor::new(by, &self.keys).decided(&mut tx, "", said).await?;
+        tx.commit().await
     }
 
     /// An institution that is connected now.
@@ -85,9 +90,14 @@ impl Sites {
     ///
     /// # Errors
     /// When the store fails.
-    pub async fn end(&self, institution: &str) -> Result<bool, Error> {
-        let sql = "UPDATE aid_site SET ended_at = $2 WHERE institution = $1 AND ended_at = 0";
-        Ok(self.store.write(sql, &[institution.into(), clock::millis().into()]).await? > 0)
+    pub async fn end(&self, institution: &str, by: &str) -> Result<bool, Error> {
+        let sql = "UPDATE aid_site SET ended_at = $2 WHERE institution = $1 AND ended_at = 0 RETURNING partner";
+        let mut tx = self.store.begin().await?;
+        let rows = tx.read(sql, &[institution.into(), clock::millis().into()]).await?;
+        let Some(partner) = rows.first().map(|row| row.text(0)) else { return Ok(false) };
+        let said = json!({ "decision": "site-end", "partner": partner, "institution": institution });
+        Actor::new(by, &self.keys).decided(&mut tx, "", said).await?;
+        tx.commit().await.map(|()| true)
     }
 
     fn site(&self, row: &Row) -> Site {

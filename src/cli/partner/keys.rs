@@ -12,11 +12,13 @@ use secrecy::ExposeSecret;
 use serde_json::{Value, json};
 
 use super::{Global, conformance, no_such_partner, output, plans};
+use crate::cli::{audit, control::user};
 use base::{
     clock,
     error::Fault,
     signature::algorithm::{self, Algorithm, BAD_KEY},
 };
+use store::control::Actor;
 use web::api::v1::keys;
 
 #[derive(clap::Args)]
@@ -74,6 +76,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     };
     let plans = plans(&config)?;
     let Some(known) = plans.agreements.partner(&partner) else { return Err(no_such_partner(&partner, &plans.agreements).into()) };
+    let (who, signing) = (user(), audit::keys(&config, &store).await?);
+    let by = Actor { name: &who, keys: signing.as_ref() };
     match args.command {
         Command::Add { public, certificate, format, .. } => {
             let text = base::written::read(&public).unwrap_or(public);
@@ -81,10 +85,11 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             if let Some(signer) = &known.conformance {
                 conformance::check(&certificate.unwrap_or_default(), &partner, &key.write(), signer)?;
             }
-            let added = keys::add(&store, &partner, key.as_ref(), "operator").await.map_err(|error| error.fault())?;
+            let added = keys::add(&store, &partner, key.as_ref(), by).await.map_err(|error| error.fault())?;
             let added = added.ok_or_else(|| {
                 Fault::new(BAD_KEY, "the key was retired before, or four keys are good already").hint("retire one of them")
             })?;
+            audit::warn_without(by.keys);
             if format.is_json() {
                 output::json(&json!({ "keyid": added.id(), "serial": added.serial }))?;
             } else {
@@ -96,7 +101,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             list(&found, format)?;
         }
         Command::Retire { serial, .. } => {
-            let retired = keys::retire(&store, &partner, serial).await.map_err(|error| error.fault())?;
+            let retired = keys::retire(&store, &partner, serial, by).await.map_err(|error| error.fault())?;
+            if retired {
+                audit::warn_without(by.keys);
+            }
             return Ok(output::findings(!retired));
         }
     }

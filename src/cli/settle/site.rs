@@ -4,7 +4,7 @@ use std::{io::Write, process::ExitCode};
 
 use serde_json::{Value, json};
 
-use super::super::{Global, output};
+use super::super::{Global, control::user, output};
 use affairs::settle::site::{Sites, fresh_secret};
 use base::{
     clock,
@@ -13,7 +13,7 @@ use base::{
     signature::algorithm,
 };
 use hub::Plans;
-use store::Store;
+use store::control::Actor;
 use web::api::v1::keys;
 
 /// An institution cannot be connected as it was asked.
@@ -92,7 +92,7 @@ pub(super) async fn connect(
     if let Some(public) = public {
         let text = base::written::read(public).unwrap_or_else(|_| public.to_owned());
         let key = algorithm::public(&text)?;
-        let added = add(&sites.store, &format!("{partner}:{institution}"), key.as_ref()).await?;
+        let added = add(sites, &format!("{partner}:{institution}"), key.as_ref()).await?;
         answer["keyid"] = added.id().into();
     }
     let secret = fresh_secret();
@@ -101,15 +101,15 @@ pub(super) async fn connect(
         Fault::new(NOT_CONNECTED, format!("the secret cannot be shown: {}", error.kind())).hint("give the command again")
     })?;
     // Last: after a secret that nobody was shown, the next one would end the one in use at once.
-    sites.connect(institution, partner, &networks, &secret).await.map_err(|error| {
+    sites.connect(institution, partner, &networks, &secret, &user()).await.map_err(|error| {
         output::remark(format_args!("do not hand this secret on: give the command again"));
         error.fault()
     })?;
     Ok(answer)
 }
 
-async fn add(store: &Store, holder: &str, key: &dyn algorithm::Verify) -> anyhow::Result<keys::Key> {
-    let added = keys::add(store, holder, key, "operator").await.map_err(|error| error.fault())?;
+async fn add(sites: &Sites, holder: &str, key: &dyn algorithm::Verify) -> anyhow::Result<keys::Key> {
+    let added = keys::add(&sites.store, holder, key, Actor::new(&user(), &sites.keys)).await.map_err(|error| error.fault())?;
     let full = Fault::new(NOT_CONNECTED, "the key was retired before, or four keys are good already").hint("retire one of them");
     Ok(added.ok_or(full)?)
 }
@@ -129,14 +129,16 @@ async fn list(sites: &Sites, format: output::Format) -> anyhow::Result<()> {
 
 async fn end(sites: &Sites, institution: &str) -> anyhow::Result<ExitCode> {
     // Whether it is connected or not: the partner API asks for nothing but the key.
-    let retired = keys::retire_seat(&sites.store, institution).await.map_err(|error| error.fault())?;
-    let ended = sites.end(institution).await.map_err(|error| error.fault())?;
+    let who = user();
+    let retired = keys::retire_seat(&sites.store, institution, Actor::new(&who, &sites.keys)).await.map_err(|error| error.fault())?;
+    let ended = sites.end(institution, &who).await.map_err(|error| error.fault())?;
     Ok(output::findings(!ended && !retired))
 }
 
 #[cfg(test)]
 mod tests {
     use base::{config::keys::Keys, signature::algorithm::Algorithm};
+    use store::Store;
 
     use super::*;
 
@@ -155,6 +157,10 @@ mod tests {
         sites.store.write("ALTER TABLE away RENAME TO partner_key", &[]).await.unwrap();
         end(&sites, "H1").await.unwrap();
         assert_ne!(keys::of(&sites.store, "hospitals:H1").await.unwrap()[0].valid_to, 0);
+        let rows = sites.store.read("SELECT body FROM ledger WHERE chain = 'operator' ORDER BY seq", &[]).await.unwrap();
+        assert!(rows.iter().all(|row| !row.str(0).contains(first["secret"].as_str().unwrap())));
+        let decisions: Vec<Value> = rows.iter().map(|row| serde_json::from_str::<Value>(row.str(0)).unwrap()["decision"].take()).collect();
+        assert_eq!(decisions, ["key-add", "site-connect", "key-retire", "site-end"]);
     }
 
     /// Keys stayed good after a `connect` that failed, and under an earlier partner; no command could end them.
@@ -166,7 +172,7 @@ mod tests {
         let holders =
             [("hospitals:H1", true), ("pharmacies:H1", true), ("hospitals:XH1", false), ("hospitals:H10", false), ("H1", false)];
         for (holder, _) in holders {
-            add(&sites.store, holder, public.as_ref()).await.unwrap();
+            add(&sites, holder, public.as_ref()).await.unwrap();
         }
         assert_eq!(end(&sites, "H1").await.unwrap(), ExitCode::SUCCESS);
         for (holder, is_ended) in holders {

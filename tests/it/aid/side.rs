@@ -93,10 +93,10 @@ impl Side {
         let sites = Sites { store: hub.store.clone(), keys: hub.keys.clone() };
         for (institution, partner) in [(FIRST, "hospitals"), (SECOND, "hospitals"), (PHARMACY, "pharmacies")] {
             let secret = fresh_secret();
-            sites.connect(institution, partner, &["127.0.0.0/8".to_owned()], &secret).await.unwrap();
+            sites.connect(institution, partner, &["127.0.0.0/8".to_owned()], &secret, "test").await.unwrap();
             let (key, public) = algorithm::generate(Algorithm::Ed25519).unwrap();
             let added =
-                keys::add(&hub.store, &format!("{partner}:{institution}"), public.as_ref(), "test").await.unwrap().unwrap();
+                keys::add(&hub.store, &format!("{partner}:{institution}"), public.as_ref(), store::control::Actor::unrecorded("test")).await.unwrap().unwrap();
             self.sites.insert(institution, Site { secret, key: algorithm::secret(&key).unwrap(), keyid: added.id() });
         }
     }

@@ -101,6 +101,11 @@ async fn an_endpoint_lies_in_the_agreed_networks_only_and_gets_deliveries() {
     hub.store.write("UPDATE partner_endpoint SET next_secret = $1", &[newer.into()]).await.unwrap();
     assert_eq!(side.signed("GET", "/v1/endpoints", "", &[]).send().await.0, 503);
     assert_eq!(side.signed("DELETE", &format!("/v1/endpoints/{id}"), "", &[]).send().await.0, 204);
+    let noted = hub.store.read("SELECT body FROM ledger WHERE chain = 'operator' ORDER BY seq", &[]).await.unwrap();
+    let noted: Vec<Value> = noted.iter().map(|row| serde_json::from_str(row.str(0)).unwrap()).collect();
+    let said: Vec<Value> = noted.iter().map(|body| json!([body["decision"], body["who"], body["origin"]])).collect();
+    let origin = url.trim_end_matches('/');
+    assert_eq!(said, [json!(["endpoint-add", "finance/1", origin]), json!(["endpoint-remove", "finance/1", null])]);
     side.running.stop().await;
 }
 

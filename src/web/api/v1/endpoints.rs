@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use super::{
     Api, Caller, body,
     idempotency::{self, Asked},
+    keys::signed_by,
     page,
     problem::{CONFLICT, INVALID, NOT_ALLOWED, NOT_FOUND, Problem, UNAVAILABLE},
 };
@@ -25,7 +26,7 @@ use base::{
     govern::partner::{Endpoint, Partner, Signing, Transport},
 };
 use pipeline::deliver::{guard::address::check_url, signing::Signer};
-use store::Row;
+use store::{Row, control::Actor};
 
 /// The endpoint that every partner has: its mailbox, or what its file names.
 const OWN: &str = "default";
@@ -115,7 +116,12 @@ pub async fn create(
                WHERE partner_endpoint.state = 'removed'";
     let args =
         [id.as_str().into(), caller.partner.as_str().into(), new.url.as_str().into(), sealed.into(), clock::millis().into()];
-    tx.execute(sql, &args).await?;
+    if tx.execute(sql, &args).await? > 0 {
+        // Path and query may hold a secret of the partner.
+        let origin = url::Url::parse(&new.url).map(|url| url.origin().ascii_serialization()).unwrap_or_default();
+        let said = json!({ "decision": "endpoint-add", "partner": caller.partner, "endpoint": id, "origin": origin });
+        Actor::new(&signed_by(&caller), &api.hub.keys).decided(&mut tx, "", said).await?;
+    }
     tx.commit().await?;
     Ok((StatusCode::CREATED, Json(shown(&api, &find(&api, &caller, &id).await?)?)).into_response())
 }
@@ -166,8 +172,13 @@ pub async fn remove(
         return Err(Problem::from(CONFLICT).detail("the default endpoint stays"));
     }
     find(&api, &caller, &id).await?;
-    let sql = "UPDATE partner_endpoint SET state = 'removed' WHERE partner = $1 AND id = $2";
-    api.hub.store.write(sql, &[caller.partner.as_str().into(), id.into()]).await?;
+    let sql = "UPDATE partner_endpoint SET state = 'removed' WHERE partner = $1 AND id = $2 AND state <> 'removed'";
+    let mut tx = api.hub.store.begin().await?;
+    if tx.execute(sql, &[caller.partner.as_str().into(), id.as_str().into()]).await? > 0 {
+        let said = json!({ "decision": "endpoint-remove", "partner": caller.partner, "endpoint": id });
+        Actor::new(&signed_by(&caller), &api.hub.keys).decided(&mut tx, "", said).await?;
+    }
+    tx.commit().await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

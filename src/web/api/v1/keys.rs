@@ -18,7 +18,7 @@ use base::{
     clock,
     signature::algorithm::{self, Verify},
 };
-use store::{Error, Store};
+use store::{Arg, Error, Store, Tx, control::Actor};
 
 /// Milliseconds that an old key stays good beside a new one, unless it is retired before.
 pub const OVERLAP: i64 = 7 * clock::DAY_MS;
@@ -87,7 +87,7 @@ pub async fn find(store: &Store, keyid: &str) -> Result<Option<(Key, Box<dyn Ver
 }
 
 /// Adds a key; those before it stay good for the overlap. The same key again has the serial it has.
-pub async fn add(store: &Store, partner: &str, public: &dyn Verify, by: &str) -> Result<Option<Key>, Error> {
+pub async fn add(store: &Store, partner: &str, public: &dyn Verify, by: Actor<'_>) -> Result<Option<Key>, Error> {
     let (now, text) = (clock::millis(), public.write());
     let mut tx = store.begin().await?;
     let rows = tx
@@ -100,6 +100,7 @@ pub async fn add(store: &Store, partner: &str, public: &dyn Verify, by: &str) ->
         let stays = "UPDATE partner_key SET valid_to = 0 WHERE partner = $1 AND serial = $2 AND valid_to = $3";
         let args = [partner.into(), key.serial.into(), key.valid_to.into()];
         if key.is_valid(clock::millis()) && rows.iter().all(|row| row.int(2) != 0) && tx.execute(stays, &args).await? == 1 {
+            by.decided(&mut tx, "", said("key-add", partner, key.serial, &key.public)).await?;
             tx.commit().await?;
             key.valid_to = 0;
         }
@@ -115,25 +116,43 @@ pub async fn add(store: &Store, partner: &str, public: &dyn Verify, by: &str) ->
     tx.execute(ending, &[partner.into(), (now + OVERLAP).into()]).await?;
     let sql =
         "INSERT INTO partner_key (partner, serial, public_key, added_at, valid_to, added_by) VALUES ($1, $2, $3, $4, 0, $5)";
-    tx.execute(sql, &[partner.into(), serial.into(), text.as_str().into(), now.into(), by.into()]).await?;
+    tx.execute(sql, &[partner.into(), serial.into(), text.as_str().into(), now.into(), by.name.into()]).await?;
+    by.decided(&mut tx, "", said("key-add", partner, serial, &text)).await?;
     tx.commit().await?;
     Ok(Some(Key { partner: partner.to_owned(), serial, public: text, added_at: now, valid_to: 0 }))
 }
 
+/// The row of the ledger about a key. That of an institution is held under `partner:institution`.
+fn said(decision: &str, holder: &str, serial: i64, public: &str) -> Value {
+    let partner = holder.split_once(':').map_or(holder, |(partner, _)| partner);
+    json!({ "decision": decision, "partner": partner, "keyid": format!("{holder}/{serial}"), "public_key": public })
+}
+
+/// Ends keys by a statement, with a row of the ledger for each; says whether there was one to end.
+async fn end(mut tx: Tx, sql: &str, args: &[Arg], by: Actor<'_>) -> Result<bool, Error> {
+    let rows = tx.read(&format!("{sql} RETURNING partner, serial, public_key"), args).await?;
+    for row in &rows {
+        by.decided(&mut tx, "", said("key-retire", row.str(0), row.int(1), row.str(2))).await?;
+    }
+    tx.commit().await?;
+    Ok(!rows.is_empty())
+}
+
 /// Ends a key now; says whether there was one to end.
-pub async fn retire(store: &Store, partner: &str, serial: i64) -> Result<bool, Error> {
-    Ok(store.write(END, &[partner.into(), serial.into(), clock::millis().into()]).await? > 0)
+pub async fn retire(store: &Store, partner: &str, serial: i64, by: Actor<'_>) -> Result<bool, Error> {
+    end(store.begin().await?, END, &[partner.into(), serial.into(), clock::millis().into()], by).await
 }
 
 /// The same for all keys of an institution, under whichever partner; says whether there was one to end.
-pub async fn retire_seat(store: &Store, institution: &str) -> Result<bool, Error> {
+pub async fn retire_seat(store: &Store, institution: &str, by: Actor<'_>) -> Result<bool, Error> {
     let sql = "UPDATE partner_key SET valid_to = $2 \
                WHERE substr(partner, length(partner) - length($1) + 1) = $1 AND (valid_to = 0 OR valid_to > $2)";
-    Ok(store.write(sql, &[format!(":{institution}").into(), clock::millis().into()]).await? > 0)
+    let args = [format!(":{institution}").into(), clock::millis().into()];
+    end(store.begin().await?, sql, &args, by).await
 }
 
 /// Ends a key by another key of the partner, which must still be good: two that end each other would leave none.
-async fn retire_by(store: &Store, caller: &Caller, serial: i64) -> Result<bool, Problem> {
+async fn retire_by(store: &Store, caller: &Caller, serial: i64, by: Actor<'_>) -> Result<bool, Problem> {
     let (mut tx, partner) = (store.begin().await?, caller.partner.as_str());
     tx.take_turn(&format!("keys of {partner}")).await?;
     let now = clock::millis();
@@ -141,9 +160,12 @@ async fn retire_by(store: &Store, caller: &Caller, serial: i64) -> Result<bool, 
     if tx.read(sql, &[partner.into(), caller.serial.into(), (now + SLACK).into()]).await?.is_empty() {
         return Err(Problem::from(CONFLICT).detail("the key that has signed is at its end: sign with another one"));
     }
-    let ended = tx.execute(END, &[partner.into(), serial.into(), now.into()]).await?;
-    tx.commit().await?;
-    Ok(ended > 0)
+    Ok(end(tx, END, &[partner.into(), serial.into(), now.into()], by).await?)
+}
+
+/// Who a caller is in the ledger: the id of the key that has signed.
+pub(super) fn signed_by(caller: &Caller) -> String {
+    format!("{}/{}", caller.partner, caller.serial)
 }
 
 /// `GET /v1/keys`
@@ -166,7 +188,8 @@ pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>
     let new: NewKey = body(&bytes)?;
     let public =
         algorithm::public(&new.public_key).map_err(|fault| Problem::from(INVALID).at("/public_key").detail(fault.message))?;
-    match add(&api.hub.store, &caller.partner, public.as_ref(), &format!("key {}", caller.serial)).await? {
+    let who = signed_by(&caller);
+    match add(&api.hub.store, &caller.partner, public.as_ref(), Actor::new(&who, &api.hub.keys)).await? {
         Some(key) => Ok((StatusCode::CREATED, Json(key.show(caller.serial))).into_response()),
         None => Err(Problem::from(CONFLICT).detail("the key was retired before, or four keys are good already: retire one")),
     }
@@ -182,7 +205,8 @@ pub async fn remove(
     if serial == caller.serial {
         return Err(Problem::from(CONFLICT).detail("a key does not retire itself: sign with the new one"));
     }
-    if retire_by(&api.hub.store, &caller, serial).await? {
+    let who = signed_by(&caller);
+    if retire_by(&api.hub.store, &caller, serial, Actor::new(&who, &api.hub.keys)).await? {
         Ok(StatusCode::NO_CONTENT.into_response())
     } else {
         Err(NOT_FOUND.into())
@@ -198,12 +222,32 @@ mod tests {
     async fn two_keys_do_not_retire_each_other() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
+        let by = Actor::unrecorded("test");
         for _ in 0..2 {
             let (_, public) = algorithm::generate(algorithm::Algorithm::Ed25519).unwrap();
-            add(&store, "finance", public.as_ref(), "test").await.unwrap().unwrap();
+            add(&store, "finance", public.as_ref(), by).await.unwrap().unwrap();
         }
         let [first, second] = [1, 2].map(|serial| Caller { partner: "finance".to_owned(), serial });
-        assert!(matches!(retire_by(&store, &second, 1).await, Ok(true)));
-        assert!(retire_by(&store, &first, 2).await.is_err());
+        assert!(matches!(retire_by(&store, &second, 1, by).await, Ok(true)));
+        assert!(retire_by(&store, &first, 2, by).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn a_key_changes_with_its_row_of_the_ledger_or_not_at_all() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), base::config::keys::Keys::dry_run());
+        let (by, public) = (Actor::new("li", &keys), algorithm::generate(algorithm::Algorithm::Ed25519).unwrap().1);
+        for _ in 0..2 {
+            add(&store, "finance", public.as_ref(), by).await.unwrap().unwrap();
+        }
+        store.write("ALTER TABLE ledger RENAME TO away", &[]).await.unwrap();
+        assert!(retire(&store, "finance", 1, by).await.is_err());
+        store.write("ALTER TABLE away RENAME TO ledger", &[]).await.unwrap();
+        assert!(retire(&store, "finance", 1, by).await.unwrap());
+        assert!(!retire(&store, "finance", 2, by).await.unwrap());
+        let rows = store.read("SELECT body FROM ledger WHERE chain = 'operator' ORDER BY seq", &[]).await.unwrap();
+        let bodies: Vec<Value> = rows.iter().map(|row| serde_json::from_str(row.str(0)).unwrap()).collect();
+        let row = |decision: &str| json!({ "decision": decision, "partner": "finance", "keyid": "finance/1", "public_key": public.write(), "who": "li" });
+        assert_eq!(bodies, ["key-add", "key-retire"].map(row));
     }
 }

@@ -38,6 +38,15 @@ pub(super) fn what(lang: Lang, kind: &str, body: &Value) -> String {
         "account-password" => "修改本人密码",
         "account-provided" => "统一身份认证首次登录，建立账号",
         "account-role" => "统一身份认证变更角色或区划",
+        "key-add" => "登记对接单位公钥",
+        "key-retire" => "停用对接单位公钥",
+        "endpoint-add" => "登记推送地址",
+        "endpoint-remove" => "删除推送地址",
+        "site-connect" => "接入医药机构或更换其密钥",
+        "site-end" => "终止医药机构接入",
+        "load-release" => "放行全量数据的删除",
+        "load-drop" => "放弃全量数据的删除",
+        "keys-rotate" => "更换枢纽密钥",
         "dispute-open" => "申请数据更正",
         "dispute-uphold" => "答复更正申请：确有错误",
         "dispute-reject" => "答复更正申请：原值无误",
@@ -73,7 +82,9 @@ pub(super) fn about(console: &Console, lang: Lang, system: &str, body: &Value) -
     } else {
         console.system(lang, system)
     };
-    Some(format!("{}{name}", lang.t("：", ": ")))
+    let which = ["keyid", "institution", "origin"].into_iter().find_map(|field| body[field].as_str());
+    let which = which.map(|which| format!("{}{which}", lang.t("，", ", "))).unwrap_or_default();
+    Some(format!("{}{name}{which}", lang.t("：", ": ")))
 }
 
 /// Which account was changed, with its role and division where the row has them.
