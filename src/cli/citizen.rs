@@ -2,14 +2,14 @@
 
 use std::process::ExitCode;
 
-use super::{Global, output, trace::moment};
+use super::{Global, audit, output, trace::moment};
 use people::desk::citizen::{Citizen, Record};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
     /// Any key that the person has or had.
     key: String,
-    /// Personal values as they are, not masked.
+    /// Personal values as they are, not masked; noted in the ledger.
     #[arg(long)]
     plain: bool,
     /// Also what each record said before.
@@ -22,6 +22,11 @@ pub(super) struct Args {
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     let desk = global.desk().await?;
     let citizen = desk.citizen(&args.key.as_str().into(), args.plain).await?;
+    if args.plain {
+        let about = [citizen.person_key.as_str()];
+        let sight = audit::Sight { what: "citizen", about: &about, system: people::desk::SYSTEM, dataset: "person", reason: "" };
+        audit::saw(&desk.store, &desk.keys, &sight).await?;
+    }
     if args.format.is_json() {
         output::json(&citizen)?;
         return Ok(ExitCode::SUCCESS);

@@ -9,7 +9,7 @@ use std::{
 
 use serde_json::json;
 
-use super::{Global, input, output};
+use super::{Global, audit, input, output};
 use affairs::disaster::{
     BAD_FIGURES,
     act::{self, Act},
@@ -110,7 +110,13 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::Reports { event, division, format } => reports(&store, &event, &division, format).await?,
         Command::Ledger { report, full, reason, format } => {
             let keys = crate::cli::keys_of(&config, &store).await?;
-            lists(&ledger::read(&store, &keys, &report, full, &reason).await?, format)?;
+            let found = ledger::read(&store, &keys, &report, full, &reason).await?;
+            if full {
+                let (about, name) = ([report.as_str()], "disaster-report");
+                let sight = audit::Sight { what: "lists", about: &about, system: name, dataset: name, reason: &reason };
+                audit::saw(&store, &keys, &sight).await?;
+            }
+            lists(&found, format)?;
         }
         Command::Check(doing) => return all(&store, Act::Check, &doing).await,
         Command::Return(doing) => return all(&store, Act::Return, &doing).await,

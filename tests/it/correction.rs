@@ -399,7 +399,10 @@ async fn an_officer_disputes_a_fix_comes_first_and_a_receiver_is_given_up() {
     assert!(code == Some(1) && err.contains("CH-7606"), "{err}");
     assert_eq!(drive::step(world.hub.bus.as_ref(), &world.hub.disputes(), &without).await.unwrap(), 1);
     assert_eq!(list::find(&world.hub.store, &id).await.unwrap().state, "closed");
-    assert_eq!(list::plain(&world.hub.disputes(), &id, "audit").await.unwrap()["waived_because"], json!({ "county": "left" }));
+    let said = list::plain(&world.hub.disputes(), &id, "li", "audit").await.unwrap();
+    assert_eq!(said["waived_because"], json!({ "county": "left" }));
+    let seen = world.hub.store.read("SELECT body FROM ledger WHERE kind = 'seen'", &[]).await.unwrap();
+    assert!(seen.iter().any(|row| row.str(0).contains(r#""by":"li""#)));
     world.mail(1, 1).await;
     world.end(&["480.00", "520.00"]).await;
 }

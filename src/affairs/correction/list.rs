@@ -231,11 +231,11 @@ pub fn claim(books: &Books, dispute: &Dispute) -> Result<Value, Error> {
     Ok(said)
 }
 
-/// What was said about it, in plain: problem and proposed value. That it was seen, and why, is in the ledger.
+/// What was said about it, in plain: problem and proposed value. Who saw it, and why, is in the ledger.
 ///
 /// # Errors
 /// There is no such dispute, no reason to look, or the store fails.
-pub async fn plain(books: &Books, id: &str, why: &str) -> Result<Value, Fault> {
+pub async fn plain(books: &Books, id: &str, by: &str, why: &str) -> Result<Value, Fault> {
     super::open::words(why, "--reason")?;
     let dispute = find(&books.store, id).await?;
     let mut said = claim(books, &dispute).map_err(failed)?;
@@ -244,7 +244,8 @@ pub async fn plain(books: &Books, id: &str, why: &str) -> Result<Value, Fault> {
         said["waived_because"][row.str(0)] = books.open(row.str(1)).map_err(failed)?["reason"].take();
     }
     let mut tx = books.store.begin().await.map_err(failed)?;
-    let seen = entry(Kind::Seen, dispute.about(), json!({ "dispute": id, "what": "claim", "reason": blank_numbers(why) }));
+    let body = json!({ "dispute": id, "what": "claim", "by": by, "role": "command", "reason": blank_numbers(why) });
+    let seen = entry(Kind::Seen, dispute.about(), body);
     books.note(&mut tx, &[seen]).await.map_err(failed)?;
     tx.commit().await.map_err(failed)?;
     Ok(said)

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use serde_json::{Value, json};
 
-use super::super::{output, trace::moment};
+use super::super::{control::user, output, trace::moment};
 use affairs::correction::{
     Books,
     list::{self, Dispute, Filter, Receiver},
@@ -61,7 +61,7 @@ pub(super) async fn show(books: &Books, id: &str, why: Option<String>, format: o
     let dispute = list::find(&books.store, id).await?;
     let receivers = list::receivers(&books.store, id).await.map_err(|error| error.fault())?;
     let plain = match why {
-        Some(why) => Some(list::plain(books, id, &why).await?),
+        Some(why) => Some(list::plain(books, id, &user(), &why).await?),
         None => None,
     };
     if format.is_json() {

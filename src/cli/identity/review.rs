@@ -7,7 +7,7 @@ use std::{
 
 use serde_json::json;
 
-use super::super::{Global, citizen, output, trace::moment};
+use super::super::{Global, audit, citizen, output, trace::moment};
 use people::{
     desk::{Desk, citizen::record},
     identity::review::{Answer, Item, Sides},
@@ -35,7 +35,7 @@ struct List {
     /// Never ask, also on a terminal.
     #[arg(long)]
     list: bool,
-    /// Personal values as they are, not masked, when asking on a terminal.
+    /// Personal values as they are, not masked, when asking on a terminal; noted in the ledger.
     #[arg(long)]
     plain: bool,
     #[command(flatten)]
@@ -49,7 +49,7 @@ enum Command {
     /// One question: both sides, and the bits of each field.
     Show {
         id: String,
-        /// Personal values as they are, not masked.
+        /// Personal values as they are, not masked; noted in the ledger.
         #[arg(long)]
         plain: bool,
         #[command(flatten)]
@@ -135,6 +135,9 @@ fn table(items: &[Item]) -> comfy_table::Table {
 
 async fn show(desk: &Desk, id: &str, plain: bool, format: output::Format) -> anyhow::Result<ExitCode> {
     let sides = desk.index.review(id).await?;
+    if plain {
+        saw(desk, &sides.item).await?;
+    }
     if format.is_json() {
         let records =
             |side: &[people::identity::person::Filed]| side.iter().map(|filed| record(filed, plain)).collect::<Vec<_>>();
@@ -143,6 +146,14 @@ async fn show(desk: &Desk, id: &str, plain: bool, format: output::Format) -> any
         print(&sides, plain);
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Before both sides are shown in plain.
+async fn saw(desk: &Desk, item: &Item) -> anyhow::Result<()> {
+    let keys = [item.person_key.as_str(), item.other_key.as_str()];
+    let about = if item.is_about_one() { &keys[..1] } else { &keys[..] };
+    let sight = audit::Sight { what: "review", about, system: &item.system, dataset: "person", reason: "" };
+    Ok(audit::saw(&desk.store, &desk.keys, &sight).await?)
 }
 
 /// Tenths of a bit with a sign, as bits.
@@ -189,6 +200,9 @@ async fn ask(desk: &Desk, plain: bool) -> anyhow::Result<ExitCode> {
         // Another answer may have settled it meanwhile.
         if sides.item.state != "open" {
             continue;
+        }
+        if plain {
+            saw(desk, &sides.item).await?;
         }
         print(&sides, plain);
         let correct = match sides.renumbered {

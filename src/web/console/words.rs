@@ -99,6 +99,8 @@ const WORDS: &[(&str, &str)] = &[
     ("citizen", "服务对象档案"),
     ("masked", "服务对象档案（脱敏）"),
     ("claim", "更正申请"),
+    ("lists", "灾情台账"),
+    ("command", "命令行"),
     ("active", "正常"),
     ("disabled", "已停用"),
     ("opened", "待来源单位处理"),
