@@ -43,6 +43,11 @@ pub(super) async fn saw(store: &Store, keys: &Keys, sight: &Sight<'_>) -> Result
     tx.commit().await.map_err(|error| error.fault())
 }
 
+/// A reason with the user before it, as the console writes it. A blank one stays blank: some decisions are refused for that.
+pub(super) fn with_user(reason: &str) -> String {
+    if reason.trim().is_empty() { reason.to_owned() } else { format!("{}: {reason}", user()) }
+}
+
 /// The keys of the store, for a command that needs them for its row of the ledger alone. The released version asks for none there.
 pub(super) async fn keys(config: &Config, store: &Store) -> Result<Option<Keys>, Fault> {
     let Ok(keys) = Keys::load(&config.key_file()) else { return Ok(None) };

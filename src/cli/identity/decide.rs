@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use super::super::{Global, output, trace::moment};
+use super::super::{Global, audit::with_user, output, trace::moment};
 use base::error::Fault;
 use people::identity::{hand::Change, household};
 
@@ -63,7 +63,7 @@ pub(super) struct Home {
 pub(super) async fn merge(global: &Global, args: Merge) -> anyhow::Result<ExitCode> {
     let desk = global.desk().await?;
     let (one, other) = (args.one.as_str().into(), args.other.as_str().into());
-    let merged = desk.merge(&one, &other, &args.reason, args.despite).await?;
+    let merged = desk.merge(&one, &other, &with_user(&args.reason), args.despite).await?;
     if args.format.is_json() {
         output::json(&merged)?;
     } else {
@@ -74,7 +74,7 @@ pub(super) async fn merge(global: &Global, args: Merge) -> anyhow::Result<ExitCo
 
 pub(super) async fn split(global: &Global, args: Split) -> anyhow::Result<ExitCode> {
     let desk = global.desk().await?;
-    let parted = desk.split(&args.key.as_str().into(), &args.records, &args.reason).await?;
+    let parted = desk.split(&args.key.as_str().into(), &args.records, &with_user(&args.reason)).await?;
     if args.format.is_json() {
         output::json(&parted)?;
     } else {
@@ -103,7 +103,7 @@ pub(super) async fn changes(global: &Global, args: Changes) -> anyhow::Result<Ex
 
 pub(super) async fn undo(global: &Global, args: Undo) -> anyhow::Result<ExitCode> {
     let desk = global.desk().await?;
-    let undone = desk.undo(&args.id, &args.reason).await?;
+    let undone = desk.undo(&args.id, &with_user(&args.reason)).await?;
     if args.format.is_json() {
         output::json(&undone)?;
     } else if undone.kind == "person.merged" {

@@ -186,7 +186,7 @@ fn print(sides: &Sides, plain: bool) {
 }
 
 async fn decide(desk: &Desk, decision: Decision, answer: Answer, despite: bool) -> anyhow::Result<ExitCode> {
-    Box::pin(desk.answer_despite(&decision.id, answer, &decision.reason, despite)).await?;
+    Box::pin(desk.answer_despite(&decision.id, answer, &audit::with_user(&decision.reason), despite)).await?;
     output::say!("the review is {}", answer.as_str());
     Ok(ExitCode::SUCCESS)
 }
@@ -219,7 +219,7 @@ async fn ask(desk: &Desk, plain: bool) -> anyhow::Result<ExitCode> {
             Some(_) => continue,
         };
         let Some(reason) = line("reason: ")? else { break };
-        match desk.answer(&item.id, answer, &reason).await {
+        match desk.answer(&item.id, answer, &audit::with_user(&reason)).await {
             Ok(_) => output::say!("{}", answer.as_str()),
             Err(fault) => output::report(&[fault]),
         }
