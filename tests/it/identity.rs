@@ -57,6 +57,7 @@ fn keys(seed: u8) -> IdentityKeys {
 
 mod cases;
 mod chance;
+mod commands;
 mod corrected;
 mod files;
 mod kills;
