@@ -70,18 +70,29 @@ async fn large_files_are_bounded_and_may_be_taken_away() {
     assert!(!server.files().join("k1.csv").exists() && server.files().join("k2.csv").exists());
 }
 
-/// With a Chinese pattern it lay there without a word; with any other the folder was said to be missing.
+/// The library cannot ask for such a name: they stayed on the server, the second without a word.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_name_in_gbk_is_told() {
+async fn a_name_in_gbk_is_fetched_and_one_in_no_charset_is_told() {
     use std::{ffi::OsStr, os::unix::ffi::OsStrExt};
     let (place, server) = (Place::new().await, Sshd::start().await);
-    fs::write(server.files().join(OsStr::from_bytes(b"\xb5\xcd\xb1\xa31.csv")), "A,B\n1,2\n").unwrap();
-    let options = format!("kind = 'file'\nsettle = '50ms'\n{}", server.source());
-    for files in ["低保*.csv", "*.csv"] {
-        let mut source = place.open(&options, &OBJECT.replace("k*.csv", files)).unwrap();
-        let error = source.read(&Position::default(), 1).await.unwrap_err();
-        assert!(matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_NAME), "{files}: {error}");
-    }
+    let put = |name: &[u8], text: &str| fs::write(server.files().join(OsStr::from_bytes(name)), text).unwrap();
+    let source_of = |more: &str| {
+        let options = format!("kind = 'file'\nsettle = '50ms'\n{}\n{more}", server.source());
+        place.open(&options, &OBJECT.replace("k*.csv", "医院*.csv")).unwrap()
+    };
+    put(b"\xd2\xbd\xd4\xba\xb5\xcd\xb1\xa3.csv", "A\n1\n");
+    // These bytes are UTF-8 too.
+    put(b"\xd2\xbd\xd4\xba.csv", "A\n2\n");
+    let mut position = Position::default();
+    assert_eq!(drain(&mut *source_of(""), &mut position).await.0.len(), 2);
+    assert!(place.drop_folder().join(".done/医院低保.csv").exists());
+    put(b"\xd2\xbd\xd4\xba\xb5\xcd.csv", "A\n3\n");
+    let mut source = source_of("sftp_remove = true");
+    assert_eq!(drain(&mut *source, &mut position).await.0, [json!({ "A": "3" })]);
+    assert_eq!(fs::read_dir(server.files()).unwrap().count(), 2, "it is removed, and the others were not fetched again");
+    put(b"\xff\xff.csv", "A\n4\n");
+    let error = source.read(&position, 1).await.unwrap_err();
+    assert!(matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_NAME), "{error}");
 }
 
 /// The second was taken for the first, which had been removed.

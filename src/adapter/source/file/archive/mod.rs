@@ -27,6 +27,7 @@ use crate::{
 };
 use base::error::{Code, Fault};
 pub use names::{NAME, NESTED};
+pub(super) use names::decoded;
 use names::{checked_name, is_litter, last_part};
 
 /// No file of the archive is one that the object reads.

@@ -38,7 +38,7 @@ pub(super) fn checked_name<R: Read + Seek>(entry: &ZipFile<'_, R>) -> Result<Str
 
 /// Chinese versions of Windows write names in GBK and do not say so. Two bytes of GBK may be one character of UTF-8, of an alphabet
 /// (`一` is `һ`), but never a Chinese one: those take three. What is UTF-8 and has characters of an alphabet only is GBK.
-pub(super) fn decoded(raw: &[u8]) -> Option<String> {
+pub fn decoded(raw: &[u8]) -> Option<String> {
     let unicode = std::str::from_utf8(raw).ok();
     if let Some(text) = unicode.filter(|text| text.is_ascii() || text.chars().any(|letter| letter >= '\u{800}')) {
         return Some(text.to_owned());

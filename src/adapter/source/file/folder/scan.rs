@@ -13,7 +13,11 @@ use encoding_rs::GB18030;
 use tokio::time::Instant;
 
 use super::{Folder, Look};
-use crate::{decode::beside::Seconds, glob::matches};
+use crate::{
+    decode::beside::Seconds,
+    glob::matches,
+    source::file::{FOLDER, archive::decoded},
+};
 use base::{durable, private};
 
 /// Ready files, and how long to wait for the others.
@@ -77,7 +81,7 @@ impl Folder {
 
     /// All names, one by one: there may be millions. A listing that breaks off is no shorter one: later files would pass earlier ones.
     fn listing(&self) -> io::Result<impl Iterator<Item = io::Result<String>>> {
-        let name = move |entry: fs::DirEntry| entry.file_name().into_string().map_or_else(|raw| self.rename(&raw), Some);
+        let name = move |entry: fs::DirEntry| self.name(&entry.file_name());
         Ok(fs::read_dir(&self.path)?.filter_map(move |entry| entry.map(name).transpose()))
     }
 
@@ -113,11 +117,33 @@ impl Folder {
         fs::read_dir(&self.path)?.filter_map(|entry| entry.map(name).transpose()).take(self.scan_limit).collect()
     }
 
-    /// Programs on a Chinese Windows send names in GBK: such a file gets its name in UTF-8, once no other has it.
-    fn rename(&self, raw: &OsStr) -> Option<String> {
-        let name = GB18030.decode_without_bom_handling(raw.as_bytes()).0.into_owned();
+    /// Programs on a Chinese Windows send names in GBK. Some of those are UTF-8 too, of other characters: the one that fits is meant.
+    fn name(&self, raw: &OsStr) -> Option<String> {
+        let Some(text) = raw.to_str() else {
+            return self.rename(raw, GB18030.decode_without_bom_handling(raw.as_bytes()).0.into_owned());
+        };
+        let fits = |name: &str| self.all_globs().iter().any(|glob| matches(glob, name));
+        if text.is_ascii() || fits(text) {
+            return Some(text.to_owned());
+        }
+        match decoded(raw.as_bytes()) {
+            Some(name) if fits(&name) => self.rename(raw, name),
+            _ => Some(text.to_owned()),
+        }
+    }
+
+    /// Gives a file its name in UTF-8, once no other has it.
+    fn rename(&self, raw: &OsStr, name: String) -> Option<String> {
         let to = self.inside(&name).ok().filter(|_| finished(&name))?;
-        durable::rename_if_free(&self.path.join(raw), &to).ok()?.then_some(name)
+        let renamed = durable::rename_if_free(&self.path.join(raw), &to);
+        if let Err(error) = &renamed
+            && error.kind() != io::ErrorKind::NotFound
+            && self.wants(&name)
+        {
+            let reason = error.kind().to_string();
+            tracing::warn!(code = %FOLDER, reason, "a file with a name in GBK is not read, since it cannot be renamed");
+        }
+        renamed.ok()?.then_some(name)
     }
 
     pub(super) fn wants(&self, name: &str) -> bool {
@@ -161,6 +187,18 @@ mod tests {
         tokio::time::sleep(Duration::from_millis(70)).await;
         assert_eq!(drop.scan().unwrap().ready, ["a.csv", "b.csv"]);
         assert!(drop.open("link.csv").is_err() && drop.open("../x").is_err() && drop.open("a.csv").is_ok());
+    }
+
+    /// The bytes of 医院 in GBK are two Cyrillic characters in UTF-8: it was a stray.
+    #[test]
+    fn a_name_in_gbk_that_is_utf_8_too_is_read_as_it_fits() {
+        let folder = tempfile::tempdir().unwrap();
+        for name in [OsStr::from_bytes(b"\xd2\xbd\xd4\xba1.csv"), OsStr::new("é.csv")] {
+            fs::write(folder.path().join(name), "").unwrap();
+        }
+        let ready = |glob: &str| Folder::new(folder.path().into(), vec![glob.into()], Duration::ZERO).scan().unwrap().ready;
+        assert_eq!(ready("医院*.csv"), ["医院1.csv"]);
+        assert_eq!(ready("*.csv"), ["é.csv", "医院1.csv"]);
     }
 
     #[test]

@@ -19,6 +19,7 @@ use super::{
     Look, SFTP_HOST_KEY, SFTP_REFUSED, SFTP_UNREACHABLE, STEP,
     algorithms::{nothing_common, preferred},
     options::{Login, Pinned, Place},
+    wire,
 };
 use crate::source::Error;
 use base::{error::Fault, opaque::Opaque};
@@ -69,14 +70,14 @@ impl Link {
         let session = async {
             let channel = handle.channel_open_session().await.map_err(|_| broken("no channel"))?;
             channel.request_subsystem(true, "sftp").await.map_err(|_| broken("no SFTP subsystem"))?;
-            SftpSession::new(channel.into_stream()).await.map_err(|error| classify(&error))
+            SftpSession::new(wire::between(channel.into_stream())).await.map_err(|error| classify(&error))
         };
         let sftp = limited(session).await??;
         sftp.set_timeout(AHEAD * STEP.as_secs());
         Ok(Self { handle: Opaque::new(handle), sftp: Opaque::new(sftp) })
     }
 
-    /// Regular files directly in a folder.
+    /// Regular files directly in a folder, under names by which they can be asked for: those that are not UTF-8 are written out.
     pub async fn list(&self, path: &str) -> Result<BTreeMap<String, Look>, Error> {
         let entries = limited(self.sftp.read_dir(path)).await?.map_err(|error| classify(&error))?;
         let look = |entry: russh_sftp::client::fs::DirEntry| {

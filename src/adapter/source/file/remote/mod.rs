@@ -5,7 +5,7 @@
 //! what the server said, made durable, and only then gets its name. What stays on the server is remembered by name, size and time.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -18,7 +18,7 @@ use tokio::{
 };
 
 use super::folder;
-use crate::{glob, source::Error};
+use crate::source::Error;
 use base::{clock, durable, envelope::System, error::Code, private};
 use store::Store;
 
@@ -26,6 +26,7 @@ mod algorithms;
 mod link;
 mod options;
 mod stay;
+mod wire;
 
 pub use link::Link;
 pub use options::{Options, Place};
@@ -54,7 +55,7 @@ const LONGEST_NAME: usize = 240;
 pub(super) const STEP: Duration = Duration::from_secs(60);
 
 /// Size and time of a remote file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Look {
     pub size: u64,
     /// Seconds since 1970.
@@ -108,18 +109,19 @@ impl Remote {
         let mut settled = self.wanted(link).await?;
         settled.retain(|name, look| first.get(name) == Some(look));
         let (mut fetched, mut stay) = (0, Stay::default());
-        for (name, look) in settled {
+        for (listed, look) in settled {
             if look.size > self.place.limit {
                 stay.too_large += 1;
                 continue;
             }
-            if name.len() > LONGEST_NAME || !self.globs.iter().any(|glob| glob::matches(glob, &name)) {
+            let Some(name) = stay::own_name(&self.globs, &listed).filter(|name| name.len() <= LONGEST_NAME) else {
                 stay.misnamed += 1;
                 continue;
-            }
-            match self.one(link, &name, look).await {
+            };
+            match self.one(link, &listed, &name, look).await {
                 Ok(whole) => fetched += usize::from(whole),
-                Err(Error::Refused(_)) if stay::is_garbled(&name) => stay.misnamed += 1,
+                // A server that lists signs in place of what it cannot spell.
+                Err(Error::Refused(_)) if name.contains(char::REPLACEMENT_CHARACTER) => stay.misnamed += 1,
                 // The account may not read it, or it is gone: the others come all the same.
                 Err(Error::Refused(fault)) => stay.refused = Some(fault),
                 Err(error) => return Err(error),
@@ -132,35 +134,43 @@ impl Remote {
         }
     }
 
-    /// Files of this object that were not fetched before.
+    /// Files of this object that were not fetched before, as they are listed.
     async fn wanted(&self, link: &Link) -> Result<BTreeMap<String, Look>, Error> {
         let mut found = link.list(&self.place.path).await?;
-        found.retain(|name, _| {
-            let plain = folder::finished(name) && !name.contains(['/', '\0']);
-            plain && self.globs.iter().any(|glob| stay::may_fit(glob, name))
+        found.retain(|listed, _| folder::finished(listed) && !listed.contains(['/', '\0']));
+        let names: Vec<String> = found.keys().filter_map(|listed| stay::own_name(&self.globs, listed)).collect();
+        let seen = if self.again { BTreeSet::new() } else { self.seen(&names).await? };
+        found.retain(|listed, look| match stay::own_name(&self.globs, listed) {
+            // Not while one of this name still waits to be read.
+            Some(name) => {
+                !seen.contains(&(name.clone(), *look)) && std::fs::symlink_metadata(self.inbox.join(&name)).is_err()
+            }
+            None => stay::may_fit(&self.globs, listed),
         });
+        Ok(found)
+    }
+
+    /// What was fetched under these names.
+    async fn seen(&self, names: &[String]) -> Result<BTreeSet<(String, Look)>, Error> {
         let sql = "SELECT file, size, modified FROM sftp_seen WHERE system = $2 AND file IN (SELECT value ->> 0 FROM {rows})";
-        let names: Vec<_> = found.keys().map(|name| serde_json::json!([name])).collect();
+        let mut seen = BTreeSet::new();
         for names in names.chunks(ASKED) {
-            let args = [serde_json::Value::Array(names.to_vec()).to_string().into(), self.system.as_str().into()];
+            let names: Vec<_> = names.iter().map(|name| serde_json::json!([name])).collect();
+            let args = [serde_json::Value::Array(names).to_string().into(), self.system.as_str().into()];
             for row in self.store.read(sql, &args).await.map_err(|error| super::unreachable(&error))? {
                 let look = Look {
                     size: u64::try_from(row.int(1)).unwrap_or_default(),
                     modified: u32::try_from(row.int(2)).unwrap_or_default(),
                 };
-                if !self.again && found.get(&row.text(0)) == Some(&look) {
-                    found.remove(&row.text(0));
-                }
+                seen.insert((row.text(0), look));
             }
         }
-        // One of this name still waits to be read.
-        found.retain(|name, _| std::fs::symlink_metadata(self.inbox.join(name)).is_err());
-        Ok(found)
+        Ok(seen)
     }
 
     /// Fetches one file; false when it changed meanwhile, or another of its name has come into the folder.
-    async fn one(&self, link: &Link, name: &str, look: Look) -> Result<bool, Error> {
-        let path = format!("{}/{name}", self.place.path.trim_end_matches('/'));
+    async fn one(&self, link: &Link, listed: &str, name: &str, look: Look) -> Result<bool, Error> {
+        let path = format!("{}/{listed}", self.place.path.trim_end_matches('/'));
         let part = self.inbox.join(format!(".{name}.sftp"));
         let copied = self.copy(link, &path, &part, look).await;
         let digest = match copied {

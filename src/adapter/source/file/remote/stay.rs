@@ -1,7 +1,7 @@
 //! [`Stay`]: files that are wanted and cannot be fetched. They keep no other from coming, and are told when nothing else comes.
 
-use super::{LONGEST_NAME, SFTP_NAME, SFTP_TOO_LARGE};
-use crate::glob;
+use super::{LONGEST_NAME, SFTP_NAME, SFTP_TOO_LARGE, wire};
+use crate::{glob, source::file::archive::decoded};
 use base::error::Fault;
 
 /// Of one look at the server. Names are not told: they may be those of persons.
@@ -26,22 +26,22 @@ impl Stay {
         }
         (self.misnamed > 0).then(|| {
             Fault::new(SFTP_NAME, format!("{} files of the SFTP server cannot be fetched by their names", self.misnamed))
-                .expected(format!("names in UTF-8, not GBK, of at most {LONGEST_NAME} bytes"))
-                .hint("have the sender rename them, or set the server to UTF-8; other files are fetched")
+                .expected(format!("names in UTF-8 or GBK, of at most {LONGEST_NAME} bytes in UTF-8"))
+                .hint("have the sender rename them; other files are fetched")
         })
     }
 }
 
-/// The library lists what is not UTF-8 with this sign, and cannot ask for it.
-pub fn is_garbled(name: &str) -> bool {
-    name.contains(char::REPLACEMENT_CHARACTER)
+/// The name that a listed file gets in the drop folder, if it fits. Some names in GBK are UTF-8 too, of other characters: the one
+/// that fits is meant.
+pub fn own_name(globs: &[String], listed: &str) -> Option<String> {
+    let bytes = wire::bytes(listed);
+    let readings = [std::str::from_utf8(&bytes).ok().map(str::to_owned), decoded(&bytes)];
+    readings.into_iter().flatten().find(|name| globs.iter().any(|glob| glob::matches(glob, name)))
 }
 
-/// Whether a name fits, or may do so as its sender wrote it.
-pub fn may_fit(glob: &str, name: &str) -> bool {
-    if is_garbled(name) {
-        glob::matches(&glob.replace(|sign: char| sign == '?' || !sign.is_ascii(), "*"), name)
-    } else {
-        glob::matches(glob, name)
-    }
+/// Whether a name is neither UTF-8 nor GBK, or was garbled by the server, and may fit as its sender wrote it.
+pub fn may_fit(globs: &[String], listed: &str) -> bool {
+    let fits = |glob: &String| glob::matches(&glob.replace(|sign: char| sign == '?' || !sign.is_ascii(), "*"), listed);
+    decoded(&wire::bytes(listed)).is_none_or(|name| name.contains(char::REPLACEMENT_CHARACTER)) && globs.iter().any(fits)
 }
