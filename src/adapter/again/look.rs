@@ -14,6 +14,7 @@ use super::{
     reader::Reader,
     run::{known, start},
     sources::options_of,
+    unread::Unread,
 };
 use crate::{
     source::{self, Position, Source, SourceContext, moment},
@@ -93,6 +94,9 @@ async fn through(
     let mut closed: FxHashSet<u64> = FxHashSet::default();
     loop {
         let batch = source.read(&position, BATCH).await.map_err(|error| failed(error.to_string()))?;
+        if let Some(fault) = Unread::default().with(batch.unread.as_deref()).fault() {
+            return Err(failed(fault.message));
+        }
         let mut parts = reader.read(&batch).await.map_err(|error| failed(error.to_string()))?;
         // Not before the first read, at which a table finds out what its watermark is.
         let reached = *reached.get_or_insert_with(|| source.reached(known).unwrap_or(i64::MIN));

@@ -20,6 +20,7 @@ mod passed;
 mod reader;
 pub mod run;
 mod sources;
+mod unread;
 mod work;
 
 pub use sources::options_of;

@@ -116,6 +116,13 @@ impl Order {
         Ok(())
     }
 
+    /// It has come to its end, and has not read all.
+    pub(super) async fn fall_short(&self, tx: &mut Tx, reason: &str) -> Result<(), Error> {
+        let sql = "UPDATE reread SET reason = $3, state = 'stopped' WHERE id = $1 AND object = $2";
+        let args = [self.id.as_str().into(), self.object.as_str().into(), blank_numbers(reason).into()];
+        tx.execute(sql, &args).await.map(drop)
+    }
+
     /// Notes why it does not get on; `end` if it never will.
     pub(super) async fn fail(&self, store: &Store, reason: &str, end: bool) -> Result<(), Error> {
         let sql = "UPDATE reread SET reason = $3, state = $4, at = $5 WHERE id = $1 AND object = $2 AND state = 'open'";

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::{
     order::{self, Order},
     sources::parts,
+    unread::Unread,
     work::Work,
 };
 use crate::{
@@ -27,6 +28,7 @@ const BATCH: usize = 1024;
 struct Place {
     part: usize,
     position: Position,
+    unread: Unread,
 }
 
 /// One object being read.
@@ -148,11 +150,13 @@ impl Reading {
             return self.end(store).await;
         };
         let batch = source.read(&self.place.position, BATCH).await.map_err(|error| failed(&error))?;
+        let unread = self.place.unread.with(batch.unread.as_deref());
         let next = match batch.more {
-            true => Place { part: self.place.part, position: batch.next.clone() },
+            true => Place { part: self.place.part, position: batch.next.clone(), unread },
             false => {
                 let part = self.place.part + 1;
-                Place { part, position: start(self.parts.get(part).map(AsRef::as_ref), &self.order.since, &self.known)? }
+                let position = start(self.parts.get(part).map(AsRef::as_ref), &self.order.since, &self.known)?;
+                Place { part, position, unread }
             }
         };
         let position = serde_json::to_value(&next).unwrap_or_default();
@@ -178,6 +182,11 @@ impl Reading {
     async fn close(&mut self, store: &Store, last: bool) -> Result<(), Error> {
         let mut tx = store.begin().await?;
         self.order.advance(&mut tx, &Value::Null, true, [0; 4]).await?;
+        if let Some(fault) = self.place.unread.fault() {
+            self.order.fall_short(&mut tx, &fault.to_string()).await?;
+            let (system, object) = (self.order.system.as_str(), self.order.object.as_str());
+            tracing::warn!(system, object, code = %fault.code, "files could not be read again");
+        }
         if last {
             tx.execute("DELETE FROM reread_word WHERE id = $1", &[self.order.id.as_str().into()]).await?;
         }

@@ -127,6 +127,11 @@ impl Work {
             book.note(&mut tx, &parts.notes, batch.bad.len()).await?;
         }
         self.remember(&mut tx, order, parts, batch.first_read.map_or(0, |first| first.at)).await?;
+        if batch.unread.is_some() {
+            // That file may have what came after the words in doubt: sent on, they would undo it.
+            let sql = "UPDATE reread_word SET doubt = '' WHERE id = $1 AND doubt <> ''";
+            tx.execute(sql, &[order.id.as_str().into()]).await?;
+        }
         self.hand_over.columns.note(&mut tx, &system).await?;
         self.hand_over.chain.append(&mut tx, &entries).await?;
         let sent = parts.items.iter().filter(|item| matches!(item.fate, Fate::News | Fate::Late)).count();

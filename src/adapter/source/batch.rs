@@ -39,6 +39,8 @@ pub struct Batch {
     pub is_below_total: bool,
     /// Of a file that is read again.
     pub first_read: Option<FirstRead>,
+    /// A file that was to be read again, fails, and is passed over.
+    pub unread: Option<String>,
     /// More is waiting now; else the source may rest until its schedule says otherwise.
     pub more: bool,
 }

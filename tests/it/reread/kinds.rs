@@ -6,7 +6,14 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use adapter::{again::order::Asked, hand_over::HandOver, source::Batch};
+use adapter::{
+    again::{
+        order::{self, Asked},
+        run::{Again, Step},
+    },
+    hand_over::HandOver,
+    source::{Batch, SourceContext},
+};
 use axum::{
     Router,
     extract::{Query, State},
@@ -17,7 +24,7 @@ use serde_json::{Value, json};
 use store::control::Orders;
 use tokio_util::sync::CancellationToken;
 
-use super::{FILES, Place, ROWS, Said, csv};
+use super::{FILES, MENDED, Place, ROWS, Said, csv};
 use crate::{
     sources::http::serve,
     store::{Db, on_both},
@@ -39,6 +46,30 @@ async fn files_of_the_archive(db: Db) {
     place.run().await;
     place.mend(true).await;
     assert!(place.inbox().join(".done/a.csv").exists());
+}
+
+/// It was tried for ever, and no file behind it was read.
+#[tokio::test]
+async fn a_file_that_always_fails_is_passed_over_and_named() {
+    let place = Place::new(Db::new(store::Backend::Sqlite).await, FILES).await;
+    let name = format!("{}.csv", "a".repeat(240));
+    fs::create_dir_all(place.inbox()).unwrap();
+    fs::write(place.inbox().join(&name), csv(&ROWS[..3])).unwrap();
+    fs::write(place.inbox().join("b.csv"), csv(&ROWS[3..])).unwrap();
+    place.run().await;
+    assert_eq!(place.delivered(), "P000001 P000002 P000004");
+    place.program(MENDED);
+    place.ask(Asked::default()).await.unwrap();
+    // Rights do not keep out root. This path leads to the folder, and is too long with the name of the file.
+    let inbox = place.context().inbox.display().to_string();
+    let long = format!("{inbox}{}", "/.".repeat((3900 - inbox.len()) / 2));
+    let mut again = Again::new(SourceContext { inbox: long.into(), ..place.context() });
+    let (folder, shared) = (place.folder(), place.shared(&CancellationToken::new(), Orders::default()));
+    while Box::pin(again.step(&folder, &shared)).await.unwrap() == Step::More {}
+    place.road.settle().await;
+    assert_eq!(place.delivered(), "P000004 P000005 P000006");
+    let ended = order::list(&place.road.store, None, 1).await.unwrap().remove(0);
+    assert!(ended.state == "stopped" && ended.reason.starts_with("CH-3589") && ended.reason.contains(&name), "{ended:?}");
 }
 
 /// The same files come from a server, and somebody has tidied up the archive.

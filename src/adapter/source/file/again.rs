@@ -16,6 +16,7 @@ use super::{
     DONE, Error, FileSource, Folder, Picked, Position, QUARANTINE, STEP_LIMIT, blocking, reader,
     remote::Remote,
     state::{Stage, State},
+    tries::is_on_the_disk,
     unreachable,
 };
 use crate::{
@@ -24,6 +25,9 @@ use crate::{
 };
 use base::{error::Fault, private};
 use entry::{Entry, Read, files};
+
+/// Between the two tries of a file.
+const PAUSE: Duration = Duration::from_secs(3);
 
 /// The content of a position: the last file begun, and how far it is unless it is at its end.
 #[derive(Default, Serialize, Deserialize)]
@@ -48,12 +52,14 @@ pub struct Again {
     left: Option<Vec<Entry>>,
     /// When the last file of the system was read that is not among them.
     beside: Option<i64>,
+    /// The file that the last read has come to.
+    taken: Option<Entry>,
 }
 
 impl Again {
     pub fn new(files: FileSource, asked: &source::Again) -> Self {
         let inbox = files.folder.path().to_owned();
-        Self { files, inbox, asked: asked.clone(), left: None, beside: None }
+        Self { files, inbox, asked: asked.clone(), left: None, beside: None, taken: None }
     }
 
     /// The next file behind a place.
@@ -115,6 +121,33 @@ impl Again {
         Ok(rows.iter().filter(|row| !is_read(row)).map(|row| row.int(2)).max().unwrap_or_default())
     }
 
+    /// Rows of the file that is open, or of the next one.
+    async fn read_file(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
+        let mut place: Place = serde_json::from_value(position.0.clone()).unwrap_or_default();
+        if self.beside.is_none() {
+            self.beside = Some(self.last_beside().await?);
+        }
+        if let (Some(entry), Some(state)) = (place.file.clone(), place.state.take()) {
+            self.taken = Some(entry.clone());
+            if self.files.open.is_none() {
+                self.turn_to(&entry);
+            }
+            let batch = self.files.go_on(state, max).await?;
+            return self.batch(entry, batch).await;
+        }
+        while let Some(entry) = self.next(&place).await? {
+            place.file = Some(entry.clone());
+            self.taken = Some(entry.clone());
+            let batch = match self.begin(&entry).await? {
+                Picked::Nothing => continue,
+                Picked::Refused(state) => reader::refused(&self.files.seen.object, state),
+                Picked::Open(open) => self.files.batch(open, Batch::default(), max).await?,
+            };
+            return self.batch(entry, batch).await;
+        }
+        Ok(Batch { next: place.position(), ..Batch::default() })
+    }
+
     /// Turns the reader to a file.
     fn turn_to(&mut self, entry: &Entry) -> Folder {
         let folder = Folder::new(self.inbox.join(&entry.folder), self.files.folder.globs().to_vec(), Duration::ZERO);
@@ -154,28 +187,24 @@ impl Again {
 
 #[async_trait]
 impl Source for Again {
+    /// As in the normal reading, a file that fails again in a folder that can be listed is at fault itself, and lets the others pass.
     async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
-        let mut place: Place = serde_json::from_value(position.0.clone()).unwrap_or_default();
-        if self.beside.is_none() {
-            self.beside = Some(self.last_beside().await?);
-        }
-        if let (Some(entry), Some(state)) = (place.file.clone(), place.state.take()) {
-            if self.files.open.is_none() {
-                self.turn_to(&entry);
+        let mut failed = None;
+        loop {
+            self.taken = None;
+            let read = Box::pin(self.read_file(position, max)).await;
+            let Some(entry) = self.taken.take().filter(|_| read.as_ref().is_err_and(is_on_the_disk)) else { return read };
+            self.files.open = None;
+            let folder = self.turn_to(&entry);
+            blocking(&self.inbox, STEP_LIMIT, move || folder.names()).await?;
+            if failed.as_ref() == Some(&entry) {
+                let unread = Some(entry.own());
+                let next = Place { file: Some(entry), state: None }.position();
+                return Ok(Batch { unread, next, more: true, ..Batch::default() });
             }
-            let batch = self.files.go_on(state, max).await?;
-            return self.batch(entry, batch).await;
+            failed = Some(entry);
+            tokio::time::sleep(PAUSE).await;
         }
-        while let Some(entry) = self.next(&place).await? {
-            place.file = Some(entry.clone());
-            let batch = match self.begin(&entry).await? {
-                Picked::Nothing => continue,
-                Picked::Refused(state) => reader::refused(&self.files.seen.object, state),
-                Picked::Open(open) => self.files.batch(open, Batch::default(), max).await?,
-            };
-            return self.batch(entry, batch).await;
-        }
-        Ok(Batch { next: place.position(), ..Batch::default() })
     }
 
     /// Files are chosen by the moment when they are listed.

@@ -39,7 +39,7 @@ impl Tries {
     }
 }
 
-fn is_on_the_disk(error: &Error) -> bool {
+pub(super) fn is_on_the_disk(error: &Error) -> bool {
     matches!(error, Error::Unreachable(fault) if fault.code == FOLDER)
 }
 

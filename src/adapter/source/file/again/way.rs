@@ -4,7 +4,7 @@ use std::{fs, io, path::Path, time::Duration};
 
 use super::{Again, entry::Entry};
 use crate::{
-    decode::beside::unless_gone,
+    decode::beside::{is_of_disk, unless_gone},
     glob::matches,
     source::file::{
         Error, Folder, Picked, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT,
@@ -35,7 +35,13 @@ impl Again {
     pub(super) async fn begin(&mut self, entry: &Entry) -> Result<Picked, Error> {
         let (folder, name) = (self.turn_to(entry), entry.name.clone());
         let file = folder.which(&name);
-        let found = reading(&self.inbox, file, VERIFY_LIMIT, move || unless_gone(reader::identify(&folder, &name))).await?;
+        let look = self.asked.look;
+        let identify = move || match reader::identify(&folder, &name) {
+            // One that is shut to the hub is not gone: who asked for it must hear of it.
+            Err(error) if !look && is_of_disk(&error) => Err(error),
+            found => unless_gone(found),
+        };
+        let found = reading(&self.inbox, file, VERIFY_LIMIT, identify).await?;
         let Some((stamp, content)) = found else { return Ok(Picked::Nothing) };
         let own = entry.own();
         let digest = self.files.seen.digest(&own, &content).await.map_err(|error| unreachable(&error))?;
