@@ -128,8 +128,9 @@ impl Work {
         }
         self.remember(&mut tx, order, parts, batch.first_read.map_or(0, |first| first.at)).await?;
         if batch.unread.is_some() {
-            // That file may have what came after the words in doubt: sent on, they would undo it.
-            let sql = "UPDATE reread_word SET doubt = '' WHERE id = $1 AND doubt <> ''";
+            // That file may have what came after the words in doubt: sent on, they would undo it. But where this reading has sent
+            // an earlier word already, the one in doubt has to overrule that.
+            let sql = "UPDATE reread_word SET doubt = '' WHERE id = $1 AND doubt <> '' AND said = ''";
             tx.execute(sql, &[order.id.as_str().into()]).await?;
         }
         self.hand_over.columns.note(&mut tx, &system).await?;

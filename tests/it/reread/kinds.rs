@@ -54,10 +54,15 @@ async fn a_file_that_always_fails_is_passed_over_and_named() {
     let place = Place::new(Db::new(store::Backend::Sqlite).await, FILES).await;
     let name = format!("{}.csv", "a".repeat(240));
     fs::create_dir_all(place.inbox()).unwrap();
+    // Of one moment. Only the first changes by the new program, and the second must overrule it once more.
+    for (file, amount, kind) in [("1.csv", "7.00", "name"), ("2.csv", "8.00", "")] {
+        fs::write(place.inbox().join(file), csv(&[Said("P000007", "2017-07-03 09:00:00", amount, kind)])).unwrap();
+        place.run().await;
+    }
     fs::write(place.inbox().join(&name), csv(&ROWS[..3])).unwrap();
     fs::write(place.inbox().join("b.csv"), csv(&ROWS[3..])).unwrap();
     place.run().await;
-    assert_eq!(place.delivered(), "P000001 P000002 P000004");
+    assert_eq!(place.amounts(), "1.00 2.00 0.00 8.00");
     place.program(MENDED);
     place.ask(Asked::default()).await.unwrap();
     // Rights do not keep out root. This path leads to the folder, and is too long with the name of the file.
@@ -67,7 +72,7 @@ async fn a_file_that_always_fails_is_passed_over_and_named() {
     let (folder, shared) = (place.folder(), place.shared(&CancellationToken::new(), Orders::default()));
     while Box::pin(again.step(&folder, &shared)).await.unwrap() == Step::More {}
     place.road.settle().await;
-    assert_eq!(place.delivered(), "P000004 P000005 P000006");
+    assert_eq!(place.amounts(), "1.00 2.00 4.00 5.00 6.00 8.00");
     let ended = order::list(&place.road.store, None, 1).await.unwrap().remove(0);
     assert!(ended.state == "stopped" && ended.reason.starts_with("CH-3589") && ended.reason.contains(&name), "{ended:?}");
 }
