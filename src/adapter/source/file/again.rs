@@ -52,7 +52,7 @@ pub struct Again {
     left: Option<Vec<Entry>>,
     /// When the last file of the system was read that is not among them.
     beside: Option<i64>,
-    /// The file that the last read has come to.
+    /// The file that the last read has come to; none if the drop folder failed.
     taken: Option<Entry>,
 }
 

@@ -54,7 +54,9 @@ impl Again {
         let begun = State::begun(entry.name.clone(), digest, &stamp);
         if matches!(way, Way::Back | Way::Meant) && !self.asked.look {
             let (folder, name) = (self.files.folder.clone(), entry.name.clone());
-            if blocking(&self.inbox, STEP_LIMIT, move || back(&folder, &name)).await? {
+            let is_back = blocking(&self.inbox, STEP_LIMIT, move || back(&folder, &name)).await;
+            // A drop folder that is full or shut is no fault of the file: the reading waits for it.
+            if is_back.inspect_err(|_| self.taken = None)? {
                 if way == Way::Meant {
                     self.mean(&own, &begun).await?;
                 }
@@ -81,7 +83,7 @@ impl Again {
         }
         // After a restore, the files between the two have gone back before it.
         let home = Folder::new(self.inbox.clone(), self.files.folder.globs().to_vec(), Duration::ZERO);
-        let waiting = blocking(&self.inbox, STEP_LIMIT, move || home.names()).await?;
+        let waiting = blocking(&self.inbox, STEP_LIMIT, move || home.names()).await.inspect_err(|_| self.taken = None)?;
         let case = seen.case(own, digest, last, &waiting).await.map_err(|error| unreachable(&error))?;
         Ok(match case.verdict() {
             Verdict::News => Way::Back,
