@@ -93,7 +93,9 @@ pub async fn prepare(config: &mut Config, folder: &Path) -> Result<(), Fault> {
 /// When the API cannot be started or refuses one of them.
 pub async fn signed(running: &Running, name: Algorithm, count: usize) -> Result<Signed, Fault> {
     let (secret, public) = algorithm::generate(name)?;
-    let added = keys::add(&running.hub.store, PARTNER, public.as_ref(), store::control::Actor::unrecorded("bench")).await.map_err(|error| error.fault())?;
+    let added = keys::add(&running.hub.store, PARTNER, public.as_ref(), store::control::Actor::unrecorded("bench"))
+        .await
+        .map_err(|error| error.fault())?;
     let keyid = added.ok_or_else(|| failed(&"no key"))?.id();
     let listen = running.listen.ok_or_else(|| failed(&"no address"))?;
     let url: url::Url = format!("http://{listen}/v1/keys").parse().map_err(|error| failed(&error))?;

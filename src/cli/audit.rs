@@ -62,7 +62,9 @@ pub(super) async fn keys(config: &Config, store: &Store) -> Result<Option<Keys>,
 /// After a change that was made without [`keys`].
 pub(super) fn warn_without(keys: Option<&Keys>) {
     if keys.is_none() {
-        output::remark(format_args!("warning: the key file cannot be read or is another hub's, so the ledger does not say who did it"));
+        output::remark(format_args!(
+            "warning: the key file cannot be read or is another hub's, so the ledger does not say who did it"
+        ));
     }
 }
 

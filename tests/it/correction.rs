@@ -89,7 +89,10 @@ impl World {
         let mut keys = Vec::new();
         for (slug, _) in partners() {
             let (secret, public) = algorithm::generate(Algorithm::Ed25519).unwrap();
-            let added = partner_keys::add(&hub.store, slug, public.as_ref(), store::control::Actor::unrecorded("test")).await.unwrap().unwrap();
+            let added = partner_keys::add(&hub.store, slug, public.as_ref(), store::control::Actor::unrecorded("test"))
+                .await
+                .unwrap()
+                .unwrap();
             keys.push((added.id(), algorithm::secret(&secret).unwrap()));
         }
         let running = Running::start(&hub, Role::Deliver).await.unwrap();

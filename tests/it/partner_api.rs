@@ -84,7 +84,8 @@ async fn side_with(name: Algorithm, text: &str, change: impl FnOnce(&mut Config)
     let dir = tempfile::tempdir().unwrap();
     let (hub, running) = start_with(dir.path(), &[("finance", text)], change).await;
     let (secret, public) = algorithm::generate(name).unwrap();
-    let added = keys::add(&hub.store, "finance", public.as_ref(), store::control::Actor::unrecorded("test")).await.unwrap().unwrap();
+    let added =
+        keys::add(&hub.store, "finance", public.as_ref(), store::control::Actor::unrecorded("test")).await.unwrap().unwrap();
     let base = format!("http://{}", running.listen.unwrap()).parse().unwrap();
     Side { dir, running, base, key: algorithm::secret(&secret).unwrap(), keyid: added.id() }
 }

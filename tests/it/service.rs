@@ -87,7 +87,10 @@ impl World {
         let mut keys = BTreeMap::new();
         for slug in slugs {
             let (secret, public) = algorithm::generate(Algorithm::Ed25519).unwrap();
-            let added = partner_keys::add(&hub.store, &slug, public.as_ref(), store::control::Actor::unrecorded("test")).await.unwrap().unwrap();
+            let added = partner_keys::add(&hub.store, &slug, public.as_ref(), store::control::Actor::unrecorded("test"))
+                .await
+                .unwrap()
+                .unwrap();
             keys.insert(slug, (added.id(), algorithm::secret(&secret).unwrap()));
         }
         let running = Running::start(&hub, Role::Deliver).await.unwrap();

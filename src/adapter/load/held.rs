@@ -65,7 +65,8 @@ pub async fn give_up(store: &Store, id: &str, reason: &str, by: Actor<'_>) -> Re
 }
 
 async fn decide(store: &Store, id: &str, reason: &str, (state, decision): (&str, &str), by: Actor<'_>) -> Result<bool, Error> {
-    let sql = "UPDATE full_load SET state = $2, note = $3, at = $4 WHERE id = $1 AND state = 'held' RETURNING system, object, vanished";
+    let sql =
+        "UPDATE full_load SET state = $2, note = $3, at = $4 WHERE id = $1 AND state = 'held' RETURNING system, object, vanished";
     let (mut tx, reason) = (store.begin().await?, blank_numbers(reason));
     let rows = tx.read(sql, &[id.into(), state.into(), reason.as_str().into(), clock::millis().into()]).await?;
     for row in &rows {

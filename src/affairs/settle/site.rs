@@ -47,7 +47,14 @@ impl Sites {
     ///
     /// # Errors
     /// When the store fails.
-    pub async fn connect(&self, institution: &str, partner: &str, networks: &[String], secret: &str, by: &str) -> Result<(), Error> {
+    pub async fn connect(
+        &self,
+        institution: &str,
+        partner: &str,
+        networks: &[String],
+        secret: &str,
+        by: &str,
+    ) -> Result<(), Error> {
         let now = clock::millis();
         let sql = "INSERT INTO aid_site (institution, partner, networks, secret, old_secret, old_until, added_at, ended_at) \
                    VALUES ($1, $2, $3, $4, '', 0, $5, 0) ON CONFLICT (institution) DO UPDATE SET partner = excluded.partner, \

@@ -54,7 +54,9 @@ pub(super) async fn run(global: &Global, mut args: Args) -> anyhow::Result<ExitC
     let public = algorithm::public(&text)?;
     let hub = Hub::open(config, None).await.map_err(Faults)?;
     let _ = hub.sandbox.set(banks);
-    let key = keys::add(&hub.store, &args.partner, public.as_ref(), store::control::Actor::unrecorded("sandbox")).await.map_err(|error| error.fault())?;
+    let key = keys::add(&hub.store, &args.partner, public.as_ref(), store::control::Actor::unrecorded("sandbox"))
+        .await
+        .map_err(|error| error.fault())?;
     let key = key.ok_or_else(|| failed(&"the key was retired, or four keys are good already"))?;
     let running = Running::start(&hub, Role::All).await.map_err(Faults)?;
     sandbox::household(&hub).await?;

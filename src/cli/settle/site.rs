@@ -130,7 +130,8 @@ async fn list(sites: &Sites, format: output::Format) -> anyhow::Result<()> {
 async fn end(sites: &Sites, institution: &str) -> anyhow::Result<ExitCode> {
     // Whether it is connected or not: the partner API asks for nothing but the key.
     let who = user();
-    let retired = keys::retire_seat(&sites.store, institution, Actor::new(&who, &sites.keys)).await.map_err(|error| error.fault())?;
+    let retired =
+        keys::retire_seat(&sites.store, institution, Actor::new(&who, &sites.keys)).await.map_err(|error| error.fault())?;
     let ended = sites.end(institution, &who).await.map_err(|error| error.fault())?;
     Ok(output::findings(!ended && !retired))
 }
@@ -159,7 +160,8 @@ mod tests {
         assert_ne!(keys::of(&sites.store, "hospitals:H1").await.unwrap()[0].valid_to, 0);
         let rows = sites.store.read("SELECT body FROM ledger WHERE chain = 'operator' ORDER BY seq", &[]).await.unwrap();
         assert!(rows.iter().all(|row| !row.str(0).contains(first["secret"].as_str().unwrap())));
-        let decisions: Vec<Value> = rows.iter().map(|row| serde_json::from_str::<Value>(row.str(0)).unwrap()["decision"].take()).collect();
+        let decisions: Vec<Value> =
+            rows.iter().map(|row| serde_json::from_str::<Value>(row.str(0)).unwrap()["decision"].take()).collect();
         assert_eq!(decisions, ["key-add", "site-connect", "key-retire", "site-end"]);
     }
 

@@ -95,8 +95,15 @@ impl Side {
             let secret = fresh_secret();
             sites.connect(institution, partner, &["127.0.0.0/8".to_owned()], &secret, "test").await.unwrap();
             let (key, public) = algorithm::generate(Algorithm::Ed25519).unwrap();
-            let added =
-                keys::add(&hub.store, &format!("{partner}:{institution}"), public.as_ref(), store::control::Actor::unrecorded("test")).await.unwrap().unwrap();
+            let added = keys::add(
+                &hub.store,
+                &format!("{partner}:{institution}"),
+                public.as_ref(),
+                store::control::Actor::unrecorded("test"),
+            )
+            .await
+            .unwrap()
+            .unwrap();
             self.sites.insert(institution, Site { secret, key: algorithm::secret(&key).unwrap(), keyid: added.id() });
         }
     }

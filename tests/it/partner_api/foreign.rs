@@ -55,7 +55,8 @@ async fn heard(foreign: &Foreign, words: &[&str], secret: &str, called: (&str, &
     let partners = [("called", receiving.as_str()), ("finance", &asking), ("bigdata-platform", &lake)];
     let (hub, running) = start_with(dir.path(), &partners, with_secret).await;
     let (secret, public) = algorithm::generate(Algorithm::Ed25519).unwrap();
-    let keyid = keys::add(&hub.store, "finance", public.as_ref(), store::control::Actor::unrecorded("test")).await.unwrap().unwrap().id();
+    let keyid =
+        keys::add(&hub.store, "finance", public.as_ref(), store::control::Actor::unrecorded("test")).await.unwrap().unwrap().id();
     std::fs::write(dir.path().join("key"), secret.expose_secret()).unwrap();
     let base = format!("http://{}", running.listen.unwrap()).parse().unwrap();
     let side = Side { dir, running, base, key: algorithm::secret(&secret).unwrap(), keyid };

@@ -26,8 +26,8 @@ use crate::{
     glob::matches,
 };
 use base::error::{Code, Fault};
-pub use names::{NAME, NESTED};
 pub(super) use names::decoded;
+pub use names::{NAME, NESTED};
 use names::{checked_name, is_litter, last_part};
 
 /// No file of the archive is one that the object reads.

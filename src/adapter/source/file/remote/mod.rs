@@ -142,9 +142,7 @@ impl Remote {
         let seen = if self.again { BTreeSet::new() } else { self.seen(&names).await? };
         found.retain(|listed, look| match stay::own_name(&self.globs, listed) {
             // Not while one of this name still waits to be read.
-            Some(name) => {
-                !seen.contains(&(name.clone(), *look)) && std::fs::symlink_metadata(self.inbox.join(&name)).is_err()
-            }
+            Some(name) => !seen.contains(&(name.clone(), *look)) && std::fs::symlink_metadata(self.inbox.join(&name)).is_err(),
             None => stay::may_fit(&self.globs, listed),
         });
         Ok(found)
