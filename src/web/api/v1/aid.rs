@@ -132,7 +132,7 @@ fn read(bytes: &[u8]) -> Result<Map<String, Value>, Problem> {
     match strict(bytes)? {
         Value::Object(mut given) => {
             // Programs write every field that they know.
-            given.retain(|name, value| name != "institution" || !value.is_null());
+            given.retain(|name, value| !matches!(name.as_str(), "institution" | "till") || !value.is_null());
             Ok(given)
         }
         _ => Err(Problem::from(BODY).detail("the body is no object")),
@@ -180,5 +180,11 @@ mod tests {
     fn an_institution_that_is_null_is_not_named() {
         let names = |sent: &str| read(sent.as_bytes()).ok().map(|given| given.contains_key("institution"));
         assert_eq!([names(r#"{"institution":null}"#), names(r#"{"institution":5}"#)], [Some(false), Some(true)]);
+    }
+
+    /// All of its sales were refused.
+    #[test]
+    fn a_till_that_is_null_is_not_named() {
+        assert_eq!(read(br#"{"till":null}"#).ok(), Some(Map::new()));
     }
 }
