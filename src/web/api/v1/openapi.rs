@@ -45,7 +45,7 @@ pub fn document() -> Value {
         "info": {
             "title": "civilhub partner API",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "Requests are signed after RFC 9421 (Ed25519, ECDSA P-256 with SHA-256, or SM2 with SM3) over @method, @target-uri and content-digest, with created, nonce and keyid. Every POST carries an Idempotency-Key. Errors are application/problem+json.",
+            "description": "Requests are signed after RFC 9421 (Ed25519, ECDSA P-256 with SHA-256, or SM2 with SM3) over @method, @target-uri and content-digest, with created, nonce and keyid. Every POST carries an Idempotency-Key. Errors are application/problem+json. Later versions may add fields to answers, and values to their enums.",
         },
         "servers": [{ "url": "/" }],
         "paths": paths,
@@ -72,6 +72,7 @@ fn webhook() -> Value {
         "summary": "An event, sent to your address and signed after Standard Webhooks",
         "description": "推送事件，按 Standard Webhooks 签名",
         "tags": ["webhooks"],
+        "security": [],
         "parameters": [
             header("webhook-id", "The delivery id, the same on every try; of a batch a hash of its delivery ids"),
             header("webhook-timestamp", "Seconds since 1970 of this try; refuse what is more than five minutes off"),
@@ -126,7 +127,7 @@ fn path_parameters(path: &str) -> Vec<Value> {
 
 fn parameter(name: &str) -> Value {
     let (name, schema) = match name {
-        "number" => ("after", json!({ "type": "integer", "minimum": 0 })),
+        "number" => ("after", json!({ "type": "integer", "format": "int64", "minimum": 0 })),
         "limit" => ("limit", json!({ "type": "integer", "minimum": 1, "maximum": 500 })),
         "after" => ("after", json!({ "type": "string", "description": "`next` of the page before" })),
         "state" => ("state", json!({ "enum": ["refused", "parked", "waiting"] })),
@@ -215,5 +216,26 @@ mod tests {
         assert_eq!(document()["openapi"], "3.1.0");
         let repeatable = OPERATIONS.iter().filter(|operation| REPEATABLE.contains(&operation.id) && operation.status == 201);
         assert_eq!(repeatable.count(), REPEATABLE.len());
+    }
+
+    /// Each row is what a generated client or a linter failed at.
+    #[test]
+    fn generators_get_what_they_need() {
+        let document = document();
+        for (place, wanted) in [
+            // Java has 32 bits unless it is told.
+            ("/components/schemas/Event/properties/sequence/anyOf/0/format", Some(json!("int64"))),
+            ("/components/schemas/EventPage/properties/next/format", Some(json!("int64"))),
+            ("/components/schemas/Sale/properties/seq/format", Some(json!("int64"))),
+            // It sends a list that nobody has set as an empty one, unless it may be null.
+            ("/components/schemas/VerificationRequest/properties/kinds/type", Some(json!(["array", "null"]))),
+            // An error with a later code could not be read at all.
+            ("/components/schemas/Problem/properties/code/enum", None),
+            // Without a name of its own it took that of `Event`.
+            ("/components/schemas/Dispute/properties/event/properties", None),
+            ("/webhooks/event/post/security", Some(json!([]))),
+        ] {
+            assert_eq!(document.pointer(place), wanted.as_ref(), "{place}");
+        }
     }
 }

@@ -1,8 +1,6 @@
 //! What bodies and answers consist of: JSON Schemas by name, from the files of `shapes/`.
 
-use serde_json::{Map, Value, json};
-
-use crate::api::v1::problem::KINDS;
+use serde_json::{Map, Value};
 
 macro_rules! files {
     ($($name:literal),* $(,)?) => { [$(include_str!(concat!("../shapes/", $name, ".json"))),*] };
@@ -28,17 +26,14 @@ const FILES: [&str; 16] = files![
     "service_requests",
 ];
 
-/// Every component by its name. Problems name the codes that there are.
+/// Every component by its name.
 pub fn components() -> Value {
     let mut all = Map::new();
     for file in FILES {
         // A test reads every file.
         all.extend(serde_json::from_str::<Map<String, Value>>(file).unwrap_or_default());
     }
-    let codes: Vec<String> = KINDS.iter().map(|kind| kind.code.to_string()).collect();
-    let mut all = Value::Object(all);
-    all["Problem"]["properties"]["code"]["enum"] = json!(codes);
-    all
+    Value::Object(all)
 }
 
 #[cfg(test)]
