@@ -32,11 +32,30 @@ const STATES: [&str; 5] = ["SUBMITTED", "SUPPLEMENT", "ACCEPTED", "NOT_ACCEPTED"
 
 /// `POST /v1/service-requests`
 pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>, bytes: Bytes) -> Result<Response, Problem> {
-    let asked: Map<String, Value> = body(&bytes)?;
+    let mut asked: Map<String, Value> = body(&bytes)?;
+    in_standard_form(&mut asked);
     let event = event(&api, &caller, asked)?;
     intake::hand_in(api.hub.bus.as_ref(), &api.hub.store, &event).await?;
     let answer = json!({ "request_no": event.subject, "state": "TAKEN", "event": event.id });
     Ok((StatusCode::ACCEPTED, Json(answer)).into_response())
+}
+
+/// Libraries write null for what was never set, and times in UTC; the dataset has neither. What `form` holds is the platform's own.
+fn in_standard_form(asked: &mut Map<String, Value>) {
+    let drop_nulls = |fields: &mut Map<String, Value>| fields.retain(|_, value| !value.is_null());
+    drop_nulls(asked);
+    if let Some(Value::Object(agent)) = asked.get_mut("agent") {
+        drop_nulls(agent);
+    }
+    let Some(Value::Array(materials)) = asked.get_mut("materials") else { return };
+    for material in materials.iter_mut().filter_map(Value::as_object_mut) {
+        drop_nulls(material);
+        // One in China's time stays as it is written: the id of the event follows from it.
+        let elsewhere = material.get("received_at").and_then(Value::as_str).filter(|time| !time.ends_with("+08:00"));
+        if let Some(at) = elsewhere.and_then(page::moment) {
+            material.insert("received_at".to_owned(), json!(clock::rfc3339_of(at)));
+        }
+    }
 }
 
 /// The request as a record of the caller's system. The same request again is the same event.
@@ -147,4 +166,21 @@ pub async fn evaluate(
     let done = act(&desk, &id, &Who::Citizen(caller.partner), &said).await.map_err(told)?;
     Ok(Json(json!({ "request_no": number, "status": done.matter.state, "score": done.matter.score, "repeated": done.repeated }))
         .into_response())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What generated clients sent was refused.
+    #[test]
+    fn nulls_and_other_zones_become_what_the_dataset_has() {
+        let kept = json!({ "name": "b", "received_at": "2017-07-03T09:00:00.5+08:00" });
+        let mut sent = json!({ "status": null, "agent": { "name": "李明", "mobile": null }, "form": { "note": null },
+            "materials": [{ "name": "a", "sha256": null, "received_at": "2017-07-03T01:00:00.123456789Z" }, kept] });
+        in_standard_form(sent.as_object_mut().unwrap());
+        let wanted = json!({ "agent": { "name": "李明" }, "form": { "note": null },
+            "materials": [{ "name": "a", "received_at": "2017-07-03T09:00:00+08:00" }, kept] });
+        assert_eq!(sent, wanted);
+    }
 }
