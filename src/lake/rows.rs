@@ -3,6 +3,8 @@
 //! A row is read whole before any of its cells is appended: a row with a value that does not fit is refused and
 //! leaves no trace in the columns.
 
+use std::collections::HashMap;
+
 use deltalake_core::arrow::{array::RecordBatch, error::ArrowError};
 use serde_json::{Map, Value};
 
@@ -13,19 +15,25 @@ use super::{
 };
 use base::{clock, envelope::Delivery, error::Fault};
 
+/// In microseconds. Two rows of one subject lie so far apart at least: Trino reads no finer times, and writes none when it merges files.
+const MILLISECOND: i64 = 1_000;
+
 /// The growing columns of one file.
 pub(super) struct Rows<'c> {
     columns: &'c Columns,
     builders: Vec<Builder>,
     rows: usize,
-    /// Microseconds since 1970 of the first row. Making a row takes longer than one, so those of the next file are later.
+    /// Microseconds since 1970 of the first row.
     began: i64,
+    /// The same of the last row of each subject.
+    taken: HashMap<String, i64>,
 }
 
 impl<'c> Rows<'c> {
     pub(super) fn new(columns: &'c Columns, capacity: usize) -> Self {
         let builders = columns.all().map(|(_, kind)| Builder::new(kind, capacity)).collect();
-        Self { columns, builders, rows: 0, began: i64::try_from(clock::now().unix_timestamp_nanos() / 1_000).unwrap_or_default() }
+        let began = i64::try_from(clock::now().unix_timestamp_nanos() / 1_000).unwrap_or_default();
+        Self { columns, builders, rows: 0, began, taken: HashMap::with_capacity(capacity) }
     }
 
     /// Before the first row: none is taken before `millis`, whatever the clock says. Readers order versions by that time.
@@ -33,9 +41,9 @@ impl<'c> Rows<'c> {
         Self { began: self.began.max(millis.saturating_mul(1_000)), ..self }
     }
 
-    /// Milliseconds since 1970 before which all rows were taken.
+    /// Milliseconds since 1970 before which all rows were taken, also for a reader that rounds up.
     pub(super) fn taken_by(&self) -> i64 {
-        (self.began + self.rows as i64) / 1_000 + 1
+        self.taken.values().copied().max().unwrap_or(self.began) / MILLISECOND + 2
     }
 
     pub(super) fn len(&self) -> usize {
@@ -56,7 +64,9 @@ impl<'c> Rows<'c> {
         })?;
         let mut misfits = Misfits::default();
         let mut cells = Vec::with_capacity(self.builders.len());
-        event_cells(delivery, self.began + self.rows as i64, &mut cells, &mut misfits);
+        let subject = &delivery.event.subject;
+        let taken = self.taken.get(subject).map_or(0, |last| last + MILLISECOND).max(self.began + self.rows as i64);
+        event_cells(delivery, taken, &mut cells, &mut misfits);
         let extra = record_cells(self.columns, &record, &mut cells, &mut misfits);
         // `extra` is the last event column; what it holds is known only after the record was read.
         if let (Some(extra), Some(cell)) = (extra, cells.get_mut(EVENT_COLUMNS.len() - 1)) {
@@ -68,6 +78,7 @@ impl<'c> Rows<'c> {
         for (builder, cell) in self.builders.iter_mut().zip(cells) {
             builder.append(cell);
         }
+        self.taken.insert(subject.clone(), taken);
         self.rows += 1;
         Ok(())
     }

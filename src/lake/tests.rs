@@ -171,17 +171,22 @@ fn what_does_not_fit_is_named_but_not_quoted() {
     assert!(several.message.contains("/data/record/born") && several.message.contains("/data/record/count"), "{several}");
 }
 
+/// They were a microsecond apart: Trino saw one time, and gave an older or a deleted version as the latest.
 #[test]
 fn a_later_row_is_taken_later() {
     let columns = all_kinds();
-    let mut rows = Rows::new(&columns, 2);
-    for id in ["d1", "d2"] {
-        rows.push(&Delivery::new(DeliveryId::from(id), event(json!({})))).unwrap();
+    let (mut files, mut taken_by) = (Vec::new(), 0);
+    for ids in [&["d1", "d2"][..], &["d3"][..]] {
+        let mut rows = Rows::new(&columns, 2).not_before(taken_by);
+        for id in ids {
+            rows.push(&Delivery::new(DeliveryId::from(*id), event(json!({})))).unwrap();
+        }
+        taken_by = rows.taken_by();
+        files.push(rows.finish().unwrap());
     }
-    let files = [rows.finish().unwrap(), one_row(&columns, json!({}))];
     let taken = files.iter().map(|file| file.column_by_name("row_taken_at").unwrap().as_primitive::<TimestampMicrosecondType>());
     let taken: Vec<i64> = taken.flat_map(|times| times.values().to_vec()).collect();
-    assert!(taken.len() == 3 && taken.is_sorted_by(|one, next| one < next), "{taken:?}");
+    assert!(taken.len() == 3 && taken.is_sorted_by(|one, next| next - one >= 1_000), "{taken:?}");
 }
 
 #[test]
