@@ -36,7 +36,7 @@ pub(super) async fn compact(writer: &Mutex<Writer>, ingest_date: &str, target_by
         (writer.table.clone(), Arc::clone(&writer.options))
     };
     let files = small::chosen(&table, &options, ingest_date, target_bytes);
-    let rows = files.iter().map(counts::rows).sum();
+    let stated: Option<u64> = files.iter().map(counts::stated).sum();
     if files.len() < 2 {
         return Ok(None);
     }
@@ -53,8 +53,9 @@ pub(super) async fn compact(writer: &Mutex<Writer>, ingest_date: &str, target_by
     let runtime = tokio::runtime::Handle::current();
     let merged = tokio::task::spawn_blocking(move || runtime.block_on(merge.run())).await;
     let (stats, bytes) = merged.map_err(|error| Error::reason(&table.dataset, error))??;
-    if stats.rows != rows {
-        let reason = format!("the merged file has {} rows and its sources have {rows}", stats.rows);
+    let rows = stats.rows;
+    if let Some(stated) = stated.filter(|stated| *stated != rows) {
+        let reason = format!("the merged file has {rows} rows and its sources have {stated}");
         return Err(Error::reason(&table.dataset, reason));
     }
     table.flush(&path).await?;

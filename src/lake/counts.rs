@@ -40,13 +40,18 @@ pub async fn counts(root: &str, storage: &HashMap<String, String>) -> Result<Vec
     Ok(counts)
 }
 
-/// Rows of a file less those that a deletion vector hides.
+/// As [`stated`]; 0 where the log does not say.
 pub(super) fn rows(file: &LogicalFileView) -> u64 {
+    stated(file).unwrap_or(0)
+}
+
+/// Rows of a file less those that a deletion vector hides. Other engines need not write statistics.
+pub(super) fn stated(file: &LogicalFileView) -> Option<u64> {
     let parsed = file.num_records().map(|rows| rows as u64);
     let raw = || {
         let stats: Value = serde_json::from_str(&file.stats()?).ok()?;
         stats.get("numRecords")?.as_u64()
     };
     let deleted = file.deletion_vector_descriptor().map_or(0, |vector| u64::try_from(vector.cardinality).unwrap_or(0));
-    parsed.or_else(raw).unwrap_or(0).saturating_sub(deleted)
+    parsed.or_else(raw).map(|rows| rows.saturating_sub(deleted))
 }

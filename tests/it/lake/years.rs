@@ -58,6 +58,29 @@ async fn a_large_file_is_not_written_anew_with_every_few_small_ones() {
     assert_eq!((merged.files, merged.rows, bench.counts().await["person"]), (3, 3, 103));
 }
 
+/// As another engine may write it. It counted as empty, and so the merge of its day failed in every round.
+#[tokio::test]
+async fn a_file_without_statistics_is_merged() {
+    let bench = Bench::new();
+    let target = bench.open(LakeOptions::default()).await;
+    target.deliver(&people(0..2)).await;
+    target.deliver(&people(2..5)).await;
+    let commit = bench.root().join("person/_delta_log/00000000000000000001.json");
+    let bare = |line: &str| {
+        let mut action: Value = serde_json::from_str(line).unwrap();
+        if let Some(Value::Object(add)) = action.get_mut("add") {
+            add.remove("stats");
+        }
+        action.to_string()
+    };
+    let actions: Vec<String> = fs::read_to_string(&commit).unwrap().lines().map(bare).collect();
+    fs::write(&commit, actions.join("\n")).unwrap();
+    assert_eq!(bench.counts().await["person"], 3);
+    let next = bench.open(LakeOptions { small_files: 1, ..LakeOptions::default() }).await;
+    let merged = &next.maintain().await.unwrap().compacted[0];
+    assert_eq!((merged.files, merged.rows, bench.counts().await["person"]), (2, 5, 5));
+}
+
 /// Its merge failed first in every round, and nothing after it was done: no other merge, no sweep, no pruning.
 #[tokio::test]
 async fn a_broken_file_keeps_no_other_table_from_its_upkeep() {
