@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, io::Cursor, panic::catch_unwind};
 
-use calamine::{Cell, DataRef, Reader, Sheet, Xls, Xlsx};
+use calamine::{Cell, DataRef, Reader, Sheet, Xlsx};
 
 pub use super::web::is_page;
 use super::{Kind, Limits, Options, cell, head, old, read, scan::scan, web, zeros::Codes};
@@ -46,7 +46,7 @@ pub fn unread(bytes: &[u8], sheets: &[Option<toml::Value>]) -> Result<Vec<usize>
     }
     let tables = look(bytes, BEGINNING)?;
     let metadata = catch_unwind(|| match is_old {
-        true => Xls::new(Cursor::new(bytes)).ok().map(|book| names(book.sheets_metadata())),
+        true => old::open(bytes).ok().map(|book| names(book.sheets_metadata())),
         false => Xlsx::new(Cursor::new(bytes)).ok().map(|book| names(book.sheets_metadata())),
     });
     let names = metadata.ok().flatten().ok_or_else(old::broken)?;
@@ -104,7 +104,7 @@ fn web_rows(table: &web::Table, most: u32) -> Vec<Vec<String>> {
 }
 
 fn old_sheets(bytes: &[u8], most: u32) -> Option<Sheets> {
-    let mut book = Xls::new(Cursor::new(bytes)).ok()?;
+    let mut book = old::open(bytes).ok()?;
     let is_1904 = book.has_1904_epoch();
     let mut found = Vec::new();
     for name in names(book.sheets_metadata()) {

@@ -4,11 +4,12 @@
 //! of each. So the cells are counted before it sees them.
 
 use std::{
+    borrow::Cow,
     io::{Cursor, Read},
     sync::Arc,
 };
 
-use calamine::{Cell, Data, DataRef, Range};
+use calamine::{Cell, Data, DataRef, Range, Xls, XlsOptions};
 use cfb::CompoundFile;
 
 use super::{
@@ -24,6 +25,9 @@ const AREA: u64 = 3_000_000;
 /// Records that begin a part of the stream, and that say it is encrypted.
 const BEGIN: u16 = 0x0809;
 const PASSWORD: u16 = 0x002f;
+/// The version in the first record, and the code page of Unicode.
+const EXCEL_97: [u8; 2] = [0, 6];
+const UTF_16: u16 = 1200;
 /// Records of cells that hold something; in the last one it is a row of cells.
 const CELLS: [u16; 8] = [0x0006, 0x00d6, 0x00fd, 0x0203, 0x0204, 0x0205, 0x027e, 0x00bd];
 
@@ -42,14 +46,41 @@ pub fn broken() -> Fault {
 /// # Errors
 /// It is no whole workbook, or has a password.
 pub fn stream(bytes: &[u8], limits: &Limits) -> Result<Vec<u8>, Fault> {
-    let mut file = CompoundFile::open(Cursor::new(bytes)).map_err(|_| broken())?;
+    beginning(bytes, limits.file)
+}
+
+fn beginning(bytes: &[u8], most: u64) -> Result<Vec<u8>, Fault> {
+    let mut file = match CompoundFile::open(Cursor::new(Cow::Borrowed(bytes))) {
+        Ok(file) => file,
+        Err(_) => CompoundFile::open(Cursor::new(Cow::Owned(in_order(bytes).ok_or_else(broken)?))).map_err(|_| broken())?,
+    };
     if file.is_stream("/EncryptedPackage") {
         return Err(password());
     }
     let name = ["/Workbook", "/Book"].into_iter().find(|name| file.is_stream(name)).ok_or_else(broken)?;
     let mut stream = Vec::new();
-    let read = file.open_stream(name).and_then(|part| part.take(limits.file).read_to_end(&mut stream));
+    let read = file.open_stream(name).and_then(|part| part.take(most).read_to_end(&mut stream));
     read.map_err(|_| broken()).map(|_| stream)
+}
+
+/// The file without what stands before the workbook in the tree of its names. `JExcelApi` puts the properties there, against their order.
+fn in_order(bytes: &[u8]) -> Option<Vec<u8>> {
+    let directory = u32::from_le_bytes(bytes.get(48..52)?.try_into().ok()?);
+    // The header has the size of a sector. The first entry is the root.
+    let entry = usize::try_from((u64::from(directory) + 1) * 512 + 128).ok()?;
+    let mut copy = bytes.get(entry..)?.starts_with(b"W\0o\0r\0k\0b\0o\0o\0k\0").then(|| bytes.to_vec())?;
+    copy.get_mut(entry + 68..entry + 72)?.fill(0xff);
+    Some(copy)
+}
+
+/// Opens a workbook that was scanned. Since Excel 97 its texts are Unicode, whatever code page it names; the library would believe that.
+///
+/// # Errors
+/// It is no whole workbook.
+pub fn open(bytes: &[u8]) -> Result<Xls<Cursor<&[u8]>>, Fault> {
+    let mut options = XlsOptions::default();
+    options.force_codepage = beginning(bytes, 6)?.ends_with(&EXCEL_97).then_some(UTF_16);
+    Xls::new_with_options(Cursor::new(bytes), options).map_err(|_| broken())
 }
 
 /// Whether it has the properties of a document: spreadsheets write them, and they compute their formulas.

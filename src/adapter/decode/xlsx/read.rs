@@ -2,7 +2,7 @@
 
 use std::{io::Cursor, sync::Arc};
 
-use calamine::{Cell, CellErrorType, Data, DataRef, Reader, SheetType, SheetVisible, Style, Xls, Xlsx, XlsxError};
+use calamine::{Cell, CellErrorType, Data, DataRef, Reader, SheetType, SheetVisible, Style, Xlsx, XlsxError};
 
 use super::{
     BROKEN, Plan, SHEET, Which, old, old_codes,
@@ -31,7 +31,7 @@ fn library(error: &XlsxError) -> Fault {
 /// The faults for which the workbook is refused.
 pub fn read(bytes: Vec<u8>, plan: &Plan, scanned: bool, out: &mut Out<'_>) -> Result<(), Stop> {
     if old::is_old(&bytes) {
-        return read_old(bytes, plan, scanned, out);
+        return read_old(&bytes, plan, scanned, out);
     }
     if let Some((kind, tables)) = web::tables(&bytes, &plan.limits, Some(plan))? {
         let named =
@@ -113,13 +113,13 @@ fn codes(book: &mut Xlsx<Cursor<Vec<u8>>>, name: &str) -> Result<Codes, XlsxErro
 }
 
 /// The same for a workbook of Excel 97 to 2003, which the library holds whole.
-fn read_old(bytes: Vec<u8>, plan: &Plan, scanned: bool, out: &mut Out<'_>) -> Result<(), Stop> {
-    let stream = old::stream(&bytes, &plan.limits)?;
+fn read_old(bytes: &[u8], plan: &Plan, scanned: bool, out: &mut Out<'_>) -> Result<(), Stop> {
+    let stream = old::stream(bytes, &plan.limits)?;
     if !scanned {
         old::scan(&stream, &plan.limits)?;
     }
-    let is_computed = old::has_summary(&bytes);
-    let mut book = Xls::new(Cursor::new(bytes)).map_err(|_| old::broken())?;
+    let is_computed = old::has_summary(bytes);
+    let mut book = old::open(bytes)?;
     let mut found = Found::default();
     for (place, name) in choose(book.sheets_metadata(), &plan.sheet)? {
         let merged = if plan.fill_merged { book.merge_cells_by_sheet_name(&name).unwrap_or_default() } else { Vec::new() };

@@ -224,3 +224,11 @@ fn rows_that_are_kept_from_the_verification_are_those_of_the_same_workbook() {
         }
     }
 }
+
+/// Every workbook of Java's JExcelApi 2.6.12 was refused: its directory is out of order, and it names a Western code page.
+#[test]
+fn a_workbook_of_jexcelapi_is_read() {
+    let rows = read("columns = ['NO']\nsheet = '名单'", include_bytes!("jexcel.xls"));
+    assert_eq!(rows[1], Ok(json!({"NO": "王", "JE": "4"})));
+    assert_eq!(crate::decode::xlsx::look::look(include_bytes!("jexcel.xls"), 1).unwrap()[0][0], ["NO", "JE"]);
+}
