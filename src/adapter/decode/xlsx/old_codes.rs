@@ -22,6 +22,9 @@ const FORMULA: u16 = 0x0006;
 const BLOCK: u16 = 0x00d7;
 /// The result of a formula that is an empty text.
 const EMPTY: [u8; 8] = [3, 0, 0, 0, 0, 0, 0xff, 0xff];
+/// The result of a new formula, with the options and the unused bytes behind it: 0 from Apache POI, 4 from `JExcelApi`.
+const POI: [u8; 14] = [0, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0];
+const JEXCEL: [u8; 14] = [0, 0, 0, 0, 0, 0, 0x10, 0x40, 2, 0, 0, 0, 0xe0, 0xfc];
 
 /// The places of a sheet, counted from 0 in the order of the workbook; nothing if no format is such a one.
 pub fn of_sheet(stream: &[u8], index: usize) -> Codes {
@@ -36,19 +39,16 @@ pub fn of_sheet(stream: &[u8], index: usize) -> Codes {
     if formats.is_empty() { Codes::new() } else { cells(sheet(stream, index), &styles) }
 }
 
-/// The places of formulas in a sheet as xlwt writes it: every result is an empty text, and the rows have no index.
+/// The places of formulas whose results are what their writer puts there without computing. An empty text and 0 may be true results:
+/// they count only where the sheet has no other, and the empty text only where the rows have no index, as with xlwt.
 pub fn uncomputed(stream: &[u8], index: usize) -> Vec<(u32, u32)> {
-    let mut found = Vec::new();
-    for (kind, content) in records(sheet(stream, index)) {
-        match (kind, two(content, 0), two(content, 2)) {
-            (FORMULA, Some(row), Some(column)) if content.get(6..14) == Some(EMPTY.as_slice()) => {
-                found.push((u32::from(row), u32::from(column)));
-            }
-            (FORMULA | BLOCK, ..) => return Vec::new(),
-            _ => {}
-        }
-    }
-    found
+    let sheet = sheet(stream, index);
+    let formulas = || records(sheet).filter(|(kind, _)| *kind == FORMULA).map(|(_, content)| content);
+    let has = |formula: &[u8], result: &[u8]| formula.get(6..).is_some_and(|rest| rest.starts_with(result));
+    let all = |result: &[u8]| formulas().all(|formula| has(formula, result));
+    let is_blind = all(&POI) || all(&EMPTY) && records(sheet).all(|(kind, _)| kind != BLOCK);
+    let unknown = formulas().filter(|formula| is_blind || has(formula, &JEXCEL));
+    unknown.filter_map(|formula| Some((u32::from(two(formula, 0)?), u32::from(two(formula, 2)?)))).collect()
 }
 
 /// The stream from where a sheet begins; empty if there is none.

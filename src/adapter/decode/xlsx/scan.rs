@@ -45,13 +45,20 @@ pub fn scan(bytes: &[u8], limits: &Limits) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Whether the workbook asks whoever opens it to compute all formulas: its writer has not, and may have put 0 for their results.
+/// Whether the writer may have put 0 for the results of formulas: it asks whoever opens the workbook to compute them, or it is
+/// Apache POI, which does not ask, and there is no other result.
 pub fn is_uncomputed(bytes: &[u8], limits: &Limits) -> bool {
-    let book = || {
-        let mut archive = inflate::open(Cursor::new(bytes), &limits.container).ok()?;
-        Budget::new(limits.container).inflate(&mut archive.by_name("xl/workbook.xml").ok()?).ok()
-    };
-    book().is_some_and(|book| memchr::memmem::find(&book, br#"fullCalcOnLoad="1""#).is_some())
+    let Ok(mut archive) = inflate::open(Cursor::new(bytes), &limits.container) else { return false };
+    let mut budget = Budget::new(limits.container);
+    let mut part = |name: &str| budget.inflate(&mut archive.by_name(name).ok()?).ok();
+    let count = |part: &[u8], text: &str| memchr::memmem::find_iter(part, text).count();
+    if part("xl/workbook.xml").is_some_and(|book| count(&book, r#"fullCalcOnLoad="1""#) > 0) {
+        return true;
+    }
+    part("docProps/app.xml").is_some_and(|about| count(&about, ">Apache POI<") > 0)
+        && (1..=limits.container.entries)
+            .map_while(|number| part(&format!("xl/worksheets/sheet{number}.xml")))
+            .all(|sheet| count(&sheet, "</f><v>") == count(&sheet, "</f><v>0.0<"))
 }
 
 fn text_before(bytes: &[u8], end: usize) -> &str {

@@ -232,3 +232,16 @@ fn a_workbook_of_jexcelapi_is_read() {
     assert_eq!(rows[1], Ok(json!({"NO": "王", "JE": "4"})));
     assert_eq!(crate::decode::xlsx::look::look(include_bytes!("jexcel.xls"), 1).unwrap()[0][0], ["NO", "JE"]);
 }
+
+/// The amount `=1+2` was 0 from Apache POI 3.13 (HSSF and SXSSF), and would be 4 from JExcelApi.
+#[test]
+fn a_result_that_java_has_not_computed_is_none() {
+    let books: [&[u8]; 3] = [include_bytes!("poi.xls"), include_bytes!("poi.xlsx"), include_bytes!("jexcel.xls")];
+    for book in books {
+        assert_eq!(read("columns = ['NO']", book), [Err((2, vec![CELL_ERROR])), Ok(json!({"NO": "王", "JE": "4"}))]);
+    }
+    let mut computed = books[0].to_vec();
+    let formula = computed.windows(4).position(|head| head == [6, 0, 29, 0]).unwrap();
+    computed[formula + 10..formula + 18].copy_from_slice(&3.0_f64.to_le_bytes());
+    assert_eq!(read("columns = ['NO']", &computed)[0], Ok(json!({"NO": "A", "JE": "3"})));
+}
