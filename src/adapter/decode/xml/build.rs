@@ -1,11 +1,11 @@
 //! One row: events of the parser become its data.
 
-use quick_xml::events::{BytesRef, BytesStart};
+use quick_xml::events::BytesStart;
 use serde_json::{Map, Value};
 
 use super::{
     DEPTH, MOST_ELEMENTS, ROW_DEPTH, Rules, SYNTAX,
-    values::{attributes, check, resolve},
+    values::{attributes, check},
 };
 use crate::decode::ROW_TOO_LONG;
 use base::{error::Fault, json};
@@ -181,13 +181,6 @@ impl<'r> Builder<'r> {
                 (None, Some(frame)) => frame.text.push_str(text),
                 (None, None) => {}
             },
-            Err(fault) => self.refuse(fault),
-        }
-    }
-
-    pub fn reference(&mut self, reference: &BytesRef<'_>) {
-        match resolve(reference) {
-            Ok(c) => self.text(c.encode_utf8(&mut [0; 4])),
             Err(fault) => self.refuse(fault),
         }
     }

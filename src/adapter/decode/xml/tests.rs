@@ -222,3 +222,14 @@ fn a_list_of_another_name_in_the_place_of_the_rows_is_told() {
     let empty = list("<town><info no='1'/></town><town><info no='2'/></town>");
     assert!(read(&groups, empty.as_bytes()).unwrap().is_empty(), "each has one");
 }
+
+/// As Axis 1.4 writes 王𠮷. One such name in the text of a SOAP answer cost its whole page.
+#[test]
+fn the_halves_of_a_rare_character_are_one() {
+    let name = "&#x738B;&#xD842;&#xDFB7;";
+    let rows = format!("<by>{name}</by><item><a>{name}</a><b>&#55362;&#57271;</b></item>");
+    check(&list(&rows), &[Ok(json!({"a": "王𠮷", "b": "𠮷"}))]);
+    for alone in ["&#xD842;", "&#xDFB7;", "&#xD842;x&#xDFB7;", "&#xD842;&lt;", "&#xDFB7;&#xD842;", "&#xD842;<b/>&#xDFB7;"] {
+        check(&list(&format!("<item>{alone}</item><item><a>{name}</a></item>")), &[Err((1, SYNTAX)), Ok(json!({"a": "王𠮷"}))]);
+    }
+}

@@ -3,7 +3,7 @@
 use quick_xml::{
     Error, XmlVersion,
     escape::EscapeError,
-    events::{BytesRef, BytesStart},
+    events::{BytesRef, BytesStart, Event},
 };
 
 use super::{ATTRIBUTES, ENTITY, MOST_ATTRIBUTES, SYNTAX, text::MISFIT};
@@ -35,11 +35,51 @@ pub fn attributes(
     Ok(())
 }
 
+/// The references of a text. Axis writes a rare character as the two halves that it has in Java: `&#xD842;&#xDFB7;`.
+#[derive(Default)]
+pub struct References {
+    first: Option<u16>,
+}
+
+impl References {
+    /// Sees every event; gives the character that ends with it, if it is a reference.
+    ///
+    /// # Errors
+    /// A reference names nothing, or half a character stands alone.
+    pub fn see(&mut self, event: &Event<'_>) -> Result<Option<char>, Fault> {
+        let first = self.first.take();
+        let Event::GeneralRef(reference) = event else { return first.map_or(Ok(None), |_| Err(no_character())) };
+        match (first, half(reference)) {
+            (None, None) => resolve(reference).map(Some),
+            (None, Some(first)) => {
+                self.first = Some(first);
+                Ok(None)
+            }
+            (Some(first), second) => {
+                let whole = second.and_then(|second| char::decode_utf16([first, second]).next()?.ok());
+                whole.map(Some).ok_or_else(no_character)
+            }
+        }
+    }
+}
+
+/// The number in a reference, if it is a surrogate of UTF-16.
+fn half(reference: &BytesRef<'_>) -> Option<u16> {
+    let name: &str = reference.as_ref();
+    let number = name.strip_prefix('#')?;
+    let (digits, radix) = number.strip_prefix('x').map_or((number, 10), |digits| (digits, 16));
+    u16::from_str_radix(digits, radix).ok().filter(|unit| (0xd800..0xe000).contains(unit))
+}
+
+fn no_character() -> Fault {
+    Fault::new(SYNTAX, "a character reference names no character")
+}
+
 /// The character of `&lt;` or `&#1234;`.
-pub fn resolve(reference: &BytesRef<'_>) -> Result<char, Fault> {
+fn resolve(reference: &BytesRef<'_>) -> Result<char, Fault> {
     match reference.resolve_char_ref() {
         Ok(Some(c)) => Ok(c),
-        Err(_) => Err(Fault::new(SYNTAX, "a character reference names no character")),
+        Err(_) => Err(no_character()),
         Ok(None) => match reference.as_ref() {
             "lt" => Ok('<'),
             "gt" => Ok('>'),

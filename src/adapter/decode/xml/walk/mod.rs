@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quick_xml::{Error, XmlVersion, events::BytesStart};
 use serde_json::{Map, Value};
 
-use super::{Rules, SYNTAX, TOKEN_BYTES, TOO_LARGE, build::Usual, events::Events, misfit, text::Stop};
+use super::{Rules, SYNTAX, TOKEN_BYTES, TOO_LARGE, build::Usual, events::Events, misfit, text::Stop, values::References};
 use crate::decode::{BadRow, Decoded, UNREADABLE};
 use base::error::Fault;
 use map::data::Facts;
@@ -52,6 +52,7 @@ pub struct Walker {
     /// The start tag of the row that comes next.
     first: Option<BytesStart<'static>>,
     usual: Usual,
+    references: References,
     over: bool,
 }
 
@@ -88,6 +89,7 @@ impl Walker {
             misfits: 0,
             first: None,
             usual: Usual::default(),
+            references: References::default(),
             over: false,
         }
     }

@@ -8,7 +8,7 @@ use super::{
         events::Events,
         misfit,
         text::MISFIT,
-        values::{attributes, resolve},
+        values::attributes,
     },
     FACT_BYTES, NAME_BYTES, Step, Walker, XML, broken, keep,
 };
@@ -37,6 +37,9 @@ impl Walker {
     }
 
     fn see(&mut self, event: &Event<'_>) -> Result<Step, Fault> {
+        if let Some(c) = self.references.see(event)? {
+            self.text(c.encode_utf8(&mut [0; 4]))?;
+        }
         match event {
             Event::Decl(declaration) => self.declared(declaration)?,
             Event::DocType(_) => {
@@ -47,12 +50,8 @@ impl Walker {
             Event::End(_) => self.close(),
             Event::Text(text) => self.text(&text.xml_content(XML))?,
             Event::CData(text) => self.text(&text.xml_content(XML))?,
-            Event::GeneralRef(reference) => {
-                let c = resolve(reference)?;
-                self.text(c.encode_utf8(&mut [0; 4]))?;
-            }
             Event::Eof => return self.end(),
-            Event::Empty(_) | Event::Comment(_) | Event::PI(_) => {}
+            Event::GeneralRef(_) | Event::Empty(_) | Event::Comment(_) | Event::PI(_) => {}
         }
         Ok(Step::More)
     }

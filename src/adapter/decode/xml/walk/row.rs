@@ -77,7 +77,12 @@ impl Walker {
     }
 
     /// One event of a row; true at its end.
-    fn take(&self, builder: &mut Builder<'_>, event: &Event<'_>) -> Result<bool, Fault> {
+    fn take(&mut self, builder: &mut Builder<'_>, event: &Event<'_>) -> Result<bool, Fault> {
+        match self.references.see(event) {
+            Ok(None) => {}
+            Ok(Some(c)) => builder.text(c.encode_utf8(&mut [0; 4])),
+            Err(fault) => builder.refuse(fault),
+        }
         match event {
             Event::Start(start) => {
                 if start.name().as_ref().len() > NAME_BYTES {
@@ -95,11 +100,10 @@ impl Walker {
                 text => builder.text(&text),
             },
             Event::CData(text) => builder.text(&text.xml_content(XML)),
-            Event::GeneralRef(reference) => builder.reference(reference),
             Event::Eof => return Err(Fault::new(SYNTAX, "the document ends in the midst of a row")),
             Event::DocType(_) => return Err(Fault::new(DTD, "the document has a DTD in the midst of a row")),
             Event::Decl(_) => return Err(Fault::new(SYNTAX, "an XML declaration stands in the midst of a row")),
-            Event::Empty(_) | Event::Comment(_) | Event::PI(_) => {}
+            Event::GeneralRef(_) | Event::Empty(_) | Event::Comment(_) | Event::PI(_) => {}
         }
         Ok(false)
     }
