@@ -219,6 +219,13 @@ impl<'r> Builder<'r> {
     /// The innermost element has ended: it becomes a field of its parent.
     fn fold(&mut self) {
         let Some(mut frame) = self.frames.pop() else { return };
+        // .NET marks a text of blanks so: it is a text like those of the other rows.
+        if frame.members.len() == 1
+            && frame.members.get("@space").is_some_and(|space| space == "preserve")
+            && frame.text.trim().is_empty()
+        {
+            frame.members.clear();
+        }
         let value = if frame.nil {
             Value::Null
         } else if frame.members.is_empty() {

@@ -233,3 +233,9 @@ fn the_halves_of_a_rare_character_are_one() {
         check(&list(&format!("<item>{alone}</item><item><a>{name}</a></item>")), &[Err((1, SYNTAX)), Ok(json!({"a": "王𠮷"}))]);
     }
 }
+
+/// As `DataSet.WriteXml` writes a column of blanks. It was an object without a text.
+#[test]
+fn blanks_that_are_preserved_are_a_text() {
+    check(&list("<item><V xml:space=\"preserve\"> </V></item>"), &[Ok(json!({"V": " "}))]);
+}
