@@ -275,3 +275,15 @@ fn what_must_be_signed_is_named() {
     bare.headers.insert("signature", HeaderValue::from_static("other=:AAAA:"));
     assert_eq!(judge(&bare, public.as_ref(), NOW), Err(Error::Unreadable("signature")));
 }
+
+/// Key and signature of Bouncy Castle 1.72, from an `ECParameterSpec` with the numbers of SM2. The key was refused.
+#[test]
+fn a_key_of_sm2_may_spell_out_its_curve() {
+    let key = "MIIBMzCB7AYHKoZIzj0CATCB4AIBATAsBgcqhkjOPQEBAiEA/////v////////////////////8AAAAA//////////8wRAQg/////v//\
+               //////////////////8AAAAA//////////wEICjp+p6dn140TVqeS89lCafzl4n1FauPkt28vUFNlA6TBEEEMsSuLB8ZgRlfmQRGajnJ\
+               lI/jC7/yZgvhcVpFiTNMdMe8Nzai9PZ3nFm9zuNraSFT0KmHfMYqR0AC3zLlITnwoAIhAP////7///////////////9yA99rIcYFK1O7\
+               9Ak51UEjAgEBA0IABBpU/dtL3JU8xKgrPJTLlM4vPPvYgPBYfFNo4/JoQE0tI3W+kPnxoEFsqikruYjqE/Wptgn3LCxLQDKvJIbwFfU=";
+    let key = algorithm::public(&format!("-----BEGIN PUBLIC KEY-----\n{key}\n-----END PUBLIC KEY-----")).unwrap();
+    let signature = "A4Dg/nvKh98oEHC4pfFyzeQijFnaWlzq4s+yVzLh2lnSyWcmg3Kvj8vE6le4rpz8dNh3r8JT+XvzRSgjkWhJrA==";
+    assert!(key.verify(b"text", &STANDARD.decode(signature).unwrap()));
+}

@@ -33,13 +33,22 @@ pub fn public(text: &str) -> Result<Box<dyn Verify>, Fault> {
 }
 
 /// The heads of SubjectPublicKeyInfo of the three algorithms in DER: what follows is the key itself.
-const HEADS: [(Algorithm, &str); 5] = [
+const HEADS: [(Algorithm, &str); 6] = [
     (Algorithm::Ed25519, "302a300506032b6570032100"),
     (Algorithm::EcdsaP256, "3059301306072a8648ce3d020106082a8648ce3d030107034200"),
     (Algorithm::Sm2, "3059301306072a8648ce3d020106082a811ccf5501822d034200"),
     // With a compressed point.
     (Algorithm::EcdsaP256, "3039301306072a8648ce3d020106082a8648ce3d030107032200"),
     (Algorithm::Sm2, "3039301306072a8648ce3d020106082a811ccf5501822d032200"),
+    // With the numbers of the curve in place of its name, as Bouncy Castle writes a key that was made from them.
+    (
+        Algorithm::Sm2,
+        "308201333081ec06072a8648ce3d02013081e0020101302c06072a8648ce3d0101022100fffffffeffffffffffffffffffff\
+         ffffffffffff00000000ffffffffffffffff30440420fffffffeffffffffffffffffffffffffffffffff00000000ffffffff\
+         fffffffc042028e9fa9e9d9f5e344d5a9e4bcf6509a7f39789f515ab8f92ddbcbd414d940e9304410432c4ae2c1f1981195f\
+         9904466a39c9948fe30bbff2660be1715a4589334c74c7bc3736a2f4f6779c59bdcee36b692153d0a9877cc62a474002df32\
+         e52139f0a0022100fffffffeffffffffffffffffffffffff7203df6b21c6052b53bbf40939d54123020101034200",
+    ),
 ];
 
 fn from_der(der: &[u8]) -> Option<Box<dyn Verify>> {
