@@ -3,13 +3,7 @@
 use quick_xml::events::{BytesDecl, BytesStart, Event};
 
 use super::{
-    super::{
-        DECLARED, DEEPEST, DEPTH, DTD, PATH, SYNTAX, TOO_LARGE,
-        events::Events,
-        misfit,
-        text::MISFIT,
-        values::attributes,
-    },
+    super::{DECLARED, DEEPEST, DEPTH, DTD, PATH, SYNTAX, TOO_LARGE, events::Events, misfit, text::MISFIT, values::attributes},
     FACT_BYTES, NAME_BYTES, Step, Walker, XML, broken, keep,
 };
 use crate::decode::{BadRow, charset::Charset};
