@@ -83,7 +83,8 @@ pub fn open(bytes: &[u8]) -> Result<Xls<Cursor<&[u8]>>, Fault> {
     Xls::new_with_options(Cursor::new(bytes), options).map_err(|_| broken())
 }
 
-/// Whether it has the properties of a document: spreadsheets write them, and they compute their formulas.
+/// Whether it has the properties of a document: spreadsheets write them, and they compute their formulas. Those of `JExcelApi`, which
+/// does not compute, are out of order and not found.
 pub fn has_summary(bytes: &[u8]) -> bool {
     CompoundFile::open(Cursor::new(bytes)).is_ok_and(|file| file.is_stream("/\u{5}SummaryInformation"))
 }

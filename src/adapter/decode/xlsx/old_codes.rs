@@ -40,13 +40,13 @@ pub fn of_sheet(stream: &[u8], index: usize) -> Codes {
 }
 
 /// The places of formulas whose results are what their writer puts there without computing. An empty text and 0 may be true results:
-/// they count only where the sheet has no other, and the empty text only where the rows have no index, as with xlwt.
+/// 0 counts only where the workbook has no other, the empty text where the sheet has no other and no index of rows, as with xlwt.
 pub fn uncomputed(stream: &[u8], index: usize) -> Vec<(u32, u32)> {
     let sheet = sheet(stream, index);
     let formulas = || records(sheet).filter(|(kind, _)| *kind == FORMULA).map(|(_, content)| content);
     let has = |formula: &[u8], result: &[u8]| formula.get(6..).is_some_and(|rest| rest.starts_with(result));
-    let all = |result: &[u8]| formulas().all(|formula| has(formula, result));
-    let is_blind = all(&POI) || all(&EMPTY) && records(sheet).all(|(kind, _)| kind != BLOCK);
+    let is_blind = all_records(stream).all(|(kind, content)| kind != FORMULA || has(content, &POI))
+        || (formulas().all(|formula| has(formula, &EMPTY)) && records(sheet).all(|(kind, _)| kind != BLOCK));
     let unknown = formulas().filter(|formula| is_blind || has(formula, &JEXCEL));
     unknown.filter_map(|formula| Some((u32::from(two(formula, 0)?), u32::from(two(formula, 2)?)))).collect()
 }
@@ -59,9 +59,13 @@ fn sheet(stream: &[u8], index: usize) -> &[u8] {
 }
 
 /// Kinds and contents up to the end of a part of the stream.
-fn records(mut rest: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
+fn records(part: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
+    all_records(part).take_while(|(kind, _)| *kind != END)
+}
+
+fn all_records(mut rest: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     std::iter::from_fn(move || {
-        let (kind, content, after) = record(rest).filter(|(kind, ..)| *kind != END)?;
+        let (kind, content, after) = record(rest)?;
         rest = after;
         Some((kind, content))
     })

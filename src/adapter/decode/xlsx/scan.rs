@@ -55,10 +55,20 @@ pub fn is_uncomputed(bytes: &[u8], limits: &Limits) -> bool {
     if part("xl/workbook.xml").is_some_and(|book| count(&book, r#"fullCalcOnLoad="1""#) > 0) {
         return true;
     }
-    part("docProps/app.xml").is_some_and(|about| count(&about, ">Apache POI<") > 0)
-        && (1..=limits.container.entries)
-            .map_while(|number| part(&format!("xl/worksheets/sheet{number}.xml")))
-            .all(|sheet| count(&sheet, "</f><v>") == count(&sheet, "</f><v>0.0<"))
+    if part("docProps/app.xml").is_none_or(|about| count(&about, ">Apache POI<") == 0) {
+        return false;
+    }
+    let (mut results, mut zeros) = (0, 0);
+    for index in 0..archive.len() {
+        let Ok(mut entry) = archive.by_index(index) else { return false };
+        if entry.name_raw().starts_with(b"xl/worksheets/") {
+            let Ok(sheet) = budget.inflate(&mut entry) else { return false };
+            results += count(&sheet, "</f><v>");
+            // A spreadsheet that has saved it since may leave the name of the writer, and writes `0`.
+            zeros += count(&sheet, "</f><v>0.0<");
+        }
+    }
+    zeros > 0 && zeros == results
 }
 
 fn text_before(bytes: &[u8], end: usize) -> &str {

@@ -225,23 +225,48 @@ fn rows_that_are_kept_from_the_verification_are_those_of_the_same_workbook() {
     }
 }
 
-/// Every workbook of Java's JExcelApi 2.6.12 was refused: its directory is out of order, and it names a Western code page.
+/// Written by Java's JExcelApi 2.6.12: a header, a row with the amount `=1+2`, a row with a Chinese key and the amount 4.
+const JEXCEL: &[u8] = include_bytes!("jexcel.xls");
+/// The same, written by Apache POI 3.13 with HSSF and with SXSSF.
+const POI_XLS: &[u8] = include_bytes!("poi.xls");
+const POI_XLSX: &[u8] = include_bytes!("poi.xlsx");
+
+/// Every workbook of JExcelApi was refused: its directory is out of order, and it names a Western code page.
 #[test]
 fn a_workbook_of_jexcelapi_is_read() {
-    let rows = read("columns = ['NO']\nsheet = '名单'", include_bytes!("jexcel.xls"));
+    let rows = read("columns = ['NO']\nsheet = '名单'", JEXCEL);
     assert_eq!(rows[1], Ok(json!({"NO": "王", "JE": "4"})));
-    assert_eq!(crate::decode::xlsx::look::look(include_bytes!("jexcel.xls"), 1).unwrap()[0][0], ["NO", "JE"]);
+    assert_eq!(crate::decode::xlsx::look::look(JEXCEL, 1).unwrap()[0][0], ["NO", "JE"]);
 }
 
-/// The amount `=1+2` was 0 from Apache POI 3.13 (HSSF and SXSSF), and would be 4 from JExcelApi.
+/// The amount `=1+2` was 0 from Apache POI, and would be 4 from JExcelApi.
 #[test]
 fn a_result_that_java_has_not_computed_is_none() {
-    let books: [&[u8]; 3] = [include_bytes!("poi.xls"), include_bytes!("poi.xlsx"), include_bytes!("jexcel.xls")];
-    for book in books {
+    for book in [POI_XLS, POI_XLSX, JEXCEL] {
         assert_eq!(read("columns = ['NO']", book), [Err((2, vec![CELL_ERROR])), Ok(json!({"NO": "王", "JE": "4"}))]);
     }
-    let mut computed = books[0].to_vec();
+    let mut computed = POI_XLS.to_vec();
     let formula = computed.windows(4).position(|head| head == [6, 0, 29, 0]).unwrap();
     computed[formula + 10..formula + 18].copy_from_slice(&3.0_f64.to_le_bytes());
     assert_eq!(read("columns = ['NO']", &computed)[0], Ok(json!({"NO": "A", "JE": "3"})));
+}
+
+#[test]
+fn a_zero_of_poi_is_believed_where_something_has_computed() {
+    let first = |result: &str, other: &str| {
+        let rows = format!(r#"<row r="2"><c r="A2"><f>1-1</f>{result}</c></row>"#);
+        let about = "<Properties><Application>Apache POI</Application></Properties>";
+        // The second sheet was removed.
+        let parts = [("docProps/app.xml", about.as_bytes()), ("xl/worksheets/sheet3.xml", other.as_bytes())];
+        read("columns = ['A']", &raw(&sheet(&rows), &parts)).remove(0)
+    };
+    assert_eq!(first("<v>0.0</v>", "<c/>"), Err((2, vec![CELL_ERROR])));
+    for (result, other) in [("<v>0.0</v>", "<c><f>1+2</f><v>3.0</v></c>"), ("<v>0</v>", "<c/>"), ("\n<v>0</v>", "<c/>")] {
+        assert_eq!(first(result, other), Ok(json!({"A": "0"})), "{result} {other}");
+    }
+    let mut stream = old::stream(POI_XLS, &Limits::of(&Options::default())).unwrap();
+    assert_eq!(old_codes::uncomputed(&stream, 0), [(1, 1)]);
+    // A formula behind the end of the sheet, with another result.
+    stream.extend([6, 0, 20, 0].into_iter().chain([1; 20]));
+    assert!(old_codes::uncomputed(&stream, 0).is_empty());
 }
