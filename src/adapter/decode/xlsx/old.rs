@@ -22,6 +22,9 @@ use base::error::Fault;
 const MAGIC: &[u8] = b"\xd0\xcf\x11\xe0";
 /// Cells between the first and the last one, of all sheets.
 const AREA: u64 = 3_000_000;
+/// The record in which a sheet declares its size, and twice the cells that a sheet can have.
+const DIMENSIONS: u16 = 0x0200;
+const DECLARED: u64 = 2 * 65_536 * 256;
 /// Records that begin a part of the stream, and that say it is encrypted.
 const BEGIN: u16 = 0x0809;
 const PASSWORD: u16 = 0x002f;
@@ -112,6 +115,7 @@ pub fn scan(stream: &[u8], limits: &Limits) -> Result<(), Fault> {
         rest = after;
         match kind {
             PASSWORD => return Err(password()),
+            DIMENSIONS if declared(record).is_some_and(|size| size > DECLARED) => return Err(broken()),
             BEGIN => area += std::mem::take(&mut sheet).size(),
             kind if CELLS.contains(&kind) => {
                 cells += 1;
@@ -127,6 +131,16 @@ pub fn scan(stream: &[u8], limits: &Limits) -> Result<(), Fault> {
         }
     }
     Ok(())
+}
+
+/// The cells for which the library asks for memory at once; where it gets none, the process ends. Rows had two bytes before Excel 97.
+fn declared(record: &[u8]) -> Option<u64> {
+    let number = |at: usize, bytes: usize| {
+        record.get(at..at + bytes).map(|field| field.iter().rev().fold(0_u32, |sum, byte| (sum << 8) | u32::from(*byte)))
+    };
+    let width = if record.len() == 10 { 2 } else { 4 };
+    let (first, end, columns) = (number(0, width)?, number(width, width)?, number(2 * width + 2, 2)?);
+    (end > 0).then(|| u64::from(end.wrapping_sub(first)) * u64::from(columns))
 }
 
 /// What the cells of a sheet span.
