@@ -229,6 +229,8 @@ fn the_halves_of_a_rare_character_are_one() {
     let name = "&#x738B;&#xD842;&#xDFB7;";
     let rows = format!("<by>{name}</by><item><a>{name}</a><b>&#55362;&#57271;</b></item>");
     check(&list(&rows), &[Ok(json!({"a": "王𠮷", "b": "𠮷"}))]);
+    let rows = format!("<item a='{name}x&amp;#xD842;&lt;{name}'/><item a='&#xD842;x&#xDFB7;'/><item a='&#xDFB7;&#xD842;'/>");
+    check(&list(&rows), &[Ok(json!({"@a": "王𠮷x&#xD842;<王𠮷"})), Err((2, SYNTAX)), Err((3, SYNTAX))]);
     for alone in ["&#xD842;", "&#xDFB7;", "&#xD842;x&#xDFB7;", "&#xD842;&lt;", "&#xDFB7;&#xD842;", "&#xD842;<b/>&#xDFB7;"] {
         check(&list(&format!("<item>{alone}</item><item><a>{name}</a></item>")), &[Err((1, SYNTAX)), Ok(json!({"a": "王𠮷"}))]);
     }

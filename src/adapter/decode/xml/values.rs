@@ -21,9 +21,12 @@ pub fn attributes(
             let fault = Fault::new(ATTRIBUTES, "an element has too many attributes");
             return Err(fault.expected(format!("at most {MOST_ATTRIBUTES}")));
         }
-        let attribute = attribute.map_err(|_| Fault::new(SYNTAX, "an attribute is not well-formed"))?;
+        let mut attribute = attribute.map_err(|_| Fault::new(SYNTAX, "an attribute is not well-formed"))?;
         if attribute.key.as_namespace_binding().is_some() {
             continue;
+        }
+        if attribute.value.contains("&#") {
+            attribute.value = joined(&attribute.value).into();
         }
         let value = attribute.normalized_value(XmlVersion::Implicit1_0).map_err(|error| match error {
             Error::Escape(EscapeError::UnrecognizedEntity(..) | EscapeError::TooManyNestedEntities) => unknown_entity(),
@@ -55,18 +58,37 @@ impl References {
                 self.first = Some(first);
                 Ok(None)
             }
-            (Some(first), second) => {
-                let whole = second.and_then(|second| char::decode_utf16([first, second]).next()?.ok());
-                whole.map(Some).ok_or_else(no_character)
-            }
+            (Some(first), second) => second.and_then(|second| whole(first, second)).map(Some).ok_or_else(no_character),
         }
     }
 }
 
+/// The text of an attribute with characters in the place of such pairs. All other references stay.
+fn joined(raw: &str) -> String {
+    let mut parts = raw.split('&').peekable();
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    while let Some(part) = parts.next() {
+        let pair = parts.peek().copied().and_then(|next| {
+            let (second, rest) = next.split_once(';')?;
+            Some((whole(half(part.strip_suffix(';')?)?, half(second)?)?, rest))
+        });
+        let (c, rest) = pair.unwrap_or(('&', part));
+        text.push(c);
+        text.push_str(rest);
+        if pair.is_some() {
+            parts.next();
+        }
+    }
+    text
+}
+
+fn whole(first: u16, second: u16) -> Option<char> {
+    char::decode_utf16([first, second]).next()?.ok()
+}
+
 /// The number in a reference, if it is a surrogate of UTF-16.
-fn half(reference: &BytesRef<'_>) -> Option<u16> {
-    let name: &str = reference.as_ref();
-    let number = name.strip_prefix('#')?;
+fn half(reference: &str) -> Option<u16> {
+    let number = reference.strip_prefix('#')?;
     let (digits, radix) = number.strip_prefix('x').map_or((number, 10), |digits| (digits, 16));
     u16::from_str_radix(digits, radix).ok().filter(|unit| (0xd800..0xe000).contains(unit))
 }
