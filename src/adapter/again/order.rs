@@ -3,7 +3,10 @@
 use serde::Serialize;
 use serde_json::Value;
 
-pub use super::asked::{Asked, NOT_ASKED_RIGHT, after_restore, ask};
+pub use super::{
+    asked::{Asked, NOT_ASKED_RIGHT, after_restore, ask},
+    unread::NOT_READ_AGAIN,
+};
 use base::{clock, telemetry::log::blank_numbers};
 use store::{Error, Row, Store, Tx};
 
@@ -64,6 +67,18 @@ pub async fn list(store: &Store, system: Option<&str>, limit: i64) -> Result<Vec
     let sql = format!("SELECT {COLUMNS} FROM reread WHERE $1 = '' OR system = $1 ORDER BY asked_at DESC, id, turn LIMIT $2");
     let rows = store.read(&sql, &[system.unwrap_or_default().into(), limit.into()]).await?;
     Ok(rows.iter().map(order).collect())
+}
+
+/// System and object of the readings that have passed over files, unless a later one has read at least as much to its end.
+///
+/// # Errors
+/// The store failed.
+pub async fn incomplete(store: &Store) -> Result<Vec<(String, String)>, Error> {
+    let sql = "SELECT DISTINCT system, object FROM reread earlier WHERE state = 'stopped' AND reason LIKE $1 AND NOT EXISTS \
+               (SELECT 1 FROM reread later WHERE later.state = 'done' AND later.system = earlier.system AND later.object = earlier.object \
+               AND later.at > earlier.at AND later.since IN ('', earlier.since) AND later.file IN ('', earlier.file))";
+    let rows = store.read(sql, &[format!("{NOT_READ_AGAIN}%").into()]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
 }
 
 /// Ends the readings of a system where they are; how many objects were still to be read. What was sent on stays sent.

@@ -6,7 +6,11 @@ use super::{
     Category::{Partners, Sources},
     Check, Finding, unserved,
 };
-use adapter::{again::audit, source::BELOW_TOTAL, spec::AdapterSpec};
+use adapter::{
+    again::{audit, order},
+    source::BELOW_TOTAL,
+    spec::AdapterSpec,
+};
 use base::{config::Config, error::Code, govern::partner::Partner};
 use store::{
     Store,
@@ -53,6 +57,7 @@ async fn look(url: &str, adapters: &[Arc<AdapterSpec>], partners: &[String]) -> 
     let (paused, found) = (control::look(&store).await, audit::found(&store).await);
     let failed = store.read("SELECT system, reason FROM source_turn WHERE reason <> ''", &[]).await;
     let unserved = unserved::look(&store, partners).await;
+    let incomplete = order::incomplete(&store).await;
     store.close().await;
     let mut findings = unserved?;
     let is_read = |system: &str| adapters.iter().any(|spec| spec.slug.as_str() == system);
@@ -77,7 +82,24 @@ async fn look(url: &str, adapters: &[Arc<AdapterSpec>], partners: &[String]) -> 
         ));
     }
     findings.extend(found?.iter().filter(|one| is_read(&one.system)).flat_map(audited));
+    // What has left the hub can be read by nobody, and would be told for ever.
+    let is_there =
+        |system: &str, object: &str| adapters.iter().any(|spec| spec.slug.as_str() == system && spec.object(object).is_some());
+    for (system, object) in incomplete? {
+        if is_there(&system, &object) {
+            findings.push(passed_over(&system, &object));
+        }
+    }
     Ok(findings)
+}
+
+/// Without the names of the files, which may be those of citizens.
+fn passed_over(name: &str, object: &str) -> Finding {
+    let message = format!("a reading of source `{name}`, object `{object}`, has passed over files that it could not read");
+    let hint = format!(
+        "`civilhub adapter reread {name} --status` names them; make them readable, then `civilhub adapter reread {name}`"
+    );
+    Finding::warn(Sources, order::NOT_READ_AGAIN, message, hint)
 }
 
 fn audited(one: &audit::Found) -> Vec<Finding> {

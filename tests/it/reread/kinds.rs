@@ -75,6 +75,14 @@ async fn a_file_that_always_fails_is_passed_over_and_named() {
     assert_eq!(place.amounts(), "1.00 2.00 4.00 5.00 6.00 8.00");
     let ended = order::list(&place.road.store, None, 1).await.unwrap().remove(0);
     assert!(ended.state == "stopped" && ended.reason.starts_with("CH-3589") && ended.reason.contains(&name), "{ended:?}");
+    // The doctor asks this. A reading of other files does not make up for it.
+    for (file, left) in [(Some("b.csv".to_owned()), vec![(ended.system, ended.object)]), (None, Vec::new())] {
+        place.ask(Asked { file, ..Asked::default() }).await.unwrap();
+        let mut again = Again::new(place.context());
+        while Box::pin(again.step(&folder, &shared)).await.unwrap() == Step::More {}
+        place.road.settle().await;
+        assert_eq!(order::incomplete(&place.road.store).await.unwrap(), left);
+    }
 }
 
 /// The same files come from a server, and somebody has tidied up the archive.
