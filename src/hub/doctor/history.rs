@@ -128,7 +128,10 @@ pub async fn has_records(url: &str) -> bool {
 }
 
 /// None where the store is away, not there or older than the program: that is a finding of its own check.
-async fn ask<T, F: Future<Output = Result<T, store::Error>>>(url: &str, question: impl FnOnce(Store) -> F) -> Option<T> {
+pub(super) async fn ask<T, F: Future<Output = Result<T, store::Error>>>(
+    url: &str,
+    question: impl FnOnce(Store) -> F,
+) -> Option<T> {
     let asked = async {
         let store = opened(url).await.ok()??;
         let answer = question(store.clone()).await;

@@ -20,6 +20,7 @@ mod process;
 mod processes;
 mod proxy;
 mod reach;
+mod roots;
 mod shelf;
 mod sources;
 mod start;
@@ -176,6 +177,7 @@ fn checks(config: &Config, file: Option<&Path>, pre: bool) -> Vec<Check> {
     checks.extend((!pre).then(|| history::archive(config)));
     checks.extend((!pre).then(|| history::lake(config)));
     checks.extend((!pre).then(|| history::gaps(config)));
+    checks.extend((!pre).then(|| roots::check(config)));
     checks.push(pem::check(config, &plans.partners));
     checks.push(Check::new(Category::Schemas, "schemas, adapters and agreements", 20, std::future::ready(plans.findings)));
     checks

@@ -115,15 +115,37 @@ impl Root {
 /// # Errors
 /// When the store fails.
 pub async fn keep(store: &Store, keys: &Keys) -> Result<Vec<Fault>, Error> {
-    let newest = store.read("SELECT seq, root FROM ledger_root ORDER BY seq DESC LIMIT 1", &[]).await?;
-    let seq = newest.first().map_or(0, |row| row.int(0));
-    let last = newest.first().and_then(|row| serde_json::from_str::<Root>(row.str(1)).ok());
+    let (seq, last) = newest(store).await?;
     let (root, faults) = Root::take(store, keys).await?;
     if !root.chains.is_empty() && last.is_none_or(|last| root.is_due(&last)) {
         let sql = "INSERT INTO ledger_root (seq, root) VALUES ($1, $2) ON CONFLICT DO NOTHING";
         store.write(sql, &[seq.saturating_add(1).into(), root.line().into()]).await?;
     }
     Ok(faults)
+}
+
+/// The last root of the store and its number.
+async fn newest(store: &Store) -> Result<(i64, Option<Root>), Error> {
+    let rows = store.read("SELECT seq, root FROM ledger_root ORDER BY seq DESC LIMIT 1", &[]).await?;
+    Ok(rows.first().map_or((0, None), |row| (row.int(0), serde_json::from_str(row.str(1)).ok())))
+}
+
+/// When the oldest row was written that the root of `now` covers and the last one of the store does not, in milliseconds since 1970.
+///
+/// # Errors
+/// When the store fails.
+pub async fn uncovered_since(store: &Store, now: &Root) -> Result<Option<i64>, Error> {
+    let kept = newest(store).await?.1.map(|root| root.chains).unwrap_or_default();
+    let mut times = Vec::new();
+    for end in &now.chains {
+        let covered = kept.iter().find(|known| known.chain == end.chain).map_or(0, |known| known.seq);
+        if covered < end.seq {
+            let sql = "SELECT at FROM ledger WHERE chain = $1 AND seq > $2 ORDER BY seq LIMIT 1";
+            let rows = store.read(sql, &[end.chain.as_str().into(), covered.into()]).await?;
+            times.extend(rows.first().map(|row| row.int(0)));
+        }
+    }
+    Ok(times.into_iter().min())
 }
 
 /// The roots of the store by their numbers; none in the place of one that these keys have not signed.

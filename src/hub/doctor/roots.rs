@@ -1,0 +1,93 @@
+//! The daily root of the ledger: whether the routers keep it, and whether it has every chain.
+
+use super::{Category::Database, Check, Finding, Status, history::ask};
+use base::{
+    clock,
+    config::{Config, keys::Keys},
+    error::Code,
+};
+use people::identity::IdentityKeys;
+use store::{
+    Store,
+    ledger::root::{self, Root},
+    process::{self, Process},
+};
+
+/// Routers run, and rows of the ledger have been in no root for days.
+pub const NO_ROOT: Code = Code::new(8297);
+
+/// A row is in a root when the next day begins; one more day is no reason to call anybody.
+const OVERDUE_MS: i64 = 2 * clock::DAY_MS;
+/// A router tries every minute. Before that old rows are in no root after an upgrade, a restore or a long stop.
+const TRIED_MS: i64 = 10 * 60_000;
+
+pub(super) fn check(config: &Config) -> Check {
+    let (path, url) = (config.key_file(), config.store_url());
+    Check::new(Database, "the roots of the ledger", 20, async move {
+        // Keys that are not there, or are those of another store, are findings of their own checks.
+        let Ok(keys) = Keys::load(&path) else { return Vec::new() };
+        let found = ask(&url, |store| async move {
+            IdentityKeys::of(&keys).fit(&store).await?;
+            let processes = process::list(&store).await?;
+            Box::pin(look(&store, &keys, &processes, clock::millis())).await
+        });
+        found.await.unwrap_or_default()
+    })
+}
+
+async fn look(store: &Store, keys: &Keys, processes: &[Process], now: i64) -> Result<Vec<Finding>, store::Error> {
+    let (root, left_out) = Root::take(store, keys).await?;
+    let mut findings = Vec::new();
+    for fault in &left_out {
+        let told = Finding::fault(Database, fault);
+        let message = format!("a chain is left out of the root of the ledger: {}", told.message);
+        findings.push(Finding { status: Status::Warn, message, ..told });
+    }
+    let has_tried = |process: &Process| process.covers("router") && process.lives() && now - process.started_at > TRIED_MS;
+    if processes.iter().any(has_tried)
+        && let Some(since) = root::uncovered_since(store, &root).await?
+        && now - since > OVERDUE_MS
+    {
+        let message = format!("rows of the ledger from {} on are in no root, though a router runs", clock::day_of(since));
+        let hint = "the log of the routers says why; until then keep the line of `civilhub ledger root` elsewhere every day";
+        findings.push(Finding::warn(Database, NO_ROOT, message, hint));
+    }
+    Ok(findings)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use store::{
+        control::of_operator,
+        ledger::{Kind, chain::note, verify::FORGED},
+    };
+
+    #[tokio::test]
+    async fn a_root_is_missed_only_where_a_router_should_have_kept_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
+        let write = async || {
+            let mut tx = store.begin().await.unwrap();
+            note(&keys.ledger, &mut tx, "operator", &[of_operator(Kind::Reread, "a", serde_json::json!({}))]).await.unwrap();
+            tx.commit().await.unwrap();
+        };
+        let codes = async |process: &Process, now: i64| {
+            let findings = look(&store, &keys, std::slice::from_ref(process), now).await.unwrap();
+            findings.iter().map(|finding| finding.code).collect::<Vec<_>>()
+        };
+        let (router, later) = (Process { role: "router".to_owned(), ..Process::default() }, clock::millis() + 3 * clock::DAY_MS);
+        assert!(codes(&router, later).await.is_empty(), "a new hub");
+        write().await;
+        assert_eq!(codes(&router, later).await, [NO_ROOT]);
+        assert!(codes(&Process { started_at: later, ..router.clone() }, later).await.is_empty(), "just upgraded");
+        assert!(codes(&Process { silent_ms: 60_000, ..router.clone() }, later).await.is_empty(), "the router of a copy");
+        root::keep(&store, &keys).await.unwrap();
+        assert!(codes(&router, later).await.is_empty(), "an idle hub");
+        write().await;
+        assert!(codes(&router, clock::millis() + clock::DAY_MS).await.is_empty(), "the root of the next day takes it");
+        assert_eq!(codes(&router, later).await, [NO_ROOT]);
+        store.write("UPDATE ledger_head SET signature = '00'", &[]).await.unwrap();
+        assert_eq!(codes(&router, later).await, [FORGED]);
+    }
+}
