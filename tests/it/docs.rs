@@ -165,7 +165,6 @@ fn every_code_has_its_title_and_cure_in_chinese() {
 /// Who looks at the size of a store finds each of its tables on the page.
 #[test]
 fn the_page_on_capacity_has_every_table() {
-    let page = fs::read_to_string(root().join("docs/capacity.md")).unwrap();
     let mut tables = BTreeSet::new();
     for (_, sql) in texts("migrations", &[".sql"]) {
         let named = |begin: &str| -> Vec<String> {
@@ -178,8 +177,11 @@ fn the_page_on_capacity_has_every_table() {
         }
     }
     assert!(tables.len() > 100, "{}", tables.len());
-    let missing: Vec<_> = tables.iter().filter(|name| !page.contains(&format!("`{name}`"))).collect();
-    assert!(missing.is_empty(), "{missing:?}");
+    for page in ["capacity.md", "capacity.zh-CN.md"] {
+        let text = fs::read_to_string(root().join("docs").join(page)).unwrap();
+        let missing: Vec<_> = tables.iter().filter(|name| !text.contains(&format!("`{name}`"))).collect();
+        assert!(missing.is_empty(), "{page} lacks {missing:?}");
+    }
 }
 
 /// The console calls states, kinds and roles as the glossary does, in both languages.
