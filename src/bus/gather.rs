@@ -27,7 +27,11 @@ impl Gather {
     /// # Errors
     /// As [`Consumer::next`].
     pub async fn next(&self, consumer: &mut dyn Consumer, cancel: &CancellationToken) -> Result<Vec<Received>, Error> {
-        let batch = consumer.next(self.max, self.wait).await?;
+        let batch = tokio::select! {
+            biased;
+            batch = consumer.next(self.max, self.wait) => batch?,
+            () = cancel.cancelled() => Vec::new(),
+        };
         self.fill(batch, consumer, cancel).await
     }
 
@@ -48,7 +52,6 @@ impl Gather {
                 break;
             }
             let more = consumer.next(self.max - batch.len(), left);
-            // A consumer whose future is dropped has handed out nothing.
             let Some(more) = cancel.run_until_cancelled(more).await else { break };
             batch.extend(more?);
         }
@@ -85,6 +88,21 @@ mod tests {
         }
     }
 
+    /// Who waits it out gets an error.
+    struct Silent;
+
+    #[async_trait::async_trait]
+    impl Consumer for Silent {
+        async fn next(&mut self, _: usize, _: Duration) -> Result<Vec<Received>, Error> {
+            tokio::time::sleep(Duration::from_secs(60)).await;
+            Err(Error::Unreachable("nothing came".to_owned()))
+        }
+
+        async fn settle(&mut self, _: &[(Tag, Settle)]) -> Result<(), Error> {
+            Ok(())
+        }
+    }
+
     #[tokio::test]
     async fn a_trickle_becomes_one_batch() {
         let (mut trickle, cancel) = (Trickle(0), CancellationToken::new());
@@ -96,6 +114,8 @@ mod tests {
         assert!((2..=20).contains(&batch.len()), "until the time is over: {}", batch.len());
         assert_eq!(Gather { linger: Duration::ZERO, ..gather }.next(&mut trickle, &cancel).await.unwrap().len(), 1);
         cancel.cancel();
-        assert_eq!(gather.next(&mut trickle, &cancel).await.unwrap().len(), 1, "a hub that stops does not wait");
+        assert_eq!(gather.next(&mut Silent, &cancel).await.unwrap().len(), 0, "a hub that stops waits for no first one");
+        let begun = trickle.next(1, second).await.unwrap();
+        assert_eq!(gather.fill(begun, &mut trickle, &cancel).await.unwrap().len(), 1, "nor for more");
     }
 }

@@ -152,6 +152,7 @@ pub trait Bus: Send + Sync {
 pub trait Consumer: Send {
     /// Up to `max` messages in queue order: waits up to `wait` for the first, then takes what is there.
     /// An empty answer means that nothing came. [`Error::Unreachable`] means that the consumer is gone: make a new one.
+    /// A future that is dropped has handed out nothing.
     async fn next(&mut self, max: usize, wait: Duration) -> Result<Vec<Received>, Error>;
 
     /// Settles messages; a contiguous run of acks is one frame. Acks are flushed when this returns.

@@ -13,7 +13,7 @@ use base::{
     },
     error::{Code, Fault},
 };
-use bus::{Bus, Queue, Received, Settle};
+use bus::{Bus, Queue, Received, Settle, gather::Gather};
 use store::{
     Error, Store,
     dead::{Letter, State, file},
@@ -23,8 +23,7 @@ use store::{
 /// The broker gave the message up after too many deliveries without an answer.
 pub const GIVEN_UP: Code = Code::new(5305);
 
-const BATCH: usize = 100;
-const WAIT: Duration = Duration::from_secs(2);
+const BATCH: Gather = Gather { max: 100, enough: 100, wait: Duration::from_secs(2), linger: Duration::ZERO };
 const PAUSE: Duration = Duration::from_secs(5);
 
 /// The task of a running hub; ends when cancelled.
@@ -40,7 +39,7 @@ pub async fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: Cancellati
 async fn session(bus: &dyn Bus, store: &Store, keys: &Keys, cancel: &CancellationToken) -> Result<(), String> {
     let mut consumer = bus.consume(&Queue::Dead, 200).await.map_err(|error| error.to_string())?;
     while !cancel.is_cancelled() {
-        let batch = consumer.next(BATCH, WAIT).await.map_err(|error| error.to_string())?;
+        let batch = BATCH.next(consumer.as_mut(), cancel).await.map_err(|error| error.to_string())?;
         if batch.is_empty() {
             continue;
         }

@@ -26,7 +26,7 @@ use store::{Error, latest::Packer, ledger::chain::Chain};
 
 /// Pause before a broken consumer or a failed batch is tried again.
 const PAUSE: Duration = Duration::from_millis(500);
-/// Wait for the first record of a batch; cancellation is noticed after it at the latest.
+/// Wait for the first record of a batch.
 const WAIT: Duration = Duration::from_millis(500);
 
 pub(super) async fn run(router: Arc<Router>, partition: u16, cancel: CancellationToken) {
