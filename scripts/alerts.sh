@@ -10,4 +10,4 @@ if [ -z "$promtool" ]; then
 fi
 cd "$here/../config/alerts"
 "$promtool" check rules civilhub.rules.yaml
-"$promtool" test rules civilhub.tests.yaml
+"$promtool" test rules civilhub.tests.yaml civilhub.days.tests.yaml

@@ -62,8 +62,8 @@ fn rules_speak_of_metrics_and_labels_that_exist() {
 
 #[test]
 fn each_alert_has_a_page_a_case_and_a_severity() {
-    let (rules, cases, page) =
-        (read("config/alerts/civilhub.rules.yaml"), read("config/alerts/civilhub.tests.yaml"), read("docs/alerts.md"));
+    let (rules, page) = (read("config/alerts/civilhub.rules.yaml"), read("docs/alerts.md"));
+    let cases = ["tests", "days.tests"].map(|name| read(&format!("config/alerts/civilhub.{name}.yaml"))).concat();
     let names = alerts(&rules);
     assert!(names.len() > 15);
     assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), names.len(), "a name twice");

@@ -11,9 +11,10 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
-/// Minutes at which is looked what fires; the last one is later than the longest rule waits.
-const LOOKS: [usize; 7] = [8, 12, 18, 30, 75, 120, 1_460];
-const END: usize = 1_470;
+/// Minutes at which is looked what fires.
+const LOOKS: [usize; 6] = [8, 12, 18, 30, 75, 120];
+/// Later than the longest rule waits.
+const NEXT_DAY: usize = 1_460;
 
 type Samples = Vec<(String, f64)>;
 
@@ -44,20 +45,24 @@ impl Story {
 
     /// The alerts that fire within two hours: all but one rule wait no longer.
     pub fn fired(&self) -> BTreeSet<String> {
-        self.fired_at(&LOOKS[..LOOKS.len() - 1])
+        self.fired_at(&LOOKS, 1)
     }
 
     /// All that ever fire.
     pub fn fired_in_a_day(&self) -> BTreeSet<String> {
-        self.fired_at(&LOOKS)
+        // After the first minutes the story goes on evenly, and each step costs promtool all rules.
+        &self.fired() | &self.fired_at(&[NEXT_DAY], 10)
     }
 
-    fn fired_at(&self, looks: &[usize]) -> BTreeSet<String> {
+    /// The rules are evaluated every `step` minutes.
+    fn fired_at(&self, looks: &[usize], step: usize) -> BTreeSet<String> {
         let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("config/alerts/civilhub.rules.yaml");
         let text = fs::read_to_string(&rules).unwrap();
         let names = text.lines().filter_map(|line| line.trim().strip_prefix("- alert: "));
-        let mut cases =
-            format!("rule_files: [{}]\nevaluation_interval: 1m\ntests:\n  - interval: 1m\n    input_series:\n", rules.display());
+        let mut cases = format!(
+            "rule_files: [{}]\nevaluation_interval: {step}m\ntests:\n  - interval: 1m\n    input_series:\n",
+            rules.display()
+        );
         let shown: BTreeSet<&String> = self.0.iter().flat_map(|(_, samples)| samples).map(|(series, _)| series).collect();
         for series in shown {
             let (instance, of_it) = series.split_once(' ').unwrap();
@@ -67,7 +72,7 @@ impl Story {
                 continue;
             }
             let comma = if labels == "}" { "" } else { "," };
-            let values = self.values(series);
+            let values = self.values(series, looks[looks.len() - 1] + 10);
             let _ = writeln!(
                 cases,
                 "      - series: '{name}{{instance=\"{instance}\",job=\"civilhub\"{comma}{labels}'\n        values: '{values}'"
@@ -86,8 +91,8 @@ impl Story {
         said.split("alertname: ").skip(1).map(|rest| rest.split(',').next().unwrap().to_owned()).collect()
     }
 
-    /// In the notation of promtool.
-    fn values(&self, series: &str) -> String {
+    /// In the notation of promtool, up to the minute `until`.
+    fn values(&self, series: &str, until: usize) -> String {
         let of = |samples: &Samples| samples.iter().find(|(name, _)| name == series).map(|(_, value)| *value);
         let is_moment = series.contains("_timestamp_seconds");
         // There, time begins at 0: a moment is told by its age.
@@ -96,7 +101,7 @@ impl Story {
         for (minute, (now, samples)) in self.0.iter().enumerate() {
             values.push(of(samples).map_or_else(|| "_".to_owned(), |value| told(minute, *now, value).to_string()));
         }
-        let left = END - values.len();
+        let left = until - values.len();
         let [.., (before, earlier), (now, last)] = self.0.as_slice() else { return values.join(" ") };
         let Some(value) = of(last) else { return format!("{} _x{left}", values.join(" ")) };
         let grown = value - of(earlier).unwrap_or(0.0);
