@@ -64,7 +64,7 @@ fn rules_speak_of_metrics_and_labels_that_exist() {
 fn each_alert_has_a_page_a_case_and_a_severity() {
     let (rules, page) = (read("config/alerts/civilhub.rules.yaml"), read("docs/alerts.md"));
     let cases = ["tests", "days.tests"].map(|name| read(&format!("config/alerts/civilhub.{name}.yaml"))).concat();
-    let names = alerts(&rules);
+    let (names, real) = (alerts(&rules), read("tests/it/alerts/real.rs"));
     assert!(names.len() > 15);
     assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), names.len(), "a name twice");
     for name in &names {
@@ -72,6 +72,8 @@ fn each_alert_has_a_page_a_case_and_a_severity() {
         assert!(["page", "ticket", "info"].iter().any(|severity| rule.contains(&format!("severity: {severity}\n"))), "{name}");
         assert!(rule.contains(&format!("runbook_url: docs/alerts.md#{}\n", name.to_lowercase())), "{name}");
         assert!(cases.contains(&format!("alertname: {name}\n")), "{name} has no case");
+        let short = name.trim_start_matches("Civilhub");
+        assert!(real.contains(&format!("{short}\"")), "{name} is not fired by a running hub in alerts/real.rs");
         let section = page.split(&format!("### {name}\n")).nth(1).unwrap_or_else(|| panic!("docs/alerts.md has no `### {name}`"));
         let section = section.split("\n##").next().unwrap();
         for part in ["**Means:**", "**Look at:**", "**Do:**"] {

@@ -2,13 +2,14 @@
 
 use std::{collections::BTreeSet, fs, path::Path, time::Duration};
 
+use base::clock;
 use tempfile::TempDir;
 
 use super::story::{Story, scrape};
 use crate::{
     support::{
         broker::Broker,
-        eventually,
+        certificates, eventually,
         hub::{Backends, HubFolder, total},
         postgres::Postgres,
         proxy::{Fault, Proxy},
@@ -70,7 +71,8 @@ async fn a_healthy_hub_is_left_alone_and_each_fault_of_data_and_receivers_is_tol
     story.look(&address).await;
     tokio::time::sleep(Duration::from_secs(3)).await;
     story.look(&address).await;
-    assert_eq!(story.fired_in_a_day(), BTreeSet::new());
+    // The calendar runs out in a healthy hub too.
+    assert_eq!(&story.fired_in_a_day() - &names(["WorkdaysEnd"]), BTreeSet::new());
     drop(_healthy);
 
     // A source that is away, records that nobody may have, records that no schema allows, a load that shrank, a receiver and a
@@ -146,6 +148,49 @@ async fn a_leak_and_an_upgrade_that_stopped_half_way_are_told() {
     }
     let fired = story.fired();
     assert!(fired.is_superset(&names(["Memory", "VersionsDiffer"])), "{fired:?}");
+}
+
+/// An agreement and a certificate with ten days left, records that no router got; then the same hub twenty years later.
+#[tokio::test(flavor = "multi_thread")]
+async fn what_runs_out_and_a_gap_in_the_books_are_told() {
+    script("install.sh", &["prometheus", "libfaketime"]).await;
+    let dir = tempfile::tempdir().unwrap();
+    let mut hub = hub(&dir, Backends::Embedded);
+    let soon = format!("valid_to = \"{}\"", clock::iso_date(clock::today() + time::Duration::days(10)));
+    edit(&dir, "partners/bigdata-platform.toml", |text| {
+        let lines = text.lines().map(|line| if line.starts_with("valid_to = \"2") { soon.as_str() } else { line });
+        lines.collect::<Vec<_>>().join("\n")
+    });
+    certificates::issue(dir.path(), "server", 10);
+    hub.set("CIVILHUB__TLS__LISTEN", "127.0.0.1:0");
+    hub.set("CIVILHUB__TLS__CERTIFICATE", dir.path().join("server.pem").to_str().unwrap());
+    hub.set("CIVILHUB__TLS__KEY", dir.path().join("server.key").to_str().unwrap());
+    assert!(hub.run(&["migrate"]).await.status.success());
+    let store = store::Store::open(&format!("sqlite://{}", hub.data().join("hub.db").display())).await.unwrap();
+    let lost = "INSERT INTO handed_over (system, bookdate, records, refused) VALUES ('funeral', '2017-07-03', 5, 0)";
+    store.write(lost, &[]).await.unwrap();
+    store.close().await;
+    let fired = fired_beside_a_gap(&hub).await;
+    assert!(fired.is_superset(&names(["AgreementEnds", "BooksGap", "CertificateEnds"])), "{fired:?}");
+
+    // The notices that the program knows cannot be taken from it. The loader knows what `$LIB` is.
+    hub.set("LD_PRELOAD", "/usr/$LIB/faketime/libfaketimeMT.so.1");
+    hub.set("FAKETIME", "+7300d");
+    hub.set("DONT_FAKE_MONOTONIC", "1");
+    let fired = fired_beside_a_gap(&hub).await;
+    assert!(fired.is_superset(&names(["CertificateExpires", "WorkdaysEnd"])), "{fired:?}");
+}
+
+/// Starts a hub whose books have a gap, until it shows the gap and its certificate; what fires then.
+async fn fired_beside_a_gap(hub: &HubFolder) -> BTreeSet<String> {
+    let (mut process, address) = start_anew(hub).await;
+    until(&address, "civilhub_books_gap_records", 1.0).await;
+    until(&address, "civilhub_certificate_days_left", f64::MIN).await;
+    let mut story = Story::default();
+    story.look(&address).await;
+    story.look(&address).await;
+    process.kill().await.unwrap();
+    story.fired()
 }
 
 /// Starts the hub again; the process, and where it listens. That may be where the one before did.

@@ -67,8 +67,7 @@ impl Story {
         for series in shown {
             let (instance, of_it) = series.split_once(' ').unwrap();
             let (name, labels) = of_it.split_once('{').unwrap_or((of_it, "}"));
-            // The calendar runs out in a healthy hub too.
-            if !text.contains(name) || name == "civilhub_workdays_days_left" {
+            if !text.contains(name) {
                 continue;
             }
             let comma = if labels == "}" { "" } else { "," };
