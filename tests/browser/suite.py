@@ -910,7 +910,7 @@ class Suite:
                 time.sleep(0.3)
             times.sort()
             told.append(f"{path} {times[10]:.0f}/{times[-1]:.0f} ms")
-            slow += [path] if times[10] > 200 else []
+            slow += [path] if times[18] > 200 else []  # the 95th percentile
         began = time.perf_counter()
         self.hub.run("books")
         told.append(f"civilhub books {time.perf_counter() - began:.2f} s, the start of the program in it")
