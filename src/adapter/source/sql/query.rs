@@ -322,11 +322,17 @@ mod tests {
 
     #[test]
     fn lower_case_columns_are_called_as_the_adapter_calls_them() {
-        let columns = ["id", "t"].map(|name| Column { name: name.to_owned(), kind: "text".to_owned(), gbk: false }).to_vec();
-        let table = Table { columns, ..table(Dialect::Postgres) }.fold(&["ID".to_owned()]);
-        let query = page(&table, ("T", false), &["ID".into()], &Cursor::Start, None, 1);
-        let from = "FROM (SELECT \"id\" AS \"ID\", \"t\" AS \"T\" FROM \"s\".\"t\") source WHERE";
-        assert!(query.sql.contains(from), "{}", query.sql);
+        for (dialect, from) in [
+            (Dialect::Postgres, "FROM (SELECT \"id\" AS \"ID\", \"t\" AS \"T\" FROM \"s\".\"t\") source WHERE"),
+            // Old servers copied the whole table for each page.
+            (Dialect::MySql, "FROM `s`.`t` source WHERE source.`T`"),
+            (Dialect::OldMySql, "FROM `s`.`t` source WHERE source.`T`"),
+        ] {
+            let columns = ["id", "t"].map(|name| Column { name: name.to_owned(), kind: "text".to_owned(), gbk: false }).to_vec();
+            let table = Table { columns, ..table(dialect) }.fold(&["ID".to_owned()]);
+            let query = page(&table, ("T", false), &["ID".into()], &Cursor::Start, None, 1);
+            assert!(table.has("ID") && query.sql.contains(from), "{}", query.sql);
+        }
     }
 
     #[test]

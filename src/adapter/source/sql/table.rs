@@ -48,7 +48,8 @@ impl Table {
     /// What a statement reads from: the table, with the columns called as here.
     pub fn relation(&self) -> String {
         let (table, quote) = (self.dialect.quote_table(&self.name), |name: &str| self.dialect.quote(name));
-        if !self.folded {
+        // To MySQL the names of columns have no case. Before 5.7 it would copy the whole table for each statement with a subquery here.
+        if !self.folded || matches!(self.dialect, Dialect::MySql | Dialect::OldMySql) {
             return format!("{table} {SOURCE}");
         }
         let column = |column: &Column| format!("{} AS {}", quote(&column.name.to_lowercase()), quote(&column.name));
