@@ -105,6 +105,11 @@ impl Input for InFolder {
 /// # Errors
 /// When the folder cannot be listed.
 pub fn companion(folder: &Path, name: &str, ending: &str) -> io::Result<Option<String>> {
+    // Listed for each of its files, a folder would take quadratic time.
+    let is_there = |other: &String| fs::symlink_metadata(folder.join(other)).is_ok_and(|file| file.is_file());
+    if let Some(other) = likely(name, ending).into_iter().find(is_there) {
+        return Ok(Some(other));
+    }
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         if let Ok(other) = entry.file_name().into_string()
@@ -115,6 +120,19 @@ pub fn companion(folder: &Path, name: &str, ending: &str) -> io::Result<Option<S
         }
     }
     Ok(None)
+}
+
+/// How the file that belongs to `name` is mostly called.
+fn likely(name: &str, ending: &str) -> Vec<String> {
+    let own = with_digest(name).map_or(name, |(own, _)| own);
+    let Some((stem, end)) = own.rsplit_once('.') else { return Vec::new() };
+    let mut endings = [ending.to_owned(), ending.to_ascii_uppercase()];
+    // A share that knows no case has both.
+    if end == end.to_ascii_uppercase() {
+        endings.reverse();
+    }
+    let named = |ending: &String| format!("{stem}.{ending}{}", &name[own.len()..]);
+    endings.iter().map(named).filter(|other| belongs(other, name, ending)).collect()
 }
 
 /// Characters of a digest behind the name of a file.
@@ -184,6 +202,21 @@ mod tests {
     fn a_bare_name_lies_in_the_working_folder() {
         let file = InFolder::new(File::open("/dev/null").unwrap(), PathBuf::from("T.DBF"));
         assert!(file.beside("fpt").unwrap().is_none());
+    }
+
+    /// The archive was listed three times for each table in it, every night.
+    #[test]
+    fn a_companion_is_tried_by_its_name_before_the_folder_is_listed() {
+        assert_eq!(likely("TK1.DBF", "fpt"), ["TK1.FPT", "TK1.fpt"]);
+        assert_eq!(likely("a.b.dbf.0123456789abcdef", "fpt"), ["a.b.fpt.0123456789abcdef", "a.b.FPT.0123456789abcdef"]);
+        assert!(likely("a.FPT", "fpt").is_empty() && likely("a", "fpt").is_empty());
+        let folder = tempfile::tempdir().unwrap();
+        for name in ["a.fpt", "B.Fpt"] {
+            fs::write(folder.path().join(name), "").unwrap();
+        }
+        std::os::unix::fs::symlink("a.fpt", folder.path().join("link.fpt")).unwrap();
+        let found = ["a.dbf", "b.dbf", "link.dbf"].map(|name| companion(folder.path(), name, "fpt").unwrap());
+        assert_eq!(found, [Some("a.fpt".to_owned()), Some("B.Fpt".to_owned()), None]);
     }
 
     /// `adapter reread` passed such a file over, and was done.
