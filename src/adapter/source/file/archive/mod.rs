@@ -96,9 +96,19 @@ impl Archive {
         // The order of the archive is that of whoever packed it: by name it is the same when it is packed anew.
         entries.sort();
         let wanted = |name: &String| self.files.iter().any(|glob| matches(glob, last_part(name)));
-        let members = entries.iter().filter(|(name, _)| wanted(name)).cloned().collect();
-        Ok(Opened { zip, entries, members, budget: Budget::new(limits), second: self.inner.companion() })
+        let members: Vec<(String, usize)> = entries.iter().filter(|(name, _)| wanted(name)).cloned().collect();
+        let second = self.inner.companion();
+        let seconds = second.map(|ending| seconds(&entries, &members, ending)).unwrap_or_default();
+        Ok(Opened { zip, members, seconds, budget: Budget::new(limits), second })
     }
+}
+
+/// For each member the entry with an ending that belongs to it; of several the first. `entries` are sorted.
+fn seconds(entries: &[(String, usize)], members: &[(String, usize)], ending: &str) -> Vec<Option<usize>> {
+    let names: Vec<String> = entries.iter().rev().map(|(name, _)| name.clone()).collect();
+    let pairs = beside::Seconds::of(&names, ending);
+    let entry = |name: &str| entries[entries.partition_point(|(other, _)| other.as_str() < name)].1;
+    members.iter().map(|(name, _)| pairs.find(name).map(entry)).collect()
 }
 
 impl Format for Archive {
@@ -133,10 +143,10 @@ impl Format for Archive {
 /// An archive whose names have been looked at.
 struct Opened<R> {
     zip: ZipArchive<BufReader<R>>,
-    /// All files, by name.
-    entries: Vec<(String, usize)>,
-    /// Those that fit `files`. Litter among them is not read but keeps its number, by which a reading is resumed.
+    /// Files that fit `files`, by name. Litter among them is not read but keeps its number, by which a reading is resumed.
     members: Vec<(String, usize)>,
+    /// What belongs to each of them; empty where files do not come in pairs.
+    seconds: Vec<Option<usize>>,
     budget: Budget,
     second: Option<&'static str>,
 }
@@ -144,9 +154,7 @@ struct Opened<R> {
 impl<R: Read + Seek> Opened<R> {
     /// Inflates a member and what belongs to it.
     fn load(&mut self, index: usize) -> Result<Member, Fault> {
-        let (name, entry) = self.members[index].clone();
-        let second = self.second.and_then(|ending| self.entries.iter().find(|(other, _)| beside::belongs(other, &name, ending)));
-        let second = second.map(|(_, entry)| *entry);
+        let (entry, second) = (self.members[index].1, self.seconds.get(index).copied().flatten());
         let bytes = Cursor::new(Bytes::from(self.inflate(entry)?));
         let second = second.map(|entry| self.inflate(entry)).transpose()?.map(Bytes::from);
         Ok(Member { bytes, second: self.second.zip(second) })

@@ -172,6 +172,15 @@ fn a_table_finds_its_memos_beside_it() {
     assert_eq!(rows[3].2, Err(vec![memo::BROKEN]));
 }
 
+/// All entries were gone through for each member.
+#[test]
+fn members_are_paired_at_once() {
+    let names = ["A.DBF", "A.FPT", "a.fpt", "b.dbf", "d/b.dbf", "d/b.fpt"];
+    let entries: Vec<(String, usize)> = names.map(str::to_owned).into_iter().zip(10..).collect();
+    let members = [0, 3, 4].map(|at| entries[at].clone());
+    assert_eq!(seconds(&entries, &members, "fpt"), [Some(11), None, Some(15)]);
+}
+
 #[test]
 fn gbk_names_and_options() {
     assert_eq!(decoded(&GBK.encode("长春市").0).as_deref(), Some("长春市"));
