@@ -23,6 +23,8 @@ use map::{
 /// Looking for times that cannot be ordered reads the whole table: where that is not quick it may take this part of the time.
 pub(super) const CHECK_SHARE: u32 = 100;
 const QUICK: std::time::Duration = std::time::Duration::from_millis(50);
+/// Stands for the number of rows that could not be counted.
+const UNKNOWN: &str = "?";
 
 impl SqlSource {
     pub(super) fn emit(&self, batch: &mut Batch, mark: &str, key: &[String], print: u64, data: Data) {
@@ -34,40 +36,53 @@ impl SqlSource {
         }
     }
 
-    /// Once a day, and for times that are texts as often as it costs little: how many rows no page will ever show.
-    pub(super) async fn report_unreadable(&mut self, table: &Table, place: &mut Place, batch: &mut Batch) -> Result<(), Error> {
+    /// Once a day, and for times that are texts also when a poll `begins`, as often as it costs little: how many rows no page will
+    /// ever show. It only warns, so it fails no read; a day whose first count fails is told of, and has no second.
+    pub(super) async fn report_unreadable(&mut self, table: &Table, begins: bool, place: &mut Place, batch: &mut Batch) {
         let (today, texts) = (clock::iso_date(clock::today()), self.has_text_times(table));
-        let begins = !matches!(place.cursor, query::Cursor::After(..));
-        let again = texts && begins && self.check_at.is_none_or(|at| at <= Instant::now());
+        let is_due = !place.checked.ends_with(UNKNOWN) && self.check_at.is_none_or(|at| at <= Instant::now());
+        let again = texts && begins && is_due;
         if place.checked.starts_with(&today) && !again {
-            return Ok(());
+            return;
         }
         let started = Instant::now();
         let query = query::unreadable(table, &self.watermark, self.tomorrow().as_deref(), texts);
-        let answer = self.connection.fetch(query, 1).await?;
+        let answer = self.connection.fetch(query, 1).await;
         self.check_at = Some(started.elapsed()).filter(|took| *took > QUICK).map(|took| Instant::now() + took * CHECK_SHARE);
-        let count = answer.value().unwrap_or_default();
+        let count = answer.as_ref().map_or(UNKNOWN, |answer| answer.value().unwrap_or_default());
+        if let Err(error) = &answer {
+            tracing::warn!(system = %self.system, object = %self.object, %error, "rows without a usable watermark are not counted");
+            if place.checked.starts_with(&format!("{today}/")) {
+                return;
+            }
+        }
         let told = format!("{today}/{count}");
         if std::mem::replace(&mut place.checked, told.clone()) == told || count == "0" {
-            return Ok(());
+            return;
         }
-        tracing::warn!(system = %self.system, object = %self.object, rows = %count, "rows without a usable watermark");
-        let fault = Fault::new(UNREADABLE_WATERMARK, unreadable(count, texts)).in_file(self.name.clone());
-        let expected = if texts {
-            "a time such as 2017-07-03 09:00:00, not later than tomorrow"
-        } else {
-            "a watermark not later than tomorrow"
+        let fault = match &answer {
+            Ok(_) => {
+                tracing::warn!(system = %self.system, object = %self.object, rows = %count, "rows without a usable watermark");
+                unreadable(count, texts)
+            }
+            Err(Error::Unreachable(why) | Error::Refused(why)) => uncounted(why),
         };
-        let fault = fault.at_column(self.watermark.clone()).expected(expected).hint("correct the rows in the source system");
-        let origin = format!("unreadable/{told}");
-        batch.bad.push(BadRow { object: self.object.clone(), origin, faults: vec![fault], raw: String::new() });
-        Ok(())
+        let faults = vec![fault.in_file(self.name.clone()).at_column(self.watermark.clone())];
+        batch.bad.push(BadRow { object: self.object.clone(), origin: format!("unreadable/{told}"), faults, raw: String::new() });
     }
 }
 
-fn unreadable(count: &str, texts: bool) -> String {
+fn unreadable(count: &str, texts: bool) -> Fault {
     let why = if texts { ", or a time in a column of text that is written otherwise and cannot be ordered" } else { "" };
-    format!("{count} rows have no watermark or one in the future{why}; they are not read")
+    let expected =
+        if texts { "a time such as 2017-07-03 09:00:00, not later than tomorrow" } else { "a watermark not later than tomorrow" };
+    let message = format!("{count} rows have no watermark or one in the future{why}; they are not read");
+    Fault::new(UNREADABLE_WATERMARK, message).expected(expected).hint("correct the rows in the source system")
+}
+
+fn uncounted(why: &Fault) -> Fault {
+    let message = format!("rows without a usable watermark, which are not read, could not be counted today: {}", why.message);
+    Fault::new(UNREADABLE_WATERMARK, message).hint("put an index on the watermark, or look for such rows in the source system")
 }
 
 fn row_fault(data: &Data) -> Option<Fault> {

@@ -49,7 +49,7 @@ use touch::Touch;
 pub const IDENTIFIER: Code = Code::new(2070);
 /// A table or column is not in the database.
 pub const TABLE: Code = Code::new(2071);
-/// Rows have no watermark or one in the future: they are not read.
+/// Rows have no watermark or one in the future: they are not read. Or such rows could not be counted.
 pub const UNREADABLE_WATERMARK: Code = Code::new(2072);
 /// A page of rows does not get past its watermark.
 pub const STUCK: Code = Code::new(2073);

@@ -39,7 +39,7 @@ pub struct Place {
     high: Option<i64>,
     /// The window has forgotten rows before this place: looking back ends here.
     floor: Option<i64>,
-    /// The day of the last report of unreadable rows, `/` and their number; the released version wrote the day alone.
+    /// The day of the last report of unreadable rows, `/` and their number or `?`; the released version wrote the day alone.
     pub checked: String,
     /// Where this run of pages ends, if the object has an upper bound.
     pub bound: Option<String>,

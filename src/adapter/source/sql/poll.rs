@@ -102,9 +102,8 @@ impl SqlSource {
         if self.has_text_times(&table) {
             place.widen(self.kind, self.overlap, self.overlap(&table));
         }
-        let mut batch = Batch::default();
+        let (mut batch, begins) = (Batch::default(), !matches!(place.cursor, query::Cursor::After(..)));
         let read = async {
-            self.report_unreadable(&table, &mut place, &mut batch).await?;
             self.begin_touched(&mut place).await?;
             if !self.bound(&table, &mut place).await? {
                 return Ok(());
@@ -126,6 +125,8 @@ impl SqlSource {
             self.table = None;
             return Err(error);
         }
+        // After the pages: a read that fails drops its place, and each try would go through the whole table again.
+        self.report_unreadable(&table, begins, &mut place, &mut batch).await;
         batch.next = place.position();
         batch.load = self.loads.as_ref().map(Loads::changes);
         Ok(batch)

@@ -170,3 +170,38 @@ async fn a_page_is_the_answer_of_one_statement() {
         assert_eq!((answer.rows.len(), answer.value()), (1, Some(expected)));
     }
 }
+
+/// Where the count ran out of time no row came any more, and each try went through the whole table; so did each try of a page.
+#[tokio::test]
+async fn a_count_that_fails_is_told_once_a_day_and_holds_up_no_row() {
+    use crate::source::{ObjectOptions, Position, Source};
+    use sqlx::Connection as _;
+    let folder = tempfile::tempdir().unwrap();
+    let url = format!("sqlite://{}?mode=rwc", folder.path().join("old.db").display());
+    // `abs` fails at the least number: for the pages at N, for the count at the row that no page comes to.
+    let make = "CREATE TABLE t (ID INTEGER, T TEXT, N INTEGER); CREATE INDEX changes ON t (T, ID);
+                INSERT INTO t VALUES (1, '2017-07-03 09:00:00', -9223372036854775808), (-9223372036854775808, NULL, 0);
+                CREATE VIEW v AS SELECT ID, T, abs(N) AS N FROM t WHERE abs(ID) > 0";
+    let mut database = sqlx::SqliteConnection::connect(&url).await.unwrap();
+    sqlx::raw_sql(make).execute(&mut database).await.unwrap();
+    let connection = super::connection::Connection::new(&url, None).unwrap();
+    let options = "table = 'v'\nwatermark = 'T'".parse().unwrap();
+    let object = ObjectOptions { name: "V".into(), key: vec!["ID".into()], options };
+    let open = || super::SqlSource::new(&base::envelope::System::from("dibao"), &connection, &object).unwrap();
+    let (mut source, today, before) = (open(), base::clock::today(), Some(std::time::Instant::now()));
+    source.check_at = before;
+    assert!(source.read(&Position::default(), 9).await.is_err());
+    assert_eq!(source.check_at, before, "nothing is counted while a page fails");
+
+    sqlx::raw_sql("UPDATE t SET N = 0").execute(&mut database).await.unwrap();
+    let first = source.read(&Position::default(), 9).await.unwrap();
+    assert_eq!((first.rows.len(), first.bad.len()), (1, 1));
+    let fault = &first.bad[0].faults[0];
+    assert!(fault.code == super::UNREADABLE_WATERMARK && fault.message.contains("could not be counted"), "{fault}");
+    assert!(super::place::Place::of(&first.next).checked.contains('/'), "it is no place of the released version");
+
+    // A second count would tell of this row.
+    sqlx::raw_sql("UPDATE t SET ID = 2 WHERE T IS NULL").execute(&mut database).await.unwrap();
+    let second = open().read(&first.next, 9).await.unwrap();
+    assert!(second.bad.is_empty() || base::clock::today() != today);
+}
