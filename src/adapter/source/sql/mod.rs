@@ -123,6 +123,8 @@ struct SqlSource {
     connection: Connection,
     /// As the catalogue describes it; looked up at the first read and after a failure.
     table: Option<Table>,
+    /// As it was before a failure.
+    former: Option<Table>,
     /// When a column of text is looked at again for times that cannot be ordered.
     check_at: Option<Instant>,
     /// Most rows of a page: halved where they have too many children, and growing again.
@@ -186,6 +188,7 @@ impl SqlSource {
             loads,
             connection: connection.clone(),
             table: None,
+            former: None,
             longest: PAGE,
             check_at: None,
             states: States::default(),

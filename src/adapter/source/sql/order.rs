@@ -2,7 +2,13 @@
 
 use std::time::Instant;
 
-use super::{connection::Connection, dialect::Dialect, emit::CHECK_SHARE, query, table::Table};
+use super::{
+    connection::{Connection, STATEMENT_LIMIT},
+    dialect::Dialect,
+    emit::CHECK_SHARE,
+    query,
+    table::Table,
+};
 use crate::source::watermark::Kind;
 
 /// Counters of several lengths are compared with so many digits.
@@ -16,6 +22,8 @@ pub struct Order {
     pub padded: Option<String>,
     /// When their lengths are looked at again.
     measure_at: Option<Instant>,
+    /// The last look was answered, or had all its time: another would say no more.
+    is_measured: bool,
     /// Of a database that is not known by name; none while its table has no row.
     is_null_first: Option<bool>,
 }
@@ -40,6 +48,17 @@ impl Order {
 }
 
 impl Table {
+    /// A table is looked up again after each failure, which is no reason to read a whole column before its time.
+    pub fn keep_order(&mut self, former: Option<Self>, watermark: &str) {
+        if let Some(former) = former
+            && former.order.is_measured
+            && former.order.measure_at.is_some_and(|at| at > Instant::now())
+            && former.kind(watermark) == self.kind(watermark)
+        {
+            self.order = former.order;
+        }
+    }
+
     /// Asks what is not known yet, or may have changed. A database that does not answer can be read all the same.
     pub async fn find_order(&mut self, connection: &Connection, watermark: &str, kind: Kind) {
         if self.dialect == Dialect::Generic {
@@ -57,8 +76,12 @@ impl Table {
             let lengths = connection.fetch(query::lengths(self, watermark), 1).await;
             // That read the whole column. No row is lost meanwhile: the cursor waits before the longer counters.
             self.order.measure_at = Some(Instant::now() + started.elapsed() * CHECK_SHARE);
+            self.order.is_measured = lengths.is_ok() || started.elapsed() >= STATEMENT_LIMIT;
             let Ok(lengths) = lengths else {
-                tracing::warn!("the lengths of the counters in a column of text are not known; they are compared as texts");
+                tracing::warn!(
+                    file = %self.name,
+                    "the lengths of the counters in a column of text are not known; they are compared as texts"
+                );
                 return;
             };
             if lengths.value().is_some_and(|count| !matches!(count.trim(), "0" | "1")) {
@@ -100,6 +123,25 @@ mod tests {
         let mut table = Table { dialect: Dialect::Sqlite, numbered: true, name: "t".into(), columns, folded: false, order };
         table.find_order(&connection, "T", Kind::Integer).await;
         assert!(table.order.measure_at.is_some() && !table.order.is_padded("T"));
+        assert!(!table.order.is_measured, "a database that was away is asked again when it is back");
+    }
+
+    /// While a page failed, each try read the whole column.
+    #[test]
+    fn lengths_outlast_a_failure_until_they_are_due() {
+        let table = |kind: &str, order| {
+            let columns = vec![Column { name: "T".into(), kind: kind.into(), gbk: false }];
+            Table { dialect: Dialect::Sqlite, numbered: true, name: "t".into(), columns, folded: false, order }
+        };
+        for (kind, is_measured, hours, is_kept) in
+            [("TEXT", true, 9, true), ("TEXT", true, 0, false), ("TEXT", false, 9, false), ("INTEGER", true, 9, false)]
+        {
+            let measure_at = Some(Instant::now() + std::time::Duration::from_secs(hours * 3600));
+            let former = table("TEXT", Order { padded: Some("T".into()), measure_at, is_measured, ..Order::default() });
+            let mut table = table(kind, Order::default());
+            table.keep_order(Some(former), "T");
+            assert_eq!((table.order.measure_at.is_some(), table.order.is_padded("T")), (is_kept, is_kept));
+        }
     }
 
     /// Behind a NULL at the edge of a page, all other rows of its watermark were passed over.

@@ -46,7 +46,8 @@ impl SqlSource {
         if let Some(touch) = &mut self.touch {
             touch.look_up(&self.connection, &self.children).await?;
         }
-        let table = table.reduce(&self.columns, &needed)?.with_gbk(&self.gbk)?;
+        let mut table = table.reduce(&self.columns, &needed)?.with_gbk(&self.gbk)?;
+        table.keep_order(self.former.take(), &self.watermark);
         if self.kind == Kind::Integer && table.has_row_versions(&self.watermark) {
             // They come as bytes in hexadecimal, whatever a pilot in another database had.
             self.kind = Kind::RowVersion;
@@ -122,7 +123,7 @@ impl SqlSource {
         let done: Result<(), Error> = read.await;
         if let Err(error) = done {
             // The table may have been changed: look it up again next time.
-            self.table = None;
+            self.former = self.table.take();
             return Err(error);
         }
         // After the pages: a read that fails drops its place, and each try would go through the whole table again.

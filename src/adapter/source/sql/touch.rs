@@ -41,7 +41,9 @@ impl Touch {
     }
 
     pub async fn look_up(&mut self, connection: &Connection, children: &[Child]) -> Result<(), Error> {
-        self.table = Some(children[self.child].with(connection, &self.column).await?);
+        let mut table = children[self.child].with(connection, &self.column).await?;
+        table.keep_order(self.table.take(), &self.column);
+        self.table = Some(table);
         Ok(())
     }
 
