@@ -1,15 +1,16 @@
 //! [`Order`]: what the catalogue does not say of the order of a table's rows, so that the database is asked.
 
-use std::time::Instant;
+use std::{borrow::Cow, time::Instant};
 
 use super::{
     connection::{Connection, STATEMENT_LIMIT},
     dialect::Dialect,
     emit::CHECK_SHARE,
-    query,
+    query::{self, Cursor},
     table::Table,
 };
-use crate::source::watermark::Kind;
+use crate::source::{Error, watermark::Kind};
+use map::data::Data;
 
 /// Counters of several lengths are compared with so many digits.
 const WIDTH: usize = 40;
@@ -24,6 +25,8 @@ pub struct Order {
     measure_at: Option<Instant>,
     /// The last look was answered, or had all its time: another would say no more.
     is_measured: bool,
+    /// The last look was not answered.
+    is_unknown: bool,
     /// Of a database that is not known by name; none while its table has no row.
     is_null_first: Option<bool>,
 }
@@ -45,9 +48,50 @@ impl Order {
             _ => matches!(dialect, Dialect::Postgres | Dialect::Kingbase | Dialect::Oracle),
         }
     }
+
+    /// Whether a page that was ordered by texts may take the cursor past counters that it does not have: `9900` follows `990`.
+    fn may_skip(&self, cursor: &Cursor, rows: &[Data], column: &str) -> bool {
+        if self.padded.is_some() || self.measure_at.is_none() {
+            return false;
+        }
+        let mut counters = rows.iter().filter_map(|row| row.text(column)).map(str::trim).filter(|counter| !counter.is_empty());
+        let Some(first) = counters.next() else { return false };
+        let from = match cursor {
+            Cursor::Start => "",
+            Cursor::From(mark) | Cursor::After(mark, _) => mark.trim(),
+        };
+        // From the start, or from `0500`, a page of `1000` and more does not tell whether there is a `999`.
+        let is_below = from.is_empty() || (from.starts_with('0') && matches!(cursor, Cursor::From(_)));
+        let may_hide_shorter = self.is_unknown && is_below && !first.starts_with('0');
+        may_hide_shorter || counters.chain([from]).any(|counter| !counter.is_empty() && counter.len() != first.len())
+    }
 }
 
 impl Table {
+    /// The rows of a page, and whether more wait. Where the order of texts may pass counters over, it is read again with zeros before
+    /// them. Not all pages are while the lengths are unknown: a table that is too large to tell them can be read by its index alone.
+    pub async fn page(
+        &self,
+        connection: &Connection,
+        (watermark, texts): (&str, bool),
+        key: &[String],
+        (cursor, is_in_crowd): (&Cursor, bool),
+        upper: Option<&str>,
+        limit: usize,
+    ) -> Result<(Vec<Data>, bool), Error> {
+        let mut table = Cow::Borrowed(self);
+        loop {
+            let page = query::beginnings(&table, (watermark, texts), key, (cursor, is_in_crowd), upper, limit);
+            let answer = connection.fetch_page(page, self.columns.len(), limit).await?;
+            let full = answer.rows.len() >= limit || !answer.complete;
+            let rows = self.rows(answer.rows);
+            if !table.order.may_skip(cursor, &rows, watermark) {
+                return Ok((rows, full));
+            }
+            table.to_mut().order.padded = Some(watermark.to_owned());
+        }
+    }
+
     /// A table is looked up again after each failure, which is no reason to read a whole column before its time.
     pub fn keep_order(&mut self, former: Option<Self>, watermark: &str) {
         if let Some(former) = former
@@ -74,13 +118,14 @@ impl Table {
         if is_due && kind == Kind::Integer && self.is_declared_text(watermark) {
             let started = Instant::now();
             let lengths = connection.fetch(query::lengths(self, watermark), 1).await;
-            // That read the whole column. No row is lost meanwhile: the cursor waits before the longer counters.
+            // That read the whole column. No row is lost meanwhile: longer counters wait, or show in a page.
             self.order.measure_at = Some(Instant::now() + started.elapsed() * CHECK_SHARE);
             self.order.is_measured = lengths.is_ok() || started.elapsed() >= STATEMENT_LIMIT;
+            self.order.is_unknown = lengths.is_err();
             let Ok(lengths) = lengths else {
                 tracing::warn!(
                     file = %self.name,
-                    "the lengths of the counters in a column of text are not known; they are compared as texts"
+                    "the lengths of the counters in a column of text are not known; longer ones may have to wait"
                 );
                 return;
             };
@@ -110,9 +155,10 @@ impl Dialect {
 #[cfg(test)]
 mod tests {
     use super::{
-        super::{query::Cursor, table::Column},
+        super::{SqlSource, place::Place, table::Column},
         *,
     };
+    use crate::source::{ObjectOptions, Source};
 
     /// Where the look at the whole column ran out of time, no row of the table came any more.
     #[tokio::test]
@@ -122,8 +168,53 @@ mod tests {
         let (columns, order) = (vec![Column { name: "T".into(), kind: "TEXT".into(), gbk: false }], Order::default());
         let mut table = Table { dialect: Dialect::Sqlite, numbered: true, name: "t".into(), columns, folded: false, order };
         table.find_order(&connection, "T", Kind::Integer).await;
-        assert!(table.order.measure_at.is_some() && !table.order.is_padded("T"));
+        assert!(table.order.measure_at.is_some() && table.order.is_unknown && !table.order.is_padded("T"));
         assert!(!table.order.is_measured, "a database that was away is asked again when it is back");
+    }
+
+    /// As a text `9900` follows `990`, and the next poll began there.
+    #[tokio::test]
+    async fn no_counter_is_passed_over_while_their_lengths_are_unknown() {
+        use sqlx::Connection as _;
+        let folder = tempfile::tempdir().unwrap();
+        let url = format!("sqlite://{}?mode=rwc", folder.path().join("old.db").display());
+        let make = "CREATE TABLE t (ID INTEGER PRIMARY KEY, T TEXT);
+                    INSERT INTO t (T) VALUES ('990'), ('991'), ('1000'), ('1001'), ('1002'), ('5000'), ('9900')";
+        let mut database = sqlx::SqliteConnection::connect(&url).await.unwrap();
+        sqlx::raw_sql(make).execute(&mut database).await.unwrap();
+        let connection = Connection::new(&url, None).unwrap();
+        let options = "table = 't'\nwatermark = 'T'\nwatermark_format = 'integer'\noverlap = 0".parse().unwrap();
+        let object = ObjectOptions { name: "T".into(), key: vec!["ID".into()], options };
+        for from in [Some("990"), Some("0990"), None] {
+            let mut source = SqlSource::new(&base::envelope::System::from("dibao"), &connection, &object).unwrap();
+            let measure_at = Some(Instant::now() + std::time::Duration::from_secs(9 * 3600));
+            let order = Order { measure_at, is_unknown: true, ..Order::default() };
+            source.table = Some(Table { order, ..connection.table("t").await.unwrap() });
+            let (mut position, mut read) = (Place::begun_at(from.map(str::to_owned)).position(), Vec::new());
+            for _ in 0..6 {
+                let batch = source.read(&position, 2).await.unwrap();
+                read.extend(batch.rows.iter().map(|row| row.data.text("T").unwrap().to_owned()));
+                position = batch.next;
+                // The lengths are told, in the middle of a run.
+                source.table = None;
+            }
+            assert_eq!(read, ["990", "991", "1000", "1001", "1002", "5000", "9900"], "{from:?}");
+        }
+    }
+
+    /// A table that is too large to tell its lengths would give no page without its index either.
+    #[test]
+    fn counters_of_one_length_keep_their_index_while_the_lengths_are_unknown() {
+        let order = Order { measure_at: Some(Instant::now()), is_unknown: true, ..Order::default() };
+        for (cursor, counters) in [
+            (Cursor::From("4000".into()), ["4000", "5000"]),
+            (Cursor::From("0990".into()), ["0999", "1000"]),
+            (Cursor::After("0999".into(), Vec::new()), ["1000", "1001"]),
+            (Cursor::Start, ["", "005019"]),
+        ] {
+            let rows = counters.map(|counter| Data::from(serde_json::json!({"T": counter})));
+            assert!(!order.may_skip(&cursor, &rows, "T"), "{cursor:?}");
+        }
     }
 
     /// While a page failed, each try read the whole column.

@@ -135,17 +135,9 @@ impl SqlSource {
 
     /// One page. The rows not seen before go into the batch; true when more rows wait.
     async fn page(&mut self, table: &Table, place: &mut Place, batch: &mut Batch, max: usize) -> Result<bool, Error> {
-        let page = query::beginnings(
-            table,
-            (&self.watermark, self.has_text_times(table)),
-            &self.key,
-            (&place.cursor, place.is_in_crowd(self.kind)),
-            self.upper(place).as_deref(),
-            max + 1,
-        );
-        let answer = self.connection.fetch_page(page, table.columns.len(), max + 1).await?;
-        let full = answer.rows.len() > max || !answer.complete;
-        let mut rows = table.rows(answer.rows);
+        let (watermark, upper) = ((self.watermark.as_str(), self.has_text_times(table)), self.upper(place));
+        let from = (&place.cursor, place.is_in_crowd(self.kind));
+        let (mut rows, full) = table.page(&self.connection, watermark, &self.key, from, upper.as_deref(), max + 1).await?;
         if full {
             self.cut(&mut rows, place, batch);
         }

@@ -75,11 +75,9 @@ impl SqlSource {
         let child = &self.children[touch.child];
         let mut seen = Place::from_json(&place.touched);
         let from = (&seen.cursor, seen.is_in_crowd(self.kind));
-        let page = query::beginnings(marks, (&touch.column, false), std::slice::from_ref(&child.on), from, None, max);
-        let answer = self.connection.fetch_page(page, marks.columns.len(), max).await?;
-        let full = answer.rows.len() >= max || !answer.complete;
+        let on = std::slice::from_ref(&child.on);
+        let (mut rows, full) = marks.page(&self.connection, (touch.column.as_str(), false), on, from, None, max).await?;
         let mut parents = BTreeSet::new();
-        let mut rows = marks.rows(answer.rows);
         // The next page begins behind all that have the time and the parent of the last one.
         let last = rows.last().filter(|_| full).map(|row| (text(row, &touch.column), text(row, &child.on)));
         if let Some((mark, parent)) = last.filter(|(_, parent)| !parent.is_empty()) {
