@@ -47,6 +47,8 @@ pub const TOO_LARGE: Code = Code::new(3457);
 
 /// The option by which a drop folder tells the `rows` of all objects of its system: their elements are no renamed rows.
 pub const SIBLINGS: &str = "siblings";
+/// The element in which .NET writes the rows of a `DataSet`.
+pub const DIFFGRAM: &str = "diffgram";
 
 /// Deepest nesting inside a row, and of the whole document.
 const ROW_DEPTH: usize = 32;
@@ -86,6 +88,8 @@ pub struct Rules {
     declared_lies: bool,
     /// Texts are handed on unchecked.
     unchecked: bool,
+    /// See [`Self::in_answer`].
+    in_answer: bool,
     /// Children that are arrays even when there is one.
     lists: Vec<String>,
     /// Where they are not known, any other list may be somebody's.
@@ -124,7 +128,7 @@ impl Rules {
         let declared_lies = declared == "ignore";
         if faults.is_empty() {
             let Options { lists, siblings, .. } = given;
-            Ok(Self { path, charset, declared_lies, unchecked: false, lists, siblings, row_bytes, bytes })
+            Ok(Self { path, charset, declared_lies, unchecked: false, in_answer: false, lists, siblings, row_bytes, bytes })
         } else {
             Err(faults)
         }
@@ -141,6 +145,14 @@ impl Rules {
     #[must_use]
     pub fn around(mut self) -> Self {
         self.unchecked = true;
+        self
+    }
+
+    /// The same for rows that are elements of an envelope. What a document without rows means is left to the caller; the schema,
+    /// the former rows and the errors of a diffgram are passed over.
+    #[must_use]
+    pub fn in_answer(mut self) -> Self {
+        self.in_answer = true;
         self
     }
 

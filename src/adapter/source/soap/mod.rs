@@ -3,6 +3,7 @@
 //! The services of this vintage (Axis, national templates) answer with an envelope in UTF-8 whose only content is a text:
 //! an XML document of its own, in CDATA or escaped, that declares GBK. By then it is text, and what it declares means
 //! nothing. Return codes are in that document, `00000` is good; totals move while one reads.
+//! Other services have their rows as elements of the envelope.
 
 use std::sync::Arc;
 
@@ -26,6 +27,7 @@ use base::{
 };
 
 pub mod answer;
+mod elements;
 mod request;
 mod service;
 
@@ -94,8 +96,8 @@ fn first_page() -> u64 {
 /// SOAP sources of one system. Source options: `url`, `namespace`, `version` (`1.1` or `1.2`), `qualified` (parameters have
 /// the namespace), `timeout` (`60s`), `token`, `token_header`, `parameters` (of every operation). Object options:
 /// `operation`, `action`, `parameters` (`{ name, value }` with `{page}`, `{size}`, `{since}`), `payload` (path below the body
-/// to the text that is the document), `rows`, `lists`, `code`, `good` (`00000`), `busy`, `total`, `updated`, `since_start`,
-/// `page_size` (100), `first_page` (1), `overlap` (`5m`).
+/// to the text that is the document; empty if the rows are elements), `rows`, `lists`, `code`, `good` (`00000`), `busy`,
+/// `total`, `updated`, `since_start`, `page_size` (100), `first_page` (1), `overlap` (`5m`).
 ///
 /// # Errors
 /// Every unknown or wrong option.
@@ -138,7 +140,8 @@ fn template(given: &Options, operation: &Operation) -> Result<Template, Vec<Faul
 }
 
 fn reader(operation: &Operation) -> Result<Reader, Vec<Fault>> {
-    Reader::new(&operation.operation, operation.payload.as_deref(), &operation.rows, &operation.lists)
+    let Operation { operation, payload, rows, lists, code, total, .. } = operation;
+    Reader::new(operation, payload.as_deref(), rows, lists, code.as_deref(), total.as_deref())
 }
 
 /// Rows of an answer that was kept as a file, as [`Sweep`] would see them; the options are those of an object.

@@ -120,7 +120,7 @@ mod tests {
     /// An empty `return` behind the last page was a page that cannot be read, so that no sweep was ever whole.
     #[tokio::test]
     async fn two_blank_answers_behind_the_first_page_are_the_end() {
-        let reader = Reader::new("g", None, "D/r", &[]).unwrap();
+        let reader = Reader::new("g", None, "D/r", &[], None, None).unwrap();
         let answer = reader.read(b"<Envelope><Body><gResponse><return/></gResponse></Body></Envelope>");
         let Ok(Answer::Blank(blank)) = answer else { panic!("not blank") };
         let ask = |page: u64| {

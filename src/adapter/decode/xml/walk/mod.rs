@@ -62,6 +62,8 @@ enum Step {
     Row,
     /// An element among the rows that has their name in another case, or a pending row of ADO.
     Stray,
+    /// An element that holds neither rows nor facts.
+    Skip,
     End,
 }
 
@@ -123,6 +125,7 @@ impl Walker {
                         return Ok(Some(Err(bad)));
                     }
                 }
+                Step::Skip => self.skip(events)?,
                 Step::End => {
                     self.over = true;
                     if self.renamed && !self.found {

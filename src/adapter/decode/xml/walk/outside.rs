@@ -3,7 +3,10 @@
 use quick_xml::events::{BytesDecl, BytesStart, Event};
 
 use super::{
-    super::{DECLARED, DEEPEST, DEPTH, DTD, PATH, SYNTAX, TOO_LARGE, events::Events, misfit, text::MISFIT, values::attributes},
+    super::{
+        DECLARED, DEEPEST, DEPTH, DIFFGRAM, DTD, PATH, SYNTAX, TOO_LARGE, events::Events, misfit, text::MISFIT,
+        values::attributes,
+    },
     FACT_BYTES, NAME_BYTES, Step, Walker, XML, broken, keep,
 };
 use crate::decode::{BadRow, charset::Charset};
@@ -87,6 +90,11 @@ impl Walker {
             self.first = Some(start.to_owned());
             return Ok(if is_row { Step::Row } else { Step::Stray });
         }
+        if is_child && self.rules.in_answer && self.is_about_diffgram(name) {
+            self.leaf = None;
+            self.first = Some(start.to_owned());
+            return Ok(Step::Skip);
+        }
         self.renamed |= is_last && !is_child && self.repeats;
         if is_last && is_child {
             let before = std::mem::replace(&mut self.aside, start.name().as_ref().to_owned());
@@ -109,6 +117,16 @@ impl Walker {
         })?;
         self.leaf = Some((name, String::new()));
         Ok(Step::More)
+    }
+
+    /// Whether a child of an element of the path only describes a diffgram: its columns must not be taken for facts.
+    fn is_about_diffgram(&self, name: &str) -> bool {
+        let is_diffgram = |at: usize| self.rules.path[at].eq_ignore_ascii_case(DIFFGRAM);
+        match name {
+            "schema" => is_diffgram(self.matched),
+            "before" | "errors" => self.matched.checked_sub(1).is_some_and(is_diffgram),
+            _ => false,
+        }
     }
 
     /// Whether elements of a name may be rows, and are known to be read by no object.
@@ -152,7 +170,8 @@ impl Walker {
         if self.depth > 0 || !self.rooted {
             return Err(Fault::new(SYNTAX, "the document ends too early").hint("it was cut, or is empty; ask for it again"));
         }
-        if !self.parent_seen || ((self.rules.path.len() == 1 || self.nearly) && !self.found) {
+        let is_astray = !self.parent_seen || ((self.rules.path.len() == 1 || self.nearly) && !self.found);
+        if is_astray && !self.rules.in_answer {
             let fault = Fault::new(PATH, "the document has no rows where the adapter expects them");
             return Err(fault
                 .expected(format!("elements `{}`", self.rules.path.join("/")))

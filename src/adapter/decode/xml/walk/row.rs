@@ -50,6 +50,12 @@ impl Walker {
         Ok(Some(BadRow::new(self.number, vec![fault], events.tape())))
     }
 
+    /// Passes over an element: what is wrong in it costs nothing, unless the document breaks there.
+    pub(super) fn skip<'a>(&mut self, events: &mut impl Events<'a>) -> Result<(), Fault> {
+        let rules = Arc::clone(&self.rules);
+        self.fill(&mut Builder::new(&rules, false, &Usual::default()), events)
+    }
+
     /// Reads an element from behind its start tag to its end.
     fn fill<'a>(&mut self, builder: &mut Builder<'_>, events: &mut impl Events<'a>) -> Result<(), Fault> {
         let rules = Arc::clone(&self.rules);

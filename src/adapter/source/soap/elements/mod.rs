@@ -1,0 +1,163 @@
+//! Answers whose rows are elements of the envelope itself: a `DataSet` of .NET, or an array of objects.
+//!
+//! Serialisers leave out what is empty or null, so a page behind the last one, a failure and rows under another name all have
+//! nothing at the path. They are told apart by what stands there instead.
+
+use serde_json::{Map, Value};
+
+use super::{SHAPE, answer::Answer};
+use crate::decode::{
+    BadRow, Decoded,
+    xml::{self, DIFFGRAM, Document, Rules},
+};
+use base::error::Fault;
+
+#[cfg(test)]
+mod tests;
+
+/// What a diffgram notes on each row. It changes with the place of the row on its page, and would make the row seem changed.
+const NOTES: [&str; 4] = ["@id", "@rowOrder", "@hasChanges", "@hasErrors"];
+/// Attributes that say what an element is, and nothing of its content.
+const TYPES: [&str; 2] = ["@type", "@arrayType"];
+
+/// Where the answers of one operation have their rows, their return code and their total.
+pub struct Elements {
+    rules: Rules,
+    /// Local names from below the body to the element around the rows.
+    list: Vec<String>,
+    row: String,
+    code: Option<String>,
+    total: Option<String>,
+}
+
+impl Elements {
+    /// `rules` find the rows from the root of the envelope, `rows` is their path below its body.
+    pub fn new(rules: Rules, rows: &str, code: Option<&str>, total: Option<&str>) -> Self {
+        let mut list: Vec<String> = rows.split('/').map(str::to_owned).collect();
+        let row = list.pop().unwrap_or_default();
+        Self { rules: rules.in_answer(), list, row, code: code.map(str::to_owned), total: total.map(str::to_owned) }
+    }
+
+    /// The rows of an answer, which may be none.
+    ///
+    /// # Errors
+    /// The fault for which the answer cannot be read at all.
+    pub fn document(&self, bytes: &[u8]) -> Result<Document, Fault> {
+        let mut document = xml::document(bytes, &self.rules)?;
+        if self.list.iter().any(|name| name.eq_ignore_ascii_case(DIFFGRAM)) {
+            document.rows.iter_mut().flatten().for_each(|row| drop_notes(&mut row.data));
+        }
+        Ok(document)
+    }
+
+    /// What a document without rows is, by the `body` of its envelope: an empty page, or a null, which a failure gives too.
+    ///
+    /// # Errors
+    /// Something else stands where the rows would.
+    pub fn without_rows(&self, document: Document, body: &Value) -> Result<Answer, Fault> {
+        let Document { rows, header } = document;
+        let (depth, element, is_declared) = self.descend(body);
+        let is_diffgram = self.list[..depth].last().is_some_and(|name| name.eq_ignore_ascii_case(DIFFGRAM));
+        let has_content = |row: &Decoded| row.data.get("#text").is_some() || row.data.get("@href").is_some();
+        let none = Map::new();
+        let members = match element {
+            _ if depth == 0 || rows.iter().flatten().any(has_content) => return Err(self.shape()),
+            Value::Object(members) if !members.contains_key("#text") && !members.contains_key("@href") => members,
+            Value::String(text) if text.trim().is_empty() => &none,
+            Value::Null => &none,
+            _ => return Err(self.shape()),
+        };
+        // Axis2 writes a list that is null as one row that is.
+        let is_aside = |name: &str| {
+            TYPES.contains(&name)
+                || (is_diffgram && ["before", "errors"].contains(&name))
+                || (!rows.is_empty() && name == self.row)
+        };
+        let has_code = self.code.as_ref().is_some_and(|code| header.contains_key(code));
+        let has_total = self.total.as_ref().is_some_and(|total| count_named(element, total) > 0);
+        let is_known = |value: &Value| (has_code || has_total) && (is_plain(value) || self.is_head(value, body));
+        if !members.iter().all(|(name, value)| is_aside(name) || is_known(value)) {
+            return Err(self.shape());
+        }
+        // An empty `DataSet` has no element below its diffgram.
+        let is_list = (depth == self.list.len() || is_diffgram) && !element.is_null() && is_declared && rows.is_empty();
+        Ok(if is_list || has_code {
+            Answer::Document(Document { rows: Vec::new(), header })
+        } else {
+            Answer::Blank(self.shape())
+        })
+    }
+
+    /// How many elements of the path there are, the last of them, and whether an inline schema, if there is one, has our table.
+    fn descend<'a>(&self, body: &'a Value) -> (usize, &'a Value, bool) {
+        let (mut depth, mut element, mut is_declared) = (0, body, true);
+        for name in &self.list {
+            let child = element.as_object().and_then(|members| members.iter().find(|(key, _)| key.eq_ignore_ascii_case(name)));
+            let Some((_, child)) = child else { break };
+            if let Some(schema) = element.get("schema").filter(|_| name.eq_ignore_ascii_case(DIFFGRAM)) {
+                is_declared = count(schema, &|key, value| key == "@name" && value.as_str() == Some(self.row.as_str())) > 0;
+            }
+            (depth, element) = (depth + 1, child);
+        }
+        (depth, element, is_declared)
+    }
+
+    /// Whether an element is a group of single values around the return code or the total. A row may have a column of such a name
+    /// too: then the body has it twice.
+    fn is_head(&self, value: &Value, body: &Value) -> bool {
+        let holds = |fact: &String| count_named(value, fact) == 1 && count_named(body, fact) == 1;
+        value.as_object().is_some_and(|members| members.values().all(is_plain)) && self.code.iter().chain(&self.total).any(holds)
+    }
+
+    /// The fault of an answer that is no page.
+    fn shape(&self) -> Fault {
+        let fault = Fault::new(SHAPE, "the answer has neither rows nor an empty list where the adapter expects them");
+        let fault = fault.expected(format!("elements `{}` in `Body/{}`", self.row, self.list.join("/")));
+        fault.hint("compare `rows`, `code` and `total` with an answer of the service")
+    }
+}
+
+/// Whether an element at the place of the rows is one: it has fields, or could not be read.
+pub fn is_row(row: &Result<Decoded, BadRow>) -> bool {
+    let Ok(row) = row else { return true };
+    let is_field = |name: &String| !["#text", "@href", "@type"].contains(&name.as_str());
+    row.data.as_object().is_some_and(|members| members.keys().any(is_field))
+}
+
+/// Also of the rows of nested tables.
+fn drop_notes(value: &mut Value) {
+    match value {
+        Value::Object(members) => {
+            if members.contains_key("@rowOrder") {
+                members.retain(|name, _| !NOTES.contains(&name.as_str()));
+            }
+            members.values_mut().for_each(drop_notes);
+        }
+        Value::Array(values) => values.iter_mut().for_each(drop_notes),
+        _ => {}
+    }
+}
+
+/// Whether a value is a single one, in which no rows can hide, be it as a text of XML or JSON.
+fn is_plain(value: &Value) -> bool {
+    match value {
+        Value::String(text) => !["<", "{", "[{"].into_iter().any(|start| text.trim_start().starts_with(start)),
+        Value::Object(members) => members.iter().all(|(name, value)| name == "@type" || (name == "#text" && is_plain(value))),
+        other => other.is_null(),
+    }
+}
+
+/// How often a fact, `name` or `name@attribute`, stands within an element.
+fn count_named(value: &Value, fact: &str) -> usize {
+    let name = fact.find('@').map_or(fact, |at| &fact[at..]);
+    count(value, &|key, _| key == name)
+}
+
+/// Members at any depth that fit.
+fn count(value: &Value, fits: &dyn Fn(&str, &Value) -> bool) -> usize {
+    match value {
+        Value::Object(members) => members.iter().map(|(key, value)| usize::from(fits(key, value)) + count(value, fits)).sum(),
+        Value::Array(values) => values.iter().map(|value| count(value, fits)).sum(),
+        _ => 0,
+    }
+}

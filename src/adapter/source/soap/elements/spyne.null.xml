@@ -1,0 +1,2 @@
+<?xml version='1.0' encoding='UTF-8'?>
+<soap11env:Envelope xmlns:soap11env="http://schemas.xmlsoap.org/soap/envelope/" xmlns:tns="urn:x"><soap11env:Body><tns:listResponse/></soap11env:Body></soap11env:Envelope>

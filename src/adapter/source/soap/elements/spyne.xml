@@ -1,0 +1,2 @@
+<?xml version='1.0' encoding='UTF-8'?>
+<soap11env:Envelope xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xmlns:soap11env="http://schemas.xmlsoap.org/soap/envelope/" xmlns:tns="urn:x"><soap11env:Body><tns:listResponse><tns:listResult><tns:Person><tns:NO>1</tns:NO><tns:XM>王一</tns:XM><tns:JE>480.10</tns:JE></tns:Person><tns:Person><tns:NO>2</tns:NO><tns:XM>李四</tns:XM><tns:JE xsi:nil="true"/></tns:Person></tns:listResult></tns:listResponse></soap11env:Body></soap11env:Envelope>

@@ -1,0 +1,1 @@
+<?xml version="1.0" encoding="utf-8"?><s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"><s:Body><listResponse xmlns="urn:x"><listResult xmlns:d4p1="urn:d" xmlns:i="http://www.w3.org/2001/XMLSchema-instance"><d4p1:Code>00000</d4p1:Code><d4p1:Rows i:nil="true" /><d4p1:Total>2</d4p1:Total></listResult></listResponse></s:Body></s:Envelope>

@@ -1,0 +1,1 @@
+<?xml version="1.0" encoding="utf-8"?><s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"><s:Body><listResponse xmlns="urn:x"><listResult xmlns:d4p1="urn:d" i:nil="true" xmlns:i="http://www.w3.org/2001/XMLSchema-instance" /></listResponse></s:Body></s:Envelope>
