@@ -148,7 +148,7 @@ impl Rules {
         self
     }
 
-    /// The same for rows that are elements of an envelope. What a document without rows means is left to the caller; the schema,
+    /// The same for the answer of a service. What a document without rows means is left to the caller; the schema,
     /// the former rows and the errors of a diffgram are passed over.
     #[must_use]
     pub fn in_answer(mut self) -> Self {

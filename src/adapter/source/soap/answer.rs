@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{
-    DOCUMENT_LIMIT, SHAPE, SOAP_FAULT,
+    DOCUMENT_LIMIT, Operation, RETURN_CODE, SHAPE, SOAP_FAULT,
     elements::{Elements, is_row},
 };
 use crate::decode::xml::{self, Document, Rules};
@@ -26,6 +26,7 @@ pub struct Reader {
     /// The body as one row.
     envelope: Rules,
     content: Content,
+    operation: Operation,
 }
 
 /// Where the rows are. The adapter says it, not the answer: a failure in the other form must not pass for a page.
@@ -42,15 +43,9 @@ impl Reader {
     ///
     /// # Errors
     /// Paths that are none.
-    pub fn new(
-        operation: &str,
-        payload: Option<&str>,
-        rows: &str,
-        lists: &[String],
-        code: Option<&str>,
-        total: Option<&str>,
-    ) -> Result<Self, Vec<Fault>> {
-        let payload = payload.map_or_else(|| format!("{operation}Response/return"), str::to_owned);
+    pub(super) fn new(operation: &Operation) -> Result<Self, Vec<Fault>> {
+        let Operation { rows, lists, code, total, .. } = operation;
+        let payload = operation.payload.clone().unwrap_or_else(|| format!("{}Response/return", operation.operation));
         let table = |rows: &str, lists: &[String]| {
             let lists = lists.iter().cloned().map(toml::Value::from).collect::<Vec<_>>();
             toml::Table::from_iter([("rows".to_owned(), rows.into()), ("lists".to_owned(), lists.into())])
@@ -59,12 +54,12 @@ impl Reader {
         envelope.insert("row_limit".to_owned(), xml::LARGEST_ROW.into());
         let content = if payload.is_empty() {
             let rules = Rules::new(&table(&format!("Envelope/Body/{rows}"), lists))?.at_most(DOCUMENT_LIMIT);
-            Content::Elements(Elements::new(rules, rows, code, total))
+            Content::Elements(Elements::new(rules, rows, code.as_deref(), total.as_deref()))
         } else {
             let rules = Rules::new(&table(rows, lists))?.inside().at_most(DOCUMENT_LIMIT);
             Content::Text(payload.split('/').map(str::to_owned).collect(), rules)
         };
-        Ok(Self { envelope: Rules::new(&envelope)?.around().at_most(DOCUMENT_LIMIT), content })
+        Ok(Self { envelope: Rules::new(&envelope)?.around().at_most(DOCUMENT_LIMIT), content, operation: operation.clone() })
     }
 
     /// # Errors
@@ -96,6 +91,10 @@ impl Reader {
         };
         match xml::document(text.as_bytes(), rules) {
             Err(fault) if text.is_empty() => Ok(Answer::Blank(fault)),
+            Err(fault) if fault.code == xml::PATH => {
+                let document = xml::document(text.as_bytes(), &rules.clone().in_answer());
+                document.ok().and_then(|document| self.busy(&document)).ok_or(fault)
+            }
             document => document.map(Answer::Document),
         }
     }
@@ -107,11 +106,40 @@ impl Reader {
             other => other,
         };
         let body = self.body(bytes).unwrap_or_default();
-        match body.get("Fault") {
-            Some(fault) => Ok(soap_fault(fault)),
-            None => elements.without_rows(document?, &body),
+        if let Some(fault) = body.get("Fault") {
+            return Ok(soap_fault(fault));
+        }
+        let document = document?;
+        match self.busy(&document) {
+            Some(answer) => Ok(answer),
+            None => elements.without_rows(document, &body),
         }
     }
+
+    /// A busy service is asked again whatever stands in place of its rows. Other codes count only in a known structure: they may be
+    /// a column of rows under another name, and a refusal may pass for the end of the pages.
+    fn busy(&self, document: &Document) -> Option<Answer> {
+        let (lasting, fault) = judge(&self.operation, document)?;
+        (!lasting).then_some(Answer::Fault { lasting, fault })
+    }
+}
+
+/// Whether the return code speaks against the document: lasting or not, and the fault.
+pub(super) fn judge(operation: &Operation, document: &Document) -> Option<(bool, Fault)> {
+    let name = operation.code.as_ref()?;
+    let Some(code) = document.header.get(name).and_then(|code| code.as_str()).map(str::trim).filter(|code| !code.is_empty())
+    else {
+        return Some((true, Fault::new(SHAPE, "the answer has no return code").at_column(name).hint("compare `code` with it")));
+    };
+    if operation.good.iter().any(|good| good == code) {
+        return None;
+    }
+    // A code is short and plain; what a service puts there instead may be anything.
+    let plain = code.len() <= 12 && code.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-' || c == b'_');
+    let shown = if plain { format!("`{code}`") } else { "that is none".to_owned() };
+    let fault = Fault::new(RETURN_CODE, format!("the service answered with the return code {shown}")).at_column(name);
+    let fault = fault.expected(format!("`{}`", operation.good.join("`, `")));
+    Some((!operation.busy.iter().any(|busy| busy == code), fault.hint("look it up in the service's list of codes")))
 }
 
 /// The text of an element, also of one with attributes.

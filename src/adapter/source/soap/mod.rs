@@ -31,9 +31,9 @@ mod elements;
 mod request;
 mod service;
 
-use answer::{Answer, Reader};
+use answer::{Answer, Reader, judge};
 use request::{Parameter, Template};
-use service::{Service, judge};
+use service::Service;
 
 /// The service answered with a SOAP fault.
 pub const SOAP_FAULT: Code = Code::new(3460);
@@ -117,7 +117,7 @@ pub fn open(system: &System, source: &toml::Table, objects: &[ObjectOptions]) ->
         let mut faults = Vec::new();
         let overlap = Plan::check(operation.overlap.as_deref(), operation.page_size, &object.key, &mut faults);
         let template = template(&given, &operation).map_err(|more| faults.extend(more));
-        let reader = reader(&operation).map_err(|more| faults.extend(more));
+        let reader = Reader::new(&operation).map_err(|more| faults.extend(more));
         let (true, Ok(template), Ok(reader)) = (faults.is_empty(), template, reader) else { return Err(faults) };
         let plan = Plan { loads, ..plan(system, object, &operation, overlap) };
         let service = Service { url: url.clone(), client: client.clone(), template, reader: Arc::new(reader), operation };
@@ -139,11 +139,6 @@ fn template(given: &Options, operation: &Operation) -> Result<Template, Vec<Faul
     )
 }
 
-fn reader(operation: &Operation) -> Result<Reader, Vec<Fault>> {
-    let Operation { operation, payload, rows, lists, code, total, .. } = operation;
-    Reader::new(operation, payload.as_deref(), rows, lists, code.as_deref(), total.as_deref())
-}
-
 /// Rows of an answer that was kept as a file, as [`Sweep`] would see them; the options are those of an object.
 ///
 /// # Errors
@@ -152,7 +147,7 @@ pub fn rows_of(options: &ObjectOptions, bytes: &[u8]) -> Result<Vec<Result<Decod
     let mut table = options.own();
     load::strip(&mut table);
     let operation: Operation = options::read(&table)?;
-    match reader(&operation)?.read(bytes) {
+    match Reader::new(&operation)?.read(bytes) {
         Ok(Answer::Fault { lasting: _, fault } | Answer::Blank(fault)) => Err(vec![fault]),
         Ok(Answer::Document(document)) => match judge(&operation, &document) {
             Some((_, fault)) => Err(vec![fault]),

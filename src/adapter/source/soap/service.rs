@@ -6,8 +6,8 @@ use async_trait::async_trait;
 use url::Url;
 
 use super::{
-    Operation, RETURN_CODE, SHAPE,
-    answer::{Answer, Reader},
+    Operation,
+    answer::{Answer, Reader, judge},
     request::Template,
 };
 use crate::{
@@ -95,32 +95,32 @@ impl Service {
     }
 }
 
-/// Whether the return code speaks against the document: lasting or not, and the fault.
-pub(super) fn judge(operation: &Operation, document: &Document) -> Option<(bool, Fault)> {
-    let name = operation.code.as_ref()?;
-    let Some(code) = document.header.get(name).and_then(|code| code.as_str()).map(str::trim).filter(|code| !code.is_empty())
-    else {
-        return Some((true, Fault::new(SHAPE, "the answer has no return code").at_column(name).hint("compare `code` with it")));
-    };
-    if operation.good.iter().any(|good| good == code) {
-        return None;
-    }
-    // A code is short and plain; what a service puts there instead may be anything.
-    let plain = code.len() <= 12 && code.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-' || c == b'_');
-    let shown = if plain { format!("`{code}`") } else { "that is none".to_owned() };
-    let fault = Fault::new(RETURN_CODE, format!("the service answered with the return code {shown}")).at_column(name);
-    let fault = fault.expected(format!("`{}`", operation.good.join("`, `")));
-    Some((!operation.busy.iter().any(|busy| busy == code), fault.hint("look it up in the service's list of codes")))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn reader(options: &str) -> Reader {
+        let table: toml::Table = format!("operation = 'g'\nrows = 'D/list/r'\nupdated = 't'\n{options}").parse().unwrap();
+        let operation: Operation = crate::decode::options::read(&table).unwrap();
+        Reader::new(&operation).unwrap()
+    }
+
+    /// It was a page that cannot be read, and the service was not given time.
+    #[test]
+    fn a_busy_service_need_not_write_its_list() {
+        let reader = reader("code = 'code'\nbusy = ['9']");
+        let read = |code: &str| {
+            let text = format!("<![CDATA[<D><code>{code}</code></D>]]>");
+            reader.read(format!("<Envelope><Body><gResponse><return>{text}</return></gResponse></Body></Envelope>").as_bytes())
+        };
+        assert!(matches!(read("9"), Ok(Answer::Fault { lasting: false, .. })));
+        assert!(read("00000").is_err() && read("1").is_err());
+    }
+
     /// An empty `return` behind the last page was a page that cannot be read, so that no sweep was ever whole.
     #[tokio::test]
     async fn two_blank_answers_behind_the_first_page_are_the_end() {
-        let reader = Reader::new("g", None, "D/r", &[], None, None).unwrap();
+        let reader = reader("");
         let answer = reader.read(b"<Envelope><Body><gResponse><return/></gResponse></Body></Envelope>");
         let Ok(Answer::Blank(blank)) = answer else { panic!("not blank") };
         let ask = |page: u64| {

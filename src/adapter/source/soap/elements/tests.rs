@@ -2,7 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::super::{Operation, answer::Answer, reader, service::judge};
+use super::super::{
+    Operation,
+    answer::{Answer, Reader, judge},
+};
 use crate::decode::options;
 
 const DATASET: &str = "rows = 'setResponse/setResult/diffgram/NewDataSet/Table'\ntotal = 'total'";
@@ -14,7 +17,7 @@ const SPYNE: &str = "rows = 'listResponse/listResult/Person'";
 fn read(options: &str, answer: &str) -> Value {
     let table: toml::Table = format!("operation = 'g'\npayload = ''\nupdated = 't'\n{options}").parse().unwrap();
     let operation: Operation = options::read(&table).unwrap();
-    let document = match reader(&operation).unwrap().read(answer.as_bytes()) {
+    let document = match Reader::new(&operation).unwrap().read(answer.as_bytes()) {
         Ok(Answer::Document(document)) => document,
         Ok(Answer::Blank(_)) => return Value::Null,
         Ok(Answer::Fault { fault, .. }) | Err(fault) => return fault.code.to_string().into(),
@@ -68,7 +71,7 @@ fn former_rows_of_a_diffgram_give_no_facts() {
 
 #[test]
 fn only_an_empty_list_is_an_empty_page() {
-    let (bare, coded) = ("rows = 'g/return'", "rows = 'g/return/rows'\ncode = 'code'\ntotal = 'total'");
+    let (bare, coded) = ("rows = 'g/return'", "rows = 'g/return/rows'\ncode = 'code'\ntotal = 'total'\nbusy = ['9']");
     let good = |rest: &str| format!("<g><return><code>00000</code>{rest}</return></g>");
     let (empty, shape) = (json!([[], null]), json!("CH-3462"));
     let cases = [
@@ -86,6 +89,9 @@ fn only_an_empty_list_is_an_empty_page() {
         (coded, good("<paging><page>3</page><total>7</total></paging>"), &json!([[], "7"])),
         (coded, good("<rows xsi:nil='true'/>").replace("00000", "90001"), &json!("CH-3461")),
         (coded, good("<items><no>1</no></items>"), &shape),
+        (coded, good("<error><wait>5</wait></error>").replace("00000", "9"), &json!("CH-3461")),
+        (coded, "<failure><code>9</code></failure>".to_owned(), &json!("CH-3461")),
+        (coded, good("<items><no>1</no><code>13800000000</code></items>"), &shape),
         (coded, good("<total>1</total><items><total>5</total></items>"), &shape),
         (coded, good("<data><total>1</total><rows><no>1</no></rows></data>"), &shape),
         (coded, good("<data>&lt;rows/></data>"), &shape),
