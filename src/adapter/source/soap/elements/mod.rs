@@ -141,7 +141,7 @@ fn drop_notes(value: &mut Value) {
 /// Whether a value is a single one, in which no rows can hide, be it as a text of XML or JSON.
 fn is_plain(value: &Value) -> bool {
     match value {
-        Value::String(text) => !["<", "{", "[{"].into_iter().any(|start| text.trim_start().starts_with(start)),
+        Value::String(text) => !text.trim_start_matches(|c: char| c == '[' || c.is_whitespace()).starts_with(['<', '{']),
         Value::Object(members) => members.iter().all(|(name, value)| name == "@type" || (name == "#text" && is_plain(value))),
         other => other.is_null(),
     }

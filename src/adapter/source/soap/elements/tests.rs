@@ -95,6 +95,7 @@ fn only_an_empty_list_is_an_empty_page() {
         (coded, good("<total>1</total><items><total>5</total></items>"), &shape),
         (coded, good("<data><total>1</total><rows><no>1</no></rows></data>"), &shape),
         (coded, good("<data>&lt;rows/></data>"), &shape),
+        (coded, good("<data>[ { \"no\": 1 } ]</data>"), &shape),
         (coded, "<g><return href='#a'/></g><multiRef><code>00000</code></multiRef>".to_owned(), &shape),
     ];
     for (options, body, expected) in cases {
