@@ -117,6 +117,42 @@ async fn pages_that_move_are_read_whole_sorted_and_once() {
     }
 }
 
+/// A busy answer is waited out; an answer of another structure is not the end, and the position stays before the rows behind it.
+#[tokio::test]
+async fn rows_that_are_elements_are_swept_and_a_strange_answer_is_not_the_end() {
+    let place = Place::new().await;
+    let service = Arc::new(Service::default());
+    fill(&service, 9);
+    let is_broken = Arc::new(std::sync::atomic::AtomicBool::new(true));
+    let broken = Arc::clone(&is_broken);
+    let pages = move |body: String| async move {
+        let page: usize = parameter(&body, "pageNo").parse().unwrap();
+        let all = service.rows.lock().unwrap().clone();
+        let rows = all.iter().filter(|row| row.1.as_str() >= parameter(&body, "begin")).skip((page - 1) * 4).take(4);
+        let rows: Vec<String> = rows.map(|(no, time)| format!("<row><no>{no}</no><time>{time}</time></row>")).collect();
+        let error = "<error><text>wait</text></error>".to_owned();
+        let (code, content) = match service.calls.fetch_add(1, Ordering::SeqCst) {
+            // Twice: a page that cannot be read is asked for once more too.
+            0 | 1 => ("90001", error),
+            _ if page >= 3 && broken.load(Ordering::SeqCst) => ("00000", error),
+            _ => ("00000", format!("<list>{}</list>", rows.concat())),
+        };
+        envelope(&format!("<returnCode>{code}</returnCode>{content}"))
+    };
+    let base = serve(Router::new().route("/ws", post(pages))).await;
+    let source = format!("kind = 'soap'\nurl = '{base}/ws'\nnamespace = 'http://sample/'");
+    let object = format!("payload = ''\n{}", QUERY.replace("response/list/row", "queryResponse/return/list/row"));
+    let (mut soap, mut position) = (place.open(&source, &object).unwrap(), Position::default());
+    let (rows, faults) = drain(&mut *soap, &mut position).await;
+    let codes: Vec<String> = faults.iter().map(|fault| fault.code.to_string()).collect();
+    assert_eq!(numbers(&rows), ["A0", "A1", "A3", "A4", "A5", "A6", "A7", "A8"]);
+    assert_eq!(codes, ["CH-3462"; 2]);
+    // The last page has one row, which is older than the overlap.
+    is_broken.store(false, Ordering::SeqCst);
+    let (rows, faults) = drain(&mut *soap, &mut position).await;
+    assert_eq!((numbers(&rows), faults.len()), (vec!["A2"], 0));
+}
+
 #[tokio::test]
 async fn what_passes_is_tried_again() {
     let place = Place::new().await;
