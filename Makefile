@@ -21,6 +21,8 @@
 # make browser    the console in Debian's Chromium, with screenshots, and its first page over a million events
 # make races      the suite while one write in four comes late: shows who counts on being the quicker
 # make later      the tests that depend on the calendar, as they will run in CIVILHUB_DAYS days
+# make crash      the hub killed a hundred times while 20,000 records flow, on both buses
+# make settle     five minutes of settlements, with twenty kills
 # make failover   nodes of the broker killed and cut off, the database failed over, ten times each
 # make rolling    every role replaced ten times under load
 # make soak       an hour at half of the top speed, on PostgreSQL: memory, descriptors, books
@@ -98,9 +100,9 @@ servers-up:
 servers-down:
 	scripts/servers.sh down
 
-# The long form of the crash tests: a kill a second or two, and a broker that is frozen for a minute.
+# The long form of the crash tests: a hundred kills while 20,000 records flow, and a broker that is frozen for a minute.
 crash:
-	CIVILHUB_LONG=1 CIVILHUB_KILLS=$${CIVILHUB_KILLS:-500} scripts/test.sh crash::
+	CIVILHUB_LONG=1 CIVILHUB_KILLS=$${CIVILHUB_KILLS:-100} scripts/test.sh crash::
 
 rolling:
 	CIVILHUB_ROLLS=$${CIVILHUB_ROLLS:-10} CIVILHUB_SHOW=1 scripts/test.sh crash::rolling::

@@ -1,6 +1,6 @@
 //! The hub as a process that dies: killed at random moments, by a record, or while its servers die under it.
 //!
-//! Long forms: `CIVILHUB_KILLS=500` for more kills, `CIVILHUB_LONG=1` for a broker that is frozen for a minute,
+//! Long forms: `CIVILHUB_KILLS=100` for more kills and records, `CIVILHUB_LONG=1` for a broker that is frozen for a minute,
 //! `CIVILHUB_SEED=…` for the kill times of an earlier run.
 
 use std::{collections::BTreeSet, time::Duration};

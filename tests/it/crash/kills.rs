@@ -12,8 +12,6 @@ const KILLS: usize = 6;
 /// Persons and the least number of records for each kill.
 const PERSONS: u64 = 120;
 const RECORDS: i64 = 200;
-/// Kills for which the province grows; more of them come closer together.
-const MOST: usize = 50;
 /// Deliveries a second to the stub: slow enough that the flow outlasts the kills.
 const RATE: u32 = 250;
 
@@ -29,7 +27,7 @@ async fn killed_at_random_on_servers() {
 
 async fn killed_at_random(backends: Backends) {
     let wanted = number("CIVILHUB_KILLS").map_or(KILLS, |kills| usize::try_from(kills).unwrap());
-    let size = wanted.clamp(KILLS, MOST);
+    let size = wanted.max(KILLS);
     let province = Province::write(PERSONS * size as u64).await;
     let stub = Stub::start().await;
     let killed = hub(&province, "killed", backends, &stub, RATE);
