@@ -1,4 +1,4 @@
-//! `civilhub bench adapters|year|lake|crowd`, small. Speeds are not judged here.
+//! `civilhub bench adapters|identity|year|lake|crowd`, small. Speeds are not judged here.
 
 use serde_json::Value;
 
@@ -36,6 +36,21 @@ fn one_format_may_be_measured_alone_and_the_last_line_names_the_slowest() {
     let last = shown.lines().last().unwrap();
     assert!(last.starts_with("slowest beside its library: ") && last.contains(" rows per CPU second)"), "{shown}");
     expect(2, &["bench", "adapters", "--formats", "tape"]);
+}
+
+/// The aims of docs/linking.md, on a tenth of its records.
+#[test]
+fn a_simulated_population_is_linked_as_well_as_is_aimed_at() {
+    let shown = expect(0, &["bench", "identity", "--records", "10000", "--seed", "1", "-o", "json"]).stdout;
+    let linking: Value = serde_json::from_str(&shown).unwrap();
+    for way in ["stream", "batch"] {
+        let (part, scores) = (&linking[way], &linking[way]["scores"]);
+        for (figure, least) in [(&scores["precision"], 0.9995), (&scores["recall"], 0.99), (&part["order_f1"], 0.9995)] {
+            assert!(figure.as_f64().unwrap() >= least, "{way}: {part}");
+        }
+        assert!(scores["twin_pairs"].as_u64() > Some(10) && scores["namesake_pairs"].as_u64() > Some(5), "{way}: {part}");
+        assert!(scores["twins_merged"] == 0 && scores["namesakes_merged"] == 0, "{way}: {part}");
+    }
 }
 
 #[test]
