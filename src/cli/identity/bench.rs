@@ -33,7 +33,7 @@ pub(in crate::cli) struct Args {
     /// Measures nothing: writes the records as people.ndjson, and who is meant as truth.csv and pairs.csv, to this folder.
     #[arg(long)]
     write: Option<PathBuf>,
-    /// Measures the index of this store instead, end to end: an empty database, or a path of one for SQLite.
+    /// Measures the index of this store instead, end to end: the URL of an empty database, `postgres://…` or `sqlite://PATH`.
     #[arg(long)]
     store: Option<String>,
     /// Records in one transaction, with --store.
