@@ -75,6 +75,8 @@ async fn a_demo_balances_finds_every_planted_fault_and_repeats_without_effect() 
 
     let again = program::Done::from(demo().output().unwrap());
     assert_eq!(again.code, Some(0), "{}{}", again.stdout, again.stderr);
+    // The line for DuckDB named the first table, which is empty in a small province.
+    assert!(again.stdout.contains("delta_scan(") && !again.stdout.contains("/adoption-registration')"), "{}", again.stdout);
     assert_eq!(program::books(data), books, "a second run changes no count");
     lake::agrees(data).await;
     expect(0, &["ledger", "verify", "--data", data.to_str().unwrap()]);

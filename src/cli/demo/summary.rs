@@ -78,7 +78,7 @@ async fn show_lake(hub: &Hub) -> anyhow::Result<()> {
         "\nThe lake\n{}",
         output::table(["table", "rows"], counts.iter().map(|(table, rows)| [table.clone(), rows.to_string()]))
     );
-    if let Some((table, _)) = counts.first() {
+    if let Some((table, _)) = counts.iter().max_by_key(|(_, rows)| *rows) {
         output::say!(
             "\nRead it with DuckDB:\n  duckdb -c \"INSTALL delta; LOAD delta; SELECT * FROM delta_scan('{root}/{table}') LIMIT 10\""
         );
