@@ -65,7 +65,7 @@ impl Json {
         let (input, _) = mark::open(input, false).map_err(read_error)?;
         let mut bytes = Vec::new();
         input.take(self.limits.bytes as u64 + 4).read_to_end(&mut bytes).map_err(read_error)?;
-        let (document, found) = json::salvage_rows(bytes.strip_prefix(mark::UTF8).unwrap_or(&bytes), &self.limits, &self.items)?;
+        let (document, found) = json::salvage_rows(mark::without(&bytes), &self.limits, &self.items)?;
         let is_list = document.pointer(&self.items).is_some_and(Value::is_array);
         let (mut faults, mut outside) = (BTreeMap::<u64, Vec<Fault>>::new(), Vec::new());
         for fault in found {

@@ -19,6 +19,14 @@ pub const UTF8: &[u8] = b"\xef\xbb\xbf";
 const MISFIT: &[u8] = b"\xff";
 const CHUNK: usize = 32 * 1024;
 
+/// UTF-8 without the marks before it. `StreamWriter` of .NET writes one, and PHP one for each script that was saved with it.
+pub fn without(mut bytes: &[u8]) -> &[u8] {
+    while let Some(rest) = bytes.strip_prefix(UTF8) {
+        bytes = rest;
+    }
+    bytes
+}
+
 /// UTF-16 by its mark, or by the `<` with which a document begins that has none.
 pub fn wide(bytes: &[u8]) -> Option<&'static Encoding> {
     match bytes {

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::endpoint::Endpoint;
 use crate::{
-    decode::{jsonfile, options},
+    decode::{jsonfile, mark, options},
     load,
     source::{
         ObjectOptions, soap,
@@ -34,14 +34,14 @@ impl Endpoint {
             return Verdict::Done(Page::Beyond);
         }
         if status != 200 {
-            let coded = bytes.and_then(|bytes| json::strict(&bytes, &Limits::default()).ok());
+            let coded = bytes.and_then(|bytes| json::strict(mark::without(&bytes), &Limits::default()).ok());
             let expired = status == 410 || coded.is_some_and(|document| self.has_code(&document, &self.expired));
             // Without a cursor there is none that could have run out.
             return if expired && !first { Verdict::Done(Page::Expired) } else { Verdict::Lasting(of_no_use(status)) };
         }
         let Some(bytes) = bytes else { return Verdict::Done(Page::Spoiled(vec![too_large()])) };
         let limits = Limits { bytes: BODY_LIMIT, faults: FAULTS_OF_A_PAGE, memory: PAGE_MEMORY, ..Limits::default() };
-        Verdict::Done(match json::salvage_rows(&bytes, &limits, &self.items) {
+        Verdict::Done(match json::salvage_rows(mark::without(&bytes), &limits, &self.items) {
             Ok((document, _)) if !first && self.cursor.is_some() && self.has_code(&document, &self.expired) => Page::Expired,
             Ok((document, _)) if !self.good.is_empty() && !self.has_code(&document, &self.good) => {
                 let fault = Fault::new(soap::RETURN_CODE, "the answer has no return code of success");
@@ -132,5 +132,16 @@ mod tests {
         assert_eq!(read(r#"{"数据": [{}], "数据": []}"#).unwrap_err()[0].code, json::DUPLICATE_KEY, "which are the rows?");
         let beside = read(r#"{"消息": 1, "消息": 2, "其他": [{"a": 1, "a": 2}], "数据": [{}]}"#).unwrap();
         assert!(beside[0].is_ok(), "what stands beside the rows costs none");
+    }
+
+    fn page(text: &str) -> Result<usize, Vec<Fault>> {
+        let options = toml::from_str("path = 'list'\nupdated = 'at'\nitems = '/d'").unwrap();
+        rows_of(&ObjectOptions { options, ..ObjectOptions::default() }, text.as_bytes()).map(|rows| rows.len())
+    }
+
+    /// No page of such a service was read.
+    #[test]
+    fn an_answer_may_begin_with_byte_order_marks() {
+        assert_eq!(page("\u{feff}\u{feff}{\"d\": [{}, {}]}"), Ok(2));
     }
 }

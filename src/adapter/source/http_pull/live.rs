@@ -3,10 +3,13 @@
 use serde_json::Value;
 use url::Url;
 
-use crate::source::{
-    Error,
-    live::{Rows, Shown},
-    web::client::{Ask, Client, Key, Line, Token, Verdict, too_large},
+use crate::{
+    decode::mark,
+    source::{
+        Error,
+        live::{Rows, Shown},
+        web::client::{Ask, Client, Key, Line, Token, Verdict, too_large},
+    },
 };
 use base::error::Fault;
 
@@ -33,7 +36,7 @@ pub async fn look(url: &Url, shown: &str, header: Option<&str>, token: Option<&s
     let read = |_: u16, bytes: Option<Vec<u8>>| bytes.map_or_else(|| Verdict::Lasting(too_large()), Verdict::Done);
     let body = client.fetch(&ask, &read).await?;
     let mut options = paging(url);
-    let document = serde_json::from_slice(&body).unwrap_or_default();
+    let document = serde_json::from_slice(mark::without(&body)).unwrap_or_default();
     options.extend(total(&document, "", DEEPEST).map(|pointer| ("total".to_owned(), pointer.into())));
     let name = shown.rsplit('/').find(|part| !part.is_empty() && !part.contains("${")).unwrap_or("rows");
     let name: String = name.chars().map(|c| if c.is_alphanumeric() || c == '_' { c } else { '-' }).collect();

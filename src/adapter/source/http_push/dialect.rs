@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::{ObjectTable, Options, Problem, ROW_LIMIT, TOO_MANY_ROWS, signature::Signature};
 use crate::{
     decode::{
-        jsonfile, options,
+        jsonfile, mark, options,
         xml::{self, Rules},
     },
     source::Batch,
@@ -156,7 +156,7 @@ pub fn xml_options(options: &toml::Table) -> toml::Table {
 }
 
 fn json_rows(items: &str, body: &[u8], limits: &Limits) -> Result<Vec<Value>, Problem> {
-    let document = json::strict(body, limits).map_err(|faults| Problem(StatusCode::BAD_REQUEST, faults))?;
+    let document = json::strict(mark::without(body), limits).map_err(|faults| Problem(StatusCode::BAD_REQUEST, faults))?;
     let rows = jsonfile::items(document, items).map_err(|fault| Problem::one(StatusCode::BAD_REQUEST, fault))?;
     few(rows.len())?;
     let wrong = rows.iter().enumerate().filter(|(_, row)| !row.is_object());
@@ -186,4 +186,16 @@ fn few(rows: usize) -> Result<(), Problem> {
     }
     let fault = Fault::new(TOO_MANY_ROWS, format!("the delivery has {rows} rows")).expected(format!("at most {ROW_LIMIT}"));
     Err(Problem::one(StatusCode::PAYLOAD_TOO_LARGE, fault))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// As `new StreamWriter(stream, Encoding.UTF8)` sends it: it was called no JSON.
+    #[test]
+    fn a_body_may_begin_with_a_byte_order_mark() {
+        let rows = json_rows("", "\u{feff}[{}]".as_bytes(), &Limits::default());
+        assert_eq!(rows.ok().map(|rows| rows.len()), Some(1));
+    }
 }

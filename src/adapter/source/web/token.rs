@@ -10,7 +10,10 @@ use tokio::{sync::Mutex, time::Instant};
 use url::{Url, form_urlencoded};
 
 use super::client::{Ask, Key, Line, Reply, Token, Verdict, address};
-use crate::{decode::options, source::Error};
+use crate::{
+    decode::{mark, options},
+    source::Error,
+};
 use base::{
     error::{Code, Fault},
     json::{self, Limits},
@@ -157,7 +160,7 @@ fn read(status: u16, bytes: Option<Vec<u8>>) -> Verdict<(String, u64)> {
         return Verdict::Lasting(refused());
     }
     let limits = Limits { bytes: 64 << 10, ..Limits::default() };
-    let Some(answer) = bytes.and_then(|bytes| json::strict(&bytes, &limits).ok()) else {
+    let Some(answer) = bytes.and_then(|bytes| json::strict(mark::without(&bytes), &limits).ok()) else {
         return Verdict::Lasting(unusable("the answer is no JSON object"));
     };
     let bearer = answer["token_type"].as_str().is_none_or(|kind| kind.eq_ignore_ascii_case("bearer"));
