@@ -34,6 +34,11 @@ pub fn items(mut document: Value, pointer: &str) -> Result<Vec<Value>, Fault> {
     match document.pointer_mut(pointer).map(Value::take) {
         Some(Value::Array(rows)) => Ok(rows),
         Some(row @ Value::Object(_)) => Ok(vec![row]),
+        // As `{"d": "[…]"}` of a web method of ASP.NET that returns a string.
+        Some(Value::String(text)) if text.starts_with(['[', '{']) => {
+            let fault = Fault::new(SHAPE, "the rows are JSON within a text").at_pointer(pointer).expected("an array of objects");
+            Err(fault.hint("the sender serialises twice: have it send the list itself"))
+        }
         _ => Err(Fault::new(SHAPE, "there is no array of rows here")
             .at_pointer(pointer)
             .expected("an array of objects; check `items`")),

@@ -104,6 +104,9 @@ fn not_a_span(value: &str, text: &str, expected: &'static str) -> Result<(), Ref
 
 /// `3/7/2017` and `03-JUL-17` are not guessed at.
 fn refuse(text: &str, message: &'static str, expected: &'static str) -> Refusal {
+    if unix(text).is_some() || matches!(text.strip_prefix('-').and_then(digits), Some(9..=13)) {
+        return Refusal::new(DATE, "the value seems to be counted from 1970, which `unix` or `unix_ms` reads", expected);
+    }
     let parts: Vec<&str> = text.split(['-', '/', '.', ' ', ',']).filter(|part| !part.is_empty()).take(3).collect();
     let message = match parts.iter().map(|part| digits(part)).collect::<Vec<_>>()[..] {
         [Some(1 | 2), Some(1 | 2), Some(4)] => "the date does not say which number is the day and which the month",
@@ -285,6 +288,14 @@ mod tests {
             ("1988-07-02T23:59:59+08:00", "1988-07-02"),
         ] {
             assert_eq!(iso_date(cn_date(text).unwrap()), day, "{text}");
+        }
+    }
+
+    /// As Jackson writes every date unless it is told otherwise.
+    #[test]
+    fn a_day_that_is_counted_from_1970_is_told_its_function() {
+        for text in ["1499011200000", "-626083200000"] {
+            assert!(cn_date(text).unwrap_err().message.contains("`unix_ms`"), "{text}");
         }
     }
 

@@ -133,7 +133,8 @@ impl Parser<'_> {
 
     fn syntax(&self, expected: &str) -> Stop {
         let message = if self.at >= self.bytes.len() { "the JSON text ends too early" } else { "this is not JSON" };
-        self.stop(Fault::new(SYNTAX, message).expected(expected))
+        let hint = instead(self.text).map(str::to_owned);
+        self.stop(Fault { hint, ..Fault::new(SYNTAX, message).expected(expected) })
     }
 
     fn stop(&self, fault: Fault) -> Stop {
@@ -166,6 +167,19 @@ impl Parser<'_> {
             }
         }
         pointer
+    }
+}
+
+/// What came in place of JSON, where its beginning shows it.
+fn instead(text: &str) -> Option<&'static str> {
+    let text = text.trim_start();
+    let rest = text.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '$'));
+    match (rest.len() < text.len(), rest.as_bytes()) {
+        (false, [b'<', ..]) => Some("it looks like XML or a web page, such as that of a login or an error"),
+        (false, [b'-', b'-', ..]) => Some("it looks like a multipart form: send the JSON itself as the body"),
+        (_, [b'=' | b'%', ..]) => Some("it looks like an encoded form: send the JSON itself as the body"),
+        (true, [b'(', ..]) => Some("it looks like JSONP: ask without a callback"),
+        _ => None,
     }
 }
 

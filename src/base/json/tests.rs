@@ -66,6 +66,20 @@ fn broken_syntax_is_refused() {
 }
 
 #[test]
+fn what_came_in_place_of_json_is_named() {
+    for (text, name) in [
+        ("\r\n<!DOCTYPE html>", "web page"),
+        ("--b\r\nContent-Disposition: form-data", "multipart"),
+        ("data=%5B%5D", "encoded form"),
+        ("%5B%5D=", "encoded form"),
+        ("jQuery17_1([])", "JSONP"),
+    ] {
+        assert!(refuse(text)[0].hint.as_ref().unwrap().contains(name), "{text}");
+    }
+    assert_eq!(refuse("{a=1}")[0].hint, None);
+}
+
+#[test]
 fn all_faults_of_one_text_are_listed_up_to_the_limit() {
     let faults = refuse(r#"{"a":"\u0000","a":1.00000000000000000001,"b":"\ud800"}"#);
     assert_eq!(faults.iter().map(|fault| fault.code).collect::<Vec<_>>(), [NUL, DUPLICATE_KEY, NUMBER, SURROGATE]);

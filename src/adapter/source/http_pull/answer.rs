@@ -144,4 +144,9 @@ mod tests {
     fn an_answer_may_begin_with_byte_order_marks() {
         assert_eq!(page("\u{feff}\u{feff}{\"d\": [{}, {}]}"), Ok(2));
     }
+
+    #[test]
+    fn rows_that_were_serialised_twice_are_called_so() {
+        assert!(page(r#"{"d": "[{}]"}"#).unwrap_err()[0].message.contains("within a text"));
+    }
 }
