@@ -75,6 +75,11 @@ impl Endpoint {
             }
         }
         let next = self.next(&document);
+        if document.pointer(&self.items).is_some_and(is_numbered) {
+            let fault = Fault::new(jsonfile::SHAPE, "the rows are numbered members of an object").at_pointer(self.items.clone());
+            let hint = "PHP writes a list with gaps so: have the service pass it through `array_values`";
+            return Page::Spoiled(vec![fault.expected("an array of objects").hint(hint)]);
+        }
         // Many servers write "none" so.
         let none = document.pointer(&self.items).is_some_and(Value::is_null);
         let rows = match if none { Ok(Vec::new()) } else { jsonfile::items(document, &self.items) } {
@@ -97,6 +102,12 @@ impl Endpoint {
             _ => None,
         })
     }
+}
+
+/// Whether it is `{"0": {…}, "2": {…}}`. Taken for one row without a key, all of its rows would be passed.
+fn is_numbered(rows: &Value) -> bool {
+    let is_row = |(name, row): (&String, &Value)| name.parse::<u64>().is_ok() && row.is_object();
+    rows.as_object().is_some_and(|rows| !rows.is_empty() && rows.iter().all(is_row))
 }
 
 /// The rows of a page that was kept, each with its faults; the options are those of an object.
@@ -148,5 +159,12 @@ mod tests {
     #[test]
     fn rows_that_were_serialised_twice_are_called_so() {
         assert!(page(r#"{"d": "[{}]"}"#).unwrap_err()[0].message.contains("within a text"));
+    }
+
+    /// It was one bad row, and `since` moved past the rows in it.
+    #[test]
+    fn a_list_of_php_with_gaps_spoils_its_page() {
+        assert!(page(r#"{"d": {"0": {}, "2": {}}}"#).unwrap_err()[0].message.contains("numbered"));
+        assert_eq!(page(r#"{"d": {"0": 1, "at": {}}}"#), Ok(1));
     }
 }
