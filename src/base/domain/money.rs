@@ -74,7 +74,18 @@ fn figure(value: &str) -> String {
         figure.extend(gap.take().filter(|_| c.is_ascii_digit() && figure.ends_with(|last: char| last.is_ascii_digit())));
         figure.push(c);
     }
-    figure
+    written_out(&figure).unwrap_or(figure)
+}
+
+/// `1.0E7`, `1E+2` and `0E-8`, as Java writes a `double` and a `BigDecimal` with all of their digits. Spreadsheets round what they show so,
+/// and give the power two digits: `1.23E+07` stays no amount.
+fn written_out(figure: &str) -> Option<String> {
+    let (digits, power) = figure.split_once('E')?;
+    let is_plain = digits.bytes().all(|c| c.is_ascii_digit() || matches!(c, b'.' | b'-'));
+    if !is_plain || (digits != "0" && power.trim_start_matches(['+', '-']).len() != 1) || power.len() > 3 {
+        return None;
+    }
+    Decimal::from_scientific(figure).ok().map(|amount| amount.normalize().to_string())
 }
 
 /// Whether behind each comma there are three digits, and the end, a point or another comma. `1200,300` may be two amounts, `0,500` a half.
@@ -108,6 +119,7 @@ mod tests {
             ("-150", "-1.50"),
             (" 7 ", "0.07"),
             ("-0", "0.00"),
+            ("4.8E+4", "480.00"),
             ("999999999999", "9999999999.99"),
         ] {
             assert_eq!(fen(from).unwrap(), to);
@@ -135,6 +147,10 @@ mod tests {
             ("480.00￥", "480.00"),
             ("480.500000000000000000000000000000000000000000000", "480.50"),
             (".00", "0.00"),
+            ("1E+2", "100.00"),
+            ("0E-8", "0.00"),
+            ("0E-10", "0.00"),
+            ("-1.23456789E7", "-12345678.90"),
             ("-.5", "-0.50"),
             ("- ¥ 480 元", "-480.00"),
             ("¥-480", "-480.00"),
@@ -150,6 +166,9 @@ mod tests {
             "",
             "0.001",
             "1e3",
+            "1.23E+07",
+            "1E-3",
+            "E7",
             "NaN",
             ".",
             "12.3.4",
