@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures_util::future::BoxFuture;
 use russh::{
     AlgorithmKind, Disconnect,
-    client::{self, AuthResult, Handle},
-    keys::{Algorithm, PrivateKeyWithHashAlg, PublicKeyOrCertificate},
+    client::{self, Handle},
+    keys::{Algorithm, PublicKeyOrCertificate},
 };
 use russh_sftp::{
     client::{SftpSession, fs::File},
@@ -18,7 +18,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use super::{
     Look, SFTP_HOST_KEY, SFTP_REFUSED, SFTP_UNREACHABLE, STEP,
     algorithms::{nothing_common, preferred},
-    options::{Login, Pinned, Place},
+    login::log_in,
+    options::{Pinned, Place},
     wire,
 };
 use crate::source::Error;
@@ -63,7 +64,7 @@ impl client::Handler for Gate {
 impl Link {
     pub async fn open(place: &Place) -> Result<Self, Error> {
         let mut handle = connect(place).await?;
-        if !limited(log_in(&mut handle, place)).await?.map_err(|_| broken("the login failed"))? {
+        if !limited(log_in(&mut handle, &place.user, &place.login)).await?.map_err(|_| broken("the login failed"))? {
             let fault = Fault::new(SFTP_REFUSED, "the SFTP server does not let the hub in");
             return Err(Error::Refused(fault.hint("check the user in `sftp`, and `sftp_key` or `sftp_password`")));
         }
@@ -173,17 +174,6 @@ async fn connect(place: &Place) -> Result<Handle<Gate>, Error> {
 fn other_key() -> Error {
     let fault = Fault::new(SFTP_HOST_KEY, "the SFTP server shows another host key than the adapter says");
     Error::Refused(fault.hint("ask the server's owner on another way; put the new fingerprint into `sftp_host_key`"))
-}
-
-async fn log_in(handle: &mut Handle<Gate>, place: &Place) -> Result<bool, russh::Error> {
-    let result = match &place.login {
-        Login::Password(password) => handle.authenticate_password(&place.user, password.as_ref()).await?,
-        Login::Key(key) => {
-            let hash = handle.best_supported_rsa_hash().await?.flatten();
-            handle.authenticate_publickey(&place.user, PrivateKeyWithHashAlg::new(Arc::clone(key), hash)).await?
-        }
-    };
-    Ok(matches!(result, AuthResult::Success))
 }
 
 /// Waits no longer than one step may take. Boxed for the reason of [`Opaque`].

@@ -24,6 +24,7 @@ use store::Store;
 
 mod algorithms;
 mod link;
+mod login;
 mod options;
 mod stay;
 mod wire;
