@@ -50,12 +50,28 @@ pub fn nothing_common(kind: AlgorithmKind, ours: &[String], theirs: &[String], l
     let list = |names: &[String]| names.iter().filter(plain).take(TOLD).cloned().collect::<Vec<_>>().join(", ");
     let fault =
         Fault::new(SFTP_HANDSHAKE, format!("the SFTP server has no {what} that the hub takes; it offers {}", list(theirs)));
-    let fault = fault.expected(format!("one of {}", list(ours)));
+    // Nothing is asked for where a key is pinned of a type that the hub does not have.
+    let fault = if ours.is_empty() { fault } else { fault.expected(format!("one of {}", list(ours))) };
     if !legacy && theirs.iter().any(|name| old.contains(&name.as_str())) {
         return fault.hint("have the server updated; until then `sftp_legacy = true` allows what it offers");
     }
     match kind {
+        AlgorithmKind::Key if theirs.iter().all(|name| name == "ssh-dss") => {
+            fault.hint("DSA is never taken: have the server given a host key of RSA or Ed25519")
+        }
         AlgorithmKind::Key => fault.hint("compare `sftp_host_key` with the keys of the server: `ssh-keyscan <host>` lists them"),
         _ => fault.hint("have the server updated"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// It said "expected one of ;", and to compare a key that was the right one.
+    #[test]
+    fn a_server_with_nothing_but_dsa_needs_another_key() {
+        let fault = nothing_common(AlgorithmKind::Key, &[], &["ssh-dss".to_owned()], true);
+        assert!(fault.expected.is_none() && fault.hint.unwrap().contains("DSA"));
     }
 }

@@ -10,7 +10,7 @@ use russh::{
 };
 use russh_sftp::{
     client::{SftpSession, fs::File},
-    protocol::StatusCode,
+    protocol::{FileAttributes, StatusCode},
 };
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -31,6 +31,8 @@ const KEYS: usize = 5;
 const AHEAD: u64 = 16;
 /// So many bytes pass within one step, as the library reads them.
 const PIECE: usize = 256 * 1024;
+/// The bits of a mode that say what kind of file it is.
+const TYPE: u32 = 0o170_000;
 
 /// A session; dropping it breaks the connection off.
 pub struct Link {
@@ -81,13 +83,7 @@ impl Link {
     /// Regular files directly in a folder, under names by which they can be asked for: those that are not UTF-8 are written out.
     pub async fn list(&self, path: &str) -> Result<BTreeMap<String, Look>, Error> {
         let entries = limited(self.sftp.read_dir(path)).await?.map_err(|error| classify(&error))?;
-        let look = |entry: russh_sftp::client::fs::DirEntry| {
-            // What the listing says of a link is said of the link itself.
-            let metadata = entry.metadata();
-            let look = Look { size: metadata.size?, modified: metadata.mtime? };
-            metadata.file_type().is_file().then(|| (entry.file_name(), look))
-        };
-        Ok(entries.filter_map(look).collect())
+        files(entries.map(|entry| (entry.file_name(), entry.metadata())))
     }
 
     /// One file now; none if it is gone or no regular file.
@@ -145,6 +141,23 @@ impl Link {
         let _ = limited(self.sftp.close()).await;
         let _ = limited(self.handle.disconnect(Disconnect::ByApplication, "", "")).await;
     }
+}
+
+/// The regular files of a listing; what it says of a link is said of the link itself. SFTP lets a server leave out any attribute, and
+/// the folder of one that does must not seem empty.
+fn files(entries: impl Iterator<Item = (String, FileAttributes)>) -> Result<BTreeMap<String, Look>, Error> {
+    let (mut found, mut is_untold) = (BTreeMap::new(), false);
+    for (name, told) in entries {
+        match (told.file_type().is_file(), told.size.zip(told.mtime)) {
+            (true, Some((size, modified))) => found.extend([(name, Look { size, modified })]),
+            (is_file, _) => is_untold |= is_file || told.permissions.is_none_or(|mode| mode & TYPE == 0),
+        }
+    }
+    if is_untold && found.is_empty() {
+        let fault = Fault::new(SFTP_REFUSED, "the SFTP server lists its files without type, size or time");
+        return Err(Error::Refused(fault.hint("ask its owner: by them the hub knows a regular file that is complete")));
+    }
+    Ok(found)
 }
 
 /// Shakes hands with a server that has the pinned key. Only its fingerprint may be known: then each type of key that the server has is
@@ -247,5 +260,16 @@ mod tests {
         let ((), poured) = tokio::join!(biased; trickle, pour(&mut line, &mut bytes, limit));
         assert!(matches!(poured, Err(Error::Unreachable(_))));
         assert_eq!(bytes, b"xxxxxx");
+    }
+
+    /// Nothing was fetched, and nothing was said.
+    #[test]
+    fn a_listing_without_types_or_times_is_no_empty_folder() {
+        let count = |permissions: Option<u32>, mtime: Option<u32>| {
+            let told = FileAttributes { size: Some(1), permissions, mtime, ..FileAttributes::default() };
+            files(std::iter::once(("a.csv".to_owned(), told))).ok().map(|found| found.len())
+        };
+        assert_eq!([count(Some(0o100_644), Some(1)), count(Some(0o040_755), None)], [Some(1), Some(0)]);
+        assert_eq!([count(Some(0o644), Some(1)), count(None, Some(1)), count(Some(0o100_644), None)], [None; 3]);
     }
 }
