@@ -74,7 +74,7 @@ mod tests {
             _: &str,
             response: Option<Response<'a>>,
         ) -> Result<Auth, russh::Error> {
-            let prompts = Cow::Owned(vec![(Cow::Borrowed("Password: "), false)]);
+            let prompts = vec![(Cow::Borrowed("Password: "), false)].into();
             Ok(match response.and_then(|mut answers| answers.next()) {
                 None => Auth::Partial { name: "".into(), instructions: "".into(), prompts },
                 Some(answer) if answer == "right" => Auth::Accept,
