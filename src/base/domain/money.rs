@@ -77,15 +77,16 @@ fn figure(value: &str) -> String {
     written_out(&figure).unwrap_or(figure)
 }
 
-/// `1.0E7`, `1E+2` and `0E-8`, as Java writes a `double` and a `BigDecimal` with all of their digits. Spreadsheets round what they show so,
-/// and give the power two digits: `1.23E+07` stays no amount.
+/// Java's `double` from ten millions on, `1.0E7`, and its `BigDecimal` of zero, `0E-8`: both have all of their digits. No other power is
+/// read: spreadsheets and FoxPro round to `1.23E+07` and `1.2E+7`, and `48E0` is a slip of the finger.
 fn written_out(figure: &str) -> Option<String> {
-    let (digits, power) = figure.split_once('E')?;
-    let is_plain = digits.bytes().all(|c| c.is_ascii_digit() || matches!(c, b'.' | b'-'));
-    if !is_plain || (digits != "0" && power.trim_start_matches(['+', '-']).len() != 1) || power.len() > 3 {
-        return None;
-    }
-    Decimal::from_scientific(figure).ok().map(|amount| amount.normalize().to_string())
+    let are_digits = |text: &str, most: usize| (1..=most).contains(&text.len()) && text.bytes().all(|c| c.is_ascii_digit());
+    let (digits, power) = figure.strip_prefix('-').unwrap_or(figure).split_once('E')?;
+    let is_exact = match digits.split_once('.') {
+        Some((whole, rest)) => are_digits(whole, 1) && whole != "0" && are_digits(rest, 16) && matches!(power, "7" | "8" | "9"),
+        None => digits == "0" && power.strip_prefix('-').is_some_and(|scale| are_digits(scale, 2)),
+    };
+    if is_exact { Decimal::from_scientific(figure).ok().map(|amount| amount.normalize().to_string()) } else { None }
 }
 
 /// Whether behind each comma there are three digits, and the end, a point or another comma. `1200,300` may be two amounts, `0,500` a half.
@@ -119,7 +120,7 @@ mod tests {
             ("-150", "-1.50"),
             (" 7 ", "0.07"),
             ("-0", "0.00"),
-            ("4.8E+4", "480.00"),
+            ("4.8E7", "480000.00"),
             ("999999999999", "9999999999.99"),
         ] {
             assert_eq!(fen(from).unwrap(), to);
@@ -147,7 +148,6 @@ mod tests {
             ("480.00￥", "480.00"),
             ("480.500000000000000000000000000000000000000000000", "480.50"),
             (".00", "0.00"),
-            ("1E+2", "100.00"),
             ("0E-8", "0.00"),
             ("0E-10", "0.00"),
             ("-1.23456789E7", "-12345678.90"),
@@ -167,6 +167,9 @@ mod tests {
             "0.001",
             "1e3",
             "1.23E+07",
+            "1.2E+7",
+            "48E0",
+            "1E+400",
             "1E-3",
             "E7",
             "NaN",

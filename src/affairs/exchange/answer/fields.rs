@@ -116,5 +116,16 @@ fn is_twofold(amount: &str) -> bool {
     let digits = text::compact_upper(amount, AMOUNT);
     let digits = digits.trim_matches(|c: char| matches!(c, '-' | '+' | '¥' | '￥' | '元'));
     let Some((whole, rest)) = digits.split_once('.') else { return false };
-    rest.len() == 3 && (1..=3).contains(&whole.len()) && !whole.starts_with('0')
+    rest.len() == 3 && !rest.contains('E') && (1..=3).contains(&whole.len()) && !whole.starts_with('0')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Its `0E7` counted as three decimals, while `1.25E7` was read.
+    #[test]
+    fn a_double_of_java_has_one_meaning() {
+        assert!(is_twofold("1.200") && !is_twofold("1.0E7"));
+    }
 }
