@@ -22,14 +22,14 @@ pub async fn log_in<H: Handler>(handle: &mut Handle<H>, user: &str, login: &Logi
             return Ok(handle.authenticate_publickey(user, PrivateKeyWithHashAlg::new(Arc::clone(key), hash)).await?.success());
         }
     };
-    let AuthResult::Failure { remaining_methods: methods, .. } = handle.authenticate_password(user, password).await? else {
+    // Asked first, so that the password is tried in one way only: accounts are locked by failed tries.
+    let AuthResult::Failure { remaining_methods: methods, .. } = handle.authenticate_none(user).await? else {
         return Ok(true);
     };
-    // A password that was looked at and is wrong is not tried twice: accounts are locked by such tries.
-    if methods.contains(&MethodKind::Password) || !methods.contains(&MethodKind::KeyboardInteractive) {
-        return Ok(false);
+    if methods.contains(&MethodKind::KeyboardInteractive) && !methods.contains(&MethodKind::Password) {
+        return when_asked(handle, user, password).await;
     }
-    when_asked(handle, user, password).await
+    Ok(handle.authenticate_password(user, password).await?.success())
 }
 
 /// Servers that leave passwords to PAM may take one only as the answer to their question (RFC 4256). It is given once: a second question
@@ -39,9 +39,9 @@ async fn when_asked<H: Handler>(handle: &mut Handle<H>, user: &str, password: &s
     let mut is_given = false;
     for _ in 0..ROUNDS {
         let Turn::InfoRequest { prompts, .. } = &turn else { break };
-        let answers = match prompts.len() {
-            0 => Vec::new(),
-            1 if !is_given => vec![password.to_owned()],
+        let answers = match prompts.as_slice() {
+            [] => Vec::new(),
+            [only] if !is_given && asks_for_password(&only.prompt) => vec![password.to_owned()],
             _ => break,
         };
         is_given |= !answers.is_empty();
@@ -50,40 +50,64 @@ async fn when_asked<H: Handler>(handle: &mut Handle<H>, user: &str, password: &s
     Ok(matches!(turn, Turn::Success))
 }
 
+/// The answer to another question, as for the code of a token, may be logged or passed on to another service.
+fn asks_for_password(prompt: &str) -> bool {
+    let prompt = prompt.to_lowercase();
+    let has = |words: &[&str]| words.iter().any(|word| prompt.contains(*word));
+    has(&["password", "密码", "口令"]) && !has(&["one-time", "one time", "一次性", "动态"])
+}
+
 #[cfg(test)]
 mod tests {
-    use std::{borrow::Cow, time::Duration};
+    use std::{
+        sync::atomic::{AtomicUsize, Ordering},
+        time::Duration,
+    };
 
     use russh::{
-        client,
+        MethodSet, client,
         keys::{PrivateKey, PublicKeyOrCertificate, ssh_key::private::Ed25519Keypair},
         server::{self, Auth, Response},
     };
 
     use super::*;
 
-    /// A server that takes a password only when it has asked for it, and a client that trusts it.
-    struct Peer;
+    /// A server that counts the passwords that it is sent.
+    struct Server {
+        prompt: &'static str,
+        tries: Arc<AtomicUsize>,
+    }
 
-    impl server::Handler for Peer {
+    impl Server {
+        fn check(&self, password: &[u8]) -> Auth {
+            self.tries.fetch_add(1, Ordering::SeqCst);
+            if password == b"right" { Auth::Accept } else { Auth::reject() }
+        }
+    }
+
+    impl server::Handler for Server {
         type Error = russh::Error;
 
-        async fn auth_keyboard_interactive<'a>(
-            &'a mut self,
+        async fn auth_password(&mut self, _: &str, password: &str) -> Result<Auth, russh::Error> {
+            Ok(self.check(password.as_bytes()))
+        }
+
+        async fn auth_keyboard_interactive(
+            &mut self,
             _: &str,
             _: &str,
-            response: Option<Response<'a>>,
+            response: Option<Response<'_>>,
         ) -> Result<Auth, russh::Error> {
-            let prompts = vec![(Cow::Borrowed("Password: "), false)].into();
             Ok(match response.and_then(|mut answers| answers.next()) {
-                None => Auth::Partial { name: "".into(), instructions: "".into(), prompts },
-                Some(answer) if answer == "right" => Auth::Accept,
-                Some(_) => Auth::reject(),
+                None => Auth::Partial { name: "".into(), instructions: "".into(), prompts: vec![(self.prompt.into(), false)].into() },
+                Some(answer) => self.check(&answer),
             })
         }
     }
 
-    impl Handler for Peer {
+    struct Trusting;
+
+    impl Handler for Trusting {
         type Error = russh::Error;
 
         async fn check_server_key(&mut self, _: &PublicKeyOrCertificate) -> Result<bool, russh::Error> {
@@ -91,19 +115,35 @@ mod tests {
         }
     }
 
-    /// The right password was called wrong.
+    /// Whether the hub is let in, and how often it has sent the password.
+    async fn visit(methods: &[MethodKind], prompt: &'static str, password: &str) -> (bool, usize) {
+        let keys = vec![PrivateKey::from(Ed25519Keypair::from_seed(&[7; 32]))];
+        let methods = MethodSet::from(methods);
+        let config = server::Config { keys, methods, auth_rejection_time: Duration::ZERO, ..server::Config::default() };
+        let ((near, far), tries) = (tokio::io::duplex(64 * 1024), Arc::new(AtomicUsize::new(0)));
+        let (_server, handle) = tokio::join!(
+            Box::pin(server::run_stream(Arc::new(config), far, Server { prompt, tries: Arc::clone(&tries) })),
+            Box::pin(client::connect_stream(Arc::new(client::Config::default()), near, Trusting))
+        );
+        let (mut handle, login) = (handle.unwrap(), Login::Password(password.into()));
+        let is_let_in = Box::pin(log_in(&mut handle, "hub", &login)).await.unwrap();
+        (is_let_in, tries.load(Ordering::SeqCst))
+    }
+
+    /// A server that only asks for it called the right password wrong.
     #[tokio::test]
-    async fn a_password_is_given_to_a_server_that_asks_for_it() {
-        for (password, is_let_in) in [("right", true), ("wrong", false)] {
-            let keys = vec![PrivateKey::from(Ed25519Keypair::from_seed(&[7; 32]))];
-            let config = server::Config { keys, auth_rejection_time: Duration::ZERO, ..server::Config::default() };
-            let (near, far) = tokio::io::duplex(64 * 1024);
-            let (_server, handle) = tokio::join!(
-                Box::pin(server::run_stream(Arc::new(config), far, Peer)),
-                Box::pin(client::connect_stream(Arc::new(client::Config::default()), near, Peer))
-            );
-            let (mut handle, login) = (handle.unwrap(), Login::Password(password.into()));
-            assert_eq!(Box::pin(log_in(&mut handle, "hub", &login)).await.unwrap(), is_let_in);
+    async fn a_password_is_given_once_and_only_as_a_password() {
+        let both = [MethodKind::KeyboardInteractive, MethodKind::Password];
+        let (asks, both) = (&both[..1], &both[..]);
+        for (methods, prompt, password, expected) in [
+            (asks, "Password: ", "right", (true, 1)),
+            (asks, "密码：", "wrong", (false, 1)),
+            (asks, "Verification code: ", "right", (false, 0)),
+            (asks, "One-time password (OATH): ", "right", (false, 0)),
+            (both, "Verification code: ", "right", (true, 1)),
+            (both, "Password: ", "wrong", (false, 1)),
+        ] {
+            assert_eq!(Box::pin(visit(methods, prompt, password)).await, expected, "{prompt}{password}");
         }
     }
 }
