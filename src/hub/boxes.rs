@@ -185,7 +185,7 @@ impl DropBox for Files {
                     *looked = Some(Instant::now());
                 }
                 let link = Link::open(place).await.map_err(server)?;
-                let listed = link.list(&format!("{}/in", base(place))).await;
+                let listed = link.list(&format!("{}/in", base(place)), lying::finished).await;
                 link.close().await;
                 let files = listed.map_err(server)?.into_iter();
                 Ok(self.listed(files.map(|(name, look)| (name, (look.size, i64::from(look.modified))))))

@@ -81,9 +81,10 @@ impl Link {
     }
 
     /// Regular files directly in a folder, under names by which they can be asked for: those that are not UTF-8 are written out.
-    pub async fn list(&self, path: &str) -> Result<BTreeMap<String, Look>, Error> {
+    /// It is an error if there are none, and the server does not say enough of an entry whose name `is_wanted`.
+    pub async fn list(&self, path: &str, is_wanted: impl Fn(&str) -> bool + Send) -> Result<BTreeMap<String, Look>, Error> {
         let entries = limited(self.sftp.read_dir(path)).await?.map_err(|error| classify(&error))?;
-        files(entries.map(|entry| (entry.file_name(), entry.metadata())))
+        files(entries.map(|entry| (entry.file_name(), entry.metadata())), is_wanted)
     }
 
     /// One file now; none if it is gone or no regular file.
@@ -145,12 +146,15 @@ impl Link {
 
 /// The regular files of a listing; what it says of a link is said of the link itself. SFTP lets a server leave out any attribute, and
 /// the folder of one that does must not seem empty.
-fn files(entries: impl Iterator<Item = (String, FileAttributes)>) -> Result<BTreeMap<String, Look>, Error> {
+fn files(
+    entries: impl Iterator<Item = (String, FileAttributes)>,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Result<BTreeMap<String, Look>, Error> {
     let (mut found, mut is_untold) = (BTreeMap::new(), false);
     for (name, told) in entries {
         match (told.file_type().is_file(), told.size.zip(told.mtime)) {
             (true, Some((size, modified))) => found.extend([(name, Look { size, modified })]),
-            (is_file, _) => is_untold |= is_file || told.permissions.is_none_or(|mode| mode & TYPE == 0),
+            (is_file, _) => is_untold |= (is_file || told.permissions.is_none_or(|mode| mode & TYPE == 0)) && is_wanted(&name),
         }
     }
     if is_untold && found.is_empty() {
@@ -267,9 +271,11 @@ mod tests {
     fn a_listing_without_types_or_times_is_no_empty_folder() {
         let count = |permissions: Option<u32>, mtime: Option<u32>| {
             let told = FileAttributes { size: Some(1), permissions, mtime, ..FileAttributes::default() };
-            files(std::iter::once(("a.csv".to_owned(), told))).ok().map(|found| found.len())
+            files(std::iter::once(("a.csv".to_owned(), told)), |_| true).ok().map(|found| found.len())
         };
         assert_eq!([count(Some(0o100_644), Some(1)), count(Some(0o040_755), None)], [Some(1), Some(0)]);
         assert_eq!([count(Some(0o644), Some(1)), count(None, Some(1)), count(Some(0o100_644), None)], [None; 3]);
+        let other = std::iter::once(("archive".to_owned(), FileAttributes::default()));
+        assert!(files(other, |name| name == "a.csv").is_ok(), "what nobody waits for spoils no folder");
     }
 }
