@@ -21,17 +21,16 @@ pub type Sheets = Vec<Vec<Vec<String>>>;
 /// # Errors
 /// The workbook is damaged, or larger than one may be.
 pub fn look(bytes: &[u8], rows: u32) -> Result<Sheets, Fault> {
-    let (limits, is_old) = (Limits::of(&Options::default()), old::is_old(bytes));
-    if is_old {
-        old::scan(&old::stream(bytes, &limits)?, &limits)?;
-    } else if let Some((_, tables)) = web::tables(bytes, &limits, None)? {
-        return Ok(tables.iter().take(SHEETS).map(|table| web_rows(table, rows)).collect());
-    } else {
-        scan(bytes, &limits)?;
-    }
+    let limits = Limits::of(&Options::default());
     // The library may panic on what it does not expect.
-    let read = || if is_old { old_sheets(bytes, rows) } else { sheets(bytes, rows) };
-    catch_unwind(read).ok().flatten().ok_or_else(old::broken)
+    if old::is_old(bytes) {
+        return catch_unwind(|| old_sheets(old_book(bytes)?, rows).ok_or_else(old::broken)).map_err(|_| old::broken())?;
+    }
+    if let Some((_, tables)) = web::tables(bytes, &limits, None)? {
+        return Ok(tables.iter().take(SHEETS).map(|table| web_rows(table, rows)).collect());
+    }
+    scan(bytes, &limits)?;
+    catch_unwind(|| sheets(bytes, rows)).ok().flatten().ok_or_else(old::broken)
 }
 
 /// Worksheets with a table that no object reads, counted from 1; `sheets` has the option of each object.
@@ -46,7 +45,7 @@ pub fn unread(bytes: &[u8], sheets: &[Option<toml::Value>]) -> Result<Vec<usize>
     }
     let tables = look(bytes, BEGINNING)?;
     let metadata = catch_unwind(|| match is_old {
-        true => old::open(bytes).ok().map(|book| names(book.sheets_metadata())),
+        true => old_book(bytes).ok().map(|book| names(book.sheets_metadata())),
         false => Xlsx::new(Cursor::new(bytes)).ok().map(|book| names(book.sheets_metadata())),
     });
     let names = metadata.ok().flatten().ok_or_else(old::broken)?;
@@ -103,8 +102,12 @@ fn web_rows(table: &web::Table, most: u32) -> Vec<Vec<String>> {
     rows
 }
 
-fn old_sheets(bytes: &[u8], most: u32) -> Option<Sheets> {
-    let mut book = old::open(bytes).ok()?;
+fn old_book(bytes: &[u8]) -> Result<old::Book, Fault> {
+    let limits = Limits::of(&Options::default());
+    old::open(&old::stream(bytes, &limits)?, &limits)
+}
+
+fn old_sheets(mut book: old::Book, most: u32) -> Option<Sheets> {
     let is_1904 = book.has_1904_epoch();
     let mut found = Vec::new();
     for name in names(book.sheets_metadata()) {

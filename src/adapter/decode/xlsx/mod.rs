@@ -27,6 +27,8 @@ pub mod look;
 mod markup;
 mod old;
 mod old_codes;
+mod old_scan;
+mod old_strings;
 mod page;
 mod read;
 mod scan;

@@ -5,7 +5,7 @@
 use std::{collections::HashMap, sync::Arc};
 
 use super::{
-    old::record,
+    old::{record, two},
     zeros::{Codes, Zeros},
 };
 
@@ -100,8 +100,4 @@ fn format(content: &[u8]) -> Option<(u16, Zeros)> {
         content.get(5..5 + length)?.iter().map(|byte| char::from(*byte)).collect()
     };
     Some((two(content, 0)?, Zeros::of(&text)?))
-}
-
-fn two(bytes: &[u8], at: usize) -> Option<u16> {
-    bytes.get(at..at + 2).map(|two| u16::from_le_bytes([two[0], two[1]]))
 }

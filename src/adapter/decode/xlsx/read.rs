@@ -18,7 +18,7 @@ use base::{domain::text::nfkc, error::Fault};
 /// The library's texts may quote cells, so they are left out.
 fn library(error: &XlsxError) -> Fault {
     match error {
-        XlsxError::Password => Fault::new(BROKEN, "the workbook is protected by a password").hint("send it without one"),
+        XlsxError::Password => old::password(),
         XlsxError::CellError(_) => Fault::new(BROKEN, "a cell holds an error of a formula that is not known, such as `#SPILL!`")
             .hint("repair the formula, or paste its value, and send the workbook again"),
         _ => old::broken(),
@@ -31,7 +31,7 @@ fn library(error: &XlsxError) -> Fault {
 /// The faults for which the workbook is refused.
 pub fn read(bytes: Vec<u8>, plan: &Plan, scanned: bool, out: &mut Out<'_>) -> Result<(), Stop> {
     if old::is_old(&bytes) {
-        return read_old(&bytes, plan, scanned, out);
+        return read_old(&bytes, plan, out);
     }
     if let Some((kind, tables)) = web::tables(&bytes, &plan.limits, Some(plan))? {
         let named =
@@ -113,13 +113,10 @@ fn codes(book: &mut Xlsx<Cursor<Vec<u8>>>, name: &str) -> Result<Codes, XlsxErro
 }
 
 /// The same for a workbook of Excel 97 to 2003, which the library holds whole.
-fn read_old(bytes: &[u8], plan: &Plan, scanned: bool, out: &mut Out<'_>) -> Result<(), Stop> {
+fn read_old(bytes: &[u8], plan: &Plan, out: &mut Out<'_>) -> Result<(), Stop> {
     let stream = old::stream(bytes, &plan.limits)?;
-    if !scanned {
-        old::scan(&stream, &plan.limits)?;
-    }
     let is_computed = old::has_summary(bytes);
-    let mut book = old::open(bytes)?;
+    let mut book = old::open(&stream, &plan.limits)?;
     let mut found = Found::default();
     for (place, name) in choose(book.sheets_metadata(), &plan.sheet)? {
         let merged = if plan.fill_merged { book.merge_cells_by_sheet_name(&name).unwrap_or_default() } else { Vec::new() };

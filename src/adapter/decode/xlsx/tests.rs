@@ -8,6 +8,7 @@ use super::*;
 use crate::decode::{ROW_TOO_LONG, csv};
 use simulate::write::xlsx::{Cell, Sheet, bytes};
 
+mod damaged;
 mod offices;
 
 const OPTIONS: &str = "columns = ['姓名', '身份证号', '日期']\ntext = ['身份证号']\ndates = ['日期']\nmerged = 'fill'\n";

@@ -270,15 +270,3 @@ fn a_zero_of_poi_is_believed_where_something_has_computed() {
     stream.extend([6, 0, 20, 0].into_iter().chain([1; 20]));
     assert!(old_codes::uncomputed(&stream, 0).is_empty());
 }
-
-/// One damaged byte ended the process: the library asked for terabytes.
-#[test]
-fn a_sheet_may_declare_all_that_a_sheet_can_have_and_not_more() {
-    let at = POI_XLS.windows(4).position(|head| head == [0, 2, 14, 0]).unwrap() + 4;
-    for (first, end, expected) in [(0_u32, 65_536_u32, Ok(())), (0, 0x7f00_0003, Err(BROKEN)), (9, 3, Err(BROKEN))] {
-        let mut book = POI_XLS.to_vec();
-        book[at..at + 12].copy_from_slice(&[first.to_le_bytes(), end.to_le_bytes(), [0, 0, 0, 1]].concat());
-        let limits = Limits::of(&Options::default());
-        assert_eq!(old::scan(&old::stream(&book, &limits).unwrap(), &limits).map_err(|fault| fault.code), expected);
-    }
-}

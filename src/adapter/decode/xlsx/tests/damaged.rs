@@ -1,0 +1,71 @@
+//! Workbooks for which the library took gigabytes or hours. Where it got no memory, the process ended.
+
+use super::*;
+
+const POI: &[u8] = include_bytes!("poi.xls");
+
+fn record(kind: u16, content: &[u8]) -> Vec<u8> {
+    [&kind.to_le_bytes()[..], &u16::try_from(content.len()).unwrap().to_le_bytes()[..], content].concat()
+}
+
+/// Records between those that begin and end a part of the stream.
+fn part(records: &[u8]) -> Vec<u8> {
+    [record(0x0809, &[0, 6, 0, 0]), records.to_vec(), record(0x000a, &[])].concat()
+}
+
+/// A cell with the text `A` in the first row, and `7` below it.
+fn label(row: u16, column: u16) -> Vec<u8> {
+    let text = [0, 0, 1, 0, 0, if row == 0 { b'A' } else { b'7' }];
+    record(0x0204, &[&row.to_le_bytes()[..], &column.to_le_bytes()[..], &text[..]].concat())
+}
+
+/// A workbook with the records of one sheet, and an entry for each of `places`, which are counted from their beginning.
+fn xls(head: &[u8], cells: &[u8], places: &[usize]) -> Vec<u8> {
+    let begin = part(head).len() + 13 * places.len();
+    let mut head = head.to_vec();
+    for place in places {
+        head.extend(record(0x0085, &[&u32::try_from(begin + place).unwrap().to_le_bytes()[..], &b"\0\0\x01\0S"[..]].concat()));
+    }
+    old::packed([part(&head), part(cells)].concat()).unwrap().into_inner()
+}
+
+#[test]
+fn an_xls_is_counted_as_the_library_reads_it() {
+    let rows = [label(0, 0), label(1, 0)].concat();
+    let strings = record(0x00fc, &[&b"--------\xe8\x03\0"[..], &[b'a'; 1000][..]].concat());
+    let (limit, broken) = (Err(inflate::LIMIT), Err(BROKEN));
+    let cases = [
+        ("whole", xls(&strings, &rows, &[0]), Ok(1)),
+        ("two sheets with the same cells", xls(&[], &rows, &[0, 0]), broken),
+        ("a sheet that begins among its cells", xls(&[], &rows, &[8]), broken),
+        ("a chart between far cells", xls(&[], &[label(0, 0), part(&[]), label(20_000, 255)].concat(), &[0]), limit),
+        ("a result without a formula", xls(&[], &[rows.clone(), record(0x0207, b"\x01\0\0B")].concat(), &[0]), Ok(1)),
+        ("copies of a shared text", xls(&strings, &record(0x00fd, &[0; 10]).repeat(100), &[0]), limit),
+        ("a declared length", xls(&[], &record(0x0204, b"\0\0\0\0\0\0\xff\xff\0A"), &[0]), limit),
+        ("empty records of texts", xls(&[strings, record(0x003c, &[]).repeat(20_000)].concat(), &rows, &[0]), broken),
+    ];
+    for (what, book, expected) in cases {
+        assert_eq!(verify("columns = ['A']\ninflated_limit = 100000", &book), expected, "{what}");
+    }
+}
+
+/// The library fails on each of these, so it has not seen them.
+#[test]
+fn sizes_names_and_tokens_of_an_xls_do_not_count() {
+    let size = record(0x0200, &[0, 0, 0, 0, 3, 0, 0, 0x7f, 0, 0, 0, 1, 0, 0]);
+    let formula = record(0x0006, &[&[1_u8, 0, 0, 0, 0, 0][..], &3.0_f64.to_le_bytes()[..], &[0xff; 9][..]].concat());
+    let book = xls(&record(0x0018, &[]), &[size, label(0, 0), formula].concat(), &[0]);
+    assert_eq!(read("columns = ['A']", &book), [Ok(json!({"A": "3"}))]);
+}
+
+/// The library took the first stream of that name, wherever it lay: unscanned, and with the rows of another workbook.
+#[test]
+fn a_workbook_inside_an_xls_is_not_read() {
+    let limits = Limits::of(&Options::default());
+    let mut file = cfb::CompoundFile::create_with_version(cfb::Version::V3, Cursor::new(Vec::new())).unwrap();
+    file.create_storage("/MBD1").unwrap();
+    for (name, book) in [("/MBD1/Workbook", OLD), ("/Workbook", POI)] {
+        file.create_stream(name).unwrap().write_all(&old::stream(book, &limits).unwrap()).unwrap();
+    }
+    assert_eq!(verify("columns = ['NO']", file.into_inner().get_ref()), Ok(2));
+}
