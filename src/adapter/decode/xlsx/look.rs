@@ -12,6 +12,9 @@ use base::{domain::text::nfkc, error::Fault};
 const SHEETS: usize = 20;
 /// Rows that show whether a sheet has a table.
 const BEGINNING: u32 = 40;
+/// What is kept of a row, and of a cell: an empty one may stand anywhere, and all may share one long text.
+const COLUMNS: usize = 256;
+const CHARACTERS: usize = 300;
 
 /// The texts of the first rows of each worksheet, as many as there are columns.
 pub type Sheets = Vec<Vec<Vec<String>>>;
@@ -126,6 +129,9 @@ fn old_sheets(mut book: old::Book, most: u32) -> Option<Sheets> {
 fn put(rows: &mut Vec<Vec<String>>, cell: &Cell<DataRef<'_>>, is_1904: bool) {
     let (row, column) = cell.get_position();
     let (row, column) = (row as usize, column as usize);
+    if column >= COLUMNS {
+        return;
+    }
     if rows.len() <= row {
         rows.resize(row + 1, Vec::new());
     }
@@ -133,5 +139,6 @@ fn put(rows: &mut Vec<Vec<String>>, cell: &Cell<DataRef<'_>>, is_1904: bool) {
     if cells.len() <= column {
         cells.resize(column + 1, String::new());
     }
-    cells[column] = cell::text(cell.get_value(), Kind::Any, is_1904).ok().flatten().unwrap_or_default().into_owned();
+    cells[column] =
+        cell::text(cell.get_value(), Kind::Any, is_1904).ok().flatten().unwrap_or_default().chars().take(CHARACTERS).collect();
 }

@@ -11,7 +11,7 @@ use quick_xml::{
     events::{BytesStart, Event},
 };
 
-use super::{BROKEN, Limits, SCRIPT};
+use super::{BROKEN, Limits, SCRIPT, old};
 use crate::decode::inflate::{self, Budget, too_much};
 use base::error::Fault;
 
@@ -82,6 +82,9 @@ struct Counts {
     strings: u64,
     merged: u64,
     others: u64,
+    styles: u64,
+    /// Bytes of the longest number format or name of a font: each style gets a copy of its own.
+    longest: u64,
 }
 
 /// Where the next cell stands that does not say so itself.
@@ -134,6 +137,7 @@ fn element(element: &BytesStart<'_>, counts: &mut Counts, place: &mut Place, lim
         *count += 1;
         if *count > limit { Err(too_much(what, limit, unit)) } else { Ok(()) }
     };
+    reserved(element, counts, limits)?;
     match element.local_name().as_ref() {
         "row" => {
             place.row =
@@ -155,6 +159,26 @@ fn element(element: &BytesStart<'_>, counts: &mut Counts, place: &mut Place, lim
         "t" | "f" | "r" => Ok(()),
         _ => over(&mut counts.others, OTHER_ELEMENTS, "there are more elements beside the cells", "elements"),
     }
+}
+
+/// Memory that the library takes beyond what stands in the file. Where it gets none, the process ends.
+fn reserved(element: &BytesStart<'_>, counts: &mut Counts, limits: &Limits) -> Result<(), Fault> {
+    match element.local_name().as_ref() {
+        "sst" => {
+            // The library reads on behind an attribute that is none.
+            let declared = element.try_get_attribute("uniqueCount").map_err(|_| old::broken())?;
+            // Some writers count a text for each cell that has it.
+            let most = limits.strings.max(limits.cells);
+            if declared.and_then(|count| count.value.parse::<u64>().ok()).is_some_and(|count| count > most) {
+                return Err(too_much("more shared strings are declared", most, "strings"));
+            }
+        }
+        "xf" => counts.styles += 1,
+        "numFmt" | "name" => counts.longest = counts.longest.max(element.attributes_raw().len() as u64),
+        _ => return Ok(()),
+    }
+    let most = limits.container.total;
+    if counts.styles * counts.longest > most { Err(too_much("the styles are larger", most, "bytes")) } else { Ok(()) }
 }
 
 fn on_sheet(place: &Place, limits: &Limits) -> Result<(), Fault> {

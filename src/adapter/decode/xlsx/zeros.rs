@@ -8,6 +8,8 @@ use calamine::DataRef;
 
 /// Longest code that is shown so; a longer number has lost its digits.
 const LONGEST: usize = 15;
+/// Longest format of a code. Each of its cells becomes as long, however short it is in the file.
+const PIECES: usize = 64;
 
 /// The formats of cells that have such a one, by row and column.
 pub type Codes = HashMap<(u32, u32), Arc<Zeros>>;
@@ -28,7 +30,8 @@ enum Piece {
 impl Zeros {
     /// The format, if it demands two digits at least and has neither decimals nor days.
     pub fn of(format: &str) -> Option<Self> {
-        let (mut pieces, mut rest) = (Vec::new(), format.chars());
+        // Excel allows no more characters.
+        let (mut pieces, mut rest) = (Vec::new(), format.chars().take(255));
         while let Some(c) = rest.next() {
             match c {
                 ';' => break,
@@ -55,7 +58,7 @@ impl Zeros {
         let has_point = pieces.iter().position(|piece| *piece == Piece::Text('.'));
         let zeros = |pieces: &[Piece]| pieces.iter().filter(|piece| **piece == Piece::Zero).count();
         let is_amount = has_point.is_some_and(|at| zeros(&pieces[..at]) <= 1 && zeros(&pieces[at..]) == 4);
-        (zeros(&pieces) > 1 && !is_amount).then_some(Self(pieces))
+        (zeros(&pieces) > 1 && !is_amount && pieces.len() <= PIECES).then_some(Self(pieces))
     }
 
     /// What a cell of this format shows; nothing for what is no whole number.
@@ -121,6 +124,7 @@ mod tests {
         ] {
             assert_eq!(Zeros::of(format), None, "{format}");
         }
+        assert_eq!(Zeros::of(&"0".repeat(PIECES + 1)), None);
         assert_eq!((shown("000", 1.5), shown("000", -1.0), shown("0000", 1e15)), (None, None, None));
     }
 }

@@ -69,3 +69,26 @@ fn a_workbook_inside_an_xls_is_not_read() {
     }
     assert_eq!(verify("columns = ['NO']", file.into_inner().get_ref()), Ok(2));
 }
+
+#[test]
+fn what_an_xlsx_declares_and_repeats_is_counted() {
+    let strings = |attributes: &str| raw(&sheet(""), &[("xl/sharedStrings.xml", format!("<sst {attributes}/>").as_bytes())]);
+    let (name, styles) = ("n".repeat(2000), "<xf/>".repeat(100));
+    let styles =
+        format!(r#"<styleSheet><fonts><font><name val="{name}"/></font></fonts><cellXfs>{styles}</cellXfs></styleSheet>"#);
+    for (book, expected) in [
+        (strings(r#"uniqueCount="7""#), Ok(0)),
+        (strings(r#"uniqueCount="999999999999""#), Err(inflate::LIMIT)),
+        (strings(r#"a b="" uniqueCount="999999999999""#), Err(BROKEN)),
+        (raw_styled(&sheet(""), &styles), Err(inflate::LIMIT)),
+    ] {
+        assert_eq!(verify("columns = ['A']\ninflated_limit = 100000", &book), expected);
+    }
+}
+
+#[test]
+fn a_look_keeps_neither_far_cells_nor_long_texts() {
+    let long = "a".repeat(400);
+    let cells = format!(r#"<row r="2"><c r="A2" t="inlineStr"><is><t>{long}</t></is></c><c r="ZZZ2"/></row>"#);
+    assert_eq!(look::look(&raw(&sheet(&cells), &[]), 2).unwrap()[0][1], [&long[..300]]);
+}
