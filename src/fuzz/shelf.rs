@@ -21,7 +21,7 @@ const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 const LABEL: usize = 64;
 
 /// Forms beside those of the adapters: name, format, options.
-const FORMS: [(&str, &str, &str); 12] = [
+const FORMS: [(&str, &str, &str); 13] = [
     ("plain", "csv", "encoding = 'UTF-8'"),
     ("headless", "csv", "encoding = 'UTF-8'\nheader = false\ncolumns = ['a', 'b', 'c']"),
     ("pipes", "csv", "delimiter = '|'\ncolumns = ['a']\nrow_limit = 1000"),
@@ -38,6 +38,7 @@ const FORMS: [(&str, &str, &str); 12] = [
     ("root", "xml", "rows = 'item'"),
     ("gbk", "xml", "rows = 'list/item'\nencoding = 'GBK'\nrow_limit = 2000"),
     ("first", "xlsx", "columns = ['A']\nmerged = 'fill'\ndates = ['D']"),
+    ("old", "xlsx", "columns = ['NO']\nmerged = 'fill'"),
 ];
 
 /// One way to read a kind of file.

@@ -21,6 +21,7 @@ pub fn of(target: &str) -> Vec<(String, Vec<u8>)> {
         "functions" => values(),
         "compile" => programs(),
         "dbf" => samples(target).into_iter().chain(with_memos()).collect(),
+        "xlsx" => samples(target).into_iter().chain(old_workbooks()).collect(),
         _ => samples(target),
     };
     seeds.retain(|(_, bytes)| bytes.len() <= LONGEST);
@@ -84,6 +85,14 @@ fn reads(target: &str, spec: &AdapterSpec, object: &ObjectSpec, path: &Path) -> 
     };
     let labelled = !matches!(target, "ndjson" | "json" | "guard" | "charset" | "sniff" | "xml");
     wanted.then(|| (labelled, bytes()))
+}
+
+/// No adapter has an `.xls` among its samples.
+fn old_workbooks() -> [(String, Vec<u8>); 3] {
+    ["jexcel.xls", "poi.xls", "uncomputed.xls"].map(|name| {
+        let path = root().join("src/adapter/decode/xlsx/tests").join(name);
+        (path.display().to_string(), [b"old\n".to_vec(), fs::read(&path).unwrap()].concat())
+    })
 }
 
 /// A table with its memos from every archive of such.
