@@ -27,6 +27,8 @@ const SHEET: u16 = 0x0085;
 const NAME: u16 = 0x0018;
 const STRINGS: u16 = 0x00fc;
 const CONTINUE: u16 = 0x003c;
+/// The kind of a sheet with cells.
+const WORKSHEET: u8 = 0;
 /// The size that a sheet declares.
 const DIMENSIONS: u16 = 0x0200;
 /// A formula, and the text that is the result of the one before.
@@ -48,7 +50,17 @@ const NO_TOKENS: [u8; 3] = [1, 0, 0x16];
 /// One fault, for the first thing found that is damaged or beyond the limits.
 pub fn scan(stream: &[u8], limits: &Limits) -> Result<Vec<u8>, Fault> {
     let mut scan = Scan { stream, limits, at: 0, copy: stream.to_vec(), strings: Vec::new(), cells: 0, area: 0, text: 0 };
-    let mut sheets = scan.head()?;
+    // Charts, macros and modules are not read, wherever they are said to begin: the library finds an end at once.
+    let nothing = u32::try_from(stream.len()).map_err(|_| broken())?.to_le_bytes();
+    scan.copy.extend_from_slice(&u32::from(END).to_le_bytes());
+    let mut sheets = Vec::new();
+    for (at, entry) in scan.head()? {
+        if *entry.get(5).ok_or_else(broken)? == WORKSHEET {
+            sheets.push(four(entry, 0).ok_or_else(broken)?);
+        } else {
+            scan.copy[at + 4..at + 8].copy_from_slice(&nothing);
+        }
+    }
     sheets.sort_unstable();
     for begin in sheets {
         // Each has records of its own.
@@ -89,8 +101,8 @@ impl<'a> Scan<'a> {
         self.copy[at..at + 2].fill(0xff);
     }
 
-    /// What stands before the sheets; returns where they begin.
-    fn head(&mut self) -> Result<Vec<usize>, Fault> {
+    /// What stands before the sheets; returns the places and the contents of their entries.
+    fn head(&mut self) -> Result<Vec<(usize, &'a [u8])>, Fault> {
         let (mut sheets, mut parts, mut last) = (Vec::new(), Vec::new(), BEGIN);
         loop {
             let (at, kind, content) = self.take()?;
@@ -99,7 +111,7 @@ impl<'a> Scan<'a> {
                 END => break,
                 PASSWORD => return Err(password()),
                 NAME => self.hide(at),
-                SHEET => sheets.push(four(content, 0).ok_or_else(broken)?),
+                SHEET => sheets.push((at, content)),
                 STRINGS if !parts.is_empty() => return Err(broken()),
                 STRINGS | CONTINUE if last == STRINGS => parts.push(content),
                 _ => {}

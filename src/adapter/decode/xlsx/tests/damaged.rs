@@ -34,8 +34,11 @@ fn an_xls_is_counted_as_the_library_reads_it() {
     let rows = [label(0, 0), label(1, 0)].concat();
     let strings = record(0x00fc, &[&b"--------\xe8\x03\0"[..], &[b'a'; 1000][..]].concat());
     let (limit, broken) = (Err(inflate::LIMIT), Err(BROKEN));
+    let module = record(0x0085, b"\0\0\0\0\x02\x06\x01\0M");
     let cases = [
         ("whole", xls(&strings, &rows, &[0]), Ok(1)),
+        ("a module without records", xls(&module, &rows, &[0]), Ok(1)),
+        ("more sectors than the header can list", xls(&record(0x00eb, &[0; 8000]).repeat(920), &rows, &[0]), Ok(1)),
         ("two sheets with the same cells", xls(&[], &rows, &[0, 0]), broken),
         ("a sheet that begins among its cells", xls(&[], &rows, &[8]), broken),
         ("a chart between far cells", xls(&[], &[label(0, 0), part(&[]), label(20_000, 255)].concat(), &[0]), limit),
