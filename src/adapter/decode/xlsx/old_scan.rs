@@ -14,6 +14,8 @@ use base::error::Fault;
 
 /// Cells between the first and the last one, of all sheets.
 const AREA: u64 = 3_000_000;
+/// Bytes that the text of any cell may have: the limit of cells bounds them.
+const SHORT_TEXT: u64 = 128;
 const SHEETS: usize = 10_000;
 /// Records of the shared texts: 160 MB as Excel fills them. The library's time grows with their square.
 const PARTS: usize = 20_000;
@@ -83,7 +85,7 @@ struct Scan<'a> {
     strings: Vec<u64>,
     cells: u64,
     area: u64,
-    /// Bytes of the texts of all cells.
+    /// Bytes of the texts of all cells, beyond [`SHORT_TEXT`] of each.
     text: u64,
 }
 
@@ -177,7 +179,7 @@ impl<'a> Scan<'a> {
             SHARED => four(content, 6).and_then(|index| self.strings.get(index).copied()),
             _ => None,
         };
-        self.text += bytes.unwrap_or_default();
+        self.text += bytes.unwrap_or_default().saturating_sub(SHORT_TEXT);
         let most = self.limits.container.total;
         if self.text > most { Err(too_much("the texts of the cells are longer", most, "bytes")) } else { Ok(()) }
     }

@@ -19,6 +19,8 @@ use base::error::Fault;
 const OTHER_ELEMENTS: u64 = 200_000;
 /// Merged regions of all sheets.
 const MERGED: u64 = 20_000;
+/// Shared strings that may be declared in any case: the library reserves 24 bytes for each, and touches only those it fills.
+const DECLARED: u64 = 10_000_000;
 /// Depth of elements; a workbook has about ten levels.
 const DEPTH: usize = 64;
 
@@ -167,8 +169,8 @@ fn reserved(element: &BytesStart<'_>, counts: &mut Counts, limits: &Limits) -> R
         "sst" => {
             // The library reads on behind an attribute that is none.
             let declared = element.try_get_attribute("uniqueCount").map_err(|_| old::broken())?;
-            // Some writers count a text for each cell that has it.
-            let most = limits.strings.max(limits.cells);
+            // Some writers count a text for each cell that has it, or just name a large number.
+            let most = limits.strings.max(limits.cells).max(DECLARED);
             if declared.and_then(|count| count.value.parse::<u64>().ok()).is_some_and(|count| count > most) {
                 return Err(too_much("more shared strings are declared", most, "strings"));
             }

@@ -33,6 +33,7 @@ fn xls(head: &[u8], cells: &[u8], places: &[usize]) -> Vec<u8> {
 fn an_xls_is_counted_as_the_library_reads_it() {
     let rows = [label(0, 0), label(1, 0)].concat();
     let strings = record(0x00fc, &[&b"--------\xe8\x03\0"[..], &[b'a'; 1000][..]].concat());
+    let short = record(0x00fc, &[&b"--------\x3c\0\0"[..], &[b'a'; 60][..]].concat());
     let (limit, broken) = (Err(inflate::LIMIT), Err(BROKEN));
     let module = record(0x0085, b"\0\0\0\0\x02\x06\x01\0M");
     let cases = [
@@ -44,6 +45,7 @@ fn an_xls_is_counted_as_the_library_reads_it() {
         ("a chart between far cells", xls(&[], &[label(0, 0), part(&[]), label(20_000, 255)].concat(), &[0]), limit),
         ("a result without a formula", xls(&[], &[rows.clone(), record(0x0207, b"\x01\0\0B")].concat(), &[0]), Ok(1)),
         ("copies of a shared text", xls(&strings, &record(0x00fd, &[0; 10]).repeat(100), &[0]), limit),
+        ("many short texts", xls(&short, &[record(0x00fd, &[0; 10]).repeat(1000), rows.clone()].concat(), &[0]), Ok(1)),
         ("a declared length", xls(&[], &record(0x0204, b"\0\0\0\0\0\0\xff\xff\0A"), &[0]), limit),
         ("empty records of texts", xls(&[strings, record(0x003c, &[]).repeat(20_000)].concat(), &rows, &[0]), broken),
     ];
@@ -80,7 +82,7 @@ fn what_an_xlsx_declares_and_repeats_is_counted() {
     let styles =
         format!(r#"<styleSheet><fonts><font><name val="{name}"/></font></fonts><cellXfs>{styles}</cellXfs></styleSheet>"#);
     for (book, expected) in [
-        (strings(r#"uniqueCount="7""#), Ok(0)),
+        (strings(r#"uniqueCount="9999999""#), Ok(0)),
         (strings(r#"uniqueCount="999999999999""#), Err(inflate::LIMIT)),
         (strings(r#"a b="" uniqueCount="999999999999""#), Err(BROKEN)),
         (raw_styled(&sheet(""), &styles), Err(inflate::LIMIT)),
