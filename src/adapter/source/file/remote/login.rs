@@ -99,7 +99,9 @@ mod tests {
             response: Option<Response<'_>>,
         ) -> Result<Auth, russh::Error> {
             Ok(match response.and_then(|mut answers| answers.next()) {
-                None => Auth::Partial { name: "".into(), instructions: "".into(), prompts: vec![(self.prompt.into(), false)].into() },
+                None => {
+                    Auth::Partial { name: "".into(), instructions: "".into(), prompts: vec![(self.prompt.into(), false)].into() }
+                }
                 Some(answer) => self.check(&answer),
             })
         }
