@@ -162,6 +162,10 @@ mod tests {
                 assert_eq!(yuan(from).unwrap(), to);
             }
         }
+    }
+
+    #[test]
+    fn what_is_no_amount_in_yuan() {
         for bad in [
             "",
             "0.001",
