@@ -26,7 +26,7 @@ fn book(serial: u32, ids: Vec<Cell>) -> Vec<u8> {
     bytes(&[centres, residents]).unwrap()
 }
 
-/// A workbook whose first sheet is this XML.
+/// A workbook whose sheets are this XML. Both are, since whichever object sees a file first refuses it.
 fn raw(sheet: &[u8], more: &[(&str, &[u8])]) -> Vec<u8> {
     const TYPE: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
     let relations = |kind: &str, target: &str| {
@@ -35,7 +35,7 @@ fn raw(sheet: &[u8], more: &[(&str, &[u8])]) -> Vec<u8> {
         )
     };
     let book = format!(
-        r#"<workbook xmlns="http://schemas.openxmlformats.org/spreadsheetml/2006/main" xmlns:r="{TYPE}"><sheets><sheet name="中心" sheetId="1" r:id="rId1"/></sheets></workbook>"#
+        r#"<workbook xmlns="http://schemas.openxmlformats.org/spreadsheetml/2006/main" xmlns:r="{TYPE}"><sheets><sheet name="中心" sheetId="1" r:id="rId1"/><sheet name="入住" sheetId="2" r:id="rId1"/></sheets></workbook>"#
     );
     let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
     let mut put = |name: &str, bytes: &[u8]| {
@@ -118,7 +118,7 @@ async fn damaged(hub: &mut Hub) {
     let directory = lying.windows(4).position(|window| window == b"PK\x01\x02").unwrap();
     lying[directory + 24..directory + 28].copy_from_slice(&7_u32.to_le_bytes());
     let one = bytes(&[Sheet::new("别的", &[], &CENTRES)]).unwrap();
-    let columns = bytes(&[Sheet::new("中心", &[], &["名称", "乡镇"])]).unwrap();
+    let columns = bytes(&["中心", "入住"].map(|name| Sheet::new(name, &[], &["名称", "乡镇"]))).unwrap();
     let cases: [(&str, Vec<u8>, Expected); 8] = [
         ("FW_220171_201711.xlsx", whole[..whole.len() / 2].to_vec(), (inflate::BROKEN, None, None)),
         ("FW_220171_201712.xlsx", Vec::new(), (inflate::BROKEN, None, None)),
