@@ -147,14 +147,12 @@ async fn note(tx: &mut Tx, institution: &str, date: &str, compared: &[&Compared]
     let rows: Vec<Value> =
         compared.iter().map(|(line, hub, site)| json!([line.idem_key, line.result.word(), hub, site])).collect();
     let (rows, now) = (Value::Array(rows).to_string(), clock::millis());
-    tx.execute(
-        "UPDATE settlement SET recon = r.result FROM (SELECT value ->> 0 AS line, value ->> 1 AS result FROM {rows}) AS r \
-         WHERE settlement.idem_key = r.line AND settlement.settled_on = $2 AND settlement.adjusts = 0",
-        &[rows.as_str().into(), date.into()],
-    )
-    .await?;
-    let sql = "UPDATE settlement SET status = 'RECONCILED' WHERE status = 'SETTLED' \
-               AND idem_key IN (SELECT value ->> 0 FROM {rows} WHERE value ->> 1 = 'MATCH')";
+    // By the key alone. PostgreSQL's statistics do not know the day that has just ended: told of it, it expects one settlement
+    // and holds each against every line. What only the site has is no settlement of this day.
+    let sql = "UPDATE settlement SET recon = r.result, \
+               status = CASE WHEN status = 'SETTLED' AND r.result = 'MATCH' THEN 'RECONCILED' ELSE status END \
+               FROM (SELECT value ->> 0 AS line, value ->> 1 AS result FROM {rows}) AS r \
+               WHERE settlement.idem_key = r.line AND r.result <> 'SITE_ONLY'";
     tx.execute(sql, &[rows.as_str().into()]).await?;
     tx.execute(
         "INSERT INTO recon_line (settled_on, institution, idem_key, result, hub_aid, site_aid, state, at) \
