@@ -71,3 +71,22 @@ async fn a_file_of_a_new_system_is_found_by_its_content_and_by_its_name() {
         store.write("ANALYZE file_seen", &[]).await.unwrap();
     }
 }
+
+/// Each settlement of a day was held against every line of the day file.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_lines_of_a_day_file_are_found_by_their_keys() {
+    let db = Db::new(Backend::Postgres).await;
+    let store = db.open().await;
+    store.write("ALTER TABLE settlement SET (autovacuum_enabled = off)", &[]).await.unwrap();
+    // A smaller table would rightly be read whole.
+    let day = "INSERT INTO settlement (settle_no, idem_key, request_hash, institution, visit_no, person, year, category, service, \
+               division, county, total, aid, personal, deductible, status, reverses, settled_on, settled_at, recon, clearing_no, body) \
+               SELECT 's' || n, 'k' || n, '', 'H1', '', '', 2026, '', '', '', '', 0, 0, 0, 0, 'SETTLED', '', '2026-06-01', n, '', '', \
+               repeat('x', 1500) FROM generate_series(1, 8000) AS n";
+    store.write(day, &[]).await.unwrap();
+    let sql = statement("affairs/settle/desk/recon.rs", "UPDATE settlement SET recon");
+    let lines = r#"[["k7", "MATCH"], ["k8", "AMOUNT_DIFF"]]"#;
+    assert_eq!(most_rows(&store, &sql, &[lines.into()]).await, 2, "in a new table");
+    store.write("ANALYZE settlement", &[]).await.unwrap();
+    assert_eq!(most_rows(&store, &sql, &[lines.into()]).await, 2, "in one that is counted");
+}
