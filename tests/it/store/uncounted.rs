@@ -90,3 +90,19 @@ async fn the_lines_of_a_day_file_are_found_by_their_keys() {
     store.write("ANALYZE settlement", &[]).await.unwrap();
     assert_eq!(most_rows(&store, &sql, &[lines.into()]).await, 2, "in one that is counted");
 }
+
+/// Each waiting query was held against every query of a bank's file.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_queries_of_a_file_are_looked_at_once() {
+    let db = Db::new(Backend::Postgres).await;
+    let store = db.open().await;
+    let waiting = "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, \
+                   next_at, attempts, sent_at, answered_at) \
+                   SELECT 'q' || n, 'r' || n, 0, 'bank', 'CREATED', '', '', '', 0, 0, 0, 0, 0 FROM generate_series(1, 2000) AS n";
+    store.write(waiting, &[]).await.unwrap();
+    store.write("ANALYZE verification_query", &[]).await.unwrap();
+    let sql = statement("affairs/exchange/files/send.rs", "SET state = 'SENT', file");
+    let args = [r#"[["q7"], ["q8"], ["q9"]]"#.into(), "june".into(), 1_i64.into()];
+    assert!(most_rows(&store, &sql, &args).await <= 2000);
+    assert_eq!(store.read("SELECT query_no FROM verification_query WHERE file = 'june'", &[]).await.unwrap().len(), 3);
+}

@@ -98,8 +98,9 @@ pub(in crate::exchange) async fn make(
         tracing::warn!(code = %FILE_FORM, "a bank gets its last file of the day: further queries wait for tomorrow");
     }
     let name = Name { bank: bank.to_owned(), day, seq }.stem();
+    // One condition for both: of two PostgreSQL expects a single row, and holds every waiting query against the whole file.
     let sql = "UPDATE verification_query SET state = 'SENT', file = $2, attempts = attempts + 1, sent_at = $3 \
-               WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND (state || '') = 'CREATED' AND (file || '') = ''";
+               WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND (state || '/' || file) = 'CREATED/'";
     let touched = tx.execute(sql, &[Value::Array(good).to_string().into(), name.as_str().into(), now.into()]).await?;
     if touched == 0 {
         return Ok(());
