@@ -147,8 +147,8 @@ async fn note(tx: &mut Tx, institution: &str, date: &str, compared: &[&Compared]
     let rows: Vec<Value> =
         compared.iter().map(|(line, hub, site)| json!([line.idem_key, line.result.word(), hub, site])).collect();
     let (rows, now) = (Value::Array(rows).to_string(), clock::millis());
-    // By the key alone. PostgreSQL's statistics do not know the day that has just ended: told of it, it expects one settlement
-    // and holds each against every line. What only the site has is no settlement of this day.
+    // By the key alone: told of the day too, a PostgreSQL without statistics expects one settlement, and holds each against every
+    // line. What only the site has is no settlement of this day.
     let sql = "UPDATE settlement SET recon = r.result, \
                status = CASE WHEN status = 'SETTLED' AND r.result = 'MATCH' THEN 'RECONCILED' ELSE status END \
                FROM (SELECT value ->> 0 AS line, value ->> 1 AS result FROM {rows}) AS r \
