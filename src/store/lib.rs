@@ -14,7 +14,10 @@
 //! PostgreSQL cannot keep the character U+0000, and refuses a whole batch for one of them. Sources and the router refuse
 //! such texts by name; one that comes in by another way is kept as U+FFFD, on both backends, so that it stops nobody.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use sqlx::AnyPool;
 
@@ -109,6 +112,12 @@ impl Store {
     pub fn hurried(&self) -> Self {
         let own = |pool: &AnyPool| self.reserved.as_ref().unwrap_or(pool).clone();
         Self { pool: own(&self.pool), writers: own(&self.writers), hurried: true, ..self.clone() }
+    }
+
+    /// How many records the next batch should have, of `most`: fewer while [hurried](Self::hurried) work would wait for its
+    /// transactions, which is so on SQLite only.
+    pub fn batch(&self, most: usize) -> usize {
+        if self.hurried { most } else { self.writer.batch(most, Instant::now()) }
     }
 
     /// Reads outside a transaction.

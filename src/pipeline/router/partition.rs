@@ -50,8 +50,9 @@ async fn session(router: &Router, partition: u16, cancel: &CancellationToken) ->
     let mut watch = Watch::open(&router.store, "route", router.child.as_ref()).await.map_err(|error| text(&error))?;
     let mut writing = Writing { chain: chain.packing(router.keys.packs()), packer: Packer::new(partition) };
     let mut consumer = router.bus.consume(&Queue::Records(partition), router.prefetch).await.map_err(|error| text(&error))?;
-    let gather = Gather { max: router.batch, enough: router.batch / 2, wait: WAIT, linger: router.linger };
     while !cancel.is_cancelled() {
+        let max = router.store.batch(router.batch);
+        let gather = Gather { max, enough: max / 2, wait: WAIT, linger: router.linger };
         let batch = gather.next(consumer.as_mut(), cancel).await.map_err(|error| text(&error))?;
         work(router, &mut writing, &mut watch, consumer.as_mut(), &batch, cancel).await.map_err(|error| text(&error))?;
     }
