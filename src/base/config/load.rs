@@ -18,8 +18,8 @@ fn told(error: &config::ConfigError) -> String {
     if said.starts_with("invalid type: string") { without_value(&said) } else { said }
 }
 
-/// Settings that may hold a password, beside those named `url` and `[env]`.
-const WITH_PASSWORD: [&str; 4] = ["retention.archive", "oidc.issuer", "oidc.console", "oidc.client_secret"];
+/// Settings that may hold a password, beside those named `url` and `[env]`; or seem to, as the group in `Reset Password=viewer`.
+const WITH_PASSWORD: [&str; 5] = ["retention.archive", "oidc.issuer", "oidc.console", "oidc.client_secret", "oidc.roles"];
 
 /// An address with a password in any other setting would be shown, or become the name of a folder or a queue.
 fn misplaced_passwords(values: &config::Value, file: Option<&Path>) -> Vec<Fault> {

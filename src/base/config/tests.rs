@@ -56,7 +56,7 @@ fn an_address_in_the_wrong_setting_is_refused_without_its_password() {
         assert!(said.contains(&format!("`{key}` holds an address")) && !said.contains("s3cret"), "{said}");
     }
     let good = "oidc.role_claim = 'https://idp:8443/roles'\nkeys.file = '/run/passwords/a:b@c'\n\
-                log.level = 'info,web::console::password=debug'";
+                log.level = 'info,web::console::password=debug'\noidc.roles = ['Reset Password=viewer']";
     load(&format!("bus.url = {url}\nenv.A = {pairs}\noidc.client_secret = {pairs}\n{good}")).unwrap();
 }
 
