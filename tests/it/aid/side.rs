@@ -23,12 +23,14 @@ use web::api::v1::keys;
 
 use crate::{
     store::Db,
-    support::{described, events},
+    support::{described, events, few, partners},
 };
 
 pub(crate) const FIRST: &str = "220171H00001";
 pub(crate) const SECOND: &str = "220171H00002";
 pub(crate) const PHARMACY: &str = "220171P00007";
+/// What comes in, and what the desk tells.
+const DATASETS: [&str; 5] = ["institution", "assistance-case", "household", "person", "medical-settlement"];
 
 /// An institution's way in.
 struct Site {
@@ -68,7 +70,8 @@ impl Side {
         let mut config = Config::load(None, Some(dir.path())).unwrap();
         config.paths.adapters = dir.path().join("adapters");
         config.paths.partners = dir.path().join("partners");
-        config.paths.schemas = root.join("schemas");
+        config.paths.schemas = dir.path().join("schemas");
+        few::schemas(&DATASETS, &root.join("schemas"), &config.paths.schemas);
         config.http.listen = "127.0.0.1:0".to_owned();
         config.store.url.clone_from(&db.url);
         set(&mut config);
@@ -76,7 +79,7 @@ impl Side {
             std::fs::create_dir_all(folder).unwrap();
         }
         for name in ["bigdata-platform.toml", "hospitals.toml", "pharmacies.toml"] {
-            crate::support::partners::put(name, &config.paths.partners);
+            std::fs::write(config.paths.partners.join(name), few::agreements(&DATASETS, &partners::text(name))).unwrap();
         }
         let hospitals = config.paths.partners.join("hospitals.toml");
         std::fs::write(&hospitals, change(std::fs::read_to_string(&hospitals).unwrap())).unwrap();

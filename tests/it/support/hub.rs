@@ -11,12 +11,15 @@ use std::{
 use serde_json::Value;
 use tokio::process::{Child, Command};
 
-use super::{broker::Broker, look::Look, postgres::Postgres, program::PROGRAM, unique};
+use super::{broker::Broker, few, look::Look, postgres::Postgres, program::PROGRAM, unique};
 
 /// Longest time of a command that reads, a migrating one included.
 const COMMAND_LIMIT: Duration = Duration::from_secs(60);
 /// Signing secret of the stub partner; worth nothing outside.
 const SECRET: &str = "whsk_Y3Jhc2gtdGVzdC1zaWduaW5nLWtleS0zMmJ5dGUhISE=";
+/// What the four adapters write.
+const DATASETS: [&str; 6] =
+    ["person", "household", "assistance-case", "assistance-payment", "welfare-entitlement", "funeral-record"];
 
 /// Bus and store of a hub.
 #[derive(Debug, Clone)]
@@ -47,7 +50,7 @@ impl Backends {
     }
 }
 
-/// A hub's folder: configuration, four adapters, a lake and a stub partner that both get every dataset.
+/// A hub's folder: configuration, four adapters, their datasets, and a lake and a stub partner that both get all of these.
 #[derive(Clone)]
 pub struct HubFolder {
     dir: PathBuf,
@@ -76,13 +79,14 @@ impl HubFolder {
         for system in ["funeral", "senior-allowance", "fund-payment", "urban-dibao"] {
             adapter(&root().join("adapters").join(system), &hub.dir.join("adapters").join(system));
         }
+        few::schemas(&DATASETS, &root().join("schemas"), &hub.dir.join("schemas"));
         hub.set_partners(&plan.stub, plan.rate);
         let show = |path: &Path| path.display().to_string();
         let paths = format!(
             "[hub]\ndata = \"{}\"\n[paths]\nadapters = \"{}\"\nschemas = \"{}\"\npartners = \"{}\"\n",
             show(&hub.data()),
             show(&hub.dir.join("adapters")),
-            show(&root().join("schemas")),
+            show(&hub.dir.join("schemas")),
             show(&hub.dir.join("partners")),
         );
         let rest = format!(
@@ -96,8 +100,8 @@ impl HubFolder {
     /// The lake and the stub, each with the agreements of the big-data platform: every dataset goes to both. Holds from
     /// the next start on.
     pub fn set_partners(&self, stub: &str, rate: u32) {
-        let lake =
-            base::govern::example::renewed(&fs::read_to_string(root().join("config/partners/bigdata-platform.toml")).unwrap());
+        let shipped = fs::read_to_string(root().join("config/partners/bigdata-platform.toml")).unwrap();
+        let lake = few::agreements(&DATASETS, &base::govern::example::renewed(&shipped));
         let transport = format!(
             "kind = \"webhook\"\nurl = \"{stub}\"\nallow = [\"127.0.0.0/8\"]\nsigning = \"ed25519\"\nsecret = \"${{STUB_SECRET}}\"\nrate_per_second = {rate}\n"
         );

@@ -16,6 +16,7 @@ pub mod collector;
 pub mod demo;
 pub mod described;
 pub mod events;
+pub mod few;
 pub mod folders;
 pub mod http;
 pub mod hub;
