@@ -15,6 +15,7 @@ use tokio::net::TcpSocket;
 
 use crate::support::{
     eventually,
+    folders::copy,
     look::{Look, sum},
     mariadb::MariaDb,
     postgres::Postgres,
@@ -50,6 +51,15 @@ impl Machine {
     fn installed() -> Self {
         let machine = Self::new();
         machine.follow(&job("install.md", "service"), &[]);
+        machine
+    }
+
+    /// With adapters of its own, and only these: `check`, `doctor` and every change of a partner compile all that there are.
+    fn with_adapters(systems: &[&str]) -> Self {
+        let machine = Self::installed();
+        for system in systems {
+            copy(&root().join("adapters").join(system), &machine.home().join("adapters").join(system));
+        }
         machine
     }
 
@@ -140,7 +150,10 @@ impl Drop for Machine {
 const CREMATIONS: &str = "adapters/funeral/samples/hh.170703.dbf";
 
 async fn with_first_record() -> Machine {
-    let machine = Machine::installed();
+    first_record(Machine::with_adapters(&["funeral"])).await
+}
+
+async fn first_record(machine: Machine) -> Machine {
     machine.put(CREMATIONS, "mnt/exchange/HH201707.DBF");
     machine.follow(&job("install.md", "first-record"), &[]);
     machine.arrives([3, 3, 0, 0]).await;
@@ -149,7 +162,7 @@ async fn with_first_record() -> Machine {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn from_the_program_to_the_first_record_and_its_table() {
-    let machine = with_first_record().await;
+    let machine = first_record(Machine::installed()).await;
     let python = script("foreign.sh", &[]).await;
     let prints = |name: &str, expected: &str| {
         let output = Command::new(&python).args(["-c", &job("lake.md", name)]).current_dir(machine.home()).output().unwrap();
@@ -208,7 +221,7 @@ async fn the_latest_version_in_the_lake_is_that_of_the_router() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_record_that_did_not_arrive_is_found_and_goes_on() {
-    let machine = Machine::installed();
+    let machine = Machine::with_adapters(&["funeral", "marriage"]);
     let start = "sed -i 's/^# systems = .*/systems = [\"funeral\"]/' civilhub.toml\nsystemctl start civilhub";
     machine.follow(start, &[]);
     machine.put(CREMATIONS, "var/lib/civilhub/data/inbox/funeral/HH201707.DBF");
