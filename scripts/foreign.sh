@@ -17,8 +17,8 @@ else
 fi
 home=$tools/$language-$(echo "$packages" | md5sum | cut -c1-8)
 mkdir -p "$tools"
-# Two tests may want it at one time.
-exec 9>"$tools/lock"
+# Two tests may want it at one time; one language does not wait for the other.
+exec 9>"$tools/$language.lock"
 flock 9
 
 if [ "$language" = python ]; then
