@@ -30,6 +30,10 @@
 # make province   all systems of a simulated province through one hub, on PostgreSQL: rate, memory, books
 # make kills      that province killed forty times, on one server: memory, time of the recovery, books
 # make alerts     the alert rules and their cases, with promtool
+
+# For tests that measure times: they take a release, or the program that CIVILHUB_BIN names.
+OPTIMISED = program=$$(scripts/optimised.sh) && CIVILHUB_BIN=$$(realpath $$program)
+
 .PHONY: advisories demo test check lint fmt bench bench-identity bench-adapters bench-peers fuzz crash servers-up servers-down chart image-smoke package alerts schemathesis verifications exchange-kills settle browser failover rolling soak province kills sources backfill flood lake brokers upgrade races later
 
 demo:
@@ -109,7 +113,7 @@ rolling:
 	CIVILHUB_ROLLS=$${CIVILHUB_ROLLS:-10} CIVILHUB_SHOW=1 scripts/test.sh crash::rolling::
 
 failover:
-	CIVILHUB_FAILOVERS=$${CIVILHUB_FAILOVERS:-10} CIVILHUB_SHOW=1 scripts/test.sh crash::cluster::
+	$(OPTIMISED) CIVILHUB_FAILOVERS=$${CIVILHUB_FAILOVERS:-10} CIVILHUB_SHOW=1 scripts/test.sh crash::cluster::
 
 soak:
 	scripts/soak.sh
@@ -126,7 +130,7 @@ chart:
 
 # Settlements at 200 a second for five minutes while the desk is killed twenty times.
 settle:
-	CIVILHUB_LONG=1 scripts/test.sh a_desk_that_is_killed -- --nocapture
+	$(OPTIMISED) CIVILHUB_LONG=1 scripts/test.sh a_desk_that_is_killed -- --nocapture
 
 # Needs root, for mounts in a namespace of its own.
 image-smoke:
@@ -158,8 +162,7 @@ backfill:
 
 # On a machine at rest.
 flood:
-	program=$$(scripts/optimised.sh) && CIVILHUB_BIN=$$(realpath $$program) CIVILHUB_LONG=1 CIVILHUB_SHOW=1 \
-	scripts/test.sh --no-fail-fast the_province_is_told_the_truth_soon the_same_in_one_process
+	$(OPTIMISED) CIVILHUB_LONG=1 CIVILHUB_SHOW=1 scripts/test.sh --no-fail-fast the_province_is_told_the_truth_soon the_same_in_one_process
 
 bench-adapters:
 	program=$$(scripts/optimised.sh) && $$program bench adapters --rows $${CIVILHUB_ROWS:-20000} --rounds $${CIVILHUB_ROUNDS:-7}

@@ -427,7 +427,7 @@ async fn a_desk_that_is_killed_settles_everything_once() {
     let store = crate::support::postgres::Postgres::database().await;
     let bench = || {
         let mut command =
-            crate::support::program::command(&["bench", "settle", "--run", "killed", "--rate", "200", "--persons", "40"]);
+            crate::support::program::measured(&["bench", "settle", "--run", "killed", "--rate", "200", "--persons", "40"]);
         command.args(["--seconds", &seconds.to_string(), "--store", &store, "-o", "json"]);
         command.stdout(std::process::Stdio::piped()).stderr(std::process::Stdio::piped());
         command

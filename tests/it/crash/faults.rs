@@ -17,7 +17,7 @@ use crate::support::{
     eventually,
     hub::{Backends, HubFolder},
     postgres::Postgres,
-    signal, unique,
+    program, signal, unique,
 };
 
 /// After a fault records must flow within this time, without a hand.
@@ -60,7 +60,7 @@ impl Scene {
         let stub = Stub::start().await;
         let prefix = format!("{}.", unique("hub"));
         let backends = Backends::Servers { amqp: amqp.to_owned(), prefix, postgres };
-        let hub = hub(&province, &unique("hub"), backends, &stub, 0);
+        let hub = hub(&province, &unique("hub"), backends, &stub, 0).with_program(program::optimised());
         // The file whose header lies has no records.
         let files = province.files("fund-payment", "PAY").into_iter().filter(|file| !name(file).ends_with("99.txt"));
         let files: Files = Arc::new(Mutex::new(files.collect()));

@@ -19,9 +19,14 @@ pub fn command(arguments: &[&str]) -> Command {
     command_of(PROGRAM.as_ref(), arguments)
 }
 
-/// The same for a test that measures times: of `CIVILHUB_BIN` where it is given, since the program under test is hardly optimised.
+/// The program of a test that measures times: `CIVILHUB_BIN` where it is given, since the one under test is hardly optimised.
+pub fn optimised() -> PathBuf {
+    std::env::var_os("CIVILHUB_BIN").map_or_else(|| PROGRAM.into(), PathBuf::from)
+}
+
+/// A command of that one.
 pub fn measured(arguments: &[&str]) -> Command {
-    command_of(&std::env::var_os("CIVILHUB_BIN").unwrap_or_else(|| PROGRAM.into()), arguments)
+    command_of(optimised().as_os_str(), arguments)
 }
 
 fn command_of(program: &OsStr, arguments: &[&str]) -> Command {
