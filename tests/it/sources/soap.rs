@@ -72,7 +72,12 @@ async fn answer(State(service): State<Arc<Service>>, headers: HeaderMap, body: S
     let text = document("00000", total, &rows);
     // Half of the services escape the document instead.
     let escaped = text.replace('&', "&amp;").replace('<', "&lt;");
-    envelope(&if page % 2 == 1 { format!("<![CDATA[{text}]]>") } else { escaped }).into_response()
+    if page % 2 == 1 {
+        return envelope(&format!("<![CDATA[{text}]]>")).into_response();
+    }
+    // Only the header tells which part is the envelope.
+    let parts = format!("--b\r\n\r\nother\r\n--b\r\nContent-ID: <root>\r\n\r\n{}\r\n--b--", envelope(&escaped));
+    ([("content-type", "multipart/related; boundary=b; start=\"<root>\"")], parts).into_response()
 }
 
 async fn start() -> (Arc<Service>, String) {
@@ -176,6 +181,7 @@ async fn what_lasts_is_refused_at_once_with_its_code() {
     let coded = |code: &str| envelope(&format!("<![CDATA[{}]]>", document(code, 0, "")));
     let cases = [
         (500, fault("Client"), "CH-3460", true),
+        (500, format!("--b\r\n\r\n{}\r\n--b--", fault("Client")), "CH-3460", true),
         (200, coded("20001"), "CH-3461", true),
         (200, coded("王建国"), "CH-3461", true),
         (401, String::new(), "CH-2080", true),

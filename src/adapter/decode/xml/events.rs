@@ -97,15 +97,20 @@ impl<'a> Whole<'a> {
         if bytes.len() as u64 > rules.bytes {
             return Err(Stop::Document);
         }
-        let encoding = if rules.charset == Charset::Utf8 { UTF_8 } else { GB18030 };
+        Ok(Self::of(bytes, rules.charset))
+    }
+
+    /// The same of any size.
+    pub fn of(bytes: &'a [u8], charset: Charset) -> Self {
+        let encoding = if charset == Charset::Utf8 { UTF_8 } else { GB18030 };
         let text = encoding.decode_without_bom_handling_and_without_replacement(bytes).unwrap_or_else(|| {
             let mut text = Vec::new();
             decode_piece(&mut encoding.new_decoder_without_bom_handling(), bytes, true, MISFIT_UTF8, &mut text);
             String::from_utf8(text).unwrap_or_default().into()
         });
         let ideograph = |c: char| ('\u{4e00}'..='\u{9fff}').contains(&c);
-        let foreign = rules.charset == Charset::Gb18030 && std::str::from_utf8(bytes).is_ok_and(|text| text.contains(ideograph));
-        Ok(Self { text, is_utf8_after_all: foreign })
+        let foreign = charset == Charset::Gb18030 && std::str::from_utf8(bytes).is_ok_and(|text| text.contains(ideograph));
+        Self { text, is_utf8_after_all: foreign }
     }
 
     /// Its events from a place on, where no element inside a row is open.

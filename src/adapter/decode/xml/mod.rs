@@ -193,6 +193,18 @@ pub fn document(bytes: &[u8], rules: &Rules) -> Result<Document, Fault> {
     Ok(document)
 }
 
+/// The text of a document that is changed before it is read. A damaged character is left to be found in its row.
+///
+/// # Errors
+/// All of it is in another charset.
+pub fn as_text(bytes: &[u8], charset: Charset) -> Result<Cow<'_, str>, Fault> {
+    if let Cow::Owned(text) = mark::narrow(bytes) {
+        return Ok(Cow::Owned(String::from_utf8(text).unwrap_or_default()));
+    }
+    let whole = Whole::of(bytes, charset);
+    if whole.is_utf8_after_all { Err(misfit(charset)) } else { Ok(whole.text) }
+}
+
 /// The fault of a document whose bytes are not what it says.
 fn misfit(charset: Charset) -> Fault {
     let other = if charset == Charset::Utf8 { Charset::Gb18030 } else { Charset::Utf8 };

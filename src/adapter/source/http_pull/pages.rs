@@ -37,7 +37,7 @@ impl Json {
     async fn ask(&self, url: Url, first: bool) -> Result<Page, Error> {
         let reads: &[u16] = if self.endpoint.cursor.is_some() { &[200, 204, 400, 410] } else { &[200, 204, 404] };
         let ask = Ask { url, shown: &self.endpoint.path, post: None, reads };
-        let read = |status: u16, bytes: Option<Vec<u8>>| self.endpoint.read(status, bytes, first);
+        let read = |status: u16, _: &str, bytes: Option<Vec<u8>>| self.endpoint.read(status, bytes, first);
         let page = self.client.fetch(&ask, &read).await?;
         // Some servers say with status 200 that a token has run out.
         if matches!(page, Page::Spoiled(_)) && self.client.renew().await {

@@ -30,6 +30,8 @@ use base::{
 
 pub mod answer;
 mod elements;
+mod markup;
+mod parts;
 mod request;
 mod service;
 
@@ -43,6 +45,8 @@ pub const SOAP_FAULT: Code = Code::new(3460);
 pub const RETURN_CODE: Code = Code::new(3461);
 /// The answer is no envelope, or has no content where the adapter expects it.
 pub const SHAPE: Code = Code::new(3462);
+/// The answer lacks something that it refers to, or its parts break off.
+pub const INCOMPLETE: Code = Code::new(3463);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -161,7 +165,8 @@ pub fn rows_of(options: &ObjectOptions, bytes: &[u8]) -> Result<Vec<Result<Decod
     let mut table = options.own();
     load::strip(&mut table);
     let operation: Operation = options::read(&table)?;
-    match Reader::new(&operation)?.read(bytes) {
+    let reader = Reader::new(&operation)?;
+    match parts::envelope("", bytes).and_then(|envelope| reader.read(&envelope)) {
         Ok(Answer::Fault { lasting: _, fault } | Answer::Blank(fault)) => Err(vec![fault]),
         Ok(Answer::Document(document)) => match judge(&operation, &document) {
             Some((_, fault)) => Err(vec![fault]),

@@ -8,6 +8,7 @@ use url::Url;
 use super::{
     Operation,
     answer::{Answer, Reader, judge},
+    parts,
     request::Template,
 };
 use crate::{
@@ -62,12 +63,13 @@ impl Service {
         let post = self.template.fill(page, self.operation.page_size, since.unwrap_or_default());
         // A SOAP fault comes with status 500.
         let ask = Ask { url: self.url.clone(), shown: &self.operation.operation, post: Some(post), reads: &[200, 500] };
-        self.client.fetch(&ask, &|status, bytes| self.read(status, bytes)).await
+        let read = |status: u16, content_type: &str, bytes: Option<Vec<u8>>| self.read(status, content_type, bytes);
+        self.client.fetch(&ask, &read).await
     }
 
-    fn read(&self, status: u16, bytes: Option<Vec<u8>>) -> Verdict<Heard> {
+    fn read(&self, status: u16, content_type: &str, bytes: Option<Vec<u8>>) -> Verdict<Heard> {
         let Some(bytes) = bytes else { return Verdict::Done(Ok(Page::Spoiled(vec![too_large()]))) };
-        let document = match self.reader.read(&bytes) {
+        let document = match parts::envelope(content_type, &bytes).and_then(|envelope| self.reader.read(&envelope)) {
             Ok(Answer::Document(document)) if status == 200 => document,
             Ok(Answer::Fault { lasting, fault }) => {
                 return if lasting { Verdict::Lasting(fault) } else { Verdict::Passing(fault) };

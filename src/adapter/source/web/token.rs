@@ -160,7 +160,7 @@ impl Grant {
     }
 }
 
-fn read(status: u16, bytes: Option<Vec<u8>>) -> Verdict<(String, u64)> {
+fn read(status: u16, _content_type: &str, bytes: Option<Vec<u8>>) -> Verdict<(String, u64)> {
     if status != 200 {
         return Verdict::Lasting(refused());
     }

@@ -69,8 +69,8 @@ pub enum Verdict<T> {
     Passing(Fault),
 }
 
-/// Reads a body by its status; there is none when it is larger than [`BODY_LIMIT`].
-pub type Reader<'a, T> = dyn Fn(u16, Option<Vec<u8>>) -> Verdict<T> + Send + Sync + 'a;
+/// Reads a body by its status and its content type; there is none when it is larger than [`BODY_LIMIT`].
+pub type Reader<'a, T> = dyn Fn(u16, &str, Option<Vec<u8>>) -> Verdict<T> + Send + Sync + 'a;
 
 /// An answer, as far as the key is concerned.
 pub enum Reply<T> {
@@ -158,8 +158,10 @@ impl Line {
         let status = response.status();
         let pause = response.headers().get("retry-after").and_then(|value| asked_pause(value.to_str().ok()?));
         if ask.reads.contains(&status.as_u16()) {
+            let content_type = response.headers().get("content-type").and_then(|value| value.to_str().ok());
+            let content_type = content_type.unwrap_or_default().to_owned();
             let Ok(bytes) = body(response).await else { return again(None, "the answer broke off") };
-            return match read(status.as_u16(), bytes) {
+            return match read(status.as_u16(), &content_type, bytes) {
                 Verdict::Done(value) => Ok(Try::Done(Reply::Read(value))),
                 Verdict::Lasting(fault) => Err(Error::Refused(fault.in_file(ask.shown))),
                 Verdict::Passing(fault) => Ok(Try::Again(pause, fault)),

@@ -1,0 +1,170 @@
+//! Answers in parts (`multipart/related`). With MTOM switched on a service writes every answer so, also a fault, and also without
+//! an attachment. They become the envelope that it would have written without.
+
+use std::{borrow::Cow, collections::HashMap};
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use quick_xml::events::Event;
+
+use super::{
+    INCOMPLETE,
+    markup::{attribute, parser, place},
+};
+use crate::{
+    decode::{charset::Charset, xml},
+    source::web::client::{BODY_LIMIT, too_large},
+};
+use base::error::Fault;
+
+#[cfg(test)]
+mod tests;
+
+/// The envelope of an answer, with the base64 of each attachment in the place of its `xop:Include`.
+/// An answer that was kept as a file has no `content_type`: its first line tells the boundary.
+///
+/// # Errors
+/// The parts break off, one is missing or cannot be read, or the envelope becomes larger than an answer may be.
+pub fn envelope<'a>(content_type: &str, bytes: &'a [u8]) -> Result<Cow<'a, [u8]>, Fault> {
+    let first_line = || bytes.trim_ascii_start().strip_prefix(b"--")?.split(|byte| *byte == b'\n').next();
+    let Some(boundary) = parameter(content_type, "boundary").map(str::as_bytes).or_else(first_line) else {
+        return Ok(Cow::Borrowed(bytes));
+    };
+    let parts = split(bytes, boundary.trim_ascii_end())?;
+    let named: HashMap<String, &Part<'_>> = parts.iter().filter_map(|part| Some((part.id()?, part))).collect();
+    let root = parameter(content_type, "start").and_then(|start| named.get(bare(start)).copied());
+    let root = root.or_else(|| parts.first()).ok_or_else(|| incomplete("the answer has no part"))?;
+    Ok(Cow::Owned(with_attachments(&root.text()?, &named)?.into_bytes()))
+}
+
+struct Part<'a> {
+    head: &'a [u8],
+    body: &'a [u8],
+}
+
+impl<'a> Part<'a> {
+    fn new(bytes: &'a [u8]) -> Self {
+        let head: usize = lines(bytes).take_while(|line| !line.trim_ascii().is_empty()).map(<[u8]>::len).sum();
+        let (head, rest) = bytes.split_at(head);
+        Self { head, body: &rest[lines(rest).next().map_or(0, <[u8]>::len)..] }
+    }
+
+    /// A line that begins with a blank goes on with the one before.
+    fn header(&self, name: &str) -> Option<String> {
+        let head = String::from_utf8_lossy(self.head).replace("\n ", " ").replace("\n\t", " ");
+        let (_, value) = head.lines().filter_map(|line| line.split_once(':')).find(|(key, _)| key.eq_ignore_ascii_case(name))?;
+        Some(value.trim().to_owned())
+    }
+
+    fn id(&self) -> Option<String> {
+        self.header("content-id").map(|id| bare(&id).to_owned())
+    }
+
+    fn content(&self) -> Result<Cow<'a, [u8]>, Fault> {
+        let unreadable = || incomplete("a part of the answer is neither binary nor good base64");
+        match self.header("content-transfer-encoding").map(|name| name.to_ascii_lowercase()).as_deref() {
+            None | Some("binary" | "8bit" | "7bit") => Ok(Cow::Borrowed(self.body)),
+            Some("base64") => {
+                let digits: Vec<u8> = self.body.iter().copied().filter(|byte| !byte.is_ascii_whitespace()).collect();
+                STANDARD.decode(digits).map(Cow::Owned).map_err(|_| unreadable())
+            }
+            Some(_) => Err(unreadable()),
+        }
+    }
+
+    /// Under any other name than those of GB 18030 it is read like an answer without parts: as UTF-8, or as UTF-16 by its bytes.
+    fn text(&self) -> Result<String, Fault> {
+        let content_type = self.header("content-type").unwrap_or_default();
+        let charset = Charset::named(parameter(&content_type, "charset").or(Some("UTF-8"))).unwrap_or(Charset::Utf8);
+        let content = self.content()?;
+        let text = xml::as_text(&content, charset)?;
+        // What it declares is no longer true.
+        let declared = text.strip_prefix("<?xml").filter(|_| charset != Charset::Utf8).and_then(|rest| rest.split_once("?>"));
+        Ok(declared.map_or(&*text, |(_, rest)| rest).to_owned())
+    }
+}
+
+fn lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
+    bytes.split_inclusive(|byte| *byte == b'\n')
+}
+
+/// Without the last boundary an attachment may have been cut.
+fn split<'a>(bytes: &'a [u8], boundary: &[u8]) -> Result<Vec<Part<'a>>, Fault> {
+    let (mut parts, mut at) = (Vec::new(), 0);
+    // Where the part begins, and the end of a line: the one before a boundary is not of the part.
+    let mut open: Option<(usize, &str)> = None;
+    for line in lines(bytes) {
+        at += line.len();
+        let rest = line.strip_prefix(b"--").and_then(|rest| rest.strip_prefix(boundary));
+        let Some(rest) = rest.filter(|rest| rest.starts_with(b"--") || rest.trim_ascii().is_empty()) else { continue };
+        if let Some((from, end)) = open {
+            let part = &bytes[from..at - line.len()];
+            parts.push(Part::new(part.strip_suffix(end.as_bytes()).unwrap_or(part)));
+        }
+        if rest.starts_with(b"--") {
+            return Ok(parts);
+        }
+        open = Some((at, if rest.ends_with(b"\r\n") { "\r\n" } else { "\n" }));
+    }
+    Err(incomplete("the parts of the answer end without their last boundary"))
+}
+
+/// What is not well-formed stays as it is, for the reader of rows to refuse.
+fn with_attachments(text: &str, named: &HashMap<String, &Part<'_>>) -> Result<String, Fault> {
+    let (mut reader, text) = parser(text);
+    let (mut whole, mut copied) = (String::new(), 0);
+    // Many elements may name one part: what is read of it counts each time.
+    let mut spent = 0;
+    loop {
+        let before = place(&reader);
+        let start = match reader.read_event() {
+            Ok(Event::Start(start)) if start.local_name().into_inner() == "Include" => start,
+            Ok(Event::Eof) | Err(_) => break,
+            Ok(_) => continue,
+        };
+        let href = attribute(&start, "href").unwrap_or_default();
+        let Some(id) = href.strip_prefix("cid:") else { continue };
+        let part = named.get(id).or_else(|| named.get(&unescaped(id)));
+        let part = part.ok_or_else(|| incomplete("the answer refers to an attachment that it does not have"))?;
+        spent += part.head.len() + part.body.len();
+        if spent > BODY_LIMIT {
+            return Err(too_large());
+        }
+        if reader.read_to_end(start.name()).is_err() {
+            break;
+        }
+        whole.push_str(text.get(copied..before).unwrap_or_default().trim_end());
+        STANDARD.encode_string(part.content()?, &mut whole);
+        let rest = text.get(place(&reader)..).unwrap_or_default();
+        copied = text.len() - rest.trim_start().len();
+    }
+    whole.push_str(text.get(copied..).unwrap_or_default());
+    if whole.len() > BODY_LIMIT { Err(too_large()) } else { Ok(whole) }
+}
+
+/// A parameter of a content type. Quotes may hold another type with parameters of its own.
+fn parameter<'a>(content_type: &'a str, name: &str) -> Option<&'a str> {
+    let (mut is_quoted, mut is_escaped) = (false, false);
+    let ends = |c: char| {
+        is_quoted ^= c == '"' && !is_escaped;
+        is_escaped = c == '\\' && !is_escaped;
+        c == ';' && !is_quoted
+    };
+    let mut pairs = content_type.split(ends).filter_map(|pair| pair.split_once('='));
+    pairs.find(|(key, _)| key.trim().eq_ignore_ascii_case(name)).map(|(_, value)| value.trim().trim_matches('"'))
+}
+
+/// Axis2 writes the same id with and without its brackets.
+fn bare(id: &str) -> &str {
+    id.trim_matches(['<', '>'])
+}
+
+/// The id in a `cid:` address. It is no form: `+`, `&` and `=` stand for themselves.
+fn unescaped(id: &str) -> String {
+    let name = id.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
+    url::form_urlencoded::parse(name.as_bytes()).map(|(name, _)| name.into_owned()).collect()
+}
+
+fn incomplete(message: &str) -> Fault {
+    let fault = Fault::new(INCOMPLETE, message).expected("`multipart/related` with all its parts");
+    fault.hint("ask the operator of the service whether a gateway cuts or changes its answers")
+}
