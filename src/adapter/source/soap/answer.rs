@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::{
     DOCUMENT_LIMIT, Operation, RETURN_CODE, SHAPE, SOAP_FAULT,
     elements::{Elements, is_row},
+    encoded::literal,
 };
 use crate::decode::xml::{self, Document, Rules};
 use base::error::Fault;
@@ -66,8 +67,12 @@ impl Reader {
     /// The fault for which the answer cannot be read at all.
     pub fn read(&self, bytes: &[u8]) -> Result<Answer, Fault> {
         match &self.content {
-            Content::Text(payload, rules) => self.text(bytes, payload, rules),
-            Content::Elements(elements) => self.elements(bytes, elements),
+            // Where the text is in its place, references elsewhere are of no concern.
+            Content::Text(payload, rules) => match self.text(bytes, payload, rules) {
+                Err(fault) if fault.code == SHAPE => self.text(literal(bytes)?.ok_or(fault)?.as_bytes(), payload, rules),
+                answer => answer,
+            },
+            Content::Elements(elements) => self.elements(literal(bytes)?.as_deref().map_or(bytes, str::as_bytes), elements),
         }
     }
 

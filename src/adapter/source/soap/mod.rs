@@ -30,6 +30,7 @@ use base::{
 
 pub mod answer;
 mod elements;
+mod encoded;
 mod markup;
 mod parts;
 mod request;

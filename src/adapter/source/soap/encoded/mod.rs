@@ -1,0 +1,167 @@
+//! Answers in the style `rpc/encoded` (Axis 1, PHP, older .NET), written out as the literal ones that they mean.
+//!
+//! There a value may stand elsewhere, `<amount href="#id3"/>`, and each tells its type, so that no field would be a plain text.
+
+use std::collections::{HashMap, HashSet};
+
+use quick_xml::events::{BytesStart, Event, attributes::Attribute};
+
+use super::{
+    INCOMPLETE,
+    markup::{attribute, parser, place},
+};
+use crate::{
+    decode::{charset::Charset, xml},
+    source::web::client::{BODY_LIMIT, too_large},
+};
+use base::error::Fault;
+
+#[cfg(test)]
+mod tests;
+
+/// The attribute by which an answer says that it is encoded.
+const STYLE: &str = "encodingStyle";
+/// With a prefix these say how an element is encoded, and nothing of its content.
+const OF_ENCODING: [&str; 6] = [STYLE, "type", "root", "arrayType", "itemType", "arraySize"];
+/// Open elements; far more than a row may have.
+const DEEPEST: usize = 128;
+/// What is read while one answer is written out: a few references to references can mean gigabytes.
+const MOST_READ: usize = 4 * BODY_LIMIT;
+
+/// The literal envelope; none for one that is not encoded, or not well-formed.
+///
+/// # Errors
+/// A reference leads nowhere, or the envelope becomes too large or too deep.
+pub fn literal(bytes: &[u8]) -> Result<Option<String>, Fault> {
+    let text = xml::as_text(bytes, Charset::Utf8)?;
+    let Some(targets) = text.contains(STYLE).then(|| targets(&text)).flatten() else { return Ok(None) };
+    let mut writer = Writer { targets: &targets, open: Vec::new(), read: 0, text: String::new() };
+    writer.copy(&text)?;
+    Ok(Some(writer.text))
+}
+
+/// The start tag and the content of each element that is referred to, by its id.
+type Targets<'a> = HashMap<String, (BytesStart<'a>, &'a str)>;
+
+fn targets(text: &str) -> Option<Targets<'_>> {
+    let (mut reader, text) = parser(text);
+    let (mut found, mut open) = (Targets::new(), Vec::new());
+    let (mut wanted, mut doubtful, mut is_encoded) = (HashSet::<String>::new(), HashSet::<String>::new(), false);
+    while open.len() <= DEEPEST {
+        let before = place(&reader);
+        match reader.read_event().ok()? {
+            Event::Start(start) => {
+                is_encoded |= attribute(&start, STYLE).is_some_and(|style| !style.is_empty());
+                wanted.extend(reference(&start));
+                open.push((start, place(&reader)));
+            }
+            Event::End(_) => {
+                let (start, from) = open.pop()?;
+                let Some(id) = attribute(&start, "id").map(String::from) else { continue };
+                if reference(&start).is_some() || found.insert(id.clone(), (start, text.get(from..before)?)).is_some() {
+                    doubtful.insert(id);
+                }
+            }
+            Event::Eof => {
+                // Any other `id` may be data.
+                found.retain(|id, _| wanted.contains(id) && !doubtful.contains(id));
+                return is_encoded.then_some(found);
+            }
+            _ => {}
+        }
+    }
+    None
+}
+
+/// The id that an element stands for: `href` in SOAP 1.1, `ref` in 1.2.
+fn reference(start: &BytesStart<'_>) -> Option<String> {
+    start.attributes().with_checks(false).map_while(Result::ok).find_map(|one| referred(&one).map(str::to_owned))
+}
+
+fn referred<'a>(one: &'a Attribute<'_>) -> Option<&'a str> {
+    match one.key.local_name().into_inner() {
+        "ref" if one.key.prefix().is_some() => Some(one.value.trim_start_matches('#')),
+        "href" | "ref" => one.value.strip_prefix('#'),
+        _ => None,
+    }
+}
+
+struct Writer<'a> {
+    targets: &'a Targets<'a>,
+    /// For each open element the target that it is.
+    open: Vec<Option<String>>,
+    read: usize,
+    text: String,
+}
+
+impl Writer<'_> {
+    fn copy(&mut self, text: &str) -> Result<(), Fault> {
+        let (mut reader, text) = parser(text);
+        self.read += text.len();
+        while self.read <= MOST_READ && self.text.len() <= BODY_LIMIT {
+            let before = place(&reader);
+            match reader.read_event().map_err(|_| nowhere())? {
+                // Beside the response a target is only kept for its references: its fields must not pass for `code` or `total`.
+                Event::Start(start) if self.open.len() == 2 && self.id_of(&start).is_some() => {
+                    reader.read_to_end(start.name()).map_err(|_| nowhere())?;
+                }
+                Event::Start(start) => self.begin(&start)?,
+                Event::End(end) => {
+                    self.open.pop();
+                    self.text.extend(["</", end.name().into_inner(), ">"]);
+                }
+                Event::Eof => return Ok(()),
+                _ => self.text.push_str(text.get(before..place(&reader)).ok_or_else(nowhere)?),
+            }
+        }
+        Err(too_large())
+    }
+
+    /// Writes a start tag, and behind that of a reference what it stands for.
+    fn begin(&mut self, start: &BytesStart<'_>) -> Result<(), Fault> {
+        if self.open.len() > DEEPEST {
+            return Err(Fault::new(xml::DEPTH, format!("references nest deeper than {DEEPEST}")).hint("send flat records"));
+        }
+        let (id, targets) = (reference(start), self.targets);
+        let (attributes, content) = match &id {
+            None => (self.attributes(start), ""),
+            // A member of a household that names the household: all of it stands around the member already.
+            Some(_) if self.open.contains(&id) => (" nil='true'".to_owned(), ""),
+            Some(id) => {
+                let (target, content) = targets.get(id).ok_or_else(nowhere)?;
+                self.read += target.attributes_raw().len();
+                (self.attributes(target), *content)
+            }
+        };
+        self.text.extend(["<", start.name().into_inner(), attributes.as_str(), ">"]);
+        let id = id.or_else(|| self.id_of(start));
+        self.open.push(id);
+        if content.is_empty() { Ok(()) } else { self.copy(content) }
+    }
+
+    fn id_of(&self, start: &BytesStart<'_>) -> Option<String> {
+        attribute(start, "id").map(String::from).filter(|id| self.targets.contains_key(id))
+    }
+
+    /// Those that are data. Ids change with the place of a row on its page, and would make the row seem changed.
+    fn attributes(&self, start: &BytesStart<'_>) -> String {
+        let mut text = String::new();
+        for one in start.attributes().with_checks(false) {
+            // Left to be found in its row.
+            let Ok(Attribute { key, value }) = one else { return start.attributes_raw().to_owned() };
+            let name = key.local_name().into_inner();
+            let is_of_encoding = key.prefix().is_some() && OF_ENCODING.contains(&name);
+            let is_id = name == "id" && self.targets.contains_key(&*value);
+            if !is_of_encoding && !is_id && key.as_namespace_binding().is_none() {
+                let quote = if value.contains('"') { "'" } else { "\"" };
+                text.extend([" ", key.into_inner(), "=", quote, &*value, quote]);
+            }
+        }
+        text
+    }
+}
+
+fn nowhere() -> Fault {
+    let fault = Fault::new(INCOMPLETE, "a reference of the answer leads to no value, or to several");
+    fault.expected("one element with that `id` for each `href`").hint("ask the operator of the service")
+}
