@@ -98,7 +98,8 @@ impl Reader {
             Err(fault) if text.is_empty() => Ok(Answer::Blank(fault)),
             Err(fault) if fault.code == xml::PATH => {
                 let document = xml::document(text.as_bytes(), &rules.clone().in_answer());
-                document.ok().and_then(|document| self.busy(&document)).ok_or(fault)
+                let Ok(document) = document else { return Err(fault) };
+                if self.says_empty(&document, text) { Ok(Answer::Document(document)) } else { self.busy(&document).ok_or(fault) }
             }
             document => document.map(Answer::Document),
         }
@@ -121,6 +122,15 @@ impl Reader {
         }
     }
 
+    /// Whether a document without its list has a code of `empty`. One that stands twice may be a column of rows under another name.
+    fn says_empty(&self, document: &Document, text: &str) -> bool {
+        let Some(name) = &self.operation.code else { return false };
+        let code = document.header.get(name).and_then(Value::as_str).map(str::trim);
+        let ends = text.split("</").skip(1).filter_map(|rest| rest.split('>').next()?.trim_end().rsplit(':').next());
+        self.operation.empty.iter().any(|empty| Some(empty.as_str()) == code)
+            && ends.filter(|end| *end == name.as_str()).count() < 2
+    }
+
     /// A busy service is asked again whatever stands in place of its rows. Other codes count only in a known structure: they may be
     /// a column of rows under another name, and a refusal may pass for the end of the pages.
     fn busy(&self, document: &Document) -> Option<Answer> {
@@ -136,7 +146,7 @@ pub(super) fn judge(operation: &Operation, document: &Document) -> Option<(bool,
     else {
         return Some((true, Fault::new(SHAPE, "the answer has no return code").at_column(name).hint("compare `code` with it")));
     };
-    if operation.good.iter().any(|good| good == code) {
+    if operation.good.iter().chain(&operation.empty).any(|good| good == code) {
         return None;
     }
     // A code is short and plain; what a service puts there instead may be anything.
@@ -144,7 +154,8 @@ pub(super) fn judge(operation: &Operation, document: &Document) -> Option<(bool,
     let shown = if plain { format!("`{code}`") } else { "that is none".to_owned() };
     let fault = Fault::new(RETURN_CODE, format!("the service answered with the return code {shown}")).at_column(name);
     let fault = fault.expected(format!("`{}`", operation.good.join("`, `")));
-    Some((!operation.busy.iter().any(|busy| busy == code), fault.hint("look it up in the service's list of codes")))
+    let hint = "look it up in the service's list of codes; one for no data belongs into `empty`";
+    Some((!operation.busy.iter().any(|busy| busy == code), fault.hint(hint)))
 }
 
 /// What stands at a path below the body. Java leaves a null out, so an empty element on the way stands for all below it.

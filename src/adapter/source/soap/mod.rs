@@ -80,6 +80,8 @@ struct Operation {
     good: Vec<String>,
     #[serde(default)]
     busy: Vec<String>,
+    #[serde(default)]
+    empty: Vec<String>,
     total: Option<String>,
     updated: String,
     since_start: Option<String>,
@@ -104,7 +106,7 @@ fn first_page() -> u64 {
 /// the namespace), `timeout` (`60s`), `token`, `token_header`, `parameters` (of every operation). Object options:
 /// `operation`, `action`, `parameters` (`{ name, value }` with `{page}`, `{size}`, `{since}`), `payload` (path below the body
 /// to the text that is the document; empty if the rows are elements), `rows`, `lists`, `code`, `good` (`00000`), `busy`,
-/// `total`, `updated`, `since_start`, `page_size` (100), `first_page` (1), `overlap` (`5m`).
+/// `empty`, `total`, `updated`, `since_start`, `page_size` (100), `first_page` (1), `overlap` (`5m`).
 ///
 /// # Errors
 /// Every unknown or wrong option.

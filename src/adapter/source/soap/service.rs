@@ -119,6 +119,23 @@ mod tests {
         assert!(read("00000").is_err() && read("1").is_err());
     }
 
+    /// Outside `good` such a code was taken for a refused login, and within it the answer was a page that cannot be read.
+    #[test]
+    fn a_code_for_no_data_is_an_empty_page() {
+        let options = "operation = 'g'\nrows = 'D/list/r'\nupdated = 't'\ncode = 'code'\nempty = ['7']";
+        let object = crate::source::ObjectOptions { options: options.parse().unwrap(), ..Default::default() };
+        let rows = |content: &str| {
+            let answer =
+                format!("<Envelope><Body><gResponse><return><![CDATA[<D>{content}</D>]]></return></gResponse></Body></Envelope>");
+            super::super::rows_of(&object, answer.as_bytes()).ok().map(|rows| rows.len())
+        };
+        assert_eq!((rows("<code>7</code><text>none</text>"), rows("<code>7</code><list/>")), (Some(0), Some(0)));
+        assert_eq!(rows("<code>7</code><list><r no='1'/></list>"), Some(1));
+        for other in ["<code>00000</code>", "<code>8</code><list/>", "<code>00000</code><items><r><code>7</code></r></items>"] {
+            assert_eq!(rows(other), None, "{other}");
+        }
+    }
+
     /// JAX-WS writes no `return` for a null. That was a page that cannot be read, so that no sweep was ever whole.
     #[test]
     fn a_text_that_is_left_out_is_a_blank_answer() {
