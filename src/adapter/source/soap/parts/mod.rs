@@ -26,7 +26,9 @@ mod tests;
 /// The parts break off, one is missing or cannot be read, or the envelope becomes larger than an answer may be.
 pub fn envelope<'a>(content_type: &str, bytes: &'a [u8]) -> Result<Cow<'a, [u8]>, Fault> {
     let first_line = || bytes.trim_ascii_start().strip_prefix(b"--")?.split(|byte| *byte == b'\n').next();
-    let Some(boundary) = parameter(content_type, "boundary").map(str::as_bytes).or_else(first_line) else {
+    // A gateway may unpack the envelope and keep the header.
+    let is_used = |boundary: &&[u8]| lines(bytes).any(|line| behind(line, boundary).is_some());
+    let Some(boundary) = parameter(content_type, "boundary").map(str::as_bytes).filter(is_used).or_else(first_line) else {
         return Ok(Cow::Borrowed(bytes));
     };
     let parts = split(bytes, boundary.trim_ascii_end())?;
@@ -60,13 +62,14 @@ impl<'a> Part<'a> {
     }
 
     fn content(&self) -> Result<Cow<'a, [u8]>, Fault> {
-        let unreadable = || incomplete("a part of the answer is neither binary nor good base64");
+        let unreadable = || incomplete("a part of the answer is not binary, good base64 or good quoted-printable");
         match self.header("content-transfer-encoding").map(|name| name.to_ascii_lowercase()).as_deref() {
             None | Some("binary" | "8bit" | "7bit") => Ok(Cow::Borrowed(self.body)),
             Some("base64") => {
                 let digits: Vec<u8> = self.body.iter().copied().filter(|byte| !byte.is_ascii_whitespace()).collect();
                 STANDARD.decode(digits).map(Cow::Owned).map_err(|_| unreadable())
             }
+            Some("quoted-printable") => unquoted(self.body).map(Cow::Owned).ok_or_else(unreadable),
             Some(_) => Err(unreadable()),
         }
     }
@@ -87,6 +90,29 @@ fn lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     bytes.split_inclusive(|byte| *byte == b'\n')
 }
 
+/// The rest of a line that is a boundary.
+fn behind<'a>(line: &'a [u8], boundary: &[u8]) -> Option<&'a [u8]> {
+    let rest = line.strip_prefix(b"--")?.strip_prefix(boundary)?;
+    (rest.starts_with(b"--") || rest.trim_ascii().is_empty()).then_some(rest)
+}
+
+/// Quoted-printable: `=41` is a byte, and `=` at the end of a line joins it with the next.
+fn unquoted(body: &[u8]) -> Option<Vec<u8>> {
+    let mut pieces = body.strip_suffix(b"=").unwrap_or(body).split(|byte| *byte == b'=');
+    let mut bytes = pieces.next()?.to_vec();
+    for piece in pieces {
+        match piece {
+            [b'\r', b'\n', rest @ ..] | [b'\n', rest @ ..] => bytes.extend_from_slice(rest),
+            [high, low, rest @ ..] => {
+                bytes.extend(hex::decode([*high, *low]).ok()?);
+                bytes.extend_from_slice(rest);
+            }
+            _ => return None,
+        }
+    }
+    Some(bytes)
+}
+
 /// Without the last boundary an attachment may have been cut.
 fn split<'a>(bytes: &'a [u8], boundary: &[u8]) -> Result<Vec<Part<'a>>, Fault> {
     let (mut parts, mut at) = (Vec::new(), 0);
@@ -94,8 +120,7 @@ fn split<'a>(bytes: &'a [u8], boundary: &[u8]) -> Result<Vec<Part<'a>>, Fault> {
     let mut open: Option<(usize, &str)> = None;
     for line in lines(bytes) {
         at += line.len();
-        let rest = line.strip_prefix(b"--").and_then(|rest| rest.strip_prefix(boundary));
-        let Some(rest) = rest.filter(|rest| rest.starts_with(b"--") || rest.trim_ascii().is_empty()) else { continue };
+        let Some(rest) = behind(line, boundary) else { continue };
         if let Some((from, end)) = open {
             let part = &bytes[from..at - line.len()];
             parts.push(Part::new(part.strip_suffix(end.as_bytes()).unwrap_or(part)));

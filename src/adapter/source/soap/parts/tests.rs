@@ -64,7 +64,12 @@ fn the_root_has_its_own_charset_and_encoding() {
     let wide: Vec<u8> = "\u{feff}<r>王一</r>".encode_utf16().flat_map(u16::to_le_bytes).collect();
     assert_eq!(read("", &answer("b", &[("Content-Type: text/xml;charset=utf-16", wide.as_slice())])), "<r>王一</r>");
     assert_eq!(read("a/b; boundary=b", b"preamble\n--b\nContent-Transfer-Encoding: BASE64\n\nPHIv\nPg==\n--b--\n"), "<r/>");
-    assert_eq!(read("text/xml; charset=utf-8", b"<r/>"), "<r/>");
+    // As Python's `email` writes a long line.
+    let printable = b"--b\nContent-Transfer-Encoding: quoted-printable\n\n<r =\na=3D'1'>=E7=8E=8B=E4=B8=80</=\r\nr>=\n--b--\n";
+    assert_eq!(read("a/b; boundary=b", printable), "<r a='1'>王一</r>");
+    for content_type in ["text/xml; charset=utf-8", "multipart/related; boundary=b"] {
+        assert_eq!(read(content_type, b"<r/>"), "<r/>");
+    }
 }
 
 #[test]
@@ -76,7 +81,7 @@ fn what_is_missing_or_too_large_is_refused() {
     };
     let whole = with(1, "Content-ID: <1>", b"abc");
     assert_eq!(read("", &whole), "<r><p>YWJj</p></r>");
-    let printable = with(1, "Content-ID: <1>\r\nContent-Transfer-Encoding: quoted-printable", b"=41");
+    let printable = with(1, "Content-ID: <1>\r\nContent-Transfer-Encoding: quoted-printable", b"=4x");
     for broken in [whole[..whole.len() - 8].to_vec(), with(1, "Content-ID: <2>", b"abc"), printable] {
         assert_eq!(read("", &broken), "CH-3463");
     }
