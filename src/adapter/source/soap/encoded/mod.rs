@@ -80,6 +80,7 @@ fn reference(start: &BytesStart<'_>) -> Option<String> {
 
 fn referred<'a>(one: &'a Attribute<'_>) -> Option<&'a str> {
     match one.key.local_name().into_inner() {
+        _ if one.key.as_namespace_binding().is_some() => None,
         "ref" if one.key.prefix().is_some() => Some(one.value.trim_start_matches('#')),
         "href" | "ref" => one.value.strip_prefix('#'),
         _ => None,

@@ -55,7 +55,7 @@ fn a_value_that_two_rows_share_is_in_both() {
     let page = |rows: &str| format!("<return><rows>{rows}</rows></return>");
     let expected = json!([[{ "@id": "7", "bank": { "no": "1" } }, { "bank": { "no": "1" } }], null]);
     for (id, reference) in [("id='ref1'", "href='#ref1'"), ("enc:id='ref1'", "enc:ref='ref1'")] {
-        let rows = format!("<item id='7'><bank {id}><no>1</no></bank></item><item><bank {reference}/></item>");
+        let rows = format!("<item id='7' xmlns:ref='urn:r'><bank {id}><no>1</no></bank></item><item><bank {reference}/></item>");
         assert_eq!(read(ELEMENTS, ENCODED, &page(&rows), ""), expected);
     }
     let literal = page("<item><a href='#top'/><b>encodingStyle</b></item>");
