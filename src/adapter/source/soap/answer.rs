@@ -7,7 +7,10 @@ use super::{
     elements::{Elements, is_row},
     encoded::literal,
 };
-use crate::decode::xml::{self, Document, Rules};
+use crate::decode::{
+    options,
+    xml::{self, Document, Rules},
+};
 use base::error::Fault;
 
 /// What an envelope holds.
@@ -43,9 +46,13 @@ impl Reader {
     /// and the names `code` and `total` help to know a page without rows.
     ///
     /// # Errors
-    /// Paths that are none.
+    /// Paths that are none; codes for no data that cannot be told.
     pub(super) fn new(operation: &Operation) -> Result<Self, Vec<Fault>> {
-        let Operation { rows, lists, code, total, .. } = operation;
+        let Operation { rows, lists, code, total, empty, busy, .. } = operation;
+        // A busy service would end the pages.
+        if empty.iter().any(|one| code.is_none() || busy.contains(one)) {
+            return Err(vec![options::bad("empty", "needs `code`, and return codes that are not in `busy`")]);
+        }
         let payload = operation.payload.clone().unwrap_or_else(|| format!("{}Response/return", operation.operation));
         let table = |rows: &str, lists: &[String]| {
             let lists = lists.iter().cloned().map(toml::Value::from).collect::<Vec<_>>();

@@ -134,6 +134,11 @@ mod tests {
         for other in ["<code>00000</code>", "<code>8</code><list/>", "<code>00000</code><items><r><code>7</code></r></items>"] {
             assert_eq!(rows(other), None, "{other}");
         }
+        for wrong in [format!("{options}\nbusy = ['7']"), options.replace("code = 'code'", "")] {
+            let table: toml::Table = wrong.parse().unwrap();
+            let operation: Operation = crate::decode::options::read(&table).unwrap();
+            assert!(Reader::new(&operation).is_err(), "{wrong}");
+        }
     }
 
     /// JAX-WS writes no `return` for a null. That was a page that cannot be read, so that no sweep was ever whole.
