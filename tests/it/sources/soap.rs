@@ -202,6 +202,16 @@ async fn what_lasts_is_refused_at_once_with_its_code() {
         let has_waited = service.calls.load(Ordering::SeqCst) == 1;
         assert_eq!((next.is_err(), has_waited), (may_be_the_password, may_be_the_password), "{status} {code}");
     }
+    // Behind a page that was given, the code is not about the password. A new row waited for a quarter of an hour.
+    let (service, source) = start().await;
+    let rows: String = (0..4).map(|no| format!("<row><no>{no}</no><time>2017-07-03 09:00:00</time></row>")).collect();
+    let page = envelope(&format!("<![CDATA[{}]]>", document("00000", 4, &rows)));
+    let mut soap = place.open(&source, QUERY).unwrap();
+    *service.first.lock().unwrap() = vec![(200, coded("20001")), (200, coded("20001")), (200, page)];
+    for calls in [2, 3, 3] {
+        assert!(soap.read(&Position::default(), 9).await.is_err());
+        assert_eq!(service.calls.load(Ordering::SeqCst), calls);
+    }
     // Who sends no password has no account to lock.
     let (service, source) = start().await;
     let source = source.replace("'a&b'", "''");

@@ -1,6 +1,8 @@
 //! Asking for one page, and once more where its answer may be that of a failure.
 
-use super::{Mark, Next, Page, Pages, Pass, Place, Sweep};
+use std::sync::atomic::Ordering;
+
+use super::{Mark, Next, Page, Pages, Pass, Place, Run, Sweep};
 use crate::{
     decode::jsonfile,
     source::{Error, web::client::is_denial},
@@ -8,6 +10,23 @@ use crate::{
 use base::error::Fault;
 
 impl<P: Pages> Sweep<P> {
+    /// A refusal behind a page that the same login was given is none of the login, unless it says so: it may mean "no more rows".
+    /// If the password was changed just then, the next run is refused at its first page.
+    pub(super) async fn log_in_and_fetch(&self, place: &Place) -> Result<Run, Error> {
+        let fetching = Box::pin(self.fetch(place));
+        let Some(account) = &self.account else { return fetching.await };
+        self.is_let_in.store(false, Ordering::Relaxed);
+        let login = async move {
+            match fetching.await {
+                Err(Error::Refused(fault)) if self.is_let_in.load(Ordering::Relaxed) && !is_denial(&fault) => {
+                    Ok(Err(Error::Refused(fault)))
+                }
+                run => run.map(Ok),
+            }
+        };
+        account.log_in(Box::pin(login)).await?
+    }
+
     /// The page with which the run at this place begins.
     pub(super) fn first_of(&self, place: &Place) -> Mark {
         match self.plan.cursor {

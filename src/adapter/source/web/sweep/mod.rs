@@ -83,6 +83,8 @@ pub struct Sweep<P> {
     pages: P,
     /// Where each request is a login.
     account: Option<Account>,
+    /// The server has given a page of the run that is being fetched.
+    is_let_in: AtomicBool,
     run: Option<Run>,
     states: States,
     /// The log has said that the pages have fewer rows than their total.
@@ -134,7 +136,8 @@ struct Item {
 
 impl<P: Pages> Sweep<P> {
     pub fn new(plan: Plan, pages: P) -> Self {
-        Self { plan, pages, account: None, run: None, states: States::default(), has_warned: AtomicBool::new(false) }
+        let (is_let_in, has_warned) = (AtomicBool::new(false), AtomicBool::new(false));
+        Self { plan, pages, account: None, is_let_in, run: None, states: States::default(), has_warned }
     }
 
     /// A run that is refused waits as a login does. Not a single page: its refusal may be the end of the pages, and the wait would
@@ -240,11 +243,7 @@ impl<P: Pages> Source for Sweep<P> {
             Some(run) => run,
             None => {
                 self.states.turn();
-                let fetching = Box::pin(self.fetch(&place));
-                match &self.account {
-                    Some(account) => account.log_in(fetching).await?,
-                    None => fetching.await?,
-                }
+                self.log_in_and_fetch(&place).await?
             }
         };
         let batch = self.emit(&mut run, max.max(1));

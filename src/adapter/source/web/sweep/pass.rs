@@ -56,6 +56,7 @@ impl<P: Pages> Sweep<P> {
                 }
             };
             spoiled_before = false;
+            self.is_let_in.store(true, Ordering::Relaxed);
             if !self.plan.cursor && end.repeats(rows.iter().map(|(print, _)| *print)) {
                 self.may_repeat(&mark, &end)?;
                 pass.next = None;
