@@ -14,8 +14,11 @@ pub const BROKEN: Code = Code::new(3410);
 /// The container holds more than the limits of the adapter allow.
 pub const LIMIT: Code = Code::new(3411);
 
-/// Below so many bytes any ratio is taken: small texts of one character repeated are harmless.
-const RATIO_FREE: u64 = 1 << 20;
+/// The ratio of files in an archive. Tables padded with blanks come to 600, and one byte over and over to 1,000.
+pub const FILES_RATIO: u64 = 800;
+
+/// Below so many bytes any ratio is taken, as that of a workbook with one style for each cell. The limit of all entries still holds.
+const RATIO_FREE: u64 = 8 << 20;
 /// An end record and the longest comment behind it.
 const TAIL: u64 = 22 + 65_535;
 /// Entries whose table costs next to nothing.

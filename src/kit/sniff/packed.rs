@@ -24,7 +24,7 @@ pub fn zip(bytes: &[u8]) -> Option<Form> {
     if !bytes.starts_with(b"PK\x03\x04") {
         return None;
     }
-    let limits = inflate::Limits { entries: 1000, entry: LIMIT as u64, total: 4 * LIMIT as u64, ratio: 250 };
+    let limits = inflate::Limits { entries: 1000, entry: LIMIT as u64, total: 4 * LIMIT as u64, ratio: inflate::FILES_RATIO };
     let mut archive = inflate::open(Cursor::new(bytes), &limits).ok()?;
     if archive.index_for_name("xl/workbook.xml").is_some() {
         return Some(workbook(bytes));

@@ -101,7 +101,7 @@ impl Xlsx {
 /// A long list passes several limits, and its sender would learn of one after the other.
 fn with_cure(faults: Vec<Fault>) -> Vec<Fault> {
     let cure = "have it sent in parts or as CSV, or raise its limits in adapter.toml: a long list needs `file_limit`, \
-                `inflated_limit`, `cell_limit` and `last_row`";
+                `inflated_limit`, `cell_limit` and `last_row`, one that repeats itself `ratio_limit`";
     faults.into_iter().map(|fault| if fault.code == inflate::LIMIT { fault.hint(cure) } else { fault }).collect()
 }
 

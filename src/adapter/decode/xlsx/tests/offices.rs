@@ -282,3 +282,12 @@ fn a_long_list_is_read_or_told_all_its_limits() {
         assert!(faults[0].hint.as_ref().unwrap().contains(limit), "{faults:?}");
     }
 }
+
+/// Programs make a new style for each cell, all of them alike. Such a workbook was taken for a bomb.
+#[test]
+fn a_style_for_each_cell_is_no_bomb() {
+    let style = r#"<xf numFmtId="0" fontId="0" fillId="0" borderId="0" xfId="0" applyBorder="true"><alignment horizontal="center"/></xf>"#;
+    let styles = format!("<styleSheet><cellXfs>{}</cellXfs></styleSheet>", style.repeat(10_000));
+    let book = raw_styled(&sheet(r#"<row r="2"><c r="A2"><v>1</v></c></row>"#), &styles);
+    assert_eq!(verify("columns = ['A']", &book), Ok(1));
+}

@@ -65,7 +65,7 @@ impl Limits {
             entries: given.archive_entries.unwrap_or(1000),
             entry: given.archive_member.unwrap_or(32 << 20),
             total: given.archive_total.unwrap_or(256 << 20),
-            ratio: given.archive_ratio.unwrap_or(250),
+            ratio: given.archive_ratio.unwrap_or(inflate::FILES_RATIO),
         }))
     }
 }

@@ -83,6 +83,20 @@ fn a_shortage_at_one_member_is_that_of_the_archive() {
     assert_eq!(verify(&format, &pack(&[("a.xlsx", b"x"), ("b.xlsx", b"")])), Err(vec![shortage::SHORTAGE]));
 }
 
+/// A table of wide columns that are mostly blank was taken for a bomb.
+#[test]
+fn padding_is_no_bomb() {
+    let format = |options: &str| -> Arc<dyn Format> {
+        let limits = Limits::take(&mut options.parse().unwrap(), true).unwrap();
+        Arc::new(Archive::new(Arc::new(Short), vec!["*".to_owned()], limits))
+    };
+    let rows: Vec<String> = (0..2200).map(|number| format!("{number:<4000}")).collect();
+    let padded = pack(&[("a.txt", rows.concat().as_bytes())]);
+    assert_eq!(verify(&format(""), &padded), Ok(1));
+    assert_eq!(verify(&format("archive_ratio = 250"), &padded), Err(vec![inflate::LIMIT]));
+    assert_eq!(verify(&format(""), &pack(&[("a.txt", &vec![b' '; 9 << 20])])), Err(vec![inflate::LIMIT]));
+}
+
 #[test]
 fn names_that_lead_elsewhere_are_refused() {
     for name in ["../a.json", "/a.json", "x/../../a.json", "..\\a.json", "C:\\a.json", "\\\\host\\a.json"] {
@@ -98,7 +112,7 @@ fn names_that_lead_elsewhere_are_refused() {
 
 #[test]
 fn what_comes_out_counts_and_not_what_headers_say() {
-    let long = format!("[\"{}\"]", "x".repeat(2 << 20));
+    let long = format!("[\"{}\"]", "x".repeat(4 << 20));
     let bomb = pack(&[("a.json", long.as_bytes())]);
     assert_eq!(verify(&json(), &bomb), Err(vec![inflate::LIMIT]));
     // The directory says the member is small.
