@@ -51,7 +51,7 @@ async fn deliveries_travel_in_files_that_are_acknowledged_or_put_again() {
         }
     }
     assert_eq!(ids.len(), 3);
-    // The partner got half of the first one: the same bytes come again. Then it acknowledges.
+    // The partner refuses the first one, then asks for it: the same bytes come again. Then it acknowledges.
     let file = listed(&out)[0].clone();
     let (name, whole) = read(&file);
     std::fs::remove_file(out.join(&file)).unwrap();
@@ -61,6 +61,9 @@ async fn deliveries_travel_in_files_that_are_acknowledged_or_put_again() {
         std::fs::write(&part, bytes).unwrap();
         std::fs::rename(part, back.join(file.replace("REQ", ending))).unwrap();
     };
+    answer("ERR", &[line::write(Form::Csv, line::ERROR, &["E", "CH-6805", "another key"]).unwrap()]);
+    eventually(Duration::from_secs(10), "its refusal is taken", async || listed(&back).is_empty()).await;
+    assert_eq!(store.read("SELECT name FROM partner_file WHERE state = 'REFUSED'", &[]).await.unwrap().len(), 1);
     answer("ERR", &[line::write(Form::Csv, line::ERROR, &["E", "CH-6801", "half a file"]).unwrap()]);
     eventually(Duration::from_secs(10), "it is put again", async || out.join(&file).exists()).await;
     assert_eq!(std::fs::read(out.join(&file)).unwrap(), whole);
@@ -200,9 +203,11 @@ async fn an_accepted_batch_goes_on_the_road_of_every_record() {
     side.running.stop().await;
 }
 
+/// The server lets nothing be removed. Its first answer stopped all others, and the file that it asked for never came.
 #[tokio::test(flavor = "multi_thread")]
 async fn deliveries_travel_by_sftp_too() {
-    let sshd = crate::support::sshd::Sshd::start().await;
+    let more = "Match Address 127.0.0.1\nForceCommand /usr/lib/openssh/sftp-server -P remove";
+    let sshd = crate::support::sshd::Sshd::with(&[("SSHD_MORE", more)]).await;
     let server: toml::Table = sshd.source().parse().unwrap();
     let text = |name: &str| server[name].as_str().unwrap().to_owned();
     for folder in ["out", "in"] {
@@ -222,12 +227,24 @@ async fn deliveries_travel_by_sftp_too() {
     let file = listed(&out).into_iter().find(|name| name.ends_with(".REQ")).unwrap();
     let parts: Vec<&str> = file.trim_end_matches(".REQ").split('_').collect();
     let name = Name { bank: parts[1].to_owned(), day: parts[2].to_owned(), seq: parts[3].parse().unwrap() };
-    let answer = pack::pack(Form::Csv, &name, &[], |_| String::new()).unwrap();
-    let part = sshd.files().join("finance/in/.part");
-    std::fs::write(&part, answer).unwrap();
-    std::fs::rename(&part, part.with_file_name(file.replace("REQ", "ACK"))).unwrap();
-    let state = "SELECT COUNT(*) FROM partner_file WHERE state = 'ACKED'";
+    let answer = |ending: &str, details: &[Vec<u8>]| {
+        let part = sshd.files().join("finance/in/.part");
+        std::fs::write(&part, pack::pack(Form::Csv, &name, details, |_| String::new()).unwrap()).unwrap();
+        std::fs::rename(&part, part.with_file_name(file.replace("REQ", ending))).unwrap();
+    };
     let store = &side.running.hub.store;
+    let is_put = async |tries: i64| {
+        let sql = "SELECT name FROM partner_file WHERE state = 'PUT' AND tries = $1";
+        store.read(sql, &[tries.into()]).await.unwrap().len() == 1
+    };
+    eventually(Duration::from_secs(20), "it is noted", async || is_put(1).await).await;
+    std::fs::remove_file(out.join(&file)).unwrap();
+    answer("ERR", &[line::write(Form::Csv, line::ERROR, &["E", "CH-6801", "half a file"]).unwrap()]);
+    eventually(Duration::from_secs(20), "it is put again", async || is_put(2).await).await;
+    std::fs::remove_file(out.join(&file)).unwrap();
+    // In small letters it is listed behind the answer that stays.
+    answer("ack", &[]);
+    let state = "SELECT COUNT(*) FROM partner_file WHERE state = 'ACKED' AND tries = 2";
     eventually(Duration::from_secs(20), "it is acknowledged", async || store.read(state, &[]).await.unwrap()[0].int(0) == 1)
         .await;
     side.running.stop().await;
