@@ -24,6 +24,7 @@ mod roots;
 mod shelf;
 mod sources;
 mod start;
+mod unanswered;
 mod uncovered;
 mod unmet;
 mod unserved;
@@ -175,6 +176,7 @@ fn checks(config: &Config, file: Option<&Path>, pre: bool) -> Vec<Check> {
     checks.extend(sources::checks(config, &plans.adapters));
     checks.extend((!pre).then(|| orders::check(config, &plans.adapters, &plans.partners)));
     checks.extend((!pre).then(|| uncovered::check(config)));
+    checks.extend((!pre).then(|| unanswered::check(config)));
     checks.extend((!pre).then(|| history::check(config)));
     checks.extend((!pre).then(|| history::archive(config)));
     checks.extend((!pre).then(|| history::lake(config)));

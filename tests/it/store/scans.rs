@@ -147,6 +147,7 @@ async fn what_is_asked_all_day_is_not_looked_for_among_what_is_over() {
         ("affairs/exchange/files/send.rs", "remind_at <= $2", "remind_at<?)"),
         ("affairs/exchange/files/send.rs", "MAX(seq)", "(day=? AND provider=?)"),
         ("adapter/source/file/state.rs", "ORDER BY at DESC LIMIT", "file_seen_latest (system=? AND object=?)"),
+        ("hub/doctor/unanswered.rs", "MIN(name)", "(at>? AND at<?)"),
         ("affairs/disclosure/store.rs", "to_date >= $3", "(to_date>?)"),
         ("affairs/settle/window/till/sales.rs", "AS numbers", "(after_gap=? AND institution=? AND till=?)"),
     ] {

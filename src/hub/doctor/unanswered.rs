@@ -1,0 +1,71 @@
+//! Files of deliveries that their partner has refused or passed over. The books count them as delivered since they lay in the folder.
+
+use super::{Category::Partners, Check, Finding, history::ask};
+use base::{clock, config::Config, error::Code};
+use store::{Error, Store};
+
+/// A partner has not acknowledged files of deliveries.
+pub const UNANSWERED: Code = Code::new(6916);
+
+/// A weekend is no silence, and days are left in which the file can come again.
+const PATIENCE: i64 = 3 * clock::DAY_MS;
+/// A file that was made good in another way is never acknowledged: it is not told for ever.
+const TOLD: i64 = 30 * clock::DAY_MS;
+
+/// The silence of a partner that never acknowledges says nothing. `MADE` with tries: it was asked for and has not come again.
+/// The rows of such a partner stay for ever: both bounds keep them out, and for `EXISTS` PostgreSQL would read them all.
+const OPEN: &str = "SELECT partner, COUNT(*), MIN(name), COUNT(CASE WHEN state = 'REFUSED' THEN 1 END) FROM partner_file f \
+     WHERE at BETWEEN $1 AND $2 AND (state = 'REFUSED' OR at < $3 AND (state = 'MADE' AND tries > 0 OR state = 'PUT' \
+     AND (SELECT MAX(a.state) FROM partner_file a WHERE a.partner = f.partner AND a.state = 'ACKED') IS NOT NULL)) \
+     GROUP BY partner ORDER BY partner";
+
+pub(super) fn check(config: &Config) -> Check {
+    let url = config.store_url();
+    Check::new(Partners, "files of deliveries", 20, async move { ask(&url, open).await.unwrap_or_default() })
+}
+
+async fn open(store: Store) -> Result<Vec<Finding>, Error> {
+    let now = clock::millis();
+    let rows = store.read(OPEN, &[(now - TOLD).into(), now.into(), (now - PATIENCE).into()]).await?;
+    let findings = rows.iter().map(|row| {
+        let (partner, files, first, refused) = (row.str(0), row.int(1), row.str(2), row.int(3));
+        let message =
+            format!("partner `{partner}` has not acknowledged {files} files, {refused} of them refused; the first is {first}");
+        Finding::warn(
+            Partners,
+            UNANSWERED,
+            message,
+            "ask the partner: it answers by .ACK, or gets the file again by .ERR with CH-6801",
+        )
+    });
+    Ok(findings.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use store::Arg;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn what_is_refused_or_passed_over_is_told() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let sql = "INSERT INTO partner_file (name, partner, day, seq, state, deliveries, tries, body, at) \
+                   VALUES ($1, $2, '', 1, $3, 1, 1, '', $4)";
+        for (name, partner, state, days) in [
+            ("a1", "a", "REFUSED", 31),
+            ("a2", "a", "ACKED", 9),
+            ("a3", "a", "PUT", 5),
+            ("a4", "a", "MADE", 4),
+            ("a5", "a", "PUT", 2),
+            ("a6", "a", "REFUSED", 0),
+            ("b1", "never answers", "PUT", 5),
+        ] {
+            let args: [Arg; 4] = [name.into(), partner.into(), state.into(), (clock::millis() - days * clock::DAY_MS).into()];
+            store.write(sql, &args).await.unwrap();
+        }
+        let told: Vec<String> = open(store).await.unwrap().into_iter().map(|finding| finding.message).collect();
+        assert_eq!(told, ["partner `a` has not acknowledged 3 files, 1 of them refused; the first is a3"]);
+    }
+}
