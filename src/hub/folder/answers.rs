@@ -108,7 +108,9 @@ impl Folder {
 
     /// What an `.ACK` or `.ERR` says.
     fn said(&self, name: &Name, ending: &str, bytes: &[u8]) -> Result<Said, Fault> {
-        let details = pack::unpack(Form::Csv, name, bytes, |content, text| self.files.is_signed(content, text))?;
+        // Only its code is read, never a name, so its charset can mislead nobody.
+        let bytes = pack::unmarked(bytes);
+        let details = pack::unpack(Form::Csv, name, &bytes, |content, text| self.files.is_signed(content, text))?;
         if ending == "ACK" {
             return Ok(Said::Safe);
         }

@@ -58,7 +58,8 @@ async fn deliveries_travel_in_files_that_are_acknowledged_or_put_again() {
     let answer = |ending: &str, details: &[Vec<u8>]| {
         let bytes = pack::pack(Form::Csv, &name, details, |_| String::new()).unwrap();
         let part = back.join(".part");
-        std::fs::write(&part, bytes).unwrap();
+        // As Notepad saves it.
+        std::fs::write(&part, ["\u{feff}".as_bytes(), bytes.as_slice()].concat()).unwrap();
         std::fs::rename(part, back.join(file.replace("REQ", ending))).unwrap();
     };
     answer("ERR", &[line::write(Form::Csv, line::ERROR, &["E", "CH-6805", "another key"]).unwrap()]);

@@ -74,6 +74,14 @@ pub fn unpack<'a>(
     Ok(details.iter().map(|(_, line)| *line).collect())
 }
 
+/// A file that begins with a byte order mark, as editors and shells of Windows write it, in UTF-8 without one; any other as it is.
+pub fn unmarked(bytes: &[u8]) -> Vec<u8> {
+    match encoding_rs::Encoding::for_bom(bytes) {
+        Some((charset, mark)) => charset.decode_without_bom_handling(&bytes[mark..]).0.into_owned().into_bytes(),
+        None => bytes.to_vec(),
+    }
+}
+
 /// The fields of the details.
 ///
 /// # Errors

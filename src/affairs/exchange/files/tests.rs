@@ -2,7 +2,7 @@ use serde_json::json;
 
 use super::{
     line::{ANSWER, Form, QUERY},
-    pack::{fields, pack, unpack},
+    pack::{fields, pack, unmarked, unpack},
     *,
 };
 
@@ -81,6 +81,17 @@ fn a_byte_order_mark_is_named() {
         assert!(fault.code == FILE_FORM && fault.message.contains("byte order mark"), "{fault:?}");
         assert!(line::write(form, line::ERROR, &["E", "CH-6804", fault.message.as_str()]).is_ok(), "it can be told");
     }
+}
+
+#[test]
+fn a_mark_is_taken_off_and_gbk_stays() {
+    let text = "\u{feff}E,CH-6801,半个文件\r\n";
+    let little: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let big: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
+    for marked in [text.as_bytes(), little.as_slice(), big.as_slice()] {
+        assert_eq!(unmarked(marked), "E,CH-6801,半个文件\r\n".as_bytes());
+    }
+    assert_eq!(unmarked(&file(Form::Csv)), file(Form::Csv));
 }
 
 #[test]
