@@ -59,7 +59,7 @@ pub async fn keep(hub: &Hub, cancel: &CancellationToken) -> Result<i64, Error> {
         forget_letters(&hub.store, before(age)).await?;
     }
     let archived = match settings.ledger {
-        Some(age) => close::close(&hub.store, &hub.keys.ledger, before(age), cancel).await?,
+        Some(age) => close::close(&hub.store, &hub.keys, before(age), cancel).await?,
         None => 0,
     };
     if let Some(age) = settings.receipts {

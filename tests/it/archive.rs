@@ -2,6 +2,7 @@
 
 use std::{path::Path, sync::Arc, time::Duration};
 
+use ed25519_dalek::SigningKey;
 use serde_json::json;
 use store::{
     Error, Store,
@@ -26,7 +27,7 @@ use base::{
 };
 
 use crate::{
-    ledger::{key, keys, verified},
+    ledger::{append, key, keys, verified},
     store::{Db, on_both},
 };
 
@@ -43,6 +44,8 @@ on_both! {
     an_export_goes_on_behind_a_changed_part
     a_store_that_no_newer_program_has_opened_is_read
     nothing_goes_to_a_folder_that_is_not_the_archive
+    rows_that_the_hub_has_not_signed_stay_in_the_store
+    a_change_of_keys_keeps_nothing_from_the_archive
 }
 
 const DAY: u64 = 86_400;
@@ -90,7 +93,7 @@ async fn with_a_past(db: &Db) -> (Store, TempDir) {
 
 async fn keep_400_days(store: &Store) -> Result<i64, Error> {
     let before = clock::millis() - i64::try_from(400 * DAY * 1000).unwrap();
-    close(store, &key(), before, &CancellationToken::new()).await
+    close(store, &keys(), before, &CancellationToken::new()).await
 }
 
 /// The numbers of the router's lines behind one, as `ledger export` reads them.
@@ -315,7 +318,7 @@ async fn what_leaves_the_store_during_a_verification_is_no_fault(db: Db) {
 }
 
 async fn keep_nothing(store: &Store) -> Result<i64, Error> {
-    close(store, &key(), clock::millis() + 40 * 86_400_000, &CancellationToken::new()).await
+    close(store, &keys(), clock::millis() + 40 * 86_400_000, &CancellationToken::new()).await
 }
 
 /// A process whose share was not mounted made the folder anew, and the rows left the store for its own disk.
@@ -333,4 +336,52 @@ async fn nothing_goes_to_a_folder_that_is_not_the_archive(db: Db) {
     let error = keep_nothing(&store.clone().with_archive(Arc::new(Folder(own.clone())))).await.unwrap_err();
     assert_eq!((error.fault().code, own.exists()), (archive::AWAY, false));
     assert_eq!(keep_nothing(&store).await.unwrap(), 4);
+}
+
+/// Three rows that say this.
+async fn write(store: &Store, chain: &str, key: &Arc<SigningKey>, text: &str) {
+    let [event_id, system, bookdate, dataset] = ["e", "s", "2017-07-03", "d"].map(str::to_owned);
+    let entry = Entry { kind: Kind::Delivered, event_id, system, bookdate, dataset, body: json!(text) };
+    append(store, &mut Chain::open(store, chain, Arc::clone(key)).await.unwrap(), &vec![entry; 3]).await.unwrap();
+}
+
+/// Their hashes followed from one another, and that was enough for the hub's signature under their file.
+async fn rows_that_the_hub_has_not_signed_stay_in_the_store(db: Db) {
+    let folder = tempfile::tempdir().unwrap();
+    let store = db.open().await.with_archive(Arc::new(Folder(folder.path().into())));
+    let forger = Arc::new(SigningKey::from_bytes(&[8; 32]));
+    let forged = ["deliver.continued", "deliver.forged", "deliver.hidden", "deliver.rewritten"];
+    write(&store, "deliver.rewritten", &key(), "true").await;
+    write(&store, "router.0", &key(), "true").await;
+    let is_rewritten = "WHERE chain = 'deliver.rewritten'";
+    let head = store.read(&format!("SELECT hash, signature FROM ledger_head {is_rewritten}"), &[]).await.unwrap();
+    for table in ["ledger", "ledger_head"] {
+        store.write(&format!("DELETE FROM {table} {is_rewritten}"), &[]).await.unwrap();
+    }
+    for chain in forged {
+        write(&store, chain, &forger, "false").await;
+    }
+    let sql = format!("UPDATE ledger_head SET hash = $1, signature = $2 {is_rewritten}");
+    store.write(&sql, &[head[0].str(0).into(), head[0].str(1).into()]).await.unwrap();
+    // What vouches for a part may lie among the young rows.
+    clock::advance(Duration::from_secs(450 * DAY));
+    for chain in ["deliver.continued", "deliver.hidden", "router.0"] {
+        write(&store, chain, &key(), "true").await;
+    }
+    store.write("DELETE FROM ledger_checkpoint WHERE chain = 'deliver.hidden'", &[]).await.unwrap();
+    assert_eq!(keep_400_days(&store).await.unwrap(), 3);
+    assert_eq!(archive::parts(&store).await.unwrap()[0].chain, "router.0", "it comes behind all others");
+    let faults = faults(&store).await;
+    assert!(forged.iter().all(|chain| faults.contains(chain)), "{faults}");
+}
+
+async fn a_change_of_keys_keeps_nothing_from_the_archive(db: Db) {
+    let folder = tempfile::tempdir().unwrap();
+    let store = db.open().await.with_archive(Arc::new(Folder(folder.path().into())));
+    let new = keys().next().unwrap();
+    for key in [&key(), &new.ledger] {
+        write(&store, "router.0", key, "true").await;
+    }
+    // With the row `continued`.
+    assert_eq!(close(&store, &new, clock::millis() + 40 * 86_400_000, &CancellationToken::new()).await.unwrap(), 7);
 }

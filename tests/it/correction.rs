@@ -160,7 +160,7 @@ impl World {
     async fn grow_old(&self) {
         let (store, later) = (&self.hub.store, clock::millis() + 40 * 86_400_000);
         eventually(Duration::from_secs(20), "all is delivered and archived", async || {
-            close(store, &self.hub.keys.ledger, later, &self.router).await.unwrap();
+            close(store, &self.hub.keys, later, &self.router).await.unwrap();
             store
                 .read("SELECT seq FROM ledger WHERE chain LIKE 'router.%' OR chain LIKE 'deliver.%'", &[])
                 .await

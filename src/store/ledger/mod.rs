@@ -22,6 +22,7 @@ pub mod root;
 pub mod told;
 pub mod trace;
 pub mod verify;
+mod walk;
 pub mod whole;
 
 use serde_json::Value;

@@ -12,12 +12,12 @@ use ed25519_dalek::{Signature, Verifier, VerifyingKey};
 use serde::Serialize;
 
 use super::{
-    Kind,
     archive::{Part, index::Index},
     chain::{GENESIS, head_text},
     line::Line,
     near::Near,
     page, root,
+    walk::{Marks, Walk},
     whole::{self, Piece},
 };
 use crate::{Error, Row, Store};
@@ -104,73 +104,7 @@ pub(super) fn forged(row: &Row, keys: &[VerifyingKey]) -> Option<Fault> {
     Some(fault.hint("compare with a backup of the store"))
 }
 
-/// Signed places of one chain: sequence number to hash.
-#[derive(Default)]
-struct Marks(BTreeMap<i64, String>);
-
-impl Marks {
-    fn add(&mut self, row: &Row, keys: &[VerifyingKey], report: &mut Report) {
-        report.faults.extend(forged(row, keys));
-        self.mark(row.int(1), row.text(2));
-    }
-
-    /// No row fits a place with two hashes: a root signs what stood in a head, and must not outvote the head that was truly signed.
-    fn mark(&mut self, seq: i64, hash: String) {
-        let agrees = self.0.get(&seq).is_none_or(|known| *known == hash);
-        self.0.insert(seq, if agrees { hash } else { String::new() });
-    }
-}
-
-/// Rows in a row that do not follow from those before them: one fault.
-struct Broken {
-    from: i64,
-    to: i64,
-}
-
-impl Broken {
-    fn fault(&self, chain: &str) -> Fault {
-        let text = match self.to - self.from {
-            0 => "the row does not follow from the row before it".to_owned(),
-            _ => format!("no row from here to row {} follows from the row before it", self.to),
-        };
-        let hint = "the first of them, or the row before it, was changed, removed or inserted";
-        Fault::new(BROKEN, text).in_file(chain).at_row(self.from.unsigned_abs()).hint(hint)
-    }
-}
-
-/// A chain, row after row.
-struct Walk<'a> {
-    chain: &'a str,
-    marks: &'a Marks,
-    seq: i64,
-    /// What the next row may follow from: behind a bad row its hash as it stands, or as it should be.
-    before: Vec<String>,
-    broken: Option<Broken>,
-}
-
 impl Walk<'_> {
-    fn step(&mut self, line: &Line, report: &mut Report) {
-        if line.is(Kind::Continued) && !self.marks.0.contains_key(&self.seq) {
-            let fault = Fault::new(FORGED, "the chain went on from here, and the signature of that end was removed");
-            report
-                .faults
-                .push(fault.in_file(self.chain).at_row(self.seq.unsigned_abs()).hint("compare with a backup of the store"));
-        }
-        let expected = self.seq + 1;
-        let mut hashes: Vec<String> = self.before.iter().map(|hash| line.hash_behind(hash, expected)).collect();
-        self.seq = line.seq;
-        let marked = self.marks.0.get(&line.seq).is_none_or(|mark| *mark == line.hash);
-        if line.chain == self.chain && line.seq == expected && marked && hashes.contains(&line.hash) {
-            report.rows += 1;
-            report.faults.extend(self.broken.take().map(|broken| broken.fault(self.chain)));
-            self.before = vec![line.hash.clone()];
-        } else {
-            self.broken.get_or_insert(Broken { from: expected, to: line.seq }).to = line.seq;
-            hashes.truncate(1);
-            self.before = [vec![line.hash.clone()], hashes].concat();
-        }
-    }
-
     /// What left the store. Behind a part that is not there the chain goes on as the store says that it ended.
     async fn archived(&mut self, store: &Store, part: &Part, report: &mut Report) -> Result<(), Error> {
         match part.lines_behind(store, self.seq).await {
@@ -188,7 +122,7 @@ impl Walk<'_> {
             Err(error) => return Err(error),
         }
         if self.seq != part.last {
-            (self.seq, self.before) = (part.last, vec![part.hash.clone()]);
+            self.go_on_from(part.last, &part.hash);
         }
         Ok(())
     }
@@ -227,8 +161,7 @@ fn stray(chain: &str, seq: i64) -> Fault {
 }
 
 async fn verify_chain(store: &Store, chain: &str, marks: &Marks, report: &mut Report) -> Result<(), Error> {
-    let end = marks.0.last_key_value().map_or(0, |(end, _)| *end);
-    let mut walk = Walk { chain, marks, seq: 0, before: vec![GENESIS.to_owned()], broken: None };
+    let (end, mut walk) = (marks.end(), Walk::behind(chain, marks, 0, GENESIS));
     let first = page::rows(store, chain, i64::MIN, 1).await?;
     report.faults.extend(first.first().filter(|row| row.seq < 1).map(|row| stray(chain, row.seq)));
     loop {
@@ -246,7 +179,7 @@ async fn verify_chain(store: &Store, chain: &str, marks: &Marks, report: &mut Re
         lines.iter().for_each(|line| walk.step(line, report));
         report.faults.extend(near.lacking(store, chain).await?.into_iter().map(|seq| hidden(chain, seq, "`ledger_near`")));
     }
-    report.faults.extend(walk.broken.take().map(|broken| broken.fault(chain)));
+    report.faults.extend(walk.end_of_break());
     if walk.seq != end {
         let fault = Fault::new(CUT, format!("the chain ends at row {}, its signed end is row {end}", walk.seq))
             .in_file(chain)

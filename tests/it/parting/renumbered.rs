@@ -145,7 +145,7 @@ async fn a_record_that_changed_back_keeps_its_number(db: Db) {
     // A question may wait longer than the store keeps the ledger. No lane runs here, and what is open would stay.
     town.desk.store.write("DELETE FROM tally WHERE what = 'open'", &[]).await.unwrap();
     let later = clock::millis() + 40 * 86_400_000;
-    assert!(close(&town.desk.store, &town.desk.keys.ledger, later, &CancellationToken::new()).await.unwrap() > 0);
+    assert!(close(&town.desk.store, &town.desk.keys, later, &CancellationToken::new()).await.unwrap() > 0);
     for answer in [Answer::Accept, Answer::Correct] {
         assert_eq!(town.desk.answer(&open[1].id, answer, "too late").await.unwrap_err().code, CHANGED_BACK);
     }

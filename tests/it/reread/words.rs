@@ -75,7 +75,7 @@ async fn an_older_word_whose_arrival_is_forgotten_is_no_news(db: Db) {
     assert_eq!(place.delivered(), "P000001 P000001");
     let (store, cancel) = (&place.road.store, CancellationToken::new());
     let far_ahead = clock::millis() + 400 * 86_400_000;
-    close(store, &place.road.keys.ledger, far_ahead, &cancel).await.unwrap();
+    close(store, &place.road.keys, far_ahead, &cancel).await.unwrap();
     assert_eq!(forget(store, far_ahead, &cancel).await.unwrap(), 2);
     assert_eq!(place.look().await.changed, 0);
     place.ask(Asked::default()).await.unwrap();

@@ -28,7 +28,7 @@ const DAY: u32 = 86_400;
 async fn after(road: &Road, days: u32) -> i64 {
     clock::advance(Duration::from_secs((days * DAY).into()));
     let (store, before, cancel) = (road.store.clone(), clock::millis() - i64::from(400 * DAY) * 1000, CancellationToken::new());
-    close(&store, &road.keys.ledger, before, &cancel).await.unwrap();
+    close(&store, &road.keys, before, &cancel).await.unwrap();
     forget(&store, before, &cancel).await.unwrap()
 }
 

@@ -149,7 +149,7 @@ async fn a_part_of_the_archive_ends_with_a_pack() {
     let store = db.open().await.with_archive(Arc::new(Folder(folder.path().into())));
     let mut chain = Chain::open(&store, CHAIN, key()).await.unwrap().packing(true);
     append(&store, &mut chain, &vec![Entry { body: json!(0), ..entry(0) }; 100_096]).await.unwrap();
-    close(&store, &key(), clock::millis() + 1, &CancellationToken::new()).await.unwrap();
+    close(&store, &crate::ledger::keys(), clock::millis() + 1, &CancellationToken::new()).await.unwrap();
     let ends: Vec<i64> = archive::parts(&store).await.unwrap().iter().map(|part| part.last).collect();
     assert_eq!((ends, page::first_since(&store, CHAIN, 0).await.unwrap()), (vec![99_968], 99_969));
     assert_eq!((count(&store, "ledger").await, count(&store, "ledger_near").await), (1, 1));

@@ -14,9 +14,10 @@ use crate::{
         chain::{GENESIS, sign},
         near::Near,
         page::{self, at, first_since},
+        walk::{Marks, Trusted, Walk},
     },
 };
-use base::{clock, sha::sha256};
+use base::{clock, config::keys::Keys, sha::sha256};
 
 /// Rows of a part at most.
 const MOST: i64 = 100_000;
@@ -33,19 +34,20 @@ const CHAINS: &str = "SELECT chain FROM ledger_head WHERE chain LIKE 'router.%' 
 ///
 /// # Errors
 /// The store or the archive failed; what was moved stays moved, and the rest goes next time.
-pub async fn close(store: &Store, key: &SigningKey, before: i64, cancel: &CancellationToken) -> Result<i64, Error> {
+pub async fn close(store: &Store, keys: &Keys, before: i64, cancel: &CancellationToken) -> Result<i64, Error> {
     super::reach(store).await?;
     let (mut moved, mut before) = (0, before);
     if let Some(day) = open_since(store).await? {
         before = before.min(clock::beginning_of(&day).unwrap_or(0));
     }
+    let trusted = Trusted::of(store, keys.signers()).await?;
     for row in store.read(CHAINS, &[]).await? {
         let chain = row.text(0);
         while !cancel.is_cancelled() {
             let end = end(store, &chain).await?;
             forget(store, &chain, end.last, cancel).await?;
             let Some(last) = last_of_next(store, &chain, end.last, before).await? else { break };
-            match next(store, key, &chain, &end, last).await? {
+            match next(store, &keys.ledger, &trusted, &chain, &end, last).await? {
                 Some(rows) => moved += rows,
                 None => break,
             }
@@ -100,26 +102,34 @@ async fn last_of_next(store: &Store, chain: &str, end: i64, before: i64) -> Resu
     Ok(rows.first().map(|row| row.int(0).max(end + 1)))
 }
 
-/// Writes the next part of a chain and notes it. None where the chain is broken: its rows are evidence and stay.
-async fn next(store: &Store, key: &SigningKey, chain: &str, end: &End, last: i64) -> Result<Option<i64>, Error> {
+/// Writes the next part of a chain and notes it. None where the chain is broken, or does not lead to what the hub has signed: its
+/// rows are evidence and stay.
+async fn next(
+    store: &Store,
+    key: &SigningKey,
+    trusted: &Trusted,
+    chain: &str,
+    end: &End,
+    last: i64,
+) -> Result<Option<i64>, Error> {
     let failed = |error: std::io::Error| Error::Failed(format!("a part of the ledger cannot be written: {}", error.kind()));
     let (mut file, mut index) = (Writer::begin().map_err(failed)?, Index::default());
-    let (mut seq, mut hash, mut times) = (end.last, end.hash.clone(), None);
-    while seq < last {
-        let mut page = page::behind(store, chain, seq, page::LINES).await?;
-        page.retain(|line| line.seq <= last);
-        if page.is_empty() {
+    let Some(marks) = Marks::around(store, trusted, chain, end.last, last).await? else {
+        return broken(store, chain, end).await;
+    };
+    let (mut walk, mut hash, mut times) = (Walk::behind(chain, &marks, end.last, &end.hash), String::new(), None);
+    while walk.seq < marks.end() {
+        let mut page = page::behind(store, chain, walk.seq, page::LINES).await?;
+        page.retain(|line| line.seq <= marks.end());
+        if page.is_empty() || !page.iter().all(|line| walk.passes(line)) {
             return broken(store, chain, end).await;
         }
-        for line in page {
-            if line.seq != seq + 1 || line.hash_behind(&hash, line.seq) != line.hash {
-                return broken(store, chain, end).await;
-            }
+        for line in page.into_iter().filter(|line| line.seq <= last) {
             let signature = (line.seq == last).then(|| sign(key, chain, line.seq, &line.hash));
             file.add(&line, signature.as_deref()).map_err(failed)?;
             index.add(&line);
             times = Some((times.map_or(line.at, |(since, _)| since), line.at));
-            (seq, hash) = (line.seq, line.hash);
+            hash = line.hash;
         }
     }
     let Some((since, until)) = times else { return Ok(None) };
@@ -148,7 +158,7 @@ async fn broken(store: &Store, chain: &str, known: &End) -> Result<Option<i64>, 
     if end(store, chain).await?.last > known.last {
         return Err(overtaken(chain));
     }
-    tracing::error!("a chain of the ledger is broken and stays in the store: see `civilhub ledger verify`");
+    tracing::error!(place = chain, "a chain of the ledger is broken and stays in the store: see `civilhub ledger verify`");
     Ok(None)
 }
 
@@ -220,10 +230,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let (key, known) = (SigningKey::from_bytes(&[7; 32]), end(&store, "router.0").await.unwrap());
-        assert_eq!(next(&store, &key, "router.0", &known, 9).await.unwrap(), None);
+        let trusted = Trusted::of(&store, vec![key.verifying_key()]).await.unwrap();
+        assert_eq!(next(&store, &key, &trusted, "router.0", &known, 9).await.unwrap(), None);
         let sql = "INSERT INTO ledger_part (chain, first, last, before, hash, since, until, file, bytes, digest, mark_rows) \
                    VALUES ('router.0', 1, 9, '', '', 0, 0, '', 0, '', 0)";
         store.write(sql, &[]).await.unwrap();
-        assert!(matches!(next(&store, &key, "router.0", &known, 9).await, Err(Error::Taken(_))));
+        assert!(matches!(next(&store, &key, &trusted, "router.0", &known, 9).await, Err(Error::Taken(_))));
     }
 }

@@ -1,0 +1,142 @@
+//! A chain row after row, against the places of it that are signed: how a verification judges it, and the archive before it signs.
+
+use std::collections::BTreeMap;
+
+use ed25519_dalek::VerifyingKey;
+
+use super::{
+    Kind,
+    line::Line,
+    root,
+    verify::{BROKEN, FORGED, Report, forged},
+};
+use crate::{Error, Row, Store};
+use base::error::Fault;
+
+/// The head, and the checkpoints from one row to the first at or behind another. In one statement: a writer moves both.
+const AROUND: &str = "SELECT chain, seq, hash, signature FROM ledger_head WHERE chain = $1 AND seq >= $2 \
+     UNION ALL SELECT chain, seq, hash, signature FROM ledger_checkpoint WHERE chain = $1 AND seq >= $2 \
+     AND seq <= COALESCE((SELECT MIN(seq) FROM ledger_checkpoint WHERE chain = $1 AND seq >= $3), $3)";
+
+/// Whose signatures are ours, and the ends that the roots of the store know. There is a root for each day: they are read once.
+pub(super) struct Trusted {
+    keys: Vec<VerifyingKey>,
+    ends: Vec<root::End>,
+}
+
+impl Trusted {
+    pub async fn of(store: &Store, keys: Vec<VerifyingKey>) -> Result<Self, Error> {
+        let roots = root::kept(store, &keys).await?;
+        Ok(Self { keys, ends: roots.into_iter().filter_map(|(_, root)| root).flat_map(|root| root.chains).collect() })
+    }
+}
+
+/// Signed places of one chain: sequence number to hash.
+#[derive(Default)]
+pub(super) struct Marks(BTreeMap<i64, String>);
+
+impl Marks {
+    /// Those that vouch for the rows behind `after` up to `last`. Anybody can make hashes follow from one another, so they reach on to
+    /// the next signed place. None if there is no such place, or if one on the way is not signed by us.
+    pub async fn around(store: &Store, trusted: &Trusted, chain: &str, after: i64, last: i64) -> Result<Option<Self>, Error> {
+        let rows = store.read(AROUND, &[chain.into(), after.into(), last.into()]).await?;
+        let Some(until) = rows.iter().map(|row| row.int(1)).filter(|seq| *seq >= last).min() else { return Ok(None) };
+        let (mut marks, mut report) = (Self::default(), Report::default());
+        for row in rows.iter().filter(|row| row.int(1) <= until) {
+            marks.add(row, &trusted.keys, &mut report);
+        }
+        for end in trusted.ends.iter().filter(|end| (after..=until).contains(&end.seq) && end.chain == chain) {
+            marks.mark(end.seq, end.hash.clone());
+        }
+        Ok(report.faults.is_empty().then_some(marks))
+    }
+
+    /// The last of them.
+    pub fn end(&self) -> i64 {
+        self.0.last_key_value().map_or(0, |(end, _)| *end)
+    }
+
+    pub fn add(&mut self, row: &Row, keys: &[VerifyingKey], report: &mut Report) {
+        report.faults.extend(forged(row, keys));
+        self.mark(row.int(1), row.text(2));
+    }
+
+    /// No row fits a place with two hashes: a root signs what stood in a head, and must not outvote the head that was truly signed.
+    pub fn mark(&mut self, seq: i64, hash: String) {
+        let agrees = self.0.get(&seq).is_none_or(|known| *known == hash);
+        self.0.insert(seq, if agrees { hash } else { String::new() });
+    }
+}
+
+/// Rows in a row that do not follow from those before them: one fault.
+struct Broken {
+    from: i64,
+    to: i64,
+}
+
+impl Broken {
+    fn fault(&self, chain: &str) -> Fault {
+        let text = match self.to - self.from {
+            0 => "the row does not follow from the row before it".to_owned(),
+            _ => format!("no row from here to row {} follows from the row before it", self.to),
+        };
+        let hint = "the first of them, or the row before it, was changed, removed or inserted";
+        Fault::new(BROKEN, text).in_file(chain).at_row(self.from.unsigned_abs()).hint(hint)
+    }
+}
+
+/// A chain, row after row.
+pub(super) struct Walk<'a> {
+    chain: &'a str,
+    marks: &'a Marks,
+    pub seq: i64,
+    /// What the next row may follow from: behind a bad row its hash as it stands, or as it should be.
+    before: Vec<String>,
+    broken: Option<Broken>,
+}
+
+impl<'a> Walk<'a> {
+    /// Begins behind a row that has this hash.
+    pub fn behind(chain: &'a str, marks: &'a Marks, seq: i64, hash: &str) -> Self {
+        Self { chain, marks, seq, before: vec![hash.to_owned()], broken: None }
+    }
+
+    /// Leaves out the rows up to one that has this hash.
+    pub fn go_on_from(&mut self, seq: i64, hash: &str) {
+        (self.seq, self.before) = (seq, vec![hash.to_owned()]);
+    }
+
+    /// The fault of the last rows, if they were bad.
+    pub fn end_of_break(&mut self) -> Option<Fault> {
+        self.broken.take().map(|broken| broken.fault(self.chain))
+    }
+
+    /// Takes a step; whether there is nothing to say against it.
+    pub fn passes(&mut self, line: &Line) -> bool {
+        let mut report = Report::default();
+        self.step(line, &mut report);
+        report.rows == 1 && report.faults.is_empty()
+    }
+
+    pub fn step(&mut self, line: &Line, report: &mut Report) {
+        if line.is(Kind::Continued) && !self.marks.0.contains_key(&self.seq) {
+            let fault = Fault::new(FORGED, "the chain went on from here, and the signature of that end was removed");
+            report
+                .faults
+                .push(fault.in_file(self.chain).at_row(self.seq.unsigned_abs()).hint("compare with a backup of the store"));
+        }
+        let expected = self.seq + 1;
+        let mut hashes: Vec<String> = self.before.iter().map(|hash| line.hash_behind(hash, expected)).collect();
+        self.seq = line.seq;
+        let marked = self.marks.0.get(&line.seq).is_none_or(|mark| *mark == line.hash);
+        if line.chain == self.chain && line.seq == expected && marked && hashes.contains(&line.hash) {
+            report.rows += 1;
+            report.faults.extend(self.end_of_break());
+            self.before = vec![line.hash.clone()];
+        } else {
+            self.broken.get_or_insert(Broken { from: expected, to: line.seq }).to = line.seq;
+            hashes.truncate(1);
+            self.before = [vec![line.hash.clone()], hashes].concat();
+        }
+    }
+}
