@@ -3,6 +3,7 @@
 mod chance;
 mod matters;
 mod renumbered;
+mod replayed;
 mod town;
 mod verdicts;
 

@@ -27,7 +27,7 @@ impl Worker {
                 Err(fault) => {
                     stopped.insert(index, fault);
                 }
-                Ok(Some(less)) => item.narrow(less),
+                Ok(Some(less)) => item.replace(less),
                 Ok(None) => {}
             }
         }

@@ -34,10 +34,10 @@ pub(super) enum Step {
 }
 
 impl Item {
-    /// Less of it leaves than has waited, and that is kept as what the receiver got.
-    pub fn narrow(&mut self, less: Event) {
-        self.received.body = less.to_bytes().into();
-        self.delivery.event = less.written().into();
+    /// It leaves otherwise than it has waited, and that is kept as what the receiver got.
+    pub fn replace(&mut self, event: Event) {
+        self.received.body = event.to_bytes().into();
+        self.delivery.event = event.written().into();
     }
 
     pub fn receipt(&self) -> Option<&str> {

@@ -12,6 +12,7 @@ pub mod lane;
 pub mod linger;
 pub mod mailbox;
 mod measure;
+mod renew;
 pub mod signing;
 pub mod webhook;
 pub mod worker;

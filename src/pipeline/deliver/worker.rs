@@ -176,6 +176,7 @@ impl Worker {
     ) -> Result<Vec<(Tag, Settle)>, Error> {
         let mut items: Vec<Item> = part.clone().map(|index| open(batch[index].clone(), trial.culprit(index).cloned())).collect();
         self.skip_known(&mut items).await?;
+        self.renew_keys(&mut items).await?;
         let (held_since, mut waited) = (Instant::now(), false);
         loop {
             self.stop_ended(&mut items).await?;

@@ -23,8 +23,8 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::{store::Db, support::eventually};
 
-const RECEIVER: &str = "bigdata-platform";
-const PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const RECEIVER: &str = "bigdata-platform";
+pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 
 /// System, dataset, and the record. In it `_of` names an object that speaks more than once, and `_gone` deletes it.
 pub(super) type Word = (&'static str, &'static str, Value);
@@ -158,7 +158,7 @@ impl Town {
         (event.data.record, subjects)
     }
 
-    async fn waiting(&self, queue: &Queue) -> u64 {
+    pub(super) async fn waiting(&self, queue: &Queue) -> u64 {
         self.bus.depth(queue).await.map(|depth| depth.ready + depth.unsettled).unwrap()
     }
 

@@ -7,6 +7,7 @@ mod events;
 mod facts;
 mod homes;
 pub mod late;
+pub mod today;
 
 use std::collections::BTreeMap;
 
