@@ -85,10 +85,13 @@ impl Engine {
         !is_relative && !score.alone && score.bits - number >= self.threshold()
     }
 
-    /// Whether a human has told two persons apart, or they have numbers that contradict and nothing else makes them one who has two.
+    /// Whether a human has told two persons apart, or their marks do, or they have numbers that contradict and nothing else makes them
+    /// one who has two.
     pub(super) fn are_two(&self, one: PersonNo, other: PersonNo) -> bool {
         let score = self.judge.score(self.people.profile(one), self.people.profile(other), true);
-        self.are_told_apart(one, other) || (score.two_numbers || score.conflict) && !(score.at_home && self.is_doubtful(&score))
+        self.are_told_apart(one, other)
+            || self.judge.are_marked_apart(self.people.profile(one), self.people.profile(other))
+            || (score.two_numbers || score.conflict) && !(score.at_home && self.is_doubtful(&score))
     }
 
     /// What a score comes to.

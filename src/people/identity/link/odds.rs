@@ -62,7 +62,11 @@ impl Engine {
         let links: Vec<_> =
             fits.into_iter().filter_map(|(person, near)| Some((person, self.vouched_for(person, near, &least)?))).collect();
         for (one, other) in links {
-            self.merge(self.root(one), self.root(other));
+            let (one, other) = (self.root(one), self.root(other));
+            // 王丽(大) and 王丽(小) may both have been found to be 王丽.
+            if !self.judge.are_marked_apart(self.people.profile(one), self.people.profile(other)) {
+                self.merge(one, other);
+            }
         }
     }
 

@@ -58,10 +58,6 @@ pub(super) fn compare(one: &Name, other: &Name) -> Option<Level> {
         return Some(NONE);
     }
     if one.term == other.term {
-        // Each register counts its own namesakes: beside one number this is no other person.
-        if one.order != other.order && one.order.min(other.order) > 0 {
-            return Some(ONE_CHARACTER);
-        }
         // A partly unknown name equals another one by chance, and a whole family has the surname.
         return (!one.is_surname()).then(|| if one.is_partial() { PARTLY_UNKNOWN } else { EQUAL });
     }

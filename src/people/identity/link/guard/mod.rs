@@ -32,6 +32,8 @@ pub(super) const DROPPED: Level = 6;
 pub(super) const ONE_CHARACTER: Level = 7;
 /// The level of a name of which the surname only is the same.
 pub(super) const SURNAME: Level = 9;
+/// The level of names that are two persons'.
+pub(super) const ANOTHER: Level = 10;
 /// The level of one day in two calendars.
 const LUNAR: Level = 1;
 /// The level of dates of which one has no day.

@@ -5,7 +5,7 @@ use crate::identity::link::{
     compare::Level,
     profile::Holds,
     score::{Judge, Score, is_part},
-    value::{Kind, Value},
+    value::{Kind, Value, kin::Mark},
 };
 
 impl Judge {
@@ -69,6 +69,14 @@ impl Judge {
         matches!(names, Some((Value::Name(one), Value::Name(other))) if one.kin.is_counted_otherwise(other.kin))
     }
 
+    /// Whether each has a mark that the other has not, and the two contradict. All names of a person count, or 王丽 would join 王丽(大)
+    /// and 王丽(小); and who has both, by a human's word, is found by either.
+    pub(in super::super) fn are_marked_apart(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(place) = self.rules.of_kind(Kind::Name) else { return false };
+        let mut theirs = marks(place, other).filter(|mark| marks(place, one).all(|it| it != *mark));
+        theirs.any(|right| marks(place, one).any(|left| left.contradicts(right) && marks(place, other).all(|it| it != left)))
+    }
+
     /// Whether the two have whole names, of one length or both with a dot, that are two persons', even if a shortened one is the same: that of
     /// brothers may be.
     pub(super) fn are_two_names(&self, one: &impl Holds, other: &impl Holds) -> bool {
@@ -104,6 +112,11 @@ impl Judge {
         let is_same = || one.each(name).any(|left| other.each(name).any(|right| left == right));
         least(name) == Some(WILD) && !is_same() && vouching.iter().all(|place| least(*place) != Some(0))
     }
+}
+
+fn marks(place: usize, one: &impl Holds) -> impl Iterator<Item = Mark> {
+    let names = one.each(place).filter_map(|value| if let Value::Name(name) = value { Some(name) } else { None });
+    names.flat_map(|name| name.marks.iter().copied())
 }
 
 /// How many records give a name, but for those that give a part of one: they may be the other's.

@@ -3,7 +3,7 @@
 use super::{Judge, is_part};
 use crate::identity::link::{
     compare::{self, Level, SWAPPED},
-    guard::{HOMOPHONE, LETTERS, NEAR, VAGUE, YEAR},
+    guard::{ANOTHER, HOMOPHONE, LETTERS, NEAR, VAGUE, YEAR},
     profile::Holds,
     rules::Field,
     value::{Day, Kind, Value, date::FAR_DAYS},
@@ -20,6 +20,10 @@ const MONTH: f32 = 3.0;
 impl Judge {
     /// The best pair of values.
     pub(super) fn field(&self, place: usize, field: &Field, one: &impl Holds, other: &impl Holds) -> Option<(Level, f32)> {
+        if field.kind == Kind::Name && self.are_marked_apart(one, other) {
+            let level = field.fold[usize::from(ANOTHER)];
+            return Some((level, self.weights.bits[place][usize::from(level)]));
+        }
         let mut best: Option<(Level, f32)> = None;
         // Where both have a whole name a part says nothing: 刘 is as like the son's as the father's, and would hide that they differ.
         let is_hiding = |name: &Value| is_part(name) && !one.each(place).all(is_part) && !other.each(place).all(is_part);

@@ -36,7 +36,7 @@ fn behind<'a>(chars: &'a [char], word: &str) -> Option<&'a [char]> {
     word.chars().try_fold(chars, |rest, c| rest.strip_prefix(&[c]))
 }
 
-fn before<'a>(chars: &'a [char], word: &str) -> Option<&'a [char]> {
+pub(super) fn before<'a>(chars: &'a [char], word: &str) -> Option<&'a [char]> {
     word.chars().rev().try_fold(chars, |rest, c| rest.strip_suffix(&[c]))
 }
 

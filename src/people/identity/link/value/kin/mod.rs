@@ -1,8 +1,10 @@
 //! Names that describe somebody as another's relative: 王丽之子, 李国强(妻), 赵敏女儿. Hospitals register newborns so, and offices the
 //! relatives whose papers they did not see. The one who is named is not the one who is meant.
 
+mod mark;
 mod relation;
 
+pub use mark::Mark;
 pub use relation::Kin;
 
 use super::{
@@ -10,7 +12,7 @@ use super::{
     title::{FREQUENT, is_compound},
 };
 use base::domain::text::is_ideograph;
-use relation::{CHILD, DAUGHTER, ENDS, SEX, SON, described, ended, numbered, twin, unheard_of};
+use relation::{CHILD, DAUGHTER, ENDS, SEX, SON, described, ended, numbered, unheard_of};
 
 /// Characters that are looked at, remarks among them: for each bracket all the rest is read.
 const LONGEST: usize = 200;
@@ -28,33 +30,25 @@ const CALLED: &str = "大二三四五六七八九小老黑白胖";
 /// What a name says: the characters of who is named, and who is meant. Brackets are `(` and `)`, whatever they were.
 pub(super) fn read(mut chars: Vec<char>) -> (Vec<char>, Kin) {
     chars.truncate(LONGEST);
-    let order = order(&chars);
+    let counted = mark::places(&chars).find_map(|(place, order)| {
+        let (name, kin) = without_order([&chars[..place.start], &chars[place.end..]].concat());
+        (kin.counted(order) != kin).then(|| (name, kin.counted(order)))
+    });
+    counted.unwrap_or_else(|| without_order(chars))
+}
+
+/// The same, but for a mark that stands apart from the word for the relation.
+fn without_order(mut chars: Vec<char>) -> (Vec<char>, Kin) {
     while let Some(start) = chars.iter().position(|c| *c == '(') {
         let inside = chars[start + 1..].split(|c| *c == ')').next().unwrap_or_default();
         let end = chars.len().min(start + inside.len() + 2);
-        if let Some((name, kin)) = around_brackets(&chars[..start], inside, outside(&chars[end..])) {
-            return (name, kin.counted(order));
+        if let Some(found) = around_brackets(&chars[..start], inside, outside(&chars[end..])) {
+            return found;
         }
         chars.drain(start..end);
     }
     chars.retain(|c| *c != ')');
-    let (name, kin) = if chars.iter().all(char::is_ascii) { in_letters(chars) } else { in_words(chars) };
-    (name, kin.counted(order))
-}
-
-/// 王丽之女(大), 王秀英(2): which of twins, or of a village's namesakes; 0 if it is not said.
-pub(super) fn order(chars: &[char]) -> u16 {
-    chars[..chars.len().min(LONGEST)].split(|c| *c == '(').skip(1).map(order_in).find(|order| *order > 0).unwrap_or(0)
-}
-
-/// Which of several children a remark begins with; 0 for any other remark.
-fn order_in(remark: &[char]) -> u16 {
-    let remark = remark.split(|c| *c == ')').next().unwrap_or_default();
-    match numbered(&[&['·'], remark].concat()) {
-        (['·'] | ['·', '老'], order) => order,
-        ([_, word @ ..], order @ 1..) if described(word).is_some() => order,
-        _ => twin(remark).unwrap_or(0),
-    }
+    if chars.iter().all(char::is_ascii) { in_letters(chars) } else { in_words(chars) }
 }
 
 /// Nothing, when the brackets hold a remark about who is named.
@@ -261,13 +255,21 @@ mod tests {
     #[test]
     fn twins_are_told_apart_wherever_their_order_stands() {
         let (first, second) = (of("王丽之长女"), of("王丽之次女"));
-        let texts =
-            "王丽之女(大) 王丽之女(1) 王丽之女·1 王丽(之女)(A) 王丽之女(双胎之大) 王丽之女(老大) 王丽之女(大宝) 王丽之女(大双)";
+        let texts = "王丽之女(大) 王丽之女(1) 王丽之女·1 王丽(之女)(A) 王丽之女(双胎之大) 王丽之女(老大) 王丽之女(大宝) 王丽之女(大双) \
+            王丽之女(T1) 王丽之女T1 王丽之女(01) 王丽之女1号 王丽之女大双 王丽之女老大(早产) 王丽之女(第1) 王丽之女(女婴1)";
         for text in texts.split(' ') {
             assert_eq!(of(text), first, "{text}");
             assert_eq!(of(&text.replace('大', "二").replace('1', "2").replace('A', "B")), second, "{text}");
         }
         assert_ne!(of("王丽大宝"), of("王丽二宝"));
+        assert_eq!([of("王丽之子(哥哥)"), of("王丽之子(弟弟)")], [of("王丽之长子"), of("王丽之幼子")]);
+        assert!(of("王丽大宝").1.is_counted_otherwise(of("王丽小宝").1));
+        // Of three the second is not the youngest; of two she is.
+        assert!(of("王丽二宝") != of("王丽小宝") && !of("王丽二宝").1.is_counted_otherwise(of("王丽小宝").1));
+        for (one, other) in [("王丽(弟)", "王丽之弟"), ("王丽之兄长", "王丽之兄"), ("张天一(子)", "张天一之子")]
+        {
+            assert_eq!(of(one), of(other), "{one}");
+        }
         assert_eq!([of("王丽之女(二胎)(大)"), of("王丽之女(二胎)")], [first, of("王丽之女")]);
         assert_eq!(of("王丽之女(女)"), of("王丽之女"));
         assert_eq!(of("王丽之女(床位12)"), of("王丽之女"));

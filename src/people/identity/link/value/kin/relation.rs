@@ -64,6 +64,8 @@ const MANY: [u16; 16] = [1, 2, 3, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20,
 pub(super) const SEX: u16 = 0x4000;
 /// Which of several, in the bits above the relation.
 const ORDER: u16 = 8;
+/// The youngest, who is the second of twins and the third of three.
+pub(super) const LAST: u16 = 9;
 
 /// `长子`, `二女儿`, `养父`: by the number that is meant; those without one say what kind of relative it is.
 const BEFORE: [(&str, u16); 12] = [
@@ -74,7 +76,7 @@ const BEFORE: [(&str, u16); 12] = [
     ("五", 5),
     ("六", 6),
     ("七", 7),
-    ("幼小末老", 9),
+    ("幼小末老", LAST),
     ("独", 0),
     ("养继", 10),
     ("前亡已故", 11),
@@ -106,10 +108,10 @@ impl Kin {
         if MANY.contains(&self.0) { Self(self.0 | (order << ORDER)) } else { self }
     }
 
-    /// Whether both are counted, and differently: the first son is not the second, as "the son" or "the youngest" may be.
+    /// Whether both are counted, and differently: the first son is not the second, as "the son" or "the youngest" may be, nor the youngest.
     pub fn is_counted_otherwise(self, other: Self) -> bool {
         let [one, other] = [self, other].map(|kin| (kin.0 & 0xff, kin.0 >> ORDER));
-        one.0 == other.0 && one.1 != other.1 && [one.1, other.1].iter().all(|order| (1..=7).contains(order))
+        one.0 == other.0 && one.1 != other.1 && matches!((one.1.min(other.1), one.1.max(other.1)), (1..=7, 1..=7) | (1, LAST))
     }
 
     /// Whether a brother and a sister are both called so: 之婴, 宝宝, 家属.
@@ -143,10 +145,11 @@ pub(super) fn described(chars: &[char]) -> Option<Kin> {
 }
 
 /// Which of twins, as wards call them. 长宝 and 三宝 are names, and 二胎 are both twins of a second birth.
-pub(super) fn twin(chars: &[char]) -> Option<u16> {
+fn twin(chars: &[char]) -> Option<u16> {
     match chars {
         ['大', '宝' | '毛' | '双'] => Some(1),
-        ['二' | '小', '宝' | '毛' | '双'] => Some(2),
+        ['二', '宝' | '毛' | '双'] => Some(2),
+        ['小', '宝' | '毛' | '双'] => Some(LAST),
         _ => None,
     }
 }
@@ -158,8 +161,9 @@ pub(super) fn numbered(chars: &[char]) -> (&[char], u16) {
         '1'..='9' => *last as u16 - '0' as u16,
         'A'..='D' if !word.iter().any(char::is_ascii_alphabetic) => *last as u16 - 'A' as u16 + 1,
         '甲' | '一' | '大' => 1,
-        '乙' | '二' | '小' => 2,
+        '乙' | '二' => 2,
         '丙' | '三' => 3,
+        '小' => LAST,
         _ => return (chars, 0),
     };
     (word, order)

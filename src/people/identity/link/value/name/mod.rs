@@ -7,7 +7,7 @@ use super::{
     Number, characters,
     escaped::unescaped,
     hash, join,
-    kin::{self, Kin},
+    kin::{self, Kin, Mark},
     remark::{former, without_remarks},
     title::{sex_of, without_title},
 };
@@ -41,8 +41,8 @@ pub struct Name {
     ends: u32,
     /// Whom the name means: its bearer, or a relative who is described by it.
     pub kin: Kin,
-    /// Which of several of this name a register means; 0 if it does not say.
-    pub order: u16,
+    /// Which of several of this name a register means, if it says so.
+    pub marks: Box<[Mark]>,
     /// What a title says of its bearer: 王女士 is not 王建国.
     pub sex: Option<&'static str>,
     in_letters: bool,
@@ -67,7 +67,6 @@ impl Name {
             Some(Unnamed::Somebody) => folded.as_slice(),
             None => bare,
         };
-        let order = kin::order(bare);
         let former = former(bare).map_or(0, |name| Self::in_characters(name).term);
         let (titled, kin) = kin::read(bare.to_vec());
         let chars = without_title(&titled);
@@ -77,7 +76,9 @@ impl Name {
         }
         let letters = chars.iter().all(|c| c.is_ascii_alphabetic() || matches!(c, ' ' | '·'));
         let name = if letters { Self::in_letters(chars) } else { Self::in_characters(chars) };
-        Some(Self { former, sex, order: if kin.is_own() { order } else { 0 }, ..name }.meant(kin))
+        // 王大姐 is no elder sister of 王大.
+        let marks = if name.is_surname() { Box::default() } else { Mark::all(bare) };
+        Some(Self { former, sex, marks, ..name }.meant(kin))
     }
 
     fn in_letters(folded: &[char]) -> Self {
@@ -86,7 +87,18 @@ impl Name {
         let sounds: SmallVec<[u16; 8]> = runs.flat_map(characters::syllables).take(LONGEST).collect();
         let chars = folded.iter().copied().filter(char::is_ascii_alphabetic).collect();
         let (term, sorted) = (hash(&("letters", &sounds[..])), sorted(&sounds));
-        Self { chars, sounds, term, sorted, former: 0, ends: 0, kin: Kin::OWN, order: 0, sex: None, in_letters: true }
+        Self {
+            chars,
+            sounds,
+            term,
+            sorted,
+            former: 0,
+            ends: 0,
+            kin: Kin::OWN,
+            marks: Box::default(),
+            sex: None,
+            in_letters: true,
+        }
     }
 
     fn in_characters(folded: &[char]) -> Self {
@@ -95,7 +107,7 @@ impl Name {
         let term = if is_heard { hash(&(&chars, &sounds)) } else { hash(&chars) };
         let sorted = if sounds.contains(&UNREAD) { 0 } else { sorted(&sounds) };
         let (chars, sounds) = (SmallVec::from_slice(&chars), SmallVec::from_slice(&sounds));
-        Self { chars, sounds, term, sorted, former: 0, ends, kin: Kin::OWN, order: 0, sex: None, in_letters: false }
+        Self { chars, sounds, term, sorted, former: 0, ends, kin: Kin::OWN, marks: Box::default(), sex: None, in_letters: false }
     }
 
     /// The same as the name of a relative.
