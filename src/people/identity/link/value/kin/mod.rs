@@ -60,6 +60,7 @@ fn around_brackets(before: &[char], inside: &[char], after: Vec<char>) -> Option
     let meant = match inside {
         ['男'] => Some(Kin(SEX | SON)),
         ['女'] => Some(Kin(SEX | DAUGHTER)),
+        ['B', '1'..='9'] => Some(Kin(CHILD).counted(numbered(inside).1)),
         ['之', word @ ..] if !word.is_empty() => described(inside).or_else(|| Some(unheard_of(word))),
         _ => described(inside),
     };
@@ -79,7 +80,7 @@ fn is_of_newborn(remark: &[char]) -> bool {
     // 新生儿科 is a ward, 新生儿黄疸 a diagnosis.
     let is_alone = |rest: &str| !rest.starts_with(|c| is_ideograph(c) && !"男女".contains(c));
     let says = |word: &&str| remark.split_once(word).is_some_and(|(_, rest)| is_alone(rest));
-    !remark.contains(['母', '妇', '父']) && ["新生儿", "男婴", "女婴", "早产儿", "足月儿"].iter().any(says)
+    !remark.contains(['母', '妇', '父']) && ["新生儿", "男婴", "女婴", "早产儿", "足月儿", "未取名", "未起名"].iter().any(says)
 }
 
 /// What stands outside brackets.
@@ -237,7 +238,8 @@ mod tests {
         }
         let others = "王丽之女 王丽女儿 王丽之婴 王丽婴儿 王丽小孩 王丽长子 王丽之次子 王丽之子2 王丽幼女 王丽母亲 王丽之父 王丽丈夫 王丽(妻) 王丽(爱人) 王丽家属 \
             王丽外孙女 王丽BB 王丽大儿子 王丽之双胞胎 王丽胎儿 王丽(死胎) 王丽大宝 王丽之小双 王丽遗孀 王丽(表妹) 王丽之友 王丽(之友) 王丽(已故)(夫) \
-            王丽(男婴,早产) 王丽(新生儿女) 王丽(男婴3200g)已转院 新生儿王丽 婴儿王丽 女婴·王丽 王丽新生儿女 王丽小毛头 王丽囡囡 王丽他妈 王丽她爸";
+            王丽(男婴,早产) 王丽(新生儿女) 王丽(男婴3200g)已转院 新生儿王丽 婴儿王丽 女婴·王丽 王丽新生儿女 王丽小毛头 王丽囡囡 王丽他妈 王丽她爸 \
+            王丽(B1) 王丽(三胞胎) 王丽(未取名)";
         for text in others.split_whitespace() {
             let (name, kin) = of(text);
             assert_eq!(name, "王丽", "{text}");
