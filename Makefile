@@ -24,6 +24,7 @@
 # make later      the tests that depend on the calendar, as they will run in CIVILHUB_DAYS days
 # make crash      the hub killed a hundred times while 20,000 records flow, on both buses
 # make settle     five minutes of settlements, with twenty kills
+# make chance     namesakes who change, merge and split by chance, with hundreds of seeds
 # make failover   nodes of the broker killed and cut off, the database failed over, ten times each
 # make rolling    every role replaced ten times under load
 # make soak       an hour at half of the top speed, on PostgreSQL: memory, descriptors, books
@@ -34,7 +35,7 @@
 # For tests that measure times: they take a release, or the program that CIVILHUB_BIN names.
 OPTIMISED = program=$$(scripts/optimised.sh) && CIVILHUB_BIN=$$(realpath $$program)
 
-.PHONY: advisories demo test check lint fmt bench bench-identity bench-adapters bench-peers fuzz crash servers-up servers-down chart image-smoke package alerts schemathesis verifications exchange-kills settle browser failover rolling soak province kills sources backfill flood lake brokers upgrade races later
+.PHONY: advisories demo test check lint fmt bench bench-identity bench-adapters bench-peers fuzz crash servers-up servers-down chart image-smoke package alerts schemathesis verifications exchange-kills settle browser failover rolling soak province kills sources backfill flood lake brokers upgrade races later chance
 
 demo:
 	cargo run -- demo
@@ -108,6 +109,9 @@ servers-down:
 # The long form of the crash tests: a hundred kills while 20,000 records flow, and a broker that is frozen for a minute.
 crash:
 	CIVILHUB_LONG=1 CIVILHUB_KILLS=$${CIVILHUB_KILLS:-100} scripts/test.sh crash:: bus::faults::
+
+chance:
+	CIVILHUB_LONG=1 scripts/test.sh identity::years:: parting::chance:: parting::matters::every_open_matter parting::renumbered::after_all
 
 rolling:
 	CIVILHUB_ROLLS=$${CIVILHUB_ROLLS:-10} CIVILHUB_SHOW=1 scripts/test.sh crash::rolling::

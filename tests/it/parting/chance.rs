@@ -1,4 +1,4 @@
-//! Namesakes are paid, change their words, and are merged and split by chance. `CIVILHUB_LONG=1` for many more.
+//! Namesakes are paid, change their words, and are merged and split by chance. `make chance` for many more.
 
 use std::{ops::Range, panic::AssertUnwindSafe};
 
