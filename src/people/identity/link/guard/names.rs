@@ -70,11 +70,16 @@ impl Judge {
     }
 
     /// Whether each has a mark that the other has not, and the two contradict. All names of a person count, or 王丽 would join 王丽(大)
-    /// and 王丽(小); and who has both, by a human's word, is found by either.
+    /// and 王丽(小); and who has both is found by either. Beside a number that is plainly the own one of both, numerals are each source's.
     pub(in super::super) fn are_marked_apart(&self, one: &impl Holds, other: &impl Holds) -> bool {
         let Some(place) = self.rules.of_kind(Kind::Name) else { return false };
-        let mut theirs = marks(place, other).filter(|mark| marks(place, one).all(|it| it != *mark));
-        theirs.any(|right| marks(place, one).any(|left| left.contradicts(right) && marks(place, other).all(|it| it != left)))
+        let parts = |left: Mark, right: Mark| {
+            left.contradicts(right)
+                && !marks(place, one).any(|it| it.agrees(right))
+                && !marks(place, other).any(|it| it.agrees(left))
+                && !((left.is_counter || right.is_counter) && self.bear_out_one_number(one, other))
+        };
+        marks(place, one).any(|left| marks(place, other).any(|right| parts(left, right)))
     }
 
     /// Whether the two have whole names, of one length or both with a dot, that are two persons', even if a shortened one is the same: that of

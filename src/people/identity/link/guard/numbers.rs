@@ -45,6 +45,23 @@ impl Judge {
         })
     }
 
+    /// Whether both give one good number, and themselves the birthday in it: a child under its mother's number has another, or none.
+    pub(super) fn bear_out_one_number(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(place) = self.number else { return false };
+        let mut own = one.each(place).filter(|left| self.bears_out(one, left));
+        own.any(|left| other.each(place).any(|right| left.term() == right.term() && self.bears_out(other, right)))
+    }
+
+    fn bears_out(&self, one: &impl Holds, number: &Value) -> bool {
+        let (Value::Number(number), Some(date)) = (number, self.rules.of_kind(Kind::Date)) else { return false };
+        let is_its_day = |day: &Value| matches!(day, Value::Date(day) if number.birth.is_some() && number.birth == day.date());
+        let sex = number.sex().and_then(|sex| Value::read(Kind::Category, sex)).zip(self.rules.of_kind(Kind::Category));
+        number.class.is_evidence()
+            && !number.may_be_made_up()
+            && one.stated(date).any(is_its_day)
+            && sex.is_none_or(|(sex, place)| one.each(place).any(|given| *given == sex))
+    }
+
     pub(super) fn have_two_documents(&self, one: &impl Holds, other: &impl Holds) -> bool {
         let are_of_one_kind =
             |place| one.each(place).any(|left| other.each(place).any(|right| self.compare(Kind::Number, left, right).is_some()));

@@ -20,6 +20,8 @@ pub struct Mark {
     order: u16,
     /// 一 and 乙 sound the same, and own names end with both.
     is_yi: bool,
+    /// A plain numeral, by which each source may count its own namesakes.
+    pub is_counter: bool,
 }
 
 impl Mark {
@@ -30,7 +32,7 @@ impl Mark {
         let mut marks = Vec::new();
         for (stem, order) in endings(name).filter(|(stem, _)| name.len() > 2 && !stem.is_empty()) {
             let is_yi = matches!(name.get(stem.len()), Some('一' | '乙'));
-            marks.push(Self { is_yi, ..Self::of(stem, order) });
+            marks.push(Self { is_yi, is_counter: is_numeral(&name[stem.len()..]), ..Self::of(stem, order) });
         }
         match name {
             ['大' | '老', _, _, ..] => marks.push(Self::of(&name[1..], 1)),
@@ -39,12 +41,12 @@ impl Mark {
         }
         for (_, remark) in remarks(chars) {
             let order = order_in(remark);
-            marks.extend(order.map(|order| Self::of(name, order)));
+            marks.extend(order.map(|order| Self { is_counter: is_numeral(remark), ..Self::of(name, order) }));
             // 之婴(男) and 之婴(女): the sexes are counted apart from any name.
             if let [sex @ ('男' | '女'), rest @ ..] = remark
                 && (rest.is_empty() || order.is_some())
             {
-                marks.push(Self { stem: u64::MAX, order: u16::from(*sex == '男'), is_yi: false });
+                marks.push(Self { stem: u64::MAX, ..Self::of(&[], u16::from(*sex == '男')) });
             }
         }
         marks.into_boxed_slice()
@@ -52,7 +54,12 @@ impl Mark {
 
     fn of(stem: &[char], order: u16) -> Self {
         let sounds = stem.iter().filter(|c| !matches!(c, ' ' | '·')).map(|c| u64::from(characters::sound(*c, false)));
-        Self { stem: sounds.fold(0, join), order, is_yi: false }
+        Self { stem: sounds.fold(0, join), order, is_yi: false, is_counter: false }
+    }
+
+    /// Whether the two count one name alike, in whatever signs.
+    pub fn agrees(self, other: Self) -> bool {
+        self.stem == other.stem && self.order == other.order
     }
 
     /// Whether the two count one name otherwise.
@@ -66,6 +73,10 @@ pub(super) fn places(chars: &[char]) -> impl Iterator<Item = (Range<usize>, u16)
     // The remarks go with it: 张天一(子) is no first son of 张天.
     let behind = endings(before_remarks(chars)).map(move |(stem, order)| (stem.len()..chars.len(), order));
     behind.chain(remarks(chars).filter_map(|(place, remark)| Some((place, order_in(remark)?))))
+}
+
+fn is_numeral(chars: &[char]) -> bool {
+    chars.iter().all(|c| matches!(c, '0'..='9' | '·' | ' '))
 }
 
 fn before_remarks(chars: &[char]) -> &[char] {
@@ -135,13 +146,30 @@ mod tests {
 
     #[test]
     fn marks_that_contradict_are_two_whatever_else_agrees() {
-        let pairs = "邝雨A/邝雨B 邝雨Ａ/邝雨ｃ 邝雨甲/邝雨乙 邝雨大/邝雨小 邝雨一/邝雨二 邝雨1/邝雨2 邝雨①/邝雨② 邝雨Ⅰ/邝雨Ⅱ 邝雨T1/邝雨T2 \
-            邝雨(大)/邝雨(小) 邝雨（01）/邝雨（02） 邝雨(T1)/邝雨(T2) 大邝雨/小邝雨 邝雨老大/邝雨老二 邝大宝/邝二宝 邝雨A婴/邝雨B婴 邝雨(1)/邝宇(2) \
-            邝天一(1)/邝天一(2) 邝雨A(2)/邝雨C(2) 邝雨家属(1)/邝雨家属(2) 邝雨之子(哥哥)/邝雨之子(弟弟) 邝雨之女(姐姐)/邝雨之女(妹妹) \
+        let pairs = "邝雨A/邝雨B 邝雨Ａ/邝雨ｃ 邝雨甲/邝雨乙 邝雨大/邝雨小 邝雨一/邝雨二 邝雨Ⅰ/邝雨Ⅱ 邝雨T1/邝雨T2 \
+            邝雨(大)/邝雨(小) 邝雨(T1)/邝雨(T2) 大邝雨/小邝雨 邝雨老大/邝雨老二 邝大宝/邝二宝 邝雨A婴/邝雨B婴 邝雨(大)/邝宇(小) \
+            邝天一(A)/邝天一(C) 邝雨A(2)/邝雨C(2) 邝雨家属(1)/邝雨家属(2) 邝雨之子(哥哥)/邝雨之子(弟弟) 邝雨之女(姐姐)/邝雨之女(妹妹) \
             邝雨之女(T1)/邝雨之女(T2) 邝雨之女大双/邝雨之女小双 邝雨之女(二宝)/邝雨之女(小宝) 邝雨之婴(男)/邝雨之婴(女) 邝雨之婴(男1)/邝雨之婴(女1)";
         for (one, other) in pairs.split_whitespace().filter_map(|pair| pair.split_once('/')) {
             for (number, born) in [(NUMBER, "2023-03-14"), (NUMBER, "1982-03-15"), (NUMBER, ""), ("", "2023-03-14")] {
                 println!("{one} {other} {number} {born}");
+                check(&[of(one, number, born), of(other, number, born)], &["0", "1"]);
+            }
+        }
+    }
+
+    #[test]
+    fn numerals_are_a_sources_own_where_both_bear_out_one_number() {
+        let pairs = "邝雨1/邝雨2 邝雨①/邝雨② 邝雨（01）/邝雨（02） 邝雨(1)/邝宇(2) 邝天一(1)/邝天一(2) 邝雨(大)/邝雨(2)";
+        for (one, other) in pairs.split(' ').filter_map(|pair| pair.split_once('/')) {
+            println!("{one} {other}");
+            let own = of(one, NUMBER, "1982-03-15");
+            check(&[own, of(other, NUMBER, "1982-03-15")], &["0", "0"]);
+            check(&[own, of(other, NUMBER, "")], &["0", "1"]);
+            check(&[own, [other, NUMBER, "1982-03-15", "男", HOME, ""]], &["0", "1"]);
+            // Twins under their mother's number, under one that was made of county and birthday, and under none.
+            for (number, born) in [(NUMBER, "2023-03-14"), (NUMBER, ""), ("220171197003150009", "1970-03-15"), ("", "2023-03-14")]
+            {
                 check(&[of(one, number, born), of(other, number, born)], &["0", "1"]);
             }
         }
