@@ -20,7 +20,7 @@ const MONTH: f32 = 3.0;
 impl Judge {
     /// The best pair of values.
     pub(super) fn field(&self, place: usize, field: &Field, one: &impl Holds, other: &impl Holds) -> Option<(Level, f32)> {
-        if field.kind == Kind::Name && self.are_marked_apart(one, other) {
+        if field.kind == Kind::Name && self.rules.of_kind(Kind::Name) == Some(place) && self.are_marked_apart(one, other) {
             let level = field.fold[usize::from(ANOTHER)];
             return Some((level, self.weights.bits[place][usize::from(level)]));
         }

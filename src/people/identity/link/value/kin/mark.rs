@@ -125,9 +125,11 @@ fn ordinal(chars: &[char]) -> Option<(&[char], u16)> {
         }
         _ => return None,
     };
-    // The end of a bed's number or of a syllable is none.
-    let goes_on = |is: fn(&char) -> bool| rest.last().is_some_and(is) && chars.last().is_some_and(is);
-    let is_part = goes_on(char::is_ascii_digit) || (goes_on(char::is_ascii_alphabetic) && !rest.ends_with(&['B', 'B']));
+    // The end of a bed's number or of a syllable is none, nor is an initial. Adapters keep no spaces, so none may decide.
+    let word = before(rest, " ").unwrap_or(rest);
+    let goes_on = |is: fn(&char) -> bool| word.last().is_some_and(is) && chars.last().is_some_and(is);
+    let is_baby = || ["BB", "BABY", "TWIN"].iter().any(|baby| before(word, baby).is_some());
+    let is_part = goes_on(char::is_ascii_digit) || (goes_on(char::is_ascii_alphabetic) && !is_baby());
     (!is_part).then_some((rest, order))
 }
 
@@ -136,6 +138,7 @@ mod tests {
     use crate::identity::link::{
         Record,
         tests::{HOME, check},
+        value::Name,
     };
 
     const NUMBER: &str = "220171198203150243";
@@ -147,7 +150,7 @@ mod tests {
     #[test]
     fn marks_that_contradict_are_two_whatever_else_agrees() {
         let pairs = "邝雨A/邝雨B 邝雨Ａ/邝雨ｃ 邝雨甲/邝雨乙 邝雨大/邝雨小 邝雨一/邝雨二 邝雨Ⅰ/邝雨Ⅱ 邝雨T1/邝雨T2 \
-            邝雨(大)/邝雨(小) 邝雨(T1)/邝雨(T2) 大邝雨/小邝雨 邝雨老大/邝雨老二 邝大宝/邝二宝 邝雨A婴/邝雨B婴 邝雨(大)/邝宇(小) \
+            邝雨(大)/邝雨(小) 邝雨(T1)/邝雨(T2) 大邝雨/小邝雨 邝雨老大/邝雨老二 邝大宝/邝二宝 邝雨A婴/邝雨B婴 邝雨TWINA/邝雨TWINC 邝雨(大)/邝宇(小) \
             邝天一(A)/邝天一(C) 邝雨A(2)/邝雨C(2) 邝雨家属(1)/邝雨家属(2) 邝雨之子(哥哥)/邝雨之子(弟弟) 邝雨之女(姐姐)/邝雨之女(妹妹) \
             邝雨之女(T1)/邝雨之女(T2) 邝雨之女大双/邝雨之女小双 邝雨之女(二宝)/邝雨之女(小宝) 邝雨之婴(男)/邝雨之婴(女) 邝雨之婴(男1)/邝雨之婴(女1)";
         for (one, other) in pairs.split_whitespace().filter_map(|pair| pair.split_once('/')) {
@@ -189,8 +192,17 @@ mod tests {
     }
 
     #[test]
+    fn initials_and_own_names_have_no_marks() {
+        for name in "王甲,张一,李大明,李小明,梁a,曾士Z,曾士zhi,SMITH JOHN A,Smith John C.,JOHN SMITH III".split(',')
+        {
+            assert!(Name::read(name).unwrap().marks.is_empty(), "{name}");
+        }
+    }
+
+    #[test]
     fn a_mark_on_one_side_and_the_end_of_an_own_name_part_nobody() {
-        let pairs = "邝雨/邝雨1 邝雨/邝雨(2) 邝雨/邝雨A 邝雨(1)/邝雨(A) 邝天一/邝天一(2) 邝天一/邝天一2 邝天一/邝天乙 邝雨(65)/邝雨(66) 邝小姐/邝小妹";
+        let pairs = "邝雨/邝雨1 邝雨/邝雨(2) 邝雨/邝雨A 邝雨(1)/邝雨(A) 邝天一/邝天一(2) 邝天一/邝天一2 邝天一/邝天乙 邝雨(65)/邝雨(66) 邝小姐/邝小妹 \
+            梁琦/梁q 赵瑄/赵X 曾士祯/曾士Z 曾士琛/曾士C 李小明/李大明";
         for (one, other) in pairs.split(' ').filter_map(|pair| pair.split_once('/')) {
             println!("{one} {other}");
             check(&[of(one, NUMBER, "1982-03-15"), of(other, NUMBER, "1982-03-15")], &["0", "0"]);
