@@ -136,10 +136,13 @@ fn order(rules: &Rules, raws: &[Raw], records: &[Record]) -> Vec<usize> {
     let has_number = |record: &Record| {
         record.values.iter().flatten().any(|value| matches!(value, Value::Number(given) if given.class != Class::Bad))
     };
+    // 王丽 may be 王丽(大) or 王丽(小), as it shows when both are known.
+    let has_mark =
+        |record: &Record| record.values.iter().flatten().any(|value| matches!(value, Value::Name(it) if !it.marks.is_empty()));
     let rank = |place: &usize| {
         let record = &records[*place];
         let support = held(record).map_or(0, |held| support[&held]);
-        let says = (support, has_home(record), has_number(record), record.filled());
+        let says = (support, has_home(record), has_number(record), has_mark(record), record.filled());
         (waits(record) || is_nameless(record), Reverse(says), hash(&terms(record)), raws[*place].id.as_str())
     };
     let mut places: Vec<usize> = (0..records.len()).collect();

@@ -59,13 +59,22 @@ impl Engine {
                 fits.entry(person).or_default().extend(near.take(self.judge.rules.decide.compare));
             }
         }
-        let links: Vec<_> =
+        let mut links: Vec<_> =
             fits.into_iter().filter_map(|(person, near)| Some((person, self.vouched_for(person, near, &least)?))).collect();
-        for (one, other) in links {
-            let (one, other) = (self.root(one), self.root(other));
-            // 王丽(大) and 王丽(小) may both have been found to be 王丽.
-            if !self.judge.are_marked_apart(self.people.profile(one), self.people.profile(other)) {
-                self.merge(one, other);
+        links.sort_unstable_by_key(|&(person, found)| (found, person));
+        for same in links.chunk_by(|one, other| one.1 == other.1) {
+            self.merge_unless_marked(same);
+        }
+    }
+
+    /// Of 王丽(大) and 王丽(小), who were both found to be 王丽, nobody knows which she is.
+    fn merge_unless_marked(&mut self, links: &[(PersonNo, PersonNo)]) {
+        let all: Vec<PersonNo> = links.iter().flat_map(|&(one, other)| [self.root(one), self.root(other)]).collect();
+        let are_two =
+            |one: PersonNo, other: PersonNo| self.judge.are_marked_apart(self.people.profile(one), self.people.profile(other));
+        if !all.iter().any(|one| all.iter().any(|other| are_two(*one, *other))) {
+            for &(one, other) in links {
+                self.merge(self.root(one), self.root(other));
             }
         }
     }

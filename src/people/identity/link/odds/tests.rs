@@ -100,6 +100,29 @@ fn another_home_is_a_move_where_the_numbers_show_no_namesakes() {
 }
 
 #[test]
+fn of_two_with_marks_who_fit_one_person_neither_is_linked() {
+    let linked = |marks: [&str; 2]| {
+        let mut all = Vec::new();
+        for (place, one) in (0..200).map(Somebody::at).enumerate() {
+            all.extend([one.says(true), one.says(true), one.says(false)]);
+            all.extend(moves(place, &one).iter().filter(|_| place > 0).map(|other| other.says(true)));
+        }
+        all.extend((200..220).map(|place| Somebody::at(place).says(false)));
+        for (mark, home) in marks.into_iter().zip([AWAY, "四平市梨树县幸福路45号"]) {
+            let mut texts = Somebody::at(0).living(home).says(false);
+            texts[0].as_mut().unwrap().push_str(mark);
+            all.push(texts);
+        }
+        let raws: Vec<Raw> =
+            all.into_iter().enumerate().map(|(id, texts)| Raw { id: id.to_string(), texts, ..Raw::default() }).collect();
+        let persons = batch::cluster(&Rules::built_in().unwrap(), &Model::built_in().unwrap(), &raws).unwrap().persons;
+        [2, 1].map(|back: usize| persons[raws.len() - back] == persons[0])
+    };
+    assert_eq!(linked(["(大)", "之子"]), [true, false]);
+    assert_eq!(linked(["(大)", "(小)"]), [false, false]);
+}
+
+#[test]
 fn a_few_cases_and_those_of_another_kind_decide_nothing() {
     assert_eq!(is_linked(10, slips, &Somebody::at(0).called('山')), ASKED);
     assert_eq!(is_linked(200, moves, &Somebody::at(0).called('山')), ASKED);

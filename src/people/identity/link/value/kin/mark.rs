@@ -136,7 +136,7 @@ fn ordinal(chars: &[char]) -> Option<(&[char], u16)> {
 #[cfg(test)]
 mod tests {
     use crate::identity::link::{
-        Record,
+        Reason, Record,
         tests::{HOME, check},
         value::Name,
     };
@@ -189,6 +189,14 @@ mod tests {
             let [plain, elder, younger] = records.map(|record| engine.link(&record).person).map(|person| engine.root(person));
             assert!(plain == elder && elder != younger, "{number}");
         }
+    }
+
+    #[test]
+    fn a_name_that_fits_two_with_marks_is_for_a_human() {
+        let marked = |name| [name, "", "1982-03-15", "女", HOME, ""];
+        // It says more than they do, and must still wait for them.
+        let clusters = check(&[marked("邝雨(大)"), marked("邝雨(小)"), of("邝雨", "", "1982-03-15")], &["0", "1", "2"]);
+        assert!(clusters.engine.questions.iter().any(|question| question.reason == Reason::Ambiguous));
     }
 
     #[test]
