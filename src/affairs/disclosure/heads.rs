@@ -2,7 +2,7 @@
 //!
 //! A line has a village and a name and no number, so all cases of that name in the village count: one of a child hides the name,
 //! and one that gives dibao keeps it on the list, which the law wants whole. Notices stay as they came and are screened when they are
-//! read, so it does not matter which comes first.
+//! read, so it does not matter which comes first. They stand for years: a case also counts for every village and name that it has had.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,11 +22,17 @@ const UPSERT: &str = "INSERT INTO notice_head (object_id, head, in_dibao, left_o
      ON CONFLICT (object_id) DO UPDATE SET head = excluded.head, in_dibao = excluded.in_dibao, left_on = excluded.left_on, \
      child_until = excluded.child_until";
 
+/// A case that gets another village or name leaves a row behind, under its id and the head that it had.
+const FORMER: &str = "INSERT INTO notice_head (object_id, head, in_dibao, left_on, child_until) \
+     SELECT h.object_id || '/' || h.head, h.head, h.in_dibao, h.left_on, h.child_until FROM {rows} CROSS JOIN notice_head h \
+     WHERE h.object_id = value ->> 0 AND h.head <> value ->> 1 ON CONFLICT (object_id) DO UPDATE SET child_until = excluded.child_until";
+
 /// A deleted case keeps nobody on a list, and puts nobody back on one.
 const DELETED: &str = "UPDATE notice_head SET in_dibao = 0 WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
 
-const KNOWN: &str = "SELECT h.head, h.left_on, h.child_until, h.in_dibao FROM (SELECT value ->> 0 AS id FROM {rows}) g \
-     CROSS JOIN notice_head h WHERE h.head = g.id";
+/// Dibao is as the case has it today. The age stays with the name: a guardian may have taken the place of a child.
+const KNOWN: &str = "SELECT h.head, c.left_on, h.child_until, c.in_dibao FROM (SELECT value ->> 0 AS id FROM {rows}) g \
+     CROSS JOIN notice_head h CROSS JOIN notice_head c WHERE h.head = g.id AND c.object_id = replace(h.object_id, '/' || h.head, '')";
 
 /// Keeps what the last record of each case says of its applicant.
 pub(super) async fn note(tx: &mut Tx, keys: &Keys, cases: &[&Event]) -> Result<(), Error> {
@@ -34,7 +40,7 @@ pub(super) async fn note(tx: &mut Tx, keys: &Keys, cases: &[&Event]) -> Result<(
         return Ok(());
     }
     let (hash, year) = (KeyedHash::new(&keys.hmac), clock::today().year());
-    let (mut rows, mut deleted) = (BTreeMap::new(), BTreeSet::new());
+    let (mut rows, mut deleted) = (BTreeMap::<String, Value>::new(), BTreeSet::new());
     for event in cases {
         let object = event.object_id();
         if event.op() == Some(Op::Delete) {
@@ -43,12 +49,18 @@ pub(super) async fn note(tx: &mut Tx, keys: &Keys, cases: &[&Event]) -> Result<(
             deleted.remove(&object);
         }
         // A deletion may have nothing but the key.
-        if let Some(row) = row(&hash, &object, event, year) {
-            rows.insert(object, row);
+        let Some(row) = row(&hash, &object, event, year) else { continue };
+        // What `FORMER` does for a record of an earlier batch.
+        if let Some(mut former) = rows.remove(&object).filter(|former| former[1] != row[1]) {
+            let id = format!("{object}/{}", former[1].as_str().unwrap_or_default());
+            former[0] = id.as_str().into();
+            rows.insert(id, former);
         }
+        rows.insert(object, row);
     }
     if !rows.is_empty() {
         let rows = Value::Array(rows.into_values().collect()).to_string();
+        tx.put(FORMER, [Arg::from(rows.as_str())]).await?;
         tx.put(UPSERT, [Arg::from(rows)]).await?;
     }
     if !deleted.is_empty() {

@@ -25,6 +25,16 @@ fn event(change: Value, op: &str, sequence: i64) -> base::envelope::Event {
     event
 }
 
+/// A case of rural dibao of 王建国, with some fields put in place of others.
+fn case(change: &Value) -> base::envelope::Event {
+    let mut event = stand_in(b"");
+    let mut record = json!({ "category": "RD", "status": "IN_BENEFIT", "division_code": "220171001001",
+        "applicant_name": "王建国", "applicant_id_number": "220171197001010053" });
+    record.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
+    (event.kind, event.data.record) = ("assistance-case.upsert".to_owned(), record);
+    event
+}
+
 struct World {
     _dir: tempfile::TempDir,
     store: Store,
@@ -50,14 +60,8 @@ impl World {
         tx.commit().await.unwrap();
     }
 
-    /// A case of rural dibao of 王建国, with some fields put in place of others.
     async fn case(&self, object: &str, change: Value) {
-        let mut event = stand_in(b"");
-        let mut record = json!({ "category": "RD", "status": "IN_BENEFIT", "division_code": "220171001001",
-            "applicant_name": "王建国", "applicant_id_number": "220171197001010053" });
-        record.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
-        (event.kind, event.data.record) = ("assistance-case.upsert".to_owned(), record);
-        self.note(object, &event).await;
+        self.note(object, &case(&change)).await;
     }
 
     async fn on(&self, day: time::Date, stem: &str) -> Vec<Notice> {
@@ -159,6 +163,30 @@ async fn a_head_who_is_a_child_is_not_named() {
     for (age, shown) in [(12, WITHHELD), (19, "王建国")] {
         world.case("rural", json!({ "applicant_id_number": format!("220171{}01010053", today.year() - age) })).await;
         assert_eq!(world.on(today, "22").await[0].items[0].head_name, shown);
+    }
+}
+
+/// When the case went to another village, or to a guardian, the list named the child again, and went on naming who had left.
+#[tokio::test]
+async fn a_case_counts_for_the_villages_and_names_that_it_has_had() {
+    let today = base::clock::today();
+    let child = json!({ "applicant_id_number": format!("220171{}01010053", today.year() - 12) });
+    let history = json!([{ "step": "TERMINATED", "at": "2017-07-05T10:00:00+08:00" }]);
+    for (field, other, batch) in [("division_code", "220171002200", 1), ("applicant_name", "李桂芝", 2)] {
+        let world = World::new().await;
+        world.note("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
+        let after = async |records: &[base::envelope::Event]| {
+            for records in records.chunks(batch) {
+                let mut tx = world.store.begin().await.unwrap();
+                note(&mut tx, &world.keys, records.iter()).await.unwrap();
+                tx.commit().await.unwrap();
+            }
+            world.on(today, "22").await.iter().map(|notice| notice.items[0].head_name.clone()).collect::<String>()
+        };
+        let ended = json!({ field: other, "status": "TERMINATED", "history": history });
+        assert_eq!(after(&[case(&child), case(&json!({ field: other }))]).await, WITHHELD, "{field}");
+        assert_eq!(after(&[case(&ended)]).await, "", "{field}");
+        assert_eq!(after(&[case(&json!({ field: other }))]).await, WITHHELD, "{field}: the end is taken back");
     }
 }
 
