@@ -22,17 +22,19 @@ const UPSERT: &str = "INSERT INTO notice_head (object_id, head, in_dibao, left_o
      ON CONFLICT (object_id) DO UPDATE SET head = excluded.head, in_dibao = excluded.in_dibao, left_on = excluded.left_on, \
      child_until = excluded.child_until";
 
-/// A case that gets another village or name leaves a row behind, under its id and the head that it had.
+/// A case that gets another village or name leaves a row behind, under its id and the head that it had, with nothing but the age.
 const FORMER: &str = "INSERT INTO notice_head (object_id, head, in_dibao, left_on, child_until) \
-     SELECT h.object_id || '/' || h.head, h.head, h.in_dibao, h.left_on, h.child_until FROM {rows} CROSS JOIN notice_head h \
+     SELECT h.object_id || '/' || h.head, h.head, 0, '', h.child_until FROM {rows} CROSS JOIN notice_head h \
      WHERE h.object_id = value ->> 0 AND h.head <> value ->> 1 ON CONFLICT (object_id) DO UPDATE SET child_until = excluded.child_until";
 
 /// A deleted case keeps nobody on a list, and puts nobody back on one.
 const DELETED: &str = "UPDATE notice_head SET in_dibao = 0 WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
 
-/// Dibao is as the case has it today. The age stays with the name: a guardian may have taken the place of a child.
-const KNOWN: &str = "SELECT h.head, c.left_on, h.child_until, c.in_dibao FROM (SELECT value ->> 0 AS id FROM {rows}) g \
-     CROSS JOIN notice_head h CROSS JOIN notice_head c WHERE h.head = g.id AND c.object_id = replace(h.object_id, '/' || h.head, '')";
+/// Dibao is as it is under the village and name that the case has today: where a village has become a community, the rural case ends
+/// and an urban one goes on. The age stays with the name: a guardian may have taken the place of a child.
+const KNOWN: &str = "SELECT h.head, c.left_on, h.child_until, (SELECT MAX(o.in_dibao) FROM notice_head o WHERE o.head = c.head) \
+     FROM (SELECT value ->> 0 AS id FROM {rows}) g CROSS JOIN notice_head h CROSS JOIN notice_head c \
+     WHERE h.head = g.id AND c.object_id = replace(h.object_id, '/' || h.head, '')";
 
 /// Keeps what the last record of each case says of its applicant.
 pub(super) async fn note(tx: &mut Tx, keys: &Keys, cases: &[&Event]) -> Result<(), Error> {
@@ -51,10 +53,9 @@ pub(super) async fn note(tx: &mut Tx, keys: &Keys, cases: &[&Event]) -> Result<(
         // A deletion may have nothing but the key.
         let Some(row) = row(&hash, &object, event, year) else { continue };
         // What `FORMER` does for a record of an earlier batch.
-        if let Some(mut former) = rows.remove(&object).filter(|former| former[1] != row[1]) {
+        if let Some(former) = rows.remove(&object).filter(|former| former[1] != row[1]) {
             let id = format!("{object}/{}", former[1].as_str().unwrap_or_default());
-            former[0] = id.as_str().into();
-            rows.insert(id, former);
+            rows.insert(id.clone(), json!([id, former[1], 0, "", former[4]]));
         }
         rows.insert(object, row);
     }

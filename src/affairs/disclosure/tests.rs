@@ -187,6 +187,8 @@ async fn a_case_counts_for_the_villages_and_names_that_it_has_had() {
         assert_eq!(after(&[case(&child), case(&json!({ field: other }))]).await, WITHHELD, "{field}");
         assert_eq!(after(&[case(&ended)]).await, "", "{field}");
         assert_eq!(after(&[case(&json!({ field: other }))]).await, WITHHELD, "{field}: the end is taken back");
+        world.case("urban", json!({ field: other, "category": "UD" })).await;
+        assert_eq!(after(&[case(&ended)]).await, WITHHELD, "{field}: it has the other dibao");
     }
 }
 
