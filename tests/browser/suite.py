@@ -381,6 +381,7 @@ class Suite:
         assert rows, "there are no alerts"
         for column, by in [("级别", 0), ("预警", 1), ("行政区划", 3), ("经办人", 6), ("涉及金额", 4)]:
             region.get_by_role("link", name=column).click()
+            page.wait_for_load_state()
             assert f"by={by}" in page.url and region.locator("tbody tr").count() == rows, column
         place = region.locator("tbody tr").first.locator("td").nth(3).inner_text()
         search = page.locator(".tools form").first
@@ -884,7 +885,11 @@ class Suite:
         self.go(page, "/failures")
         self.check(page, "approved sight")
         page.get_by_role("button", name="查看完整信息").click()
-        assert page.get_by_role("region", name="同类异常数据的完整信息").locator("tbody tr").count() == 150
+        # A click ends when the next page begins to come, and counting waits for nothing.
+        rows = page.get_by_role("region", name="同类异常数据的完整信息").locator("tbody tr")
+        rows.first.wait_for()
+        page.wait_for_load_state()
+        assert rows.count() == 150, rows.count()
         seen = [row for row in self.hub.ledger() if row["kind"] == "seen" and "多人明文测试" in row["body"]["reason"]]
         assert len(seen) == 150 and seen[0]["body"]["reason"].endswith("approved by admin"), (len(seen), seen[:1])
         return "150 rows in the ledger"
