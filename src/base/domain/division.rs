@@ -14,6 +14,7 @@ pub const DIVISION: Code = Code::new(3109);
 const EXPECTED: &str = "a division code of 6, 9 or 12 digits that exists now or did once";
 const CURRENT: &str = include_str!("../../../config/divisions/divisions_22.csv");
 const HISTORY: &str = include_str!("../../../config/divisions/division_history_22.csv");
+const SUCCESSORS: &str = include_str!("../../../config/divisions/successors_22.csv");
 /// First two digits of all provinces (GB/T 2260), and 83 for residents from Taiwan with a residence permit.
 const PROVINCES: [u8; 35] = [
     11, 12, 13, 14, 15, 21, 22, 23, 31, 32, 33, 34, 35, 36, 37, 41, 42, 43, 44, 45, 46, 50, 51, 52, 53, 54, 61, 62, 63, 64, 65,
@@ -48,6 +49,14 @@ static TOWNSHIPS: LazyLock<FxHashMap<u64, Vec<&'static Division>>> = LazyLock::n
     }
     townships
 });
+
+/// Old code, new code and its first year, the oldest change first.
+static CHANGES: LazyLock<Vec<(&str, &str, i32)>> = LazyLock::new(|| SUCCESSORS.lines().skip(1).filter_map(change).collect());
+
+fn change(line: &str) -> Option<(&str, &str, i32)> {
+    let mut fields = line.split(',');
+    Some((stem(fields.next()?), stem(fields.next()?), fields.next()?.parse().ok()?))
+}
 
 fn table() -> FxHashMap<u64, Division> {
     let mut table = FxHashMap::default();
@@ -197,6 +206,24 @@ pub fn stem(code: &str) -> &str {
     [2, 4, 6, 9].into_iter().find(is_padding).map_or(code, |length| &code[..length])
 }
 
+/// The [`stem`] that the same place has in a year: of `220381` and `220184` it is the first until 2019, then the second.
+/// A township does not follow its county, since its own digits may have changed too. Not for who may see what: that holds for
+/// the codes which somebody has named.
+pub fn stem_in(code: &str, year: i32) -> &str {
+    let mut digits = stem(code);
+    for &(old, new, since) in CHANGES.iter() {
+        if since <= year && digits == old {
+            digits = new;
+        }
+    }
+    for &(old, new, since) in CHANGES.iter().rev() {
+        if since > year && digits == new {
+            digits = old;
+        }
+    }
+    digits
+}
+
 /// The first and the last code that begin with these digits. Bounds of digits alone hold in the order of any language.
 pub fn range(digits: &str) -> [String; 2] {
     [format!("{digits:0<12}"), format!("{digits:9<12}")]
@@ -238,6 +265,28 @@ mod tests {
             for code in vectors::texts("/division/superseded", pointer) {
                 assert_eq!(normalise(&code).unwrap(), format!("{code}000000"));
             }
+        }
+    }
+
+    #[test]
+    fn a_place_has_the_code_of_the_year() {
+        for entry in vectors::all()["division"]["superseded"].as_array().unwrap() {
+            let [old, new] = ["old", "new"].map(|which| entry[which].as_str().unwrap());
+            let year = i32::try_from(entry["year"].as_i64().unwrap()).unwrap();
+            for code in [old, new] {
+                assert_eq!([stem_in(code, year - 1), stem_in(code, year)], [old, new]);
+            }
+        }
+        assert_eq!(["220381000000", "220381100000", "220300"].map(|code| stem_in(code, 2020)), ["220184", "220381100", "2203"]);
+    }
+
+    /// Of two places under one successor, the figures of one would be lost.
+    #[test]
+    fn a_change_leads_from_one_known_place_to_one_other() {
+        assert_eq!(CHANGES.len(), SUCCESSORS.lines().count() - 1);
+        for (at, &(old, new, since)) in CHANGES.iter().enumerate() {
+            assert!(normalise(old).is_ok() && normalise(new).is_ok() && old.len() == new.len(), "{old}");
+            assert!(CHANGES[..at].iter().all(|before| before.0 != old && before.1 != new && before.2 <= since), "{old}");
         }
     }
 

@@ -172,17 +172,21 @@ impl Policy {
         Ok(rule)
     }
 
-    /// Overrides that hold for the division: of the prefecture before those of the county.
+    /// Overrides that hold for the division: of the prefecture before those of the county. A county lies where it did in the year
+    /// of the admission, whichever of its codes the record and the policy have.
     fn overrides_of(&self, category: &str, service: &str, home: Option<&str>, on: Date) -> Vec<&Override> {
         let Some(home) = home else { return Vec::new() };
+        let county = division::stem_in(&home[..6], on.year());
+        let is_named = |change: &Override| home.starts_with(division::stem(&change.division));
+        let covers = |change: &Override| {
+            let place = division::stem_in(&change.division, on.year());
+            if place.len() > 6 { is_named(change) } else { county.starts_with(place) }
+        };
         let holds = |change: &&Override| {
-            change.category == category
-                && change.service == service
-                && in_force(change.from, change.to, on)
-                && home.starts_with(division::stem(&change.division))
+            change.category == category && change.service == service && in_force(change.from, change.to, on) && covers(change)
         };
         let mut found: Vec<&Override> = self.overrides.iter().filter(holds).collect();
-        found.sort_by_key(|change| division::stem(&change.division).len());
+        found.sort_by_key(|change| (division::stem(&change.division).len(), is_named(change)));
         found
     }
 

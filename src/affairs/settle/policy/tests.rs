@@ -74,6 +74,20 @@ fn amounts_are_what_was_meant() {
     }
 }
 
+/// Gongzhuling came to Changchun in 2020: its people had one cap or another, by the code that their system wrote.
+#[test]
+fn a_county_has_one_rule_under_its_old_and_its_new_code() {
+    let mut file: Value = serde_json::from_str(BUILT_IN).unwrap();
+    let own = json!({"division": "220381", "category": "DB", "service": "inpatient", "deductible": 7});
+    file["division_overrides"].as_array_mut().unwrap().push(own);
+    let policy = Policy::parse(&file.to_string()).unwrap();
+    for home in ["220381", "220381100200", "220184", "220184100200"] {
+        let overrides = |on: Date| policy.rule("DB", "inpatient", Some(home), on).unwrap().overrides;
+        assert_eq!(overrides(date!(2019 - 12 - 31)), ["220381"], "{home}");
+        assert_eq!(overrides(date!(2020 - 01 - 01)), ["220100", "220381"], "{home}");
+    }
+}
+
 #[test]
 fn divisions_below_an_override_have_it() {
     for (division, cap) in [
