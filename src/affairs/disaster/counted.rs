@@ -9,9 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use rust_decimal::Decimal;
 
 use super::{
-    Report, level,
+    Report, identity, level, lies_in,
     places::{Places, Refused},
-    stem,
 };
 
 /// The figures of one place that count.
@@ -47,18 +46,18 @@ pub(super) fn newest<'a>(reports: &[&'a Report], at: i64, places: &mut Places) -
     for report in reports.iter().copied() {
         chains.entry((report.division.as_str(), report.event_no.as_str())).or_default().push(report);
     }
-    let mut newest: BTreeMap<String, Counted<'a>> = BTreeMap::new();
+    let mut newest: BTreeMap<&str, Counted<'a>> = BTreeMap::new();
     for ((place, _), mut chain) in chains {
         chain.sort_by_key(|report| report.seq);
         let Some(counted) = last_of(&chain, at, places) else { continue };
-        // One place in two events that are one counts once.
-        let counted = match newest.remove(place) {
+        // One place in two events that are one, or under two codes, counts once.
+        let counted = match newest.remove(identity(place)) {
             Some(known) => known.or_newer(counted),
             None => counted,
         };
-        newest.insert(place.to_owned(), counted);
+        newest.insert(identity(place), counted);
     }
-    newest
+    newest.into_values().map(|counted| (counted.report.division.clone(), counted)).collect()
 }
 
 /// What counts of one place's reports in one event.
@@ -102,8 +101,7 @@ fn last_of<'a>(chain: &[&'a Report], at: i64, places: &mut Places) -> Option<Cou
 /// Without what counties and prefectures typed for places that have reported themselves.
 pub(super) fn without_proxies(mut counted: BTreeMap<String, Counted<'_>>) -> BTreeMap<String, Counted<'_>> {
     let places: Vec<String> = counted.keys().cloned().collect();
-    let covered =
-        |place: &String| level(place) < 4 && places.iter().any(|other| other != place && other.starts_with(stem(place)));
+    let covered = |place: &String| level(place) < 4 && places.iter().any(|other| other != place && lies_in(other, place));
     let proxies: BTreeSet<String> = places.iter().filter(|place| covered(place)).cloned().collect();
     counted.retain(|place, _| !proxies.contains(place));
     counted

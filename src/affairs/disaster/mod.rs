@@ -62,6 +62,21 @@ pub fn level(division: &str) -> u8 {
     }
 }
 
+/// What the old and the new code of one place have in common.
+fn identity(code: &str) -> &str {
+    base::domain::division::stem_in(code, i32::MAX)
+}
+
+/// The [`identity`] of the county in which a place lies.
+fn county_of(place: &str) -> &str {
+    identity(place.get(..6).unwrap_or(place))
+}
+
+/// Whether a place lies in a division; in a county under either of its codes.
+fn lies_in(place: &str, division: &str) -> bool {
+    place.starts_with(stem(division)) || (level(division) == 3 && county_of(place) == identity(division))
+}
+
 /// Twelve digits of a code that may have fewer.
 pub fn whole(code: &str) -> String {
     format!("{code:0<12}")

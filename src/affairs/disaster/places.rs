@@ -29,6 +29,9 @@ pub struct Places {
     /// Counties and prefectures whose own report counts no more, and has more dead and missing than the places below. For officers.
     #[serde(skip)]
     pub higher: Vec<Higher>,
+    /// Townships that both count, and have the same digits under two codes of one county: they may be one. For officers.
+    #[serde(skip)]
+    pub twice: Vec<[String; 2]>,
     /// When the report was due that is missing of each silent or stale place.
     #[serde(skip)]
     pub due: BTreeMap<String, i64>,

@@ -122,6 +122,27 @@ fn a_typed_county_figure_gives_way_to_its_townships() {
     assert_eq!(json!(at(&reports, "220200000000", "13T20:00:00").totals), json!({ "A01": 1, "A02": 40 }));
 }
 
+/// Gongzhuling counted once for each of its codes, and its dead were held against the threshold in two halves.
+#[test]
+fn a_county_is_one_under_its_old_and_its_new_code() {
+    let dead = |place: &str, time: &str, dead: i64| report(place, 1, "INITIAL", time, json!({ "A03": dead }));
+    let reports = [
+        dead("220184000000", "13T19:00:00", 7),
+        dead("220381000000", "13T20:00:00", 8),
+        dead("220184101000", "13T21:00:00", 6),
+        dead("220381100000", "13T22:00:00", 5),
+        dead("220184100000", "13T23:00:00", 1),
+    ];
+    let seen = |time: &str| {
+        let view = at(&reports, "220000000000", time);
+        json!([view.totals["A03"], view.places.higher.len(), view.direct.len(), view.places.twice])
+    };
+    assert_eq!(seen("13T20:00:00"), json!([8, 0, 0, []]));
+    assert_eq!(seen("13T21:00:00"), json!([6, 1, 0, []]));
+    assert_eq!(seen("13T22:00:00"), json!([11, 0, 1, []]));
+    assert_eq!(seen("13T23:00:00"), json!([12, 0, 1, [["220184100000", "220381100000"]]]));
+}
+
 /// The dead fell from 12 to 2 with the first township, and nothing said so.
 #[test]
 fn more_dead_in_the_report_of_a_county_stay_in_sight() {

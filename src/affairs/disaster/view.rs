@@ -12,8 +12,9 @@ use serde_json::Value;
 use super::{
     DIRECT, Report, check,
     counted::{Counted, newest, without_proxies},
+    county_of,
     due::{self, Level},
-    level, stem,
+    identity, level, lies_in, stem,
     sums::{as_stated, emergency, sum},
     whole,
 };
@@ -74,6 +75,7 @@ pub fn roll_up(event_no: &str, reports: &[Report], of: &str, at: i64) -> View {
     let typed: Vec<(String, Decimal)> = typed.collect();
     let counted = without_proxies(all);
     places.higher = typed.into_iter().filter_map(|(place, typed)| higher(place, typed, &counted)).collect();
+    places.twice = twice(&counted);
     let townships: Vec<&String> = TOWNSHIPS.iter().filter(|code| code.starts_with(stem(of))).collect();
     note_missing(&counted, &townships, at, &mut places);
     let questions = check::questions(below.iter().copied().filter(|report| report.as_of <= at));
@@ -107,16 +109,29 @@ pub(super) fn sums_at(reports: &[Report], of: &str, at: i64) -> BTreeMap<String,
 
 /// The first township that reports takes the place of its whole county: the fall must not pass unseen.
 fn higher(division: String, typed: Decimal, all: &BTreeMap<String, Counted<'_>>) -> Option<Higher> {
-    let below = all.iter().filter(|(place, _)| place.starts_with(stem(&division)));
+    let below = all.iter().filter(|(place, _)| lies_in(place, &division));
     let counted: Decimal = below.map(|(_, one)| one.lost()).sum();
     (typed > counted).then_some(Higher { division, typed, counted })
+}
+
+/// No table says whether a township has kept its digits: to drop one of the two could drop the dead of another place.
+fn twice(counted: &BTreeMap<String, Counted<'_>>) -> Vec<[String; 2]> {
+    let mut seen = BTreeMap::new();
+    let mut pairs = Vec::new();
+    for place in counted.keys() {
+        if let Some(other) = seen.insert((county_of(place), place.get(6..)), place) {
+            pairs.push([other.clone(), place.clone()]);
+        }
+    }
+    pairs
 }
 
 fn note_missing(counted: &BTreeMap<String, Counted<'_>>, townships: &[&String], at: i64, places: &mut Places) {
     places.townships = townships.len();
     places.counted = counted.len();
     let counties: BTreeSet<&str> = counted.keys().filter(|place| level(place) == 4).filter_map(|place| place.get(..6)).collect();
-    let silent = townships.iter().filter(|code| counties.contains(&code[..6]) && !counted.contains_key(**code));
+    let heard: BTreeSet<&str> = counted.keys().map(String::as_str).map(identity).collect();
+    let silent = townships.iter().filter(|code| counties.contains(&code[..6]) && !heard.contains(identity(code)));
     places.silent = silent.map(|code| (*code).clone()).collect();
     // The clock of a first report runs from the moment when the disaster came to the county.
     for place in &places.silent {
@@ -146,12 +161,12 @@ fn main_hazard(counted: &BTreeMap<String, Counted<'_>>) -> String {
 }
 
 fn direct(counted: &BTreeMap<String, Counted<'_>>) -> Vec<Direct> {
-    let mut counties: BTreeMap<String, Decimal> = BTreeMap::new();
+    let mut counties: BTreeMap<&str, (String, Decimal)> = BTreeMap::new();
     for (place, one) in counted.iter().filter(|(place, _)| level(place) >= 3) {
-        *counties.entry(whole(&place[..6])).or_default() += one.lost();
+        counties.entry(county_of(place)).or_insert_with(|| (whole(&place[..6]), Decimal::ZERO)).1 += one.lost();
     }
     counties
-        .into_iter()
+        .into_values()
         .map(|(county, lost)| Direct { county, dead_and_missing: i64::try_from(lost.trunc()).unwrap_or(i64::MAX) })
         .filter(|county| county.dead_and_missing >= DIRECT)
         .collect()

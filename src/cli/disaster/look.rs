@@ -121,6 +121,9 @@ fn standing(view: &View) -> String {
             one.division, one.typed, one.counted
         ));
     }
+    for [one, other] in &places.twice {
+        text.push_str(&format!("; {one} and {other} both count, and may be one township"));
+    }
     for county in &view.direct {
         text.push_str(&format!("; {} reports directly: {} dead and missing", county.county, county.dead_and_missing));
     }

@@ -81,6 +81,11 @@ pub(super) fn others(lang: Lang, page: Page, seen: &View) -> Page {
             place_in(&seen.division, division).into(),
         ]);
     }
+    for codes in &places.twice {
+        let what = lang.t("可能是同一乡镇以新旧代码重复上报，均已计入", "both count, and may be one township under two codes");
+        let both = codes.join(lang.t("、", ", "));
+        rows.push(vec![Cell::health(lang, Health::Bad), what.into(), Cell::number(codes.len()), both.into()]);
+    }
     if rows.is_empty() {
         return page;
     }
