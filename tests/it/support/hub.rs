@@ -83,11 +83,12 @@ impl HubFolder {
         hub.set_partners(&plan.stub, plan.rate);
         let show = |path: &Path| path.display().to_string();
         let paths = format!(
-            "[hub]\ndata = \"{}\"\n[paths]\nadapters = \"{}\"\nschemas = \"{}\"\npartners = \"{}\"\n",
+            "[hub]\ndata = \"{}\"\n[paths]\nadapters = \"{}\"\nschemas = \"{}\"\npartners = \"{}\"\npolicies = \"{}\"\n",
             show(&hub.data()),
             show(&hub.dir.join("adapters")),
             show(&hub.dir.join("schemas")),
             show(&hub.dir.join("partners")),
+            show(&root().join("config/policies")),
         );
         let rest = format!(
             "[http]\nlisten = \"127.0.0.1:0\"\n[lake]\nbatch = 512\nlinger = \"200ms\"\n[env]\nURBAN_DIBAO_URL = \"sqlite://{}\"\nSTUB_SECRET = \"{SECRET}\"\n",
@@ -257,7 +258,7 @@ pub fn earlier() -> Option<PathBuf> {
     std::env::var_os("CIVILHUB_OLD").map(PathBuf::from)
 }
 
-/// Where adapters, schemas and partners come from: an upgrade keeps those that are there.
+/// Where adapters, schemas, partners and policies come from: an upgrade keeps those that are there.
 fn root() -> PathBuf {
     earlier().unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into())
 }

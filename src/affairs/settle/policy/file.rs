@@ -28,6 +28,8 @@ struct Form {
     rules: Vec<RuleForm>,
     #[serde(default)]
     division_overrides: Vec<OverrideForm>,
+    #[serde(default)]
+    division_successors: bool,
 }
 
 #[derive(Deserialize)]
@@ -115,8 +117,9 @@ pub(super) fn parse(text: &str) -> Result<Policy, Fault> {
         known("med_category", category, "").map_err(|fault| moved(fault, &numbered("category_priority", at)))
     };
     let priority: Vec<String> = form.category_priority.iter().enumerate().map(first).collect::<Result<_, _>>()?;
-    apart(&rules, &overrides)?;
-    Ok(Policy { version: form.version, priority, pharmacy, rules, overrides })
+    let successors = form.division_successors;
+    apart(&rules, &overrides, successors)?;
+    Ok(Policy { version: form.version, priority, pharmacy, rules, overrides, successors })
 }
 
 fn entry(form: RuleForm, at: &str) -> Result<Entry, Fault> {
@@ -177,11 +180,11 @@ fn bands(form: &[(Option<Number>, Number)], at: &str) -> Result<Vec<Band>, Fault
 }
 
 /// No two rules, and no two overrides, may hold for the same thing on the same day.
-fn apart(rules: &[Entry], overrides: &[Override]) -> Result<(), Fault> {
+fn apart(rules: &[Entry], overrides: &[Override], successors: bool) -> Result<(), Fault> {
     let rules: Vec<_> = rules.iter().map(|rule| (("", &rule.category, &rule.service), rule.from, rule.to)).collect();
     let overrides: Vec<_> = overrides
         .iter()
-        .map(|change| ((change.division.as_str(), &change.category, &change.service), change.from, change.to))
+        .map(|change| ((change.place(successors, i32::MAX), &change.category, &change.service), change.from, change.to))
         .collect();
     for (list, all) in [("rules", rules), ("division_overrides", overrides)] {
         for (at, (key, from, to)) in all.iter().enumerate() {

@@ -65,6 +65,14 @@ struct Override {
     to: Option<Date>,
 }
 
+impl Override {
+    /// The digits of its division; with successors those that a county has in the year.
+    fn place(&self, successors: bool, year: i32) -> &str {
+        let digits = division::stem(&self.division);
+        if successors && digits.len() == 6 { division::stem_in(digits, year) } else { digits }
+    }
+}
+
 /// The whole policy file.
 #[derive(Debug, Clone)]
 pub struct Policy {
@@ -74,6 +82,9 @@ pub struct Policy {
     pub pharmacy: Pharmacy,
     rules: Vec<Entry>,
     overrides: Vec<Override>,
+    /// A county lies where it did in the year of the admission, whichever of its codes the record and the policy have. Only if the
+    /// file says so: who wrote an override for the old prefecture may have meant the county too.
+    successors: bool,
 }
 
 /// What a pharmacy may do without a line to the hub.
@@ -172,21 +183,19 @@ impl Policy {
         Ok(rule)
     }
 
-    /// Overrides that hold for the division: of the prefecture before those of the county. A county lies where it did in the year
-    /// of the admission, whichever of its codes the record and the policy have.
+    /// Overrides that hold for the division: of the prefecture before those of the county.
     fn overrides_of(&self, category: &str, service: &str, home: Option<&str>, on: Date) -> Vec<&Override> {
         let Some(home) = home else { return Vec::new() };
-        let county = division::stem_in(&home[..6], on.year());
-        let is_named = |change: &Override| home.starts_with(division::stem(&change.division));
-        let covers = |change: &Override| {
-            let place = division::stem_in(&change.division, on.year());
-            if place.len() > 6 { is_named(change) } else { county.starts_with(place) }
-        };
+        let county = if self.successors { division::stem_in(&home[..6], on.year()) } else { home };
+        let covers = |place: &str| if place.len() > 6 { home.starts_with(place) } else { county.starts_with(place) };
         let holds = |change: &&Override| {
-            change.category == category && change.service == service && in_force(change.from, change.to, on) && covers(change)
+            change.category == category
+                && change.service == service
+                && in_force(change.from, change.to, on)
+                && covers(change.place(self.successors, on.year()))
         };
         let mut found: Vec<&Override> = self.overrides.iter().filter(holds).collect();
-        found.sort_by_key(|change| (division::stem(&change.division).len(), is_named(change)));
+        found.sort_by_key(|change| division::stem(&change.division).len());
         found
     }
 

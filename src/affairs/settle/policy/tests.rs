@@ -74,17 +74,36 @@ fn amounts_are_what_was_meant() {
     }
 }
 
+/// The delivered file with more overrides.
+fn with_overrides(divisions: &[&str]) -> Value {
+    let mut file: Value = serde_json::from_str(BUILT_IN).unwrap();
+    let own = |division: &&str| json!({"division": division, "category": "DB", "service": "inpatient", "deductible": 7});
+    file["division_overrides"].as_array_mut().unwrap().extend(divisions.iter().map(own));
+    file
+}
+
 /// Gongzhuling came to Changchun in 2020: its people had one cap or another, by the code that their system wrote.
 #[test]
 fn a_county_has_one_rule_under_its_old_and_its_new_code() {
-    let mut file: Value = serde_json::from_str(BUILT_IN).unwrap();
-    let own = json!({"division": "220381", "category": "DB", "service": "inpatient", "deductible": 7});
-    file["division_overrides"].as_array_mut().unwrap().push(own);
-    let policy = Policy::parse(&file.to_string()).unwrap();
+    let policy = Policy::parse(&with_overrides(&["220381", "220300"]).to_string()).unwrap();
     for home in ["220381", "220381100200", "220184", "220184100200"] {
         let overrides = |on: Date| policy.rule("DB", "inpatient", Some(home), on).unwrap().overrides;
-        assert_eq!(overrides(date!(2019 - 12 - 31)), ["220381"], "{home}");
+        assert_eq!(overrides(date!(2019 - 12 - 31)), ["220300", "220381"], "{home}");
         assert_eq!(overrides(date!(2020 - 01 - 01)), ["220100", "220381"], "{home}");
+    }
+    let fault = Policy::parse(&with_overrides(&["220381", "220184"]).to_string()).unwrap_err();
+    assert_eq!(fault.code, BAD_POLICY);
+}
+
+#[test]
+fn a_file_without_successors_goes_by_the_code_as_it_is_written() {
+    let mut file = with_overrides(&["220381", "220300", "220184"]);
+    file.as_object_mut().unwrap().remove("division_successors");
+    let policy = Policy::parse(&file.to_string()).unwrap();
+    for on in [date!(2019 - 12 - 31), date!(2020 - 01 - 01)] {
+        let overrides = |home: &str| policy.rule("DB", "inpatient", Some(home), on).unwrap().overrides;
+        assert_eq!(overrides("220381100200"), ["220300", "220381"]);
+        assert_eq!(overrides("220184"), ["220100", "220184"]);
     }
 }
 
