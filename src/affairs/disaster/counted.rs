@@ -22,6 +22,8 @@ pub(super) struct Counted<'a> {
     pub(super) figures: BTreeMap<String, Decimal>,
     /// The verified report is in, and has at most been corrected since: no daily one is due.
     pub(super) is_verified: bool,
+    /// Those under which the place has reported: they may lie in two prefectures.
+    codes: BTreeSet<&'a str>,
 }
 
 impl Counted<'_> {
@@ -36,7 +38,8 @@ impl Counted<'_> {
         let stated = |one: &Self| (one.stated.has_news(&BTreeMap::new()), time(one.stated));
         let newer = if time(self.report) < time(other.report) { &other } else { &self };
         let (report, is_verified) = (newer.report, newer.is_verified);
-        Self { report, is_verified, ..if stated(&self) < stated(&other) { other } else { self } }
+        let codes = &self.codes | &other.codes;
+        Self { report, is_verified, codes, ..if stated(&self) < stated(&other) { other } else { self } }
     }
 }
 
@@ -93,6 +96,7 @@ fn last_of<'a>(chain: &[&'a Report], at: i64, places: &mut Places) -> Option<Cou
                 "CORRECTION" | "ZERO" => was_verified,
                 kind => kind == "FINAL",
             },
+            codes: BTreeSet::from([report.division.as_str()]),
         });
     }
     counted
@@ -100,9 +104,8 @@ fn last_of<'a>(chain: &[&'a Report], at: i64, places: &mut Places) -> Option<Cou
 
 /// Without what counties and prefectures typed for places that have reported themselves.
 pub(super) fn without_proxies(mut counted: BTreeMap<String, Counted<'_>>) -> BTreeMap<String, Counted<'_>> {
-    let places: Vec<String> = counted.keys().cloned().collect();
-    let covered = |place: &String| level(place) < 4 && places.iter().any(|other| other != place && lies_in(other, place));
-    let proxies: BTreeSet<String> = places.iter().filter(|place| covered(place)).cloned().collect();
-    counted.retain(|place, _| !proxies.contains(place));
+    let codes: Vec<&str> = counted.values().flat_map(|one| one.codes.iter().copied()).collect();
+    let covered = |place: &str| level(place) < 4 && codes.iter().any(|code| lies_in(code, place) && level(code) > level(place));
+    counted.retain(|place, _| !covered(place));
     counted
 }

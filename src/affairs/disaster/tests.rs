@@ -141,6 +141,9 @@ fn a_county_is_one_under_its_old_and_its_new_code() {
     assert_eq!(seen("13T21:00:00"), json!([6, 1, 0, []]));
     assert_eq!(seen("13T22:00:00"), json!([11, 0, 1, []]));
     assert_eq!(seen("13T23:00:00"), json!([12, 0, 1, [["220184100000", "220381100000"]]]));
+    // What Changchun typed has given way, and does not come back when the county reports under its other code.
+    let reports = [dead("220100000000", "13T18:30:00", 7), reports[0].clone(), reports[1].clone()];
+    assert_eq!(at(&reports, "220000000000", "13T20:00:00").totals["A03"], 8);
 }
 
 /// The dead fell from 12 to 2 with the first township, and nothing said so.
