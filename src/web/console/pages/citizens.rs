@@ -28,6 +28,8 @@ use store::{Store, dead::json_ids};
 const NAMESAKES: usize = 20;
 /// Characters at the end of an identity number that are asked for beside a name.
 const END: usize = 4;
+/// Events whose divisions the ledger is asked for at once.
+const EVENTS: usize = 1_000;
 
 /// A name and the end of a number, as somebody types them: `王芳0053`, `王芳 005X`.
 pub(super) fn name_and_end(word: &str) -> Option<(String, String)> {
@@ -198,16 +200,41 @@ pub(super) async fn in_scope(console: &Console, viewer: &Viewer, keys: &str) -> 
     if viewer.division.is_empty() {
         return Ok(true);
     }
-    let sql = "SELECT event_id FROM person_event WHERE records <> '' AND person_key IN (SELECT value ->> 0 FROM {rows}) ORDER BY event_id LIMIT 1000";
-    let rows = console.hub.store.read(sql, &[keys.into()]).await?;
-    let events: Vec<String> = rows.iter().map(|row| row.text(0)).collect();
-    let events: Vec<&str> = events.iter().map(String::as_str).collect();
-    Ok(divisions(&console.hub.store, &events).await?.values().any(|division| viewer.sees(division)))
+    has_a_record(&console.hub.store, keys, |division| viewer.sees(division)).await
+}
+
+/// All events count: the county to which somebody has moved has only the last of many.
+async fn has_a_record(store: &Store, keys: &str, is_of: impl Fn(&str) -> bool) -> Result<bool, store::Error> {
+    let sql = "SELECT event_id FROM person_event WHERE records <> '' AND person_key IN (SELECT value ->> 0 FROM {rows})";
+    let rows = store.read(sql, &[keys.into()]).await?;
+    for page in rows.chunks(EVENTS) {
+        let events: Vec<&str> = page.iter().map(|row| row.str(0)).collect();
+        if divisions(store, &events).await?.values().any(|division| is_of(division)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Only the first thousand were looked at, and her new county was told that she is not there.
+    #[tokio::test]
+    async fn a_person_is_of_the_division_of_the_last_of_many_events() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let named = "INSERT INTO person_event (person_key, event_id) SELECT 'her', value ->> 0 FROM {rows}";
+        store.write(named, &[store::Arg::rows((0..=EVENTS).map(|event| format!("e{event:05}")))]).await.unwrap();
+        let received = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
+                        VALUES ('records.0', 1, 1, 'received', $1, '', '', '', $2, '')";
+        store.write(received, &[format!("e{EVENTS:05}").into(), r#"{"division":"220104"}"#.into()]).await.unwrap();
+        let keys = keys_of(&store, "her").await.unwrap();
+        for (county, is_hers) in [("220104", true), ("220105", false)] {
+            assert_eq!(has_a_record(&store, &keys, |division| division == county).await.unwrap(), is_hers, "{county}");
+        }
+    }
 
     #[test]
     fn a_name_with_the_end_of_a_number_is_known() {
