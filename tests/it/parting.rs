@@ -41,6 +41,7 @@ on_both! {
     a_record_that_its_own_batch_moves_has_the_last_key
     two_decisions_at_once_are_both_made
     two_numbers_of_one_citizen_have_one_cap
+    so_they_have_where_one_ends_in_zeros
     so_they_have_at_a_till
     a_damaged_settlement_keeps_no_other_untold
     what_cannot_be_followed_keeps_no_change_untold
@@ -296,7 +297,11 @@ async fn two_decisions_at_once_are_both_made(db: Db) {
 }
 
 fn bill(visit: usize) -> Request {
-    let bill = json!({"institution": "220105H00001", "visit_no": format!("v{visit}"), "id_number": NUMBERS[visit % 2], "category": "DB",
+    bill_of(visit, NUMBERS[visit % 2])
+}
+
+fn bill_of(visit: usize, number: &str) -> Request {
+    let bill = json!({"institution": "220105H00001", "visit_no": format!("v{visit}"), "id_number": number, "category": "DB",
             "service": "outpatient_chronic", "division": "220105", "admit_date": "2017-07-03", "total": "1000.00", "in_scope": "1000.00"});
     Request::read(bill.as_object().unwrap()).unwrap()
 }
@@ -333,6 +338,27 @@ async fn two_numbers_of_one_citizen_have_one_cap(db: Db) {
     assert_eq!(window.quote(&bill(6)).await.unwrap().aid_pay, "0.00");
     town.desk.undo(&merged, "namesakes").await.unwrap();
     assert_eq!(window.quote(&bill(6)).await.unwrap().aid_pay, "600.00");
+}
+
+/// Nobody holds such a number, so her cap began afresh under the other.
+async fn so_they_have_where_one_ends_in_zeros(db: Db) {
+    const ZEROS: &str = "220171201001017000";
+    let town = Town::new(db).await;
+    let window = window(&town);
+    town.say(vec![person("a", "m:1", [ZEROS, HOMES[0], ""])]).await;
+    for visit in 0..3 {
+        assert_eq!(window.settle(&bill_of(visit, ZEROS)).await.unwrap().aid_pay, "600.00");
+    }
+    town.say(vec![person("b", "m:1", [NUMBERS[1], HOMES[1], ""])]).await;
+    if town.owner("a/m:1").await != town.owner("b/m:1").await {
+        merge(&town).await;
+    }
+    assert_eq!(window.quote(&bill(3)).await.unwrap().aid_pay, "200.00");
+    // The bills may be those of another who has that number.
+    let mut other = person("c", "m:1", [ZEROS, HOMES[2], ""]);
+    other.2["name"] = json!("李秀梅");
+    town.say(vec![other]).await;
+    assert_eq!(window.quote(&bill(3)).await.unwrap().aid_pay, "600.00");
 }
 
 async fn so_they_have_at_a_till(db: Db) {

@@ -25,6 +25,13 @@ pub(super) const NUMBER: &str = "number";
 /// The purpose under which statements are sealed.
 pub(super) const SAID: &str = "said";
 
+/// What a sealed statement says.
+pub(super) fn unseal(keys: &IdentityKeys, sealed: &str) -> Result<Said, store::Error> {
+    let plain = keys.open(SAID, sealed)?;
+    // The parser's text could quote the statement.
+    serde_json::from_str(&plain).map_err(|_| store::Error::Failed("a statement of the person index is damaged".to_owned()))
+}
+
 /// A statement in the form in which it is compared.
 pub(super) struct Statement {
     pub(super) id: String,
@@ -120,9 +127,7 @@ impl Lore {
 
     /// The words of a statement of the store: enough to see whether a record says anything new.
     pub(super) fn unseal(&self, sealed: &str) -> Result<Said, store::Error> {
-        let plain = self.keys.open(SAID, sealed)?;
-        // The parser's text could quote the statement.
-        serde_json::from_str(&plain).map_err(|_| store::Error::Failed("a statement of the person index is damaged".to_owned()))
+        unseal(&self.keys, sealed)
     }
 
     /// A number that a person holds and no record gives any more, or none as well as it was given. An old one stays one: its check

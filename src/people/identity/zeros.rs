@@ -1,6 +1,8 @@
 //! Whom a valid number that ends in 000 finds. A spreadsheet may have left the same of several numbers, so nobody holds it: it stands
 //! beside each person who claims it, is derived anew with the golden record, and finds the only one of them who has a name.
 
+mod second;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -26,6 +28,8 @@ use super::{
     turn, write,
 };
 use store::{Arg, Error, Rows, Store, Tx};
+
+pub use second::seconds;
 
 /// Numbers that a start looks at in one transaction.
 const PAGE: usize = 500;

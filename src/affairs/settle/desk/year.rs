@@ -3,12 +3,15 @@
 use std::ops::AddAssign;
 
 use super::{Desk, Error, Request, Used};
+use people::identity::zeros;
 use store::{Arg, Tx};
 
-/// The other numbers of whoever holds one of these.
+/// The other numbers of whoever holds one of these; an empty one for the few whose records may give one that ends in 000.
 const BESIDE: &str = "SELECT CAST(value ->> 1 AS BIGINT), b.number FROM {rows} CROSS JOIN person_identifier a CROSS JOIN person_identifier b \
      WHERE a.number_hash = value ->> 0 AND a.active = 1 AND b.person_key = a.person_key AND b.active = 1 \
-     AND b.number_hash <> a.number_hash";
+     AND b.number_hash <> a.number_hash \
+     UNION ALL SELECT CAST(value ->> 1 AS BIGINT), '' FROM {rows} CROSS JOIN person_identifier a CROSS JOIN person_uncut u \
+     WHERE a.number_hash = value ->> 0 AND a.active = 1 AND u.person_key = a.person_key";
 
 impl AddAssign for Used {
     fn add_assign(&mut self, more: Self) {
@@ -22,10 +25,20 @@ impl Desk {
         let identity = &self.register.identity;
         let asked = Arg::rows(numbers.iter().map(|number| identity.number_hash(number)).zip(0_i64..));
         let mut holders: Vec<Vec<String>> = numbers.iter().map(|number| vec![self.hash.hex(number)]).collect();
+        let mut places = Vec::new();
         for row in self.store.read(BESIDE, &[asked]).await? {
-            let other = identity.number(row.str(1)).ok_or_else(store::sealed::shut)?;
-            let names = &mut holders[usize::try_from(row.int(0)).unwrap_or_default()];
-            names.push(self.hash.hex(&other));
+            let place = usize::try_from(row.int(0)).unwrap_or_default();
+            if row.str(1).is_empty() {
+                places.push(place);
+            } else {
+                holders[place].push(self.hash.hex(&identity.number(row.str(1)).ok_or_else(store::sealed::shut)?));
+            }
+        }
+        let held: Vec<&str> = places.iter().map(|place| numbers[*place]).collect();
+        for (at, second) in Box::pin(zeros::seconds(&self.store, identity, &held)).await? {
+            holders[places[at]].push(self.hash.hex(&second));
+        }
+        for names in &mut holders {
             names.sort();
         }
         Ok(holders)
