@@ -85,6 +85,16 @@ impl Files {
         }
         lying.finished()
     }
+
+    /// Removes a file that was left empty, and says whether it is one. Being at rest is not enough: a program may open its answer
+    /// first, and write it when it has checked all.
+    pub(super) async fn remove_if_left_empty(&self, name: &str) -> Result<bool, Fault> {
+        let is_left = self.lying.lock().unwrap_or_else(PoisonError::into_inner).is_left_empty(name);
+        if is_left {
+            self.remove(name, &[]).await?;
+        }
+        Ok(is_left)
+    }
 }
 
 #[async_trait]
@@ -221,14 +231,30 @@ pub(super) fn form(format: &str) -> Form {
 mod tests {
     use super::*;
 
+    fn on(dir: &Path) -> Files {
+        let key = algorithm::secret(&algorithm::generate(algorithm::Algorithm::Ed25519).unwrap().0).unwrap();
+        std::fs::create_dir(dir.join("in")).unwrap();
+        let place = Where::Disk(dir.to_owned());
+        Files { partner: "bank".to_owned(), lying: Mutex::default(), form: Form::Csv, place, key, bank: None }
+    }
+
+    #[tokio::test]
+    async fn an_empty_file_goes_after_ten_minutes_unless_it_is_written_after_all() {
+        let dir = tempfile::tempdir().unwrap();
+        let (files, path) = (on(dir.path()), dir.path().join("in/a.ACK"));
+        for (now, text, stays) in [(0, "", true), (599, "", true), (600, "late", true), (601, "", false)] {
+            files.lying.lock().unwrap().note(std::iter::once(("a.ACK".to_owned(), (0, 0))), now);
+            std::fs::write(&path, text).unwrap();
+            files.remove_if_left_empty("a.ACK").await.unwrap();
+            assert_eq!(path.exists(), stays, "{now}");
+        }
+    }
+
     /// A correction that came while the first answer was taken was removed unread.
     #[tokio::test]
     async fn a_file_that_took_the_place_of_one_that_was_read_stays() {
         let dir = tempfile::tempdir().unwrap();
-        let key = algorithm::secret(&algorithm::generate(algorithm::Algorithm::Ed25519).unwrap().0).unwrap();
-        let place = Where::Disk(dir.path().to_owned());
-        let files = Files { partner: "bank".to_owned(), lying: Mutex::default(), form: Form::Csv, place, key, bank: None };
-        std::fs::create_dir(dir.path().join("in")).unwrap();
+        let files = on(dir.path());
         std::fs::write(dir.path().join("in/a.RSP"), "second").unwrap();
         for (taken, left) in [("first", 1), ("second", 0), ("second", 0)] {
             files.remove("a.RSP", taken.as_bytes()).await.unwrap();

@@ -64,6 +64,10 @@ impl Lying {
     pub(super) fn is_at_rest(&self, name: &str) -> bool {
         self.files.get(name).is_none_or(|file| file.at_rest)
     }
+
+    pub(super) fn is_left_empty(&self, name: &str) -> bool {
+        self.files.get(name).is_some_and(|file| file.told && file.stamp.0 == 0)
+    }
 }
 
 #[cfg(test)]

@@ -77,6 +77,12 @@ impl Folder {
         if self.hub.store.read(sql, &[stem.as_str().into(), self.partner.as_str().into()]).await.map_err(failed)?.is_empty() {
             return Ok(());
         }
+        // It acknowledges nothing, and with one for each file they would hide the answers that do. An empty `.ERR` stays: were it
+        // gone, its partner would wait for the file to come again.
+        if ending == "ACK" && self.files.remove_if_left_empty(file).await? {
+            left.unusable.remove(file);
+            return Ok(());
+        }
         let Some(bytes) = self.files.read(file).await? else { return Ok(()) };
         let digest = base::signature::digest::sha256_hex(&bytes);
         if left.unusable.get(file) == Some(&digest) {
