@@ -64,7 +64,7 @@ pub fn is_anothers(text: &str, stated_birth: Option<&str>, name: &str) -> bool {
     unnamed(name) == Some(Unnamed::Somebody) && !is_foundlings
 }
 
-/// Whether it is made of 1900-01-01. Earlier versions took such a number for somebody's, and their stores still say so.
+/// Whether it is made of 1900-01-01, or of ones. Earlier versions took such a number for somebody's, and their stores still say so.
 pub fn is_dummy(text: &str) -> bool {
     Number::read(text).is_some_and(|number| number.is_dummy())
 }
@@ -109,6 +109,16 @@ mod tests {
         check("军字第1号", None, "军字第1号", Class::Bad);
         check("m 1234-5678", None, "M12345678", Class::Document);
         assert_eq!(classify("11010519491231002X", None, Some("王丽之子")).1, Class::Odd);
+    }
+
+    /// A mapping upgrades them, and with a check digit they joined strangers.
+    #[test]
+    fn fifteen_ones_are_no_number_when_they_are_upgraded() {
+        for (old, class) in [("111111111111111", Class::Bad), ("220171111111111", Class::Bad), ("220171111111012", Class::Strong)]
+        {
+            let upgraded = base::domain::resident_id::ResidentId::parse(old).unwrap();
+            assert_eq!(classify(upgraded.as_str(), None, Some("王丽")).1, class, "{old}");
+        }
     }
 
     #[test]

@@ -85,10 +85,12 @@ impl Number {
         (!uncut.is_dummy()).then_some(uncut)
     }
 
-    /// Whether it is made of the day that programs write for an unknown one: it is the same for a whole county, and nobody's.
+    /// Whether it is made of the day that programs write for an unknown one, or of the ones with which clerks fill fifteen places, and
+    /// which an upgrade makes valid: it is the same for a whole county, and nobody's.
     pub fn is_dummy(&self) -> bool {
+        let is_filled = self.chars[6..].starts_with(b"19000101") || self.chars[6..].starts_with(b"19111111111");
         // An odd number has that day where the century cannot be told.
-        self.birth.is_some() && self.class != Class::Odd && self.chars[6..].starts_with(b"19000101")
+        self.birth.is_some() && self.class != Class::Odd && is_filled
     }
 
     /// What else a good number of a resident reads as after a program has kept it as a double: in full, and with as few digits as
