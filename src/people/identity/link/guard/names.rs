@@ -79,7 +79,19 @@ impl Judge {
                 && !marks(place, other).any(|it| it.agrees(left))
                 && !((left.is_counter || right.is_counter) && self.bear_out_one_number(one, other))
         };
-        marks(place, one).any(|left| marks(place, other).any(|right| parts(left, right)))
+        marks(place, one)
+            .any(|left| marks(place, other).any(|right| parts(left, right)) || self.may_be_her_baby(place, left, one, other))
+            || marks(place, other).any(|right| self.may_be_her_baby(place, right, other, one))
+    }
+
+    /// Whether 王丽A, who is known by no other name, gives the number of 王丽 and not the birthday in it.
+    fn may_be_her_baby(&self, place: usize, mark: Mark, baby: &impl Holds, mother: &impl Holds) -> bool {
+        let is_hers = |value: &Value| matches!(value, Value::Name(it) if it.kin.is_own() && mark.may_count_twins_of(&it.chars));
+        let is_marked = |value: &Value| matches!(value, Value::Name(it) if it.marks.contains(&mark));
+        mother.each(place).any(is_hers)
+            && baby.each(place).all(is_marked)
+            && !marks(place, mother).any(|it| it.agrees(mark))
+            && self.borrows_a_womans_number(baby, mother)
     }
 
     /// Whether the two have whole names, of one length or both with a dot, that are two persons', even if a shortened one is the same: that of

@@ -52,13 +52,25 @@ impl Judge {
         own.any(|left| other.each(place).any(|right| left.term() == right.term() && self.bears_out(other, right)))
     }
 
-    fn bears_out(&self, one: &impl Holds, number: &Value) -> bool {
+    /// Whether both give one number of a woman, believed or not, and the first not the birthday in it.
+    pub(super) fn borrows_a_womans_number(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(place) = self.number else { return false };
+        let is_womans = |value: &Value| matches!(value, Value::Number(it) if it.sex() == Some("2"));
+        let is_shared = |left: &Value| other.each(place).any(|right| left.term() == right.term());
+        one.each(place).any(|number| is_womans(number) && is_shared(number) && !self.gives_its_birthday(one, number))
+    }
+
+    fn gives_its_birthday(&self, one: &impl Holds, number: &Value) -> bool {
         let (Value::Number(number), Some(date)) = (number, self.rules.of_kind(Kind::Date)) else { return false };
-        let is_its_day = |day: &Value| matches!(day, Value::Date(day) if number.birth.is_some() && number.birth == day.date());
+        one.stated(date).any(|day| matches!(day, Value::Date(day) if number.birth.is_some() && number.birth == day.date()))
+    }
+
+    fn bears_out(&self, one: &impl Holds, value: &Value) -> bool {
+        let Value::Number(number) = value else { return false };
         let sex = number.sex().and_then(|sex| Value::read(Kind::Category, sex)).zip(self.rules.of_kind(Kind::Category));
         number.class.is_evidence()
             && !number.may_be_made_up()
-            && one.stated(date).any(is_its_day)
+            && self.gives_its_birthday(one, value)
             && sex.is_none_or(|(sex, place)| one.each(place).any(|given| *given == sex))
     }
 

@@ -22,6 +22,8 @@ pub struct Mark {
     is_yi: bool,
     /// A plain numeral, by which each source may count its own namesakes.
     pub is_counter: bool,
+    /// A, B or T1, as wards count the twins of a mother.
+    is_wards: bool,
 }
 
 impl Mark {
@@ -32,7 +34,7 @@ impl Mark {
         let mut marks = Vec::new();
         for (stem, order) in endings(name).filter(|(stem, _)| name.len() > 2 && !stem.is_empty()) {
             let is_yi = matches!(name.get(stem.len()), Some('一' | '乙'));
-            marks.push(Self { is_yi, is_counter: is_numeral(&name[stem.len()..]), ..Self::of(stem, order) });
+            marks.push(Self { is_yi, ..Self::written(stem, order, &name[stem.len()..]) });
         }
         match name {
             ['大' | '老', _, _, ..] => marks.push(Self::of(&name[1..], 1)),
@@ -41,7 +43,7 @@ impl Mark {
         }
         for (_, remark) in remarks(chars) {
             let order = order_in(remark);
-            marks.extend(order.map(|order| Self { is_counter: is_numeral(remark), ..Self::of(name, order) }));
+            marks.extend(order.map(|order| Self::written(name, order, remark)));
             // 之婴(男) and 之婴(女): the sexes are counted apart from any name.
             if let [sex @ ('男' | '女'), rest @ ..] = remark
                 && (rest.is_empty() || order.is_some())
@@ -54,7 +56,17 @@ impl Mark {
 
     fn of(stem: &[char], order: u16) -> Self {
         let sounds = stem.iter().filter(|c| !matches!(c, ' ' | '·')).map(|c| u64::from(characters::sound(*c, false)));
-        Self { stem: sounds.fold(0, join), order, is_yi: false, is_counter: false }
+        Self { stem: sounds.fold(0, join), order, is_yi: false, is_counter: false, is_wards: false }
+    }
+
+    fn written(stem: &[char], order: u16, signs: &[char]) -> Self {
+        let is_wards = signs.iter().any(|c| matches!(c, 'A'..='D' | 'T'));
+        Self { is_counter: is_numeral(signs), is_wards, ..Self::of(stem, order) }
+    }
+
+    /// Whether a ward would write so for a baby of who has that name. Beside 曾士琛 the C of 曾士C is an initial.
+    pub fn may_count_twins_of(self, name: &[char]) -> bool {
+        self.is_wards && self.stem == Self::of(name, 0).stem
     }
 
     /// Whether the two count one name alike, in whatever signs.
@@ -197,6 +209,27 @@ mod tests {
         // It says more than they do, and must still wait for them.
         let clusters = check(&[marked("邝雨(大)"), marked("邝雨(小)"), of("邝雨", "", "1982-03-15")], &["0", "1", "2"]);
         assert!(clusters.engine.questions.iter().any(|question| question.reason == Reason::Ambiguous));
+    }
+
+    #[test]
+    fn a_wards_mark_under_a_womans_number_needs_her_birthday() {
+        let mother = of("邝雨", NUMBER, "1982-03-15");
+        for name in ["邝雨A", "邝雨Ｃ", "邝雨(A)", "邝雨(T2)"] {
+            println!("{name}");
+            for twin in [of(name, NUMBER, ""), [name, NUMBER, "", "", "", ""]] {
+                let questions = check(&[mother, twin], &["0", "1"]).engine.questions;
+                assert!(questions.iter().any(|question| question.reason == Reason::NumberHeldByOtherName));
+            }
+            check(&[mother, of(name, NUMBER, "1982-03-15")], &["0", "0"]);
+            check(&[of(name, NUMBER, ""); 2], &["0", "0"]);
+        }
+        // The birthday is enough, whatever the number is worth.
+        check(&["邝雨", "邝雨(A)"].map(|name| of(name, "220171197003150009", "1970-03-15")), &["0", "0"]);
+        let mans = "220171197001010053";
+        for (one, other, number) in [("邝雨", "邝雨A", mans), ("邝雨", "邝雨(2)", NUMBER), ("曾士琛", "曾士C", NUMBER)]
+        {
+            check(&[one, other].map(|name| [name, number, "", "", HOME, "14005802577"]), &["0", "0"]);
+        }
     }
 
     #[test]
