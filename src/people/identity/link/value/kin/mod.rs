@@ -12,7 +12,7 @@ use super::{
     title::{FREQUENT, is_compound},
 };
 use base::domain::text::is_ideograph;
-use relation::{CHILD, DAUGHTER, ENDS, SEX, SON, described, ended, numbered, unheard_of};
+use relation::{CHILD, DAUGHTER, ENDS, SEX, SON, WOMAN, described, distant, ended, numbered, unheard_of};
 
 /// Characters that are looked at, remarks among them: for each bracket all the rest is read.
 const LONGEST: usize = 200;
@@ -59,10 +59,10 @@ fn around_brackets(before: &[char], inside: &[char], after: Vec<char>) -> Option
     }
     let meant = match inside {
         ['男'] => Some(Kin(SEX | SON)),
-        ['女'] => Some(Kin(SEX | DAUGHTER)),
+        ['女'] => Some(Kin(SEX | WOMAN | DAUGHTER)),
         ['B', '1'..='9'] => Some(Kin(CHILD).counted(numbered(inside).1)),
         ['之', word @ ..] if !word.is_empty() => described(inside).or_else(|| Some(unheard_of(word))),
-        _ => described(inside),
+        _ => described(inside).or_else(|| distant(inside)),
     };
     match meant {
         // 李国强(妻)王芳: her own name stands behind.
@@ -310,6 +310,22 @@ mod tests {
     #[test]
     fn a_megabyte_of_brackets_is_not_read_to_its_end() {
         assert_eq!(of(&format!("王丽{}之子", "()".repeat(500_000))), ("王丽".to_owned(), Kin::OWN));
+    }
+
+    #[test]
+    fn an_uncle_or_in_law_in_brackets_is_another_beside_a_number_of_the_other_sex() {
+        for (words, own, other) in [("孙媳 孙媳妇 侄媳 二姨 大嫂 小姑子", "2", "1"), ("二叔 大舅 孙女婿 小叔子", "1", "2")]
+        {
+            for word in words.split(' ') {
+                let (name, kin) = of(&format!("李文({word})"));
+                assert_eq!((name.as_str(), kin.settle(Some(own)), kin.settle(None)), ("李文", Kin::OWN, Kin::OWN), "{word}");
+                assert!(!kin.settle(Some(other)).is_own(), "{word}");
+            }
+        }
+        // These say what the one who is named is or does, or who helps.
+        for word in "监护人 代办 代领 户主 已故 孙媳代领 张阿姨 孙阿姨".split(' ') {
+            assert_eq!(of(&format!("李文({word})")), ("李文".to_owned(), Kin::OWN), "{word}");
+        }
     }
 
     #[test]

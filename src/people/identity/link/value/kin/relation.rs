@@ -60,8 +60,10 @@ const HUSBAND: u16 = 5;
 const SOMEBODY: u16 = 0x7f;
 /// Relations of which somebody may have several.
 const MANY: [u16; 16] = [1, 2, 3, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 27];
-/// Not yet known whether it is about the sex of who is named, or about a child: `(男)`, `(女)`.
+/// Not yet known whether it is about who is named, or about a relative of the other sex: `(男)`, `(女)`, `(孙媳)`.
 pub(super) const SEX: u16 = 0x4000;
+/// Beside [`SEX`]: the word is one for a woman.
+pub(super) const WOMAN: u16 = 0x2000;
 /// Which of several, in the bits above the relation.
 const ORDER: u16 = 8;
 /// The youngest, who is the second of twins and the third of three.
@@ -95,11 +97,10 @@ impl Kin {
 
     /// By the sex in the number beside it: `王丽(女)` is a woman, `李国强(女)` his daughter.
     pub fn settle(self, sex: Option<&str>) -> Self {
-        match (self.0, sex) {
-            (code, Some("1")) if code == SEX | DAUGHTER => Self(DAUGHTER),
-            (code, Some("2")) if code == SEX | SON => Self(SON),
-            (code, _) if code & SEX != 0 => Self::OWN,
-            _ => self,
+        match (self.0 & WOMAN != 0, sex) {
+            _ if self.0 & SEX == 0 => self,
+            (true, Some("1")) | (false, Some("2")) => Self(self.0 & 0xff),
+            _ => Self::OWN,
         }
     }
 
@@ -178,6 +179,24 @@ fn relation(chars: &[char]) -> Option<u16> {
 /// A relation that no list has, behind a word that says that it is one. Two such words are seldom taken for one.
 pub(super) fn unheard_of(word: &[char]) -> Kin {
     Kin(0x80 | hash(word) as u16 & 0x7f)
+}
+
+/// Uncles, aunts and in-laws that no list has: 二叔, 小姑子, 孙媳. In brackets a list of a household says so what its members are
+/// themselves, so only a number of the other sex shows that somebody else is meant.
+pub(super) fn distant(word: &[char]) -> Option<Kin> {
+    let sex = match word {
+        [.., '叔' | '伯' | '舅' | '婿'] | [.., '叔' | '伯' | '舅', '子'] => SEX,
+        [.., '姑' | '姨' | '婶' | '嫂' | '媳'] | [.., '姑' | '姨' | '婶' | '嫂', '子'] | [.., '媳', '妇'] => {
+            SEX | WOMAN
+        }
+        _ => return None,
+    };
+    let is_kin = match word {
+        // 孙阿姨 is somebody of that surname.
+        ['孙', next, ..] => matches!(next, '媳' | '女' | '婿'),
+        _ => word.first().is_some_and(|c| "大二三四五小老表堂侄外".contains(*c)),
+    };
+    (is_kin && word.len() <= 3).then(|| Kin(sex | unheard_of(word).0))
 }
 
 /// Without the dot or word before the relation.
