@@ -14,8 +14,10 @@ pub(super) struct Document {
 const LONGEST: usize = 18;
 /// Words around the number of an officer's card.
 const WORDS: &str = "第字号证證號";
-/// What is written before a number.
-const LABELS: [&str; 9] = ["护照", "護照", "通行证", "台胞证", "回乡证", "出生证", "军官证", "号", "码"];
+/// What is written before or behind a number, in the order in which the words follow one another. Not any word will do: 母亲护照 is
+/// somebody else's.
+const LABELS: &str = "中国 韩国 朝鲜 日本 俄罗斯 蒙古国 美国 港澳居民 台湾居民 来往内地 来往大陆 护照 護照 PASSPORT Passport 通行证 台胞证 回乡证 \
+     出生医学证明 出生证明 出生证 军官证 外国人永久居留身份证 外国人永久居留证 永居证 号 码 NO. No.";
 /// Length of a passport's number (ICAO 9303), in whatever mixture of letters and digits.
 const PASSPORT: usize = 9;
 
@@ -62,7 +64,10 @@ pub(super) fn read(text: &str) -> Option<Document> {
 /// Without the name of the document, or the code of a country that stands apart before a passport's number.
 fn unlabelled(text: &str) -> &str {
     let text = text.rsplit([':', '：']).next().filter(|rest| rest.len() > 5).unwrap_or(text);
-    let text = LABELS.iter().fold(text.trim(), |text, label| text.strip_prefix(label).unwrap_or(text));
+    let labels = || LABELS.split_ascii_whitespace();
+    let text = labels().fold(text.trim(), |text, label| text.strip_prefix(label).map_or(text, str::trim_start));
+    let text = labels().rev().fold(text.trim_end_matches([')', '）']), |text, label| text.strip_suffix(label).unwrap_or(text));
+    let text = text.trim_end_matches(['(', '（', ' ']);
     match text.split_once([' ', '-', '/']) {
         Some((code, rest)) if code.len() == 3 && code.chars().all(|c| c.is_ascii_alphabetic()) && rest.len() == PASSPORT => rest,
         _ => text,
@@ -98,6 +103,14 @@ mod tests {
             ("护照号码：M12345678", "M12345678"),
             ("护照M12345678", "M12345678"),
             ("KOR M12345678", "M12345678"),
+            ("韩国护照M12345678", "M12345678"),
+            ("M12345678（韩国护照）", "M12345678"),
+            ("KOR M12345678 (护照)", "M12345678"),
+            ("台湾居民来往内地通行证01234567", "01234567"),
+            ("Passport No. M12345678", "M12345678"),
+            ("港澳居民来往内地通行证H0123456701", "H01234567"),
+            ("台湾居民来往大陆通行证 01234567", "01234567"),
+            ("出生医学证明Q220123456", "Q220123456"),
             ("CF9K2LP81", "CF9K2LP81"),
             ("EA1234567", "EA1234567"),
             ("M123A4567", "M123A4567"),
@@ -135,6 +148,7 @@ mod tests {
             "13904310001",
             "ABCDEF",
             "A1234",
+            "母亲护照M12345678",
         ] {
             assert!(read(text).is_none(), "{text}");
         }
