@@ -12,9 +12,10 @@ pub enum Unnamed {
 }
 
 /// Words for nothing.
-const NOTHING: [&str; 33] = [
+const NOTHING: [&str; 34] = [
     "无",
     "不详",
+    "不祥",
     "未知",
     "不明",
     "暂无",
@@ -52,10 +53,13 @@ const BEGINNINGS: &str = "匿名 佚名 三无 不详 不明 不知名 不知姓
      流浪女 流浪老 流浪儿 流浪乞讨 爱心人士 爱心市民 好心人 热心人 热心市民 热心群众 unknown unidentified unnamed anonymous noname";
 /// Wherever these stand, nobody is named.
 const PARTS: &str = "无名氏 无名男 无名女 无名尸 无名婴 无名儿 无名童 无名老 无名者 无名人 弃婴 弃儿 弃童 尸";
+/// So end descriptions behind the place where somebody was found. A charity has these words within its name.
+const ENDINGS: &str = "流浪汉 流浪男 流浪女 流浪男子 流浪女子";
 /// Descriptions as a whole; a sex and a running number may follow.
 const WHOLE: &str = "无名 男 女 婴 婴儿 男婴 女婴 双胞胎 新生儿 新生婴儿 初生婴儿 孤儿 幼儿 儿童 小孩 孩子 男孩 女孩 男童 女童 男子 女子 男性 女性 老人 老头 \
      死婴 死胎 胎儿 市民 群众 村民 居民 哑巴 老太太 老太婆 老大爷 某某 某某某 某男 某女 受助人 受助人员 救助对象 救助人员 智障人员 精神病人 聋哑人 患者 病人 家属 监护人 户主 之子 之女 之婴 儿子 女儿 长子 \
      次子 长女 次女 妻 妻子 夫 丈夫 爱人 父亲 母亲 早产儿 引产儿 引产胎儿 捡拾婴儿 捡拾儿童 暂无姓名 无姓名 路倒 绿色通道 智障 聋哑 残肢 无名白骨 无名遗体 \
+     无明氏 无名式 无名士 无主 无主遗体 无主遗骨 无主骨灰 遗体 遗骨 白骨 骨灰 配偶 急诊患者 中年男子 中年女子 中年男性 中年女性 老年男子 老年女子 老年男性 老年女性 \
      无名死者 babyboy babygirl baby infant newborn johndoe janedoe";
 
 /// Whether a text names nobody, and why. Empty text does.
@@ -64,9 +68,9 @@ pub fn unnamed(text: &str) -> Option<Unnamed> {
     // A name that is none begins with one of few characters, or has one that no name has.
     let first = text.chars().next().map_or(' ', plain);
     let is_suspect =
-        " 无不未暂没空保待同略本姓测弃匿佚拒身流乞爱好热男女婴双新初孤幼儿小孩老某受救智精聋患病家监户之长次妻夫丈父母死胎市群村居哑早引捡路绿残-"
+        " 无不未暂没空保待同略本姓测弃匿佚拒身流乞爱好热男女婴双新初孤幼儿小孩老某受救智精聋患病家监户之长次妻夫丈父母死胎市群村居哑早引捡路绿残遗配急中-"
             .contains(first);
-    if !is_suspect && !first.is_ascii() && !text.contains(['弃', '尸', '棄', '屍', '无', '無']) {
+    if !is_suspect && !first.is_ascii() && !text.contains(['弃', '尸', '棄', '屍', '无', '無', '流', '骨']) {
         return None;
     }
     let plain: String = text.split(['(', '（', '[', '【']).next().unwrap_or_default().chars().filter_map(kept).collect();
@@ -80,6 +84,7 @@ pub fn unnamed(text: &str) -> Option<Unnamed> {
     let is_one = |words: &str, fits: &dyn Fn(&str) -> bool| words.split_ascii_whitespace().any(fits);
     let is_somebody = is_one(BEGINNINGS, &|start| plain.starts_with(start))
         || is_one(PARTS, &|part| plain.contains(part))
+        || is_one(ENDINGS, &|end| word.ends_with(end))
         || is_one(WHOLE, &|whole| whole == word || whole == sexless || whole == plain)
         || (plain.ends_with("无名") && plain.chars().count() > 3);
     is_somebody.then_some(Unnamed::Somebody)
@@ -111,7 +116,7 @@ mod tests {
 
     #[test]
     fn nobody_is_named() {
-        for text in ["", " ", "不详", "無", "ＮＵＬＬ", "n/a", "-", "未填写", "(男)"] {
+        for text in ["", " ", "不详", "無", "ＮＵＬＬ", "n/a", "-", "未填写", "不祥", "(男)"] {
             assert_eq!(unnamed(text), Some(Unnamed::Unknown), "{text}");
         }
         let described = [
@@ -129,6 +134,12 @@ mod tests {
             "不详男性",
             "流浪人员",
             "三无人员",
+            "长春站流浪男",
+            "无主遗体",
+            "无明氏2",
+            "白骨",
+            "配偶",
+            "中年男子",
             "热心市民王女士",
             "女婴1",
             "新生儿",
@@ -154,8 +165,10 @@ mod tests {
 
     #[test]
     fn names_are_names() {
-        let names = "王芳 无双 张无名 辛弃疾 未来 老舍 家明 男男 小孩儿 李不凡 王丽之子 Nana 婴宁 好日 爱华 同同 本山 长孙无忌 路遥 李亚男 无名小吃店 流浪动物救助站";
-        for text in names.split(' ').chain(["Baby Kim"]) {
+        let names = "王芳 无双 张无名 辛弃疾 未来 老舍 家明 男男 小孩儿 李不凡 王丽之子 Nana 婴宁 好日 爱华 同同 本山 长孙无忌 路遥 李亚男 王李氏 吴名 张浪 中年 无名小吃店 流浪动物救助站";
+        // 吴名氏 may stand on an identity card.
+        let near = "吴名氏 李不祥 【低保】王李氏 【低保】张浪 长春市流浪汉救助协会 无主灯照明商行";
+        for text in names.split(' ').chain(near.split(' ')).chain(["Baby Kim"]) {
             assert_eq!(unnamed(text), None, "{text}");
         }
     }
