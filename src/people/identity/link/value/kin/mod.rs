@@ -65,6 +65,8 @@ fn around_brackets(before: &[char], inside: &[char], after: Vec<char>) -> Option
         _ => described(inside).or_else(|| distant(inside)),
     };
     match meant {
+        // 王丽(女)之子: who is meant stands behind, and is no name.
+        Some(_) if !before.is_empty() && matches!(after.as_slice(), ['之' | '的', _, ..]) => None,
         // 李国强(妻)王芳: her own name stands behind.
         Some(_) if !before.is_empty() && count(&after) >= 2 => Some((after, Kin::OWN)),
         Some(kin) if before.is_empty() => Some((after, kin)),
@@ -273,6 +275,7 @@ mod tests {
             assert_eq!(of(one), of(other), "{one}");
         }
         assert_eq!([of("王丽之女(二胎)(大)"), of("王丽之女(二胎)")], [first, of("王丽之女")]);
+        assert_eq!([of("王丽(女)之女"), of("王丽(产妇)之女")], [of("王丽之女"), of("王丽之女")]);
         assert_eq!(of("王丽之女(女)"), of("王丽之女"));
         assert_eq!(of("王丽之女(床位12)"), of("王丽之女"));
     }
