@@ -10,6 +10,7 @@ use base::{error::Fault, servers};
 
 mod line;
 mod pause;
+mod silence;
 
 pub use line::{Ask, BODY_LIMIT, Line, Reader, Reply, Token, Verdict, of_no_use, too_large};
 
@@ -68,10 +69,10 @@ impl Client {
     }
 }
 
-/// Whether the server does not let the hub in, whatever it asks for.
+/// Whether the server, or a proxy before it, does not let the hub in, whatever it asks for.
 pub fn is_denial(fault: &Fault) -> bool {
     [super::token::REFUSED, super::token::UNUSABLE].contains(&fault.code)
-        || [401, 403].into_iter().any(|status| of_no_use(status).message == fault.message)
+        || [401, 403, 407].into_iter().any(|status| of_no_use(status).message == fault.message)
 }
 
 /// An address of options.

@@ -11,6 +11,7 @@ use serde_json::json;
 
 use super::{
     client::of_no_use,
+    end::End,
     plan::Plan,
     sweep::{Mark, Next, Page, Pages, Sweep},
 };
@@ -210,6 +211,14 @@ async fn a_404_of_a_gateway_is_not_the_end_of_the_pages() {
     for failures in [1, 5] {
         nothing_is_left_of(failures, |page| if page == 1 { Err(Error::Refused(of_no_use(404))) } else { Ok(Page::Beyond) }).await;
     }
+}
+
+/// The server was never asked, so it has not said that there are no more rows.
+#[test]
+fn a_proxy_that_asks_for_a_login_is_not_the_end_of_the_pages() {
+    let mut end = End::default();
+    end.note(1, (20, 100), None);
+    assert_eq!([400, 407].map(|status| end.may_be(&of_no_use(status))), [true, false]);
 }
 
 /// The poll ends, and neither the next one nor a full load takes its rows for all.

@@ -11,7 +11,7 @@ use reqwest::{
 use time::{OffsetDateTime, format_description::well_known::Rfc2822};
 use url::Url;
 
-use super::pause;
+use super::{pause, silence};
 use crate::{
     decode::options,
     source::{Error, UNREACHABLE},
@@ -154,7 +154,10 @@ impl Line {
 
     async fn once<T>(&self, ask: &Ask<'_>, token: Option<&Token>, read: &Reader<'_, T>) -> Result<Try<T>, Error> {
         let again = |pause, why: &str| Ok(Try::Again(pause, Fault::new(UNREACHABLE, why)));
-        let Ok(response) = self.request(ask, token).send().await else { return again(None, "the server did not answer") };
+        let response = match self.request(ask, token).send().await {
+            Ok(response) => response,
+            Err(error) => return Ok(Try::Again(None, silence::why(&error))),
+        };
         let status = response.status();
         let pause = response.headers().get("retry-after").and_then(|value| asked_pause(value.to_str().ok()?));
         if ask.reads.contains(&status.as_u16()) {
@@ -207,7 +210,9 @@ fn refused(status: StatusCode, shown: &str) -> Fault {
 /// The fault of a status that no retry mends.
 pub fn of_no_use(status: u16) -> Fault {
     let hint = match status {
-        401 | 403 => "check `token`, or `client_id` and `client_secret`",
+        401 => "check `token`, or `client_id` and `client_secret`",
+        403 => "check `token`, or `client_id` and `client_secret`, and that a proxy on the way lets the hub pass",
+        407 => silence::PROXY_LOGIN,
         300..=399 => "redirects are not followed: set the address itself",
         _ => "check the address and the parameters",
     };

@@ -1,0 +1,72 @@
+//! Why a request got no answer. The words of the library are never passed on: they hold the address with its query.
+
+use std::error::Error;
+
+use crate::source::UNREACHABLE;
+use base::{error::Fault, servers};
+
+/// The cure for a proxy that asks who calls.
+pub const PROXY_LOGIN: &str =
+    "write the proxy as `http://user:password@host:port` in `HTTP_PROXY` and `HTTPS_PROXY`, or add the server to `NO_PROXY`";
+
+/// The cause, where a proxy or a certificate is one: a server that runs would be looked at in vain.
+pub fn why(error: &(dyn Error + 'static)) -> Fault {
+    let mut cause = Some(error);
+    while let Some(inner) = cause {
+        if let Some((message, hint)) = known(&inner.to_string()) {
+            return Fault::new(UNREACHABLE, message).hint(hint);
+        }
+        cause = inner.source();
+    }
+    Fault::new(UNREACHABLE, "the server did not answer")
+}
+
+/// The types of these errors are private to the libraries.
+fn known(said: &str) -> Option<(&'static str, &'static str)> {
+    if servers::distrust(said).is_some() {
+        let hint = "check its name and dates, and add its authority, or that of a proxy that opens TLS, to those of this machine";
+        return Some(("the certificate of the server is not trusted", hint));
+    }
+    Some(match said.strip_prefix("tunnel error: ")? {
+        "proxy authorization required" => ("the proxy asked for a login", PROXY_LOGIN),
+        _ => (
+            "the proxy did not connect to the server",
+            "check that both run and that the proxy allows this host and port, or add the server to `NO_PROXY`",
+        ),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        io::{self, BufRead, BufReader, Write},
+        net::TcpListener,
+    };
+
+    use super::*;
+
+    /// What the client makes of a proxy that answers so when it is asked for a tunnel.
+    async fn behind(status: u16) -> Fault {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        std::thread::spawn(move || {
+            let (mut stream, _) = listener.accept().unwrap();
+            let mut lines = BufReader::new(stream.try_clone().unwrap()).lines();
+            while !lines.next().unwrap().unwrap().is_empty() {}
+            stream.write_all(format!("HTTP/1.1 {status} No\r\n\r\n").as_bytes()).unwrap();
+        });
+        let client = reqwest::Client::builder().proxy(reqwest::Proxy::all(format!("http://{address}")).unwrap());
+        let error = client.build().unwrap().get(format!("https://{address}/rows")).send().await.unwrap_err();
+        why(&error)
+    }
+
+    /// All were "the server did not answer", of a server that was never asked.
+    #[tokio::test]
+    async fn a_proxy_and_a_certificate_are_told_from_a_server_that_is_away() {
+        assert_eq!(behind(407).await.message, "the proxy asked for a login");
+        assert_eq!(behind(403).await.message, "the proxy did not connect to the server");
+        let told = |said: &str| why(&io::Error::other(said.to_owned())).message;
+        assert_eq!(told("invalid peer certificate: UnknownIssuer"), "the certificate of the server is not trusted");
+        assert_eq!(told("connection refused"), "the server did not answer");
+    }
+}
