@@ -80,7 +80,9 @@ pub(super) fn secure(headers: &HeaderMap) -> &'static str {
     let host = text("host");
     let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
     let here = matches!(name, "127.0.0.1" | "localhost" | "[::1]");
-    if here && text("x-forwarded-proto") != "https" { "" } else { "; Secure" }
+    // Unless told otherwise, a proxy on this machine names this machine as the host: then the browser's form says where it was.
+    let is_tls = ["x-forwarded-proto", "origin"].into_iter().any(|name| text(name).starts_with("https"));
+    if here && !is_tls { "" } else { "; Secure" }
 }
 
 #[cfg(test)]
@@ -105,9 +107,16 @@ mod tests {
         {
             assert_eq!(secure(&with("host", host)), expected, "{host}");
         }
-        let mut headers = with("host", "127.0.0.1");
-        headers.insert("x-forwarded-proto", HeaderValue::from_static("https"));
-        assert_eq!(secure(&headers), "; Secure");
+        for (name, value, expected) in [
+            ("x-forwarded-proto", "https", "; Secure"),
+            ("x-forwarded-proto", "https, http", "; Secure"),
+            ("origin", "https://hub.example", "; Secure"),
+            ("origin", "http://127.0.0.1:8080", ""),
+        ] {
+            let mut headers = with("host", "127.0.0.1:8080");
+            headers.insert(name, HeaderValue::from_static(value));
+            assert_eq!(secure(&headers), expected, "{value}");
+        }
     }
 
     #[test]
