@@ -109,6 +109,9 @@ async fn a_request_for_another_host_is_none_for_this_one() {
     let call = Call { method: "GET", url: side.base.join("/v1/keys").unwrap(), headers, body: vec![] };
     let (status, value, _) = call.send().await;
     assert_eq!((status, &value["code"]), (401, &json!("CH-6615")));
+    for told in [&value["detail"], &value["hint"]] {
+        assert!(told.as_str().unwrap().contains("a proxy"), "{value}");
+    }
     side.running.stop().await;
 }
 

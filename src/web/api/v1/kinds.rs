@@ -50,7 +50,7 @@ kinds! {
     /// The key is unknown or retired.
     KEY = Code::new(6614), UNAUTHORIZED false "the key is not known or no longer valid" "密钥不存在或已停用" "keyid is <partner>/<serial>; GET /v1/keys lists yours" "keyid 写作 <对接单位>/<序号>；GET /v1/keys 列出贵方密钥";
     /// The signature does not fit.
-    MISMATCH = Code::new(6615), UNAUTHORIZED false "the signature does not fit the request" "签名与请求不符" "compare your signature base with the worked example in docs/partners.md" "将贵方的签名原文与 docs/partners.zh-CN.md 中的示例对照";
+    MISMATCH = Code::new(6615), UNAUTHORIZED false "the signature does not fit the request" "签名与请求不符" "compare your signature base with the worked example in docs/partners.md; if host, port or path in `signature_base` are not as you sent them, a proxy has changed them" "将贵方的签名原文与 docs/partners.zh-CN.md 中的示例对照；`signature_base` 中的主机、端口或路径与所发送的不同时，是代理改写了它们";
     /// The body does not fit its digest.
     DIGEST = Code::new(6616), UNAUTHORIZED false "the body does not fit content-digest" "请求体与摘要不符" "compute the digest over the bytes that are sent" "对实际发送的字节计算摘要";
     /// The nonce was used before.

@@ -62,7 +62,7 @@ fn at_home(api: &Api, authority: &str) -> Result<(), Problem> {
     if hosts.is_empty() || hosts.iter().any(named) {
         return Ok(());
     }
-    Err(Problem::from(MISMATCH).detail("the request was signed for another host"))
+    Err(Problem::from(MISMATCH).detail("the request was signed for another host, or a proxy has changed `Host`"))
 }
 
 /// On this machine without TLS, from elsewhere with it: the guess that saves a second look.
