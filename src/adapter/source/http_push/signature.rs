@@ -23,11 +23,13 @@ impl Signature {
     /// Checks time and signature. The faults do not tell a sender without the secret more than that it is wrong.
     pub fn check(&self, headers: &HeaderMap, body: &[u8]) -> Result<(), Fault> {
         let timestamp = header(headers, &self.timestamp_header).ok_or_else(|| {
-            Fault::new(SKEW, format!("the header `{}` is missing", self.timestamp_header)).expected("seconds since 1970")
+            let fault = Fault::new(SKEW, format!("the header `{}` is missing", self.timestamp_header));
+            perhaps_dropped(fault.expected("seconds since 1970"), &self.timestamp_header)
         })?;
         let sent = header(headers, &self.header).and_then(decode).ok_or_else(|| {
             let expected = "HMAC-SHA256 over `<timestamp>.<body>`, hexadecimal or base64";
-            Fault::new(SIGNATURE, format!("the header `{}` is missing or unreadable", self.header)).expected(expected)
+            let fault = Fault::new(SIGNATURE, format!("the header `{}` is missing or unreadable", self.header));
+            perhaps_dropped(fault.expected(expected), &self.header)
         })?;
         let mut good = subtle::Choice::from(0);
         for secret in &self.secrets {
@@ -46,6 +48,12 @@ impl Signature {
         }
         Ok(())
     }
+}
+
+/// The sender of such a header sees it leave, and the hub never sees it come.
+fn perhaps_dropped(fault: Fault, name: &str) -> Fault {
+    let hint = "a proxy may drop headers with `_` in their names: nginx needs `underscores_in_headers on`";
+    if name.contains('_') { fault.hint(hint) } else { fault }
 }
 
 /// The text of a header.
@@ -100,6 +108,14 @@ mod tests {
                 assert_eq!(signature().check(&headers(&now, &text), b"{}"), Ok(()));
             }
         }
+    }
+
+    #[test]
+    fn a_header_that_proxies_drop_is_known() {
+        let hint = |signature: Signature| signature.check(&headers("1", "zz"), b"{}").unwrap_err().hint.unwrap_or_default();
+        assert!(hint(Signature { header: "app_sign".into(), ..signature() }).contains("underscores_in_headers"));
+        assert!(hint(Signature { timestamp_header: "app_time".into(), ..signature() }).contains("underscores_in_headers"));
+        assert_eq!(hint(signature()), "");
     }
 
     #[test]
