@@ -108,6 +108,11 @@ impl Provider {
         self.wire.keys(false).await.map(|_| ())
     }
 
+    /// Whether it sends browsers back to the console by TLS.
+    pub fn is_back_by_tls(&self) -> bool {
+        url::Url::parse(&self.console).is_ok_and(|url| url.scheme() == "https")
+    }
+
     /// Begins a login: the provider's address for the browser, and what the browser keeps meanwhile.
     pub async fn begin(&self, keys: &Keys, page: &str) -> Result<(String, String), Fault> {
         let metadata = self.wire.metadata().await?;

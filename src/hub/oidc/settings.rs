@@ -119,6 +119,8 @@ mod tests {
         let good = provider(&settings()).unwrap().unwrap();
         assert_eq!(good.mapping.roles, [("cn=admins,ou=x".to_owned(), Role::Administrator), ("*".to_owned(), Role::Viewer)]);
         assert_eq!(good.back(), "https://hub.example/console/login/oidc/back");
+        let here = provider(&Oidc { console: "http://127.0.0.1:8080".into(), ..settings() }).unwrap().unwrap();
+        assert_eq!((good.is_back_by_tls(), here.is_back_by_tls()), (true, false));
         let bad = Oidc {
             issuer: "http://id.example".into(),
             console: "hub.example".into(),

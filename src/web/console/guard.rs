@@ -74,14 +74,14 @@ pub(super) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> 
     parts.find(|(found, _)| *found == name).map(|(_, value)| value)
 }
 
-/// `; Secure` unless the browser is on this machine and speaks plain HTTP.
-pub(super) fn secure(headers: &HeaderMap) -> &'static str {
+/// `; Secure` unless the browser is on this machine and speaks plain HTTP. `by_tls`: the settings say that it does not.
+pub(super) fn secure(headers: &HeaderMap, by_tls: bool) -> &'static str {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let host = text("host");
     let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
     let here = matches!(name, "127.0.0.1" | "localhost" | "[::1]");
     // Unless told otherwise, a proxy on this machine names this machine as the host: then the browser's form says where it was.
-    let is_tls = ["x-forwarded-proto", "origin"].into_iter().any(|name| text(name).starts_with("https"));
+    let is_tls = by_tls || ["x-forwarded-proto", "origin"].into_iter().any(|name| text(name).starts_with("https"));
     if here && !is_tls { "" } else { "; Secure" }
 }
 
@@ -105,7 +105,8 @@ mod tests {
         for (host, expected) in
             [("127.0.0.1:8080", ""), ("localhost", ""), ("hub.example", "; Secure"), ("127.0.0.1.example:80", "; Secure")]
         {
-            assert_eq!(secure(&with("host", host)), expected, "{host}");
+            assert_eq!(secure(&with("host", host), false), expected, "{host}");
+            assert_eq!(secure(&with("host", host), true), "; Secure", "{host}");
         }
         for (name, value, expected) in [
             ("x-forwarded-proto", "https", "; Secure"),
@@ -115,7 +116,7 @@ mod tests {
         ] {
             let mut headers = with("host", "127.0.0.1:8080");
             headers.insert(name, HeaderValue::from_static(value));
-            assert_eq!(secure(&headers), expected, "{value}");
+            assert_eq!(secure(&headers, false), expected, "{value}");
         }
     }
 

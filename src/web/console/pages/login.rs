@@ -91,7 +91,7 @@ pub(in super::super) async fn enter(State(console): State<Arc<Console>>, request
     let fields = Fields::parse(&bytes);
     let then = back(fields.get("page"));
     match attempt(&console, &fields).await {
-        Ok(word) => entered(&parts.headers, &word, &then),
+        Ok(word) => entered(secure(&parts.headers, false), &word, &then),
         Err(found) if found.code == super::super::LOGIN => {
             render(&viewer, &sheet(viewer.lang, &then, console.provider.is_some(), false, true), StatusCode::UNAUTHORIZED)
         }
@@ -114,8 +114,8 @@ async fn attempt(console: &Console, fields: &Fields) -> Result<String, Fault> {
 }
 
 /// Gives the browser its session and the page that was asked for.
-pub(super) fn entered(headers: &HeaderMap, word: &str, then: &str) -> Response {
-    let cookie = format!("{COOKIE}={word}; Path=/console; HttpOnly; SameSite=Lax; Max-Age={LIFE_SECONDS}{}", secure(headers));
+pub(super) fn entered(secure: &str, word: &str, then: &str) -> Response {
+    let cookie = format!("{COOKIE}={word}; Path=/console; HttpOnly; SameSite=Lax; Max-Age={LIFE_SECONDS}{secure}");
     (StatusCode::SEE_OTHER, [(header::SET_COOKIE, cookie), (header::LOCATION, then.to_owned())]).into_response()
 }
 
@@ -151,7 +151,7 @@ pub(in super::super) async fn language(headers: HeaderMap, RawQuery(query): RawQ
     let fields = Fields::parse(query.unwrap_or_default().as_bytes());
     let now = cookie(&headers, LANGUAGE).and_then(Lang::parse).unwrap_or_default();
     let lang = Lang::parse(fields.get("to")).unwrap_or(now);
-    let set = format!("{LANGUAGE}={}; Path=/console; SameSite=Lax; Max-Age=31536000{}", lang.code(), secure(&headers));
+    let set = format!("{LANGUAGE}={}; Path=/console; SameSite=Lax; Max-Age=31536000{}", lang.code(), secure(&headers, false));
     (StatusCode::SEE_OTHER, [(header::SET_COOKIE, set), (header::LOCATION, back(fields.get("back")))]).into_response()
 }
 

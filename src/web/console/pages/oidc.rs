@@ -40,12 +40,23 @@ pub(in super::super) async fn begin(State(console): State<Arc<Console>>, request
         Ok((location, kept)) => {
             let cookie = format!(
                 "{COOKIE}={kept}; Path=/console/login/oidc; HttpOnly; SameSite=Lax; Max-Age={MOST_SECONDS}{}",
-                secure(&parts.headers)
+                secure_at_first(&parts.headers, is_back_by_tls(&console))
             );
             (StatusCode::SEE_OTHER, [(header::SET_COOKIE, cookie), (header::LOCATION, location)]).into_response()
         }
         Err(found) => failed(&parts, &found),
     }
+}
+
+/// A browser comes back at the address of the settings, whatever a proxy makes of `Host`.
+fn is_back_by_tls(console: &Console) -> bool {
+    console.provider.as_ref().is_some_and(Provider::is_back_by_tls)
+}
+
+/// It may set out from a page without TLS all the same, and there it would drop a cookie that is `Secure`.
+fn secure_at_first(headers: &HeaderMap, is_back_by_tls: bool) -> &'static str {
+    let is_plain = headers.get(header::REFERER).is_some_and(|page| page.as_bytes().starts_with(b"http:"));
+    secure(headers, is_back_by_tls && !is_plain)
 }
 
 /// The officer is told in short. What an operator can change is in the log: these faults hold nothing of a token or a person.
@@ -60,7 +71,7 @@ fn failed(parts: &Parts, found: &Fault) -> Response {
 pub(in super::super) async fn finish(State(console): State<Arc<Console>>, request: Request) -> Response {
     let (parts, _) = request.into_parts();
     let mut response = match enter(&console, &parts.headers, parts.uri.query().unwrap_or_default()).await {
-        Ok((word, page)) => entered(&parts.headers, &word, &page),
+        Ok((word, page)) => entered(secure(&parts.headers, is_back_by_tls(&console)), &word, &page),
         Err(found) => failed(&parts, &found),
     };
     // Good once, whatever came of it.
@@ -110,5 +121,30 @@ pub(in super::super) async fn ended(State(console): State<Arc<Console>>, body: a
     match done.await {
         Ok(_) => StatusCode::OK.into_response(),
         Err(found) => (StatusCode::BAD_REQUEST, found.to_string()).into_response(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::HeaderValue;
+
+    use super::*;
+
+    /// Behind a proxy that replaced the host no cookie of such a login was secure.
+    #[test]
+    fn the_address_of_the_settings_makes_the_cookie_secure_where_the_browser_keeps_it() {
+        for (is_back_by_tls, page, expected) in [
+            (true, None, "; Secure"),
+            (true, Some("https://hub.example/console/login"), "; Secure"),
+            (true, Some("http://hub.example/console/login"), ""),
+            (false, None, ""),
+        ] {
+            let mut headers = HeaderMap::new();
+            headers.insert(header::HOST, HeaderValue::from_static("127.0.0.1:8080"));
+            if let Some(page) = page {
+                headers.insert(header::REFERER, HeaderValue::from_static(page));
+            }
+            assert_eq!(secure_at_first(&headers, is_back_by_tls), expected, "{page:?}");
+        }
     }
 }
