@@ -115,6 +115,13 @@ pub fn is_damaged(processes: &[Process], digest: &str, sealed_at: i64) -> bool {
     !known.is_empty() && known.iter().all(|known| *known == digest) && sealed_at < clock::millis() - KEPT_MS
 }
 
+/// Whether keys are being changed: a process that may still be at work has others than the one that was started last.
+pub fn keys_differ(processes: &[Process]) -> bool {
+    let known = processes.iter().filter_map(|process| Some((process, process.plans.get(KEYS)?)));
+    let last = known.clone().max_by_key(|(process, _)| process.started_at).map(|(_, keys)| keys);
+    known.filter(|(process, _)| process.keeps()).any(|(_, keys)| Some(keys) != last)
+}
+
 /// The clock of the database, in milliseconds since 1970.
 fn now(backend: Backend) -> &'static str {
     match backend {

@@ -22,7 +22,8 @@ use base::{
     telemetry::{record, stage::Stage},
 };
 use bus::Received;
-use store::{Error, Store};
+use people::identity::keys::WRONG_KEY;
+use store::{Error, Store, process, sealed::SEALED};
 
 /// The record made the process, or the child that tried it, die; it is parked.
 pub const CRASHES: Code = Code::new(5302);
@@ -53,6 +54,15 @@ impl Watch {
         let rows = store.read("SELECT message_id FROM attempt WHERE stage = $1", &[convicted(stage).into()]).await?;
         let convicted = rows.iter().map(|row| row.text(0)).collect();
         Ok(Self { store: store.clone(), stage, child: child.cloned(), convicted, excused: None })
+    }
+
+    /// Whether the record in hand is not to blame. What cannot be opened may be damaged, and then stops only its record; while keys
+    /// are changed it is sealed with newer ones, and the record waits until this process is started again.
+    async fn excuses(&self, error: &Error) -> bool {
+        if matches!(error, Error::Unfit(fault) if [SEALED, WRONG_KEY].contains(&fault.code)) {
+            return process::list(&self.store).await.ok().is_none_or(|all| process::keys_differ(&all));
+        }
+        error.is_of_no_record()
     }
 
     /// Counts one more attempt for every redelivered message and returns the suspects: index in the batch, attempts.
@@ -151,9 +161,10 @@ impl<'a> Trial<'a> {
     }
 
     /// Call it when the store failed at a part. No record makes a store go away, fills its disk or takes a table or a right from it,
-    /// so however long that lasts, it does not count. Any other failure may come from the record, and counts like a death.
+    /// or changes its keys, so however long that lasts, it does not count. Any other failure may come from the record, and counts like
+    /// a death.
     pub async fn failed(&mut self, batch: &[Received], part: &Range<usize>, error: &Error) {
-        if !error.is_of_no_record() || !self.is_alone(part) || self.culprit(part.start).is_some() {
+        if !self.is_alone(part) || self.culprit(part.start).is_some() || !self.watch.excuses(error).await {
             return;
         }
         // In the store if it can be: a watch ends with its consumer, which a broker takes away every half hour of such a wait.

@@ -177,6 +177,40 @@ async fn a_store_that_is_away_full_or_incomplete_convicts_nobody_and_a_statement
     }
 }
 
+/// Between two restarts of a change of keys, a router parked the records of persons whom another had sealed with the new ones.
+#[tokio::test]
+async fn what_cannot_be_opened_convicts_only_when_no_keys_are_being_changed() {
+    let (store, _dir) = store().await;
+    let errors = [Error::Unfit(Box::new(Fault::new(WRONG_KEY, "shut"))), store::sealed::shut()];
+    // What is heard of two processes, one after the other.
+    for (turn, (keys, started_at, ended, convicts)) in [
+        ("old", 1, false, true),
+        ("new", 2, false, false),
+        // What it has sealed stays.
+        ("new", 2, true, false),
+        ("old", 1, true, true),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let plans = [(process::KEYS.to_owned(), keys.to_owned())].into();
+        let heard = process::Process { id: keys.to_owned(), plans, started_at, ended, ..process::Process::default() };
+        let mut tx = store.begin().await.unwrap();
+        process::beat(&mut tx, &heard).await.unwrap();
+        tx.commit().await.unwrap();
+        let batch = [received(&format!("m{turn}"), true, "")];
+        let (mut watch, mut convicted) = (watch(&store, "route", None).await, false);
+        // Long enough for either error to convict by itself.
+        for error in errors.iter().cycle().take(12 + 2 * GIVE_UP as usize) {
+            let mut trial = Trial::of(&mut watch, &batch).await.unwrap();
+            trial.in_hand(&batch, &(0..1)).await.unwrap();
+            convicted |= trial.culprit(0).is_some();
+            trial.failed(&batch, &(0..1), error).await;
+        }
+        assert_eq!(convicted, convicts, "turn {turn}");
+    }
+}
+
 #[tokio::test]
 async fn parts_get_smaller_with_the_attempts() {
     let (store, _dir) = store().await;
