@@ -51,8 +51,20 @@ pub async fn insist(hub: Arc<Hub>, cancel: CancellationToken) {
     }
 }
 
-async fn write(store: &Store, keys: &Keys, agreements: &Agreements, host: &str) -> Result<(), Error> {
-    let now = held(agreements, &KeyedHash::new(&keys.derive("agreed")));
+/// Partner and terms of these agreements, and of all that the ledger has ever had. Its chain never goes to the archive.
+pub(super) async fn ever(store: &Store, keys: &Keys, agreements: &Agreements) -> Result<Vec<(String, Value)>, Error> {
+    let rows = store.read(ROWS, &[CHAIN.into()]).await?;
+    let mut all: Vec<(String, Value)> =
+        held(agreements, keys).into_iter().map(|((partner, _), terms)| (partner, terms)).collect();
+    for row in &rows {
+        let body: Value = serde_json::from_str(row.str(0)).unwrap_or_default();
+        all.push((body["partner"].as_str().unwrap_or_default().to_owned(), body["terms"].clone()));
+    }
+    Ok(all)
+}
+
+pub(super) async fn write(store: &Store, keys: &Keys, agreements: &Agreements, host: &str) -> Result<(), Error> {
+    let now = held(agreements, keys);
     // Most starts write nothing.
     if noted(&store.read(ROWS, &[CHAIN.into()]).await?) == now {
         return Ok(());
@@ -101,13 +113,13 @@ fn noted(rows: &[Row]) -> Terms {
     all
 }
 
-fn held(agreements: &Agreements, hash: &KeyedHash) -> Terms {
-    let mut all = Terms::new();
+fn held(agreements: &Agreements, keys: &Keys) -> Terms {
+    let (hash, mut all) = (KeyedHash::new(&keys.derive("agreed")), Terms::new());
     for partner in agreements.partners() {
         for one in &partner.agreements {
             all.insert(
                 (partner.slug.clone(), one.id.clone()),
-                terms(partner, one, &agreements.deleted_with(&partner.slug, &one.id), hash),
+                terms(partner, one, &agreements.deleted_with(&partner.slug, &one.id), &hash),
             );
         }
     }

@@ -15,6 +15,7 @@ pub mod flow;
 pub mod folder;
 pub mod held;
 pub mod hours;
+pub mod keyed;
 pub mod lasting;
 pub mod listen;
 mod objects;

@@ -6,7 +6,7 @@ use super::Running;
 use affairs::{correction, supervise};
 use base::error::Faults;
 use bus::PRIORITY;
-use hub::{astray, batches, persons, statistics};
+use hub::{astray, batches, keyed, persons, statistics};
 use people::desk::notify;
 use pipeline::{backfill, collect, replay, router::Router};
 
@@ -44,7 +44,8 @@ impl Running {
         self.replays = true;
         self.keep(|hub, cancel| replay::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), cancel));
         self.keep(|hub, cancel| {
-            notify::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), hub.agreements.subscriptions(), cancel)
+            let (bus, store, keys) = (Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone());
+            notify::run(bus, store, keys, move || keyed::partners(Arc::clone(&hub)), cancel)
         });
         self.keep(batches::run);
         self.keep(|hub, cancel| {

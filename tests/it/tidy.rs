@@ -132,6 +132,7 @@ const MAY: &[(&str, &str)] = &[
     ("hub::exchange", "boxes lasting query_xml"),
     ("hub::flow", "alive"),
     ("hub::folder", "boxes exchange"),
+    ("hub::keyed", "agreed"),
     ("hub::oidc", "role"),
     ("hub::open", "alive oidc plans policies retention sandbox"),
     ("hub::parts", "tables"),

@@ -1,7 +1,8 @@
 //! Telling everybody who got a key that it was merged or split.
 //!
-//! An event of the outbox becomes one delivery for each receiver that was sent the key, under the purpose under which it
-//! got it. Ids are derived from the event: after a crash the same deliveries are published again and known by their ids.
+//! An event of the outbox becomes one delivery for each receiver that may have keys and was sent a record of the person, under the
+//! purpose of that record. Ids are derived from the event: after a crash the same deliveries are published again and known by
+//! their ids.
 
 mod holders;
 
@@ -45,10 +46,20 @@ const PAUSE: Duration = Duration::from_secs(1);
 const DONE: &str = "UPDATE identity_event SET published = 1 FROM {rows} \
      WHERE identity_event.id = value ->> 0 AND COALESCE(published = 0, FALSE)";
 
-/// The task of a running hub.
-pub async fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, subscriptions: Vec<SubscriptionId>, cancel: CancellationToken) {
+/// The task of a running hub. Who may hear of changes at all is asked for each go: another process may have newer agreements.
+pub async fn run<F>(bus: Arc<dyn Bus>, store: Store, keys: Keys, entitled: impl Fn() -> F, cancel: CancellationToken)
+where
+    F: Future<Output = Result<Vec<SubscriptionId>, Error>>,
+{
     while !cancel.is_cancelled() {
-        match tell(bus.as_ref(), &store, &keys, &subscriptions).await {
+        let go = async {
+            if !pending(&store).await? {
+                return Ok(0);
+            }
+            let subscriptions = entitled().await?;
+            tell(bus.as_ref(), &store, &keys, &subscriptions).await
+        };
+        match Box::pin(go).await {
             Ok(0) => {}
             Ok(told) => tracing::info!(deliveries = told, "receivers are told of changed person keys"),
             Err(error) => tracing::warn!(%error, "changes of person keys could not be told yet"),
@@ -66,7 +77,7 @@ pub async fn pending(store: &Store) -> Result<bool, Error> {
     Ok(!store.read(sql, &[]).await?.is_empty())
 }
 
-/// One go: the oldest events of the outbox. Answers the number of deliveries.
+/// One go: the oldest events of the outbox, to none but these subscriptions. Answers the number of deliveries.
 ///
 /// # Errors
 /// The store failed, or another router was quicker; what was not marked comes again.

@@ -1,0 +1,126 @@
+//! Which partners may hear of merges and splits. A change names person keys plain and says which records are one citizen, so it is
+//! only for those who are given such keys, or the records of persons.
+//!
+//! What a partner was given stays with it: an agreement counts also after it has ended, was narrowed or has left its file.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+use time::Date;
+
+use super::{Hub, agreed};
+use base::{
+    clock,
+    config::keys::Keys,
+    envelope::SubscriptionId,
+    govern::{Agreements, agreement::When, form::Form},
+    schema::{PersonSlot, SchemaRegistry},
+};
+use store::{Error, Store};
+
+/// Those of the partners of this hub.
+///
+/// # Errors
+/// The store failed.
+pub async fn partners(hub: Arc<Hub>) -> Result<Vec<SubscriptionId>, Error> {
+    among(&hub.agreements, &hub.registry, &hub.store, &hub.keys, clock::today()).await
+}
+
+async fn among(
+    agreements: &Agreements,
+    registry: &SchemaRegistry,
+    store: &Store,
+    keys: &Keys,
+    today: Date,
+) -> Result<Vec<SubscriptionId>, Error> {
+    let mut ever = agreed::ever(store, keys, agreements).await?;
+    let today = clock::iso_date(today);
+    ever.retain(|(_, terms)| terms["valid_from"].as_str() <= Some(today.as_str()) && entitles(terms, registry));
+    let mut partners = agreements.subscriptions();
+    partners.retain(|partner| ever.iter().any(|(slug, _)| slug == partner.as_str()));
+    Ok(partners)
+}
+
+fn entitles(terms: &Value, registry: &SchemaRegistry) -> bool {
+    let shows_key = |slot: &PersonSlot| {
+        let path = slot.object.split('/').filter(|name| !matches!(*name, "" | "*"));
+        let field = path.chain([slot.fields.key.as_str()]).collect::<Vec<_>>().join(".");
+        matches!(terms["fields"][field.as_str()].as_str().and_then(Form::parse), Some(Form::Plain | Form::Encrypted))
+    };
+    let versions = registry.iter().filter(|schema| terms["dataset"] == schema.dataset.as_str());
+    // Under an agreement for requests nothing goes out by itself.
+    let gets_persons = terms["dataset"] == "person" && terms["when"] == When::Recorded.as_str();
+    gets_persons || versions.flat_map(|schema| &schema.persons).any(shows_key)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::{Path, PathBuf};
+
+    use time::macros::date;
+
+    use super::*;
+    use base::govern::keys::GovernKeys;
+
+    fn shipped(folder: &str) -> PathBuf {
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(folder)
+    }
+
+    fn registry() -> SchemaRegistry {
+        SchemaRegistry::load(&shipped("schemas"), Arc::new(|_: &str, _: &str| Some(true))).unwrap()
+    }
+
+    fn load(folder: &Path) -> Agreements {
+        Agreements::load(folder, &GovernKeys::new([1; 32])).unwrap()
+    }
+
+    /// A partner whose one agreement holds in a year.
+    fn put(folder: &Path, slug: &str, (dataset, when, year): (&str, &str, u32), field: &str, form: &str) {
+        let text = format!(
+            "slug = \"{slug}\"\nname = \"Partner\"\n[transport]\nkind = \"mailbox\"\n[[agreement]]\nid = \"{dataset}\"\n\
+             dataset = \"{dataset}\"\nwhen = \"{when}\"\npurpose = \"p\"\nlegal_basis = \"law\"\nvalid_from = \"{year}-01-01\"\n\
+             valid_to = \"{year}-12-31\"\ndivisions = [\"22\"]\n[agreement.fields]\n\"{field}\" = \"{form}\"\n"
+        );
+        std::fs::write(folder.join(format!("{slug}.toml")), text).unwrap();
+    }
+
+    /// The bank of the payroll, the department of finance and the ministry were told too.
+    #[tokio::test]
+    async fn of_the_shipped_partners_only_the_lake_hears_of_changed_keys() {
+        let data = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(data.path()).await.unwrap(), Keys::dry_run());
+        let (agreements, registry) = (load(&shipped("config/partners")), registry());
+        let found = among(&agreements, &registry, &store, &keys, date!(2020 - 07 - 01)).await.unwrap();
+        assert_eq!(found, [SubscriptionId::new("bigdata-platform")]);
+    }
+
+    #[tokio::test]
+    async fn who_was_ever_given_person_keys_hears_of_changes_and_nobody_else() {
+        let (data, folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (store, keys, registry) = (Store::scratch(data.path()).await.unwrap(), Keys::dry_run(), registry());
+        let (payments, households) = (("assistance-payment", "recorded", 2020), ("household", "recorded", 2020));
+        for slug in ["narrowed", "removed", "gone"] {
+            put(folder.path(), slug, payments, "payee_key", "plain");
+        }
+        Box::pin(agreed::write(&store, &keys, &load(folder.path()), "hub-1")).await.unwrap();
+        std::fs::remove_file(folder.path().join("gone.toml")).unwrap();
+        put(folder.path(), "narrowed", payments, "payee_key", "hashed");
+        put(folder.path(), "removed", households, "household_key", "plain");
+        Box::pin(agreed::write(&store, &keys, &load(folder.path()), "hub-1")).await.unwrap();
+        // The ledger does not have these yet.
+        for (slug, agreement, field, form) in [
+            ("encrypted", households, "members.person_key", "encrypted"),
+            ("ended", ("assistance-payment", "recorded", 2019), "payee_key", "plain"),
+            ("persons", ("person", "recorded", 2020), "name", "plain"),
+            ("no-hashed", payments, "payee_key", "hashed"),
+            ("no-other-key", households, "household_key", "plain"),
+            ("no-not-yet", ("assistance-payment", "recorded", 2021), "payee_key", "plain"),
+            ("no-asks", ("person", "requested", 2020), "name", "plain"),
+        ] {
+            put(folder.path(), slug, agreement, field, form);
+        }
+        let found = among(&load(folder.path()), &registry, &store, &keys, date!(2020 - 07 - 01)).await.unwrap();
+        let found: Vec<&str> = found.iter().map(SubscriptionId::as_str).collect();
+        assert_eq!(found, ["encrypted", "ended", "narrowed", "persons", "removed"]);
+    }
+}
