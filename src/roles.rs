@@ -137,6 +137,9 @@ impl Running {
         if role.covers(Role::Router) {
             running.start_router().await;
         }
+        if role.covers(Role::Api) {
+            running.keep(|hub, cancel| hub.store.clone().keep_reserve(cancel));
+        }
         if role.covers(Role::Adapters) || role.covers(Role::Api) {
             running.start_http().await?;
         } else {

@@ -42,6 +42,7 @@ pub mod process;
 mod reach;
 mod register;
 pub mod reseal;
+mod reserve;
 pub mod restored;
 pub mod rights;
 mod rows;

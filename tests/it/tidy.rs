@@ -211,6 +211,7 @@ const MAY: &[(&str, &str)] = &[
     ("store::pool", "setup"),
     ("store::primary", "pool setup"),
     ("store::process", "health"),
+    ("store::reserve", "lent"),
     ("store::rows", "nul"),
     ("store::steps", "setup"),
     ("store::tx", "arg lent turns"),

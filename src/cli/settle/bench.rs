@@ -43,7 +43,9 @@ pub(in crate::cli) async fn run(global: &Global, args: &Args) -> anyhow::Result<
     };
     let store = Store::open(&url).await.map_err(|error| error.fault())?;
     store.migrate().await.map_err(|error| error.fault())?;
-    let desk = Desk::new(store.clone(), Keys::dry_run(), Arc::new(policy(global)?));
+    // The connections that a hub gives the window of hospitals, and as it has them ready.
+    store.open_reserve().await;
+    let desk = Desk::new(store.hurried(), Keys::dry_run(), Arc::new(policy(global)?));
     let load = Load {
         rate: args.rate,
         seconds: args.seconds,

@@ -154,6 +154,16 @@ async fn a_store_keeps_within_the_connections_that_it_is_given() {
     assert!(used.len() <= 4, "{used:?}");
 }
 
+/// The first callers after a start or a quiet time each waited for a new connection.
+#[tokio::test(flavor = "multi_thread")]
+async fn connections_are_open_before_somebody_waits_for_one() {
+    let store = Store::open_with(&Postgres::database().await, 24).await.unwrap();
+    store.open_reserve().await;
+    store.open_reserve().await;
+    let unused = "SELECT COUNT(*) FROM pg_stat_activity WHERE datname = current_database() AND query LIKE 'SET default_%'";
+    assert_eq!(count(&store, unused).await, 4);
+}
+
 /// With messages in GBK every start but the first failed: at the notice that the table of steps is there already.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_notice_that_is_not_utf8_fails_nothing() {
