@@ -126,7 +126,9 @@ async fn a_hub_survives_what_happens_to_nodes_of_its_broker() {
         readiness.print();
         drop(readiness);
         scene.finish().await;
-        cluster.forget(&vhost).await;
+        if round < rounds() {
+            cluster.forget(&vhost).await;
+        }
     }
     times.print();
 }
