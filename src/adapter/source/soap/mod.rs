@@ -35,6 +35,8 @@ mod markup;
 mod parts;
 mod request;
 mod service;
+#[cfg(test)]
+mod tests;
 
 use answer::{Answer, Reader, judge};
 use request::{Parameter, Template};

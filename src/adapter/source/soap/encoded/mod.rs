@@ -16,6 +16,7 @@ use crate::{
 };
 use base::error::Fault;
 
+mod maps;
 #[cfg(test)]
 mod tests;
 
@@ -87,10 +88,18 @@ fn referred<'a>(one: &'a Attribute<'_>) -> Option<&'a str> {
     }
 }
 
+/// An element whose end is yet to come.
+struct Open {
+    /// The target that it is.
+    id: Option<String>,
+    /// Where it begins in what is written.
+    from: usize,
+    is_map: bool,
+}
+
 struct Writer<'a> {
     targets: &'a Targets<'a>,
-    /// For each open element the target that it is.
-    open: Vec<Option<String>>,
+    open: Vec<Open>,
     read: usize,
     text: String,
 }
@@ -107,10 +116,7 @@ impl Writer<'_> {
                     reader.read_to_end(start.name()).map_err(|_| nowhere())?;
                 }
                 Event::Start(start) => self.begin(&start)?,
-                Event::End(end) => {
-                    self.open.pop();
-                    self.text.extend(["</", end.name().into_inner(), ">"]);
-                }
+                Event::End(end) => self.end(end.name().into_inner()),
                 Event::Eof => return Ok(()),
                 _ => self.text.push_str(text.get(before..place(&reader)).ok_or_else(nowhere)?),
             }
@@ -124,20 +130,31 @@ impl Writer<'_> {
             return Err(Fault::new(xml::DEPTH, format!("references nest deeper than {DEEPEST}")).hint("send flat records"));
         }
         let (id, targets) = (reference(start), self.targets);
-        let (attributes, content) = match &id {
-            None => (self.attributes(start), ""),
+        let (attributes, content, is_map) = match &id {
+            None => (self.attributes(start), "", maps::is_map(start)),
             // A member of a household that names the household: all of it stands around the member already.
-            Some(_) if self.open.contains(&id) => (" nil='true'".to_owned(), ""),
+            Some(_) if self.open.iter().any(|open| open.id == id) => (" nil='true'".to_owned(), "", false),
             Some(id) => {
                 let (target, content) = targets.get(id).ok_or_else(nowhere)?;
                 self.read += target.attributes_raw().len();
-                (self.attributes(target), *content)
+                (self.attributes(target), *content, maps::is_map(target))
             }
         };
-        self.text.extend(["<", start.name().into_inner(), attributes.as_str(), ">"]);
         let id = id.or_else(|| self.id_of(start));
-        self.open.push(id);
+        self.open.push(Open { id, from: self.text.len(), is_map });
+        self.text.extend(["<", start.name().into_inner(), attributes.as_str(), ">"]);
         if content.is_empty() { Ok(()) } else { self.copy(content) }
+    }
+
+    /// Writes an end tag. Now an entry of a map is whole, with its references followed, and becomes a field.
+    fn end(&mut self, name: &str) {
+        self.text.extend(["</", name, ">"]);
+        if let Some(Open { from, .. }) = self.open.pop()
+            && self.open.last().is_some_and(|around| around.is_map)
+            && let Some(field) = maps::field(&self.text[from..])
+        {
+            self.text.replace_range(from.., &field);
+        }
     }
 
     fn id_of(&self, start: &BytesStart<'_>) -> Option<String> {

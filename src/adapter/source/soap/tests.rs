@@ -1,0 +1,63 @@
+//! The files are what running services of Axis 1.4, JAX-WS RI 2.3.0 and PHP 8.2 answered, byte for byte.
+
+use serde_json::{Value, json};
+
+use super::{ObjectOptions, rows_of};
+
+/// The rows, or the code of the fault.
+fn read(options: &str, answer: &str) -> Value {
+    let options = format!("operation = 'g'\nupdated = 'updated'\n{options}").parse().unwrap();
+    match rows_of(&ObjectOptions { options, ..Default::default() }, answer.as_bytes()) {
+        Ok(rows) => rows.into_iter().map(|row| row.unwrap().data.into_json()).collect(),
+        Err(faults) => faults[0].code.to_string().into(),
+    }
+}
+
+fn elements(rows: &str) -> String {
+    format!("payload = ''\nrows = '{rows}'\n")
+}
+
+fn column(rows: &Value, name: &str) -> Value {
+    rows.as_array().unwrap().iter().map(|row| row[name].clone()).collect()
+}
+
+fn names() -> Value {
+    json!(["王𠮷䶮", "李<四>&", null])
+}
+
+#[test]
+fn encoded_answers_of_axis_and_php_are_read() {
+    let (axis, php) = (elements("pageResponse/pageReturn/rows/rows") + "code = 'code'", elements("queryResponse/return/item"));
+    for (options, full, empty) in [
+        (axis, include_str!("answers/axis.xml"), include_str!("answers/axis.empty.xml")),
+        (php, include_str!("answers/php.xml"), include_str!("answers/php.empty.xml")),
+    ] {
+        let rows = read(&options, full);
+        assert_eq!(column(&rows, "name"), names());
+        assert_eq!(column(&rows, "bank"), json!([{ "name": "农行" }, { "name": "农行" }, null]));
+        assert_eq!(read(&options, empty), json!([]));
+    }
+    let rows = read("payload = 'textResponse/textReturn'\nrows = 'D/list/r'", include_str!("answers/axis.text.xml"));
+    assert_eq!(column(&rows, "name"), json!(["王𠮷䶮", "李<四>&", ""]));
+}
+
+#[test]
+fn attachments_of_java_are_read() {
+    let rows = read(&elements("pageResponse/return/rows"), include_str!("answers/jaxws.mtom.xml"));
+    assert_eq!((column(&rows, "name"), column(&rows, "photo")), (names(), json!(["DQotLXBob3RvDQo=", "", null])));
+}
+
+/// Each row was a list of pairs, without a key or a time of change.
+#[test]
+fn the_keys_of_a_map_are_its_fields() {
+    let (options, answer) = (elements("mapsResponse/return/item"), include_str!("answers/php.maps.xml"));
+    let rows = read(&options, answer);
+    assert_eq!(column(&rows, "name"), names());
+    assert_eq!(rows[1], json!({ "no": "2", "name": "李<四>&", "updated": "2017-07-03 09:00:01", "bank": { "name": "农行" } }));
+    assert_eq!(read(&options, &answer.replace(">no<", ">0 &lt;<"))[0]["_x0030__x0020__x003C_"], "1");
+    assert_eq!(read(&options, &answer.replace(">no<", "><"))[0]["item"], json!({ "key": "", "value": "1" }));
+    assert_eq!(read(&options, &answer.replace("ns2:Map", "ns2:Pairs"))[0]["item"][0], json!({ "key": "no", "value": "1" }));
+    let rows =
+        read(&(elements("mapsResponse/mapsReturn/rows/multiRef") + "code = 'code'"), include_str!("answers/axis.maps.xml"));
+    assert_eq!((column(&rows, "姓名"), column(&rows, "SUM_x0028_JE_x0029_")), (names(), json!(["480.10", null, null])));
+}
