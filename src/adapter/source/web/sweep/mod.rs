@@ -252,8 +252,10 @@ impl<P: Pages> Source for Sweep<P> {
     }
 }
 
+/// Also the text of an element with attributes.
 fn scalar(value: Option<&Value>) -> Option<String> {
-    match value? {
+    let value = value?;
+    match value.get("#text").unwrap_or(value) {
         Value::String(text) if !text.trim().is_empty() => Some(text.clone()),
         Value::Number(number) => Some(number.to_string()),
         _ => None,

@@ -9,7 +9,7 @@ use std::{
 use async_trait::async_trait;
 use serde_json::json;
 
-use super::{Mark, Next, Page, Pages, Sweep};
+use super::{Mark, Next, Page, Pages, Pass, Sweep};
 use crate::{
     load::Loads,
     source::{
@@ -152,4 +152,15 @@ async fn an_end_is_asked_for_again_only_before_the_position_moves() {
         position.0["since"] = json!("2017-07-03 08:00:00");
         assert_eq!([quiet, empty, calls(&mut sweep, &mut position).await], expected, "{cursor}, {rows}");
     }
+}
+
+/// In the style `wrapped` Axis tells the type of each field of a `List`, and no row had a key or a time of change.
+#[test]
+fn key_and_time_may_have_attributes() {
+    let typed = |text: &str| json!({ "@type": "xsd:string", "#text": text });
+    let row = |no: serde_json::Value| (0, Ok(json!({ "no": no, "at": typed("2017-07-03 09:00:00") })));
+    let mut pass = Pass::default();
+    sweep(false, busy(0, 0..0, false)).sort_in(&mut pass, vec![row(typed("7")), row(json!({ "@type": "xsd:string" }))]);
+    let read: Vec<_> = pass.rows.values().map(|item| (item.key.as_str(), item.units.is_some())).collect();
+    assert_eq!((read, pass.bad.len()), (vec![("7", true)], 1));
 }
