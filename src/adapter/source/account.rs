@@ -6,7 +6,10 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, PoisonError},
+    sync::{
+        Arc, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -31,7 +34,7 @@ const OF_REQUESTS: &[u64] = &[1, 5, 15];
 type Refusal = fn(&Fault) -> bool;
 
 /// For the whole process: a source is made anew for each try to read it again, and whenever an adapter changes.
-static ACCOUNTS: std::sync::Mutex<BTreeMap<String, Arc<Mutex<Last>>>> = std::sync::Mutex::new(BTreeMap::new());
+static ACCOUNTS: std::sync::Mutex<BTreeMap<String, Arc<Known>>> = std::sync::Mutex::new(BTreeMap::new());
 
 tokio::task_local! {
     /// When somebody asked for the turn that this task is in.
@@ -46,6 +49,13 @@ pub(crate) fn in_turn<F: Future>(asked: Option<Instant>, turn: F) -> TaskLocalFu
 /// Whether somebody asked for the turn that this task is in, and did so after that moment.
 pub(super) fn is_asked_after(moment: Instant) -> bool {
     ASKED.try_with(|asked| *asked > Some(moment)).unwrap_or_default()
+}
+
+/// What this process knows of an account.
+#[derive(Default)]
+struct Known {
+    last: Mutex<Last>,
+    has_worked: AtomicBool,
 }
 
 /// How the last login went.
@@ -74,7 +84,7 @@ impl Refused {
 /// One user of one server, with one password or key.
 #[derive(Clone)]
 pub(super) struct Account {
-    last: Arc<Mutex<Last>>,
+    known: Arc<Known>,
     user: Arc<str>,
     is_refusal: Refusal,
     waits: &'static [u64],
@@ -84,8 +94,8 @@ impl Account {
     /// `user` is named in faults, unless it is empty. `login` is where and with what it logs in: a corrected one is tried at once.
     pub(super) fn new(user: &str, login: &[&str], is_refusal: Refusal) -> Self {
         let name = hex::encode(Sha256::digest(format!("{user:?} {login:?}")));
-        let last = Arc::clone(ACCOUNTS.lock().unwrap_or_else(PoisonError::into_inner).entry(name).or_default());
-        Self { last, user: user.into(), is_refusal, waits: OF_PASSWORD }
+        let known = Arc::clone(ACCOUNTS.lock().unwrap_or_else(PoisonError::into_inner).entry(name).or_default());
+        Self { known, user: user.into(), is_refusal, waits: OF_PASSWORD }
     }
 
     /// Of an object that sends its password or token with each request; any change of the options may be the cure. Each object counts
@@ -99,9 +109,19 @@ impl Account {
         Self { waits: OF_KEY, ..self }
     }
 
+    /// The server has answered a request with this login.
+    pub(super) fn note_worked(&self) {
+        self.known.has_worked.store(true, Ordering::Relaxed);
+    }
+
+    /// Then it is not mistyped. It may still have been changed on the server since.
+    pub(super) fn has_worked(&self) -> bool {
+        self.known.has_worked.load(Ordering::Relaxed)
+    }
+
     /// Logs in, unless the last refusal still holds. `login` has a time limit of its own.
     pub(super) async fn log_in<T>(&self, login: BoxFuture<'_, Result<T, Error>>) -> Result<T, Error> {
-        let last = self.last.lock().await;
+        let last = self.known.last.lock().await;
         if let Last::Refused(refused) = &*last
             && refused.holds()
         {
@@ -121,7 +141,7 @@ impl Account {
         };
         let mut last = match turn {
             Some(last) => last,
-            None => self.last.lock().await,
+            None => self.known.last.lock().await,
         };
         let before = match &*last {
             // Logins that were under way together count as one.
@@ -167,7 +187,7 @@ mod tests {
     }
 
     async fn let_the_wait_pass(account: &Account) {
-        if let Last::Refused(refused) = &mut *account.last.lock().await {
+        if let Last::Refused(refused) = &mut *account.known.last.lock().await {
             refused.wait = Duration::ZERO;
         }
     }

@@ -163,6 +163,8 @@ async fn what_passes_is_tried_again() {
     let place = Place::new().await;
     let (service, source) = start().await;
     fill(&service, 1);
+    // Once the password has worked, a fault of the server is taken at its word.
+    place.open(&source, QUERY).unwrap().glance(1).await.unwrap();
     *service.first.lock().unwrap() = vec![
         (500, fault("Server")),
         (503, String::new()),
@@ -181,6 +183,7 @@ async fn what_lasts_is_refused_at_once_with_its_code() {
     let coded = |code: &str| envelope(&format!("<![CDATA[{}]]>", document(code, 0, "")));
     let cases = [
         (500, fault("Client"), "CH-3460", true),
+        (500, fault("Server"), "CH-3460", true),
         (500, format!("--b\r\n\r\n{}\r\n--b--", fault("Client")), "CH-3460", true),
         (200, coded("20001"), "CH-3461", true),
         (200, coded("王建国"), "CH-3461", true),
@@ -219,6 +222,26 @@ async fn what_lasts_is_refused_at_once_with_its_code() {
         *service.first.lock().unwrap() = vec![(500, fault("Client"))];
         assert!(place.open(&source, QUERY).unwrap().read(&Position::default(), 9).await.is_err());
         assert_eq!(service.calls.load(Ordering::SeqCst), calls);
+    }
+}
+
+/// A code for no data kept new rows back for a quarter of an hour, and a password that had expired was tried five times at once.
+#[tokio::test]
+async fn with_denied_only_what_it_names_waits() {
+    let place = Place::new().await;
+    let (service, source) = start().await;
+    fill(&service, 1);
+    let mut soap = place.open(&source, &format!("{QUERY}\ndenied = ['王建国']")).unwrap();
+    let no_data = envelope(&format!("<![CDATA[{}]]>", document("20001", 0, "")));
+    *service.first.lock().unwrap() = vec![(500, fault("Server").replace("王建国", "busy")), (200, no_data)];
+    assert!(soap.read(&Position::default(), 9).await.is_err());
+    assert_eq!(soap.read(&Position::default(), 9).await.unwrap().rows.len(), 1);
+    *service.first.lock().unwrap() = vec![(500, fault("Server"))];
+    service.calls.store(0, Ordering::SeqCst);
+    for _ in 0..2 {
+        let refusal = soap.read(&Position::default(), 9).await.unwrap_err().to_string();
+        assert!(refusal.contains("refused the login") && !refusal.contains("王建国"), "{refusal}");
+        assert_eq!(service.calls.load(Ordering::SeqCst), 1);
     }
 }
 

@@ -7,9 +7,12 @@ use super::{
     elements::{Elements, is_row},
     encoded::literal,
 };
-use crate::decode::{
-    options,
-    xml::{self, Document, Rules},
+use crate::{
+    decode::{
+        options,
+        xml::{self, Document, Rules},
+    },
+    source::web::client::DENIED,
 };
 use base::error::Fault;
 
@@ -94,7 +97,7 @@ impl Reader {
     fn text(&self, bytes: &[u8], payload: &[String], rules: &Rules) -> Result<Answer, Fault> {
         let body = self.body(bytes)?;
         if let Some(fault) = body.get("Fault") {
-            return Ok(soap_fault(fault));
+            return Ok(soap_fault(&self.operation, fault));
         }
         let text = match below(&body, payload).map(text_of) {
             Some(Value::String(text)) => text.trim_start(),
@@ -106,7 +109,7 @@ impl Reader {
             Err(fault) if fault.code == xml::PATH => {
                 let document = xml::document(text.as_bytes(), &rules.clone().in_answer());
                 let Ok(document) = document else { return Err(fault) };
-                if self.says_empty(&document, text) { Ok(Answer::Document(document)) } else { self.busy(&document).ok_or(fault) }
+                if self.says_empty(&document, text) { Ok(Answer::Document(document)) } else { self.named(&document).ok_or(fault) }
             }
             document => document.map(Answer::Document),
         }
@@ -120,10 +123,10 @@ impl Reader {
         };
         let body = self.body(bytes).unwrap_or_default();
         if let Some(fault) = body.get("Fault") {
-            return Ok(soap_fault(fault));
+            return Ok(soap_fault(&self.operation, fault));
         }
         let document = document?;
-        match self.busy(&document) {
+        match self.named(&document) {
             Some(answer) => Ok(answer),
             None => elements.without_rows(document, &body),
         }
@@ -138,11 +141,11 @@ impl Reader {
             && ends.filter(|end| *end == name.as_str()).count() < 2
     }
 
-    /// A busy service is asked again whatever stands in place of its rows. Other codes count only in a known structure: they may be
+    /// Codes of `busy` and `denied` count whatever stands in place of the rows. Others only in a known structure: they may be
     /// a column of rows under another name, and a refusal may pass for the end of the pages.
-    fn busy(&self, document: &Document) -> Option<Answer> {
+    fn named(&self, document: &Document) -> Option<Answer> {
         let (lasting, fault) = judge(&self.operation, document)?;
-        (!lasting).then_some(Answer::Fault { lasting, fault })
+        (!lasting || fault.code == DENIED).then_some(Answer::Fault { lasting, fault })
     }
 }
 
@@ -155,6 +158,9 @@ pub(super) fn judge(operation: &Operation, document: &Document) -> Option<(bool,
     };
     if operation.good.iter().chain(&operation.empty).any(|good| good == code) {
         return None;
+    }
+    if operation.denied.iter().flatten().any(|one| one == code) {
+        return Some((true, denial()));
     }
     // A code is short and plain; what a service puts there instead may be anything.
     let plain = code.len() <= 12 && code.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-' || c == b'_');
@@ -183,11 +189,22 @@ fn shape() -> Fault {
     fault.hint("compare `payload` with an answer of the service; if the rows are elements of it, set `payload = \"\"`")
 }
 
+fn denial() -> Fault {
+    Fault::new(DENIED, "the service refused the login").hint("check user and password, and that the account is not locked")
+}
+
 /// A fault by its code; its text may hold anything and stays here.
-fn soap_fault(fault: &Value) -> Answer {
+fn soap_fault(operation: &Operation, fault: &Value) -> Answer {
     let code = fault.get("faultcode").or_else(|| fault.get("Code")?.get("Value")).map(text_of).and_then(Value::as_str);
     let code = code.unwrap_or_default().trim();
-    let local = code.rsplit(':').next().unwrap_or_default().split('.').next().unwrap_or_default();
+    let code = code.rsplit(':').next().unwrap_or_default();
+    let text = fault.get("faultstring").or_else(|| fault.get("Reason")?.get("Text")).map(text_of).and_then(Value::as_str);
+    // A number, such as the return code `1`, is part of too many texts.
+    let is_said = |one: &str| one.chars().any(char::is_alphabetic) && text.is_some_and(|text| text.contains(one));
+    if operation.denied.iter().flatten().any(|one| (!code.is_empty() && one == code) || is_said(one.as_str())) {
+        return Answer::Fault { lasting: true, fault: denial() };
+    }
+    let local = code.split('.').next().unwrap_or_default();
     let known =
         ["Client", "Sender", "VersionMismatch", "MustUnderstand", "Server", "Receiver"].into_iter().find(|name| *name == local);
     let lasting = matches!(known, Some("Client" | "Sender" | "VersionMismatch" | "MustUnderstand"));

@@ -84,6 +84,7 @@ struct Operation {
     busy: Vec<String>,
     #[serde(default)]
     empty: Vec<String>,
+    denied: Option<Vec<String>>,
     total: Option<String>,
     updated: String,
     since_start: Option<String>,
@@ -108,7 +109,7 @@ fn first_page() -> u64 {
 /// the namespace), `timeout` (`60s`), `token`, `token_header`, `parameters` (of every operation). Object options:
 /// `operation`, `action`, `parameters` (`{ name, value }` with `{page}`, `{size}`, `{since}`), `payload` (path below the body
 /// to the text that is the document; empty if the rows are elements), `rows`, `lists`, `code`, `good` (`00000`), `busy`,
-/// `empty`, `total`, `updated`, `since_start`, `page_size` (100), `first_page` (1), `overlap` (`5m`).
+/// `empty`, `denied`, `total`, `updated`, `since_start`, `page_size` (100), `first_page` (1), `overlap` (`5m`).
 ///
 /// # Errors
 /// Every unknown or wrong option.
@@ -132,8 +133,12 @@ pub fn open(system: &System, source: &toml::Table, objects: &[ObjectOptions]) ->
         let (true, Ok(template), Ok(reader)) = (faults.is_empty(), template, reader) else { return Err(faults) };
         let plan = Plan { loads, ..plan(system, object, &operation, overlap) };
         let has_login = given.token.is_some() || url.password().is_some() || may_log_in(&given.parameters, &operation.parameters);
-        let account = has_login.then(|| Account::of_requests(source, object, may_be_of_password));
-        let service = Service { url: url.clone(), client: client.clone(), template, reader: Arc::new(reader), operation };
+        let account = match &operation.denied {
+            Some(denied) => (has_login || !denied.is_empty()).then(|| Account::of_requests(source, object, is_denial)),
+            None => has_login.then(|| Account::of_requests(source, object, may_be_of_password)),
+        };
+        let (reader, doubted) = (Arc::new(reader), account.clone().filter(|_| operation.denied.is_none()));
+        let service = Service { url: url.clone(), client: client.clone(), template, reader, operation, doubted };
         Ok(Sweep::new(plan, service).with_account(account))
     })?;
     Ok(made.into_iter().map(|(name, source)| (name, Box::new(source) as Box<dyn Source>)).collect())
@@ -144,7 +149,8 @@ fn may_log_in(of_source: &[Parameter], of_object: &[Parameter]) -> bool {
     of_source.iter().chain(of_object).any(Parameter::is_fixed)
 }
 
-/// A password is a parameter like any other, and each service has its own code for a wrong one.
+/// A password is a parameter like any other, and each service has its own code for a wrong one. Where `denied` does not tell it, a wait
+/// in vain costs minutes and a locked account days. That the password has worked proves nothing here: it may have expired since.
 fn may_be_of_password(refusal: &Fault) -> bool {
     is_denial(refusal) || [SOAP_FAULT, RETURN_CODE].contains(&refusal.code)
 }

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use url::Url;
 
 use super::{
-    Operation,
+    Operation, SOAP_FAULT,
     answer::{Answer, Reader, judge},
     parts,
     request::Template,
@@ -15,6 +15,7 @@ use crate::{
     decode::{BadRow, Decoded, xml::Document},
     source::{
         Error, UNREACHABLE,
+        account::Account,
         web::{
             client::{Ask, Client, Verdict, too_large},
             sweep::{Mark, Next, Page, PageRow, Pages},
@@ -31,6 +32,8 @@ pub(super) struct Service {
     pub(super) template: Template,
     pub(super) reader: Arc<Reader>,
     pub(super) operation: Operation,
+    /// The login, where the adapter does not say how it is refused.
+    pub(super) doubted: Option<Account>,
 }
 
 #[async_trait]
@@ -71,9 +74,7 @@ impl Service {
         let Some(bytes) = bytes else { return Verdict::Done(Ok(Page::Spoiled(vec![too_large()]))) };
         let document = match parts::envelope(content_type, &bytes).and_then(|envelope| self.reader.read(&envelope)) {
             Ok(Answer::Document(document)) if status == 200 => document,
-            Ok(Answer::Fault { lasting, fault }) => {
-                return if lasting { Verdict::Lasting(fault) } else { Verdict::Passing(fault) };
-            }
+            Ok(Answer::Fault { lasting, fault }) => return if lasting { Verdict::Lasting(fault) } else { self.passing(fault) },
             Ok(Answer::Blank(fault)) if status == 200 => return Verdict::Done(Err(fault)),
             Err(fault) if status == 200 => return Verdict::Done(Ok(Page::Spoiled(vec![fault]))),
             _ => return Verdict::Passing(Fault::new(UNREACHABLE, "the server failed")),
@@ -81,8 +82,22 @@ impl Service {
         match judge(&self.operation, &document) {
             Some((true, fault)) => Verdict::Lasting(fault),
             Some((false, fault)) => Verdict::Passing(fault),
-            None => Verdict::Done(Ok(self.page_of(document))),
+            None => {
+                if let Some(account) = &self.doubted {
+                    account.note_worked();
+                }
+                Verdict::Done(Ok(self.page_of(document)))
+            }
         }
+    }
+
+    /// Axis, JAX-WS and PHP blame themselves for whatever an operation throws, also for a wrong password. Five tries of a mistyped one
+    /// would lock the account within seconds.
+    fn passing(&self, fault: Fault) -> Verdict<Heard> {
+        if fault.code == SOAP_FAULT && self.doubted.as_ref().is_some_and(|account| !account.has_worked()) {
+            return Verdict::Lasting(fault.hint("check the password, which has not worked yet; else ask the service's operator"));
+        }
+        Verdict::Passing(fault)
     }
 
     fn page_of(&self, document: Document) -> Page {

@@ -1,4 +1,4 @@
-//! The files are what running services of Axis 1.4, JAX-WS RI 2.3.0 and PHP 8.2 answered, byte for byte.
+//! The files are what running services of Axis 1.4, JAX-WS RI 2.3.0 and PHP 8.2 answered, but for the name of the host.
 
 use serde_json::{Value, json};
 
@@ -60,4 +60,20 @@ fn the_keys_of_a_map_are_its_fields() {
     let rows =
         read(&(elements("mapsResponse/mapsReturn/rows/multiRef") + "code = 'code'"), include_str!("answers/axis.maps.xml"));
     assert_eq!((column(&rows, "姓名"), column(&rows, "SUM_x0028_JE_x0029_")), (names(), json!(["480.10", null, null])));
+}
+
+/// None of these servers blames the request for a wrong password.
+#[test]
+fn denied_names_the_refusal_of_a_login() {
+    let (axis, php) = (include_str!("answers/axis.fault.xml"), include_str!("answers/php.fault.xml"));
+    for form in ["payload = ''", ""] {
+        let code = |denied: &str, answer: &str| read(&format!("{form}\nrows = 'D/list/r'\ndenied = [{denied}]"), answer);
+        for answer in [axis, php, include_str!("answers/jaxws.mtom-fault.xml")] {
+            assert_eq!(code("'密码'", answer), "CH-3464");
+            assert_eq!(code("'停用', '', 'invoke', '1'", &answer.replace("错误", "1")), "CH-3460");
+        }
+        assert_eq!(code("'AUTH_FAILED'", php), "CH-3464");
+    }
+    let bare = "<Envelope><Body><gResponse><return><![CDATA[<D><code>7</code></D>]]></return></gResponse></Body></Envelope>";
+    assert_eq!(read("rows = 'D/list/r'\ncode = 'code'\ndenied = ['7']", bare), "CH-3464");
 }

@@ -6,13 +6,19 @@ use url::Url;
 
 use super::token::Grant;
 use crate::{decode::options, source::Error};
-use base::{error::Fault, servers};
+use base::{
+    error::{Code, Fault},
+    servers,
+};
 
 mod line;
 mod pause;
 mod silence;
 
 pub use line::{Ask, BODY_LIMIT, Line, Reader, Reply, Token, Verdict, of_no_use, too_large};
+
+/// The answer is one that the adapter names as the refusal of its login.
+pub const DENIED: Code = Code::new(3464);
 
 /// How the client shows who it is.
 #[derive(Clone)]
@@ -71,7 +77,7 @@ impl Client {
 
 /// Whether the server, or a proxy before it, does not let the hub in, whatever it asks for.
 pub fn is_denial(fault: &Fault) -> bool {
-    [super::token::REFUSED, super::token::UNUSABLE].contains(&fault.code)
+    [DENIED, super::token::REFUSED, super::token::UNUSABLE].contains(&fault.code)
         || [401, 403, 407].into_iter().any(|status| of_no_use(status).message == fault.message)
 }
 
