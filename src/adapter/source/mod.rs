@@ -145,12 +145,12 @@ pub fn open(
     objects: &[ObjectOptions],
     context: &SourceContext,
 ) -> Result<Sources, Vec<Fault>> {
-    let source = secrets::resolve(source, &context.env)?;
+    let (written, source) = (source, secrets::resolve(source, &context.env)?);
     match source.get("kind").and_then(toml::Value::as_str).unwrap_or_default() {
         "sql" => sql::open(system, &source, objects),
         "file" => file::open(system, &source, objects, context),
         "http_pull" => http_pull::open(system, &source, objects, &context.env),
-        "soap" => soap::open(system, &source, objects),
+        "soap" => soap::open(system, &source, objects, written),
         "http_push" => http_push::open(system, &source, objects, context).map(|_| Vec::new()),
         other => Err(vec![options::unknown(UNKNOWN_KIND, "source kind", other, &KINDS)]),
     }

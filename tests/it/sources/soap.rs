@@ -163,8 +163,6 @@ async fn what_passes_is_tried_again() {
     let place = Place::new().await;
     let (service, source) = start().await;
     fill(&service, 1);
-    // Once the password has worked, a fault of the server is taken at its word.
-    place.open(&source, QUERY).unwrap().glance(1).await.unwrap();
     *service.first.lock().unwrap() = vec![
         (500, fault("Server")),
         (503, String::new()),
@@ -183,7 +181,6 @@ async fn what_lasts_is_refused_at_once_with_its_code() {
     let coded = |code: &str| envelope(&format!("<![CDATA[{}]]>", document(code, 0, "")));
     let cases = [
         (500, fault("Client"), "CH-3460", true),
-        (500, fault("Server"), "CH-3460", true),
         (500, format!("--b\r\n\r\n{}\r\n--b--", fault("Client")), "CH-3460", true),
         (200, coded("20001"), "CH-3461", true),
         (200, coded("王建国"), "CH-3461", true),
@@ -223,6 +220,31 @@ async fn what_lasts_is_refused_at_once_with_its_code() {
         assert!(place.open(&source, QUERY).unwrap().read(&Position::default(), 9).await.is_err());
         assert_eq!(service.calls.load(Ordering::SeqCst), calls);
     }
+}
+
+/// A mistyped password was tried five times at once. A fixed value that is no secret does not wait: `what_passes_is_tried_again`.
+#[tokio::test]
+async fn a_fault_of_the_server_waits_until_a_secret_has_worked() {
+    let mut place = Place::new().await;
+    place.context.env.insert("SOAP_WORD".to_owned(), "x".to_owned());
+    for secret in ["name = 'arg1', value = '${SOAP_WORD}'", "name = 'userPwd', value = 'x'"] {
+        let (service, source) = start().await;
+        fill(&service, 1);
+        let mut soap = place.open(&source.replace("}]", &format!("}}, {{ {secret} }}]")), QUERY).unwrap();
+        *service.first.lock().unwrap() = vec![(500, fault("Server"))];
+        for _ in 0..2 {
+            let refusal = soap.read(&Position::default(), 9).await.unwrap_err().to_string();
+            assert!(refusal.contains("has not worked yet") && service.calls.load(Ordering::SeqCst) == 1, "{refusal}");
+        }
+    }
+    let (service, source) = start().await;
+    fill(&service, 1);
+    let mut soap = place.open(&format!("{source}\ntoken = 'x'"), QUERY).unwrap();
+    *service.first.lock().unwrap() = vec![(500, fault("Server"))];
+    assert!(soap.glance(1).await.is_err());
+    soap.glance(1).await.unwrap();
+    *service.first.lock().unwrap() = vec![(500, fault("Server"))];
+    assert_eq!(soap.read(&Position::default(), 9).await.unwrap().rows.len(), 1);
 }
 
 /// A code for no data kept new rows back for a quarter of an hour, and a password that had expired was tried five times at once.

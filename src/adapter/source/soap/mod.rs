@@ -110,10 +110,16 @@ fn first_page() -> u64 {
 /// `operation`, `action`, `parameters` (`{ name, value }` with `{page}`, `{size}`, `{since}`), `payload` (path below the body
 /// to the text that is the document; empty if the rows are elements), `rows`, `lists`, `code`, `good` (`00000`), `busy`,
 /// `empty`, `denied`, `total`, `updated`, `since_start`, `page_size` (100), `first_page` (1), `overlap` (`5m`).
+/// `written` is `source` before its secrets were filled in.
 ///
 /// # Errors
 /// Every unknown or wrong option.
-pub fn open(system: &System, source: &toml::Table, objects: &[ObjectOptions]) -> Result<Sources, Vec<Fault>> {
+pub fn open(
+    system: &System,
+    source: &toml::Table,
+    objects: &[ObjectOptions],
+    written: &toml::Table,
+) -> Result<Sources, Vec<Fault>> {
     let given: Options = source_options(source)?;
     let mut faults = Vec::new();
     let url = address("url", &given.url).map_err(|fault| faults.push(fault));
@@ -132,21 +138,22 @@ pub fn open(system: &System, source: &toml::Table, objects: &[ObjectOptions]) ->
         let reader = Reader::new(&operation).map_err(|more| faults.extend(more));
         let (true, Ok(template), Ok(reader)) = (faults.is_empty(), template, reader) else { return Err(faults) };
         let plan = Plan { loads, ..plan(system, object, &operation, overlap) };
-        let has_login = given.token.is_some() || url.password().is_some() || may_log_in(&given.parameters, &operation.parameters);
+        let has_parameter = |is: fn(&Parameter) -> bool| given.parameters.iter().chain(&operation.parameters).any(is);
+        let has_key = given.token.is_some() || url.password().is_some();
+        // Any fixed value may be a password. Without one there is no account to lock, and no reason to let records wait.
+        let has_login = has_key || has_parameter(Parameter::is_fixed);
+        // Most faults of a server are its own: a fixed value that may as well be a district is too little to wait after them.
+        let has_secret =
+            has_key || has_parameter(Parameter::is_password) || source.get("parameters") != written.get("parameters");
         let account = match &operation.denied {
             Some(denied) => (has_login || !denied.is_empty()).then(|| Account::of_requests(source, object, is_denial)),
             None => has_login.then(|| Account::of_requests(source, object, may_be_of_password)),
         };
-        let (reader, doubted) = (Arc::new(reader), account.clone().filter(|_| operation.denied.is_none()));
+        let (reader, doubted) = (Arc::new(reader), account.clone().filter(|_| has_secret && operation.denied.is_none()));
         let service = Service { url: url.clone(), client: client.clone(), template, reader, operation, doubted };
         Ok(Sweep::new(plan, service).with_account(account))
     })?;
     Ok(made.into_iter().map(|(name, source)| (name, Box::new(source) as Box<dyn Source>)).collect())
-}
-
-/// Any fixed value may be a password. Without one there is no account to lock, and no reason to let records wait.
-fn may_log_in(of_source: &[Parameter], of_object: &[Parameter]) -> bool {
-    of_source.iter().chain(of_object).any(Parameter::is_fixed)
 }
 
 /// A password is a parameter like any other, and each service has its own code for a wrong one. Where `denied` does not tell it, a wait

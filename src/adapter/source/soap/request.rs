@@ -21,6 +21,12 @@ impl Parameter {
     pub(super) fn is_fixed(&self) -> bool {
         !self.value.is_empty() && places(&self.value).next().is_none()
     }
+
+    /// Whether it is fixed, and named like a password.
+    pub(super) fn is_password(&self) -> bool {
+        let name = self.name.to_lowercase();
+        self.is_fixed() && (name.contains("pass") || name.contains("pwd"))
+    }
 }
 
 /// What `{…}` may stand for.

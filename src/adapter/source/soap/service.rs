@@ -32,7 +32,7 @@ pub(super) struct Service {
     pub(super) template: Template,
     pub(super) reader: Arc<Reader>,
     pub(super) operation: Operation,
-    /// The login, where the adapter does not say how it is refused.
+    /// The login, where it has a secret and the adapter does not say how it is refused.
     pub(super) doubted: Option<Account>,
 }
 
