@@ -23,9 +23,9 @@ use map::{MapContext, MapRuntime, Mapped, Mapper, PROGRAM_CRASHED, PROGRAM_RUNAW
 use pipeline::router;
 
 /// Functions that cannot fail.
-const SAFE: [&str; 5] = ["blank", "hmac", "mask", "nfkc", "unnamed"];
+const SAFE: [&str; 7] = ["blank", "clear_numbers", "clear_numbers_of_name", "hmac", "mask", "nfkc", "unnamed"];
 /// Functions whose result is a good value of the same kind.
-const FIXED: [&str; 15] = [
+const FIXED: [&str; 16] = [
     "resident_id",
     "resident_id_upgrade",
     "uscc",
@@ -39,6 +39,7 @@ const FIXED: [&str; 15] = [
     "yyyymm",
     "yuan",
     "nfkc",
+    "clear_numbers",
     "division",
     "division_anywhere",
 ];
@@ -52,6 +53,7 @@ static CALLS: LazyLock<Vec<(String, Mapper)>> = LazyLock::new(|| {
         calls.insert(name.to_owned(), format!("{name}(v)"));
     }
     calls.insert("division_anywhere".to_owned(), "division(v, foreign: true)".to_owned());
+    calls.insert("clear_numbers_of_name".to_owned(), "clear_numbers(v, name: true)".to_owned());
     calls.insert("township".to_owned(), "township(.county, v)".to_owned());
     calls.insert("township_of".to_owned(), "township(v, .county)".to_owned());
     calls.extend(LISTS.into_iter().map(|list| (format!("code_{list}"), format!("code(\"{list}\", v)"))));
@@ -201,5 +203,6 @@ mod tests {
         assert_eq!(of("yuan", json!({ "bytes": STANDARD.encode("1,480.5") })), json!(["1480.50", null]));
         assert_eq!(of("mobile", json!({ "bytes": STANDARD.encode(b"\xff\xfe") }))[0], "");
         assert_eq!(of("nfkc", json!({ "v": "Ａ" })), json!(["A", null]));
+        assert_eq!(of("clear_numbers_of_name", json!({ "v": "王芳13904310007" })), json!(["王芳", null]));
     }
 }

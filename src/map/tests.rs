@@ -115,6 +115,8 @@ fn functions_do_what_they_say() {
         (r"nfkc(.x)", json!(null), json!("")),
         (r"mojibake_repair!(.x)", json!("¼ªÁÖÊ¡"), json!("吉林省")),
         (r"mask(.x)", json!("220105198003150042"), json!("220105********0042")),
+        (r"clear_numbers(.x)", json!("王芳(13904310007)"), json!("王芳(***)")),
+        (r"clear_numbers(.x, name: true)", json!("王芳(13904310007)"), json!("王芳")),
         (r"blank(.x)", json!("  "), json!(true)),
         (r"blank(.missing)", json!("  "), json!(true)),
         (r"unnamed(.x)", json!("无名男尸"), json!(true)),
@@ -132,7 +134,7 @@ fn functions_do_what_they_say() {
     for (expression, value, expected) in cases {
         assert_eq!(eval(expression, json!({"x": value})).unwrap(), expected, "{expression}");
     }
-    assert_eq!(functions::catalogue().len(), 27);
+    assert_eq!(functions::catalogue().len(), 28);
 }
 
 #[test]
@@ -181,7 +183,7 @@ fn every_hub_function_keeps_values_out_of_its_errors() {
             "township" => "township!(\"220171\", .x)".to_owned(),
             _ => format!("{name}!(.x)"),
         };
-        if matches!(name, "nfkc" | "mask" | "hmac" | "blank" | "unnamed") {
+        if matches!(name, "nfkc" | "mask" | "hmac" | "blank" | "unnamed" | "clear_numbers") {
             continue;
         }
         for value in [json!(secret), json!([secret]), json!({"a": secret}), json!(null), json!(true)] {

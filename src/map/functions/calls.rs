@@ -106,9 +106,9 @@ impl FunctionExpression for UnaryCall {
 }
 
 #[derive(Debug, Clone)]
-struct PlainCall {
-    value: Box<dyn Expression>,
-    plain: Plain,
+pub(super) struct PlainCall {
+    pub(super) value: Box<dyn Expression>,
+    pub(super) plain: Plain,
 }
 
 impl FunctionExpression for PlainCall {

@@ -1,4 +1,4 @@
-//! The functions with a second argument: `code`, `division` and `township`.
+//! The functions with a second argument: `clear_numbers`, `code`, `division` and `township`.
 
 use std::sync::Arc;
 
@@ -7,14 +7,23 @@ use vrl::{
     diagnostic::Label,
 };
 
-use super::calls::{Form, HubFunction, UnaryCall, not_text, with_text};
+use super::{
+    Plain,
+    calls::{Form, HubFunction, PlainCall, UnaryCall, not_text, with_text},
+    numbers,
+};
 use crate::MapContext;
 use base::domain::{
     codes::{CodeList, CodeLists},
     division,
 };
 
-pub(super) const LOOKUPS: [HubFunction; 3] = [
+pub(super) const LOOKUPS: [HubFunction; 4] = [
+    HubFunction {
+        name: "clear_numbers",
+        usage: "Text with `***` for identity, account and telephone numbers; `name: true` takes them out of a name.",
+        form: Form::Lookup(CLEAR_NUMBERS, compile_clear_numbers),
+    },
     HubFunction {
         name: "code",
         usage: "The canonical code of a source value, by a table of the adapter or a code list of the hub.",
@@ -31,6 +40,18 @@ pub(super) const LOOKUPS: [HubFunction; 3] = [
         form: Form::Lookup(TOWNSHIP, compile_township),
     },
 ];
+
+const CLEAR_NUMBERS: &[Parameter] = &[
+    Parameter::required("value", kind::ANY, "Free text."),
+    Parameter::optional("name", kind::BOOLEAN, "It is a name, in which nothing stands for a number; a literal."),
+];
+
+/// `clear_numbers(value, name: false)`.
+fn compile_clear_numbers(state: &TypeState, _: &mut FunctionCompileContext, arguments: ArgumentList) -> Compiled {
+    let is_name = arguments.optional_literal("name", state)? == Some(Value::Boolean(true));
+    let call = if is_name { numbers::in_name } else { numbers::in_text };
+    Ok(PlainCall { value: arguments.required("value"), plain: Plain::Text(call) }.as_expr())
+}
 
 const CODE: &[Parameter] = &[
     Parameter::required("list", kind::BYTES, "Name of the list, as a literal."),

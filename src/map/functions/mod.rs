@@ -10,6 +10,7 @@ use vrl::compiler::prelude::Function;
 
 mod calls;
 mod lookups;
+mod numbers;
 
 use base::{
     clock,

@@ -1,0 +1,226 @@
+//! Numbers of persons in free text that partners get: `clear_numbers`.
+//!
+//! The log's `blank_numbers` would not do: a log can spare every long figure, a report needs its amounts and codes.
+
+use base::domain::{bank, resident_id::ResidentId, text::half_width};
+
+/// No number in groups has more digits, so no more groups are looked at.
+const MOST_DIGITS: usize = 24;
+/// Where people part the digits of a mobile number.
+const MOBILE_CUTS: [&[usize]; 8] = [&[], &[3], &[7], &[3, 6], &[3, 7], &[3, 8], &[4, 7], &[4, 8]];
+/// Behind these, seven or eight digits are a telephone without its area code. The last is a number that was just cleared.
+const CALLS: [&str; 5] = ["电话", "座机", "传真", "回电", "***"];
+
+/// The text with `***` for every number of a person.
+pub(super) fn in_text(text: &str) -> String {
+    cleared(text, false)
+}
+
+/// The name without the numbers beside it. A name has no amounts or codes, so a mistyped number goes too.
+pub(super) fn in_name(name: &str) -> String {
+    cleared(name, true)
+}
+
+fn cleared(mut rest: &str, is_name: bool) -> String {
+    let mut out = String::with_capacity(rest.len());
+    while let Some(start) = rest.find(is_digit) {
+        let (before, from) = rest.split_at(start);
+        out.push_str(before);
+        let Some(length) = number_length(from, &out, is_name) else {
+            rest = from.trim_start_matches(is_digit);
+            out.push_str(&from[..from.len() - rest.len()]);
+            continue;
+        };
+        let (number, after) = from.split_at(length);
+        rest = after;
+        // What belongs to `+86` and `(0431)`.
+        if number.starts_with(one_of("8")) {
+            pop(&mut out, "+");
+        }
+        if number.contains(one_of(")")) && !number.contains(one_of("(")) {
+            pop(&mut out, "(");
+        }
+        if !is_name {
+            out.push_str("***");
+        } else if out.is_empty() {
+            rest = rest.trim_start_matches(one_of(",:/、- "));
+        } else if pop(&mut out, "(,:/、- ") {
+            rest = rest.strip_prefix(one_of(")")).unwrap_or(rest);
+        }
+    }
+    out + rest
+}
+
+fn is_digit(c: char) -> bool {
+    half_width(c).is_ascii_digit()
+}
+
+/// Whether a character is one of these, in either width.
+fn one_of(these: &'static str) -> impl Fn(char) -> bool {
+    move |c| these.contains(half_width(c))
+}
+
+/// Takes the last character off if it is one of these.
+fn pop(text: &mut String, these: &'static str) -> bool {
+    text.ends_with(one_of(these)) && text.pop().is_some()
+}
+
+/// The bytes of the longest number of a person with which `text` begins.
+fn number_length(text: &str, before: &str, is_name: bool) -> Option<usize> {
+    // Its digits so far, and after how many of them it was parted.
+    let (mut digits, mut cuts) = (String::new(), Vec::new());
+    let (mut group, mut longest) = (text, None);
+    loop {
+        let mut after = group.trim_start_matches(is_digit);
+        digits.extend(group[..group.len() - after.len()].chars().map(half_width));
+        if let Some(behind) = after.strip_prefix(one_of("Xx×")).filter(|_| digits.len() == 17) {
+            digits.push('X');
+            after = behind;
+        }
+        let is_personal = if cuts.is_empty() && digits.len() >= 15 {
+            !is_code(&digits)
+        } else {
+            let is_called = || is_local(&digits, &cuts) && (is_name || follows_call(before));
+            !is_amount(after) && (is_grouped(&digits, &cuts) || is_telephone(&digits, &cuts) || is_called())
+        };
+        if is_personal || (is_name && digits.len() >= 10) {
+            longest = Some(text.len() - after.len());
+        }
+        group = after.trim_start_matches(one_of(" \t\u{a0}-‐‑–—−()"));
+        let gap = after[..after.len() - group.len()].chars().count();
+        if !(1..=3).contains(&gap) || !group.starts_with(is_digit) || digits.len() >= MOST_DIGITS {
+            return longest;
+        }
+        cuts.push(digits.len());
+    }
+}
+
+/// Whether the digits from `at` on begin like a day, `yyyymmdd`, of one of these centuries.
+fn has_day(digits: &str, at: usize, centuries: &[&str]) -> bool {
+    digits.get(at..at + 2).is_some_and(|century| centuries.contains(&century)) && has_month_and_day(digits, at + 4)
+}
+
+fn has_month_and_day(digits: &str, at: usize) -> bool {
+    let is_upto = |at: usize, most: u8| {
+        digits.get(at..at + 2).and_then(|two| two.parse::<u8>().ok()).is_some_and(|value| (1..=most).contains(&value))
+    };
+    is_upto(at, 12) && is_upto(at + 2, 31)
+}
+
+/// Fifteen digits in a row and more are an identity number, even a mistyped one, or an account, but for two kinds that are
+/// counted by days: a day and a serial number, and six digits before these, as in the code of a disaster.
+fn is_code(digits: &str) -> bool {
+    match digits.len() {
+        ..=18 => has_day(digits, 0, &["20"]),
+        // The disability certificate of a child looks the same.
+        20 | 22 => has_day(digits, 6, &["20"]) && ResidentId::parse(&digits[..18]).is_err(),
+        _ => false,
+    }
+}
+
+/// An identity number, a disability certificate or a card in groups. Days and years in a row are none of them.
+fn is_grouped(digits: &str, cuts: &[usize]) -> bool {
+    let is_identity = match digits.len() {
+        15 => cuts.first() == Some(&6) && cuts.last() == Some(&12) && has_month_and_day(digits, 8),
+        18 => has_day(digits, 6, &["19", "20"]) && !is_code(digits),
+        20 => ResidentId::parse(&digits[..18]).is_ok(),
+        _ => false,
+    };
+    let in_fours = matches!((cuts, digits.len()), ([4, 8, 12], 16..=19) | ([4, 8, 12, 16], 17..=19));
+    is_identity || (digits.starts_with('6') && in_fours) || (digits.starts_with("62") && bank::card(digits).is_ok())
+}
+
+/// A mobile number, or a landline with its area code; both may have the code of the country.
+fn is_telephone(digits: &str, cuts: &[usize]) -> bool {
+    ["", "0", "86", "860", "0086", "00860"].iter().any(|prefix| {
+        let Some(number) = digits.strip_prefix(*prefix).filter(|number| (10..=11).contains(&number.len())) else { return false };
+        let behind = |at: usize| cuts.iter().filter(|cut| **cut > at).map(|cut| cut - at).collect::<Vec<usize>>();
+        let area = match number.as_bytes() {
+            [b'1', b'3'..=b'9', ..] => {
+                let cuts = behind(prefix.len());
+                let is_years = cuts.first() == Some(&4) && number.starts_with("19") && matches!(&number[4..6], "19" | "20");
+                return number.len() == 11 && MOBILE_CUTS.contains(&cuts.as_slice()) && !is_years;
+            }
+            [b'1', b'0', ..] | [b'2', ..] if number.len() == 10 => 2,
+            [b'3'..=b'9', ..] => 3,
+            _ => return false,
+        };
+        // Amounts and codes of divisions may begin with 86 too.
+        let is_marked = prefix.starts_with('0') || (!prefix.is_empty() && !cuts.is_empty()) || *prefix == "860";
+        let is_area_whole = behind(prefix.len()).first().is_none_or(|cut| *cut >= area);
+        is_marked && is_area_whole && is_subscriber(&number[area..], &behind(prefix.len() + area))
+    })
+}
+
+/// What follows an area code.
+fn is_subscriber(digits: &str, cuts: &[usize]) -> bool {
+    (7..=8).contains(&digits.len()) && !digits.starts_with('0') && matches!(cuts, [] | [3 | 4])
+}
+
+/// The same without an area code, where it might be a day.
+fn is_local(digits: &str, cuts: &[usize]) -> bool {
+    is_subscriber(digits, cuts) && !has_day(digits, 0, &["19", "20"])
+}
+
+fn follows_call(before: &str) -> bool {
+    let words = before.trim_end_matches(one_of(" :(/、或号码是为"));
+    CALLS.iter().any(|call| words.ends_with(*call))
+}
+
+/// Whether what follows a figure makes yuan of it. `元旦` and `元宝村` do not.
+fn is_amount(after: &str) -> bool {
+    let fen = after.strip_prefix('.').map(|fen| (fen.len(), fen.trim_start_matches(is_digit)));
+    let unit = fen.filter(|(length, unit)| length - unit.len() <= 2).map_or(after, |(_, unit)| unit);
+    unit.strip_prefix('元').is_some_and(|next| !next.starts_with(one_of("旦月宵宝")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_go_as_people_write_them() {
+        let identity = "220171197001010053|22017119700101005x|２２０１７１１９７００１０１００５Ｘ|220171700101005|220171 700101 005|\
+            220171 19700101 0053|220171-1970-0101-005X|2201 7119 7001 0100 53|２２０１７１　１９７００１０１　００５３|\
+            2201711970010100531|22017119700101005312|220171 19700101 0053 12|22017120100101002812|22017119700101005313904310007";
+        let accounts =
+            "6228650220171234568|6228 6502 2017 1234 568|6228-6502-2017-1234|622202 0220171234564|0710123401109000012345";
+        let telephones = "13904310007|139 0431 0007|139－0431－0007|138 000 00000|1390 4310 007|１３９０４３１０００７|013904310007|\
+            +8613904310007|+86 139 0431 0007|(+86)13904310007|0086-13904310007|1390431000713904310008|0431-88880003|043188880003|\
+            （0431）8890 1234|0431 - 8888 0003|0433-2881234|010-88880003|+86 431 8888 0003|+86 (0431) 88880003";
+        for number in [identity, accounts, telephones].iter().flat_map(|list| list.split('|')) {
+            for (before, after) in [("", ""), ("找王福", "问"), ("tel", "a"), ("2017-07-03 ", " 200元"), ("1.", "元旦后")]
+            {
+                assert_eq!(in_text(&format!("{before}{number}{after}")), format!("{before}***{after}"), "{number}");
+            }
+        }
+    }
+
+    #[test]
+    fn numbers_side_by_side_and_without_an_area_code_go() {
+        assert_eq!(in_text("220171197001010053 139 0431 0007 13904310008"), "*** *** ***");
+        assert_eq!(in_text("电话：8888 0003，座机0431-88880003/88880004（13904310007）"), "电话：***，座机***/***（***）");
+    }
+
+    #[test]
+    fn what_is_no_number_of_a_person_stays() {
+        let texts = "没有数字|损失13500000000元|13512345678.50元|8643188880003|52000000|１２３．５万|东经130.12345678|1500 2000 3000 4000|\
+            2017-07-03 2017-07-05 09:10|20060101-20171231|2014 2015 2016 2017年|1998-2017 100户|电话20170703未通|电话12345|1499042100000|\
+            220171|220171002003|130102001001|220171 220172 220173|吉民发〔2017〕15号|RX20170703000001|2017070300000123|\
+            220171TK20170703000001|LS22017120170703000001|0102002017071322017101|0102002017071322017101-220171000000-1|044001700111";
+        for text in texts.split('|') {
+            assert_eq!(in_text(text), text);
+        }
+    }
+
+    #[test]
+    fn a_name_loses_the_number_and_its_brackets() {
+        let names = "王芳（13904310007）|王芳,220171197001010053|王芳(0431)88880003|王芳(+8613904310007)|13904310007/王芳|\
+            王芳139043100071|王芳88880003";
+        for name in names.split('|') {
+            assert_eq!(in_name(name), "王芳", "{name}");
+        }
+        assert_eq!(in_name("王***(13904310007)"), "王***");
+        assert_eq!(in_name("王芳2(1970-01-01)"), "王芳2(1970-01-01)");
+    }
+}
