@@ -10,7 +10,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 tools=${CIVILHUB_FOREIGN_TOOLS:-${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/civilhub-foreign}
 language=${1:-python}
 if [ "$language" = python ]; then
-  packages="standardwebhooks==1.4.2 cloudevents==2.2.0 http-message-signatures==3.0.0 zeep==4.3.3 openapi-python-client==0.29.1 ruff cryptography requests duckdb==1.4.4 deltalake==1.6.2"
+  packages="standardwebhooks==1.4.2 cloudevents==2.2.0 http-message-signatures==3.0.0 zeep==4.3.3 openapi-python-client==0.29.1 ruff cryptography requests duckdb==2.0.1 deltalake==1.6.2"
 else
   # All of them run on Node 18, which Debian 12 has, and on 20.
   packages="standardwebhooks@1.4.2 cloudevents@9.0.0 openapi-typescript@7.13.0 openapi-fetch@0.17.0 typescript@5.9.3 @types/node@18.19.130"
