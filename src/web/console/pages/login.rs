@@ -180,6 +180,18 @@ fn kept(kind: &'static str, text: &'static str) -> Response {
 mod tests {
     use super::*;
 
+    /// The browser of the suite is a new one, and took what those of county offices drop. This knows the usual suspects, not all of CSS.
+    #[test]
+    fn the_style_sheet_has_nothing_known_to_be_newer_than_chromium_86_or_firefox_78() {
+        let sheet = include_str!("../style.css");
+        let rules = [":is(", ":where(", ":has(", "&", "@layer", "@container", "width <", "width >"];
+        let alignments = ["items: start", "items: end", "content: start", "content: end", "self: start", "self: end"];
+        let values = ["inset:", "-inline:", "-block:", "aspect-ratio", "subgrid", "dvh", "color-mix(", "oklch("];
+        for newer in rules.into_iter().chain(alignments).chain(values) {
+            assert!(!sheet.contains(newer), "{newer}");
+        }
+    }
+
     #[test]
     fn the_switch_of_language_leads_nowhere_else() {
         for path in ["/console", "/console/records?q=a%20b", "/console?again=10"] {

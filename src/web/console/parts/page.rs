@@ -64,6 +64,11 @@ impl Page {
         self.anchors.get(place.borrow()).map_or("", String::as_str)
     }
 
+    /// Whether it is a form for paper, with places to sign.
+    pub fn is_signed(&self) -> bool {
+        self.parts.iter().any(|part| matches!(part, Part::Signs(_)))
+    }
+
     pub fn note(self, look: &'static str, text: impl Into<String>) -> Self {
         self.with(Part::Note { look, text: text.into() })
     }
