@@ -85,6 +85,14 @@ pub(super) fn secure(headers: &HeaderMap, by_tls: bool) -> &'static str {
     if here && !is_tls { "" } else { "; Secure" }
 }
 
+/// Whether the browser comes from the login page by plain HTTP, on which it drops the `Secure` cookie of its session without a word.
+/// One that sends `Sec-Fetch-Site` trusts the address, and keeps it.
+pub(super) fn drops_cookies(headers: &HeaderMap) -> bool {
+    let from = headers.get(header::REFERER).and_then(|value| url::Url::parse(value.to_str().ok()?).ok());
+    let plain = from.is_some_and(|from| from.scheme() == "http" && from.path() == "/console/login");
+    plain && !secure(headers, false).is_empty() && !headers.contains_key("sec-fetch-site")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -117,6 +125,25 @@ mod tests {
             let mut headers = with("host", "127.0.0.1:8080");
             headers.insert(name, HeaderValue::from_static(value));
             assert_eq!(secure(&headers, false), expected, "{value}");
+        }
+    }
+
+    /// On an intranet address without TLS the right password led back to an empty login page.
+    #[test]
+    fn a_browser_that_cannot_keep_its_session_is_known() {
+        for (host, from, trusts, expected) in [
+            ("10.1.2.3:8080", "http://10.1.2.3:8080/console/login?page=/console/alerts", false, true),
+            ("hub.example", "https://hub.example/console/login", false, false),
+            ("hub.example", "http://portal.example/", false, false),
+            ("127.0.0.1:8080", "http://127.0.0.1:8080/console/login", false, false),
+            ("hub.localhost", "http://hub.localhost/console/login", true, false),
+        ] {
+            let mut headers = with("host", host);
+            headers.extend(with("referer", from));
+            if trusts {
+                headers.extend(with("sec-fetch-site", "same-origin"));
+            }
+            assert_eq!(drops_cookies(&headers), expected, "{from}");
         }
     }
 

@@ -11,7 +11,7 @@ use axum::{
 use super::super::{
     Console, account,
     form::{Act, Fields, foreign, is_own, typed},
-    guard::{cookie, secure},
+    guard::{cookie, drops_cookies, secure},
     logins, password,
     session::{self, COOKIE, LANGUAGE, LIFE_SECONDS, Viewer},
     view::{Button, Form, Input, Page, Part, fault, render},
@@ -32,6 +32,13 @@ pub(in super::super) async fn page(State(console): State<Arc<Console>>, request:
         let text = viewer.lang.t(
             "登录已失效，刚才提交的内容没有保存。请重新登录后再次提交。",
             "The session has ended, and what you sent was not taken. Log in and send it again.",
+        );
+        page.parts.insert(0, Part::Note { look: "bad", text: text.to_owned() });
+    }
+    if drops_cookies(&parts.headers) {
+        let text = viewer.lang.t(
+            "当前地址未加密（http://），浏览器无法保持登录。请改用以 https:// 开头的地址；如没有，请系统管理员配置带 TLS 的反向代理。",
+            "This address is not encrypted (http://), so the browser keeps no session. Use the one with https://, or ask the administrator for a reverse proxy with TLS.",
         );
         page.parts.insert(0, Part::Note { look: "bad", text: text.to_owned() });
     }
