@@ -114,12 +114,17 @@ fn message(row: &Row, body: &[u8], hash: &KeyedHash) -> Option<Message> {
         time: clock::rfc3339_of(row.int(13)),
         division: place,
         sequence,
-        partitionkey: PartitionKey::new(format!("{institution}-{}", row.text(3))),
+        partitionkey: partition(hash, &institution, row.str(3)),
         bookdate: row.text(8),
         ..Event::new(SYSTEM, id, "medical-settlement", record)
     };
     event.data.quality = quality;
     Some(Message::record(&event))
+}
+
+/// The same for all settlements of a visit. Keyed: every receiver sees it, also one whose agreement hides hospital or visit.
+fn partition(hash: &KeyedHash, institution: &str, visit: &str) -> PartitionKey {
+    PartitionKey::new(&hash.hex(&format!("partition\n{institution}-{visit}"))[..32])
 }
 
 fn record(row: &Row, body: &Value) -> (Value, Vec<Quality>) {
@@ -159,4 +164,18 @@ fn record(row: &Row, body: &Value) -> (Value, Vec<Quality>) {
         }
     }
     (record, quality)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_partition_of_a_visit_names_neither_hospital_nor_visit() {
+        let of = |key: &[u8], visit: &str| partition(&KeyedHash::new(key), "220171H00001", visit);
+        let key = of(b"a", "ZY1");
+        assert!(key.as_str().len() == 32 && key.as_str().bytes().all(|byte| byte.is_ascii_hexdigit()), "{key}");
+        assert_ne!(key, of(b"a", "ZY2"));
+        assert_ne!(key, of(b"b", "ZY1"));
+    }
 }
