@@ -23,6 +23,7 @@ use affairs::service::{
 };
 use base::{
     clock,
+    domain::resident_id::ResidentId,
     envelope::{Event, Op},
 };
 use map::{Row, output::Mapped};
@@ -36,7 +37,7 @@ pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>
     in_standard_form(&mut asked);
     let event = event(&api, &caller, asked)?;
     intake::hand_in(api.hub.bus.as_ref(), &api.hub.store, &event).await?;
-    let answer = json!({ "request_no": event.subject, "state": "TAKEN", "event": event.id });
+    let answer = json!({ "request_no": event.data.record["request_no"], "state": "TAKEN", "event": event.id });
     Ok((StatusCode::ACCEPTED, Json(answer)).into_response())
 }
 
@@ -88,7 +89,7 @@ fn event(api: &Api, caller: &Caller, mut record: Map<String, Value>) -> Result<E
         dataset: "service-request".into(),
         version: 1,
         op: Op::Upsert,
-        key: number,
+        key: key(number),
         division,
         occurred_at: moment,
         sequence: at,
@@ -103,6 +104,12 @@ fn event(api: &Api, caller: &Caller, mut record: Map<String, Value>) -> Result<E
     let row = Row { object, origin, file: String::new(), number: 0, data: Value::Null.into(), meta: Value::Null.into() };
     let maker = EventMaker::of(system.as_str().into(), &api.hub.keys);
     Ok(maker.make(mapped, &row, &clock::iso_date(clock::today())))
+}
+
+/// The key of a request. The caller chooses its number and gets to see its subject: that must not be the keyed hash of a citizen's
+/// identity number, by which records of other systems are named whose agreements withhold the number.
+fn key(number: String) -> String {
+    if number.get(..18).is_some_and(|start| ResidentId::parse(start).is_ok()) { format!("request:{number}") } else { number }
 }
 
 /// The system of the caller's platform: its partner file names it, and the beginning of its numbers where it shares it.
@@ -188,5 +195,17 @@ mod tests {
         let wanted = json!({ "agent": { "name": "李明" }, "form": { "note": null },
             "materials": [{ "name": "a", "received_at": "2017-07-03T09:00:00+08:00" }, kept] });
         assert_eq!(sent, wanted);
+    }
+
+    #[test]
+    fn a_request_is_not_named_as_the_records_of_a_citizen_are() {
+        for number in ["220171197001010053", "220171197001010053/3"] {
+            let key = key(number.to_owned());
+            assert!(key != number && base::domain::resident_id::has_identity_number(&key), "{key}");
+        }
+        // All others stay the objects that they were.
+        for number in ["220171197001010054", "SQ220171-2017070300000001", "1"] {
+            assert_eq!(key(number.to_owned()), number);
+        }
     }
 }
