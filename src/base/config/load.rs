@@ -4,7 +4,7 @@ use std::{path::Path, time::Duration};
 
 use super::{BAD_CONFIG, BusKind, Config, ROLES, SYSTEM, bad, layers::merged, origin, sqlite, unknown};
 use crate::{
-    domain::workday,
+    domain::{added, workday},
     error::{Fault, without_value},
     hidden::has_password,
     servers,
@@ -70,6 +70,7 @@ impl Config {
         let mut faults = config.senseless(file);
         faults.extend(config.misplaced_store());
         faults.extend(workday::load(&config.paths.workdays).err().into_iter().flatten());
+        faults.extend(added::load(&config.paths.policies).err().into_iter().flatten());
         if faults.is_empty() { Ok(config) } else { Err(faults) }
     }
 

@@ -5,14 +5,14 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, LazyLock},
+    sync::{Arc, LazyLock, OnceLock},
 };
 
 use rustc_hash::FxHashMap;
 use serde::Deserialize;
 
-use super::{Refusal, text};
-use crate::error::Code;
+use super::{Refusal, added::Line, text};
+use crate::error::{Code, Fault};
 
 /// A value is not in its code list.
 pub const CODE_VALUE: Code = Code::new(3110);
@@ -132,11 +132,13 @@ pub struct CodeLists {
 }
 
 static EMBEDDED: LazyLock<CodeLists> = LazyLock::new(embedded);
+/// The same with the banks of the operator.
+static WITH_BANKS: OnceLock<CodeLists> = OnceLock::new();
 
 impl CodeLists {
-    /// The lists that come with the program.
+    /// The lists that come with the program, and the banks that the operator has added.
     pub fn embedded() -> &'static Self {
-        &EMBEDDED
+        WITH_BANKS.get().unwrap_or_else(|| LazyLock::force(&EMBEDDED))
     }
 
     /// A list by its name.
@@ -152,7 +154,35 @@ impl CodeLists {
 
 /// Whether a list of the program has this very code, not a name or alias of it; `None` when there is no such list.
 pub fn has(list: &str, code: &str) -> Option<bool> {
-    EMBEDDED.get(list).map(|list| list.find(code).is_some_and(|entry| entry.code == code))
+    CodeLists::embedded().get(list).map(|list| list.find(code).is_some_and(|entry| entry.code == code))
+}
+
+/// Takes the banks of the operator, all or none. A line with a code that is known gives that bank one more name.
+pub(super) fn add_banks(lines: Vec<Line>) -> Result<(), Vec<Fault>> {
+    let mut all = CodeLists::clone(&EMBEDDED);
+    let mut banks = Arc::unwrap_or_clone(all.lists.remove("bank_codes").unwrap_or_default());
+    let mut faults = Vec::new();
+    for line in lines {
+        let is_code = line.code.bytes().all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit());
+        if !is_code || !(2..=16).contains(&line.code.len()) {
+            faults.push(line.wrong("the code of the bank has a wrong form", "2 to 16 of A-Z and 0-9, like JLRCU"));
+        } else if [&line.code, &line.name].into_iter().any(|text| banks.find(text).is_some_and(|bank| bank.code != line.code)) {
+            faults.push(line.wrong("the code or the name leads to another bank", "a code and a name of this bank alone"));
+        } else {
+            if banks.find(&line.code).is_none() {
+                banks.entries.push(Entry { code: line.code.clone(), zh: line.name.clone(), ..Entry::default() });
+            }
+            banks.add_alias(&line.code, &line.code);
+            banks.add_alias(&line.name, &line.code);
+        }
+    }
+    if !faults.is_empty() {
+        return Err(faults);
+    }
+    let banks = Arc::new(banks);
+    all.lists.extend(["bank_codes", "bank"].map(|name| (name.to_owned(), Arc::clone(&banks))));
+    let _ = WITH_BANKS.set(all);
+    Ok(())
 }
 
 #[derive(Deserialize)]
@@ -229,7 +259,7 @@ mod tests {
         for (name, _, file) in FILES {
             // Splitting at commas is enough only while no field is quoted.
             assert!(!file.contains('"'), "{name}");
-            let list = CodeLists::embedded().get(name).unwrap();
+            let list = EMBEDDED.get(name).unwrap();
             assert_eq!(list.entries.len(), file.lines().filter(|line| !line.is_empty()).count() - 1, "{name}");
             assert!(list.entries.iter().all(|entry| !entry.code.is_empty() && !entry.zh.is_empty()), "{name}");
         }

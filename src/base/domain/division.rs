@@ -1,12 +1,15 @@
 //! Administrative divisions of Jilin: the 2017 edition of the statistics bureau's codes, and every code of a county
-//! that was ever valid (GB/T 2260 and its changes). Embedded and parsed once.
+//! that was ever valid (GB/T 2260 and its changes). Embedded and parsed once; the operator may add newer ones.
 
-use std::sync::LazyLock;
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    sync::{LazyLock, OnceLock},
+};
 
 use rustc_hash::FxHashMap;
 
-use super::{Refusal, text};
-use crate::error::Code;
+use super::{Refusal, added::Line, text};
+use crate::error::{Code, Fault};
 
 /// A division code has a wrong form, or no division ever had it.
 pub const DIVISION: Code = Code::new(3109);
@@ -33,7 +36,7 @@ pub struct Division {
     /// Twelve digits; 0 above the province.
     pub parent: u64,
     /// `district`, `county`, `town`, `village`, ...; `functional-zone` for zones that are no divisions by law;
-    /// `former` for what only the history knows.
+    /// `former` for what only the history knows; `added` for what the operator has listed.
     pub kind: &'static str,
     /// Last year of validity; none while it is valid (in the 2017 edition, or later by the history).
     pub until: Option<u16>,
@@ -41,7 +44,10 @@ pub struct Division {
 
 static TABLE: LazyLock<FxHashMap<u64, Division>> = LazyLock::new(table);
 
-/// The townships of each county.
+/// Those of the operator that the table lacks.
+static ADDED: OnceLock<BTreeMap<u64, Division>> = OnceLock::new();
+
+/// The townships of each county in the table.
 static TOWNSHIPS: LazyLock<FxHashMap<u64, Vec<&'static Division>>> = LazyLock::new(|| {
     let mut townships: FxHashMap<u64, Vec<&'static Division>> = FxHashMap::default();
     for division in TABLE.values().filter(|division| division.level == 4) {
@@ -92,20 +98,53 @@ fn add_former(table: &mut FxHashMap<u64, Division>, county: u64, name: &'static 
     }
 }
 
+/// Takes the divisions of the operator, all or none. A code that the table has is passed over, so a whole new edition will do.
+pub(super) fn add(lines: Vec<Line>) -> Result<(), Vec<Fault>> {
+    let mut lines: Vec<(Option<u64>, Line)> = lines.into_iter().map(|line| (widen(&line.code), line)).collect();
+    // What lies above comes first.
+    lines.sort_by_key(|(code, _)| *code);
+    let (mut added, mut faults) = (BTreeMap::<u64, Division>::new(), Vec::new());
+    for (code, line) in lines.into_iter().filter(|(code, _)| code.is_none_or(|code| !TABLE.contains_key(&code))) {
+        let Some(code) = code else {
+            faults.push(line.wrong("the division code has a wrong form", "6, 9 or 12 digits"));
+            continue;
+        };
+        let units = [(5u8, 1_000u64), (4, 1_000_000), (3, 100_000_000)];
+        let (level, unit) = units.into_iter().find(|(_, unit)| !code.is_multiple_of(*unit)).unwrap_or((2, 10_000_000_000));
+        let parent = code / unit * unit;
+        if TABLE.get(&parent).or_else(|| added.get(&parent)).is_none_or(|above| above.level + 1 != level) {
+            faults.push(line.wrong("the division above this one is not known", "a code of Jilin, and a line for each new level"));
+        } else if let Entry::Vacant(place) = added.entry(code) {
+            place.insert(Division { code, level, name: line.name.leak(), parent, kind: "added", until: None });
+        } else {
+            faults.push(line.wrong("the code stands twice", "one line for each division"));
+        }
+    }
+    if !faults.is_empty() {
+        return Err(faults);
+    }
+    let _ = ADDED.set(added);
+    Ok(())
+}
+
+fn listed(code: u64) -> Option<&'static Division> {
+    TABLE.get(&code).or_else(|| ADDED.get()?.get(&code))
+}
+
 /// The division with a code of 6, 9 or 12 digits, if it exists or ever did. Jilin only.
 pub fn find(code: &str) -> Option<&'static Division> {
-    TABLE.get(&widen(code)?)
+    listed(widen(code)?)
 }
 
 /// The division itself; of a township or village below a county that is gone, which no table lists, the county.
 fn nearest(code: u64) -> Option<&'static Division> {
     let county = || TABLE.get(&(code / 1_000_000 * 1_000_000)).filter(|county| county.level == 3 && county.kind == "former");
-    TABLE.get(&code).or_else(county)
+    listed(code).or_else(county)
 }
 
 /// All divisions of Jilin in the order of their codes.
 pub fn all() -> Vec<&'static Division> {
-    let mut all: Vec<_> = TABLE.values().collect();
+    let mut all: Vec<_> = TABLE.values().chain(ADDED.get().into_iter().flat_map(BTreeMap::values)).collect();
     all.sort_by_key(|division| division.code);
     all
 }
@@ -130,10 +169,12 @@ pub fn normalise_anywhere(value: &str) -> Result<String, Refusal> {
 pub fn township(county: &str, name: &str) -> Result<String, Refusal> {
     let refuse = |message| Refusal::new(DIVISION, message, "the name of a township, town or subdistrict of the county");
     let county = text::compact_upper(county, 12);
-    let county =
-        widen(&county).filter(|code| TABLE.contains_key(code)).ok_or_else(|| refuse("no division ever had this code"))?;
+    let county = widen(&county).filter(|code| listed(*code).is_some()).ok_or_else(|| refuse("no division ever had this code"))?;
     let name = text::nfkc(name);
-    let of_county = || TOWNSHIPS.get(&county).into_iter().flatten().copied();
+    let of_county = || {
+        let added = ADDED.get().into_iter().flat_map(|added| added.range(county..county + 1_000_000)).map(|(_, one)| one);
+        TOWNSHIPS.get(&county).into_iter().flatten().copied().chain(added.filter(|one| one.level == 4 && one.parent == county))
+    };
     let same = |division: &&Division| {
         division.name == name || (!without_kind(&name).is_empty() && without_kind(division.name) == without_kind(&name))
     };
@@ -162,7 +203,7 @@ pub fn path(value: &str) -> Result<Vec<&'static str>, Refusal> {
     let code = text::compact_upper(value, 12);
     let mut at = widen(&code).and_then(nearest).ok_or_else(|| refuse("no division ever had this code"))?;
     let mut names = vec![at.name];
-    while let Some(parent) = TABLE.get(&at.parent) {
+    while let Some(parent) = listed(at.parent) {
         names.push(parent.name);
         at = parent;
     }

@@ -7,6 +7,7 @@ use std::{borrow::Cow, fmt};
 
 use crate::error::{Code, Fault};
 
+pub mod added;
 pub mod bank;
 pub mod certificate;
 pub mod codes;

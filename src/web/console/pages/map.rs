@@ -50,7 +50,7 @@ struct County {
 
 static COUNTIES: LazyLock<Vec<County>> = LazyLock::new(|| {
     let all = division::all().into_iter().filter(|one| one.level == 3 && one.until.is_none());
-    let real: Vec<_> = all.filter(|one| !matches!(one.kind, "functional-zone" | "former")).collect();
+    let real: Vec<_> = all.filter(|one| !matches!(one.kind, "functional-zone" | "former" | "added")).collect();
     let mut counties = Vec::new();
     for (prefecture, left, top, across) in BLOCKS {
         let of_it = real.iter().filter(|one| one.code / 100_000_000 == prefecture);

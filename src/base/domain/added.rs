@@ -1,0 +1,133 @@
+//! Divisions and banks that are newer than the program: the operator lists them, and their records need not wait for a new version.
+//!
+//! A file only adds. What the program knows stays as it is, since stored records have it.
+
+use std::path::Path;
+
+use serde::Deserialize;
+
+use super::{codes, division};
+use crate::{
+    error::{Code, Fault},
+    written,
+};
+
+/// A file of added divisions or banks is not understood.
+pub const BAD_ADDITION: Code = Code::new(1048);
+
+/// One line of a file; further columns are passed over.
+#[derive(Deserialize)]
+pub(super) struct Line {
+    pub(super) code: String,
+    #[serde(rename = "name_zh")]
+    pub(super) name: String,
+    #[serde(skip)]
+    row: u64,
+}
+
+impl Line {
+    pub(super) fn wrong(&self, what: &str, expected: &str) -> Fault {
+        fault(what).at_row(self.row).expected(expected)
+    }
+}
+
+type Add = fn(Vec<Line>) -> Result<(), Vec<Fault>>;
+
+/// Takes `divisions.csv` and `banks.csv` of a folder, where it has them. A process keeps the first that it has taken of each.
+///
+/// # Errors
+/// Everything that is wrong with them.
+pub fn load(folder: &Path) -> Result<(), Vec<Fault>> {
+    let files: [(&str, Add); 2] = [("divisions.csv", division::add), ("banks.csv", codes::add_banks)];
+    let mut faults = Vec::new();
+    for (name, add) in files {
+        let path = folder.join(name);
+        if written::may_be_file(&path) {
+            let wrong = read(&path).and_then(add).err().unwrap_or_default();
+            faults.extend(wrong.into_iter().map(|fault| fault.in_file(path.display().to_string())));
+        }
+    }
+    if faults.is_empty() { Ok(()) } else { Err(faults) }
+}
+
+fn fault(message: impl Into<String>) -> Fault {
+    Fault::new(BAD_ADDITION, message).hint("write `code,name_zh`, and below it a line for each; in a spreadsheet codes are text")
+}
+
+fn read(path: &Path) -> Result<Vec<Line>, Vec<Fault>> {
+    let text = written::read(path).map_err(|error| vec![fault(format!("the file cannot be read: {error}"))])?;
+    let (mut lines, mut faults) = (Vec::new(), Vec::new());
+    // Line by line, so that a row has the number that an editor shows. A spreadsheet leaves lines of commas alone.
+    let mut rows = (1u64..).zip(text.lines()).filter(|(_, line)| !line.trim().trim_matches(',').is_empty());
+    let head = rows.next().and_then(|(_, line)| fields(line)).unwrap_or_default();
+    if !["code", "name_zh"].iter().all(|wanted| head.iter().any(|column| column == *wanted)) {
+        return Err(vec![fault("the first line does not name the columns").expected("`code,name_zh`")]);
+    }
+    for (row, line) in rows {
+        match fields(line).and_then(|fields| fields.deserialize::<Line>(Some(&head)).ok()) {
+            Some(line) if !line.name.is_empty() => lines.push(Line { row, ..line }),
+            _ => faults.push(fault("the line lacks a column").at_row(row).expected("a code and a name")),
+        }
+    }
+    if faults.is_empty() { Ok(lines) } else { Err(faults) }
+}
+
+fn fields(line: &str) -> Option<csv::StringRecord> {
+    let mut fields = csv::ReaderBuilder::new().has_headers(false).from_reader(line.as_bytes()).into_records().next()?.ok()?;
+    fields.trim();
+    Some(fields)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+
+    /// Every record of a new township, and every payment through a new bank, was refused until there was a new program.
+    #[test]
+    fn what_the_operator_lists_is_known_like_the_rest() {
+        let dir = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
+        let bank = |value: &str| codes::CodeLists::embedded().get("bank").unwrap().find(value).map(|bank| bank.code.clone());
+        assert!(division::normalise("220171998001").is_err() && !division::is_issuing_place("220197"));
+        assert_eq!((codes::has("bank_codes", "SAMPLE"), bank("示例农商银行")), (Some(false), None));
+        let places = "220171998001,示例社区\r\n,\r\n220171998, 示例街道\r\n220197,\"示例区\"\r\n220171001,别名街道\r\n";
+        write("divisions.csv", &format!("\u{feff}code,name_zh\r\n{places}"));
+        write("banks.csv", "name_zh,code,note\n示例银行,SAMPLE,\n示例行,SAMPLE,\n示例农商银行,JLRCU,\n中国银行,BOC,\n");
+        write("hub.toml", &format!("[paths]\npolicies = {:?}\n", dir.path()));
+        for _ in 0..2 {
+            Config::load(Some(&dir.path().join("hub.toml")), None).unwrap();
+        }
+        assert_eq!(division::normalise("220171998").unwrap(), "220171998000");
+        assert_eq!(division::path("220171998001").unwrap()[3..], ["示例街道", "示例社区"]);
+        assert_eq!(division::township("220171", "示例").unwrap(), "220171998000");
+        assert_eq!(division::find("220171001").unwrap().name, "临河街道办事处");
+        assert_eq!(division::all().iter().filter(|one| one.kind == "added").map(|one| one.level).collect::<Vec<_>>(), [4, 5, 3]);
+        assert!(division::is_issuing_place("220197") && division::normalise("220171998002").is_err());
+        assert_eq!(codes::has("bank_codes", "SAMPLE"), Some(true));
+        let banks = ["示例银行", "示例行", "示例农商银行", "建行"].map(|name| bank(name).unwrap());
+        assert_eq!(banks, ["SAMPLE", "SAMPLE", "JLRCU", "CCB"]);
+    }
+
+    #[test]
+    fn a_wrong_line_is_named() {
+        for (name, text, row, part) in [
+            ("divisions.csv", "220171997,示例镇\n", None, "first line"),
+            ("divisions.csv", "code,name_zh\n\n220171997,\n", Some(3), "lacks"),
+            ("divisions.csv", "code,name_zh\n2.20172E+11,示例村\n", Some(2), "form"),
+            ("divisions.csv", "code,name_zh\n110105,示例区\n", Some(2), "above"),
+            ("divisions.csv", "code,name_zh\n220171997001,示例村\n", Some(2), "above"),
+            ("divisions.csv", "code,name_zh\n220171000001,示例村\n", Some(2), "above"),
+            ("divisions.csv", "code,name_zh\n220171997,示例镇\n220171997000,示例乡\n", Some(3), "twice"),
+            ("banks.csv", "code,name_zh\nsample,样例银行\n", Some(2), "form"),
+            ("banks.csv", "code,name_zh\nOTHER,建行\n", Some(2), "another bank"),
+            ("banks.csv", "code,name_zh\n102100099996,样例银行\n", Some(2), "another bank"),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            std::fs::write(dir.path().join(name), text).unwrap();
+            let faults = load(dir.path()).unwrap_err();
+            assert_eq!((faults.len(), faults[0].code, faults[0].place.row), (1, BAD_ADDITION, row), "{text}");
+            assert!(faults[0].message.contains(part) && faults[0].to_string().contains(name), "{faults:?}");
+        }
+    }
+}
