@@ -4,6 +4,7 @@
 //! nothing that stays: it makes no tables, no keys and no folders.
 
 mod advice;
+mod aid;
 mod broker;
 mod clocks;
 mod database;
@@ -173,6 +174,7 @@ fn checks(config: &Config, file: Option<&Path>, pre: bool) -> Vec<Check> {
     let plans = plans::read(config, file);
     checks.extend(broker::check(config, &plans.queues(config), pre));
     checks.extend(reach::checks(&plans.partners));
+    checks.extend(aid::check(config, &plans.partners));
     checks.extend(sources::checks(config, &plans.adapters));
     checks.extend((!pre).then(|| orders::check(config, &plans.adapters, &plans.partners)));
     checks.extend((!pre).then(|| uncovered::check(config)));

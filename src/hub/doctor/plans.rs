@@ -34,8 +34,8 @@ pub const RUNS_OUT: Code = Code::new(8285);
 /// Other fields of a partner give away an identity number that an agreement hides.
 pub const GIVEN_AWAY: Code = Code::new(8289);
 
-/// Days before the end of an agreement from which on there is a warning.
-const SOON_DAYS: i64 = 30;
+/// Days before the end of an agreement, or of a rule of medical aid, from which on there is a warning.
+pub(super) const SOON_DAYS: i64 = 30;
 
 /// What could be read.
 #[derive(Default)]

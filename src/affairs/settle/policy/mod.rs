@@ -139,6 +139,31 @@ impl Policy {
         self.rules.iter().map(|rule| rule.service.as_str()).collect()
     }
 
+    /// Whether these are the delivered rules, which are assumed, and nobody has made them the department's by a version of its own.
+    pub fn is_example(&self) -> bool {
+        Self::built_in().is_ok_and(|example| example.version == self.version && example.rules == self.rules)
+    }
+
+    /// Whether any rule is in force on a day.
+    pub fn holds_on(&self, day: Date) -> bool {
+        self.rules.iter().any(|rule| in_force(rule.from, rule.to, day))
+    }
+
+    /// Category, service and last day of each rule that has not ended before a day, and that no other follows.
+    pub fn ends(&self, day: Date) -> Vec<(&str, &str, Date)> {
+        let mut ends = Vec::new();
+        for rule in &self.rules {
+            let Some((last, next)) = rule.to.filter(|last| *last >= day).and_then(|last| Some((last, last.next_day()?))) else {
+                continue;
+            };
+            let mut alike = self.rules.iter().filter(|other| other.category == rule.category && other.service == rule.service);
+            if !alike.any(|other| in_force(other.from, other.to, next)) {
+                ends.push((rule.category.as_str(), rule.service.as_str(), last));
+            }
+        }
+        ends
+    }
+
     /// The file at the path, or the built-in policy where there is none.
     ///
     /// # Errors

@@ -1,0 +1,67 @@
+//! The policy of medical assistance is the department's to keep, and nothing else tells that it is an example or runs out.
+
+use time::Date;
+
+use super::{Category::Configuration, Check, Finding, plans::SOON_DAYS};
+use affairs::settle::policy::Policy;
+use base::{clock, config::Config, error::Code, govern::partner::Partner};
+
+/// The policy of medical assistance is the example, or runs out.
+pub const POLICY_DUE: Code = Code::new(8298);
+
+/// None where nobody settles.
+pub(super) fn check(config: &Config, partners: &[Partner]) -> Option<Check> {
+    let file = config.paths.policies.join("medical-aid.json");
+    // A fault of the file is another check's.
+    let look = move || Policy::load(&file).map(|policy| judge(&policy, clock::today())).unwrap_or_default();
+    let settles = partners.iter().any(|partner| partner.may("settlement"));
+    settles.then(|| Check::local(Configuration, "the policy of medical assistance", look))
+}
+
+fn judge(policy: &Policy, today: Date) -> Vec<Finding> {
+    let mut messages = Vec::new();
+    if policy.is_example() {
+        messages.push(format!("medical aid is settled by the example `{}`, whose ratios and caps are assumed", policy.version));
+    }
+    if !policy.holds_on(today) {
+        messages.push("no rule of medical aid holds today: patients who are admitted now get no settlement".to_owned());
+    }
+    for (category, service, last) in policy.ends(today) {
+        if (last - today).whole_days() < SOON_DAYS {
+            let last = clock::iso_date(last);
+            messages.push(format!("the rule of medical aid for `{category}`, `{service}` ends on {last}, and none follows it"));
+        }
+    }
+    let hint = "write the rules of the province's documents into `medical-aid.json` under `paths.policies`, with a `version` of your own, and restart the hub";
+    messages.into_iter().map(|message| Finding::warn(Configuration, POLICY_DUE, message, hint)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+    use time::macros::date;
+
+    use super::*;
+    use affairs::settle::policy::BUILT_IN;
+
+    #[test]
+    fn the_example_and_rules_that_run_out_are_told() {
+        let told = |file: &Value, today: Date| -> Vec<String> {
+            judge(&Policy::parse(&file.to_string()).unwrap(), today).into_iter().map(|finding| finding.message).collect()
+        };
+        let mut file: Value = serde_json::from_str(BUILT_IN).unwrap();
+        assert!(told(&file, date!(2027 - 01 - 01))[0].contains("assumed"));
+        file["version"] = json!("OURS");
+        assert!(told(&file, date!(2027 - 01 - 01)).is_empty());
+
+        let (mut first, mut next) = (file["rules"][0].clone(), file["rules"][0].clone());
+        (first["valid_to"], next["valid_from"]) = (json!("2027-12-31"), json!("2028-01-01"));
+        (file["rules"], file["division_overrides"]) = (json!([first]), json!([]));
+        assert!(told(&file, date!(2027 - 12 - 01)).is_empty());
+        assert!(told(&file, date!(2027 - 12 - 02))[0].contains("`TK`, `inpatient` ends on 2027-12-31"));
+        let late = told(&file, date!(2028 - 03 - 01));
+        assert!(late.len() == 1 && late[0].contains("no rule"), "{late:?}");
+        file["rules"] = json!([first, next]);
+        assert!(told(&file, date!(2027 - 12 - 31)).is_empty() && told(&file, date!(2028 - 03 - 01)).is_empty());
+    }
+}
