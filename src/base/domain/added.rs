@@ -4,8 +4,6 @@
 
 use std::path::Path;
 
-use serde::Deserialize;
-
 use super::{codes, division};
 use crate::{
     error::{Code, Fault},
@@ -15,13 +13,13 @@ use crate::{
 /// A file of added divisions or banks is not understood.
 pub const BAD_ADDITION: Code = Code::new(1048);
 
+/// Faults that are told of one file: a spreadsheet spoils all codes of a column at once.
+const TOLD: usize = 20;
+
 /// One line of a file; further columns are passed over.
-#[derive(Deserialize)]
 pub(super) struct Line {
     pub(super) code: String,
-    #[serde(rename = "name_zh")]
     pub(super) name: String,
-    #[serde(skip)]
     row: u64,
 }
 
@@ -33,18 +31,18 @@ impl Line {
 
 type Add = fn(Vec<Line>) -> Result<(), Vec<Fault>>;
 
-/// Takes `divisions.csv` and `banks.csv` of a folder, where it has them. A process keeps the first that it has taken of each.
+/// Takes the two files of a folder, where it has them. A process keeps the first that it has taken of each.
 ///
 /// # Errors
-/// Everything that is wrong with them.
+/// What is wrong with them.
 pub fn load(folder: &Path) -> Result<(), Vec<Fault>> {
-    let files: [(&str, Add); 2] = [("divisions.csv", division::add), ("banks.csv", codes::add_banks)];
+    let files: [(&str, Add); 2] = [("added-divisions.csv", division::add), ("added-banks.csv", codes::add_banks)];
     let mut faults = Vec::new();
     for (name, add) in files {
         let path = folder.join(name);
         if written::may_be_file(&path) {
             let wrong = read(&path).and_then(add).err().unwrap_or_default();
-            faults.extend(wrong.into_iter().map(|fault| fault.in_file(path.display().to_string())));
+            faults.extend(wrong.into_iter().take(TOLD).map(|fault| fault.in_file(path.display().to_string())));
         }
     }
     if faults.is_empty() { Ok(()) } else { Err(faults) }
@@ -56,26 +54,37 @@ fn fault(message: impl Into<String>) -> Fault {
 
 fn read(path: &Path) -> Result<Vec<Line>, Vec<Fault>> {
     let text = written::read(path).map_err(|error| vec![fault(format!("the file cannot be read: {error}"))])?;
+    let text = text.replace("\r\n", "\n");
+    // Line by line, so that a row has the number that an editor shows. Excel on a Mac may end lines with CR alone.
+    let mut rows = (1u64..).zip(text.split(['\n', '\r']).map(fields));
+    // A title may stand above.
+    let Some((code_at, name_at)) = rows.find_map(|(_, head)| column(&head, "code").zip(column(&head, "name_zh"))) else {
+        return Err(vec![fault("no line names the columns").expected("`code,name_zh`")]);
+    };
     let (mut lines, mut faults) = (Vec::new(), Vec::new());
-    // Line by line, so that a row has the number that an editor shows. A spreadsheet leaves lines of commas alone.
-    let mut rows = (1u64..).zip(text.lines()).filter(|(_, line)| !line.trim().trim_matches(',').is_empty());
-    let head = rows.next().and_then(|(_, line)| fields(line)).unwrap_or_default();
-    if !["code", "name_zh"].iter().all(|wanted| head.iter().any(|column| column == *wanted)) {
-        return Err(vec![fault("the first line does not name the columns").expected("`code,name_zh`")]);
-    }
-    for (row, line) in rows {
-        match fields(line).and_then(|fields| fields.deserialize::<Line>(Some(&head)).ok()) {
-            Some(line) if !line.name.is_empty() => lines.push(Line { row, ..line }),
-            _ => faults.push(fault("the line lacks a column").at_row(row).expected("a code and a name")),
+    // A spreadsheet leaves lines of commas alone.
+    for (row, cells) in rows.filter(|(_, cells)| cells.iter().any(|cell| !cell.is_empty())) {
+        let cell = |at: usize| cells.get(at).filter(|cell| !cell.is_empty()).cloned();
+        match cell(code_at).zip(cell(name_at)) {
+            Some((code, name)) => lines.push(Line { code, name, row }),
+            None => faults.push(fault("the line lacks a column").at_row(row).expected("a code and a name")),
         }
     }
     if faults.is_empty() { Ok(lines) } else { Err(faults) }
 }
 
-fn fields(line: &str) -> Option<csv::StringRecord> {
-    let mut fields = csv::ReaderBuilder::new().has_headers(false).from_reader(line.as_bytes()).into_records().next()?.ok()?;
-    fields.trim();
-    Some(fields)
+fn column(head: &[String], name: &str) -> Option<usize> {
+    head.iter().position(|cell| cell.as_str() == name)
+}
+
+fn fields(line: &str) -> Vec<String> {
+    // A reader takes long to make, and every command reads these files.
+    if !line.contains('"') {
+        return line.split(',').map(|cell| cell.trim().to_owned()).collect();
+    }
+    let reader = csv::ReaderBuilder::new().has_headers(false).from_reader(line.as_bytes());
+    let record = reader.into_records().next().and_then(Result::ok).unwrap_or_default();
+    record.iter().map(|cell| cell.trim().to_owned()).collect()
 }
 
 #[cfg(test)]
@@ -91,9 +100,10 @@ mod tests {
         let bank = |value: &str| codes::CodeLists::embedded().get("bank").unwrap().find(value).map(|bank| bank.code.clone());
         assert!(division::normalise("220171998001").is_err() && !division::is_issuing_place("220197"));
         assert_eq!((codes::has("bank_codes", "SAMPLE"), bank("示例农商银行")), (Some(false), None));
-        let places = "220171998001,示例社区\r\n,\r\n220171998, 示例街道\r\n220197,\"示例区\"\r\n220171001,别名街道\r\n";
-        write("divisions.csv", &format!("\u{feff}code,name_zh\r\n{places}"));
-        write("banks.csv", "name_zh,code,note\n示例银行,SAMPLE,\n示例行,SAMPLE,\n示例农商银行,JLRCU,\n中国银行,BOC,\n");
+        let places = "220171998001,示例社区\r\n,\r\n220171998, 示例街道\r\n220197,\"示例区\"\r\n220171001,别名街道\r\n220171996,兴隆山街道\r\n";
+        write("added-divisions.csv", &format!("\u{feff}code,name_zh\r\n{places}"));
+        let banks = "新增银行,,\rname_zh,code,note\r示例银行,SAMPLE,\r示例行,SAMPLE\r示例农商银行,JLRCU,\r中国银行,BOC,\r";
+        std::fs::write(dir.path().join("added-banks.csv"), encoding_rs::GBK.encode(banks).0).unwrap();
         write("hub.toml", &format!("[paths]\npolicies = {:?}\n", dir.path()));
         for _ in 0..2 {
             Config::load(Some(&dir.path().join("hub.toml")), None).unwrap();
@@ -101,8 +111,13 @@ mod tests {
         assert_eq!(division::normalise("220171998").unwrap(), "220171998000");
         assert_eq!(division::path("220171998001").unwrap()[3..], ["示例街道", "示例社区"]);
         assert_eq!(division::township("220171", "示例").unwrap(), "220171998000");
+        // Adapters make keys of it.
+        assert_eq!(division::township("220171", "兴隆山").unwrap(), "220171100000");
         assert_eq!(division::find("220171001").unwrap().name, "临河街道办事处");
-        assert_eq!(division::all().iter().filter(|one| one.kind == "added").map(|one| one.level).collect::<Vec<_>>(), [4, 5, 3]);
+        assert_eq!(
+            division::all().iter().filter(|one| one.kind == "added").map(|one| one.level).collect::<Vec<_>>(),
+            [4, 4, 5, 3]
+        );
         assert!(division::is_issuing_place("220197") && division::normalise("220171998002").is_err());
         assert_eq!(codes::has("bank_codes", "SAMPLE"), Some(true));
         let banks = ["示例银行", "示例行", "示例农商银行", "建行"].map(|name| bank(name).unwrap());
@@ -112,16 +127,17 @@ mod tests {
     #[test]
     fn a_wrong_line_is_named() {
         for (name, text, row, part) in [
-            ("divisions.csv", "220171997,示例镇\n", None, "first line"),
-            ("divisions.csv", "code,name_zh\n\n220171997,\n", Some(3), "lacks"),
-            ("divisions.csv", "code,name_zh\n2.20172E+11,示例村\n", Some(2), "form"),
-            ("divisions.csv", "code,name_zh\n110105,示例区\n", Some(2), "above"),
-            ("divisions.csv", "code,name_zh\n220171997001,示例村\n", Some(2), "above"),
-            ("divisions.csv", "code,name_zh\n220171000001,示例村\n", Some(2), "above"),
-            ("divisions.csv", "code,name_zh\n220171997,示例镇\n220171997000,示例乡\n", Some(3), "twice"),
-            ("banks.csv", "code,name_zh\nsample,样例银行\n", Some(2), "form"),
-            ("banks.csv", "code,name_zh\nOTHER,建行\n", Some(2), "another bank"),
-            ("banks.csv", "code,name_zh\n102100099996,样例银行\n", Some(2), "another bank"),
+            ("added-divisions.csv", "220171997,示例镇\n", None, "no line"),
+            ("added-divisions.csv", "code,name_zh\n\n220171997,\n", Some(3), "lacks"),
+            ("added-divisions.csv", "code,name_zh\n2.20172E+11,示例村\n", Some(2), "form"),
+            ("added-divisions.csv", "code,name_zh\n110105,示例区\n", Some(2), "above"),
+            ("added-divisions.csv", "code,name_zh\n220171997001,示例村\n", Some(2), "above"),
+            ("added-divisions.csv", "code,name_zh\n220171000001,示例村\n", Some(2), "above"),
+            ("added-divisions.csv", "code,name_zh\n220171997,示例镇\n220171997000,示例乡\n", Some(3), "twice"),
+            ("added-banks.csv", "code,name_zh\nsample,样例银行\n", Some(2), "form"),
+            ("added-banks.csv", "code,name_zh\r\n3130,样例银行\r\n", Some(2), "form"),
+            ("added-banks.csv", "code,name_zh\rSAMPLEBANK,样例银行\r", Some(2), "form"),
+            ("added-banks.csv", "code,name_zh\nOTHER,建行\n", Some(2), "another bank"),
         ] {
             let dir = tempfile::tempdir().unwrap();
             std::fs::write(dir.path().join(name), text).unwrap();

@@ -164,8 +164,9 @@ pub(super) fn add_banks(lines: Vec<Line>) -> Result<(), Vec<Fault>> {
     let mut faults = Vec::new();
     for line in lines {
         let is_code = line.code.bytes().all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit());
-        if !is_code || !(2..=16).contains(&line.code.len()) {
-            faults.push(line.wrong("the code of the bank has a wrong form", "2 to 16 of A-Z and 0-9, like JLRCU"));
+        // As `provider` of a query has it, and no longer than its place in the header of a bank's file.
+        if !is_code || !line.code.starts_with(|c: char| c.is_ascii_uppercase()) || !(2..=8).contains(&line.code.len()) {
+            faults.push(line.wrong("the code of the bank has a wrong form", "2 to 8 of A-Z and 0-9, no digit first, like JLRCU"));
         } else if [&line.code, &line.name].into_iter().any(|text| banks.find(text).is_some_and(|bank| bank.code != line.code)) {
             faults.push(line.wrong("the code or the name leads to another bank", "a code and a name of this bank alone"));
         } else {

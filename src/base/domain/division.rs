@@ -171,19 +171,24 @@ pub fn township(county: &str, name: &str) -> Result<String, Refusal> {
     let county = text::compact_upper(county, 12);
     let county = widen(&county).filter(|code| listed(*code).is_some()).ok_or_else(|| refuse("no division ever had this code"))?;
     let name = text::nfkc(name);
-    let of_county = || {
-        let added = ADDED.get().into_iter().flat_map(|added| added.range(county..county + 1_000_000)).map(|(_, one)| one);
-        TOWNSHIPS.get(&county).into_iter().flatten().copied().chain(added.filter(|one| one.level == 4 && one.parent == county))
-    };
-    let same = |division: &&Division| {
-        division.name == name || (!without_kind(&name).is_empty() && without_kind(division.name) == without_kind(&name))
-    };
-    let exact = of_county().find(|division| division.name == name);
-    let mut alike = of_county().filter(same);
-    let found = exact.or_else(|| alike.next().filter(|_| alike.next().is_none()));
+    let built_in: &[&'static Division] = TOWNSHIPS.get(&county).map(Vec::as_slice).unwrap_or_default();
+    // Adapters make keys of it: a name that the table knows keeps its township, whatever is added.
+    let found = named(built_in, &name).or_else(|| {
+        let below = ADDED.get()?.range(county..county + 1_000_000).map(|(_, one)| one);
+        let mut all = built_in.to_vec();
+        all.extend(below.filter(|one| one.level == 4 && one.parent == county));
+        named(&all, &name)
+    });
     found
         .map(|division| format!("{:012}", division.code))
         .ok_or_else(|| refuse("the county has no township of this name, or several"))
+}
+
+fn named(townships: &[&'static Division], name: &str) -> Option<&'static Division> {
+    let bare = without_kind(name);
+    let exact = townships.iter().copied().find(|division| division.name == name);
+    let mut alike = townships.iter().copied().filter(|division| !bare.is_empty() && without_kind(division.name) == bare);
+    exact.or_else(|| alike.next().filter(|_| alike.next().is_none()))
 }
 
 /// A name without the kind of township.
