@@ -19,7 +19,7 @@ from deltalake import DeltaTable
 
 def read(folder: pathlib.Path, sample: int) -> dict:
     table = DeltaTable(str(folder))
-    rows = table.to_pyarrow_table()
+    rows = table.to_pyarrow_dataset().to_table()
     return {
         "dataset": folder.name,
         "version": table.version(),
