@@ -65,6 +65,16 @@ async fn a_reversed_sale_may_come_again(side: &Side) {
     }
 }
 
+/// A refused admission and the result of a sale told who is entitled, and left no trace.
+async fn refusals_and_sales_are_in_the_ledger(side: &Side) {
+    let sql = "SELECT COUNT(*) FROM ledger l JOIN person_event e ON e.event_id = l.event_id WHERE l.chain = 'settlement' AND l.kind = 'delivered'";
+    let noted = async || side.running.hub.store.read(sql, &[]).await.unwrap()[0].int(0);
+    assert_eq!(noted().await, 2, "the one who was asked for, and the other buyer whom the hub knows");
+    let early = json!({ "visit_no": "Z1", "id_number": number(2), "service": "inpatient", "admit_date": "2017-01-04" });
+    assert_eq!(side.post(FIRST, "/v1/aid/visits", early, "early").await.1["code"], "CH-7221");
+    assert_eq!(noted().await, 3);
+}
+
 async fn a_pharmacy_sells_without_a_line(db: Db) {
     let side = Side::start(&db, 3).await;
     let (status, told) = side.post(PHARMACY, "/v1/aid/eligibility", json!({ "id_number": number(0) }), "e").await;
@@ -114,6 +124,8 @@ async fn a_pharmacy_sells_without_a_line(db: Db) {
         (&json!("/sales/6/sold_at"), &json!([[4, 5]])),
         "{first}"
     );
+
+    refusals_and_sales_are_in_the_ledger(&side).await;
 
     // The same batch again: the same answers and no second effect. A number that means another sale is refused.
     let (_, again) = side.post(PHARMACY, "/v1/aid/till", sales, "t2").await;

@@ -137,8 +137,7 @@ impl Window {
         }
         let admitted = day_or_today(given, "admit_date")?;
         let contract = self.contract(caller, admitted).await?;
-        let (visit, snapshot, _) = self.admit(caller, &contract, given, admitted).await?;
-        self.disclosed(caller, &snapshot).await?;
+        let (visit, _) = self.admit(caller, &contract, given, admitted).await?;
         Ok(visit)
     }
 }

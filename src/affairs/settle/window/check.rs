@@ -1,5 +1,7 @@
 //! Whether somebody is entitled, and the note in the ledger that an institution was told.
 
+use std::{collections::BTreeSet, sync::Arc};
+
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 
@@ -9,7 +11,14 @@ use crate::settle::{
     snapshot::Snapshot,
 };
 use base::{clock, envelope::unlike_numbers};
-use store::ledger::{Entry, Kind, chain};
+use store::{
+    Arg,
+    ledger::{Entry, Kind, chain},
+};
+
+/// In one order, so that two batches never wait for one another.
+const TOLD: &str = "INSERT INTO person_event (person_key, event_id) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE true \
+     ORDER BY 1 ON CONFLICT DO NOTHING RETURNING event_id";
 
 impl Window {
     pub(super) async fn check(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
@@ -22,34 +31,37 @@ impl Window {
             answer.name.clear();
             answer.cap_left.retain(|service, _| service == "pharmacy");
         }
-        self.disclosed(caller, &snapshot).await?;
+        self.disclosed(caller, &[snapshot]).await?;
         Ok(shown(&answer))
     }
 
-    /// Notes in the ledger that an institution was told about a person.
-    pub(super) async fn disclosed(&self, caller: &Caller, snapshot: &Snapshot) -> Result<(), Error> {
-        if snapshot.person.is_empty() {
-            return Ok(());
-        }
+    /// Notes in the ledger that an institution asks about persons. Before anything is answered: a refusal tells of them too.
+    pub(super) async fn disclosed(&self, caller: &Caller, asked: &[Arc<Snapshot>]) -> Result<(), Error> {
         let today = clock::iso_date(clock::today());
         // Once a day and institution is enough to answer who knows.
-        let told = self.desk.hash.hex(&format!("{}/{}/{today}", caller.institution, snapshot.person));
-        let event = format!("told-{}", unlike_numbers(&Sha256::digest(told)[..12]));
-        let body = json!({ "subscription": caller.partner, "purpose": "medical-assistance", "delivery": event, "institution": caller.institution });
-        let mut tx = self.desk.store.begin().await?;
-        let sql = "INSERT INTO person_event (person_key, event_id) VALUES ($1, $2) ON CONFLICT DO NOTHING";
-        if tx.execute(sql, &[snapshot.person.as_str().into(), event.as_str().into()]).await? == 0 {
+        let row = |person: &str| {
+            let told = self.desk.hash.hex(&format!("{}/{person}/{today}", caller.institution));
+            (person.to_owned(), format!("told-{}", unlike_numbers(&Sha256::digest(told)[..12])))
+        };
+        let rows: BTreeSet<_> = asked.iter().filter(|one| !one.person.is_empty()).map(|one| row(&one.person)).collect();
+        if rows.is_empty() {
             return Ok(());
         }
-        let entry = Entry {
+        let mut tx = self.desk.store.begin().await?;
+        let fresh = tx.read(TOLD, &[Arg::rows(&rows)]).await?;
+        if fresh.is_empty() {
+            return Ok(());
+        }
+        let entry = |event: String| Entry {
             kind: Kind::Delivered,
+            body: json!({ "subscription": caller.partner, "purpose": "medical-assistance", "delivery": event, "institution": caller.institution }),
             event_id: event,
             system: "settlement".to_owned(),
-            bookdate: today,
+            bookdate: today.clone(),
             dataset: "medical-settlement".to_owned(),
-            body,
         };
-        chain::note(&self.desk.keys.ledger, &mut tx, "settlement", &[entry]).await?;
+        let entries: Vec<Entry> = fresh.iter().map(|row| entry(row.text(0))).collect();
+        chain::note(&self.desk.keys.ledger, &mut tx, "settlement", &entries).await?;
         tx.commit().await?;
         Ok(())
     }

@@ -10,7 +10,6 @@ use crate::settle::{
         Error,
         request::{bad, day, text},
     },
-    snapshot::Snapshot,
 };
 use base::{
     clock,
@@ -43,10 +42,7 @@ impl Window {
     pub(super) async fn register(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
         let admitted = day(given, "admit_date")?;
         let contract = self.contract(caller, admitted).await?;
-        let (visit, snapshot, repeated) = self.admit(caller, &contract, given, admitted).await?;
-        if !repeated {
-            self.disclosed(caller, &snapshot).await?;
-        }
+        let (visit, repeated) = self.admit(caller, &contract, given, admitted).await?;
         let mut answer = json!({
             "visit_no": visit.visit_no, "state": visit.state, "service": visit.service, "admit_date": clock::iso_date(visit.admitted),
             "snapshot": visit.details["snapshot"], "repeated": repeated,
@@ -57,14 +53,14 @@ impl Window {
         Ok(answer)
     }
 
-    /// The visit, what it stands on, and whether it was there before.
+    /// The visit, and whether it was there before.
     pub(super) async fn admit(
         &self,
         caller: &Caller,
         contract: &Contract,
         given: &Map<String, Value>,
         admitted: Date,
-    ) -> Result<(Visit, std::sync::Arc<Snapshot>, bool), Error> {
+    ) -> Result<(Visit, bool), Error> {
         let (visit_no, service) = (text(given, "visit_no")?, text(given, "service")?);
         let plain = visit_no.len() <= 30 && visit_no.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-');
         if !plain || ResidentId::parse(&visit_no).is_ok() || visit_no.starts_with(OFFLINE) {
@@ -81,6 +77,7 @@ impl Window {
             return Err(bad("service", "`pharmacy` for a pharmacy, any other for a hospital").into());
         }
         let (number, snapshot) = self.desk.register.look_up(&text(given, "id_number")?, admitted).await?;
+        self.disclosed(caller, std::slice::from_ref(&snapshot)).await?;
         let Some(category) = snapshot.category else {
             let reason =
                 if contract.pharmacy { "the person is not entitled on this day" } else { snapshot.reason.unwrap_or_default() };
@@ -98,8 +95,7 @@ impl Window {
             details: Map::from_iter([("snapshot".to_owned(), snapshot.version.as_str().into())].into_iter().chain(details)),
             state: "REGISTERED".to_owned(),
         };
-        let (visit, repeated) = self.keep(caller, visit).await?;
-        Ok((visit, snapshot, repeated))
+        self.keep(caller, visit).await
     }
 
     /// A visit that is known came in time, however long ago that is: the same again gets the same answer.

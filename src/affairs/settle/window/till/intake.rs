@@ -23,6 +23,7 @@ impl Window {
     pub(super) async fn take_in(&self, till: &Till<'_>, sales: &[Sale]) -> Result<(), Error> {
         let asked: Vec<_> = sales.iter().map(|sale| (sale.number.clone(), sale.sold_on)).collect();
         let snapshots = self.desk.register.all(&asked).await?;
+        Box::pin(self.disclosed(till.caller, &snapshots)).await?;
         let numbers: Vec<&str> = sales.iter().map(|sale| sale.number.as_str()).collect();
         let holders: FxHashMap<&str, _> =
             self.desk.holders(&numbers).await?.into_iter().zip(numbers).map(|(all, one)| (one, all)).collect();
