@@ -73,6 +73,10 @@ async fn refusals_and_sales_are_in_the_ledger(side: &Side) {
     let early = json!({ "visit_no": "Z1", "id_number": number(2), "service": "inpatient", "admit_date": "2017-01-04" });
     assert_eq!(side.post(FIRST, "/v1/aid/visits", early, "early").await.1["code"], "CH-7221");
     assert_eq!(noted().await, 3);
+    // The snapshot told a pharmacy such a person from one whom nobody knows.
+    let asked = json!({ "id_number": number(2), "date": "2017-01-04" });
+    let (_, told) = side.post(PHARMACY, "/v1/aid/eligibility", asked, "not-yet").await;
+    assert_eq!((&told["eligible"], &told["snapshot"]), (&json!(false), &json!("none")), "{told}");
 }
 
 async fn a_pharmacy_sells_without_a_line(db: Db) {

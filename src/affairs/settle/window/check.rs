@@ -29,6 +29,10 @@ impl Window {
         if contract.pharmacy {
             (answer.category, answer.reason) = (None, None);
             answer.name.clear();
+            // Else it tells the reason all the same: whether the hub knows the person, and has records of aid or of a death.
+            if !answer.eligible {
+                "none".clone_into(&mut answer.snapshot);
+            }
             answer.cap_left.retain(|service, _| service == "pharmacy");
         }
         self.disclosed(caller, &[snapshot]).await?;
