@@ -62,7 +62,7 @@ const PARTS: [Part; 23] = [
 ];
 
 /// What the loss consists of.
-const LOSSES: [&str; 5] = ["D02", "D03", "D04", "D05", "D06"];
+pub const LOSSES: [&str; 5] = ["D02", "D03", "D04", "D05", "D06"];
 /// Figures that go up and down by themselves: the missing are found, shelters empty, need ends.
 const MOVING: [&str; 8] = ["A01", "A04", "A07", "A08", "A09", "A10", "A11", "A12"];
 /// How many times too much another unit is, and which units are mistaken for one another.

@@ -12,7 +12,7 @@ use super::{
     Api, Caller, page,
     problem::{NOT_ALLOWED, NOT_FOUND, PARAMETER, Problem},
 };
-use affairs::disaster::{self, figures, stem, view, whole};
+use affairs::disaster::{self, check, figures, stem, view, whole};
 use base::{clock, domain::division, govern::agreement::Agreement};
 
 /// `GET /v1/disasters`
@@ -86,9 +86,19 @@ fn keep(line: &mut Value, allowed: &dyn Fn(&str) -> bool) {
     if let Some(conflicts) = line["conflicts"].as_array_mut() {
         conflicts.retain(|code| code.as_str().is_some_and(allowed));
     }
-    // A question quotes the figures that do not fit.
+    // What is computed of indicators tells of them.
+    let all = |codes: &[&str]| codes.iter().copied().all(allowed);
+    if !all(&["A03", "A04"]) {
+        line["direct"] = json!([]);
+    }
+    if let Some(fields) = line.as_object_mut().filter(|_| !all(&["A03", "A06", "A09", "B02", "B06"])) {
+        fields.remove("emergency_level");
+    }
+    // A question quotes the figures that do not fit; that about the loss has the sum of parts that it does not name.
+    let is_open = |question: &Value| question["code"] != json!(check::LOSS) || all(&check::LOSSES);
     for asked in line["places"]["asked"].as_array_mut().into_iter().flatten() {
         if let Some(questions) = asked["questions"].as_array_mut() {
+            questions.retain(is_open);
             questions.retain(|question| question["message"].as_str().is_some_and(|text| indicators(text).all(allowed)));
         }
     }
@@ -116,5 +126,24 @@ mod tests {
         assert!(!text.contains("A03") && !text.contains("counties"), "{text}");
         assert_eq!((&line["totals"], &line["below"][0]["totals"]), (&json!({ "A02": 5 }), &json!({ "A02": 5 })));
         assert_eq!(line["places"]["asked"][0]["questions"].as_array().unwrap().len(), 1);
+    }
+
+    /// A partner without the dead and the missing read their sum, by county.
+    #[test]
+    fn what_follows_from_withheld_indicators_is_not_there() {
+        let whole = json!({
+            "direct": [{ "county": "220221000000", "dead_and_missing": 23 }], "emergency_level": "IV",
+            "places": { "asked": [{ "questions": [{ "code": check::LOSS, "message": "D01 is 5, its parts are 9" }] }] },
+        });
+        let without = |withheld: &str| {
+            let mut line = whole.clone();
+            keep(&mut line, &|code| code != withheld);
+            let questions = &line["places"]["asked"][0]["questions"];
+            [line["direct"] != json!([]), line.get("emergency_level").is_some(), *questions != json!([])]
+        };
+        assert_eq!(without("A02"), [true, true, true]);
+        assert_eq!(without("A03"), [false, false, true]);
+        assert_eq!(without("A04"), [false, true, true]);
+        assert_eq!(without("D02"), [true, true, false]);
     }
 }
