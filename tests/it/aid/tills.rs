@@ -66,13 +66,19 @@ async fn a_reversed_sale_may_come_again(side: &Side) {
 }
 
 /// A refused admission and the result of a sale told who is entitled, and left no trace.
-async fn refusals_and_sales_are_in_the_ledger(side: &Side) {
-    let sql = "SELECT COUNT(*) FROM ledger l JOIN person_event e ON e.event_id = l.event_id WHERE l.chain = 'settlement' AND l.kind = 'delivered'";
-    let noted = async || side.running.hub.store.read(sql, &[]).await.unwrap()[0].int(0);
-    assert_eq!(noted().await, 2, "the one who was asked for, and the other buyer whom the hub knows");
+async fn refusals_and_sales_are_in_the_ledger(side: &Side, sent: &Value) {
+    let store = &side.running.hub.store;
+    let sql =
+        "SELECT l.chain FROM ledger l JOIN person_event e ON e.event_id = l.event_id WHERE l.event_id LIKE 'told-%' ORDER BY 1";
+    let noted = async || store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect::<Vec<_>>();
+    assert_eq!(noted().await, ["settlement", "tills"], "the one who was asked for, and the other buyer whom the hub knows");
     let early = json!({ "visit_no": "Z1", "id_number": number(2), "service": "inpatient", "admit_date": "2017-01-04" });
     assert_eq!(side.post(FIRST, "/v1/aid/visits", early, "early").await.1["code"], "CH-7221");
-    assert_eq!(noted().await, 3);
+    assert_eq!(noted().await, ["settlement", "settlement", "tills"]);
+    // As on the next day: sales that are known tell nothing new.
+    store.write("DELETE FROM person_event WHERE event_id LIKE 'told-%'", &[]).await.unwrap();
+    assert_eq!(side.post(PHARMACY, "/v1/aid/till", sent.clone(), "next-day").await.0, 200);
+    assert!(noted().await.is_empty());
     // The snapshot told a pharmacy such a person from one whom nobody knows.
     let asked = json!({ "id_number": number(2), "date": "2017-01-04" });
     let (_, told) = side.post(PHARMACY, "/v1/aid/eligibility", asked, "not-yet").await;
@@ -129,7 +135,7 @@ async fn a_pharmacy_sells_without_a_line(db: Db) {
         "{first}"
     );
 
-    refusals_and_sales_are_in_the_ledger(&side).await;
+    refusals_and_sales_are_in_the_ledger(&side, &sales).await;
 
     // The same batch again: the same answers and no second effect. A number that means another sale is refused.
     let (_, again) = side.post(PHARMACY, "/v1/aid/till", sales, "t2").await;

@@ -1,6 +1,6 @@
 //! Whether somebody is entitled, and the note in the ledger that an institution was told.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
@@ -12,7 +12,7 @@ use crate::settle::{
 };
 use base::{clock, envelope::unlike_numbers};
 use store::{
-    Arg,
+    Arg, Tx,
     ledger::{Entry, Kind, chain},
 };
 
@@ -35,12 +35,24 @@ impl Window {
             }
             answer.cap_left.retain(|service, _| service == "pharmacy");
         }
-        self.disclosed(caller, &[snapshot]).await?;
+        self.disclosed(caller, &snapshot).await?;
         Ok(shown(&answer))
     }
 
-    /// Notes in the ledger that an institution asks about persons. Before anything is answered: a refusal tells of them too.
-    pub(super) async fn disclosed(&self, caller: &Caller, asked: &[Arc<Snapshot>]) -> Result<(), Error> {
+    /// Notes in the ledger that an institution asks about a person. Before anything is answered: a refusal tells of them too.
+    pub(super) async fn disclosed(&self, caller: &Caller, snapshot: &Snapshot) -> Result<(), Error> {
+        if snapshot.person.is_empty() {
+            return Ok(());
+        }
+        let mut tx = self.desk.store.begin().await?;
+        if Box::pin(self.note_told(&mut tx, caller, "settlement", &[snapshot])).await? {
+            tx.commit().await?;
+        }
+        Ok(())
+    }
+
+    /// Says whether any of them was not noted yet. Last in its transaction: all who write to that chain wait until it ends.
+    pub(super) async fn note_told(&self, tx: &mut Tx, caller: &Caller, name: &str, asked: &[&Snapshot]) -> Result<bool, Error> {
         let today = clock::iso_date(clock::today());
         // Once a day and institution is enough to answer who knows.
         let row = |person: &str| {
@@ -49,13 +61,9 @@ impl Window {
         };
         let rows: BTreeSet<_> = asked.iter().filter(|one| !one.person.is_empty()).map(|one| row(&one.person)).collect();
         if rows.is_empty() {
-            return Ok(());
+            return Ok(false);
         }
-        let mut tx = self.desk.store.begin().await?;
         let fresh = tx.read(TOLD, &[Arg::rows(&rows)]).await?;
-        if fresh.is_empty() {
-            return Ok(());
-        }
         let entry = |event: String| Entry {
             kind: Kind::Delivered,
             body: json!({ "subscription": caller.partner, "purpose": "medical-assistance", "delivery": event, "institution": caller.institution }),
@@ -65,9 +73,8 @@ impl Window {
             dataset: "medical-settlement".to_owned(),
         };
         let entries: Vec<Entry> = fresh.iter().map(|row| entry(row.text(0))).collect();
-        chain::note(&self.desk.keys.ledger, &mut tx, "settlement", &entries).await?;
-        tx.commit().await?;
-        Ok(())
+        chain::note(&self.desk.keys.ledger, tx, name, &entries).await?;
+        Ok(!entries.is_empty())
     }
 }
 

@@ -77,7 +77,7 @@ impl Window {
             return Err(bad("service", "`pharmacy` for a pharmacy, any other for a hospital").into());
         }
         let (number, snapshot) = self.desk.register.look_up(&text(given, "id_number")?, admitted).await?;
-        self.disclosed(caller, std::slice::from_ref(&snapshot)).await?;
+        self.disclosed(caller, &snapshot).await?;
         let Some(category) = snapshot.category else {
             let reason =
                 if contract.pharmacy { "the person is not entitled on this day" } else { snapshot.reason.unwrap_or_default() };

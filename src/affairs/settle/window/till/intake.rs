@@ -23,7 +23,6 @@ impl Window {
     pub(super) async fn take_in(&self, till: &Till<'_>, sales: &[Sale]) -> Result<(), Error> {
         let asked: Vec<_> = sales.iter().map(|sale| (sale.number.clone(), sale.sold_on)).collect();
         let snapshots = self.desk.register.all(&asked).await?;
-        Box::pin(self.disclosed(till.caller, &snapshots)).await?;
         let numbers: Vec<&str> = sales.iter().map(|sale| sale.number.as_str()).collect();
         let holders: FxHashMap<&str, _> =
             self.desk.holders(&numbers).await?.into_iter().zip(numbers).map(|(all, one)| (one, all)).collect();
@@ -41,7 +40,7 @@ impl Window {
         let before = years.clone();
         let mut unheard = self.unheard(&mut tx, till, &fresh).await?;
         let (now, limit) = (clock::millis(), i64::from(self.desk.policy.pharmacy.must_sync_within_hours) * 3_600_000);
-        let mut outcomes = Vec::new();
+        let (mut outcomes, mut buyers) = (Vec::new(), Vec::new());
         for (sale, known) in fresh {
             let person = self.desk.hash.hex(&sale.number);
             let heard = unheard.entry(person.clone()).or_default();
@@ -61,8 +60,11 @@ impl Window {
             outcome.county = known.home.get(..6).unwrap_or(&till.contract.county).to_owned();
             heard.push(Heard { sold_at: sale.sold_at, heard_at: now, given: outcome.aid + outcome.loss, is_own: true });
             outcomes.push((sale.seq, outcome));
+            buyers.push(known);
         }
         write(&mut tx, till, &outcomes, &before, &years).await?;
+        // What became of a sale tells who is entitled. In a chain of its own, so that no patient at a window waits for a batch.
+        Box::pin(self.note_told(&mut tx, till.caller, "tills", &buyers)).await?;
         tx.commit().await?;
         Ok(())
     }
