@@ -100,6 +100,12 @@ async fn a_provider_of_vehicles_sees_what_it_owes_and_has_a_query_again() {
     let left = events().await;
     assert_eq!((&left[0]["event"], &left[0]["withheld"]["code"]), (&Value::Null, &json!("CH-6703")));
     side.running.stop().await;
+    // The report was read on after the right to verify had been taken away.
+    let text = PARTNER.replace("may = [\"verification\"]\n", "") + PROVIDER;
+    let (_, running) = start_with(side.dir.path(), &[("finance", &text)], |_| {}).await;
+    let side = Side { base: format!("http://{}", running.listen.unwrap()).parse().unwrap(), running, ..side };
+    assert_eq!(side.signed("GET", "/v1/requests/HD-1", "", &[]).send().await.1["code"], "CH-6640");
+    side.running.stop().await;
 }
 
 fn person_of(event: &Value) -> Value {

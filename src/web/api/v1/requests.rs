@@ -94,6 +94,10 @@ pub async fn show(
     if status["asked_by"] != caller.partner.as_str() {
         return Err(NOT_FOUND.into());
     }
+    // The report is read by the right that asked for it. In a sandbox every partner has verifications made for it.
+    if api.hub.sandbox.get().is_none() {
+        may_verify(&api, &caller)?;
+    }
     status["report"] = report::version(&books, &id, version).await?.unwrap_or_default();
     Ok(Json(status).into_response())
 }
