@@ -8,9 +8,9 @@ use base::{
     config::keys::Keys,
     envelope::{Event, EventId, Occurrence},
 };
-use store::{Error, Store, dead::json_ids, ledger::line};
+use store::{Arg, Error, Pages, Store, dead::json_ids, ledger::line};
 
-/// Letters of one batch that are opened at most.
+/// Letters that are read at once.
 const LETTERS: i64 = 5_000;
 
 /// A record of the batch: its occurrence at the first reading, and what is said now.
@@ -94,7 +94,8 @@ impl Heard {
             }
         }
         if !rejected.is_empty() {
-            heard.rejections(store, keys, &rejected).await?;
+            let objects: FxHashSet<&str> = questions.iter().map(|one| one.object).collect();
+            heard.rejections(store, keys, &rejected, &objects).await?;
         }
         // Only these have no other order than that in which they were heard.
         let is_tie = |one: &&Question<'_>| {
@@ -152,15 +153,27 @@ impl Heard {
         Ok(())
     }
 
-    async fn rejections(&mut self, store: &Store, keys: &Keys, partitions: &FxHashSet<String>) -> Result<(), Error> {
-        let sql = "SELECT id, bookdate, body FROM dead WHERE partition_key IN (SELECT value ->> 0 FROM {rows}) \
-                   AND stage = 'route' AND state = 'rejected' ORDER BY place LIMIT $2";
-        for row in store.read(sql, &[json_ids(partitions.iter().map(String::as_str)).into(), LETTERS.into()]).await? {
-            if let Ok(event) = serde_json::from_slice::<Event>(&store::sealed::open(keys, row.str(2))?) {
+    /// What the router rejected of these objects. It lies among all that it rejected of their partitions: years of payments, perhaps.
+    async fn rejections(
+        &mut self,
+        store: &Store,
+        keys: &Keys,
+        partitions: &FxHashSet<String>,
+        objects: &FxHashSet<&str>,
+    ) -> Result<(), Error> {
+        let sql = "SELECT id, bookdate, body, place FROM dead WHERE partition_key IN (SELECT value ->> 0 FROM {rows}) \
+                   AND stage = 'route' AND state = 'rejected' AND (place, id) > ($2, $3) ORDER BY place, id LIMIT $4";
+        let args = [Arg::from(json_ids(partitions.iter().map(String::as_str)))];
+        let mut pages = Pages::new(store, sql, &args, vec![(3, Arg::Int(i64::MIN)), (0, Arg::from(""))], LETTERS);
+        while let Some(rows) = pages.read().await? {
+            for row in rows {
+                let Ok(event) = serde_json::from_slice::<Event>(&store::sealed::open(keys, row.str(2))?) else { continue };
                 let object = event.object_id();
-                let one =
-                    Rejected { id: row.text(0), bookdate: row.text(1), sequence: event.sequence, occurrence: event.occurrence };
-                self.rejected.entry(object).or_default().push(one);
+                if objects.contains(object.as_str()) {
+                    let (sequence, occurrence) = (event.sequence, event.occurrence);
+                    let one = Rejected { id: row.text(0), bookdate: row.text(1), sequence, occurrence };
+                    self.rejected.entry(object).or_default().push(one);
+                }
             }
         }
         Ok(())
@@ -196,5 +209,35 @@ impl Heard {
     pub fn rejected(&self, object: &str, event: &Event) -> Vec<&Rejected> {
         let all = self.rejected.get(object).into_iter().flatten();
         all.filter(|one| one.sequence <= event.sequence && one.occurrence != event.occurrence).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use base::envelope::event::stand_in;
+
+    /// A record behind the first 5,000 of its batch was not known as rejected: no reading took its place.
+    #[tokio::test]
+    async fn a_rejected_record_is_found_behind_many_others() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let payment = |month: &str| Event { subject: month.to_owned(), ..stand_in(b"") };
+        let (other, mut june) = (payment("201705"), payment("201706"));
+        let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, \
+                   faults, body, at, note, place) SELECT value ->> 0, 'rejected', 'route', '', $2, '', '', '', '', '', '', '', $3, 1, '', $4 \
+                   FROM {rows}";
+        for (event, places) in [(&other, 0..LETTERS), (&june, LETTERS..LETTERS + 1)] {
+            let (place, body) = (places.start, keys.seal(&serde_json::to_vec(event).unwrap()));
+            let ids = Arg::rows(places.map(|place| format!("d{place}")));
+            store.write(sql, &[ids, june.partitionkey.as_str().into(), body.into(), place.into()]).await.unwrap();
+        }
+        june.occurrence = Occurrence::derive(&june.id, "again");
+        let object = june.object_id();
+        let asked = [Question { first: "", event: &june, object: &object, is_out_of_turn: false }];
+        let heard = Heard::look_up(&store, &keys, "reading", &asked, std::iter::empty()).await.unwrap();
+        let found: Vec<&str> = heard.rejected(&object, &june).into_iter().map(|one| one.id.as_str()).collect();
+        assert_eq!(found, [format!("d{LETTERS}")]);
+        assert_eq!(heard.rejected.len(), 1, "nothing is kept of other objects");
     }
 }
