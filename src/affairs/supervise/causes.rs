@@ -8,7 +8,7 @@ use super::{gather::Batch, judge::Found, rule::Rule, unit::Seen};
 use store::{Error, Rows, Store, facts::alert::Alert};
 
 /// Causes that one alert names, at most.
-const MOST: usize = 50;
+pub(super) const MOST: usize = 50;
 
 /// Adds the causes that the evidence does not name yet.
 pub(super) fn join(evidence: &mut Value, more: &Value) {

@@ -16,7 +16,7 @@ use base::error::Fault;
 use map::{Input, MapRuntime};
 use store::facts::alert::{Alert, id_of};
 
-/// Facts named as evidence, at most.
+/// Facts named as evidence, at most, unless they are causes: one that is left out could not open a closed alert.
 const SHOWN: usize = 10;
 /// The widest amount of a record: ten digits before the point.
 const MOST_FEN: u64 = 999_999_999_999;
@@ -115,7 +115,7 @@ fn evidence_of(rule: &Rule, unit: &Unit, batch: &Batch, hit: &[Value]) -> Value 
         .iter()
         .map(|(place, _)| &batch.facts[*place])
         .filter(named)
-        .take(SHOWN)
+        .take(if rule.form.reopens { causes::MOST } else { SHOWN })
         .map(|fact| json!({ "dataset": fact.dataset, "system": fact.system, "subject": fact.subject, "event_id": fact.event_id }))
         .collect()
 }

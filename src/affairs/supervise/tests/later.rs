@@ -73,6 +73,26 @@ async fn a_closed_review_is_opened_by_a_new_cause_and_by_no_old_one() {
     assert!(world.open().await.is_empty(), "what is set aside stays so");
 }
 
+/// Only ten causes of one person were looked at, by their ids: a wage behind them opened nothing.
+#[tokio::test]
+async fn a_closed_review_is_opened_by_the_eleventh_cause_of_one_person() {
+    let world = World::new().await;
+    world.tell("urban-dibao", "assistance-case", "ud", &["p1"], case("UD", "IN_BENEFIT")).await;
+    let wage = || json!({ "kinds": ["WAGE"], "outcome": "FOUND", "answered_at": "2017-06-01T09:00:00+08:00" });
+    for answer in 0..10 {
+        world.tell("econ-verify", "asset-query", &format!("a{answer}"), &["p1"], wage()).await;
+    }
+    assert_eq!(world.open().await, ["review-wage ud"]);
+    decide(&world, Deed::Close).await;
+    world.tell("econ-verify", "asset-query", "b", &["p1"], wage()).await;
+    assert_eq!(world.open().await, ["review-wage ud"]);
+    // One that was closed when alerts named fewer causes stays closed.
+    decide(&world, Deed::Close).await;
+    world.store.write("UPDATE alert SET evidence = '[]'", &[]).await.unwrap();
+    world.store.write("UPDATE fact SET due = 1", &[]).await.unwrap();
+    assert!(world.open().await.is_empty());
+}
+
 /// The last line of its history said that it was closed.
 #[tokio::test]
 async fn the_history_says_that_a_new_cause_opened_it() {
