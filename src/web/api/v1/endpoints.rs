@@ -26,12 +26,12 @@ use base::{
     govern::partner::{Endpoint, Partner, Signing, Transport},
 };
 use pipeline::deliver::{guard::address::check_url, signing::Signer};
-use store::{Row, control::Actor};
+use store::{Arg, Row, Store, control::Actor};
 
 /// The endpoint that every partner has: its mailbox, or what its file names.
 const OWN: &str = "default";
 
-/// The most deliveries that one replay sends again; ask for the rest with a later `from`.
+/// Deliveries after which one replay ends, with the second of the last: a partner can name nothing finer than a time.
 const MOST_REPLAYED: i64 = 10_000;
 
 fn partner<'a>(api: &'a Api, caller: &Caller) -> Result<&'a Partner, Problem> {
@@ -189,6 +189,15 @@ struct Range {
     to: String,
 }
 
+/// Where the rest begins of a range that is too much for one replay.
+async fn rest_of(store: &Store, partner: &str, from: i64, to: i64) -> Result<Option<i64>, store::Error> {
+    let sql = "SELECT at FROM partner_sent WHERE partner = $1 AND at >= $2 AND at < $3 ORDER BY at LIMIT 1 OFFSET $4";
+    let args = |from: i64, skipped: i64| -> [Arg; 4] { [partner.into(), from.into(), to.into(), skipped.into()] };
+    let Some(last) = store.read(sql, &args(from, MOST_REPLAYED - 1)).await?.pop() else { return Ok(None) };
+    let rest = (last.int(0).div_euclid(1000) + 1) * 1000;
+    Ok((!store.read(sql, &args(rest, 0)).await?.is_empty()).then_some(rest))
+}
+
 /// `POST /v1/endpoints/{id}/replay`: everything that was delivered in a range of time, again, oldest first.
 pub async fn replay(
     State(api): State<Api>,
@@ -210,17 +219,31 @@ pub async fn replay(
     // Ids are derived from the replay and the delivery: the same request again adds nothing.
     let sql = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) \
                SELECT $4 || '-' || delivery_id, partner, delivery_id, 'open', CAST($5 AS BIGINT) FROM partner_sent \
-               WHERE partner = $1 AND at >= $2 AND at < $3 ORDER BY at, turn LIMIT $6 ON CONFLICT DO NOTHING";
-    let args = [
-        caller.partner.as_str().into(),
-        from.into(),
-        to.into(),
-        replay.as_str().into(),
-        clock::millis().into(),
-        MOST_REPLAYED.into(),
-    ];
+               WHERE partner = $1 AND at >= $2 AND at < $3 ON CONFLICT DO NOTHING";
+    let rest = rest_of(&api.hub.store, &caller.partner, from, to).await?;
+    let args =
+        [caller.partner.as_str().into(), from.into(), rest.unwrap_or(to).into(), replay.as_str().into(), clock::millis().into()];
     // SQLite takes `ON CONFLICT` behind a SELECT only where the SELECT has a WHERE; it has.
     let count = api.hub.store.write(sql, &args).await?;
-    Ok((StatusCode::ACCEPTED, Json(json!({ "id": replay, "deliveries": count, "more": count as i64 == MOST_REPLAYED })))
-        .into_response())
+    let answer = json!({ "id": replay, "deliveries": count, "more": rest.is_some(), "next_from": rest.map(clock::rfc3339_of) });
+    Ok((StatusCode::ACCEPTED, Json(answer)).into_response())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A replay ended in the middle of a second and did not say where: who guessed a later `from` missed deliveries.
+    #[tokio::test]
+    async fn a_long_replay_says_where_the_next_begins() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let sql = "INSERT INTO partner_sent (delivery_id, partner, dataset, at, body) SELECT value ->> 0, 'bank', '', $2, '' FROM {rows}";
+        for (at, count) in [(5_200, MOST_REPLAYED), (5_900, 1), (6_000, 1)] {
+            store.write(sql, &[Arg::rows((0..count).map(|one| format!("{at}-{one}"))), Arg::Int(at)]).await.unwrap();
+        }
+        for (from, to, rest) in [(0, 9_000, Some(6_000)), (6_000, 9_000, None), (0, 6_000, None), (0, 5_500, None)] {
+            assert_eq!(rest_of(&store, "bank", from, to).await.unwrap(), rest, "{from} to {to}");
+        }
+    }
 }
