@@ -18,6 +18,7 @@ use super::super::{
 };
 use base::clock;
 use people::desk::citizen::Citizen;
+use store::{Row, Store};
 
 /// Rows of each list.
 const MOST: i64 = 200;
@@ -60,6 +61,18 @@ pub(super) fn records(console: &Console, lang: Lang, page: Page, citizen: &Citiz
     page.table(lang.t("各系统登记的信息", "From whom"), &heads, rows.collect())
 }
 
+/// The newest facts of each dataset, the newest first: years of payments must not crowd out the case for which they are made.
+async fn facts(store: &Store, keys: &str) -> Result<Vec<Row>, store::Error> {
+    let sql = "SELECT object_id, dataset, system, event_id, body, at, division FROM (SELECT own.*, \
+               ROW_NUMBER() OVER (PARTITION BY dataset ORDER BY at DESC, object_id) AS nth FROM \
+               (SELECT DISTINCT f.object_id, f.dataset, f.system, f.event_id, f.body, f.at, f.division FROM fact_link l \
+               JOIN fact f ON f.object_id = l.object_id WHERE l.kind = 'person' AND l.gone = 0 AND f.deleted = 0 \
+               AND l.value IN (SELECT value ->> 0 FROM {rows})) AS own) AS ranked ORDER BY nth, at DESC LIMIT $2";
+    let mut facts = store.read(sql, &[keys.into(), MOST.into()]).await?;
+    facts.sort_by_key(|fact| std::cmp::Reverse(fact.int(5)));
+    Ok(facts)
+}
+
 /// What the rules of supervision keep of its cases, payments and other entitlements.
 pub(super) async fn benefits(
     console: &Console,
@@ -69,10 +82,7 @@ pub(super) async fn benefits(
     plain: bool,
 ) -> Result<Page, store::Error> {
     let lang = viewer.lang;
-    let sql = "SELECT DISTINCT f.object_id, f.dataset, f.system, f.event_id, f.body, f.at, f.division FROM fact_link l \
-               JOIN fact f ON f.object_id = l.object_id WHERE l.kind = 'person' AND l.gone = 0 AND f.deleted = 0 \
-               AND l.value IN (SELECT value ->> 0 FROM {rows}) ORDER BY f.at DESC LIMIT $2";
-    let facts = console.hub.store.read(sql, &[keys.into(), MOST.into()]).await?;
+    let facts = facts(&console.hub.store, keys).await?;
     let rows = facts.iter().map(|fact| {
         let (dataset, event) = (fact.text(1), fact.text(3));
         let (plain, record) = reach(viewer, fact.str(6), plain, format!("/console/records/{event}?object={}", fact.text(0)));
@@ -172,6 +182,7 @@ pub(super) async fn corrections(console: &Console, lang: Lang, page: Page, keys:
 #[cfg(test)]
 mod tests {
     use super::*;
+    use store::Arg;
 
     /// One record in a county opened those of all others in plain.
     #[test]
@@ -182,5 +193,23 @@ mod tests {
             let (plain, record) = reach(&viewer, division, true, "/console/records/1".to_owned());
             assert_eq!((plain, !record.href.is_empty()), (is_own, is_own), "{division}");
         }
+    }
+
+    /// Her file had payments and nothing else.
+    #[tokio::test]
+    async fn a_case_is_shown_behind_years_of_payments() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let kept = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
+                    SELECT value ->> 0, $2, '', '', '', '', 1, '', CAST(value ->> 0 AS BIGINT), 0, 0 FROM {rows}";
+        for (dataset, times) in [("assistance-case", 0..1), ("assistance-payment", 1..541)] {
+            store.write(kept, &[Arg::rows(times.map(|at: i64| format!("{at:03}"))), dataset.into()]).await.unwrap();
+        }
+        store
+            .write("INSERT INTO fact_link (object_id, kind, value) SELECT object_id, 'person', 'her' FROM fact", &[])
+            .await
+            .unwrap();
+        let shown: Vec<i64> = facts(&store, r#"[["her"]]"#).await.unwrap().iter().map(|fact| fact.int(5)).collect();
+        assert_eq!(shown, (542 - MOST..541).rev().chain([0]).collect::<Vec<_>>());
     }
 }
