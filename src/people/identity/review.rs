@@ -77,6 +77,7 @@ const STAKE: &str = "(SELECT COUNT(DISTINCT l.object_id) FROM fact_link l JOIN f
      AND f.dataset IN ('assistance-case', 'assistance-payment', 'medical-settlement', 'welfare-entitlement'))";
 /// So many questions, the strongest, are put in order by what is at stake.
 const WEIGHED: i64 = 2_000;
+const STRONGEST: &str = "postponed_at, tenths DESC, opened_at";
 
 impl Item {
     fn of(row: &Row) -> Self {
@@ -144,7 +145,7 @@ impl StoreIndex {
     /// # Errors
     /// The store failed.
     pub async fn reviews(&self, state: Option<&str>, reason: Option<&str>, limit: i64) -> Result<Vec<Item>, Error> {
-        self.weighed([state.unwrap_or_default(), reason.unwrap_or_default(), ""], limit).await
+        self.weighed([state.unwrap_or_default(), reason.unwrap_or_default(), ""], (STRONGEST, WEIGHED.max(limit)), limit).await
     }
 
     /// The open ones about records of a division, by its leading digits, in the same order.
@@ -152,20 +153,56 @@ impl StoreIndex {
     /// # Errors
     /// The store failed.
     pub async fn reviews_in(&self, division: &str, limit: i64) -> Result<Vec<Item>, Error> {
-        self.weighed(["open", "", division], limit).await
+        self.weighed(["open", "", division], (STRONGEST, WEIGHED.max(limit)), limit).await
     }
 
-    async fn weighed(&self, [state, reason, division]: [&str; 3], limit: i64) -> Result<Vec<Item>, Error> {
+    /// Those of them that have waited longest, in the same order.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn oldest_reviews_in(&self, division: &str, limit: i64) -> Result<Vec<Item>, Error> {
+        self.weighed(["open", "", division], ("opened_at", limit), limit).await
+    }
+
+    /// So `many` are weighed: those that come `first`.
+    async fn weighed(
+        &self,
+        [state, reason, division]: [&str; 3],
+        (first, many): (&str, i64),
+        limit: i64,
+    ) -> Result<Vec<Item>, Error> {
         let sql = format!(
             "SELECT {COLUMNS}, {STAKE} AS stake FROM (SELECT * FROM review_item WHERE (state = $1 OR $1 = '') AND (reason = $2 OR $2 = '') \
-             AND substr(division, 1, length($3)) = $3 ORDER BY postponed_at, tenths DESC, opened_at, id LIMIT $4) AS review_item \
+             AND substr(division, 1, length($3)) = $3 ORDER BY {first}, id LIMIT $4) AS review_item \
              ORDER BY postponed_at, stake DESC, tenths DESC, opened_at, id LIMIT $5"
         );
-        let args = [state.into(), reason.into(), division.into(), WEIGHED.max(limit).into(), limit.into()];
+        let args = [state.into(), reason.into(), division.into(), many.into(), limit.into()];
         Ok(self.store.read(&sql, &args).await?.iter().map(Item::of).collect())
     }
 }
 
 fn no_review() -> Fault {
     Fault::new(NO_REVIEW, "there is no such review").hint("`civilhub identity review` shows the open ones")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::identity::IdentityKeys;
+    use store::Store;
+
+    /// The list of work by last days was made of the strongest questions, and lacked those that were late.
+    #[tokio::test]
+    async fn the_oldest_question_is_found_behind_stronger_ones() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let sql = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, opened_at, \
+                   closed_at, tenths) VALUES ($1, '', 'open', 'a', 'b', '', '', '', '', $2, 0, $2)";
+        for (id, at) in [("old", 1_i64), ("strong", 2)] {
+            store.write(sql, &[id.into(), at.into()]).await.unwrap();
+        }
+        let index = StoreIndex::new(store, IdentityKeys::new([1; 32], [2; 32])).unwrap();
+        assert_eq!(index.reviews_in("", 1).await.unwrap()[0].id, "strong");
+        assert_eq!(index.oldest_reviews_in("", 1).await.unwrap()[0].id, "old");
+    }
 }

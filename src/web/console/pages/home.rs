@@ -26,7 +26,7 @@ use affairs::{
 use base::clock;
 use hub::role::Right;
 use store::{Error, Store};
-use todo::{MOST, SHOWN, dispute, failures, reviews, soonest, todo_caption, todo_table};
+use todo::{MOST, SHOWN, dispute, failures, reviews, reviews_due, soonest, todo_caption, todo_table};
 
 /// Exceptions that are named.
 const NAMED: usize = 6;
@@ -55,11 +55,14 @@ async fn compose(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     let is_cut = number(disputed.len()) == super::disputes::MOST;
     // One that is answered waits for its receivers, not for an officer.
     disputed.retain(|one| matches!(one.state.as_str(), "opened" | "sent"));
-    let (mut todo, mut unread) = (Vec::new(), 0);
+    let today = clock::iso_date(clock::today());
+    let (mut todo, mut unread, mut unread_due) = (Vec::new(), 0, 0);
     if viewer.may(Right::Decide) {
         todo.extend(reviews(console, viewer).await?);
         if number(todo.len()) == MOST {
             unread = (viewer.waits.reviews - MOST).max(0);
+            // Those that were read are the oldest.
+            unread_due = (reviews_due(store, &viewer.division, &today).await? - MOST).max(0);
         }
         if is_cut {
             unread += (viewer.waits.disputes - number(disputed.len())).max(0);
@@ -69,8 +72,7 @@ async fn compose(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     if viewer.may(Right::Replay) {
         todo.extend(failures(console, viewer).await?);
     }
-    let today = clock::iso_date(clock::today());
-    let due = alerts.due + number(todo.iter().filter(|one| one.due_on <= today).count());
+    let due = alerts.due + unread_due + number(todo.iter().filter(|one| one.due_on <= today).count());
     let all = alerts.sums.iter().map(|sum| sum.alerts).sum::<i64>() + number(todo.len()) + unread;
     todo.extend(soonest(console, lang, &alerts.soonest).await?);
     todo.sort_by(|one, other| one.due_on.cmp(&other.due_on));

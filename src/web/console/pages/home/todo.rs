@@ -10,7 +10,7 @@ use super::super::super::{
 };
 use affairs::{correction::list::Dispute, service::due, supervise::work::Task};
 use base::{clock, domain::workday};
-use store::Error;
+use store::{Error, Store};
 
 /// Rows of the list of work, and those that are looked at for it, but for alerts: those the store counts.
 pub(super) const SHOWN: usize = 12;
@@ -78,15 +78,28 @@ pub(super) async fn soonest(console: &Console, lang: Lang, tasks: &[Task]) -> Re
     Ok(tasks.iter().map(todo).collect())
 }
 
+/// The last day of a question about persons.
+fn last_day(opened_at: i64) -> String {
+    clock::iso_date(workday::add_workdays(due::day(opened_at), REVIEW_DAYS))
+}
+
+/// How many questions about persons are due by a day; counted by the days of China on which they were opened.
+pub(super) async fn reviews_due(store: &Store, division: &str, by: &str) -> Result<i64, Error> {
+    let sql = "SELECT MIN(opened_at), COUNT(*) FROM review_item WHERE state = 'open' AND substr(division, 1, length($1)) = $1 \
+               GROUP BY (opened_at + 28800000) / 86400000";
+    let days = store.read(sql, &[division.into()]).await?;
+    Ok(days.iter().filter(|day| last_day(day.int(0)).as_str() <= by).map(|day| day.int(1)).sum())
+}
+
 pub(super) async fn reviews(console: &Console, viewer: &Viewer) -> Result<Vec<ToDo>, Error> {
     let lang = viewer.lang;
     let Ok(desk) = console.desk() else { return Ok(Vec::new()) };
-    let items = desk.index.reviews_in(&viewer.division, MOST).await?;
+    let items = desk.index.oldest_reviews_in(&viewer.division, MOST).await?;
     let names = desk.index.masked_names(items.iter().map(|item| item.person_key.as_str())).await?;
     Ok(items
         .iter()
         .map(|item| ToDo {
-            due_on: clock::iso_date(workday::add_workdays(due::day(item.opened_at), REVIEW_DAYS)),
+            due_on: last_day(item.opened_at),
             grave: super::super::alerts::grave(lang, "low"),
             what: super::super::reviews::about(lang, &item.reason),
             about: names.get(item.person_key.as_str()).cloned().unwrap_or_default(),
@@ -133,11 +146,28 @@ pub(super) async fn failures(console: &Console, viewer: &Viewer) -> Result<Vec<T
 #[cfg(test)]
 mod tests {
     use super::*;
+    use store::Arg;
 
     /// Twelve rows passed for all that waits.
     #[test]
     fn the_list_of_work_says_when_there_is_more() {
         assert_eq!(todo_caption(Lang::Zh, 12), "待办事项（按期限）");
         assert!(todo_caption(Lang::Zh, 13).contains("13 件中期限最近的 12 件"));
+    }
+
+    /// However many were late, the desk counted 500 at most.
+    #[tokio::test]
+    async fn all_questions_that_are_due_are_counted() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let sql = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, opened_at, \
+                   closed_at, division) SELECT value ->> 0, '', 'open', '', '', '', '', '', '', $2, 0, '220105' FROM {rows}";
+        let tuesday = clock::beginning_of("2017-07-04").unwrap();
+        for (at, count) in [(tuesday - 1, MOST + 1), (tuesday, 1)] {
+            store.write(sql, &[Arg::rows((0..count).map(|one| format!("{at}-{one}"))), Arg::Int(at)]).await.unwrap();
+        }
+        for (division, by, late) in [("2201", "2017-07-17", MOST + 1), ("", "2017-07-18", MOST + 2), ("2202", "2017-07-18", 0)] {
+            assert_eq!(reviews_due(&store, division, by).await.unwrap(), late, "{division} {by}");
+        }
     }
 }
