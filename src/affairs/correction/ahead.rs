@@ -9,7 +9,7 @@ use base::{
     envelope::{DeliveryId, Occurrence, SubscriptionId, object_of},
     error::Fault,
 };
-use store::Error;
+use store::{Arg, Error, Pages};
 
 /// A webhook that disputes before it answers waits for itself: it is told to come again before its own call runs out.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -18,6 +18,8 @@ const SECOND_LOOK: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(50);
 /// Milliseconds after which a row of a mailbox without a receipt is one whose receipt has been forgotten.
 const LATELY: i64 = 3_600_000;
+/// Arrivals that are read at once. One place may have many more: all versions of a record share it, and all keys without digits.
+pub(super) const ARRIVALS: i64 = 1_000;
 
 /// What `look` finds when the books have caught up.
 pub(super) async fn patiently<T, F: Future<Output = Result<T, Fault>>>(
@@ -95,9 +97,16 @@ async fn is_query(books: &Books, named: &Named) -> Result<bool, Error> {
 /// Whether the lane has this delivery still before it or in its hands.
 async fn is_open(books: &Books, partner: &str, named: &Named) -> Result<bool, Error> {
     let Some(place) = named.begins.as_deref() else { return Ok(false) };
-    let sql = "SELECT occurrence FROM arrival WHERE occurrence >= $1 AND occurrence < $2 AND open > 0 \
-               AND NOT EXISTS (SELECT 1 FROM dead WHERE dead.occurrence = arrival.occurrence AND dead.subscription = $3) LIMIT 1000";
-    let rows = books.store.read(sql, &[place.into(), format!("{place}z").into(), partner.into()]).await?;
+    let sql = "SELECT occurrence FROM arrival WHERE occurrence > $3 AND occurrence < $1 AND open > 0 \
+               AND NOT EXISTS (SELECT 1 FROM dead WHERE dead.occurrence = arrival.occurrence AND dead.subscription = $2) \
+               ORDER BY occurrence LIMIT $4";
+    let args = [Arg::from(format!("{place}z")), Arg::from(partner)];
+    let mut pages = Pages::new(&books.store, sql, &args, vec![(0, Arg::from(place))], ARRIVALS);
     let partner = SubscriptionId::from(partner);
-    Ok(rows.iter().any(|row| DeliveryId::derive(&Occurrence::from(row.str(0)), &partner).as_str() == named.delivery))
+    while let Some(rows) = pages.read().await? {
+        if rows.iter().any(|row| DeliveryId::derive(&Occurrence::from(row.str(0)), &partner).as_str() == named.delivery) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

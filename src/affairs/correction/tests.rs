@@ -278,6 +278,12 @@ async fn a_partner_that_is_quicker_than_the_books_waits_for_them() {
     let mailbox = "INSERT INTO mailbox (partner, cursor, delivery_id, at, size, body) VALUES ('p', 1, $1, $2, 1, '')";
     let (world, id) = (World::new().await, delivery("e1", "p"));
     let store = &world.books.store;
+    // Behind a thousand others of its place it was not seen.
+    let others = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
+                  SELECT value ->> 0, 'tekun', 'd', 'routed', 1, 0 FROM {rows}";
+    let place = Place::of_row("file#1").unwrap();
+    let before = (0..super::ahead::ARRIVALS).map(|one| format!("{}-0{one}", place.as_str()));
+    store.write(others, &[store::Arg::rows(before)]).await.unwrap();
     store.write(arrival, &[occurrence.as_str().into()]).await.unwrap();
     store.write(mailbox, &[id.as_str().into(), clock::millis().into()]).await.unwrap();
     let claim = Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None };
