@@ -20,7 +20,7 @@ use super::{
 use base::{clock, config::keys::Keys, error::Fault};
 use hub::role::Right;
 use pipeline::replay;
-use store::{Store, dead::Filter};
+use store::{Arg, Pages, Store, dead::Filter};
 
 /// How long what was approved may be looked at.
 const LOOK_MILLIS: i64 = 60 * 60 * 1000;
@@ -111,14 +111,29 @@ async fn put(store: &Store, by: &str, (kind, filter, letters): (Kind, &Filter, i
     store.write(sql, &args).await.map(drop)
 }
 
-/// Requests that are read, of all divisions, the oldest first.
+/// Requests that are listed.
 const MOST_WAITING: usize = 200;
+
+/// The oldest that wait and concern the viewer, behind however many of others.
+async fn oldest(store: &Store, viewer: &Viewer) -> Result<Vec<Request>, store::Error> {
+    let sql = format!(
+        "SELECT {COLUMNS} FROM console_request WHERE state = 'open' AND (asked_at, id) > ($1, $2) ORDER BY asked_at, id LIMIT $3"
+    );
+    let mut pages = Pages::new(store, &sql, &[], vec![(6, Arg::Int(i64::MIN)), (0, Arg::from(""))], MOST_WAITING as i64);
+    let mut open = Vec::new();
+    while open.len() < MOST_WAITING {
+        let Some(rows) = pages.read().await? else { break };
+        let seen = rows.iter().filter_map(|row| read(viewer, row));
+        open.extend(seen.filter(|asked| viewer.may(asked.kind.right()) || asked.asked_by == viewer.name));
+    }
+    open.truncate(MOST_WAITING);
+    Ok(open)
+}
 
 /// Adds the requests that wait, each with its buttons, and what was approved for the viewer to look at.
 pub(super) async fn waiting(console: &Console, viewer: &Viewer, mut page: Page) -> Result<Page, Fault> {
     let (lang, store) = (viewer.lang, &console.hub.store);
-    let sql = format!("SELECT {COLUMNS} FROM console_request WHERE state = 'open' ORDER BY asked_at LIMIT {MOST_WAITING}");
-    let open = store.read(&sql, &[]).await.map_err(|error| error.fault())?;
+    let open = oldest(store, viewer).await.map_err(|error| error.fault())?;
     if open.len() == MOST_WAITING {
         let text = lang.t(
             "待审批的申请较多：较早的办结后，才会列出较新的。",
@@ -126,11 +141,7 @@ pub(super) async fn waiting(console: &Console, viewer: &Viewer, mut page: Page) 
         );
         page = page.note("", text);
     }
-    for row in open {
-        let Some(asked) = read(viewer, &row).filter(|asked| viewer.may(asked.kind.right()) || asked.asked_by == viewer.name)
-        else {
-            continue;
-        };
+    for asked in open {
         page = page.note("", format!("{} · {} · {}", asked.asked_by, moment(asked.asked_at), asked.reason));
         if viewer.may(asked.kind.right()) {
             let button = |value, label: &str| Button { name: "answer", value, label: label.to_owned() };
@@ -263,5 +274,23 @@ mod tests {
             put(&store, by, (Kind::Replay, &Filter::default(), 150), "agreement signed").await.unwrap();
         }
         assert_eq!(store.read("SELECT id FROM console_request", &[]).await.unwrap().len(), 2);
+    }
+
+    /// The oldest of the province were read, and a county saw none of its own.
+    #[tokio::test]
+    async fn a_request_is_listed_behind_those_of_other_counties() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let sql = "INSERT INTO console_request (id, filter, letters, reason, asked_by, asked_at, state, decided_by, decided_at) \
+                   SELECT value ->> 0, $2, 1, '', 'li', 0, 'open', '', 0 FROM {rows}";
+        for (division, count) in [("220102", MOST_WAITING), ("220104", 1)] {
+            let filter = serde_json::to_string(&Filter { division: Some(division.to_owned()), ..Filter::default() }).unwrap();
+            store.write(sql, &[Arg::rows((0..count).map(|one| format!("{division}-{one}"))), filter.into()]).await.unwrap();
+        }
+        let (parts, ()) = axum::http::Request::new(()).into_parts();
+        for (division, listed) in [("220104", 1), ("", MOST_WAITING)] {
+            let viewer = Viewer { name: "li".to_owned(), division: division.to_owned(), ..Viewer::nobody(&parts) };
+            assert_eq!(oldest(&store, &viewer).await.unwrap().len(), listed, "{division}");
+        }
     }
 }
