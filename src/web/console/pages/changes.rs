@@ -25,48 +25,73 @@ use people::{
     desk::SYSTEM,
     identity::{hand::Change, person::Filed},
 };
-use store::ledger;
+use store::{
+    Store,
+    ledger::{self, line::Line},
+};
 
-/// Decisions that are listed, and rows of the ledger that are looked at for them.
-const MOST: usize = 100;
-const NEWEST: i64 = 500;
+/// A list ends after about so many decisions of the province, for the division of each must be asked for; or after so many pages of the
+/// ledger, of so many lines.
+const MOST: usize = 250;
+const PAGES: usize = 40;
+const LINES: i64 = 500;
 
 /// The address of a merge or a split.
 pub(super) fn address(id: &str) -> String {
     format!("/console/changes/{}", url::form_urlencoded::byte_serialize(id.as_bytes()).collect::<String>())
 }
 
-/// `GET /console/changes`, or `?key=…` for those of one person.
+/// `GET /console/changes`, `?before=…` for older ones, or `?key=…` for those of one person.
 pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: Viewer, RawQuery(query): RawQuery) -> Response {
     let fields = Fields::parse(query.unwrap_or_default().as_bytes());
     let page = match fields.get("key") {
-        "" => decided(&console, &viewer).await,
+        "" => decided(&console, &viewer, fields.get("before").parse().unwrap_or(i64::MAX)).await,
         key => of_person(&console, &viewer, key).await,
     };
     show(&viewer, page)
 }
 
+/// Decisions about persons before a line of the ledger, the newest first, and the line before which older ones may be.
+async fn decisions(store: &Store, mut before: i64) -> Result<(Vec<Line>, Option<i64>), store::Error> {
+    let mut found = Vec::new();
+    for _ in 0..PAGES {
+        // Whole pages: the ledger cannot go on in the middle of a pack.
+        let page = ledger::page::before(store, "operator", before, LINES).await?;
+        before = page.last().map_or(1, |oldest| oldest.seq);
+        found.extend(page.into_iter().filter(|line| line.system == SYSTEM));
+        if before <= 1 || found.len() >= MOST {
+            break;
+        }
+    }
+    Ok((found, (before > 1).then_some(before)))
+}
+
 /// What humans decided last.
-async fn decided(console: &Console, viewer: &Viewer) -> Result<Page, Fault> {
+async fn decided(console: &Console, viewer: &Viewer, before: i64) -> Result<Page, Fault> {
     viewer.need(Right::Decide)?;
     let (lang, store) = (viewer.lang, &console.hub.store);
-    let rows = ledger::page::before(store, "operator", i64::MAX, NEWEST).await.map_err(|error| error.fault())?;
-    let (mut shown, has_older) = (Vec::new(), i64::try_from(rows.len()) == Ok(NEWEST));
-    for row in rows.into_iter().filter(|row| row.system == SYSTEM) {
-        let body: Value = serde_json::from_str(&row.body).unwrap_or_default();
+    let (rows, older) = decisions(store, before).await.map_err(|error| error.fault())?;
+    let mut shown = Vec::new();
+    for row in rows {
+        let body = row.said();
         let Some((what, href)) = listed(lang, &body) else { continue };
         let key = body["persons"][0].as_str().unwrap_or_default();
         let keys = keys_of(store, key).await.map_err(|error| error.fault())?;
-        if shown.len() < MOST && in_scope(console, viewer, &keys).await.map_err(|error| error.fault())? {
+        if in_scope(console, viewer, &keys).await.map_err(|error| error.fault())? {
             let reason = body["reason"].as_str().unwrap_or_default();
             shown.push(vec![moment(row.at).into(), what.into(), reason.into(), Cell::link(lang.t("查看", "Look"), href)]);
         }
     }
     let heads = [lang.t("时间", "at"), lang.t("决定", "what"), lang.t("经办人和理由", "by whom and why"), lang.t("操作", "more")];
-    let none = lang.t("还没有人工合并或拆分。", "Nobody has merged or split anybody yet.");
+    let none = match (before, older) {
+        (i64::MAX, None) => lang.t("还没有人工合并或拆分。", "Nobody has merged or split anybody yet."),
+        _ => lang.t("本页没有人工合并或拆分。", "No merge or split is on this page."),
+    };
     let caption = lang.t("人工决定（最近的在前）", "Decisions of people, the newest first");
-    let is_cut = has_older || shown.len() == MOST;
-    Ok(Page::new(lang.t("合并与拆分", "Merges and splits")).table_or(caption, &heads, shown, none).cut_if(lang, is_cut))
+    let page = Page::new(lang.t("合并与拆分", "Merges and splits")).table_or(caption, &heads, shown, none);
+    let Some(older) = older else { return Ok(page) };
+    let text = lang.t("更早的决定", "Older decisions").to_owned();
+    Ok(page.with(view::Part::Link { text, href: format!("/console/changes?before={older}") }))
 }
 
 /// What a decision is called, and where it can be changed. Whose a number is, is said at its question, which is in no other list.
@@ -265,5 +290,21 @@ mod tests {
             assert_eq!(href(decision, "number-held-by-other-name").as_deref(), Some("/console/reviews/1"));
         }
         assert_eq!(href("rejected", "uncertain-match"), None);
+    }
+
+    /// The last 500 lines of the province were all that a county could find its own in.
+    #[tokio::test]
+    async fn every_decision_is_on_one_page() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let sql = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
+                   SELECT 'operator', CAST(value ->> 0 AS BIGINT), 1, 'decided', '', $2, '', '', '{}', '' FROM {rows}";
+        for (system, lines) in [(SYSTEM, 1..=LINES + 1), ("funeral", LINES + 2..=2 * LINES + 1)] {
+            store.write(sql, &[store::Arg::rows(lines), system.into()]).await.unwrap();
+        }
+        let (newest, older) = decisions(&store, i64::MAX).await.unwrap();
+        let (oldest, end) = decisions(&store, older.unwrap()).await.unwrap();
+        assert!(newest.iter().chain(&oldest).map(|line| line.seq).eq((1..=LINES + 1).rev()));
+        assert_eq!((oldest.len(), end), (1, None));
     }
 }
