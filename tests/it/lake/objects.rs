@@ -125,7 +125,7 @@ async fn python_reads_what_lies_behind_the_department_s_own_certificate() {
         return;
     };
     let (address, access) = bench.place();
-    let program = "import sys; from deltalake import DeltaTable; rows = DeltaTable(sys.argv[1]).to_pyarrow_table(); \
+    let program = "import sys; from deltalake import DeltaTable; rows = DeltaTable(sys.argv[1]).to_pyarrow_dataset().to_table(); \
                    print(rows.num_rows, len(set(rows.column('delivery_id').to_pylist())), flush=True); import os; os._exit(0)";
     let mut reading = Command::new(python);
     reading.args(["-c", program, &format!("{address}/person")]).envs(&access).env("AWS_ALLOW_HTTP", "true");
