@@ -93,7 +93,12 @@ pub fn key_id(hash: &KeyedHash, output: &Mapped) -> String {
 }
 
 fn row_id(hash: &KeyedHash, key: &[String], data: &Value) -> String {
-    id_of(hash, key.iter().map(|column| field(data, column).map(plain)))
+    id_of(hash, key.iter().map(|column| part(data, column).map(plain)))
+}
+
+/// One column of a key. Of an element of XML with attributes it is the text: a server may tell its type today and not tomorrow.
+fn part<'a>(data: &'a Value, column: &str) -> Option<&'a Value> {
+    field(data, column).map(|value| value.get("#text").unwrap_or(value))
 }
 
 /// The [`row_id`], without making JSON of a whole flat row for the sake of its key.
@@ -107,13 +112,17 @@ fn id_of_data(hash: &KeyedHash, key: &[String], data: &Data) -> String {
 /// Whether a key is empty, or has lost too much to be [tried](undamaged). One that is only unknown is that of a new row: new rows are
 /// refused in every great load, and must not keep the dead from being deleted.
 fn is_keyless(key: &[String], data: &Value) -> bool {
-    let is_blank = |value: &Value| value.is_null() || value.as_str().is_some_and(|text| text.trim().is_empty());
-    lost(key, data) > 1 || key.iter().all(|column| field(data, column).is_none_or(is_blank))
+    let is_blank = |value: &Value| match value {
+        Value::String(text) => text.trim().is_empty(),
+        Value::Object(members) => members.keys().all(|name| name.starts_with('@')),
+        other => other.is_null(),
+    };
+    lost(key, data) > 1 || key.iter().all(|column| part(data, column).is_none_or(is_blank))
 }
 
 /// How many characters a key has lost.
 fn lost(key: &[String], data: &Value) -> usize {
-    key.iter().filter_map(|column| field(data, column)?.as_str()).map(|text| text.matches(LOST).count()).sum()
+    key.iter().filter_map(|column| part(data, column)?.as_str()).map(|text| text.matches(LOST).count()).sum()
 }
 
 /// The ids that a key may have had before it lost one character: `K?` is any of `K0` to `KZ`. Only their deletions wait while the row
@@ -126,7 +135,7 @@ fn undamaged(hash: &KeyedHash, key: &[String], data: &Value) -> Vec<String> {
         Value::String(text) => plain(&Value::String(text.replace(LOST, &sign.to_string()))),
         other => plain(other),
     };
-    let id = |sign: char| id_of(hash, key.iter().map(|column| field(data, column).map(|value| with(value, sign))));
+    let id = |sign: char| id_of(hash, key.iter().map(|column| part(data, column).map(|value| with(value, sign))));
     ('0'..='9').chain('A'..='Z').map(id).collect()
 }
 
@@ -204,6 +213,9 @@ mod tests {
             assert!(is_known(json!(before), json!(now)), "{before}, {now}");
         }
         assert!(is_known(json!("007"), json!(7)));
+        let typed = |text: &str| json!({ "@type": "xsd:string", "#text": text });
+        assert!(is_known(json!("7"), typed("7")) && is_known(typed("007"), json!("7")) && is_known(typed("K0"), typed("K?")));
+        assert!(!is_known(typed("7"), typed("8")));
         assert!(!is_known(json!("70"), json!("7")));
         assert!(!is_known(json!("L0"), json!("K?")) && !is_known(json!("K0"), json!("K1")), "other deletions do not wait");
     }
@@ -213,6 +225,9 @@ mod tests {
         let key = ["no".to_owned(), "part".to_owned()];
         for row in [json!({}), json!({ "no": " ", "part": null }), json!({ "no": "K??", "part": 1 })] {
             assert!(is_keyless(&key, &row), "{row}");
+        }
+        for no in [json!({ "@type": "xsd:string" }), json!({ "@type": "xsd:string", "#text": "K??" })] {
+            assert!(is_keyless(&key, &json!({ "no": no })), "{no}");
         }
         for row in [json!({ "no": 0 }), json!({ "no": "K1", "part": "" }), json!({ "no": "K?" })] {
             assert!(!is_keyless(&key, &row), "{row}");
