@@ -132,11 +132,14 @@ pub fn session(dialect: Dialect, version: &str) -> &'static [&'static str] {
             &["SET time_zone = '+08:00'", "SET SESSION sql_mode = ''", "SET autocommit = 1", "SET SESSION TRANSACTION READ ONLY"]
         }
         // Texts are compared by their bytes, and sorted as the client's language has it: a page would end beyond rows that it lacks.
-        Dialect::Oracle => &["ALTER SESSION SET TIME_ZONE = '+08:00'", "ALTER SESSION SET NLS_SORT = 'BINARY'"],
+        Dialect::Oracle => &["ALTER SESSION SET TIME_ZONE = '+08:00'", SORT_BY_BYTES],
         Dialect::Mssql => &["SET LOCK_TIMEOUT 60000"],
         Dialect::Dameng | Dialect::Generic => &[],
     }
 }
+
+/// Oracle takes it from any account; a server that only speaks like Oracle may not know the setting.
+pub const SORT_BY_BYTES: &str = "ALTER SESSION SET NLS_SORT = 'BINARY'";
 
 /// Has a server of MySQL's family end a statement that the hub has given up; a shorter limit of its administrator stays. MariaDB has
 /// one from 10.1 on, MySQL from 5.7.8. Before that `max_statement_time` of MySQL, and of Percona, counted milliseconds.

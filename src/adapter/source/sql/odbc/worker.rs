@@ -120,11 +120,20 @@ fn connected<'c>(slot: &'c mut Option<Connection<'static>>, login: &Login) -> Re
             Answer::empty()
         };
         for statement in catalogue::session(dialect, version.value().unwrap_or_default()) {
-            connection.execute(statement, (), Some(CONNECT_LIMIT.as_secs() as usize)).map_err(|error| classify(&error))?;
+            let failure = connection.execute(statement, (), Some(CONNECT_LIMIT.as_secs() as usize)).err();
+            if let Some(error) = failure.filter(|error| !can_do_without(statement, error)) {
+                return Err(classify(&error));
+            }
         }
         *slot = Some(connection);
     }
     slot.as_ref().ok_or_else(|| unreachable("no connection".to_owned()))
+}
+
+/// A server that does not know the setting has no language to sort by. One that gave no answer may be Oracle, and have one.
+fn can_do_without(statement: &str, error: &odbc_api::Error) -> bool {
+    let is_answer = |state: &str| !["08", "HYT", "HY008"].iter().any(|class| state.starts_with(class));
+    statement == catalogue::SORT_BY_BYTES && state(error).is_some_and(|(state, _)| is_answer(&state))
 }
 
 fn work(connection: &Connection<'_>, work: Work) -> Result<Answer, Error> {
@@ -260,5 +269,17 @@ mod tests {
             let said = connecting(&odbc_api::Error::Diagnostics { record, function: "SQLDriverConnect" }).to_string();
             assert!(said.starts_with(code) && !said.contains("reader"), "{said}");
         }
+    }
+
+    /// Nothing was read of a server that speaks like Oracle and lacks `NLS_SORT`.
+    #[test]
+    fn only_the_order_of_texts_may_be_refused() {
+        let spared = |state: &[u8; 5]| {
+            let record = Record { state: State(*state), native_error: 1, message: Vec::new() };
+            let error = odbc_api::Error::Diagnostics { record, function: "SQLExecDirect" };
+            catalogue::session(Dialect::Oracle, "").iter().map(|statement| can_do_without(statement, &error)).collect::<Vec<_>>()
+        };
+        assert_eq!([b"42000", b"HY000"].map(spared), [[false, true]; 2]);
+        assert_eq!([b"HYT00", b"HY008", b"08S01"].map(spared), [[false, false]; 3]);
     }
 }
