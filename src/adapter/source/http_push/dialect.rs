@@ -1,5 +1,7 @@
 //! How one object of a system is sent: its form, and the signature of its vendor.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use serde_json::Value;
 
 use super::{ObjectTable, Options, Problem, ROW_LIMIT, TOO_MANY_ROWS, signature::Signature};
@@ -29,6 +31,8 @@ pub struct Dialect {
     pub object: String,
     pub signature: Signature,
     pub id_header: String,
+    /// The adapter names that header, and nobody was told yet of a delivery without it.
+    counts_on_id: AtomicBool,
     form: Form,
 }
 
@@ -63,10 +67,18 @@ impl Dialect {
             skew: millis(skew).map_err(|fault| faults.push(fault)).unwrap_or(SKEW),
         };
         let id_header = header(&table.id_header, &source.id_header, "x-delivery-id");
+        let counts_on_id = AtomicBool::new(table.id_header.is_some() || source.id_header.is_some());
         match form {
-            Ok(form) if faults.is_empty() => Ok((last, Self { object: object.to_owned(), signature, id_header, form })),
+            Ok(form) if faults.is_empty() => {
+                Ok((last, Self { object: object.to_owned(), signature, id_header, counts_on_id, form }))
+            }
             _ => Err(faults),
         }
+    }
+
+    /// Whether a delivery without an id is to be told of: the first one, where the adapter says that the sender gives ids.
+    pub(super) fn misses_id(&self) -> bool {
+        self.counts_on_id.swap(false, Ordering::Relaxed)
     }
 
     /// The rows of a body.
@@ -197,5 +209,18 @@ mod tests {
     fn a_body_may_begin_with_a_byte_order_mark() {
         let rows = json_rows("", "\u{feff}[{}]".as_bytes(), &Limits::default());
         assert_eq!(rows.ok().map(|rows| rows.len()), Some(1));
+    }
+
+    /// A proxy dropped the header, and nothing told that bodies were compared instead.
+    #[test]
+    fn an_id_that_the_adapter_names_is_missed_once() {
+        let missed = |source: &str, object: &str| {
+            let source: Options = toml::from_str(&format!("secret = 'sixteen bytes or more'\n{source}")).unwrap();
+            let system = System::from("hotline");
+            let (_, dialect) = Dialect::new(&system, "call", toml::from_str(object).unwrap(), &source).unwrap();
+            [dialect.misses_id(), dialect.misses_id()]
+        };
+        let named = "id_header = 'msg_id'";
+        assert_eq!([missed(named, ""), missed("", named), missed("", "")], [[true, false], [true, false], [false, false]]);
     }
 }

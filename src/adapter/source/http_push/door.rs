@@ -15,7 +15,7 @@ use sha2::{Digest, Sha256};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::{
-    BROKEN_OFF, Intake, IntakeError, NOT_ACCEPTED, Problem, PushSource, REUSED_ID, UNKNOWN,
+    BROKEN_OFF, Intake, IntakeError, NO_ID, NOT_ACCEPTED, Problem, PushSource, REUSED_ID, UNKNOWN,
     body::{Unread, within},
     dialect::Dialect,
     seen, signature,
@@ -81,7 +81,11 @@ impl PushSource {
         };
         dialect.signature.check(headers, &body).map_err(|fault| Problem::one(StatusCode::UNAUTHORIZED, fault))?;
         let digest = hex::encode(Sha256::digest(&body));
-        let delivery = signature::header(headers, &dialect.id_header).filter(|id| id.len() <= 200).unwrap_or(&digest);
+        let id = signature::header(headers, &dialect.id_header).filter(|id| id.len() <= 200);
+        if id.is_none() && dialect.misses_id() {
+            tracing::warn!(code = %NO_ID, system = %self.system, object, "a delivery has no usable `id_header`, so its body tells what is a repeat; a proxy may drop the header");
+        }
+        let delivery = id.unwrap_or(&digest);
         // A sender's id may be anything, even personal: the store and the origins of rows hold its hash.
         let delivery = hex::encode(&Sha256::digest(delivery)[..16]);
         if let Some(before) = seen::digest(&self.store, &self.system, object, &delivery).await.map_err(unavailable)? {

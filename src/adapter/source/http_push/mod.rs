@@ -48,6 +48,8 @@ pub const REUSED_ID: Code = Code::new(2094);
 pub const NOT_ACCEPTED: Code = Code::new(2095);
 /// A delivery holds more rows than allowed.
 pub const TOO_MANY_ROWS: Code = Code::new(2096);
+/// A delivery lacks the id that its adapter names; it is taken.
+const NO_ID: Code = Code::new(2097);
 
 /// Rows of one delivery.
 const ROW_LIMIT: usize = 1000;
