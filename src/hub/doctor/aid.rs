@@ -3,7 +3,7 @@
 use time::Date;
 
 use super::{Category::Configuration, Check, Finding, plans::SOON_DAYS};
-use affairs::settle::policy::Policy;
+use affairs::settle::policy::{End, Policy};
 use base::{clock, config::Config, error::Code, govern::partner::Partner};
 
 /// The policy of medical assistance is the example, or runs out.
@@ -26,10 +26,12 @@ fn judge(policy: &Policy, today: Date) -> Vec<Finding> {
     if !policy.holds_on(today) {
         messages.push("no rule of medical aid holds today: patients who are admitted now get no settlement".to_owned());
     }
-    for (category, service, last) in policy.ends(today) {
+    for End { category, service, division, last } in policy.ends(today) {
         if (last - today).whole_days() < SOON_DAYS {
             let last = clock::iso_date(last);
-            messages.push(format!("the rule of medical aid for `{category}`, `{service}` ends on {last}, and none follows it"));
+            let what =
+                division.map_or_else(|| "the rule".to_owned(), |division| format!("the override of `{division}` in the rule"));
+            messages.push(format!("{what} of medical aid for `{category}`, `{service}` ends on {last}, and none follows it"));
         }
     }
     let hint = "write the rules of the province's documents into `medical-aid.json` under `paths.policies`, with a `version` of your own, and restart the hub";
@@ -63,5 +65,23 @@ mod tests {
         assert!(late.len() == 1 && late[0].contains("no rule"), "{late:?}");
         file["rules"] = json!([first, next]);
         assert!(told(&file, date!(2027 - 12 - 31)).is_empty() && told(&file, date!(2028 - 03 - 01)).is_empty());
+    }
+
+    /// The cap of a city fell back to that of the province without a word.
+    #[test]
+    fn so_is_an_override_that_runs_out() {
+        let told = |overrides: Value| -> Vec<String> {
+            let mut file: Value = serde_json::from_str(BUILT_IN).unwrap();
+            (file["version"], file["division_overrides"]) = (json!("OURS"), overrides);
+            let policy = Policy::parse(&file.to_string()).unwrap();
+            judge(&policy, date!(2027 - 12 - 02)).into_iter().map(|finding| finding.message).collect()
+        };
+        let of = |division: &str, year: i32| {
+            json!({ "division": division, "category": "DB", "service": "inpatient", "annual_cap": 30000,
+                    "valid_from": format!("{year}-01-01"), "valid_to": format!("{year}-12-31") })
+        };
+        let alone = told(json!([of("220381", 2027), of("220100", 2028)]));
+        assert!(alone.len() == 1 && alone[0].contains("`220381000000`") && alone[0].contains("2027-12-31"), "{alone:?}");
+        assert!(told(json!([of("220381", 2027), of("220184", 2028)])).is_empty(), "the county's new code follows the old one");
     }
 }

@@ -10,6 +10,7 @@
 //! Pure functions over exact decimals: no clock, no store.
 
 mod compute;
+mod ends;
 mod file;
 #[cfg(test)]
 mod tests;
@@ -19,6 +20,7 @@ use serde::Serialize;
 use time::Date;
 
 pub use compute::Computed;
+pub use ends::End;
 
 use crate::settle::{BAD_DIVISION, BAD_POLICY, NO_RULE, UNKNOWN_CODE};
 use base::{
@@ -147,21 +149,6 @@ impl Policy {
     /// Whether any rule is in force on a day.
     pub fn holds_on(&self, day: Date) -> bool {
         self.rules.iter().any(|rule| in_force(rule.from, rule.to, day))
-    }
-
-    /// Category, service and last day of each rule that has not ended before a day, and that no other follows.
-    pub fn ends(&self, day: Date) -> Vec<(&str, &str, Date)> {
-        let mut ends = Vec::new();
-        for rule in &self.rules {
-            let Some((last, next)) = rule.to.filter(|last| *last >= day).and_then(|last| Some((last, last.next_day()?))) else {
-                continue;
-            };
-            let mut alike = self.rules.iter().filter(|other| other.category == rule.category && other.service == rule.service);
-            if !alike.any(|other| in_force(other.from, other.to, next)) {
-                ends.push((rule.category.as_str(), rule.service.as_str(), last));
-            }
-        }
-        ends
     }
 
     /// The file at the path, or the built-in policy where there is none.

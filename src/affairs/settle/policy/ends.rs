@@ -1,0 +1,49 @@
+//! What runs out in a policy, with nothing to follow it.
+
+use time::Date;
+
+use super::{Override, Policy, in_force};
+
+/// The last day of a rule, or of an override.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct End<'a> {
+    pub category: &'a str,
+    pub service: &'a str,
+    /// Twelve digits; none for a rule.
+    pub division: Option<&'a str>,
+    pub last: Date,
+}
+
+impl Policy {
+    /// Each rule and override that has not ended before a day, and that no other follows. An override that ends with its rule is
+    /// not told beside it.
+    pub fn ends(&self, day: Date) -> Vec<End<'_>> {
+        let ending = |to: Option<Date>| to.filter(|last| *last >= day).and_then(|last| Some((last, last.next_day()?)));
+        let mut ends = Vec::new();
+        for rule in &self.rules {
+            let Some((last, next)) = ending(rule.to) else { continue };
+            if !self.has_rule(&rule.category, &rule.service, next) {
+                ends.push(End { category: &rule.category, service: &rule.service, division: None, last });
+            }
+        }
+        for change in &self.overrides {
+            let Some((last, next)) = ending(change.to) else { continue };
+            if self.has_rule(&change.category, &change.service, next) && !self.is_followed(change, next) {
+                let division = Some(change.division.as_str());
+                ends.push(End { category: &change.category, service: &change.service, division, last });
+            }
+        }
+        ends
+    }
+
+    fn has_rule(&self, category: &str, service: &str, on: Date) -> bool {
+        self.rules.iter().any(|rule| rule.category == category && rule.service == service && in_force(rule.from, rule.to, on))
+    }
+
+    fn is_followed(&self, change: &Override, on: Date) -> bool {
+        let place = change.place(self.successors, on.year());
+        let mut alike =
+            self.overrides.iter().filter(|other| other.category == change.category && other.service == change.service);
+        alike.any(|other| other.place(self.successors, on.year()) == place && in_force(other.from, other.to, on))
+    }
+}
