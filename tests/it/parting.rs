@@ -12,6 +12,7 @@ use std::sync::Arc;
 use affairs::settle::{
     desk::{Desk, Request},
     policy::Policy,
+    window::{Call, Caller, Window},
 };
 use base::config::keys::Keys;
 use bus::{Confirm, embedded::EmbeddedBus};
@@ -340,6 +341,20 @@ async fn two_numbers_of_one_citizen_have_one_cap(db: Db) {
     assert_eq!(window.quote(&bill(6)).await.unwrap().aid_pay, "600.00");
 }
 
+/// What a hospital is told of one visit under a number; the first time it is registered.
+async fn presettled(town: &Town, number: &str) -> Value {
+    let hospital = json!({"type": "HOSPITAL", "division_code": "220171001000", "designated": true, "status": "open", "contract_from": "2017-01-01"});
+    let sql = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
+               VALUES ('h', 'institution', 's', 'H1', '', 'e', 1, $1, 1, 0, 0) ON CONFLICT DO NOTHING";
+    town.desk.store.write(sql, &[town.desk.keys.seal(hospital.to_string().as_bytes()).into()]).await.unwrap();
+    let caller = Caller { institution: "H1".to_owned(), partner: "hospitals".to_owned() };
+    let bill = json!({"visit_no": "v1", "id_number": number, "service": "outpatient_chronic", "admit_date": "2017-07-03",
+        "total": "1000.00", "in_scope": "1000.00"});
+    let window = Window::new(window(town), 0);
+    let answer = Box::pin(window.call(&caller, Call::PreSettle, bill.as_object().unwrap())).await.unwrap();
+    answer["aid_pay"].clone()
+}
+
 /// Nobody holds such a number, so her cap began afresh under the other.
 async fn so_they_have_where_one_ends_in_zeros(db: Db) {
     const ZEROS: &str = "220171201001017000";
@@ -349,16 +364,22 @@ async fn so_they_have_where_one_ends_in_zeros(db: Db) {
     for visit in 0..3 {
         assert_eq!(window.settle(&bill_of(visit, ZEROS)).await.unwrap().aid_pay, "600.00");
     }
+    let (_, dataset, case) =
+        but(dibao(), &json!({"applicant_ref": "m:1", "applicant_name": "王芳", "applicant_id_number": ZEROS}));
+    town.say(vec![("a", dataset, case)]).await;
+    assert_eq!(presettled(&town, ZEROS).await, "200.00");
     town.say(vec![person("b", "m:1", [NUMBERS[1], HOMES[1], ""])]).await;
     if town.owner("a/m:1").await != town.owner("b/m:1").await {
         merge(&town).await;
     }
-    assert_eq!(window.quote(&bill(3)).await.unwrap().aid_pay, "200.00");
+    assert_eq!(window.settle(&bill(3)).await.unwrap().aid_pay, "200.00");
+    assert_eq!(presettled(&town, ZEROS).await, "0.00", "a visit from before the merge has no cap of its own");
     // The bills may be those of another who has that number.
     let mut other = person("c", "m:1", [ZEROS, HOMES[2], ""]);
     other.2["name"] = json!("李秀梅");
     town.say(vec![other]).await;
-    assert_eq!(window.quote(&bill(3)).await.unwrap().aid_pay, "600.00");
+    assert_eq!(window.quote(&bill(5)).await.unwrap().aid_pay, "600.00");
+    assert_eq!(presettled(&town, ZEROS).await, "200.00");
 }
 
 async fn so_they_have_at_a_till(db: Db) {

@@ -22,6 +22,8 @@ pub struct Request {
     pub seq: i64,
     /// Identity number; kept as a keyed hash only.
     pub person: String,
+    /// Whom that number found when the visit was registered; empty where that is not known.
+    pub person_key: String,
     pub category: String,
     pub service: String,
     /// Where the patient is registered: this county pays.
@@ -59,6 +61,7 @@ impl Request {
             seq: ordinal(object, "seq")?,
             // However the number is written, it is one person with one cap.
             person: standard(&number).unwrap_or(number),
+            person_key: String::new(),
             category: text(object, "category")?,
             service: text(object, "service")?,
             division: normal,

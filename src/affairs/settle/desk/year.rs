@@ -12,6 +12,9 @@ const BESIDE: &str = "SELECT CAST(value ->> 1 AS BIGINT), b.number FROM {rows} C
      AND b.number_hash <> a.number_hash \
      UNION ALL SELECT CAST(value ->> 1 AS BIGINT), '' FROM {rows} CROSS JOIN person_identifier a CROSS JOIN person_uncut u \
      WHERE a.number_hash = value ->> 0 AND a.active = 1 AND u.person_key = a.person_key";
+/// The numbers of a person, or of whom that person was merged into.
+const HELD: &str = "SELECT number FROM person_identifier WHERE active = 1 \
+     AND person_key = COALESCE((SELECT new_key FROM person_redirect WHERE old_key = $1), $1)";
 
 impl AddAssign for Used {
     fn add_assign(&mut self, more: Self) {
@@ -47,7 +50,27 @@ impl Desk {
     /// The keys of the rows that count against a request.
     pub(super) async fn years(&self, request: &Request) -> Result<Vec<[Arg; 3]>, Error> {
         let key = |holder: String| [holder.into(), request.year().into(), request.service.as_str().into()];
-        Ok(self.holders(&[&request.person]).await?.into_iter().flatten().map(key).collect())
+        let names = match Box::pin(self.holders_by_key(request)).await? {
+            Some(names) => names,
+            None => self.holders(&[&request.person]).await?.concat(),
+        };
+        Ok(names.into_iter().map(key).collect())
+    }
+
+    /// A number that ends in 000 no longer finds who has got another since the admission. Her rows count, if its row counts for her.
+    async fn holders_by_key(&self, request: &Request) -> Result<Option<Vec<String>>, Error> {
+        if request.person_key.is_empty() || !request.person.ends_with("000") {
+            return Ok(None);
+        }
+        let own = request.person_hash(&self.hash);
+        for row in self.store.read(HELD, &[request.person_key.as_str().into()]).await? {
+            let held = self.register.identity.number(row.str(0)).ok_or_else(store::sealed::shut)?;
+            let names = self.holders(&[&held]).await?.concat();
+            if names.contains(&own) {
+                return Ok(Some(names));
+            }
+        }
+        Ok(None)
     }
 
     /// What the person has had of the year, without a lock.

@@ -90,6 +90,7 @@ impl Window {
             visit_no: visit.visit_no,
             seq,
             person: visit.number,
+            person_key: visit.person_key,
             category: visit.category,
             service: visit.service,
             division: visit.division,

@@ -23,6 +23,8 @@ use store::{Row, Tx};
 pub(super) struct Visit {
     pub visit_no: String,
     pub number: String,
+    /// Whom the number found; empty in visits of earlier versions.
+    pub person_key: String,
     pub category: String,
     pub service: String,
     pub division: String,
@@ -88,6 +90,7 @@ impl Window {
         let visit = Visit {
             visit_no,
             number,
+            person_key: snapshot.person.clone(),
             category: category.to_owned(),
             service,
             division: snapshot.home.clone(),
@@ -110,7 +113,7 @@ impl Window {
 
     async fn keep(&self, caller: &Caller, visit: Visit) -> Result<(Visit, bool), Error> {
         let person = self.desk.hash.hex(&visit.number);
-        let body = json!({ "number": visit.number, "details": visit.details });
+        let body = json!({ "number": visit.number, "person_key": visit.person_key, "details": visit.details });
         let args = [
             caller.institution.as_str().into(),
             visit.visit_no.as_str().into(),
@@ -191,6 +194,7 @@ impl Window {
         Some(Visit {
             visit_no: row.text(0),
             number: body["number"].as_str()?.to_owned(),
+            person_key: body["person_key"].as_str().unwrap_or_default().to_owned(),
             category: row.text(1),
             service: row.text(2),
             division: row.text(3),
