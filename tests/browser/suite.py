@@ -192,7 +192,7 @@ class Suite:
         self.go(page, "/monitor")
         cards = {name: page.get_by_role("list", name=name).get_by_role("listitem").count() for name in ("业务系统", "银行", "医疗救助网络")}
         assert cards == {"业务系统": 28, "银行": 17, "医疗救助网络": 3}, cards
-        assert page.locator("svg.map g").count() == 60
+        assert page.locator("svg.map g").count() >= 60
         self.shot(page, "overview-under-load")
         times.sort()
         # The machine is shared: the figure is printed, the bound is loose.

@@ -1,4 +1,5 @@
-//! The sixty counties as tiles. No boundary is drawn: that would need a reviewed map.
+//! The sixty counties as tiles, and below them other codes under which something waits.
+//! No boundary is drawn: that would need a reviewed map.
 
 use std::sync::{Arc, LazyLock};
 
@@ -10,7 +11,7 @@ use super::super::{
     session::Viewer,
     view::{Cell, Page, Part, Tile, moment, show},
 };
-use base::domain::division;
+use base::domain::division::{self, Division};
 
 /// `GET /console/map`
 pub(in super::super) async fn map(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
@@ -39,11 +40,13 @@ const BLOCKS: [(u64, i32, i32, i32); 9] = [
     (2206, 7, 6, 3),
 ];
 const STEP: (i32, i32) = (100, 60);
+/// Tiles across and down that the blocks take.
+const SHEET: (i32, i32) = (11, 8);
 
 /// A county with its six digits and its place on the sheet.
 struct County {
     digits: String,
-    name: &'static str,
+    name: String,
     x: i32,
     y: i32,
 }
@@ -56,17 +59,42 @@ static COUNTIES: LazyLock<Vec<County>> = LazyLock::new(|| {
         let of_it = real.iter().filter(|one| one.code / 100_000_000 == prefecture);
         for (place, county) in (0..).zip(of_it) {
             let (x, y) = (left + place % across, top + place / across);
-            counties.push(County { digits: (county.code / 1_000_000).to_string(), name: county.name, x, y });
+            counties.push(County { digits: (county.code / 1_000_000).to_string(), name: county.name.to_owned(), x, y });
         }
     }
     counties
 });
 
+/// Digits and names of all else that has six digits: new and former codes of counties, zones, and the offices above counties.
+static OTHERS: LazyLock<Vec<(String, String)>> = LazyLock::new(|| {
+    let named = |one: &Division| {
+        let own = if one.level < 3 { "本级" } else { "" };
+        ((one.code / 1_000_000).to_string(), format!("{}{own}", one.name))
+    };
+    let all = division::all().into_iter().filter(|one| one.level <= 3).map(named);
+    all.filter(|(digits, _)| COUNTIES.iter().all(|county| county.digits != *digits)).collect()
+});
+
+/// Those of the others that are wanted, in rows below the sheet; an empty row keeps them from looking like the south of the province.
+/// A new code is not added to the tile of the old one: lists and rights go by the code.
+fn below(is_wanted: impl Fn(&str) -> bool) -> Vec<County> {
+    let wanted = OTHERS.iter().filter(|(digits, _)| is_wanted(digits));
+    let county = |(place, (digits, name)): (i32, &(String, String))| County {
+        digits: digits.clone(),
+        name: name.clone(),
+        x: place % SHEET.0,
+        y: SHEET.1 + 1 + place / SHEET.0,
+    };
+    (0..).zip(wanted).map(county).collect()
+}
+
 /// The counties that the viewer may see as tiles, and as rows.
 pub(super) fn counties(viewer: &Viewer, glance: &Glance) -> (Part, Vec<Vec<Cell>>) {
     let (lang, letters) = (viewer.lang, &glance.screen.letters.divisions);
     let (mut tiles, mut rows) = (Vec::new(), Vec::new());
-    for County { digits, name, x, y } in COUNTIES.iter() {
+    let waits = |digits: &str| glance.open.alerts_of(digits) + within(letters, digits) > 0;
+    let others = below(|digits| viewer.division.starts_with(digits) || viewer.sees(digits) && waits(digits));
+    for County { digits, name, x, y } in COUNTIES.iter().chain(&others) {
         if !viewer.sees(digits) && !viewer.division.starts_with(digits) {
             continue;
         }
@@ -75,23 +103,25 @@ pub(super) fn counties(viewer: &Viewer, glance: &Glance) -> (Part, Vec<Vec<Cell>
         let (open, set_aside) = (glance.open.alerts_of(scope), within(letters, scope));
         let number = open + set_aside;
         let href = format!("/console/{}?division={scope}", if open > 0 { "alerts" } else { "failures" });
-        tiles.push(Tile { x: x * STEP.0, y: y * STEP.1, name: short(name), number, level: level(number), href });
+        tiles.push(Tile { x: x * STEP.0, y: y * STEP.1, name: short(name, digits), number, level: level(number), href });
         rows.push(vec![
-            (*name).into(),
+            if *y < SHEET.1 { name.as_str().into() } else { format!("{name} {digits}").into() },
             Cell::count(open).to(format!("/console/alerts?division={scope}")),
             Cell::count(set_aside).to(format!("/console/failures?division={scope}")),
         ]);
     }
     let caption = lang.t("各县区待处理事项（监管预警与交换异常）", "Open alerts and failures by county").to_owned();
-    (Part::Map { caption, width: 11 * STEP.0, height: 8 * STEP.1, tiles }, rows)
+    let down = others.last().map_or(SHEET.1, |last| last.y + 1);
+    (Part::Map { caption, width: SHEET.0 * STEP.0, height: down * STEP.1, tiles }, rows)
 }
 
 /// What fits on a tile.
-fn short(name: &str) -> String {
-    let count = if name.ends_with("自治县") { 2 } else { 5 };
-    let short: String = name.chars().take(count).collect();
-    // As everybody calls them: 前郭县, 长白县, 伊通县.
-    if count == 2 { short + "县" } else { short }
+fn short(name: &str, digits: &str) -> String {
+    if name.ends_with("自治县") {
+        // As everybody calls them: 前郭县, 长白县, 伊通县.
+        return name.chars().take(2).chain(['县']).collect();
+    }
+    if name.chars().count() <= 5 { name.to_owned() } else { digits.to_owned() }
 }
 
 fn level(number: i64) -> u8 {
@@ -114,8 +144,9 @@ mod tests {
     fn no_name_on_a_tile_is_cut() {
         for (name, tile) in [("前郭尔罗斯蒙古族自治县", "前郭县"), ("伊通满族自治县", "伊通县"), ("公主岭市", "公主岭市")]
         {
-            assert_eq!(short(name), tile);
+            assert_eq!(short(name, ""), tile);
         }
+        assert_eq!(short("长春经济技术开发区", "220171"), "220171");
         assert!(COUNTIES.iter().all(|county| county.name.ends_with("自治县") || county.name.chars().count() <= 5));
     }
 
@@ -125,5 +156,20 @@ mod tests {
         let places: BTreeSet<_> = COUNTIES.iter().map(|county| (county.x, county.y)).collect();
         assert_eq!(places.len(), 60, "two tiles at one place");
         assert!(places.iter().all(|(x, y)| (0..11).contains(x) && (0..8).contains(y)), "one leaves the sheet");
+    }
+
+    /// Alerts of 公主岭 under its new code, of a zone or of a city's own office stood on no tile.
+    #[test]
+    fn every_other_code_can_have_one() {
+        let some = below(|digits| ["220100", "220184", "220381"].contains(&digits));
+        let some: Vec<_> = some.iter().map(|one| (one.name.as_str(), one.x, one.y)).collect();
+        assert_eq!(some, [("长春市本级", 0, 9), ("公主岭市", 1, 9)]);
+        let others = below(|_| true);
+        let all = || COUNTIES.iter().chain(&others);
+        for one in division::all() {
+            let code = one.code.to_string();
+            assert_eq!(all().filter(|tile| code.starts_with(&tile.digits)).count(), 1, "{code}");
+        }
+        assert_eq!(all().map(|tile| (tile.x, tile.y)).collect::<BTreeSet<_>>().len(), all().count(), "two tiles at one place");
     }
 }
