@@ -68,7 +68,9 @@ impl Phone {
             [4, 3, area, local @ ..] if matches!(local.len(), 5 | 7 | 8) => (430 + u16::from(*area), local),
             whole => (0, whole),
         };
-        (local.len() >= 7).then(|| (local.iter().fold(0, |sum, digit| sum * 10 + u64::from(*digit)), [area, extension]))
+        // No line begins with 0, and none behind an area code with 1: 0431-00000000 fills a form.
+        let is_line = local.len() >= 7 && local[0] > u8::from(area != 0);
+        is_line.then(|| (local.iter().fold(0, |sum, digit| sum * 10 + u64::from(*digit)), [area, extension]))
     }
 }
 
@@ -178,6 +180,7 @@ mod tests {
         for text in fillers {
             assert!(Phone::read(text).is_none(), "{text}");
         }
+        assert!(["0431-00000000", "0432-0000001", "0431-11111111"].iter().all(|text| Phone::read(text).is_none()));
         assert!(["139****7722", "139XXXX7722", "1.40524E+10", "8.58008e+07"].iter().all(|text| Phone::read(text).is_none()));
         for text in ["1.4000001234E10", "1.4000001234e+10", "14000001234 20230105", "14000001234/20231231"] {
             assert_eq!(Phone::read(text), Phone::read("14000001234"), "{text}");
