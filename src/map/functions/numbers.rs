@@ -26,7 +26,7 @@ fn cleared(mut rest: &str, is_name: bool) -> String {
     while let Some(start) = rest.find(is_digit) {
         let (before, from) = rest.split_at(start);
         out.push_str(before);
-        let Some(length) = number_length(from, &out, is_name) else {
+        let Some(length) = number_length(from, &out, is_name).or_else(|| dotted_length(from)) else {
             rest = from.trim_start_matches(is_digit);
             out.push_str(&from[..from.len() - rest.len()]);
             continue;
@@ -94,6 +94,20 @@ fn number_length(text: &str, before: &str, is_name: bool) -> Option<usize> {
         }
         cuts.push(digits.len());
     }
+}
+
+/// The bytes of a mobile number like `139.0431.0007`. Dots part no other groups: they stand in amounts and days.
+fn dotted_length(text: &str) -> Option<usize> {
+    let mut rest = text;
+    for (mark, digits) in [(None, 3), (Some("."), 4), (Some("."), 4)] {
+        let group = mark.map_or(Some(rest), |mark| rest.strip_prefix(one_of(mark)))?;
+        rest = group.trim_start_matches(is_digit);
+        if group[..group.len() - rest.len()].chars().count() != digits {
+            return None;
+        }
+    }
+    let mut first = text.chars().map(half_width);
+    matches!((first.next(), first.next()), (Some('1'), Some('3'..='9'))).then_some(text.len() - rest.len())
 }
 
 /// Whether the digits from `at` on begin like a day, `yyyymmdd`, of one of these centuries.
@@ -194,7 +208,7 @@ mod tests {
         let telephones = "13904310007|139 0431 0007|139－0431－0007|138 000 00000|1390 4310 007|１３９０４３１０００７|013904310007|\
             +8613904310007|+86 139 0431 0007|(+86)13904310007|0086-13904310007|1390431000713904310008|0431-88880003|043188880003|\
             （0431）8890 1234|0431 - 8888 0003|0433-2881234|010-88880003|+86 431 8888 0003|+86 (0431) 88880003|\
-            139043100071|13904310007123";
+            139043100071|13904310007123|139.0431.0007|１３９．０４３１．０００７";
         for number in [identity, accounts, telephones].iter().flat_map(|list| list.split('|')) {
             for (before, after) in [("", ""), ("找王福", "问"), ("tel", "a"), ("2017-07-03 ", " 200元"), ("1.", "元旦后")]
             {
@@ -211,7 +225,7 @@ mod tests {
 
     #[test]
     fn what_is_no_number_of_a_person_stays() {
-        let texts = "没有数字|损失13500000000元|13512345678.50元|8643188880003|52000000|１２３．５万|东经130.12345678|1500 2000 3000 4000|\
+        let texts = "没有数字|损失13500000000元|13512345678.50元|8643188880003|52000000|１２３．５万|东经130.12345678|130.1234|120.0431.0007|1500 2000 3000 4000|\
             2017-07-03 2017-07-05 09:10|20060101-20171231|2014 2015 2016 2017年|1998-2017 100户|电话20170703未通|电话12345|\
             220171|220171002003|220171 220172 220173|吉民发〔2017〕15号|RX20170703000001|2017070300000123|\
             220171TK20170703000001|LS22017120170703000001|0102002017071322017101|0102002017071322017101-220171000000-1|044001700111";
