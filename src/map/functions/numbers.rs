@@ -9,7 +9,7 @@ const MOST_DIGITS: usize = 24;
 /// Where people part the digits of a mobile number.
 const MOBILE_CUTS: [&[usize]; 8] = [&[], &[3], &[7], &[3, 6], &[3, 7], &[3, 8], &[4, 7], &[4, 8]];
 /// Behind these, seven or eight digits are a telephone without its area code. The last is a number that was just cleared.
-const CALLS: [&str; 5] = ["电话", "座机", "传真", "回电", "***"];
+const CALLS: [&str; 6] = ["电话", "联系方式", "座机", "传真", "回电", "***"];
 
 /// The text with `***` for every number of a person.
 pub(super) fn in_text(text: &str) -> String {
@@ -220,6 +220,7 @@ mod tests {
     #[test]
     fn numbers_side_by_side_and_without_an_area_code_go() {
         assert_eq!(in_text("220171197001010053 139 0431 0007 13904310008"), "*** *** ***");
+        assert_eq!(in_text("联系方式88880003"), "联系方式***");
         assert_eq!(in_text("电话：8888 0003，座机0431-88880003/88880004（13904310007）"), "电话：***，座机***/***（***）");
     }
 
