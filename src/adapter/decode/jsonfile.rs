@@ -195,6 +195,11 @@ pub(crate) fn field<'a>(row: &'a Value, name: &str) -> Option<&'a Value> {
     row.get(name).or_else(|| name.match_indices('.').find_map(|(at, _)| field(row.get(&name[..at])?, &name[at + 1..])))
 }
 
+/// The text of an element of XML, also of one with attributes.
+pub(crate) fn text_of(value: &Value) -> &Value {
+    value.get("#text").unwrap_or(value)
+}
+
 #[cfg(test)]
 mod tests {
     use std::io::Cursor;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use crate::decode::jsonfile::field;
+use crate::decode::jsonfile::{field, text_of};
 use base::{domain::keyed_hash::KeyedHash, envelope::Op};
 use map::{Mapped, Row, data::Data};
 
@@ -98,7 +98,7 @@ fn row_id(hash: &KeyedHash, key: &[String], data: &Value) -> String {
 
 /// One column of a key. Of an element of XML with attributes it is the text: a server may tell its type today and not tomorrow.
 fn part<'a>(data: &'a Value, column: &str) -> Option<&'a Value> {
-    field(data, column).map(|value| value.get("#text").unwrap_or(value))
+    field(data, column).map(text_of)
 }
 
 /// The [`row_id`], without making JSON of a whole flat row for the sake of its key.

@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     decode::{
+        jsonfile::text_of,
         options,
         xml::{self, Document, Rules},
     },
@@ -176,11 +177,6 @@ fn below<'a>(body: &'a Value, path: &[String]) -> Option<&'a Value> {
     let is_empty = |value: &Value| value.is_null() || value.as_str().is_some_and(|text| text.trim().is_empty());
     let (first, rest) = path.split_first()?;
     rest.iter().try_fold(body.get(first)?, |value, name| if is_empty(value) { Some(value) } else { value.get(name) })
-}
-
-/// The text of an element, also of one with attributes.
-fn text_of(value: &Value) -> &Value {
-    value.get("#text").unwrap_or(value)
 }
 
 fn shape() -> Fault {

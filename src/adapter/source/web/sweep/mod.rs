@@ -23,7 +23,7 @@ use serde_json::Value;
 
 use super::plan::Plan;
 use crate::{
-    decode::jsonfile::field,
+    decode::jsonfile::{field, text_of},
     source::{BadRow, Batch, Error, Position, Source, account::Account, states::States, watermark::Kind},
 };
 use base::{
@@ -254,8 +254,7 @@ impl<P: Pages> Source for Sweep<P> {
 
 /// Also the text of an element with attributes.
 fn scalar(value: Option<&Value>) -> Option<String> {
-    let value = value?;
-    match value.get("#text").unwrap_or(value) {
+    match text_of(value?) {
         Value::String(text) if !text.trim().is_empty() => Some(text.clone()),
         Value::Number(number) => Some(number.to_string()),
         _ => None,
