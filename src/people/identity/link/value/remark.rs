@@ -15,7 +15,10 @@ const FORMER: [&str; 2] = ["曾用名", "原名"];
 /// A folded name without label, bed, form of address and remark. Two characters at least stay.
 pub(super) fn without_remarks(chars: &[char]) -> &[char] {
     let is_name = |rest: &&[char]| rest.len() >= 2;
-    let chars = REMARKS.iter().find_map(|remark| before(chars, remark)).map(trimmed).filter(is_name).unwrap_or(chars);
+    // 王丽非本人 is not 王丽非 herself.
+    let is_denied = before(chars, "非本人").filter(is_name).is_some();
+    let bare = REMARKS.iter().find_map(|remark| before(chars, remark)).filter(|_| !is_denied);
+    let chars = bare.map(trimmed).filter(is_name).unwrap_or(chars);
     let digits = chars.iter().take_while(|c| c.is_ascii_digit()).count();
     let bed = || behind(&chars[digits..], "床").filter(|_| digits > 0);
     let label = || LABELS.iter().find_map(|label| behind(chars, label));
@@ -49,7 +52,23 @@ fn trimmed(mut chars: &[char]) -> &[char] {
 
 #[cfg(test)]
 mod tests {
-    use crate::identity::link::value::Name;
+    use crate::identity::link::{
+        tests::{HOME, check},
+        value::Name,
+    };
+
+    #[test]
+    fn who_is_said_not_to_be_her_does_not_join_her_by_her_number() {
+        let number = "220171198203150243";
+        let beside = |name| [["邝雨", number, "1982-03-15", "女", HOME, ""], [name, number, "", "", "", ""]];
+        for name in ["邝雨(非本人)", "邝雨非本人", "邝雨-非本人"] {
+            check(&beside(name), &["0", "1"]);
+        }
+        for name in ["邝雨(本人)", "邝雨本人", "邝雨(非本人办理)"] {
+            check(&beside(name), &["0", "0"]);
+        }
+        assert_eq!(Name::read("邝非本人"), Name::read("邝非"));
+    }
 
     #[test]
     fn a_name_among_remarks() {

@@ -49,8 +49,8 @@ const WORDS: [&str; 39] = [
     "堂姐 表姐",
     "堂妹 表妹",
 ];
-/// Relatives of whom nothing more is said.
-const ANY: &str = "家属 亲属 家人 亲戚 亲人 遗属 遗孤 被监护人 双";
+/// Relatives of whom nothing more is said, and whoever is only said not to be the one who is named.
+const ANY: &str = "家属 亲属 家人 亲戚 亲人 遗属 遗孤 被监护人 双 非本人";
 pub(super) const SON: u16 = 1;
 pub(super) const DAUGHTER: u16 = 2;
 pub(super) const CHILD: u16 = 3;
