@@ -22,7 +22,7 @@ pub struct Mark {
     is_yi: bool,
     /// A plain numeral, by which each source may count its own namesakes.
     pub is_counter: bool,
-    /// A, B or T1, as wards count the twins of a mother.
+    /// A, 甲 or T1, as wards count the twins of a mother. 丁 rather ends an own name.
     is_wards: bool,
 }
 
@@ -60,7 +60,7 @@ impl Mark {
     }
 
     fn written(stem: &[char], order: u16, signs: &[char]) -> Self {
-        let is_wards = signs.iter().any(|c| matches!(c, 'A'..='D' | 'T'));
+        let is_wards = signs.iter().any(|c| matches!(c, 'A'..='D' | 'T' | '甲' | '乙' | '丙'));
         Self { is_counter: is_numeral(signs), is_wards, ..Self::of(stem, order) }
     }
 
@@ -214,7 +214,7 @@ mod tests {
     #[test]
     fn a_wards_mark_under_a_womans_number_needs_her_birthday() {
         let mother = of("邝雨", NUMBER, "1982-03-15");
-        for name in ["邝雨A", "邝雨Ｃ", "邝雨(A)", "邝雨(T2)"] {
+        for name in ["邝雨A", "邝雨Ｃ", "邝雨(A)", "邝雨(T2)", "邝雨甲", "邝雨(乙)"] {
             println!("{name}");
             for twin in [of(name, NUMBER, ""), [name, NUMBER, "", "", "", ""]] {
                 let questions = check(&[mother, twin], &["0", "1"]).engine.questions;
