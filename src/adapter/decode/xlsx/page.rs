@@ -13,6 +13,8 @@ use base::error::Fault;
 
 /// Tables within one another.
 const DEPTH: usize = 64;
+/// Columns that one cell reaches over: a title may claim any number. Rows have no such limit, or the cells beside it would move.
+const WIDEST: u32 = 10_000;
 /// Excel's own word for the value of a formula that has none yet.
 pub const UNCOMPUTED: &str = "#GETTING_DATA";
 
@@ -197,10 +199,10 @@ impl Page<'_> {
         }
         let Some(open) = self.open.last_mut() else { return Ok(()) };
         open.column = number(tag, "ss:index").map_or(open.column, |place| place.saturating_sub(1));
-        let span = |html, excel| number(tag, html).or_else(|| number(tag, excel)?.checked_add(1)).unwrap_or(1).clamp(1, 10_000);
+        let span = |html, excel| number(tag, html).or_else(|| number(tag, excel)?.checked_add(1)).unwrap_or(1).max(1);
         let text = if attribute(tag, "ss:formula").is_some() { UNCOMPUTED } else { "" };
         open.stored = attribute(tag, "x:num").and_then(|number| number.parse().ok());
-        open.cell = Some((text.to_owned(), span("rowspan", "ss:mergedown"), span("colspan", "ss:mergeacross")));
+        open.cell = Some((text.to_owned(), span("rowspan", "ss:mergedown"), span("colspan", "ss:mergeacross").min(WIDEST)));
         if tag.ends_with('/') { self.end_cell() } else { Ok(()) }
     }
 

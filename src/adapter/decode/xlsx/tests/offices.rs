@@ -80,6 +80,17 @@ fn a_page_that_is_cut_off_is_refused() {
     }
 }
 
+/// From the 10,001st row on, each value was read as that of the column before its own.
+#[test]
+fn a_cell_of_a_page_reaches_over_all_its_rows() {
+    for span in [10_002, u32::MAX] {
+        let page =
+            format!("<table><tr><td>XZ<td>NO<td>JE<tr><td rowspan={span}>T<td>A<td>5{}</table>", "<tr><td>A<td>5".repeat(10_001));
+        let rows = fields("columns = ['NO']\nmerged = 'fill'", &page, &["XZ", "NO", "JE"]);
+        assert_eq!((rows.len(), rows.last()), (10_002, Some(&Ok("T|A|5".to_owned()))), "{span}");
+    }
+}
+
 #[test]
 fn cells_of_a_page_are_what_excel_makes_of_them() {
     for (cell, expected) in [
