@@ -56,6 +56,17 @@ fn facts_outside_the_rows_are_beside_them() {
     assert_eq!((document.rows.len(), document.header["late"].as_str()), (1, Some("1")));
 }
 
+/// The columns of another list left no room for the batch; of a long text the short pieces were kept, or the text before it.
+#[test]
+fn a_fact_is_whole_or_missing() {
+    let columns: String = (0..300).map(|number| format!("<c{number}>1</c{number}>")).collect();
+    let long = "y".repeat(5000);
+    let text =
+        list(&format!("<other>{columns}</other><batch>7</batch><note>x&amp;{long}&amp;z</note><g a='1'/><g a='{long}'/><item/>"));
+    let header = document(text.as_bytes(), &Rules::new(&"rows = 'list/item'".parse().unwrap()).unwrap()).unwrap().header;
+    assert_eq!([header.get("batch"), header.get("note"), header.get("g@a")], [Some(&json!("7")), None, None]);
+}
+
 #[test]
 fn a_hostile_row_costs_only_itself() {
     let attributes: String = (0..80_000).map(|n| format!(" a{n}='1'")).collect();

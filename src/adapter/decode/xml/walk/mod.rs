@@ -14,8 +14,8 @@ mod outside;
 mod row;
 
 const XML: XmlVersion = XmlVersion::Implicit1_0;
-/// Facts outside the rows that are kept, and the length of each.
-const FACTS: usize = 64;
+/// Facts outside the rows that are kept, and the length of each. The columns of other lists in the document are among them.
+const FACTS: usize = 512;
 const FACT_BYTES: usize = 4096;
 /// Names longer than this are no names: the parser keeps those of all open elements.
 const NAME_BYTES: usize = 256;
@@ -159,9 +159,11 @@ pub fn broken(stop: Option<Stop>, error: Option<&Error>, rules: &Rules) -> Fault
     }
 }
 
-/// Keeps a fact, as long as there are few.
+/// Keeps a fact, as long as there are few. One that is too long is none, and an earlier one of its name does not stand in for it.
 fn keep(header: &mut Map<String, Value>, name: String, text: String) {
-    if (header.len() < FACTS || header.contains_key(&name)) && text.len() <= FACT_BYTES {
+    if text.len() > FACT_BYTES {
+        header.remove(&name);
+    } else if header.len() < FACTS || header.contains_key(&name) {
         header.insert(name, Value::String(text));
     }
 }

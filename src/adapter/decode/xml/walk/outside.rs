@@ -160,7 +160,8 @@ impl Walker {
         if text.contains(MISFIT) {
             return Err(misfit(self.rules.charset));
         }
-        if let Some((_, leaf)) = self.leaf.as_mut().filter(|(_, leaf)| leaf.len() + text.len() <= FACT_BYTES) {
+        // The piece that makes it too long is taken too: else the others would pass for all of it.
+        if let Some((_, leaf)) = self.leaf.as_mut().filter(|(_, leaf)| leaf.len() <= FACT_BYTES) {
             leaf.push_str(text);
         }
         Ok(())
