@@ -145,9 +145,14 @@ pub fn with_digest(name: &str) -> Option<(&str, &str)> {
 
 /// What the two files of a pair have in common, and the ending of this one.
 fn pair_of(name: &str) -> Option<((String, &str), &str)> {
+    as_written(name).map(|((stem, digest), ending)| ((stem.to_lowercase(), digest), ending))
+}
+
+/// The same in the case that the name has.
+fn as_written(name: &str) -> Option<((String, &str), &str)> {
     let (own, digest) = with_digest(name).unwrap_or((name, ""));
     let (stem, ending) = own.rsplit_once('.')?;
-    Some(((stem.to_lowercase(), digest), ending))
+    Some(((stem.to_owned(), digest), ending))
 }
 
 /// Which of many files belong to others, for a folder with thousands of pairs.
@@ -157,11 +162,11 @@ pub struct Seconds<'a>(HashMap<(String, &'a str), &'a str>);
 impl<'a> Seconds<'a> {
     /// The files with an ending.
     pub fn of(names: &'a [String], ending: &str) -> Self {
-        let second = |name: &'a String| {
-            let (pair, end) = pair_of(name)?;
-            end.eq_ignore_ascii_case(ending).then_some((pair, name.as_str()))
-        };
-        Self(names.iter().filter_map(second).collect())
+        let loose = names.iter().filter_map(|name| Some((pair_of(name)?, name)));
+        // These come last, and so they hold: `TK.FPT` and `tk.fpt` may belong to two tables.
+        let exact = names.iter().filter_map(|name| Some((as_written(name)?, name)));
+        let seconds = loose.chain(exact).filter(|((_, end), _)| end.eq_ignore_ascii_case(ending));
+        Self(seconds.map(|((pair, _), name)| (pair, name.as_str())).collect())
     }
 
     /// Of `all` files those with an ending that belong to one of `firsts`, by name. No other is kept in memory.
@@ -179,7 +184,8 @@ impl<'a> Seconds<'a> {
 
     /// The one that belongs to a file with another ending.
     pub fn find(&self, name: &'a str) -> Option<&'a str> {
-        self.0.get(&pair_of(name)?.0).copied().filter(|second| *second != name)
+        let found = [as_written(name)?, pair_of(name)?].into_iter().find_map(|(pair, _)| self.0.get(&pair).copied());
+        found.filter(|second| *second != name)
     }
 }
 
@@ -217,6 +223,17 @@ mod tests {
         std::os::unix::fs::symlink("a.fpt", folder.path().join("link.fpt")).unwrap();
         let found = ["a.dbf", "b.dbf", "link.dbf"].map(|name| companion(folder.path(), name, "fpt").unwrap());
         assert_eq!(found, [Some("a.fpt".to_owned()), Some("B.Fpt".to_owned()), None]);
+    }
+
+    /// Both tables got the memos of one, and with them the texts about other people.
+    #[test]
+    fn names_that_differ_in_case_keep_their_own_companions() {
+        for names in [["TK.FPT", "tk.fpt", "B.FPT"], ["tk.fpt", "TK.FPT", "B.FPT"]] {
+            let names = names.map(str::to_owned);
+            let seconds = Seconds::of(&names, "fpt");
+            let found = ["TK.DBF", "tk.dbf", "b.dbf", "c.dbf"].map(|name| seconds.find(name));
+            assert_eq!(found, [Some("TK.FPT"), Some("tk.fpt"), Some("B.FPT"), None]);
+        }
     }
 
     /// `adapter reread` passed such a file over, and was done.
