@@ -125,6 +125,8 @@ async fn links(
     for row in store.read(sql, &[Arg::rows(objects), i64::from(with_gone).into()]).await? {
         links.entry(row.text(0)).or_default().push((row.text(1), row.text(2)));
     }
+    // The order of the links, and of what they hold, is that of the evidence: it must not be the one in which a database keeps them.
+    links.values_mut().for_each(|links| links.sort_unstable());
     Ok(links)
 }
 
@@ -142,7 +144,9 @@ async fn hold(store: &Store, links: impl IntoIterator<Item = &Link>, near: &mut 
     let sql = "SELECT l.kind, l.value, l.object_id FROM (SELECT value ->> 0 AS kind, value ->> 1 AS link FROM {rows}) n \
                CROSS JOIN fact_link l WHERE l.kind = n.kind AND l.value = n.link AND l.gone = 0";
     near.extend(links.into_iter().map(|link| (link.clone(), Vec::new())));
-    for row in store.read(sql, &[Arg::rows(few)]).await? {
+    let mut rows = store.read(sql, &[Arg::rows(few)]).await?;
+    rows.sort_unstable_by(|one, other| one.str(2).cmp(other.str(2)));
+    for row in rows {
         near.entry((row.text(0), row.text(1))).or_default().push(row.text(2));
     }
     Ok(())

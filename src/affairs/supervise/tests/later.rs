@@ -3,7 +3,10 @@
 use serde_json::json;
 
 use super::{World, case};
-use crate::supervise::work::{self, Deed, Doing};
+use crate::supervise::{
+    gather::gather,
+    work::{self, Deed, Doing},
+};
 use base::config::keys::Keys;
 
 /// A case of a household of five, two of whom have died.
@@ -189,5 +192,20 @@ async fn an_alert_names_whom_its_record_names_now() {
         world.tell("s", "assistance-case", "c", &[person], granted).await;
         assert_eq!(world.open().await, ["R7-unfiled c"]);
         assert_eq!(world.texts("SELECT person_key FROM alert").await, [person]);
+    }
+}
+
+/// It had the order in which the database kept the rows, and so had the choice of the ten that are shown.
+#[tokio::test]
+async fn facts_beside_a_person_have_one_order_however_they_came() {
+    for order in [["a", "b", "c"], ["c", "a", "b"]] {
+        let world = World::new().await;
+        world.tell("urban-dibao", "household", "h", &["p1"], json!({ "household_ref": "family:7" })).await;
+        for subject in order {
+            world.tell("urban-dibao", "assistance-case", subject, &["p2"], json!({ "household_ref": "family:7" })).await;
+        }
+        let batch = gather(&world.store, &Keys::dry_run(), &["p1".to_owned()], &[]).await.unwrap();
+        let subjects: Vec<&str> = batch.units[0].facts.iter().map(|(place, _)| batch.facts[*place].subject.as_str()).collect();
+        assert_eq!(subjects, ["h", "a", "b", "c"], "{order:?}");
     }
 }
