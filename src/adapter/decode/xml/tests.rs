@@ -58,13 +58,17 @@ fn facts_outside_the_rows_are_beside_them() {
 
 /// The columns of another list left no room for the batch; of a long text the short pieces were kept, or the text before it.
 #[test]
-fn a_fact_is_whole_or_missing() {
+fn a_fact_is_whole_or_no_text() {
     let columns: String = (0..300).map(|number| format!("<c{number}>1</c{number}>")).collect();
-    let long = "y".repeat(5000);
-    let text =
-        list(&format!("<other>{columns}</other><batch>7</batch><note>x&amp;{long}&amp;z</note><g a='1'/><g a='{long}'/><item/>"));
+    let (long, huge) = ("y".repeat(40_000), "y".repeat(70_000));
+    let kept = format!("<note>{long}</note><note>x&amp;{long}</note>");
+    let beyond = format!("<more>{long}</more><seal>x&amp;{huge}&amp;z</seal><g a='1'/><g a='{huge}'/>");
+    let text = list(&format!("<other>{columns}</other>{kept}{beyond}<batch>7</batch><item/>"));
     let header = document(text.as_bytes(), &Rules::new(&"rows = 'list/item'".parse().unwrap()).unwrap()).unwrap().header;
-    assert_eq!([header.get("batch"), header.get("note"), header.get("g@a")], [Some(&json!("7")), None, None]);
+    assert_eq!((header["batch"].as_str(), header["note"].as_str().map(str::len)), (Some("7"), Some(40_002)));
+    for name in ["more", "seal", "g@a"] {
+        assert_eq!(header[name], json!({ "too_long": true }), "{name}");
+    }
 }
 
 #[test]

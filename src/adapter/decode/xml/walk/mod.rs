@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quick_xml::{Error, XmlVersion, events::BytesStart};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::{Rules, SYNTAX, TOKEN_BYTES, TOO_LARGE, build::Usual, events::Events, misfit, text::Stop, values::References};
 use crate::decode::{BadRow, Decoded, UNREADABLE};
@@ -14,9 +14,11 @@ mod outside;
 mod row;
 
 const XML: XmlVersion = XmlVersion::Implicit1_0;
-/// Facts outside the rows that are kept, and the length of each. The columns of other lists in the document are among them.
+/// Facts outside the rows that are kept. The columns of other lists in the document are among them.
 const FACTS: usize = 512;
+/// A text of this length is always kept, a longer one while all together fit the header: each group of rows gets a copy of it.
 const FACT_BYTES: usize = 4096;
+const HEADER_BYTES: usize = 65_536;
 /// Names longer than this are no names: the parser keeps those of all open elements.
 const NAME_BYTES: usize = 256;
 
@@ -159,11 +161,13 @@ pub fn broken(stop: Option<Stop>, error: Option<&Error>, rules: &Rules) -> Fault
     }
 }
 
-/// Keeps a fact, as long as there are few. One that is too long is none, and an earlier one of its name does not stand in for it.
+/// Keeps a fact, as long as there are few. One that is too long is mostly a signature or an attachment that nobody reads, and must not
+/// cost the document. It is not null either, which a program would take for an empty text.
 fn keep(header: &mut Map<String, Value>, name: String, text: String) {
-    if text.len() > FACT_BYTES {
-        header.remove(&name);
-    } else if header.len() < FACTS || header.contains_key(&name) {
-        header.insert(name, Value::String(text));
+    if header.len() >= FACTS && !header.contains_key(&name) {
+        return;
     }
+    let others = header.iter().filter(|(other, _)| **other != name).filter_map(|(_, other)| other.as_str());
+    let fits = text.len() <= FACT_BYTES || text.len() + others.map(str::len).sum::<usize>() <= HEADER_BYTES;
+    header.insert(name, if fits { Value::String(text) } else { json!({ "too_long": true }) });
 }

@@ -7,7 +7,7 @@ use super::{
         DECLARED, DEEPEST, DEPTH, DIFFGRAM, DTD, PATH, SYNTAX, TOO_LARGE, events::Events, misfit, text::MISFIT,
         values::attributes,
     },
-    FACT_BYTES, NAME_BYTES, Step, Walker, XML, broken, keep,
+    HEADER_BYTES, NAME_BYTES, Step, Walker, XML, broken, keep,
 };
 use crate::decode::{BadRow, charset::Charset};
 use base::error::Fault;
@@ -161,7 +161,7 @@ impl Walker {
             return Err(misfit(self.rules.charset));
         }
         // The piece that makes it too long is taken too: else the others would pass for all of it.
-        if let Some((_, leaf)) = self.leaf.as_mut().filter(|(_, leaf)| leaf.len() <= FACT_BYTES) {
+        if let Some((_, leaf)) = self.leaf.as_mut().filter(|(_, leaf)| leaf.len() <= HEADER_BYTES) {
             leaf.push_str(text);
         }
         Ok(())
