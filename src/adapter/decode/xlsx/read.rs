@@ -147,7 +147,8 @@ fn read_web(tables: &[web::Table], plan: &Plan, out: &mut Out<'_>) -> Result<(),
         if turn >= meant.len() && found.any {
             break;
         }
-        let mut table = Table::new(plan, place, rows.name.as_deref().unwrap_or_default(), rows.merged.clone(), false);
+        let merged = if plan.fill_merged { rows.merged.clone() } else { Vec::new() };
+        let mut table = Table::new(plan, place, rows.name.as_deref().unwrap_or_default(), merged, false);
         for (number, cells) in &rows.rows {
             let cells: Vec<Cell<DataRef<'_>>> =
                 cells.iter().map(|(column, text)| Cell::new((*number, *column), web::value(text))).collect();

@@ -91,6 +91,15 @@ fn a_cell_of_a_page_reaches_over_all_its_rows() {
     }
 }
 
+/// Each member got the amount of the household.
+#[test]
+fn a_cell_of_a_page_is_filled_down_only_where_the_adapter_says_so() {
+    let page = "<table><tr><td>JE<td>NO<tr><td rowspan=2>900<td>A<tr><td>B</table>";
+    for (merged, second) in [("", "|B"), ("merged = 'first'", "|B"), ("merged = 'fill'", "900|B")] {
+        assert_eq!(fields(&format!("columns = ['NO']\n{merged}"), page, &["JE", "NO"]), good(&["900|A", second]), "{merged}");
+    }
+}
+
 #[test]
 fn cells_of_a_page_are_what_excel_makes_of_them() {
     for (cell, expected) in [
