@@ -13,7 +13,7 @@ mod fields;
 
 pub use fields::{fields, unwrap_excel};
 
-/// A quoted field may run over so many lines; a stray quote makes the reader look no further.
+/// A quoted field may run over so many lines that could be rows; a stray quote makes the reader look no further.
 const LINES_OF_A_RECORD: usize = 64;
 
 /// The bytes of one record.
@@ -87,9 +87,11 @@ impl<'a> Records<'a> {
     /// A record whose first line ends inside quotes: joined with the lines up to the closing quote.
     fn joined(&mut self, first: Line) -> io::Result<Record> {
         let mut bytes = first.bytes.clone();
-        let mut taken = Vec::new();
-        while taken.len() < LINES_OF_A_RECORD {
+        let (mut taken, mut like_rows) = (Vec::new(), 0);
+        while like_rows < LINES_OF_A_RECORD {
             let Some(line) = self.raw_line()? else { break };
+            // A field that stands alone is no row of a wider table: only the limit of bytes ends a text of such lines.
+            like_rows += usize::from(self.width <= 2 || line.bytes.contains(&self.delimiter));
             bytes.extend_from_slice(if line.ending_before == 2 { b"\r\n" } else { b"\n" });
             bytes.extend_from_slice(&line.bytes);
             let too_long = line.too_long || bytes.len() > self.limit;

@@ -68,6 +68,16 @@ fn a_stray_quote_does_not_swallow_the_rows_up_to_the_next_quote() {
     assert_eq!(rows, [Err((2, QUOTE)), Ok(json!({"A": "3", "B": "4"})), Ok(json!({"A": "5\"x", "B": "6"}))]);
 }
 
+/// It was refused, and its last line became a row whose first value was the end of the text.
+#[test]
+fn a_quoted_text_may_have_many_lines_that_are_no_rows() {
+    let text = format!("{}end", "visit\n".repeat(200));
+    assert_eq!(read("", format!("A,B,C\n\"{text}\",2,3\n").as_bytes()), [Ok(json!({"A": text, "B": "2", "C": "3"}))]);
+    // So many rows are not swallowed by two stray quotes.
+    let rows = read("", format!("A,B,C\n\"1,2,3\n{}7\",8,9\n", "4,5,6\n".repeat(64)).as_bytes());
+    assert_eq!((rows.len(), &rows[0]), (66, &Err((2, QUOTE))));
+}
+
 #[test]
 fn rows_keep_their_order_behind_a_stray_quote_and_what_looks_like_a_control_line() {
     let row = |a: &str, b: &str| Ok(json!({"A": a, "B": b}));
