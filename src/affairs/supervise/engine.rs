@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use super::judge::Found;
 use super::{
-    causes,
+    TOO_MANY_FACTS, causes,
     gather::{Batch, around, due_beside, gather},
     judge::judge_unit,
     pages::Pages,
@@ -225,6 +225,10 @@ impl Engine {
         let mut runtime = MapRuntime::new(&KeyedHash::new(&self.keys.hmac), clock::now());
         let mut found = Found::default();
         for unit in &batch.units {
+            if let Some((first, _)) = unit.facts.first().filter(|_| unit.left_over > 0) {
+                let (event_id, records) = (batch.facts[*first].event_id.as_str(), unit.left_over);
+                tracing::warn!(code = %TOO_MANY_FACTS, event_id, records, "rules leave out records of a person who has too many");
+            }
             let present: FxHashSet<&str> = unit
                 .facts
                 .iter()

@@ -26,6 +26,8 @@ pub const BAD_RULE: Code = Code::new(7301);
 pub const BAD_CONDITION: Code = Code::new(7302);
 /// The condition of a rule failed on facts.
 pub const CONDITION_FAILED: Code = Code::new(7303);
+/// A person has more facts than the rules look at.
+pub const TOO_MANY_FACTS: Code = Code::new(7306);
 /// The truth of a simulated province cannot be read.
 pub const BAD_TRUTH: Code = Code::new(7501);
 /// There is no alert of this id that could be suppressed.

@@ -45,6 +45,8 @@ pub(super) struct Unit {
     pub facts: Vec<(usize, Tie)>,
     /// Households in which the person lives without being covered.
     pub uncovered: FxHashSet<String>,
+    /// Facts beyond the most that are looked at.
+    pub left_over: usize,
 }
 
 /// What holds objects together: kind and value.
@@ -75,7 +77,9 @@ pub(super) fn unit(
     let beside = holding.filter_map(|link| near.get(link)).flatten();
     let all = own.objects.iter().map(|id| (id, true)).chain(beside.map(|id| (id, false)));
     let placed = all.filter_map(|(id, own)| Some((*places.get(id.as_str())?, own)));
-    let order: Vec<(usize, bool)> = placed.filter(|(place, _)| taken.insert(*place)).take(MOST).collect();
+    let mut order: Vec<(usize, bool)> = placed.filter(|(place, _)| taken.insert(*place)).collect();
+    let left_over = order.len().saturating_sub(MOST);
+    order.truncate(MOST);
     let household = |place: usize| facts[place].body["household"].as_str();
     let word = |&(place, own): &(usize, bool)| Some(Word { household: household(place)?, dataset: &facts[place].dataset, own });
     let homes = home::lived_in(order.iter().filter(|(place, _)| !facts[*place].deleted).filter_map(word));
@@ -92,7 +96,7 @@ pub(super) fn unit(
     };
     let uncovered = order.iter().map(|(place, _)| &facts[*place]).filter(left_out);
     let uncovered = uncovered.filter_map(|fact| fact.body["household"].as_str().map(str::to_owned)).collect();
-    Unit { person, facts: order.iter().map(tie).collect(), uncovered }
+    Unit { person, facts: order.iter().map(tie).collect(), uncovered, left_over }
 }
 
 #[cfg(test)]
@@ -124,7 +128,7 @@ mod tests {
         let (facts, own) = (ids.iter().map(fact).collect::<Vec<_>>(), Own { keys: FxHashSet::default(), objects: ids.clone() });
         let began = Instant::now();
         let unit = unit("p".to_owned(), &own, &facts, &places, &links, &near);
-        assert_eq!(unit.facts.len(), MOST.min(ids.len()));
+        assert_eq!((unit.facts.len(), unit.left_over), (MOST, ids.len() - MOST));
         // Each with each it takes minutes.
         assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
     }
