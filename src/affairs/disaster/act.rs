@@ -154,7 +154,9 @@ pub struct Taken {
 /// # Errors
 /// When the store fails.
 pub async fn taken(store: &Store, key: &str) -> Result<Vec<Taken>, store::Error> {
-    let sql = "SELECT act, office, reason, at, late, officer FROM disaster_act WHERE report_key = $1 AND act <> 'read-ledger' ORDER BY at DESC";
+    // Steps that are entered later may be given one time. A higher office has the lower code, and each checks before it does more.
+    let sql = "SELECT act, office, reason, at, late, officer FROM disaster_act WHERE report_key = $1 AND act <> 'read-ledger' \
+               ORDER BY at DESC, revision DESC, office, act DESC";
     let rows = store.read(sql, &[key.into()]).await?;
     let taken = |row: &store::Row| {
         let [act, office, reason, officer] = [0, 1, 2, 5].map(|column| row.text(column));

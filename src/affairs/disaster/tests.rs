@@ -439,6 +439,19 @@ async fn an_officer_decides_about_what_was_seen_and_it_stands_in_the_ledger() {
     assert!(rows.len() == 1 && rows[0].text(0) == "console" && rows[0].text(1).contains("li.wei"));
 }
 
+/// They stood as the database kept them.
+#[tokio::test]
+async fn steps_of_one_moment_have_the_order_of_the_way_up() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::scratch(folder.path()).await.unwrap();
+    let sql = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late) VALUES \
+               ('r', 2, 'report', '220221000000', '3', 5, 0), ('r', 1, 'return', '220200000000', '1', 5, 0), \
+               ('r', 2, 'check', '220221000000', '2', 5, 0), ('r', 1, 'check', '220221000000', '0', 5, 0)";
+    store.write(sql, &[]).await.unwrap();
+    let order: Vec<String> = act::taken(&store, "r").await.unwrap().into_iter().map(|step| step.reason).collect();
+    assert_eq!(order, ["3", "2", "1", "0"]);
+}
+
 /// A place corrected its figures and left the time of submission: the check of the old figures passed the new ones.
 #[tokio::test]
 async fn other_figures_under_the_same_sequence_are_another_revision() {
