@@ -96,7 +96,8 @@ impl StoreIndex {
     }
 
     async fn numbers(&self, key: &PersonKey, golden: &Golden) -> Result<Vec<(String, String, i64)>, Error> {
-        let sql = "SELECT number, class, since FROM person_identifier WHERE person_key = $1 AND active = 1 ORDER BY since, class";
+        let sql = "SELECT number, class, since FROM person_identifier WHERE person_key = $1 AND active = 1 \
+                   ORDER BY since, class, number_hash";
         let mut numbers = Vec::new();
         for row in self.store.read(sql, &[key.as_str().into()]).await? {
             numbers.push((self.lore.keys.open(lore::NUMBER, &row.text(0))?, row.text(1), row.int(2)));
@@ -150,4 +151,36 @@ impl StoreIndex {
 pub fn shown(said: &Said, plain: bool) -> BTreeMap<&'static str, String> {
     let show = |field: &str, text: &str| if plain { text.to_owned() } else { mask_field(field, text) };
     Said::FIELDS.into_iter().filter_map(|field| Some((field, show(field, said.get(field)?)))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::identity::{IdentityKeys, PersonIndex, PersonQuery};
+    use store::Store;
+
+    /// Both words had one time: the history, and an answer that was taken back, had either for the last.
+    #[tokio::test]
+    async fn the_last_word_of_a_batch_is_the_last_of_the_history() {
+        let says = |address: &str| PersonQuery {
+            system: "a".into(),
+            reference: "1".to_owned(),
+            name: Some("王芳".to_owned()),
+            number: Some("220171201001010108".to_owned()),
+            birth_date: None,
+            sex: None,
+            address: Some(address.to_owned()),
+            phone: None,
+            event: address.into(),
+        };
+        for homes in [["人民大街1号", "自由大路2号"], ["自由大路2号", "人民大街1号"]] {
+            let folder = tempfile::tempdir().unwrap();
+            let store = Store::scratch(folder.path()).await.unwrap();
+            let index = StoreIndex::new(store, IdentityKeys::new([1; 32], [2; 32])).unwrap();
+            let key = index.resolve(&homes.map(says)).await.unwrap().remove(1).key;
+            let record = index.records(&key).await.unwrap().remove(0);
+            let history: Vec<_> = record.history.iter().map(|(_, said)| said.get("address")).collect();
+            assert_eq!(history, homes.map(Some));
+        }
+    }
 }

@@ -41,8 +41,8 @@ const PIN: &str = "UPDATE source_record SET pinned = 1 FROM {rows} WHERE person_
 const RECAST: &str = "UPDATE source_record SET remarks = TRIM(REPLACE(REPLACE(remarks, $2, '') || ' ' || (value ->> 2), '  ', ' ')) \
      FROM {rows} WHERE person_key = value ->> 0 AND said_id = value ->> 1";
 pub(super) const HAND_OVER: &str = "UPDATE person_identifier SET person_key = value ->> 1, awarded = 0 FROM {rows} WHERE number_hash = value ->> 0 AND active = 1";
-const ADD_SAID: &str = "INSERT INTO said (reference_id, said_id, event_id, at) SELECT value ->> 0, value ->> 1, value ->> 2, $2 \
-     FROM {rows} WHERE 1 = 1 ON CONFLICT DO NOTHING";
+const ADD_SAID: &str = "INSERT INTO said (reference_id, said_id, event_id, at) SELECT value ->> 0, value ->> 1, value ->> 2, \
+     CAST(value ->> 3 AS BIGINT) FROM {rows} WHERE 1 = 1 ON CONFLICT DO NOTHING";
 const COUNT_NAMES: &str = "INSERT INTO name_count (hash, records, turn) \
      SELECT CAST(value ->> 0 AS BIGINT), CAST(value ->> 1 AS BIGINT), (SELECT turn FROM identity_turn WHERE name = 'index') \
      FROM {rows} WHERE 1 = 1 \
@@ -101,7 +101,7 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, lore: &Lore) -> Re
     over(tx, zeros::CLAIM, claims(batch, lore), &[]).await?;
     over(tx, ADD_STATEMENTS, statements(batch, lore)?, &[]).await?;
     over(tx, ADD_LINKS, links(batch, false), &now).await?;
-    over(tx, ADD_SAID, said(batch), &now).await?;
+    over(tx, ADD_SAID, said(batch), &[]).await?;
     over(tx, COUNT_NAMES, names(batch), &[]).await?;
     over(tx, ADD_GIVERS, batch.givers.new.iter().collect(), &[]).await?;
     // First the merges: who lost a record may have been joined to somebody else before or after.

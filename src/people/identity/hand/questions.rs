@@ -18,7 +18,8 @@ const OPEN: &str = "UPDATE review_item SET state = 'open', decision = '', note =
      AND id IN (SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind <> 'record') RETURNING reference_id, said_id";
 /// What a record said before the answer made another word count.
 const SAID: &str = "UPDATE source_record SET said_id = COALESCE((SELECT h.said_id FROM said h \
-     WHERE h.reference_id = $1 AND h.at < $3 ORDER BY h.at DESC LIMIT 1), said_id) WHERE reference_id = $1 AND said_id = $2";
+     WHERE h.reference_id = $1 AND h.at < $3 ORDER BY h.at DESC, h.said_id DESC LIMIT 1), said_id) \
+     WHERE reference_id = $1 AND said_id = $2";
 const UNSAID: &str = "DELETE FROM said WHERE reference_id = $1 AND said_id = $2 AND at >= $3 \
      AND EXISTS (SELECT 1 FROM said h WHERE h.reference_id = $1 AND h.at < $3)";
 

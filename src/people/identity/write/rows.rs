@@ -50,9 +50,13 @@ pub(super) fn links(batch: &Batch<'_>, is_known: bool) -> Rows {
     rows
 }
 
-/// Of a record that said the same twice, the first event counts.
+/// Of a record that said the same twice, the first event counts. What it has outdated within the batch lies a millisecond
+/// before its last word: the time alone tells which that is, when an answer is taken back.
 pub(super) fn said(batch: &Batch<'_>) -> Rows {
-    let mut rows: Vec<_> = batch.links.iter().map(|link| (link.asked.id, &link.statement.id, &link.asked.event)).collect();
+    let last: BTreeMap<&str, &String> = batch.links.iter().map(|link| (link.asked.id, &link.statement.id)).collect();
+    let at = |link: &Link<'_>| batch.now - i64::from(*last[link.asked.id] != link.statement.id);
+    let mut rows: Vec<_> =
+        batch.links.iter().map(|link| (link.asked.id, &link.statement.id, &link.asked.event, at(link))).collect();
     rows.sort_by_key(|(reference, ..)| *reference);
     rows.into_iter().collect()
 }
