@@ -60,9 +60,13 @@ groups:
 
       - alert: CivilhubRecordsSetAside
         # A code that is new has no series before its first letters: what a series begins with counts too.
+        # It is not new if the same process showed it earlier: then a scrape has failed.
         expr: |
           sum by (stage, code) (increase(civilhub_dead_letters_total[10m])) > 0
-            or sum by (stage, code) (civilhub_dead_letters_total unless civilhub_dead_letters_total offset 10m) > 0
+            or sum by (stage, code) (
+              civilhub_dead_letters_total unless civilhub_dead_letters_total offset 10m
+                unless (last_over_time(civilhub_dead_letters_total[1h] offset 10m) and on (instance, job) changes(process_start_time_seconds[70m]) == 0)
+            ) > 0
         labels:
           severity: ticket
         annotations:
@@ -70,11 +74,14 @@ groups:
           runbook_url: docs/alerts.md#civilhubrecordssetaside
 
       - alert: CivilhubManyRejected
+        # Ten at least: in a quiet hour one bad record is more than a fifth.
         expr: |
           sum by (system) (rate(civilhub_records_routed_total{outcome="rejected"}[15m]))
             / sum by (system) (rate(civilhub_records_routed_total[15m])) > 0.2
+            and sum by (system) (increase(civilhub_records_routed_total{outcome="rejected"}[15m])) >= 10
           or sum by (system) (rate(civilhub_rows_refused_total[15m]))
             / sum by (system) (rate(civilhub_rows_read_total[15m])) > 0.2
+            and sum by (system) (increase(civilhub_rows_refused_total[15m])) >= 10
         for: 10m
         labels:
           severity: page

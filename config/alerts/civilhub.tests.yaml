@@ -171,6 +171,41 @@ tests:
       - eval_time: 25m
         alertname: CivilhubRecordsSetAside
         exp_alerts: []
+  - name: CivilhubRecordsSetAside is silent after a scrape that failed, and tells of the same number in a new process
+    interval: 1m
+    input_series:
+      - series: 'civilhub_dead_letters_total{stage="route",code="CH-4103",instance="a"}'
+        values: '5x20 stale 5x20'
+      - series: 'process_start_time_seconds{instance="a"}'
+        values: '0x20 stale 0x20'
+      - series: 'civilhub_dead_letters_total{stage="map",code="CH-3105",instance="b"}'
+        values: '5x10 stale _x15 5x15'
+      - series: 'process_start_time_seconds{instance="b"}'
+        values: '0x10 660x30'
+    alert_rule_test:
+      - eval_time: 31m
+        alertname: CivilhubRecordsSetAside
+        exp_alerts:
+          - exp_labels:
+              stage: map
+              code: CH-3105
+              severity: ticket
+            exp_annotations:
+              runbook_url: 'docs/alerts.md#civilhubrecordssetaside'
+              summary: 'records are set aside in map with CH-3105'
+  - name: CivilhubManyRejected wakes nobody for one bad record in a quiet hour
+    interval: 1m
+    input_series:
+      - series: 'civilhub_records_routed_total{system="hotline",outcome="rejected"}'
+        values: '0x20 1x20'
+      - series: 'civilhub_rows_refused_total{system="funeral",stage="map"}'
+        values: '0x20 1x20'
+      - series: 'civilhub_rows_read_total{system="funeral"}'
+        values: '0x20 4x20'
+    alert_rule_test:
+      - eval_time: 33m
+        alertname: CivilhubManyRejected
+        exp_alerts: []
   - name: CivilhubManyRejected
     interval: 1m
     input_series:
