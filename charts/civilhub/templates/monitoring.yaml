@@ -20,6 +20,11 @@ spec:
 {{- if .Values.prometheusRule.enabled }}
 ---
 {{- $rules := .Files.Get "files/civilhub.rules.yaml" }}
+{{- if .Values.serviceMonitor.enabled }}
+{{- /* A sandbox or a second hub in the same Prometheus must not answer for this one. Only of our own monitor the labels are known. */}}
+{{- $rules = regexReplaceAll `\b(civilhub|process)_\w+` $rules (printf `${0}{namespace=%q}` .Release.Namespace) | replace `"}{` `", ` }}
+{{- $rules = regexReplaceAll `(?m)^( +)severity: .*$` $rules (printf "${0}\n${1}namespace: %q" .Release.Namespace) }}
+{{- end }}
 {{- with .Values.prometheusRule.runbookUrl }}
 {{- $rules = $rules | replace "docs/alerts.md" . }}
 {{- end }}

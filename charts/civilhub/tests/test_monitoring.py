@@ -2,7 +2,10 @@
 
 import json
 import re
+import subprocess
+import tempfile
 import unittest
+from pathlib import Path
 
 import yaml
 from render import CHART, SOURCES, metric_names, metrics_in, of_kind, one, render
@@ -15,6 +18,16 @@ def anchors(path):
     """The links that the headings of a page make."""
     heads = re.findall(r"^#+ (.*)$", path.read_text(), re.M)
     return {re.sub(r"[^\w\- ]", "", head.lower()).replace(" ", "-") for head in heads}
+
+
+def promtool(groups, series, **case):
+    """The finished process of one case; `series` have a value a minute."""
+    given = [{"series": name, "values": values} for name, values in series.items()]
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "rules.yaml").write_text(yaml.safe_dump({"groups": groups}))
+        cases = {"rule_files": ["rules.yaml"], "tests": [{"interval": "1m", "input_series": given, **case}]}
+        Path(folder, "cases.yaml").write_text(yaml.safe_dump(cases))
+        return subprocess.run(["promtool", "test", "rules", "cases.yaml"], cwd=folder, capture_output=True, text=True, timeout=120)
 
 
 class Scaling(unittest.TestCase):
@@ -81,11 +94,24 @@ class Metrics(unittest.TestCase):
                 self.assertIn(anchor, anchors(SOURCES / page), rule["alert"])
 
     def test_the_rules_are_mounted_whole(self):
-        rule = one(render("operator"), "PrometheusRule", "hub-civilhub")
+        rule = one(render("operator", ["serviceMonitor.enabled=false"]), "PrometheusRule", "hub-civilhub")
         self.assertEqual(rule["spec"], RULES)
         moved = one(render("production"), "PrometheusRule", "hub-civilhub")
         links = [r["annotations"]["runbook_url"] for g in moved["spec"]["groups"] for r in g["rules"] if "alert" in r]
         self.assertTrue(all("wiki.civil-affairs.example" in link for link in links if "operations" in link), links)
+
+    def test_a_hub_in_another_namespace_neither_hides_nor_raises_an_alert(self):
+        series = {
+            'civilhub_build_info{namespace="sandbox"}': "1x20",
+            'civilhub_books_gap_records{namespace="sandbox"}': "0x20",
+            'civilhub_books_gap_records{namespace="civil"}': "7x20",
+            'civilhub_queue_oldest_seconds{namespace="sandbox", queue="records.0"}': "900x20",
+        }
+        firing = [{"labels": f'{{alertname="Civilhub{name}", namespace="civil"}}', "value": 1} for name in ("Down", "BooksGap")]
+        case = {"expr": "count by (alertname, namespace) (ALERTS)", "eval_time": "20m", "exp_samples": firing}
+        groups = one(render("operator"), "PrometheusRule", "hub-civilhub")["spec"]["groups"]
+        done = promtool(groups, series, promql_expr_test=[case])
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
     def test_the_copy_of_the_rules_is_the_one_of_the_sources(self):
         original = SOURCES / "config/alerts/civilhub.rules.yaml"
