@@ -119,6 +119,21 @@ class Metrics(unittest.TestCase):
             self.skipTest("the sources have no rule file")
         self.assertEqual((CHART / "files/civilhub.rules.yaml").read_bytes(), original.read_bytes(), f"cp {original} there")
 
+    def test_panels_tell_of_sources_that_all_stand_and_of_a_code_that_is_new(self):
+        panels = json.loads((CHART / "files/dashboard.json").read_text())["panels"]
+        series = {
+            'civilhub_source_last_success_timestamp_seconds{namespace="civil", system="funeral"}': "0x70",
+            'civilhub_dead_letters_total{namespace="civil", stage="map", code="CH-3105"}': "_x65 40x5",
+        }
+        # For an answer without a series Grafana would go on showing the last number.
+        shown = {"Systems read": {"labels": "{}", "value": 0}, "Set aside": {"labels": '{stage="map", code="CH-3105"}', "value": 40}}
+        cases = []
+        for title, sample in shown.items():
+            query = next(panel for panel in panels if panel["title"].startswith(title))["targets"][0]["expr"]
+            cases.append({"expr": query.replace("$namespace", "civil"), "eval_time": "70m", "exp_samples": [sample]})
+        done = promtool([], series, promql_expr_test=cases)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+
     def test_the_dashboard_is_whole(self):
         found = one(render("production"), "ConfigMap", "hub-civilhub-dashboard")
         self.assertEqual(found["metadata"]["labels"]["grafana_dashboard"], "1")
