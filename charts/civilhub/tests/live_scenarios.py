@@ -112,6 +112,16 @@ class Releases(unittest.TestCase):
                 self.helm(program, where, "rollback", "hub", "1")
                 self.assertEqual(([role for role, pods in self.pods(where).items() if not pods], self.scalers(where)), ([], 2))
 
+    def test_helm_4_stops_a_role_that_was_scaled_by_hand_as_the_page_says(self) -> None:
+        program, where = os.environ["HELM"], namespace("by-hand")
+        self.helm(program, where, "install", "hub", str(CHART), "-f", str(CHART / "ci/minimal.yaml"))
+        call("PATCH", f"{place('apps/v1', 'Deployment', where)}/hub-civilhub-api/scale", {"spec": {"replicas": 5}}, fieldManager="kubectl")
+        suspend = ("upgrade", "hub", str(CHART), "--reuse-values", "--set", "suspend=true")
+        with self.assertRaisesRegex(AssertionError, 'conflict with "kubectl"'):
+            self.helm(program, where, *suspend)
+        self.helm(program, where, *suspend, "--force-conflicts")
+        self.assertEqual(set(self.pods(where).values()), {0})
+
 
 if __name__ == "__main__":
     unittest.main()
