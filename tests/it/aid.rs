@@ -248,8 +248,24 @@ async fn an_answer_that_never_came_is_asked_for(db: Db) {
     let visit = side.running.hub.store.read("SELECT state FROM aid_visit WHERE visit_no = 'T12'", &[]).await.unwrap();
     assert_eq!(visit[0].str(0), "CANCELLED");
     bill["seq"] = 2.into();
-    assert_eq!(side.post(FIRST, "/v1/aid/settlements", bill, "next").await.0, 201);
+    the_next_seq_is_named(&side, bill).await;
     side.running.stop().await;
+}
+
+/// Under its old `Idempotency-Key` a reversed bill looked settled, a corrected one was not told its `seq`, and after two reversals
+/// the one that was named was used up.
+async fn the_next_seq_is_named(side: &Side, second: Value) {
+    let (status, settled) = side.post(FIRST, "/v1/aid/settlements", second.clone(), "next").await;
+    assert_eq!(status, 201, "{settled}");
+    let reverse = format!("/v1/aid/settlements/{}/reverse", settled["settle_no"].as_str().unwrap());
+    side.post(FIRST, &reverse, json!({ "reason": "wrong total" }), "back-again").await;
+    let mut corrected = second.clone();
+    (corrected["seq"], corrected["total"]) = (1.into(), "7777.00".into());
+    for (bill, key) in [(second, "next"), (corrected, "corrected")] {
+        let (status, told) = side.post(FIRST, "/v1/aid/settlements", bill, key).await;
+        assert!(status == 409 && told["detail"].as_str().unwrap().contains("expected 3;"), "{key}: {told}");
+        assert!(told["zh"]["detail"].as_str().unwrap().contains("seq 3"), "{told}");
+    }
 }
 
 async fn refusal(side: &Side, asked: &str) -> String {

@@ -127,7 +127,7 @@ impl Request {
     }
 }
 
-pub(super) fn idem_key(institution: &str, visit_no: &str, seq: i64) -> String {
+pub(in crate::settle) fn idem_key(institution: &str, visit_no: &str, seq: i64) -> String {
     format!("{institution}-{visit_no}-{seq}")
 }
 

@@ -2,7 +2,6 @@
 
 use super::{
     ALREADY_SETTLED, Computed, Desk, Error, KEY_REUSED, NOT_AS_PRESETTLED, Request, Settlement, Used, fen,
-    request::idem_key,
     year::{add, lock},
 };
 use crate::settle::NOT_REGISTERED;
@@ -34,7 +33,9 @@ impl Desk {
         }
         let before = self.before(&mut tx, request).await?;
         if let Some(first) = before.iter().find(|row| row.text(0) == "k") {
-            return repeated(first, &content, request.seq).map_err(Error::Refused);
+            drop(tx);
+            self.not_taken_back(&request.idem_key()).await?;
+            return repeated(first, &content).map_err(Error::Refused);
         }
         if before.iter().any(|row| row.text(0) == "v") {
             let fault = Fault::new(ALREADY_SETTLED, "the visit has a settlement that holds").at_pointer("/visit_no");
@@ -58,12 +59,23 @@ impl Desk {
         Ok(self.store.read(&Settlement::by_key(), &[idem_key.into()]).await?.first().map(|row| Settlement::read(row, 0)))
     }
 
-    /// Refuses the key of a settlement that was taken back, as [`Self::settle`] would.
-    pub(in crate::settle) async fn not_taken_back(&self, institution: &str, visit_no: &str, seq: i64) -> Result<(), Error> {
-        match self.query(&idem_key(institution, visit_no, seq)).await? {
-            Some(first) if first.status == "REVERSED" => Err(taken_back(seq).into()),
-            _ => Ok(()),
+    /// Refuses the key of a settlement that was taken back, whatever the bill is now: an answer with its amounts would look as if
+    /// money had moved.
+    ///
+    /// # Errors
+    /// The refusal, which names the first `seq` that was not taken back too; or the store fails.
+    pub async fn not_taken_back(&self, idem_key: &str) -> Result<(), Error> {
+        let parts = idem_key.rsplit_once('-').and_then(|(visit, seq)| Some((visit, seq.parse::<i64>().ok()?)));
+        let Some((visit, seq)) = parts else { return Ok(()) };
+        let mut next = seq;
+        while self.query(&format!("{visit}-{next}")).await?.is_some_and(|known| known.status == "REVERSED") {
+            next += 1;
         }
+        if next == seq {
+            return Ok(());
+        }
+        let fault = Fault::new(KEY_REUSED, "the settlement of this key was taken back").at_pointer("/seq");
+        Err(fault.expected(next.to_string()).hint("settle the visit again with the next seq").into())
     }
 
     /// Since the visit was read it may have been cancelled, and its number given to another. From here on a cancellation waits.
@@ -151,23 +163,13 @@ impl Desk {
     }
 }
 
-fn repeated(first: &Row, content: &str, seq: i64) -> Result<Settlement, Fault> {
+fn repeated(first: &Row, content: &str) -> Result<Settlement, Fault> {
     if first.text(1) == content {
-        let settlement = Settlement::read(first, 2);
-        if settlement.status != "REVERSED" {
-            return Ok(settlement);
-        }
-        return Err(taken_back(seq));
+        return Ok(Settlement::read(first, 2));
     }
     tracing::error!(code = %KEY_REUSED, "an idempotency key was used for another settlement");
     let fault = Fault::new(KEY_REUSED, "the key was used for a settlement with another content").at_pointer("/seq");
     Err(fault.hint("ask by the key what was settled; a new settlement of the visit needs a reversal and the next seq"))
-}
-
-/// An answer with its amounts would look as if money had moved.
-fn taken_back(seq: i64) -> Fault {
-    let fault = Fault::new(KEY_REUSED, "the settlement of this key was taken back").at_pointer("/seq");
-    fault.expected((seq + 1).to_string()).hint("settle the visit again with the next seq")
 }
 
 /// A stay is settled as it was pre-settled; one-step services need no pre-settlement, but must equal one that was made.

@@ -14,7 +14,7 @@ use crate::settle::{
     amounts::Amounts,
     desk::{
         Error, NOT_FOUND, Request, Settlement,
-        request::{bad, ordinal, text},
+        request::{bad, idem_key, ordinal, text},
     },
     eligibility::standard,
     figure::{amount, has_figure, plain},
@@ -134,7 +134,7 @@ impl Window {
         }
         // A late repeat of its bill must not bring a cancelled visit back.
         if is_cancelled && let Some(seq) = settled_as {
-            self.desk.not_taken_back(&caller.institution, &visit_no, seq).await?;
+            self.desk.not_taken_back(&idem_key(&caller.institution, &visit_no, seq)).await?;
         }
         let admitted = day_or_today(given, "admit_date")?;
         let contract = self.contract(caller, admitted).await?;

@@ -88,6 +88,14 @@ pub(super) fn may_repeat(api: &Api, caller: &Caller, bytes: &[u8]) -> Result<(),
     }
 }
 
+/// Whether the settlement of an earlier answer still holds. A system that makes its `Idempotency-Key` of the visit sends the same
+/// after a reversal, and would book money that it does not get.
+pub(super) async fn still_settled(api: &Api, kept: &[u8]) -> Result<(), Problem> {
+    let kept: Value = serde_json::from_slice(kept).unwrap_or_default();
+    let (Some(window), Some(key)) = (api.window.as_ref(), kept["idem_key"].as_str()) else { return Ok(()) };
+    Box::pin(window.desk.not_taken_back(key)).await.map_err(told)
+}
+
 /// What a part of the path means to a call.
 fn field(call: Call, name: &str) -> &str {
     match (name, call) {

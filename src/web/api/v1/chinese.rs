@@ -61,6 +61,7 @@ const DETAILS: &[(&str, &str)] = &[
     ("the link is not good or no longer good: ask for the bill again", "链接无效或已过期：请重新获取对账单"),
     ("the path cannot be read", "路径无法解析"),
     ("the request was signed for another host, or a proxy has changed `Host`", "该请求是为另一主机签名的，或代理改写了 `Host`"),
+    ("the settlement of this key was taken back; expected {}; {}", "该结算已冲正：请用 seq {} 重新结算"),
     ("there is no such address", "没有这个地址"),
     ("there is no such address: leave out the `/` at its end", "没有这个地址：请去掉末尾的 `/`"),
     ("there is no such address: the hub cannot stand below a path", "没有这个地址：枢纽不能置于路径前缀之下"),

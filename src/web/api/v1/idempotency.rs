@@ -68,8 +68,8 @@ pub struct Kept {
 }
 
 impl Kept {
-    /// Since it was given an authorisation may have been revoked, an agreement ended or narrowed, a record withdrawn.
-    /// Then the repeat is refused. It never reaches a handler, which would count and prove it a second time.
+    /// Since it was given an authorisation may have been revoked, an agreement ended or narrowed, a record withdrawn, a
+    /// settlement reversed. Then the repeat is refused. It never reaches a handler, which would count and prove it twice.
     pub async fn check(&self, api: &Api, caller: &Caller, path: &str, bytes: &[u8]) -> Result<(), Problem> {
         if !self.status.is_success() {
             return Ok(());
@@ -77,7 +77,10 @@ impl Kept {
         if path.starts_with("/v1/queries/") {
             return questions::may_repeat(api, caller, bytes, &self.body).await;
         }
-        if path.starts_with("/v1/aid/") { aid::may_repeat(api, caller, bytes) } else { Ok(()) }
+        if path.starts_with("/v1/aid/") {
+            aid::may_repeat(api, caller, bytes)?;
+        }
+        if path == "/v1/aid/settlements" { aid::still_settled(api, &self.body).await } else { Ok(()) }
     }
 }
 
