@@ -308,6 +308,7 @@ async fn soap_refuses_by_code_whatever_is_sent(db: Db) {
     for (operation, fields, expected) in [
         ("settle", bill, "07223"),
         ("saveInRecord", admission.as_str(), "00000"),
+        ("saveInRecord", &format!("{admission}<bedNo>12</bedNo>"), "00000"),
         ("settle", bill, "07211"),
         ("preSettle", &bill.replace("insurancePay", "insurencePay"), "07202"),
         ("preSettle", bill, "00000"),
@@ -320,6 +321,7 @@ async fn soap_refuses_by_code_whatever_is_sent(db: Db) {
         ("cancel", "<visitNo>S1</visitNo>", "07222"),
         ("cancel", "<visitNo>S9</visitNo>", "07223"),
         ("checkEligibility", "<idCard>220171197001010054</idCard>", "07215"),
+        ("checkEligibility", "<idCard>220171197001010053</idCard><admDate>20170102</admDate>", "07202"),
         ("register", &admission.replace("S1", "S2").replace("20170703", "20160703"), "07220"),
         ("register", &admission.replace("S1", "S2").replace("20170703", "20170102"), "07221"),
         ("register", &admission.replace("S1", "S2").replace("<serviceType>1", "<serviceType>4"), "07215"),

@@ -7,6 +7,7 @@ mod bill;
 mod check;
 mod contract;
 mod day;
+mod fields;
 mod lines;
 mod till;
 mod visit;
@@ -123,6 +124,7 @@ impl Window {
     /// # Errors
     /// The refusal, with its place in `given`; or the outcome is unknown, and is to be asked by the key.
     pub async fn call(&self, caller: &Caller, call: Call, given: &Map<String, Value>) -> Result<Value, Error> {
+        fields::check(call, given)?;
         match call {
             Call::CheckEligibility => self.check(caller, given).await,
             Call::Register => self.register(caller, given).await,

@@ -1,0 +1,79 @@
+//! Which fields a call may have. One that is passed over changes the answer unseen: a day under another name makes it that of
+//! today, a refund under another name takes the whole settlement back.
+
+use serde_json::{Map, Value};
+
+use super::Call;
+use crate::settle::{BAD_CASE, figure::blank};
+use base::{domain::money, error::Fault};
+
+/// What systems say of a visit in every call, whether it is needed there or not.
+const VISIT: [&str; 12] = [
+    "institution",
+    "visit_no",
+    "id_number",
+    "name",
+    "service",
+    "category",
+    "division",
+    "admit_date",
+    "discharge_date",
+    "icd10",
+    "insurance_type",
+    "note",
+];
+
+/// Refuses a field that says something and is not known, where a call asks about a person or moves money. Bills are judged with
+/// their amounts. An admission may say what it likes: no money moves, and all that decides there must be given.
+pub(super) fn check(call: Call, given: &Map<String, Value>) -> Result<(), Fault> {
+    let own: &[&str] = match call {
+        Call::CheckEligibility => &["id_number", "date", "admit_date"],
+        Call::Reverse => &["settle_no", "idem_key", "seq", "reason", "amount", "total", "aid_pay", "personal_pay"],
+        Call::TillSales => &["till", "sales"],
+        _ => return Ok(()),
+    };
+    let is_known = |name: &str| own.contains(&name) || VISIT.contains(&name);
+    let unknown = given.iter().find(|(name, value)| !is_known(name.as_str()) && !says_nothing(value));
+    let Some((name, _)) = unknown else { return Ok(()) };
+    let fault = Fault::new(BAD_CASE, "a field is not known").at_pointer(format!("/{name}"));
+    // Who is sent to a field that this call passes over gets the wrong answer after all.
+    Err(fault.meant(name, own.iter().copied(), "docs/settlement.md lists the fields"))
+}
+
+/// Programs write null, false, nothing or 0 into the fields that they do not use.
+fn says_nothing(value: &Value) -> bool {
+    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    matches!(text.as_str(), "null" | "false" | "[]" | "{}") || blank(value) || money::yuan(&text).is_ok_and(|yuan| yuan == "0.00")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_field_that_says_something_is_not_passed_over() {
+        let refused =
+            |call: Call, given: Value| check(call, given.as_object().unwrap()).err().and_then(|fault| fault.place.pointer);
+        for (call, field, value) in [
+            (Call::CheckEligibility, "admitDate", json!("2017-01-02")),
+            (Call::Reverse, "refund_amount", json!("100.00")),
+            (Call::Reverse, "partial", json!(true)),
+            (Call::TillSales, "till_no", json!("B")),
+        ] {
+            assert_eq!(refused(call, json!({ field: value })), Some(format!("/{field}")));
+        }
+        let unused = json!({ "name": "王建国", "date": "2017-07-03", "ward": null, "bed": " ", "total": "0.00", "basic_pay": 0 });
+        assert_eq!(refused(Call::CheckEligibility, unused), None);
+        assert_eq!(refused(Call::Reverse, json!({ "partial": false, "lines": [] })), None);
+        assert_eq!(refused(Call::Register, json!({ "bed_no": "12", "insurance_no": "A7" })), None);
+    }
+
+    #[test]
+    fn a_hint_names_no_field_that_is_passed_over() {
+        let given = Map::from_iter([("dischargeDate".to_owned(), json!("2017-01-02"))]);
+        let hint = check(Call::CheckEligibility, &given).unwrap_err().hint.unwrap();
+        assert!(!hint.contains("discharge_date"), "{hint}");
+    }
+}
