@@ -22,13 +22,17 @@ const SUMMED: [&str; 2] = ["SECURITY", "INSURANCE"];
 
 /// States of a query that say that nobody has looked.
 const UNDONE: [&str; 4] = ["REFUSED", "FAILED", "EXPIRED", "CANCELLED"];
+/// The same in the words of banks' own systems.
+const BROKEN: [&str; 10] = ["ERROR", "FAIL", "FAILURE", "TIMEOUT", "REJECTED", "错误", "异常", "超时", "失败", "查询失败"];
 /// Fewest digits of a whole account number.
 const WHOLE: usize = 10;
 
 /// What a search that failed has found is not all that there is.
 pub(super) fn status(status: &Value, outcome: &str) -> Result<(), Fault> {
     let known = CodeLists::embedded().get("query_status").and_then(|list| list.find(status.as_str()?.trim()));
-    if matches!(outcome, "NONE" | "FOUND") && known.is_some_and(|state| UNDONE.contains(&state.code.as_str())) {
+    let is_broken = status.as_str().is_some_and(|said| BROKEN.iter().any(|word| word.eq_ignore_ascii_case(said.trim())));
+    let is_undone = is_broken || known.is_some_and(|state| UNDONE.contains(&state.code.as_str()));
+    if matches!(outcome, "NONE" | "FOUND") && is_undone {
         return Err(wrong("/status".to_owned(), "ANSWERED, or the outcome PARTIAL"));
     }
     Ok(())

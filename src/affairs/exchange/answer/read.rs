@@ -274,7 +274,9 @@ mod tests {
     fn a_failed_search_and_an_account_that_comes_twice_are_refused() {
         let refused = |change: Value| read(&answer(change)).err().and_then(|fault| fault.place.pointer);
         let said = |outcome: &str, status: &str| refused(json!({ "outcome": outcome, "status": status, "answers": [] }));
-        assert_eq!(said("NONE", "FAILED").as_deref(), Some("/status"));
+        for status in ["FAILED", "error", "TIMEOUT", "查询失败"] {
+            assert_eq!(said("NONE", status).as_deref(), Some("/status"), "{status}");
+        }
         assert_eq!([said("NONE", "ANSWERED"), said("NONE", "0000"), said("PARTIAL", "FAILED")], [None, None, None]);
         let twice = |number: &str, kind: &str| {
             let account = json!({ "account_no": number, "account_type": kind, "balance": "8000.00" });
