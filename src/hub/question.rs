@@ -29,6 +29,7 @@ use messages::unusable;
 use people::identity::StoreIndex;
 use store::{
     Error,
+    asked::{self, Counted},
     control::of_operator,
     latest,
     ledger::{
@@ -162,22 +163,11 @@ impl Hub {
 
     /// Counts the question, once a day, or refuses it.
     async fn count(&self, partner: &str, agreement: &Agreement, id: &str) -> Result<(), Refusal> {
-        let (day, now) = (clock::iso_date(clock::today()), clock::millis());
-        let mut tx = self.store.begin().await?;
-        // Questions that come at once take turns, or none would count the others.
-        tx.take_turn(&format!("question {partner}")).await?;
-        let sql = "INSERT INTO question (id, partner, agreement, day, at) VALUES ($1, $2, $3, $4, $5) \
-                   ON CONFLICT (id) DO UPDATE SET agreement = excluded.agreement, day = excluded.day, at = excluded.at \
-                   WHERE question.day <> excluded.day";
-        let args = [id.into(), partner.into(), agreement.id.as_str().into(), day.as_str().into(), now.into()];
-        let new = tx.execute(sql, &args).await? == 1;
-        let sql = "SELECT COUNT(*) FROM question WHERE partner = $1 AND agreement = $2 AND day = $3";
-        let rows = tx.read(sql, &[partner.into(), agreement.id.as_str().into(), day.into()]).await?;
-        if new && rows.first().is_some_and(|row| row.int(0) > i64::from(agreement.questions_per_day)) {
+        if asked::count(&self.store, partner, &agreement.id, id, agreement.questions_per_day).await? == Counted::Beyond {
             let fault = Fault::new(TOO_MANY, "you have asked as often today as your agreement allows");
             return Err(Refusal::Asked(fault.hint("go on tomorrow, or ask the department for more")));
         }
-        Ok(tx.commit().await?)
+        Ok(())
     }
 
     /// Objects of a dataset of which a record spoke of the person, under any key it ever had.

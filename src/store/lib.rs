@@ -23,6 +23,7 @@ use sqlx::AnyPool;
 
 mod answer;
 mod arg;
+pub mod asked;
 pub mod control;
 pub mod copies;
 pub mod dead;

@@ -347,7 +347,7 @@ async fn presettled(town: &Town, number: &str) -> Value {
     let sql = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
                VALUES ('h', 'institution', 's', 'H1', '', 'e', 1, $1, 1, 0, 0) ON CONFLICT DO NOTHING";
     town.desk.store.write(sql, &[town.desk.keys.seal(hospital.to_string().as_bytes()).into()]).await.unwrap();
-    let caller = Caller { institution: "H1".to_owned(), partner: "hospitals".to_owned() };
+    let caller = Caller { institution: "H1".to_owned(), partner: "hospitals".to_owned(), persons_per_day: None };
     let bill = json!({"visit_no": "v1", "id_number": number, "service": "outpatient_chronic", "admit_date": "2017-07-03",
         "total": "1000.00", "in_scope": "1000.00"});
     let window = Window::new(window(town), 0);

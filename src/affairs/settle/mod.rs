@@ -42,3 +42,5 @@ pub const ADMITTED: Code = Code::new(7222);
 pub const NOT_REGISTERED: Code = Code::new(7223);
 /// Expense lines do not make the settlement.
 pub const LINES: Code = Code::new(7224);
+/// The institution has asked about as many persons today as its partner file allows.
+pub const TOO_MANY: Code = Code::new(7230);

@@ -25,6 +25,8 @@ pub struct Partner {
     pub unreachable: Option<String>,
     /// Signed requests per second to the partner API.
     pub requests_per_second: NonZeroU32,
+    /// About how many persons each of its institutions may ask in a day whether they are entitled; `None` for no limit.
+    pub persons_per_day: Option<NonZeroU32>,
     /// Networks in which an endpoint that the partner registers itself may lie; none: it may register none.
     pub endpoint_networks: Vec<Network>,
     /// Where its queries go, if the hub calls it for them; else they wait in its mailbox.

@@ -21,6 +21,7 @@ on_both! {
     a_day_without_patients_is_checked_by_soap
     a_bill_may_be_late_but_not_of_any_day
     statements_come_in_pages
+    questions_have_a_limit_and_aid_has_none
     the_office_hears_of_whom_no_number_finds
 }
 
@@ -182,6 +183,35 @@ async fn a_bill_may_be_late_but_not_of_any_day(db: Db) {
     assert_eq!(register("M1", "outpatient_chronic", "2017-07-03", "v4").await.1["repeated"], true);
     let bill = json!({ "visit_no": "M1", "total": "60.00", "in_scope": "60.00" });
     assert_eq!(side.post(FIRST, "/v1/aid/settlements", bill, "s").await.0, 201);
+    side.running.stop().await;
+}
+
+/// A hospital could go through the numbers of a whole town.
+async fn questions_have_a_limit_and_aid_has_none(db: Db) {
+    let side = Side::with(&db, 2, |text| text.replace("persons_per_day = ", "persons_per_day = 2 # ")).await;
+    let ask = async |institution: &str, person: usize, key: &str| {
+        side.post(institution, "/v1/aid/eligibility", json!({ "id_number": number(person) }), key).await.0
+    };
+    let admit = async |person: usize| {
+        let visit = format!("Z{person}");
+        let admission =
+            json!({ "visit_no": visit, "id_number": number(person), "service": "inpatient", "admit_date": "2017-07-03" });
+        side.post(FIRST, "/v1/aid/visits", admission, &visit).await.0
+    };
+    assert_eq!([ask(FIRST, 0, "a").await, admit(7).await, ask(FIRST, 1, "b").await, admit(8).await], [200, 422, 429, 429]);
+    let told = side.soap(FIRST, "checkIdentity", &format!("<request><idCard>{}</idCard></request>", number(1))).await;
+    assert_eq!(tag(&told, "returnCode"), "07230", "{told}");
+    assert!(tag(&told, "returnMsg").contains("仍可"), "the clerk must not send the patient away: {told}");
+    // Only who is not entitled is refused so, and the ledger did not know that the hospital had learnt it.
+    let store = &side.running.hub.store;
+    let early = json!({ "visit_no": "E", "id_number": number(1), "service": "inpatient", "admit_date": "2017-01-02" });
+    assert_eq!(side.post(FIRST, "/v1/aid/visits", early, "early").await.0, 429);
+    assert_eq!(store.read("SELECT event_id FROM person_event WHERE event_id LIKE 'told-%'", &[]).await.unwrap().len(), 2);
+    assert_eq!([ask(FIRST, 0, "c").await, ask(SECOND, 1, "d").await, admit(1).await], [200, 200, 201]);
+    store.write("UPDATE question SET day = '2017-07-03'", &[]).await.unwrap();
+    assert_eq!(ask(FIRST, 1, "b").await, 200, "on the next day");
+    let kept = store.read("SELECT id FROM question WHERE id NOT LIKE 'sum %'", &[]).await.unwrap();
+    assert_eq!(kept.len(), 2, "today's, and that of the other hospital");
     side.running.stop().await;
 }
 

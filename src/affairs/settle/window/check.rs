@@ -7,12 +7,14 @@ use sha2::{Digest, Sha256};
 
 use super::{Caller, Window, day_or_today, shown};
 use crate::settle::{
+    TOO_MANY,
     desk::{Error, request::text},
     snapshot::Snapshot,
 };
-use base::{clock, envelope::unlike_numbers};
+use base::{clock, envelope::unlike_numbers, error::Fault};
 use store::{
     Arg, Tx,
+    asked::{self, Counted},
     ledger::{Entry, Kind, chain},
 };
 
@@ -25,6 +27,7 @@ impl Window {
         let on = day_or_today(given, day_field(given))?;
         let contract = self.contract(caller, clock::today().min(on)).await?;
         let (number, snapshot) = self.desk.register.look_up(&text(given, "id_number")?, on).await?;
+        self.count(caller, &number).await?;
         let mut answer = self.desk.told(&number, &snapshot, on).await?;
         if contract.pharmacy {
             (answer.category, answer.reason) = (None, None);
@@ -37,6 +40,24 @@ impl Window {
         }
         self.disclosed(caller, &snapshot).await?;
         Ok(shown(&answer))
+    }
+
+    /// Counts a number among those that the institution has asked about today, known or not: nothing proves that the patient is there.
+    pub(super) async fn count(&self, caller: &Caller, number: &str) -> Result<(), Error> {
+        let Some(most) = caller.persons_per_day else { return Ok(()) };
+        let asker = format!("{}:{}", caller.partner, caller.institution);
+        let id = self.desk.hash.hex(&format!("asked/{asker}/{number}"));
+        match Box::pin(asked::count(&self.desk.store, &asker, "settlement", &id, most.get())).await? {
+            Counted::Within => {}
+            Counted::Last => {
+                tracing::warn!(code = %TOO_MANY, partner = %asker, "an institution has asked about as many persons as a day allows");
+            }
+            Counted::Beyond => {
+                let fault = Fault::new(TOO_MANY, "you have asked about as many persons today as you may");
+                return Err(fault.hint("patients who are entitled can still be registered and settled").into());
+            }
+        }
+        Ok(())
     }
 
     /// Notes in the ledger that an institution asks about a person. Before anything is answered: a refusal tells of them too.

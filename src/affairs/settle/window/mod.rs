@@ -12,7 +12,7 @@ mod lines;
 mod till;
 mod visit;
 
-use std::sync::Arc;
+use std::{num::NonZeroU32, sync::Arc};
 
 use moka::sync::Cache;
 use serde_json::{Map, Value};
@@ -94,6 +94,8 @@ pub struct Caller {
     pub institution: String,
     /// Under whose agreement.
     pub partner: String,
+    /// About how many persons it may ask in a day; `None` for no limit.
+    pub persons_per_day: Option<NonZeroU32>,
 }
 
 /// The desk as institutions see it.

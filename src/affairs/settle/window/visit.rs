@@ -81,6 +81,8 @@ impl Window {
         let (number, snapshot) = self.desk.register.look_up(&text(given, "id_number")?, admitted).await?;
         self.disclosed(caller, &snapshot).await?;
         let Some(category) = snapshot.category else {
+            // Who is entitled gets the aid, however much the institution has asked. So the limit, too, tells of the person.
+            self.count(caller, &number).await?;
             let reason =
                 if contract.pharmacy { "the person is not entitled on this day" } else { snapshot.reason.unwrap_or_default() };
             return Err(Fault::new(NOT_ELIGIBLE, reason).at_pointer("/id_number").into());

@@ -30,12 +30,13 @@ pub const SYNTAX: Code = Code::new(5101);
 pub const SLUG: Code = Code::new(5114);
 
 /// What may stand before the first table of a partner file, and its tables.
-const ROOT_KEYS: [&str; 14] = [
+const ROOT_KEYS: [&str; 15] = [
     "slug",
     "name",
     "envelope",
     "codes",
     "requests_per_second",
+    "persons_per_day",
     "endpoint_networks",
     "may",
     "client_certificates",
@@ -66,6 +67,7 @@ pub(super) fn read(file: &Path, text: &str, keys: &GovernKeys, known: &Known<'_>
     let attributes = attributes(&section, known);
     let codes = section.texts("codes");
     let requests = section.number("requests_per_second", 1..=10_000, REQUESTS_PER_SECOND);
+    let persons_per_day = NonZeroU32::new(section.number("persons_per_day", 1..=1_000_000, 0));
     let endpoint_networks = networks(&section, "endpoint_networks");
     let lookup = Lookup { keys, file, required: known.required.contains(&slug.as_str()), missing: RefCell::default() };
     let query = query(&section, &lookup);
@@ -87,6 +89,7 @@ pub(super) fn read(file: &Path, text: &str, keys: &GovernKeys, known: &Known<'_>
             transport: if unreachable.is_some() { mailbox_only(transport) } else { transport },
             unreachable,
             requests_per_second: NonZeroU32::new(requests).unwrap_or(NonZeroU32::MIN),
+            persons_per_day,
             endpoint_networks,
             query,
             answers,

@@ -9,7 +9,7 @@ use subtle::{Choice, ConstantTimeEq};
 use time::{PrimitiveDateTime, macros::format_description};
 
 use super::{Api, NOT_ADMITTED, envelope::Asked};
-use crate::api::v1::aid::may_settle;
+use crate::api::v1::aid::{at_window, may_settle};
 use affairs::settle::{
     desk::Error,
     site::{Site, Sites},
@@ -61,7 +61,7 @@ pub(super) async fn admit(api: &Api, asked: &Asked, peer: Option<IpAddr>, certif
             .hint("call the address with TLS")
             .into());
     }
-    Ok(Caller { institution: site.institution, partner: site.partner })
+    Ok(at_window(api, site.institution, site.partner))
 }
 
 fn fits(site: &Site, asked: &Asked) -> bool {

@@ -15,7 +15,8 @@ use serde_json::{Map, Value};
 
 use super::{
     Api, Caller, page,
-    problem::{BODY, INVALID, KINDS, NOT_ALLOWED, Problem, UNAVAILABLE},
+    problem::{AID_ASKED_OFTEN, BODY, INVALID, KINDS, NOT_ALLOWED, Problem, UNAVAILABLE},
+    questions::until_tomorrow,
     strict,
 };
 use affairs::settle::{
@@ -129,7 +130,13 @@ fn site(api: &Api, caller: &Caller, given: &mut Map<String, Value>) -> Result<wi
     };
     let institution =
         found.ok_or_else(|| Problem::from(NOT_ALLOWED).at("/institution").detail("the institution is not yours"))?;
-    Ok(window::Caller { institution: institution.to_owned(), partner: caller.slug().to_owned() })
+    Ok(at_window(api, institution.to_owned(), caller.slug().to_owned()))
+}
+
+/// An institution, with the limit of its partner's file.
+pub(in crate::api) fn at_window(api: &Api, institution: String, partner: String) -> window::Caller {
+    let persons_per_day = api.hub.agreements.partner(&partner).and_then(|partner| partner.persons_per_day);
+    window::Caller { institution, partner, persons_per_day }
 }
 
 /// A body whose numbers and names mean one thing only.
@@ -171,6 +178,9 @@ fn told(error: Error) -> Problem {
             return Problem::from(UNAVAILABLE).retry_after(3);
         }
     };
+    if fault.code == AID_ASKED_OFTEN.code {
+        return Problem::from(AID_ASKED_OFTEN).retry_after(until_tomorrow());
+    }
     let Some(kind) = KINDS.iter().find(|kind| kind.code == fault.code) else {
         return Problem::from(INVALID).detail(format!("{}: {}", fault.code, fault.message));
     };

@@ -135,6 +135,8 @@ kinds! {
     AID_STATEMENT = desk::NO_STATEMENT, CONFLICT false "there is no such statement, or it is not at this step" "清算单不存在或状态不符" "GET /v1/aid/statements lists yours" "GET /v1/aid/statements 列出贵方的清算单";
     /// A difference.
     AID_DIFFERENCE = desk::NO_DIFFERENCE, NOT_FOUND false "there is no open difference under this key" "无待处理的对账差异" "POST /v1/aid/days/{date} compares a day" "POST /v1/aid/days/{date} 核对某日";
+    /// As many persons as a day allows.
+    AID_ASKED_OFTEN = settle::TOO_MANY, TOO_MANY_REQUESTS false "you have asked about as many persons today as you may" "今日查询人数已达上限，符合条件的患者仍可直接登记和结算" "patients who are entitled can still be registered and settled; ask the department for more" "如需提高上限，请联系民政部门";
     /// The connection does not show the certificate that is agreed.
     CERTIFICATE = Code::new(6904), UNAUTHORIZED false "the connection shows no certificate of yours" "连接未出示约定的客户端证书" "connect to the TLS address with the client certificate whose fingerprint you gave the department" "用已向主管部门提供指纹的客户端证书连接 TLS 地址";
     /// What is disputed was not delivered to the caller.

@@ -73,7 +73,7 @@ fn refused(refusal: Refusal) -> Problem {
 }
 
 /// Seconds of this day that are left.
-fn until_tomorrow() -> u64 {
+pub(super) fn until_tomorrow() -> u64 {
     let now = clock::now();
     let gone = u64::from(now.hour()) * 3600 + u64::from(now.minute()) * 60 + u64::from(now.second());
     86_400 - gone
