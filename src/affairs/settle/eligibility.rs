@@ -31,6 +31,8 @@ pub use super::snapshot::Answer;
 pub const BOUND: Duration = Duration::from_secs(60);
 /// Answers in memory; about 200 bytes each.
 const MOST: u64 = 200_000;
+/// What is said of 18 digits from 9.
+const FOREIGNER: &str = "a permanent residence card of a foreigner is not settled at the window, but by the county";
 
 /// Looks people up.
 #[derive(Clone)]
@@ -176,8 +178,25 @@ impl Register {
 
 /// An identity number of eighteen digits.
 pub(super) fn standard(number: &str) -> Result<String, Fault> {
-    let number = ResidentId::parse(number);
-    let number =
-        number.map_err(|refusal| Fault::new(BAD_REQUEST, refusal.message).at_pointer("/id_number").expected(refusal.expected))?;
-    Ok(number.as_str().to_owned())
+    let read = ResidentId::parse(number).map_err(|refusal| {
+        // Records of cases and settlements have residents' numbers only. The clerk must not look for a slip in a good card;
+        // the division is judged last, so its check character is right.
+        let is_card = refusal.message.starts_with("the division") && number.trim().len() == 18 && number.trim().starts_with('9');
+        let message = if is_card { FOREIGNER.into() } else { refusal.message };
+        Fault::new(BAD_REQUEST, message).at_pointer("/id_number").expected(refusal.expected)
+    })?;
+    Ok(read.as_str().to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// It was told that the division of the number never existed.
+    #[test]
+    fn a_card_of_a_foreigner_is_called_so() {
+        let message = |number: &str| standard(number).unwrap_err().message;
+        assert_eq!(message("922410196106270130"), FOREIGNER);
+        assert_ne!(message("920171197001010053"), FOREIGNER, "a slip in the first digit");
+    }
 }

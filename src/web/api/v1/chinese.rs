@@ -23,6 +23,7 @@ const DETAILS: &[(&str, &str)] = &[
     ("a division code of 2 to 12 digits", "2 至 12 位行政区划代码"),
     ("a key does not retire itself: sign with the new one", "不能用密钥停用其自身：请用新密钥签名"),
     ("the key that has signed is at its end: sign with another one", "签名所用的密钥已停用或即将到期：请用另一把密钥签名"),
+    ("a permanent residence card of a foreigner {}", "外国人永久居留身份证不能在窗口结算：请联系县级民政部门"),
     ("a time that has been, with its zone: 2017-07-03T09:00:00+08:00", "已发生的时间，带时区：2017-07-03T09:00:00+08:00"),
     ("either delivery_id or event", "delivery_id 与 event 二选一"),
     (
