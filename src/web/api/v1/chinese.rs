@@ -83,6 +83,35 @@ const DETAILS: &[(&str, &str)] = &[
     ("{} faults: {}", "{} 处错误：{}"),
 ];
 
+/// What the clerk of a hospital must know beyond the kind of a refusal. A `{}` at the end takes expectation and hint.
+const OF_AID: &[(&str, &str)] = &[
+    ("a field is not known; did you mean `{}`?", "未知字段：是否应为 `{}`？"),
+    ("a field is not known{}", "未知字段：pointer 指明该字段"),
+    ("a needed amount is missing{}", "缺少必填的金额"),
+    ("more is in scope than was billed{}", "政策范围内费用大于总费用"),
+    ("the amount is given twice, and differently{}", "同一金额给出了两个不同的值"),
+    ("the amount is negative{}", "金额为负数"),
+    ("the identity number has a wrong length{}", "身份证号码位数不对"),
+    ("the check character of the identity number is wrong{}", "身份证号码校验位错误：请核对号码"),
+    ("the identity number lost its last three digits in a spreadsheet{}", "身份证号码末三位已在电子表格中丢失"),
+    ("nobody is known by this number", "查无此号码：请核对号码"),
+    ("the person died before this day", "登记信息显示该人员在此日之前已死亡"),
+    ("no status of assistance holds on this day", "该人员当日不具有救助对象身份"),
+    ("the admission lies in the future", "入院日期晚于今天"),
+    ("the discharge lies before the admission", "出院日期早于入院日期"),
+    ("the day of the bill is too long ago{}", "账单已超过报送期限：请联系县级民政部门"),
+    ("the patient has an open stay at this hospital under another number{}", "该患者在本院另有未结算的住院：请先结算或取消"),
+    ("the number belongs to another admission", "该就诊号已用于另一次入院"),
+    ("the visit is settled{}", "该就诊已结算：请先冲正"),
+    ("the visit was cancelled meanwhile", "该就诊已被取消"),
+    ("the stay was not pre-settled{}", "住院须先预结算"),
+    ("the amounts differ from the last pre-settlement{}", "金额与最近一次预结算不同：请重新预结算"),
+    ("the cap was used elsewhere since the pre-settlement{}", "预结算后封顶线额度已在别处使用：请重新预结算"),
+    ("the settlement is reconciled{}", "该结算已对账：冲正须经县级民政部门批准"),
+    ("the settlement stands in a statement{}", "该结算已列入清算单：由县级民政部门在下期清算单中调整"),
+    ("quantity and price do not make the amount{}", "数量乘单价与金额不符"),
+];
+
 /// A detail in Chinese; `else_` where only the English one tells more.
 pub fn detail(english: &str, else_: &str) -> String {
     // A fault of the hub's own parts begins with its code.
@@ -90,7 +119,7 @@ pub fn detail(english: &str, else_: &str) -> String {
     if let Some((digits, title)) = coded {
         return format!("{title}（CH-{digits}）");
     }
-    DETAILS.iter().find_map(|(form, chinese)| filled(form, chinese, english)).unwrap_or_else(|| else_.to_owned())
+    DETAILS.iter().chain(OF_AID).find_map(|(form, chinese)| filled(form, chinese, english)).unwrap_or_else(|| else_.to_owned())
 }
 
 /// The Chinese form with what stands in the places of the English one.
@@ -117,6 +146,8 @@ mod tests {
             ("the body cannot be read at line 3, column 14", "请求体第 3 行第 14 列无法解析"),
             ("unknown parameter; known: after and limit", "未知参数；可用参数：after and limit"),
             ("`limit` cannot be used", "`limit` 无法使用"),
+            ("a field is not known; did you mean `date`?", "未知字段：是否应为 `date`？"),
+            ("the stay was not pre-settled; pre-settle again, then settle", "住院须先预结算"),
             ("something else", "内容无效"),
         ] {
             assert_eq!(detail(english, "内容无效"), chinese);
