@@ -70,7 +70,9 @@ pub fn unnamed(text: &str) -> Option<Unnamed> {
     let is_suspect =
         " 无不未暂没空保待同略本姓测弃匿佚拒身流乞爱好热男女婴双新初孤幼儿小孩老某受救智精聋患病家监户之长次妻夫丈父母死胎市群村居哑早引捡路绿残遗配急中-"
             .contains(first);
-    if !is_suspect && !first.is_ascii() && !text.contains(['弃', '尸', '棄', '屍', '无', '無', '流', '骨']) {
+    // Names have these two as well, and nothing is read behind a bracket: 【长春】顺达物流 is somebody.
+    let is_suspect = is_suspect || (first != '【' && text.contains(['流', '骨']));
+    if !is_suspect && !first.is_ascii() && !text.contains(['弃', '尸', '棄', '屍', '无', '無']) {
         return None;
     }
     let plain: String = text.split(['(', '（', '[', '【']).next().unwrap_or_default().chars().filter_map(kept).collect();
@@ -167,7 +169,8 @@ mod tests {
     fn names_are_names() {
         let names = "王芳 无双 张无名 辛弃疾 未来 老舍 家明 男男 小孩儿 李不凡 王丽之子 Nana 婴宁 好日 爱华 同同 本山 长孙无忌 路遥 李亚男 王李氏 吴名 张浪 中年 无名小吃店 流浪动物救助站";
         // 吴名氏 may stand on an identity card.
-        let near = "吴名氏 李不祥 【低保】王李氏 【低保】张浪 长春市流浪汉救助协会 无主灯照明商行";
+        let near =
+            "吴名氏 李不祥 【低保】王李氏 【低保】张浪 【长春】顺达物流 【吉林】骨伤医院 长春市流浪汉救助协会 无主灯照明商行";
         for text in names.split(' ').chain(near.split(' ')).chain(["Baby Kim"]) {
             assert_eq!(unnamed(text), None, "{text}");
         }
