@@ -81,7 +81,7 @@ fn number_length(text: &str, before: &str, is_name: bool) -> Option<usize> {
             !is_code(&digits)
         } else {
             let is_called = || is_local(&digits, &cuts) && (is_name || follows_call(before));
-            let is_mistyped = cuts.is_empty() && is_long_mobile(&digits);
+            let is_mistyped = is_long_telephone(&digits, &cuts);
             !is_amount(after) && (is_mistyped || is_grouped(&digits, &cuts) || is_telephone(&digits, &cuts) || is_called())
         };
         if is_personal || (is_name && digits.len() >= 10) {
@@ -167,9 +167,21 @@ fn is_telephone(digits: &str, cuts: &[usize]) -> bool {
     })
 }
 
-/// A mobile number with a digit too many still tells whose it is. A division code of Hebei looks the same, and can be spared.
-fn is_long_mobile(digits: &str) -> bool {
-    digits.len() > 11 && matches!(digits.as_bytes(), [b'1', b'3'..=b'9', ..])
+/// A mobile number or a landline of Jilin with up to three digits too many still tells whose it is, and so does a mobile number right
+/// behind that of a flat. A division code of Hebei looks the same, and can be spared; not so what begins with a year or a code of Jilin.
+fn is_long_telephone(digits: &str, cuts: &[usize]) -> bool {
+    if !(12..=14).contains(&digits.len()) {
+        return false;
+    }
+    let is_mobile = |digits: &str| matches!(digits.as_bytes(), [b'1', b'3'..=b'9', ..]);
+    let (flat, last) = digits.split_at(digits.len() - 11);
+    let is_behind_flat = is_mobile(last) && flat != "20" && !flat.starts_with("22");
+    match cuts {
+        [] => is_mobile(digits) || digits.starts_with("043") || is_behind_flat,
+        [3, 7] => is_mobile(digits),
+        [4] => digits.starts_with("043"),
+        _ => false,
+    }
 }
 
 /// What follows an area code.
@@ -177,9 +189,11 @@ fn is_subscriber(digits: &str, cuts: &[usize]) -> bool {
     (7..=8).contains(&digits.len()) && !digits.starts_with('0') && matches!(cuts, [] | [3 | 4])
 }
 
-/// The same without an area code, where it might be a day.
+/// The same without an area code, where it might be a day, or two years as in `2016-2017年度`.
 fn is_local(digits: &str, cuts: &[usize]) -> bool {
-    is_subscriber(digits, cuts) && !has_day(digits, 0, &["19", "20"])
+    let is_year = |at: usize| matches!(digits.get(at..at + 2), Some("19" | "20"));
+    let is_years = digits.len() == 8 && matches!(cuts, [4]) && is_year(0) && is_year(4);
+    is_subscriber(digits, cuts) && !has_day(digits, 0, &["19", "20"]) && !is_years
 }
 
 fn follows_call(before: &str) -> bool {
@@ -187,11 +201,11 @@ fn follows_call(before: &str) -> bool {
     CALLS.iter().any(|call| words.ends_with(*call))
 }
 
-/// Whether what follows a figure makes yuan of it. `元旦` and `元宝村` do not.
+/// Whether what follows a figure makes yuan of it. `元旦`, `元宝村` and `元女士` do not.
 fn is_amount(after: &str) -> bool {
     let fen = after.strip_prefix('.').map(|fen| (fen.len(), fen.trim_start_matches(is_digit)));
     let unit = fen.filter(|(length, unit)| length - unit.len() <= 2).map_or(after, |(_, unit)| unit);
-    unit.strip_prefix('元').is_some_and(|next| !next.starts_with(one_of("旦月宵宝")))
+    unit.strip_prefix('元').is_some_and(|next| !next.starts_with(one_of("旦月宵宝女先老")))
 }
 
 #[cfg(test)]
@@ -222,6 +236,18 @@ mod tests {
         assert_eq!(in_text("220171197001010053 139 0431 0007 13904310008"), "*** *** ***");
         assert_eq!(in_text("联系方式88880003"), "联系方式***");
         assert_eq!(in_text("电话：8888 0003，座机0431-88880003/88880004（13904310007）"), "电话：***，座机***/***（***）");
+    }
+
+    /// The hotline had always cleared these.
+    #[test]
+    fn a_telephone_goes_with_other_digits_beside_it() {
+        for number in ["50113904310007", "20113904310007", "213904310007", "139 0431 00071", "0431-888800031", "04318888000312"] {
+            assert_eq!(in_text(&format!("住3栋{number}")), "住3栋***", "{number}");
+        }
+        assert_eq!(in_text("13904310007元女士，13904310008 2016-2017年度"), "***元女士，*** 2016-2017年度");
+        for code in ["2017070300001", "20170703091011", "22017100200301"] {
+            assert_eq!(in_text(code), code);
+        }
     }
 
     #[test]
