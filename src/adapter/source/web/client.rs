@@ -78,7 +78,7 @@ impl Client {
 /// Whether the server, or a proxy before it, does not let the hub in, whatever it asks for.
 pub fn is_denial(fault: &Fault) -> bool {
     [DENIED, super::token::REFUSED, super::token::UNUSABLE].contains(&fault.code)
-        || [401, 403, 407].into_iter().any(|status| of_no_use(status).message == fault.message)
+        || [401, 403].into_iter().any(|status| of_no_use(status).message == fault.message)
 }
 
 /// An address of options.

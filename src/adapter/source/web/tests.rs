@@ -215,10 +215,10 @@ async fn a_404_of_a_gateway_is_not_the_end_of_the_pages() {
 
 /// The server was never asked, so it has not said that there are no more rows.
 #[test]
-fn a_proxy_that_asks_for_a_login_is_not_the_end_of_the_pages() {
+fn a_proxy_that_bars_the_way_is_not_the_end_of_the_pages() {
     let mut end = End::default();
     end.note(1, (20, 100), None);
-    assert_eq!([400, 407].map(|status| end.may_be(&of_no_use(status))), [true, false]);
+    assert_eq!([400, 403].map(|status| end.may_be(&of_no_use(status))), [true, false]);
 }
 
 /// The poll ends, and neither the next one nor a full load takes its rows for all.

@@ -14,7 +14,7 @@ use url::Url;
 use super::{pause, silence};
 use crate::{
     decode::options,
-    source::{Error, UNREACHABLE},
+    source::{Error, UNREACHABLE, account::Account},
 };
 use base::{
     clock,
@@ -154,9 +154,11 @@ impl Line {
 
     async fn once<T>(&self, ask: &Ask<'_>, token: Option<&Token>, read: &Reader<'_, T>) -> Result<Try<T>, Error> {
         let again = |pause, why: &str| Ok(Try::Again(pause, Fault::new(UNREACHABLE, why)));
-        let response = match self.request(ask, token).send().await {
+        let response = match self.send(ask, token).await {
             Ok(response) => response,
-            Err(error) => return Ok(Try::Again(None, silence::why(&error))),
+            Err(Error::Unreachable(fault)) => return Ok(Try::Again(None, fault)),
+            // The server was never asked: it has refused no login, and has not said that there are no more rows.
+            Err(Error::Refused(fault)) => return Err(Error::Unreachable(fault.in_file(ask.shown))),
         };
         let status = response.status();
         let pause = response.headers().get("retry-after").and_then(|value| asked_pause(value.to_str().ok()?));
@@ -176,6 +178,23 @@ impl Line {
             StatusCode::UNAUTHORIZED => Ok(Try::Done(Reply::Unauthorized)),
             _ => Err(Error::Refused(refused(status, ask.shown))),
         }
+    }
+
+    /// Refused by a proxy that does not take its login, which then waits as any password does. Each server counts for itself,
+    /// since some are reached without the proxy, and each system, so that none waits for the first answer to another.
+    async fn send(&self, ask: &Ask<'_>, token: Option<&Token>) -> Result<reqwest::Response, Error> {
+        let (server, request) = (ask.url.origin().ascii_serialization(), self.request(ask, token));
+        let login = async move {
+            let fault = match request.send().await {
+                Ok(response) if response.status() == StatusCode::PROXY_AUTHENTICATION_REQUIRED => of_no_use(407),
+                Ok(response) => return Ok(response),
+                Err(error) => silence::why(&error),
+            };
+            let is_of_login = fault.hint.as_deref() == Some(silence::PROXY_LOGIN);
+            Err(if is_of_login { Error::Refused(fault) } else { Error::Unreachable(fault) })
+        };
+        let account = Account::new("", &["proxy", self.system.as_str(), server.as_str()], |_| true);
+        account.log_in(Box::pin(login)).await
     }
 
     fn request(&self, ask: &Ask<'_>, token: Option<&Token>) -> reqwest::RequestBuilder {
@@ -240,7 +259,42 @@ async fn body(mut response: reqwest::Response) -> Result<Option<Vec<u8>>, reqwes
 
 #[cfg(test)]
 mod tests {
+    use std::{
+        io::{BufRead, BufReader, Write},
+        net::TcpListener,
+        sync::mpsc,
+    };
+
     use super::*;
+
+    /// It was tried five times within seconds, and again at each poll.
+    #[tokio::test]
+    async fn a_login_that_a_proxy_refuses_waits() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let (address, (note, asked)) = (listener.local_addr().unwrap(), mpsc::channel());
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().map(Result::unwrap) {
+                let mut lines = BufReader::new(stream.try_clone().unwrap()).lines().map(Result::unwrap);
+                let first = lines.next().unwrap();
+                while !lines.next().unwrap().is_empty() {}
+                note.send(first).unwrap();
+                stream.write_all(b"HTTP/1.1 407 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").unwrap();
+            }
+        });
+        let proxy = reqwest::Proxy::all(format!("http://{address}")).unwrap();
+        let line = Line { http: reqwest::Client::builder().proxy(proxy).build().unwrap(), system: String::new() };
+        let read = |_: u16, _: &str, _: Option<Vec<u8>>| Verdict::Done(());
+        for (scheme, method) in [("https", "CONNECT"), ("http", "GET")] {
+            for path in ["rows", "others"] {
+                let url = Url::parse(&format!("{scheme}://{address}/{path}")).unwrap();
+                let ask = Ask { url, shown: path, post: None, reads: &[200] };
+                let Err(Error::Unreachable(fault)) = line.ask::<()>(&ask, None, &read).await else { panic!("{scheme} {path}") };
+                assert!(fault.hint.unwrap().ends_with("not tried for 1 min"));
+            }
+            let tries: Vec<String> = asked.try_iter().collect();
+            assert!(tries.len() == 1 && tries[0].starts_with(method), "{tries:?}");
+        }
+    }
 
     #[test]
     fn a_server_may_ask_for_a_pause_by_the_clock() {
