@@ -4,8 +4,12 @@
 
 use base::domain::{bank, resident_id::ResidentId, text::half_width};
 
+mod spoken;
+
 /// No number in groups has more digits, so no more groups are looked at.
 const MOST_DIGITS: usize = 24;
+/// What stands between the groups of a number.
+const GAPS: &str = " \t\r\n\u{a0}-‐‑–—−()";
 /// Where people part the digits of a mobile number.
 const MOBILE_CUTS: [&[usize]; 8] = [&[], &[3], &[7], &[3, 6], &[3, 7], &[3, 8], &[4, 7], &[4, 8]];
 /// Behind these, seven or eight digits are a telephone without its area code. The last is a number that was just cleared.
@@ -23,11 +27,16 @@ pub(super) fn in_name(name: &str) -> String {
 
 fn cleared(mut rest: &str, is_name: bool) -> String {
     let mut out = String::with_capacity(rest.len());
-    while let Some(start) = rest.find(is_digit) {
+    while let Some(start) = rest.find(|c: char| is_digit(c) || spoken::is_numeral(c)) {
         let (before, from) = rest.split_at(start);
         out.push_str(before);
-        let Some(length) = number_length(from, &out, is_name).or_else(|| dotted_length(from)) else {
-            rest = from.trim_start_matches(is_digit);
+        let (found, next) = match from.strip_prefix(spoken::is_numeral) {
+            // The first may be the end of a word, as in 张三.
+            Some(next) => (spoken::length(from, &out), next),
+            None => (marked_length(from).or_else(|| number_length(from, &out, is_name)), from.trim_start_matches(is_digit)),
+        };
+        let Some(length) = found else {
+            rest = next;
             out.push_str(&from[..from.len() - rest.len()]);
             continue;
         };
@@ -70,6 +79,8 @@ fn number_length(text: &str, before: &str, is_name: bool) -> Option<usize> {
     // Its digits so far, and after how many of them it was parted.
     let (mut digits, mut cuts) = (String::new(), Vec::new());
     let (mut group, mut longest) = (text, None);
+    // A number may go on in the next line. Figures in more lines are a column.
+    let mut breaks = 0;
     loop {
         let mut after = group.trim_start_matches(is_digit);
         digits.extend(group[..group.len() - after.len()].chars().map(half_width));
@@ -87,27 +98,33 @@ fn number_length(text: &str, before: &str, is_name: bool) -> Option<usize> {
         if is_personal || (is_name && digits.len() >= 10) {
             longest = Some(text.len() - after.len());
         }
-        group = after.trim_start_matches(one_of(" \t\u{a0}-‐‑–—−()"));
-        let gap = after[..after.len() - group.len()].chars().count();
-        if !(1..=3).contains(&gap) || !group.starts_with(is_digit) || digits.len() >= MOST_DIGITS {
+        group = after.trim_start_matches(one_of(GAPS));
+        let gap = &after[..after.len() - group.len()];
+        breaks += gap.matches('\n').count();
+        if !(1..=3).contains(&gap.chars().count()) || breaks > 1 || !group.starts_with(is_digit) || digits.len() >= MOST_DIGITS {
             return longest;
         }
         cuts.push(digits.len());
     }
 }
 
-/// The bytes of a mobile number like `139.0431.0007`. Dots part no other groups: they stand in amounts and days.
-fn dotted_length(text: &str) -> Option<usize> {
-    let mut rest = text;
-    for (mark, digits) in [(None, 3), (Some("."), 4), (Some("."), 4)] {
-        let group = mark.map_or(Some(rest), |mark| rest.strip_prefix(one_of(mark)))?;
+/// The bytes of a mobile number like `139.0431.0007` or `139/0431/0007`, or in three lines. No other groups are parted so: days,
+/// amounts and columns are. Nor do two round figures end a number, unless behind dots.
+fn marked_length(text: &str) -> Option<usize> {
+    let (mut rest, mut round) = (text, 0);
+    for digits in [3, 4, 4] {
+        let group = rest.trim_start_matches(one_of("./\r\n"));
+        let gap = &rest[..rest.len() - group.len()];
         rest = group.trim_start_matches(is_digit);
-        if group[..group.len() - rest.len()].chars().count() != digits {
+        let figure: String = group[..group.len() - rest.len()].chars().map(half_width).collect();
+        if figure.len() != digits || gap.chars().count() > 3 {
             return None;
         }
+        round += usize::from(gap.contains(one_of("/\n")) && figure.ends_with("00") && !figure.starts_with('0'));
     }
     let mut first = text.chars().map(half_width);
-    matches!((first.next(), first.next()), (Some('1'), Some('3'..='9'))).then_some(text.len() - rest.len())
+    let is_mobile = matches!((first.next(), first.next()), (Some('1'), Some('3'..='9')));
+    (is_mobile && round < 2 && !is_amount(rest)).then_some(text.len() - rest.len())
 }
 
 /// Whether the digits from `at` on begin like a day, `yyyymmdd`, of one of these centuries.
@@ -197,7 +214,7 @@ fn is_local(digits: &str, cuts: &[usize]) -> bool {
 }
 
 fn follows_call(before: &str) -> bool {
-    let words = before.trim_end_matches(one_of(" :(/、或号码是为"));
+    let words = before.trim_end_matches(one_of(" \r\n:(/、或号码是为"));
     CALLS.iter().any(|call| words.ends_with(*call))
 }
 
@@ -222,8 +239,12 @@ mod tests {
         let telephones = "13904310007|139 0431 0007|139－0431－0007|138 000 00000|1390 4310 007|１３９０４３１０００７|013904310007|\
             +8613904310007|+86 139 0431 0007|(+86)13904310007|0086-13904310007|1390431000713904310008|0431-88880003|043188880003|\
             （0431）8890 1234|0431 - 8888 0003|0433-2881234|010-88880003|+86 431 8888 0003|+86 (0431) 88880003|\
-            139043100071|13904310007123|139.0431.0007|１３９．０４３１．０００７";
-        for number in [identity, accounts, telephones].iter().flat_map(|list| list.split('|')) {
+            139043100071|13904310007123|139.0431.0007|138.1200.3400|１３９．０４３１．０００７|139/0431/0007|１３９／０４３１／０００７";
+        let lines =
+            "139\n0431 0007|139 0431\r\n0007|139\n0431\n0007|0431-\n88880003|220171\n19700101 0053|6228 6502\n2017 1234 568";
+        let spoken = "一三九零四三一零零零七|幺三九 〇四三幺 〇〇〇七|一三九、零四三一、零零零七|壹叁玖零肆叁壹零零零柒|零四三一-八八八八零零零三|\
+            二二〇一七一一九七〇〇一〇一〇〇五三|二二〇一七一 一九七〇〇一〇一 〇〇五X";
+        for number in [identity, accounts, telephones, lines, spoken].iter().flat_map(|list| list.split('|')) {
             for (before, after) in [("", ""), ("找王福", "问"), ("tel", "a"), ("2017-07-03 ", " 200元"), ("1.", "元旦后")]
             {
                 assert_eq!(in_text(&format!("{before}{number}{after}")), format!("{before}***{after}"), "{number}");
@@ -251,11 +272,22 @@ mod tests {
     }
 
     #[test]
+    fn a_numeral_in_a_word_beside_a_number_does_not_hide_it() {
+        assert_eq!(in_text("张三13904310007一直不通"), "张三***一直不通");
+        assert_eq!(in_text("张三一三九零四三一零零零七"), "张三***");
+        assert_eq!(in_text("电话：\n八八八八零零零四一直不通"), "电话：\n***一直不通");
+        assert_eq!(["张三13904310007", "张三一三九零四三一零零零七", "张三（一三九零四三一零零零七）"].map(in_name), ["张三"; 3]);
+    }
+
+    #[test]
     fn what_is_no_number_of_a_person_stays() {
         let texts = "没有数字|损失13500000000元|13512345678.50元|8643188880003|52000000|１２３．５万|东经130.12345678|130.1234|120.0431.0007|1500 2000 3000 4000|\
             2017-07-03 2017-07-05 09:10|20060101-20171231|2014 2015 2016 2017年|1998-2017 100户|电话20170703未通|电话12345|\
             220171|220171002003|220171 220172 220173|吉民发〔2017〕15号|RX20170703000001|2017070300000123|\
-            220171TK20170703000001|LS22017120170703000001|0102002017071322017101|0102002017071322017101-220171000000-1|044001700111";
+            220171TK20170703000001|LS22017120170703000001|0102002017071322017101|0102002017071322017101-220171000000-1|044001700111|\
+            2026/01/02|2026/01/02/2026/01/05|150/2000/3000|135/1250/2480元|6000/7000/8000/9000|1500\n1800\n200|150\n2000\n3000|\
+            2017-07-03\n2017-07-05|二〇二六年一月二日|二〇一四、二〇一五、二〇一六、二〇一七年|一三五〇〇〇〇〇〇〇〇元|壹万叁仟玖佰零肆元|\
+            一、二、三、四、五、六、七、八、九|电话一二三四五|二〇二一、二〇二二、二〇二三年";
         for text in texts.split('|') {
             assert_eq!(in_text(text), text);
         }
