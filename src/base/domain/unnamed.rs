@@ -1,4 +1,6 @@
 //! What stands where a name belongs and is none: 不详, 弃婴, 无名男尸.
+//!
+//! Keys of stored records depend on it: `adapters/funeral/hh.vrl` makes that of a death under zeros in another way where nobody is named.
 
 use super::text::half_width;
 
