@@ -196,6 +196,15 @@ pub async fn list(store: &Store, filter: &Filter) -> Result<Vec<Dispute>, Error>
     Ok(store.read(&sql, &args).await?.iter().map(Dispute::of).collect())
 }
 
+/// How many disputes about records of a division their owners have to answer by a day.
+///
+/// # Errors
+/// The store fails.
+pub async fn due(store: &Store, division: &str, by: &str) -> Result<i64, Error> {
+    let sql = "SELECT COUNT(*) FROM dispute WHERE state IN ('opened', 'sent') AND due_on <= $2 AND substr(division, 1, length($1)) = $1";
+    Ok(store.read(sql, &[division.into(), by.into()]).await?.first().map_or(0, |row| row.int(0)))
+}
+
 /// The disputes of a partner after a place, oldest first.
 ///
 /// # Errors
@@ -251,4 +260,27 @@ pub async fn plain(books: &Books, id: &str, by: &str, why: &str) -> Result<Value
     books.note(&mut tx, &[seen]).await.map_err(failed)?;
     tx.commit().await.map_err(failed)?;
     Ok(said)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The desk counted those of one page.
+    #[tokio::test]
+    async fn all_disputes_that_are_due_are_counted() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let sql = "INSERT INTO dispute SELECT value ->> 0, '', '', '', '', '', '', '', '', $2, '', '', '', '', 0, $3, 0, '', '', '', '', \
+                   0, 0, '', 0, '220105' FROM {rows}";
+        for (state, day, count) in [("sent", "2017-07-17", 1001), ("opened", "2017-07-18", 1), ("answered", "2017-07-03", 1)] {
+            store
+                .write(sql, &[Arg::rows((0..count).map(|one| format!("{state}-{one}"))), state.into(), day.into()])
+                .await
+                .unwrap();
+        }
+        for (division, by, late) in [("2201", "2017-07-17", 1001), ("", "2017-07-18", 1002), ("2202", "2017-07-18", 0)] {
+            assert_eq!(due(&store, division, by).await.unwrap(), late, "{division} {by}");
+        }
+    }
 }

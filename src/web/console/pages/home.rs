@@ -16,7 +16,7 @@ use super::super::{
     words::Lang,
 };
 use affairs::{
-    correction::list::Dispute,
+    correction::list::{self, Dispute},
     service::due,
     supervise::{
         list::{Choice, Order, Sum},
@@ -66,6 +66,8 @@ async fn compose(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
         }
         if is_cut {
             unread += (viewer.waits.disputes - number(disputed.len())).max(0);
+            let read = number(disputed.iter().filter(|one| one.due_on <= today).count());
+            unread_due += (list::due(store, &viewer.division, &today).await? - read).max(0);
         }
         todo.extend(disputed.iter().map(|one| dispute(console, lang, one)));
     }
