@@ -1,6 +1,6 @@
 //! A batch of sales as a till sends it, and the answer: what became of each sale, and which numbers are missing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
 
@@ -18,11 +18,12 @@ use crate::settle::{
     },
 };
 use base::error::Fault;
+use store::Store;
 
 /// Most sales of one batch.
 const MOST: usize = 500;
-/// Most gaps that are named.
-const GAPS: i64 = 100;
+/// Of its gaps a till is told the first so many, and the last [`MOST`]: all that one batch can have opened.
+const GAPS: usize = 100;
 
 impl Window {
     /// Takes sales in. The same sale again gets the same answer; the numbers that are missing are named.
@@ -55,7 +56,7 @@ impl Window {
         let till = Till { caller, name: &name, contract: &contract };
         self.take_in(&till, &sales).await?;
         answers.extend(self.outcomes(&till, &sales).await?);
-        Ok(json!({ "results": answers, "missing": self.gaps(&till).await? }))
+        Ok(json!({ "results": answers, "missing": gaps(&self.desk.store, caller.institution.as_str(), &name).await? }))
     }
 
     /// What became of the sales, from the store: for those of this batch and for repeats alike.
@@ -84,18 +85,45 @@ impl Window {
         };
         Ok(self.desk.store.read(sql, &args).await?.iter().map(shown).collect())
     }
+}
 
-    /// Numbers that a till has left out, from and to. They lie before sales that came without the number before them.
-    async fn gaps(&self, till: &Till<'_>) -> Result<Vec<[i64; 2]>, Error> {
-        // As subqueries: of a till that it has not counted yet PostgreSQL expects one sale, and would go through all of them.
-        let sql = "SELECT seen, seq FROM (SELECT a.seq, COALESCE((SELECT b.seq FROM aid_sale b WHERE b.institution = a.institution \
-                   AND b.till = a.till AND b.seq < a.seq ORDER BY b.seq DESC LIMIT 1), 0) AS seen FROM aid_sale a \
-                   WHERE a.after_gap = 1 AND a.institution = (SELECT $1) AND a.till = (SELECT $2)) AS numbers WHERE seq > seen + 1 ORDER BY seq LIMIT $3";
-        let args = [till.caller.institution.as_str().into(), till.name.into(), GAPS.into()];
-        Ok(self.desk.store.read(sql, &args).await?.iter().map(|row| [row.int(0) + 1, row.int(1) - 1]).collect())
+/// Numbers that a till has left out, from and to. They lie before sales that came without the number before them.
+async fn gaps(store: &Store, institution: &str, till: &str) -> Result<BTreeSet<[i64; 2]>, store::Error> {
+    // As subqueries: of a till that it has not counted yet PostgreSQL expects one sale, and would go through all of them.
+    let sql = "SELECT seen, seq FROM (SELECT a.seq, COALESCE((SELECT b.seq FROM aid_sale b WHERE b.institution = a.institution \
+               AND b.till = a.till AND b.seq < a.seq ORDER BY b.seq DESC LIMIT 1), 0) AS seen FROM aid_sale a \
+               WHERE a.after_gap = 1 AND a.institution = (SELECT $1) AND a.till = (SELECT $2)) AS numbers WHERE seq > seen + 1";
+    let mut gaps = BTreeSet::new();
+    // Old ones that are never filled must not hide the new.
+    for (order, most) in [("ASC", GAPS), ("DESC", MOST)] {
+        let rows = store.read(&format!("{sql} ORDER BY seq {order} LIMIT {most}"), &[institution.into(), till.into()]).await?;
+        gaps.extend(rows.iter().map(|row| [row.int(0) + 1, row.int(1) - 1]));
+        if rows.len() < most {
+            break;
+        }
     }
+    Ok(gaps)
 }
 
 fn twice(place: usize) -> Fault {
     Fault::new(desk::BAD_REQUEST, "the batch has a number twice").at_pointer(format!("/sales/{place}/seq"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use store::Arg;
+
+    /// Behind a hundred sales that were lost for good, a till heard of no other that had not arrived.
+    #[tokio::test]
+    async fn old_gaps_do_not_hide_those_of_the_last_batch() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let sql = "INSERT INTO aid_sale SELECT 'P', $2, CAST(value ->> 0 AS BIGINT), '', '', '', '', '', '', 0, 0, 0, '', 0, 0, '', 1 FROM {rows}";
+        for (till, sales, second) in [("A", 150_i64, 101_i64), ("B", 700, 201)] {
+            store.write(sql, &[Arg::rows((1..=sales).map(|sale| (2 * sale).to_string())), till.into()]).await.unwrap();
+            let named: BTreeSet<[i64; 2]> = (1..=100).chain(second..=sales).map(|sale| [2 * sale - 1; 2]).collect();
+            assert_eq!(gaps(&store, "P", till).await.unwrap(), named, "{till}");
+        }
+    }
 }
