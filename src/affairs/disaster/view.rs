@@ -114,7 +114,7 @@ fn higher(division: String, typed: Decimal, all: &BTreeMap<String, Counted<'_>>)
     (typed > counted).then_some(Higher { division, typed, counted })
 }
 
-/// No table says whether a township has kept its digits: to drop one of the two could drop the dead of another place.
+/// Only the operator can say whether a township has kept its digits: to drop one of the two could drop the dead of another place.
 fn twice(counted: &BTreeMap<String, Counted<'_>>) -> Vec<[String; 2]> {
     let mut seen = BTreeMap::new();
     let mut pairs = Vec::new();

@@ -20,6 +20,9 @@ const TOLD: usize = 20;
 pub(super) struct Line {
     pub(super) code: String,
     pub(super) name: String,
+    /// The code that a division had before, and the first year of its new one; empty where the line has none.
+    pub(super) old_code: String,
+    pub(super) since: String,
     row: u64,
 }
 
@@ -58,15 +61,16 @@ fn read(path: &Path) -> Result<Vec<Line>, Vec<Fault>> {
     // Line by line, so that a row has the number that an editor shows. Excel on a Mac may end lines with CR alone.
     let mut rows = (1u64..).zip(text.split(['\n', '\r']).map(fields));
     // A title may stand above.
-    let Some((code_at, name_at)) = rows.find_map(|(_, head)| column(&head, "code").zip(column(&head, "name_zh"))) else {
+    let Some((_, head)) = rows.find(|(_, head)| column(head, "code").and(column(head, "name_zh")).is_some()) else {
         return Err(vec![fault("no line names the columns").expected("`code,name_zh`")]);
     };
     let (mut lines, mut faults) = (Vec::new(), Vec::new());
     // A spreadsheet leaves lines of commas alone.
     for (row, cells) in rows.filter(|(_, cells)| cells.iter().any(|cell| !cell.is_empty())) {
-        let cell = |at: usize| cells.get(at).filter(|cell| !cell.is_empty()).cloned();
-        match cell(code_at).zip(cell(name_at)) {
-            Some((code, name)) => lines.push(Line { code, name, row }),
+        let cell = |name: &str| cells.get(column(&head, name)?).filter(|cell| !cell.is_empty()).cloned();
+        let [old_code, since] = ["old_code", "since"].map(|name| cell(name).unwrap_or_default());
+        match cell("code").zip(cell("name_zh")) {
+            Some((code, name)) => lines.push(Line { code, name, old_code, since, row }),
             None => faults.push(fault("the line lacks a column").at_row(row).expected("a code and a name")),
         }
     }
@@ -100,8 +104,8 @@ mod tests {
         let bank = |value: &str| codes::CodeLists::embedded().get("bank").unwrap().find(value).map(|bank| bank.code.clone());
         assert!(division::normalise("220171998001").is_err() && !division::is_issuing_place("220197"));
         assert_eq!((codes::has("bank_codes", "SAMPLE"), bank("示例农商银行")), (Some(false), None));
-        let places = "220171998001,示例社区\r\n,\r\n220171998, 示例街道\r\n220197,\"示例区\"\r\n220171001,别名街道\r\n220171996,兴隆山街道\r\n";
-        write("added-divisions.csv", &format!("\u{feff}code,name_zh\r\n{places}"));
+        let places = "220171998001,示例社区\r\n,\r\n220171998, 示例街道,220171996000,2023\r\n220197,\"示例区\"\r\n220171001,别名街道\r\n220171996,兴隆山街道,220171100,2021\r\n220184,公主岭市,220381,2020\r\n";
+        write("added-divisions.csv", &format!("\u{feff}code,name_zh,old_code,since\r\n{places}"));
         let banks = "新增银行,,\rname_zh,code,note\r示例银行,SAMPLE,\r示例行,SAMPLE\r示例农商银行,JLRCU,\r中国银行,BOC,\r";
         std::fs::write(dir.path().join("added-banks.csv"), encoding_rs::GBK.encode(banks).0).unwrap();
         write("hub.toml", &format!("[paths]\npolicies = {:?}\n", dir.path()));
@@ -119,6 +123,10 @@ mod tests {
             [4, 4, 5, 3]
         );
         assert!(division::is_issuing_place("220197") && division::normalise("220171998002").is_err());
+        // By this a disaster counts a township once.
+        for code in ["220171100000", "220171996000", "220171998000"] {
+            assert_eq!([2020, 2021, 2023].map(|year| division::stem_in(code, year)), ["220171100", "220171996", "220171998"]);
+        }
         assert_eq!(codes::has("bank_codes", "SAMPLE"), Some(true));
         let banks = ["示例银行", "示例行", "示例农商银行", "建行"].map(|name| bank(name).unwrap());
         assert_eq!(banks, ["SAMPLE", "SAMPLE", "JLRCU", "CCB"]);
@@ -134,6 +142,12 @@ mod tests {
             ("added-divisions.csv", "code,name_zh\n220171997001,示例村\n", Some(2), "above"),
             ("added-divisions.csv", "code,name_zh\n220171000001,示例村\n", Some(2), "above"),
             ("added-divisions.csv", "code,name_zh\n220171997,示例镇\n220171997000,示例乡\n", Some(3), "twice"),
+            ("added-divisions.csv", "code,name_zh,old_code\n220171997,示例镇,220171001\n", Some(2), "no year"),
+            ("added-divisions.csv", "code,name_zh,old_code,since\n220171997,示例镇,220171995,2020\n", Some(2), "not fit"),
+            ("added-divisions.csv", "code,name_zh,old_code,since\n220171997,示例镇,220105,2020\n", Some(2), "not fit"),
+            ("added-divisions.csv", "code,name_zh,old_code,since\n220196,示例区,220381,2021\n", Some(2), "contradicts"),
+            ("added-divisions.csv", "code,name_zh,old_code,since\n220184,示例区,220105,2021\n", Some(2), "contradicts"),
+            ("added-divisions.csv", "code,name_zh,old_code,since\n220381,示例区,220184,2021\n", Some(2), "contradicts"),
             ("added-banks.csv", "code,name_zh\nsample,样例银行\n", Some(2), "form"),
             ("added-banks.csv", "code,name_zh\r\n3130,样例银行\r\n", Some(2), "form"),
             ("added-banks.csv", "code,name_zh\rSAMPLEBANK,样例银行\r", Some(2), "form"),

@@ -11,13 +11,16 @@ use rustc_hash::FxHashMap;
 use super::{Refusal, added::Line, text};
 use crate::error::{Code, Fault};
 
+mod successors;
+
+pub use successors::stem_in;
+
 /// A division code has a wrong form, or no division ever had it.
 pub const DIVISION: Code = Code::new(3109);
 
 const EXPECTED: &str = "a division code of 6, 9 or 12 digits that exists now or did once";
 const CURRENT: &str = include_str!("../../../config/divisions/divisions_22.csv");
 const HISTORY: &str = include_str!("../../../config/divisions/division_history_22.csv");
-const SUCCESSORS: &str = include_str!("../../../config/divisions/successors_22.csv");
 /// First two digits of all provinces (GB/T 2260), and 83 for residents from Taiwan with a residence permit.
 const PROVINCES: [u8; 35] = [
     11, 12, 13, 14, 15, 21, 22, 23, 31, 32, 33, 34, 35, 36, 37, 41, 42, 43, 44, 45, 46, 50, 51, 52, 53, 54, 61, 62, 63, 64, 65,
@@ -55,14 +58,6 @@ static TOWNSHIPS: LazyLock<FxHashMap<u64, Vec<&'static Division>>> = LazyLock::n
     }
     townships
 });
-
-/// Old code, new code and its first year, the oldest change first.
-static CHANGES: LazyLock<Vec<(&str, &str, i32)>> = LazyLock::new(|| SUCCESSORS.lines().skip(1).filter_map(change).collect());
-
-fn change(line: &str) -> Option<(&str, &str, i32)> {
-    let mut fields = line.split(',');
-    Some((stem(fields.next()?), stem(fields.next()?), fields.next()?.parse().ok()?))
-}
 
 fn table() -> FxHashMap<u64, Division> {
     let mut table = FxHashMap::default();
@@ -104,8 +99,8 @@ pub(super) fn add(lines: Vec<Line>) -> Result<(), Vec<Fault>> {
     // What lies above comes first.
     lines.sort_by_key(|(code, _)| *code);
     let (mut added, mut faults) = (BTreeMap::<u64, Division>::new(), Vec::new());
-    for (code, line) in lines.into_iter().filter(|(code, _)| code.is_none_or(|code| !TABLE.contains_key(&code))) {
-        let Some(code) = code else {
+    for (code, line) in lines.iter().filter(|(code, _)| code.is_none_or(|code| !TABLE.contains_key(&code))) {
+        let Some(code) = *code else {
             faults.push(line.wrong("the division code has a wrong form", "6, 9 or 12 digits"));
             continue;
         };
@@ -115,7 +110,7 @@ pub(super) fn add(lines: Vec<Line>) -> Result<(), Vec<Fault>> {
         if TABLE.get(&parent).or_else(|| added.get(&parent)).is_none_or(|above| above.level + 1 != level) {
             faults.push(line.wrong("the division above this one is not known", "a code of Jilin, and a line for each new level"));
         } else if let Entry::Vacant(place) = added.entry(code) {
-            place.insert(Division { code, level, name: line.name.leak(), parent, kind: "added", until: None });
+            place.insert(Division { code, level, name: line.name.clone().leak(), parent, kind: "added", until: None });
         } else {
             faults.push(line.wrong("the code stands twice", "one line for each division"));
         }
@@ -123,6 +118,7 @@ pub(super) fn add(lines: Vec<Line>) -> Result<(), Vec<Fault>> {
     if !faults.is_empty() {
         return Err(faults);
     }
+    successors::add(lines.iter().map(|(_, line)| line), |code| added.contains_key(&code) || nearest(code).is_some())?;
     let _ = ADDED.set(added);
     Ok(())
 }
@@ -252,24 +248,6 @@ pub fn stem(code: &str) -> &str {
     [2, 4, 6, 9].into_iter().find(is_padding).map_or(code, |length| &code[..length])
 }
 
-/// The [`stem`] that the same place has in a year: of `220381` and `220184` it is the first until 2019, then the second.
-/// A township does not follow its county, since its own digits may have changed too. Not for who may see what: that holds for
-/// the codes which somebody has named.
-pub fn stem_in(code: &str, year: i32) -> &str {
-    let mut digits = stem(code);
-    for &(old, new, since) in CHANGES.iter() {
-        if since <= year && digits == old {
-            digits = new;
-        }
-    }
-    for &(old, new, since) in CHANGES.iter().rev() {
-        if since > year && digits == new {
-            digits = old;
-        }
-    }
-    digits
-}
-
 /// The first and the last code that begin with these digits. Bounds of digits alone hold in the order of any language.
 pub fn range(digits: &str) -> [String; 2] {
     [format!("{digits:0<12}"), format!("{digits:9<12}")]
@@ -324,16 +302,6 @@ mod tests {
             }
         }
         assert_eq!(["220381000000", "220381100000", "220300"].map(|code| stem_in(code, 2020)), ["220184", "220381100", "2203"]);
-    }
-
-    /// Of two places under one successor, the figures of one would be lost.
-    #[test]
-    fn a_change_leads_from_one_known_place_to_one_other() {
-        assert_eq!(CHANGES.len(), SUCCESSORS.lines().count() - 1);
-        for (at, &(old, new, since)) in CHANGES.iter().enumerate() {
-            assert!(normalise(old).is_ok() && normalise(new).is_ok() && old.len() == new.len(), "{old}");
-            assert!(CHANGES[..at].iter().all(|before| before.0 != old && before.1 != new && before.2 <= since), "{old}");
-        }
     }
 
     #[test]

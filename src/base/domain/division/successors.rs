@@ -1,0 +1,89 @@
+//! Counties and townships that have had two codes: those that the program knows, and those that the operator adds.
+
+use std::sync::{LazyLock, OnceLock};
+
+use super::{Line, stem, widen};
+use crate::error::Fault;
+
+const SUCCESSORS: &str = include_str!("../../../../config/divisions/successors_22.csv");
+
+/// Old code, new code and its first year.
+type Change = (&'static str, &'static str, i32);
+
+/// The oldest change first.
+static CHANGES: LazyLock<Vec<Change>> = LazyLock::new(|| SUCCESSORS.lines().skip(1).filter_map(change).collect());
+/// The same with those of the operator.
+static WITH_ADDED: OnceLock<Vec<Change>> = OnceLock::new();
+
+fn change(line: &'static str) -> Option<Change> {
+    let mut fields = line.split(',');
+    Some((stem(fields.next()?), stem(fields.next()?), fields.next()?.parse().ok()?))
+}
+
+/// Takes the changes that lines of the operator name, all or none. A pair that is known is passed over.
+pub(super) fn add<'l>(lines: impl Iterator<Item = &'l Line>, is_known: impl Fn(u64) -> bool) -> Result<(), Vec<Fault>> {
+    let (mut all, mut faults) = (CHANGES.to_vec(), Vec::new());
+    for line in lines.filter(|line| !line.old_code.is_empty()) {
+        let (old, new) = (stem(&line.old_code), stem(&line.code));
+        let is_pair = widen(&line.old_code).is_some_and(&is_known) && old != new && old.len() == new.len();
+        let Some(since) = line.since.parse::<i32>().ok().filter(|year| (1949..=2999).contains(year)) else {
+            faults.push(
+                line.wrong("the old code has no year beside it", "the first year of the new code under `since`, like 2020"),
+            );
+            continue;
+        };
+        // Of two places under one successor, the figures of one would be lost. Years that grow leave no circle.
+        let contradicts = |&(from, to, year): &Change| {
+            from == old || to == new || (to == old && year >= since) || (from == new && year <= since)
+        };
+        if !is_pair || !matches!(old.len(), 6 | 9) {
+            faults.push(line.wrong("the old code does not fit", "another code of the same county or township, known or listed"));
+        } else if !all.iter().any(contradicts) {
+            all.push((&*old.to_owned().leak(), &*new.to_owned().leak(), since));
+        } else if !all.iter().any(|&(from, to, _)| from == old && to == new) {
+            faults.push(
+                line.wrong("the change contradicts another", "one old code for one new code, a later change in a later year"),
+            );
+        }
+    }
+    if !faults.is_empty() {
+        return Err(faults);
+    }
+    all.sort_by_key(|&(_, _, since)| since);
+    let _ = WITH_ADDED.set(all);
+    Ok(())
+}
+
+/// The [`stem`] that the same place has in a year: of `220381` and `220184` it is the first until 2019, then the second.
+/// A township does not follow its county, since its own digits may have changed too. Not for who may see what: that holds for
+/// the codes which somebody has named.
+pub fn stem_in(code: &str, year: i32) -> &str {
+    let changes: &[Change] = WITH_ADDED.get().unwrap_or_else(|| LazyLock::force(&CHANGES));
+    let mut digits = stem(code);
+    for &(old, new, since) in changes {
+        if since <= year && digits == old {
+            digits = new;
+        }
+    }
+    for &(old, new, since) in changes.iter().rev() {
+        if since > year && digits == new {
+            digits = old;
+        }
+    }
+    digits
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::normalise, *};
+
+    /// Of two places under one successor, the figures of one would be lost.
+    #[test]
+    fn a_change_leads_from_one_known_place_to_one_other() {
+        assert_eq!(CHANGES.len(), SUCCESSORS.lines().count() - 1);
+        for (at, &(old, new, since)) in CHANGES.iter().enumerate() {
+            assert!(normalise(old).is_ok() && normalise(new).is_ok() && old.len() == new.len(), "{old}");
+            assert!(CHANGES[..at].iter().all(|before| before.0 != old && before.1 != new && before.2 <= since), "{old}");
+        }
+    }
+}
