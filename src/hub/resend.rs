@@ -78,8 +78,10 @@ const SETTLE: &str = "UPDATE partner_resend SET state = value ->> 1 FROM {rows} 
 
 /// The next ones in the order in which they were delivered; those that cannot go are settled.
 async fn due(hub: &Hub, lane: &Lane, boxed: bool) -> Result<(Vec<Asked>, Vec<Delivery>), Error> {
+    // Only the requests that a batch can reach are joined and sorted, however many replays wait behind them.
     let sql = "SELECT r.id, r.delivery_id FROM partner_resend r LEFT JOIN partner_sent s ON s.delivery_id = r.delivery_id \
-               WHERE r.state = 'open' AND r.partner = $1 \
+               WHERE r.state = 'open' AND r.partner = $1 AND r.at <= (SELECT MAX(at) FROM \
+               (SELECT at FROM partner_resend WHERE state = 'open' AND partner = $1 ORDER BY at LIMIT $2) AS soonest) \
                AND NOT EXISTS (SELECT 1 FROM control WHERE kind = 'partner' AND name = r.partner AND paused = 1) \
                ORDER BY r.at, s.at, s.turn, r.id LIMIT $2";
     let (partner, most) = (lane.subscription(), i64::try_from(lane.batch_size()).unwrap_or(i64::MAX));

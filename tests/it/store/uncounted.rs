@@ -111,3 +111,19 @@ async fn the_queries_of_a_file_are_looked_at_once() {
     assert!(most_rows(&store, &sql, &args).await <= 2000);
     assert_eq!(store.read("SELECT query_no FROM verification_query WHERE file = 'june'", &[]).await.unwrap().len(), 3);
 }
+
+/// The resends of all replays were joined to their copies and sorted for each batch.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_batch_of_resends_looks_at_the_replays_that_it_reaches() {
+    let sql = statement("hub/resend.rs", "AS soonest");
+    let db = Db::new(Backend::Postgres).await;
+    let store = db.open().await;
+    let replays = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) \
+                   SELECT 'r' || n, 'bank', 'd' || n, 'open', n / 1000 FROM generate_series(0, 3999) AS n";
+    store.write(replays, &[]).await.unwrap();
+    let args = |most: i64| -> [Arg; 2] { ["bank".into(), most.into()] };
+    let mut plan = store.read(&format!("EXPLAIN (ANALYZE, TIMING OFF) {sql}"), &args(10)).await.unwrap();
+    plan.retain(|step| step.str(0).contains(" Join  ("));
+    assert_eq!(most_of(&plan), 1000);
+    assert_eq!(store.read(&sql, &args(1001)).await.unwrap().len(), 1001);
+}
