@@ -208,13 +208,15 @@ async fn pages_by_offset_bring_every_row() {
     // The last does not look at the size: its second page was taken for the first.
     // Of one that counts from 1, a row came twice and was counted in place of the last.
     let (told, from_one) = ("total = '/data/total'", "total = '/data/total'\nfirst_offset = 1");
-    for (least, cap, total) in [(0, 9, ""), (0, 3, ""), (0, 3, told), (0, 3, from_one), (20, 20, "")] {
+    for (least, cap, total) in
+        [(0, 9, ""), (0, 3, ""), (0, 3, told), (0, 3, from_one), (0, 3, "total = '/data/uncounted'"), (20, 20, "")]
+    {
         let first = usize::from(total == from_one);
         let answer = move |Query(query): Query<BTreeMap<String, String>>| async move {
             let (offset, size): (usize, usize) = (query["skip"].parse().unwrap(), query["size"].parse().unwrap());
             let all = (0..10).map(|n| row(&format!("A{n}"), "2017-07-03 09:00:00"));
             let list: Vec<Value> = all.skip(offset.saturating_sub(first)).take(size.clamp(least, cap)).collect();
-            axum::Json(json!({ "data": { "list": list, "total": 10 } }))
+            axum::Json(json!({ "data": { "list": list, "total": 10, "uncounted": 0 } }))
         };
         let base = serve(Router::new().route("/api/accept", get(answer))).await;
         let object = format!("{PULL}\noffset = 'skip'\n{total}");

@@ -66,7 +66,7 @@ impl Json {
             // What a server gives beyond the size is of the next page, which would else seem to repeat this one.
             more.truncate(usize::try_from(end - at).unwrap_or(usize::MAX));
             at = at.saturating_add(more.len() as u64);
-            let is_whole = more.is_empty() || at >= end || total.is_some_and(|total| at >= total);
+            let is_whole = more.is_empty() || at >= end || total == Some(at);
             bytes += more.iter().filter_map(|(_, row)| row.as_ref().ok()).map(weight).sum::<usize>();
             rows.extend(more);
             if is_whole {

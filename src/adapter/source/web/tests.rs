@@ -138,6 +138,7 @@ async fn pages_are_held_against_their_total() {
         ("has other parameters", Counting(|_| (0..4, Some(25))), (4, true, true)),
         ("fails with no rows", Counting(|page| (part(page, 10, 10), (page == 1).then_some(25))), (10, true, false)),
         ("caps", Counting(|page| (part(page, 4, 78), Some(78))), (78, false, true)),
+        ("caps, counts once", Counting(|page| (part(page, 4, 78), Some(if page == 1 { 78 } else { 0 }))), (78, false, true)),
         ("moves", Counting(|page| (part(page, 10, 20), Some(22))), (20, false, true)),
         ("hides a few", Counting(|page| (part(page, 10, 95), Some(99))), (95, false, true)),
     ] {

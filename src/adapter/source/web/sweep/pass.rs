@@ -113,7 +113,8 @@ impl<P: Pages> Sweep<P> {
                 end.note(number, (rows, self.plan.page_size), total);
                 // Totals move, and only ever make the hub ask once more. An empty page is the end when the one after it is, too.
                 let read = number.saturating_mul(rows);
-                let open = total.is_none_or(|total| read < total);
+                // One that is less than what was read counts nothing: some servers count for the first page only, and say 0 then.
+                let open = total != Some(read);
                 let more = rows >= self.plan.page_size || (open && (rows > 0 || !after_empty));
                 more.then_some(Mark::Number(page + 1))
             }
