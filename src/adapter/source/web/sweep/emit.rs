@@ -61,6 +61,7 @@ impl<P: Pages> Sweep<P> {
         batch.more = !run.rows.is_empty() || run.next.is_some();
         if run.rows.is_empty() {
             self.turn(&mut place, &mut window, run.next.clone());
+            place.edge = if place.page.is_some() { std::mem::take(&mut run.edge) } else { Vec::new() };
         }
         window.shrink();
         place.window = window.to_json();

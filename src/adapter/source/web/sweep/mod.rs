@@ -62,6 +62,9 @@ struct Place {
     /// First page of the run being emitted, or the cursor it begins with.
     page: Option<u64>,
     cursor: Option<String>,
+    /// The last rows of the run before. If this run has none of them, the list has moved by more than the page that both read.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    edge: Vec<u64>,
     /// The newest change seen, as text and as its place in time.
     newest: Option<String>,
     high: Option<i64>,
@@ -99,6 +102,7 @@ struct Run {
     bad: BTreeMap<u64, BadRow>,
     /// Page after the run; `None` when the run reached the last page.
     next: Option<Mark>,
+    edge: Vec<u64>,
     /// Until a batch has told it.
     is_below_total: bool,
 }
@@ -122,6 +126,8 @@ struct Pass {
     is_cut: bool,
     is_below_total: bool,
     next: Option<Mark>,
+    /// The last rows of its last page.
+    edge: Vec<u64>,
 }
 
 struct Item {
@@ -168,6 +174,7 @@ impl<P: Pages> Sweep<P> {
         // Behind a whole page the server may have failed without saying so.
         let is_sure = (all.rows.len() as u64) < self.plan.page_size && !all.has_blank;
         let is_quiet = self.is_quiet(place, &all) && self.holes(place, &all).is_empty();
+        let mut is_joined = all.joins(place);
         let mut settled = self.plan.cursor || (is_single(all.pages) && (is_sure || is_quiet));
         for _ in 1..PASSES {
             if settled || all.expired {
@@ -175,6 +182,7 @@ impl<P: Pages> Sweep<P> {
             }
             let again = self.pass(place).await?;
             let before = all.rows.len();
+            is_joined = again.joins(place);
             all.rows.extend(again.rows);
             // A pass that broke off shows nothing new either.
             settled = all.pages == again.pages && (all.rows.len() == before || is_single(all.pages));
@@ -182,7 +190,7 @@ impl<P: Pages> Sweep<P> {
             all.answered.extend(again.answered);
             all.bad.extend(again.bad);
             (all.next, all.expired, all.is_cut) = (again.next, again.expired, again.is_cut);
-            all.is_below_total = again.is_below_total;
+            (all.is_below_total, all.edge) = (again.is_below_total, again.edge);
             all.spoiled |= again.spoiled;
         }
         if all.expired {
@@ -191,6 +199,7 @@ impl<P: Pages> Sweep<P> {
         self.spoil_holes(place, &mut all);
         let mut rows: Vec<Item> = all.rows.into_values().collect();
         rows.sort_by(|a, b| (b.units, &b.updated, &b.key, b.seen, b.print).cmp(&(a.units, &a.updated, &a.key, a.seen, a.print)));
+        settled &= is_joined;
         if !settled {
             tracing::warn!(system = %self.plan.system, object = %self.plan.object, "pages do not settle; they will be read again");
         }
@@ -201,7 +210,7 @@ impl<P: Pages> Sweep<P> {
         let is_silent = all.pages == 0 && all.next.is_none() && place.cursor.is_none();
         let unsettled = place.unsettled || !settled || all.spoiled || retries || is_silent;
         let at = Place { unsettled, retried, ..place.clone() };
-        Ok(Some(Run { at, rows, bad: all.bad, next: all.next, is_below_total: all.is_below_total }))
+        Ok(Some(Run { at, rows, bad: all.bad, next: all.next, edge: all.edge, is_below_total: all.is_below_total }))
     }
 }
 
@@ -217,7 +226,8 @@ impl<P: Pages> Source for Sweep<P> {
             Page::Beyond | Page::Expired => {}
         }
         let rows = pass.rows.into_values().collect();
-        Ok(self.emit(&mut Run { at: place, rows, bad: pass.bad, next: None, is_below_total: false }, max.max(1)))
+        Ok(self
+            .emit(&mut Run { at: place, rows, bad: pass.bad, next: None, edge: Vec::new(), is_below_total: false }, max.max(1)))
     }
 
     fn since(&self, since: &str, known: &Position) -> Option<Position> {

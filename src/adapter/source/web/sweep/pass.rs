@@ -19,6 +19,22 @@ use map::data::weight;
 const PAGES_OF_A_RUN: u64 = 20;
 /// Bytes of one pass over a run.
 const RUN_BYTES: usize = 32 << 20;
+/// Rows by which the next run knows that it goes on where this one ended: some of them may change meanwhile.
+const EDGE: usize = 16;
+
+impl Item {
+    /// Not by its content, which may have its number in the list.
+    fn name(&self) -> u64 {
+        fingerprint(&self.key, &self.updated)
+    }
+}
+
+impl Pass {
+    /// Whether no row can lie between the run before and this pass.
+    pub(super) fn joins(&self, place: &Place) -> bool {
+        place.edge.is_empty() || self.rows.values().any(|item| place.edge.contains(&item.name()))
+    }
+}
 
 impl<P: Pages> Sweep<P> {
     pub(super) async fn pass(&self, place: &Place) -> Result<Pass, Error> {
@@ -123,7 +139,8 @@ impl<P: Pages> Sweep<P> {
     }
 
     pub(super) fn sort_in(&self, pass: &mut Pass, rows: Vec<PageRow>) {
-        let seen = Instant::now();
+        let (seen, edge) = (Instant::now(), rows.len().saturating_sub(EDGE));
+        pass.edge.clear();
         for (at, (print, row)) in rows.into_iter().enumerate() {
             let read = row.and_then(|data| {
                 pass.bytes += weight(&data);
@@ -136,7 +153,10 @@ impl<P: Pages> Sweep<P> {
                 })
             });
             match read {
-                Ok(item) => drop(pass.rows.insert((item.key.clone(), item.print), item)),
+                Ok(item) => {
+                    pass.edge.extend((at >= edge).then(|| item.name()));
+                    pass.rows.insert((item.key.clone(), item.print), item);
+                }
                 Err(faults) => {
                     pass.spoiled |= !faults.iter().all(|fault| fault.code == jsonfile::SHAPE);
                     drop(pass.bad.insert(print, self.bad(format!("unreadable/{print:016x}"), faults, &self.plan.shown)));

@@ -164,3 +164,30 @@ fn key_and_time_may_have_attributes() {
     let read: Vec<_> = pass.rows.values().map(|item| (item.key.as_str(), item.units.is_some())).collect();
     assert_eq!((read, pass.bad.len()), (vec![("7", true)], 1));
 }
+
+/// 60 rows in pages of two, by their time of change: so many of the first have changed, and stand at the end.
+struct Moving(u64);
+
+#[async_trait]
+impl Pages for Moving {
+    async fn page(&self, _: Option<&str>, mark: &Mark) -> Result<Page, Error> {
+        let Mark::Number(page) = mark else { return Ok(Page::Beyond) };
+        let row = |at: u64| {
+            let time = if at + self.0 < 60 { "2017-07-03 09:00:00" } else { "2017-07-04 09:00:00" };
+            (at, Ok(json!({ "no": (at + self.0) % 60, "at": time, "line": at })))
+        };
+        Ok(Page::Rows(((page - 1) * 2..(page * 2).min(60)).map(row).collect(), Next::Numbered { total: None }))
+    }
+}
+
+/// Rows moved into pages that were read: no later poll asked for them, and a full load deleted them.
+#[tokio::test]
+async fn a_list_that_moves_by_more_than_a_page_between_two_runs_is_asked_for_again() {
+    for (changed, is_whole) in [(0, true), (1, true), (3, false)] {
+        let first = sweep(false, Moving(0)).read(&Position::default(), 1000).await.unwrap();
+        assert_eq!((first.rows.len(), first.more), (40, true));
+        let (mut restarted, mut position) = (sweep(false, Moving(changed)), first.next);
+        assert_eq!(poll(&mut restarted, &mut position).await.1, is_whole, "{changed}");
+        assert!(poll(&mut restarted, &mut position).await.1, "{changed}");
+    }
+}
