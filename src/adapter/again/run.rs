@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     hand_over::Shared,
-    source::{Position, Source, SourceContext, file::QUARANTINE, moment},
+    source::{Batch, Position, Source, SourceContext, file::QUARANTINE, moment},
     spec::{AdapterSpec, SourceKind},
 };
 use base::error::Faults;
@@ -158,7 +158,11 @@ impl Reading {
         let Some(source) = self.parts.get_mut(self.place.part) else {
             return self.end(store).await;
         };
-        let batch = source.read(&self.place.position, BATCH).await.map_err(|error| failed(&error))?;
+        let mut batch = source.read(&self.place.position, BATCH).await.map_err(|error| failed(&error))?;
+        // The adapter was changed under this reading, and the source has passed over its rows.
+        if batch.again.as_deref() == Some("") {
+            batch = Batch { more: true, ..Batch::default() };
+        }
         let unread = self.place.unread.with(batch.unread.as_deref());
         let next = match batch.more {
             true => Place { part: self.place.part, position: batch.next.clone(), unread },

@@ -34,6 +34,7 @@ pub struct Batch {
     /// What full load or delta the rows belong to, where the adapter tells them apart.
     pub load: Option<Load>,
     /// From where the source is to be read again, as [`Source::since`](super::Source::since) takes it: rows came there that the normal reading may have missed.
+    /// Empty for its start.
     pub again: Option<String>,
     /// The pages have ended well below what their server counts.
     pub is_below_total: bool,

@@ -34,6 +34,10 @@ struct Stored {
     bound: Option<String>,
     #[serde(skip_serializing_if = "Unseen::is_empty")]
     unseen: Unseen,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    by: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_sought: bool,
 }
 
 /// Where reading goes on.
@@ -55,6 +59,10 @@ pub struct Place {
     pub touched: Value,
     unseen: Unseen,
     window: Window,
+    /// Table and column whose values these are; the released version did not say.
+    by: Option<String>,
+    /// The adapter has named others: this run of pages only finds where they end.
+    pub is_sought: bool,
 }
 
 impl Place {
@@ -80,7 +88,15 @@ impl Place {
             touched: json["touched"].clone(),
             unseen: stored.unseen,
             window: Window::from_json(&json["window"]),
+            by: stored.by,
+            is_sought: stored.is_sought,
         }
+    }
+
+    /// The place among the values of this column: one among those of another says nothing there.
+    pub fn by(self, table: &str, watermark: &str) -> Self {
+        let by = Some(format!("{table}.{watermark}").to_lowercase());
+        if self.by.is_none() || self.by == by { Self { by, ..self } } else { Self { by, is_sought: true, ..Self::default() } }
     }
 
     /// As if everything before a moment, or a value of the counter, had been read.
@@ -120,8 +136,8 @@ impl Place {
             Cursor::After(mark, key) => (Some(mark), Some(key)),
         };
         let (window, alike) = (self.window.to_json(), Some(self.alike).filter(|alike| *alike > 0 && key.is_some()));
-        let Self { last, high, floor, checked, bound, touched, unseen, .. } = self;
-        let stored = Stored { watermark, key, alike, last, high, floor, checked, bound, unseen };
+        let Self { last, high, floor, checked, bound, touched, unseen, by, is_sought, .. } = self;
+        let stored = Stored { watermark, key, alike, last, high, floor, checked, bound, unseen, by, is_sought };
         let mut json = serde_json::to_value(stored).unwrap_or_default();
         json["window"] = window;
         if !touched.is_null() {

@@ -104,7 +104,7 @@ impl SqlSource {
     /// Pages up to the first that has news.
     async fn pages(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
         let table = self.table().await?;
-        let mut place = Place::of(position);
+        let mut place = Place::of(position).by(&self.name, &self.watermark);
         place.measure(self.kind);
         if self.has_text_times(&table) {
             place.widen(self.kind, self.overlap, self.overlap(&table));
@@ -131,6 +131,11 @@ impl SqlSource {
             // The table may have been changed: look it up again next time.
             self.former = self.table.take();
             return Err(error);
+        }
+        if place.is_sought {
+            // Most of these rows have come before, and would be counted twice: a reading that knows what is news brings them.
+            place.is_sought = batch.more;
+            batch = Batch { more: batch.more, again: (!batch.more).then(String::new), ..Batch::default() };
         }
         // After the pages: a read that fails drops its place, and each try would go through the whole table again.
         self.report_unreadable(&table, begins, &mut place, &mut batch).await;

@@ -265,3 +265,24 @@ async fn milliseconds_that_are_taken_for_seconds_lead_to_the_option() {
     let batch = source.read(&Position::default(), 9).await.unwrap();
     assert!(batch.bad[0].faults[0].to_string().contains("`watermark_format`"));
 }
+
+/// The place among the values of the first column lay behind all of the second: no row came any more.
+#[tokio::test]
+async fn another_watermark_has_the_table_read_again_and_is_followed() {
+    let folder = tempfile::tempdir().unwrap();
+    let make =
+        "CREATE TABLE t (ID INTEGER, T INTEGER, RV INTEGER); INSERT INTO t VALUES (1, 9001, 1), (2, 9002, 2), (3, 9003, 3)";
+    let (mut source, mut database) = source_on(folder.path(), make, "integer").await;
+    let first = source.read(&Position::default(), 9).await.unwrap();
+    assert_eq!((first.rows.len(), first.again), (3, None));
+
+    (source.watermark, source.table) = ("RV".to_owned(), None);
+    let under_way = source.read(&first.next, 2).await.unwrap();
+    assert_eq!((under_way.rows.len(), under_way.more, under_way.again.as_deref()), (0, true, None));
+    let changed = source.read(&under_way.next, 2).await.unwrap();
+    assert_eq!((changed.rows.len(), changed.more, changed.again.as_deref()), (0, false, Some("")));
+
+    sqlx::raw_sql("UPDATE t SET RV = 4 WHERE ID = 1").execute(&mut database).await.unwrap();
+    let next = source.read(&changed.next, 9).await.unwrap();
+    assert_eq!((next.rows.len(), next.again), (1, None));
+}
