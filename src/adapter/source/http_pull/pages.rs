@@ -8,6 +8,7 @@ use crate::source::{
     Error,
     web::{
         client::{Ask, Client, too_large},
+        end::is_reached,
         sweep::{Mark, Next, Page, PageRow, Pages},
     },
 };
@@ -66,7 +67,7 @@ impl Json {
             // What a server gives beyond the size is of the next page, which would else seem to repeat this one.
             more.truncate(usize::try_from(end - at).unwrap_or(usize::MAX));
             at = at.saturating_add(more.len() as u64);
-            let is_whole = more.is_empty() || at >= end || total == Some(at);
+            let is_whole = more.is_empty() || at >= end || is_reached(total, at, more.len() as u64);
             bytes += more.iter().filter_map(|(_, row)| row.as_ref().ok()).map(weight).sum::<usize>();
             rows.extend(more);
             if is_whole {

@@ -8,6 +8,12 @@ use base::error::Fault;
 /// Totals move while one reads: by so many rows they may be wrong.
 const MOVES: u64 = 2;
 
+/// Whether so many rows as were `read` are all. A total below the `rows` of the answer that tells it counts something else, or
+/// nothing: some servers count for the first page only, and say 0 then.
+pub fn is_reached(total: Option<u64>, read: u64, rows: u64) -> bool {
+    total.is_some_and(|total| (rows..=read).contains(&total))
+}
+
 /// What the pages of one pass were like.
 #[derive(Default)]
 pub struct End {

@@ -1,7 +1,7 @@
 //! What polled web systems share: a patient client, tokens, and the sweep over pages that do not stand still.
 
 pub mod client;
-mod end;
+pub(super) mod end;
 pub mod plan;
 pub mod sweep;
 pub mod token;

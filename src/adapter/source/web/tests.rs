@@ -159,6 +159,25 @@ async fn pages_are_held_against_their_total() {
     }
 }
 
+/// Beyond its last page it gives that one again, with the number of the page in each row.
+struct Repeating;
+
+#[async_trait]
+impl Pages for Repeating {
+    async fn page(&self, _: Option<&str>, mark: &Mark) -> Result<Page, Error> {
+        let Mark::Number(page) = mark else { return Ok(Page::Beyond) };
+        let row = |no: u64| (page * 100 + no, Ok(json!({ "no": no, "at": "2017-07-03 09:00:00", "page": page })));
+        Ok(Page::Rows(part((*page).min(3), 10, 23).map(row).collect(), Next::Numbered { total: Some(23) }))
+    }
+}
+
+/// Nothing else ends them, and their rows need not add up to it exactly.
+#[tokio::test]
+async fn pages_that_repeat_with_other_content_end_behind_their_total() {
+    let batch = Sweep::new(Plan { page_size: 10, ..plan() }, Repeating).read(&Position::default(), 1000).await.unwrap();
+    assert!(!batch.more && batch.next.0["since"].is_string());
+}
+
 /// What lay behind the last page was deleted, although the total counted it.
 #[tokio::test]
 async fn a_list_that_breaks_off_has_gaps() {

@@ -7,7 +7,11 @@ use serde_json::Value;
 use super::{BELOW_TOTAL, CURSOR_STUCK, Item, Mark, Next, PAGES_REPEAT, Page, PageRow, Pages, Pass, Place, Sweep, scalar};
 use crate::{
     decode::jsonfile::{self, field},
-    source::{BadRow, Error, web::end::End, window::fingerprint},
+    source::{
+        BadRow, Error,
+        web::end::{End, is_reached},
+        window::fingerprint,
+    },
 };
 use base::{
     clock,
@@ -129,8 +133,7 @@ impl<P: Pages> Sweep<P> {
                 end.note(number, (rows, self.plan.page_size), total);
                 // Totals move, and only ever make the hub ask once more. An empty page is the end when the one after it is, too.
                 let read = number.saturating_mul(rows);
-                // One that is less than what was read counts nothing: some servers count for the first page only, and say 0 then.
-                let open = total != Some(read);
+                let open = !is_reached(total, read, rows);
                 let more = rows >= self.plan.page_size || (open && (rows > 0 || !after_empty));
                 more.then_some(Mark::Number(page + 1))
             }
