@@ -93,10 +93,13 @@ impl Place {
         }
     }
 
-    /// The place among the values of this column: one among those of another says nothing there.
+    /// The place among the values of this column: one among those of another says nothing there. Another case of a name, or a schema that
+    /// is written out or left out, makes no other column.
     pub fn by(self, table: &str, watermark: &str) -> Self {
-        let by = Some(format!("{table}.{watermark}").to_lowercase());
-        if self.by.is_none() || self.by == by { Self { by, ..self } } else { Self { by, is_sought: true, ..Self::default() } }
+        let name = format!("{table}.{watermark}").to_lowercase();
+        let is_same = |known: &str| known.rsplit('.').zip(name.rsplit('.')).all(|(was, is)| was == is);
+        let place = if self.by.as_deref().is_none_or(is_same) { self } else { Self { is_sought: true, ..Self::default() } };
+        Self { by: Some(name), ..place }
     }
 
     /// As if everything before a moment, or a value of the counter, had been read.
@@ -312,6 +315,21 @@ mod tests {
         (full["touched"], full["bound"]) = (plain.clone(), "9".into());
         for json in [plain, full] {
             assert_eq!(Place::from_json(&json).position().0, json);
+        }
+    }
+
+    #[test]
+    fn a_name_that_is_only_written_otherwise_keeps_its_place() {
+        for (was, is, keeps) in [
+            ("pay", "PAY", true),
+            ("pay", "dbo.pay", true),
+            ("dbo.pay", "pay", true),
+            ("old.pay", "new.pay", false),
+            ("pay", "repay", false),
+        ] {
+            let stored = Place::begun_at(Some("7".to_owned())).by(was, "T").position();
+            let place = Place::of(&stored).by(is, "t");
+            assert_eq!((place.cursor != Cursor::Start, place.is_sought), (keeps, !keeps), "{was} {is}");
         }
     }
 
