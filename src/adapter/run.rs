@@ -218,6 +218,9 @@ async fn drain(
             idle.store(false, Ordering::Release);
         }
         // Before the position is stored, which forgets it.
+        if batch.begins_anew() {
+            order::rewind(&shared.store, spec.slug.as_str(), object).await?;
+        }
         if batch.again.is_some() {
             let asked = Asked { object: Some(object.to_owned()), since: batch.again.clone(), ..Asked::default() };
             let ordered = order::ask(&shared.store, &shared.keys, spec, &asked, "the hub").await;

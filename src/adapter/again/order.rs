@@ -90,6 +90,14 @@ pub async fn stop(store: &Store, system: &str) -> Result<u64, Error> {
     store.write(sql, &[system.into(), clock::millis().into()]).await
 }
 
+/// Has the plain reading of a whole object begin anew, if one is under way: it takes the place of any that is asked for now, and may
+/// have passed the source already.
+pub(crate) async fn rewind(store: &Store, system: &str, object: &str) -> Result<(), Error> {
+    let sql = "UPDATE reread SET position = 'null' WHERE system = $1 AND object = $2 AND state = 'open' AND since = '' \
+               AND deliver = 0 AND listing = 0";
+    store.write(sql, &[system.into(), object.into()]).await.map(drop)
+}
+
 /// The object of a system that is to be read next, or on.
 pub(super) async fn next(store: &Store, system: &str) -> Result<Option<Order>, Error> {
     let sql = format!("SELECT {COLUMNS} FROM reread WHERE system = $1 AND state = 'open' ORDER BY asked_at, id, turn LIMIT 1");

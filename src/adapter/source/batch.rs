@@ -46,6 +46,13 @@ pub struct Batch {
     pub more: bool,
 }
 
+impl Batch {
+    /// Whether the adapter names other columns than the position is of, so that all is to be read again.
+    pub(crate) fn begins_anew(&self) -> bool {
+        self.again.as_deref() == Some("")
+    }
+}
+
 /// Where a file stands among those of its system.
 #[derive(Debug, Clone, Copy)]
 pub struct FirstRead {

@@ -96,6 +96,29 @@ async fn a_beginning_that_a_table_has_not_holds_up_nothing() {
     assert!(place.ask(since("4711")).await.is_some());
 }
 
+/// A reading at its end was taken for the one that the change needs, and one from a moment on delivered the whole table.
+#[tokio::test(flavor = "multi_thread")]
+async fn another_watermark_brings_its_rows_whatever_reading_is_under_way() {
+    let (_dir, pool, mut place) = over_a_table(&ROWS[..1]).await;
+    run(&pool, "ALTER TABLE pay ADD COLUMN \"U\" TEXT DEFAULT '2017-01-01 09:00:00'").await;
+    place.run().await;
+    assert_eq!(place.delivered(), "P000001");
+    run(&pool, "INSERT INTO pay VALUES ('P000002', '2017-06-01 09:00:00', '2.00', '', '2017-01-01 09:00:01')").await;
+    place.ask(Asked::default()).await.unwrap();
+    place.ask(Asked { since: Some("2017-07-03".to_owned()), deliver: true, ..Asked::default() }).await.unwrap();
+    let sql =
+        r#"UPDATE reread SET position = CASE since WHEN '' THEN '{"part":2}' ELSE '{"part":1,"position":{"by":"pay.t"}}' END"#;
+    place.road.store.write(sql, &[]).await.unwrap();
+    place.source = place.source.replace("watermark = 'T'", "watermark = 'U'");
+    place.program(FAULTY);
+    place.run().await;
+    assert_eq!((place.delivered().as_str(), place.road.books().await.as_str()), ("P000002", "2 received, 2 delivered"));
+    let orders = adapter::again::order::list(&place.road.store, None, 9).await.unwrap();
+    let mut states: Vec<(&str, &str)> = orders.iter().map(|order| (order.since.as_str(), order.state.as_str())).collect();
+    states.sort_unstable();
+    assert_eq!(states, [("", "done"), ("2017-07-03", "stopped")]);
+}
+
 /// A row that is committed late, with an old time: the books cannot know of it.
 async fn what_was_passed_over_is_found(db: Db) {
     let dir = tempfile::tempdir().unwrap();
