@@ -286,3 +286,24 @@ async fn another_watermark_has_the_table_read_again_and_is_followed() {
     let next = source.read(&changed.next, 9).await.unwrap();
     assert_eq!((next.rows.len(), next.again), (1, None));
 }
+
+/// The place among the values of the first column lay behind all of the second: no child brought its parent any more.
+#[tokio::test]
+async fn another_touch_has_the_table_read_again_and_is_followed() {
+    let folder = tempfile::tempdir().unwrap();
+    let make = "CREATE TABLE t (ID INTEGER, T INTEGER); INSERT INTO t VALUES (1, 1), (2, 2); \
+                CREATE TABLE c (ID INTEGER, A INTEGER, B INTEGER); INSERT INTO c VALUES (1, 9000, 1)";
+    let (mut source, mut database) = source_on(folder.path(), make, "integer").await;
+    let child: toml::Table = "name = 'M'\ntable = 'c'\non = 'ID'".parse().unwrap();
+    (source.children, source.overlap) = (vec![super::Child::new(&child).unwrap()], 0);
+    let mut position = Position::default();
+    for (touch, again) in [("c.A", None), ("c.A", None), ("c.B", Some(""))] {
+        (source.touch, source.table) = (Some(super::Touch::new(touch, &source.children).unwrap()), None);
+        let batch = source.read(&position, 9).await.unwrap();
+        assert_eq!(batch.again.as_deref(), again, "{touch}");
+        position = batch.next;
+    }
+    sqlx::raw_sql("UPDATE c SET B = 2").execute(&mut database).await.unwrap();
+    let next = source.read(&position, 9).await.unwrap();
+    assert_eq!((next.rows.len(), next.again), (1, None));
+}

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use serde_json::Value;
+
 use super::{
     SqlSource,
     children::{Child, rows_of},
@@ -62,7 +64,8 @@ impl SqlSource {
         };
         if place.touched.is_null() {
             let newest = self.connection.fetch(query::greatest(table, &touch.column), 1).await?;
-            place.touched = Place::begun_at(newest.value().map(str::to_owned)).position().0;
+            let begun = Place::begun_at(newest.value().map(str::to_owned));
+            place.touched = begun.by(&self.children[touch.child].table_name, &touch.column).position().0;
         }
         Ok(())
     }
@@ -73,7 +76,12 @@ impl SqlSource {
             return Ok(false);
         };
         let child = &self.children[touch.child];
-        let mut seen = Place::from_json(&place.touched);
+        let mut seen = Place::from_json(&place.touched).by(&child.table_name, &touch.column);
+        if seen.is_sought {
+            // What the former column has not shown comes with the parents.
+            (place.touched, batch.again) = (Value::Null, Some(String::new()));
+            return self.begin_touched(place).await.map(|()| false);
+        }
         let from = (&seen.cursor, seen.is_in_crowd());
         let on = std::slice::from_ref(&child.on);
         let (mut rows, full) = marks.page(&self.connection, (touch.column.as_str(), false), on, from, None, max).await?;
