@@ -16,8 +16,11 @@ use crate::{
     source::{Batch, Position, Source, SourceContext, file::QUARANTINE, moment},
     spec::{AdapterSpec, SourceKind},
 };
-use base::error::Faults;
+use base::error::{Code, Fault, Faults};
 use store::{Error, Store};
+
+/// Pages shifted while they were read again.
+const PAGES_SHIFTED: Code = Code::new(3587);
 
 /// Rows of one read.
 const BATCH: usize = 1024;
@@ -29,6 +32,7 @@ struct Place {
     part: usize,
     position: Position,
     unread: Unread,
+    has_shifted: bool,
 }
 
 /// One object being read.
@@ -139,6 +143,12 @@ async fn begin(dir: &Path, order: &Order, shared: &Shared, context: &SourceConte
     Ok(Reading { order: order.clone(), place, parts, work, pushed, known })
 }
 
+/// A poll asks for the same again; a reading has no next one.
+fn shifted() -> Fault {
+    Fault::new(PAGES_SHIFTED, "the pages changed while they were read again, and rows may have been passed over")
+        .hint("`civilhub adapter reread` once more, when the system is quiet")
+}
+
 /// Where a source begins; `known` is where its normal reading stands.
 pub(super) fn start(source: Option<&dyn Source>, since: &str, known: &Position) -> Result<Position, String> {
     let Some(source) = source.filter(|_| !since.is_empty()) else { return Ok(Position::default()) };
@@ -170,12 +180,13 @@ impl Reading {
             batch = Batch { more: true, ..Batch::default() };
         }
         let unread = self.place.unread.with(batch.unread.as_deref());
+        let has_shifted = self.place.has_shifted || batch.has_shifted;
         let next = match batch.more {
-            true => Place { part: self.place.part, position: batch.next.clone(), unread },
+            true => Place { part: self.place.part, position: batch.next.clone(), unread, has_shifted },
             false => {
                 let part = self.place.part + 1;
                 let position = start(self.parts.get(part).map(AsRef::as_ref), &self.order.since, &self.known)?;
-                Place { part, position, unread }
+                Place { part, position, unread, has_shifted }
             }
         };
         let position = serde_json::to_value(&next).unwrap_or_default();
@@ -201,10 +212,10 @@ impl Reading {
     async fn close(&mut self, store: &Store, last: bool) -> Result<(), Error> {
         let mut tx = store.begin().await?;
         self.order.advance(&mut tx, &Value::Null, true, [0; 4]).await?;
-        if let Some(fault) = self.place.unread.fault() {
+        if let Some(fault) = self.place.unread.fault().or_else(|| self.place.has_shifted.then(shifted)) {
             self.order.fall_short(&mut tx, &fault.to_string()).await?;
             let (system, object) = (self.order.system.as_str(), self.order.object.as_str());
-            tracing::warn!(system, object, code = %fault.code, "files could not be read again");
+            tracing::warn!(system, object, code = %fault.code, "not all could be read again");
         }
         if last {
             tx.execute("DELETE FROM reread_word WHERE id = $1", &[self.order.id.as_str().into()]).await?;

@@ -38,6 +38,8 @@ pub struct Batch {
     pub again: Option<String>,
     /// The pages have ended well below what their server counts.
     pub is_below_total: bool,
+    /// The pages have shifted while they were read: rows may have been passed over, which only the next poll would bring.
+    pub has_shifted: bool,
     /// Of a file that is read again.
     pub first_read: Option<FirstRead>,
     /// A file that was to be read again, fails, and is passed over.

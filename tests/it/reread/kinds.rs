@@ -128,6 +128,28 @@ async fn polled_pages(db: Db) {
     }
 }
 
+/// It ended as done, although rows may have moved into pages that were read.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reading_of_pages_that_do_not_settle_is_not_done() {
+    let calls = Arc::new(std::sync::atomic::AtomicUsize::new(0));
+    let changing = move |Query(query): Query<BTreeMap<String, String>>| {
+        let (page, call) = (query["page"].parse::<usize>().unwrap(), calls.fetch_add(1, std::sync::atomic::Ordering::SeqCst));
+        let row = |Said(no, time, amount, kind): &Said| json!({ "NO": no, "T": time, "JE": amount, "KIND": kind, "CALL": call });
+        std::future::ready(axum::Json(ROWS.iter().take(2).skip(page - 1).take(1).map(row).collect::<Value>()))
+    };
+    let base = serve(Router::new().route("/pay", get(changing))).await;
+    let source =
+        format!("kind = 'http_pull'\nbase = '{base}'\n[[object]]\nname = 'PAY'\npath = '/pay'\nupdated = 'T'\npage_size = 1");
+    let place = Place::new(Db::new(store::Backend::Sqlite).await, &source).await;
+    place.ask(Asked::default()).await.unwrap();
+    place.run().await;
+    let orders = order::list(&place.road.store, None, 9).await.unwrap();
+    assert!(
+        orders.iter().any(|order| order.since.is_empty() && order.state == "stopped" && order.reason.starts_with("CH-3587")),
+        "{orders:?}"
+    );
+}
+
 async fn answer(State(rows): State<Arc<Vec<Said>>>, body: String) -> String {
     let page: usize = body.split("<page>").nth(1).and_then(|rest| rest.split('<').next()).unwrap().parse().unwrap();
     let row =

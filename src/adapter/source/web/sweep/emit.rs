@@ -36,7 +36,8 @@ impl<P: Pages> Sweep<P> {
     /// Emits from the run up to `max` rows, and moves the place on.
     pub(super) fn emit(&mut self, run: &mut Run, max: usize) -> Batch {
         let load = self.plan.loads.as_ref().map(|loads| Load { has_gaps: run.at.unsettled, ..loads.changes() });
-        let mut batch = Batch { load, is_below_total: std::mem::take(&mut run.is_below_total), ..Batch::default() };
+        let is_below_total = std::mem::take(&mut run.is_below_total);
+        let mut batch = Batch { load, is_below_total, has_shifted: run.has_shifted, ..Batch::default() };
         let mut place = run.at.clone();
         let mut window = Window::from_json(&place.window);
         for (print, bad) in std::mem::take(&mut run.bad) {

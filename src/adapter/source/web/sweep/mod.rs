@@ -95,6 +95,7 @@ pub struct Sweep<P> {
 }
 
 /// Pages read together; what is left of them, the newest first.
+#[derive(Default)]
 struct Run {
     /// The position after which `rows` come.
     at: Place,
@@ -105,6 +106,7 @@ struct Run {
     edge: Vec<u64>,
     /// Until a batch has told it.
     is_below_total: bool,
+    has_shifted: bool,
 }
 
 /// One pass over the pages of a run.
@@ -210,7 +212,15 @@ impl<P: Pages> Sweep<P> {
         let is_silent = all.pages == 0 && all.next.is_none() && place.cursor.is_none();
         let unsettled = place.unsettled || !settled || all.spoiled || retries || is_silent;
         let at = Place { unsettled, retried, ..place.clone() };
-        Ok(Some(Run { at, rows, bad: all.bad, next: all.next, edge: all.edge, is_below_total: all.is_below_total }))
+        Ok(Some(Run {
+            at,
+            rows,
+            bad: all.bad,
+            next: all.next,
+            edge: all.edge,
+            is_below_total: all.is_below_total,
+            has_shifted: !settled,
+        }))
     }
 }
 
@@ -226,8 +236,7 @@ impl<P: Pages> Source for Sweep<P> {
             Page::Beyond | Page::Expired => {}
         }
         let rows = pass.rows.into_values().collect();
-        Ok(self
-            .emit(&mut Run { at: place, rows, bad: pass.bad, next: None, edge: Vec::new(), is_below_total: false }, max.max(1)))
+        Ok(self.emit(&mut Run { at: place, rows, bad: pass.bad, ..Run::default() }, max.max(1)))
     }
 
     fn since(&self, since: &str, known: &Position) -> Option<Position> {
