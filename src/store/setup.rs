@@ -11,12 +11,14 @@ use base::error::{Code, Fault};
 pub const ILL_SET: Code = Code::new(8210);
 
 /// Locks are taken in order to see what others have committed since; and a message is acked because its commit is on the disk.
-/// Nobody reads notices, and one in GBK from a database in `SQL_ASCII` fails its statement. A session whose client is cut off
-/// would keep its locks for two hours: the server finds it out in a minute, unless its administrator has chosen other times.
+/// Nobody reads notices, and one in GBK from a database in `SQL_ASCII` fails its statement.
 const SESSION: &str = "SET default_transaction_isolation = 'read committed'; SET client_min_messages = error; \
-     SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off'; \
-     SELECT set_config(name, ours, false) FROM pg_settings JOIN (VALUES ('tcp_keepalives_idle', '30'), ('tcp_keepalives_interval', '10'), \
-     ('tcp_keepalives_count', '3'), ('tcp_user_timeout', '60000')) AS wanted (name, ours) USING (name) WHERE source = 'default'";
+     SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off'";
+/// A session whose client is cut off would keep its locks for two hours: the server finds it out in a minute, unless its
+/// administrator has chosen other times.
+const KEEPALIVES: &str = "SELECT set_config(name, ours, false) FROM pg_settings \
+     JOIN (VALUES ('tcp_keepalives_idle', '30'), ('tcp_keepalives_interval', '10'), ('tcp_keepalives_count', '3'), \
+     ('tcp_user_timeout', '60000')) AS wanted (name, ours) USING (name) WHERE source = 'default'";
 /// `fence` is made by the first step, and all texts are ordered like its key. One of another schema is somebody else's; but a
 /// ledger that the user finds further along its search path, and may write, is that of a store which a new one would hide.
 const ASK: &str = "SELECT current_setting('server_encoding'), current_setting('fsync') = 'on', CAST('B' AS TEXT) < 'a', \
@@ -30,6 +32,8 @@ const OLDEST: i64 = 12;
 
 /// Makes a new connection what the hub relies on, whatever server, database or role have as their default.
 pub(super) async fn session(connection: &mut AnyConnection) -> Result<(), sqlx::Error> {
+    // Some servers hide `pg_settings` from their users, and a hub runs without. A connection that is lost fails below too.
+    let _ = sqlx::Executor::execute(&mut *connection, sqlx::raw_sql(KEEPALIVES)).await;
     sqlx::Executor::execute(connection, sqlx::raw_sql(SESSION)).await.map(drop)
 }
 

@@ -97,11 +97,11 @@ async fn connections_that_are_reserved_for_others_do_not_count() {
     assert!(rights.too_few_connections(1, 5).is_none() && rights.too_few_connections(1, 6).is_some(), "{rights:?}");
 }
 
-/// The question for the limit of connections failed, and with it every start.
+/// The question for the limit of connections, or for the settings, failed, and with it every start.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_may_hide_its_roles_and_databases() {
+async fn a_server_may_hide_its_roles_databases_and_settings() {
     let (url, role) = (Postgres::database().await, unique("hub"));
-    let hide = "REVOKE SELECT ON pg_roles, pg_database FROM PUBLIC";
+    let hide = "REVOKE SELECT ON pg_roles, pg_database, pg_settings FROM PUBLIC";
     run(&url, format!("CREATE ROLE {role} LOGIN; GRANT CREATE ON SCHEMA public TO {role}; {hide}")).await;
     let own = url.replacen("postgres@", &format!("{role}@"), 1);
     Store::open(&own).await.unwrap().migrate().await.unwrap();
