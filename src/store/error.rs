@@ -23,6 +23,11 @@ pub const POOLED: Code = Code::new(8006);
 
 const READ_ONLY: &str = "it only reads, as a standby or a recovery that has paused does (code 25006)";
 const TIME_IS_UP: &str = "the server has cancelled the work, as it does at a time limit of its own";
+const NO_URL: &str = "the URL cannot be read";
+const NO_LOGIN: &str = "it does not let the user in";
+const NO_DATABASE: &str = "the server has no database of that name";
+/// A pool asks again while the server is away or full, and tells in the end only that its time is up.
+const NO_CONNECTION: &str = "no connection was to be had in time";
 const LACKING: &str = "a table, a column or a right is missing";
 
 /// Why the store failed.
@@ -56,15 +61,7 @@ impl Error {
 
     pub fn fault(&self) -> Fault {
         match self {
-            Self::Unreachable(why) if why == servers::UNREADABLE => {
-                Fault::new(UNREACHABLE, self.to_string()).hint(servers::READ_THE_LOG)
-            }
-            Self::Unreachable(why) if why == READ_ONLY => {
-                Fault::new(UNREACHABLE, self.to_string()).hint("promote it, or name the primary in `store.url`")
-            }
-            Self::Unreachable(why) if why.starts_with(TIME_IS_UP) => Fault::new(UNREACHABLE, self.to_string())
-                .hint("see who holds locks; raise `lock_timeout` and `statement_timeout` for the user of the hub"),
-            Self::Unreachable(_) => Fault::new(UNREACHABLE, self.to_string()).hint("check `store.url` and that the server runs"),
+            Self::Unreachable(why) => Fault::new(UNREACHABLE, self.to_string()).hint(cure_of(why)),
             Self::Taken(_) => Fault::new(TAKEN, self.to_string()).hint("try again"),
             Self::NoRoom(_) => {
                 Fault::new(NO_ROOM, self.to_string()).hint("make room on the disk of the store; the hub goes on by itself")
@@ -75,14 +72,38 @@ impl Error {
     }
 }
 
+/// What to do about a store that is not reachable, by how the reason begins.
+fn cure_of(why: &str) -> &'static str {
+    let cures = [
+        (servers::UNREADABLE, servers::READ_THE_LOG),
+        (READ_ONLY, "promote it, or name the primary in `store.url`"),
+        (TIME_IS_UP, "see who holds locks; raise `lock_timeout` and `statement_timeout` for the user of the hub"),
+        (NO_URL, "correct `store.url`, where a `%` of the password is written `%25`"),
+        (NO_LOGIN, "check user and password in `store.url`, where a `%` is written `%25`, and the server's pg_hba.conf"),
+        (NO_DATABASE, "make the database (`createdb`), or correct its name in `store.url`"),
+        (NO_CONNECTION, "check `store.url`, that the server runs, and that it has a connection left (`civilhub doctor`)"),
+    ];
+    let known = cures.into_iter().find(|(reason, _)| why.starts_with(*reason));
+    known.map_or("check `store.url` and that the server runs", |(_, cure)| cure)
+}
+
+/// Why a PostgreSQL that runs turns the hub away, where asking again would not help.
+pub(super) fn refusal(error: &sqlx::Error) -> Option<&'static str> {
+    match error.as_database_error()?.code().as_deref()? {
+        "28000" | "28P01" => Some(NO_LOGIN),
+        "3D000" => Some(NO_DATABASE),
+        _ => None,
+    }
+}
+
 impl From<sqlx::Error> for Error {
     fn from(error: sqlx::Error) -> Self {
         match &error {
-            sqlx::Error::Io(_)
-            | sqlx::Error::Tls(_)
-            | sqlx::Error::PoolTimedOut
-            | sqlx::Error::PoolClosed
-            | sqlx::Error::WorkerCrashed => Self::Unreachable(error.to_string()),
+            sqlx::Error::Configuration(cause) => Self::Unreachable(format!("{NO_URL}: {cause}")),
+            sqlx::Error::PoolTimedOut => Self::Unreachable(NO_CONNECTION.to_owned()),
+            sqlx::Error::Io(_) | sqlx::Error::Tls(_) | sqlx::Error::PoolClosed | sqlx::Error::WorkerCrashed => {
+                Self::Unreachable(error.to_string())
+            }
             sqlx::Error::Protocol(text) if servers::is_unreadable(text) => Self::Unreachable(servers::UNREADABLE.to_owned()),
             // The detail of a database error may quote row values: only its code and constraint leave this module.
             sqlx::Error::Database(database) => {
@@ -90,6 +111,9 @@ impl From<sqlx::Error> for Error {
                     return Self::Unfit(Box::new(hindrance.fault()));
                 }
                 let code = database.code().unwrap_or_default();
+                if let Some(why) = refusal(&error) {
+                    return Self::Unreachable(format!("{why} (code {code})"));
+                }
                 let text = format!("code {code}, constraint {}", database.constraint().unwrap_or("none"));
                 match &*code {
                     "25006" => Self::Unreachable(READ_ONLY.to_owned()),
@@ -212,6 +236,11 @@ mod tests {
     fn a_server_at_its_time_limit_is_not_said_to_be_down() {
         assert_eq!(["57014", "55P03", "57P01", "23505"].map(is_time_limit), [true, true, false, false]);
         assert!(Error::Unreachable(format!("{TIME_IS_UP} (code 57014)")).fault().to_string().contains("`statement_timeout`"));
+    }
+
+    #[test]
+    fn a_server_that_gives_no_connection_may_be_full() {
+        assert!(Error::from(sqlx::Error::PoolTimedOut).fault().to_string().contains("a connection left"));
     }
 
     #[test]

@@ -15,7 +15,7 @@ use sqlx::{
     any::{AnyConnectOptions, AnyPoolOptions},
 };
 
-use super::{pool, setup};
+use super::{error::refusal, pool, setup};
 use base::servers::for_client;
 
 /// How often the servers are asked, and how long each may take to answer.
@@ -89,8 +89,9 @@ async fn first(eyes: &mut [Eye]) -> Result<(usize, String), sqlx::Error> {
         if let Some(found) = newest(&look(eyes).await, 0) {
             return Ok(found);
         }
-        if began.elapsed() > START {
-            return Err(unlike("no server of `store.url` takes writes"));
+        if began.elapsed() > START || eyes.iter().all(|eye| eye.refused.is_some()) {
+            let refused = eyes.iter_mut().find_map(|eye| eye.refused.take());
+            return Err(refused.unwrap_or_else(|| unlike("no server of `store.url` takes writes")));
         }
         tokio::time::sleep(EVERY).await;
     }
@@ -136,16 +137,18 @@ async fn admit(connection: &mut AnyConnection, known: &Shared) -> Result<(), sql
 struct Eye {
     options: AnyConnectOptions,
     connection: Option<AnyConnection>,
+    /// How the server turned the last look away, if it did.
+    refused: Option<sqlx::Error>,
 }
 
 impl Eye {
     fn new(options: AnyConnectOptions) -> Self {
-        Self { options, connection: None }
+        Self { options, connection: None, refused: None }
     }
 
     /// The timeline on which it writes; empty for a standby, nothing when it does not answer.
     async fn look(&mut self) -> Option<String> {
-        let answer = within(async {
+        let asked = within(async {
             // Out of its place while it is asked: one that gave no answer is not used again.
             let mut connection = match self.connection.take() {
                 Some(connection) => connection,
@@ -155,7 +158,10 @@ impl Eye {
             self.connection = Some(connection);
             Ok(timeline)
         });
-        answer.await.ok()
+        let answer: Result<String, sqlx::Error> = asked.await;
+        let timeline = answer.as_ref().ok().cloned();
+        self.refused = answer.err().filter(|error| refusal(error).is_some());
+        timeline
     }
 }
 

@@ -35,6 +35,9 @@ pub enum Trouble {
 
 impl From<sqlx::Error> for Trouble {
     fn from(error: sqlx::Error) -> Self {
+        if matches!(error, sqlx::Error::Configuration(_)) {
+            return Self::Url;
+        }
         let sqlx::Error::Database(database) = &error else {
             let text = error.to_string();
             if servers::is_unreadable(&text) {
@@ -119,19 +122,52 @@ mod tests {
         assert_eq!(connect("postgres://[", Duration::from_secs(5)).await.map(|_| ()).unwrap_err(), Trouble::Url);
     }
 
-    /// The network was blamed, or the tables and the disk.
-    #[tokio::test]
-    async fn a_refusal_in_gbk_is_a_refusal() {
+    /// A PostgreSQL that turns everybody away with this code and these words.
+    fn refusing(code: &str, words: &[u8]) -> std::net::SocketAddr {
         use std::io::{Read, Write};
-        const REFUSAL: &[u8] = b"E\0\0\0\x1fS\xb4\xed\xce\xf3\0VFATAL\0C28P01\0M\xb4\xed\xce\xf3\0\0";
+        let mut fields = format!("SFATAL\0VFATAL\0C{code}\0M").into_bytes();
+        fields.extend_from_slice(words);
+        fields.extend_from_slice(b"\0\0");
+        let mut refusal = vec![b'E'];
+        refusal.extend(u32::try_from(fields.len() + 4).unwrap().to_be_bytes());
+        refusal.extend(fields);
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let url = format!("postgres://hub@{}/hub?sslmode=disable", listener.local_addr().unwrap());
+        let address = listener.local_addr().unwrap();
         std::thread::spawn(move || {
-            for mut client in listener.incoming().flatten().take(2) {
-                client.write_all(REFUSAL).unwrap();
+            for mut client in listener.incoming().flatten() {
+                let _ = client.write_all(&refusal);
                 let _ = client.read_to_end(&mut Vec::new());
             }
         });
+        address
+    }
+
+    /// It was a bare code and "check that the server runs"; with standbys, after 20 s, that none takes writes.
+    #[tokio::test]
+    async fn a_wrong_password_or_database_is_named_with_its_cure() {
+        for (code, cure) in [("28P01", "user and password"), ("28000", "pg_hba.conf"), ("3D000", "createdb")] {
+            let (one, other) = (refusing(code, b"no"), refusing(code, b"no"));
+            for servers in [one.to_string(), format!("{one},{other}")] {
+                let url = format!("postgres://hub@{servers}/hub?sslmode=disable");
+                let fault = crate::Store::open(&url).await.err().unwrap().fault();
+                assert!(fault.code == crate::UNREACHABLE && fault.to_string().contains(cure), "{servers}: {fault}");
+            }
+        }
+    }
+
+    /// A statement was said to have failed, and the cure was `civilhub migrate`.
+    #[tokio::test]
+    async fn a_percent_sign_that_is_not_encoded_is_a_fault_of_the_address() {
+        let url = format!("postgres://hub:hush%ffa@{}/hub?sslmode=disable", refusing("3D000", b"no"));
+        assert_eq!(connect(&url, Duration::from_secs(30)).await.map(|_| ()).unwrap_err(), Trouble::Url);
+        let said = crate::Store::open(&url).await.err().unwrap().fault().to_string();
+        assert!(said.contains("CH-8001") && said.contains("%25") && !said.contains("hush"), "{said}");
+    }
+
+    /// The network was blamed, or the tables and the disk.
+    #[tokio::test]
+    async fn a_refusal_in_gbk_is_a_refusal() {
+        let url = format!("postgres://hub@{}/hub?sslmode=disable", refusing("28P01", b"\xb4\xed\xce\xf3"));
         assert_eq!(connect(&url, Duration::from_secs(30)).await.map(|_| ()).unwrap_err(), Trouble::Unreadable);
         let fault = crate::Store::open(&url).await.err().unwrap().fault();
         assert!(fault.code == crate::UNREACHABLE && fault.to_string().contains("lc_messages"), "{fault}");

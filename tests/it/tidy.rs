@@ -209,7 +209,7 @@ const MAY: &[(&str, &str)] = &[
     ("store::ledger", "pack process"),
     ("store::open", "health pool primary rights setup steps transfer"),
     ("store::pool", "setup"),
-    ("store::primary", "pool setup"),
+    ("store::primary", "error pool setup"),
     ("store::process", "health"),
     ("store::reserve", "lent"),
     ("store::rows", "nul"),
