@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 use sqlx::{Any, AnyConnection, AnyPool, Connection, Executor, Row as _, pool::PoolConnection};
 use tokio::{sync::Mutex, time::timeout};
 
+use super::pool::briskly;
+
 /// So long a connection may be silent before the server is asked about it, and asked again; and so long the server has to answer.
 const SILENT: Duration = Duration::from_secs(5);
 
@@ -32,7 +34,7 @@ pub(super) struct Lent {
 
 impl Lent {
     pub(super) async fn of(pool: &AnyPool) -> Result<Self, sqlx::Error> {
-        let connection = Some(Box::pin(pool.acquire()).await?);
+        let connection = Some(briskly(Box::pin(pool.acquire())).await?);
         Ok(Self { connection, pool: pool.clone(), is_open: false })
     }
 
@@ -97,7 +99,7 @@ async fn lost(pool: AnyPool) {
 
 async fn at_work(pool: &AnyPool, age: Duration) -> Result<i64, sqlx::Error> {
     let (server, age) = (pool.connect_options(), i64::try_from(age.as_millis()).unwrap_or_default());
-    let mut connection = AnyConnection::connect_with(&server).await?;
+    let mut connection = briskly(Box::pin(AnyConnection::connect_with(&server))).await?;
     let sessions: i64 = sqlx::query(AT_WORK).bind(age).fetch_one(&mut connection).await?.try_get(0)?;
     let _ = connection.close().await;
     Ok(sessions)
@@ -105,4 +107,33 @@ async fn at_work(pool: &AnyPool, age: Duration) -> Result<i64, sqlx::Error> {
 
 async fn say(connection: &mut AnyConnection, sql: &'static str) -> Result<(), sqlx::Error> {
     Executor::execute(connection, sqlx::raw_sql(sql)).await.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// With a password a login of a quarter of a second took 20 s and more beside other work, and batches ran out of time.
+    #[tokio::test]
+    async fn a_login_does_not_stand_behind_other_tasks_at_each_of_its_steps() {
+        sqlx::any::install_default_drivers();
+        let options = sqlx::any::AnyPoolOptions::new().after_connect(|_, _| {
+            Box::pin(async {
+                for _ in 0..800 {
+                    tokio::task::yield_now().await;
+                }
+                Ok(())
+            })
+        });
+        let folder = tempfile::tempdir().unwrap();
+        let url = format!("{}?mode=rwc", base::config::sqlite::url(&folder.path().join("hub.db")));
+        let pool = options.connect_lazy(&url).unwrap();
+        let (mut login, mut turns) = (Box::pin(Lent::of(&pool)), 0);
+        let counted = std::future::poll_fn(|context| {
+            turns += 1;
+            login.as_mut().poll(context)
+        });
+        assert!(counted.await.is_ok());
+        assert!(turns < 100, "{turns}");
+    }
 }

@@ -1,7 +1,7 @@
 //! The pools of connections. A connection that comes back inside a transaction, because its end failed on a full disk or a
 //! broken line, is closed and replaced: it would refuse every transaction from then on.
 
-use std::time::Duration;
+use std::{future::poll_fn, pin::Pin, task::Poll, time::Duration};
 
 use sqlx::{
     AnyConnection, AnyPool, AssertSqlSafe, Connection,
@@ -30,6 +30,22 @@ const ANSWER: Duration = Duration::from_secs(5);
 
 /// A file that has not opened by then is asked why.
 const SLOW: Duration = Duration::from_secs(1);
+
+/// So many steps of a login are taken at a time, in a few milliseconds.
+const STEPS: usize = 64;
+
+/// For what may have to log in. sqlx hashes a password in some 800 steps, and after each stands behind all other tasks of its thread:
+/// in a busy process a login would outlast the time limit of its caller, just when one more connection is needed.
+pub(super) fn briskly<F: Future + Unpin>(mut login: F) -> impl Future<Output = F::Output> {
+    poll_fn(move |context| {
+        for _ in 0..STEPS {
+            if let Poll::Ready(done) = Pin::new(&mut login).poll(context) {
+                return Poll::Ready(done);
+            }
+        }
+        Poll::Pending
+    })
+}
 
 fn options(connections: u32) -> AnyPoolOptions {
     let options = AnyPoolOptions::new().max_connections(connections).acquire_timeout(TIME_LIMIT);

@@ -207,6 +207,7 @@ const MAY: &[(&str, &str)] = &[
     ("store::facts", "sealed"),
     ("store::latest", "pack"),
     ("store::ledger", "pack process"),
+    ("store::lent", "pool"),
     ("store::open", "health pool primary rights setup steps transfer"),
     ("store::pool", "setup"),
     ("store::primary", "error pool setup"),
