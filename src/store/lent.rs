@@ -34,7 +34,7 @@ pub(super) struct Lent {
 
 impl Lent {
     pub(super) async fn of(pool: &AnyPool) -> Result<Self, sqlx::Error> {
-        let connection = Some(briskly(Box::pin(pool.acquire())).await?);
+        let connection = Some(briskly(pool.acquire()).await?);
         Ok(Self { connection, pool: pool.clone(), is_open: false })
     }
 
@@ -99,7 +99,7 @@ async fn lost(pool: AnyPool) {
 
 async fn at_work(pool: &AnyPool, age: Duration) -> Result<i64, sqlx::Error> {
     let (server, age) = (pool.connect_options(), i64::try_from(age.as_millis()).unwrap_or_default());
-    let mut connection = briskly(Box::pin(AnyConnection::connect_with(&server))).await?;
+    let mut connection = briskly(AnyConnection::connect_with(&server)).await?;
     let sessions: i64 = sqlx::query(AT_WORK).bind(age).fetch_one(&mut connection).await?.try_get(0)?;
     let _ = connection.close().await;
     Ok(sessions)

@@ -58,6 +58,7 @@ pub use answer::Row;
 pub use arg::Arg;
 pub use error::{Error, FAILED, Hindrance, NO_ROOM, POOLED, TAKEN, UNREACHABLE};
 pub use pages::Pages;
+pub use pool::briskly;
 pub use register::Register;
 pub use rows::{Cells, Rows};
 pub use tx::Tx;

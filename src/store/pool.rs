@@ -1,7 +1,7 @@
 //! The pools of connections. A connection that comes back inside a transaction, because its end failed on a full disk or a
 //! broken line, is closed and replaced: it would refuse every transaction from then on.
 
-use std::{future::poll_fn, pin::Pin, task::Poll, time::Duration};
+use std::{future::poll_fn, task::Poll, time::Duration};
 
 use sqlx::{
     AnyConnection, AnyPool, AssertSqlSafe, Connection,
@@ -35,11 +35,13 @@ const SLOW: Duration = Duration::from_secs(1);
 const STEPS: usize = 64;
 
 /// For what may have to log in. sqlx hashes a password in some 800 steps, and after each stands behind all other tasks of its thread:
-/// in a busy process a login would outlast the time limit of its caller, just when one more connection is needed.
-pub(super) fn briskly<F: Future + Unpin>(mut login: F) -> impl Future<Output = F::Output> {
+/// in a busy process a login would outlast the time limit of its caller, just when one more connection is needed. Neither
+/// `unconstrained` nor a task of its own would spare it that. So it is polled without waiting to be woken.
+pub fn briskly<F: Future>(login: F) -> impl Future<Output = F::Output> {
+    let mut login = Box::pin(login);
     poll_fn(move |context| {
         for _ in 0..STEPS {
-            if let Poll::Ready(done) = Pin::new(&mut login).poll(context) {
+            if let Poll::Ready(done) = login.as_mut().poll(context) {
                 return Poll::Ready(done);
             }
         }

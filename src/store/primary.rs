@@ -152,7 +152,7 @@ impl Eye {
             // Out of its place while it is asked: one that gave no answer is not used again.
             let mut connection = match self.connection.take() {
                 Some(connection) => connection,
-                None => pool::briskly(Box::pin(AnyConnection::connect_with(&self.options))).await?,
+                None => pool::briskly(AnyConnection::connect_with(&self.options)).await?,
             };
             let timeline = timeline(&mut connection).await?;
             self.connection = Some(connection);

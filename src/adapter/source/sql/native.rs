@@ -176,7 +176,7 @@ const SHUT_OUT: [u16; 6] = [1044, 1130, 3118, 3955, 4150, 4151];
 /// Only here a code of class 28 is about the login: MySQL has it for a view whose owner is gone, too.
 fn acquire<DB: Database>(pool: &sqlx::Pool<DB>) -> BoxFuture<'_, Result<PoolConnection<DB>, Error>> {
     Box::pin(async move {
-        pool.acquire().await.map_err(|error| {
+        store::briskly(pool.acquire()).await.map_err(|error| {
             let Some(database) = error.as_database_error() else { return classify(&error) };
             let code = database.code().unwrap_or_default().into_owned();
             match database.try_downcast_ref::<MySqlDatabaseError>().map(MySqlDatabaseError::number) {
