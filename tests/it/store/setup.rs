@@ -143,6 +143,18 @@ async fn a_user_who_may_only_change_rows_works_with_the_tables_of_their_owner() 
     assert_eq!(store.migrate().await.unwrap_err().fault().code, ILL_SET, "steps that are not done are not passed over");
 }
 
+/// Under a publication of all tables PostgreSQL refused to merge persons and to sum up the books.
+#[tokio::test(flavor = "multi_thread")]
+async fn every_table_may_be_published() {
+    let store = migrated(&Postgres::for_store().await).await;
+    let sql = "SELECT CAST(relname AS TEXT) FROM pg_class c WHERE relkind = 'r' AND relnamespace = to_regnamespace(current_schema()) \
+               AND relreplident <> 'f' AND NOT EXISTS (SELECT 1 FROM pg_index WHERE indrelid = c.oid AND indisprimary)";
+    let tables: Vec<String> = store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
+    assert!(tables.is_empty(), "{tables:?} need a primary key or `REPLICA IDENTITY FULL`");
+    store.write("CREATE PUBLICATION captured FOR ALL TABLES", &[]).await.unwrap();
+    store.write("UPDATE person_identifier SET active = 0", &[]).await.unwrap();
+}
+
 /// Who was refused a connection waited for it in vain, and a hub with ten did not start.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_keeps_within_the_connections_that_it_is_given() {
