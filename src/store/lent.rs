@@ -15,10 +15,12 @@ use super::pool::briskly;
 /// So long a connection may be silent before the server is asked about it, and asked again; and so long the server has to answer.
 const SILENT: Duration = Duration::from_secs(5);
 
-/// Sessions of this user whose statement began more than so many milliseconds ago, and that do not wait for their client.
+/// Sessions of this user whose statement began more than so many milliseconds ago, and that do not wait for their client. With
+/// `track_activities = off` the server does not tell since when, and all count but the one that asks.
 const AT_WORK: &str = "SELECT COUNT(*) FROM pg_stat_activity WHERE datname = current_database() AND usename = session_user \
-     AND backend_type = 'client backend' AND state = 'active' AND wait_event_type IS DISTINCT FROM 'Client' \
-     AND query_start < now() - CAST($1 AS BIGINT) * INTERVAL '1 millisecond'";
+     AND backend_type = 'client backend' AND wait_event_type IS DISTINCT FROM 'Client' \
+     AND (state = 'active' AND query_start < now() - CAST($1 AS BIGINT) * INTERVAL '1 millisecond' \
+     OR state = 'disabled' AND pid <> pg_backend_pid())";
 
 /// A process asks by one connection at a time.
 static ASKING: Mutex<()> = Mutex::const_new(());

@@ -69,8 +69,14 @@ async fn a_connection_that_falls_silent_is_replaced() {
 /// Its session would go on waiting, and so would that of every connection that took its place.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_connection_that_waits_for_a_lock_is_not_replaced() {
+    tokio::join!(Box::pin(keeps_its_place("on")), Box::pin(keeps_its_place("off")));
+}
+
+async fn keeps_its_place(tracked: &str) {
     let url = Postgres::database().await;
-    let (store, other) = (Store::open_with(&url, 2).await.unwrap(), Store::open(&url).await.unwrap());
+    let (other, name) = (Store::open(&url).await.unwrap(), url.rsplit_once('/').unwrap().1);
+    other.write(&format!("ALTER DATABASE {name} SET track_activities = {tracked}"), &[]).await.unwrap();
+    let store = Store::open_with(&url, 2).await.unwrap();
     let mut holder = other.begin().await.unwrap();
     holder.take_turn("one").await.unwrap();
     let (mut tx, session) = (store.begin().await.unwrap(), "SELECT CAST(pg_backend_pid() AS BIGINT)");
@@ -82,7 +88,7 @@ async fn a_connection_that_waits_for_a_lock_is_not_replaced() {
     drop(tx);
     sleep(Duration::from_secs(6)).await;
     holder.commit().await.unwrap();
-    assert_eq!(store.read(session, &[]).await.unwrap()[0].int(0), before);
+    assert_eq!(store.read(session, &[]).await.unwrap()[0].int(0), before, "track_activities = {tracked}");
 }
 
 /// It kept its locks for two hours.
