@@ -94,7 +94,7 @@ pub fn questions<'a>(reports: impl IntoIterator<Item = &'a Report>) -> BTreeMap<
                 all.insert(report.key.as_str(), questions);
             }
             // What was left out is asked for until somebody has said why: the next report must not make it forgotten.
-            if report.status != "ENTERED" || is_explained(report) {
+            if !report.is_unchecked() || is_explained(report) {
                 known.clear();
             }
             known.extend(now.clone());

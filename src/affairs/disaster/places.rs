@@ -45,7 +45,7 @@ pub struct Higher {
     pub counted: Decimal,
 }
 
-/// Questions about a report that its county has not answered yet.
+/// Questions about a report that the office above its place has not answered yet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Asked {
     pub report: String,

@@ -9,7 +9,7 @@ use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 use super::{
     check::Figures,
     due::{self, Level},
-    population,
+    level, population,
 };
 use base::clock;
 use store::{Error, Row, Store, Tx};
@@ -44,6 +44,12 @@ impl Report {
     pub fn late(&self) -> i64 {
         let since = if self.report_type == "FINAL" { self.as_of } else { self.occurred_at };
         due::late(due::due(&self.report_type, Level::County, self.as_of, since), self.submitted_at)
+    }
+
+    /// No office above its place has passed it, so questions about it are open. What a county or prefecture enters itself comes
+    /// as checked by it.
+    pub fn is_unchecked(&self) -> bool {
+        matches!((self.status.as_str(), level(&self.division)), ("ENTERED", _) | ("COUNTY_CHECKED", 3) | ("PREF_CHECKED", 2))
     }
 
     /// Whether it has figures of its own after these. A report of nothing new has, where it states others all the same.

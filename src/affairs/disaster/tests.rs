@@ -16,6 +16,8 @@ use base::{
 };
 use store::Store;
 
+mod together;
+
 const EVENT: &str = "0102002017071322022101";
 const TOWN: &str = "220221100000";
 const OTHER: &str = "220221101000";

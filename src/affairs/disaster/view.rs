@@ -79,7 +79,7 @@ pub fn roll_up(event_no: &str, reports: &[Report], of: &str, at: i64) -> View {
     let townships: Vec<&String> = TOWNSHIPS.iter().filter(|code| code.starts_with(stem(of))).collect();
     note_missing(&counted, &townships, at, &mut places);
     let questions = check::questions(below.iter().copied().filter(|report| report.as_of <= at));
-    let open = counted.values().map(|counted| counted.stated).filter(|report| report.status == "ENTERED");
+    let open = counted.values().map(|counted| counted.stated).filter(|report| report.is_unchecked());
     let asked = open.filter_map(|report| {
         let questions = questions.get(report.key.as_str())?.clone();
         Some(Asked { report: report.key.clone(), questions })

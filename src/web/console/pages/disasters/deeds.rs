@@ -1,7 +1,7 @@
 //! What an office does with the reports that lie with it: one is checked or returned, or all without questions are checked at
 //! once. Nothing happens before a page has named the reports and what becomes of them.
 
-use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
+use std::{cmp::Reverse, sync::Arc};
 
 use axum::{
     extract::{Path, State},
@@ -42,9 +42,9 @@ pub(super) struct Waiting<'a> {
 
 pub(super) fn waiting<'a>(viewer: &Viewer, scene: &'a Scene) -> Waiting<'a> {
     let office = office(viewer);
-    let questions = if level(&office) == 3 { check::questions(&scene.reports) } else { BTreeMap::new() };
+    let questions = check::questions(&scene.reports);
     let mine = scene.reports.iter().filter(|report| act::lies_with(report, Act::Check, &office));
-    let asked = |report: &Report| questions.get(report.key.as_str()).map_or(0, Vec::len);
+    let asked = |report: &Report| questions.get(report.key.as_str()).filter(|_| report.is_unchecked()).map_or(0, Vec::len);
     let mut reports: Vec<(&Report, usize)> = mine.map(|report| (report, asked(report))).collect();
     // What needs a look stands first, then what is newest.
     reports.sort_by_key(|(report, asked)| (Reverse(*asked), Reverse(report.as_of)));
@@ -143,7 +143,7 @@ async fn work(console: &Console, form: &form::Act, event: &str) -> Result<Option
         return Err(not_there());
     }
     let office = office(viewer);
-    let asked = level(&office) == 3 && chosen.iter().any(|(report, _)| questions.contains_key(report.key.as_str()));
+    let asked = chosen.iter().any(|(report, _)| report.is_unchecked() && questions.contains_key(report.key.as_str()));
     let reason = if deed == Act::Return || asked { fields.reason()? } else { fields.get("reason") };
     if fields.get("confirmed") != "yes" {
         return Ok(Some(confirm(viewer.lang, &scene, deed, &chosen, reason)));

@@ -22,7 +22,7 @@ use super::{
 use affairs::disaster::{
     Report,
     act::{self, Act},
-    check, course, level,
+    check, course,
 };
 use base::{domain::codes::CodeLists, error::Fault};
 use hub::role::Right;
@@ -67,7 +67,7 @@ async fn told(console: &Console, viewer: &Viewer, event: &str, key: &str) -> Res
     }
     page = figures(lang, page, &scene, report, &questions);
     if viewer.may(Right::Decide) && act::lies_with(report, Act::Check, &office(viewer)) {
-        let needed = level(&office(viewer)) == 3 && !questions.is_empty();
+        let needed = report.is_unchecked() && !questions.is_empty();
         page =
             page.with(check_it(lang, &scene, report, needed)).width("half").with(return_it(lang, &scene, report)).width("half");
     }
