@@ -537,7 +537,7 @@ class Suite:
         page = self.login("relief")
         self.go(page, "/disasters")
         page.get_by_role("region", name="已上报的灾情").get_by_role("link", name=event).click()
-        page.get_by_role("region", name="未报乡镇（街道）").or_(page.get_by_text("各乡镇（街道）均已按时上报")).first.wait_for()
+        page.get_by_role("region", name="未报乡镇（街道）").or_(page.get_by_text("没有应报未报的乡镇（街道）")).first.wait_for()
         heads = page.get_by_role("region", name="按行政区划").locator("thead").inner_text()
         assert "农作物受灾面积（公顷）" in heads and "直接经济损失（万元）" in heads, heads
         self.check(page, "disaster")

@@ -77,7 +77,8 @@ pub fn roll_up(event_no: &str, reports: &[Report], of: &str, at: i64) -> View {
     places.higher = typed.into_iter().filter_map(|(place, typed)| higher(place, typed, &counted)).collect();
     places.twice = twice(&counted);
     let townships: Vec<&String> = TOWNSHIPS.iter().filter(|code| code.starts_with(stem(of))).collect();
-    note_missing(&counted, &townships, at, &mut places);
+    note_silent(&below, &counted, &townships, at, &mut places);
+    note_late(&counted, at, &mut places);
     let questions = check::questions(below.iter().copied().filter(|report| report.as_of <= at));
     let open = counted.values().map(|counted| counted.stated).filter(|report| report.is_unchecked());
     let asked = open.filter_map(|report| {
@@ -126,19 +127,42 @@ fn twice(counted: &BTreeMap<String, Counted<'_>>) -> Vec<[String; 2]> {
     pairs
 }
 
-fn note_missing(counted: &BTreeMap<String, Counted<'_>>, townships: &[&String], at: i64, places: &mut Places) {
+/// A county is concerned once a township of it has reported, also if that report was returned or is refused.
+fn note_silent(
+    reports: &[&Report],
+    counted: &BTreeMap<String, Counted<'_>>,
+    townships: &[&String],
+    at: i64,
+    places: &mut Places,
+) {
     places.townships = townships.len();
     places.counted = counted.len();
-    let counties: BTreeSet<&str> = counted.keys().filter(|place| level(place) == 4).filter_map(|place| place.get(..6)).collect();
     let heard: BTreeSet<&str> = counted.keys().map(String::as_str).map(identity).collect();
-    let silent = townships.iter().filter(|code| counties.contains(&code[..6]) && !heard.contains(identity(code)));
-    places.silent = silent.map(|code| (*code).clone()).collect();
-    // The clock of a first report runs from the moment when the disaster came to the county.
-    for place in &places.silent {
-        let county = counted.iter().filter(|(other, _)| other.starts_with(&place[..6]));
-        let began = county.map(|(_, counted)| counted.report.occurred_at).min().unwrap_or(at);
-        places.due.extend(due::due("INITIAL", Level::County, began, began).map(|due| (place.clone(), due)));
+    // The clock of a first report runs from the moment when the disaster came to the county; by reports that count, if any do
+    // under either of its codes: returning is the cure for a township that reported under both.
+    let counting: BTreeSet<&str> = counted.keys().map(String::as_str).map(county_of).collect();
+    let uncounted =
+        reports.iter().copied().filter(|report| report.as_of <= at && !counting.contains(county_of(&report.division)));
+    let mut began = beginnings(uncounted);
+    began.extend(beginnings(counted.values().map(|one| one.report)));
+    for place in townships.iter().filter(|code| !heard.contains(identity(code))) {
+        let Some(&began) = began.get(&place[..6]) else { continue };
+        places.silent.push((*place).clone());
+        places.due.extend(due::due("INITIAL", Level::County, began, began).map(|due| ((*place).clone(), due)));
     }
+}
+
+/// By the digits of each county, when the disaster came to the first of its townships.
+fn beginnings<'a>(reports: impl Iterator<Item = &'a Report>) -> BTreeMap<&'a str, i64> {
+    let mut began = BTreeMap::new();
+    for report in reports.filter(|report| level(&report.division) == 4) {
+        let first = began.entry(&report.division[..6]).or_insert(report.occurred_at);
+        *first = report.occurred_at.min(*first);
+    }
+    began
+}
+
+fn note_late(counted: &BTreeMap<String, Counted<'_>>, at: i64, places: &mut Places) {
     for (place, Counted { report, is_verified, .. }) in counted {
         let next = due::next_due(&report.report_type, &report.hazard, report.as_of);
         if let Some(due) = next.filter(|due| !*is_verified && at >= *due) {

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{COUNTY, at, report};
+use super::{COUNTY, OTHER, TOWN, at, millis, report};
 
 /// It comes as checked by the county, so nobody was ever asked.
 #[test]
@@ -15,4 +15,20 @@ fn what_a_county_or_prefecture_typed_is_asked_back_by_the_office_above() {
             assert_eq!(at(&[typed], "220000000000", "13T20:00:00").places.asked.len(), asked, "{place} {status}");
         }
     }
+}
+
+/// The county returned the only report, and was told that every township had reported in time.
+#[test]
+fn townships_are_silent_also_where_no_report_counts() {
+    for (seq, status) in [(1, "RETURNED"), (2, "ENTERED")] {
+        let mut only = [report(TOWN, seq, "INITIAL", "13T19:00:00", json!({ "A03": 12 }))];
+        only[0].status = status.to_owned();
+        let places = at(&only, COUNTY, "13T22:00:00").places;
+        assert_eq!((places.counted, places.silent.len()), (0, places.townships), "{status}");
+        assert_eq!(places.due[OTHER], millis("2017-07-13T20:00:00+08:00"));
+        assert!(at(&only, COUNTY, "13T18:30:00").places.silent.is_empty());
+    }
+    let mut twice = ["220381100000", "220184100000"].map(|place| report(place, 1, "INITIAL", "13T19:00:00", json!({ "A03": 1 })));
+    twice[0].status = "RETURNED".to_owned();
+    assert!(at(&twice, "220000000000", "13T22:00:00").places.silent.is_empty(), "it reports under its new code");
 }

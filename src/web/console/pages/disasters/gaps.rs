@@ -34,7 +34,7 @@ pub(super) fn missing(lang: Lang, page: Page, seen: &View, at: i64) -> Page {
         ]
     };
     let heads = lang.t("乡镇（街道）|情况|应报时间|已逾期", "township|what|was due|late by");
-    let none = lang.t("各乡镇（街道）均已按时上报。", "Every township has reported in time.");
+    let none = lang.t("没有应报未报的乡镇（街道）。", "No report of a township is missing.");
     let caption = lang.t("未报乡镇（街道）", "Townships that have not reported");
     page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), all.into_iter().map(row).collect(), none)
 }
