@@ -25,6 +25,8 @@ pub struct Upward<'a> {
     pub ready: Vec<&'a Report>,
     /// Places of which something is missing in the verified figures, each with its newest report if there is one.
     pub left_out: Vec<(String, Option<&'a Report>)>,
+    /// Keys of reports that no check makes count: they are refused, or their figures are of a later time.
+    pub uncounted: BTreeSet<&'a str>,
     /// Whether this office reports to the ministry at all.
     pub may: bool,
 }
@@ -34,48 +36,48 @@ pub fn of<'a>(event_no: &str, reports: &'a [Report], office: &str, at: i64) -> U
     let province = level(office) == 1;
     let states = if province { &BY_PROVINCE[..] } else { &BY_COUNTY[..] };
     let all = roll_up(event_no, reports, office, at);
-    let verified = roll_up(event_no, &only(reports, states), office, at);
-    let refused: BTreeSet<&str> = verified.places.refused.iter().map(|refused| refused.report.as_str()).collect();
+    // Judged among all reports: one that is older than the one before it is so whether or not that one is verified.
+    let refused: BTreeSet<&str> = all.places.refused.iter().map(|refused| refused.report.as_str()).collect();
+    let counts = |report: &Report| report.as_of <= at && !refused.contains(report.key.as_str());
+    let is_verified = |report: &Report| states.contains(&report.status.as_str()) && counts(report);
     let may = province || all.direct.iter().any(|county| county.county == office);
-    let sendable = |report: &&Report| {
-        report.as_of <= at && !refused.contains(report.key.as_str()) && act::lies_with(report, Act::Report, office)
-    };
-    let waits = |report: &&Report| report.division.starts_with(stem(office)) && !states.contains(&report.status.as_str());
-    let silent = all.places.silent.iter().map(|place| (place.clone(), None));
-    let mut left_out: Vec<(String, Option<&Report>)> = newest(reports, states)
-        .into_iter()
-        .filter(waits)
-        .map(|report| (report.division.clone(), Some(report)))
-        .chain(silent)
-        .collect();
+    let sendable = |report: &&Report| counts(report) && act::lies_with(report, Act::Report, office);
+    let waits = |report: &&Report| report.division.starts_with(stem(office)) && !is_verified(report);
+    let mut left_out: Vec<(String, Option<&Report>)> =
+        newest(reports, is_verified).into_iter().filter(waits).map(|report| (report.division.clone(), Some(report))).collect();
+    left_out.extend(all.places.silent.iter().map(|place| (place.clone(), None)));
+    // A township whose only report does not count is silent too: it is named once, with that report.
+    let mut named = BTreeSet::new();
+    left_out.retain(|(place, _)| named.insert(place.clone()));
     // Those with which an office can do something now stand first.
     left_out.sort_by(|one, other| (one.1.is_none(), &one.0).cmp(&(other.1.is_none(), &other.0)));
     Upward {
         ready: if may { reports.iter().filter(sendable).collect() } else { Vec::new() },
-        reported: roll_up(event_no, &only(reports, &["REPORTED"]), office, at),
-        verified,
+        reported: roll_up(event_no, &only(reports, |report| report.status == "REPORTED"), office, at),
+        verified: roll_up(event_no, &only(reports, is_verified), office, at),
+        uncounted: reports.iter().filter(|report| !counts(report)).map(|report| report.key.as_str()).collect(),
         left_out,
         may,
     }
 }
 
-/// The reports as if all in other states had been returned: they are there, but do not count.
-fn only(reports: &[Report], states: &[&str]) -> Vec<Report> {
+/// The reports as if all others had been returned: they are there, but do not count.
+fn only(reports: &[Report], counts: impl Fn(&Report) -> bool) -> Vec<Report> {
     let one = |report: &Report| {
-        let status = if states.contains(&report.status.as_str()) { report.status.as_str() } else { "RETURNED" };
+        let status = if counts(report) { report.status.as_str() } else { "RETURNED" };
         Report { status: status.to_owned(), ..report.clone() }
     };
     reports.iter().map(one).collect()
 }
 
 /// The last report of each place; reports come in the order of places and numbers. That nothing is new does not hide figures
-/// which are in none of these states.
-fn newest<'a>(reports: &'a [Report], states: &[&str]) -> Vec<&'a Report> {
+/// which are not verified.
+fn newest(reports: &[Report], is_verified: impl Fn(&Report) -> bool) -> Vec<&Report> {
     let mut last: Vec<&Report> = Vec::new();
     for report in reports {
         match last.last_mut() {
             Some(known) if known.division == report.division => {
-                let waits = known.report_type != "ZERO" && !states.contains(&known.status.as_str());
+                let waits = known.report_type != "ZERO" && !is_verified(known);
                 let is_later = known.event_no == report.event_no || known.as_of <= report.as_of;
                 if is_later && !(waits && report.report_type == "ZERO") {
                     *known = report;

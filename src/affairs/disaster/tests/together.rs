@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{COUNTY, OTHER, TOWN, at, millis, report};
+use super::{COUNTY, EVENT, OTHER, Report, TOWN, at, millis, report, upward};
 
 /// It comes as checked by the county, so nobody was ever asked.
 #[test]
@@ -31,4 +31,27 @@ fn townships_are_silent_also_where_no_report_counts() {
     let mut twice = ["220381100000", "220184100000"].map(|place| report(place, 1, "INITIAL", "13T19:00:00", json!({ "A03": 1 })));
     twice[0].status = "RETURNED".to_owned();
     assert!(at(&twice, "220000000000", "13T22:00:00").places.silent.is_empty(), "it reports under its new code");
+}
+
+/// Twelve dead behind a missing number were checked by all, and neither sent nor named as left out.
+#[test]
+fn a_checked_report_that_does_not_count_is_named_as_left_out() {
+    let checked = |seq: i64, time: &str, dead: i64| Report {
+        status: "PROV_CHECKED".to_owned(),
+        ..report(TOWN, seq, "CONTINUING", time, json!({ "A03": dead }))
+    };
+    let (first, waits) = (checked(1, "13T19:00:00", 1), report(TOWN, 2, "CONTINUING", "15T00:00:00", json!({ "A03": 20 })));
+    for (reports, dead) in [
+        (vec![first.clone(), checked(3, "15T00:00:00", 12)], Some(1)),
+        (vec![first.clone(), checked(2, "16T00:00:00", 12)], Some(1)),
+        (vec![first, waits, checked(3, "14T00:00:00", 12)], Some(1)),
+        (vec![checked(2, "14T00:00:00", 12)], None),
+    ] {
+        let told = upward::of(EVENT, &reports, "220000000000", millis("2017-07-15T08:00:00+08:00"));
+        let last = reports.last().unwrap();
+        let named: Vec<_> = told.left_out.iter().filter(|(place, _)| place == TOWN).map(|(_, report)| *report).collect();
+        assert_eq!(named, [Some(last)]);
+        assert!(told.uncounted.contains(last.key.as_str()) && !told.ready.contains(&last));
+        assert_eq!(told.verified.totals.get("A03").and_then(serde_json::Value::as_i64), dead);
+    }
 }

@@ -156,9 +156,13 @@ fn figures(lang: Lang, page: Page, upward: &Upward<'_>) -> Page {
 /// Townships whose newest figures are not in it, and with whom they lie.
 fn left_out(lang: Lang, page: Page, scene: &Scene, upward: &Upward<'_>) -> Page {
     let row = |(place, report): &(String, Option<&Report>)| {
+        let is_uncounted = report.is_some_and(|report| upward.uncounted.contains(report.key.as_str()));
         let (what, who) = match report.map(|report| report.status.as_str()) {
             None => (lang.t("从未上报", "has never reported"), lang.t("乡镇（街道）", "township")),
             Some("RETURNED") => (lang.t("已退回，待重报", "returned"), lang.t("乡镇（街道）", "township")),
+            Some(_) if is_uncounted => {
+                (lang.t("序号不连续或数据时点有误", "a number is missing, or its time is wrong"), lang.t("填报单位", "its place"))
+            }
             Some("ENTERED") => (lang.t("待县级审核", "not checked"), lang.t("县级", "county")),
             Some("COUNTY_CHECKED") => (lang.t("待市级审核", "checked by the county"), lang.t("市级", "prefecture")),
             Some(_) => (lang.t("待省级审核", "checked by the prefecture"), lang.t("省级", "province")),
