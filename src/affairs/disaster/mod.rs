@@ -25,7 +25,7 @@ pub mod view;
 
 pub use base::domain::division::stem;
 pub use intake::note;
-pub use report::{Report, events, events_below, load};
+pub use report::{Report, counts_for, events, events_below, load};
 
 use base::error::Code;
 

@@ -97,6 +97,15 @@ pub async fn load(store: &Store, event_no: &str, stem: &str) -> Result<Vec<Repor
     Ok(reports)
 }
 
+/// The number under which the reports of an event count: its own, or that into which it was merged.
+///
+/// # Errors
+/// When the store fails.
+pub async fn counts_for(store: &Store, event_no: &str) -> Result<String, Error> {
+    let into = store.read("SELECT into_event FROM disaster_merge WHERE event_no = $1", &[event_no.into()]).await?;
+    Ok(into.first().map_or(event_no, |row| row.str(0)).to_owned())
+}
+
 /// One report.
 pub(super) async fn find(tx: &mut Tx, key: &str) -> Result<Option<Report>, Error> {
     let sql = format!("SELECT {COLUMNS} FROM disaster_report WHERE report_key = $1");

@@ -95,13 +95,11 @@ pub(super) async fn answered(store: &Store, report: &Report) -> Result<(), Fault
 }
 
 pub(super) async fn above_threshold(store: &Store, report: &Report, office: &str) -> Result<(), Fault> {
-    let sql = "SELECT into_event FROM disaster_merge WHERE event_no = $1";
-    let into = store.read(sql, &[report.event_no.as_str().into()]).await.map_err(|error| error.fault())?;
-    let event = into.first().map_or(report.event_no.as_str(), |row| row.str(0));
-    let reports = report::load(store, event, stem(office)).await.map_err(|error| error.fault())?;
+    let event = report::counts_for(store, &report.event_no).await.map_err(|error| error.fault())?;
+    let reports = report::load(store, &event, stem(office)).await.map_err(|error| error.fault())?;
     // The newest figures of all its townships: each has a time of its own.
     let newest = reports.iter().map(|report| report.as_of).max().unwrap_or(report.as_of);
-    let view = roll_up(event, &reports, office, newest);
+    let view = roll_up(&event, &reports, office, newest);
     if view.direct.iter().any(|county| county.county == office) {
         return Ok(());
     }

@@ -65,6 +65,7 @@ pub(in super::super::super) async fn page(
 async fn compose(console: &Console, viewer: &Viewer, event: &str) -> Result<Page, Fault> {
     let (lang, office) = (viewer.lang, office(viewer));
     let scene = scene(console, viewer, event, None).await?;
+    let event = scene.event.as_str();
     let upward = upward::of(event, &scene.reports, &office, scene.at);
     let store = &console.hub.store;
     let sent = upward::sent(store, event, stem(&office)).await.map_err(|error| error.fault())?;

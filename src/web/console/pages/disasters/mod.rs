@@ -41,6 +41,7 @@ use affairs::disaster::{
 };
 use base::{clock, domain::division, error::Fault};
 use names::{MAIN, entry, figure, head, indicator, stated, time_of, unit};
+use store::Store;
 
 /// `GET /console/disasters`
 pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
@@ -80,17 +81,23 @@ struct Scene {
     at: i64,
 }
 
+impl Scene {
+    /// A number that was merged away leads to the whole disaster: a county's list may have no other.
+    async fn of(store: &Store, event: &str, of: String) -> Result<Self, store::Error> {
+        let event = disaster::counts_for(store, event).await?;
+        let reports = disaster::load(store, &event, stem(&of)).await?;
+        Ok(Self { event, of, reports, at: clock::millis() })
+    }
+}
+
 /// The reports of a division, if the viewer may see it and there are any.
 async fn scene(console: &Console, viewer: &Viewer, event: &str, asked: Option<String>) -> Result<Scene, Fault> {
     let of = whole(&asked.unwrap_or_else(|| office(viewer)));
     if !viewer.sees(&of) || division::find(&of).is_none() {
         return Err(not_there());
     }
-    let reports = disaster::load(&console.hub.store, event, stem(&of)).await.map_err(|error| error.fault())?;
-    if reports.is_empty() {
-        return Err(not_there());
-    }
-    Ok(Scene { event: event.to_owned(), of, reports, at: clock::millis() })
+    let scene = Scene::of(&console.hub.store, event, of).await.map_err(|error| error.fault())?;
+    if scene.reports.is_empty() { Err(not_there()) } else { Ok(scene) }
 }
 
 /// The division for which a viewer acts.
@@ -111,7 +118,7 @@ pub(in super::super) async fn one(
 
 async fn rolled_up(console: &Console, viewer: &Viewer, event: &str, asked: Option<String>) -> Result<Page, Fault> {
     let (lang, scene) = (viewer.lang, scene(console, viewer, event, asked).await?);
-    let (of, at) = (scene.of.as_str(), scene.at);
+    let (event, of, at) = (scene.event.as_str(), scene.of.as_str(), scene.at);
     let seen = view::roll_up(event, &scene.reports, of, at);
     let published = figures::of(&console.hub.store, event, at).await.map_err(|error| error.fault())?;
     let mut page = alarms(lang, Page::new(lang.t("灾情汇总", "One disaster")), &seen);
@@ -222,4 +229,27 @@ fn up(lang: Lang, page: Page, viewer: &Viewer, event: &str, of: &str) -> Page {
         vec![Input::hidden("division", above)],
         lang.t("返回上级", "Up"),
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A county with six dead under each of two numbers saw six twice, and could not report to the ministry.
+    #[tokio::test]
+    async fn a_number_that_was_merged_away_shows_the_whole_disaster() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
+                   revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
+                   VALUES ($1, $1, $2, 1, 'INITIAL', '010200', 0, 0, 0, 1, 'ENTERED', '{\"A03\": 6}', '', 0, 0, 0, 0, 0, '')";
+        for (event, place) in [("a", "220221100000"), ("b", "220221101000")] {
+            store.write(sql, &[event.into(), place.into()]).await.unwrap();
+            disaster::act::merge(&store, event, "c", "one flood").await.unwrap();
+        }
+        for event in ["a", "b", "c"] {
+            let scene = Scene::of(&store, event, whole("220221")).await.unwrap();
+            assert_eq!((scene.event.as_str(), scene.reports.len()), ("c", 2), "{event}");
+        }
+    }
 }

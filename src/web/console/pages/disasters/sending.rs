@@ -49,7 +49,7 @@ async fn sending(console: &Console, form: &form::Act, event: &str) -> Result<Opt
     }
     let (scene, office) = (scene(console, viewer, event, None).await?, office(viewer));
     let _turn = console.writing.lock().await;
-    let upward = upward::of(event, &scene.reports, &office, scene.at);
+    let upward = upward::of(&scene.event, &scene.reports, &office, scene.at);
     if fields.get("seen").is_empty() {
         return Err(foreign());
     }

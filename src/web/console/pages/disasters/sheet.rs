@@ -41,6 +41,7 @@ pub(in super::super::super) async fn sheet(
 
 async fn compose(console: &Console, viewer: &Viewer, event: &str, fields: &Fields) -> Result<Page, Fault> {
     let (lang, scene) = (viewer.lang, scene(console, viewer, event, fields.some("division")).await?);
+    let event = scene.event.as_str();
     let ends: Vec<i64> = course::days(&scene.reports, &scene.of, scene.at).iter().map(|day| day.end).collect();
     let chosen = ends.iter().copied().find(|end| names::day(*end) == fields.get("until"));
     let end = chosen.or_else(|| ends.last().copied()).unwrap_or(scene.at).min(scene.at);
