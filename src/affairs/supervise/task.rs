@@ -24,9 +24,12 @@ pub struct Task {
     pub handed: String,
     /// Last day of the work, as a date.
     pub due_on: String,
+    /// The division whose work it is.
+    pub owner: String,
 }
 
-pub(super) const COLUMNS: &str = "id, rule, severity, state, division, system, person_key, amount, at, officer, handed, due_on";
+pub(super) const COLUMNS: &str =
+    "id, rule, severity, state, division, system, person_key, amount, at, officer, handed, due_on, owner";
 
 impl Task {
     pub(super) fn of(row: &Row) -> Self {
@@ -41,6 +44,7 @@ impl Task {
             amount: row.int(7),
             officer: row.text(9),
             handed: row.text(10),
+            owner: row.text(12),
             due_on: if due_on.is_empty() { last_day(&severity, at) } else { due_on },
             severity,
             at,

@@ -65,6 +65,7 @@ fn exactly(fault: &Fault) -> Option<&'static str> {
         "no answer was chosen" => "请先选择答复结论",
         "nobody closes the own account" => "不能停用本人的账号",
         "this is the work of an account of the province" => "此项工作须由省级账号办理",
+        "the alert is the work of an office above yours" => "这条预警由上级民政部门办理",
         "no township was chosen" => "请先选择要转办的乡镇（街道）",
         "no answer is awaited any more, or the authorisation has ended" => "已无待答复的查询，或授权已失效，不能催办",
         _ => return None,

@@ -8,7 +8,7 @@ use axum::{
 };
 
 use crate::console::{
-    Console, NOT_THERE,
+    Console, FORBIDDEN, NOT_THERE,
     desk::not_there,
     form::{Act, foreign},
     session::Viewer,
@@ -23,6 +23,12 @@ pub(super) async fn seen(console: &Console, viewer: &Viewer, id: &str) -> Result
     let task = work::task(&console.hub.store, id).await.map_err(|_| not_there())?;
     let handed = !task.handed.is_empty() && viewer.sees(&task.handed);
     if viewer.sees(&task.division) || handed { Ok(task) } else { Err(not_there()) }
+}
+
+/// What a rule gives to prefecture or province may be about the county itself, as R10 is: the county looks, until it is handed down.
+pub(super) fn is_in_charge(viewer: &Viewer, owner: &str, handed: &str) -> bool {
+    let is_above_counties = matches!(division::stem(owner).len(), 2 | 4);
+    !is_above_counties || viewer.sees(owner) || viewer.sees(handed)
 }
 
 /// The townships to which an account of that division may hand an alert, by their digits: those of the alert's county, and none for
@@ -76,6 +82,9 @@ async fn work_on(console: &Console, act: &Act, id: &str) -> Result<(), Fault> {
     let deed = Deed::parse(act.fields.get("deed")).ok_or_else(foreign)?;
     let (note, to) = (act.fields.reason()?, act.fields.get("to"));
     let mut task = seen(console, &act.viewer, id).await?;
+    if !is_in_charge(&act.viewer, &task.owner, &task.handed) {
+        return Err(Fault::new(FORBIDDEN, "the alert is the work of an office above yours"));
+    }
     // The deed is about the alert in the hands that the page has shown.
     if let Some((handed, officer)) = act.fields.get("hands").split_once('/') {
         handed.clone_into(&mut task.handed);
@@ -94,6 +103,24 @@ async fn work_on(console: &Console, act: &Act, id: &str) -> Result<(), Fault> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The county that a complaint was about set aside the alert that said so.
+    #[test]
+    fn an_alert_of_the_prefecture_is_not_ended_by_its_county() {
+        let (parts, ()) = axum::http::Request::new(()).into_parts();
+        for (own, owner, handed, expected) in [
+            ("220104", "220100000000", "", false),
+            ("220104001", "220100000000", "220104002", false),
+            ("2201", "220000000000", "", false),
+            ("220104001", "220100000000", "220104001", true),
+            ("2201", "220100000000", "", true),
+            ("", "220100000000", "", true),
+            ("220104001", "220104000000", "", true),
+        ] {
+            let viewer = Viewer { division: own.to_owned(), ..Viewer::nobody(&parts) };
+            assert_eq!(is_in_charge(&viewer, owner, handed), expected, "{own} {owner} {handed}");
+        }
+    }
 
     /// A township gave work, and with it the sight of a person, to its neighbour.
     #[test]

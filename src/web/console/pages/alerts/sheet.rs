@@ -8,7 +8,7 @@ use axum::{
 };
 
 use super::{
-    deeds::{deeds, seen},
+    deeds::{deeds, is_in_charge, seen},
     evidence::evidence,
     grave,
 };
@@ -58,7 +58,11 @@ async fn sheet(console: &Console, viewer: &Viewer, id: &str) -> Result<Page, Fau
     page = page.with(evidence(console, viewer, id).await?).width("wide");
     // Only a rule opens again what a rule has ended.
     if viewer.may(Right::Decide) && task.state != "gone" {
-        page = page.with(deeds(viewer, &task)).width("narrow");
+        page = if is_in_charge(viewer, &task.owner, &task.handed) {
+            page.with(deeds(viewer, &task)).width("narrow")
+        } else {
+            page.note("", lang.t("这条预警由上级民政部门办理。", "An office above yours works on this alert."))
+        };
     }
     let acts = work::acts(store, &console.hub.keys, id).await.map_err(failed)?;
     let heads = [lang.t("时间", "at"), lang.t("经办人", "by"), lang.t("办理", "what"), lang.t("意见", "note")];
