@@ -17,6 +17,8 @@ pub struct Choice {
     pub state: String,
     pub rule: String,
     pub division: String,
+    /// Without those that belong to prefecture or province above the division, and were not handed down to it.
+    pub is_own_work: bool,
 }
 
 /// A column by whose names a list is sorted: those who know the names say in which order they come.
@@ -82,6 +84,10 @@ impl Choice {
         } else if !digits.is_empty() {
             let mark = add(digits);
             all.push(format!("substr(alert.division, 1, length({mark})) = {mark}"));
+        }
+        for length in [2, 4].into_iter().filter(|length| self.is_own_work && *length < digits.len()) {
+            let (above, mark) = (add(&format!("{digits:0<12.length$}")), add(digits));
+            all.push(format!("(alert.owner <> {above} OR substr(alert.handed, 1, length({mark})) = {mark})"));
         }
         (all.join(" AND "), args)
     }

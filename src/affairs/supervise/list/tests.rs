@@ -92,3 +92,20 @@ async fn a_word_is_found_where_it_stands() {
     let sums = Choice::open("220101").sums(&store).await.unwrap();
     assert_eq!(sums.iter().map(|sum| (sum.alerts, sum.amount)).fold((0, 0), |a, b| (a.0 + b.0, a.1 + b.1)), (12, 1_200));
 }
+
+/// A county could not end the alerts of its prefecture, and they stayed at the top of its desk.
+#[tokio::test]
+async fn the_work_of_an_office_is_without_that_of_those_above() {
+    let (_folder, store) = sixty().await;
+    // Of the twelve in 220101.
+    for (id, owner, handed) in [("07", "220100000000", ""), ("42", "220100000000", "220101001"), ("17", "220000000000", "")] {
+        let sql = "UPDATE alert SET owner = $2, handed = $3 WHERE id = $1";
+        store.write(sql, &[id.into(), owner.into(), handed.into()]).await.unwrap();
+    }
+    for (division, listed, own) in [("", 60, 60), ("2201", 60, 59), ("220101", 12, 10), ("220101001", 1, 1)] {
+        for (is_own_work, count) in [(false, listed), (true, own)] {
+            let choice = Choice { is_own_work, ..Choice::open(division) };
+            assert_eq!(choice.due(&store, "2017-12-31").await.unwrap(), count, "{division} {is_own_work}");
+        }
+    }
+}

@@ -96,7 +96,7 @@ async fn compose(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     Ok(page.with(money(console, lang, &alerts.sums)).width("half"))
 }
 
-/// The alerts that are open in a division: the soonest, and how many there are.
+/// The open alerts that a division has to work on: the soonest, and how many there are.
 struct Alerts {
     soonest: Vec<Task>,
     sums: Vec<Sum>,
@@ -106,7 +106,7 @@ struct Alerts {
 
 impl Alerts {
     async fn read(console: &Console, division: &str) -> Result<Self, Error> {
-        let (choice, store) = (Choice::open(division), &console.hub.store);
+        let (choice, store) = (Choice { is_own_work: true, ..Choice::open(division) }, &console.hub.store);
         Ok(Self {
             soonest: choice.part(store, Order::LastDay, false, 0..SHOWN).await?,
             sums: console.sums(&choice).await?,
@@ -135,7 +135,7 @@ async fn works(console: &Console, viewer: &Viewer, alerts: &Alerts, disputed: &[
     let mut all = vec![
         work(
             lang.t("监管预警", "Alerts"),
-            waits.alerts,
+            alerts.sums.iter().map(|sum| sum.alerts).sum(),
             "alerts",
             vec![(red(grave), say(grave, "高风险", "are grave")), (red(alerts.due), say(alerts.due, "到期", "are due"))],
         ),

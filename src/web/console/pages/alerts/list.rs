@@ -71,7 +71,7 @@ async fn all(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
         return Err(not_there());
     }
     let (rule, state) = (fields.get("rule"), fields.some("state").unwrap_or_else(|| "open".to_owned()));
-    let choice = Choice { state: state.clone(), rule: rule.to_owned(), division: division.clone() };
+    let choice = Choice { state: state.clone(), rule: rule.to_owned(), division: division.clone(), is_own_work: false };
     let (tasks, count) = chosen(console, viewer, &choice).await.map_err(failed)?;
     let option = |value: &str| (value.to_owned(), word(lang, value), value == state);
     let states = ["open", "closed", "suppressed", "gone"].map(option).to_vec();
