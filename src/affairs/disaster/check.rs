@@ -76,20 +76,26 @@ const SLIPS: [(i64, &str); 4] = [
 /// The questions about each report, by its key: the reports of a place in their order, each against those before it that
 /// were not returned.
 pub fn questions<'a>(reports: impl IntoIterator<Item = &'a Report>) -> BTreeMap<&'a str, Vec<Fault>> {
-    let mut chains: BTreeMap<(&str, &str), Vec<&'a Report>> = BTreeMap::new();
+    let mut places: BTreeMap<&str, Vec<&'a Report>> = BTreeMap::new();
     for report in reports.into_iter().filter(|report| report.status != "RETURNED") {
-        chains.entry((&report.event_no, &report.division)).or_default().push(report);
+        places.entry(&report.division).or_default().push(report);
     }
     let mut all = BTreeMap::new();
-    for mut chain in chains.into_values() {
-        chain.sort_by_key(|report| report.seq);
-        let (mut before, mut known) = (Figures::new(), Figures::new());
-        for report in chain {
-            if !report.has_news(&before) {
+    for reports in places.into_values() {
+        let mut events: BTreeMap<&str, (Figures, Figures)> = BTreeMap::new();
+        let mut counted = Figures::new();
+        for report in in_order(reports) {
+            let (before, known) = events.entry(report.event_no.as_str()).or_default();
+            if !report.has_news(before) {
                 continue;
             }
-            let now = report.after(&before);
-            let questions = of(report, &now, &known);
+            let now = report.after(before);
+            // After a merge it also takes the place of what was said under the other number.
+            for (code, value) in std::mem::replace(&mut counted, now.clone()) {
+                let most = known.entry(code).or_insert(value);
+                *most = value.max(*most);
+            }
+            let questions = of(report, &now, known);
             if !questions.is_empty() {
                 all.insert(report.key.as_str(), questions);
             }
@@ -98,10 +104,24 @@ pub fn questions<'a>(reports: impl IntoIterator<Item = &'a Report>) -> BTreeMap<
                 known.clear();
             }
             known.extend(now.clone());
-            before = now;
+            *before = now;
         }
     }
     all
+}
+
+/// The reports of one place: by their numbers within an event, by time between events that are merged.
+fn in_order(mut reports: Vec<&Report>) -> Vec<&Report> {
+    reports.sort_by_key(|report| report.seq);
+    let mut newest: BTreeMap<&str, (i64, i64)> = BTreeMap::new();
+    let mut timed = Vec::new();
+    for report in reports {
+        let time = newest.entry(report.event_no.as_str()).or_default();
+        *time = (report.as_of, report.submitted_at).max(*time);
+        timed.push((*time, report));
+    }
+    timed.sort_by_key(|(time, _)| *time);
+    timed.into_iter().map(|(_, report)| report).collect()
 }
 
 fn of(report: &Report, now: &Figures, before: &Figures) -> Vec<Fault> {

@@ -85,7 +85,8 @@ pub(super) fn possible(report: &Report, at: i64, now: i64) -> Result<(), Fault> 
 
 /// The county answers the questions about a report: by a reason, where it does not return it.
 pub(super) async fn answered(store: &Store, report: &Report) -> Result<(), Fault> {
-    let reports = report::load(store, &report.event_no, stem(&report.division)).await.map_err(|error| error.fault())?;
+    let event = report::counts_for(store, &report.event_no).await.map_err(|error| error.fault())?;
+    let reports = report::load(store, &event, stem(&report.division)).await.map_err(|error| error.fault())?;
     let questions = check::questions(&reports);
     let Some(first) = questions.get(report.key.as_str()).and_then(|questions| questions.first()) else { return Ok(()) };
     let fault =

@@ -2,17 +2,17 @@
 
 use serde_json::json;
 
-use super::{COUNTY, EVENT, OTHER, Report, TOWN, at, millis, report, upward};
+use super::{Act, COUNTY, EVENT, OTHER, Report, Store, TOWN, act, asked, at, millis, report, upward};
 
 /// It comes as checked by the county, so nobody was ever asked.
 #[test]
 fn what_a_county_or_prefecture_typed_is_asked_back_by_the_office_above() {
     for (place, entered, passed) in [(COUNTY, "COUNTY_CHECKED", "PREF_CHECKED"), ("220200000000", "PREF_CHECKED", "PROV_CHECKED")]
     {
-        for (status, asked) in [(entered, 1), (passed, 0)] {
+        for (status, open) in [(entered, 1), (passed, 0)] {
             let mut typed = report(place, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100, "A03": 500 }));
             typed.status = status.to_owned();
-            assert_eq!(at(&[typed], "220000000000", "13T20:00:00").places.asked.len(), asked, "{place} {status}");
+            assert_eq!(at(&[typed], "220000000000", "13T20:00:00").places.asked.len(), open, "{place} {status}");
         }
     }
 }
@@ -54,4 +54,34 @@ fn a_checked_report_that_does_not_count_is_named_as_left_out() {
         assert!(told.uncounted.contains(last.key.as_str()) && !told.ready.contains(&last));
         assert_eq!(told.verified.totals.get("A03").and_then(serde_json::Value::as_i64), dead);
     }
+}
+
+/// Twelve dead left the sums with the first report under the other number, and nobody was asked.
+#[test]
+fn figures_are_held_against_those_of_an_event_that_was_merged() {
+    let other = |time: &str, stated: serde_json::Value| Report {
+        key: "other".to_owned(),
+        event_no: "0".to_owned(),
+        ..report(TOWN, 1, "INITIAL", time, stated)
+    };
+    let first = report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A03": 12 }));
+    assert_eq!(asked(&[first.clone(), other("13T21:00:00", json!({ "A02": 50 }))]), ["CH-7563 A03"]);
+    assert!(asked(&[first.clone(), other("13T18:30:00", json!({ "A03": 3 }))]).is_empty(), "these were the earlier ones");
+    // What was checked under the other number does not hide a fall under its own.
+    let between = Report { status: "COUNTY_CHECKED".to_owned(), ..other("13T21:00:00", json!({ "A03": 0 })) };
+    assert_eq!(asked(&[first, between, report(TOWN, 2, "CONTINUING", "14T00:00:00", json!({ "A03": 3 }))]), ["CH-7558 A03"]);
+}
+
+#[tokio::test]
+async fn a_report_under_a_number_that_was_merged_away_is_not_passed_without_a_reason() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::scratch(folder.path()).await.unwrap();
+    let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
+               revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
+               VALUES ($1, $1, $2, 1, 'INITIAL', '010200', 0, $3, $3, 1, 'ENTERED', $4, '', 0, 0, 0, 0, 0, '')";
+    for (event, as_of, stated) in [("b", 1_i64, r#"{"A03": 12}"#), ("a", 2, r#"{"A03": 3}"#)] {
+        store.write(sql, &[event.into(), TOWN.into(), as_of.into(), stated.into()]).await.unwrap();
+    }
+    act::merge(&store, "a", "b", "one flood").await.unwrap();
+    assert_eq!(act::act(&store, "a", Act::Check, COUNTY, "", 3).await.unwrap_err().code, crate::disaster::OPEN_QUESTIONS);
 }
