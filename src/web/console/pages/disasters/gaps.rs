@@ -15,7 +15,7 @@ const NAMED: usize = 12;
 /// The townships of which a report is missing: the one that is late longest stands first.
 pub(super) fn missing(lang: Lang, page: Page, seen: &View, at: i64) -> Page {
     let places = &seen.places;
-    let silent = places.silent.iter().map(|place| (place, lang.t("从未上报", "has never reported")));
+    let silent = places.silent.iter().map(|place| (place, lang.t("未上报，或报告未计入", "no report, or none that counts")));
     let stale = places.stale.iter().map(|place| (place, lang.t("续报未报", "the daily report is missing")));
     let mut all: Vec<(i64, &String, &str)> =
         silent.chain(stale).map(|(place, what)| (places.due.get(place).copied().unwrap_or(at), place, what)).collect();
