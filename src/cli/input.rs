@@ -1,13 +1,19 @@
-//! Files that a command is given: `-` is standard input, and the mark of a Windows editor is no part of the text.
+//! Files that a command is given: `-` is standard input, and what a Windows editor saved comes as UTF-8 without a mark.
 
 use std::{
     fs::File,
-    io::{self, BufRead, BufReader, Read},
+    io::{self, BufRead, BufReader, Cursor, Read},
     path::Path,
 };
 
+use base::written;
+
 /// The byte order mark of UTF-8.
 const MARK: &[u8] = b"\xef\xbb\xbf";
+/// Bytes by which the encoding of records is told.
+const HEAD: u64 = 1 << 20;
+/// Records in another encoding are held in memory, up to so many bytes.
+const MOST_RECODED: u64 = 256 << 20;
 
 fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
     Ok(match path.to_str() {
@@ -16,19 +22,45 @@ fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
     })
 }
 
-/// The whole file.
+/// A file of records, in UTF-8 if all of it is GBK or UTF-16. Any other comes as it is, so that a damaged line costs only itself.
+/// The first buffer has its first megabyte at least.
+pub(super) fn records(path: &Path) -> io::Result<impl BufRead + use<>> {
+    let (mut reader, mut start) = (open(path)?, Vec::new());
+    let mut goes_on = reader.by_ref().take(HEAD).read_to_end(&mut start)? as u64 == HEAD;
+    if is_foreign(&start) {
+        let room = MOST_RECODED - HEAD;
+        goes_on = goes_on && reader.by_ref().take(room).read_to_end(&mut start)? as u64 == room;
+        if !goes_on {
+            start = written::text(&start).map_or(start, String::into_bytes);
+        }
+    }
+    if start.starts_with(MARK) {
+        start.drain(..MARK.len());
+    }
+    // A terminal would wait for a second end of its input.
+    Ok(Cursor::new(start).chain(reader.take(if goes_on { u64::MAX } else { 0 })))
+}
+
+/// UTF-16 by its mark, or most lines with Chinese are no UTF-8. The lone accents of Latin-1 would pass for GBK, and do not count.
+fn is_foreign(start: &[u8]) -> bool {
+    let has_chinese = |line: &&[u8]| line.windows(4).any(|run| run.iter().all(|byte| !byte.is_ascii()));
+    let lines = start.split(|byte| *byte == b'\n').filter(has_chinese);
+    let votes: i64 = lines.map(|line| if str::from_utf8(line).is_ok() { -1 } else { 1 }).sum();
+    votes > 0 || matches!(start, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
+}
+
+/// All of [`records`].
 pub(super) fn bytes(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    open(path)?.read_to_end(&mut bytes)?;
-    if bytes.starts_with(MARK) {
-        bytes.drain(..MARK.len());
-    }
+    records(path)?.read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
-/// The whole file, which must be UTF-8.
+/// A file that is one document, as [`written::text`] reads it.
 pub(super) fn text(path: &Path) -> io::Result<String> {
-    String::from_utf8(bytes(path)?).map_err(|_| io::Error::from(io::ErrorKind::InvalidData))
+    let mut bytes = Vec::new();
+    open(path)?.read_to_end(&mut bytes)?;
+    written::text(&bytes)
 }
 
 /// Hands on line after line with its number, without those that are empty; memory is bounded by one line. Of a line that is longer
@@ -66,5 +98,25 @@ mod tests {
         assert_eq!(found[1..], [(3, b"123456".to_vec()), (4, b"\xff".to_vec()), (5, b"last".to_vec())]);
         assert!(bytes(&file).unwrap().starts_with(b"{}"));
         assert_eq!(text(&file).unwrap_err().kind(), io::ErrorKind::InvalidData);
+    }
+
+    /// What Notepad and PowerShell save was "invalid data"; of a file in GBK 郑伟, whose bytes are UTF-8 too, was read as nonsense.
+    #[test]
+    fn what_windows_saves_is_read_and_nothing_else_is_guessed() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("people");
+        let gbk = |text: &str| encoding_rs::GBK.encode(text).0.into_owned();
+        let wide = |text: &str| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
+        let short = "\"郑伟\"\r\n\"王建国\"\r\n\"李桂芝\"\r\n";
+        let repeated = short.repeat(50_000);
+        let long = repeated.as_str();
+        for (saved, plain) in [(gbk(short), short), (wide(short), short), (gbk(long), long), (long.as_bytes().to_vec(), long)] {
+            std::fs::write(&file, saved).unwrap();
+            assert!(bytes(&file).unwrap() == plain.as_bytes() && text(&file).unwrap() == plain);
+        }
+        for saved in [b"\"M\xfcller\"\n".to_vec(), [gbk(short).repeat(5), short.as_bytes().to_vec()].concat()] {
+            std::fs::write(&file, &saved).unwrap();
+            assert_eq!(bytes(&file).unwrap(), saved);
+        }
     }
 }

@@ -110,7 +110,7 @@ fn validate(registry: &SchemaRegistry, schema: &str, file: &Path) -> anyhow::Res
 
 fn diff(global: &Global, old: &Path, new: &Path, format: output::Format) -> anyhow::Result<ExitCode> {
     let read = |path: &Path| -> anyhow::Result<Value> {
-        let text = input::bytes(path).and_then(|bytes| base::written::text(&bytes)).map_err(|error| unreadable(path, &error))?;
+        let text = input::text(path).map_err(|error| unreadable(path, &error))?;
         Ok(json::strict(text.as_bytes(), &Limits::default())
             .map_err(|faults| Faults(faults.into_iter().map(|fault| fault.in_file(path.display().to_string())).collect()))?)
     };

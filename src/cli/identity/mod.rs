@@ -7,8 +7,7 @@ mod review;
 mod write;
 
 use std::{
-    fs::File,
-    io::{BufRead, BufReader},
+    io::BufRead,
     path::{Path, PathBuf},
     process::ExitCode,
 };
@@ -179,12 +178,7 @@ impl Source {
     }
 
     fn read(&self) -> anyhow::Result<(Rules, Vec<Raw>)> {
-        let mut reader: Box<dyn BufRead> = match self.input.to_str() {
-            Some("-") => Box::new(std::io::stdin().lock()),
-            _ => {
-                Box::new(BufReader::with_capacity(1 << 20, File::open(&self.input).map_err(|error| fault(&self.input, &error))?))
-            }
-        };
+        let mut reader = super::input::records(&self.input).map_err(|error| fault(&self.input, &error))?;
         let rules = match &self.rules {
             Some(path) => Rules::parse(&text(path)?).map_err(|fault| fault.in_file(path.display().to_string()))?,
             None => input::recognise(reader.fill_buf().map_err(|error| fault(&self.input, &error))?)?,

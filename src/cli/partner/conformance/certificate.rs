@@ -1,6 +1,6 @@
 //! The certificate of conformance: signed in the sandbox, and checked before the key of a partner is taken.
 
-use std::{fs, path::Path};
+use std::path::Path;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use ed25519_dalek::{Signer, SigningKey};
@@ -35,7 +35,7 @@ pub(in super::super) fn check(file: &Path, partner: &str, public_key: &str, sign
         let fault = Fault::new(NO_CERTIFICATE, text).in_file(file.display().to_string());
         Err(fault.hint("`civilhub partner conformance` in the sandbox makes one"))
     };
-    let Some(mut body) = fs::read_to_string(file).ok().and_then(|text| serde_json::from_str::<Value>(&text).ok()) else {
+    let Some(mut body) = base::written::read(file).ok().and_then(|text| serde_json::from_str::<Value>(&text).ok()) else {
         return wrong("the certificate cannot be read");
     };
     let signature = body.as_object_mut().and_then(|body| body.remove("signature"));
@@ -68,7 +68,7 @@ mod tests {
         let signed = sign(&key, body.clone());
         let signer = signed["signed_by"].as_str().unwrap().to_owned();
         let judge = |certificate: &Value, partner: &str, public: &str, signer: &str| {
-            fs::write(&file, serde_json::to_string_pretty(certificate).unwrap()).unwrap();
+            std::fs::write(&file, format!("\u{feff}{certificate:#}")).unwrap();
             check(&file, partner, public, signer).map_err(|fault| fault.code)
         };
         assert_eq!(judge(&signed, "p", "ed25519:x", &signer), Ok(()));
