@@ -9,6 +9,12 @@ use std::{
 
 use encoding_rs::{Encoding, GB18030};
 
+use crate::error::Fault;
+
+/// The cure of a line that [`is_mistyped`].
+pub const MISTYPED: &str =
+    "a sign, digit or space is full-width, or a quote is curly: type it again with the keyboard set to English";
+
 /// So many ideographs in a row are UTF-8, and no accident of GBK.
 const RUN: usize = 4;
 
@@ -44,6 +50,44 @@ pub fn text(bytes: &[u8]) -> io::Result<String> {
 pub fn line_column(text: &str, byte: usize) -> (u64, usize) {
     let before = &text[..text.floor_char_boundary(byte)];
     (before.matches('\n').count() as u64 + 1, before.chars().rev().take_while(|c| *c != '\n').count() + 1)
+}
+
+/// A fault at a line of a text, counted from 1. It names a full-width sign there: no parser does, and the eye hardly sees it.
+pub fn at_line(fault: Fault, text: &str, row: u64) -> Fault {
+    let line = (1u64..).zip(text.lines()).find(|(number, _)| *number == row);
+    let fault = fault.at_row(row);
+    if line.is_some_and(|(_, line)| is_mistyped(line)) { fault.hint(MISTYPED) } else { fault }
+}
+
+/// The same at the line at which TOML was refused.
+pub fn at_toml(fault: Fault, text: &str, error: &toml::de::Error) -> Fault {
+    at_line(fault, text, line_column(text, error.span().map_or(0, |span| span.start)).0)
+}
+
+/// The same for JSON, whose parser has passed the end of the line when it misses a closing quote.
+pub fn at_json(fault: Fault, text: &str, error: &serde_json::Error) -> Fault {
+    at_line(fault, text, error.line().saturating_sub(usize::from(error.column() == 0)).max(1) as u64)
+}
+
+/// Whether a line of TOML, JSON or VRL has a full-width sign outside its texts and its comment, or closes a text by a curly quote.
+pub fn is_mistyped(line: &str) -> bool {
+    let (mut open, mut escaped) = (None, false);
+    for c in line.chars() {
+        match open {
+            None if c == '#' => return false,
+            None if is_full_width(c) => return true,
+            None if matches!(c, '"' | '\'') => open = Some(c),
+            Some(quote) if c == quote && !escaped => open = None,
+            _ => {}
+        }
+        escaped = open == Some('"') && c == '\\' && !escaped;
+    }
+    open.is_some() && line.contains(['“', '”', '‘', '’'])
+}
+
+/// What a Chinese keyboard or a word processor gives in place of a sign of ASCII.
+pub fn is_full_width(c: char) -> bool {
+    matches!(c, '\u{ff01}'..='\u{ff5e}' | '\u{3000}' | '\u{a0}' | '、' | '。' | '【' | '】' | '“' | '”' | '‘' | '’')
 }
 
 fn lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
@@ -120,6 +164,29 @@ mod tests {
             assert_eq!(is_missing(&dir.path().join(name)), missing, "{name}");
             assert_eq!(may_be_file(&dir.path().join(name)), !missing, "{name}");
             assert_eq!(may_be_folder(&dir.path().join(name)), name == "circle/rules", "{name}");
+        }
+    }
+
+    #[test]
+    fn a_full_width_sign_is_named_where_it_is_no_text() {
+        let fault = || Fault::new(crate::json::SYNTAX, "refused");
+        let told = |fault: Fault| (fault.place.row, fault.hint.is_some());
+        for (line, is_named) in [
+            ("b = “春节”", true),
+            ("b = \"春节”", true),
+            ("b\u{3000}= 1", true),
+            ("b = [1，2]", true),
+            ("b = １", true),
+            ("b = \"“春\\\"节”，\" x # 注：", false),
+            ("b = '\\' x '，'", false),
+        ] {
+            let text = format!("a = \"，\"\r\n{line}\r\nc = 1\r\n");
+            let error = toml::from_str::<toml::Table>(&text).unwrap_err();
+            assert_eq!(told(at_toml(fault(), &text, &error)), (Some(2), is_named), "{line}");
+        }
+        for text in ["{\n\"a\": \"b”\n}", "{\n\"a\"：1\n}"] {
+            let error = serde_json::from_str::<serde_json::Value>(text).unwrap_err();
+            assert_eq!(told(at_json(fault(), text, &error)), (Some(2), true), "{text}");
         }
     }
 }

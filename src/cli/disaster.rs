@@ -158,7 +158,7 @@ async fn keep(store: &Store, event: Option<&str>, file: &Path) -> anyhow::Result
     let text = input::text(file).map_err(|error| {
         Fault::new(BAD_FIGURES, format!("the file cannot be read: {error}")).in_file(file.display().to_string())
     })?;
-    let (event, published) = figures::read(&text, event)?;
+    let (event, published) = figures::read(&text, event).map_err(|fault| fault.in_file(file.display().to_string()))?;
     figures::keep(store, &event, &published).await.map_err(|error| error.fault())?;
     output::say!("{} reports of other agencies are kept for {event}", published.len());
     Ok(())

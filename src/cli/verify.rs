@@ -179,6 +179,9 @@ fn read<T: serde::de::DeserializeOwned>(file: &Path) -> Result<T, Fault> {
     let fault = |message: String| Fault::new(UNREADABLE, message).in_file(file.display().to_string());
     let text = input::text(file).map_err(|error| fault(format!("the file cannot be read: {error}")))?;
     serde_json::from_str(&text).map_err(|error| {
+        if !error.is_data() {
+            return base::written::at_json(fault("the file is not JSON".to_owned()), &text, &error);
+        }
         // What serde says of a wrong type may quote the value; the names of fields do not.
         let field = error.to_string().split('`').nth(1).filter(|_| error.to_string().contains("field")).map(str::to_owned);
         let fault = fault("the file is not of the expected form".to_owned()).at_row(error.line() as u64);

@@ -9,7 +9,10 @@ use vrl::{
 };
 
 use super::{PROGRAM_ABORTED, PROGRAM_FAILED, PROGRAM_INVALID, functions};
-use base::{error::Fault, written::line_column};
+use base::{
+    error::Fault,
+    written::{MISTYPED, is_mistyped, line_column},
+};
 
 /// Longest piece of a program that is shown in a fault.
 const MAX_SNIPPET: usize = 100;
@@ -39,11 +42,21 @@ impl Source {
     /// Why the program does not compile. The compiler stumbles over each letter of a Chinese name without quotes and never says
     /// what is wrong: that is one fault.
     pub(super) fn refusal(&self, diagnostics: &DiagnosticList) -> Vec<Fault> {
-        let Some((at, name)) = bare_name(&self.text) else { return self.compile_faults(diagnostics) };
+        let Some((at, name)) = bare_name(&self.text) else {
+            let faults = self.compile_faults(diagnostics);
+            return self.mistyped(&faults).into_iter().chain(faults).collect();
+        };
         let (line, column) = line_column(&self.text, at);
         let fault = Fault::new(PROGRAM_INVALID, format!("the field `.{name}` stands without quotes"));
         let fault = fault.in_file(self.file.as_str()).at_row(line).at_column(column.to_string());
         vec![fault.expected(format!("`.\"{name}\"`")).hint("names in Chinese, with spaces or signs, stand in quotes")]
+    }
+
+    /// The nearest line with a full-width sign up to a fault of the syntax: behind a curly quote the compiler reads on for lines.
+    fn mistyped(&self, faults: &[Fault]) -> Option<Fault> {
+        let last = faults.iter().find(|fault| fault.message.starts_with("syntax error"))?.place.row?;
+        let (row, _) = (1..=last).zip(self.text.lines()).filter(|(_, line)| is_mistyped(line)).last()?;
+        Some(Fault::new(PROGRAM_INVALID, "the line cannot be read").in_file(self.file.as_str()).at_row(row).hint(MISTYPED))
     }
 
     fn compile_fault(&self, diagnostic: &Diagnostic) -> Fault {
@@ -258,5 +271,13 @@ mod tests {
         ] {
             assert_eq!(bare_name(program), expected, "{program}");
         }
+    }
+
+    #[test]
+    fn a_curly_quote_is_found_above_the_line_at_which_the_compiler_stops() {
+        let source = Source::new("a.vrl", "a = \"，\"\nb = \"x”\nc = \"y\"\nd = （1）");
+        let found = |message: &str| source.mistyped(&[Fault::new(PROGRAM_INVALID, message).at_row(3)]);
+        assert_eq!(found("syntax error").unwrap().place.row, Some(2));
+        assert_eq!(found("call to undefined variable"), None);
     }
 }

@@ -45,7 +45,7 @@ impl<'t> Reader<'t> {
 
     fn fault(&mut self, byte: usize, code: Code, message: String, expected: Option<&str>) {
         let (line, _) = base::written::line_column(self.text, byte);
-        let fault = Fault::new(code, message).in_file(self.file.as_str()).at_row(line);
+        let fault = base::written::at_line(Fault::new(code, message).in_file(self.file.as_str()), self.text, line);
         self.faults.push(match expected {
             Some(expected) => fault.expected(expected),
             None => fault,

@@ -40,7 +40,8 @@ pub struct Published {
 /// What is wrong with the file.
 pub fn read(text: &str, event_no: Option<&str>) -> Result<(String, Vec<Published>), Fault> {
     let wrong = |message: &'static str, pointer: &str| Fault::new(BAD_FIGURES, message).at_pointer(pointer.to_owned());
-    let file: Value = serde_json::from_str(text).map_err(|_| wrong("the file is not JSON", ""))?;
+    let file: Value = serde_json::from_str(text)
+        .map_err(|error| base::written::at_json(Fault::new(BAD_FIGURES, "the file is not JSON"), text, &error))?;
     let event_no = match event_no {
         Some(number) => number.to_owned(),
         None => number_of(&file["event"]).ok_or_else(|| {

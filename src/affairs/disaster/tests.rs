@@ -199,6 +199,7 @@ fn the_agencies_of_2017_stand_side_by_side() {
     let own = BTreeMap::from([("A03".to_owned(), json!(19)), ("B01".to_owned(), json!(740))]);
     assert_eq!(figures::conflicts(&own, &again), ["B01"]);
     assert!(figures::read("{}", None).is_err());
+    assert_eq!(figures::read("{\n“reports”: []}", None).unwrap_err().place.row, Some(2));
     assert!(figures::read(r#"{"reports":[{"source":"a"}]}"#, Some(EVENT)).is_err());
 }
 

@@ -98,8 +98,8 @@ impl Rule {
     /// # Errors
     /// Every fault of the file.
     pub fn parse(text: &str, file: &str) -> Result<Self, Vec<Fault>> {
-        let form: Form =
-            toml::from_str(text).map_err(|error| vec![Fault::new(BAD_RULE, error.message().to_owned()).in_file(file)])?;
+        let form: Form = toml::from_str(text)
+            .map_err(|error| vec![base::written::at_toml(Fault::new(BAD_RULE, error.message()).in_file(file), text, &error)])?;
         let unknown = std::iter::once(&form.of).chain(&form.evidence).find(|dataset| fields_of(dataset).is_none());
         if let Some(dataset) = unknown {
             let fault = Fault::new(BAD_RULE, format!("no facts are kept of `{dataset}`")).in_file(file);

@@ -52,8 +52,7 @@ pub(super) fn layer_of(path: &Path) -> Result<Vec<Box<dyn config::Source + Send 
     let Err(error) = toml::from_str::<toml::Table>(&text) else {
         return Ok(vec![Box::new(File::from_str(&text, FileFormat::Toml))]);
     };
-    let (row, _) = crate::written::line_column(&text, error.span().map_or(0, |span| span.start));
-    Err(bad(&format!("not TOML: {}", error.message()), Some(path)).at_row(row))
+    Err(crate::written::at_toml(bad(&format!("not TOML: {}", error.message()), Some(path)), &text, &error))
 }
 
 /// A setting in a variable that is no UTF-8, by its name: the library's own text quotes the value, which may hold a password.

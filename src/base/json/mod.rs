@@ -6,7 +6,10 @@
 
 use serde_json::{Map, Value};
 
-use crate::error::{Code, Fault};
+use crate::{
+    error::{Code, Fault},
+    written,
+};
 
 mod number;
 mod structure;
@@ -133,7 +136,8 @@ impl Parser<'_> {
 
     fn syntax(&self, expected: &str) -> Stop {
         let message = if self.at >= self.bytes.len() { "the JSON text ends too early" } else { "this is not JSON" };
-        let hint = instead(self.text).map(str::to_owned);
+        let is_mistyped = self.text.get(self.at..).is_some_and(|rest| rest.starts_with(written::is_full_width));
+        let hint = instead(self.text).or_else(|| is_mistyped.then_some(written::MISTYPED)).map(str::to_owned);
         self.stop(Fault { hint, ..Fault::new(SYNTAX, message).expected(expected) })
     }
 

@@ -73,6 +73,7 @@ fn what_came_in_place_of_json_is_named() {
         ("data=%5B%5D", "encoded form"),
         ("%5B%5D=", "encoded form"),
         ("jQuery17_1([])", "JSONP"),
+        ("{\"a\":1，\"b\":2}", "full-width"),
     ] {
         assert!(refuse(text)[0].hint.as_ref().unwrap().contains(name), "{text}");
     }

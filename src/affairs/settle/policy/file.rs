@@ -94,8 +94,9 @@ fn there<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Opt
 }
 
 pub(super) fn parse(text: &str) -> Result<Policy, Fault> {
-    let form: Form =
-        serde_json::from_str(text).map_err(|error| Fault::new(BAD_POLICY, format!("the policy is not understood: {error}")))?;
+    let form: Form = serde_json::from_str(text).map_err(|error| {
+        base::written::at_json(Fault::new(BAD_POLICY, format!("the policy is not understood: {error}")), text, &error)
+    })?;
     let pharmacy = Pharmacy {
         max_per_sale: amount(&form.pharmacy_offline.max_per_sale, "/pharmacy_offline/max_per_sale")?,
         max_unsynced_per_person: amount(

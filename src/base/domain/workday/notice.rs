@@ -71,7 +71,8 @@ fn fault(message: impl Into<String>) -> Fault {
 }
 
 fn parse(year: i32, text: &str) -> Result<Year, Vec<Fault>> {
-    let file: File = toml::from_str(text).map_err(|error| vec![fault(format!("not understood: {}", error.message()))])?;
+    let file: File = toml::from_str(text)
+        .map_err(|error| vec![crate::written::at_toml(fault(format!("not understood: {}", error.message())), text, &error)])?;
     if file.holidays.is_empty() {
         return Err(vec![fault("`holidays` is empty")]);
     }
@@ -120,5 +121,11 @@ mod tests {
         let files = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../config/workdays")).unwrap();
         let files = files.filter(|file| file.as_ref().unwrap().path().extension().is_some_and(|ending| ending == "toml"));
         assert_eq!(files.count(), BUILT_IN.len(), "a year is not built in");
+    }
+
+    #[test]
+    fn a_slip_of_the_keyboard_is_named_with_its_line() {
+        let faults = parse(2027, "[[holidays]]\nname = “元旦”\n").unwrap_err();
+        assert_eq!((faults[0].place.row, faults[0].hint.as_deref()), (Some(2), Some(crate::written::MISTYPED)));
     }
 }

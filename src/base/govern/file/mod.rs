@@ -52,8 +52,8 @@ const ROOT_KEYS: [&str; 15] = [
 pub(super) fn read(file: &Path, text: &str, keys: &GovernKeys, known: &Known<'_>) -> Result<Partner, Vec<Fault>> {
     let shown = file.display().to_string();
     let root = DeTable::parse(text).map_err(|error| {
-        let (row, _) = crate::written::line_column(text, error.span().map_or(0, |span| span.start));
-        vec![Fault::new(SYNTAX, format!("not TOML: {}", error.message())).in_file(&shown).at_row(row)]
+        let fault = Fault::new(SYNTAX, format!("not TOML: {}", error.message())).in_file(&shown);
+        vec![crate::written::at_toml(fault, text, &error)]
     })?;
     let report = Report::new(&shown, text);
     let section = Section::new(&report, root.get_ref(), "the partner file", 0..0, &ROOT_KEYS);

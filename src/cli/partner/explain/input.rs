@@ -41,7 +41,7 @@ pub(super) fn records(path: &Path) -> Result<Vec<Result<Value, Fault>>, Fault> {
                 let broken = |_| fault("the line is not JSON".to_owned());
                 records = lines.map(|line| serde_json::from_str(line).map_err(broken)).collect();
                 if !records.iter().flatten().any(Value::is_object) {
-                    return Err(fault("the file is not JSON".to_owned()).at_row(error.line() as u64));
+                    return Err(base::written::at_json(fault("the file is not JSON".to_owned()), text, &error));
                 }
                 break;
             }

@@ -57,7 +57,10 @@ impl Model {
     /// # Errors
     /// Not a model.
     pub fn parse(text: &str) -> Result<Self, Fault> {
-        toml::from_str(text).map_err(|error| Fault::new(BAD_MODEL, format!("the model is not understood: {}", error.message())))
+        toml::from_str(text).map_err(|error| {
+            let fault = Fault::new(BAD_MODEL, format!("the model is not understood: {}", error.message()));
+            base::written::at_toml(fault, text, &error)
+        })
     }
 
     /// The model of a hub: `identity-model.toml` of its folder of policies, else the built-in one.

@@ -167,7 +167,7 @@ impl Rules {
     /// # Errors
     /// Not TOML, unknown keys, fields, levels or key parts.
     pub fn parse(text: &str) -> Result<Self, Fault> {
-        let file: File = toml::from_str(text).map_err(|error| bad(error.message()))?;
+        let file: File = toml::from_str(text).map_err(|error| base::written::at_toml(bad(error.message()), text, &error))?;
         let names: Vec<String> = file.field.iter().map(|field| field.name.clone()).collect();
         if names.is_empty() || names.len() > MOST_FIELDS {
             return Err(bad(&format!("there are {} fields", names.len())).expected("1 to 16"));

@@ -6,7 +6,7 @@ use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
 
 use super::{BAD_LINE, Names, Slot};
 use crate::identity::link::{columns::put_right, record::Raw, rules::MOST_FIELDS};
-use base::error::Fault;
+use base::{error::Fault, written};
 
 /// Before the number of its line, the id of a record that has none.
 pub(super) const NO_ID: &str = "line-";
@@ -22,13 +22,27 @@ impl Names {
         // The parser's own text could quote the record.
         let mut raw = raw.map_err(|error| {
             let fault = Fault::new(BAD_LINE, "the line is no record").at_row(number).at_column(error.column().to_string());
-            fault.expected("one JSON object a line; values are texts, numbers or null")
+            let hint = instead(line).map(str::to_owned);
+            Fault { hint, ..fault.expected("one JSON object a line; values are texts, numbers or null") }
         })?;
         if raw.id.is_empty() {
             raw.id = format!("{NO_ID}{number}");
         }
         put_right(&self.kinds, &mut raw.texts);
         Ok(raw)
+    }
+}
+
+/// What an office made in place of a record, where the line shows it.
+fn instead(line: &[u8]) -> Option<&'static str> {
+    match (line, str::from_utf8(line)) {
+        ([b'P', b'K', 3, 4, ..] | [0xd0, 0xcf, 0x11, 0xe0, ..], _) => Some("it looks like a workbook, which is not read here"),
+        (_, Err(_)) => Some("it is no UTF-8: save the file as UTF-8"),
+        ([b'[', ..] | [b'{', .., b'}', b','], _) => {
+            Some("it looks like an array: write no brackets, and no commas between records")
+        }
+        ([b'{', ..], Ok(text)) => written::is_mistyped(text).then_some(written::MISTYPED),
+        (_, Ok(text)) => text.contains([',', '\t']).then_some("it looks like a line of a table, which is not read here"),
     }
 }
 

@@ -261,4 +261,14 @@ mod tests {
         let escaped = recognise(br#"{"name": "\u738b\u5f3a", "phone": "14000001234"}"#).unwrap();
         assert_eq!(escaped.version, people.version, "it was linked by the rules for an alphabet");
     }
+
+    #[test]
+    fn what_came_in_place_of_a_record_is_named() {
+        let names = Names::new(&Rules::built_in().unwrap(), None).unwrap();
+        let told = |line: &[u8]| names.parse(line, 1).unwrap_err().hint.unwrap();
+        assert!(told(b"{\"name\": \"\xcd\xf5\"}").contains("UTF-8") && told(b"PK\x03\x04\xff").contains("workbook"));
+        for (line, part) in [("[{}]", "array"), ("{},", "array"), ("姓名,性别", "table"), ("{\"id\"：1}", "full-width")] {
+            assert!(told(line.as_bytes()).contains(part), "{line}");
+        }
+    }
 }
