@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use super::{codes, division};
+use super::{codes, division, text::half_width};
 use crate::{
     error::{Code, Fault},
     written,
@@ -59,17 +59,19 @@ fn read(path: &Path) -> Result<Vec<Line>, Vec<Fault>> {
     let text = written::read(path).map_err(|error| vec![fault(format!("the file cannot be read: {error}"))])?;
     let text = text.replace("\r\n", "\n");
     // Line by line, so that a row has the number that an editor shows. Excel on a Mac may end lines with CR alone.
-    let mut rows = (1u64..).zip(text.split(['\n', '\r']).map(fields));
+    let mut rows = (1u64..).zip(text.split(['\n', '\r']));
     // A title may stand above.
-    let Some((_, head)) = rows.find(|(_, head)| column(head, "code").and(column(head, "name_zh")).is_some()) else {
+    let Some((separator, head)) = rows.find_map(|(_, line)| header(line)) else {
         return Err(vec![fault("no line names the columns").expected("`code,name_zh`")]);
     };
     let (mut lines, mut faults) = (Vec::new(), Vec::new());
+    let rows = rows.map(|(row, line)| (row, fields(line, separator)));
     // A spreadsheet leaves lines of commas alone.
     for (row, cells) in rows.filter(|(_, cells)| cells.iter().any(|cell| !cell.is_empty())) {
         let cell = |name: &str| cells.get(column(&head, name)?).filter(|cell| !cell.is_empty()).cloned();
-        let [old_code, since] = ["old_code", "since"].map(|name| cell(name).unwrap_or_default());
-        match cell("code").zip(cell("name_zh")) {
+        let figures = |name: &str| cell(name).map(|cell| cell.chars().map(half_width).collect::<String>());
+        let [old_code, since] = ["old_code", "since"].map(|name| figures(name).unwrap_or_default());
+        match figures("code").zip(cell("name_zh")) {
             Some((code, name)) => lines.push(Line { code, name, old_code, since, row }),
             None => faults.push(fault("the line lacks a column").at_row(row).expected("a code and a name")),
         }
@@ -77,18 +79,27 @@ fn read(path: &Path) -> Result<Vec<Line>, Vec<Fault>> {
     if faults.is_empty() { Ok(lines) } else { Err(faults) }
 }
 
-fn column(head: &[String], name: &str) -> Option<usize> {
-    head.iter().position(|cell| cell.as_str() == name)
+/// The separator and the cells of a line that names the columns. Excel's "Unicode text" has tabs.
+fn header(line: &str) -> Option<(u8, Vec<String>)> {
+    let mut heads = b",\t;".iter().map(|&separator| (separator, fields(line, separator)));
+    heads.find(|(_, head)| column(head, "code").and(column(head, "name_zh")).is_some())
 }
 
-fn fields(line: &str) -> Vec<String> {
+fn column(head: &[String], name: &str) -> Option<usize> {
+    head.iter().position(|cell| cell.eq_ignore_ascii_case(name))
+}
+
+fn fields(line: &str, separator: u8) -> Vec<String> {
     // A reader takes long to make, and every command reads these files.
     if !line.contains('"') {
-        return line.split(',').map(|cell| cell.trim().to_owned()).collect();
+        // A line that was typed with a Chinese keyboard has that keyboard's comma, and no other.
+        let between = if line.contains(char::from(separator)) { char::from(separator) } else { '，' };
+        return line.split(between).map(|cell| cell.trim().to_owned()).collect();
     }
-    let reader = csv::ReaderBuilder::new().has_headers(false).from_reader(line.as_bytes());
+    let reader = csv::ReaderBuilder::new().has_headers(false).delimiter(separator).from_reader(line.as_bytes());
     let record = reader.into_records().next().and_then(Result::ok).unwrap_or_default();
-    record.iter().map(|cell| cell.trim().to_owned()).collect()
+    // Behind a space the reader takes quotes for text.
+    record.iter().map(|cell| cell.trim().trim_matches('"').to_owned()).collect()
 }
 
 #[cfg(test)]
@@ -158,6 +169,23 @@ mod tests {
             let faults = load(dir.path()).unwrap_err();
             assert_eq!((faults.len(), faults[0].code, faults[0].place.row), (1, BAD_ADDITION, row), "{text}");
             assert!(faults[0].message.contains(part) && faults[0].to_string().contains(name), "{faults:?}");
+        }
+    }
+
+    #[test]
+    fn a_file_is_read_as_spreadsheets_save_it_and_as_clerks_type_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("added.csv");
+        for text in [
+            "新增,区划\ncode\tname_zh\tnote\n220171998\t示例街道\t甲,乙\n\t\t\n",
+            "sep=;\n\"Code\";\"NAME_ZH\"\n\"220171998\";\"示例街道\"\n",
+            "code，name_zh\n２２０１７１９９８，示例街道\n",
+            "code,name_zh\n220171998，示例街道\n",
+            "code,name_zh,note\n220171998, \"示例街道\",甲，乙\n",
+        ] {
+            std::fs::write(&file, text).unwrap();
+            let found: Vec<String> = read(&file).unwrap().iter().map(|line| format!("{} {}", line.code, line.name)).collect();
+            assert_eq!(found, ["220171998 示例街道"], "{text}");
         }
     }
 }
