@@ -3,7 +3,7 @@
 use std::{path::PathBuf, process::ExitCode, sync::Arc};
 
 use anyhow::Context;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::{
@@ -131,12 +131,20 @@ fn text(object: &Map<String, Value>, field: &str) -> Result<String, Fault> {
         .ok_or_else(|| Fault::new(affairs::settle::MISSING, "a needed field is missing").at_pointer(format!("/{field}")))
 }
 
+/// The lines of a day file. The text of serde_json may quote a value: only the place is told.
+fn day_file(value: &Value) -> Result<Vec<SiteLine>, Fault> {
+    let wrong = |expected: &str| Fault::new(BAD_REQUEST, "the day file is not understood").expected(expected);
+    let lines = value.as_array().ok_or_else(|| wrong("an array of {idem_key, aid_pay, status}"))?;
+    let read = |(at, line): (usize, &Value)| {
+        SiteLine::deserialize(line)
+            .map_err(|_| wrong("idem_key and status as texts, aid_pay as an amount like 1200.50").at_pointer(format!("/{at}")))
+    };
+    lines.iter().enumerate().map(read).collect()
+}
+
 pub(super) async fn reconcile(global: &Global, args: &Reconcile) -> anyhow::Result<ExitCode> {
     let value = json::strict(&read(&args.input)?, &LIMITS).map_err(Faults)?;
-    // The text of serde_json may quote a value: only the place is told.
-    let site: Vec<SiteLine> = serde_json::from_value(value).map_err(|_| {
-        Fault::new(BAD_REQUEST, "the day file is not understood").expected("an array of {idem_key, aid_pay, status}")
-    })?;
+    let site = day_file(&value)?;
     let desk = open(global).await?;
     let report = desk.reconcile(&args.institution, &args.date, &site).await.map_err(|error| error.fault())?;
     if args.format.is_json() {
@@ -158,4 +166,19 @@ pub(super) async fn reconcile(global: &Global, args: &Reconcile) -> anyhow::Resu
         );
     }
     Ok(output::findings(!report.differences.is_empty()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_line_of_a_day_file_that_is_not_understood_is_named() {
+        let line = |aid: &str| json!({ "idem_key": "H1-1", "aid_pay": aid, "status": "SETTLED" });
+        assert_eq!(day_file(&json!([line("12.50")])).unwrap()[0].aid_pay, 1250);
+        let fault = day_file(&json!([line("12.50"), line("合计")])).unwrap_err();
+        assert_eq!(fault.place.pointer.as_deref(), Some("/1"));
+    }
 }
