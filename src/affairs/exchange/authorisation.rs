@@ -77,7 +77,8 @@ pub fn check(authorisation: &Authorisation) -> Result<(), Fault> {
     }
     let (signed, end) = (clock::parse_day(&authorisation.signed_at), clock::parse_day(&authorisation.valid_to));
     if signed.is_none() || end.is_none() || end < signed {
-        return wrong("/valid_to", "two days like 2017-07-03, the end not before the signature");
+        let pointer = if signed.is_none() { "/signed_at" } else { "/valid_to" };
+        return wrong(pointer, "two days like 2017-07-03, the end not before the signature");
     }
     if authorisation.scope.is_empty()
         || !authorisation.scope.iter().all(|kind| kinds.is_none_or(|list| list.find(kind).is_some()))
@@ -178,4 +179,22 @@ pub async fn revoke(books: &Books, no: &str, reason: &str) -> Result<bool, Error
         tx.commit().await?;
     }
     Ok(touched == 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A day of signature as a spreadsheet writes it was blamed on the other day.
+    #[test]
+    fn the_day_that_is_misspelt_is_named() {
+        for (signed, end, pointer) in [("2026/6/28", "2036-06-27", "/signed_at"), ("2026-06-28", "2036/6/27", "/valid_to")] {
+            let given = serde_json::json!({
+                "no": "SQ1", "division": "220102003001", "signed_at": signed, "valid_to": end, "scope": ["DEPOSIT"],
+                "image_sha256": "ab".repeat(32), "members": []
+            });
+            let fault = check(&serde_json::from_value(given).unwrap()).unwrap_err();
+            assert_eq!(fault.place.pointer.as_deref(), Some(pointer));
+        }
+    }
 }
