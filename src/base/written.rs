@@ -95,8 +95,13 @@ fn lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 fn has_utf8(bytes: &[u8]) -> bool {
-    let has = |text: &str, run| text.split(|c| !('一'..='鿿').contains(&c)).any(|word| word.chars().count() >= run);
-    bytes.utf8_chunks().any(|chunk| has(chunk.valid(), RUN))
+    let is_ideograph = |c: &char| ('一'..='鿿').contains(c);
+    let has = |text: &str, run| text.split(|c: char| !is_ideograph(&c)).any(|word| word.chars().count() >= run);
+    let ideographs = bytes.utf8_chunks().flat_map(|chunk| chunk.valid().chars()).filter(is_ideograph).count();
+    // Where all the Chinese is a name that was cut, there is neither a long run nor a whole line.
+    let is_most = ideographs > 1 && ideographs * 3 * 2 > bytes.iter().filter(|byte| !byte.is_ascii()).count();
+    is_most
+        || bytes.utf8_chunks().any(|chunk| has(chunk.valid(), RUN))
         || lines(bytes).any(|line| str::from_utf8(line).is_ok_and(|line| has(line, RUN / 2)))
 }
 

@@ -41,11 +41,12 @@ pub(super) fn records(path: &Path) -> io::Result<impl BufRead + use<>> {
     Ok(Cursor::new(start).chain(reader.take(if goes_on { u64::MAX } else { 0 })))
 }
 
-/// UTF-16 by its mark, or most lines with Chinese are no UTF-8. The lone accents of Latin-1 would pass for GBK, and do not count.
+/// UTF-16 by its mark, or more lines have Chinese that is no UTF-8 than there are lines of UTF-8 beyond ASCII. The lone accents of
+/// Latin-1 would pass for GBK, and do not count.
 fn is_foreign(start: &[u8]) -> bool {
-    let has_chinese = |line: &&[u8]| line.windows(4).any(|run| run.iter().all(|byte| !byte.is_ascii()));
-    let lines = start.split(|byte| *byte == b'\n').filter(has_chinese);
-    let votes: i64 = lines.map(|line| if str::from_utf8(line).is_ok() { -1 } else { 1 }).sum();
+    let has_chinese = |line: &[u8]| line.windows(4).any(|run| run.iter().all(|byte| !byte.is_ascii()));
+    let lines = start.split(|byte| *byte == b'\n').filter(|line| !line.is_ascii());
+    let votes: i64 = lines.map(|line| if str::from_utf8(line).is_ok() { -1 } else { i64::from(has_chinese(line)) }).sum();
     votes > 0 || matches!(start, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
 }
 
@@ -114,7 +115,10 @@ mod tests {
             std::fs::write(&file, saved).unwrap();
             assert!(bytes(&file).unwrap() == plain.as_bytes() && text(&file).unwrap() == plain);
         }
-        for saved in [b"\"M\xfcller\"\n".to_vec(), [gbk(short).repeat(5), short.as_bytes().to_vec()].concat()] {
+        // Both are valid GBK too, in which Müller and 王建 are nonsense.
+        let accents = ["\"Müller\"\n".as_bytes(), &gbk("\"王芳\"\n")].concat();
+        let cut = ["\"王建".as_bytes(), b"\xe5\x9b\"\n"].concat();
+        for saved in [b"\"M\xfcller\"\n".to_vec(), [gbk(short).repeat(5), short.as_bytes().to_vec()].concat(), accents, cut] {
             std::fs::write(&file, &saved).unwrap();
             assert_eq!(bytes(&file).unwrap(), saved);
         }
