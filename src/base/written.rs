@@ -31,6 +31,7 @@ pub fn bytes(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
 /// As its mark says, else UTF-8, else GB 18030. UTF-8 with one line typed in another encoding is refused: all its other Chinese
 /// would change.
 pub fn text(bytes: &[u8]) -> io::Result<String> {
+    refuse_unmarked(bytes)?;
     let decoded = |encoding: &'static Encoding, bytes| encoding.decode_without_bom_handling_and_without_replacement(bytes);
     let text = match (Encoding::for_bom(bytes), str::from_utf8(bytes)) {
         (Some((encoding, mark)), _) => decoded(encoding, &bytes[mark..]),
@@ -44,6 +45,18 @@ pub fn text(bytes: &[u8]) -> io::Result<String> {
             format!("line {line} is no UTF-8, nor is the whole GBK or UTF-16; save it as UTF-8"),
         )
     })
+}
+
+/// Refuses UTF-16 without a mark, which passes for UTF-8 or GBK that no parser understands. Its signs and digits have one zero each;
+/// the zeros of a damaged or binary file are few, or stand together.
+pub fn refuse_unmarked(start: &[u8]) -> io::Result<()> {
+    let pairs = || start.chunks_exact(2).take(2048);
+    let signs = pairs().filter(|pair| pair.contains(&0)).count();
+    let is_wide = signs > 3 && signs * 8 > pairs().count() && !pairs().any(|pair| pair == [0, 0]);
+    if is_wide && Encoding::for_bom(start).is_none() {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "it looks like UTF-16 without a mark; save it as UTF-8"));
+    }
+    Ok(())
 }
 
 /// Line and column of a byte of a text, counted from 1, columns in characters.
@@ -157,6 +170,17 @@ mod tests {
             let mixed = [first.as_bytes(), &GB18030.encode("\"特困\"").0].concat();
             assert!(text(&mixed).unwrap_err().to_string().starts_with(line), "{first}");
         }
+    }
+
+    #[test]
+    fn utf16_without_a_mark_is_named() {
+        for plain in ["a = 1\r\n", "# 低保一览\na = \"特困\"\n"] {
+            for order in [u16::to_le_bytes, u16::to_be_bytes] {
+                let wide: Vec<u8> = plain.encode_utf16().flat_map(order).collect();
+                assert!(text(&wide).unwrap_err().to_string().contains("without a mark"), "{plain}");
+            }
+        }
+        assert!(text(b"a = 1\n\0\0\0\0\0\0\0\0\0\0b = 2\n").is_ok());
     }
 
     #[test]

@@ -27,6 +27,7 @@ fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
 pub(super) fn records(path: &Path) -> io::Result<impl BufRead + use<>> {
     let (mut reader, mut start) = (open(path)?, Vec::new());
     let mut goes_on = reader.by_ref().take(HEAD).read_to_end(&mut start)? as u64 == HEAD;
+    written::refuse_unmarked(&start)?;
     if is_foreign(&start) {
         let room = MOST_RECODED - HEAD;
         goes_on = goes_on && reader.by_ref().take(room).read_to_end(&mut start)? as u64 == room;
@@ -62,6 +63,11 @@ pub(super) fn text(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     open(path)?.read_to_end(&mut bytes)?;
     written::text(&bytes)
+}
+
+/// Why a file cannot be read, without the number that the system has for it.
+pub(super) fn why(error: &io::Error) -> String {
+    if error.kind() == io::ErrorKind::InvalidData { error.to_string() } else { error.kind().to_string() }
 }
 
 /// Hands on line after line with its number, without those that are empty; memory is bounded by one line. Of a line that is longer
@@ -122,5 +128,7 @@ mod tests {
             std::fs::write(&file, &saved).unwrap();
             assert_eq!(bytes(&file).unwrap(), saved);
         }
+        std::fs::write(&file, &wide(short)[2..]).unwrap();
+        assert!(why(&bytes(&file).unwrap_err()).contains("UTF-16 without a mark"));
     }
 }

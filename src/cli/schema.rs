@@ -85,7 +85,7 @@ fn list(registry: &SchemaRegistry, format: output::Format) -> anyhow::Result<Exi
 }
 
 fn unreadable(file: &Path, error: &std::io::Error) -> Fault {
-    Fault::new(INPUT_UNREADABLE, format!("the file cannot be read: {}", error.kind())).in_file(file.display().to_string())
+    Fault::new(INPUT_UNREADABLE, format!("the file cannot be read: {}", input::why(error))).in_file(file.display().to_string())
 }
 
 fn validate(registry: &SchemaRegistry, schema: &str, file: &Path) -> anyhow::Result<ExitCode> {

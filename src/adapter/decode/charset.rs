@@ -81,7 +81,7 @@ impl Charset {
 
 /// The fault of a row that holds U+0000.
 pub(super) fn nul() -> Fault {
-    Fault::new(NUL, "the row holds the character U+0000").hint("the file may be damaged or binary")
+    Fault::new(NUL, "the row holds the character U+0000").hint("the file may be damaged, binary, or UTF-16 without a mark")
 }
 
 /// Adds a piece of a stream to `out` as UTF-8; `misfit` stands for every sequence that is no character.

@@ -205,5 +205,6 @@ fn text(path: &Path) -> Result<String, Fault> {
 }
 
 pub(super) fn fault(path: &Path, error: &std::io::Error) -> Fault {
-    Fault::new(FILE, format!("the file cannot be read or written: {}", error.kind())).in_file(path.display().to_string())
+    Fault::new(FILE, format!("the file cannot be read or written: {}", super::input::why(error)))
+        .in_file(path.display().to_string())
 }

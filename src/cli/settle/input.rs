@@ -19,7 +19,7 @@ pub(super) type Record = (Value, Option<Fault>);
 
 pub(super) fn read(path: &Path) -> Result<Vec<u8>, Fault> {
     input::bytes(path).map_err(|error| {
-        Fault::new(BAD_CASE, format!("the file cannot be read: {}", error.kind())).in_file(path.display().to_string())
+        Fault::new(BAD_CASE, format!("the file cannot be read: {}", input::why(&error))).in_file(path.display().to_string())
     })
 }
 
