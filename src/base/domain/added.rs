@@ -82,7 +82,7 @@ fn read(path: &Path) -> Result<Vec<Line>, Vec<Fault>> {
 /// The separator and the cells of a line that names the columns. Excel's "Unicode text" has tabs.
 fn header(line: &str) -> Option<(u8, Vec<String>)> {
     let mut heads = b",\t;".iter().map(|&separator| (separator, fields(line, separator)));
-    heads.find(|(_, head)| column(head, "code").and(column(head, "name_zh")).is_some())
+    heads.find(|(_, head)| column(head, "code").is_some() && column(head, "name_zh").is_some())
 }
 
 fn column(head: &[String], name: &str) -> Option<usize> {
@@ -99,7 +99,8 @@ fn fields(line: &str, separator: u8) -> Vec<String> {
     let reader = csv::ReaderBuilder::new().has_headers(false).delimiter(separator).from_reader(line.as_bytes());
     let record = reader.into_records().next().and_then(Result::ok).unwrap_or_default();
     // Behind a space the reader takes quotes for text.
-    record.iter().map(|cell| cell.trim().trim_matches('"').to_owned()).collect()
+    let bare = |cell: &str| cell.strip_prefix('"').and_then(|cell| cell.strip_suffix('"')).unwrap_or(cell).to_owned();
+    record.iter().map(str::trim).map(bare).collect()
 }
 
 #[cfg(test)]
@@ -187,5 +188,6 @@ mod tests {
             let found: Vec<String> = read(&file).unwrap().iter().map(|line| format!("{} {}", line.code, line.name)).collect();
             assert_eq!(found, ["220171998 示例街道"], "{text}");
         }
+        assert_eq!(fields(r#"1,"示例""新区""""#, b','), ["1", "示例\"新区\""]);
     }
 }
