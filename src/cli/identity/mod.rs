@@ -4,6 +4,7 @@ pub(super) mod bench;
 mod decide;
 mod rehearse;
 mod review;
+mod table;
 mod write;
 
 use std::{
@@ -50,7 +51,7 @@ enum Command {
 #[derive(clap::Args)]
 struct Source {
     /// Records, one JSON object a line: record_id, system, name, id_number, birth_date, sex, address, phone, each optional; or
-    /// given_name, surname, date_of_birth and others in an alphabet. `-` is standard input.
+    /// given_name, surname, date_of_birth and others in an alphabet. Or a CSV whose header has these names. `-` is standard input.
     #[arg(long)]
     input: PathBuf,
     /// Rules for other fields. Without them the built-in ones that know most fields of the input.
@@ -179,13 +180,20 @@ impl Source {
 
     fn read(&self) -> anyhow::Result<(Rules, Vec<Raw>)> {
         let mut reader = super::input::records(&self.input).map_err(|error| fault(&self.input, &error))?;
-        let rules = match &self.rules {
-            Some(path) => Rules::parse(&text(path)?).map_err(|fault| fault.in_file(path.display().to_string()))?,
-            None => input::recognise(reader.fill_buf().map_err(|error| fault(&self.input, &error))?)?,
+        let start = reader.fill_buf().map_err(|error| fault(&self.input, &error))?;
+        let table = table::Table::of(start);
+        let rules = match (&self.rules, &table) {
+            (Some(path), _) => Rules::parse(&text(path)?).map_err(|fault| fault.in_file(path.display().to_string()))?,
+            (None, Some(table)) => table.rules()?,
+            (None, None) => input::recognise(start)?,
         };
         let names = Names::new(&rules, self.fields.as_deref())?;
         let file = self.input.display().to_string();
-        let input = names.read(reader).map_err(|fault| fault.in_file(&file))?;
+        let input = match &table {
+            Some(table) => table.read(&names, reader),
+            None => names.read(reader),
+        };
+        let input = input.map_err(|fault| fault.in_file(&file))?;
         for fault in input.faults.into_iter().chain(names.in_vain(&input.raws)) {
             eprintln!("{}", fault.in_file(&file));
         }

@@ -1,4 +1,6 @@
-//! `identity match` writes over nothing that it reads or has just written.
+//! `identity match` reads tables too, and writes over nothing that it reads or has just written.
+
+use std::{io::Write, process::Stdio};
 
 use crate::support::program::{Done, command};
 
@@ -29,4 +31,43 @@ fn no_result_is_written_over_another() {
         let done = Done::from(command(&arguments).current_dir(folder.path()).output().unwrap());
         assert_eq!((done.code == Some(0), done.stderr.contains("CH-5406")), (!is_refused, is_refused), "{output} {review}");
     }
+}
+
+/// Links what comes through a pipe.
+fn linked(input: &[u8]) -> Done {
+    let mut linking = command(&["identity", "match", "--input", "-", "--output", "-"]);
+    let mut child = linking.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    child.stdin.take().unwrap().write_all(input).unwrap();
+    Done::from(child.wait_with_output().unwrap())
+}
+
+const REGISTER: &str = "编号,姓名,身份证号,电话,手机
+a,王建国,22017119580312431X,,14000001234
+b,李桂芝,220171196307255825,,
+c,王建国,22017119580312431X,,
+";
+
+const IN_AN_ALPHABET: &str = "rec_id,given_name,surname,date_of_birth,soc_sec_id,postcode
+a,annika,lindqvist,19700203,5304218,2600
+b,bob,king,19810911,8816093,3011
+c,annika,lindqvist,19700203,5304218,2600
+";
+
+#[test]
+fn a_table_gives_the_clusters_of_its_records() {
+    let clusters = "record_id,cluster_id\na,a\nb,b\nc,a\n";
+    for (table, model) in [(REGISTER, "model people-"), (IN_AN_ALPHABET, "model letters-")] {
+        let (header, rows) = table.split_once('\n').unwrap();
+        let record = |row: &str| header.split(',').zip(row.split(',')).collect::<serde_json::Value>().to_string();
+        let records: Vec<String> = rows.lines().map(record).collect();
+        let (of_table, of_records) = (linked(table.as_bytes()), linked(records.join("\n").as_bytes()));
+        assert!(of_table.stderr.contains(model), "{}", of_table.stderr);
+        assert_eq!(of_table.stdout, of_records.stdout);
+    }
+    let titled = format!("低保对象花名册\r\n{}", REGISTER.replace(',', "\t").replace('\n', "\r\n"));
+    assert_eq!(linked(&encoding_rs::GBK.encode(&titled).0).stdout, clusters);
+    let damaged = linked(&[REGISTER.as_bytes(), b"d,\xe7\x8e\x8b\xe5,,,\n"].concat());
+    assert!(damaged.stdout == clusters && damaged.stderr.contains("CH-5402"), "{}", damaged.stderr);
+    let headless = linked(REGISTER.split_once('\n').unwrap().1.as_bytes());
+    assert!(headless.stdout.is_empty() && headless.stderr.contains("--fields"), "{}", headless.stderr);
 }

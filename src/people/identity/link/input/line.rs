@@ -42,7 +42,9 @@ fn instead(line: &[u8]) -> Option<&'static str> {
             Some("it looks like an array: write no brackets, and no commas between records")
         }
         ([b'{', ..], Ok(text)) => written::is_mistyped(text).then_some(written::MISTYPED),
-        (_, Ok(text)) => text.contains([',', '\t']).then_some("it looks like a line of a table, which is not read here"),
+        (_, Ok(text)) => {
+            text.contains([',', '\t']).then_some("it looks like a line of a table, which needs a file of its own and a header")
+        }
     }
 }
 

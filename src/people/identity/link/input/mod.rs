@@ -109,8 +109,7 @@ impl Names {
     /// # Errors
     /// The input cannot be read, or none of its lines is a record.
     pub fn read(&self, mut reader: impl BufRead) -> Result<Input, Fault> {
-        let mut input = Input::default();
-        let (mut line, mut seen) = (Vec::new(), FxHashSet::default());
+        let (mut input, mut line) = (Input::default(), Vec::new());
         for number in 1.. {
             line.clear();
             let length = reader.by_ref().take(LONGEST_LINE).read_until(b'\n', &mut line).map_err(|error| unreadable(&error))?;
@@ -125,17 +124,9 @@ impl Names {
             if text.is_empty() {
                 continue;
             }
-            let raw = if is_cut { Err(too_long(number)) } else { self.parse(text, number) };
-            match raw {
-                Ok(raw) if seen.insert(hash(raw.id.as_str())) => input.raws.push(raw),
-                Ok(_) => input.leave_out(double(number)),
-                Err(fault) => input.leave_out(fault),
-            }
+            input.add(number, if is_cut { Err(too_long(number)) } else { self.parse(text, number) });
         }
-        match input.faults.first() {
-            Some(fault) if input.raws.is_empty() => Err(fault.clone()),
-            _ => Ok(input),
-        }
+        input.finish()
     }
 }
 
@@ -147,9 +138,31 @@ pub struct Input {
     pub faults: Vec<Fault>,
     /// How many lines were left out.
     pub left_out: u64,
+    /// The ids so far, hashed.
+    seen: FxHashSet<u64>,
 }
 
 impl Input {
+    /// Takes the record of a line, or leaves the line out.
+    pub fn add(&mut self, number: u64, raw: Result<Raw, Fault>) {
+        match raw {
+            Ok(raw) if self.seen.insert(hash(raw.id.as_str())) => self.raws.push(raw),
+            Ok(_) => self.leave_out(double(number)),
+            Err(fault) => self.leave_out(fault),
+        }
+    }
+
+    /// The input after its last line.
+    ///
+    /// # Errors
+    /// None of its lines is a record.
+    pub fn finish(self) -> Result<Self, Fault> {
+        match self.faults.first() {
+            Some(fault) if self.raws.is_empty() => Err(fault.clone()),
+            _ => Ok(self),
+        }
+    }
+
     fn leave_out(&mut self, fault: Fault) {
         self.left_out += 1;
         if self.faults.len() < MOST_FAULTS {
