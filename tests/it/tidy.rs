@@ -115,7 +115,7 @@ const MAY: &[(&str, &str)] = &[
     ("base::durable", "private"),
     ("base::envelope", "clock error hexed sha"),
     ("base::error", "hidden"),
-    ("base::govern", "cipher clock domain envelope error hexed written"),
+    ("base::govern", "cipher clock domain envelope error hexed sha written"),
     ("base::hidden", "servers"),
     ("base::json", "error written"),
     ("base::private", "error"),

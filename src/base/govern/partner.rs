@@ -6,7 +6,7 @@ use secrecy::SecretString;
 use time::Date;
 
 use super::{agreement::Agreement, network::Network};
-use crate::envelope::Attributes;
+use crate::{envelope::Attributes, sha::sha256, written};
 
 /// One receiver.
 #[derive(Debug, Clone)]
@@ -47,6 +47,8 @@ pub struct Partner {
     pub names_charset: bool,
     /// In file order: the first that applies to an event decides.
     pub agreements: Vec<Agreement>,
+    /// Its file, and the SHA-256 of the text that all this was read from.
+    pub(super) file: (PathBuf, [u8; 32]),
 }
 
 /// What a partner answers when it is asked about somebody.
@@ -118,6 +120,12 @@ impl Partner {
     /// Whether any of its agreements holds on a day.
     pub fn is_in_force(&self, day: Date) -> bool {
         self.agreements.iter().any(|agreement| agreement.is_valid(day))
+    }
+
+    /// Whether its file says something else by now.
+    pub fn is_outdated(&self) -> bool {
+        let (file, digest) = &self.file;
+        written::read(file).is_ok_and(|text| sha256(text.as_bytes()) != *digest)
     }
 
     /// Whether its file has this word in `may`.

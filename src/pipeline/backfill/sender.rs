@@ -182,8 +182,12 @@ impl Sender {
     /// An order begins when every router knows the agreement: from then on what is new reaches the partner by itself.
     /// Else why it waits.
     async fn begin(&self, order: &Order) -> Result<Option<&'static str>, Error> {
-        if self.agreements.partner(&order.partner).is_none() {
+        let Some(partner) = self.agreements.partner(&order.partner) else {
             return Ok(Some("this process has no file of the partner"));
+        };
+        // Who has just widened an agreement asks for what the file says now.
+        if partner.is_outdated() {
+            return Ok(Some("the changed file of the partner is not taken up yet"));
         }
         let knows = |process: &Process| process.plans.get("partners") == self.process.plans.get("partners");
         if !process::routers(process::list(&self.store).await?, self.bus_kind).iter().all(knows) {

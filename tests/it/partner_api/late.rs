@@ -155,6 +155,29 @@ async fn what_is_repeated_during_a_back_fill_comes_all_the_same() {
     running.stop().await;
 }
 
+/// It ran under the file from before and was done: the partner never got the field for which it was asked.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_back_fill_waits_until_the_changed_file_is_taken_up() {
+    let dir = tempfile::tempdir().unwrap();
+    let narrow = late_partner().replace("amount = \"plain\"\n", "");
+    let (hub, running) = start(dir.path(), &[("finance", PARTNER), (LATE, &narrow)]).await;
+    say(&hub, std::iter::once(payment(1, 1, Some("1.00")))).await;
+    running.wait_until_drained().await;
+    std::fs::write(hub.config.paths.partners.join(format!("{LATE}.toml")), late_partner()).unwrap();
+    // The older order is looked at first: when the other is done, it has had its turn.
+    for partner in [LATE, "finance"] {
+        backfill::ask(&hub.store, &hub.keys, &Asked { partner: partner.to_owned(), ..Asked::default() }, "li").await.unwrap();
+    }
+    let is_done = async || backfill::list(&hub.store, Some("finance")).await.unwrap()[0].state == "done";
+    eventually(Duration::from_secs(30), "that of another partner is done", is_done).await;
+    running.stop().await;
+    let (hub, running) = start(dir.path(), &[]).await;
+    running.wait_until_drained().await;
+    let amounts: Vec<String> = letters(&hub, LATE).await.into_iter().map(|(_, amount, ..)| amount).collect();
+    assert_eq!(amounts, ["", "1.00"]);
+    running.stop().await;
+}
+
 /// A store of a version that kept nothing but hashes: what its sources say again is kept, and delivered to nobody.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_record_that_is_known_by_its_hash_is_kept_when_it_comes_again() {

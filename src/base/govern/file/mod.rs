@@ -100,6 +100,7 @@ pub(super) fn read(file: &Path, text: &str, keys: &GovernKeys, known: &Known<'_>
             rate_per_second,
             names_charset,
             agreements,
+            file: (file.to_owned(), crate::sha::sha256(text.as_bytes())),
         }),
         _ => Err(faults),
     }
