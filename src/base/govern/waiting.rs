@@ -9,7 +9,7 @@ use time::Date;
 
 use super::{
     Agreements,
-    agreement::{Agreement, fits},
+    agreement::{Agreement, When, fits},
     form::{self, Form, Kind},
     outgoing::shortened,
 };
@@ -56,8 +56,11 @@ fn leaving<R: Serialize + Clone>(all: &[Agreement], copy: &Event<R>, today: Date
         };
     }
     let record = tree(copy);
+    // The right to ask about one case, for another purpose, is none to what has waited.
+    let own = own.filter(|one| !is_gone || one.when == When::Recorded);
     let own = own.filter(|one| one.divisions.iter().any(|digits| may_be_below(&copy.division, digits)));
-    let in_force: Vec<&Agreement> = own.clone().filter(|one| one.is_valid(today) && one.may_want(&record)).collect();
+    let in_force: Vec<&Agreement> =
+        own.clone().filter(|one| one.is_valid(today) && one.may_want(&record) && one.may_own(&record)).collect();
     // No copy is made before the day on which its row was read.
     let mut ended = own.filter(|one| one.valid_to < today && clock::iso_date(one.valid_to) >= copy.bookdate);
     let is_continued = |ended: &Agreement| {
@@ -103,6 +106,12 @@ impl Agreement {
     /// Whether nothing in a copy says that `where` leaves its record out.
     fn may_want(&self, record: &Value) -> bool {
         self.filter.iter().all(|wanted| self.shows(record, wanted) != Some(false))
+    }
+
+    /// The same for `own`: a code may have been taken from the partner.
+    fn may_own(&self, record: &Value) -> bool {
+        let may_hold = |field: &String, code: &str| self.shows(record, &(field.clone(), Value::from(code))) != Some(false);
+        self.own.as_ref().is_none_or(|field| self.codes.iter().any(|code| may_hold(field, code)))
     }
 
     fn tells_all_of(&self, division: &str) -> bool {

@@ -9,7 +9,12 @@ const FIELDS: &str = "fields = { payment_no = 'plain', payee_name = 'masked' }";
 
 /// A bank whose agreements have one dataset and purpose: each with its last day, its divisions and the rest.
 fn bank(all: &[(&str, &str, &str)]) -> Agreements {
-    let mut text = "slug = 'bank'\nname = '银行'\n[transport]\nkind = 'mailbox'\n".to_owned();
+    bank_of("", all)
+}
+
+/// The same with its own codes.
+fn bank_of(codes: &str, all: &[(&str, &str, &str)]) -> Agreements {
+    let mut text = format!("slug = 'bank'\nname = '银行'\ncodes = [{codes}]\n[transport]\nkind = 'mailbox'\n");
     for (number, (until, division, rest)) in all.iter().enumerate() {
         text += &format!(
             "[[agreement]]\nid = 'a{number}'\ndataset = 'assistance-payment'\npurpose = 'payroll'\nlegal_basis = '…'\n\
@@ -76,6 +81,33 @@ fn what_was_taken_out_of_the_file_leaves_no_more() {
     let mut of_another_dataset = copy("event");
     of_another_dataset.event.kind = "funeral-record.event".to_owned();
     assert!(!leaves(&before, &of_another_dataset));
+}
+
+/// An institution that had gone over to another partner was still shown to the first.
+#[test]
+fn what_is_not_its_own_any_more_does_not_leave() {
+    for (form, codes, expected) in [
+        ("plain", "'ICBC', 'JLBANK'", true),
+        ("plain", "'ICBC'", false),
+        // The copy does not tell whose it is.
+        ("hashed", "'ICBC'", true),
+        ("hashed", "", false),
+    ] {
+        let rest = format!("own = 'bank_code'\nfields = {{ bank_code = '{form}' }}");
+        let of = |codes: &str| bank_of(codes, &[("2027-12-31", "22", &rest)]);
+        let copy = |op: &str| of("'JLBANK'").outgoing(&event(op, record()), LAST_DAY).remove(0);
+        assert_eq!(["upsert", "delete"].map(|op| leaves(&of(codes), &copy(op))), [expected, true], "{form} {codes}");
+    }
+}
+
+/// The whole queue of an agreement that was taken out of the file went on under the right to ask about one case.
+#[test]
+fn an_agreement_for_requests_lets_nothing_of_another_purpose_leave() {
+    let asking = bank(&[("2027-12-31", "22", &format!("when = 'requested'\n{FIELDS}"))]);
+    let mut copy = asking.on_request("bank", &event("upsert", record()), LAST_DAY).unwrap();
+    assert!(leaves(&asking, &copy));
+    copy.event.purpose = Some("statistics".to_owned());
+    assert!(!leaves(&asking, &copy));
 }
 
 /// It left with the plain number that had been in the file by mistake.
