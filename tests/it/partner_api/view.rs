@@ -220,5 +220,7 @@ async fn a_resend_waits_as_long_as_the_partner_says() {
     side.post(&format!("/v1/deliveries/{id}/resend"), json!({}), "r").await;
     eventually(Duration::from_secs(20), "it is taken at the second call", async || receiver.calls() == 3).await;
     assert!(asked.elapsed() >= Duration::from_secs(3), "{:?}", asked.elapsed());
+    // Beside the address of its file another was called active, and got nothing.
+    assert_eq!(side.post("/v1/endpoints", json!({ "url": receiver.url.as_str() }), "moved").await.0, 409);
     side.running.stop().await;
 }

@@ -58,6 +58,7 @@ const DETAILS: &[(&str, &str)] = &[
     ("the institution is not yours", "该机构不属于贵方"),
     ("the key of one institution is for /v1/aid, /v1/keys and /v1/meta", "单个机构的密钥只能用于 /v1/aid、/v1/keys 和 /v1/meta"),
     ("the key was retired before, or four keys are good already: retire one", "该密钥已停用，或已有四把有效密钥：请先停用一把"),
+    ("your address is in the partner file: ask the department", "贵方的接收地址由主管部门配置，请联系主管部门"),
     ("the keys of this endpoint are in the partner file: ask the department", "该地址的密钥由主管部门配置，请联系主管部门"),
     ("the link is not good or no longer good: ask for the bill again", "链接无效或已过期：请重新获取对账单"),
     ("the path cannot be read", "路径无法解析"),

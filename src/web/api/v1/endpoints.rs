@@ -98,9 +98,13 @@ pub async fn create(
     bytes: Bytes,
 ) -> Result<Response, Problem> {
     let new: NewEndpoint = body(&bytes)?;
-    let networks = &partner(&api, &caller)?.endpoint_networks;
+    let Partner { endpoint_networks: networks, transport, .. } = partner(&api, &caller)?;
     if networks.is_empty() {
         return Err(Problem::from(NOT_ALLOWED).detail("no networks are agreed in which an endpoint of yours may lie"));
+    }
+    // It takes the place of a mailbox, and of nothing else: it would never be called.
+    if !matches!(transport, Transport::Mailbox(_)) {
+        return Err(Problem::from(CONFLICT).detail("your address is in the partner file: ask the department"));
     }
     if let Err(fault) = check_url(&new.url, networks) {
         return Err(Problem::from(INVALID).at("/url").detail(fault.message));
