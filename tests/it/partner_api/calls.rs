@@ -96,6 +96,11 @@ async fn an_endpoint_lies_in_the_agreed_networks_only_and_gets_deliveries() {
     eventually(Duration::from_secs(20), "the endpoint is called", async || !seen.lock().unwrap().is_empty()).await;
     assert_eq!(seen.lock().unwrap()[0]["webhook-signature"].to_str().unwrap().matches("v1a,").count(), 2);
     assert_eq!(seen.lock().unwrap()[0]["content-type"], "application/cloudevents+json; charset=utf-8");
+    side.running.wait_until_drained().await;
+    let (delivery, calls) = (side.get("/v1/deliveries").await["deliveries"][0]["id"].clone(), seen.lock().unwrap().len());
+    side.post(&format!("/v1/deliveries/{}/resend", delivery.as_str().unwrap()), json!({}), "again").await;
+    eventually(Duration::from_secs(20), "it comes again", async || seen.lock().unwrap().len() > calls).await;
+    assert_eq!(seen.lock().unwrap()[calls]["webhook-id"], delivery.as_str().unwrap());
     // Under newer keys the list lacked the key by which the partner was to check the next signatures.
     let hub = &side.running.hub;
     let newer = hub.keys.next().unwrap().seal(b"secret");

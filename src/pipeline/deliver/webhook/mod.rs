@@ -25,6 +25,7 @@ use sha2::{Digest, Sha256};
 
 use super::{
     guard::{self, Client, Limits},
+    mailbox::first_id,
     signing::Signer,
 };
 use base::{
@@ -125,7 +126,8 @@ impl Webhook {
     }
 
     async fn send_one(&self, delivery: &Delivery) -> Outcome {
-        self.send(delivery, delivery.id.as_str(), MEDIA_TYPE, self.attributes.bytes(&delivery.event)).await
+        // What is sent again to a registered address comes under the name of a second place in the mailbox.
+        self.send(delivery, first_id(delivery.id.as_str()), MEDIA_TYPE, self.attributes.bytes(&delivery.event)).await
     }
 
     /// Each delivery in a request of its own, several keys at once.
