@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use super::{
     Running,
-    receivers::{lane_to, target, worker},
+    receivers::{target, worker},
 };
 use base::{
     error::{Fault, Faults},
     govern::partner::{Partner, Transport},
 };
 use hub::{folder::Folder, resend, retention, upkeep};
+use pipeline::deliver::lane::Lane;
 
 impl Running {
     pub(super) async fn start_deliver(&mut self) -> Result<(), Vec<Fault>> {
@@ -20,8 +21,8 @@ impl Running {
             match target(&self.hub, partner, &mut lakes).await {
                 Ok((target, linger)) => {
                     let worker = worker(&self.hub, partner, target, linger, self.orders.clone());
+                    Box::pin(self.start_resends(partner, &worker.lane)).await?;
                     self.tasks.spawn_on(worker.run(self.cancel.clone()), &self.bulk.handle);
-                    self.start_resends(partner).await?;
                 }
                 // The lake is the hub's own; anybody else keeps only itself away, and its deliveries wait in its queue.
                 Err(found) if matches!(partner.transport, Transport::Lake) => faults.extend(found),
@@ -37,7 +38,7 @@ impl Running {
     }
 
     /// What a partner asks for again goes through a target of its own: it must not wait behind the queue.
-    async fn start_resends(&mut self, partner: &Partner) -> Result<(), Vec<Fault>> {
+    async fn start_resends(&mut self, partner: &Partner, live: &Lane) -> Result<(), Vec<Fault>> {
         if matches!(partner.transport, Transport::Lake) {
             return Ok(());
         }
@@ -47,7 +48,7 @@ impl Running {
             self.keep(move |_, cancel| Arc::clone(&folder).listen(cancel));
         }
         let boxed = matches!(partner.transport, Transport::Mailbox(_) | Transport::Files(_));
-        let lane = Arc::new(lane_to(partner, target));
+        let lane = Arc::new(live.beside(target));
         self.keep(move |hub, cancel| resend::run(hub, Arc::clone(&lane), boxed, cancel));
         Ok(())
     }

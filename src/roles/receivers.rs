@@ -39,7 +39,7 @@ pub(super) fn worker(hub: &Arc<Hub>, partner: &Partner, target: Box<dyn Target>,
 }
 
 /// A target behind the rate of its partner.
-pub(super) fn lane_to(partner: &Partner, target: Box<dyn Target>) -> Lane {
+fn lane_to(partner: &Partner, target: Box<dyn Target>) -> Lane {
     let settings = lane::Settings { rate_per_second: partner.rate_per_second, ..lane::Settings::default() };
     Lane::new(SubscriptionId::new(partner.slug.as_str()), target, settings)
 }

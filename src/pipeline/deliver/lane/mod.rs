@@ -5,7 +5,7 @@ use std::{
     collections::{HashMap, HashSet},
     num::NonZeroU32,
     sync::{
-        Mutex,
+        Arc, Mutex,
         atomic::{AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
@@ -63,7 +63,7 @@ impl Default for Settings {
 pub struct Lane {
     subscription: SubscriptionId,
     target: Box<dyn Target>,
-    rate: Option<(NonZeroU32, DefaultDirectRateLimiter)>,
+    rate: Option<(NonZeroU32, Arc<DefaultDirectRateLimiter>)>,
     circuit: Circuit,
     settings: Settings,
     /// Keys at whose next delivery the partner has failed, offered alone.
@@ -75,9 +75,15 @@ pub struct Lane {
 impl Lane {
     /// A closed circuit and a full rate.
     pub fn new(subscription: SubscriptionId, target: Box<dyn Target>, settings: Settings) -> Self {
-        let rate = settings.rate_per_second.map(|rate| (rate, RateLimiter::direct(Quota::per_second(rate))));
+        let rate = settings.rate_per_second.map(|rate| (rate, Arc::new(RateLimiter::direct(Quota::per_second(rate)))));
         let circuit = Circuit::new(settings.pauses);
         Self { subscription, target, rate, circuit, settings, doubts: Mutex::default(), doubted: AtomicUsize::new(0) }
+    }
+
+    /// A second way to the same partner, which does not wait behind this one. The rate is that of both together.
+    #[must_use]
+    pub fn beside(&self, target: Box<dyn Target>) -> Self {
+        Self { rate: self.rate.clone(), ..Self::new(self.subscription.clone(), target, self.settings) }
     }
 
     /// The partner.
@@ -192,11 +198,12 @@ impl Lane {
         if let Some(fault) = self.doubt(chunk, &answers, well) {
             answers = vec![Outcome::Refused(fault)];
         }
-        let failure = answers.iter().find_map(|answer| match answer {
+        let failures = answers.iter().filter_map(|answer| match answer {
             Outcome::Unavailable { fault, retry_after } if fault.code != OUT_OF_TIME => Some((fault, *retry_after)),
             _ => None,
         });
-        let Some((fault, asked)) = failure else {
+        // Of requests that were out together the one counts that asks for the longest pause, else the first.
+        let Some((fault, asked)) = failures.rev().max_by_key(|(_, asked)| *asked) else {
             self.circuit.succeeded();
             return answers;
         };
@@ -226,4 +233,49 @@ fn open(pause: Duration) -> Outcome {
 
 fn broken(code: Code, message: &str) -> Outcome {
     Outcome::Unavailable { fault: Fault::new(code, message).hint("a fault of the hub: report it"), retry_after: None }
+}
+
+#[cfg(test)]
+mod tests {
+    use async_trait::async_trait;
+
+    use super::*;
+    use base::envelope::{DeliveryId, event::stand_in};
+
+    const HOUR: Duration = Duration::from_secs(3600);
+
+    /// Answers each call in the same way.
+    struct Says(Vec<Outcome>);
+
+    #[async_trait]
+    impl Target for Says {
+        async fn deliver(&self, _: &[Delivery]) -> Vec<Outcome> {
+            self.0.clone()
+        }
+    }
+
+    fn delivery(name: &str) -> Delivery {
+        Delivery::new(DeliveryId::new(name), stand_in(name.as_bytes()))
+    }
+
+    /// Only the first failure of a batch was heard.
+    #[tokio::test]
+    async fn the_longest_pause_that_is_asked_for_holds() {
+        let busy = |retry_after| Outcome::Unavailable { fault: Fault::new(OPEN, "busy"), retry_after };
+        let lane = Lane::new("bank".into(), Box::new(Says(vec![busy(None), busy(Some(HOUR)), busy(None)])), Settings::default());
+        assert_eq!(lane.deliver(&["a", "b", "c"].map(delivery)).await, vec![busy(Some(HOUR)); 3]);
+    }
+
+    /// During a replay a partner was called at twice its rate.
+    #[tokio::test]
+    async fn two_lanes_to_one_partner_have_one_rate() {
+        let taken = vec![Outcome::Delivered { receipt: "HTTP 204".to_owned() }];
+        let mut lane = Lane::new("bank".into(), Box::new(Says(taken.clone())), Settings::default());
+        lane.rate = Some((NonZeroU32::MIN, Arc::new(RateLimiter::direct(Quota::per_hour(NonZeroU32::MIN)))));
+        lane.settings.rate_wait = Duration::from_millis(10);
+        let second = lane.beside(Box::new(Says(taken.clone())));
+        assert_eq!(lane.deliver(&[delivery("a")]).await, taken);
+        let outcomes = second.deliver(&[delivery("b")]).await;
+        assert!(matches!(&outcomes[0], Outcome::Unavailable { fault, .. } if fault.code == RATE_LIMITED), "{outcomes:?}");
+    }
 }
