@@ -50,7 +50,11 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
                 changed = renewal.next(&running.hub) => changed,
             };
             running = running.renew(&changed).await.map_err(Faults)?;
-            tracing::info!("changed adapters and partners are taken up");
+            if renewal.is_partial {
+                tracing::warn!("changed partner files are taken up; adapters and schemas stay as they were");
+            } else {
+                tracing::info!("changed adapters and partners are taken up");
+            }
         }
     } else {
         running.wait_until_drained().await;

@@ -51,6 +51,13 @@ impl Plans {
         Self::read(config, keys, Secrets::Required, false, Compiled::AtOnce)
     }
 
+    /// The same for the partners alone, under the schemas that it has; none if one of their files has a fault.
+    pub fn changed_partners(config: &Config, keys: &Keys, registry: &SchemaRegistry) -> Option<Agreements> {
+        let kept = Kept::in_data(&config.hub.data);
+        let (agreements, faults) = good_agreements(config, keys, Secrets::Required, registry, Some(&kept)).ok()?;
+        faults.is_empty().then_some(agreements)
+    }
+
     fn read(config: &Config, keys: &Keys, secrets: Secrets, leaves_out: bool, when: Compiled) -> Result<Self, Vec<Fault>> {
         let mut faults = Vec::new();
         let registry = registry(config).map_err(|found| faults.extend(found)).ok();

@@ -33,12 +33,14 @@ type Print = Vec<(PathBuf, u64, i64, i64, u64)>;
 pub struct Renewal {
     /// As last judged, good or not.
     judged: Print,
+    /// Whether the last change was taken up for the partners alone.
+    pub is_partial: bool,
 }
 
 impl Renewal {
     /// Before the hub is opened: what changes while it starts would else pass for what it has read.
     pub fn of(config: &Config) -> Self {
-        Self { judged: print(config) }
+        Self { judged: print(config), is_partial: false }
     }
 
     /// Has the files taken for changed: schemas and secrets are not watched, and are read with them.
@@ -47,7 +49,8 @@ impl Renewal {
     }
 
     /// Waits for a change without a fault; the hub as it is from then on. A change with faults is told once, and the hub goes on
-    /// as it was. It is read a second time, though: a read that failed once must not keep an agreement from ending.
+    /// as it was. It is read a second time, though: a read that failed once must not keep an agreement from ending. Nor
+    /// must an adapter: if the faults stay and none is in a partner file, those files are taken up alone.
     pub async fn next(&mut self, hub: &Arc<Hub>) -> Arc<Hub> {
         let (mut before, mut told) = (self.judged.clone(), None);
         loop {
@@ -61,8 +64,18 @@ impl Renewal {
             let judged = std::mem::replace(&mut self.judged, now);
             let looked = Arc::clone(hub);
             match tokio::task::spawn_blocking(move || renewed(&looked)).await {
-                Ok(Ok(hub)) => return Arc::new(hub),
-                Ok(Err(_)) if told.as_ref() == Some(&self.judged) => told = None,
+                Ok(Ok(hub)) => {
+                    self.is_partial = false;
+                    return Arc::new(hub);
+                }
+                Ok(Err(_)) if told.as_ref() == Some(&self.judged) => {
+                    told = None;
+                    let looked = Arc::clone(hub);
+                    if let Ok(Some(hub)) = tokio::task::spawn_blocking(move || with_partners(&looked)).await {
+                        self.is_partial = true;
+                        return Arc::new(hub);
+                    }
+                }
                 Ok(Err(faults)) => {
                     told = Some(std::mem::replace(&mut self.judged, judged));
                     tracing::error!(error = %Faults(faults), "changed adapters or partners have faults; the hub goes on with those it has");
@@ -114,4 +127,17 @@ fn renewed(hub: &Hub) -> Result<Hub, Vec<Fault>> {
     let digests = digest::plans(&hub.config, &hub.keys);
     renewed.process.plans.extend(digests.into_iter().filter(|(part, _)| RENEWED.contains(&part.as_str())));
     Ok(renewed)
+}
+
+/// The hub with the schemas and adapters that it has and the partner files of now, if those have changed and are good.
+fn with_partners(hub: &Hub) -> Option<Hub> {
+    shipped::put_back(&hub.config).ok()?;
+    let (part, now) = digest::plans(&hub.config, &hub.keys).remove_entry("partners")?;
+    if hub.process.plans.get(&part) == Some(&now) {
+        return None;
+    }
+    let agreements = Plans::changed_partners(&hub.config, &hub.keys, &hub.registry)?;
+    let mut renewed = hub.with(hub.config.clone(), Arc::clone(&hub.registry), Arc::new(agreements), hub.adapters.clone());
+    renewed.process.plans.insert(part, now);
+    Some(renewed)
 }

@@ -163,6 +163,7 @@ async fn a_back_fill_waits_until_the_changed_file_is_taken_up() {
     let (hub, running) = start(dir.path(), &[("finance", PARTNER), (LATE, &narrow)]).await;
     say(&hub, std::iter::once(payment(1, 1, Some("1.00")))).await;
     running.wait_until_drained().await;
+    let mut renewal = hub::renewal::Renewal::of(&hub.config);
     std::fs::write(hub.config.paths.partners.join(format!("{LATE}.toml")), late_partner()).unwrap();
     // The older order is looked at first: when the other is done, it has had its turn.
     for partner in [LATE, "finance"] {
@@ -170,9 +171,14 @@ async fn a_back_fill_waits_until_the_changed_file_is_taken_up() {
     }
     let is_done = async || backfill::list(&hub.store, Some("finance")).await.unwrap()[0].state == "done";
     eventually(Duration::from_secs(30), "that of another partner is done", is_done).await;
-    running.stop().await;
-    let (hub, running) = start(dir.path(), &[]).await;
-    running.wait_until_drained().await;
+    // An adapter with a fault kept every change of an agreement out, its end too.
+    let unfinished = hub.config.paths.adapters.join("unfinished");
+    std::fs::create_dir(&unfinished).unwrap();
+    std::fs::write(unfinished.join("adapter.toml"), "slug = ").unwrap();
+    let hub = tokio::time::timeout(Duration::from_secs(60), Box::pin(renewal.next(&hub))).await.unwrap();
+    assert!(renewal.is_partial);
+    let running = Box::pin(running.renew(&hub)).await.unwrap();
+    eventually(Duration::from_secs(30), "it comes under the new file", async || letters(&hub, LATE).await.len() > 1).await;
     let amounts: Vec<String> = letters(&hub, LATE).await.into_iter().map(|(_, amount, ..)| amount).collect();
     assert_eq!(amounts, ["", "1.00"]);
     running.stop().await;
