@@ -7,6 +7,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Hub;
 use base::{
+    config::BusKind,
     envelope::{Delivery, DeliveryId, Event, Outcome, Written},
     error::Code,
 };
@@ -15,6 +16,7 @@ use store::{
     Arg, Error,
     copies::Kept,
     ledger::{Entry, Kind, chain::Chain},
+    process::{self, Process},
 };
 
 /// The copy of a delivery that was asked for again is gone or damaged.
@@ -44,7 +46,9 @@ pub async fn run(hub: Arc<Hub>, lane: Arc<Lane>, boxed: bool, cancel: Cancellati
 /// Sends one batch; the pause before the next.
 async fn step(hub: &Hub, lane: &Lane, boxed: bool) -> Result<Duration, Error> {
     let (asked, batch) = due(hub, lane, boxed).await?;
-    if batch.is_empty() {
+    // An embedded bus has one process at a time.
+    let may_be_several = hub.config.bus.kind != BusKind::Embedded;
+    if batch.is_empty() || may_be_several && stands_by(&process::list(&hub.store).await?, &hub.process.id) {
         return Ok(EVERY);
     }
     let (partner, outcomes) = (lane.subscription(), lane.deliver(&batch).await);
@@ -72,6 +76,15 @@ async fn step(hub: &Hub, lane: &Lane, boxed: bool) -> Result<Duration, Error> {
         tx.commit().await?;
     }
     Ok(pause)
+}
+
+/// Of the processes that deliver by the same partner files the oldest sends. One with other files may not know the partner.
+fn stands_by(all: &[Process], id: &str) -> bool {
+    let Some(this) = all.iter().find(|process| process.id == id) else { return false };
+    let mut able = all.iter().filter(|other| other.covers("deliver") && other.lives());
+    able.any(|other| {
+        other.plans.get("partners") == this.plans.get("partners") && (other.started_at, &other.id) < (this.started_at, &this.id)
+    })
 }
 
 const SETTLE: &str = "UPDATE partner_resend SET state = value ->> 1 FROM {rows} WHERE partner_resend.id = value ->> 0";
@@ -111,4 +124,30 @@ async fn due(hub: &Hub, lane: &Lane, boxed: bool) -> Result<(Vec<Asked>, Vec<Del
         tracing::error!(subscription = %partner, code = %LOST, deliveries = lost, "what was asked for again has no copy any more");
     }
     Ok((asked, batch))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each of them sent every resend.
+    #[test]
+    fn of_two_processes_that_deliver_one_sends() {
+        let of =
+            |id: &str, started_at| Process { id: id.to_owned(), role: "deliver".to_owned(), started_at, ..Process::default() };
+        let standing = |first: Process| {
+            let all = [of("a", 2), first];
+            ["b", "a"].map(|id| stands_by(&all, id))
+        };
+        assert_eq!(standing(of("b", 1)), [false, true]);
+        assert_eq!(standing(of("b", 2)), [true, false]);
+        for unable in [
+            Process { ended: true, ..of("b", 1) },
+            Process { silent_ms: process::SILENT_MS, ..of("b", 1) },
+            Process { role: "router".to_owned(), ..of("b", 1) },
+            Process { plans: [("partners".to_owned(), "other".to_owned())].into(), ..of("b", 1) },
+        ] {
+            assert_eq!(standing(unable), [false, false]);
+        }
+    }
 }
