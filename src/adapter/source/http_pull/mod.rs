@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
+use serde_json::json;
 
 use super::{
     ObjectOptions, Source, Sources,
@@ -115,6 +116,7 @@ fn plan(system: &System, object: &ObjectOptions, endpoint: &Endpoint, overlap: i
         pointer: Some(endpoint.items.clone()),
         kind: endpoint.updated_format,
         start: None,
+        asks: json!([endpoint.items, endpoint.since, object.options.get("updated_format").and_then(toml::Value::as_str)]),
         loads: None,
     }
 }

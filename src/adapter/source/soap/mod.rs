@@ -8,6 +8,7 @@
 use std::sync::Arc;
 
 use serde::Deserialize;
+use serde_json::json;
 
 use super::{
     ObjectOptions, Source, Sources,
@@ -195,6 +196,8 @@ pub fn rows_of(options: &ObjectOptions, bytes: &[u8]) -> Result<Vec<Result<Decod
 }
 
 fn plan(system: &System, object: &ObjectOptions, operation: &Operation, overlap: i64) -> Plan {
+    let asking = operation.parameters.iter().filter(|parameter| !parameter.is_password());
+    let parameters: Vec<_> = asking.map(|parameter| (&parameter.name, &parameter.value)).collect();
     Plan {
         system: system.clone(),
         object: object.name.clone(),
@@ -208,6 +211,7 @@ fn plan(system: &System, object: &ObjectOptions, operation: &Operation, overlap:
         pointer: None,
         kind: None,
         start: operation.since_start.clone(),
+        asks: json!([operation.rows, parameters]),
         loads: None,
     }
 }

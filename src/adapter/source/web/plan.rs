@@ -1,5 +1,7 @@
 //! How a paged interface is read, as its adapter says it.
 
+use serde_json::Value;
+
 use crate::{decode::options, load::Loads, source::watermark::Kind};
 use base::{envelope::System, error::Fault};
 
@@ -22,6 +24,8 @@ pub struct Plan {
     pub pointer: Option<String>,
     /// The `since` of the very first sweep.
     pub start: Option<String>,
+    /// Whatever else says which rows a `since` brings.
+    pub asks: Value,
     /// Its keys are kept, so that what vanishes is noticed.
     pub loads: Option<Loads>,
 }

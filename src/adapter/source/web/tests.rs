@@ -54,6 +54,7 @@ pub(super) fn plan() -> Plan {
         shown: String::new(),
         pointer: None,
         start: None,
+        asks: serde_json::Value::Null,
         loads: None,
     }
 }

@@ -33,6 +33,7 @@ use base::{
 use map::Row;
 
 mod ask;
+mod changed;
 mod emit;
 mod pages;
 mod pass;
@@ -76,6 +77,9 @@ struct Place {
     /// When this sweep began, in milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     began: Option<i64>,
+    /// Fingerprints of the list that this is a place in, and of how its pages are cut.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    of: Option<(u64, u64)>,
     /// What was emitted lately.
     window: Value,
 }
@@ -257,7 +261,7 @@ impl<P: Pages> Source for Sweep<P> {
     }
 
     async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
-        let place: Place = serde_json::from_value(position.0.clone()).unwrap_or_default();
+        let place = self.place_at(position);
         let mut run = match self.run.take().filter(|run| run.at == place && !run.rows.is_empty()) {
             Some(run) => run,
             None => {

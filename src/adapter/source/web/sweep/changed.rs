@@ -1,0 +1,101 @@
+//! An adapter that was changed since its position was stored.
+//!
+//! A time of change says nothing of another list or another field, and the number of a page nothing of pages of another size: rows
+//! would be passed over, and a full load would delete them. To ask for too much costs only time, since a row that comes again is counted once.
+
+use super::{Pages, Place, Sweep};
+use crate::source::{Position, window::fingerprint};
+
+impl<P: Pages> Sweep<P> {
+    /// As much of a position as still means what it meant. One that does not say what it is of is taken as it is.
+    pub(super) fn place_at(&self, position: &Position) -> Place {
+        let (plan, place) = (&self.plan, serde_json::from_value::<Place>(position.0.clone()).unwrap_or_default());
+        let list = fingerprint(&plan.shown, &(&plan.updated, &plan.start, &plan.asks));
+        let pages = fingerprint("", &(plan.page_size, plan.first_page, plan.cursor));
+        let place = match place.of {
+            Some((known, _)) if known != list => Place::default(),
+            Some((_, known)) if known != pages => {
+                Place { since: place.since, newest: place.newest, high: place.high, ..Place::default() }
+            }
+            _ => place,
+        };
+        Place { of: Some((list, pages)), ..place }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use async_trait::async_trait;
+    use serde_json::json;
+
+    use super::*;
+    use crate::source::{
+        Error, Source,
+        web::{
+            plan::Plan,
+            sweep::{Mark, Next, Page},
+            tests::plan,
+        },
+    };
+
+    const ROWS: u64 = 50;
+
+    /// A row for each second, in pages of this size.
+    struct Seconds(u64);
+
+    #[async_trait]
+    impl Pages for Seconds {
+        async fn page(&self, since: Option<&str>, mark: &Mark) -> Result<Page, Error> {
+            let Mark::Number(page) = mark else { return Ok(Page::Beyond) };
+            let all = (0..ROWS).map(|no| (no, format!("2017-07-03 09:00:{no:02}")));
+            let asked = all.filter(|(_, at)| since.is_none_or(|since| at.as_str() >= since));
+            let shown = asked.zip(0_u64..).filter(|(_, place)| place / self.0 + 1 == *page);
+            let rows = shown.map(|((no, at), _)| (no, Ok(json!({ "no": no, "at": at, "changed": at })))).collect();
+            Ok(Page::Rows(rows, Next::Numbered { total: None }))
+        }
+    }
+
+    /// How many rows so many reads give at most, until the poll ends.
+    async fn read(plan: Plan, position: &mut Position, reads: usize) -> u64 {
+        let pages = Seconds(plan.page_size);
+        let (mut sweep, mut rows) = (Sweep::new(plan, pages), 0);
+        for _ in 0..reads {
+            let batch = sweep.read(position, 1000).await.unwrap();
+            (*position, rows) = (batch.next, rows + batch.rows.len() as u64);
+            if !batch.more {
+                break;
+            }
+        }
+        rows
+    }
+
+    /// A first load was slow, `page_size` was raised, and it went on at the same number of a page.
+    #[tokio::test]
+    async fn pages_of_another_size_begin_at_the_first() {
+        let mut position = Position::default();
+        assert_eq!(read(plan(), &mut position, 1).await, 20);
+        assert_eq!(read(Plan { page_size: 2, ..plan() }, &mut position, 9).await, ROWS);
+        assert!(read(Plan { page_size: 5, ..plan() }, &mut position, 9).await < ROWS, "the time of change holds");
+    }
+
+    /// Its older rows never came.
+    #[tokio::test]
+    async fn another_list_is_read_from_its_start() {
+        for (changed, rows) in [
+            (Plan { overlap: 1, ..plan() }, 0),
+            (Plan { shown: "all".to_owned(), ..plan() }, ROWS),
+            (Plan { updated: "changed".to_owned(), ..plan() }, ROWS),
+            (Plan { asks: json!(["changedAfter"]), ..plan() }, ROWS),
+        ] {
+            let mut position = Position::default();
+            assert_eq!(read(plan(), &mut position, 9).await, ROWS);
+            assert_eq!(read(changed, &mut position, 9).await, rows);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_position_of_the_released_version_holds() {
+        let mut position = Position(json!({ "since": "2017-07-03 09:00:47" }));
+        assert_eq!(read(plan(), &mut position, 9).await, 3);
+    }
+}
