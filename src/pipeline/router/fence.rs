@@ -1,6 +1,7 @@
 //! Fence: drops what is older than, or equal to, what the source object already said.
 
 mod ahead;
+mod scale;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -179,7 +180,7 @@ impl Known {
                 }
                 Fate::Duplicate { later }
             }
-            Some(last) if last.sequence > news.sequence => Fate::Superseded,
+            Some(last) if last.sequence > news.sequence => scale::below(last.sequence, event),
             Some(last) if last.sequence == news.sequence && event.is_struck_off_beside(last.area) => Fate::Superseded,
             // It was set aside before the last word came.
             Some(last) if last.sequence == news.sequence && letter.is_some() && last.turn > news.turn => Fate::Superseded,
