@@ -14,6 +14,7 @@ mod folders;
 mod history;
 mod http;
 mod keys;
+mod left;
 mod orders;
 pub(crate) mod pem;
 mod plans;
@@ -177,6 +178,7 @@ fn checks(config: &Config, file: Option<&Path>, pre: bool) -> Vec<Check> {
     checks.extend(aid::check(config, &plans.partners));
     checks.extend(sources::checks(config, &plans.adapters));
     checks.extend((!pre).then(|| orders::check(config, &plans.adapters, &plans.partners)));
+    checks.extend((!pre).then(|| left::check(config, &plans.adapters, &plans.partners)));
     checks.extend((!pre).then(|| uncovered::check(config)));
     checks.extend((!pre).then(|| unanswered::check(config)));
     checks.extend((!pre).then(|| history::check(config)));

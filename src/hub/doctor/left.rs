@@ -1,0 +1,132 @@
+//! What the store keeps for an adapter or a partner as it was before its file was changed. The books balance all the same.
+
+use std::sync::Arc;
+
+use super::{
+    Category::{Partners, Sources},
+    Check, Finding,
+    history::ask,
+};
+use adapter::{load::Loads, spec::AdapterSpec};
+use base::{
+    clock,
+    config::Config,
+    error::Code,
+    govern::partner::{Partner, Transport},
+};
+use store::{Error, Store};
+
+/// The keys of full loads lie under a name that no object has any more.
+pub const FORMER_KEYS: Code = Code::new(8278);
+/// Deliveries lie in the mailbox of a partner that does not fetch any more.
+pub const FORMER_MAILBOX: Code = Code::new(8290);
+
+/// What was made good in another way stays in the store: it is not told for ever.
+const TOLD: i64 = 90 * clock::DAY_MS;
+
+const LOADS: &str = "SELECT keys, MIN(at), MAX(at) FROM full_load WHERE system = $1 GROUP BY keys ORDER BY keys";
+const LYING: &str = "SELECT h.partner, h.cursor - h.acknowledged FROM mailbox_head h CROSS JOIN mailbox m \
+     WHERE m.partner = h.partner AND m.cursor = h.cursor AND h.cursor > h.acknowledged AND m.at > $1";
+
+pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]) -> Check {
+    let served: Vec<String> = partners.iter().filter(|partner| !fetches(partner)).map(|partner| partner.slug.clone()).collect();
+    let (url, adapters) = (config.store_url(), adapters.to_vec());
+    Check::new(Sources, "what changed files have left", 20, async move {
+        ask(&url, move |store| look(store, adapters, served)).await.unwrap_or_default()
+    })
+}
+
+async fn look(store: Store, adapters: Vec<Arc<AdapterSpec>>, served: Vec<String>) -> Result<Vec<Finding>, Error> {
+    let mut findings = mailboxes(&store, &served).await?;
+    for spec in adapters {
+        let names = keys_of(&spec);
+        findings.extend(keys(&store, spec.slug.as_str(), &names).await?);
+    }
+    Ok(findings)
+}
+
+/// The names under which a system keeps its keys today.
+fn keys_of(spec: &AdapterSpec) -> Vec<String> {
+    let loads = spec.objects.iter().filter_map(|object| Loads::take(&object.name, &mut object.options.clone()).ok().flatten());
+    loads.map(|loads| loads.keys).collect()
+}
+
+/// For its deliveries, or for its queries.
+fn fetches(partner: &Partner) -> bool {
+    matches!(partner.transport, Transport::Mailbox(_)) || (partner.answers.is_some() && partner.query.is_none())
+}
+
+/// A name that has had its last load before another had its first. An object that is only taken out has no such heir.
+async fn keys(store: &Store, system: &str, names: &[String]) -> Result<Vec<Finding>, Error> {
+    let rows = store.read(LOADS, &[system.into()]).await?;
+    let has_heir = |last: i64| names.iter().any(|name| !rows.iter().any(|row| row.str(0) == name && row.int(1) <= last));
+    let former = rows.iter().filter(|row| !names.iter().any(|name| name == row.str(0)));
+    let findings = former.filter(|row| row.int(2) > clock::millis() - TOLD && has_heir(row.int(2))).map(|row| {
+        let name = row.str(0);
+        let message =
+            format!("no object of source `{system}` has the keys `{name}` any more: what vanishes of them is not deleted");
+        Finding::warn(Sources, FORMER_KEYS, message, format!("if the object was renamed, give it `keys = \"{name}\"`"))
+    });
+    Ok(findings.collect())
+}
+
+async fn mailboxes(store: &Store, served: &[String]) -> Result<Vec<Finding>, Error> {
+    let rows = store.read(LYING, &[(clock::millis() - TOLD).into()]).await?;
+    let findings = rows.iter().filter(|row| served.iter().any(|partner| partner == row.str(0))).map(|row| {
+        let (partner, count) = (row.str(0), row.int(1));
+        let message = format!("{count} deliveries lie in the mailbox of partner `{partner}`, which has another transport now");
+        let hint = format!("let it fetch them (`/v1/events`); `civilhub partner backfill {partner}` sends all but deletions");
+        Finding::warn(Partners, FORMER_MAILBOX, message, hint)
+    });
+    Ok(findings.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use store::Arg;
+
+    use super::*;
+
+    fn ago(days: i64) -> Arg {
+        (clock::millis() - days * clock::DAY_MS).into()
+    }
+
+    /// After an object was renamed, whoever was missing from its next file stayed at the receivers.
+    #[tokio::test]
+    async fn keys_are_told_when_another_name_has_taken_their_place() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let sql = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, \
+                   deleted, at, note) VALUES ('toy', $1, $2, $1, '', 'done', 0, '', 0, 0, 0, 0, 0, $3, '')";
+        for (name, days) in [("ANCIENT", 100_i64), ("A", 40), ("B", 41), ("B", 9), ("NEW", 2)] {
+            store.write(sql, &[name.into(), days.to_string().into(), ago(days)]).await.unwrap();
+        }
+        for (names, told) in [(["B", "NEW"], 1), (["B", "UNREAD"], 1), (["B", "B"], 0), (["A", "B"], 0)] {
+            let findings = keys(&store, "toy", &names.map(str::to_owned)).await.unwrap();
+            assert_eq!(findings.iter().filter(|finding| finding.message.contains("`A`")).count(), told, "{names:?}");
+            assert!(!findings.iter().any(|finding| finding.message.contains("`ANCIENT`")));
+        }
+        let back = keys(&store, "toy", &["A".to_owned(), "B".to_owned()]).await.unwrap();
+        assert!(back.is_empty(), "the cure ends the warning");
+    }
+
+    /// They count as delivered, and a partner that is called never looks there.
+    #[tokio::test]
+    async fn a_mailbox_is_told_when_its_partner_is_served_in_another_way() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        for (partner, acknowledged, days) in [("called", 1_i64, 1), ("fetches", 1, 1), ("emptied", 3, 1), ("ancient", 1, 100)] {
+            let head = "INSERT INTO mailbox_head (partner, cursor, acknowledged, skipped) VALUES ($1, 3, $2, 0)";
+            store.write(head, &[partner.into(), acknowledged.into()]).await.unwrap();
+            let last = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ($1, 3, $1, 1, '', $2)";
+            store.write(last, &[partner.into(), ago(days)]).await.unwrap();
+        }
+        let findings = mailboxes(&store, &["called", "emptied", "ancient"].map(str::to_owned)).await.unwrap();
+        assert_eq!(findings.len(), 1);
+        assert!(
+            findings[0].message.starts_with("2 deliveries lie in the mailbox of partner `called`"),
+            "{}",
+            findings[0].message
+        );
+    }
+}
