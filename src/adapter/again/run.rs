@@ -171,9 +171,9 @@ impl Reading {
         let mut batch = source.read(&self.place.position, BATCH).await.map_err(|error| failed(&error))?;
         // The adapter was changed under this reading, and the source has passed over its rows.
         if batch.begins_anew() {
-            // Its beginning is a value of the former column; from the start it would deliver what nobody has asked for.
+            // Its beginning is a value of the former column or list; from the start it would deliver what nobody has asked for.
             if !self.order.since.is_empty() {
-                let reason = "the table is polled by another column now, and is read again whole";
+                let reason = "the adapter polls in another way now: ask for this reading once more";
                 self.order.fail(store, reason, true).await.map_err(|error| failed(&error))?;
                 return Ok(Step::Ended);
             }

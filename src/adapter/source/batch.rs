@@ -49,7 +49,7 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// Whether the adapter names other columns than the position is of, so that all is to be read again.
+    /// Whether the adapter names other columns or pages than the position is of, so that all is to be read again.
     pub(crate) fn begins_anew(&self) -> bool {
         self.again.as_deref() == Some("")
     }

@@ -1,7 +1,7 @@
 //! An adapter that was changed since its position was stored.
 //!
 //! A time of change says nothing of another list or another field, and the number of a page nothing of pages of another size: rows
-//! would be passed over, and a full load would delete them. To ask for too much costs only time, since a row that comes again is counted once.
+//! would be passed over, and a full load would delete them. So the poll only seeks its new place, and a reading brings the news.
 
 use super::{Pages, Place, Sweep};
 use crate::source::{Position, window::fingerprint};
@@ -10,15 +10,11 @@ impl<P: Pages> Sweep<P> {
     /// As much of a position as still means what it meant. One that does not say what it is of is taken as it is.
     pub(super) fn place_at(&self, position: &Position) -> Place {
         let (plan, place) = (&self.plan, serde_json::from_value::<Place>(position.0.clone()).unwrap_or_default());
-        let list = fingerprint(&plan.shown, &(&plan.updated, &plan.start, &plan.asks));
-        let pages = fingerprint("", &(plan.page_size, plan.first_page, plan.cursor));
-        let place = match place.of {
-            Some((known, _)) if known != list => Place::default(),
-            Some((_, known)) if known != pages => {
-                Place { since: place.since, newest: place.newest, high: place.high, ..Place::default() }
-            }
-            _ => place,
-        };
+        let list = fingerprint(&plan.shown, &(&plan.updated, &plan.start, plan.first_page, &plan.asks));
+        let pages = fingerprint("", &(plan.page_size, plan.cursor));
+        let is_among_pages = place.page.is_some() || place.cursor.is_some();
+        let is_lost = place.of.is_some_and(|known| known.0 != list || (is_among_pages && known.1 != pages));
+        let place = if is_lost { Place { is_sought: true, ..Place::default() } } else { place };
         Place { of: Some((list, pages)), ..place }
     }
 }
@@ -55,47 +51,50 @@ mod tests {
         }
     }
 
-    /// How many rows so many reads give at most, until the poll ends.
-    async fn read(plan: Plan, position: &mut Position, reads: usize) -> u64 {
+    /// How many rows so many reads give at most, until the poll ends, and how often they ask for a reading of all.
+    async fn read(plan: Plan, position: &mut Position, reads: usize) -> (u64, u64) {
         let pages = Seconds(plan.page_size);
-        let (mut sweep, mut rows) = (Sweep::new(plan, pages), 0);
+        let (mut sweep, mut rows, mut readings) = (Sweep::new(plan, pages), 0, 0);
         for _ in 0..reads {
             let batch = sweep.read(position, 1000).await.unwrap();
+            readings += u64::from(batch.begins_anew());
             (*position, rows) = (batch.next, rows + batch.rows.len() as u64);
             if !batch.more {
                 break;
             }
         }
-        rows
+        (rows, readings)
     }
 
     /// A first load was slow, `page_size` was raised, and it went on at the same number of a page.
     #[tokio::test]
-    async fn pages_of_another_size_begin_at_the_first() {
+    async fn pages_of_another_size_are_read_again() {
         let mut position = Position::default();
-        assert_eq!(read(plan(), &mut position, 1).await, 20);
-        assert_eq!(read(Plan { page_size: 2, ..plan() }, &mut position, 9).await, ROWS);
-        assert!(read(Plan { page_size: 5, ..plan() }, &mut position, 9).await < ROWS, "the time of change holds");
+        assert_eq!(read(plan(), &mut position, 1).await, (20, 0));
+        assert_eq!(read(Plan { page_size: 2, ..plan() }, &mut position, 1).await, (0, 0));
+        assert_eq!(read(Plan { page_size: 2, ..plan() }, &mut position, 9).await, (0, 1), "also after a restart");
+        assert_eq!(read(Plan { page_size: 5, ..plan() }, &mut position, 9).await, (0, 0), "between sweeps no page is kept");
     }
 
-    /// Its older rows never came.
+    /// Its older rows never came. From the poll, those that had come would be counted twice.
     #[tokio::test]
-    async fn another_list_is_read_from_its_start() {
-        for (changed, rows) in [
+    async fn another_list_is_read_again() {
+        for (changed, readings) in [
             (Plan { overlap: 1, ..plan() }, 0),
-            (Plan { shown: "all".to_owned(), ..plan() }, ROWS),
-            (Plan { updated: "changed".to_owned(), ..plan() }, ROWS),
-            (Plan { asks: json!(["changedAfter"]), ..plan() }, ROWS),
+            (Plan { shown: "all".to_owned(), ..plan() }, 1),
+            (Plan { updated: "changed".to_owned(), ..plan() }, 1),
+            (Plan { asks: json!(["changedAfter"]), ..plan() }, 1),
         ] {
             let mut position = Position::default();
-            assert_eq!(read(plan(), &mut position, 9).await, ROWS);
-            assert_eq!(read(changed, &mut position, 9).await, rows);
+            assert_eq!(read(plan(), &mut position, 9).await, (ROWS, 0));
+            assert_eq!(read(changed, &mut position, 9).await, (0, readings));
+            assert!(position.0["since"].is_string() && position.0.get("is_sought").is_none());
         }
     }
 
     #[tokio::test]
     async fn a_position_of_the_released_version_holds() {
         let mut position = Position(json!({ "since": "2017-07-03 09:00:47" }));
-        assert_eq!(read(plan(), &mut position, 9).await, 3);
+        assert_eq!(read(plan(), &mut position, 9).await, (3, 0));
     }
 }

@@ -64,6 +64,12 @@ impl<P: Pages> Sweep<P> {
             self.turn(&mut place, &mut window, run.next.clone());
             place.edge = if place.page.is_some() { std::mem::take(&mut run.edge) } else { Vec::new() };
         }
+        if place.is_sought {
+            // Most of these rows have come before, and would be counted twice: a reading that knows what is news brings them.
+            place.is_sought = batch.more;
+            let again = (!batch.more).then(String::new);
+            batch = Batch { more: batch.more, load: batch.load.take(), again, ..Batch::default() };
+        }
         window.shrink();
         place.window = window.to_json();
         batch.next = Position(serde_json::to_value(&place).unwrap_or_default());

@@ -80,6 +80,9 @@ struct Place {
     /// Fingerprints of the list that this is a place in, and of how its pages are cut.
     #[serde(skip_serializing_if = "Option::is_none")]
     of: Option<(u64, u64)>,
+    /// The place was of another list or other pages: this sweep passes over its rows.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_sought: bool,
     /// What was emitted lately.
     window: Value,
 }
