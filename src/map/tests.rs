@@ -113,6 +113,10 @@ fn functions_do_what_they_say() {
         (r"yuan!(.x)", json!(480.5), json!("480.50")),
         (r"nfkc(.x)", json!("阿不都．热合曼"), json!("阿不都·热合曼")),
         (r"nfkc(.x)", json!(null), json!("")),
+        (r"to_int!(figure(.x))", json!("１，２００"), json!(1200)),
+        (r"to_int!(figure(.x))", json!(12.0), json!(12)),
+        (r"to_int(figure(.x)) ?? -1", json!(12.7), json!(-1)),
+        (r"to_int(figure(.x)) ?? -1", json!(null), json!(-1)),
         (r"mojibake_repair!(.x)", json!("¼ªÁÖÊ¡"), json!("吉林省")),
         (r"mask(.x)", json!("220105198003150042"), json!("220105********0042")),
         (r"clear_numbers(.x)", json!("王芳(13904310007)"), json!("王芳(***)")),
@@ -134,7 +138,7 @@ fn functions_do_what_they_say() {
     for (expression, value, expected) in cases {
         assert_eq!(eval(expression, json!({"x": value})).unwrap(), expected, "{expression}");
     }
-    assert_eq!(functions::catalogue().len(), 28);
+    assert_eq!(functions::catalogue().len(), 29);
 }
 
 #[test]
@@ -183,7 +187,7 @@ fn every_hub_function_keeps_values_out_of_its_errors() {
             "township" => "township!(\"220171\", .x)".to_owned(),
             _ => format!("{name}!(.x)"),
         };
-        if matches!(name, "nfkc" | "mask" | "hmac" | "blank" | "unnamed" | "clear_numbers") {
+        if matches!(name, "nfkc" | "figure" | "mask" | "hmac" | "blank" | "unnamed" | "clear_numbers") {
             continue;
         }
         for value in [json!(secret), json!([secret]), json!({"a": secret}), json!(null), json!(true)] {

@@ -35,7 +35,7 @@ pub(super) fn expression(field: &Field, column: &Column) -> Option<String> {
         (Kind::Date, _) if column.epoch().is_some() => format!("cn_date!({})", moment(column)),
         (Kind::Date, _) => format!("cn_date!({at})"),
         (Kind::DateTime, _) => moment(column),
-        (Kind::Integer, _) => format!("to_int!({at})"),
+        (Kind::Integer, _) => format!("to_int!(figure({at}))"),
         (Kind::String, Sort::Identity) => format!("resident_id!({at})"),
         (Kind::String, Sort::Division) if column.hints(HUKOU) => format!("division!({at}, foreign: true)"),
         (Kind::String, Sort::Division) => format!("division!({at})"),

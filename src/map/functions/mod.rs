@@ -9,6 +9,7 @@ use std::sync::LazyLock;
 use vrl::compiler::prelude::Function;
 
 mod calls;
+mod figure;
 mod lookups;
 mod numbers;
 
@@ -143,6 +144,7 @@ const PLAIN: &[(&str, &str, Plain)] = &[
         "Text in one form: NFKC, no spaces, middle dots as U+00B7, no private characters that have a standard one.",
         Plain::Text(|x| text::nfkc(x).into_owned()),
     ),
+    ("figure", "A number in its plain form, for `to_int` and `to_float`; two figures stay apart.", Plain::Text(figure::figure)),
     ("mask", "What may be shown of a number or name.", Plain::Text(text::mask)),
     ("hmac", "Keyed hash, 64 hex digits; empty for empty text.", Plain::Hmac),
     ("blank", "Whether it is null, empty, or nothing but spaces.", Plain::Is(text::is_blank)),

@@ -1,0 +1,79 @@
+//! Counts, areas and other figures as people type them, made ready for `to_int` and `to_float`.
+
+use base::domain::text::{half_width, nfkc};
+
+/// A number in its plain form: `１，２００．００` is `1200`. Any other text only loses its blanks and its full width, for the
+/// program to take apart or refuse.
+pub(super) fn figure(text: &str) -> String {
+    let text = folded(text);
+    let (whole, decimals) = text.split_once('.').unwrap_or((text.as_str(), ""));
+    if !is_whole(whole.strip_prefix('-').unwrap_or(whole)) || !are_digits(decimals) {
+        return text;
+    }
+    let whole = whole.replace(',', "");
+    if decimals.bytes().all(|digit| digit == b'0') { whole } else { format!("{whole}.{decimals}") }
+}
+
+/// As `nfkc`, but a point stays a point, and digits that stood apart stay apart: `1 2` may be two figures, and the `²` of `12²`
+/// or the `①` of a footnote is no third digit.
+fn folded(text: &str) -> String {
+    let joins = |c: char| c.is_ascii_digit() || c == ',';
+    let (mut out, mut apart, mut bytes) = (String::new(), false, [0; 4]);
+    for c in text.chars().map(half_width) {
+        let plain = nfkc(c.encode_utf8(&mut bytes));
+        if plain.is_empty() {
+            apart |= c.is_whitespace();
+            continue;
+        }
+        if (apart || !c.is_ascii()) && out.ends_with(joins) && plain.starts_with(joins) {
+            out.push(' ');
+        }
+        out.push_str(&plain);
+        apart = !c.is_ascii();
+    }
+    out
+}
+
+/// Digits, with commas between thousands or none: `1,2` may be two figures, `0,500` a half.
+fn is_whole(text: &str) -> bool {
+    let Some((first, rest)) = text.split_once(',') else { return !text.is_empty() && are_digits(text) };
+    let leads = (1..=3).contains(&first.len()) && !first.starts_with('0') && are_digits(first);
+    leads && rest.split(',').all(|group| group.len() == 3 && are_digits(group))
+}
+
+fn are_digits(text: &str) -> bool {
+    text.bytes().all(|c| c.is_ascii_digit())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_number_takes_its_plain_form() {
+        for (from, to) in [
+            (" 12\u{200b}\n", "12"),
+            ("１２．５", "12.5"),
+            ("1，200.50", "1200.50"),
+            ("-1,200,300", "-1200300"),
+            ("12.", "12"),
+            ("120.00", "120"),
+            ("007", "007"),
+            ("③", "3"),
+            ("１．５ 万", "1.5万"),
+            ("120 m²", "120m2"),
+        ] {
+            assert_eq!(figure(from), to);
+        }
+    }
+
+    #[test]
+    fn two_figures_never_become_one() {
+        for text in ["1 2", "1\n2", "１\u{3000}２", "1\u{a0}\u{200b}2", "1²", "①2"] {
+            assert_eq!(figure(text), "1 2", "{text}");
+        }
+        for text in ["", ".", "1,2", "1, 200", "0,500", "1200,300", "1,200,", "1.0.0", "1.0 0", "3-5", "1/2", "(12)", "0x10"] {
+            assert_eq!(figure(text), text);
+        }
+    }
+}
