@@ -5,6 +5,7 @@
 //! else from expectation maximisation over the pairs of each blocking key, for the fields that the key is not made of.
 
 mod em;
+mod few;
 mod look_alikes;
 mod pairs;
 
@@ -65,13 +66,19 @@ pub fn fit(rules: &Rules, records: &[Record]) -> Result<Model, Fault> {
     if is_known && records.len() < ENOUGH_RECORDS {
         return Ok(known);
     }
+    let cases = few::cases(records);
+    let supposed = || {
+        let mut chances = Chances::start(rules, &known);
+        chances.learn_u(rules, &Sample::of(rules, records).random, 0.0);
+        few::temper(&mut chances, rules, &known, cases);
+        model(rules, &chances, records, "supposed", None)
+    };
+    if cases < few::A_HANDFUL {
+        return Ok(supposed());
+    }
     match train(rules, records, None) {
         Err(fault) if fault.code == TOO_LITTLE && is_known => Ok(known),
-        Err(fault) if fault.code == TOO_LITTLE => {
-            let mut chances = Chances::start(rules, &known);
-            chances.learn_u(rules, &Sample::of(rules, records).random, 0.0);
-            Ok(model(rules, &chances, records, "supposed", None))
-        }
+        Err(fault) if fault.code == TOO_LITTLE => Ok(supposed()),
         fitted => fitted,
     }
 }

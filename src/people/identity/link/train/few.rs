@@ -1,0 +1,114 @@
+//! A handful of records tell nothing of how often strangers agree: if two of three have one name, a third of all pairs have, and the name
+//! would weigh nothing. So u is supposed, and the file has the more of a say the more pairs it has.
+
+use rustc_hash::FxHashSet;
+
+use super::{
+    super::{
+        Record,
+        compare::levels,
+        model::Model,
+        rules::{Field, Rules, Speaks},
+        value::{Kind, Value},
+    },
+    em::Chances,
+};
+
+/// So many different records can be fitted to, and tell what a home weighs.
+pub(super) const A_HANDFUL: usize = 15;
+/// So many tell what a name or a birthday weighs: among fewer a single pair is more than strangers have in common.
+const ENOUGH: usize = 200;
+/// A file of so many speaks for itself, whatever they say.
+const LARGE: usize = 1_000;
+
+/// Strangers with one birthday or number, and with one name. Both are taken high, so that agreement weighs less than in a large file.
+const SAME_CODE: f64 = 1e-4;
+const SAME_TEXT: f64 = 4e-3;
+/// Each worse level is met so much more often.
+const WORSE: f64 = 3.0;
+/// u over m of what is not the person's own: half a bit for it, three against. Who tries a few records often takes them from one
+/// family, and a home must not make its members one.
+const SAME_HOME: f64 = 0.7;
+const OTHER_HOME: f64 = 8.0;
+
+/// How many records a file is worth: in a small one what is said again is no further case.
+pub(super) fn cases(records: &[Record]) -> usize {
+    if records.len() >= LARGE {
+        return records.len();
+    }
+    let terms = |record: &Record| record.values.iter().map(|value| value.as_ref().map(Value::term)).collect::<Vec<_>>();
+    records.iter().map(terms).collect::<FxHashSet<_>>().len()
+}
+
+/// Leaves the u that was learned from so many `cases` its share. The rest is what is `known` of a field of that name and kind, or else
+/// supposed.
+pub(super) fn temper(chances: &mut Chances, rules: &Rules, known: &Model, cases: usize) {
+    #[allow(clippy::cast_precision_loss, reason = "a count of pairs, for a share")]
+    let pairs = |count: usize| (count * count.saturating_sub(1)) as f64;
+    for (place, field) in rules.fields.iter().enumerate() {
+        let enough = if is_own(field) { ENOUGH } else { A_HANDFUL };
+        let share = pairs(cases.min(enough)) / pairs(enough);
+        let (names, elsewhere) = (levels(field.kind), known.fields.get(&field.name));
+        let usual: Option<Vec<f64>> = names.iter().map(|level| Some(elsewhere?.get(*level)?.u)).collect();
+        let usual = usual.unwrap_or_else(|| supposed(field, &chances.m[place][..names.len()]));
+        for (learned, usual) in chances.u[place].iter_mut().zip(usual) {
+            *learned = share * *learned + (1.0 - share) * usual;
+        }
+    }
+}
+
+/// Whether few others have the value of a person.
+fn is_own(field: &Field) -> bool {
+    field.speaks_of == Speaks::Person && field.kind != Kind::Category
+}
+
+/// u for each level, of which `m` is given.
+fn supposed(field: &Field, m: &[f64]) -> Vec<f64> {
+    let equal = if matches!(field.kind, Kind::Date | Kind::Code | Kind::Number) { SAME_CODE } else { SAME_TEXT };
+    let u = |(level, chance): (usize, &f64)| match (is_own(field), level + 1 == m.len()) {
+        (true, true) => 1.0,
+        (true, false) => (0..level).fold(equal, |better, _| better * WORSE),
+        (false, true) => chance * OTHER_HOME,
+        (false, false) => chance * SAME_HOME,
+    };
+    m.iter().enumerate().map(|level| u(level).min(1.0)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::fit, *};
+    use crate::identity::link::{Raw, batch};
+
+    const FIELDS: [&str; 7] = ["given_name", "surname", "date_of_birth", "street_number", "address_1", "suburb", "postcode"];
+    const ANNA: &str = "anna,miller,19800312";
+    const PETER: &str = "peter,okafor,19551130";
+
+    /// Persons and questions.
+    fn linked(lines: &[&str]) -> (usize, usize) {
+        let rules = Rules::in_letters().unwrap();
+        let raw = |(id, line): (usize, &&str)| {
+            let text =
+                |field: &Field| line.split(',').nth(FIELDS.iter().position(|name| field.name == *name)?).map(str::to_owned);
+            Raw { id: id.to_string(), texts: rules.fields.iter().map(text).collect(), ..Raw::default() }
+        };
+        let raws: Vec<Raw> = lines.iter().enumerate().map(raw).collect();
+        let model = fit(&rules, &batch::stated(&rules, &raws)).unwrap();
+        let clusters = batch::cluster(&rules, &model, &raws).unwrap();
+        (clusters.members().len(), clusters.engine.questions.len())
+    }
+
+    #[test]
+    fn in_a_handful_of_records_the_same_are_one_person() {
+        assert_eq!(linked(&[ANNA, ANNA, PETER]), (2, 0));
+        assert_eq!(linked(&[ANNA; 10]), (1, 0), "pairs enough to be fitted to, and all alike");
+        assert_eq!(linked(&["anna,miller", "anna,miller"]), (2, 1), "a name alone is a question");
+    }
+
+    #[test]
+    fn in_a_handful_of_records_a_family_is_not_one_person() {
+        let at_home = |who: &str| format!("{who},12,wattle street,dapto,2530");
+        for relative in ["peter,miller,19800312", "anna,miller,20051130", "peter,miller,19551130"] {
+            assert_eq!(linked(&[&at_home(ANNA), &at_home(relative)]).0, 2, "{relative}");
+        }
+    }
+}
