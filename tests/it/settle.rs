@@ -13,7 +13,7 @@ use affairs::settle::{
         dispute::Right,
         recon::SiteLine,
     },
-    policy::Policy,
+    policy::{BUILT_IN, Policy},
 };
 use base::config::keys::Keys;
 use people::identity::{IdentityKeys, PersonIndex, PersonQuery, StoreIndex};
@@ -70,6 +70,11 @@ async fn what_was_settled_is_answered_again(db: Db) {
     assert_eq!(code(desk.settle(&gone).await), affairs::settle::NOT_REGISTERED);
     let left = desk.quote(&request("v2", json!({ "total": "9000", "in_scope": "9000" }))).await.unwrap();
     assert_eq!((left.aid_pay.as_str(), left.capped), ("1400.00", true), "600 of 2,000 were used, once");
+    // Once its rule had got a later first day, the repeat of a paid bill was refused, and the patient was asked for the whole.
+    let later = Policy::parse(&BUILT_IN.replace("2017-01-01", "2017-08-01")).unwrap();
+    let desk = Desk::new(store.clone(), Keys::dry_run(), Arc::new(later));
+    assert_eq!(desk.settle(&bill).await.unwrap(), again);
+    assert_eq!(code(desk.settle(&request("v4", json!({}))).await), affairs::settle::NO_RULE);
 }
 
 async fn a_stay_is_settled_as_it_was_presettled(db: Db) {

@@ -23,7 +23,6 @@ impl Desk {
     /// # Errors
     /// Refused by the policy, by the pre-settlement, by the key; or the outcome is unknown, and is to be asked by the key.
     pub async fn settle(&self, request: &Request) -> Result<Settlement, Error> {
-        let rule = self.one_stop(request)?;
         let content = request.content(&self.hash);
         let years = self.years(request).await?;
         let mut tx = self.store.begin().await?;
@@ -37,6 +36,8 @@ impl Desk {
             self.not_taken_back(&request.idem_key()).await?;
             return repeated(first, &content).map_err(Error::Refused);
         }
+        // Only now: what was paid is answered again, whatever the policy has come to say of it.
+        let rule = self.one_stop(request)?;
         if before.iter().any(|row| row.text(0) == "v") {
             let fault = Fault::new(ALREADY_SETTLED, "the visit has a settlement that holds").at_pointer("/visit_no");
             return Err(fault.hint("ask for it by its key; reverse it before the visit is settled again").into());
@@ -178,7 +179,9 @@ fn as_presettled(request: &Request, before: &[Row], content: &str, computed: &Co
         |message: &'static str| Fault::new(NOT_AS_PRESETTLED, message).at_pointer("/input").hint("pre-settle again, then settle");
     match before.iter().find(|row| row.text(0) == "p") {
         Some(row) if row.text(1) != content => Err(differs("the amounts differ from the last pre-settlement")),
-        Some(row) if row.int(7) != fen(computed.aid_pay) => Err(differs("the cap was used elsewhere since the pre-settlement")),
+        Some(row) if row.int(7) != fen(computed.aid_pay) => {
+            Err(differs("the cap was used elsewhere since the pre-settlement, or the policy has changed"))
+        }
         Some(_) => Ok(()),
         None if request.service.starts_with("inpatient") => Err(differs("the stay was not pre-settled")),
         None => Ok(()),
