@@ -35,7 +35,18 @@ fn judge(policy: &Policy, today: Date) -> Vec<Finding> {
         }
     }
     let hint = "write the rules of the province's documents into `medical-aid.json` under `paths.policies`, with a `version` of your own, and restart the hub";
-    messages.into_iter().map(|message| Finding::warn(Configuration, POLICY_DUE, message, hint)).collect()
+    let due = messages.into_iter().map(|message| Finding::warn(Configuration, POLICY_DUE, message, hint));
+    due.chain(other_order(policy)).collect()
+}
+
+/// Who tries another order of the categories on cases sees it work, and hospitals pay by the delivered one all the same.
+fn other_order(policy: &Policy) -> Option<Finding> {
+    let delivered = Policy::built_in().ok()?.priority;
+    if delivered.iter().filter(|category| policy.priority.contains(category)).eq(&policy.priority) {
+        return None;
+    }
+    let message = format!("`category_priority` holds for `settle quote` alone: patients go by {}", delivered.join(", "));
+    Some(Finding::warn(Configuration, POLICY_DUE, message, "write that order, so that a quote says what is paid"))
 }
 
 #[cfg(test)]
@@ -55,6 +66,9 @@ mod tests {
         assert!(told(&file, date!(2027 - 01 - 01))[0].contains("assumed"));
         file["version"] = json!("OURS");
         assert!(told(&file, date!(2027 - 01 - 01)).is_empty());
+        file["category_priority"] = json!(["YF", "DB"]);
+        assert!(told(&file, date!(2027 - 01 - 01))[0].contains("`category_priority`"));
+        file["category_priority"] = json!(["DB", "YF"]);
 
         let (mut first, mut next) = (file["rules"][0].clone(), file["rules"][0].clone());
         (first["valid_to"], next["valid_from"]) = (json!("2027-12-31"), json!("2028-01-01"));
