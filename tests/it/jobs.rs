@@ -76,7 +76,7 @@ impl Machine {
             lines = lines
                 .replace(&format!(" {folder}"), &format!(" {own}{folder}"))
                 .replace(&format!("\"{folder}"), &format!("\"{own}{folder}"));
-            lines = lines.replace(&format!(".backup {folder}"), &format!(".backup {own}{folder}"));
+            lines = lines.replace(&format!("INTO '{folder}"), &format!("INTO '{own}{folder}"));
         }
         for (said, meant) in instead {
             assert!(lines.contains(said), "the page says `{said}` no more:\n{lines}");
@@ -246,6 +246,10 @@ async fn a_copy_of_the_store_is_restored_and_what_came_since_is_read_again() {
         })
         .await;
     let whole = machine.books();
+    // The night after the store was lost, an empty one took the place of the only copy.
+    machine.follow("cp /var/backups/hub.db kept.db", &[]);
+    machine
+        .follow(&format!("{}\ncmp kept.db /var/backups/hub.db", job("backup.md", "backup")), &[("data/hub.db", "data/lost.db")]);
     let told = machine.follow(&job("backup.md", "restore"), &[]);
     assert!(told.contains(" 0 faults"), "{told}");
     machine.arrives(whole).await;
