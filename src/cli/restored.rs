@@ -3,10 +3,17 @@
 use std::process::ExitCode;
 
 use super::{Global, output};
+use base::error::Fault;
 use people::identity::keys::WRONG_KEY;
 
 pub(super) async fn run(global: &Global) -> anyhow::Result<ExitCode> {
     let (config, store) = global.store().await?;
+    // Its tables would be made now, and stand in the way of the copy.
+    let steps = store.read_if_there("_sqlx_migrations", "SELECT version FROM _sqlx_migrations LIMIT 1", &[]).await;
+    if steps.map_err(|error| error.fault())?.is_empty() {
+        let fault = Fault::new(output::NO_STORE, "the store is empty: no copy has been put there");
+        return Err(fault.hint("put the copy in its place first; is `store.url` that of the service?").into());
+    }
     store.migrate().await.map_err(|error| error.fault())?;
     let moved = store::restored::note(&store).await.map_err(|error| error.fault())?;
     output::say!(

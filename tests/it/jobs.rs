@@ -337,6 +337,8 @@ async fn keys_are_changed_beside_a_hub_that_goes_on() {
     assert!(refused.contains("CH-5002"), "{refused}");
     let refused = machine.follow("CIVILHUB__KEYS__FILE=old.toml civilhub restored 2>&1 || true", &[]);
     assert!(refused.contains("CH-5002") && refused.contains("keys.until-"), "{refused}");
+    let refused = machine.follow("mkdir -m 700 bare\ntouch bare/hub.db\ncivilhub --data bare restored 2>&1 || true", &[]);
+    assert!(refused.contains("CH-1003") && refused.contains("is empty"), "{refused}");
     let refused = machine.follow("CIVILHUB__KEYS__FILE=/dev/null civilhub restored 2>&1 || true", &[]);
     assert!(refused.contains("not as expected") && !refused.contains("keys.until-"), "{refused}");
     let refused =
