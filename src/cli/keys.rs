@@ -12,7 +12,7 @@ use base::{
     config::keys::{BAD_KEYS, Keys},
     error::{Code, Fault},
 };
-use people::identity::keys::PURPOSES;
+use people::identity::{IdentityKeys, keys::PURPOSES};
 use store::{Store, control::Actor, process, reseal};
 
 /// The change of the keys cannot go on yet.
@@ -81,8 +81,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             eprintln!("{table}: {texts} texts sealed anew");
         }
     };
-    let sealed = reseal::reseal(&store, &keys, &PURPOSES, &tell).await.map_err(|error| error.fault())?;
+    IdentityKeys::of(&keys).begin_change(&store).await.map_err(|error| error.fault())?;
+    // Signatures first: once all is sealed anew, the new keys fit without the old.
     let signed = reseal::sign_anew(&store, &keys).await.map_err(|error| error.fault())?;
+    let sealed = reseal::reseal(&store, &keys, &PURPOSES, &tell).await.map_err(|error| error.fault())?;
     let both = out.with_extension(format!("until-{}.toml", base::clock::millis()));
     keys.replace(&both)?;
     forget(&store, &keys, &out).await?;

@@ -93,8 +93,8 @@ impl StoreIndex {
             let fault = Fault::new(WRONG_KEY, "the hub's keys are not those that the person index was made with");
             return Err(Error::Unfit(Box::new(fault.hint("use the key file with which the store was made"))));
         }
-        let sealed = self.settled("aes", self.lore.keys.seal(CHECK, KEY_CHECK)?).await?;
-        self.lore.keys.open(CHECK, &sealed).map(|_| ())
+        self.settled("aes", self.lore.keys.seal(CHECK, KEY_CHECK)?).await?;
+        self.lore.keys.fit(&self.store).await
     }
 
     /// The check value under `name`; `value` if there was none yet.

@@ -81,9 +81,21 @@ impl IdentityKeys {
     /// # Errors
     /// They do not, or the store failed.
     pub async fn fit(&self, store: &store::Store) -> Result<(), store::Error> {
-        let sql = "SELECT sealed FROM identity_key_check WHERE name = 'aes'";
+        let sql = "SELECT sealed FROM identity_key_check WHERE name IN ('aes', 'aes-next')";
         let rows = store.read_if_there("identity_key_check", sql, &[]).await?;
         rows.iter().try_for_each(|row| self.open(super::index::CHECK, row.str(0)).map(drop))
+    }
+
+    /// Before everything is sealed anew. The first check value is sealed anew last, so until then the store, and any copy of it,
+    /// fits only a file with both keys.
+    ///
+    /// # Errors
+    /// They do not fit, or the store failed.
+    pub async fn begin_change(&self, store: &store::Store) -> Result<(), store::Error> {
+        self.fit(store).await?;
+        let sql = "INSERT INTO identity_key_check (name, sealed) VALUES ('aes-next', $1) \
+                   ON CONFLICT (name) DO UPDATE SET sealed = excluded.sealed";
+        store.write(sql, &[self.seal(super::index::CHECK, "next")?.into()]).await.map(drop)
     }
 
     /// Opens what [`Self::seal`] made.
@@ -115,6 +127,28 @@ mod tests {
         assert!(keys.open("profile", &sealed).is_err());
         assert!(IdentityKeys::new([1; 32], [3; 32]).open("number", &sealed).is_err());
         assert!(keys.open("number", "AAAA").is_err());
+    }
+
+    /// A copy from the middle of a change passed with today's key file, which opens half of it.
+    #[tokio::test]
+    async fn a_store_that_is_half_sealed_anew_fits_only_both_keys() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, mut old) = (store::Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let check = IdentityKeys::of(&old).seal(super::super::index::CHECK, "first").unwrap();
+        store.write("INSERT INTO identity_key_check (name, sealed) VALUES ('aes', $1)", &[check.into()]).await.unwrap();
+        let fits = async |keys: &Keys| IdentityKeys::of(keys).fit(&store).await.is_ok();
+        for _ in 0..2 {
+            let both = old.next().unwrap();
+            let new = Keys { before: None, ..both.clone() };
+            IdentityKeys::of(&both).begin_change(&store).await.unwrap();
+            assert_eq!([fits(&old).await, fits(&both).await, fits(&new).await], [false, true, false]);
+            let last = std::sync::Mutex::new(String::new());
+            let tell = |table: &str, _: u64| table.clone_into(&mut last.lock().unwrap());
+            Box::pin(store::reseal::reseal(&store, &both, &PURPOSES, &tell)).await.unwrap();
+            assert_eq!(*last.lock().unwrap(), "identity_key_check");
+            assert_eq!([fits(&old).await, fits(&both).await, fits(&new).await], [false, true, true]);
+            old = new;
+        }
     }
 
     #[test]

@@ -20,6 +20,8 @@ const PLAIN: &[&str] = &[
 /// Tables into which the hub copies sealed texts of others as they are. They come last: a copy that is made before its origin is
 /// sealed anew is there by then.
 const COPIES: &[&str] = &["verification_earlier"];
+/// It says which keys fit the store, so it is the very last: new keys alone must not fit while a text needs the old ones.
+const CHECKS: &str = "identity_key_check";
 
 const SQLITE: &str = "SELECT m.name, c.name, CAST(c.pk AS BIGINT), CAST(c.type <> 'TEXT' AS BIGINT) FROM sqlite_master m, pragma_table_info(m.name) c \
      WHERE m.type = 'table' AND m.name NOT GLOB 'sqlite_*' AND m.name NOT GLOB '_sqlx_*' ORDER BY m.name, c.cid";
@@ -89,6 +91,6 @@ pub(super) async fn tables(store: &Store) -> Result<Vec<Table>, Error> {
     });
     let mut tables: Vec<Table> =
         tables.filter(|table| !table.texts.is_empty() && !PLAIN.contains(&table.name.as_str())).collect();
-    tables.sort_by_key(|table| COPIES.contains(&table.name.as_str()));
+    tables.sort_by_key(|table| (table.name == CHECKS, COPIES.contains(&table.name.as_str())));
     Ok(tables)
 }
