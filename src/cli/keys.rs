@@ -10,13 +10,15 @@ use serde_json::json;
 use super::{Global, control::user, output};
 use base::{
     config::keys::{BAD_KEYS, Keys},
-    error::{Code, Fault},
+    error::Fault,
 };
 use people::identity::{IdentityKeys, keys::PURPOSES};
-use store::{Store, control::Actor, process, reseal};
-
-/// The change of the keys cannot go on yet.
-pub const NOT_ROTATED: Code = Code::new(1044);
+use store::{
+    Store,
+    control::Actor,
+    process,
+    reseal::{self, NOT_ROTATED},
+};
 
 /// A process that is silent for less may be held up, and go on.
 const GONE_MS: i64 = 300_000;

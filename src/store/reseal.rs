@@ -13,7 +13,10 @@ use crate::{
     Arg, Error, Row, Store,
     ledger::{chain::head_text, root},
 };
-use base::config::keys::Keys;
+use base::{config::keys::Keys, error::Code};
+
+/// The change of the keys is not finished, or cannot go on yet.
+pub const NOT_ROTATED: Code = Code::new(1044);
 
 /// Rows that are looked at in one go: some hold a hundred records each.
 const PAGE: i64 = 200;

@@ -8,6 +8,7 @@ use base::{
     error::Code,
 };
 use people::identity::IdentityKeys;
+use store::reseal::NOT_ROTATED;
 
 /// The key file is not there.
 pub const NO_KEYS: Code = Code::new(8241);
@@ -50,6 +51,12 @@ fn look(path: &Path, given: bool, shared: bool, pre: bool) -> Finding {
         );
     }
     match keys::Keys::load(path) {
+        Ok(keys) if keys.before.is_some() => Finding::warn(
+            Keys,
+            NOT_ROTATED,
+            format!("the change of the keys in `{shown}` is not finished: those before still open the store and sign its ledger"),
+            "start all processes again, then `civilhub keys rotate --finish`",
+        ),
         Ok(_) => Finding::ok(Keys, format!("`{shown}` holds keys of a hub")),
         Err(fault) => Finding::fault(Keys, &fault),
     }
@@ -66,4 +73,19 @@ fn missing(path: &Path, given: bool, shared: bool, pre: bool) -> Finding {
         return Finding::warn(Keys, NO_KEYS, message, hint);
     }
     Finding::ok(Keys, format!("{message}; the first start makes it"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_that_is_not_finished_is_told() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("keys.toml");
+        let old = keys::Keys::load_or_create(&path).unwrap();
+        assert_ne!(look(&path, false, false, false).code, NOT_ROTATED);
+        old.next().unwrap().replace(&path).unwrap();
+        assert_eq!(look(&path, false, false, false).code, NOT_ROTATED);
+    }
 }
