@@ -29,6 +29,7 @@ const NO_DATABASE: &str = "the server has no database of that name";
 /// A pool asks again while the server is away or full, and tells in the end only that its time is up.
 const NO_CONNECTION: &str = "no connection was to be had in time";
 const LACKING: &str = "a table, a column or a right is missing";
+const DAMAGED: &str = "the file of the store is damaged";
 
 /// Why the store failed.
 #[derive(Debug, thiserror::Error)]
@@ -67,6 +68,9 @@ impl Error {
                 Fault::new(NO_ROOM, self.to_string()).hint("make room on the disk of the store; the hub goes on by itself")
             }
             Self::Unfit(fault) => Fault::clone(fault),
+            Self::Failed(why) if why.starts_with(DAMAGED) => {
+                Fault::new(FAILED, self.to_string()).hint("restore a whole copy of it")
+            }
             _ => Fault::new(FAILED, self.to_string()).hint("run `civilhub migrate`; check disk space"),
         }
     }
@@ -122,6 +126,7 @@ impl From<sqlx::Error> for Error {
                     code if is_taken(code) || database.is_unique_violation() => Self::Taken(text),
                     code if is_no_room(code) => Self::NoRoom(text),
                     code if is_lacking(code, database.message()) => Self::Failed(format!("{LACKING} ({text})")),
+                    code if is_damaged(code) => Self::Failed(format!("{DAMAGED} ({text})")),
                     _ => Self::Failed(text),
                 }
             }
@@ -138,6 +143,7 @@ impl From<MigrateError> for Error {
             return Self::Migration(text);
         };
         match Self::from(cause) {
+            Self::Failed(why) if why.starts_with(DAMAGED) => Self::Failed(why),
             Self::Failed(_) | Self::Taken(_) => Self::Migration(text),
             own => own,
         }
@@ -165,6 +171,11 @@ fn is_no_room(code: &str) -> bool {
         5 => code == "53100" || code.starts_with("58"),
         _ => code.parse::<u32>().is_ok_and(|code| matches!(code & 0xff, 8 | 10 | 13)),
     }
+}
+
+/// SQLite's 11 and 26: a page, or the whole file, is not as it was written. The codes of PostgreSQL have five places.
+fn is_damaged(code: &str) -> bool {
+    code.len() < 5 && code.parse::<u32>().is_ok_and(|code| matches!(code & 0xff, 11 | 26))
 }
 
 /// What keeps the hub from a PostgreSQL that runs, until somebody changes one setting.
@@ -236,6 +247,25 @@ mod tests {
     fn a_server_at_its_time_limit_is_not_said_to_be_down() {
         assert_eq!(["57014", "55P03", "57P01", "23505"].map(is_time_limit), [true, true, false, false]);
         assert!(Error::Unreachable(format!("{TIME_IS_UP} (code 57014)")).fault().to_string().contains("`statement_timeout`"));
+    }
+
+    /// The file opens, since its first pages are whole. The cure was `civilhub migrate`.
+    #[tokio::test]
+    async fn a_damaged_page_is_cured_by_a_copy() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("hub.db");
+        let url = base::config::sqlite::url(&file);
+        let store = crate::Store::open(&url).await.unwrap();
+        store.write("CREATE TABLE one (n BIGINT)", &[]).await.unwrap();
+        store.read("PRAGMA wal_checkpoint(TRUNCATE)", &[]).await.unwrap();
+        store.close().await;
+        let mut bytes = std::fs::read(&file).unwrap();
+        bytes[4096..8192].fill(0xff);
+        std::fs::write(&file, bytes).unwrap();
+        let store = crate::Store::open(&url).await.unwrap();
+        let told = store.read("SELECT n FROM one", &[]).await.err().unwrap().fault().to_string();
+        assert!(told.contains("restore a whole copy") && !told.contains("migrate"), "{told}");
+        assert_eq!(["779", "26", "13", "22027"].map(is_damaged), [true, true, false, false]);
     }
 
     #[test]
