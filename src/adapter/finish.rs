@@ -156,7 +156,7 @@ async fn settle(
 
 fn alert(object: &str, load: &Ended, (known, vanished): (i64, i64), is_refused: bool) -> BadRow {
     let why = match load.unread {
-        0 if is_refused => ", and no row could be mapped".to_owned(),
+        0 if is_refused => ", and no row could be mapped, or all are dated more than a year ahead".to_owned(),
         0 => String::new(),
         unread => format!(", and {unread} rows could not be read or have no key"),
     };

@@ -6,11 +6,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use crate::decode::jsonfile::{field, text_of};
-use base::{domain::keyed_hash::KeyedHash, envelope::Op};
+use base::{clock, domain::keyed_hash::KeyedHash, envelope::Op};
 use map::{Mapped, Row, data::Data};
 
 /// What a transmission leaves in the place of a character that it has lost.
 const LOST: [char; 2] = ['?', char::REPLACEMENT_CHARACTER];
+
+/// A list may be written for the month or year to come. A time beyond that is a slip, or stands for "no end".
+const AHEAD_MS: i64 = 366 * clock::DAY_MS;
 
 /// What a deletion must say; sealed in the store.
 #[derive(Serialize, Deserialize)]
@@ -62,7 +65,7 @@ impl Notes {
                 self.said.insert(id, said);
             }
             self.oldest = Some(self.oldest.unwrap_or(i64::MAX).min(output.sequence));
-            if self.newest.as_ref().is_none_or(|(newest, _)| *newest < output.sequence) {
+            if self.newest.as_ref().is_none_or(|(newest, _)| *newest < output.sequence) && !is_far_ahead(output) {
                 self.newest = Some((output.sequence, output.occurred_at.clone()));
             }
         }
@@ -85,6 +88,11 @@ impl Notes {
             self.refused += 1;
         }
     }
+}
+
+/// Such a record does not date its file: keys of later deltas would vanish, and none that the file deletes could ever come back.
+fn is_far_ahead(output: &Mapped) -> bool {
+    output.sequence > clock::millis() + AHEAD_MS && output.is_ordered_by_time()
 }
 
 /// What the key of a record is kept under.
@@ -185,6 +193,37 @@ mod tests {
         let (hash, data) = (KeyedHash::new(b"key"), Data::from(Cells::new(&names, texts)));
         let key = ["no", "a.b", "none", "twice", "no.within", "missing"].map(str::to_owned);
         assert_eq!(id_of_data(&hash, &key, &data), row_id(&hash, &key, &data));
+    }
+
+    /// One mistyped year was the time of all deletions of its file.
+    #[test]
+    fn a_time_far_ahead_does_not_date_a_file() {
+        let (hash, mut notes) = (KeyedHash::new(b"key"), Notes::default());
+        let (data, meta) = (json!({}).into(), map::data::no_facts());
+        let row = Row { object: "GL".into(), origin: "f#1".into(), file: "f".into(), number: 1, data, meta };
+        let mut newest_after = |day: &str, counter: Option<i64>| {
+            let output = Mapped {
+                dataset: "person".into(),
+                version: 1,
+                op: Op::Upsert,
+                key: day.into(),
+                division: "220105000000".into(),
+                occurred_at: format!("{day}T00:00:00+08:00"),
+                sequence: counter.or_else(|| clock::beginning_of(day)).unwrap(),
+                partition: None,
+                purpose: None,
+                authorization: None,
+                record: json!({}),
+                quality: Vec::new(),
+                index: 0,
+            };
+            notes.mapped(&hash, &[], &row, &[output]);
+            notes.newest.as_ref().map(|(sequence, _)| *sequence)
+        };
+        assert_eq!(newest_after("2017-07-01", None), Some(1_498_838_400_000));
+        assert_eq!(newest_after("2917-07-01", None), Some(1_498_838_400_000));
+        assert_eq!(newest_after("2017-07-02", Some(20_170_702_000_000)), Some(20_170_702_000_000), "a counter has any size");
+        assert_eq!(notes.said.len(), 3, "its key is there all the same");
     }
 
     /// All rows had one id, that of null.
