@@ -28,6 +28,8 @@ struct Ended {
     state: String,
     sequence: i64,
     occurred_at: String,
+    /// In the name of its file, if there is one.
+    day: String,
     unread: i64,
     max_drop: i64,
     /// Its file came after a full file of a later day, whose time, limit and unread rows these are.
@@ -58,7 +60,7 @@ pub async fn finish(hand_over: &mut HandOver, object: &str) -> Result<bool, Erro
 }
 
 async fn ended(hand_over: &HandOver, object: &str) -> Result<Vec<Ended>, Error> {
-    let sql = "SELECT id, keys, file, state, sequence, occurred_at, unread, max_drop, behind FROM full_load \
+    let sql = "SELECT id, keys, file, state, sequence, occurred_at, unread, max_drop, behind, day FROM full_load \
                WHERE system = $1 AND object = $2 AND state IN ('ended', 'deleting') ORDER BY sequence, id";
     let rows = hand_over.shared.store.read(sql, &[hand_over.spec.slug.as_str().into(), object.into()]).await?;
     let load = |row: &store::Row| Ended {
@@ -68,6 +70,7 @@ async fn ended(hand_over: &HandOver, object: &str) -> Result<Vec<Ended>, Error> 
         state: row.text(3),
         sequence: if row.int(8) == 0 { row.int(4) } else { row.int(8) },
         occurred_at: row.text(5),
+        day: row.text(9),
         unread: row.int(6),
         max_drop: row.int(7),
         is_late: row.int(8) != 0,
@@ -79,8 +82,10 @@ async fn ended(hand_over: &HandOver, object: &str) -> Result<Vec<Ended>, Error> 
 async fn decide(hand_over: &mut HandOver, object: &str, load: &Ended) -> Result<Option<Ended>, Error> {
     let is_undated = load.sequence == i64::MIN;
     let (sequence, occurred_at) = match load.sequence {
-        // A file without a row has no time of its own.
-        i64::MIN => (clock::millis(), clock::rfc3339(clock::now())),
+        i64::MIN => {
+            let time = time_without_rows(&load.day, newest_key(hand_over, load).await?, clock::millis());
+            (time, clock::rfc3339_of(time))
+        }
         known => (known, load.occurred_at.clone()),
     };
     let load = Ended { sequence, occurred_at, ..load.clone() };
@@ -103,6 +108,22 @@ async fn decide(hand_over: &mut HandOver, object: &str, load: &Ended) -> Result<
     }
     settle(hand_over, object, &load, state, (known, vanished)).await?;
     Ok((state == "deleting").then_some(load))
+}
+
+/// The time of a file that has none of its own: the day in its name, but later than the `newest` key, which it does not have either.
+/// The clock alone would make it newer than the files that wait behind it.
+fn time_without_rows(day: &str, newest: i64, now: i64) -> i64 {
+    let day = day.get(..4).zip(day.get(4..6)).and_then(|(year, month)| {
+        let of_month = day.get(6..8).unwrap_or("01");
+        clock::beginning_of(&format!("{year}-{month}-{of_month}"))
+    });
+    day.map_or(now, |day| day.max(newest.saturating_add(1)).min(now))
+}
+
+async fn newest_key(hand_over: &HandOver, load: &Ended) -> Result<i64, Error> {
+    let sql = "SELECT COALESCE(MAX(sequence), 0) FROM load_key WHERE system = $1 AND keys = $2";
+    let rows = hand_over.shared.store.read(sql, &[hand_over.spec.slug.as_str().into(), load.keys.as_str().into()]).await?;
+    Ok(rows.first().map_or(0, |row| row.int(0)))
 }
 
 /// Keys before the load, and those of them that it did not have and that are older than it.
@@ -167,4 +188,21 @@ fn alert(object: &str, load: &Ended, (known, vanished): (i64, i64), is_refused: 
         .hint(format!("nothing was deleted; see `civilhub adapter load list`, then `release` or `drop` {}", load.id));
     let origin = format!("{}#load", load.id);
     BadRow { object: object.to_owned(), origin, faults: vec![fault], raw: String::new() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Its release deleted the keys of later deltas, and what later files changed was old news.
+    #[test]
+    fn an_empty_file_is_of_the_day_in_its_name() {
+        let [july, august, second, now] =
+            ["2017-07-01", "2017-08-01", "2017-08-02", "2017-10-01"].map(|day| clock::beginning_of(day).unwrap());
+        assert_eq!(time_without_rows("20170802", july, now), second);
+        assert_eq!(time_without_rows("201708", july, now), august);
+        assert_eq!(time_without_rows("20170801", second, now), second + 1, "no known key escapes it");
+        assert_eq!(time_without_rows("20170801", i64::MAX, now), now);
+        assert_eq!(["", "20170860"].map(|day| time_without_rows(day, july, now)), [now, now]);
+    }
 }
