@@ -51,6 +51,16 @@ async fn a_later_day_is_news_and_a_copy_is_none() {
     assert_eq!(read(&mut *source, &mut position).await, "2");
 }
 
+/// The ninth file of a day had the last word, and so had a file before its correction.
+#[tokio::test]
+async fn waiting_files_are_read_by_their_counters() {
+    let place = Place::new().await;
+    let (mut source, mut position) = (place.open(SOURCE, CSV).unwrap(), Position::default());
+    put(&place, &[("l_9", 1), ("l_10", 2), ("l_11", 3), ("l_11 (1)", 4)]);
+    assert_eq!(read(&mut *source, &mut position).await, "1234");
+    assert_eq!(reread(&place, None).await, "1234");
+}
+
 #[tokio::test]
 async fn without_a_day_somebody_decides() {
     let place = Place::new().await;

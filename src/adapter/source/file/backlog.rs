@@ -60,8 +60,9 @@ impl Kin {
 }
 
 impl FileSource {
-    /// Lets these files wait: in the order of their turns, if all have one.
+    /// Lets these files wait: in the order of their turns, if all have one, and within that of their names.
     pub(super) async fn line_up(&mut self, mut names: Vec<String>) -> Result<(), Error> {
+        names.sort_by_cached_key(|file| name::rank(file));
         if let Some(loads) = &self.loads
             && names.iter().all(|file| name::day(file).is_some())
         {

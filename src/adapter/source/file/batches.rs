@@ -101,6 +101,11 @@ impl FileSource {
                 break;
             }
             let Some(Picked::Open(mut open)) = self.next_waiting(&behind).await? else { break };
+            // Files of one batch are noted with one time, and later told apart by the bytes of their names: `10` does not join `9`.
+            if behind.last().is_some_and(|last| open.state.file < last.file) {
+                self.waiting.push_front(open.state.file);
+                break;
+            }
             open.state.behind = behind;
             batch = self.batch(open, batch, max).await?;
         }

@@ -24,6 +24,20 @@ pub(super) fn by_day(name: &str, other: &str) -> Option<Ordering> {
     Some(day(name)?.cmp(&day(other)?))
 }
 
+/// What waiting files are sorted by: `d_9` comes before `d_10`, and `d` before `d (1)`. Longer numbers are days and times, which are
+/// in order from their first digit, however many they have.
+pub(super) fn rank(name: &str) -> String {
+    let mut rank = String::new();
+    for part in stem(name).split_inclusive(|sign: char| !sign.is_ascii_digit()) {
+        let digits = part.bytes().take_while(u8::is_ascii_digit).count();
+        if digits > 0 {
+            rank.push_str(&"0".repeat(4_usize.saturating_sub(digits)));
+        }
+        rank.push_str(part);
+    }
+    rank
+}
+
 /// A name without its ending.
 pub(super) fn stem(name: &str) -> &str {
     name.rsplit_once('.').map_or(name, |(stem, _)| stem)
@@ -77,6 +91,13 @@ mod tests {
         for name in ["gl_201707.csv", "GL_201707_1.csv", "GL_2017-07.csv", "GL_201707_20170805.csv", "GL_again.csv"] {
             assert_eq!(news(name, "GL_201707.csv"), None, "{name}");
         }
+    }
+
+    #[test]
+    fn counters_rank_by_their_value_and_times_by_their_digits() {
+        let names =
+            ["d2017-7-9.csv", "d2017-7-10.csv", "d201707031200.csv", "d20170704.csv", "d20170704-2.csv", "d20170704-10.csv"];
+        assert!(names.map(rank).is_sorted());
     }
 
     #[test]
