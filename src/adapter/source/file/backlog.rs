@@ -62,7 +62,7 @@ impl Kin {
 impl FileSource {
     /// Lets these files wait: in the order of their turns, if all have one, and within that of their names.
     pub(super) async fn line_up(&mut self, mut names: Vec<String>) -> Result<(), Error> {
-        names.sort_by_cached_key(|file| name::rank(file));
+        name::sort(&mut names);
         if let Some(loads) = &self.loads
             && names.iter().all(|file| name::day(file).is_some())
         {

@@ -24,9 +24,26 @@ pub(super) fn by_day(name: &str, other: &str) -> Option<Ordering> {
     Some(day(name)?.cmp(&day(other)?))
 }
 
-/// What waiting files are sorted by: `d_9` comes before `d_10`, and `d` before `d (1)`. Longer numbers are days and times, which are
-/// in order from their first digit, however many they have.
-pub(super) fn rank(name: &str) -> String {
+/// Puts names, which are in the order of their bytes, into that of their counters, unless one has a [code](has_code).
+pub(super) fn sort(names: &mut [String]) {
+    if !names.iter().any(|name| has_code(name)) {
+        names.sort_by_cached_key(|name| rank(name));
+    }
+}
+
+/// The same of two names, without their endings.
+pub(super) fn by_counter(name: &str, other: &str) -> Ordering {
+    if has_code(name) || has_code(other) { stem(name).cmp(stem(other)) } else { rank(name).cmp(&rank(other)) }
+}
+
+/// Whether a Latin character follows a digit, as in a hexadecimal counter or a ULID. Their digits are no numbers: `1a` follows `19`.
+fn has_code(name: &str) -> bool {
+    stem(name).as_bytes().windows(2).any(|pair| pair[0].is_ascii_digit() && pair[1].is_ascii_alphabetic())
+}
+
+/// `d_9` comes before `d_10`, and `d` before `d (1)`. Longer numbers are days and times, which are in order from their first digit,
+/// however many they have.
+fn rank(name: &str) -> String {
     let mut rank = String::new();
     for part in stem(name).split_inclusive(|sign: char| !sign.is_ascii_digit()) {
         let digits = part.bytes().take_while(u8::is_ascii_digit).count();
@@ -98,6 +115,15 @@ mod tests {
         let names =
             ["d2017-7-9.csv", "d2017-7-10.csv", "d201707031200.csv", "d20170704.csv", "d20170704-2.csv", "d20170704-10.csv"];
         assert!(names.map(rank).is_sorted());
+    }
+
+    #[test]
+    fn codes_keep_the_order_of_their_bytes() {
+        let names: Vec<String> = (0..300).map(|number| format!("d_{number:04x}.csv")).collect();
+        let mut sorted = names.clone();
+        sort(&mut sorted);
+        assert_eq!(sorted, names);
+        assert!(names.is_sorted_by(|name, next| by_counter(name, next).is_lt()));
     }
 
     #[test]

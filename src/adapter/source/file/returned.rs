@@ -51,14 +51,15 @@ pub(super) struct Case {
 
 impl Named {
     /// Its place among files that have a day.
-    fn turn(&self) -> Option<(String, bool, &str)> {
-        Some((name::day(&self.name)?, !self.is_full, name::stem(&self.name)))
+    fn turn(&self) -> Option<(String, bool)> {
+        Some((name::day(&self.name)?, !self.is_full))
     }
 
     /// How another file stands to it. A day that has not come yet is a slip, and would make all others old.
     fn order_of(&self, other: &Self, today: &str) -> Option<Ordering> {
+        let within_day = name::by_counter(&other.name, &self.name);
         let (own, other) = (self.turn()?, other.turn()?);
-        Some(other.cmp(&own)).filter(|order| order.is_lt() || other.0.as_str() <= today)
+        Some(other.cmp(&own).then(within_day)).filter(|order| order.is_lt() || other.0.as_str() <= today)
     }
 }
 
@@ -141,6 +142,7 @@ mod tests {
             ("l20170703,l20170704,l20170705", News),
             ("l201707,l201708,l201709", News),
             ("l20170703,l20170704_0900,l20170704_1500", News),
+            ("l20170703,l20170704-9,l20170704-10", News),
             ("full20170703,full20170704,delta20170704,full20170705", News),
             ("full20170703,delta20170704,full20170705", Old),
             ("full20170703,delta,full20170705", Old),

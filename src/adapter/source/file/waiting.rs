@@ -5,6 +5,7 @@ use std::path::Path;
 use super::{
     DONE, Error, FileSource, Picked, STEP_LIMIT, VERIFY_LIMIT, away, blocking,
     folder::{Handled, Stamp},
+    name::by_counter,
     past::Known,
     reader, reading,
     returned::{self, Verdict},
@@ -141,7 +142,7 @@ impl FileSource {
                 // It may be news behind files that the other has still to read.
                 let folder = self.folder.clone();
                 before = blocking(self.folder.path(), STEP_LIMIT, move || folder.names()).await?;
-                before.retain(|file| file.as_str() < name && reads(file.as_str()));
+                before.retain(|file| by_counter(file, name).then(file.as_str().cmp(name)).is_lt() && reads(file.as_str()));
             }
             let known = seen.known(name, &digest, &before).await.map_err(|error| unreachable(&error))?;
             if known.verdict == Verdict::News {
