@@ -318,13 +318,13 @@ async fn a_large_drop_is_held_until_somebody_decides(db: Db) {
     let keys = Keys::dry_run();
     let by = Actor::new("li", &keys);
     assert!(!held::release(&cards_of.store, "nonsense", "", by).await.unwrap());
-    // What a delta says after the file is not deleted by its release.
-    cards_of.put("delta20170703.csv", ["C00000,100,A".to_owned()]);
+    // What a delta says after the file is not deleted by its release, even in a row that is refused.
+    cards_of.put("delta20170703.csv", ["C00000,100,A".to_owned(), "C00001,much,A".to_owned()]);
     cards_of.read().await;
     assert!(held::release(&cards_of.store, &held[0].id, "the county left", by).await.unwrap());
     cards_of.read().await;
-    assert_eq!(cards_of.deleted().await.len(), 8);
-    assert!(!cards_of.deleted().await.contains("C00000"));
+    assert_eq!(cards_of.deleted().await.len(), 7);
+    assert!(cards_of.deleted().await.is_disjoint(&names(["C00000", "C00001"])));
     // Dropped: what vanished stays.
     cards_of.put("full20170801_13800001111.csv", cards(19..20));
     cards_of.read().await;
@@ -335,7 +335,7 @@ async fn a_large_drop_is_held_until_somebody_decides(db: Db) {
     let dropped = cards_of.loads("dropped").await;
     assert_eq!((dropped[0].file.as_str(), dropped[0].note.as_str()), ("full20170801_***.csv", "broken, says ***"));
     cards_of.read().await;
-    assert_eq!(cards_of.deleted().await.len(), 8);
+    assert_eq!(cards_of.deleted().await.len(), 7);
 }
 
 async fn a_file_that_is_not_whole_deletes_nothing(db: Db) {

@@ -41,6 +41,14 @@ impl Book<'_> {
             // Nobody knows how many rows a gap has; one is enough to hold the deletions.
             let unread = (unread + notes.keyless).max(usize::from(self.load.ended && self.load.has_gaps));
             self.progress(tx, notes, full, unread).await?;
+        } else if late.is_none() && self.load.was.is_none() && !notes.unmapped.is_empty() {
+            // A later row says that its key is there, mapped or not: deletions that are still to come leave it to the next full file.
+            let sql = "SELECT id FROM full_load WHERE system = $1 AND keys = $2 AND state IN ('held', 'deleting') AND behind = 0 \
+                       ORDER BY at DESC LIMIT 1";
+            let waiting = tx.read(sql, &[self.system.as_str().into(), self.keys_name()]).await?;
+            if let Some(id) = waiting.first().map(|row| row.text(0)) {
+                self.unmapped(tx, notes, &id).await?;
+            }
         }
         Ok(())
     }
