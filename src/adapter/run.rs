@@ -222,7 +222,8 @@ async fn drain(
             order::rewind(&shared.store, spec.slug.as_str(), object).await?;
         }
         if batch.again.is_some() {
-            let asked = Asked { object: Some(object.to_owned()), since: batch.again.clone(), ..Asked::default() };
+            let since = batch.again.clone().filter(|_| !batch.begins_anew());
+            let asked = Asked { object: Some(object.to_owned()), since, ..Asked::default() };
             let ordered = order::ask(&shared.store, &shared.keys, spec, &asked, "the hub").await;
             ordered.map_err(|fault| Failure::Store(fault.to_string()))?;
         }

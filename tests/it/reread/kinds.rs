@@ -24,7 +24,7 @@ use serde_json::{Value, json};
 use store::control::Orders;
 use tokio_util::sync::CancellationToken;
 
-use super::{FILES, MENDED, Place, ROWS, Said, csv};
+use super::{FAULTY, FILES, MENDED, Place, ROWS, Said, csv};
 use crate::{
     sources::http::serve,
     store::{Db, on_both},
@@ -126,6 +126,25 @@ async fn polled_pages(db: Db) {
         rows.lock().unwrap()[0] = Said("P000001", time, "9.00", "");
         assert_eq!(place.look().await.missing, missing, "{time}");
     }
+}
+
+/// The reading that the change needs was refused for want of a moment, and nothing of the interface came any more.
+#[tokio::test(flavor = "multi_thread")]
+async fn another_path_brings_its_older_rows_once() {
+    let rows = |rows: &[Said]| get(list).with_state::<()>(Arc::new(Mutex::new(rows.to_vec())));
+    let older = Said("P000007", "2017-07-03 09:00:00", "7.00", "");
+    let base = serve(Router::new().route("/pay", rows(&ROWS[..1])).route("/all", rows(&[older, ROWS[0].clone()]))).await;
+    let source =
+        format!("kind = 'http_pull'\nbase = '{base}'\n[[object]]\nname = 'PAY'\npath = '/pay'\nupdated = 'T'\npage_size = 4");
+    let mut place = Place::new(Db::new(store::Backend::Sqlite).await, &source).await;
+    place.run().await;
+    assert_eq!(place.delivered(), "P000001");
+    place.source = source.replace("'/pay'", "'/all'");
+    place.program(FAULTY);
+    place.run().await;
+    // The first run may end before it hears of the reading that it has asked for.
+    place.run().await;
+    assert_eq!((place.delivered().as_str(), place.road.books().await.as_str()), ("P000007", "2 received, 2 delivered"));
 }
 
 /// It ended as done, although rows may have moved into pages that were read.
