@@ -14,9 +14,9 @@ use super::{
     em::Chances,
 };
 
-/// So many different records can be fitted to, and tell what a home weighs.
+/// So many different records can be fitted to.
 pub(super) const A_HANDFUL: usize = 15;
-/// So many tell what a name or a birthday weighs: among fewer a single pair is more than strangers have in common.
+/// So many tell what a name, a birthday or a home weighs: among fewer a single pair is more than strangers have in common.
 const ENOUGH: usize = 200;
 /// A file of so many speaks for itself, whatever they say.
 const LARGE: usize = 1_000;
@@ -45,9 +45,8 @@ pub(super) fn cases(records: &[Record]) -> usize {
 pub(super) fn temper(chances: &mut Chances, rules: &Rules, known: &Model, cases: usize) {
     #[allow(clippy::cast_precision_loss, reason = "a count of pairs, for a share")]
     let pairs = |count: usize| (count * count.saturating_sub(1)) as f64;
+    let share = pairs(cases.min(ENOUGH)) / pairs(ENOUGH);
     for (place, field) in rules.fields.iter().enumerate() {
-        let enough = if is_own(field) { ENOUGH } else { A_HANDFUL };
-        let share = pairs(cases.min(enough)) / pairs(enough);
         let (names, elsewhere) = (levels(field.kind), known.fields.get(&field.name));
         let usual: Option<Vec<f64>> = names.iter().map(|level| Some(elsewhere?.get(*level)?.u)).collect();
         let usual = usual.unwrap_or_else(|| supposed(field, &chances.m[place][..names.len()]));
@@ -110,5 +109,27 @@ mod tests {
         for relative in ["peter,miller,19800312", "anna,miller,20051130", "peter,miller,19551130"] {
             assert_eq!(linked(&[&at_home(ANNA), &at_home(relative)]).0, 2, "{relative}");
         }
+    }
+
+    /// A dozen strangers made a common home outweigh the given names.
+    #[test]
+    fn twins_among_strangers_are_two() {
+        let lines = [
+            "tom,miller,20051130,12,wattle street,dapto,2530",
+            "lucy,miller,20051130,12,wattle street,dapto,2530",
+            "john,okafor,19551130,77,kent road,ryde,4118",
+            "ivan,petrov,19660606,5,oak lane,bega,3550",
+            "sam,lee,19710101,9,hill st,orange,2800",
+            "eve,stone,19440523,31,bay road,perth,6000",
+            "max,braun,19991217,140,elm grove,hobart,7000",
+            "ida,fox,19610203,8,mill lane,yass,2582",
+            "leo,hart,19880417,61,park ave,colac,3250",
+            "rosa,diaz,19730819,203,ocean drive,cairns,4870",
+            "hugh,quinn,19380925,46,station place,moree,2400",
+            "zara,nasser,19920714,358,victoria parade,albany,6330",
+            "carl,jensen,19831008,94,quarry close,whyalla,5600",
+            "beth,wong,19570322,27,acacia court,darwin,0800",
+        ];
+        assert_eq!(linked(&lines).0, lines.len());
     }
 }
