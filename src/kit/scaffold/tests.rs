@@ -63,6 +63,16 @@ fn made() -> (tempfile::TempDir, Made) {
     (dir, made)
 }
 
+/// `to_int` alone refuses `1,200` and cuts off the decimals of a number.
+#[test]
+fn a_count_is_read_as_a_figure() {
+    let row = |no: u32| format!("JG{no},养老院{no},ELDER_HOME,220171001001,10{no},open,2017-07-03 09:00:00\n");
+    let rows: String = (0..5).map(row).collect();
+    let (program, _) =
+        draft(format!("institution_code,name,type,division_code,beds,status,updated\n{rows}"), "institution").unwrap();
+    assert!(program.contains("record.beds = to_int!(figure(.beds))"), "{program}");
+}
+
 #[test]
 fn every_sheet_becomes_an_object() {
     let (_dir, made) = made();
