@@ -290,6 +290,8 @@ async fn faults_of_the_broker_are_found() {
     let bare = Broker::bare().await;
     site.broker(bare.url());
     check(&site, "missing plugin", "CH-8214", "broker", "rabbitmq-plugins enable").await;
+    let said = site.refused_start().await;
+    assert!(said.contains("rabbitmq-plugins enable"), "the start blamed `bus.url`: {said}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -132,14 +132,9 @@ async fn supervise(dial: Dial, restore: Option<Restore>, stop: CancellationToken
     let mut failed = dial.nodes.len() > 1;
     let mut from = 0;
     while !stop.is_cancelled() {
-        match connect(&dial, from, failed).await {
+        match restored(&dial, from, failed, restore.as_ref()).await {
             Ok((live, blocked)) => {
                 let live = Arc::new(live);
-                if let Some(restore) = &restore
-                    && let Err(error) = restore.declare(&live).await
-                {
-                    tracing::warn!(%error, "the queues could not be declared again");
-                }
                 (pause, failed) = (FIRST_PAUSE, true);
                 tracing::info!(connection = dial.name, place = live.node + 1, "connected to the broker");
                 // A node that was lost is asked last.
@@ -169,6 +164,26 @@ async fn supervise(dial: Dial, restore: Option<Restore>, stop: CancellationToken
         let _ = timeout(pause + jitter, stop.cancelled()).await;
         pause = (pause * 2).min(LONGEST_PAUSE);
     }
+}
+
+/// A new connection with the topology declared. A broker before version 4 ends the connection over an exchange type that it lacks:
+/// whoever got that connection would learn only that it is closed.
+async fn restored(
+    dial: &Dial,
+    from: usize,
+    greet_first: bool,
+    restore: Option<&Restore>,
+) -> Result<(Live, watch::Sender<bool>), Error> {
+    let (live, blocked) = connect(dial, from, greet_first).await?;
+    if let Some(restore) = restore
+        && let Err(error) = restore.declare(&live).await
+    {
+        if !live.connection.status().connected() {
+            return Err(error);
+        }
+        tracing::warn!(%error, "the queues could not be declared again");
+    }
+    Ok((live, blocked))
 }
 
 /// Returns when the connection is of no use any more, with the reason.

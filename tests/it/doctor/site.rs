@@ -201,6 +201,12 @@ impl Site {
         let output = self.command("doctor", arguments).output().await.unwrap();
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
+
+    /// What a hub says that cannot start.
+    pub async fn refused_start(&self) -> String {
+        let output = self.command("serve", &[]).output().await.unwrap();
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    }
 }
 
 /// The codes of what fails.
