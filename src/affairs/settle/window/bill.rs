@@ -5,7 +5,9 @@ use serde_json::{Map, Value, json};
 use time::Date;
 
 use super::{
-    Caller, Window, day_or_today, shown,
+    Caller, Window, day_or_today,
+    fields::VISIT,
+    shown,
     visit::{Visit, details, not_registered},
     words,
 };
@@ -22,24 +24,9 @@ use crate::settle::{
 use base::{clock, domain::date, error::Fault};
 
 /// Fields of a bill that are no amounts paid by others. Aid and own part are what the pre-settlement said.
-const BESIDE: [&str; 16] = [
-    "institution",
-    "visit_no",
-    "seq",
-    "id_number",
-    "name",
-    "service",
-    "category",
-    "division",
-    "admit_date",
-    "discharge_date",
-    "icd10",
-    "insurance_type",
-    "offline",
-    "aid_pay",
-    "personal_pay",
-    "input",
-];
+fn beside() -> Vec<&'static str> {
+    [&VISIT[..], &["seq", "offline", "aid_pay", "personal_pay", "input"][..]].concat()
+}
 
 impl Window {
     pub(super) async fn presettle(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
@@ -77,7 +64,7 @@ impl Window {
 
     /// The bill of a visit, with what the registration knows of the patient.
     async fn request(&self, caller: &Caller, given: &Map<String, Value>, settles: bool) -> Result<Request, Error> {
-        let (amounts, seq) = (Amounts::of_bill(given, &BESIDE)?, ordinal(given, "seq")?);
+        let (amounts, seq) = (Amounts::of_bill(given, &beside())?, ordinal(given, "seq")?);
         let visit = self.registered(caller, given, settles.then_some(seq)).await?;
         // What is said at the discharge is newer than the admission.
         let mut details = visit.details;
@@ -247,7 +234,7 @@ mod tests {
     #[test]
     fn an_amount_is_not_sent_to_the_type_of_insurance() {
         let one = |field: &str, value: Value| Map::from_iter([(field.to_owned(), value)]);
-        let hint = |field: &str| Amounts::of_bill(&one(field, json!(60)), &BESIDE).unwrap_err().hint.unwrap();
+        let hint = |field: &str| Amounts::of_bill(&one(field, json!(60)), &beside()).unwrap_err().hint.unwrap();
         assert!(hint("insurancePay").contains("`basic_pay`") && hint("insuranceType").contains("`insurance_type`"));
         assert!(!hint("insurance_amount").contains("`insurance_type`"));
         let read = |value: Value| details(&one("insurance_type", value), "pharmacy").ok().map(Value::Object);

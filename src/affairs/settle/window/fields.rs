@@ -8,7 +8,7 @@ use crate::settle::{BAD_CASE, figure::blank};
 use base::{domain::money, error::Fault};
 
 /// What systems say of a visit in every call, whether it is needed there or not.
-const VISIT: [&str; 12] = [
+pub(super) const VISIT: [&str; 11] = [
     "institution",
     "visit_no",
     "id_number",
@@ -20,7 +20,6 @@ const VISIT: [&str; 12] = [
     "discharge_date",
     "icd10",
     "insurance_type",
-    "note",
 ];
 
 /// Refuses a field that says something and is not known, where a call asks about a person or moves money. Bills are judged with
@@ -32,7 +31,7 @@ pub(super) fn check(call: Call, given: &Map<String, Value>) -> Result<(), Fault>
         Call::TillSales => &["till", "sales"],
         _ => return Ok(()),
     };
-    let is_known = |name: &str| own.contains(&name) || VISIT.contains(&name);
+    let is_known = |name: &str| own.contains(&name) || VISIT.contains(&name) || name == "note";
     let unknown = given.iter().find(|(name, value)| !is_known(name.as_str()) && !says_nothing(value));
     let Some((name, _)) = unknown else { return Ok(()) };
     let fault = Fault::new(BAD_CASE, "a field is not known").at_pointer(format!("/{name}"));
