@@ -1,7 +1,7 @@
 //! What the name of a file says beside its content: days, weeks, months and counties, which are numbers of six digits or more.
 //! Whatever else differs between two names is how a copy is called, and a program may date that by the day on which it is read.
 
-use std::cmp::Ordering;
+use std::{cmp::Ordering, collections::BTreeSet};
 
 /// The numbers by which a name tells of another day or place than the `first` name of the same content; none for a copy.
 pub(super) fn news(name: &str, first: &str) -> Option<String> {
@@ -27,13 +27,18 @@ pub(super) fn by_day(name: &str, other: &str) -> Option<Ordering> {
 /// Puts names, which are in the order of their bytes, into that of their counters, unless one has a [code](has_code).
 pub(super) fn sort(names: &mut [String]) {
     if !names.iter().any(|name| has_code(name)) {
-        names.sort_by_cached_key(|name| rank(name));
+        let counted: BTreeSet<usize> = names.iter().flat_map(|name| beyond_hours(name)).collect();
+        names.sort_by_cached_key(|name| rank(name, &counted));
     }
 }
 
 /// The same of two names, without their endings.
 pub(super) fn by_counter(name: &str, other: &str) -> Ordering {
-    if has_code(name) || has_code(other) { stem(name).cmp(stem(other)) } else { rank(name).cmp(&rank(other)) }
+    if has_code(name) || has_code(other) {
+        return stem(name).cmp(stem(other));
+    }
+    let counted: BTreeSet<usize> = beyond_hours(name).chain(beyond_hours(other)).collect();
+    rank(name, &counted).cmp(&rank(other, &counted))
 }
 
 /// Whether a Latin character follows a digit, as in a hexadecimal counter or a ULID. Their digits are no numbers: `1a` follows `19`.
@@ -41,14 +46,23 @@ fn has_code(name: &str) -> bool {
     stem(name).as_bytes().windows(2).any(|pair| pair[0].is_ascii_digit() && pair[1].is_ascii_alphabetic())
 }
 
-/// `d_9` comes before `d_10`, and `d` before `d (1)`. Longer numbers are days and times, which are in order from their first digit,
-/// however many they have.
-fn rank(name: &str) -> String {
-    let mut rank = String::new();
+/// Which numbers of a name, from 0, are too great for an hour and too short for a time with its minutes. A counter passes them
+/// on its way from `11` to `1030`; without them those two are times of day, and `1030` is the earlier.
+fn beyond_hours(name: &str) -> impl Iterator<Item = usize> {
+    let numbers = stem(name).split(|sign: char| !sign.is_ascii_digit()).filter(|number| !number.is_empty());
+    numbers.enumerate().filter(|&(_, number)| number.len() == 3 || (number.len() == 2 && number > "23")).map(|(place, _)| place)
+}
+
+/// `d_9` comes before `d_10`, and `d` before `d (1)`. Numbers get two digits, and four at the `counted` places. Longer ones are days
+/// and times, which are in order from their first digit, however many they have.
+fn rank(name: &str, counted: &BTreeSet<usize>) -> String {
+    let (mut rank, mut place) = (String::new(), 0);
     for part in stem(name).split_inclusive(|sign: char| !sign.is_ascii_digit()) {
         let digits = part.bytes().take_while(u8::is_ascii_digit).count();
         if digits > 0 {
-            rank.push_str(&"0".repeat(4_usize.saturating_sub(digits)));
+            let width: usize = if counted.contains(&place) { 4 } else { 2 };
+            rank.push_str(&"0".repeat(width.saturating_sub(digits)));
+            place += 1;
         }
         rank.push_str(part);
     }
@@ -112,9 +126,21 @@ mod tests {
 
     #[test]
     fn counters_rank_by_their_value_and_times_by_their_digits() {
-        let names =
-            ["d2017-7-9.csv", "d2017-7-10.csv", "d201707031200.csv", "d20170704.csv", "d20170704-2.csv", "d20170704-10.csv"];
-        assert!(names.map(rank).is_sorted());
+        for list in [
+            "2017-7-9 2017-7-10 201707031200 20170704 20170704-2 20170704-10",
+            "2 9 10 24 99 100 999 1000",
+            "1 1(1) 87 1203",
+            "0830 09 09(1) 0930 10 1030 103045 11 2215 23",
+            "830 930 1030",
+            "101_2017-07-31_1030 101_2017-07-31_11",
+        ] {
+            let names: Vec<String> = list.split(' ').map(|end| format!("d_{end}.csv")).collect();
+            let mut sorted = names.clone();
+            sorted.sort();
+            sort(&mut sorted);
+            assert_eq!(sorted, names);
+            assert!(names.is_sorted_by(|name, next| by_counter(name, next).is_lt()), "{list}");
+        }
     }
 
     #[test]
