@@ -1,6 +1,6 @@
-//! A page that fails each time, with a status of success and `null` for its rows.
+//! A page that fails each time: with a status of success and `null` for its rows, or because it lies behind the last row.
 
-use axum::{Router, extract::Query, routing::get};
+use axum::{Router, extract::Query, http::StatusCode, routing::get};
 
 use super::{http::serve, *};
 
@@ -30,5 +30,26 @@ async fn a_page_without_a_list_has_failed_if_a_later_one_has_one() {
         let (rows, faults) = drain(&mut *pull, &mut position).await;
         assert_eq!((rows.len(), faults.len()), expected, "{options}, {from}");
         assert_eq!(position.0["since"].is_string(), faults.is_empty(), "{options}, {from}");
+    }
+}
+
+/// The rest of the last page was asked for and refused at each try, so no row came.
+#[tokio::test]
+async fn a_refused_offset_is_the_end_where_the_first_page_counts_so() {
+    let place = Place::new().await;
+    for (counted, expected) in [(10, Some(10)), (11, None)] {
+        let answer = move |Query(query): Query<BTreeMap<String, usize>>| {
+            let first = query["skip"];
+            let rows: Vec<Value> = (first..10).take(4).map(|no| json!({ "no": no, "at": "2017-07-03 09:00:00" })).collect();
+            let status = if rows.is_empty() { StatusCode::BAD_REQUEST } else { StatusCode::OK };
+            let total = if first == 0 { counted } else { 0 };
+            std::future::ready((status, axum::Json(json!({ "data": rows, "total": total }))))
+        };
+        let source = format!("kind = 'http_pull'\nbase = '{}'", serve(Router::new().route("/list", get(answer))).await);
+        let object =
+            "path = '/list'\nitems = '/data'\nkey = ['no']\nupdated = 'at'\npage_size = 4\noffset = 'skip'\ntotal = '/total'";
+        let mut pull = place.open(&source, object).unwrap();
+        let batch = pull.read(&Position::default(), 99).await;
+        assert_eq!(batch.ok().map(|batch| batch.rows.len()), expected, "{counted}");
     }
 }

@@ -7,7 +7,7 @@ use super::{answer::PAGE_MEMORY, endpoint::Endpoint};
 use crate::source::{
     Error,
     web::{
-        client::{Ask, Client, too_large},
+        client::{Ask, Client, is_denial, too_large},
         end::is_reached,
         sweep::{Mark, Next, Page, PageRow, Pages},
     },
@@ -56,7 +56,20 @@ impl Json {
         let (mut rows, mut bytes, mut total) = (Vec::<PageRow>::new(), 0_usize, None::<u64>);
         loop {
             let url = self.page_url(since, Some((name, at.saturating_add(self.endpoint.first_offset).to_string())), end - at);
-            let (mut more, told, is_in_doubt) = match self.ask(url, at == 0).await? {
+            let is_uncounted = total.is_some_and(|total| total < rows.len() as u64);
+            let answer = match self.ask(url, at == 0).await {
+                // Some servers count for the first page only, and refuse an offset behind their last row.
+                Err(Error::Refused(fault)) if is_uncounted && !is_denial(&fault) => {
+                    let total = self.count(since, name).await?;
+                    return if total == Some(at) {
+                        Ok(Page::Rows(rows, Next::Numbered { total }))
+                    } else {
+                        Err(Error::Refused(fault))
+                    };
+                }
+                answer => answer?,
+            };
+            let (mut more, told, is_in_doubt) = match answer {
                 Page::Rows(more, Next::Numbered { total: told }) => (more, told, false),
                 Page::Rows(more, Next::InDoubt { total: told }) => (more, told, true),
                 Page::Beyond if !rows.is_empty() => (Vec::new(), None, true),
@@ -77,6 +90,15 @@ impl Json {
                 return Ok(Page::Spoiled(vec![too_large()]));
             }
         }
+    }
+
+    /// The total that the first offset tells.
+    async fn count(&self, since: Option<&str>, name: &str) -> Result<Option<u64>, Error> {
+        let url = self.page_url(since, Some((name, self.endpoint.first_offset.to_string())), self.endpoint.page_size);
+        Ok(match self.ask(url, true).await? {
+            Page::Rows(_, Next::Numbered { total }) => total,
+            _ => None,
+        })
     }
 
     /// `place` is the parameter that says where the page begins.
