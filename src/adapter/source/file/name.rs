@@ -27,7 +27,7 @@ pub(super) fn by_day(name: &str, other: &str) -> Option<Ordering> {
 /// Puts names, which are in the order of their bytes, into that of their counters, unless one has a [code](has_code).
 pub(super) fn sort(names: &mut [String]) {
     if !names.iter().any(|name| has_code(name)) {
-        let counted: BTreeSet<usize> = names.iter().flat_map(|name| beyond_hours(name)).collect();
+        let counted: BTreeSet<String> = names.iter().flat_map(|name| beyond_hours(name)).collect();
         names.sort_by_cached_key(|name| rank(name, &counted));
     }
 }
@@ -37,7 +37,7 @@ pub(super) fn by_counter(name: &str, other: &str) -> Ordering {
     if has_code(name) || has_code(other) {
         return stem(name).cmp(stem(other));
     }
-    let counted: BTreeSet<usize> = beyond_hours(name).chain(beyond_hours(other)).collect();
+    let counted: BTreeSet<String> = [name, other].into_iter().flat_map(beyond_hours).collect();
     rank(name, &counted).cmp(&rank(other, &counted))
 }
 
@@ -46,25 +46,33 @@ fn has_code(name: &str) -> bool {
     stem(name).as_bytes().windows(2).any(|pair| pair[0].is_ascii_digit() && pair[1].is_ascii_alphabetic())
 }
 
-/// Which numbers of a name, from 0, are too great for an hour and too short for a time with its minutes. A counter passes them
-/// on its way from `11` to `1030`; without them those two are times of day, and `1030` is the earlier.
-fn beyond_hours(name: &str) -> impl Iterator<Item = usize> {
-    let numbers = stem(name).split(|sign: char| !sign.is_ascii_digit()).filter(|number| !number.is_empty());
-    numbers.enumerate().filter(|&(_, number)| number.len() == 3 || (number.len() == 2 && number > "23")).map(|(place, _)| place)
+/// What stands before each number that is too great for an hour and too short for a time with its minutes. A counter passes such
+/// numbers on its way from `11` to `1030`; without them those two are times of day, and `1030` is the earlier. It tells only of names
+/// that begin alike, and is read behind their hours: so those that are left keep their order when the folder is looked at again.
+fn beyond_hours(name: &str) -> Vec<String> {
+    let (mut found, mut before) = (Vec::new(), String::new());
+    for part in stem(name).split_inclusive(|sign: char| !sign.is_ascii_digit()) {
+        let number = part.trim_end_matches(|sign: char| !sign.is_ascii_digit());
+        if number.len() <= 3 && number.parse::<u16>().is_ok_and(|number| number > 24) {
+            found.push(before.clone());
+        }
+        before.push_str(part);
+    }
+    found
 }
 
-/// `d_9` comes before `d_10`, and `d` before `d (1)`. Numbers get two digits, and four at the `counted` places. Longer ones are days
+/// `d_9` comes before `d_10`, and `d` before `d (1)`. Numbers get two digits, and four behind what is `counted`. Longer ones are days
 /// and times, which are in order from their first digit, however many they have.
-fn rank(name: &str, counted: &BTreeSet<usize>) -> String {
-    let (mut rank, mut place) = (String::new(), 0);
+fn rank(name: &str, counted: &BTreeSet<String>) -> String {
+    let (mut rank, mut before) = (String::new(), String::new());
     for part in stem(name).split_inclusive(|sign: char| !sign.is_ascii_digit()) {
         let digits = part.bytes().take_while(u8::is_ascii_digit).count();
         if digits > 0 {
-            let width: usize = if counted.contains(&place) { 4 } else { 2 };
+            let width: usize = if counted.contains(&before) { 4 } else { 2 };
             rank.push_str(&"0".repeat(width.saturating_sub(digits)));
-            place += 1;
         }
         rank.push_str(part);
+        before.push_str(part);
     }
     rank
 }
@@ -130,15 +138,19 @@ mod tests {
             "2017-7-9 2017-7-10 201707031200 20170704 20170704-2 20170704-10",
             "2 9 10 24 99 100 999 1000",
             "1 1(1) 87 1203",
-            "0830 09 09(1) 0930 10 1030 103045 11 2215 23",
+            "0830 09 09(1) 0930 10 1030 103045 11 2215 23 2330 24",
             "830 930 1030",
+            "20170703_130 20170704_0830 20170704_09",
             "101_2017-07-31_1030 101_2017-07-31_11",
         ] {
             let names: Vec<String> = list.split(' ').map(|end| format!("d_{end}.csv")).collect();
-            let mut sorted = names.clone();
-            sorted.sort();
-            sort(&mut sorted);
-            assert_eq!(sorted, names);
+            // Whichever have been read before the folder is looked at again.
+            for read in 0..names.len() {
+                let mut left = names[read..].to_vec();
+                left.sort();
+                sort(&mut left);
+                assert_eq!(left, &names[read..]);
+            }
             assert!(names.is_sorted_by(|name, next| by_counter(name, next).is_lt()), "{list}");
         }
     }
