@@ -37,6 +37,11 @@ const FIELDS: [(&str, &str, bool, bool); 9] = [
     ("deductible_used_ytd", "", false, false),
 ];
 
+/// Whether a bill has an amount of this name.
+pub(super) fn is_amount(field: &str) -> bool {
+    !field.is_empty() && FIELDS.iter().any(|(name, alias, ..)| field == *name || field == *alias)
+}
+
 impl Amounts {
     /// Reads the amounts of an object; `reversal` expects the negatives of a bill.
     ///

@@ -4,7 +4,11 @@
 use serde_json::{Map, Value};
 
 use super::Call;
-use crate::settle::{BAD_CASE, figure::blank};
+use crate::settle::{
+    BAD_CASE,
+    amounts::is_amount,
+    figure::{blank, has_figure},
+};
 use base::{domain::money, error::Fault};
 
 /// What systems say of a visit in every call, whether it is needed there or not.
@@ -22,16 +26,23 @@ pub(super) const VISIT: [&str; 11] = [
     "insurance_type",
 ];
 
+/// What else a bill and its settlement say. Systems keep one record of a visit, and send it with every call.
+const SETTLED: [&str; 10] =
+    ["settle_no", "idem_key", "seq", "aid_pay", "personal_pay", "offline", "status", "settled_on", "repeated", "note"];
+
 /// Refuses a field that says something and is not known, where a call asks about a person or moves money. Bills are judged with
 /// their amounts. An admission may say what it likes: no money moves, and all that decides there must be given.
 pub(super) fn check(call: Call, given: &Map<String, Value>) -> Result<(), Fault> {
     let own: &[&str] = match call {
         Call::CheckEligibility => &["id_number", "date", "admit_date"],
-        Call::Reverse => &["settle_no", "idem_key", "seq", "reason", "amount", "total", "aid_pay", "personal_pay"],
+        Call::Reverse => &["settle_no", "reason", "amount", "total"],
         Call::TillSales => &["till", "sales"],
         _ => return Ok(()),
     };
-    let is_known = |name: &str| own.contains(&name) || VISIT.contains(&name) || name == "note";
+    // Without the total, which is held against the settlement, an amount may name a part that is to be taken back.
+    let has_bill = call == Call::CheckEligibility || call == Call::Reverse && given.get("total").is_some_and(has_figure);
+    let is_known =
+        |name: &str| own.contains(&name) || VISIT.contains(&name) || SETTLED.contains(&name) || has_bill && is_amount(name);
     let unknown = given.iter().find(|(name, value)| !is_known(name.as_str()) && !says_nothing(value));
     let Some((name, _)) = unknown else { return Ok(()) };
     let fault = Fault::new(BAD_CASE, "a field is not known").at_pointer(format!("/{name}"));
@@ -59,6 +70,7 @@ mod tests {
             (Call::CheckEligibility, "admitDate", json!("2017-01-02")),
             (Call::Reverse, "refund_amount", json!("100.00")),
             (Call::Reverse, "partial", json!(true)),
+            (Call::Reverse, "in_scope", json!("20.00")),
             (Call::TillSales, "till_no", json!("B")),
         ] {
             assert_eq!(refused(call, json!({ field: value })), Some(format!("/{field}")));
@@ -67,6 +79,16 @@ mod tests {
         assert_eq!(refused(Call::CheckEligibility, unused), None);
         assert_eq!(refused(Call::Reverse, json!({ "partial": false, "lines": [] })), None);
         assert_eq!(refused(Call::Register, json!({ "bed_no": "12", "insurance_no": "A7" })), None);
+    }
+
+    /// A reversal that came with its bill was told that `basic_pay` is not known.
+    #[test]
+    fn the_bill_and_its_settlement_may_come_along() {
+        let record = json!({ "visit_no": "Z1", "seq": 1, "total": "100.00", "in_scope": "80.00", "hifp_pay": "30.00",
+            "settle_no": "JS1", "aid_pay": "30.00", "status": "SETTLED", "settled_on": "2017-07-03", "repeated": "false" });
+        for call in [Call::CheckEligibility, Call::Reverse] {
+            assert!(check(call, record.as_object().unwrap()).is_ok());
+        }
     }
 
     #[test]
