@@ -1,4 +1,4 @@
-//! Sends again what partners asked for: the sealed copy, under the same delivery id, in the order and at the rate of the first time.
+//! Sends again what partners asked for: the sealed copy, under the same delivery id, in the order of the first time.
 
 use std::{sync::Arc, time::Duration};
 

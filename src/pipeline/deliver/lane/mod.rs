@@ -5,13 +5,13 @@ use std::{
     collections::{HashMap, HashSet},
     num::NonZeroU32,
     sync::{
-        Arc, Mutex,
+        Mutex,
         atomic::{AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
 };
 
-use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
+use governor::Quota;
 
 use super::webhook::{OUT_OF_TIME, key_held};
 use base::{
@@ -21,9 +21,11 @@ use base::{
 
 pub mod circuit;
 mod doubt;
+mod rate;
 
 use circuit::{Admission, Circuit, Pauses, State};
 use doubt::Doubt;
+use rate::Rate;
 
 /// The circuit of the partner is open: nothing is sent for a while.
 pub const OPEN: Code = Code::new(6030);
@@ -63,7 +65,7 @@ impl Default for Settings {
 pub struct Lane {
     subscription: SubscriptionId,
     target: Box<dyn Target>,
-    rate: Option<(NonZeroU32, Arc<DefaultDirectRateLimiter>)>,
+    rate: Option<Rate>,
     circuit: Circuit,
     settings: Settings,
     /// Keys at whose next delivery the partner has failed, offered alone.
@@ -75,15 +77,15 @@ pub struct Lane {
 impl Lane {
     /// A closed circuit and a full rate.
     pub fn new(subscription: SubscriptionId, target: Box<dyn Target>, settings: Settings) -> Self {
-        let rate = settings.rate_per_second.map(|rate| (rate, Arc::new(RateLimiter::direct(Quota::per_second(rate)))));
+        let rate = settings.rate_per_second.map(Quota::per_second).map(Rate::new);
         let circuit = Circuit::new(settings.pauses);
         Self { subscription, target, rate, circuit, settings, doubts: Mutex::default(), doubted: AtomicUsize::new(0) }
     }
 
-    /// A second way to the same partner, which does not wait behind this one. The rate is that of both together.
+    /// A second way to the same partner, which does not wait behind this one. It may use half of this one's rate.
     #[must_use]
     pub fn beside(&self, target: Box<dyn Target>) -> Self {
-        Self { rate: self.rate.clone(), ..Self::new(self.subscription.clone(), target, self.settings) }
+        Self { rate: self.rate.as_ref().map(Rate::half), ..Self::new(self.subscription.clone(), target, self.settings) }
     }
 
     /// The partner.
@@ -99,7 +101,7 @@ impl Lane {
     /// The most deliveries that are worth giving at once. Those in doubt are the first of the queue again when they are handed
     /// back: others come beside them, or a batch full of them would stop the lane for good.
     pub fn batch_size(&self) -> usize {
-        let rated = self.rate.as_ref().map_or(usize::MAX, |(rate, _)| (rate.get() as usize).saturating_mul(RATED_SECONDS));
+        let rated = self.rate.as_ref().map_or(usize::MAX, |rate| rate.burst().saturating_mul(RATED_SECONDS));
         let usual = self.target.batch_size().min(rated);
         usual.saturating_add(self.doubted.load(Ordering::Relaxed).min(usual.saturating_mul(DOUBTED_ROOM)))
     }
@@ -155,7 +157,7 @@ impl Lane {
         }
         let doubts = self.doubts();
         let sure = rest.iter().take_while(|delivery| !doubts.contains_key(&delivery.event.partitionkey)).count();
-        let rate = self.rate.as_ref().map_or(usize::MAX, |(rate, _)| rate.get() as usize);
+        let rate = self.rate.as_ref().map_or(usize::MAX, Rate::burst);
         self.target.batch_size().min(rate).min(sure).max(1)
     }
 
@@ -179,10 +181,9 @@ impl Lane {
 
     /// Takes tokens for `count` deliveries, which is never more than a burst.
     async fn wait_for_rate(&self, count: usize) -> bool {
-        let Some((_, limiter)) = &self.rate else { return true };
+        let Some(rate) = &self.rate else { return true };
         let Some(count) = u32::try_from(count).ok().and_then(NonZeroU32::new) else { return true };
-        let ready = tokio::time::timeout(self.settings.rate_wait, limiter.until_n_ready(count)).await;
-        matches!(ready, Ok(Ok(())))
+        tokio::time::timeout(self.settings.rate_wait, rate.take(count)).await.unwrap_or(false)
     }
 
     /// `well`: the last that the partner was given, it took.
@@ -266,16 +267,18 @@ mod tests {
         assert_eq!(lane.deliver(&["a", "b", "c"].map(delivery)).await, vec![busy(Some(HOUR)); 3]);
     }
 
-    /// During a replay a partner was called at twice its rate.
+    /// During a replay a partner was called at twice its rate; with one rate for both, the replay took nearly all of it.
     #[tokio::test]
-    async fn two_lanes_to_one_partner_have_one_rate() {
-        let taken = vec![Outcome::Delivered { receipt: "HTTP 204".to_owned() }];
+    async fn a_second_lane_has_half_of_the_rate_of_the_first() {
+        let taken = vec![Outcome::Delivered { receipt: "HTTP 204".to_owned() }; 2];
         let mut lane = Lane::new("bank".into(), Box::new(Says(taken.clone())), Settings::default());
-        lane.rate = Some((NonZeroU32::MIN, Arc::new(RateLimiter::direct(Quota::per_hour(NonZeroU32::MIN)))));
+        lane.rate = Some(Rate::new(Quota::per_hour(NonZeroU32::new(4).unwrap())));
         lane.settings.rate_wait = Duration::from_millis(10);
         let second = lane.beside(Box::new(Says(taken.clone())));
-        assert_eq!(lane.deliver(&[delivery("a")]).await, taken);
-        let outcomes = second.deliver(&[delivery("b")]).await;
-        assert!(matches!(&outcomes[0], Outcome::Unavailable { fault, .. } if fault.code == RATE_LIMITED), "{outcomes:?}");
+        let waits = |outcome: &Outcome| matches!(outcome, Outcome::Unavailable { fault, .. } if fault.code == RATE_LIMITED);
+        let again = second.deliver(&["a", "b", "c", "d"].map(delivery)).await;
+        assert_eq!(again.iter().map(waits).collect::<Vec<_>>(), [false, false, true, true]);
+        assert_eq!(lane.deliver(&["e", "f"].map(delivery)).await, taken);
+        assert!(waits(&lane.deliver(&[delivery("g")]).await[0]));
     }
 }
