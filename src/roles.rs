@@ -124,9 +124,7 @@ impl Running {
         if !agreed::note(hub).await {
             running.keep(agreed::insist);
         }
-        if role.covers(Role::Deliver) {
-            running.start_deliver().await?;
-        }
+        let partners = if role.covers(Role::Deliver) { running.start_deliver().await? } else { Vec::new() };
         if role.covers(Role::Exchange) {
             let providers = hub.providers()?;
             running.keep(move |hub, cancel| exchange::run(hub, providers.clone(), cancel));
@@ -148,7 +146,7 @@ impl Running {
         if role.covers(Role::Adapters) {
             running.start_adapters();
         }
-        running.keep(move |hub, cancel| Watch::new(&hub, role.name()).run(cancel));
+        running.keep(move |hub, cancel| Watch::new(&hub, role.name()).sending_to(&partners).run(cancel));
         Ok(running)
     }
 

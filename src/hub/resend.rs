@@ -48,7 +48,9 @@ async fn step(hub: &Hub, lane: &Lane, boxed: bool) -> Result<Duration, Error> {
     let (asked, batch) = due(hub, lane, boxed).await?;
     // An embedded bus has one process at a time.
     let may_be_several = hub.config.bus.kind != BusKind::Embedded;
-    if batch.is_empty() || may_be_several && stands_by(&process::list(&hub.store).await?, &hub.process.id) {
+    if batch.is_empty()
+        || may_be_several && stands_by(&process::list(&hub.store).await?, &hub.process.id, lane.subscription().as_str())
+    {
         return Ok(EVERY);
     }
     let (partner, outcomes) = (lane.subscription(), lane.deliver(&batch).await);
@@ -78,10 +80,12 @@ async fn step(hub: &Hub, lane: &Lane, boxed: bool) -> Result<Duration, Error> {
     Ok(pause)
 }
 
-/// Of the processes that deliver by the same partner files the oldest sends. One with other files may not know the partner.
-fn stands_by(all: &[Process], id: &str) -> bool {
+/// Of the processes that can send to the partner the oldest does: with the same files one may still lack its keys. One with other
+/// files may have an address that is no more.
+fn stands_by(all: &[Process], id: &str, partner: &str) -> bool {
     let Some(this) = all.iter().find(|process| process.id == id) else { return false };
-    let mut able = all.iter().filter(|other| other.covers("deliver") && other.lives());
+    let sends = process::sends_to(partner);
+    let mut able = all.iter().filter(|other| other.plans.contains_key(&sends) && other.lives());
     able.any(|other| {
         other.plans.get("partners") == this.plans.get("partners") && (other.started_at, &other.id) < (this.started_at, &this.id)
     })
@@ -128,24 +132,29 @@ async fn due(hub: &Hub, lane: &Lane, boxed: bool) -> Result<(Vec<Asked>, Vec<Del
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
 
-    /// Each of them sent every resend.
+    /// Each of them sent every resend; then none did, if the oldest could not use the partner's keys.
     #[test]
     fn of_two_processes_that_deliver_one_sends() {
+        let plans = |files: &str, partner: &str| {
+            BTreeMap::from([("partners".to_owned(), files.to_owned()), (process::sends_to(partner), String::new())])
+        };
         let of =
-            |id: &str, started_at| Process { id: id.to_owned(), role: "deliver".to_owned(), started_at, ..Process::default() };
+            |id: &str, started_at| Process { id: id.to_owned(), plans: plans("same", "bank"), started_at, ..Process::default() };
         let standing = |first: Process| {
             let all = [of("a", 2), first];
-            ["b", "a"].map(|id| stands_by(&all, id))
+            ["b", "a"].map(|id| stands_by(&all, id, "bank"))
         };
         assert_eq!(standing(of("b", 1)), [false, true]);
         assert_eq!(standing(of("b", 2)), [true, false]);
         for unable in [
             Process { ended: true, ..of("b", 1) },
             Process { silent_ms: process::SILENT_MS, ..of("b", 1) },
-            Process { role: "router".to_owned(), ..of("b", 1) },
-            Process { plans: [("partners".to_owned(), "other".to_owned())].into(), ..of("b", 1) },
+            Process { plans: plans("same", "finance"), ..of("b", 1) },
+            Process { plans: plans("other", "bank"), ..of("b", 1) },
         ] {
             assert_eq!(standing(unable), [false, false]);
         }

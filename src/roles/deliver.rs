@@ -14,8 +14,9 @@ use hub::{folder::Folder, resend, retention, upkeep};
 use pipeline::deliver::lane::Lane;
 
 impl Running {
-    pub(super) async fn start_deliver(&mut self) -> Result<(), Vec<Fault>> {
-        let (mut faults, mut lakes) = (Vec::new(), Vec::new());
+    /// Gives the partners that this process can send to.
+    pub(super) async fn start_deliver(&mut self) -> Result<Vec<String>, Vec<Fault>> {
+        let (mut faults, mut lakes, mut started) = (Vec::new(), Vec::new(), Vec::new());
         let hub = Arc::clone(&self.hub);
         for partner in hub.agreements.partners() {
             match target(&self.hub, partner, &mut lakes).await {
@@ -23,6 +24,7 @@ impl Running {
                     let worker = worker(&self.hub, partner, target, linger, self.orders.clone());
                     Box::pin(self.start_resends(partner, &worker.lane)).await?;
                     self.tasks.spawn_on(worker.run(self.cancel.clone()), &self.bulk.handle);
+                    started.push(partner.slug.clone());
                 }
                 // The lake is the hub's own; anybody else keeps only itself away, and its deliveries wait in its queue.
                 Err(found) if matches!(partner.transport, Transport::Lake) => faults.extend(found),
@@ -34,7 +36,7 @@ impl Running {
         let (measured, bulk) = (lakes.clone(), self.bulk.handle.clone());
         self.keep_on(&bulk, move |hub, cancel| retention::run(hub, measured.clone(), cancel));
         self.keep_on(&bulk, move |hub, cancel| upkeep::run(lakes.clone(), hub.store.clone(), cancel));
-        if faults.is_empty() { Ok(()) } else { Err(faults) }
+        if faults.is_empty() { Ok(started) } else { Err(faults) }
     }
 
     /// What a partner asks for again goes through a target of its own: it must not wait behind the queue.

@@ -17,6 +17,11 @@ use base::{
 /// The part of a process's plans that tells the keys with which it seals and signs.
 pub const KEYS: &str = "keys";
 
+/// The part of a process's plans that is there, and empty, if it can send to this partner.
+pub fn sends_to(partner: &str) -> String {
+    format!("sends.{partner}")
+}
+
 /// A process that has not been heard for so long is silent. It says every second that it lives.
 pub const SILENT_MS: i64 = 10_000;
 /// So long the broker may still keep for a silent process what was handed out to it; then others get it.

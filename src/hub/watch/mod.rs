@@ -81,6 +81,13 @@ impl Watch {
         Self { hub: Arc::clone(hub), me, ages: Ages::default(), doubts: Doubts::default(), exact }
     }
 
+    /// Tells others that this process can send to these partners.
+    #[must_use]
+    pub fn sending_to(mut self, partners: &[String]) -> Self {
+        self.me.plans.extend(partners.iter().map(|partner| (process::sends_to(partner), String::new())));
+        self
+    }
+
     pub async fn run(self, cancel: CancellationToken) {
         let store = self.hub.store.clone();
         tokio::select! {

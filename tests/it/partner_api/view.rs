@@ -220,6 +220,10 @@ async fn a_resend_waits_as_long_as_the_partner_says() {
     side.post(&format!("/v1/deliveries/{id}/resend"), json!({}), "r").await;
     eventually(Duration::from_secs(20), "it is taken at the second call", async || receiver.calls() == 3).await;
     assert!(asked.elapsed() >= Duration::from_secs(3), "{:?}", asked.elapsed());
+    // By this other processes know that they need not send it.
+    let (sends, store) = (store::process::sends_to("finance"), &side.running.hub.store);
+    let told = async || store::process::list(store).await.unwrap().iter().any(|process| process.plans.contains_key(&sends));
+    eventually(Duration::from_secs(20), "it says to whom it sends", async || told().await).await;
     // Beside the address of its file another was called active, and got nothing.
     assert_eq!(side.post("/v1/endpoints", json!({ "url": receiver.url.as_str() }), "moved").await.0, 409);
     side.running.stop().await;
