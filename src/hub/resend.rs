@@ -1,14 +1,17 @@
 //! Sends again what partners asked for: the sealed copy, under the same delivery id, in the order of the first time.
 
+mod line;
+
 use std::{sync::Arc, time::Duration};
 
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
+use self::line::{Asked, Line};
 use super::Hub;
 use base::{
     config::BusKind,
-    envelope::{Delivery, DeliveryId, Event, Outcome, Written},
+    envelope::{Delivery, DeliveryId, Event, Outcome, SubscriptionId, Written},
     error::Code,
 };
 use pipeline::deliver::{lane::Lane, webhook::KEY_HELD};
@@ -26,16 +29,11 @@ const EVERY: Duration = Duration::from_secs(1);
 /// Longest pause that a receiver may ask for.
 const LONGEST: Duration = Duration::from_secs(300);
 
-/// What was asked for, and may go.
-struct Asked {
-    id: String,
-    delivery: String,
-}
-
 /// Runs until cancelled, for one partner. `boxed`: its deliveries go to a mailbox or into files, which know them already.
 pub async fn run(hub: Arc<Hub>, lane: Arc<Lane>, boxed: bool, cancel: CancellationToken) {
+    let mut line = Line::default();
     while !cancel.is_cancelled() {
-        let pause = step(&hub, &lane, boxed).await.unwrap_or_else(|error| {
+        let pause = step(&hub, &lane, boxed, &mut line).await.unwrap_or_else(|error| {
             tracing::warn!(subscription = %lane.subscription(), code = %error.fault().code, "resends are tried again");
             EVERY
         });
@@ -44,16 +42,17 @@ pub async fn run(hub: Arc<Hub>, lane: Arc<Lane>, boxed: bool, cancel: Cancellati
 }
 
 /// Sends one batch; the pause before the next.
-async fn step(hub: &Hub, lane: &Lane, boxed: bool) -> Result<Duration, Error> {
-    let (asked, batch) = due(hub, lane, boxed).await?;
-    // An embedded bus has one process at a time.
-    let may_be_several = hub.config.bus.kind != BusKind::Embedded;
-    if batch.is_empty()
-        || may_be_several && stands_by(&process::list(&hub.store).await?, &hub.process.id, lane.subscription().as_str())
-    {
+async fn step(hub: &Hub, lane: &Lane, boxed: bool, line: &mut Line) -> Result<Duration, Error> {
+    let partner = lane.subscription();
+    let first = line.first(&hub.store, partner.as_str(), lane.batch_size()).await?;
+    if first.is_empty() || must_wait(hub, partner.as_str()).await? {
         return Ok(EVERY);
     }
-    let (partner, outcomes) = (lane.subscription(), lane.deliver(&batch).await);
+    let (asked, batch) = due(hub, partner, first, boxed).await?;
+    if batch.is_empty() {
+        return Ok(EVERY);
+    }
+    let outcomes = lane.deliver(&batch).await;
     let (mut pause, mut ended, mut entries) = (Duration::ZERO, Vec::new(), Vec::new());
     for ((asked, again), outcome) in asked.iter().zip(&batch).zip(outcomes) {
         let state = match outcome {
@@ -80,6 +79,17 @@ async fn step(hub: &Hub, lane: &Lane, boxed: bool) -> Result<Duration, Error> {
     Ok(pause)
 }
 
+/// The partner is paused, or another process sends.
+async fn must_wait(hub: &Hub, partner: &str) -> Result<bool, Error> {
+    let paused = "SELECT name FROM control WHERE kind = 'partner' AND name = $1 AND paused = 1";
+    if !hub.store.read(paused, &[partner.into()]).await?.is_empty() {
+        return Ok(true);
+    }
+    // An embedded bus has one process at a time.
+    let may_be_several = hub.config.bus.kind != BusKind::Embedded;
+    Ok(may_be_several && stands_by(&process::list(&hub.store).await?, &hub.process.id, partner))
+}
+
 /// Of the processes that can send to the partner the oldest does: with the same files one may still lack its keys. One with other
 /// files may have an address that is no more.
 fn stands_by(all: &[Process], id: &str, partner: &str) -> bool {
@@ -93,21 +103,19 @@ fn stands_by(all: &[Process], id: &str, partner: &str) -> bool {
 
 const SETTLE: &str = "UPDATE partner_resend SET state = value ->> 1 FROM {rows} WHERE partner_resend.id = value ->> 0";
 
-/// The next ones in the order in which they were delivered; those that cannot go are settled.
-async fn due(hub: &Hub, lane: &Lane, boxed: bool) -> Result<(Vec<Asked>, Vec<Delivery>), Error> {
-    // Only the requests that a batch can reach are joined and sorted, however many replays wait behind them.
-    let sql = "SELECT r.id, r.delivery_id FROM partner_resend r LEFT JOIN partner_sent s ON s.delivery_id = r.delivery_id \
-               WHERE r.state = 'open' AND r.partner = $1 AND r.at <= (SELECT MAX(at) FROM \
-               (SELECT at FROM partner_resend WHERE state = 'open' AND partner = $1 ORDER BY at LIMIT $2) AS soonest) \
-               AND NOT EXISTS (SELECT 1 FROM control WHERE kind = 'partner' AND name = r.partner AND paused = 1) \
-               ORDER BY r.at, s.at, s.turn, r.id LIMIT $2";
-    let (partner, most) = (lane.subscription(), i64::try_from(lane.batch_size()).unwrap_or(i64::MAX));
-    let rows = hub.store.read(sql, &[partner.as_str().into(), most.into()]).await?;
-    let copies = Kept::Sent.read(&hub.store, &hub.keys, &rows.iter().map(|row| row.str(1)).collect::<Vec<_>>()).await?;
+/// Those that may go, with their copies; the others are settled.
+async fn due<'a>(
+    hub: &Hub,
+    partner: &SubscriptionId,
+    first: &'a [Asked],
+    boxed: bool,
+) -> Result<(Vec<&'a Asked>, Vec<Delivery>), Error> {
+    let deliveries: Vec<&str> = first.iter().map(|one| one.delivery.as_str()).collect();
+    let copies = Kept::Sent.read(&hub.store, &hub.keys, &deliveries).await?;
     let (mut asked, mut batch, mut ended) = (Vec::new(), Vec::new(), Vec::new());
-    for row in &rows {
-        let (id, delivery) = (row.text(0), row.text(1));
-        let Some(event) = copies.get(&delivery).and_then(|bytes| serde_json::from_slice::<Event<Written>>(bytes).ok()) else {
+    for one in first {
+        let Asked { id, delivery } = one;
+        let Some(event) = copies.get(delivery).and_then(|bytes| serde_json::from_slice::<Event<Written>>(bytes).ok()) else {
             ended.push((id, "lost"));
             continue;
         };
@@ -118,7 +126,7 @@ async fn due(hub: &Hub, lane: &Lane, boxed: bool) -> Result<(Vec<Asked>, Vec<Del
         // A mailbox gives a delivery one cursor only, and it is in one file: a copy needs a place of its own. The event inside is the same.
         let name = if boxed { format!("{delivery}~{id}") } else { delivery.clone() };
         batch.push(Delivery { id: DeliveryId::new(name.as_str()), event: Arc::new(less.map_or(event, Event::written)) });
-        asked.push(Asked { id, delivery });
+        asked.push(one);
     }
     let lost = ended.iter().filter(|(_, state)| *state == "lost").count();
     if !ended.is_empty() {

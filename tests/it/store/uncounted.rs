@@ -115,7 +115,7 @@ async fn the_queries_of_a_file_are_looked_at_once() {
 /// The resends of all replays were joined to their copies and sorted for each batch.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_batch_of_resends_looks_at_the_replays_that_it_reaches() {
-    let sql = statement("hub/resend.rs", "AS soonest");
+    let sql = statement("hub/resend/line.rs", "AS soonest");
     let db = Db::new(Backend::Postgres).await;
     let store = db.open().await;
     let replays = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) \
