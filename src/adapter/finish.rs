@@ -12,8 +12,10 @@ use base::{clock, error::Fault, telemetry::record};
 use store::{Arg, Error};
 
 mod delete;
+mod parts;
 
 use delete::delete;
+use parts::OTHERS;
 
 /// So many keys may vanish from a small source whatever share they are, but never more than half of it: one death in a township
 /// of sixteen is no broken export.
@@ -88,7 +90,8 @@ async fn decide(hand_over: &mut HandOver, object: &str, load: &Ended) -> Result<
         }
         known => (known, load.occurred_at.clone()),
     };
-    let load = Ended { sequence, occurred_at, ..load.clone() };
+    let mut load = Ended { sequence, occurred_at, ..load.clone() };
+    load.unread = load.unread.max(parts::unread(hand_over, &load).await?);
     let (known, vanished) = count(hand_over, &load).await?;
     let few = load.max_drop > 0 && vanished <= FEW && vanished * 2 <= known;
     let too_many = !few && i128::from(vanished) * 1_000_000 > i128::from(load.max_drop) * i128::from(known);
@@ -126,11 +129,13 @@ async fn newest_key(hand_over: &HandOver, load: &Ended) -> Result<i64, Error> {
     Ok(rows.first().map_or(0, |row| row.int(0)))
 }
 
-/// Keys before the load, and those of them that it did not have and that are older than it.
+/// Keys before the load, and those of them that neither it nor another part had and that are older than it.
 async fn count(hand_over: &HandOver, load: &Ended) -> Result<(i64, i64), Error> {
-    let sql = "SELECT CAST(COUNT(*) AS BIGINT), \
-               CAST(COALESCE(SUM(CASE WHEN load_id <> $3 AND sequence < $4 AND ($5 = '' OR (first_load = $5 AND load_id = '')) THEN 1 ELSE 0 END), 0) AS BIGINT) \
-               FROM load_key WHERE system = $1 AND keys = $2 AND (first_load <> $3 OR first_load = $5)";
+    let sql = format!(
+        "SELECT CAST(COUNT(*) AS BIGINT), CAST(COALESCE(SUM(CASE WHEN load_id <> $3 AND sequence < $4 AND load_id NOT IN ({OTHERS}) \
+         AND ($5 = '' OR (first_load = $5 AND load_id = '')) THEN 1 ELSE 0 END), 0) AS BIGINT) \
+         FROM load_key WHERE system = $1 AND keys = $2 AND (first_load <> $3 OR first_load = $5)"
+    );
     let args = [
         hand_over.spec.slug.as_str().into(),
         load.keys.as_str().into(),
@@ -138,7 +143,7 @@ async fn count(hand_over: &HandOver, load: &Ended) -> Result<(i64, i64), Error> 
         load.sequence.into(),
         load.only_of(),
     ];
-    let rows = hand_over.shared.store.read(sql, &args).await?;
+    let rows = hand_over.shared.store.read(&sql, &args).await?;
     Ok(rows.first().map_or((0, 0), |row| (row.int(0), row.int(1))))
 }
 

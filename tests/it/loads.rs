@@ -1,5 +1,7 @@
 //! Full loads: what vanished is deleted when the file is whole and the drop is small; otherwise nothing is touched.
 
+mod slips;
+
 use std::{
     collections::BTreeSet,
     fs,
@@ -43,7 +45,6 @@ on_both! {
     a_name_alone_deletes_nothing
     a_large_drop_is_held_until_somebody_decides
     a_file_that_is_not_whole_deletes_nothing
-    a_row_without_a_key_holds_the_deletions_and_a_new_one_does_not
     deletions_that_are_made_again_are_the_same
     a_load_waits_for_the_routers_and_a_small_file_does_not
     a_great_load_goes_in_batches
@@ -366,21 +367,6 @@ async fn a_file_that_is_not_whole_deletes_nothing(db: Db) {
     cards_of.read().await;
     assert!(cards_of.deleted().await.is_empty());
     assert_eq!(cards_of.loads("held").await[0].vanished, 2);
-}
-
-/// The card whose number was emptied was deleted.
-async fn a_row_without_a_key_holds_the_deletions_and_a_new_one_does_not(db: Db) {
-    let cards_of = Cards::new(db).await;
-    let read = async |name: &str, first: u32, row: &str| {
-        cards_of.put(name, [cards(first..20), vec![row.to_owned()]].concat());
-        cards_of.read().await;
-        cards_of.deleted().await
-    };
-    read("full20170601.csv", 1, "C00000,100,").await;
-    assert_eq!(read("full20170701.csv", 1, "C00400,much,").await, names(["C00000"]));
-    assert_eq!(read("full20170801.csv", 2, ",much,").await, names(["C00000"]));
-    let held = cards_of.loads("held").await;
-    assert_eq!((held.len(), held[0].unread, held[0].vanished), (1, 1, 2));
 }
 
 async fn deletions_that_are_made_again_are_the_same(db: Db) {

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::Ended;
+use super::{Ended, parts::OTHERS};
 use crate::{
     hand_over::HandOver,
     load::{book::Gone, gone},
@@ -53,8 +53,10 @@ struct Key {
 }
 
 async fn vanished(hand_over: &HandOver, load: &Ended, after: &str) -> Result<Vec<Key>, Error> {
-    let sql = "SELECT id, sealed, sequence FROM load_key WHERE system = $1 AND keys = $2 AND load_id <> $3 AND sequence < $4 \
-               AND ($7 = '' OR (first_load = $7 AND load_id = '')) AND id > $6 ORDER BY id LIMIT $5";
+    let sql = format!(
+        "SELECT id, sealed, sequence FROM load_key WHERE system = $1 AND keys = $2 AND load_id <> $3 AND sequence < $4 \
+         AND load_id NOT IN ({OTHERS}) AND ($7 = '' OR (first_load = $7 AND load_id = '')) AND id > $6 ORDER BY id LIMIT $5"
+    );
     let args = [
         hand_over.spec.slug.as_str().into(),
         load.keys.as_str().into(),
@@ -64,7 +66,7 @@ async fn vanished(hand_over: &HandOver, load: &Ended, after: &str) -> Result<Vec
         after.into(),
         load.only_of(),
     ];
-    let rows = hand_over.shared.store.read(sql, &args).await?;
+    let rows = hand_over.shared.store.read(&sql, &args).await?;
     let open = |row: &store::Row| {
         let plain = hand_over.shared.keys.open(&row.text(1));
         let gone = plain.and_then(|plain| serde_json::from_slice(&plain).ok());

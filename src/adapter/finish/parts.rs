@@ -1,0 +1,30 @@
+//! A list that comes in several files. Nothing tells a part from a whole, but records that have the time of their file are too new
+//! to vanish from the next part. A row that gave no record has no such time: the load that had it must speak for it.
+
+use super::Ended;
+use crate::hand_over::HandOver;
+use store::{Arg, Error};
+
+/// The other loads of the same time or day, none of whose records is older than this one; no lists, which all have the greatest
+/// sequence. Its arguments are the system, and keys, id and sequence of the load.
+pub(super) const OTHERS: &str = "SELECT id FROM full_load WHERE system = $1 AND keys = $2 AND id <> $3 AND oldest >= $4 \
+     AND sequence < 9223372036854775807 \
+     AND (sequence = $4 OR day <> '' AND day IN (SELECT day FROM full_load WHERE system = $1 AND id = $3))";
+
+/// Rows of the other parts that may be any of those that vanished; for a late file the refused ones too, whose keys were not known
+/// yet. A file of which no key is left was no part: its correction has taken its place.
+pub(super) async fn unread(hand_over: &HandOver, load: &Ended) -> Result<i64, Error> {
+    let sql = format!(
+        "SELECT CAST(COALESCE(SUM(p.unread + p.refused * $5), 0) AS BIGINT) FROM full_load p \
+         WHERE p.system = $1 AND p.keys = $2 AND p.id IN ({OTHERS}) AND p.unread + p.refused * $5 > 0 \
+         AND EXISTS (SELECT 1 FROM load_key k WHERE k.system = $1 AND k.keys = $2 AND k.load_id = p.id)"
+    );
+    let args: [Arg; 5] = [
+        hand_over.spec.slug.as_str().into(),
+        load.keys.as_str().into(),
+        load.id.as_str().into(),
+        load.sequence.into(),
+        i64::from(load.is_late).into(),
+    ];
+    Ok(hand_over.shared.store.read(&sql, &args).await?.first().map_or(0, |row| row.int(0)))
+}

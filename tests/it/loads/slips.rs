@@ -1,0 +1,46 @@
+//! Rows with a slip of the hand: it costs nobody a record.
+
+use super::{Cards, cards, names};
+use crate::store::{Db, on_both};
+
+on_both! {
+    a_row_without_a_key_holds_the_deletions_and_a_new_one_does_not
+    a_later_part_deletes_no_row_of_an_earlier_one
+}
+
+/// The card whose number was emptied was deleted.
+async fn a_row_without_a_key_holds_the_deletions_and_a_new_one_does_not(db: Db) {
+    let cards_of = Cards::new(db).await;
+    let read = async |name: &str, first: u32, row: &str| {
+        cards_of.put(name, [cards(first..20), vec![row.to_owned()]].concat());
+        cards_of.read().await;
+        cards_of.deleted().await
+    };
+    read("full20170601.csv", 1, "C00000,100,").await;
+    assert_eq!(read("full20170701.csv", 1, "C00400,much,").await, names(["C00000"]));
+    assert_eq!(read("full20170801.csv", 2, ",much,").await, names(["C00000"]));
+    let held = cards_of.loads("held").await;
+    assert_eq!((held.len(), held[0].unread, held[0].vanished), (1, 1, 2));
+}
+
+/// The second file of a list deleted the card whose row the first had refused, or could not read.
+async fn a_later_part_deletes_no_row_of_an_earlier_one(db: Db) {
+    let cards_of = Cards::new(db).await;
+    let read = async |name: &str, rows: Vec<String>| {
+        cards_of.put(name, rows);
+        cards_of.read().await;
+        cards_of.deleted().await
+    };
+    let with = |rows: Vec<String>, row: &str| [rows, vec![row.to_owned()]].concat();
+    read("full20170601.csv", cards(0..30)).await;
+    read("full20170701_1.csv", with(cards(3..12), "C00000,much,")).await;
+    read("full20170701_2.csv", with(Vec::new(), "C00001,much,")).await;
+    assert_eq!(read("full20170701_3.csv", cards(12..30)).await, names(["C00002"]));
+    assert_eq!(read("full20170801.csv", cards([0].into_iter().chain(3..30))).await, names(["C00001", "C00002"]));
+    read("full20170901_1.csv", with(cards(3..13), "C00000,100,A,B")).await;
+    assert_eq!(read("full20170901_2.csv", cards(13..30)).await.len(), 2);
+    let held = cards_of.loads("held").await;
+    assert_eq!((held.len(), held[0].file.as_str(), held[0].vanished), (1, "full20170901_2.csv", 2));
+    // A corrected file has all keys of the one before it.
+    assert!(read("full20170901_3.csv", cards(3..29)).await.contains("C00000"));
+}
