@@ -11,6 +11,7 @@ use crate::{
 use base::{clock, error::Fault, telemetry::record};
 use store::{Arg, Error};
 
+mod ahead;
 mod delete;
 mod parts;
 
@@ -92,6 +93,9 @@ async fn decide(hand_over: &mut HandOver, object: &str, load: &Ended) -> Result<
     };
     let mut load = Ended { sequence, occurred_at, ..load.clone() };
     load.unread = load.unread.max(parts::unread(hand_over, &load).await?);
+    if !ahead::tell(hand_over, object, &load).await? {
+        return Ok(None);
+    }
     let (known, vanished) = count(hand_over, &load).await?;
     let few = load.max_drop > 0 && vanished <= FEW && vanished * 2 <= known;
     let too_many = !few && i128::from(vanished) * 1_000_000 > i128::from(load.max_drop) * i128::from(known);

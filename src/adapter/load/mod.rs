@@ -11,7 +11,10 @@ use super::{
     decode::{options, options::OneOrMany},
     glob,
 };
-use base::error::{Code, Fault};
+use base::{
+    clock,
+    error::{Code, Fault},
+};
 
 pub(crate) mod back;
 pub mod book;
@@ -28,6 +31,11 @@ const MAX_DROP: i64 = 50_000;
 
 /// Options of an object that belong here.
 const OPTIONS: [&str; 4] = ["load", "full", "keys", "max_drop"];
+
+/// A list may be written for the month or year to come. A time beyond this one is a slip, or stands for "no end".
+pub(crate) fn horizon() -> i64 {
+    clock::millis() + 366 * clock::DAY_MS
+}
 
 /// Whether an object says anything about loads.
 pub fn has_options(object: &toml::Table) -> bool {

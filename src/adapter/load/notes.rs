@@ -6,14 +6,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use crate::decode::jsonfile::{field, text_of};
-use base::{clock, domain::keyed_hash::KeyedHash, envelope::Op};
+use base::{domain::keyed_hash::KeyedHash, envelope::Op};
 use map::{Mapped, Row, data::Data};
 
 /// What a transmission leaves in the place of a character that it has lost.
 const LOST: [char; 2] = ['?', char::REPLACEMENT_CHARACTER];
-
-/// A list may be written for the month or year to come. A time beyond that is a slip, or stands for "no end".
-const AHEAD_MS: i64 = 366 * clock::DAY_MS;
 
 /// What a deletion must say; sealed in the store.
 #[derive(Serialize, Deserialize)]
@@ -92,7 +89,7 @@ impl Notes {
 
 /// Such a record does not date its file: keys of later deltas would vanish, and none that the file deletes could ever come back.
 fn is_far_ahead(output: &Mapped) -> bool {
-    output.sequence > clock::millis() + AHEAD_MS && output.is_ordered_by_time()
+    output.sequence > super::horizon() && output.is_ordered_by_time()
 }
 
 /// What the key of a record is kept under.
@@ -183,6 +180,7 @@ pub fn gone(output: &Mapped) -> Gone {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use base::clock;
     use map::data::{Cells, Names, Texts};
 
     #[test]

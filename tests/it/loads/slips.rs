@@ -1,11 +1,17 @@
-//! Rows with a slip of the hand: it costs nobody a record.
+//! Rows with a slip of the hand: it costs nobody a record, and does not go untold.
 
-use super::{Cards, cards, names};
+use std::{fs, sync::Arc};
+
+use adapter::spec::AdapterSpec;
+use base::clock;
+
+use super::{Cards, PROGRAM, cards, names};
 use crate::store::{Db, on_both};
 
 on_both! {
     a_row_without_a_key_holds_the_deletions_and_a_new_one_does_not
     a_later_part_deletes_no_row_of_an_earlier_one
+    a_key_far_ahead_is_told_until_the_program_overtakes_it
 }
 
 /// The card whose number was emptied was deleted.
@@ -43,4 +49,27 @@ async fn a_later_part_deletes_no_row_of_an_earlier_one(db: Db) {
     assert_eq!((held.len(), held[0].file.as_str(), held[0].vanished), (1, "full20170901_2.csv", 2));
     // A corrected file has all keys of the one before it.
     assert!(read("full20170901_3.csv", cards(3..29)).await.contains("C00000"));
+}
+
+/// It outlived every full file, and nothing said so.
+async fn a_key_far_ahead_is_told_until_the_program_overtakes_it(db: Db) {
+    let mut cards_of = Cards::new(db).await;
+    let adapter = cards_of.dir.path().join("card");
+    let year = clock::today().year() + 3;
+    let slip = PROGRAM.replace("amount = ", &format!("if .OP == \"S\" {{ day = cn_time!(\"{year}0601\") }}\namount = "));
+    let higher =
+        r#""sequence": to_unix_timestamp(parse_timestamp!(day, "%+"), unit: "milliseconds") + 1_000_000_000_000_000, "op""#;
+    for (month, program, rows, told, deleted) in [
+        (6, slip.clone(), [cards(1..20), vec!["C00000,100,S".to_owned()]].concat(), 1, 0),
+        (7, slip, cards(1..20), 2, 0),
+        (8, PROGRAM.replace("\"op\"", higher), cards(1..21), 2, 1),
+    ] {
+        fs::write(adapter.join("card.vrl"), program).unwrap();
+        cards_of.spec = Arc::new(AdapterSpec::load(&adapter).unwrap());
+        cards_of.put(&format!("full20170{month}01.csv"), rows);
+        cards_of.read().await;
+        let letters = cards_of.store.read("SELECT faults FROM dead WHERE code = 'CH-3511'", &[]).await.unwrap();
+        assert_eq!((letters.len(), cards_of.deleted().await.len()), (told, deleted), "{month}");
+        assert!(letters[0].str(0).contains("2 keys are dated"), "{}", letters[0].str(0));
+    }
 }

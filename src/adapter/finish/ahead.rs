@@ -1,0 +1,47 @@
+//! Keys whose record is dated far ahead: every later version is old news, and no file is new enough to delete them.
+//!
+//! Receivers go by the sequence, so a deletion would need one beyond that day, and the key could never come back. Only the program
+//! can order all versions anew. Each full file says so until it does.
+
+use super::Ended;
+use crate::{
+    hand_over::HandOver,
+    load::{book::Gone, horizon},
+    source::{BadRow, Batch},
+};
+use base::error::{Code, Fault};
+use store::{Arg, Error};
+
+/// Keys are dated more than a year ahead.
+const KEYS_AHEAD: Code = Code::new(3511);
+
+/// Files a dead letter that counts them, if there are any. False if cancelled before.
+pub(super) async fn tell(hand_over: &mut HandOver, object: &str, load: &Ended) -> Result<bool, Error> {
+    let horizon = horizon();
+    // A list deletes whatever it lacks, and a counter has any size.
+    if load.is_late || load.sequence > horizon {
+        return Ok(true);
+    }
+    let sql = "SELECT CAST(COUNT(*) AS BIGINT), COALESCE(MIN(sealed), '') FROM load_key WHERE system = $1 AND keys = $2 AND sequence > $3";
+    let args: [Arg; 3] = [hand_over.spec.slug.as_str().into(), load.keys.as_str().into(), horizon.into()];
+    let rows = hand_over.shared.store.read(sql, &args).await?;
+    let Some((keys, one)) = rows.first().map(|row| (row.int(0), row.text(1))).filter(|(keys, _)| *keys > 0) else {
+        return Ok(true);
+    };
+    // A file without rows has a time also where the keys have a counter.
+    let one = hand_over.shared.keys.open(&one).and_then(|plain| serde_json::from_slice::<Gone>(&plain).ok());
+    if one.is_some_and(|gone| gone.is_counted) {
+        return Ok(true);
+    }
+    tracing::warn!(system = %hand_over.spec.slug, object, code = %KEYS_AHEAD, rows = keys, "keys are dated more than a year ahead");
+    let fault = Fault::new(
+        KEYS_AHEAD,
+        format!("{keys} keys are dated more than a year ahead: no receiver hears of their changes or deletion"),
+    )
+    .in_file(load.file.as_str())
+    .expected("records that are dated at most a year ahead")
+    .hint("let the program refuse such rows and set a `sequence` above any time; the next full file then decides");
+    let row = BadRow { object: object.to_owned(), origin: format!("{}#ahead", load.id), faults: vec![fault], raw: String::new() };
+    let told = Batch { bad: vec![row], ..Batch::default() };
+    hand_over.batch(&told, None).await
+}
