@@ -87,6 +87,8 @@ struct Mapped {
     messages: Vec<Ordered>,
     rounds: Rounds,
     letters: Vec<Letter>,
+    /// The rows of the first of them: those that the program has refused.
+    refused: Vec<usize>,
     /// Keys of a full load or a delta.
     notes: book::Notes,
 }
@@ -99,6 +101,17 @@ impl Mapped {
         event.data.record = Value::Null;
         self.events.push(event);
         self.places.push(place);
+    }
+
+    /// Gives records and refused rows their turns, in the order of the rows. Of two words of one moment nothing else says which is the
+    /// later, once one of them comes out of its letter: the router may hear the other before or after that letter is filed.
+    fn take_turns(&mut self) -> Vec<i64> {
+        let first = store::dead::place();
+        let turn = |row: usize| first.saturating_add(i64::try_from(row).unwrap_or_default());
+        for (letter, row) in self.letters.iter_mut().zip(&self.refused) {
+            letter.place = Some(turn(*row));
+        }
+        self.places.iter().map(|(row, _)| turn(*row)).collect()
     }
 
     fn records(&self) -> Vec<(Place, &Event)> {
@@ -134,7 +147,7 @@ impl HandOver {
             return Ok(false);
         }
         export::mapped(&self.spec.slug, batch.rows.len(), &mapped.events, read, map, publish.end());
-        let result = self.commit(&mapped, batch, from).await;
+        let result = self.commit(&mut mapped, batch, from).await;
         match result {
             Ok(()) => self.chain.committed(),
             Err(_) => {
@@ -200,7 +213,10 @@ impl HandOver {
                         mapped.add((number, index), event);
                     }
                 }
-                Err(faults) => mapped.letters.push(self.letter("map", row, faults, &bookdate)),
+                Err(faults) => {
+                    mapped.letters.push(self.letter("map", row, faults, &bookdate));
+                    mapped.refused.push(number);
+                }
             }
         }
         mapped.letters.extend(batch.bad.iter().map(|bad| self.bad_letter(bad, &bookdate)));

@@ -12,6 +12,8 @@ use store::{Arg, Error, Pages, Store, dead::json_ids, ledger::line};
 
 /// Letters that are read at once.
 const LETTERS: i64 = 5_000;
+/// What was counted with less than this has a time in milliseconds, and no turn.
+const FIRST_TURN: i64 = 1_000_000_000_000_000;
 
 /// A record of the batch: its occurrence at the first reading, and what is said now.
 pub struct Question<'a> {
@@ -33,8 +35,8 @@ pub struct Rejected {
 /// The letter of a row.
 pub struct Filed {
     pub bookdate: String,
-    /// When it was filed, in milliseconds since 1970.
-    pub at: i64,
+    /// Its turn: when its row came, in nanoseconds since 1970.
+    pub place: i64,
 }
 
 /// What is known of the records and rows of a batch.
@@ -47,8 +49,14 @@ pub struct Heard {
     rejected: FxHashMap<String, Vec<Rejected>>,
     /// Event and occurrences of the last word, where another one of the same moment is out of its turn.
     came: FxHashMap<String, (EventId, Vec<String>)>,
+    /// The turn of that word: when it was handed over last or, if that is not known, heard.
+    turns: FxHashMap<String, i64>,
     /// Open letters of rows, by id.
     pub letters: FxHashMap<String, Filed>,
+}
+
+fn occurrence_of(line: &line::Line) -> Option<String> {
+    line.said()["occurrence"].as_str().map(str::to_owned)
 }
 
 impl Heard {
@@ -118,15 +126,29 @@ impl Heard {
         let sql = "SELECT event_id, object_id FROM fence WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
         let rows = store.read(sql, &[json_ids(objects.into_iter()).into()]).await?;
         let objects: FxHashMap<String, String> = rows.iter().map(|row| (row.text(0), row.text(1))).collect();
-        for line in line::received(store, objects.keys()).await? {
+        let lines = line::received(store, objects.keys()).await?;
+        let occurrences: Vec<String> = lines.iter().filter_map(occurrence_of).collect();
+        let sql = "SELECT occurrence, at FROM push_counted WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND at >= $2";
+        let counted = store.read(sql, &[Arg::rows(occurrences), FIRST_TURN.into()]).await?;
+        let turns: FxHashMap<String, i64> = counted.iter().map(|row| (row.text(0), row.int(1))).collect();
+        for line in lines {
             let Some(object) = objects.get(&line.event_id) else { continue };
             if let Some(word) = self.words.get_mut(object).filter(|word| !word.own) {
                 word.at = word.at.max(line.at);
                 let came = self.came.entry(object.clone()).or_insert_with(|| (line.event_id.as_str().into(), Vec::new()));
-                came.1.extend(line.said()["occurrence"].as_str().map(str::to_owned));
+                let (occurrence, heard) = (occurrence_of(&line), line.at.saturating_mul(1_000_000));
+                let turn = occurrence.as_ref().and_then(|one| turns.get(one)).copied().unwrap_or(heard);
+                came.1.extend(occurrence);
+                let last = self.turns.entry(object.clone()).or_default();
+                *last = turn.max(*last);
             }
         }
         Ok(())
+    }
+
+    /// Whether the last word of an object, of the same moment as a row in its letter, came after the turn of that row.
+    pub fn came_after(&self, object: &str, turn: i64) -> bool {
+        self.last(object).is_some_and(|last| !last.own) && self.turns.get(object).is_some_and(|last| *last > turn)
     }
 
     /// Whether the last word of an object came as one of the occurrences that a row would have given its event.
@@ -146,10 +168,10 @@ impl Heard {
     }
 
     async fn rows(&mut self, store: &Store, ids: impl Iterator<Item = &str>) -> Result<(), Error> {
-        let sql = "SELECT id, bookdate, at FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows}) \
+        let sql = "SELECT id, bookdate, place FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows}) \
                    AND COALESCE(state = 'rejected' AND stage IN ('decode', 'map'), FALSE)";
         let found = store.read(sql, &[json_ids(ids).into()]).await?;
-        self.letters = found.iter().map(|row| (row.text(0), Filed { bookdate: row.text(1), at: row.int(2) })).collect();
+        self.letters = found.iter().map(|row| (row.text(0), Filed { bookdate: row.text(1), place: row.int(2) })).collect();
         Ok(())
     }
 

@@ -49,7 +49,7 @@ pub struct Beside {
     pub heard: bool,
     /// It takes the place of a dead letter.
     pub mended: bool,
-    /// When its file was first read; when its row was set aside, where that is all the hub has of it.
+    /// When its file was first read; 0 where it is known to have come before the last word.
     pub filed: Option<i64>,
     /// What has not changed is delivered again too.
     pub deliver: bool,

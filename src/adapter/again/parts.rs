@@ -32,6 +32,8 @@ pub struct Item {
     pub differs: Differs,
     /// Its occurrence as the normal reading has it.
     pub first: Occurrence,
+    /// Of a row that comes out of its letter: the turn that it had.
+    pub turn: Option<i64>,
     pub row: usize,
     /// Its place among the outputs of that row.
     pub output: usize,

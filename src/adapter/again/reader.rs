@@ -144,6 +144,7 @@ impl Reader {
             doubted: false,
             differs: Differs::No,
             first,
+            turn: None,
             row: number,
             output: index,
         }
@@ -188,7 +189,8 @@ impl Reader {
         let (event, row, read_at) = (&mut item.event, &batch.rows[item.row], batch.first_read.map(|first| first.at));
         let letter = heard.letters.get(letter);
         let rejected = heard.rejected(&item.object, event);
-        let filed = letter.filter(|_| row.origin.starts_with(OF_LETTER)).map(|letter| letter.at);
+        item.turn = letter.filter(|_| row.origin.starts_with(OF_LETTER)).map(|letter| letter.place);
+        let filed = item.turn.filter(|turn| heard.came_after(&item.object, *turn)).map(|_| 0);
         // A row may take back what it said itself, whenever the router heard that.
         let of_row = |id: &EventId| {
             self.readings

@@ -112,7 +112,8 @@ impl Work {
         let mut tx = self.reader.store.begin().await?;
         let mut days = Days::new();
         let counted = parts.items.iter().filter(|item| !matches!(item.fate, Fate::Quiet | Fate::Doubt));
-        count(&mut tx, counted.map(|item| &item.event), &mut days).await?;
+        let counted: Vec<(&Event, i64)> = counted.map(|item| (&item.event, item.turn.unwrap_or_else(dead::place))).collect();
+        count(&mut tx, &counted, &mut days).await?;
         let mut entries = refused::close(&mut tx, &system, parts.over.iter().map(String::as_str), WHY).await?;
         entries.extend(replace(&mut tx, &parts.replaced, &mut days).await?);
         let mended = entries.len();
@@ -150,10 +151,9 @@ impl Work {
 }
 
 /// Counts records that were not counted before, each on its day.
-async fn count(tx: &mut Tx, events: impl Iterator<Item = &Event>, days: &mut Days) -> Result<(), Error> {
-    let events: Vec<Event> = events.cloned().collect();
-    let mut fresh: FxHashSet<String> = fresh(tx, &events).await?.into_iter().collect();
-    for event in &events {
+async fn count(tx: &mut Tx, records: &[(&Event, i64)], days: &mut Days) -> Result<(), Error> {
+    let mut fresh: FxHashSet<String> = fresh(tx, records).await?.into_iter().collect();
+    for (event, _) in records {
         if fresh.remove(event.occurrence.as_str()) {
             days.entry(event.bookdate.clone()).or_default().0 += 1;
         }

@@ -23,7 +23,12 @@ use store::{
 };
 
 impl HandOver {
-    pub(super) async fn commit(&mut self, mapped: &Mapped, batch: &Batch, from: Option<(&str, &Position)>) -> Result<(), Error> {
+    pub(super) async fn commit(
+        &mut self,
+        mapped: &mut Mapped,
+        batch: &Batch,
+        from: Option<(&str, &Position)>,
+    ) -> Result<(), Error> {
         let mut tx = self.shared.store.begin().await?;
         if let Some((object, before)) = from {
             save_position(&mut tx, &self.spec.slug, object, (before, &batch.next)).await?;
@@ -32,14 +37,20 @@ impl HandOver {
             let book = book::Book { system: &self.spec.slug, object, load, keys: &self.shared.keys };
             book.note(&mut tx, &mapped.notes, batch.bad.len()).await?;
         }
-        // A refused row that comes again from the same place is the same letter, and counts once.
-        let refused_rows = dead::file(&mut tx, &self.shared.keys, &mapped.letters).await?.new;
         // Pushed rows come again when an answer was lost, polled pages when their rows are too many to be remembered, a parent
         // with a child whose change it had already.
         let is_touched = |object| self.spec.object(object).is_some_and(|object| object.options.contains_key("touch"));
         let repeats = from.is_none_or(|(object, _)| is_touched(object))
             || matches!(self.spec.kind, SourceKind::HttpPull | SourceKind::Soap);
-        let records = if repeats { fresh(&mut tx, &mapped.events).await?.len() } else { occurrences(&mapped.events) };
+        let records = if repeats {
+            let turns = mapped.take_turns();
+            let records: Vec<(&Event, i64)> = mapped.events.iter().zip(turns).collect();
+            fresh(&mut tx, &records).await?.len()
+        } else {
+            occurrences(&mapped.events)
+        };
+        // A refused row that comes again from the same place is the same letter, and counts once.
+        let refused_rows = dead::file(&mut tx, &self.shared.keys, &mapped.letters).await?.new;
         self.count(&mut tx, &mapped.bookdate, records, refused_rows).await?;
         self.columns.note(&mut tx, &self.spec.slug).await?;
         let mut entries: Vec<Entry> = mapped.letters.iter().map(rejected).collect();
@@ -92,10 +103,12 @@ fn occurrences(events: &[Event]) -> usize {
 }
 
 /// Which records were not counted before, by occurrence. What is noted here stays, as `arrival` does: a page or a push may come again after
-/// any time, and counted twice it would be a gap in the books.
-pub(crate) async fn fresh(tx: &mut Tx, events: &[Event]) -> Result<Vec<String>, Error> {
-    let sql = "INSERT INTO push_counted (occurrence, at) SELECT value ->> 0, $2 FROM {rows} WHERE true ON CONFLICT DO NOTHING RETURNING occurrence";
-    let fresh = tx.read(sql, &[Arg::rows(events.iter().map(|event| &event.occurrence)), clock::millis().into()]).await?;
+/// any time, and counted twice it would be a gap in the books. Each is noted with its turn, on the scale of the places of letters.
+pub(crate) async fn fresh(tx: &mut Tx, records: &[(&Event, i64)]) -> Result<Vec<String>, Error> {
+    let sql = "INSERT INTO push_counted (occurrence, at) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT) FROM {rows} WHERE true \
+               ON CONFLICT DO NOTHING RETURNING occurrence";
+    let rows = Arg::rows(records.iter().map(|(event, turn)| (&event.occurrence, *turn)));
+    let fresh = tx.read(sql, &[rows]).await?;
     Ok(fresh.iter().map(|row| row.text(0)).collect())
 }
 

@@ -36,6 +36,7 @@ on_both! {
     polled_pages
     a_soap_service
     what_was_pushed
+    the_later_row_of_a_push_holds
 }
 
 async fn files_of_the_archive(db: Db) {
@@ -190,30 +191,53 @@ async fn a_soap_service(db: Db) {
     place.mend(true).await;
 }
 
-async fn what_was_pushed(db: Db) {
-    let place = Place::new(db, "kind = \"http_push\"\nsecret = \"a-secret-of-the-sender\"\n[[object]]\nname = \"PAY\"").await;
-    let push = async || {
-        let row = |(at, Said(no, time, amount, kind)): (usize, &Said)| Row {
-            object: "PAY".into(),
-            origin: format!("push/d1#{at}"),
-            file: "/in/PAY".into(),
-            number: 0,
-            data: json!({ "NO": no, "T": time, "JE": amount, "KIND": kind }).into(),
-            meta: json!({}).into(),
-        };
-        let batch = Batch { rows: ROWS.iter().enumerate().map(row).collect(), ..Batch::default() };
-        let shared = place.shared(&CancellationToken::new(), Orders::default());
-        let mut hand_over = HandOver::new(place.spec(), "push", shared).await.unwrap();
-        assert!(hand_over.batch(&batch, None).await.unwrap());
+const PUSHED: &str = "kind = \"http_push\"\nsecret = \"a-secret-of-the-sender\"\n[[object]]\nname = \"PAY\"";
+
+async fn push(place: &Place, rows: &[Said]) {
+    let row = |(at, Said(no, time, amount, kind)): (usize, &Said)| Row {
+        object: "PAY".into(),
+        origin: format!("push/d1#{at}"),
+        file: "/in/PAY".into(),
+        number: 0,
+        data: json!({ "NO": no, "T": time, "JE": amount, "KIND": kind }).into(),
+        meta: json!({}).into(),
     };
-    push().await;
+    let batch = Batch { rows: rows.iter().enumerate().map(row).collect(), ..Batch::default() };
+    let shared = place.shared(&CancellationToken::new(), Orders::default());
+    let mut hand_over = HandOver::new(place.spec(), "push", shared).await.unwrap();
+    assert!(hand_over.batch(&batch, None).await.unwrap());
+}
+
+/// Which of two rows of one moment held was decided by whether the router or the dead letter had been quicker.
+async fn the_later_row_of_a_push_holds(db: Db) {
+    let place = Place::new(db, PUSHED).await;
+    place.program(&format!("{FAULTY}if .KIND == \"later\" {{ abort }}\n"));
+    let kinds = [("P000001", "", "refused"), ("P000002", "refused", ""), ("P000003", "refused", "later")];
+    let time = "2017-07-03 09:00:00";
+    let rows: Vec<Said> = kinds
+        .into_iter()
+        .flat_map(|(no, first, second)| [Said(no, time, "1.00", first), Said(no, time, "2.00", second)])
+        .collect();
+    push(&place, &rows).await;
+    place.road.settle().await;
+    for (program, amounts) in [(FAULTY.replace("refused", "later"), "2.00 2.00 1.00"), (MENDED.to_owned(), "2.00 2.00 2.00")] {
+        place.program(&program);
+        place.ask(Asked::default()).await.unwrap();
+        place.run().await;
+        assert_eq!(place.amounts(), amounts);
+    }
+}
+
+async fn what_was_pushed(db: Db) {
+    let place = Place::new(db, PUSHED).await;
+    push(&place, &ROWS).await;
     place.road.settle().await;
     let seen = "INSERT INTO push_seen (system, object, delivery, digest, at) VALUES ('toy', 'PAY', 'd1', 'x', 1)";
     place.road.store.write(seen, &[]).await.unwrap();
     place.mend(false).await;
     // The hub has the refused rows only. The sender may send the others again, and what had lost a field is right then.
     assert!(place.road.store.read("SELECT 1 FROM push_seen", &[]).await.unwrap().is_empty());
-    push().await;
+    push(&place, &ROWS).await;
     place.road.settle().await;
     assert_eq!((place.delivered(), place.amounts()), ("P000003 P000004".to_owned(), "1.00 2.00 3.00 4.00 5.00 6.00".to_owned()));
     assert!(!place.road.books().await.contains("gap"), "{}", place.road.books().await);

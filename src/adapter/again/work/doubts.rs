@@ -68,7 +68,8 @@ impl Work {
         }
         let mut tx = self.reader.store.begin().await?;
         let mut days = Days::new();
-        count(&mut tx, events.iter(), &mut days).await?;
+        let records: Vec<(&Event, i64)> = events.iter().zip(store::dead::place()..).collect();
+        count(&mut tx, &records, &mut days).await?;
         for (day, counts) in days {
             handed_over::add(&mut tx, self.reader.spec.slug.as_str(), &day, counts).await?;
         }

@@ -21,7 +21,7 @@ type Case = [&'static str; 5];
 
 /// Each row in the state was held against each row of the batch.
 const HELD: &[Case] = &[
-    ["adapter/again/heard.rs", "bookdate, at FROM dead", "dead", "stage=map state=rejected", ""],
+    ["adapter/again/heard.rs", "bookdate, place FROM dead", "dead", "stage=map state=rejected", ""],
     ["adapter/again/work.rs", "DELETE FROM arrival", "arrival", "state=rejected", ""],
     ["affairs/exchange/answer/write.rs", "SET fault = r.code", "verification_query", "state=SENT", ""],
     ["affairs/exchange/answer/write.rs", "appealed = 1", "verification", "state=OPEN", ""],
