@@ -1,7 +1,7 @@
 //! Keys whose record is dated far ahead: every later version is old news, and no file is new enough to delete them.
 //!
 //! Receivers go by the sequence, so a deletion would need one beyond that day, and the key could never come back. Only the program
-//! can order all versions anew. Each full file says so until it does.
+//! can put later versions above it. Each full file says so until it does.
 
 use super::Ended;
 use crate::{
@@ -40,7 +40,7 @@ pub(super) async fn tell(hand_over: &mut HandOver, object: &str, load: &Ended) -
     )
     .in_file(load.file.as_str())
     .expected("records that are dated at most a year ahead")
-    .hint("let the program refuse such rows and set a `sequence` above any time; the next full file then decides");
+    .hint("have the dates corrected, and change the program as docs/adapters.md#records-dated-far-ahead says");
     let row = BadRow { object: object.to_owned(), origin: format!("{}#ahead", load.id), faults: vec![fault], raw: String::new() };
     let told = Batch { bad: vec![row], ..Batch::default() };
     hand_over.batch(&told, None).await
