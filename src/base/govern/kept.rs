@@ -29,6 +29,16 @@ impl Kept {
         }
     }
 
+    /// A file that was taken away has ended its partner: a draft under the same name must not bring those agreements back.
+    pub(super) fn forget_all_but(&self, files: &[PathBuf]) {
+        for copy in crate::written::tomls(&self.0).unwrap_or_default() {
+            if files.iter().all(|file| file.file_name() != copy.file_name()) {
+                // Another process may have been quicker.
+                let _ = fs::remove_file(copy);
+            }
+        }
+    }
+
     fn write(&self, file: &Path, text: &str) -> io::Result<()> {
         let Some(name) = file.file_name().and_then(|name| name.to_str()) else { return Ok(()) };
         fs::create_dir_all(&self.0)?;

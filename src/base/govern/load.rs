@@ -5,8 +5,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use rustc_hash::FxHashSet;
-
 use super::{Agreements, Known, file, kept::Kept, keys::GovernKeys, partner::Partner};
 use crate::error::{Code, Fault};
 
@@ -15,6 +13,9 @@ pub const UNREADABLE: Code = Code::new(5100);
 
 /// Longest partner file that is read.
 const MOST_BYTES: u64 = 1 << 20;
+
+/// The partner of a file as it was last good.
+type Before<'a> = &'a dyn Fn(&Path) -> Option<Partner>;
 
 impl Agreements {
     /// Reads every `*.toml` of the folder. Either all files are good, or the answer is everything that is wrong.
@@ -37,28 +38,70 @@ impl Agreements {
     /// # Errors
     /// The folder cannot be listed, which is not the end of every agreement.
     pub fn load_good(dir: &Path, keys: &GovernKeys, known: &Known<'_>, kept: Option<&Kept>) -> Result<(Self, Vec<Fault>), Fault> {
-        let mut partners = Vec::new();
+        let before = |path: &Path| file::read(path, &kept?.text_of(path)?, keys, known).ok();
+        Self::load_after(dir, keys, known, kept, &before)
+    }
+
+    /// The same for who runs with these agreements: a partner whose file has a fault stays as it is here. Its kept copy may be
+    /// older, or missing, or need a secret that cannot be read any more.
+    ///
+    /// # Errors
+    /// The folder cannot be listed.
+    pub fn reload(&self, dir: &Path, keys: &GovernKeys, known: &Known<'_>, kept: &Kept) -> Result<(Self, Vec<Fault>), Fault> {
+        let before = |path: &Path| self.partner(path.file_stem()?.to_str()?).cloned();
+        Self::load_after(dir, keys, known, Some(kept), &before)
+    }
+
+    fn load_after(
+        dir: &Path,
+        keys: &GovernKeys,
+        known: &Known<'_>,
+        kept: Option<&Kept>,
+        before: Before<'_>,
+    ) -> Result<(Self, Vec<Fault>), Fault> {
+        let files = files(dir)?;
+        // Each with the text of its file, if that is good.
+        let mut all: Vec<(Partner, Option<String>)> = Vec::new();
         let mut faults = Vec::new();
-        for path in files(dir)? {
-            let partner = read(&path).map_err(|fault| vec![fault]).and_then(|text| {
-                let partner = file::read(&path, &text, keys, known)?;
-                kept.iter().for_each(|kept| kept.note(&path, &text));
-                Ok(partner)
-            });
-            let before = || file::read(&path, &kept?.text_of(&path)?, keys, known).ok();
-            partners.extend(partner.map_err(|found| faults.extend(found)).ok().or_else(before));
+        for path in &files {
+            let good =
+                read(path).map_err(|fault| vec![fault]).and_then(|text| Ok((file::read(path, &text, keys, known)?, Some(text))));
+            all.extend(good.map_err(|found| faults.extend(found)).ok().or_else(|| Some((before(path)?, None))));
         }
-        let mut names = FxHashSet::default();
-        partners.retain(|partner| {
-            let is_first = partner.answers.as_ref().is_none_or(|answers| names.insert(answers.code.clone()));
-            faults.extend((!is_first).then(|| twice(partner)));
-            is_first
-        });
-        Ok((Self::new(partners, keys), faults))
+        // Who goes back to its former name may meet another there.
+        while let Some(at) = second(&all, before) {
+            let (partner, _) = all.remove(at);
+            faults.push(twice(&partner));
+            if let Some(former) = before(&partner.file.0).filter(|former| code(former) != code(&partner)) {
+                all.insert(at, (former, None));
+            }
+        }
+        if let Some(kept) = kept {
+            kept.forget_all_but(&files);
+            for (partner, text) in &all {
+                text.iter().for_each(|text| kept.note(&partner.file.0, text));
+            }
+        }
+        Ok((Self::new(all.into_iter().map(|(partner, _)| partner).collect(), keys), faults))
     }
 }
 
-/// A partner that would answer under the name of one before it.
+/// The name under which a partner answers.
+fn code(partner: &Partner) -> Option<&str> {
+    partner.answers.as_ref().map(|answers| answers.code.as_str())
+}
+
+/// Of two that answer under one name the one that did not have it before, else the later: a copy of a file must not put out its original.
+fn second(all: &[(Partner, Option<String>)], before: Before<'_>) -> Option<usize> {
+    let had_it = |partner: &Partner| before(&partner.file.0).is_some_and(|former| code(&former) == code(partner));
+    all.iter().enumerate().find_map(|(later, (partner, _))| {
+        let name = code(partner)?;
+        let earlier = all[..later].iter().position(|(other, _)| code(other) == Some(name))?;
+        Some(if had_it(partner) && !had_it(&all[earlier].0) { earlier } else { later })
+    })
+}
+
+/// A partner that would answer under the name of another.
 fn twice(partner: &Partner) -> Fault {
     Fault::new(file::reader::INVALID, "another partner answers under this name")
         .in_file(format!("{}.toml", partner.slug))

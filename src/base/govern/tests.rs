@@ -7,13 +7,14 @@ use std::{
 use serde_json::{Map, Value, json};
 use time::macros::date;
 
-use super::{form::Form, kept::Kept, partner::Within, plan::Reason, *};
+use super::{form::Form, partner::Within, plan::Reason, *};
 use crate::envelope::{
     ContentHash, Data, DeliveryId, EventId, Occurrence, PartitionKey, Quality, QualityLevel, System, event::SpecVersion,
 };
 
 mod filter;
 mod halves;
+mod last_good;
 mod waiting;
 
 const TODAY: Date = date!(2017 - 07 - 03);
@@ -468,22 +469,4 @@ fn an_agreement_says_what_must_have_been_signed_for() {
     let (_guard, dir) = folder(&[("police.toml", &text)]);
     let faults = Agreements::load(&dir, &keys()).err().unwrap();
     assert!(faults[0].expected.as_deref().is_some_and(|expected| expected.contains("DEPOSIT")), "{faults:?}");
-}
-
-#[test]
-fn the_last_good_version_holds_while_a_file_has_a_fault() {
-    let (_guard, dir) = folder(&[("bank-jlbank.toml", BANK)]);
-    let kept = Kept::in_data(&dir);
-    let known = Known { datasets: Vec::new(), fields: &|_| None, required: Vec::new(), schemas: String::new() };
-    let load = || Agreements::load_good(&dir, &keys(), &known, Some(&kept)).unwrap();
-    assert_eq!((load().0.partners().len(), load().1.len()), (1, 0));
-    let file = dir.join("bank-jlbank.toml");
-    std::fs::write(&file, BANK.replace("rate_per_second", "rate_per_secund")).unwrap();
-    let (agreements, faults) = load();
-    assert_eq!((agreements.partners()[0].slug.as_str(), faults.len()), ("bank-jlbank", 1));
-    let (fresh, _) = Agreements::load_good(&dir, &keys(), &known, None).unwrap();
-    assert!(fresh.partners().is_empty(), "off line it is a fault and nothing else");
-    std::fs::remove_file(file).unwrap();
-    assert!(load().0.partners().is_empty(), "a file that was taken away ends its partner");
-    assert!(Agreements::load_good(&dir.join("away"), &keys(), &known, Some(&kept)).is_err(), "a listing that fails ends none");
 }
