@@ -74,6 +74,11 @@ const TOLD: Duration = Duration::from_secs(5);
 /// Waits until running processes have the adapters and partners that are here. Who has just corrected one of them, and has something
 /// sent again, means with it.
 pub(super) async fn taken_up(config: &Config, store: &Store, keys: &Keys) -> anyhow::Result<()> {
+    if hub::Plans::of_partners(config, keys).is_err() {
+        eprintln!(
+            "warning: a partner file or a schema has a fault, and its last good version holds; `civilhub check` says which"
+        );
+    }
     let here = hub::digests(config, keys);
     let (began, mut told) = (Instant::now(), false);
     loop {

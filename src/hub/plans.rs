@@ -36,7 +36,30 @@ impl Plans {
 
     /// The same; who maps no row need not wait for the programs of the adapters, and then learns nothing of their faults.
     pub fn load_with(config: &Config, keys: &Keys, secrets: Secrets, when: Compiled) -> Result<Self, Vec<Fault>> {
-        Self::read(config, keys, secrets, secrets == Secrets::Required, when)
+        let leaves_out = secrets == Secrets::Required;
+        let mut faults = Vec::new();
+        let registry = registry(config).map_err(|found| faults.extend(found)).ok();
+        let agreements = registry.as_ref().and_then(|registry| {
+            let read = if leaves_out {
+                let good = good_agreements(config, keys, secrets, registry, Some(&Kept::in_data(&config.hub.data)));
+                good.map(|(agreements, faults)| keep_away(agreements, &faults))
+            } else {
+                agreements(config, keys, secrets, registry)
+            };
+            read.map_err(|found| faults.extend(found)).ok()
+        });
+        let systems = if leaves_out { &config.hub.systems[..] } else { &[] };
+        let (adapters, found) = adapters(config, systems, registry.as_ref(), when);
+        if leaves_out && !adapters.is_empty() {
+            // In a hub that runs an unfinished adapter stops nobody but itself.
+            found.iter().for_each(|fault| tracing::error!(reason = %fault, "an adapter is left out"));
+        } else {
+            faults.extend(found);
+        }
+        match (registry, agreements) {
+            (Some(registry), Some(agreements)) if faults.is_empty() => Ok(Self { registry, agreements, adapters }),
+            _ => Err(faults),
+        }
     }
 
     /// Schemas and partners alone, for commands about receivers: they neither wait for adapters nor fail with them.
@@ -45,67 +68,41 @@ impl Plans {
         let agreements = agreements(config, keys, Secrets::Optional, &registry)?;
         Ok(Self { registry, agreements, adapters: Vec::new() })
     }
+}
 
-    /// What changed under a running hub: with one fault it goes on with what it has.
-    pub fn changed(config: &Config, keys: &Keys) -> Result<Self, Vec<Fault>> {
-        Self::read(config, keys, Secrets::Required, false, Compiled::AtOnce)
-    }
-
-    /// The same for the partners alone, under the schemas that it has; none if one of their files has a fault.
-    pub fn changed_partners(config: &Config, keys: &Keys, registry: &SchemaRegistry) -> Option<Agreements> {
-        let kept = Kept::in_data(&config.hub.data);
-        let (agreements, faults) = good_agreements(config, keys, Secrets::Required, registry, Some(&kept)).ok()?;
-        faults.is_empty().then_some(agreements)
-    }
-
-    fn read(config: &Config, keys: &Keys, secrets: Secrets, leaves_out: bool, when: Compiled) -> Result<Self, Vec<Fault>> {
-        let mut faults = Vec::new();
-        let registry = registry(config).map_err(|found| faults.extend(found)).ok();
-        let agreements = registry.as_ref().and_then(|registry| {
-            let kept = (secrets == Secrets::Required).then(|| Kept::in_data(&config.hub.data));
-            let read = good_agreements(config, keys, secrets, registry, kept.as_ref()).and_then(|(agreements, faults)| {
-                match (leaves_out, faults.is_empty()) {
-                    (true, _) => Ok(keep_away(agreements, &faults)),
-                    (false, true) => Ok(agreements),
-                    (false, false) => Err(faults),
-                }
-            });
-            read.map_err(|found| faults.extend(found)).ok()
+/// The good adapters of these systems, or of all, and the faults of the others.
+pub(super) fn adapters(
+    config: &Config,
+    systems: &[String],
+    registry: Option<&SchemaRegistry>,
+    when: Compiled,
+) -> (Vec<Arc<AdapterSpec>>, Vec<Fault>) {
+    let (mut adapters, mut found) = spec::load_named(&config.paths.adapters, systems, when);
+    if let Some(registry) = registry {
+        adapters.retain(|spec| {
+            let wrong = tables::version_faults(spec, registry);
+            let is_good = wrong.is_empty();
+            found.extend(wrong);
+            is_good
         });
-        let systems = if leaves_out { &config.hub.systems[..] } else { &[] };
-        let (mut adapters, mut found) = spec::load_named(&config.paths.adapters, systems, when);
-        if let Some(registry) = &registry {
-            adapters.retain(|spec| {
-                let wrong = tables::version_faults(spec, registry);
-                let is_good = wrong.is_empty();
-                found.extend(wrong);
-                is_good
-            });
-        }
-        if leaves_out && !adapters.is_empty() {
-            // In a hub that runs an unfinished adapter stops nobody but itself.
-            found.iter().for_each(|fault| tracing::error!(reason = %fault, "an adapter is left out"));
-        } else {
-            faults.extend(found);
-        }
-        match (registry, agreements) {
-            (Some(registry), Some(agreements)) if faults.is_empty() => {
-                Ok(Self { registry, agreements, adapters: adapters.into_iter().map(Arc::new).collect() })
-            }
-            _ => Err(faults),
-        }
     }
+    (adapters.into_iter().map(Arc::new).collect(), found)
 }
 
 /// A bad file concerns its own partner, and nobody else: what it said when it was last good goes on holding.
 fn keep_away(agreements: Agreements, faults: &[Fault]) -> Agreements {
-    for fault in faults {
-        tracing::error!(error = %fault, "a partner file has a fault: its last good version holds, or the partner is away if there was none");
-    }
+    tell(faults);
     if agreements.partners().is_empty() {
         tracing::warn!("no partner has an agreement, so nothing leaves the hub: `civilhub init` writes examples");
     }
     agreements
+}
+
+/// Logs the faults of partner files beside which a hub runs.
+pub(super) fn tell(faults: &[Fault]) {
+    for fault in faults {
+        tracing::error!(error = %fault, "a partner file has a fault: its last good version holds, or the partner is away if there was none");
+    }
 }
 
 /// The schemas, checked against the code lists of the program.
@@ -159,6 +156,41 @@ pub fn good_agreements(
     registry: &SchemaRegistry,
     kept: Option<&Kept>,
 ) -> Result<(Agreements, Vec<Fault>), Vec<Fault>> {
+    let load = |govern: &GovernKeys, known: &Known<'_>| Agreements::load_good(&config.paths.partners, govern, known, kept);
+    let (agreements, faults) = checked(config, keys, secrets, registry, load).map_err(|fault| vec![fault])?;
+    let missing = missing(config, &agreements);
+    match (missing.is_empty(), faults.is_empty()) {
+        (true, _) => Ok((agreements, faults)),
+        // Its file may be one of those with faults: then they say more.
+        (false, false) => Err(faults),
+        (false, true) => Err(missing),
+    }
+}
+
+/// What follows on the agreements of a running hub, and the faults of the files whose partners stay as they are. A partner whose
+/// file is gone ends, also one that `hub.partners` named at the start: that may have been corrected since.
+///
+/// # Errors
+/// The folder cannot be read.
+pub(super) fn changed_agreements(
+    config: &Config,
+    keys: &Keys,
+    registry: &SchemaRegistry,
+    now: &Agreements,
+) -> Result<(Agreements, Vec<Fault>), Vec<Fault>> {
+    let kept = Kept::in_data(&config.hub.data);
+    let load = |govern: &GovernKeys, known: &Known<'_>| now.reload(&config.paths.partners, govern, known, &kept);
+    checked(config, keys, Secrets::Required, registry, load).map_err(|fault| vec![fault])
+}
+
+/// Gives `load` what partner files are checked against.
+fn checked<T>(
+    config: &Config,
+    keys: &Keys,
+    secrets: Secrets,
+    registry: &SchemaRegistry,
+    load: impl FnOnce(&GovernKeys, &Known<'_>) -> T,
+) -> T {
     let env = config.env.clone();
     let govern = govern_keys(keys).with_lookup(move |name| base::config::variable(&env, name));
     let fields = |dataset: &str| {
@@ -172,15 +204,13 @@ pub fn good_agreements(
     };
     let datasets = registry.newest().map(|schema| schema.dataset.as_str()).collect();
     let known = Known { datasets, fields: &fields, required, schemas: config.schemas_url() };
-    let (agreements, faults) =
-        Agreements::load_good(&config.paths.partners, &govern, &known, kept).map_err(|fault| vec![fault])?;
-    let missing: Vec<&String> = config.hub.partners.iter().filter(|name| agreements.partner(name).is_none()).collect();
-    match (missing.first(), faults.is_empty()) {
-        (None, _) => Ok((agreements, faults)),
-        // Its file may be one of those with faults: then they say more.
-        (Some(_), false) => Err(faults),
-        (Some(_), true) => Err(missing.into_iter().map(|name| no_such_partner(name, &agreements)).collect()),
-    }
+    load(&govern, &known)
+}
+
+/// A fault for each partner that `hub.partners` names and that is not there.
+pub(super) fn missing(config: &Config, agreements: &Agreements) -> Vec<Fault> {
+    let missing = config.hub.partners.iter().filter(|name| agreements.partner(name).is_none());
+    missing.map(|name| no_such_partner(name, agreements)).collect()
 }
 
 fn no_such_partner(name: &str, agreements: &Agreements) -> Fault {

@@ -1,6 +1,8 @@
-//! Adapters and partners that change on the disk while a hub runs: taken up when they lie still and have no fault.
+//! Adapters and partners that change on the disk while a hub runs: taken up when they lie still. A partner file with a fault
+//! holds back nothing but itself.
 
 use std::{
+    collections::BTreeMap,
     fs,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
@@ -11,28 +13,35 @@ use std::{
 use adapter::{
     again::options_of,
     source::{self, SourceContext},
-    spec::AdapterSpec,
+    spec::{AdapterSpec, Compiled},
 };
 use base::{
     config::Config,
     error::{Fault, Faults},
+    schema::SchemaRegistry,
 };
 
-use super::{Hub, Plans, connected, digest};
+use super::{Hub, connected, digest, plans};
 
 /// Time between two looks; a file that changes between them is still being written.
 const EVERY: Duration = Duration::from_secs(1);
 
-/// What a renewal reads, by the names of their digests.
-const RENEWED: [&str; 3] = ["adapters", "partners", "schemas"];
+/// What a renewal reads beside the partners, by the names of their digests.
+const MAPPING: [&str; 2] = ["adapters", "schemas"];
+const PARTNERS: &str = "partners";
 
 /// Path, size, time and place of every file that counts.
 type Print = Vec<(PathBuf, u64, i64, i64, u64)>;
+
+/// The hub as it would go on, and the faults of the files whose partners stay as they are.
+type Renewed = (Hub, Vec<Fault>);
 
 /// Watches the folders of a hub.
 pub struct Renewal {
     /// As last judged, good or not.
     judged: Print,
+    /// The files of the adapters as they were last taken up.
+    adapters: Option<Print>,
     /// Whether the last change was taken up for the partners alone.
     pub is_partial: bool,
 }
@@ -40,19 +49,21 @@ pub struct Renewal {
 impl Renewal {
     /// Before the hub is opened: what changes while it starts would else pass for what it has read.
     pub fn of(config: &Config) -> Self {
-        Self { judged: print(config), is_partial: false }
+        let judged = print(config);
+        Self { adapters: Some(of_adapters(&judged, config)), judged, is_partial: false }
     }
 
     /// Has the files taken for changed: schemas and secrets are not watched, and are read with them.
     pub fn ask(&mut self) {
         self.judged.clear();
+        self.adapters = None;
     }
 
-    /// Waits for a change without a fault; the hub as it is from then on. A change with faults is told once, and the hub goes on
-    /// as it was. It is read a second time, though: a read that failed once must not keep an agreement from ending. Nor
-    /// must an adapter: if the faults stay and none is in a partner file, those files are taken up alone.
+    /// Waits for a change; the hub as it is from then on. What has a fault is read a second time: a read that failed once must not
+    /// keep an agreement from ending. Nor must another file: if the faults stay, a partner with one stays as it is, adapters and
+    /// schemas with one all do, and the rest is taken up.
     pub async fn next(&mut self, hub: &Arc<Hub>) -> Arc<Hub> {
-        let (mut before, mut told) = (self.judged.clone(), None);
+        let (mut before, mut doubted) = (self.judged.clone(), None);
         loop {
             tokio::time::sleep(EVERY).await;
             let looked = Arc::clone(hub);
@@ -61,24 +72,27 @@ impl Renewal {
             if !still || now == self.judged {
                 continue;
             }
+            let is_second = doubted.take().is_some_and(|doubted: Print| doubted == now);
+            let adapters = Some(of_adapters(&now, &hub.config));
+            let (looked, untouched) = (Arc::clone(hub), adapters == self.adapters);
             let judged = std::mem::replace(&mut self.judged, now);
-            let looked = Arc::clone(hub);
-            match tokio::task::spawn_blocking(move || renewed(&looked)).await {
-                Ok(Ok(hub)) => {
-                    self.is_partial = false;
-                    return Arc::new(hub);
+            match tokio::task::spawn_blocking(move || renewed(&looked, untouched)).await {
+                Ok(Ok(renewed)) if renewed.1.is_empty() || is_second => {
+                    (self.adapters, self.is_partial) = (adapters, false);
+                    return told(renewed);
                 }
-                Ok(Err(_)) if told.as_ref() == Some(&self.judged) => {
-                    told = None;
+                Ok(Err(_)) if is_second => {
                     let looked = Arc::clone(hub);
-                    if let Ok(Some(hub)) = tokio::task::spawn_blocking(move || with_partners(&looked)).await {
+                    if let Ok(Some(renewed)) = tokio::task::spawn_blocking(move || partners_alone(&looked)).await {
                         self.is_partial = true;
-                        return Arc::new(hub);
+                        return told(renewed);
                     }
                 }
-                Ok(Err(faults)) => {
-                    told = Some(std::mem::replace(&mut self.judged, judged));
-                    tracing::error!(error = %Faults(faults), "changed adapters or partners have faults; the hub goes on with those it has");
+                Ok(read) => {
+                    doubted = Some(std::mem::replace(&mut self.judged, judged));
+                    if let Err(faults) = read {
+                        tracing::error!(error = %Faults(faults), "changed adapters or partners have faults; the hub goes on with those it has");
+                    }
                 }
                 Err(_) => {
                     tracing::error!("changed adapters or partners could not be looked at; the hub goes on with those it has")
@@ -86,6 +100,19 @@ impl Renewal {
             }
         }
     }
+}
+
+/// The hub, when the log has what is wrong with its partners.
+fn told((hub, faults): Renewed) -> Arc<Hub> {
+    plans::tell(&faults);
+    for fault in plans::missing(&hub.config, &hub.agreements) {
+        tracing::error!(error = %fault, "the partner has ended; the hub does not start again while `hub.partners` names it");
+    }
+    Arc::new(hub)
+}
+
+fn of_adapters(print: &Print, config: &Config) -> Print {
+    print.iter().filter(|(file, ..)| file.parent() != Some(config.paths.partners.as_path())).cloned().collect()
 }
 
 /// The files of adapters and partners, without samples and texts.
@@ -108,36 +135,114 @@ fn entries(folder: &Path) -> Vec<PathBuf> {
     fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
 }
 
-/// The hub with what its folders say now, on the same store, bus and person index.
-fn renewed(hub: &Hub) -> Result<Hub, Vec<Fault>> {
-    shipped::put_back(&hub.config).map_err(|fault| vec![fault])?;
-    let plans = Plans::changed(&hub.config, &hub.keys)?;
-    let adapters = connected(plans.adapters, &hub.config.hub.systems, hub.file.as_deref())?;
-    let context = SourceContext { store: hub.store.clone(), inbox: hub.config.inbox(), env: hub.config.env.clone() };
-    let open = |spec: &AdapterSpec| source::open(&spec.slug, &spec.source, &options_of(spec), &context);
-    // One that was left out at the start, for want of its secret, must not keep an agreement from ending.
-    let was_left_out = |spec: &AdapterSpec| hub.adapters.iter().any(|old| old.slug == spec.slug && open(old).is_err());
-    let opened = adapters.iter().filter(|spec| !was_left_out(spec)).map(|spec| open(spec));
-    let faults: Vec<Fault> = opened.filter_map(Result::err).flatten().collect();
+/// The hub with what its folders say now, on the same store, bus and person index. Adapters that nobody has touched are not
+/// compiled again.
+fn renewed(hub: &Hub, untouched: bool) -> Result<Renewed, Vec<Fault>> {
+    let digests = digests(hub)?;
+    if untouched && MAPPING.iter().all(|part| digests.get(*part) == hub.process.plans.get(*part)) {
+        return with_partners(hub, &digests);
+    }
+    let registry = plans::registry(&hub.config)?;
+    let adapters = adapters(hub, &registry)?;
+    let (agreements, faults) = plans::changed_agreements(&hub.config, &hub.keys, &registry, &hub.agreements)?;
+    if !faults.is_empty() {
+        // A partner that stays as it is needs the fields that it has: schemas that break its file must wait.
+        let (_, anyway) = with_partners(hub, &digests)?;
+        if faults.iter().any(|fault| anyway.iter().all(|other| other.place.file != fault.place.file)) {
+            return Err(faults);
+        }
+    }
+    let mut renewed = hub.with(hub.config.clone(), Arc::new(registry), Arc::new(agreements), adapters);
+    renewed.process.plans.extend(digests);
+    Ok((renewed, faults))
+}
+
+/// The adapters of now, if all are good.
+fn adapters(hub: &Hub, registry: &SchemaRegistry) -> Result<Vec<Arc<AdapterSpec>>, Vec<Fault>> {
+    let (adapters, faults) = plans::adapters(&hub.config, &[], Some(registry), Compiled::AtOnce);
     if !faults.is_empty() {
         return Err(faults);
     }
-    let mut renewed = hub.with(hub.config.clone(), Arc::new(plans.registry), Arc::new(plans.agreements), adapters);
-    // Others see what this process runs with: of all else that is what it read at its start.
-    let digests = digest::plans(&hub.config, &hub.keys);
-    renewed.process.plans.extend(digests.into_iter().filter(|(part, _)| RENEWED.contains(&part.as_str())));
-    Ok(renewed)
+    let adapters = connected(adapters, &hub.config.hub.systems, hub.file.as_deref())?;
+    let context = SourceContext { store: hub.store.clone(), inbox: hub.config.inbox(), env: hub.config.env.clone() };
+    let open = |spec: &AdapterSpec| source::open(&spec.slug, &spec.source, &options_of(spec), &context);
+    // One that was left out at the start, for want of its secret, must not keep the others as they are.
+    let was_left_out = |spec: &AdapterSpec| hub.adapters.iter().any(|old| old.slug == spec.slug && open(old).is_err());
+    let opened = adapters.iter().filter(|spec| !was_left_out(spec)).map(|spec| open(spec));
+    let faults: Vec<Fault> = opened.filter_map(Result::err).flatten().collect();
+    if faults.is_empty() { Ok(adapters) } else { Err(faults) }
 }
 
-/// The hub with the schemas and adapters that it has and the partner files of now, if those have changed and are good.
-fn with_partners(hub: &Hub) -> Option<Hub> {
-    shipped::put_back(&hub.config).ok()?;
-    let (part, now) = digest::plans(&hub.config, &hub.keys).remove_entry("partners")?;
-    if hub.process.plans.get(&part) == Some(&now) {
-        return None;
-    }
-    let agreements = Plans::changed_partners(&hub.config, &hub.keys, &hub.registry)?;
+/// Beside adapters or schemas with a fault: the partner files, if they have changed.
+fn partners_alone(hub: &Hub) -> Option<Renewed> {
+    let digests = digests(hub).ok().filter(|now| now.get(PARTNERS) != hub.process.plans.get(PARTNERS))?;
+    with_partners(hub, &digests).ok()
+}
+
+/// The hub with the schemas and adapters that it has and the partner files of now.
+fn with_partners(hub: &Hub, digests: &BTreeMap<String, String>) -> Result<Renewed, Vec<Fault>> {
+    let (agreements, faults) = plans::changed_agreements(&hub.config, &hub.keys, &hub.registry, &hub.agreements)?;
     let mut renewed = hub.with(hub.config.clone(), Arc::clone(&hub.registry), Arc::new(agreements), hub.adapters.clone());
-    renewed.process.plans.insert(part, now);
-    Some(renewed)
+    renewed.process.plans.extend(digests.get(PARTNERS).map(|digest| (PARTNERS.to_owned(), digest.clone())));
+    Ok((renewed, faults))
+}
+
+/// Of what a renewal reads, before it does. Others see what this process runs with: of all else that is what it read at its start.
+fn digests(hub: &Hub) -> Result<BTreeMap<String, String>, Vec<Fault>> {
+    shipped::put_back(&hub.config).map_err(|fault| vec![fault])?;
+    let mut digests = digest::plans(&hub.config, &hub.keys);
+    digests.retain(|part, _| part == PARTNERS || MAPPING.contains(&part.as_str()));
+    Ok(digests)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn partner(slug: &str, form: &str) -> String {
+        format!(
+            "slug = '{slug}'\nname = 'P'\n[transport]\nkind = 'mailbox'\ntoken = '${{TOKEN}}'\n[[agreement]]\nid = 'x'\ndataset = 'person'\npurpose = 'p'\n\
+             legal_basis = 'law'\nvalid_from = '2017-07-01'\nvalid_to = '2017-12-31'\ndivisions = ['22']\n[agreement.fields]\nname = '{form}'\n"
+        )
+    }
+
+    /// One bad file held back everything: what the operator had narrowed or ended went on as it was.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_partner_file_with_a_fault_holds_back_itself_alone() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut config = Config::load(None, Some(dir.path())).unwrap();
+        let paths = &mut config.paths;
+        for (path, name) in [(&mut paths.adapters, "a"), (&mut paths.partners, "b"), (&mut paths.policies, "c")] {
+            *path = dir.path().join(name);
+            fs::create_dir(&*path).unwrap();
+        }
+        config.paths.schemas = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../schemas");
+        config.hub.partners = vec!["ended".to_owned()];
+        config.env.insert("TOKEN".to_owned(), "0123456789abcdef".repeat(2));
+        let file = |slug: &str| dir.path().join(format!("b/{slug}.toml"));
+        for slug in ["broken", "ended", "narrowed"] {
+            fs::write(file(slug), partner(slug, "plain")).unwrap();
+        }
+        let mut renewal = Renewal::of(&config);
+        let hub = Box::pin(Hub::open(config, None)).await.unwrap();
+        // As where it cannot be written.
+        fs::remove_dir_all(dir.path().join(".partners")).unwrap();
+        fs::write(file("broken"), partner("broken", "masket")).unwrap();
+        fs::write(file("draft"), "unfinished").unwrap();
+        fs::write(file("narrowed"), partner("narrowed", "masked")).unwrap();
+        fs::remove_file(file("ended")).unwrap();
+        for reads_all in [false, true] {
+            if reads_all {
+                renewal.ask();
+            }
+            let renewed = tokio::time::timeout(Duration::from_secs(60), Box::pin(renewal.next(&hub))).await.unwrap();
+            let partners = renewed.agreements.partners().iter();
+            let forms =
+                partners.flat_map(|one| one.agreements[0].fields.iter().map(move |(_, form)| (one.slug.as_str(), form.as_str())));
+            assert_eq!(forms.collect::<Vec<_>>(), [("broken", "plain"), ("narrowed", "masked")]);
+            assert_eq!((Arc::ptr_eq(&renewed.registry, &hub.registry), renewal.is_partial), (!reads_all, false));
+            assert_eq!(renewed.process.plans[PARTNERS], digest::plans(&hub.config, &hub.keys)[PARTNERS], "as after a start");
+        }
+        hub.bus.close().await;
+    }
 }

@@ -138,7 +138,7 @@ const MAY: &[(&str, &str)] = &[
     ("hub::open", "alive oidc plans policies retention sandbox"),
     ("hub::parts", "tables"),
     ("hub::plans", "tables"),
-    ("hub::renewal", "digest"),
+    ("hub::renewal", "digest plans"),
     ("hub::retention", "held"),
     ("hub::upkeep", "expiry"),
     ("hub::tls", "validity"),
