@@ -30,6 +30,7 @@ pub mod dead;
 mod error;
 pub mod facts;
 pub mod health;
+pub mod indexes;
 pub mod latest;
 pub mod ledger;
 mod lent;

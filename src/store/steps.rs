@@ -41,6 +41,13 @@ pub(super) fn tables() -> Vec<&'static str> {
     lines.filter_map(|line| line.strip_prefix("CREATE TABLE ")?.split(' ').next()).collect()
 }
 
+/// The statements of all steps of one database, each in one line and without remarks. That of a trigger comes in pieces.
+pub(super) fn statements(database: &str) -> Vec<String> {
+    let all: String = STEPS.iter().map(|step| its_own(step.2, database) + "\n").collect();
+    let words: Vec<&str> = all.lines().flat_map(|line| line.split("--").next().unwrap_or_default().split_whitespace()).collect();
+    words.join(" ").split(';').map(|statement| statement.trim().to_owned()).collect()
+}
+
 /// Waits for steps. A start that is silent for minutes would be taken for one that hangs.
 pub(super) async fn telling<T>(steps: impl Future<Output = T>) -> T {
     let (began, mut steps) = (Instant::now(), pin!(steps));

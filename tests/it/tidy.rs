@@ -202,6 +202,7 @@ const MAY: &[(&str, &str)] = &[
     ("store::error", "setup"),
     ("store::rights", "pool setup steps"),
     ("store::health", "reach rights setup steps"),
+    ("store::indexes", "health steps"),
     ("store::reach", "error"),
     ("store::copies", "pack process sealed"),
     ("store::dead", "ledger"),

@@ -11,6 +11,7 @@ use base::{
 use store::{
     Hindrance,
     health::{self, Look, State, Step, Trouble},
+    indexes::{self, Index},
     process,
     setup::Setup,
 };
@@ -31,6 +32,8 @@ pub const BROKEN_TABLES: Code = Code::new(8206);
 pub const REFUSED: Code = Code::new(8207);
 /// The certificate of the database is not accepted.
 pub const NOT_TRUSTED: Code = Code::new(8208);
+/// An index or a key of the tables is missing or invalid.
+pub const NO_INDEX: Code = Code::new(8225);
 
 const LIMIT: Duration = Duration::from_secs(8);
 const SECOND_LOOK: Duration = Duration::from_secs(3);
@@ -58,6 +61,11 @@ async fn look(url: &str, connections: u32, pre: bool) -> Seen {
         Ok(look) => {
             let clocks = look.ahead.map(|ahead| Reading { of: "the database".to_owned(), ahead, own: true });
             let mut findings = tables(&look.steps, &shown, pre);
+            // Another version has other indexes.
+            if look.steps.iter().all(|step| step.state == State::Applied) {
+                let lacking = tokio::time::timeout(SECOND_LOOK, Box::pin(indexes::lacking(url, LIMIT))).await;
+                findings.extend(lacking.ok().and_then(Result::ok).unwrap_or_default().iter().map(lost));
+            }
             findings.extend(look.setup.iter().flat_map(settings));
             if let Some(rights) = &look.rights {
                 let steps_to_do = look.steps.iter().any(|step| step.state == State::Pending);
@@ -87,6 +95,17 @@ async fn look_twice(url: &str) -> Result<Look, Trouble> {
     match tokio::time::timeout(SECOND_LOOK, Box::pin(health::look(url, LIMIT))).await {
         Ok(Err(trouble @ Trouble::Hindered(Hindrance::Pooler))) => Err(trouble),
         _ => Ok(first),
+    }
+}
+
+fn lost(index: &Index) -> Finding {
+    let Index { name, table, cure, .. } = index;
+    let what = format!("the index `{name}` of the table `{table}` is {}", if index.is_invalid { "invalid" } else { "missing" });
+    let hint = format!("run `{cure}`; after a restore that broke off, restore again");
+    if index.is_unique {
+        Finding::fail(Database, NO_INDEX, format!("{what}: what must be there once can be written twice"), hint)
+    } else {
+        Finding::warn(Database, NO_INDEX, format!("{what}: the hub may read the whole table"), hint)
     }
 }
 

@@ -183,3 +183,27 @@ async fn a_notice_that_is_not_utf8_fails_nothing() {
     let notice = "DO $$ BEGIN RAISE NOTICE '%', convert_from(decode('d2e2', 'hex'), 'SQL_ASCII'); END $$";
     Store::open(&url).await.unwrap().write(notice, &[]).await.unwrap();
 }
+
+/// The doctor said that the tables were up to date.
+#[tokio::test]
+async fn lost_keys_and_an_invalid_index_are_told_with_their_cure() {
+    let url = made_with("").await;
+    let store = migrated(&url).await;
+    let lacking = async || store::indexes::lacking(&url, Duration::from_secs(30)).await.unwrap();
+    assert_eq!(lacking().await, []);
+    let pool = sqlx::PgPool::connect(&url).await.unwrap();
+    let harm = "ALTER TABLE mailbox DROP CONSTRAINT mailbox_pkey, DROP CONSTRAINT mailbox_delivery_id_key; DROP INDEX aid_visit_open; \
+                UPDATE pg_index SET indisvalid = false WHERE indexrelid = to_regclass('settlement_idem')";
+    sqlx::raw_sql(harm).execute(&pool).await.unwrap();
+    let lost = lacking().await;
+    let told: Vec<(&str, bool)> = lost.iter().map(|index| (index.name.as_str(), index.is_invalid)).collect();
+    assert_eq!(
+        told,
+        [("mailbox_pkey", false), ("mailbox_delivery_id_key", false), ("settlement_idem", true), ("aid_visit_open", false)]
+    );
+    for index in lost {
+        sqlx::raw_sql(AssertSqlSafe(index.cure)).execute(&pool).await.unwrap();
+    }
+    assert_eq!(lacking().await, []);
+    store.close().await;
+}
