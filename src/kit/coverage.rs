@@ -107,7 +107,7 @@ fn child_is_mapped(all: &[Studied<'_>], one: &Studied<'_>, path: &Path) -> bool 
 }
 
 /// A column of a table that another object reads as its child, and maps there.
-fn parent_maps_it(all: &[Studied<'_>], one: &Studied<'_>, path: &Path) -> bool {
+pub(crate) fn parent_maps_it(all: &[Studied<'_>], one: &Studied<'_>, path: &Path) -> bool {
     let (Some(table), [column]) = (one.object.options.get("table").and_then(toml::Value::as_str), &path.parts[..]) else {
         return false;
     };

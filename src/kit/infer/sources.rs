@@ -3,7 +3,14 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use super::{Drift, HIDDEN};
-use crate::{Studied, coverage::ignore_key, fields, flow::Path, scaffold::keyed, study};
+use crate::{
+    Studied,
+    coverage::{ignore_key, parent_maps_it},
+    fields,
+    flow::Path,
+    scaffold::keyed,
+    study,
+};
 use adapter::{
     source::file::sheets::SHEETS,
     spec::{AdapterSpec, ObjectSpec, SourceKind},
@@ -26,6 +33,7 @@ pub fn known(spec: &AdapterSpec) -> BTreeMap<String, Known> {
         let format = object.options.get("format").and_then(toml::Value::as_str).unwrap_or("csv");
         spec.kind == SourceKind::Sql || spec.kind == SourceKind::File && matches!(format, "csv" | "dbf" | "fixed" | "xlsx")
     };
+    let all = study(spec);
     let of = |one: &Studied<'_>| {
         let known = fields::of_object(one, &fields::samples(spec, one.object));
         let mut columns: BTreeMap<String, bool> = BTreeMap::new();
@@ -34,9 +42,15 @@ pub fn known(spec: &AdapterSpec) -> BTreeMap<String, Known> {
                 *columns.entry(name).or_default() |= origin != fields::Origin::Program;
             }
         }
+        // An installed hub has no samples, which alone show what another object maps of this table.
+        for name in all.iter().flat_map(|other| other.flow.reads.keys()).filter_map(|path| path.parts.get(2)) {
+            if parent_maps_it(&all, one, &Path::row(vec![name.clone()])) {
+                columns.entry(name.clone()).or_default();
+            }
+        }
         (one.object.name.clone(), Known { columns, whole: table(one.object) })
     };
-    study(spec).iter().map(of).collect()
+    all.iter().map(of).collect()
 }
 
 /// How the sources have drifted away from their adapters, by system and object: from the columns that they last came with, as the
@@ -107,6 +121,17 @@ mod tests {
         for seen in [seen, vec!["尿毒症".to_owned()]] {
             let found = format!("{:?}", known.drift(&spec, object, &seen));
             assert!(found.contains("column ***") && !found.contains("王建国") && !found.contains("尿毒症"), "{found}");
+        }
+    }
+
+    /// The program and the image bring no samples: `doctor` called columns new that the adapters map.
+    #[test]
+    fn a_column_that_a_parent_maps_is_known_without_samples() {
+        for (system, object, column) in [("econ-verify", "hd_item", "declared"), ("urban-dibao", "DB_MEMBER", "RELATION")] {
+            let mut spec = AdapterSpec::load(&FilePath::new("../../adapters").join(system)).unwrap();
+            spec.dir = spec.dir.join("elsewhere");
+            let drifts = known(&spec)[object].drift(&spec, object, &[column.to_owned(), "BRAND_NEW".to_owned()]);
+            assert_eq!(drifts.into_iter().map(|drift| drift.what).collect::<Vec<_>>(), ["column BRAND_NEW"]);
         }
     }
 }
