@@ -12,10 +12,25 @@ mod window;
 use std::{
     path::Path,
     process::Command,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use crate::support::program::{self, Running, command, expect};
+
+/// `doctor` warned of new columns in a fresh demo. An installed hub has no samples.
+async fn no_source_differs_from_its_adapter(data: &Path) {
+    let mut adapters = adapter::spec::list_all(&Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters")).0;
+    for spec in &mut adapters {
+        spec.dir.push("elsewhere");
+    }
+    let known = adapters.iter().map(|spec| (spec.slug.to_string(), kit::infer::known(spec))).collect();
+    let adapters: Vec<_> = adapters.into_iter().map(Arc::new).collect();
+    let store = store::Store::open(&base::config::sqlite::url(&data.join("hub.db"))).await.unwrap();
+    let drifts = kit::infer::of_sources(&store, &adapters, &known).await.unwrap();
+    assert!(drifts.contains_key("hotline") && drifts.values().all(Vec::is_empty), "{drifts:?}");
+    store.close().await;
+}
 
 /// Starts the same demo twice, a moment apart: one does the work, the other is refused.
 fn two_in_one_folder(demo: impl Fn() -> Command, logs: &Path) {
@@ -71,6 +86,7 @@ async fn a_demo_balances_finds_every_planted_fault_and_repeats_without_effect() 
     truth::judge(data, &books).await;
     lake::agrees(data).await;
     commands::work(data);
+    no_source_differs_from_its_adapter(data).await;
     window::knows_everybody(data).await;
 
     let again = program::Done::from(demo().output().unwrap());

@@ -1,6 +1,6 @@
 //! `hotline`: events of the call centre, one JSON body a line in the order of arrival.
 //!
-//! A call gives one event, a complaint several as it is assigned and concluded. Each has a running `seq`; the later event sometimes
+//! A call gives one event, a complaint several as it is assigned and concluded. The later event sometimes
 //! arrives before the earlier one, which then is superseded. Some bodies come twice.
 
 use async_trait::async_trait;
@@ -82,7 +82,6 @@ impl Hotline {
             }
         }
         for step in order(steps, disorder) {
-            event["seq"] = json!(step + 1);
             if step > 0 {
                 event["handlerCode"] = json!(county);
             }
