@@ -77,7 +77,7 @@ impl Renewal {
             let (looked, untouched) = (Arc::clone(hub), adapters == self.adapters);
             let judged = std::mem::replace(&mut self.judged, now);
             match tokio::task::spawn_blocking(move || renewed(&looked, untouched)).await {
-                Ok(Ok(renewed)) if renewed.1.is_empty() || is_second => {
+                Ok(Ok(renewed)) if is_second || is_beyond_doubt(&renewed, hub) => {
                     (self.adapters, self.is_partial) = (adapters, false);
                     return told(renewed);
                 }
@@ -102,6 +102,12 @@ impl Renewal {
     }
 }
 
+/// Whether one reading is enough. A file may have been away just then, as while an editor saves it, and whatever is routed without
+/// a partner passes it by.
+fn is_beyond_doubt((renewed, faults): &Renewed, hub: &Hub) -> bool {
+    faults.is_empty() && hub.agreements.partners().iter().all(|partner| renewed.agreements.partner(&partner.slug).is_some())
+}
+
 /// The hub, when the log has what is wrong with its partners.
 fn told((hub, faults): Renewed) -> Arc<Hub> {
     plans::tell(&faults);
@@ -119,11 +125,11 @@ fn of_adapters(print: &Print, config: &Config) -> Print {
 fn print(config: &Config) -> Print {
     let paths = &config.paths;
     let mut print = Print::new();
-    let mut folders = vec![paths.partners.clone()];
-    folders.extend(entries(&paths.adapters).into_iter().filter(|path| path.is_dir()));
-    for file in folders.iter().flat_map(|folder| entries(folder)) {
-        let counts = file.extension().is_some_and(|end| end == "toml" || end == "vrl");
-        if let Some(metadata) = fs::metadata(&file).ok().filter(|metadata| counts && metadata.is_file()) {
+    let of_adapters = entries(&paths.adapters).into_iter().flat_map(|folder| entries(&folder));
+    let counts = |file: &PathBuf| file.extension().is_some_and(|end| end == "toml" || end == "vrl") && file.is_file();
+    // All that a reading takes for a partner file, also a link that leads nowhere: its partner ends when it is removed.
+    for file in base::written::tomls(&paths.partners).unwrap_or_default().into_iter().chain(of_adapters.filter(counts)) {
+        if let Ok(metadata) = fs::metadata(&file).or_else(|_| fs::symlink_metadata(&file)) {
             print.push((file, metadata.len(), metadata.mtime(), metadata.mtime_nsec(), metadata.ino()));
         }
     }
@@ -206,23 +212,62 @@ mod tests {
         )
     }
 
+    /// Without adapters and policies, and with these partners in the folder `b`.
+    fn with(dir: &Path, slugs: &[&str]) -> Config {
+        let mut config = Config::load(None, Some(dir)).unwrap();
+        let paths = &mut config.paths;
+        for (path, name) in [(&mut paths.adapters, "a"), (&mut paths.partners, "b"), (&mut paths.policies, "c")] {
+            *path = dir.join(name);
+            fs::create_dir(&*path).unwrap();
+        }
+        config.paths.schemas = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../schemas");
+        config.env.insert("TOKEN".to_owned(), "0123456789abcdef".repeat(2));
+        for slug in slugs {
+            fs::write(dir.join(format!("b/{slug}.toml")), partner(slug, "plain")).unwrap();
+        }
+        config
+    }
+
+    /// What was routed until the next renewal passed the partner by.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_file_that_one_reading_misses_ends_no_partner() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = with(dir.path(), &["bank"]);
+        let (file, copy) = (dir.path().join("b/bank.toml"), dir.path().join(".partners/bank.toml"));
+        let mut renewal = Renewal::of(&config);
+        let hub = Box::pin(Hub::open(config, None)).await.unwrap();
+        fs::remove_file(&file).unwrap();
+        let put_back = async {
+            // The copy goes with the first reading.
+            while copy.exists() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            fs::write(&file, partner("bank", "masked")).unwrap();
+        };
+        let both = Box::pin(async { tokio::join!(put_back, renewal.next(&hub)).1 });
+        let renewed = tokio::time::timeout(Duration::from_secs(60), both).await.unwrap();
+        assert!(renewed.agreements.partner("bank").is_some() && copy.exists());
+        hub.bus.close().await;
+    }
+
+    /// Such a link is a file with a fault: its partner stayed when the link was removed, since nothing seemed to have changed.
+    #[test]
+    fn a_link_that_leads_nowhere_is_watched_unless_it_is_the_lock_of_an_editor() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = with(dir.path(), &[]);
+        for name in ["b/bank.toml", "b/.#bank.toml"] {
+            std::os::unix::fs::symlink("nowhere", dir.path().join(name)).unwrap();
+        }
+        assert_eq!(print(&config).into_iter().map(|(file, ..)| file).collect::<Vec<_>>(), [dir.path().join("b/bank.toml")]);
+    }
+
     /// One bad file held back everything: what the operator had narrowed or ended went on as it was.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_partner_file_with_a_fault_holds_back_itself_alone() {
         let dir = tempfile::tempdir().unwrap();
-        let mut config = Config::load(None, Some(dir.path())).unwrap();
-        let paths = &mut config.paths;
-        for (path, name) in [(&mut paths.adapters, "a"), (&mut paths.partners, "b"), (&mut paths.policies, "c")] {
-            *path = dir.path().join(name);
-            fs::create_dir(&*path).unwrap();
-        }
-        config.paths.schemas = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../schemas");
+        let mut config = with(dir.path(), &["broken", "ended", "narrowed"]);
         config.hub.partners = vec!["ended".to_owned()];
-        config.env.insert("TOKEN".to_owned(), "0123456789abcdef".repeat(2));
         let file = |slug: &str| dir.path().join(format!("b/{slug}.toml"));
-        for slug in ["broken", "ended", "narrowed"] {
-            fs::write(file(slug), partner(slug, "plain")).unwrap();
-        }
         let mut renewal = Renewal::of(&config);
         let hub = Box::pin(Hub::open(config, None)).await.unwrap();
         // As where it cannot be written.
