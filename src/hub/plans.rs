@@ -41,7 +41,9 @@ impl Plans {
         let registry = registry(config).map_err(|found| faults.extend(found)).ok();
         let agreements = registry.as_ref().and_then(|registry| {
             let read = if leaves_out {
-                let good = good_agreements(config, keys, secrets, registry, Some(&Kept::in_data(&config.hub.data)));
+                // Who starts in another working folder has taken no file away: the copies are those of the hub.
+                let kept = (!shipped::has_no_partners(config)).then(|| Kept::in_data(&config.hub.data));
+                let good = good_agreements(config, keys, secrets, registry, kept.as_ref());
                 good.map(|(agreements, faults)| keep_away(agreements, &faults))
             } else {
                 agreements(config, keys, secrets, registry)

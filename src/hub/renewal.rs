@@ -228,6 +228,21 @@ mod tests {
         config
     }
 
+    /// A command with `--data` in another working folder left the hub without any last good version.
+    #[test]
+    fn a_start_without_the_folder_of_partners_leaves_the_kept_copies() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut config = with(dir.path(), &["bank"]);
+        let keys = base::config::keys::Keys::dry_run();
+        let start =
+            |config: &Config| plans::Plans::load_with(config, &keys, plans::Secrets::Required, Compiled::AtOnce).map(drop);
+        start(&config).unwrap();
+        config.paths.partners = dir.path().join("config/nobody");
+        fs::create_dir_all(&config.paths.partners).unwrap();
+        start(&config).unwrap();
+        assert!(dir.path().join(".partners/bank.toml").exists());
+    }
+
     /// What was routed until the next renewal passed the partner by.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_file_that_one_reading_misses_ends_no_partner() {
@@ -283,7 +298,7 @@ mod tests {
             let renewed = tokio::time::timeout(Duration::from_secs(60), Box::pin(renewal.next(&hub))).await.unwrap();
             let partners = renewed.agreements.partners().iter();
             let forms =
-                partners.flat_map(|one| one.agreements[0].fields.iter().map(move |(_, form)| (one.slug.as_str(), form.as_str())));
+                partners.flat_map(|one| one.agreements[0].fields.values().map(move |form| (one.slug.as_str(), form.as_str())));
             assert_eq!(forms.collect::<Vec<_>>(), [("broken", "plain"), ("narrowed", "masked")]);
             assert_eq!((Arc::ptr_eq(&renewed.registry, &hub.registry), renewal.is_partial), (!reads_all, false));
             assert_eq!(renewed.process.plans[PARTNERS], digest::plans(&hub.config, &hub.keys)[PARTNERS], "as after a start");

@@ -46,12 +46,17 @@ pub fn fill_in(config: &mut Config) -> Result<(), Fault> {
     Ok(())
 }
 
+/// Whether the folder of the partners is the empty one that stands in for a missing one.
+pub fn has_no_partners(config: &Config) -> bool {
+    config.paths.partners.ends_with(NOBODY)
+}
+
 /// The partners of the program, for a demo or a sandbox of a hub that has none of its own.
 ///
 /// # Errors
 /// The files could not be written out.
 pub fn with_examples(config: &mut Config) -> Result<(), Fault> {
-    if config.paths.partners.ends_with(NOBODY) {
+    if has_no_partners(config) {
         config.paths.partners = examples()?;
     }
     Ok(())
