@@ -1,6 +1,6 @@
 //! A column in the words of a mapping program: its path, its value for a field, the comment on it.
 
-use crate::sniff::columns::{BIRTH, Column, FEN, HUKOU, MYRIADS, Sort, ZERO_DATE};
+use crate::sniff::columns::{BIRTH, Column, FEN, HUKOU, Sort, ZERO_DATE};
 use base::schema::{Field, Kind};
 
 /// The column in the program: `.SFZH`, `."金额 元"`, `.applicant.name`.
@@ -29,7 +29,7 @@ pub(super) fn expression(field: &Field, column: &Column) -> Option<String> {
     let at = path(column);
     Some(match (&field.kind, &column.sort) {
         (Kind::Code(list), _) => format!("code!(\"{list}\", {at})"),
-        (Kind::Money, _) if column.hints(MYRIADS) => return None,
+        (Kind::Money, _) if column.in_myriads => return None,
         (Kind::Money, _) if column.hints(FEN) => format!("fen!({at})"),
         (Kind::Money, _) => format!("yuan!({at})"),
         (Kind::Date, _) if column.epoch().is_some() => format!("cn_date!({})", moment(column)),

@@ -142,6 +142,14 @@ fn written(values: &[String]) -> Option<&'static str> {
 impl Form {
     /// Rows that came without a file.
     fn of_rows() -> Self {
-        Self { format: String::new(), options: toml::Table::new(), header: Vec::new(), bom: false, crlf: false, member: None }
+        Self {
+            format: String::new(),
+            options: toml::Table::new(),
+            header: Vec::new(),
+            bom: false,
+            crlf: false,
+            member: None,
+            in_myriads: false,
+        }
     }
 }

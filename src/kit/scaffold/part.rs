@@ -43,6 +43,9 @@ pub(super) fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Fou
     // The columns of a table are no data.
     emptied |= (is_json || form.format == "xml") && form.header.is_empty() && keyed::strip(rows.iter_mut().collect());
     let mut columns = columns::of(&rows);
+    for column in &mut columns {
+        column.in_myriads |= form.in_myriads;
+    }
     let is_all = emptied && columns.iter().all(|column| column.values.is_empty());
     let within = columns.iter().flat_map(|column| &column.path.parts).any(|name| keyed::has_number(name));
     if is_all || within || is_keyed {
@@ -62,7 +65,7 @@ pub(super) fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Fou
     propose::settle_codes(schema, &mut columns);
     let place = |name: &String| columns.iter().position(|column| column.path.to_string() == *name);
     let key = key.iter().map(place).collect::<Option<Vec<usize>>>().unwrap_or_default();
-    let to_do = columns.iter().any(|column| column.hints(columns::MYRIADS)).then_some(MYRIADS);
+    let to_do = columns.iter().any(|column| column.in_myriads).then_some(MYRIADS);
     let has_dbt = form.option("memo") == Some("none");
     let is_dump = ["backslash", "quotes", "null", "report"].iter().any(|name| form.options.contains_key(*name));
     let doubts = [

@@ -129,7 +129,7 @@ fn score(schema: &DatasetSchema, field: &Field, column: &Column) -> i32 {
     if slot.is_some_and(|of| is(&of.reference)) && !column.values.iter().any(|value| value.contains(':')) {
         return 0;
     }
-    let heading = column.path.last();
+    let heading = column.heading();
     let by_person = slot.map_or(0, |of| match &column.sort {
         Sort::Identity if is(&of.number) => 12,
         Sort::Name if is(&of.name) => 10,
@@ -184,7 +184,8 @@ pub(super) fn takes_another(schema: &DatasetSchema, columns: &[Column]) -> bool 
 
 /// How much the two names say the same.
 fn spoken(field: &Field, column: &Column) -> i32 {
-    let column = column.path.last();
+    let heading = column.heading();
+    let column = heading.as_str();
     if column.chars().any(text::is_ideograph) {
         return match () {
             () if column == field.name_zh => 6,

@@ -10,7 +10,7 @@ use adapter::{
     source::file::files_of,
 };
 use base::{
-    domain::text::is_ideograph,
+    domain::text::{is_ideograph, nfkc},
     error::{Code, Fault},
 };
 
@@ -49,13 +49,15 @@ pub struct Form {
     pub crlf: bool,
     /// It is an archive: the ending of its files, and one of them.
     pub member: Option<(String, Vec<u8>)>,
+    /// A cell that is no name of a column says that amounts are 万元 or the like.
+    pub in_myriads: bool,
 }
 
 impl Form {
     fn new(format: &str, bytes: &[u8]) -> Self {
         let crlf = text::text(&bytes[..bytes.len().min(1 << 16)]).contains("\r\n");
         let (options, bom) = (toml::Table::new(), bytes.starts_with(decode::mark::UTF8));
-        Self { format: format.to_owned(), options, header: Vec::new(), bom, crlf, member: None }
+        Self { format: format.to_owned(), options, header: Vec::new(), bom, crlf, member: None, in_myriads: false }
     }
 
     fn with(mut self, name: &str, value: impl Into<Toml>) -> Self {
@@ -192,6 +194,13 @@ fn is_header(cells: &[String]) -> bool {
         && (distinct(cells) == names.len() || has_usual_name(cells))
         && names.iter().all(|cell| named(cell) || by_years && year(cell).is_some())
         && names.iter().filter(|cell| cell.trim_end_matches('：').contains('：')).count() * 2 <= names.len()
+}
+
+/// Whether the unit stands apart from the header: `单位：万元` above it, or `万元` in a row of units. `捐款5万元` is a remark.
+fn has_myriads(rows: &[Vec<String>], header: &[String]) -> bool {
+    let is_unit = |word: &str| matches!(word.trim_start_matches("单位").trim_start_matches("人民币"), "万元" | "亿元" | "千元");
+    let mut cells = rows.iter().flatten().map(|cell| nfkc(cell));
+    cells.any(|cell| cell.split(|c: char| !c.is_alphanumeric()).any(is_unit) && header.iter().all(|name| nfkc(name) != cell))
 }
 
 /// A layout such as `XH:8,HM:30`, in bytes.

@@ -5,7 +5,7 @@ use std::io::{Cursor, Read};
 use toml::Value as Toml;
 use zip::ZipArchive;
 
-use super::{Form, LIMIT, distinct, has_usual_name, is_header, persons::above_persons, sniff, text::text};
+use super::{Form, LIMIT, distinct, has_myriads, has_usual_name, is_header, persons::above_persons, sniff, text::text};
 use adapter::decode::{
     inflate,
     xlsx::look::{is_page, look, lowest_line},
@@ -62,12 +62,13 @@ pub fn sheets(bytes: &[u8]) -> Vec<Form> {
     for (sheet, rows) in look(bytes, ROWS).unwrap_or_default().iter().enumerate() {
         let Some(header) = header(rows) else { continue };
         let names: Vec<Toml> = header.iter().filter(|name| !name.is_empty()).map(|name| nfkc(name).into_owned().into()).collect();
-        let form = Form { header, ..Form::new("xlsx", bytes) }.with("columns", names).with("merged", "fill");
+        let in_myriads = has_myriads(rows, &header);
+        let form = Form { header, in_myriads, ..Form::new("xlsx", bytes) }.with("columns", names).with("merged", "fill");
         forms.push(if sheet == 0 { form } else { form.with("sheet", i64::try_from(sheet).unwrap_or_default() + 1) });
     }
     match &forms[..] {
         [first, others @ ..] if !others.is_empty() && others.iter().all(|other| other.header == first.header) => {
-            vec![first.clone().with("sheet", "*")]
+            vec![Form { in_myriads: forms.iter().any(|form| form.in_myriads), ..first.clone() }.with("sheet", "*")]
         }
         _ => forms,
     }

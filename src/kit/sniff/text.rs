@@ -3,7 +3,7 @@
 use encoding_rs::{Encoding, UTF_16LE};
 use toml::Value as Toml;
 
-use super::{Form, MAX_LINES, dump, has_usual_name, is_header, persons::above_persons};
+use super::{Form, MAX_LINES, dump, has_myriads, has_usual_name, is_header, persons::above_persons};
 use adapter::decode::{
     charset::Charset,
     csv::{dialect::Dialect, report::is_counted},
@@ -132,6 +132,7 @@ pub fn table(bytes: &[u8]) -> Option<Form> {
         Some(at) => table.records[at].clone(),
         None => (1..=table.width).map(|place| format!("F{place}")).collect(),
     };
+    form.in_myriads = has_myriads(&table.records, &form.header);
     // By its columns the decoder finds a header below titles, and tells when one is missing.
     let names = form.header.iter().filter(|name| !name.is_empty()).map(|name| Toml::from(name.as_str())).collect::<Vec<_>>();
     let form = form.with("columns", names);

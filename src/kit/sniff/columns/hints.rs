@@ -45,9 +45,15 @@ pub(super) const LISTS: [(Hint, &str); 5] =
     [(SEX, "sex"), (NATION, "ethnicity"), (MARRIED, "marital_status"), (SCHOOL, "education"), (KIN, "family_relation")];
 
 impl Column {
+    /// Its name without the spaces and line breaks that fit Chinese words into a cell: `姓 名`.
+    pub fn heading(&self) -> String {
+        let name = self.path.last();
+        if name.is_ascii() { name.to_owned() } else { name.replace(char::is_whitespace, "") }
+    }
+
     /// Whether the name of the column speaks of this.
     pub fn hints(&self, at: Hint) -> bool {
-        let name = self.path.last().to_uppercase();
+        let name = self.heading().to_uppercase();
         at.0.iter()
             .any(|hint| if hint.len() <= 2 { name == *hint || name.ends_with(&format!("_{hint}")) } else { name.contains(hint) })
             || at.1.iter().any(|hint| name.ends_with(hint))

@@ -37,6 +37,8 @@ pub struct Column {
     pub zeros: usize,
     /// Every row has a value, all different.
     pub unique: bool,
+    /// Its figures may be 万元 or the like, by its name or by a line of its table.
+    pub in_myriads: bool,
 }
 
 /// Every column of the rows, in the order of the first row.
@@ -79,7 +81,8 @@ fn column(path: Path, rows: &[Value]) -> Column {
     let (zeros, values): (Vec<String>, Vec<String>) =
         all.iter().filter(|value| !text::is_blank(value)).cloned().partition(|value| value.starts_with(ZERO_DATE));
     let unique = !all.is_empty() && values.iter().collect::<BTreeSet<_>>().len() == all.len();
-    let mut column = Column { path, sort: Sort::Text, share: 100, values, zeros: zeros.len(), unique };
+    let mut column = Column { path, sort: Sort::Text, share: 100, values, zeros: zeros.len(), unique, in_myriads: false };
+    column.in_myriads = column.hints(MYRIADS);
     (column.sort, column.share) = sort(&column);
     column
 }
