@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Part, program::is_of_row, propose, render};
+use super::{Part, program::is_of_row, propose, render, whose};
 use crate::sniff::columns::{Column, KEY, PHONE, Sort};
 
 const SHARED: &str =
@@ -14,13 +14,15 @@ const BORROWED: &str = "the key is the number of a spouse, guardian or head of h
 /// Proposes the key of a part whose source tells none.
 pub(super) fn settle(part: &mut Part<'_>) {
     let of_persons = part.schema.dataset.as_str() == "person";
-    part.key = proposed(&part.columns, of_persons);
+    let number = propose::pairs(part.schema, &part.columns).remove("/id_number").filter(|_| of_persons);
+    let own = number.map(|pair| &part.columns[pair.column]).filter(|column| column.sort == Sort::Identity);
+    part.key = proposed(&part.columns, own);
     let of = |row| part.key.iter().map(|place| render::cell(row, &part.columns[*place].path)).collect::<Vec<_>>();
     // A row without a key is refused, and stops only itself.
     let keys: Vec<_> = part.rows.iter().map(of).filter(|key| !key.contains(&String::new())).collect();
     if BTreeSet::from_iter(&keys).len() < keys.len() {
         part.to_do.push(SHARED);
-    } else if !matches!(part.key[..], [place] if is_sure(&part.columns[place], of_persons)) {
+    } else if !matches!(part.key[..], [place] if is_sure(&part.columns[place], own)) {
         part.to_do.push(UNSURE);
     }
     if part.key.iter().any(|place| is_borrowed(&part.columns[*place])) {
@@ -29,26 +31,31 @@ pub(super) fn settle(part: &mut Part<'_>) {
 }
 
 /// That a column differs in the rows of one sample says little: ages do, and the payees of one month.
-fn is_sure(column: &Column, of_persons: bool) -> bool {
-    if column.sort == Sort::Identity { of_persons } else { column.hints(KEY) }
+fn is_sure(column: &Column, own: Option<&Column>) -> bool {
+    if column.sort == Sort::Identity { is_own(column, own) } else { column.hints(KEY) }
+}
+
+/// `own` has the numbers of the persons themselves, in a list of persons.
+fn is_own(column: &Column, own: Option<&Column>) -> bool {
+    own.is_some_and(|own| own.path == column.path)
 }
 
 fn is_borrowed(column: &Column) -> bool {
-    column.sort == Sort::Identity && !propose::others(column).is_empty()
+    column.sort == Sort::Identity && !whose::others(column).is_empty()
 }
 
 /// A column that is called a key and is one; in a list of persons their numbers; else whatever differs in each row, a number of a
 /// person last, for the next payment has the same; else the first two columns.
-fn proposed(columns: &[Column], of_persons: bool) -> Vec<usize> {
+fn proposed(columns: &[Column], own: Option<&Column>) -> Vec<usize> {
     let lasting = |column: &Column| !column.is_line_number() && !column.hints(PHONE);
     let first = |fits: &dyn Fn(&Column) -> bool| {
         let fitting = columns.iter().enumerate().filter(|&(_, one)| is_of_row(one) && lasting(one) && fits(one));
-        fitting.min_by_key(|&(_, one)| is_borrowed(one)).map(|(place, _)| place)
+        fitting.min_by_key(|&(_, one)| (!is_own(one, own), is_borrowed(one))).map(|(place, _)| place)
     };
     // The row of totals has no number.
     let differ = |column: &Column| BTreeSet::from_iter(&column.values).len() == column.values.len();
     first(&|column| column.sort == Sort::Key && column.hints(KEY))
-        .or_else(|| first(&|column| of_persons && column.sort == Sort::Identity && column.unique))
+        .or_else(|| first(&|column| is_own(column, own) && column.unique))
         .or_else(|| first(&|column| column.sort == Sort::Key && !column.values.iter().any(|value| value.contains('@'))))
         .or_else(|| first(&|column| column.sort == Sort::Identity && differ(column)))
         .or_else(|| first(&|column| column.sort == Sort::Integer && column.unique))

@@ -30,6 +30,7 @@ mod propose;
 mod render;
 #[cfg(test)]
 mod tests;
+mod whose;
 
 use cases::{cases, ending, leaks};
 use part::{in_file, part};

@@ -2,7 +2,7 @@
 
 use std::path::Path as FilePath;
 
-use super::{Found, LEAK, Part, Wish, keyed, propose};
+use super::{Found, LEAK, Part, Wish, keyed, propose, whose};
 use crate::sniff::{self, columns};
 use base::{
     error::{Fault, nearest},
@@ -13,6 +13,8 @@ pub(super) const MYRIADS: &str =
     "amounts in 万元 and the like are not mapped: records have yuan (`social-org/org_base.vrl` converts them)";
 pub(super) const ANOTHER: &str =
     "a name, number or telephone of a spouse, guardian or the like is mapped as the person's own: take it out unless it is";
+pub(super) const RIVAL: &str =
+    "several columns fit one field, such as the numbers of two persons or two amounts: see `fits as well` in the program";
 pub(super) const ZERO_SEX: &str =
     "sex is written 0 and 1, and the hub reads 0 as unknown and 1 as male: say what they mean in `[codes.sex]`";
 pub(super) const DUMP: &str = "a database seems to have written the file: ask for the command, and hold `backslash`, `quotes`, `null` and `report` against it";
@@ -72,7 +74,8 @@ pub(super) fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Fou
         (is_dump, DUMP),
         (emptied, keyed::EMPTIED),
         (has_dbt, DBT),
-        (propose::takes_another(schema, &columns), ANOTHER),
+        (whose::takes_another(schema, &columns), ANOTHER),
+        (propose::pairs(schema, &columns).values().any(|pair| pair.rival.is_some()), RIVAL),
         (columns.iter().any(is_sex_from_zero), ZERO_SEX),
     ];
     let to_do = to_do.into_iter().chain(doubts.into_iter().filter_map(|(holds, text)| holds.then_some(text))).collect();

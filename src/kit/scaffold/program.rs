@@ -147,7 +147,11 @@ impl<'a> Draft<'a> {
         };
         let column = &self.columns[pair.column];
         let value = expression(field, column)?;
-        let comment = format!("#{zh}: {}, {}", said(column), pair.confidence(column.share));
+        let sure = match pair.rival {
+            Some(rival) => format!("a guess: `{}` fits as well", self.columns[rival].path).replace(char::is_control, " "),
+            None => pair.confidence(column.share).to_owned(),
+        };
+        let comment = format!("#{zh}: {}, {sure}", said(column));
         if column.sort == Sort::Mobile && !field.required {
             return Some(doubtful_mobile(name, &path(column), &comment));
         }

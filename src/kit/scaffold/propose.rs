@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::sniff::columns::{ADDRESS, BIRTH, Column, HUKOU, NATION, PAID, PHONE, Sort};
+use super::whose;
+use crate::sniff::columns::{ADDRESS, BIRTH, Column, HUKOU, NATION, NET, PAID, PHONE, Sort};
 use base::{
     domain::{codes::CodeLists, text},
     schema::{DatasetSchema, Field, Kind, PersonSlot, SchemaRegistry},
@@ -13,12 +14,6 @@ const MIN_SCORE: i32 = 4;
 /// What a demanded field without a column costs a dataset: with one missing, no record is valid.
 const MISSING: i32 = 12;
 
-/// Who else stands in the row of a person.
-const OTHERS: [&str; 11] = ["户主", "监护", "配偶", "经办", "代理", "联系人", "父", "母", "guardian", "spouse", "agent"];
-/// The same in initials of pinyin. `hz` and `po` alone are parts of too many names.
-const INITIALS: [(&str, &str); 6] =
-    [("jhr", "监护"), ("jbr", "经办"), ("hzxm", "户主"), ("hzsfz", "户主"), ("poxm", "配偶"), ("posfz", "配偶")];
-
 /// A column for a field, and how sure it is.
 #[derive(Debug, Clone)]
 pub struct Pair {
@@ -26,6 +21,8 @@ pub struct Pair {
     /// Place among the columns.
     pub column: usize,
     pub score: i32,
+    /// A column that no field takes, and that fits this one as well.
+    pub rival: Option<usize>,
 }
 
 impl Pair {
@@ -86,17 +83,47 @@ pub fn pairs(schema: &DatasetSchema, columns: &[Column]) -> BTreeMap<String, Pai
     for field in top(schema) {
         for (place, column) in columns.iter().enumerate().filter(|(_, column)| column.path.to_string().find("[]").is_none()) {
             let score = score(schema, field, column);
-            all.push(Pair { pointer: field.pointer.clone(), column: place, score });
+            all.push(Pair { pointer: field.pointer.clone(), column: place, score, rival: None });
         }
     }
     all.retain(|pair| pair.score >= MIN_SCORE);
+    all.sort_by_key(|pair| rank(pair, columns));
+    whose::keep_own(schema, columns, &mut all);
+    let mut found = best(&all);
+    let used: BTreeSet<usize> = found.values().map(|pair| pair.column).collect();
+    for pair in found.values_mut() {
+        let mut free = all.iter().filter(|other| other.pointer == pair.pointer && !used.contains(&other.column));
+        let rival = free.find(|other| is_rival(other, pair, columns)).map(|other| other.column);
+        pair.rival = rival;
+    }
+    found
+}
+
+/// The better pair comes first.
+fn rank(pair: &Pair, columns: &[Column]) -> (i32, bool, bool) {
+    let column = &columns[pair.column];
     // Of two divisions one is where somebody is registered, the other where they live.
-    all.sort_by_key(|pair| (-pair.score, columns[pair.column].hints(HUKOU) != pair.pointer.starts_with("/hukou")));
+    (-pair.score, column.hints(HUKOU) != pair.pointer.starts_with("/hukou"), !is_meant(pair, column))
+}
+
+/// Whether the heading settles a tie: 身份证号 beside 受理员身份证号, 实发金额 beside 应发金额.
+fn is_meant(pair: &Pair, column: &Column) -> bool {
+    whose::is_plain(column) || pair.pointer == "/amount" && column.hints(NET)
+}
+
+/// Whether only the order of the columns chose between two, or, of amounts, a word in the heading.
+fn is_rival(other: &Pair, chosen: &Pair, columns: &[Column]) -> bool {
+    let are_amounts = [other, chosen].iter().all(|pair| columns[pair.column].sort == Sort::Money);
+    rank(other, columns) == rank(chosen, columns) || are_amounts && !is_meant(chosen, &columns[chosen.column])
+}
+
+/// The first pair of every field whose column is still free.
+pub(super) fn best(ranked: &[Pair]) -> BTreeMap<String, Pair> {
     let (mut used, mut found) = (BTreeSet::new(), BTreeMap::new());
-    for pair in all {
+    for pair in ranked {
         if !used.contains(&pair.column) && !found.contains_key(&pair.pointer) {
             used.insert(pair.column);
-            found.insert(pair.pointer.clone(), pair);
+            found.insert(pair.pointer.clone(), pair.clone());
         }
     }
     found
@@ -133,15 +160,17 @@ fn score(schema: &DatasetSchema, field: &Field, column: &Column) -> i32 {
     let by_person = slot.map_or(0, |of| match &column.sort {
         Sort::Identity if is(&of.number) => 12,
         Sort::Name if is(&of.name) => 10,
-        // A few rare surnames make a text of the column, which still comes before the names of guardians.
-        Sort::Text if is(&of.name) && (heading.ends_with("姓名") || heading.eq_ignore_ascii_case("XM")) => 6,
+        // A few rare surnames make a text of the column, which still comes before the names of others.
+        Sort::Text if is(&of.name) && (heading.ends_with("姓名") || heading.eq_ignore_ascii_case("XM")) => {
+            if whose::is_plain(column) { 10 } else { 6 }
+        }
         Sort::Date | Sort::Time if is(&of.birth_date) && column.hints(BIRTH) => 10,
         Sort::Code("sex") if is(&of.sex) => 10,
         Sort::Mobile if is(&of.phone) => 10,
         _ => 0,
     });
     if by_person > 0 {
-        return by_person - if is_of_another(field, column) { 5 } else { 0 };
+        return by_person - if whose::is_of_another(field, column) { 5 } else { 0 };
     }
     let spoken = spoken(field, column);
     let form = match (&field.kind, &column.sort) {
@@ -159,27 +188,6 @@ fn score(schema: &DatasetSchema, field: &Field, column: &Column) -> i32 {
     };
     let nation = i32::from(column.hints(NATION) && name == "ethnicity" || column.hints(PHONE) && name == "mobile");
     form + spoken + nation * 2
-}
-
-/// Whether a column tells of somebody beside the person of the record.
-fn is_of_another(field: &Field, column: &Column) -> bool {
-    others(column).iter().any(|word| !field.name_zh.contains(*word) && !field.name().contains(*word))
-}
-
-/// The words for other persons in the name of a column.
-pub(super) fn others(column: &Column) -> Vec<&'static str> {
-    let path = column.path.to_string().to_lowercase();
-    let spelled = INITIALS.into_iter().filter(|(initials, _)| path.contains(*initials)).map(|(_, word)| word);
-    OTHERS.into_iter().filter(|word| path.contains(*word)).chain(spelled).collect()
-}
-
-/// Whether somebody else's name, number or telephone goes to a field, for want of a better column.
-pub(super) fn takes_another(schema: &DatasetSchema, columns: &[Column]) -> bool {
-    let pairs = pairs(schema, columns);
-    top(schema).any(|field| {
-        let column = pairs.get(&field.pointer).map(|pair| &columns[pair.column]);
-        column.is_some_and(|one| matches!(one.sort, Sort::Identity | Sort::Name | Sort::Mobile) && is_of_another(field, one))
-    })
 }
 
 /// How much the two names say the same.

@@ -1,6 +1,7 @@
 //! Lists as offices write them, of which a draft ran and was wrong without a word.
 
 use super::*;
+use crate::scaffold::part::RIVAL;
 
 #[test]
 fn a_unit_is_found_wherever_it_stands() {
@@ -18,4 +19,47 @@ fn a_unit_is_found_wherever_it_stands() {
     let mut book = Workbook::new();
     fill(&mut book, "发放", &[["单位：万元", ""], ["业务编号", "金额"], ["FF001", "1.50"], ["FF002", "20.00"]]);
     assert!(sniff::sniff(&book.save_to_buffer().unwrap(), None).unwrap().in_myriads);
+}
+
+/// The clerk, or whoever stood first in the row, became the person, and the comment said `certain`.
+#[test]
+fn of_two_persons_in_a_row_the_right_one_is_taken_or_the_choice_is_told() {
+    let [a, b] = NUMBERS;
+    let rows = format!("郭建军,{a},何秀兰,{b}\n马志强,{b},林国栋,{a}\n");
+    for (head, name, number, is_told) in [
+        ("协理员,协理员身份证号,姓 名,身份 证号", "姓 名", "身份 证号", false),
+        ("家属姓名,家属身份证号,逝者姓名,逝者身份证号", "逝者姓名", "逝者身份证号", false),
+        ("男方姓名,男方身份证号,女方姓名,女方身份证号", "男方姓名", "男方身份证号", true),
+    ] {
+        let (program, to_do) = draft(format!("{head}\n{rows}"), "person").unwrap();
+        for line in [
+            format!("record.name = nfkc(.\"{name}\")"),
+            format!("record.id_number = resident_id!(.\"{number}\")"),
+            format!("key = resident_id!(.\"{number}\")"),
+        ] {
+            assert!(program.contains(&line), "{line}\n{program}");
+        }
+        assert_eq!((to_do.contains(&RIVAL), program.contains("身份证号` fits as well")), (is_told, is_told), "{program}");
+    }
+}
+
+#[test]
+fn a_person_gets_nothing_of_a_spouse_or_an_employer() {
+    let [a, b] = NUMBERS;
+    let rows = format!("郭建军,{a},1980-07-22,满族,人民大街1号\n何秀兰,{b},1981-07-22,汉族,人民大街2号\n");
+    let (program, _) = draft(format!("姓名,身份证号,配偶出生日期,配偶民族,工作单位地址\n{rows}"), "person").unwrap();
+    assert!(program.contains("resident_id_birth!(") && !program.contains("配偶") && !program.contains("单位"), "{program}");
+    let (program, _) = draft(format!("户主姓名,户主身份证号,户主出生日期,户主民族,住址\n{rows}"), "person").unwrap();
+    assert!(program.contains("code!(\"ethnicity\", .\"户主民族\")"), "{program}");
+}
+
+#[test]
+fn of_two_amounts_the_one_paid_is_taken_or_the_choice_is_told() {
+    for (head, amount, is_told) in [("应发金额,实发金额", "实发金额", false), ("扣款金额,合计", "扣款金额", true)]
+    {
+        let list = format!("业务单号,{head}\nFF001,600.00,550.00\nFF002,600.00,540.00\n");
+        let (program, to_do) = draft(list, "assistance-payment").unwrap();
+        assert!(program.contains(&format!("record.amount = yuan!(.\"{amount}\")")), "{program}");
+        assert_eq!(to_do.contains(&RIVAL), is_told, "{head}");
+    }
 }

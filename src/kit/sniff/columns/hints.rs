@@ -15,6 +15,8 @@ pub const PLACE: Hint = Hint(&["DIVISION", "AREA", "REGION", "XZQH", "HKDM", "�
 pub const HUKOU: Hint = Hint(&["HUKOU", "HKDM", "HKSZ", "HJD", "户籍", "户口"], &[]);
 pub const MONEY: Hint = Hint(&["JE", "MONEY", "AMOUNT", "金额", "元", "JINE"], &["JE"]);
 pub const PAID: Hint = Hint(&["发放", "实发", "应发", "FFJE", "SFJE", "YFJE", "FFNY", "FFRQ", "FAFANG", "PAYMENT", "PAID"], &[]);
+/// What was paid after deductions.
+pub const NET: Hint = Hint(&["实发", "实付", "SFJE"], &[]);
 pub const CHANGED: Hint = Hint(&["UPDATE", "MODIF", "MOD_", "GXSJ", "XGSJ", "TIME", "时间", "SHIJIAN"], &["SJ"]);
 /// Times that move when a row is changed, and times that stay as they were when it was made.
 pub const UPDATED: Hint =
