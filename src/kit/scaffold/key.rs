@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Part, program::is_of_row, propose, render, whose};
-use crate::sniff::columns::{Column, KEY, PHONE, Sort};
+use crate::sniff::columns::{Column, HOUSEHOLD, KEY, PHONE, Sort};
 
 const SHARED: &str =
     "rows of the sample share the key and would overwrite each other: name another `key`, here and in the program";
@@ -16,13 +16,13 @@ pub(super) fn settle(part: &mut Part<'_>) {
     let of_persons = part.schema.dataset.as_str() == "person";
     let number = propose::pairs(part.schema, &part.columns).remove("/id_number").filter(|_| of_persons);
     let own = number.map(|pair| &part.columns[pair.column]).filter(|column| column.sort == Sort::Identity);
-    part.key = proposed(&part.columns, own);
+    part.key = proposed(&part.columns, of_persons, own);
     let of = |row| part.key.iter().map(|place| render::cell(row, &part.columns[*place].path)).collect::<Vec<_>>();
     // A row without a key is refused, and stops only itself.
     let keys: Vec<_> = part.rows.iter().map(of).filter(|key| !key.contains(&String::new())).collect();
     if BTreeSet::from_iter(&keys).len() < keys.len() {
         part.to_do.push(SHARED);
-    } else if !matches!(part.key[..], [place] if is_sure(&part.columns[place], own)) {
+    } else if !matches!(part.key[..], [place] if is_sure(&part.columns[place], of_persons, own)) {
         part.to_do.push(UNSURE);
     }
     if part.key.iter().any(|place| is_borrowed(&part.columns[*place])) {
@@ -31,8 +31,14 @@ pub(super) fn settle(part: &mut Part<'_>) {
 }
 
 /// That a column differs in the rows of one sample says little: ages do, and the payees of one month.
-fn is_sure(column: &Column, own: Option<&Column>) -> bool {
-    if column.sort == Sort::Identity { is_own(column, own) } else { column.hints(KEY) }
+fn is_sure(column: &Column, of_persons: bool, own: Option<&Column>) -> bool {
+    if column.sort == Sort::Identity { is_own(column, own) } else { is_called_key(column, of_persons) }
+}
+
+/// The next file may give a 编号 to another row, and the next member of a household has the same 家庭编号.
+fn is_called_key(column: &Column, of_persons: bool) -> bool {
+    let is_shared = of_persons && column.hints(HOUSEHOLD);
+    column.hints(KEY) && !column.may_count_lines() && !is_shared
 }
 
 /// `own` has the numbers of the persons themselves, in a list of persons.
@@ -46,7 +52,7 @@ fn is_borrowed(column: &Column) -> bool {
 
 /// A column that is called a key and is one; in a list of persons their numbers; else whatever differs in each row, a number of a
 /// person last, for the next payment has the same; else the first two columns.
-fn proposed(columns: &[Column], own: Option<&Column>) -> Vec<usize> {
+fn proposed(columns: &[Column], of_persons: bool, own: Option<&Column>) -> Vec<usize> {
     let lasting = |column: &Column| !column.is_line_number() && !column.hints(PHONE);
     let first = |fits: &dyn Fn(&Column) -> bool| {
         let fitting = columns.iter().enumerate().filter(|&(_, one)| is_of_row(one) && lasting(one) && fits(one));
@@ -54,7 +60,7 @@ fn proposed(columns: &[Column], own: Option<&Column>) -> Vec<usize> {
     };
     // The row of totals has no number.
     let differ = |column: &Column| BTreeSet::from_iter(&column.values).len() == column.values.len();
-    first(&|column| column.sort == Sort::Key && column.hints(KEY))
+    first(&|column| column.sort == Sort::Key && is_called_key(column, of_persons))
         .or_else(|| first(&|column| is_own(column, own) && column.unique))
         .or_else(|| first(&|column| column.sort == Sort::Key && !column.values.iter().any(|value| value.contains('@'))))
         .or_else(|| first(&|column| column.sort == Sort::Identity && differ(column)))

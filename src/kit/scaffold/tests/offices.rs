@@ -63,3 +63,16 @@ fn of_two_amounts_the_one_paid_is_taken_or_the_choice_is_told() {
         assert_eq!(to_do.contains(&RIVAL), is_told, "{head}");
     }
 }
+
+/// The key is the reference too: the first person of the next file, or the wife, was taken for this one.
+#[test]
+fn a_count_of_lines_or_a_household_is_no_key_of_a_person() {
+    let [a, b] = NUMBERS;
+    for (heading, [one, two], key) in
+        [("编号", ["1", "2"], "身份证号"), ("家庭编号", ["JT01", "JT02"], "身份证号"), ("编号", ["17", "4"], "编号")]
+    {
+        let (program, _) = draft(format!("{heading},姓名,身份证号\n{one},郭建军,{a}\n{two},何秀兰,{b}\n"), "person").unwrap();
+        assert!(program.lines().any(|line| line.starts_with("key = ") && line.contains(key)), "{program}");
+    }
+    assert_eq!(draft("编号,姓名\n1,郭建军\n2,何秀兰\n", "person").unwrap().1, [key::UNSURE]);
+}

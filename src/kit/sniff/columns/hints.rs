@@ -23,6 +23,7 @@ pub const UPDATED: Hint =
     Hint(&["UPDATE", "MODIF", "MOD_", "GXSJ", "XGSJ", "GXRQ", "XGRQ", "BGSJ", "更新", "修改", "变更", "GENGXIN", "XIUGAI"], &[]);
 pub const CREATED: Hint = Hint(&["CREATE", "CJSJ", "LRSJ", "DJSJ", "INSERT", "创建", "录入", "登记"], &[]);
 pub const KEY: Hint = Hint(&["BH", "ID", "NO", "编号", "序号", "主键", "流水号", "BIANHAO", "XUHAO"], &["BH", "ID", "NO", "XH"]);
+pub const HOUSEHOLD: Hint = Hint(&["家庭", "户编号", "户主", "JTBH", "JTID", "FAMILY", "HOUSEHOLD"], &[]);
 pub const NATION: Hint = Hint(&["MZ", "NATION", "ETHNIC", "民族", "MINZU"], &["MZ"]);
 pub const ADDRESS: Hint = Hint(&["DZ", "ADDRESS", "住址", "地址", "DIZHI", "ZHUZHI"], &["DZ"]);
 pub const ACCOUNT: Hint =
@@ -36,6 +37,7 @@ const DURATION: Hint = Hint(&["TIMEOUT"], &["RUNTIME", "RUN_TIME", "LIFETIME", "
 /// 手机 has the initials of 时间: here behind 联系, 联系人 and 本人.
 const MOBILE: Hint = Hint(&[], &["LXSJ", "LXRSJ", "BRSJ"]);
 const LINE: Hint = Hint(&["序号", "行号", "顺序号", "XUHAO"], &[]);
+const ID: Hint = Hint(&["主键"], &["ID"]);
 const PERHAPS_LINE: Hint = Hint(&["XH", "NO", "#"], &[]);
 pub(super) const NUMBER: Hint =
     Hint(&["SFZ", "IDCARD", "ID_CARD", "ID_NO", "ID_NUM", "身份证", "身份号", "证件号", "SHENFEN"], &["ZJHM"]);
@@ -81,8 +83,16 @@ impl Column {
 
     /// Whether it only counts the lines: the next file gives the number to another row.
     pub fn is_line_number(&self) -> bool {
-        let counts = || self.values.iter().zip(1_usize..).all(|(value, line)| value.parse() == Ok(line));
-        self.hints(LINE) || self.hints(PERHAPS_LINE) && counts()
+        self.hints(LINE) || self.hints(PERHAPS_LINE) && self.counts()
+    }
+
+    /// Whether it may do so: 编号 of an office does, `id` of a program does not.
+    pub fn may_count_lines(&self) -> bool {
+        self.counts() && !self.hints(ID)
+    }
+
+    fn counts(&self) -> bool {
+        self.values.iter().zip(1_usize..).all(|(value, line)| value.parse() == Ok(line))
     }
 }
 

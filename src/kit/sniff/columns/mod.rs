@@ -11,8 +11,8 @@ mod hints;
 mod sort;
 
 pub use hints::{
-    ACCOUNT, ADDRESS, BIRTH, CHANGED, CREATED, FEN, HUKOU, Hint, KEY, MONEY, MYRIADS, NAME, NATION, NET, PAID, PHONE, PLACE, SEX,
-    UPDATED,
+    ACCOUNT, ADDRESS, BIRTH, CHANGED, CREATED, FEN, HOUSEHOLD, HUKOU, Hint, KEY, MONEY, MYRIADS, NAME, NATION, NET, PAID, PHONE,
+    PLACE, SEX, UPDATED,
 };
 use sort::sort;
 pub use sort::{Sort, is_name};
