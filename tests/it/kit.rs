@@ -163,6 +163,18 @@ fn a_name_is_in_no_key_of_a_draft_and_is_told_of_in_any_other() {
 }
 
 #[test]
+fn an_identity_number_in_a_reference_is_told() {
+    let dir = room(&[]);
+    fs::write(dir.path().join("ry.csv"), "姓名,身份证号\n郭建军,220171197001010053\n何秀兰,220171197211050029\n").unwrap();
+    run_in(dir.path(), &["adapter", "new", "own", "--from", "ry.csv", "--dataset", "person"]);
+    let is_told = || run_in(dir.path(), &["adapter", "lint", "own"]).1.contains("CH-3565");
+    assert!(!is_told());
+    let program = dir.path().join("adapters/own/ry.vrl");
+    fs::write(&program, fs::read_to_string(&program).unwrap().replace("slice!(hmac(key), 0, 16)", "key")).unwrap();
+    assert!(is_told());
+}
+
+#[test]
 fn a_field_that_may_be_left_out_is_no_drift() {
     program::expect(0, &["adapter", "infer", "hotline", "--input", "adapters/hotline/samples/event.received.json"]);
 }

@@ -12,7 +12,10 @@ use super::{
 };
 use crate::{Studied, fields::Sample};
 use base::{
-    domain::{resident_id::has_identity_number, text::nfkc},
+    domain::{
+        resident_id::{ResidentId, has_identity_number},
+        text::nfkc,
+    },
     error::Fault,
     schema::{Field, SchemaRegistry},
 };
@@ -21,24 +24,30 @@ use base::{
 const TELLING: [(&str, usize); 5] = [("name", 2), ("mobile", 6), ("phone", 6), ("address", 6), ("account_no", 6)];
 const HINT: &str = "write that part as `slice!(hmac(…), 0, 16)`; records that were delivered get new keys by it";
 
-/// One finding for each dataset and field whose value is in the key of a sample.
+/// One finding for each dataset and field whose value is in the key of a sample, and for each reference with an identity number.
 pub(super) fn personal(one: &Studied<'_>, samples: &[Sample], registry: &SchemaRegistry) -> Vec<Finding> {
     let mut runtime = adapter::golden::runtime();
     let rows = samples.iter().flat_map(|sample| &sample.rows);
     let outputs = rows.flat_map(|row| one.object.mapper.run(&mut runtime, row).unwrap_or_default());
     let mut told = BTreeSet::new();
-    // Events hide all of a key with an identity number in it.
-    for output in outputs.filter(|output| !has_identity_number(&output.key)) {
+    for output in outputs {
         let Some(schema) = registry.version(&output.dataset, output.version) else { continue };
+        let dataset = output.dataset.as_str();
         let key = nfkc(&output.key);
-        for field in schema.leaves().filter(|field| gives_away(&key, field, &output.record)) {
-            told.insert((output.dataset.as_str().to_owned(), field.pointer.clone()));
+        // Events hide all of a key with an identity number in it.
+        for field in schema.leaves().filter(|field| !has_identity_number(&output.key) && gives_away(&key, field, &output.record))
+        {
+            let message = format!("the key of `{dataset}` holds `{}`, and reaches every receiver and the ledger", field.pointer);
+            told.insert((dataset.to_owned(), "key", message));
+        }
+        for field in schema.leaves().filter(|field| shows_number(field, &output.record)) {
+            let message = format!("`{}` of `{dataset}` holds an identity number, which no agreement masks there", field.pointer);
+            told.insert((dataset.to_owned(), "record", message));
         }
     }
-    let finding = |(dataset, pointer): (String, String)| {
+    let finding = |(dataset, place, message): (String, &str, String)| {
         let mut outputs = one.flow.outputs.iter().filter(|output| output.datasets.contains(&dataset));
-        let span = outputs.find_map(|output| span_of(&output.shape, "key")).unwrap_or_default();
-        let message = format!("the key of `{dataset}` holds `{pointer}`, and reaches every receiver and the ledger");
+        let span = outputs.find_map(|output| span_of(&output.shape, place)).unwrap_or_default();
         Finding::at(&file(one), span, Fault::new(PERSONAL_KEY, message).hint(HINT))
     };
     told.into_iter().map(finding).collect()
@@ -49,6 +58,17 @@ fn gives_away(key: &str, field: &Field, record: &Value) -> bool {
     let path: Vec<&str> = field.pointer.split('/').skip(1).collect();
     let mut values = texts(record, &path).into_iter().map(nfkc);
     field.sensitivity >= 2 && values.any(|value| value.chars().count() >= least && key.contains(&*value))
+}
+
+/// Whether a field is a reference with a valid identity number in it: a hash may have 15 digits in a row by chance.
+fn shows_number(field: &Field, record: &Value) -> bool {
+    let path: Vec<&str> = field.pointer.split('/').skip(1).collect();
+    let has_number = |text: &str| (0..text.len()).filter_map(|at| text.get(at..at + 18)).any(is_number);
+    field.name().ends_with("_ref") && texts(record, &path).into_iter().any(has_number)
+}
+
+fn is_number(part: &str) -> bool {
+    ResidentId::parse(part).is_ok_and(|number| !number.upgraded())
 }
 
 /// The texts at a place of a record, of lists in every item.

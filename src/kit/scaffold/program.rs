@@ -12,6 +12,7 @@ use crate::{
     sniff::columns::{ACCOUNT, BIRTH, CHANGED, CREATED, Column, DELETED, HUKOU, Sort, UPDATED},
 };
 use base::{
+    domain::resident_id::has_identity_number,
     envelope::event::PROVINCE,
     schema::{DatasetSchema, Field},
 };
@@ -180,9 +181,11 @@ impl<'a> Draft<'a> {
         if is(&slot.fields.reference) {
             // A reference begins with letters alone.
             let prefix: String = self.slug.chars().filter(char::is_ascii_lowercase).collect();
-            let mut sorts = self.key.iter().map(|place| &self.columns[*place].sort);
-            // A reference never has a number or name of a person in the clear.
-            let personal = sorts.any(|sort| matches!(sort, Sort::Identity | Sort::Name | Sort::Mobile | Sort::BankCard));
+            // A reference never has a number or name of a person in the clear. That of a certificate may hold the identity number.
+            let personal = self.key.iter().map(|place| &self.columns[*place]).any(|column| {
+                matches!(column.sort, Sort::Identity | Sort::Name | Sort::Mobile | Sort::BankCard)
+                    || column.values.iter().any(|value| has_identity_number(value))
+            });
             let key = if personal { "slice!(hmac(key), 0, 16)" } else { "key" };
             return Some(format!("record.{name} = \"{prefix}:\" + {key}"));
         }

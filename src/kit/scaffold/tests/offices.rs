@@ -76,3 +76,11 @@ fn a_count_of_lines_or_a_household_is_no_key_of_a_person() {
     }
     assert_eq!(draft("编号,姓名\n1,郭建军\n2,何秀兰\n", "person").unwrap().1, [key::UNSURE]);
 }
+
+/// Events hid the key, and the reference beside it showed the number.
+#[test]
+fn a_number_within_a_key_is_in_no_reference() {
+    let [a, b] = NUMBERS;
+    let (program, _) = draft(format!("档案编号,姓名,身份证号\nDB{a},郭建军,{a}\nDB{b},何秀兰,{b}\n"), "person").unwrap();
+    assert!(program.contains("record.person_ref = \"new:\" + slice!(hmac(key), 0, 16)"), "{program}");
+}
