@@ -26,7 +26,11 @@ pub(super) fn ending(form: &Form) -> &str {
 
 /// Golden cases: typical rows, a row without what may be missing, rows that must be refused.
 pub(super) fn cases(rows: &[Value], draft: &Draft<'_>) -> [(&'static str, Vec<Value>); 3] {
-    let invented = |place: usize| invent::row(&rows[place % rows.len()], draft.columns, &Person::new(place));
+    let others = others(draft);
+    let invented = |place: usize| {
+        let row = invent::row(&rows[place % rows.len()], draft.columns, &Person::new(place));
+        invent::row(&row, &others, &Person::new(place + TYPICAL))
+    };
     let first: Vec<Value> = (0..rows.len().min(TYPICAL)).map(invented).collect();
     let needed = |path: &Path| {
         draft.key.iter().any(|key| draft.columns[*key].path == *path)
@@ -50,6 +54,14 @@ pub(super) fn cases(rows: &[Value], draft: &Draft<'_>) -> [(&'static str, Vec<Va
         });
     }
     [("first", first), ("blanks", vec![bare]), ("faults", vec![keyless, wrong])]
+}
+
+/// Columns that get the values of a second person: with the same in both, no expected line shows which was read.
+fn others(draft: &Draft<'_>) -> Vec<columns::Column> {
+    use columns::Sort;
+    let is_taken = |place: usize| draft.key.contains(&place) || draft.pairs.values().any(|pair| pair.column == place);
+    let free = draft.columns.iter().enumerate().filter(|(place, _)| !is_taken(*place)).map(|(_, column)| column);
+    free.filter(|column| matches!(column.sort, Sort::Identity | Sort::Name | Sort::Mobile | Sort::Money)).cloned().collect()
 }
 
 fn is_needed(draft: &Draft<'_>, pointer: &str) -> bool {

@@ -84,3 +84,14 @@ fn a_number_within_a_key_is_in_no_reference() {
     let (program, _) = draft(format!("档案编号,姓名,身份证号\nDB{a},郭建军,{a}\nDB{b},何秀兰,{b}\n"), "person").unwrap();
     assert!(program.contains("record.person_ref = \"new:\" + slice!(hmac(key), 0, 16)"), "{program}");
 }
+
+/// The expected lines did not show whose name and number a program had taken.
+#[test]
+fn two_persons_of_a_row_differ_in_the_samples() {
+    let [a, b] = NUMBERS;
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("a.txt"), format!("姓名,身份证号,监护人姓名,监护人身份证号\n郭建军,{a},何秀兰,{b}\n")).unwrap();
+    let made = made_from(&dir.path().join("a.txt"), "person").unwrap();
+    let row = made.objects[0].form.rows(&fs::read(made.dir.join("samples/a.first.csv")).unwrap()).unwrap().remove(0);
+    assert!(row["姓名"] != row["监护人姓名"] && row["身份证号"] != row["监护人身份证号"], "{row}");
+}
