@@ -28,7 +28,7 @@ const REMARKS: [&str; 9] = ["msg", "message", "errmsg", "errormsg", "errormessag
 pub(super) fn found(shown: &Shown) -> Result<Found, Vec<Fault>> {
     let (form, rows) = match &shown.rows {
         Rows::Table(header, rows) => {
-            let form = Form { format: "ndjson".to_owned(), header: header.clone(), ..Form::of_rows() };
+            let form = Form { format: "ndjson".to_owned(), header: header.clone(), ..Form::default() };
             (form, rows.clone())
         }
         Rows::Document(bytes) => {
@@ -136,20 +136,5 @@ fn written(values: &[String]) -> Option<&'static str> {
         () if digits(10) => Some("unix"),
         () if digits(8) => Some("text"),
         () => None,
-    }
-}
-
-impl Form {
-    /// Rows that came without a file.
-    fn of_rows() -> Self {
-        Self {
-            format: String::new(),
-            options: toml::Table::new(),
-            header: Vec::new(),
-            bom: false,
-            crlf: false,
-            member: None,
-            in_myriads: false,
-        }
     }
 }

@@ -47,6 +47,7 @@ pub(super) fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Fou
     let mut columns = columns::of(&rows);
     for column in &mut columns {
         column.in_myriads |= form.in_myriads;
+        column.caption = form.captions.get(column.path.last()).cloned().unwrap_or_default();
     }
     let is_all = emptied && columns.iter().all(|column| column.values.is_empty());
     let within = columns.iter().flat_map(|column| &column.path.parts).any(|name| keyed::has_number(name));

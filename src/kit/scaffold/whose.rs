@@ -40,9 +40,9 @@ pub(super) fn is_of_another(field: &Field, column: &Column) -> bool {
     others(column).iter().any(|word| !field.name_zh.contains(*word) && !field.name().contains(*word))
 }
 
-/// The words for other persons in the name of a column.
+/// The words for other persons in the name of a column, and in the caption above it.
 pub(super) fn others(column: &Column) -> Vec<&'static str> {
-    let path = column.path.to_string().to_lowercase().replace(char::is_whitespace, "");
+    let path = format!("{}/{}", column.caption, column.path).to_lowercase().replace(char::is_whitespace, "");
     let spelled = INITIALS.into_iter().filter(|(initials, _)| path.contains(*initials)).map(|(_, word)| word);
     OTHERS.split_whitespace().filter(|word| path.contains(*word)).chain(spelled).collect()
 }

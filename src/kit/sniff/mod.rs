@@ -1,6 +1,10 @@
 //! What a file is: encoding, format, delimiter, and what its columns hold. Nothing is certain: everything is a guess with a reason.
 
-use std::{collections::BTreeSet, io::Cursor, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io::Cursor,
+    sync::Arc,
+};
 
 use serde_json::Value;
 use toml::Value as Toml;
@@ -36,7 +40,7 @@ const MAX_LINES: usize = 50;
 const DIGITS: usize = 5;
 
 /// The form of a file, as the options of `adapter.toml` say it.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct Form {
     pub format: String,
     /// `encoding`, `delimiter`, `items` and so on.
@@ -51,13 +55,14 @@ pub struct Form {
     pub member: Option<(String, Vec<u8>)>,
     /// A cell that is no name of a column says that amounts are 万元 or the like.
     pub in_myriads: bool,
+    /// The groups of a header of two lines, by the names of their columns.
+    pub captions: BTreeMap<String, String>,
 }
 
 impl Form {
     fn new(format: &str, bytes: &[u8]) -> Self {
         let crlf = text::text(&bytes[..bytes.len().min(1 << 16)]).contains("\r\n");
-        let (options, bom) = (toml::Table::new(), bytes.starts_with(decode::mark::UTF8));
-        Self { format: format.to_owned(), options, header: Vec::new(), bom, crlf, member: None, in_myriads: false }
+        Self { format: format.to_owned(), bom: bytes.starts_with(decode::mark::UTF8), crlf, ..Self::default() }
     }
 
     fn with(mut self, name: &str, value: impl Into<Toml>) -> Self {

@@ -1,6 +1,9 @@
 //! Containers: workbooks, and archives of files.
 
-use std::io::{Cursor, Read};
+use std::{
+    collections::BTreeMap,
+    io::{Cursor, Read},
+};
 
 use toml::Value as Toml;
 use zip::ZipArchive;
@@ -62,8 +65,9 @@ pub fn sheets(bytes: &[u8]) -> Vec<Form> {
     for (sheet, rows) in look(bytes, ROWS).unwrap_or_default().iter().enumerate() {
         let Some(header) = header(rows) else { continue };
         let names: Vec<Toml> = header.iter().filter(|name| !name.is_empty()).map(|name| nfkc(name).into_owned().into()).collect();
-        let in_myriads = has_myriads(rows, &header);
-        let form = Form { header, in_myriads, ..Form::new("xlsx", bytes) }.with("columns", names).with("merged", "fill");
+        let (in_myriads, captions) = (has_myriads(rows, &header), captions(rows, &header));
+        let form =
+            Form { header, in_myriads, captions, ..Form::new("xlsx", bytes) }.with("columns", names).with("merged", "fill");
         forms.push(if sheet == 0 { form } else { form.with("sheet", i64::try_from(sheet).unwrap_or_default() + 1) });
     }
     match &forms[..] {
@@ -72,6 +76,21 @@ pub fn sheets(bytes: &[u8]) -> Vec<Form> {
         }
         _ => forms,
     }
+}
+
+/// A name that is there once is read without the caption of its group, which still tells whose 民族 stands below 配偶.
+fn captions(rows: &[Vec<String>], header: &[String]) -> BTreeMap<String, String> {
+    let start = |row: &[String]| row.iter().position(|cell| !cell.is_empty());
+    let caption = |(at, name): (usize, &String)| {
+        let name = nfkc(name);
+        let lines = rows.windows(2).find(|lines| lines[1].get(at).is_some_and(|cell| nfkc(cell) == name))?;
+        let (above, own) = (&lines[0], &lines[1]);
+        let from = above.iter().take(at + 1).rposition(|cell| !cell.is_empty())?;
+        // A lower line begins further right; `填报人：…` is a line above the table.
+        let is_group = start(above) < start(own) && !own[from].is_empty() && !nfkc(&above[from]).contains(':');
+        is_group.then(|| (name.into_owned(), above[from].clone()))
+    };
+    header.iter().enumerate().filter_map(caption).collect()
 }
 
 fn header(rows: &[Vec<String>]) -> Option<Vec<String>> {

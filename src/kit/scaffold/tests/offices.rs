@@ -95,3 +95,22 @@ fn two_persons_of_a_row_differ_in_the_samples() {
     let row = made.objects[0].form.rows(&fs::read(made.dir.join("samples/a.first.csv")).unwrap()).unwrap().remove(0);
     assert!(row["姓名"] != row["监护人姓名"] && row["身份证号"] != row["监护人身份证号"], "{row}");
 }
+
+/// The head of a household got the ethnicity of the spouse, and the comment said `certain`.
+#[test]
+fn a_caption_tells_whose_column_it_is() {
+    let [a, b] = NUMBERS;
+    let dir = tempfile::tempdir().unwrap();
+    let mut book = Workbook::new();
+    let rows = [
+        ["名册", "", "", "", "", "", ""],
+        ["序号", "户主", "", "配偶", "", "", "家庭住址"],
+        ["", "姓名", "身份证号", "姓名", "身份证号", "民族", ""],
+        ["1", "郭建军", a, "何秀兰", b, "满族", "人民大街1号"],
+        ["2", "马志强", b, "林秀英", a, "汉族", "人民大街2号"],
+    ];
+    fill(&mut book, "名册", &rows);
+    book.save(dir.path().join("a.xlsx")).unwrap();
+    let made = made_from(&dir.path().join("a.xlsx"), "person").unwrap();
+    assert_eq!(made.objects[0].left, ["序号", "配偶/姓名", "配偶/身份证号", "民族"]);
+}

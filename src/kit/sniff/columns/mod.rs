@@ -39,6 +39,8 @@ pub struct Column {
     pub unique: bool,
     /// Its figures may be 万元 or the like, by its name or by a line of its table.
     pub in_myriads: bool,
+    /// What stands above its name in a header of two lines.
+    pub caption: String,
 }
 
 /// Every column of the rows, in the order of the first row.
@@ -81,7 +83,8 @@ fn column(path: Path, rows: &[Value]) -> Column {
     let (zeros, values): (Vec<String>, Vec<String>) =
         all.iter().filter(|value| !text::is_blank(value)).cloned().partition(|value| value.starts_with(ZERO_DATE));
     let unique = !all.is_empty() && values.iter().collect::<BTreeSet<_>>().len() == all.len();
-    let mut column = Column { path, sort: Sort::Text, share: 100, values, zeros: zeros.len(), unique, in_myriads: false };
+    let (zeros, caption) = (zeros.len(), String::new());
+    let mut column = Column { path, sort: Sort::Text, share: 100, values, zeros, unique, in_myriads: false, caption };
     column.in_myriads = column.hints(MYRIADS);
     (column.sort, column.share) = sort(&column);
     column
