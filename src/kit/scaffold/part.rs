@@ -15,6 +15,10 @@ pub(super) const ANOTHER: &str =
     "a name, number or telephone of a spouse, guardian or the like is mapped as the person's own: take it out unless it is";
 pub(super) const RIVAL: &str =
     "several columns fit one field, such as the numbers of two persons or two amounts: see `fits as well` in the program";
+pub(super) const GONE: &str =
+    "a column seems to mark deleted rows, which the draft delivers like the others: give them `\"op\": \"delete\"`";
+pub(super) const WHOLE: &str =
+    "all amounts are whole numbers, and are read as yuan: if the system keeps fen, write `fen!` for `yuan!`";
 pub(super) const ZERO_SEX: &str =
     "sex is written 0 and 1, and the hub reads 0 as unknown and 1 as male: say what they mean in `[codes.sex]`";
 pub(super) const DUMP: &str = "a database seems to have written the file: ask for the command, and hold `backslash`, `quotes`, `null` and `report` against it";
@@ -71,16 +75,26 @@ pub(super) fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Fou
     let to_do = columns.iter().any(|column| column.in_myriads).then_some(MYRIADS);
     let has_dbt = form.option("memo") == Some("none");
     let is_dump = ["backslash", "quotes", "null", "report"].iter().any(|name| form.options.contains_key(*name));
+    let pairs = propose::pairs(schema, &columns);
     let doubts = [
         (is_dump, DUMP),
         (emptied, keyed::EMPTIED),
         (has_dbt, DBT),
         (whose::takes_another(schema, &columns), ANOTHER),
-        (propose::pairs(schema, &columns).values().any(|pair| pair.rival.is_some()), RIVAL),
+        (pairs.values().any(|pair| pair.rival.is_some()), RIVAL),
+        (pairs.values().any(|pair| may_be_fen(&columns[pair.column])), WHOLE),
+        (columns.iter().any(|column| column.hints(columns::GONE)), GONE),
         (columns.iter().any(is_sex_from_zero), ZERO_SEX),
     ];
     let to_do = to_do.into_iter().chain(doubts.into_iter().filter_map(|(holds, text)| holds.then_some(text))).collect();
     Ok(Part { object, form, rows, columns, schema, key, to_do })
+}
+
+/// Programs keep fen under names that do not say so; an office writes yuan.
+fn may_be_fen(column: &columns::Column) -> bool {
+    let are_whole = column.values.iter().all(|value| value.parse::<i64>().is_ok());
+    let has_unit = column.in_myriads || column.hints(columns::FEN);
+    column.sort == columns::Sort::Money && are_whole && !has_unit && column.path.last().is_ascii()
 }
 
 /// GB/T 2261.1 has 0 for unknown, so that no row is refused where a system has it for women or men.

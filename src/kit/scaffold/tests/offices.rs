@@ -1,7 +1,7 @@
 //! Lists as offices write them, of which a draft ran and was wrong without a word.
 
 use super::*;
-use crate::scaffold::part::RIVAL;
+use crate::scaffold::part::{GONE, RIVAL, WHOLE};
 
 #[test]
 fn a_unit_is_found_wherever_it_stands() {
@@ -113,4 +113,18 @@ fn a_caption_tells_whose_column_it_is() {
     book.save(dir.path().join("a.xlsx")).unwrap();
     let made = made_from(&dir.path().join("a.xlsx"), "person").unwrap();
     assert_eq!(made.objects[0].left, ["序号", "配偶/姓名", "配偶/身份证号", "民族"]);
+}
+
+/// Deleted persons were delivered as current ones, and 523 yuan as 52,300.
+#[test]
+fn a_mark_of_deletion_and_amounts_that_may_be_fen_are_told() {
+    for (head, row, told) in [
+        ("amount,note", "52300,0", Some(WHOLE)),
+        ("amount,del_flag", "523.00,0", Some(GONE)),
+        ("amount_fen,note", "52300,0", None),
+        ("金额,备注", "523,0", None),
+    ] {
+        let (_, to_do) = draft(format!("payment_no,{head}\nFF001,{row}\nFF002,{row}\n"), "assistance-payment").unwrap();
+        assert_eq!(to_do.into_iter().find(|text| [WHOLE, GONE].contains(text)), told, "{head}");
+    }
 }
