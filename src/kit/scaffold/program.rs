@@ -126,7 +126,21 @@ impl<'a> Draft<'a> {
     }
 
     fn occurred_at(&self) -> String {
-        match changed(self.columns) {
+        let always = changed(self.columns);
+        // Rows that were never changed may have nothing there. By the other time alone, all versions of a row would be equally old.
+        let is_update =
+            |column: &&Column| matches!(column.sort, Sort::Time | Sort::Date) && column.hints(UPDATED) && is_of_row(column);
+        if let Some(made) = always.filter(|column| !column.hints(UPDATED) && column.zeros == 0)
+            && let Some(column) = self.columns.iter().find(is_update)
+        {
+            let (own, other) = (moment(column), moment(made));
+            return format!(
+                "occurred_at = if {} {{ {own} }} else {{ {other} }}  # {}, or nothing",
+                has_date(column),
+                said(column)
+            );
+        }
+        match always {
             // A row that was never changed.
             Some(column) if column.zeros > 0 => {
                 let is_made = |other: &&Column| other.sort == Sort::Time && other.hints(CREATED) && other.zeros == 0;

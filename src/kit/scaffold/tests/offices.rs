@@ -128,3 +128,13 @@ fn a_mark_of_deletion_and_amounts_that_may_be_fen_are_told() {
         assert_eq!(to_do.into_iter().find(|text| [WHOLE, GONE].contains(text)), told, "{head}");
     }
 }
+
+/// Every change of a row had the time at which the row was made.
+#[test]
+fn a_time_of_change_counts_though_some_rows_have_none() {
+    let [a, b] = NUMBERS;
+    let list =
+        format!("XM,SFZH,CJSJ,GXSJ\n郭建军,{a},2017-01-05 09:00:00,2017-06-01 10:00:00\n何秀兰,{b},2017-01-06 09:00:00,\n");
+    let (program, _) = draft(list, "person").unwrap();
+    assert!(program.contains("{ cn_time!(.GXSJ) } else { cn_time!(.CJSJ) }"), "{program}");
+}
