@@ -8,6 +8,7 @@ use std::{
 };
 
 use serde_json::json;
+use toml::{Table, Value};
 
 use super::{Global, no_such_partner, output};
 use crate::roles::{Role, Running};
@@ -83,7 +84,8 @@ pub(super) fn with_its_partners(config: &mut Config) {
 /// that was named. Who tries has the right to ask for verifications.
 fn gather(config: &Config, partners: &Path, args: &mut Args) -> anyhow::Result<()> {
     let files = |folder: &Path| base::written::tomls(folder).unwrap_or_default();
-    let mut all = files(&shipped::examples()?);
+    let examples = shipped::examples()?;
+    let mut all = files(&examples);
     all.extend(files(&config.paths.partners));
     if Path::new(&args.partner).extension().is_some_and(|ending| ending == "toml") {
         let file = PathBuf::from(&args.partner);
@@ -96,9 +98,30 @@ fn gather(config: &Config, partners: &Path, args: &mut Args) -> anyhow::Result<(
         if own && !text.contains("\nmay = ") {
             text = format!("may = [\"verification\"]\n{text}");
         }
-        std::fs::write(partners.join(file.file_name().unwrap_or_default()), text).map_err(|error| failed(&error))?;
+        let name = file.file_name().unwrap_or_default();
+        if !own {
+            let example = base::written::read(examples.join(name)).unwrap_or_default();
+            text = cut_off(&text, &example).unwrap_or(text);
+        }
+        std::fs::write(partners.join(name), text).map_err(|error| failed(&error))?;
     }
     Ok(())
+}
+
+/// The file of a partner that does not try, without its addresses: there the sandbox would deliver invented records, write over real
+/// queries and remove real answers. A bank is asked as in its example, which leads to its simulator. None of what is no TOML.
+fn cut_off(text: &str, example: &str) -> Option<String> {
+    let mut file: Table = text.parse().ok()?;
+    let simulated = example.parse::<Table>().ok().and_then(|mut example| example.remove("query"));
+    if let (Some(_), Some(query)) = (file.remove("query"), simulated) {
+        file.insert("query".to_owned(), query);
+    }
+    if file.get("transport").is_some_and(|transport| transport.get("url").is_some()) {
+        let mut mailbox = Table::new();
+        mailbox.insert("kind".to_owned(), Value::from("mailbox"));
+        file.insert("transport".to_owned(), Value::Table(mailbox));
+    }
+    Some(file.to_string())
 }
 
 /// Folders of its own, and simulators for all other banks.
@@ -124,8 +147,45 @@ async fn prepare(config: &mut Config, args: &mut Args) -> anyhow::Result<Sandbox
         let (folder, speech) = (data.join("banks"), Speech::of(&bank.transport));
         let manner: Arc<Manner> = Arc::default();
         let started = queries::start(&folder, &bank.code, speech, Arc::clone(&manner)).await;
-        config.env.insert(format!("BANK_{}_QUERY_URL", bank.code), started.map_err(|error| failed(&error))?);
+        // In lower case it takes the place of the bank's real address under `[env]`.
+        config.env.insert(format!("BANK_{}_QUERY_URL", bank.code).to_lowercase(), started.map_err(|error| failed(&error))?);
         sandbox.banks.insert(bank.code, Box::new(move |name| manner.behave(name)));
     }
     Ok(sandbox)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Started beside the department's files, it wrote over a real bank's queries and removed its answers.
+    #[tokio::test]
+    async fn only_the_partner_that_tries_is_reached_at_its_address() {
+        let (dir, mut config) = (tempfile::tempdir().unwrap(), Config::load(None, None).unwrap());
+        let real = format!("file://{}/real", dir.path().display());
+        let department = dir.path().join("department");
+        std::fs::create_dir(&department).unwrap();
+        let changes = [
+            ("bank-citic", "${BANK_CITIC_QUERY_URL}", real.clone()),
+            ("bank-ceb", "${BANK_CEB_QUERY_URL}", real.clone()),
+            ("finance", "kind = \"mailbox\"", format!("kind = \"file\"\nurl = \"{real}\"")),
+        ];
+        for (slug, from, to) in changes {
+            let name = format!("{slug}.toml");
+            let text = base::written::read(shipped::examples().unwrap().join(&name)).unwrap();
+            assert!(text.contains(from), "{slug}");
+            std::fs::write(department.join(name), text.replace(from, &to)).unwrap();
+        }
+        config.env.insert("bank_cib_query_url".to_owned(), real.clone());
+        (config.hub.data, config.paths.partners) = (dir.path().join("data"), department);
+        let mut args = Args { partner: "bank-ceb".to_owned(), public: String::new(), listen: String::new() };
+        prepare(&mut config, &mut args).await.unwrap();
+
+        let plans = Plans::load(&config, &base::config::keys::Keys::dry_run(), Secrets::Optional).unwrap();
+        let partner = |slug: &str| plans.agreements.partner(slug).unwrap();
+        for (slug, is_real) in [("bank-citic", false), ("bank-cib", false), ("bank-ceb", true)] {
+            assert_eq!(partner(slug).query.as_ref().unwrap().url == real, is_real, "{slug}");
+        }
+        assert!(matches!(partner("finance").transport, base::govern::partner::Transport::Mailbox(_)));
+    }
 }
