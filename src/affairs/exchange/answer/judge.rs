@@ -85,7 +85,7 @@ fn judged(query: &Query, value: &Value, own: &[String], may_correct: bool) -> Re
     }
     if !may_correct && query.state == "ANSWERED" && query.answer.as_ref().is_some_and(|before| !before.agrees(&answer)) {
         let fault = Fault::new(SECOND_ANSWER, "another answer to this query is there, which may be the later one");
-        return Err(fault.at_pointer("/query_no").expected("to correct, name it as the .REQ, .RSP"));
+        return Err(fault.at_pointer("/query_no").expected("to correct, a new .RSP named as the .REQ"));
     }
     Ok(answer)
 }

@@ -52,7 +52,8 @@ impl Seen<'_> {
     pub async fn note(&self, waiting: &[String]) -> Result<bool, Error> {
         let sql = "INSERT INTO verification_file_seen (provider, name, digest, fault, waiting, at) VALUES ($1, $2, $3, $4, $5, $6) \
                    ON CONFLICT (provider, name, digest) DO UPDATE SET fault = excluded.fault, waiting = excluded.waiting \
-                   WHERE verification_file_seen.waiting NOT IN ('', excluded.waiting)";
+                   WHERE verification_file_seen.fault NOT IN ('', excluded.fault) \
+                   OR verification_file_seen.waiting NOT IN ('', excluded.waiting)";
         let fault = if waiting.is_empty() { String::new() } else { SEALED.to_string() };
         let mut args = self.args();
         args.extend([Arg::from(fault), Arg::from(waiting.join(" ")), Arg::from(clock::millis())]);
@@ -61,13 +62,21 @@ impl Seen<'_> {
 
     /// Takes the answers in these lines; where some were noted as waiting, only those.
     pub async fn take(&self, rows: &[Vec<String>]) -> Result<Answered, Error> {
+        self.take_as(rows, self.may_be_old().await?).await
+    }
+
+    /// The same of a file that was here before. Later answers may have been taken since, so it corrects none.
+    pub async fn take_again(&self, rows: &[Vec<String>]) -> Result<Answered, Error> {
+        self.take_as(rows, true).await
+    }
+
+    async fn take_as(&self, rows: &[Vec<String>], may_be_old: bool) -> Result<Answered, Error> {
         let sql = "SELECT waiting FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest = $3";
         let noted = self.books.store.read(sql, &self.args()).await?;
         let waiting: BTreeSet<String> = noted.iter().flat_map(|row| row.str(0).split_whitespace()).map(str::to_owned).collect();
         let number = |value: &Value| value["query_no"].as_str().unwrap_or_default().to_owned();
         let (mut all, mut answered) = (answers(rows), Answered::default());
         all.retain(|told| waiting.is_empty() || waiting.contains(&number(&told.value)));
-        let may_be_old = self.may_be_old().await?;
         let (not_yet, mut again) = (Fault::new(SEALED, "not taken yet, send it again").at_pointer("/query_no"), Vec::new());
         for chunk in all.chunks(CHUNK) {
             let values: Vec<Value> = chunk.iter().map(|told| told.value.clone()).collect();
@@ -94,9 +103,11 @@ impl Seen<'_> {
     /// Earlier versions left a name in another case unread, so the first file of such a name may have lain here while later
     /// answers were taken.
     async fn may_be_old(&self) -> Result<bool, Error> {
-        if self.file == format!("{}.RSP", self.name.stem()) {
-            return Ok(false);
-        }
+        Ok(self.file != format!("{}.RSP", self.name.stem()) && self.is_alone().await?)
+    }
+
+    /// Whether no other content has come under its name.
+    pub async fn is_alone(&self) -> Result<bool, Error> {
         let sql = "SELECT digest FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest <> $3 LIMIT 1";
         Ok(self.books.store.read(sql, &self.args()).await?.is_empty())
     }

@@ -4,6 +4,7 @@ use sha2::{Digest, Sha256};
 
 use super::{DropBox, FILE_REFUSED, Name, QUERIES, line, pack, seen::Seen, told};
 use crate::exchange::{
+    SECOND_ANSWER,
     book::{Books, entry},
     drive::Counts,
 };
@@ -35,17 +36,17 @@ pub async fn take(books: &Books, bank: &str, folder: &dyn DropBox, now: i64) -> 
             }
         };
         let visit = Visit { books, bank, folder, name: &name, file: &file, bytes: &bytes, now };
-        match visit.seen().known().await? {
-            // Taken before, and its removal failed; or sent twice, which has no second effect.
-            Some(fault) if fault.is_empty() => visit.done(&ending).await?,
+        let (answered, refused) = match visit.seen().known().await? {
+            // Taken before, and its removal failed; or sent twice.
+            Some(fault) if fault.is_empty() => visit.repeated(&ending).await?,
+            // Refused before, for what was wrong in the partner file: the key of the bank, the form of its lines.
+            Some(_) if ending == "RSP" && visit.rows().is_ok() => visit.look(&ending, true).await?,
             // Refused before: a whole one of the same name has another digest.
-            Some(_) => {}
-            None => {
-                let (answered, refused) = visit.look(&ending).await?;
-                counts.answered += answered;
-                counts.refused += refused;
-            }
-        }
+            Some(_) => (0, 0),
+            None => visit.look(&ending, false).await?,
+        };
+        counts.answered += answered;
+        counts.refused += refused;
     }
     Ok(counts)
 }
@@ -70,14 +71,32 @@ impl Visit<'_> {
         Seen { books: self.books, bank: self.bank, name: self.name, file: self.file, digest: self.digest() }
     }
 
-    async fn look(&self, ending: &str) -> Result<(usize, usize), Error> {
+    /// A file that comes again corrects nothing. But it may be meant to take a correction back, so the bank hears that it has not:
+    /// once for each time that the file has left the folder.
+    async fn repeated(&self, ending: &str) -> Result<(usize, usize), Error> {
+        if !self.done(ending).await? || ending != "RSP" || self.seen().is_alone().await? {
+            return Ok((0, 0));
+        }
+        let Ok(rows) = self.rows() else { return Ok((0, 0)) };
+        let mut answered = self.seen().take_again(&rows).await?;
+        // It has heard of the others.
+        let overtaken = SECOND_ANSWER.to_string();
+        answered.refused.retain(|(code, _)| *code == overtaken);
+        if !answered.refused.is_empty() {
+            self.tell(&answered.refused).await;
+        }
+        Ok((answered.taken, answered.refused.len()))
+    }
+
+    async fn look(&self, ending: &str, was_refused: bool) -> Result<(usize, usize), Error> {
         let mut counts = (0, 0);
         let looked = match ending {
             "ACK" => self.acknowledged().await?,
             "ERR" => self.refused().await?,
             "RSP" => match self.rows() {
                 Ok(rows) => {
-                    let answered = self.seen().take(&rows).await?;
+                    let seen = self.seen();
+                    let answered = if was_refused { seen.take_again(&rows).await? } else { seen.take(&rows).await? };
                     self.turn("ANSWERED", &["MADE", "PUT", "ACKED"]).await?;
                     counts = (answered.taken, answered.refused.len());
                     if !answered.refused.is_empty() && !self.tell(&answered.refused).await {
@@ -169,8 +188,8 @@ impl Visit<'_> {
         Ok(())
     }
 
-    /// Takes the file out of the folder; a failure is mended by the next pass.
-    async fn done(&self, ending: &str) -> Result<(), Error> {
+    /// Takes the file out of the folder; a failure is mended by the next pass. Says whether it is gone.
+    async fn done(&self, ending: &str) -> Result<bool, Error> {
         if ending == "ERR" {
             // The next refusal of the same request file is the same bytes, and means the next half file. Forgotten first:
             // once this one has left the folder, nothing would try it again.
@@ -180,8 +199,9 @@ impl Visit<'_> {
         if let Err(fault) = self.folder.remove(self.file, self.bytes).await {
             tracing::warn!(code = %fault.code, "a file of a bank is removed later");
             self.seen().note(&[]).await?;
+            return Ok(false);
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Puts an `.ERR` with these codes and texts; says whether it lies there.

@@ -26,6 +26,10 @@ use super::{
 thread_local! {
     /// How often the test of this thread has had a file removed.
     static REMOVED: Cell<usize> = const { Cell::new(0) };
+    /// How often it has had an `.ERR` put.
+    static TOLD: Cell<usize> = const { Cell::new(0) };
+    /// Whether signatures fit.
+    static SIGNED: Cell<bool> = const { Cell::new(true) };
 }
 
 /// A folder with one file.
@@ -37,7 +41,8 @@ impl DropBox for Lone {
         Form::Csv
     }
 
-    async fn put(&self, _: &str, _: &[u8]) -> Result<(), Fault> {
+    async fn put(&self, name: &str, _: &[u8]) -> Result<(), Fault> {
+        TOLD.set(TOLD.get() + usize::from(name.ends_with("ERR")));
         Ok(())
     }
 
@@ -63,7 +68,7 @@ impl DropBox for Lone {
     }
 
     fn is_signed(&self, _: &[u8], _: &str) -> bool {
-        true
+        SIGNED.get()
     }
 }
 
@@ -82,6 +87,47 @@ async fn a_file_that_may_be_old_corrects_nothing() {
         let folder = Lone(format!("{}.{ending}", name.stem()), pack(Form::Csv, &name, &details, |_| String::new()).unwrap());
         let counts = take(&desk.books, "CITIC", &folder, clock::millis()).await.unwrap();
         assert_eq!((counts.answered, counts.refused), expected, "{ending} {balance}");
+    }
+}
+
+/// CITIC's file with a balance for the query of `HD1`.
+async fn balance(desk: &Desk, amount: &str) -> Lone {
+    let number = query_no("HD1", &ask(json!({})).members[0], "CITIC");
+    let fields = ["D", number.as_str(), "王建国", "01", WIFE, "FOUND", "62280001", "", "", "CNY", amount, "0.00", "", ""];
+    word(desk, "HD1", "RSP", &[line::write(Form::Csv, line::ANSWER, &fields).unwrap()]).await
+}
+
+/// How many answers of a file were taken, and how many refusals there were.
+async fn taken(desk: &Desk, folder: &Lone) -> (usize, usize) {
+    let counts = take(&desk.books, "CITIC", folder, clock::millis()).await.unwrap();
+    (counts.answered, counts.refused)
+}
+
+/// The bank's new key was entered after its first file had come. That file was never looked at again, however often it was sent.
+#[tokio::test]
+async fn a_file_that_was_refused_for_its_signature_is_taken_when_the_key_is_known() {
+    let desk = before_the_reminder().await;
+    let (first, second) = (balance(&desk, "1.00").await, balance(&desk, "2.00").await);
+    SIGNED.set(false);
+    assert_eq!([taken(&desk, &first).await, taken(&desk, &first).await, taken(&desk, &second).await], [(0, 1), (0, 0), (0, 1)]);
+    SIGNED.set(true);
+    assert_eq!(taken(&desk, &second).await, (1, 0));
+    assert_eq!(taken(&desk, &first).await, (0, 1), "the older one corrects nothing");
+    let left = desk.books.store.read("SELECT name FROM verification_file_seen WHERE fault <> ''", &[]).await.unwrap();
+    assert!(left.is_empty());
+}
+
+/// The bank took a correction back by its first file. That was removed without a word, and the household stayed above the limit.
+#[tokio::test]
+async fn a_bank_hears_that_its_first_file_takes_no_correction_back() {
+    let desk = before_the_reminder().await;
+    let (first, second) = (balance(&desk, "1.00").await, balance(&desk, "900000.00").await);
+    let anew = Lone(first.0.clone(), [first.1.as_slice(), b"\r\n".as_slice()].concat());
+    let steps = [(&first, (1, 0)), (&first, (0, 0)), (&second, (1, 0)), (&second, (0, 0)), (&first, (0, 1)), (&anew, (1, 0))];
+    for (step, (folder, expected)) in steps.into_iter().enumerate() {
+        let told = TOLD.get();
+        assert_eq!(taken(&desk, folder).await, expected, "{step}");
+        assert_eq!(TOLD.get() - told, expected.1, "{step}");
     }
 }
 
