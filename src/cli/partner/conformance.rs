@@ -91,7 +91,7 @@ const CHECKS: [Check; 10] = [
     Check {
         name: "answer",
         what: "a query was answered",
-        hint: "POST /v1/answers",
+        hint: "POST /v1/answers, or reply to the call or the file",
         sql: "SELECT COUNT(*) FROM verification_query WHERE provider = $1 AND state = 'ANSWERED'",
         of: Of::Provider,
         none: false,
@@ -133,7 +133,9 @@ const CHECKS: [Check; 10] = [
         name: "right answers",
         what: "no refused answer is left without a right one",
         hint: "`verify status` shows the code",
-        sql: "SELECT COUNT(*) FROM verification_query WHERE provider = $1 AND state <> 'ANSWERED' AND fault IN ('CH-6710', 'CH-6711')",
+        // A request that the moved clock has closed takes no answer any more.
+        sql: "SELECT COUNT(*) FROM verification_query q JOIN verification v ON v.request_no = q.request_no \
+              WHERE q.provider = $1 AND q.state <> 'ANSWERED' AND q.fault IN ('CH-6710', 'CH-6711') AND v.state <> 'CLOSED'",
         of: Of::Provider,
         none: true,
     },
@@ -209,4 +211,27 @@ fn show(value: &Value, format: output::Format) -> anyhow::Result<()> {
     });
     output::say!("{}", output::table(["check", "state", "what", "do"], rows));
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// After `trigger clock 100d` one refused answer stood between a bank and its certificate for ever.
+    #[tokio::test]
+    async fn a_refused_answer_counts_while_a_right_one_can_follow() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(&format!("sqlite://{}/hub.db", dir.path().display())).await.unwrap();
+        for sql in [
+            "CREATE TABLE verification AS SELECT 'HD1' AS request_no, '' AS state",
+            "CREATE TABLE verification_query AS SELECT 'HD1' AS request_no, 'B' AS provider, 'FAILED' AS state, 'CH-6711' AS fault",
+        ] {
+            store.write(sql, &[]).await.unwrap();
+        }
+        let sql = CHECKS.iter().find(|check| check.none).unwrap().sql;
+        for (state, count) in [("REPORTED", 1), ("CLOSED", 0)] {
+            store.write("UPDATE verification SET state = $1", &[state.into()]).await.unwrap();
+            assert_eq!(store.read(sql, &["B".into()]).await.unwrap()[0].int(0), count, "{state}");
+        }
+    }
 }
