@@ -139,6 +139,8 @@ async fn prepare(config: &mut Config, args: &mut Args) -> anyhow::Result<Sandbox
         return Err(no_such_partner(&args.partner, &plans.agreements).into());
     }
     config.hub.systems.clear();
+    // The others have no address here, and the hub would not start for want of it.
+    config.hub.partners.retain(|slug| *slug == args.partner);
     config.http.listen.clone_from(&args.listen);
     let mut sandbox = Sandbox::default();
     let roll = Roll::new(&plans.agreements);
@@ -178,10 +180,11 @@ mod tests {
         }
         config.env.insert("bank_cib_query_url".to_owned(), real.clone());
         (config.hub.data, config.paths.partners) = (dir.path().join("data"), department);
+        config.hub.partners = vec!["finance".to_owned()];
         let mut args = Args { partner: "bank-ceb".to_owned(), public: String::new(), listen: String::new() };
         prepare(&mut config, &mut args).await.unwrap();
 
-        let plans = Plans::load(&config, &base::config::keys::Keys::dry_run(), Secrets::Optional).unwrap();
+        let plans = Plans::load(&config, &base::config::keys::Keys::dry_run(), Secrets::Required).unwrap();
         let partner = |slug: &str| plans.agreements.partner(slug).unwrap();
         for (slug, is_real) in [("bank-citic", false), ("bank-cib", false), ("bank-ceb", true)] {
             assert_eq!(partner(slug).query.as_ref().unwrap().url == real, is_real, "{slug}");
