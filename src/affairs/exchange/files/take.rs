@@ -2,7 +2,7 @@
 
 use sha2::{Digest, Sha256};
 
-use super::{DropBox, FILE_REFUSED, Name, QUERIES, line, pack, seen::Seen, told};
+use super::{DropBox, FILE_REFUSED, FILE_SIGNATURE, Name, QUERIES, line, pack, seen::Seen, told};
 use crate::exchange::{
     SECOND_ANSWER,
     book::{Books, entry},
@@ -39,8 +39,10 @@ pub async fn take(books: &Books, bank: &str, folder: &dyn DropBox, now: i64) -> 
         let (answered, refused) = match visit.seen().known().await? {
             // Taken before, and its removal failed; or sent twice.
             Some(fault) if fault.is_empty() => visit.repeated(&ending).await?,
-            // Refused before, for what was wrong in the partner file: the key of the bank, the form of its lines.
-            Some(_) if ending == "RSP" && visit.rows().is_ok() => visit.look(&ending, true).await?,
+            // Refused before, for a key of the bank that the partner file has by now.
+            Some(fault) if ending == "RSP" && fault == FILE_SIGNATURE.to_string() && visit.details().is_ok() => {
+                visit.look(&ending, true).await?
+            }
             // Refused before: a whole one of the same name has another digest.
             Some(_) => (0, 0),
             None => visit.look(&ending, false).await?,
@@ -227,10 +229,10 @@ impl Visit<'_> {
             return Ok(());
         }
         let mut tx = self.books.store.begin().await?;
-        // Answers may have waited in it while the bank's key was changed.
+        // While the bank's key was changed answers may have waited in it, or its signature has hidden another fault.
         let sql = "INSERT INTO verification_file_seen (provider, name, digest, fault, at) VALUES ($1, $2, $3, $4, $5) \
                    ON CONFLICT (provider, name, digest) DO UPDATE SET fault = excluded.fault, waiting = '' \
-                   WHERE verification_file_seen.waiting <> ''";
+                   WHERE verification_file_seen.waiting <> '' OR verification_file_seen.fault NOT IN ('', excluded.fault)";
         let args: [Arg; 5] =
             [self.bank.into(), self.file.into(), self.digest().into(), code.as_str().into(), clock::millis().into()];
         if tx.execute(sql, &args).await? == 1 {

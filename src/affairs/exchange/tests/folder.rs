@@ -117,6 +117,17 @@ async fn a_file_that_was_refused_for_its_signature_is_taken_when_the_key_is_know
     assert!(left.is_empty());
 }
 
+/// It was read to its bad line with every pass, and the bank went on looking for a fault of its key.
+#[tokio::test]
+async fn a_fault_behind_the_signature_is_told_once() {
+    let desk = before_the_reminder().await;
+    let folder = word(&desk, "HD1", "RSP", &[b"D,short\r\n".to_vec()]).await;
+    for is_signed in [false, true] {
+        SIGNED.set(is_signed);
+        assert_eq!([taken(&desk, &folder).await, taken(&desk, &folder).await], [(0, 1), (0, 0)], "{is_signed}");
+    }
+}
+
 /// The bank took a correction back by its first file. That was removed without a word, and the household stayed above the limit.
 #[tokio::test]
 async fn a_bank_hears_that_its_first_file_takes_no_correction_back() {
