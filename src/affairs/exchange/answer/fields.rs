@@ -112,10 +112,13 @@ fn shown(name: &str) -> &str {
 }
 
 /// `1.200` is twelve hundred to some and one yuan twenty to others; `1200.500` and `0.500` can only be one thing.
+/// Hosts write fen without a point and fill up with zeros: `000120050` is hardly yuan.
 fn is_twofold(amount: &str) -> bool {
     let digits = text::compact_upper(amount, AMOUNT);
     let digits = digits.trim_matches(|c: char| matches!(c, '-' | '+' | '¥' | '￥' | '元'));
-    let Some((whole, rest)) = digits.split_once('.') else { return false };
+    let Some((whole, rest)) = digits.split_once('.') else {
+        return digits.starts_with('0') && digits.parse::<u128>().is_ok_and(|number| number > 0);
+    };
     rest.len() == 3 && !rest.contains('E') && (1..=3).contains(&whole.len()) && !whole.starts_with('0')
 }
 
@@ -127,5 +130,12 @@ mod tests {
     #[test]
     fn a_double_of_java_has_one_meaning() {
         assert!(is_twofold("1.200") && !is_twofold("1.0E7"));
+    }
+
+    /// 1,200.50 yuan in fen counted as 120,050, and the household was above the limit.
+    #[test]
+    fn zeros_before_an_amount_need_a_point() {
+        assert!(["000000000000120050", "+0120050", "-0500"].into_iter().all(is_twofold));
+        assert!(!["000000000001200.50", "000000000000000000", "0", "0E-8", "1200"].into_iter().any(is_twofold));
     }
 }
