@@ -56,6 +56,7 @@ pub fn cluster_stated(rules: &Rules, model: &Model, raws: &[Raw], mut stated: Ve
     for record in &records {
         engine.judge.terms.count(&engine.judge.rules, record);
     }
+    engine.judge.has_families = engine.judge.has_families && !engine.judge.shows_no_families(&records);
     let mut linked: Vec<Option<Linked>> = vec![None; records.len()];
     for place in order(rules, raws, &records) {
         linked[place] = Some(engine.link(&records[place]));

@@ -102,6 +102,8 @@ pub struct Field {
     pub veto: Vec<Level>,
     /// At these levels an equal number is somebody else's by mistake.
     pub clash: Vec<Level>,
+    /// At these levels two of one home may be relatives.
+    pub relatives: Vec<Level>,
     /// Levels that are in use: each level becomes the next worse one that is.
     pub fold: [Level; MOST_LEVELS],
 }
@@ -135,6 +137,8 @@ struct FieldEntry {
     veto: Vec<String>,
     #[serde(default)]
     clash: Vec<String>,
+    #[serde(default)]
+    relatives: Vec<String>,
     levels: Option<Vec<String>>,
 }
 
@@ -221,6 +225,7 @@ fn field(entry: FieldEntry, names: &[String]) -> Result<Field, Fault> {
         from_number: other(&entry.from_number)?,
         veto: entry.veto.iter().map(place).collect::<Result<_, _>>()?,
         clash: entry.clash.iter().map(place).collect::<Result<_, _>>()?,
+        relatives: entry.relatives.iter().map(place).collect::<Result<_, _>>()?,
         fold,
         name: entry.name,
         called: entry.called,

@@ -63,11 +63,21 @@ pub struct Judge {
     pub number: Option<usize>,
     /// Terms of numbers that many surnames give, where records come one by one.
     pub common: FxHashSet<u64>,
+    /// The rules say how relatives differ, and no file has shown that it holds none.
+    pub has_families: bool,
 }
 
 impl Judge {
     pub fn new(rules: Rules, weights: Weights) -> Self {
-        Self { number: rules.of_kind(Kind::Number), terms: Terms::new(&rules), common: FxHashSet::default(), rules, weights }
+        let has_families = rules.fields.iter().any(|field| !field.relatives.is_empty());
+        Self {
+            number: rules.of_kind(Kind::Number),
+            terms: Terms::new(&rules),
+            common: FxHashSet::default(),
+            has_families,
+            rules,
+            weights,
+        }
     }
 
     /// The evidence for one person. `with_number` says whether the identity number is evidence at all.

@@ -1,0 +1,141 @@
+//! Relatives, where names are plain texts: a surname and a home in five columns outweigh all that tells a family's members apart. A fitted
+//! model does not help, since it takes them for one person with many slips.
+
+use crate::identity::link::{
+    record::Record,
+    rules::{Rules, Speaks},
+    score::{Judge, Score},
+    value::{Kind, Value, hash},
+};
+
+/// Among so many pairs of one home a file of families has dozens that are plainly two persons; slips make less than one.
+const FOR_A_FAMILY: usize = 50;
+
+/// How many of the fields that tell relatives apart say what.
+#[derive(Default)]
+struct Told {
+    /// At a level that relatives have.
+    other: usize,
+    /// The person's own, and equal or alike.
+    same: usize,
+    /// Of those, only alike.
+    alike: usize,
+    has_one_number: bool,
+}
+
+impl Told {
+    fn of(rules: &Rules, score: &Score) -> Self {
+        let mut told = Self::default();
+        for (place, field) in rules.fields.iter().enumerate().filter(|(_, field)| !field.relatives.is_empty()) {
+            let Some(level) = score.levels[place] else { continue };
+            if field.relatives.contains(&level) {
+                told.other += 1;
+            } else if field.speaks_of == Speaks::Person {
+                told.same += 1;
+                told.alike += usize::from(level > 0);
+                told.has_one_number |= level == 0 && matches!(field.kind, Kind::Code | Kind::Number);
+            }
+        }
+        told
+    }
+}
+
+impl Judge {
+    /// Keeps apart who may be two of one family. A human is asked where that is in doubt.
+    pub(super) fn guard_family(&self, score: &mut Score) {
+        if !self.has_families {
+            return;
+        }
+        let told = Told::of(&self.rules, score);
+        if told.has_one_number {
+            // A child may stand under a parent's number.
+            score.vetoed |= told.other > 1;
+        } else {
+            // Two slips at once are rather twins with like names, and numbers that follow one another.
+            score.vetoed |= told.other > 0 || told.same == 0 || told.alike > 1;
+            score.idle |= told.other > told.same.min(1);
+        }
+    }
+
+    /// Whether a file shows that its homes have one person each. Then another given name or birthday at one home is a slip.
+    pub(in super::super) fn shows_no_families(&self, records: &[Record]) -> bool {
+        // By contents, so that the order of the file changes nothing, and what is said again counts once.
+        let contents = |record: &Record| hash(&record.values.iter().map(|it| it.as_ref().map(Value::term)).collect::<Vec<_>>());
+        let mut housed: Vec<((u64, u64), &Record)> =
+            records.iter().filter_map(|record| Some(((self.home(record)?, contents(record)), record))).collect();
+        housed.sort_unstable_by_key(|(place, _)| *place);
+        housed.dedup_by_key(|(place, _)| *place);
+        let (mut pairs, mut families) = (0_usize, 0_usize);
+        for pair in housed.windows(2).filter(|pair| pair[0].0.0 == pair[1].0.0) {
+            let told = Told::of(&self.rules, &self.score(pair[0].1, pair[1].1, true));
+            // A name alone, or a birthday alone, would not show a family.
+            pairs += usize::from(told.other + told.same > 1);
+            families += usize::from(told.other > 1 && told.same == 0);
+        }
+        (families + 1) * FOR_A_FAMILY <= pairs
+    }
+
+    /// Equal for records that say the same of their household, if anything.
+    fn home(&self, record: &Record) -> Option<u64> {
+        let values = self.rules.fields.iter().zip(&record.values).filter(|(field, _)| field.speaks_of == Speaks::Household);
+        let terms: Vec<Option<u64>> = values.map(|(_, value)| value.as_ref().map(Value::term)).collect();
+        terms.iter().any(Option::is_some).then(|| hash(&terms))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::identity::link::{
+        Raw, Rules, Weights, batch,
+        engine::{Engine, Verdict},
+        train::fit,
+    };
+
+    const FIELDS: [&str; 5] = ["given_name", "date_of_birth", "soc_sec_id", "sex", "postcode"];
+
+    fn raws(rules: &Rules, lines: &[String]) -> Vec<Raw> {
+        let raw = |(id, line): (usize, &String)| {
+            let text = |name: &String| line.split(',').nth(FIELDS.iter().position(|it| *it == name.as_str())?).map(str::to_owned);
+            Raw { id: id.to_string(), texts: rules.names().iter().map(text).collect(), ..Raw::default() }
+        };
+        lines.iter().enumerate().map(raw).collect()
+    }
+
+    /// A surname and a home made every family one person.
+    #[test]
+    fn no_weight_of_a_home_makes_relatives_one() {
+        let rules = Rules::in_letters().unwrap();
+        for (other, expected) in [
+            ("peter,19781130,,m", Verdict::Apart),
+            ("lucy", Verdict::Apart),
+            ("lucy,19800312,5304219,f", Verdict::Ask),
+            ("paula,20051130", Verdict::Ask),
+            ("paul,19800312,,m", Verdict::Ask),
+            ("paola,19800312,5304219", Verdict::Ask),
+            ("lucy,20051130,5304218", Verdict::Ask),
+            (",,,f", Verdict::Ask),
+            ("paola,19800312", Verdict::Link),
+            ("polly,19800312,5304218", Verdict::Link),
+        ] {
+            let raws = raws(&rules, &["paula,19800312,5304218,f", other].map(str::to_owned));
+            let records = batch::stated(&rules, &raws);
+            let engine = Engine::new(rules.clone(), Weights::new(&rules, &fit(&rules, &records).unwrap()).unwrap());
+            let mut score = engine.judge.score(&records[0], &records[1], true);
+            score.bits = 60.0;
+            assert_eq!(engine.verdict(&score), expected, "{other}");
+        }
+    }
+
+    #[test]
+    fn a_file_shows_whether_it_has_families() {
+        let rules = Rules::in_letters().unwrap();
+        let has_families = |homes: usize, families: usize| {
+            let second = |home: usize| if home < families { "peter,19551130" } else { "paola,19800312" };
+            let home = |home: usize| ["paula,19800312", second(home)].map(|who| format!("{who},,,{}", 2000 + home));
+            let raws = raws(&rules, &(0..homes).flat_map(home).collect::<Vec<_>>());
+            let model = fit(&rules, &batch::stated(&rules, &raws)).unwrap();
+            batch::cluster(&rules, &model, &raws).unwrap().engine.judge.has_families
+        };
+        assert!(has_families(100, 10) && has_families(10, 0) && !has_families(100, 1));
+    }
+}
