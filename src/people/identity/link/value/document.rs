@@ -18,6 +18,10 @@ const WORDS: &str = "第字号证證號";
 /// somebody else's.
 const LABELS: &str = "中国 韩国 朝鲜 日本 俄罗斯 蒙古国 美国 港澳居民 台湾居民 来往内地 来往大陆 护照 護照 PASSPORT Passport 通行证 台胞证 回乡证 \
      出生医学证明 出生证明 出生证 军官证 外国人永久居留身份证 外国人永久居留证 永居证 号 码 NO. No.";
+/// Whatever words stand around one of these name a document too: 普通护照, 港澳台通行证, 出生证编号.
+const KINDS: [&str; 7] = ["护照", "護照", "通行证", "旅行证", "出生证", "出生医学证", "证件"];
+/// With one of these they say that it is somebody else's, or belong to the number.
+const NO_LABEL: &str = "父母妈爸妻夫之孩女儿亲属偶监代主字第";
 /// Length of a passport's number (ICAO 9303), in whatever mixture of letters and digits.
 const PASSPORT: usize = 9;
 
@@ -26,7 +30,7 @@ pub(super) fn read(text: &str) -> Option<Document> {
     let mut plain = String::with_capacity(LONGEST);
     for c in unlabelled(text).chars().map(half_width).flat_map(char::to_uppercase) {
         match c {
-            _ if c.is_whitespace() || "-'’‘`\".()/:".contains(c) || WORDS.contains(c) => {}
+            _ if c.is_whitespace() || "-'’‘`\".()/:№".contains(c) || WORDS.contains(c) => {}
             _ if c.is_alphanumeric() && plain.len() + c.len_utf8() <= LONGEST => plain.push(c),
             _ => return None,
         }
@@ -52,6 +56,8 @@ pub(super) fn read(text: &str) -> Option<Document> {
         (0, 1, 11) if plain.starts_with(['H', 'M']) => 9,
         (0, 3, 15) if !plain[..3].contains(|c: char| c.is_ascii_digit()) => 15,
         (0, 1..=4, 6..=12) | (0, 5..=6, PASSPORT) if plain.starts_with(|c: char| c.is_ascii_alphabetic()) => plain.len(),
+        // France: 12AB34567.
+        (0, 2, PASSPORT) if plain[2..4].chars().all(|c| c.is_ascii_alphabetic()) => PASSPORT,
         _ => return None,
     };
     plain.truncate(length);
@@ -64,6 +70,9 @@ pub(super) fn read(text: &str) -> Option<Document> {
 /// Without the name of the document, or the code of a country that stands apart before a passport's number.
 fn unlabelled(text: &str) -> &str {
     let text = text.rsplit([':', '：']).next().filter(|rest| rest.len() > 5).unwrap_or(text);
+    let (words, rest) = text.split_at(text.find(|c: char| c.is_ascii_alphanumeric()).unwrap_or(0));
+    let is_label = KINDS.iter().any(|kind| words.contains(*kind)) && !words.contains(|c: char| NO_LABEL.contains(c));
+    let text = if is_label { rest } else { text };
     let labels = || LABELS.split_ascii_whitespace();
     let text = labels().fold(text.trim(), |text, label| text.strip_prefix(label).map_or(text, str::trim_start));
     let text = labels().rev().fold(text.trim_end_matches([')', '）']), |text, label| text.strip_suffix(label).unwrap_or(text));
@@ -111,6 +120,11 @@ mod tests {
             ("港澳居民来往内地通行证H0123456701", "H01234567"),
             ("台湾居民来往大陆通行证 01234567", "01234567"),
             ("出生医学证明Q220123456", "Q220123456"),
+            ("普通护照E12345678", "E12345678"),
+            ("港澳台通行证H01234567", "H01234567"),
+            ("出生证编号Q220123456", "Q220123456"),
+            ("75№1234568", "751234568"),
+            ("12AB34567", "12AB34567"),
             ("CF9K2LP81", "CF9K2LP81"),
             ("EA1234567", "EA1234567"),
             ("M123A4567", "M123A4567"),
