@@ -160,6 +160,13 @@ fn length(value: &Value) -> usize {
 mod tests {
     use crate::identity::link::tests::{HOME, check};
 
+    #[test]
+    fn a_name_behind_brackets_is_read() {
+        let of = |name| [name, "220171198203150243", "", "", HOME, "14005802577"];
+        check(&[of("邝雨"), of("（新生儿）邝雨")], &["0", "1"]);
+        check(&[of("邝雨"), of("(户主)邝雨"), of("(女)")], &["0"; 3]);
+    }
+
     /// All else is the same for twins, and outweighed the sex.
     #[test]
     fn a_boy_and_a_girl_under_one_word_are_two() {

@@ -76,7 +76,7 @@ impl Value {
         };
         let is_nothing = || text.is_empty() || NOTHING.iter().any(|nothing| text.eq_ignore_ascii_case(nothing));
         match kind {
-            Kind::Name if unnamed(text).is_some() => None,
+            Kind::Name if unnamed(behind_brackets(text)).is_some() => None,
             Kind::Name => Name::read(text).map(|name| Self::Name(Box::new(name))),
             _ if is_nothing() => None,
             Kind::Number => Number::read(text).map(Self::Number),
@@ -118,6 +118,13 @@ fn category(text: &str) -> Option<Value> {
         },
     };
     Some(Value::Category(hash(folded.as_bytes())))
+}
+
+/// What follows the brackets that a text begins with. As no name, (新生儿)王丽 would be whoever has the number: the mother.
+fn behind_brackets(text: &str) -> &str {
+    let rest = text.strip_prefix(['(', '（', '[']).and_then(|rest| rest.split_once([')', '）', ']']));
+    // (无名氏)12 is counted, not named.
+    rest.map(|(_, name)| name).filter(|name| name.chars().filter(|c| c.is_alphabetic()).count() > 1).unwrap_or(text)
 }
 
 /// One 64-bit hash for all that is only compared for equality. Not secret and not stable across versions.

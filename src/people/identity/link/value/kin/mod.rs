@@ -62,7 +62,7 @@ fn around_brackets(before: &[char], inside: &[char], after: Vec<char>) -> Option
         ['女'] => Some(Kin(SEX | WOMAN | DAUGHTER)),
         ['B', '1'..='9'] => Some(Kin(CHILD).counted(numbered(inside).1)),
         ['之', word @ ..] if !word.is_empty() => described(inside).or_else(|| Some(unheard_of(word))),
-        _ => described(inside).or_else(|| distant(inside)),
+        _ => described(inside).or_else(|| distant(inside)).or_else(|| only_in_brackets(inside)),
     };
     match meant {
         // 王丽(女)之子: who is meant stands behind, and is no name.
@@ -74,6 +74,20 @@ fn around_brackets(before: &[char], inside: &[char], after: Vec<char>) -> Option
         // 王丽(男婴,早产)已转院: all else is what a ward notes.
         None if !before.is_empty() && is_of_newborn(inside) => Some((ended(before).to_vec(), Kin(CHILD))),
         None => described(before).filter(|_| count(inside) >= 2).map(|kin| (inside.to_vec(), kin)),
+    }
+}
+
+/// Words that outside brackets may end an own name, as in 迈克尔WILSON; and those that say for whom the name is used.
+fn only_in_brackets(inside: &[char]) -> Option<Kin> {
+    if let [word @ .., '用'] = inside {
+        return described(word);
+    }
+    match inside.iter().filter(|c| **c != ' ').collect::<String>().as_str() {
+        "SON" | "BOY" | "BABYBOY" | "男胎" => Some(Kin(SON)),
+        "DAUGHTER" | "GIRL" | "BABYGIRL" | "女胎" => Some(Kin(DAUGHTER)),
+        "母亲姓名" | "母名" | "待产儿" => Some(Kin(CHILD)),
+        "SPOUSE" => described(&['配', '偶']),
+        _ => None,
     }
 }
 
@@ -216,7 +230,7 @@ pub fn hints_at_another(name: &[char], rest: &[char]) -> bool {
             name.len() > 2 + usize::from(name.get(..2).is_some_and(is_compound)) && (*last == '宝' || TELLING.contains(*last))
         }
         ['孤', '儿'] => false,
-        ['家', '长', ..] | ['代' | '经', '办', ..] | ['新', '生', ..] => true,
+        ['家', _, ..] | ['当', '家', ..] | ['老', '头'] | ['代' | '经', '办', ..] | ['新', '生', ..] => true,
         _ => rest != name && rest.iter().any(|c| TELLING.contains(*c)),
     }
 }
@@ -254,6 +268,19 @@ mod tests {
         assert_eq!(of("B O王丽"), of("王丽BB"));
         assert_eq!([of("王丽B1"), of("王丽·B2")], [of("王丽大宝"), of("王丽二宝")]);
         assert_eq!(of("SON OF WANG LI"), ("WANG LI".to_owned(), son));
+    }
+
+    /// Under her number they became the one who is named.
+    #[test]
+    fn brackets_and_homely_words_mean_another() {
+        for text in ["王丽(SON)", "王丽(BABY BOY)", "王丽(儿子用)", "王丽(男胎)"] {
+            assert_eq!(of(text), of("王丽之子"), "{text}");
+        }
+        assert_eq!([of("王丽(母亲姓名)"), of("王丽(SPOUSE)")], [of("王丽之婴"), of("王丽配偶")]);
+        assert!(["迈克尔WILSON", "王丽(曾用)", "王丽(停用)"].iter().all(|text| of(text).1.is_own()));
+        for rest in ["家老二", "家的", "当家的", "老头"] {
+            assert!(hints_at_another(&['王', '丽'], &rest.chars().collect::<Vec<_>>()), "{rest}");
+        }
     }
 
     #[test]
