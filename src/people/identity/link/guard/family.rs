@@ -2,6 +2,7 @@
 //! model does not help, since it takes them for one person with many slips.
 
 use crate::identity::link::{
+    profile::Holds,
     record::Record,
     rules::{Rules, Speaks},
     score::{Judge, Score},
@@ -11,42 +12,74 @@ use crate::identity::link::{
 /// Among so many pairs of one home a file of families has dozens that are plainly two persons; slips make less than one.
 const FOR_A_FAMILY: usize = 50;
 
+/// What a field says of two.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Says {
+    Equal,
+    Alike,
+    /// At a level that relatives have.
+    Other,
+}
+
 /// How many of the fields that tell relatives apart say what.
 #[derive(Default)]
 struct Told {
-    /// At a level that relatives have.
     other: usize,
     /// The person's own, and equal or alike.
     same: usize,
     /// Of those, only alike.
     alike: usize,
+    /// The worst of the names. They count as one: a slip in the given name stands in the full name too.
+    name: Option<Says>,
     has_one_number: bool,
 }
 
 impl Told {
-    fn of(rules: &Rules, score: &Score) -> Self {
+    fn of(rules: &Rules, score: &Score, one: &impl Holds, other: &impl Holds) -> Self {
         let mut told = Self::default();
         for (place, field) in rules.fields.iter().enumerate().filter(|(_, field)| !field.relatives.is_empty()) {
-            let Some(level) = score.levels[place] else { continue };
-            if field.relatives.contains(&level) {
-                told.other += 1;
-            } else if field.speaks_of == Speaks::Person {
-                told.same += 1;
-                told.alike += usize::from(level > 0);
-                told.has_one_number |= level == 0 && matches!(field.kind, Kind::Code | Kind::Number);
+            let says = match score.levels[place] {
+                Some(level) if field.relatives.contains(&level) => Says::Other,
+                Some(0) if field.speaks_of == Speaks::Person => Says::Equal,
+                Some(_) if field.speaks_of == Speaks::Person => Says::Alike,
+                _ => continue,
+            };
+            if matches!(field.kind, Kind::Text | Kind::Name) {
+                told.name = told.name.max(Some(says));
+            } else if says != Says::Other || !may_be_one_day(place, one, other) {
+                told.count(says);
+                told.has_one_number |= says == Says::Equal && matches!(field.kind, Kind::Code | Kind::Number);
             }
+        }
+        if let Some(says) = told.name {
+            told.count(says);
         }
         told
     }
+
+    fn count(&mut self, says: Says) {
+        self.other += usize::from(says == Says::Other);
+        self.same += usize::from(says != Says::Other);
+        self.alike += usize::from(says == Says::Alike);
+    }
+}
+
+/// Whether both give one year, and one of them no day. Rules without the level `vague` call that another birthday.
+fn may_be_one_day(place: usize, one: &impl Holds, other: &impl Holds) -> bool {
+    let fit = |left: &Value, right: &Value| match (left, right) {
+        (Value::Date(left), Value::Date(right)) => left.year == right.year && (left.is_vague() || right.is_vague()),
+        _ => false,
+    };
+    one.each(place).any(|left| other.each(place).any(|right| fit(left, right)))
 }
 
 impl Judge {
     /// Keeps apart who may be two of one family. A human is asked where that is in doubt.
-    pub(super) fn guard_family(&self, score: &mut Score) {
+    pub(super) fn guard_family(&self, score: &mut Score, one: &impl Holds, other: &impl Holds) {
         if !self.has_families {
             return;
         }
-        let told = Told::of(&self.rules, score);
+        let told = Told::of(&self.rules, score, one, other);
         if told.has_one_number {
             // A child may stand under a parent's number.
             score.vetoed |= told.other > 1;
@@ -67,7 +100,8 @@ impl Judge {
         housed.dedup_by_key(|(place, _)| *place);
         let (mut pairs, mut families) = (0_usize, 0_usize);
         for pair in housed.windows(2).filter(|pair| pair[0].0.0 == pair[1].0.0) {
-            let told = Told::of(&self.rules, &self.score(pair[0].1, pair[1].1, true));
+            let (one, other) = (pair[0].1, pair[1].1);
+            let told = Told::of(&self.rules, &self.score(one, other, true), one, other);
             // A name alone, or a birthday alone, would not show a family.
             pairs += usize::from(told.other + told.same > 1);
             families += usize::from(told.other > 1 && told.same == 0);
@@ -91,7 +125,7 @@ mod tests {
         train::fit,
     };
 
-    const FIELDS: [&str; 5] = ["given_name", "date_of_birth", "soc_sec_id", "sex", "postcode"];
+    const FIELDS: [&str; 7] = ["given_name", "date_of_birth", "soc_sec_id", "sex", "postcode", "phone_number", "full_name"];
 
     fn raws(rules: &Rules, lines: &[String]) -> Vec<Raw> {
         let raw = |(id, line): (usize, &String)| {
@@ -116,8 +150,13 @@ mod tests {
             (",,,f", Verdict::Ask),
             ("paola,19800312", Verdict::Link),
             ("polly,19800312,5304218", Verdict::Link),
+            ("paula,1980", Verdict::Link),
+            ("paula,19800101", Verdict::Link),
+            ("paula,2005", Verdict::Ask),
+            ("paola,19800312,,,,,paola miller", Verdict::Link),
+            ("lucy,19800312,5304218,,,,lucy miller", Verdict::Link),
         ] {
-            let raws = raws(&rules, &["paula,19800312,5304218,f", other].map(str::to_owned));
+            let raws = raws(&rules, &["paula,19800312,5304218,f,,,paula miller", other].map(str::to_owned));
             let records = batch::stated(&rules, &raws);
             let engine = Engine::new(rules.clone(), Weights::new(&rules, &fit(&rules, &records).unwrap()).unwrap());
             let mut score = engine.judge.score(&records[0], &records[1], true);

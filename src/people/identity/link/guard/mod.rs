@@ -88,7 +88,7 @@ impl Judge {
         let by_numbers = by_number || by_namesake || by_documents || is_hidden || is_second;
         score.vetoed = by_numbers || unread || by_name || by_birthday || by_kin;
         score.idle = self.is_idle(score, one, other);
-        self.guard_family(score);
+        self.guard_family(score, one, other);
         self.check_needs(score, one, other);
     }
 
