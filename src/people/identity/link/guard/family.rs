@@ -4,13 +4,15 @@
 use crate::identity::link::{
     profile::Holds,
     record::Record,
-    rules::{Rules, Speaks},
+    rules::{Field, Rules, Speaks},
     score::{Judge, Score},
     value::{Kind, Value, hash},
 };
 
 /// Among so many pairs of one home a file of families has dozens that are plainly two persons; slips make less than one.
 const FOR_A_FAMILY: usize = 50;
+/// So many namesakes in one home may be fathers and sons, and show no slips.
+const NAMESAKES: usize = 3;
 
 /// What a field says of two.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -90,7 +92,8 @@ impl Judge {
         }
     }
 
-    /// Whether a file shows that its homes have one person each. Then another given name or birthday at one home is a slip.
+    /// Whether a file shows that its homes have one person each, and that it has slips which look like relatives. A clean file gains
+    /// nothing without the guard, and would lose its few families.
     pub(in super::super) fn shows_no_families(&self, records: &[Record]) -> bool {
         // By contents, so that the order of the file changes nothing, and what is said again counts once.
         let contents = |record: &Record| hash(&record.values.iter().map(|it| it.as_ref().map(Value::term)).collect::<Vec<_>>());
@@ -98,20 +101,25 @@ impl Judge {
             records.iter().filter_map(|record| Some(((self.home(record)?, contents(record)), record))).collect();
         housed.sort_unstable_by_key(|(place, _)| *place);
         housed.dedup_by_key(|(place, _)| *place);
-        let (mut pairs, mut families) = (0_usize, 0_usize);
+        let (mut pairs, mut families, mut doubtful, mut slips) = (0_usize, 0_usize, 0_usize, 0_usize);
         for pair in housed.windows(2).filter(|pair| pair[0].0.0 == pair[1].0.0) {
             let (one, other) = (pair[0].1, pair[1].1);
             let told = Told::of(&self.rules, &self.score(one, other, true), one, other);
             // A name alone, or a birthday alone, would not show a family.
             pairs += usize::from(told.other + told.same > 1);
             families += usize::from(told.other > 1 && told.same == 0);
+            // A family may have one number, or numbers that follow one another.
+            doubtful += usize::from(told.other > 1);
+            // Another name alone shows no slip: twins look so.
+            slips += usize::from(told.other == 1 && matches!(told.name, Some(Says::Equal | Says::Alike)));
         }
-        (families + 1) * FOR_A_FAMILY <= pairs
+        (families + 1) * FOR_A_FAMILY <= pairs && slips > doubtful.max(NAMESAKES)
     }
 
-    /// Equal for records that say the same of their household, if anything.
+    /// Equal for records that say the same of their household, if anything. Each of a family may have a telephone of their own.
     fn home(&self, record: &Record) -> Option<u64> {
-        let values = self.rules.fields.iter().zip(&record.values).filter(|(field, _)| field.speaks_of == Speaks::Household);
+        let is_of_home = |field: &Field| field.speaks_of == Speaks::Household && field.kind != Kind::Phone;
+        let values = self.rules.fields.iter().zip(&record.values).filter(|(field, _)| is_of_home(field));
         let terms: Vec<Option<u64>> = values.map(|(_, value)| value.as_ref().map(Value::term)).collect();
         terms.iter().any(Option::is_some).then(|| hash(&terms))
     }
@@ -168,13 +176,23 @@ mod tests {
     #[test]
     fn a_file_shows_whether_it_has_families() {
         let rules = Rules::in_letters().unwrap();
-        let has_families = |homes: usize, families: usize| {
-            let second = |home: usize| if home < families { "peter,19551130" } else { "paola,19800312" };
-            let home = |home: usize| ["paula,19800312", second(home)].map(|who| format!("{who},,,{}", 2000 + home));
-            let raws = raws(&rules, &(0..homes).flat_map(home).collect::<Vec<_>>());
+        // In each home Paula, and a second record: so many of each kind.
+        let has_families = |seconds: &[(usize, &str)]| {
+            let seconds = seconds.iter().flat_map(|(homes, second)| vec![*second; *homes]);
+            let home = |(home, second): (usize, &str)| {
+                ["paula,19800312,5304218,,@", second].map(|who| who.replace('@', &(2000 + home).to_string()))
+            };
+            let raws = raws(&rules, &seconds.enumerate().flat_map(home).collect::<Vec<_>>());
             let model = fit(&rules, &batch::stated(&rules, &raws)).unwrap();
             batch::cluster(&rules, &model, &raws).unwrap().engine.judge.has_families
         };
-        assert!(has_families(100, 10) && has_families(10, 0) && !has_families(100, 1));
+        let (she, slip, father) = ((100, "paola,19800312,,,@"), (6, "paula,19470825,,,@"), "peter,19551130,,,@");
+        assert!(!has_families(&[she, slip, (1, father)]));
+        assert!(has_families(&[she, slip, (4, father)]));
+        assert!(has_families(&[slip]), "too few to tell");
+        assert!(has_families(&[she, (1, father)]), "a clean file");
+        assert!(has_families(&[she, (10, "lucy,19800312,,,@")]), "twins");
+        assert!(has_families(&[she, slip, (10, "peter,19551130,5304219,,@")]), "numbers in a row");
+        assert!(has_families(&[she, slip, (10, "peter,19551130,,,@,14005802577")]), "a telephone of his own");
     }
 }
