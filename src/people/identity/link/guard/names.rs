@@ -165,6 +165,7 @@ mod tests {
         let of = |name| [name, "220171198203150243", "", "", HOME, "14005802577"];
         check(&[of("邝雨"), of("（新生儿）邝雨")], &["0", "1"]);
         check(&[of("邝雨"), of("(户主)邝雨"), of("(女)")], &["0"; 3]);
+        check(&[["(无名氏)火车站", "", "1982-03-15", "女", HOME, "14005802577"]; 2], &["0", "1"]);
     }
 
     /// All else is the same for twins, and outweighed the sex.

@@ -123,8 +123,12 @@ fn category(text: &str) -> Option<Value> {
 /// What follows the brackets that a text begins with. As no name, (新生儿)王丽 would be whoever has the number: the mother.
 fn behind_brackets(text: &str) -> &str {
     let rest = text.strip_prefix(['(', '（', '[']).and_then(|rest| rest.split_once([')', '）', ']']));
-    // (无名氏)12 is counted, not named.
-    rest.map(|(_, name)| name).filter(|name| name.chars().filter(|c| c.is_alphabetic()).count() > 1).unwrap_or(text)
+    let is_named = |(remark, name): &(&str, &str)| {
+        // (无名氏)12 is counted, and (无名氏)火车站 was found there.
+        name.chars().filter(|c| c.is_alphabetic()).count() > 1
+            && (unnamed(remark).is_none() || kin::names_a_relative(&format!("({remark}){name}")))
+    };
+    rest.filter(is_named).map_or(text, |(_, name)| name)
 }
 
 /// One 64-bit hash for all that is only compared for equality. Not secret and not stable across versions.

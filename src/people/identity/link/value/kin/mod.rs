@@ -230,8 +230,9 @@ pub fn hints_at_another(name: &[char], rest: &[char]) -> bool {
             name.len() > 2 + usize::from(name.get(..2).is_some_and(is_compound)) && (*last == '宝' || TELLING.contains(*last))
         }
         ['孤', '儿'] => false,
-        ['家', _, ..] | ['当', '家', ..] | ['老', '头'] | ['代' | '经', '办', ..] | ['新', '生', ..] => true,
-        _ => rest != name && rest.iter().any(|c| TELLING.contains(*c)),
+        ['家', '长', ..] | ['当', '家', ..] | ['老', '头'] | ['代' | '经', '办', ..] | ['新', '生', ..] => true,
+        // 王丽家老二 is of her house; 欧阳家明 is a name.
+        _ => rest != name && ((rest.starts_with(&['家']) && !is_compound(name)) || rest.iter().any(|c| TELLING.contains(*c))),
     }
 }
 
@@ -281,6 +282,7 @@ mod tests {
         for rest in ["家老二", "家的", "当家的", "老头"] {
             assert!(hints_at_another(&['王', '丽'], &rest.chars().collect::<Vec<_>>()), "{rest}");
         }
+        assert!(!hints_at_another(&['欧', '阳'], &['家', '明']));
     }
 
     #[test]
