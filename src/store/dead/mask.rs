@@ -5,13 +5,43 @@ use serde_json::{Value, json};
 use crate::{Error, Store};
 use base::{config::keys::Keys, telemetry::log::blank_numbers};
 
+/// What is shown of an event. A publisher may put anything beside these.
+const ATTRIBUTES: [&str; 22] = [
+    "specversion",
+    "id",
+    "source",
+    "type",
+    "subject",
+    "time",
+    "dataschema",
+    "widens",
+    "datacontenttype",
+    "division",
+    "sequence",
+    "partitionkey",
+    "occurrence",
+    "bookdate",
+    "purpose",
+    "authorization",
+    "traceparent",
+    "deliveryid",
+    "subscription",
+    "dueat",
+    "backfill",
+    "data",
+];
+
 /// The body of a letter for human eyes: the structure is shown, every text and number of the record is masked.
 pub async fn masked_body(store: &Store, keys: &Keys, id: &str) -> Result<Value, Error> {
-    let rows = store.read("SELECT body, code FROM dead WHERE id = $1", &[id.into()]).await?;
+    let rows = store.read("SELECT body, code, stage FROM dead WHERE id = $1", &[id.into()]).await?;
     let Some(bytes) = rows.first().and_then(|row| keys.open(&row.text(0))) else { return Ok(Value::Null) };
-    // Of what is no event the attributes are not to be trusted either.
-    let is_event = rows.first().is_some_and(|row| row.text(1) != base::envelope::NOT_AN_EVENT.to_string());
-    Ok(masked(&bytes, is_event))
+    Ok(masked(&bytes, rows.first().is_some_and(|row| is_event(row.str(1), row.str(2)))))
+}
+
+/// Whether the body of a letter with this code and stage has attributes that can be trusted. A row that an adapter refused may
+/// look like an event, and is none.
+pub fn is_event(code: &str, stage: &str) -> bool {
+    code != base::envelope::NOT_AN_EVENT.to_string() && matches!(stage, "route" | "deliver")
 }
 
 /// A message for human eyes, as in [`masked_body`].
@@ -19,19 +49,32 @@ pub fn masked(bytes: &[u8], is_event: bool) -> Value {
     let Ok(mut body) = serde_json::from_slice::<Value>(bytes) else {
         return json!(format!("{} bytes that are not JSON", bytes.len()));
     };
-    match body.pointer_mut("/data/record").filter(|_| is_event) {
-        Some(record) => mask(record),
-        None => mask(&mut body),
+    if is_event && body.pointer("/data/record").is_some() {
+        mask_but(&mut body, &ATTRIBUTES);
+        mask_but(&mut body["data"], &["quality"]);
+    } else {
+        mask(&mut body);
     }
     // It has no key: who guesses the few values that are hidden could tell by it when the guess is right.
     if let Some(hash) = body.get_mut("contenthash") {
         *hash = json!("***");
     }
     // Keys of some sources are long enough to hold an identity number, and shifted columns put a name there.
-    if let Some(subject) = body.get_mut("subject").filter(|subject| subject.is_string()) {
-        *subject = json!(blank_numbers(base::domain::key::shown(subject.as_str().unwrap_or_default())));
+    for name in ["subject", "partitionkey"] {
+        if let Some(Value::String(key)) = body.get_mut(name) {
+            *key = blank_numbers(base::domain::key::shown(key));
+        }
     }
     body
+}
+
+/// Masks all of an object but these members.
+fn mask_but(value: &mut Value, shown: &[&str]) {
+    let kept: Vec<(String, Value)> = shown.iter().filter_map(|name| value.as_object_mut()?.remove_entry(*name)).collect();
+    mask(value);
+    if let Value::Object(fields) = value {
+        fields.extend(kept);
+    }
 }
 
 /// Keeps the shape and the length of texts, nothing of their content.
@@ -51,5 +94,32 @@ fn mask(value: &mut Value) {
             }
         }
         Value::Null | Value::Bool(_) => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Only `data.record` was masked: what a publisher had put beside it stood in plain.
+    #[test]
+    fn of_an_event_only_the_attributes_of_the_hub_are_shown() {
+        let number = "220171197001010053";
+        let event = json!({
+            "type": "donation.upsert", "partitionkey": number, "operator": "王建国",
+            "data": { "record": { "name": "王建国" }, "raw": { "id": number }, "quality": [{ "rule": "trimmed" }] }
+        });
+        let expected = json!({
+            "type": "donation.upsert", "partitionkey": "***", "operator": "*** (3 characters)",
+            "data": {
+                "record": { "name": "*** (3 characters)" }, "raw": { "id": "*** (18 characters)" }, "quality": [{ "rule": "trimmed" }]
+            }
+        });
+        assert_eq!(masked(event.to_string().as_bytes(), true), expected);
+    }
+
+    #[test]
+    fn a_refused_row_is_no_event() {
+        assert!(is_event("CH-4101", "route") && !is_event("CH-3003", "map") && !is_event("CH-5301", "route"));
     }
 }

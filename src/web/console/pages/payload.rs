@@ -131,7 +131,7 @@ async fn object_in(console: &Console, event: &str, steps: &[Step]) -> Result<Str
 /// A letter with what each receiver would get of it.
 fn letter(console: &Console, row: &Row, bytes: Vec<u8>) -> Vec<Payload> {
     let [id, stage, subscription, code] = [0, 1, 2, 3].map(|column| row.text(column));
-    let is_event = code != base::envelope::NOT_AN_EVENT.to_string() && matches!(stage.as_str(), "route" | "deliver");
+    let is_event = dead::is_event(&code, &stage);
     let step = format!("dead {id}");
     let parsed = serde_json::from_slice::<Event>(&bytes).ok().filter(|_| stage == "route");
     let copies = parsed.iter().flat_map(|event| console.hub.agreements.outgoing(event, clock::today()));
