@@ -146,12 +146,15 @@ async fn groups(store: &Store, division: &str, limit: i64, format: output::Forma
     Ok(ExitCode::SUCCESS)
 }
 
+const NONE_FITS: &str = "`civilhub dead list` shows which are still parked or rejected; rows that an adapter refused come in by \
+                         `civilhub adapter reread <system>`, and what is no event (system `unknown`) must be published anew";
+
 /// Acts only on a number that the user has seen.
 fn confirmed(letters: &[String], seen: Option<i64>) -> anyhow::Result<u64> {
     let count = i64::try_from(letters.len()).unwrap_or(i64::MAX);
     if seen != Some(count) {
         let hint = match count {
-            0 => "rows that an adapter refused are no messages: `civilhub adapter reread <system>` brings them in".to_owned(),
+            0 => NONE_FITS.to_owned(),
             _ => format!("repeat the command with --count {count}"),
         };
         return Err(Fault::new(output::NOT_CONFIRMED, format!("{count} dead letters fit, nothing was done")).hint(hint).into());

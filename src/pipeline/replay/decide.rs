@@ -21,8 +21,10 @@ const CHAIN: &str = "operator";
 /// Letters that wait for a decision.
 const OPEN: &str = "state IN ('parked', 'rejected')";
 /// Only what the router or a lane set aside can be replayed; a row that a source could not decode or map is read again
-/// from the source.
-pub const REPLAYABLE: &str = "state IN ('parked', 'rejected') AND stage IN ('route', 'deliver')";
+/// from the source. A message that is no event has the names of its [stand-in](base::envelope::event::stand_in): the router would
+/// not know it again.
+pub const REPLAYABLE: &str =
+    "state IN ('parked', 'rejected') AND stage IN ('route', 'deliver') AND (system <> 'unknown' OR dataset <> 'unknown')";
 /// The letters of a step.
 const THESE: &str = "id IN (SELECT value ->> 0 FROM {rows})";
 
@@ -116,4 +118,29 @@ async fn oldest_first(store: &Store, condition: &str, args: &[Arg]) -> Result<Ve
 async fn mark(tx: &mut Tx, ids: &[String], state: &str, reason: &str) -> Result<Vec<Row>, Error> {
     let sql = format!("UPDATE dead SET state = $2, note = $3, settled_at = $4 WHERE {THESE} AND {OPEN} {RETURNING}");
     tx.read(&sql, &[Arg::rows(ids), state.into(), reason.into(), clock::millis().into()]).await
+}
+
+#[cfg(test)]
+mod tests {
+    use base::{
+        config::keys::Keys,
+        envelope::{Event, NOT_AN_EVENT},
+        error::Fault,
+    };
+
+    use super::*;
+
+    /// Its letter stayed `underway` for good, beside a second one.
+    #[tokio::test]
+    async fn what_is_no_event_can_only_be_given_up() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+        store.migrate().await.unwrap();
+        let event = Event::new("funeral", "e1".into(), "person", serde_json::json!({}));
+        let bytes = event.to_bytes();
+        let bodies = [bytes.as_slice(), b"{}".as_slice()].map(|body| (body, Fault::new(NOT_AN_EVENT, "refused")));
+        store::dead::unsent::reject(&store, &Keys::dry_run(), bodies.into()).await.unwrap();
+        assert_eq!(replayable(&store, &Filter::default()).await.unwrap(), [store::dead::letter_id(&event, "route", "")]);
+        assert_eq!(discardable(&store, &Filter::default()).await.unwrap().len(), 2);
+    }
 }

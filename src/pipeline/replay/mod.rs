@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 use base::{
     config::keys::Keys,
     envelope::{Event, EventId, Occurrence, SubscriptionId},
+    json::{Limits, strict},
     telemetry::{record, stage::Stage},
 };
 use bus::{Bus, Confirm, Message, Route};
@@ -118,7 +119,7 @@ async fn send_some(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<(), Erro
                 sendable.push(row);
                 messages.push(message);
             }
-            // Its body cannot be opened: sealed with other keys.
+            // Its body cannot be opened: sealed with other keys. Or it is no event.
             None => back.push(row),
         }
     }
@@ -163,16 +164,37 @@ async fn mark_sent(store: &Store, sent: &[&Row], back: &[&Row]) -> Result<(), Er
 
 fn message(row: &Row, keys: &Keys) -> Option<Message> {
     let body = keys.open(&row.text(4))?;
-    let mut event: Event = serde_json::from_slice(&body).ok()?;
     if row.text(1) == "deliver" {
+        let event: Event = serde_json::from_slice(&body).ok()?;
         let id = event.deliveryid.as_ref()?.as_str().to_owned();
         return Some(Message { route: Route::Deliver(SubscriptionId::new(row.text(2))), id, body: body.into() });
     }
-    event.occurrence = occurrence_again(&event.id, &row.text(3));
+    record_again(&body, row.str(3))
+}
+
+/// Read as strictly as the router reads: written anew, a record that names a member twice would pass with one of its values.
+fn record_again(body: &[u8], occurrence: &str) -> Option<Message> {
+    let mut event: Event = serde_json::from_value(strict(body, &Limits::default()).ok()?).ok()?;
+    event.occurrence = occurrence_again(&event.id, occurrence);
     Some(Message::record(&event))
 }
 
 /// Whether letters wait to be sent by a running hub.
 pub async fn pending(store: &Store) -> Result<bool, Error> {
     Ok(!store.read("SELECT id FROM dead WHERE state = 'replaying' LIMIT 1", &[]).await?.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The router had refused two amounts; the replay delivered the second.
+    #[test]
+    fn a_replay_makes_no_event_of_what_is_none() {
+        let event = Event::new("funeral", "e1".into(), "donation", json!({ "amount": "9.00" }));
+        let once = String::from_utf8(event.to_bytes()).unwrap();
+        let twice = once.replace(r#""amount":"#, r#""amount":"500.00","amount":"#);
+        assert!(record_again(once.as_bytes(), "o1").is_some());
+        assert!(record_again(twice.as_bytes(), "o1").is_none());
+    }
 }
