@@ -116,6 +116,15 @@ fn validate(event: &Event, registry: &SchemaRegistry) -> Vec<Fault> {
                 .hint("`civilhub schema list` shows the known ones"),
         ];
     };
+    // The schema would judge the record, and the agreements of another dataset hand it on.
+    if schema.dataset.as_str() != event.dataset_name() {
+        return vec![
+            Fault::new(NOT_AN_EVENT, "the type and the schema name different datasets")
+                .at_pointer("/type")
+                .expected(format!("{}.upsert, .delete or .event", schema.dataset))
+                .hint("correct `type` or `dataschema`, and publish it under a new `occurrence`"),
+        ];
+    }
     match event.op() {
         None => vec![
             Fault::new(NOT_AN_EVENT, "the type does not end in an operation").expected("<dataset>.upsert, .delete or .event"),

@@ -75,6 +75,8 @@ fn hostile() -> Vec<Vec<u8>> {
         with("data", json!(number)),
         with("subject", json!("s".repeat(3_000))),
         with("partitionkey", json!("p".repeat(3_000))),
+        // Valid by its schema, it went to the receivers of another dataset.
+        Event { kind: "donation.upsert".to_owned(), ..event(997) }.to_bytes(),
         without("id"),
         without("data"),
     ]
