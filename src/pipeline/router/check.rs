@@ -38,7 +38,7 @@ pub fn try_one(body: Vec<u8>, registry: &SchemaRegistry, agreements: &Agreements
 
 /// Reads one message strictly.
 pub fn parse(body: &[u8]) -> Result<Event, Vec<Fault>> {
-    let hint = "publish structured-mode CloudEvents 1.0 as docs/partners.md describes them";
+    let hint = "publish structured-mode CloudEvents 1.0 as docs/adapters.md#publishing-without-an-adapter describes them";
     let not_an_event = |reason: &str| Fault::new(NOT_AN_EVENT, format!("not a CloudEvent of the hub: {reason}")).hint(hint);
     let mut value = json::strict(body, &Limits::default()).map_err(|faults| {
         let mut all = vec![not_an_event("the body is not the JSON that the hub reads")];
