@@ -90,7 +90,7 @@ impl Which {
             state: self.state,
             system: self.system,
             subscription: self.subscription,
-            code: self.code,
+            code: self.code.map(|code| code.to_ascii_uppercase()),
             limit,
             ..Filter::default()
         }
@@ -233,6 +233,13 @@ async fn show(store: &Store, keys: &Keys, id: String, format: output::Format) ->
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// It found nothing, and did not say why.
+    #[test]
+    fn a_code_may_be_typed_in_lower_case() {
+        let which = Which { id: None, state: None, system: None, subscription: None, code: Some("ch-4101".to_owned()) };
+        assert_eq!(which.filter(1).code.as_deref(), Some("CH-4101"));
+    }
 
     /// Who lost a race read "0 dead letters are given up", of some that were on their way.
     #[test]
