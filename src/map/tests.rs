@@ -126,6 +126,8 @@ fn functions_do_what_they_say() {
         (r"unnamed(.x)", json!("无名男尸"), json!(true)),
         (r"unnamed(.missing)", json!("王芳"), json!(true)),
         (r"unnamed(.x)", json!("王芳"), json!(false)),
+        // No name for the index; but keys of stored deaths are made by this verdict.
+        (r"unnamed(.x)", json!("流浪者"), json!(false)),
         (r"blank(.x)", json!(0), json!(false)),
         (r"cnaps!(.x)", json!("102100099996"), json!("102100099996")),
         (r"bank_card!(.x)", json!("6222020220171234564"), json!("6222020220171234564")),

@@ -1,6 +1,9 @@
 //! What stands where a name belongs and is none: 不详, 弃婴, 无名男尸.
 //!
-//! Keys of stored records depend on it: `adapters/funeral/hh.vrl` makes that of a death under zeros in another way where nobody is named.
+//! Mapping programs make keys by the verdict of [`unnamed`], as `adapters/funeral/hh.vrl` does for a death under zeros, and an installed
+//! hub has its own copy of them. So that verdict never changes. New words go into the phrases of [`nameless`], by which the index judges.
+
+use std::sync::LazyLock;
 
 use super::text::half_width;
 
@@ -64,7 +67,63 @@ const WHOLE: &str = "无名 男 女 婴 婴儿 男婴 女婴 双胞胎 新生儿
      无明氏 无名式 无名士 无主 无主遗体 无主遗骨 无主骨灰 遗体 遗骨 白骨 骨灰 配偶 急诊患者 中年男子 中年女子 中年男性 中年女性 老年男子 老年女子 老年男性 老年女性 \
      无名死者 babyboy babygirl baby infant newborn johndoe janedoe";
 
-/// Whether a text names nobody, and why. Empty text does.
+/// A word of each part, one behind the other, and nothing else: so no name is taken for one because of how it begins or ends. A part
+/// that ends in `|` may be left out.
+type Phrase = &'static [&'static str];
+
+/// How somebody was found, or came to an office.
+const STATE: &str = "流浪|乞讨|乞丐|拾荒|盲流|走失|走丢|迷路|失踪|被拐|打拐|遗弃|被遗弃|弃养|捡拾|痴呆|失智|智障|弱智|聋哑|残疾|精神病|精神障碍|\
+     醉酒|昏迷|受助|求助|救助|来电|来访|不祥";
+const AGE: &str = "小|老|老年|中年|青年|年轻|成年|未成年|";
+const WHO: &str = "者|人|人员|对象|患者|病人|氏|男|女|汉|儿|婴|童|男子|女子|男性|女性|男人|女人|妇女|少年|少女|儿童|男童|女童|男孩|女孩|孩子|\
+     婴儿|男婴|女婴|老头|老太|老太太|";
+const YET: &str = "暂|暂时|尚|还|";
+const NOT: &str = "未|不|无|没|没有|待|无法";
+/// Descriptions of somebody, and what is said of one who gives no name.
+const OF_SOMEBODY: [Phrase; 8] = [
+    &[STATE, AGE, WHO],
+    &[STATE, STATE, AGE, WHO],
+    &[AGE, "男孩|女孩|男人|女人|妇女|男士|女士|先生|姑娘|伙子"],
+    &["哑|聋|盲|疯|傻", "男|女|人|子"],
+    &[YET, NOT, "留|留下|取|起|报|知|知道|告知|提供|登记|", "名字|姓名"],
+    &[YET, NOT, "留|取|起|命|具|署", "名"],
+    &["不便|不愿|不肯|拒绝", "留|透露|告知|提供", "名|名字|姓名|"],
+    &["名字", NOT, "详|明|知|清|定"],
+];
+/// What clerks, spreadsheets and programs write for nothing.
+const OF_NOTHING: [Phrase; 4] = [
+    &[YET, NOT, "确认|确定|核实|核对|查找|查询|查明|补充|补录|填写|登记|录入|采集|提供|告知"],
+    &["暂缺|缺失|空缺|空白|待核|不清|其他|其它|查无此人|test|unk|undefined"],
+    &["not", "known|given|stated|provided|available"],
+    &["#", "n/a|ref|value|name|num|null|div/0", "!|?|"],
+];
+
+/// The characters with which a phrase may begin, sorted: every name is asked about, and few begin so. Of the first two parts one at least
+/// is not left out.
+static FIRST: LazyLock<Vec<char>> = LazyLock::new(|| {
+    let parts = OF_SOMEBODY.into_iter().chain(OF_NOTHING).flat_map(|phrase| phrase.iter().take(2));
+    let mut first: Vec<char> = parts.flat_map(|part| part.split('|')).filter_map(|word| word.chars().next()).collect();
+    first.sort_unstable();
+    first.dedup();
+    first
+});
+
+/// Whether a text names nobody for the person index, and why: all that is [`unnamed`], and the phrases.
+pub fn nameless(text: &str) -> Option<Unnamed> {
+    unnamed(text).or_else(|| {
+        FIRST.binary_search(&text.chars().find_map(kept)?).ok()?;
+        let plain = words(text);
+        let is_one = |phrases: &[Phrase]| phrases.iter().any(|phrase| is_said(uncounted(&plain), phrase));
+        if is_one(&OF_SOMEBODY) { Some(Unnamed::Somebody) } else { is_one(&OF_NOTHING).then_some(Unnamed::Unknown) }
+    })
+}
+
+fn is_said(text: &str, phrase: &[&str]) -> bool {
+    let Some((part, rest)) = phrase.split_first() else { return text.is_empty() };
+    part.split('|').filter_map(|word| text.strip_prefix(word)).any(|text| is_said(text, rest))
+}
+
+/// Whether a text names nobody for a mapping program, and why. Empty text does.
 pub fn unnamed(text: &str) -> Option<Unnamed> {
     let text = text.trim();
     // A name that is none begins with one of few characters, or has one that no name has.
@@ -77,12 +136,11 @@ pub fn unnamed(text: &str) -> Option<Unnamed> {
     if !is_suspect && !first.is_ascii() && !text.contains(['弃', '尸', '棄', '屍', '无', '無']) {
         return None;
     }
-    let plain: String = text.split(['(', '（', '[', '【']).next().unwrap_or_default().chars().filter_map(kept).collect();
+    let plain = words(text);
     if plain.is_empty() || NOTHING.contains(&plain.as_str()) {
         return Some(Unnamed::Unknown);
     }
-    let word =
-        plain.trim_end_matches(|c: char| c.is_ascii_digit() || matches!(c, '号' | '甲' | '乙' | '丙' | '一' | '二' | '三'));
+    let word = uncounted(&plain);
     // 男男 is a name.
     let sexless = word.strip_suffix(['男', '女']).filter(|rest| rest.chars().nth(1).is_some()).unwrap_or(word);
     let is_one = |words: &str, fits: &dyn Fn(&str) -> bool| words.split_ascii_whitespace().any(fits);
@@ -92,6 +150,16 @@ pub fn unnamed(text: &str) -> Option<Unnamed> {
         || is_one(WHOLE, &|whole| whole == word || whole == sexless || whole == plain)
         || (plain.ends_with("无名") && plain.chars().count() > 3);
     is_somebody.then_some(Unnamed::Somebody)
+}
+
+/// What stands before any bracket, in plain form.
+fn words(text: &str) -> String {
+    text.split(['(', '（', '[', '【']).next().unwrap_or_default().chars().filter_map(kept).collect()
+}
+
+/// Without a running number.
+fn uncounted(words: &str) -> &str {
+    words.trim_end_matches(|c: char| c.is_ascii_digit() || matches!(c, '号' | '甲' | '乙' | '丙' | '一' | '二' | '三'))
 }
 
 /// Nothing for spaces.
@@ -168,13 +236,26 @@ mod tests {
     }
 
     #[test]
+    fn phrases_are_no_names_for_the_index_and_change_no_key() {
+        let somebody = "流浪者 走失老人2 被拐儿童（女） 遗弃女婴 残疾乞讨人员 盲流 来电人 小男孩 先生 哑女 未留名 暂未取名 没名字 不便透露 名字不详";
+        let nothing = "待确认 尚未核实 暂缺 查无此人 #N/A ＃REF! #DIV/0! undefined Test1 not\u{3000}known";
+        for (texts, why) in [(somebody, Unnamed::Somebody), (nothing, Unnamed::Unknown)] {
+            for text in texts.split(' ') {
+                assert_eq!((nameless(text), unnamed(text)), (Some(why), None), "{text}");
+            }
+        }
+        assert_eq!([nameless("无名氏"), nameless("不祥")], [Some(Unnamed::Somebody), Some(Unnamed::Unknown)]);
+    }
+
+    #[test]
     fn names_are_names() {
         let names = "王芳 无双 张无名 辛弃疾 未来 老舍 家明 男男 小孩儿 李不凡 王丽之子 Nana 婴宁 好日 爱华 同同 本山 长孙无忌 路遥 李亚男 王李氏 吴名 张浪 中年 无名小吃店 流浪动物救助站";
         // 吴名氏 may stand on an identity card.
         let near =
             "吴名氏 李不祥 【低保】王李氏 【低保】张浪 【长春】顺达物流 【吉林】骨伤医院 长春市流浪汉救助协会 无主灯照明商行";
-        for text in names.split(' ').chain(near.split(' ')).chain(["Baby Kim"]) {
-            assert_eq!(unnamed(text), None, "{text}");
+        let like_phrases = "尚明 尚清 查明 来福 小男 其木格 张三 王先生 流浪者张伟 Testa Notburga Wumingshi";
+        for text in names.split(' ').chain(near.split(' ')).chain(like_phrases.split(' ')).chain(["Baby Kim"]) {
+            assert_eq!(nameless(text), None, "{text}");
         }
     }
 }

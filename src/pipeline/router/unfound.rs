@@ -6,7 +6,7 @@ use serde_json::json;
 use super::Item;
 use base::{
     cases::Flag,
-    domain::unnamed::unnamed,
+    domain::unnamed::nameless,
     envelope::{Op, Quality},
     error::Code,
 };
@@ -24,7 +24,7 @@ const ENDED: [&str; 5] = ["NOT_ACCEPTED", "REJECTED", "WITHDRAWN", "TERMINATED",
 pub(super) fn of_person(item: &mut Item, query: &PersonQuery, answer: &Resolution) {
     let (Some(name), Some(number)) = (&query.name, &query.number) else { return };
     // A relative's number is remarked as odd. Other names are not read a second time.
-    let is_suspect = ENTITLING.contains(&item.event.dataset_name()) && (!answer.remarks.is_empty() || unnamed(name).is_some());
+    let is_suspect = ENTITLING.contains(&item.event.dataset_name()) && (!answer.remarks.is_empty() || nameless(name).is_some());
     let is_ended = item.event.data.record["status"].as_str().is_some_and(|status| ENDED.contains(&status));
     if is_suspect && !is_ended && is_anothers(number, query.birth_date.as_deref(), name) {
         item.unfound.push(answer.key.as_str().to_owned());

@@ -168,6 +168,18 @@ mod tests {
         check(&[["(无名氏)火车站", "", "1982-03-15", "女", HOME, "14005802577"]; 2], &["0", "1"]);
     }
 
+    #[test]
+    fn a_description_joins_nobody() {
+        let of = |name| [name, "", "1982-03-15", "女", HOME, "14005802577"];
+        for name in ["流浪者", "走失老人", "未留名", "#N/A"] {
+            check(&[of(name); 2], &["0", "1"]);
+        }
+        check(&[of("吴名氏"); 2], &["0", "0"]);
+        // A lost name leaves the number its holder's; beside a description it is that of who reports.
+        let under = |name| [name, "220171198203150243", "", "", "", ""];
+        check(&[under("邝雨"), under("#N/A"), under("走失老人")], &["0", "0", "2"]);
+    }
+
     /// All else is the same for twins, and outweighed the sex.
     #[test]
     fn a_boy_and_a_girl_under_one_word_are_two() {

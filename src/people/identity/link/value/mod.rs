@@ -23,7 +23,7 @@ use std::hash::{Hash, Hasher};
 use rustc_hash::FxHasher;
 use serde::{Deserialize, Serialize};
 
-use base::domain::{text::half_width, unnamed::unnamed};
+use base::domain::{text::half_width, unnamed::nameless};
 
 pub use self::{address::Address, date::Day, name::Name, number::Number, phone::Phone, site::Site, text::Text};
 
@@ -76,7 +76,7 @@ impl Value {
         };
         let is_nothing = || text.is_empty() || NOTHING.iter().any(|nothing| text.eq_ignore_ascii_case(nothing));
         match kind {
-            Kind::Name if unnamed(behind_brackets(text)).is_some() => None,
+            Kind::Name if nameless(behind_brackets(text)).is_some() => None,
             Kind::Name => Name::read(text).map(|name| Self::Name(Box::new(name))),
             _ if is_nothing() => None,
             Kind::Number => Number::read(text).map(Self::Number),
@@ -126,7 +126,7 @@ fn behind_brackets(text: &str) -> &str {
     let is_named = |(remark, name): &(&str, &str)| {
         // (无名氏)12 is counted, and (无名氏)火车站 was found there.
         name.chars().filter(|c| c.is_alphabetic()).count() > 1
-            && (unnamed(remark).is_none() || kin::names_a_relative(&format!("({remark}){name}")))
+            && (nameless(remark).is_none() || kin::names_a_relative(&format!("({remark}){name}")))
     };
     rest.filter(is_named).map_or(text, |(_, name)| name)
 }

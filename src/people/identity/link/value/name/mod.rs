@@ -11,7 +11,7 @@ use super::{
     remark::{former, without_remarks},
     title::{sex_of, without_title},
 };
-use base::domain::unnamed::{Unnamed, unnamed};
+use base::domain::unnamed::{Unnamed, nameless};
 
 mod standard;
 
@@ -61,7 +61,7 @@ impl Name {
             _ => fold(text.chars().map(dotted).nfkc()),
         };
         let bare = without_remarks(&folded);
-        let bare = match (bare.len() < folded.len()).then(|| unnamed(&bare.iter().collect::<String>())).flatten() {
+        let bare = match (bare.len() < folded.len()).then(|| nameless(&bare.iter().collect::<String>())).flatten() {
             Some(Unnamed::Unknown) => return None,
             // Without any name the record would be that of who has the number.
             Some(Unnamed::Somebody) => folded.as_slice(),
