@@ -82,6 +82,21 @@ impl Judge {
         marks(place, one)
             .any(|left| marks(place, other).any(|right| parts(left, right)) || self.may_be_her_baby(place, left, one, other))
             || marks(place, other).any(|right| self.may_be_her_baby(place, right, other, one))
+            || self.may_be_father_and_son(place, one, other)
+    }
+
+    /// Whether JR is all that parts two names. One man is written with and without it, so a birthday that both give says that it is he.
+    fn may_be_father_and_son(&self, place: usize, one: &impl Holds, other: &impl Holds) -> bool {
+        let is_born_alike = |date: usize| one.stated(date).any(|left| other.stated(date).any(|right| left == right));
+        let any_two = |are_juniors_alike: bool| {
+            one.each(place).filter_map(generation).any(|left| {
+                other
+                    .each(place)
+                    .filter_map(generation)
+                    .any(|right| left.0 == right.0 && (left.1 == right.1) == are_juniors_alike)
+            })
+        };
+        any_two(false) && !any_two(true) && !self.rules.of_kind(Kind::Date).is_some_and(is_born_alike)
     }
 
     /// Whether 王丽A, who is known by no other name, gives the number of 王丽 and not the birthday in it.
@@ -136,6 +151,16 @@ fn marks(place: usize, one: &impl Holds) -> impl Iterator<Item = Mark> {
     names.flat_map(|name| name.marks.iter().copied())
 }
 
+/// A name in letters without the word for its generation, and whether that is the younger.
+fn generation(value: &Value) -> Option<(&[char], bool)> {
+    let Value::Name(name) = value else { return None };
+    name.is_in_letters().then(|| match name.chars.as_slice() {
+        [rest @ .., 'J', 'R'] | [rest @ .., 'J', 'U', 'N', 'I', 'O', 'R'] => (rest, true),
+        [rest @ .., 'S', 'R'] | [rest @ .., 'S', 'E', 'N', 'I', 'O', 'R'] => (rest, false),
+        whole => (whole, false),
+    })
+}
+
 /// How many records give a name, but for those that give a part of one: they may be the other's.
 fn named(place: usize, one: &impl Holds) -> u32 {
     one.each(place).filter(|name| is_part(name)).fold(one.times(place), |times, _| times.saturating_sub(1))
@@ -178,6 +203,17 @@ mod tests {
         // A lost name leaves the number its holder's; beside a description it is that of who reports.
         let under = |name| [name, "220171198203150243", "", "", "", ""];
         check(&[under("邝雨"), under("#N/A"), under("走失老人")], &["0", "0", "2"]);
+    }
+
+    #[test]
+    fn a_junior_under_his_fathers_passport_needs_the_birthday() {
+        let of = |name, born| [name, "M52817364", born, "男", HOME, "14005802577"];
+        for junior in ["HARRIS WILLIAM JR", "Harris, William Jr.", "HARRISWILLIAMJR", "HARRIS WILLIAM JUNIOR"] {
+            check(&[of("HARRIS WILLIAM", "1982-03-15"), of(junior, "")], &["0", "1"]);
+            check(&[of("HARRIS WILLIAM SR", "1982-03-15"), of(junior, "")], &["0", "1"]);
+            check(&[of("HARRIS WILLIAM", "1982-03-15"), of(junior, "1982-03-15")], &["0", "0"]);
+            check(&[of(junior, "1982-03-15"), of(junior, "")], &["0", "0"]);
+        }
     }
 
     /// All else is the same for twins, and outweighed the sex.

@@ -24,6 +24,10 @@ const SINGLE: &str = "婴父母夫妻孩妈爸婿媳孙B";
 const TELLING: &str = "子女儿婴孩毛崽父母爸妈夫妻胎脐亲友属护陪承";
 /// What wards write before a name, which is the mother's.
 const NEWBORN: [&str; 5] = ["新生儿", "婴儿", "男婴", "女婴", "早产儿"];
+/// Labels before the name of a parent, under which a child stands. 母 alone is a surname.
+const PARENT: [&str; 6] = ["母·", "父·", "母亲姓名", "父亲姓名", "母亲", "父亲"];
+/// Those who are somebody's without being kin. What a name's bearer may be by herself, as 保姆 or 同学, is not among them.
+const CLOSE: &str = "邻居 朋友 同事 战友 工友 室友 老乡 男友 女友 男朋友 女朋友 未婚夫 未婚妻 亲家";
 /// With 小子, 丫头 or 姑娘 behind one of these, old people of the countryside stand in the register: 吴二小子.
 const CALLED: &str = "大二三四五六七八九小老黑白胖";
 
@@ -87,6 +91,7 @@ fn only_in_brackets(inside: &[char]) -> Option<Kin> {
         "DAUGHTER" | "GIRL" | "BABYGIRL" | "女胎" => Some(Kin(DAUGHTER)),
         "母亲姓名" | "母名" | "待产儿" => Some(Kin(CHILD)),
         "SPOUSE" => described(&['配', '偶']),
+        word if CLOSE.split(' ').any(|close| close == word) => Some(unheard_of(inside)),
         _ => None,
     }
 }
@@ -164,12 +169,18 @@ fn in_words(chars: Vec<char>) -> (Vec<char>, Kin) {
     (chars, Kin::OWN)
 }
 
-/// 新生儿王丽, 女婴-王丽.
+/// 新生儿王丽, 女婴-王丽, 母:王丽.
 fn behind_a_newborn(chars: &[char]) -> Option<(&[char], Kin)> {
+    // Most names are shorter than a label and a name.
+    if chars.len() < 4 {
+        return None;
+    }
     let is_first = |word: &&&str| word.chars().eq(chars.iter().copied().take(word.chars().count()));
-    let (word, name) = chars.split_at(NEWBORN.iter().find(is_first)?.chars().count());
+    let label = NEWBORN.iter().chain(&PARENT).find(is_first)?;
+    let (word, name) = chars.split_at(label.chars().count());
     let name = name.strip_prefix(&['·']).unwrap_or(name);
-    Some((name, described(word)?)).filter(|_| count(name) >= 2)
+    let kin = if PARENT.contains(label) { Kin(CHILD) } else { described(word)? };
+    Some((name, kin)).filter(|_| count(name) >= 2)
 }
 
 /// `B/O王丽`; `王丽B1` and `王丽B2`, her twins.
@@ -201,6 +212,8 @@ fn in_letters(chars: Vec<char>) -> (Vec<char>, Kin) {
             });
             kin.map_or((chars, Kin::OWN), |kin| (join(&words[at + 1..]), kin))
         }
+        // Before one word in letters it may be initials.
+        ["BB", rest @ ..] if rest.len() > 1 || !text.is_ascii() => (join(rest), Kin(CHILD)),
         ["S", "O", rest @ ..] if rest.len() > 1 => (join(rest), Kin(SON)),
         ["D", "O", rest @ ..] if rest.len() > 1 => (join(rest), Kin(DAUGHTER)),
         ["BABY" | "INFANT" | "NEWBORN", rest @ ..] | ["B", "O", rest @ ..] if !rest.is_empty() => (join(rest), Kin(CHILD)),
@@ -283,6 +296,19 @@ mod tests {
             assert!(hints_at_another(&['王', '丽'], &rest.chars().collect::<Vec<_>>()), "{rest}");
         }
         assert!(!hints_at_another(&['欧', '阳'], &['家', '明']));
+    }
+
+    #[test]
+    fn a_label_before_the_name_and_a_neighbour_behind_it_mean_another() {
+        let name = |text| crate::identity::link::value::Name::read(text).unwrap();
+        for text in ["母:王丽", "父：王丽", "母-王丽", "母亲:王丽", "母亲姓名：王丽", "BB王丽", "bb-王丽"]
+        {
+            assert_eq!(name(text), name("王丽之婴"), "{text}");
+        }
+        assert_eq!([of("王丽(邻居)"), of("BB WANG LI")], [of("王丽之邻居"), of("WANG LI BABY")]);
+        for text in ["母秀丽", "母 秀丽", "BB KING", "王丽(邻居代办)", "王丽(护工)"] {
+            assert!(name(text).kin.is_own(), "{text}");
+        }
     }
 
     #[test]
