@@ -36,7 +36,7 @@ impl Class {
     }
 }
 
-/// Standard form (18 characters, capital X; of other documents without signs) and class of a number as a source wrote it: what the
+/// Standard form (18 characters, capital X; of other documents without signs, but for a Korean's hyphen) and class of a number as a source wrote it: what the
 /// linking engine makes of it.
 pub fn classify(text: &str, stated_birth: Option<&str>, name: Option<&str>) -> (String, Class) {
     let mut number = Number::read(text).filter(|number| !number.is_dummy());

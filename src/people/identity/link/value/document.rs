@@ -1,5 +1,6 @@
 //! Numbers of documents other than the resident identity card: passports, permits of people from Hong Kong, Macao and Taiwan, old
-//! cards of foreigners with permanent residence, officers' cards, birth certificates. None has a check digit.
+//! cards of foreigners with permanent residence, officers' cards, birth certificates, identity cards of Hong Kong and Korea. A slip in
+//! one is not told from another number.
 
 use super::{half_width, hash};
 
@@ -19,9 +20,15 @@ const WORDS: &str = "第字号证證號";
 const LABELS: &str = "中国 韩国 朝鲜 日本 俄罗斯 蒙古国 美国 港澳居民 台湾居民 来往内地 来往大陆 护照 護照 PASSPORT Passport 通行证 台胞证 回乡证 \
      出生医学证明 出生证明 出生证 军官证 外国人永久居留身份证 外国人永久居留证 永居证 号 码 NO. No.";
 /// Whatever words stand around one of these name a document too: 普通护照, 港澳台通行证, 出生证编号.
-const KINDS: [&str; 7] = ["护照", "護照", "通行证", "旅行证", "出生证", "出生医学证", "证件"];
+const KINDS: [&str; 10] = ["护照", "護照", "通行证", "旅行证", "出生证", "出生医学证", "证件", "香港身份", "韩国身份", "登录证"];
 /// With one of these they say that it is somebody else's, or belong to the number.
 const NO_LABEL: &str = "父母妈爸妻夫之孩女儿亲属偶监代主字第";
+/// Names of cards of the forces. Before digits alone they are all that tells the kind of the number, and stay.
+const CARDS: [&str; 3] = ["警官证", "士兵证", "文职干部证"];
+/// An office's own numbers begin with the year or the province.
+const OFFICES: [&str; 3] = ["19", "20", "22"];
+/// Districts, branches and ranks that stand before the number of a card of the forces.
+const FORCES: &str = "军陆海空炮火武警参政后联装北沈兰济南广成士兵文职离退";
 /// Length of a passport's number (ICAO 9303), in whatever mixture of letters and digits.
 const PASSPORT: usize = 9;
 
@@ -61,10 +68,42 @@ pub(super) fn read(text: &str) -> Option<Document> {
         _ => return None,
     };
     plain.truncate(length);
-    let is_passport = (others, length) == (0, PASSPORT);
+    Some(Document { form: form(&shape(&plain)), plain })
+}
+
+/// A Korean's or a foreigner's in Korea: the birthday in six digits, a hyphen, and seven. Without the hyphen it may be what is left of a
+/// resident's number, or an office's own: so it must pass the check that those before 2020 have, and look like neither.
+pub(super) fn of_korea(text: &str) -> Option<Document> {
+    let text: String = unlabelled(text).chars().map(half_width).filter(|c| !c.is_whitespace()).collect();
+    let (born, rest) = text.split_at_checked(6)?;
+    let serial = rest.strip_prefix('-').unwrap_or(rest);
+    let digits: Vec<u32> = born.chars().chain(serial.chars()).map(|c| c.to_digit(10)).collect::<Option<_>>()?;
+    if digits.len() != 13 || !is_day(&format!("19{born}")) || !(1..=8).contains(&digits[6]) {
+        return None;
+    }
+    let sum: u32 = digits[..12].iter().zip((2..=9_u32).cycle()).map(|(digit, weight)| digit * weight).sum();
+    let is_ours = OFFICES.iter().any(|start| born.starts_with(start)) || serial.starts_with("19") || serial.starts_with("20");
+    let is_checked = (11 - sum % 11) % 10 == digits[12] && !is_ours;
+    // What fills a form is the same for all of one birthday.
+    let is_filled = serial == "1234567" || digits[7..].iter().all(|digit| *digit == digits[7]);
+    ((rest.starts_with('-') || is_checked) && !is_filled)
+        .then(|| Document { form: form("KOR"), plain: format!("{born}-{serial}") })
+}
+
+/// What the numbers of one kind of document have in common.
+fn shape(plain: &str) -> String {
+    if !plain.is_ascii() && plain.chars().all(|c| c.is_ascii_digit() || FORCES.contains(c)) {
+        return "军".to_owned();
+    }
+    let is_passport = plain.is_ascii() && plain.len() == PASSPORT;
     let shape: String = plain.chars().map(|c| if c.is_ascii_digit() && !is_passport { '0' } else { 'A' }).collect();
-    // Numbers of residents have 0, lent ones 1.
-    Some(Document { form: hash(shape.as_str()) as u16 | 2, plain })
+    // Hong Kong writes a check digit of ten as A.
+    if shape == "A000000A" && plain.ends_with('A') { "A0000000".to_owned() } else { shape }
+}
+
+/// Numbers of residents have 0, lent ones 1.
+fn form(shape: &str) -> u16 {
+    hash(shape) as u16 | 2
 }
 
 /// Without the name of the document, or the code of a country that stands apart before a passport's number.
@@ -73,6 +112,7 @@ fn unlabelled(text: &str) -> &str {
     let (words, rest) = text.split_at(text.find(|c: char| c.is_ascii_alphanumeric()).unwrap_or(0));
     let is_label = KINDS.iter().any(|kind| words.contains(*kind)) && !words.contains(|c: char| NO_LABEL.contains(c));
     let text = if is_label { rest } else { text };
+    let text = CARDS.iter().find_map(|card| text.strip_prefix(*card)).filter(|rest| rest.contains('字')).unwrap_or(text);
     let labels = || LABELS.split_ascii_whitespace();
     let text = labels().fold(text.trim(), |text, label| text.strip_prefix(label).map_or(text, str::trim_start));
     let text = labels().rev().fold(text.trim_end_matches([')', '）']), |text, label| text.strip_suffix(label).unwrap_or(text));
@@ -83,10 +123,9 @@ fn unlabelled(text: &str) -> &str {
     }
 }
 
-/// Whether ten digits may be a permit with its count. An office's own numbers begin with the year or the province, and neighbours
-/// differ in their last digits only.
+/// Whether ten digits may be a permit with its count. Of an office's own numbers neighbours differ in their last digits only.
 fn may_be_issued(digits: &str) -> bool {
-    !["19", "20", "22"].iter().any(|start| digits.starts_with(start)) && &digits[8..] < "20"
+    !OFFICES.iter().any(|start| digits.starts_with(start)) && &digits[8..] < "20"
 }
 
 /// A birth date in the wrong column.
@@ -137,6 +176,7 @@ mod tests {
             ("2019000112", "2019000112"),
             ("CAN110085120101", "CAN110085120101"),
             ("军字第1234567号", "军1234567"),
+            ("士兵证1234568", "士兵1234568"),
             ("Q220123456", "Q220123456"),
         ];
         for (text, plain) in cases {
@@ -146,6 +186,27 @@ mod tests {
         assert_eq!(form("H01234567(01)"), form("H07654321"));
         assert!(["M123A4567", "EA1234567", "531234579"].iter().all(|passport| form(passport) == form("M12345678")));
         assert!(["Q220123456", "01234567", "军字第123456号"].iter().all(|other| form(other) != form("E12345678")));
+    }
+
+    #[test]
+    fn namesakes_with_two_cards_of_one_kind_are_two() {
+        use crate::identity::link::tests::{HOME, check};
+        let of = |number| ["邝雨", number, "1990-01-01", "女", HOME, "14005802577"];
+        for (one, again, other) in [
+            ("A123456(3)", "香港身份证A1234563", "Z654312(A)"),
+            ("900101-2345670", "9001012345670", "韩国身份证 900101-2765431"),
+            ("南字第123457号", "南123457", "沈文字第6543120号"),
+            ("士字第1234568号", "士兵证 士字第1234568号", "兵字第07654312号"),
+        ] {
+            println!("{one}");
+            check(&[of(one), of(other)], &["0", "1"]);
+            check(&[of(one), ["邝雨", again, "", "", "", ""]], &["0", "0"]);
+        }
+        assert_ne!(read("低保123457").unwrap().form, read("南123457").unwrap().form);
+        // Cut numbers of residents, fillers, a mask, no day.
+        for text in ["2201021985031", "2201028503151", "900101-1000000", "900101-1234567", "900101-1******", "901301-2765431"] {
+            assert!(of_korea(text).is_none(), "{text}");
+        }
     }
 
     #[test]

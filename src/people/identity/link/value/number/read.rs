@@ -19,6 +19,7 @@ impl Number {
         match Self::of_resident(text) {
             Some(number) if number.class != Class::Bad => Some(number),
             damaged => Self::within(text)
+                .or_else(|| document::of_korea(text).map(|document| Self::of_document(&document)))
                 .or(damaged)
                 .or_else(|| Self::of_power(text))
                 .or_else(|| document::read(text).map(|document| Self::of_document(&document))),
