@@ -21,8 +21,8 @@ const LABELS: &str = "中国 韩国 朝鲜 日本 俄罗斯 蒙古国 美国 港
      出生医学证明 出生证明 出生证 军官证 外国人永久居留身份证 外国人永久居留证 永居证 号 码 NO. No.";
 /// Whatever words stand around one of these name a document too: 普通护照, 港澳台通行证, 出生证编号.
 const KINDS: [&str; 10] = ["护照", "護照", "通行证", "旅行证", "出生证", "出生医学证", "证件", "香港身份", "韩国身份", "登录证"];
-/// With one of these they say that it is somebody else's, or belong to the number.
-const NO_LABEL: &str = "父母妈爸妻夫之孩女儿亲属偶监代主字第";
+/// With one of these they say that it is somebody else's or missing, or belong to the number.
+const NO_LABEL: &str = "父母妈爸妻夫之孩子女儿兄弟姐妹哥爷奶孙婆叔舅姑姨爱亲友属偶监代陪担系主无失话字第";
 /// Names of cards of the forces. Before digits alone they are all that tells the kind of the number, and stay.
 const CARDS: [&str; 3] = ["警官证", "士兵证", "文职干部证"];
 /// An office's own numbers begin with the year or the province.
@@ -109,8 +109,9 @@ fn form(shape: &str) -> u16 {
 /// Without the name of the document, or the code of a country that stands apart before a passport's number.
 fn unlabelled(text: &str) -> &str {
     let text = text.rsplit([':', '：']).next().filter(|rest| rest.len() > 5).unwrap_or(text);
-    let (words, rest) = text.split_at(text.find(|c: char| c.is_ascii_alphanumeric()).unwrap_or(0));
-    let is_label = KINDS.iter().any(|kind| words.contains(*kind)) && !words.contains(|c: char| NO_LABEL.contains(c));
+    let (words, rest) = text.split_at(text.find(|c: char| half_width(c).is_ascii_alphanumeric()).unwrap_or(0));
+    let says_more = || words.replace("电子", "").contains(|c: char| NO_LABEL.contains(c));
+    let is_label = KINDS.iter().any(|kind| words.contains(*kind)) && !says_more();
     let text = if is_label { rest } else { text };
     let text = CARDS.iter().find_map(|card| text.strip_prefix(*card)).filter(|rest| rest.contains('字')).unwrap_or(text);
     let labels = || LABELS.split_ascii_whitespace();
@@ -160,6 +161,7 @@ mod tests {
             ("台湾居民来往大陆通行证 01234567", "01234567"),
             ("出生医学证明Q220123456", "Q220123456"),
             ("普通护照E12345678", "E12345678"),
+            ("电子护照Ｅ52817364", "E52817364"),
             ("港澳台通行证H01234567", "H01234567"),
             ("出生证编号Q220123456", "Q220123456"),
             ("75№1234568", "751234568"),
@@ -224,6 +226,9 @@ mod tests {
             "ABCDEF",
             "A1234",
             "母亲护照M12345678",
+            "其子护照M12345678",
+            "联系人护照M12345678",
+            "证件丢失电话85800777",
         ] {
             assert!(read(text).is_none(), "{text}");
         }
