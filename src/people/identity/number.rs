@@ -1,7 +1,7 @@
 //! Identity numbers as evidence: how much one proves.
 
-use super::link::value::{Day, Kind, Name, Number, Value};
-use base::domain::unnamed::{Unnamed, nameless};
+use super::link::value::{Day, Kind, Name, Number, Value, names_nobody};
+use base::domain::unnamed::Unnamed;
 
 /// What a number proves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,7 +61,7 @@ pub fn is_anothers(text: &str, stated_birth: Option<&str>, name: &str) -> bool {
     }
     let born = number.birth.or_else(|| number.uncut()?.birth).map(Day::of);
     let is_foundlings = born.is_some() && born == stated_birth.and_then(Day::read);
-    nameless(name) == Some(Unnamed::Somebody) && !is_foundlings
+    names_nobody(name) == Some(Unnamed::Somebody) && !is_foundlings
 }
 
 /// Whether it is made of 1900-01-01, or of ones. Earlier versions took such a number for somebody's, and their stores still say so.

@@ -9,6 +9,7 @@ pub mod inside;
 pub mod kin;
 mod lunar;
 pub mod name;
+mod nobody;
 pub mod number;
 pub mod phone;
 mod place;
@@ -23,9 +24,11 @@ use std::hash::{Hash, Hasher};
 use rustc_hash::FxHasher;
 use serde::{Deserialize, Serialize};
 
-use base::domain::{text::half_width, unnamed::nameless};
+use base::domain::text::half_width;
 
-pub use self::{address::Address, date::Day, name::Name, number::Number, phone::Phone, site::Site, text::Text};
+pub use self::{
+    address::Address, date::Day, name::Name, nobody::names_nobody, number::Number, phone::Phone, site::Site, text::Text,
+};
 
 /// What clerks and programs write where nothing is known. Of names the list is that of `domain::unnamed`.
 const NOTHING: [&str; 15] =
@@ -76,7 +79,7 @@ impl Value {
         };
         let is_nothing = || text.is_empty() || NOTHING.iter().any(|nothing| text.eq_ignore_ascii_case(nothing));
         match kind {
-            Kind::Name if nameless(behind_brackets(text)).is_some() => None,
+            Kind::Name if names_nobody(text).is_some() => None,
             Kind::Name => Name::read(text).map(|name| Self::Name(Box::new(name))),
             _ if is_nothing() => None,
             Kind::Number => Number::read(text).map(Self::Number),
@@ -118,17 +121,6 @@ fn category(text: &str) -> Option<Value> {
         },
     };
     Some(Value::Category(hash(folded.as_bytes())))
-}
-
-/// What follows the brackets that a text begins with. As no name, (新生儿)王丽 would be whoever has the number: the mother.
-fn behind_brackets(text: &str) -> &str {
-    let rest = text.strip_prefix(['(', '（', '[']).and_then(|rest| rest.split_once([')', '）', ']']));
-    let is_named = |(remark, name): &(&str, &str)| {
-        // (无名氏)12 is counted, and (无名氏)火车站 was found there.
-        name.chars().filter(|c| c.is_alphabetic()).count() > 1
-            && (nameless(remark).is_none() || kin::names_a_relative(&format!("({remark}){name}")))
-    };
-    rest.filter(is_named).map_or(text, |(_, name)| name)
 }
 
 /// One 64-bit hash for all that is only compared for equality. Not secret and not stable across versions.

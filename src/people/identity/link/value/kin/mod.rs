@@ -77,6 +77,10 @@ fn around_brackets(before: &[char], inside: &[char], after: Vec<char>) -> Option
         Some(kin) => Some((ended(before).to_vec(), kin)),
         // 王丽(男婴,早产)已转院: all else is what a ward notes.
         None if !before.is_empty() && is_of_newborn(inside) => Some((ended(before).to_vec(), Kin(CHILD))),
+        // (王丽)之子.
+        None if before.is_empty() && matches!(after.as_slice(), ['之' | '的', _, ..]) => {
+            Some(in_words([inside, after.as_slice()].concat())).filter(|(_, kin)| !kin.is_own())
+        }
         None => described(before).filter(|_| count(inside) >= 2).map(|kin| (inside.to_vec(), kin)),
     }
 }
@@ -228,6 +232,11 @@ fn count(chars: &[char]) -> usize {
 /// Whether a text names somebody as the relative of another.
 pub fn names_a_relative(text: &str) -> bool {
     !read(text.chars().collect()).1.is_own()
+}
+
+/// The same, or whether it is the word for a relation alone.
+pub(super) fn speaks_of_a_relative(text: &str) -> bool {
+    described(&text.chars().collect::<Vec<_>>()).is_some() || names_a_relative(text)
 }
 
 /// Whether what a longer name has behind a shorter one may name a relative of its bearer: 王丽婴 beside 王丽.

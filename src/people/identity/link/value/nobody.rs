@@ -1,0 +1,53 @@
+//! Texts with brackets that name nobody. The list of such texts looks at nothing behind a bracket, and what says nothing is the record
+//! of whoever has the number: for (新生儿)王丽 and (王丽)之子 the mother.
+
+use super::kin;
+use base::domain::unnamed::{Unnamed, nameless};
+
+const OPENING: [char; 3] = ['(', '（', '['];
+const CLOSING: [char; 3] = [')', '）', ']'];
+
+/// Whether a text names nobody, and why.
+pub fn names_nobody(text: &str) -> Option<Unnamed> {
+    let text = text.trim();
+    let why = match text.strip_prefix(OPENING).and_then(|rest| rest.split_once(CLOSING)) {
+        // Who is named stands within.
+        Some((name, rest)) if rest.starts_with(['之', '的']) => nameless(name).and(Some(Unnamed::Somebody)),
+        Some((remark, rest)) if is_named(remark, rest) => nameless(rest),
+        _ => nameless(text),
+    }?;
+    // 不详(王丽之子), (王丽)妻. 女 may be the sex of who has the number.
+    let mut parts = text.split(|c: char| OPENING.contains(&c) || CLOSING.contains(&c));
+    Some(if parts.any(|part| part != "女" && kin::speaks_of_a_relative(part)) { Unnamed::Somebody } else { why })
+}
+
+/// Whether a name follows a remark: (无名氏)12 is counted, and (无名氏)火车站 was found there.
+fn is_named(remark: &str, rest: &str) -> bool {
+    rest.chars().filter(|c| c.is_alphabetic()).count() > 1
+        && (nameless(remark).is_none() || kin::names_a_relative(&format!("({remark}){rest}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::identity::{
+        link::{
+            tests::{HOME, check},
+            value::{Kind, Value},
+        },
+        number::is_anothers,
+    };
+
+    #[test]
+    fn a_relative_is_not_who_has_the_number_wherever_the_brackets_stand() {
+        let number = "220171198203150243";
+        let of = |name| [name, number, "", "", HOME, "14005802577"];
+        for name in
+            "(邝雨)之子 【邝雨】的儿子 (邝雨)女儿 (邝雨)妻 (邝雨之子) 待确认(邝雨之子) (新生儿) (不详)之子 (女)弃婴".split(' ')
+        {
+            assert!(is_anothers(number, None, name), "{name}");
+            check(&[of("邝雨"), of(name)], &["0", "1"]);
+        }
+        assert!(["不详(女)", "不详(本人)", "(已故)邝雨"].iter().all(|name| !is_anothers(number, None, name)));
+        assert_eq!(Value::read(Kind::Name, "（邝雨）之子").unwrap(), Value::read(Kind::Name, "邝雨之子").unwrap());
+    }
+}
