@@ -44,6 +44,7 @@ on_both! {
     an_export_goes_on_behind_a_changed_part
     a_store_that_no_newer_program_has_opened_is_read
     nothing_goes_to_a_folder_that_is_not_the_archive
+    a_share_that_goes_meanwhile_takes_nothing_out_of_the_store
     rows_that_the_hub_has_not_signed_stay_in_the_store
     a_change_of_keys_keeps_nothing_from_the_archive
 }
@@ -336,6 +337,37 @@ async fn nothing_goes_to_a_folder_that_is_not_the_archive(db: Db) {
     let error = keep_nothing(&store.clone().with_archive(Arc::new(Folder(own.clone())))).await.unwrap_err();
     assert_eq!((error.fault().code, own.exists()), (archive::AWAY, false));
     assert_eq!(keep_nothing(&store).await.unwrap(), 4);
+}
+
+/// A folder in whose place there is an empty one from the moment at which a file of the router is written.
+struct Unmounted(Folder);
+
+#[async_trait::async_trait]
+impl Files for Unmounted {
+    async fn put(&self, name: &str, bytes: Vec<u8>) -> std::io::Result<()> {
+        if name.starts_with("router.") {
+            std::fs::rename(&self.0.0, self.0.0.with_extension("away"))?;
+        }
+        self.0.put(name, bytes).await
+    }
+
+    async fn get(&self, name: &str) -> std::io::Result<Vec<u8>> {
+        self.0.get(name).await
+    }
+}
+
+/// The archive was looked for once, at the beginning: the other files went to the mount point, and were hidden when the share was back.
+async fn a_share_that_goes_meanwhile_takes_nothing_out_of_the_store(db: Db) {
+    let folder = tempfile::tempdir().unwrap();
+    let shared = folder.path().join("shared");
+    let store = db.open().await.with_archive(Arc::new(Folder(shared.clone())));
+    deliver(&store, 0..3).await;
+    let error = keep_nothing(&store.clone().with_archive(Arc::new(Unmounted(Folder(shared.clone()))))).await.unwrap_err();
+    assert_eq!(error.fault().code, archive::AWAY);
+    std::fs::remove_dir_all(&shared).unwrap();
+    std::fs::rename(shared.with_extension("away"), &shared).unwrap();
+    assert_eq!(keep_nothing(&store).await.unwrap(), 3);
+    assert_eq!(faults(&store).await, "");
 }
 
 /// Three rows that say this.

@@ -166,8 +166,10 @@ fn overtaken(chain: &str) -> Error {
     Error::Taken(format!("another process archives the chain `{chain}`"))
 }
 
-/// A file that does not come back as it went takes nothing out of the store.
+/// A file that does not come back as it went, and from where the others lie, takes nothing out of the store.
 async fn put(store: &Store, part: &mut Part, bytes: Vec<u8>) -> Result<(), Error> {
+    // A share may go at any moment, and its mount point takes a file as well. One that was left there could later pass for the newest.
+    super::reach(store).await?;
     let files = store.archive.as_ref().ok_or_else(|| part.away("this program was not told where the archive is"))?;
     let is_taken = match files.get(&part.file).await {
         Ok(there) => there != bytes,
@@ -181,6 +183,7 @@ async fn put(store: &Store, part: &mut Part, bytes: Vec<u8>) -> Result<(), Error
     }
     let refused = |error: std::io::Error| super::unreached(&part.file, &error);
     files.put(&part.file, bytes.clone()).await.map_err(refused)?;
+    super::reach(store).await?;
     if files.get(&part.file).await.map_err(refused)? == bytes { Ok(()) } else { Err(part.changed()) }
 }
 
