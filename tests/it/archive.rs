@@ -11,6 +11,7 @@ use store::{
         archive::{
             self, Files, Folder, Share,
             close::{close, older},
+            forget::forget,
         },
         chain::Chain,
         line,
@@ -42,6 +43,7 @@ on_both! {
     an_event_opens_its_own_parts_only
     an_occurrence_without_a_delivery_is_found_by_its_day
     an_export_goes_on_behind_a_changed_part
+    a_lost_part_holds_back_only_its_own_records
     a_store_that_no_newer_program_has_opened_is_read
     nothing_goes_to_a_folder_that_is_not_the_archive
     a_share_that_goes_meanwhile_takes_nothing_out_of_the_store
@@ -290,6 +292,24 @@ async fn an_export_goes_on_behind_a_changed_part(db: Db) {
     let part = archive::parts(&store).await.unwrap().into_iter().find(|part| part.chain == "router.0").unwrap();
     change(&folder.path().join("archive").join(&part.file), "\"seq\":2500,", "\"seq\":7,");
     assert!(exported(&store, i64::MIN).await.into_iter().eq((1..2_500).chain([7]).chain(2_501..=2_505)));
+}
+
+/// No receipt was forgotten any more, for good.
+async fn a_lost_part_holds_back_only_its_own_records(db: Db) {
+    let folder = tempfile::tempdir().unwrap();
+    let store = db.open().await.with_archive(Arc::new(Folder(folder.path().into())));
+    let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) VALUES ($1, 'fund-payment', $2, 'dispatched', 0, 0)";
+    for n in 0..2 {
+        deliver(&store, n..n + 1).await;
+        store.write(sql, &[ids(n).1.as_str().into(), clock::iso_date(clock::today()).into()]).await.unwrap();
+        clock::advance(Duration::from_secs(450 * DAY));
+        assert_eq!(keep_400_days(&store).await.unwrap(), 2);
+    }
+    std::fs::write(folder.path().join("router.0/000000000001-000000000001.ndjson.zst"), "").unwrap();
+    let error = forget(&store, clock::millis(), &CancellationToken::new()).await.unwrap_err();
+    assert_eq!(error.fault().code, archive::AWAY);
+    let left = store.read("SELECT occurrence FROM arrival", &[]).await.unwrap();
+    assert_eq!(left.iter().map(|row| row.text(0)).collect::<Vec<_>>(), [ids(0).1.as_str()]);
 }
 
 /// An archive that the hourly upkeep adds to whenever somebody reads of it.

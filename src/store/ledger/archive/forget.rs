@@ -41,15 +41,22 @@ impl Counted {
 /// Forgets the records that arrived and were delivered before a moment. Answers how many.
 ///
 /// # Errors
-/// The store or the archive failed; what is forgotten stays so, and the rest goes next time.
+/// The store or the archive failed; what is forgotten stays so, and the rest goes next time. A part that cannot be read holds back its
+/// own records only.
 pub async fn forget(store: &Store, before: i64, cancel: &CancellationToken) -> Result<i64, Error> {
     let before = before.min(archived_until(store).await?);
     let sql = format!(
         "SELECT {COLUMNS} FROM ledger_part p WHERE p.chain LIKE 'router.%' AND p.until < $1 AND p.awaited < $1 ORDER BY p.until"
     );
-    let mut forgotten = 0;
+    let (mut forgotten, mut unread) = (0, None);
     for part in found(store, &sql, &[before.into()]).await? {
-        let lines = part.lines(store).await?;
+        let lines = match part.lines(store).await {
+            Ok(lines) => lines,
+            Err(error) => {
+                unread = unread.or(Some(error));
+                continue;
+            }
+        };
         let records: Vec<Counted> = lines.iter().filter(|line| line.is(Kind::Received)).filter_map(Counted::of).collect();
         drop(lines);
         let mut awaited = None;
@@ -64,7 +71,7 @@ pub async fn forget(store: &Store, before: i64, cancel: &CancellationToken) -> R
         }
         note(store, &part, awaited.unwrap_or(DONE)).await?;
     }
-    Ok(forgotten)
+    unread.map_or(Ok(forgotten), Err)
 }
 
 /// Before this moment the archive has all that lanes have proven: a bill of such a day is made from it.
