@@ -33,7 +33,7 @@ enum Command {
     },
     /// Print where all chains end now, signed, as a line of JSON to be kept elsewhere. Exit code 1 if one is left out for a wrong signature.
     Root,
-    /// Print all rows as NDJSON.
+    /// Print all rows as NDJSON. Exit code 1 if a file of the archive cannot be read and is left out.
     Export {
         /// Only this day, yyyy-mm-dd.
         #[arg(long, value_parser = output::day)]
@@ -68,8 +68,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             Ok(output::findings(!faults.is_empty()))
         }
         Command::Export { date } => {
-            export(&store, date.as_deref().unwrap_or_default()).await?;
-            Ok(ExitCode::SUCCESS)
+            let mut unread = Vec::new();
+            let ended = export(&store, date.as_deref().unwrap_or_default(), &mut unread).await;
+            output::report(&unread);
+            ended.map(|()| output::findings(!unread.is_empty()))
         }
     }
 }
@@ -95,11 +97,11 @@ fn roots(file: &Path) -> Result<Vec<Root>, Fault> {
 }
 
 /// All rows of all chains in their order, those of the archive first.
-async fn export(store: &store::Store, date: &str) -> anyhow::Result<()> {
+async fn export(store: &store::Store, date: &str, unread: &mut Vec<Fault>) -> anyhow::Result<()> {
     let wanted = |line: &Line| date.is_empty() || line.bookdate == date;
     for chain in whole::chains(store).await.map_err(|error| error.fault())? {
         let mut after = i64::MIN;
-        while let Some((lines, last)) = whole::behind(store, &chain, after).await.map_err(|error| error.fault())? {
+        while let Some((lines, last)) = whole::behind(store, &chain, after, unread).await.map_err(|error| error.fault())? {
             lines.iter().filter(|line| wanted(line)).try_for_each(print)?;
             after = last;
         }

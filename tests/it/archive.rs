@@ -102,7 +102,7 @@ async fn keep_400_days(store: &Store) -> Result<i64, Error> {
 /// The numbers of the router's lines behind one, as `ledger export` reads them.
 async fn exported(store: &Store, mut after: i64) -> Vec<i64> {
     let mut read = Vec::new();
-    while let Some((lines, last)) = whole::behind(store, "router.0", after).await.unwrap() {
+    while let Some((lines, last)) = whole::behind(store, "router.0", after, &mut Vec::new()).await.unwrap() {
         assert!(last > after, "it goes round");
         read.extend(lines.iter().map(|line| line.seq));
         after = last;
@@ -292,6 +292,12 @@ async fn an_export_goes_on_behind_a_changed_part(db: Db) {
     let part = archive::parts(&store).await.unwrap().into_iter().find(|part| part.chain == "router.0").unwrap();
     change(&folder.path().join("archive").join(&part.file), "\"seq\":2500,", "\"seq\":7,");
     assert!(exported(&store, i64::MIN).await.into_iter().eq((1..2_500).chain([7]).chain(2_501..=2_505)));
+    // And behind a lost one: no later day could be exported any more.
+    std::fs::write(folder.path().join("archive").join(&part.file), "").unwrap();
+    assert!(exported(&store, i64::MIN).await.into_iter().eq(2_501..=2_505));
+    let mut unread = Vec::new();
+    whole::behind(&store, "router.0", i64::MIN, &mut unread).await.unwrap();
+    assert_eq!(unread.iter().map(|fault| fault.code).collect::<Vec<_>>(), [archive::AWAY]);
 }
 
 /// No receipt was forgotten any more, for good.

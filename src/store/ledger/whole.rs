@@ -9,6 +9,7 @@ use super::{
     page,
 };
 use crate::{Error, Store};
+use base::error::Fault;
 
 /// What follows a line.
 pub(super) enum Piece {
@@ -34,13 +35,19 @@ pub async fn chains(store: &Store) -> Result<BTreeSet<String>, Error> {
 }
 
 /// Some lines behind one, in their order, and behind which to go on; nothing at the end. Where a part ends the store says, not its
-/// file, which may have been changed.
+/// file, which may have been changed. A part that cannot be read has no lines, and is added to `unread`.
 ///
 /// # Errors
-/// The store failed, or a part of the archive cannot be read.
-pub async fn behind(store: &Store, chain: &str, seq: i64) -> Result<Option<(Vec<Line>, i64)>, Error> {
+/// The store failed.
+pub async fn behind(store: &Store, chain: &str, seq: i64, unread: &mut Vec<Fault>) -> Result<Option<(Vec<Line>, i64)>, Error> {
     match piece(store, chain, seq).await? {
-        Piece::Archived(part) => Ok(Some((part.lines_behind(store, seq).await?.0, part.last))),
+        Piece::Archived(part) => match part.lines_behind(store, seq).await {
+            Ok((lines, _)) => Ok(Some((lines, part.last))),
+            Err(error) => {
+                unread.push(error.fault());
+                Ok(Some((Vec::new(), part.last)))
+            }
+        },
         Piece::Stored(rows) => {
             let lines: Vec<Line> = rows.into_iter().flat_map(unpacked).filter(|line| line.seq > seq).collect();
             Ok(lines.last().map(|line| line.seq).map(|last| (lines, last)))
