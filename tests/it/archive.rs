@@ -312,10 +312,13 @@ async fn a_lost_part_holds_back_only_its_own_records(db: Db) {
         assert_eq!(keep_400_days(&store).await.unwrap(), 2);
     }
     std::fs::write(folder.path().join("router.0/000000000001-000000000001.ndjson.zst"), "").unwrap();
-    let error = forget(&store, clock::millis(), &CancellationToken::new()).await.unwrap_err();
+    let stop = CancellationToken::new();
+    let error = forget(&store, clock::millis(), &stop).await.unwrap_err();
     assert_eq!(error.fault().code, archive::AWAY);
     let left = store.read("SELECT occurrence FROM arrival", &[]).await.unwrap();
     assert_eq!(left.iter().map(|row| row.text(0)).collect::<Vec<_>>(), [ids(0).1.as_str()]);
+    stop.cancel();
+    assert_eq!(forget(&store, clock::millis(), &stop).await.unwrap(), 0, "a process that stops asks for no file");
 }
 
 /// An archive that the hourly upkeep adds to whenever somebody reads of it.

@@ -50,6 +50,10 @@ pub async fn forget(store: &Store, before: i64, cancel: &CancellationToken) -> R
     );
     let (mut forgotten, mut unread) = (0, None);
     for part in found(store, &sql, &[before.into()]).await? {
+        // An archive that is away as a whole takes its time over each part.
+        if cancel.is_cancelled() {
+            return Ok(forgotten);
+        }
         let lines = match part.lines(store).await {
             Ok(lines) => lines,
             Err(error) => {
