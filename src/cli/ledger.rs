@@ -33,7 +33,7 @@ enum Command {
     },
     /// Print where all chains end now, signed, as a line of JSON to be kept elsewhere. Exit code 1 if one is left out for a wrong signature.
     Root,
-    /// Print all rows as NDJSON. Exit code 1 if a file of the archive cannot be read and is left out.
+    /// Print all rows as NDJSON. Exit code 1 if a file of the archive cannot be read or was changed.
     Export {
         /// Only this day, yyyy-mm-dd.
         #[arg(long, value_parser = output::day)]
@@ -67,12 +67,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             output::report(&faults);
             Ok(output::findings(!faults.is_empty()))
         }
-        Command::Export { date } => {
-            let mut unread = Vec::new();
-            let ended = export(&store, date.as_deref().unwrap_or_default(), &mut unread).await;
-            output::report(&unread);
-            ended.map(|()| output::findings(!unread.is_empty()))
-        }
+        Command::Export { date } => export(&store, date.as_deref()).await,
     }
 }
 
@@ -96,17 +91,21 @@ fn roots(file: &Path) -> Result<Vec<Root>, Fault> {
     Ok(roots)
 }
 
-/// All rows of all chains in their order, those of the archive first.
-async fn export(store: &store::Store, date: &str, unread: &mut Vec<Fault>) -> anyhow::Result<()> {
-    let wanted = |line: &Line| date.is_empty() || line.bookdate == date;
+/// All rows of all chains in their order, those of the archive first. A fault is told at once: an archive that is away is slow.
+async fn export(store: &store::Store, date: Option<&str>) -> anyhow::Result<ExitCode> {
+    let wanted = |line: &Line| date.is_none_or(|date| line.bookdate == date);
+    let (mut faults, mut is_faulty) = (Vec::new(), false);
     for chain in whole::chains(store).await.map_err(|error| error.fault())? {
         let mut after = i64::MIN;
-        while let Some((lines, last)) = whole::behind(store, &chain, after, unread).await.map_err(|error| error.fault())? {
+        while let Some((lines, last)) = whole::behind(store, &chain, after, &mut faults).await.map_err(|error| error.fault())? {
+            is_faulty |= !faults.is_empty();
+            output::report(&faults);
+            faults.clear();
             lines.iter().filter(|line| wanted(line)).try_for_each(print)?;
             after = last;
         }
     }
-    Ok(())
+    Ok(output::findings(is_faulty))
 }
 
 pub(super) fn print(line: &Line) -> anyhow::Result<()> {

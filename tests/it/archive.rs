@@ -25,6 +25,7 @@ use tokio_util::sync::CancellationToken;
 use base::{
     clock,
     envelope::{ContentHash, DeliveryId, EventId, Occurrence, Place},
+    error::Code,
 };
 
 use crate::{
@@ -286,18 +287,24 @@ async fn an_occurrence_without_a_delivery_is_found_by_its_day(db: Db) {
     assert!(trace::trace(&store, &ids(7).1.as_str()[..12]).await.unwrap().is_empty(), "the beginning of an id is none");
 }
 
+/// What an export says of the router's first part.
+async fn named(store: &Store) -> Vec<Code> {
+    let mut faults = Vec::new();
+    whole::behind(store, "router.0", i64::MIN, &mut faults).await.unwrap();
+    faults.iter().map(|fault| fault.code).collect()
+}
+
 async fn an_export_goes_on_behind_a_changed_part(db: Db) {
     let (store, folder) = with_a_past(&db).await;
     keep_400_days(&store).await.unwrap();
     let part = archive::parts(&store).await.unwrap().into_iter().find(|part| part.chain == "router.0").unwrap();
     change(&folder.path().join("archive").join(&part.file), "\"seq\":2500,", "\"seq\":7,");
     assert!(exported(&store, i64::MIN).await.into_iter().eq((1..2_500).chain([7]).chain(2_501..=2_505)));
+    assert_eq!(named(&store).await, [archive::AWAY]);
     // And behind a lost one: no later day could be exported any more.
     std::fs::write(folder.path().join("archive").join(&part.file), "").unwrap();
     assert!(exported(&store, i64::MIN).await.into_iter().eq(2_501..=2_505));
-    let mut unread = Vec::new();
-    whole::behind(&store, "router.0", i64::MIN, &mut unread).await.unwrap();
-    assert_eq!(unread.iter().map(|fault| fault.code).collect::<Vec<_>>(), [archive::AWAY]);
+    assert_eq!(named(&store).await, [archive::AWAY]);
 }
 
 /// No receipt was forgotten any more, for good.

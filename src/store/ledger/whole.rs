@@ -35,19 +35,20 @@ pub async fn chains(store: &Store) -> Result<BTreeSet<String>, Error> {
 }
 
 /// Some lines behind one, in their order, and behind which to go on; nothing at the end. Where a part ends the store says, not its
-/// file, which may have been changed. A part that cannot be read has no lines, and is added to `unread`.
+/// file, which may have been changed. That, or that it cannot be read and so gives no lines, is added to `faults`.
 ///
 /// # Errors
 /// The store failed.
-pub async fn behind(store: &Store, chain: &str, seq: i64, unread: &mut Vec<Fault>) -> Result<Option<(Vec<Line>, i64)>, Error> {
+pub async fn behind(store: &Store, chain: &str, seq: i64, faults: &mut Vec<Fault>) -> Result<Option<(Vec<Line>, i64)>, Error> {
     match piece(store, chain, seq).await? {
-        Piece::Archived(part) => match part.lines_behind(store, seq).await {
-            Ok((lines, _)) => Ok(Some((lines, part.last))),
-            Err(error) => {
-                unread.push(error.fault());
-                Ok(Some((Vec::new(), part.last)))
-            }
-        },
+        Piece::Archived(part) => {
+            let (lines, error) = match part.lines_behind(store, seq).await {
+                Ok((lines, is_changed)) => (lines, is_changed.then(|| part.changed())),
+                Err(error) => (Vec::new(), Some(error)),
+            };
+            faults.extend(error.map(|error| error.fault()));
+            Ok(Some((lines, part.last)))
+        }
         Piece::Stored(rows) => {
             let lines: Vec<Line> = rows.into_iter().flat_map(unpacked).filter(|line| line.seq > seq).collect();
             Ok(lines.last().map(|line| line.seq).map(|last| (lines, last)))
