@@ -37,6 +37,9 @@ pub(super) fn checks(config: &Config, pre: bool) -> Vec<Check> {
     if let Some(file) = base::config::sqlite::file(&config.store_url()) {
         folders.push(("folder of the store", file.parent().map(Path::to_owned).unwrap_or_default()));
     }
+    if config.retention.ledger.is_some() && !config.archive_url().contains("://") {
+        folders.push(("archive", PathBuf::from(config.archive_url())));
+    }
     // It may be a link or a mount, with a disk of its own.
     if config.bus.kind == BusKind::Embedded && config.bus_dir().symlink_metadata().is_ok() {
         folders.push(("folder of the bus", config.bus_dir()));
@@ -108,7 +111,7 @@ fn writable(name: &str, folder: &Path, there: &Path) -> Option<Finding> {
             Disk,
             NOT_WRITABLE,
             message,
-            "give the user of the hub the right to write there, or choose another folder (`hub.data`, `paths.inbox`, `lake.url`)",
+            "give the user of the hub the right to write there, or choose another folder (`hub.data`, `paths.inbox`, `lake.url`, `retention.archive`)",
         ))
     };
     let Ok(meta) = there.metadata() else { return fail("it is a link to nowhere".to_owned()) };
@@ -204,5 +207,20 @@ mod tests {
         let config = Config::load(None, Some(data.path())).unwrap();
         let findings = checks(&config, true).remove(0).run().await.findings;
         assert!(findings.iter().any(|finding| finding.code == NOT_WRITABLE && finding.message.contains("of the bus")));
+    }
+
+    /// Only a line of the log told, once an hour, that nothing left the store.
+    #[tokio::test]
+    async fn an_archive_that_takes_no_files_is_told_where_some_are_to_go() {
+        let data = tempfile::tempdir().unwrap();
+        fs::create_dir(data.path().join("archive")).unwrap();
+        fs::set_permissions(data.path().join("archive"), fs::Permissions::from_mode(0o555)).unwrap();
+        let mut config = Config::load(None, Some(data.path())).unwrap();
+        for age in [None, Some(std::time::Duration::from_secs(90))] {
+            config.retention.ledger = age;
+            let findings = checks(&config, true).remove(0).run().await.findings;
+            let is_told = findings.iter().any(|finding| finding.code == NOT_WRITABLE && finding.message.contains("the archive"));
+            assert_eq!(is_told, age.is_some(), "{findings:?}");
+        }
     }
 }
