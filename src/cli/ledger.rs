@@ -97,7 +97,9 @@ async fn export(store: &store::Store, date: Option<&str>) -> anyhow::Result<Exit
     let (mut faults, mut is_faulty) = (Vec::new(), false);
     for chain in whole::chains(store).await.map_err(|error| error.fault())? {
         let mut after = i64::MIN;
-        while let Some((lines, last)) = whole::behind(store, &chain, after, &mut faults).await.map_err(|error| error.fault())? {
+        while let Some((lines, last)) =
+            whole::behind(store, &chain, after, date, &mut faults).await.map_err(|error| error.fault())?
+        {
             is_faulty |= !faults.is_empty();
             output::report(&faults);
             faults.clear();

@@ -44,6 +44,7 @@ on_both! {
     an_event_opens_its_own_parts_only
     an_occurrence_without_a_delivery_is_found_by_its_day
     an_export_goes_on_behind_a_changed_part
+    an_export_of_a_day_opens_its_own_parts_only
     a_lost_part_holds_back_only_its_own_records
     a_store_that_no_newer_program_has_opened_is_read
     nothing_goes_to_a_folder_that_is_not_the_archive
@@ -103,7 +104,7 @@ async fn keep_400_days(store: &Store) -> Result<i64, Error> {
 /// The numbers of the router's lines behind one, as `ledger export` reads them.
 async fn exported(store: &Store, mut after: i64) -> Vec<i64> {
     let mut read = Vec::new();
-    while let Some((lines, last)) = whole::behind(store, "router.0", after, &mut Vec::new()).await.unwrap() {
+    while let Some((lines, last)) = whole::behind(store, "router.0", after, None, &mut Vec::new()).await.unwrap() {
         assert!(last > after, "it goes round");
         read.extend(lines.iter().map(|line| line.seq));
         after = last;
@@ -290,7 +291,7 @@ async fn an_occurrence_without_a_delivery_is_found_by_its_day(db: Db) {
 /// What an export says of the router's first part.
 async fn named(store: &Store) -> Vec<Code> {
     let mut faults = Vec::new();
-    whole::behind(store, "router.0", i64::MIN, &mut faults).await.unwrap();
+    whole::behind(store, "router.0", i64::MIN, None, &mut faults).await.unwrap();
     faults.iter().map(|fault| fault.code).collect()
 }
 
@@ -305,6 +306,29 @@ async fn an_export_goes_on_behind_a_changed_part(db: Db) {
     std::fs::write(folder.path().join("archive").join(&part.file), "").unwrap();
     assert!(exported(&store, i64::MIN).await.into_iter().eq(2_501..=2_505));
     assert_eq!(named(&store).await, [archive::AWAY]);
+}
+
+/// For one day all years were read.
+async fn an_export_of_a_day_opens_its_own_parts_only(db: Db) {
+    let folder = tempfile::tempdir().unwrap();
+    let store = db.open().await.with_archive(Arc::new(Folder(folder.path().into())));
+    // Of 2017-07-03, and written years later.
+    write(&store, "router.0", &key(), "true").await;
+    assert_eq!(keep_nothing(&store).await.unwrap(), 3);
+    let opened = async |day: &str| {
+        whole::behind(&store, "router.0", i64::MIN, Some(day), &mut Vec::new())
+            .await
+            .unwrap()
+            .map(|(lines, last)| (lines.len(), last))
+    };
+    for (day, lines) in [("2017-07-02", 0), ("2017-07-03", 3), ("2017-07-04", 0)] {
+        assert_eq!(opened(day).await, Some((lines, 3)), "{day}");
+    }
+    store.write("DELETE FROM ledger_shelf WHERE shelf = 'day 2017-07-03'", &[]).await.unwrap();
+    assert!(faults(&store).await.contains("CH-8101"), "that would hide rows from an export");
+    store.write("DELETE FROM ledger_shelf WHERE shelf = 'days'", &[]).await.unwrap();
+    assert_eq!(opened("2017-07-03").await, Some((3, 3)), "a part whose days were not noted is read");
+    assert_eq!(faults(&store).await, "");
 }
 
 /// No receipt was forgotten any more, for good.

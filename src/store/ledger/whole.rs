@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    archive::{self, Part},
+    archive::{self, Part, index},
     line::Line,
     packed::unpacked,
     page,
@@ -36,12 +36,24 @@ pub async fn chains(store: &Store) -> Result<BTreeSet<String>, Error> {
 
 /// Some lines behind one, in their order, and behind which to go on; nothing at the end. Where a part ends the store says, not its
 /// file, which may have been changed. That, or that it cannot be read and so gives no lines, is added to `faults`.
+/// Where only one day of the books is wanted, a part without it is not opened; lines of other days may still come.
 ///
 /// # Errors
 /// The store failed.
-pub async fn behind(store: &Store, chain: &str, seq: i64, faults: &mut Vec<Fault>) -> Result<Option<(Vec<Line>, i64)>, Error> {
+pub async fn behind(
+    store: &Store,
+    chain: &str,
+    seq: i64,
+    day: Option<&str>,
+    faults: &mut Vec<Fault>,
+) -> Result<Option<(Vec<Line>, i64)>, Error> {
     match piece(store, chain, seq).await? {
         Piece::Archived(part) => {
+            if let Some(day) = day
+                && index::lacks(store, &part, day).await?
+            {
+                return Ok(Some((Vec::new(), part.last)));
+            }
             let (lines, error) = match part.lines_behind(store, seq).await {
                 Ok((lines, is_changed)) => (lines, is_changed.then(|| part.changed())),
                 Err(error) => (Vec::new(), Some(error)),

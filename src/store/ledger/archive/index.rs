@@ -2,6 +2,8 @@
 //!
 //! Ids of neighbours begin alike, and that beginning is a *shelf*. But the changes of a day are scattered over all objects, so that nearly
 //! every part has nearly every shelf of events: a *mark* of each event tells which parts do have it.
+//!
+//! Each day of the books is a shelf too. The times of a part do not tell its days: a record may be delivered years after it came.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,11 +17,14 @@ const SHELF: usize = 8;
 const LINES: i64 = 128;
 /// Rows that are noted in one go: others write meanwhile.
 const PAGE: usize = 2_000;
+/// The shelf of all parts whose days were noted. Another part may have any day.
+const DATED: &str = "days";
 
 /// The shelves and marks of one part.
 #[derive(Default)]
 pub(in crate::ledger) struct Index {
     shelves: BTreeSet<String>,
+    days: BTreeSet<String>,
     marks: BTreeSet<(i64, String)>,
 }
 
@@ -27,6 +32,10 @@ pub(in crate::ledger) struct Index {
 fn mark(event: &str) -> (i64, String) {
     let hash = sha256(event.as_bytes());
     (i64::from(u32::from_be_bytes([0, hash[0], hash[1], hash[2]])), hex::encode(&hash[3..6]))
+}
+
+fn shelf_of(day: &str) -> String {
+    format!("day {day}")
 }
 
 /// How many rows of marks a part of so many lines gets.
@@ -39,6 +48,7 @@ impl Index {
         let said = line.said();
         let ids = ["occurrence", "delivery"].iter().filter_map(|name| said[*name].as_str()).chain([line.event_id.as_str()]);
         self.shelves.extend(ids.filter_map(|id| id.get(..SHELF)).map(str::to_owned));
+        self.days.extend([DATED.to_owned(), shelf_of(&line.bookdate)]);
         self.marks.insert(mark(&line.event_id));
     }
 
@@ -54,7 +64,8 @@ impl Index {
     pub(super) async fn write(&self, store: &Store, part: &Part) -> Result<(), Error> {
         let sql = "INSERT INTO ledger_shelf (shelf, chain, first) SELECT value ->> 0, $2, CAST($3 AS BIGINT) FROM {rows} \
                    WHERE true ON CONFLICT DO NOTHING";
-        for page in Vec::from_iter(&self.shelves).chunks(PAGE) {
+        let shelves: Vec<&String> = self.shelves.iter().chain(&self.days).collect();
+        for page in shelves.chunks(PAGE) {
             store.write(sql, &[Arg::rows(page), part.chain.as_str().into(), part.first.into()]).await?;
         }
         let sql = "INSERT INTO ledger_mark (chain, last, place, marks) SELECT $2, CAST($3 AS BIGINT), CAST(value ->> 0 AS BIGINT), \
@@ -64,14 +75,29 @@ impl Index {
 
     /// Whether the store has all of it.
     pub async fn is_kept(&self, store: &Store, part: &Part) -> Result<bool, Error> {
-        let sql = "SELECT 1 FROM {rows} WHERE NOT EXISTS (SELECT 1 FROM ledger_shelf s \
-                   WHERE s.shelf = value ->> 0 AND s.chain = $2 AND s.first = $3) LIMIT 1";
-        let shelves = store.read(sql, &[Arg::rows(&self.shelves), part.chain.as_str().into(), part.first.into()]).await?;
+        let has_shelves = is_on(store, part, Arg::rows(&self.shelves)).await?;
+        let lacks_days = is_dated(store, part).await? && !is_on(store, part, Arg::rows(&self.days)).await?;
         let sql = "SELECT place, marks FROM ledger_mark WHERE chain = $1 AND last = $2";
         let kept = store.read(sql, &[part.chain.as_str().into(), part.last.into()]).await?;
         let kept: BTreeSet<(i64, String)> = kept.iter().map(|row| (row.int(0), row.text(1))).collect();
-        Ok(shelves.is_empty() && self.rows(part).iter().all(|row| kept.contains(row)))
+        Ok(has_shelves && !lacks_days && self.rows(part).iter().all(|row| kept.contains(row)))
     }
+}
+
+/// Whether a part stands on all these shelves.
+async fn is_on(store: &Store, part: &Part, shelves: Arg) -> Result<bool, Error> {
+    let sql = "SELECT 1 FROM {rows} WHERE NOT EXISTS (SELECT 1 FROM ledger_shelf s \
+               WHERE s.shelf = value ->> 0 AND s.chain = $2 AND s.first = $3) LIMIT 1";
+    Ok(store.read(sql, &[shelves, part.chain.as_str().into(), part.first.into()]).await?.is_empty())
+}
+
+async fn is_dated(store: &Store, part: &Part) -> Result<bool, Error> {
+    is_on(store, part, Arg::rows([DATED.to_owned()])).await
+}
+
+/// Whether a part is known to have no row of a day of the books.
+pub(in crate::ledger) async fn lacks(store: &Store, part: &Part, day: &str) -> Result<bool, Error> {
+    Ok(is_dated(store, part).await? && !is_on(store, part, Arg::rows([shelf_of(day)])).await?)
 }
 
 /// Parts that may speak of an id of any kind, the oldest first.
