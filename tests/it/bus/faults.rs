@@ -154,6 +154,8 @@ async fn a_memory_alarm_stops_publishers_and_no_one_else(broker: &Broker) {
         list.sort();
         list
     };
+    // A broker takes connections before it takes commands.
+    broker.ctl(&["await_startup"]).await;
     let before = connections().await;
     assert!(before.len() >= 2, "{before:?}");
 
