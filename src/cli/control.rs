@@ -56,6 +56,9 @@ pub(super) async fn decide(global: &Global, subject: Subject, decision: &Decisio
         false => control::resume(&store, &key, subject, name, by).await,
     };
     let text = match (done.map_err(|error| error.fault())?, pause) {
+        (true, true) if subject == Subject::Partner => {
+            "is paused: running processes stop within seconds; deliveries wait, and queries of a verification until their time runs out"
+        }
         (true, true) => "is paused: running processes stop within seconds, and nothing is lost",
         (true, false) => "goes on",
         (false, true) => "was paused already",

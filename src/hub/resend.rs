@@ -17,6 +17,7 @@ use base::{
 use pipeline::deliver::{lane::Lane, webhook::KEY_HELD};
 use store::{
     Arg, Error,
+    control::{self, Subject},
     copies::Kept,
     ledger::{Entry, Kind, chain::Chain},
     process::{self, Process},
@@ -81,8 +82,7 @@ async fn step(hub: &Hub, lane: &Lane, boxed: bool, line: &mut Line) -> Result<Du
 
 /// The partner is paused, or another process sends.
 async fn must_wait(hub: &Hub, partner: &str) -> Result<bool, Error> {
-    let paused = "SELECT name FROM control WHERE kind = 'partner' AND name = $1 AND paused = 1";
-    if !hub.store.read(paused, &[partner.into()]).await?.is_empty() {
+    if control::is_paused(&hub.store, Subject::Partner, partner).await? {
         return Ok(true);
     }
     // An embedded bus has one process at a time.

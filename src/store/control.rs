@@ -145,6 +145,15 @@ pub async fn look(store: &Store) -> Result<Asked, Error> {
     Ok(asked)
 }
 
+/// Whether something is paused at this moment, for who has no [`Orders`].
+///
+/// # Errors
+/// The store failed.
+pub async fn is_paused(store: &Store, subject: Subject, name: &str) -> Result<bool, Error> {
+    let sql = "SELECT name FROM control WHERE kind = $1 AND name = $2 AND paused = 1";
+    Ok(!store.read(sql, &[subject.as_str().into(), name.into()]).await?.is_empty())
+}
+
 fn pause_of(row: &Row) -> Pause {
     Pause { who: row.text(3), why: row.text(4), at: row.int(5) }
 }

@@ -20,7 +20,7 @@ use base::{
     error::{Code, Fault},
     govern::Agreements,
 };
-use store::{Error, Store};
+use store::{Error, Store, control};
 
 /// Providers by their codes.
 pub type Providers = BTreeMap<String, Arc<dyn Provider>>;
@@ -81,7 +81,7 @@ pub async fn house(books: &Books, now: i64) -> Result<Done, Error> {
     })
 }
 
-/// The queries of one provider that are due.
+/// The queries of one provider that are due. None leaves for a partner that is paused; what it has answered is taken all the same.
 pub async fn lane(
     books: &Books,
     agreements: &Agreements,
@@ -89,10 +89,15 @@ pub async fn lane(
     provider: Option<Arc<dyn Provider>>,
     now: i64,
 ) -> Result<Counts, Error> {
+    let partner = books.roll.find(code).map_or(code, |source| source.partner.as_str());
+    let is_paused = control::is_paused(&books.store, control::Subject::Partner, partner).await?;
     if let Some(folder) = provider.as_ref().and_then(|provider| provider.folder()) {
         let taken = files::take::take(books, code, folder, now).await?;
-        let sent = files::send::send(books, agreements, code, folder, now).await?;
+        let sent = if is_paused { 0 } else { files::send::send(books, agreements, code, folder, now).await? };
         return Ok(Counts { sent, ..taken });
+    }
+    if is_paused {
+        return Ok(Counts::default());
     }
     // New ones first, and in the order of the index: however many wait, only these are read.
     let condition = "q.state IN ('CREATED', 'SENT') AND q.next_at <= $2 AND q.due_at > $2 ORDER BY q.state, q.next_at LIMIT $3";

@@ -1,15 +1,16 @@
 //! Answers that lie in the folder of a bank.
 
-use std::cell::Cell;
+use std::{cell::Cell, sync::Arc};
 
 use async_trait::async_trait;
-use base::{clock, error::Fault};
+use base::{clock, envelope::Event, error::Fault};
 use serde_json::json;
+use store::control::{self, Subject};
 
 use super::{
     super::{
-        authorisation,
-        drive::{house, pass},
+        Provider, Reply, authorisation,
+        drive::{house, lane, pass},
         files::{
             DropBox, FILE_DIGEST, Name, QUERIES,
             line::{self, Form},
@@ -274,4 +275,34 @@ async fn a_query_that_never_left_is_not_the_silence_of_its_bank() {
         assert_eq!(why, &json!({ "member": 0, "state": "EXPIRED", "code": code }), "{file}");
         assert_eq!((told["result"].as_str(), told["result_of_answers"].as_str()), (Some("PARTIAL"), None), "{file}");
     }
+}
+
+#[async_trait]
+impl Provider for Lone {
+    async fn ask(&self, _: &Event) -> Reply {
+        Reply::Acknowledged
+    }
+
+    fn folder(&self) -> Option<&dyn DropBox> {
+        Some(self)
+    }
+}
+
+/// Names and numbers went on leaving for a bank that an operator had paused.
+#[tokio::test]
+async fn queries_wait_while_their_partner_is_paused() {
+    let (desk, street) = (desk().await, Street::new(&[]));
+    let (store, key) = (&desk.books.store, &desk.books.keys.ledger);
+    authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
+    begin(&desk.books, &ask(json!({})), "operator").await.unwrap();
+    let folder: Arc<dyn Provider> = Arc::new(Lone("other.txt".to_owned(), Vec::new()));
+    let called = street.providers().remove("ICBC").unwrap();
+    for (code, partner, provider) in [("ICBC", "bank-icbc", called), ("CITIC", "bank-citic", folder)] {
+        let once = || lane(&desk.books, &desk.agreements, code, Some(Arc::clone(&provider)), clock::millis());
+        control::pause(store, key, Subject::Partner, partner, ("li", "")).await.unwrap();
+        assert_eq!(once().await.unwrap().sent, 0, "{code}");
+        control::resume(store, key, Subject::Partner, partner, ("li", "")).await.unwrap();
+        assert_eq!(once().await.unwrap().sent, 1, "{code}");
+    }
+    assert_eq!(street.packets(), 1);
 }
