@@ -72,11 +72,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             there(&dir, &system)?;
             control::read_now(global, &system).await
         }
-        Command::Pause(decision) => {
-            there(&dir, &decision.name)?;
-            control::decide(global, Subject::Adapter, &decision, true).await
-        }
-        Command::Resume(decision) => control::decide(global, Subject::Adapter, &decision, false).await,
+        Command::Pause(decision) => control::decide(global, Subject::Adapter, &decision, true, |name| there(&dir, name)).await,
+        Command::Resume(decision) => control::decide(global, Subject::Adapter, &decision, false, |name| there(&dir, name)).await,
         Command::List(format) => list(&dir, format),
         Command::Run(args) => run::run(global, &dir, args).await,
         Command::New(args) => new::new(global, &shipped::adapters_to_change(dir)?, &args).await,
@@ -89,9 +86,9 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
 }
 
-/// Whether there is an adapter of this name; it may have faults.
+/// Whether there is an adapter of this name; it may have faults. A path to it is not its name: no process would hear the order.
 fn there(dir: &Path, system: &str) -> anyhow::Result<()> {
-    if spec::is_adapter(&dir.join(system)) { Ok(()) } else { find(dir, system).map(drop) }
+    if !system.contains('/') && spec::is_adapter(&dir.join(system)) { Ok(()) } else { Err(unknown(dir, system).into()) }
 }
 
 /// The adapter with this name, or the fault with the nearest name.
@@ -100,10 +97,14 @@ pub(super) fn find(dir: &Path, system: &str) -> anyhow::Result<AdapterSpec> {
     if spec::is_adapter(&folder) {
         return Ok(AdapterSpec::load(&folder).map_err(Faults)?);
     }
+    Err(unknown(dir, system).into())
+}
+
+fn unknown(dir: &Path, system: &str) -> Fault {
     let known: Vec<String> = spec::list_all(dir).0.iter().map(|spec| spec.slug.to_string()).collect();
     let fault =
         Fault::new(NO_SUCH_ADAPTER, format!("there is no adapter `{system}`")).expected(format!("one of {}", known.join(", ")));
-    Err(fault.meant(system, &known, "give the folder with paths.adapters").into())
+    fault.meant(system, &known, "give the folder with paths.adapters")
 }
 
 fn list(dir: &Path, format: output::Format) -> anyhow::Result<ExitCode> {

@@ -44,8 +44,18 @@ pub(super) struct Decision {
     by: By,
 }
 
-/// Pauses something, or lets it go on.
-pub(super) async fn decide(global: &Global, subject: Subject, decision: &Decision, pause: bool) -> anyhow::Result<ExitCode> {
+/// Pauses something, or lets it go on. `there` fails for a name that the hub does not have; a pause that has outlived its file can
+/// be ended all the same.
+pub(super) async fn decide(
+    global: &Global,
+    subject: Subject,
+    decision: &Decision,
+    pause: bool,
+    there: impl Fn(&str) -> anyhow::Result<()>,
+) -> anyhow::Result<ExitCode> {
+    if pause {
+        there(&decision.name)?;
+    }
     let (config, store) = global.store().await?;
     store.migrate().await.map_err(|error| error.fault())?;
     let (key, name) = (crate::cli::keys_of(&config, &store).await?.ledger, decision.name.as_str());
@@ -62,7 +72,7 @@ pub(super) async fn decide(global: &Global, subject: Subject, decision: &Decisio
         (true, true) => "is paused: running processes stop within seconds, and nothing is lost",
         (true, false) => "goes on",
         (false, true) => "was paused already",
-        (false, false) => "was not paused",
+        (false, false) => there(name).map(|()| "was not paused")?,
     };
     output::say!("`{name}` {text}");
     Ok(ExitCode::SUCCESS)
@@ -105,19 +115,24 @@ pub(super) async fn taken_up(config: &Config, store: &Store, keys: &Keys) -> any
     }
 }
 
-/// No process takes an order for a system that it does not connect. A warning only: the one that reads may have other settings.
-pub(super) fn warn_unless_connected(config: &Config, system: &str) {
+/// No process takes an order for a system that is paused, or that it does not connect. A warning only: the order stands, and the
+/// one that reads may have other settings.
+pub(super) async fn warn_unless_read(config: &Config, store: &Store, system: &str) -> anyhow::Result<()> {
     let systems = &config.hub.systems;
     if !systems.is_empty() && !systems.iter().any(|name| name == system) {
         eprintln!("warning: `hub.systems` does not name `{system}`; a hub with these settings does not read it");
     }
+    if control::is_paused(store, Subject::Adapter, system).await.map_err(|error| error.fault())? {
+        eprintln!("warning: `{system}` is paused; nothing is read before `civilhub adapter resume {system}`");
+    }
+    Ok(())
 }
 
 /// Has a system read at once.
 pub(super) async fn read_now(global: &Global, system: &str) -> anyhow::Result<ExitCode> {
     let (config, store) = global.store().await?;
-    warn_unless_connected(&config, system);
     store.migrate().await.map_err(|error| error.fault())?;
+    warn_unless_read(&config, &store, system).await?;
     control::read_now(&store, system).await.map_err(|error| error.fault())?;
     output::say!("a running hub reads `{system}` now");
     Ok(ExitCode::SUCCESS)

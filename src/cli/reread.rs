@@ -7,7 +7,7 @@ use serde_json::json;
 use super::{
     Global,
     adapter::find,
-    control::{By, warn_unless_connected},
+    control::{By, warn_unless_read},
     output,
     trace::moment,
 };
@@ -99,6 +99,8 @@ pub(super) async fn run(global: &Global, dir: &Path, args: Args) -> anyhow::Resu
     let spec = Arc::new(find(dir, &args.system)?);
     store.migrate().await.map_err(|error| error.fault())?;
     let keys = crate::cli::keys_of(&config, &store).await?;
+    // As orders name it, also where the shell has completed it to `funeral/`.
+    let system = spec.slug.as_str();
     let Which { object, since, file, deliver, deletions } = args.which;
     let asked = Asked { object, since, file, deliver, deletions };
     if args.dry_run {
@@ -107,20 +109,20 @@ pub(super) async fn run(global: &Global, dir: &Path, args: Args) -> anyhow::Resu
         return show(&sights, args.format);
     }
     if args.stop {
-        let stopped = order::stop(&store, &args.system).await.map_err(|error| error.fault())?;
+        let stopped = order::stop(&store, system).await.map_err(|error| error.fault())?;
         if args.format.is_json() {
-            output::json(&json!({ "system": args.system, "stopped": stopped }))?;
+            output::json(&json!({ "system": system, "stopped": stopped }))?;
         } else {
             output::say!("{stopped} objects are not read any further");
         }
         return Ok(ExitCode::SUCCESS);
     }
     if args.status {
-        let orders = order::list(&store, Some(&args.system), SHOWN).await.map_err(|error| error.fault())?;
+        let orders = order::list(&store, Some(system), SHOWN).await.map_err(|error| error.fault())?;
         output::if_cut(orders.len(), SHOWN, "`civilhub ledger export` has every order");
         return status(&orders, args.format);
     }
-    warn_unless_connected(&config, &args.system);
+    warn_unless_read(&config, &store, system).await?;
     ask(&store, &keys, &spec, &asked, &args.by, args.format).await
 }
 

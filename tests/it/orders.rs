@@ -42,6 +42,7 @@ async fn a_running_hub_hears_orders_and_takes_up_what_changes() {
     let top = hub.json(&["top", "--once", "-o", "json"]).await;
     let line = top["systems"].as_array().unwrap().iter().find(|line| line["system"] == "funeral").unwrap().clone();
     assert_eq!((line["paused"]["who"].as_str(), line["paused"]["why"].as_str()), (Some("li"), Some("its server is moved")));
+    tells_orders_that_nobody_hears(&hub).await;
     run(&["adapter", "resume", "funeral"]).await;
     eventually(Duration::from_secs(15), "the system goes on", async || hub.has_put_away("funeral", "HH170703.DBF")).await;
     let waiting = async || {
@@ -66,6 +67,21 @@ async fn a_running_hub_hears_orders_and_takes_up_what_changes() {
     eventually(Duration::from_secs(15), "the change is taken up", async || hub.log_lines("partners are taken up") == 1).await;
     run(&["adapter", "read-now", "funeral"]).await;
     reads_again_at_sighup(&hub, running.id().unwrap()).await;
+}
+
+/// Each of them ended as if it had been heard. `funeral` is paused.
+async fn tells_orders_that_nobody_hears(hub: &HubFolder) {
+    for (arguments, code, told) in [
+        (["adapter", "pause", "funeral/"], 1, "CH-1011"),
+        (["adapter", "resume", "funerl"], 1, "CH-1011"),
+        (["partner", "pause", "./bigdata-platform"], 1, "CH-6601"),
+        (["partner", "resume", "bigdata"], 1, "CH-6601"),
+        (["adapter", "read-now", "funeral"], 0, "is paused"),
+    ] {
+        let output = hub.run(&arguments).await;
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(code) && said.contains(told), "{arguments:?}: {said}");
+    }
 }
 
 /// It killed the hub. Under `nohup` the hub ignores it, as this process does.

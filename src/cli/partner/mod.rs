@@ -95,15 +95,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     match args.command {
         Command::Keygen { out, algorithm } => keys::generate(&out, &algorithm),
         Command::Key(args) => keys::run(global, args).await,
-        Command::Pause(decision) => {
-            let config = global.config()?;
-            if !config.paths.partners.join(format!("{}.toml", decision.name)).is_file() {
-                let plans = plans(&config)?;
-                plans.agreements.partner(&decision.name).ok_or_else(|| no_such_partner(&decision.name, &plans.agreements))?;
-            }
-            control::decide(global, Subject::Partner, &decision, true).await
+        Command::Pause(decision) => control::decide(global, Subject::Partner, &decision, true, |name| there(global, name)).await,
+        Command::Resume(decision) => {
+            control::decide(global, Subject::Partner, &decision, false, |name| there(global, name)).await
         }
-        Command::Resume(decision) => control::decide(global, Subject::Partner, &decision, false).await,
         Command::Backfill(args) => backfill::run(global, args).await,
         Command::Sandbox(args) => sandbox::run(global, args).await,
         Command::Conformance(args) => conformance::run(global, args).await,
@@ -126,6 +121,16 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             explain::run(&plans, &explain::Question { partner, record, dataset, on }, format)
         }
     }
+}
+
+/// Whether there is a partner of this name; its file may have faults. A path to it is not its name: no process would hear the order.
+fn there(global: &Global, name: &str) -> anyhow::Result<()> {
+    let config = global.config()?;
+    if name.contains('/') || !config.paths.partners.join(format!("{name}.toml")).is_file() {
+        let plans = plans(&config)?;
+        plans.agreements.partner(name).ok_or_else(|| no_such_partner(name, &plans.agreements))?;
+    }
+    Ok(())
 }
 
 /// Schemas, adapters and partners, with the keys of the hub if it has some already.
