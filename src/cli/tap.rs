@@ -38,9 +38,7 @@ fn time(text: &str) -> Result<Duration, String> {
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     let config = global.config()?;
-    let queue = Queue::parse(&args.queue).ok_or_else(|| {
-        Fault::new(output::NOT_FOUND, "no queue has such a name").expected("records.<n>, deliver.<partner> or dead")
-    })?;
+    let queue = Queue::parse(&args.queue).ok_or_else(no_such_queue)?;
     if !args.masked
         && let Err(error) = Box::pin(note(global, &args.queue)).await
     {
@@ -50,7 +48,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let mut shown = 0;
     match config.bus.kind {
         BusKind::Embedded => {
-            for message in waiting(&config, &queue, args.count).await? {
+            for message in waiting(&config, &queue, args.count).await?.ok_or_else(no_such_queue)? {
                 show(&message.0, &message.1, args.masked);
                 shown += 1;
             }
@@ -64,6 +62,12 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
     eprintln!("{shown} messages");
     Ok(ExitCode::SUCCESS)
+}
+
+fn no_such_queue() -> Fault {
+    Fault::new(output::NOT_FOUND, "no queue has such a name")
+        .expected("records.<n>, deliver.<partner> or dead")
+        .hint("`civilhub top` lists the queues")
 }
 
 /// Tells the audit log who is about to see the records of a queue in plain.
@@ -86,9 +90,12 @@ fn show(id: &str, body: &[u8], masked: bool) {
     output::end_if_unread(false);
 }
 
+/// Ids and bodies; none if the bus has no such queue.
+type Waiting = Option<Vec<(String, bytes::Bytes)>>;
+
 /// What waits in the embedded bus. A running hub holds its folder: then a copy is looked at. So it is for another user, such as root:
 /// opening a bus writes files, and the hub could not write those again.
-async fn waiting(config: &Config, queue: &Queue, count: usize) -> anyhow::Result<Vec<(String, bytes::Bytes)>> {
+async fn waiting(config: &Config, queue: &Queue, count: usize) -> anyhow::Result<Waiting> {
     copy::sweep(&config.hub.data);
     let folder = config.bus_dir();
     if !folder.is_dir() {
@@ -116,10 +123,12 @@ async fn waiting(config: &Config, queue: &Queue, count: usize) -> anyhow::Result
     Ok(looked?)
 }
 
-async fn peek(folder: &Path, queue: &Queue, count: usize) -> Result<Vec<(String, bytes::Bytes)>, Fault> {
+async fn peek(folder: &Path, queue: &Queue, count: usize) -> Result<Waiting, Fault> {
     use bus::Bus;
     let bus = EmbeddedBus::open(folder).map_err(|error| error.fault())?;
     let messages = bus.peek(queue, count).await.map_err(|error| error.fault());
+    let is_there = bus.has(queue);
     bus.close().await;
-    Ok(messages?.into_iter().map(|message| (message.id, message.body)).collect())
+    let messages = messages?.into_iter().map(|message| (message.id, message.body));
+    Ok(is_there.then(|| messages.collect()))
 }

@@ -116,7 +116,10 @@ async fn a_tap_on_the_embedded_bus_takes_nothing() {
     let masked = tap(&["--masked", "--count", "1"]);
     assert_eq!((masked.len(), masked[0]["message"]["data"]["record"]["id_no"].as_str()), (1, Some("*** (18 characters)")));
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "no copy is left");
-    expect(1, &["tap", "nowhere", "--data", dir.path().to_str().unwrap()]);
+    // A mistyped partner looked like one for which nothing waits.
+    for (queue, code) in [("nowhere", 1), ("deliver.bnak", 1), ("records.0", 0)] {
+        expect(code, &["tap", queue, "--data", dir.path().to_str().unwrap()]);
+    }
     // So far there was no store to tell.
     base::config::keys::Keys::load_or_create(&dir.path().join("keys.toml")).unwrap();
     let store = store::Store::open(&base::config::sqlite::url(&dir.path().join("hub.db"))).await.unwrap();

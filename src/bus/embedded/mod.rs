@@ -92,6 +92,11 @@ impl EmbeddedBus {
         Ok(Arc::new(Self { core: Arc::new(Core::new(registry, requests, storage)) }))
     }
 
+    /// Whether the queue was ever declared.
+    pub fn has(&self, queue: &Queue) -> bool {
+        self.core.registry.queue(&queue.name()).is_some()
+    }
+
     /// The oldest messages of a queue, handed out or not; nothing changes. For tools that look.
     pub async fn peek(&self, queue: &Queue, limit: usize) -> Result<Vec<Peeked>, Error> {
         let Some(queue) = self.core.registry.queue(&queue.name()) else { return Ok(Vec::new()) };
