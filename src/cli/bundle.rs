@@ -3,7 +3,14 @@
 //! Only counts, codes and names of the configuration go in; of a dead letter not even its faults, whose places may hold the name
 //! of a file. Every text but the metrics passes the rule that blanks numbers of persons.
 
-use std::{fs::File, io::Write, os::unix::fs::OpenOptionsExt, path::PathBuf, process::ExitCode, time::Duration};
+use std::{
+    fs::File,
+    io::{Read, Seek, SeekFrom, Write},
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
+    process::ExitCode,
+    time::Duration,
+};
 
 use anyhow::Context;
 use serde_json::{Value, json};
@@ -55,7 +62,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         entries.extend(counts(&store).await);
     }
     if let Some(path) = &args.log {
-        entries.push(("hub.log", log(&std::fs::read(path).with_context(|| path.display().to_string())?)));
+        entries.push(("hub.log", log(&end_of(path).with_context(|| path.display().to_string())?)));
     }
     let now = clock::rfc3339(clock::now()).replace([':', '+'], "-");
     let out = args.out.unwrap_or_else(|| PathBuf::from(format!("civilhub-bundle-{now}.zip")));
@@ -155,10 +162,36 @@ async fn metrics(config: &Config) -> String {
         .unwrap_or_else(|| "no process answers on `http.listen`\n".to_owned())
 }
 
+/// A log may be larger than the memory that the hub has left.
+fn end_of(path: &Path) -> std::io::Result<Vec<u8>> {
+    let (mut file, mut bytes) = (File::open(path)?, Vec::new());
+    // A pipe has no length, and is read whole.
+    let before = file.metadata()?.len().saturating_sub(LOG_BYTES as u64);
+    if before > 0 {
+        file.seek(SeekFrom::Start(before))?;
+    }
+    file.read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
 /// Lines that the hub writes, without those whose texts are somebody else's.
 fn log(bytes: &[u8]) -> String {
     let tail = &bytes[bytes.len().saturating_sub(LOG_BYTES)..];
     let text = String::from_utf8_lossy(tail).into_owned();
     let ours = |line: &&str| line.contains("civilhub") && line.is_ascii();
     text.lines().filter(ours).map(|line| format!("{line}\n")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_a_long_log_only_the_end_is_read() {
+        let mut file = tempfile::NamedTempFile::new().unwrap();
+        file.write_all(b"first\n").unwrap();
+        assert_eq!(end_of(file.path()).unwrap(), b"first\n");
+        file.write_all(&vec![b'x'; LOG_BYTES]).unwrap();
+        assert!(end_of(file.path()).unwrap().iter().all(|byte| *byte == b'x'));
+    }
 }
