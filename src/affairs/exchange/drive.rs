@@ -20,7 +20,7 @@ use base::{
     error::{Code, Fault},
     govern::Agreements,
 };
-use store::{Error, Store, control};
+use store::{Error, Store};
 
 /// Providers by their codes.
 pub type Providers = BTreeMap<String, Arc<dyn Provider>>;
@@ -89,14 +89,13 @@ pub async fn lane(
     provider: Option<Arc<dyn Provider>>,
     now: i64,
 ) -> Result<Counts, Error> {
-    let partner = books.roll.find(code).map_or(code, |source| source.partner.as_str());
-    let is_paused = control::is_paused(&books.store, control::Subject::Partner, partner).await?;
     if let Some(folder) = provider.as_ref().and_then(|provider| provider.folder()) {
         let taken = files::take::take(books, code, folder, now).await?;
-        let sent = if is_paused { 0 } else { files::send::send(books, agreements, code, folder, now).await? };
+        let sent =
+            if due::is_paused(books, code).await? { 0 } else { files::send::send(books, agreements, code, folder, now).await? };
         return Ok(Counts { sent, ..taken });
     }
-    if is_paused {
+    if due::is_paused(books, code).await? {
         return Ok(Counts::default());
     }
     // New ones first, and in the order of the index: however many wait, only these are read.

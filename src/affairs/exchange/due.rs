@@ -15,7 +15,7 @@ use base::{
     error::Code,
     govern::Agreements,
 };
-use store::{Arg, Error, Row, ledger::Kind, sealed};
+use store::{Arg, Error, Row, control, ledger::Kind, sealed};
 
 /// A query that may leave now, cut by the agreement of its provider; without one there is none.
 pub struct Query {
@@ -50,6 +50,12 @@ impl Ready {
         }
         Ok(self.queries)
     }
+}
+
+/// Whether an operator has paused the partner that this provider is: then no query may leave for it.
+pub async fn is_paused(books: &Books, provider: &str) -> Result<bool, Error> {
+    let partner = books.roll.find(provider).map_or(provider, |source| source.partner.as_str());
+    control::is_paused(&books.store, control::Subject::Partner, partner).await
 }
 
 /// Reads queries of one provider whose authorisation holds at this moment. `condition` is the end of the statement, with `$1`

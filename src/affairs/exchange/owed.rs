@@ -68,6 +68,8 @@ pub enum Again {
     Event(Box<Event>),
     /// The next pass sends it.
     Sent,
+    /// Not now: its partner is paused, and no pass lays a query into a mailbox a second time.
+    Paused,
 }
 
 /// Asks again, by the number of the query or the delivery it came in. The authorisation is judged as before any query.
@@ -82,6 +84,7 @@ pub async fn again(books: &Books, agreements: &Agreements, provider: &str, id: &
     };
     let Some(event) = query.event else { return Ok(Again::None) };
     let moved = match way {
+        Way::Mailbox if due::is_paused(books, provider).await? => return Ok(Again::Paused),
         Way::Mailbox => "",
         Way::Called => {
             "UPDATE verification_query SET state = 'SENT', next_at = 0 WHERE query_no = $1 AND (state || '') IN ('SENT', 'ACKED')"

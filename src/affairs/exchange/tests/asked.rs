@@ -2,6 +2,7 @@
 
 use base::{clock, govern::partner::Within};
 use serde_json::{Value, json};
+use store::control::{self, Subject};
 
 use super::{
     super::{
@@ -83,6 +84,10 @@ async fn a_provider_sees_what_it_owes_and_may_have_it_again() {
         owed::again(&desk.books, &desk.agreements, "ICBC", delivery, owed::Way::Mailbox).await.unwrap(),
         owed::Again::None
     ));
+    // A partner that was paused could have every open query laid into its mailbox.
+    control::pause(&desk.books.store, &desk.books.keys.ledger, Subject::Partner, "bank-cmb", ("li", "")).await.unwrap();
+    let boxed = owed::again(&desk.books, &desk.agreements, "CMB", delivery, owed::Way::Mailbox).await.unwrap();
+    assert!(matches!(boxed, owed::Again::Paused));
 }
 
 #[tokio::test]

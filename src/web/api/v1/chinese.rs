@@ -26,6 +26,7 @@ const DETAILS: &[(&str, &str)] = &[
     ("a permanent residence card of a foreigner {}", "外国人永久居留身份证不能在窗口结算：请联系县级民政部门"),
     ("a time that has been, with its zone: 2017-07-03T09:00:00+08:00", "已发生的时间，带时区：2017-07-03T09:00:00+08:00"),
     ("either delivery_id or event", "delivery_id 与 event 二选一"),
+    ("queries to you are paused", "向贵方的查询已暂停"),
     (
         "give one of `event`, `outcome`, `forward`, or `bank` with `manner`",
         "给出 `event`、`outcome`、`forward` 之一，或 `bank` 与 `manner`",

@@ -49,6 +49,7 @@ pub(super) async fn again(api: &Api, caller: &Caller, id: &str, resend: &str) ->
     let event = match again {
         Again::None => return Ok(false),
         Again::Sent => return Ok(true),
+        Again::Paused => return Err(Problem::from(UNAVAILABLE).detail("queries to you are paused")),
         Again::Event(event) => *event,
     };
     // A mailbox gives a delivery one place only; the event inside is the same.
