@@ -154,6 +154,9 @@ async fn files(hub: &mut Hub) {
         hub.quarantines(SYSTEM, name).await;
         assert!(hub.inbox(SYSTEM).join(".quarantine").join(format!("{name}.fault.json")).is_file(), "{name}");
     }
+    // The log had no word of them.
+    let log = fs::read_to_string(hub.path("hub.log")).unwrap();
+    assert!(log.lines().any(|line| line.contains("refused whole") && line.contains(&decode::ENCODING.to_string())));
     // Moved back by hand, a refused file is refused again, and still counts once.
     let name = "GL_full_count.csv";
     fs::rename(hub.inbox(SYSTEM).join(".quarantine").join(name), hub.inbox(SYSTEM).join(name)).unwrap();

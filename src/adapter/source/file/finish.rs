@@ -40,7 +40,11 @@ impl FileSource {
         let (folder, note) = (self.folder.clone(), file.clone());
         let text = serde_json::to_string_pretty(&faults).unwrap_or_default();
         blocking(self.folder.path(), STEP_LIMIT, move || folder.note(QUARANTINE, &note, &text)).await?;
-        self.put_away(vec![Handled { name: file, digest, stamp, second }], QUARANTINE).await
+        self.put_away(vec![Handled { name: file, digest, stamp, second }], QUARANTINE).await?;
+        // Without its name, which may be that of a person.
+        let code = faults.first().map(|fault| fault.code.to_string()).unwrap_or_default();
+        tracing::warn!(system = %self.seen.system, object = %self.seen.object, %code, "a file is refused whole: see `.quarantine/`");
+        Ok(())
     }
 
     /// Those whose very file still lies in the folder, with its stamp.
