@@ -1,7 +1,6 @@
 //! Identity numbers as evidence: how much one proves.
 
-use super::link::value::{Day, Kind, Name, Number, Value, names_nobody};
-use base::domain::unnamed::Unnamed;
+use super::link::value::{Day, Kind, Name, Number, Value, lends_number};
 
 /// What a number proves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,8 +59,7 @@ pub fn is_anothers(text: &str, stated_birth: Option<&str>, name: &str) -> bool {
         return number.is_lent();
     }
     let born = number.birth.or_else(|| number.uncut()?.birth).map(Day::of);
-    let is_foundlings = born.is_some() && born == stated_birth.and_then(Day::read);
-    names_nobody(name) == Some(Unnamed::Somebody) && !is_foundlings
+    lends_number(name, born.is_some() && born == stated_birth.and_then(Day::read))
 }
 
 /// Whether it is made of 1900-01-01, or of ones. Earlier versions took such a number for somebody's, and their stores still say so.

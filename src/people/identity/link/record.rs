@@ -4,10 +4,9 @@ use super::{
     profile::Profile,
     rules::Rules,
     score,
-    value::{Day, Kind, Value, names_nobody},
+    value::{Day, Kind, Value, lends_number},
 };
 use crate::identity::number::Class;
-use base::domain::unnamed::Unnamed;
 
 /// What a source says of one person: texts in the order of the rules' fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -74,10 +73,9 @@ impl Record {
             (Some(Value::Name(called)), Some(Value::Number(given))) => called.settle(given),
             (Some(Value::Name(called)), _) => called.settle_alone(),
             (_, Some(Value::Number(number))) => {
-                let is_described = texts.get(name).and_then(Option::as_deref).and_then(names_nobody) == Some(Unnamed::Somebody);
-                // A foundling's own number has the day that the institution gives; any other is that of who found it.
                 let born = number.birth.or_else(|| number.uncut()?.birth).map(|born| Value::Date(Day::of(born)));
-                if is_described && !(born.is_some() && self.values.contains(&born)) {
+                let is_born_so = born.is_some() && self.values.contains(&born);
+                if texts.get(name).and_then(Option::as_deref).is_some_and(|text| lends_number(text, is_born_so)) {
                     given = None;
                 }
             }

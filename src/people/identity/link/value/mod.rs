@@ -27,7 +27,14 @@ use serde::{Deserialize, Serialize};
 use base::domain::text::half_width;
 
 pub use self::{
-    address::Address, date::Day, name::Name, nobody::names_nobody, number::Number, phone::Phone, site::Site, text::Text,
+    address::Address,
+    date::Day,
+    name::Name,
+    nobody::{lends_number, names_nobody},
+    number::Number,
+    phone::Phone,
+    site::Site,
+    text::Text,
 };
 
 /// What clerks and programs write where nothing is known. Of names the list is that of `domain::unnamed`.

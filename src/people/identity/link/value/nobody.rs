@@ -16,9 +16,21 @@ pub fn names_nobody(text: &str) -> Option<Unnamed> {
         Some((remark, rest)) if is_named(remark, rest) => nameless(rest),
         _ => nameless(text),
     }?;
-    // 不详(王丽之子), (王丽)妻. 女 may be the sex of who has the number.
-    let mut parts = text.split(|c: char| OPENING.contains(&c) || CLOSING.contains(&c));
-    Some(if parts.any(|part| part != "女" && kin::speaks_of_a_relative(part)) { Unnamed::Somebody } else { why })
+    // 不详(王丽之子), (王丽)妻.
+    Some(if parts(text).any(kin::speaks_of_a_relative) { Unnamed::Somebody } else { why })
+}
+
+/// Whether the number beside a text that names nobody is another's. A foundling's own has the birthday that the institution gives.
+/// Of a relative (新生儿, 儿子(王丽)) that proves nothing: programs fill the birthday in from the number.
+pub fn lends_number(text: &str, is_born_as_numbered: bool) -> bool {
+    // 无名男婴 is nobody's.
+    let is_relative = |part: &str| kin::is_relation(part) || (nameless(part).is_none() && kin::names_a_relative(part));
+    names_nobody(text) == Some(Unnamed::Somebody) && (!is_born_as_numbered || parts(text.trim()).any(is_relative))
+}
+
+/// What stands between brackets and around them, but for 女, which may be the sex of who has the number.
+fn parts(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| OPENING.contains(&c) || CLOSING.contains(&c)).filter(|part| *part != "女")
 }
 
 /// Whether a name follows a remark: (无名氏)12 is counted, and (无名氏)火车站 was found there.
@@ -49,5 +61,21 @@ mod tests {
         }
         assert!(["不详(女)", "不详(本人)", "(已故)邝雨"].iter().all(|name| !is_anothers(number, None, name)));
         assert_eq!(Value::read(Kind::Name, "（邝雨）之子").unwrap(), Value::read(Kind::Name, "邝雨之子").unwrap());
+    }
+
+    /// Adapters take the birthday from the number, so the newborn passed for a foundling with its own, and became its mother.
+    #[test]
+    fn the_birthday_in_a_number_does_not_make_it_a_relatives_own() {
+        let (number, born) = ("220171198203150243", "1982-03-15");
+        let of = |name| [name, number, born, "女", "", ""];
+        for name in "新生儿 女婴 死婴 配偶 儿子(邝雨) 新生儿(母邝雨) 无名(母亲:邝雨) 待确认(邝雨之子) (邝雨)妻".split(' ')
+        {
+            assert!(is_anothers(number, Some(born), name), "{name}");
+            check(&[of("邝雨"), of(name)], &["0", "1"]);
+        }
+        for name in "弃婴 弃婴(女) 无名女婴 无名氏 哑巴".split(' ') {
+            assert!(!is_anothers(number, Some(born), name), "{name}");
+            check(&[of("邝雨"), of(name)], &["0", "0"]);
+        }
     }
 }

@@ -236,7 +236,12 @@ pub fn names_a_relative(text: &str) -> bool {
 
 /// The same, or whether it is the word for a relation alone.
 pub(super) fn speaks_of_a_relative(text: &str) -> bool {
-    described(&text.chars().collect::<Vec<_>>()).is_some() || names_a_relative(text)
+    is_relation(text) || names_a_relative(text)
+}
+
+/// Whether a text is the word for a relation, and no more.
+pub(super) fn is_relation(text: &str) -> bool {
+    described(&text.chars().collect::<Vec<_>>()).is_some()
 }
 
 /// Whether what a longer name has behind a shorter one may name a relative of its bearer: 王丽婴 beside 王丽.
