@@ -80,13 +80,17 @@ async fn the_office_hears_of_whom_no_number_finds(db: Db) {
     let household = json!({ "household_ref": "family:F1", "head_ref": "family:F1", "head_name": "王大山", "head_id_number": number(10),
         "division_code": "220171001001", "hukou_type": "1", "member_count": 3, "members": members });
     publish(hub, "household", "F1", household).await;
+    // An adapter passes this name on with its number.
+    let death = json!({ "cremation_no": "H001", "name": "周敏宝宝", "id_number": number(14), "died_on": "2017-05-20",
+        "cremated_at": "2017-05-23T10:00:00+08:00", "home_code": "220171" });
+    publish(hub, "funeral-record", "H001", death).await;
     say(0, "李杨", "IN_BENEFIT").await;
     side.running.wait_until_drained().await;
     let sql = "SELECT DISTINCT a.person_key, a.subject FROM alert a WHERE a.rule = 'number-not-used' AND a.state = 'open' \
         AND NOT EXISTS (SELECT 1 FROM person_identifier i WHERE i.person_key = a.person_key) ORDER BY a.subject";
     let are_left = async || {
         let open = hub.store.read(sql, &[]).await.unwrap();
-        open.iter().map(|row| row.str(1)).eq(["220171UD20170105000001", "F1", "F1"])
+        open.iter().map(|row| row.str(1)).eq(["220171UD20170105000001", "F1", "F1", "H001"])
     };
     eventually(Duration::from_secs(30), "each member has one, and that of the corrected name is gone", are_left).await;
     side.running.stop().await;

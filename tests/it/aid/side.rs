@@ -30,7 +30,7 @@ pub(crate) const FIRST: &str = "220171H00001";
 pub(crate) const SECOND: &str = "220171H00002";
 pub(crate) const PHARMACY: &str = "220171P00007";
 /// What comes in, and what the desk tells.
-const DATASETS: [&str; 5] = ["institution", "assistance-case", "household", "person", "medical-settlement"];
+const DATASETS: [&str; 6] = ["institution", "assistance-case", "household", "person", "funeral-record", "medical-settlement"];
 
 /// An institution's way in.
 struct Site {
@@ -213,7 +213,7 @@ pub(crate) async fn know(running: &Running, people: usize) {
 }
 
 pub(crate) async fn publish(hub: &Arc<Hub>, dataset: &str, key: &str, record: Value) {
-    let division = record["division_code"].as_str().unwrap().to_owned();
+    let division = record["division_code"].as_str().unwrap_or("220171001001").to_owned();
     let said = events::said("med-aid", dataset, (key, 1), "2017-07-03T09:00:00+08:00", record);
     events::publish(hub, &Event { division, sequence: clock::millis(), ..said }).await;
 }
