@@ -23,7 +23,8 @@ use map::{MapContext, MapRuntime, Mapped, Mapper, PROGRAM_CRASHED, PROGRAM_RUNAW
 use pipeline::router;
 
 /// Functions that cannot fail.
-const SAFE: [&str; 8] = ["blank", "clear_numbers", "clear_numbers_of_name", "figure", "hmac", "mask", "nfkc", "unnamed"];
+const SAFE: [&str; 9] =
+    ["blank", "clear_numbers", "clear_numbers_of_name", "figure", "hmac", "mask", "nameless", "nfkc", "unnamed"];
 /// Functions whose result is a good value of the same kind.
 const FIXED: [&str; 16] = [
     "resident_id",

@@ -128,6 +128,8 @@ fn functions_do_what_they_say() {
         (r"unnamed(.x)", json!("王芳"), json!(false)),
         // No name for the index; but keys of stored deaths are made by this verdict.
         (r"unnamed(.x)", json!("流浪者"), json!(false)),
+        (r"nameless(.x)", json!("流浪者"), json!(true)),
+        (r"nameless(.x)", json!("王芳"), json!(false)),
         (r"blank(.x)", json!(0), json!(false)),
         (r"cnaps!(.x)", json!("102100099996"), json!("102100099996")),
         (r"bank_card!(.x)", json!("6222020220171234564"), json!("6222020220171234564")),
@@ -140,7 +142,7 @@ fn functions_do_what_they_say() {
     for (expression, value, expected) in cases {
         assert_eq!(eval(expression, json!({"x": value})).unwrap(), expected, "{expression}");
     }
-    assert_eq!(functions::catalogue().len(), 29);
+    assert_eq!(functions::catalogue().len(), 30);
 }
 
 #[test]
@@ -189,7 +191,7 @@ fn every_hub_function_keeps_values_out_of_its_errors() {
             "township" => "township!(\"220171\", .x)".to_owned(),
             _ => format!("{name}!(.x)"),
         };
-        if matches!(name, "nfkc" | "figure" | "mask" | "hmac" | "blank" | "unnamed" | "clear_numbers") {
+        if matches!(name, "nfkc" | "figure" | "mask" | "hmac" | "blank" | "unnamed" | "nameless" | "clear_numbers") {
             continue;
         }
         for value in [json!(secret), json!([secret]), json!({"a": secret}), json!(null), json!(true)] {

@@ -149,6 +149,11 @@ const PLAIN: &[(&str, &str, Plain)] = &[
     ("hmac", "Keyed hash, 64 hex digits; empty for empty text.", Plain::Hmac),
     ("blank", "Whether it is null, empty, or nothing but spaces.", Plain::Is(text::is_blank)),
     ("unnamed", "Whether it names nobody: 无名氏, 弃婴, 不详, nothing.", Plain::Is(|x| unnamed::unnamed(x).is_some())),
+    (
+        "nameless",
+        "As `unnamed`, and phrases such as 走失老人 or 待确认. It may learn more, so no key may depend on it.",
+        Plain::Is(|x| unnamed::nameless(x).is_some()),
+    ),
 ];
 
 #[derive(Debug, Clone, Copy)]
