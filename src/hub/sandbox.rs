@@ -214,7 +214,7 @@ mod tests {
     fn an_example_travels_as_the_lowest_version_that_takes_it() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../schemas");
         let registry = SchemaRegistry::load(&folder, Arc::new(|_: &str, _: &str| Some(true))).unwrap();
-        for (name, major) in [("marriage", 1), ("office-of-a-prefecture", 2)] {
+        for (name, major) in [("marriage", 1), ("office-of-a-prefecture", 2), ("groom-with-a-passport", 3)] {
             let text = fs::read(folder.join(format!("marriage-registration/examples/valid/{name}.json"))).unwrap();
             let found = version(&registry, "marriage-registration", &serde_json::from_slice(&text).unwrap());
             assert_eq!(found, Some(format!("marriage-registration/v{major}")));

@@ -13,6 +13,8 @@ use store::Error;
 
 /// Keys of those who act or sign for somebody. By these names and by no keyword, so that it holds in the schemas that users have too.
 const PROXIES: [&str; 3] = ["agent_key", "guardian_key", "signer_key"];
+/// The number of a passport or permit, for who has no resident's. By its name too: a version that widens cannot change `x-person`.
+const DOCUMENT: &str = "document_id_number";
 
 /// What records are to the person index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,7 +83,7 @@ fn question(event: &Event, slot: &PersonSlot, pointer: &str, object: &Map<String
         system: event.system(),
         reference: stated.reference.map_or_else(place, str::to_owned),
         name: owned(stated.name),
-        number: owned(stated.number),
+        number: owned(stated.number.or_else(|| object.get(DOCUMENT)?.as_str())),
         birth_date: owned(stated.birth_date),
         sex: owned(stated.sex),
         address: owned(stated.address),

@@ -13,10 +13,12 @@ use people::identity::{
     link::{Model, Raw, Rules, batch},
 };
 use serde::Deserialize;
+use sqlx::{ConnectOptions, Connection, sqlite::SqliteConnectOptions};
 use store::Store;
 
 use super::Database;
 use crate::support::{
+    folders::copy,
     hub::{Backends, HubFolder, Plan},
     program,
 };
@@ -187,7 +189,25 @@ fn lines(cases: &[Case], field: &str) -> String {
     lines
 }
 
-/// The same through the program: adapter, bus, router.
+/// Three acts of grooms with one name and birthday; the first and the last showed the same passport.
+const MARRIAGES: &str = "CREATE TABLE HYDJ (DJID, YWLX DEFAULT 'IA', ZSBH, NFXM DEFAULT 'KIM MINJUN', NFSFZH, \
+    NFCSRQ DEFAULT '1985-03-17', VFXM DEFAULT 'ANNA PETROVA', VFSFZH, DJRQ DEFAULT '2017-06-08', DJJG DEFAULT '22017101', \
+    CZSJ TEXT DEFAULT '2017-06-08 10:15:42', ZXBZ); \
+    INSERT INTO HYDJ (DJID, NFSFZH) VALUES (1, 'M31415926'), (2, 'M27182818'), (3, '护照 M31415926')";
+
+/// Gives the hub in `folder` the shipped adapter `marriage` and these acts.
+async fn add_marriages(hub: &mut HubFolder, folder: &Path) {
+    for part in ["adapters/marriage", "schemas/marriage-registration"] {
+        copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join(part), &folder.join(part));
+    }
+    let file = folder.join("marriage.sqlite");
+    let mut source = SqliteConnectOptions::new().filename(&file).create_if_missing(true).connect().await.unwrap();
+    sqlx::raw_sql(MARRIAGES).execute(&mut source).await.unwrap();
+    source.close().await.unwrap();
+    hub.set("MARRIAGE_URL", &format!("sqlite://{}", file.display()));
+}
+
+/// The same through the program: adapter, bus, router. And through a shipped adapter, which once left passports out.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_running_hub_links_by_the_table() {
     let dir = tempfile::tempdir().unwrap();
@@ -198,7 +218,8 @@ async fn a_running_hub_links_by_the_table() {
     fs::create_dir_all(folder.join("adapters/cases")).unwrap();
     fs::write(folder.join("adapters/cases/adapter.toml"), ADAPTER).unwrap();
     fs::write(folder.join("adapters/cases/p.vrl"), PROGRAM).unwrap();
-    hub.set("CIVILHUB__HUB__SYSTEMS", "cases");
+    add_marriages(&mut hub, &folder).await;
+    hub.set("CIVILHUB__HUB__SYSTEMS", "cases,marriage");
     // The dataset asks for a birthday.
     let cases: Vec<Case> =
         cases().into_iter().filter(|case| case.records.values().all(|record| record.contains_key("birth_date"))).collect();
@@ -210,6 +231,9 @@ async fn a_running_hub_links_by_the_table() {
     assert!(once.success(), "{}", hub.log_tail());
     let store = Store::open(&format!("sqlite://{}", hub.data().join("hub.db").display())).await.unwrap();
     assert_eq!(wrong(&cases, &found(&store).await), "", "{}", hub.log_tail());
+    let sql = "SELECT person_key FROM source_record WHERE reference LIKE 'party:%-1' ORDER BY reference";
+    let grooms: Vec<String> = store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
+    assert!(grooms.len() == 3 && grooms[0] != grooms[1] && grooms[0] == grooms[2], "{grooms:?}");
 }
 
 /// What the command makes of a file with the cases.
