@@ -17,6 +17,8 @@ const ADULT: i32 = 18;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal(pub Code, pub &'static str);
 
+const NOT_COVERED: Refusal = Refusal(INCOMPLETE, "a person of the request is not covered by the authorisation");
+
 /// What is to be asked under an authorisation.
 pub struct Wanted<'a> {
     pub division: &'a str,
@@ -27,6 +29,10 @@ pub struct Wanted<'a> {
 
 /// Whether the authorisation allows something new to be asked. Every clause is checked; the first that does not hold is told.
 pub fn judge(stored: Option<&Stored>, wanted: &Wanted<'_>) -> Result<(), Refusal> {
+    // Numbers can be guessed. Who names no member must not learn the household's village, what it has signed, or that it has revoked.
+    if stored.is_some_and(|stored| !wanted.subjects.iter().any(|subject| covers(&stored.authorisation, subject))) {
+        return Err(NOT_COVERED);
+    }
     stands(stored, wanted)?;
     if stored.is_some_and(|stored| is_outgrown(&stored.authorisation, wanted)) {
         return Err(Refusal(INCOMPLETE, "a person has turned 18 since the signature and must sign a new authorisation"));
@@ -56,13 +62,14 @@ pub(in crate::exchange) fn stands(stored: Option<&Stored>, wanted: &Wanted<'_>) 
     if !authorisation.members.iter().all(|member| is_signed(member, wanted.today)) {
         return Err(Refusal(INCOMPLETE, "an adult member or a guardian has not signed"));
     }
-    let covered = |subject: &Subject| {
-        authorisation.members.iter().any(|member| subject.is(&member.name, &member.id_type, &member.id_number))
-    };
-    if wanted.subjects.is_empty() || !wanted.subjects.iter().all(covered) {
-        return Err(Refusal(INCOMPLETE, "a person of the request is not covered by the authorisation"));
+    if wanted.subjects.is_empty() || !wanted.subjects.iter().all(|subject| covers(authorisation, subject)) {
+        return Err(NOT_COVERED);
     }
     Ok(())
+}
+
+fn covers(authorisation: &Authorisation, subject: &Subject) -> bool {
+    authorisation.members.iter().any(|member| subject.is(&member.name, &member.id_type, &member.id_number))
 }
 
 /// A kind may be written by its code or by its name, on either side.

@@ -148,6 +148,26 @@ async fn nobody_waits_for_a_query_that_a_mailbox_withholds() {
     }
 }
 
+/// By trying divisions and kinds, whoever had guessed a number learnt where the household lives and what it had signed.
+#[test]
+fn who_names_no_member_learns_nothing_of_an_authorisation() {
+    let (member, stranger) = (ask(json!({})), ask(json!({ "members": [{ "name": "李明", "id_number": WIFE }] })));
+    for (change, revoked, code) in [
+        (json!({}), true, REVOKED),
+        (json!({ "valid_to": "2017-12-31" }), false, EXPIRED),
+        (json!({ "scope": ["TAX"] }), false, OUT_OF_SCOPE),
+        (json!({ "division": "220202003001" }), false, OTHER_DIVISION),
+    ] {
+        let stored = authorisation::Stored { authorisation: paper(change), revoked };
+        let told = [&member, &stranger].map(|request| {
+            let (kinds, subjects) = (request.kinds.as_slice(), request.members.as_slice());
+            let wanted = authorisation::Wanted { division: "220102000000", kinds, subjects, today: date!(2020 - 03 - 04) };
+            authorisation::judge(Some(&stored), &wanted).unwrap_err().0
+        });
+        assert_eq!(told, [code, INCOMPLETE]);
+    }
+}
+
 /// `存款` was stored as a scope, and then was not `DEPOSIT`.
 #[test]
 fn a_kind_is_the_same_by_code_and_by_name() {
