@@ -127,7 +127,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             Ok(ExitCode::SUCCESS)
         }
         Command::Revoke { no, reason } => {
-            let revoked = authorisation::revoke(&books, &no, &reason).await.map_err(|error| error.fault())?;
+            let revoked = authorisation::revoke(&books, &no, &user(), &reason).await.map_err(|error| error.fault())?;
             if !revoked {
                 eprintln!("there is no authorisation of this number that stands");
             }

@@ -123,7 +123,7 @@ async fn without_a_good_authorisation_no_bank_gets_a_packet_and_the_ledger_one_r
         let paper: authorisation::Authorisation = serde_json::from_value(paper).unwrap();
         authorisation::put(&books, &paper).await.unwrap().unwrap();
         if what == "revoked" {
-            assert!(authorisation::revoke(&books, &paper.no, "by letter").await.unwrap());
+            assert!(authorisation::revoke(&books, &paper.no, "li", "by letter").await.unwrap());
         }
         let ask: request::Request = serde_json::from_value(ask).unwrap();
         let Begun::Refused { fault, .. } = request::begin(&books, &ask, "operator").await.unwrap() else { panic!("{what}") };
@@ -155,7 +155,7 @@ async fn a_file_that_waits_loses_the_queries_of_a_revoked_authorisation() {
     let done = drive::pass(&books, &street.hub.agreements, &street.providers, start).await.unwrap();
     assert_eq!(done.sent, 0, "the folders are away");
     assert_eq!(street.number("SELECT COUNT(*) FROM verification_file WHERE state = 'MADE'", &[]).await, 2);
-    assert!(authorisation::revoke(&books, &household(0).0.no, "by letter").await.unwrap());
+    assert!(authorisation::revoke(&books, &household(0).0.no, "li", "by letter").await.unwrap());
     for folder in &folders {
         std::fs::remove_file(folder).unwrap();
         std::fs::rename(folder.with_extension("away"), folder).unwrap();
@@ -281,7 +281,7 @@ async fn an_appeal_has_one_bank_asked_again_when_two_people_agree() {
     assert_eq!(third["total"], first["total"]);
     // Without the household's word there is no second question either.
     let id = appeal::ask(&books, &number, "ABC", word("clerk 1")).await.unwrap();
-    authorisation::revoke(&books, &paper.no, "by letter").await.unwrap();
+    authorisation::revoke(&books, &paper.no, "li", "by letter").await.unwrap();
     assert_eq!(appeal::decide(&books, &id, "head of office", true).await.unwrap_err().code.to_string(), "CH-6703");
     assert_eq!(appeal::decide(&books, &id, "head of office", false).await.unwrap(), 0);
 }

@@ -169,13 +169,13 @@ fn first(books: &Books, rows: &[Row]) -> Result<Option<Stored>, Error> {
     Ok(Some(Stored { authorisation, revoked: row.int(7) != 0 }))
 }
 
-/// Takes an authorisation back: what is not sent is not sent any more. Says whether there was one that stood.
-pub async fn revoke(books: &Books, no: &str, reason: &str) -> Result<bool, Error> {
+/// Takes an authorisation back: what is not sent is not sent any more. The ledger says `by` whom. Says whether there was one that stood.
+pub async fn revoke(books: &Books, no: &str, by: &str, reason: &str) -> Result<bool, Error> {
     let mut tx = books.store.begin().await?;
     let sql = "UPDATE authorisation SET revoked_at = $2, reason = $3 WHERE no = $1 AND revoked_at = 0";
     let touched = tx.execute(sql, &[no.into(), clock::millis().into(), blank_numbers(reason).into()]).await?;
     if touched == 1 {
-        books.note(&mut tx, vec![entry(Kind::Revoked, no, json!({ "authorisation": no }))]).await?;
+        books.note(&mut tx, vec![entry(Kind::Revoked, no, json!({ "authorisation": no, "by": by }))]).await?;
         tx.commit().await?;
     }
     Ok(touched == 1)

@@ -28,7 +28,7 @@ async fn a_query_that_is_taken_back_takes_no_answer(books: &Books) {
     let (paper, ask) = household(2);
     authorisation::put(books, &paper).await.unwrap().unwrap();
     request::begin(books, &ask, "operator").await.unwrap();
-    assert!(authorisation::revoke(books, &paper.no, "moved away").await.unwrap());
+    assert!(authorisation::revoke(books, &paper.no, "li", "moved away").await.unwrap());
     let (value, query) = said(books, 2, "1.00").await;
     let (cancelled, taken) =
         overlap(&books.store, &query, Box::pin(due::cancel(books)), Box::pin(answer::take(books, "ICBC", &value))).await;

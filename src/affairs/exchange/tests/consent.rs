@@ -110,10 +110,12 @@ async fn revoked_between_request_and_sending_nothing_leaves() {
     let desk = desk().await;
     authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
     begin(&desk.books, &ask(json!({})), "operator").await.unwrap();
-    assert!(authorisation::revoke(&desk.books, "SQ1", "by a call from 13800001111").await.unwrap());
+    assert!(authorisation::revoke(&desk.books, "SQ1", "li", "by a call from 13800001111").await.unwrap());
     let kept = desk.books.store.read("SELECT reason FROM authorisation", &[]).await.unwrap();
     assert_eq!(kept[0].text(0), "by a call from ***");
-    assert!(!authorisation::revoke(&desk.books, "SQ1", "again").await.unwrap());
+    let noted = desk.books.store.read("SELECT body FROM ledger WHERE kind = 'revoked'", &[]).await.unwrap();
+    assert_eq!(serde_json::from_str::<serde_json::Value>(noted[0].str(0)).unwrap()["by"], "li");
+    assert!(!authorisation::revoke(&desk.books, "SQ1", "li", "again").await.unwrap());
     let street = Street::new(&[]);
     let done = pass(&desk.books, &desk.agreements, &street.providers(), clock::millis()).await.unwrap();
     assert_eq!((done.cancelled, street.packets(), rows(&desk.books, "refused").await), (17, 0, 1));
@@ -136,7 +138,7 @@ async fn nobody_waits_for_a_query_that_a_mailbox_withholds() {
         let sql =
             format!("INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('bank', 1, $1, {size}, '', 0)");
         books.store.write(&sql, &[query.deliveryid.as_ref().unwrap().as_str().into()]).await.unwrap();
-        authorisation::revoke(books, "SQ1", "by a call").await.unwrap();
+        authorisation::revoke(books, "SQ1", "li", "by a call").await.unwrap();
         let done = pass(books, &desk.agreements, &providers, clock::millis()).await.unwrap();
         let first = report::newest(books, "HD1").await.unwrap().map(|report| report["result"].clone());
         assert_eq!((done.cancelled, first), (cancelled, result));

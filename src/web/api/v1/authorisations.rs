@@ -35,7 +35,7 @@ pub async fn revoke(
 ) -> Result<Response, Problem> {
     may_verify(&api, &caller)?;
     let reason = format!("by {}", caller.partner);
-    if authorisation::revoke(&api.hub.books(), &no, &reason).await? {
+    if authorisation::revoke(&api.hub.books(), &no, &caller.partner, &reason).await? {
         Ok(StatusCode::NO_CONTENT.into_response())
     } else {
         Err(NOT_FOUND.into())
