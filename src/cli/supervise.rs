@@ -1,13 +1,14 @@
-//! `civilhub supervise list|run|backtest|alerts|score|suppress`
+//! `civilhub supervise list|run|backtest|alerts|score|suppress|retire`
 
 use std::{path::PathBuf, process::ExitCode};
 
 use serde_json::json;
 
-use super::{Global, audit, control, output};
+use super::{Global, audit, control, keys_of, output};
 use affairs::supervise::{
     BAD_RULE, NO_ALERT,
     engine::{Engine, Found},
+    removed::{self, REMOVED},
     rule::{self, Rule},
     score, work,
 };
@@ -77,6 +78,14 @@ enum Command {
         #[arg(long)]
         reason: String,
     },
+    /// End the open alerts of a rule whose file was removed.
+    Retire {
+        /// The id that the rule had.
+        rule: String,
+        /// Why it holds no more; goes into the history of each alert, and into the ledger.
+        #[arg(long)]
+        reason: String,
+    },
 }
 
 /// A misspelt one would find nothing, as if no alert were in it. An empty one means all.
@@ -109,6 +118,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         }
         Command::Score { truth, format } => return score(global, &truth, format).await,
         Command::Suppress { id, reason } => suppress(global, &id, &reason).await?,
+        Command::Retire { rule, reason } => Box::pin(retire(global, &rule, reason.trim())).await?,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -123,7 +133,12 @@ async fn list(global: &Global, format: output::Format) -> anyhow::Result<()> {
     let rules = rule::load(&global.config()?.paths.rules).map_err(Faults)?;
     // Rules are listed with or without a store.
     let counts = match global.store().await {
-        Ok((_, store)) => alert::counts(&store).await.unwrap_or_default(),
+        Ok((_, store)) => {
+            for (rule, open) in removed::open(&store, &rules).await.unwrap_or_default() {
+                eprintln!("{REMOVED} rule `{rule}` has {open} open alerts and no file: `civilhub supervise retire` ends them");
+            }
+            alert::counts(&store).await.unwrap_or_default()
+        }
         Err(_) => Vec::new(),
     };
     let count = |rule: &str, state: &str| {
@@ -213,6 +228,23 @@ async fn suppress(global: &Global, id: &str, reason: &str) -> anyhow::Result<()>
     } else {
         output::say!("the alert is suppressed already, and keeps its first reason");
     }
+    Ok(())
+}
+
+async fn retire(global: &Global, id: &str, reason: &str) -> anyhow::Result<()> {
+    if reason.is_empty() {
+        return Err(Fault::new(REMOVED, "a rule is retired with a reason only").hint("say why with --reason").into());
+    }
+    let (config, store) = global.store().await?;
+    let rules = rule::load(&config.paths.rules).map_err(Faults)?;
+    let keys = keys_of(&config, &store).await?;
+    store.migrate().await.map_err(|error| error.fault())?;
+    if !removed::open(&store, &rules).await.map_err(|error| error.fault())?.iter().any(|(rule, _)| rule == id) {
+        let fault = Fault::new(REMOVED, "no removed rule of this id has open alerts");
+        return Err(fault.hint("remove its file first; `civilhub supervise list` then names it").into());
+    }
+    let ended = removed::retire(&store, &keys, id, &control::user(), reason).await.map_err(|error| error.fault())?;
+    output::say!("{ended} alerts are gone");
     Ok(())
 }
 

@@ -3,6 +3,7 @@
 
 mod doors;
 mod rights;
+mod rules;
 mod site;
 
 use std::{fs, os::unix::fs::PermissionsExt};
@@ -196,7 +197,7 @@ const LOCAL: &[Case] = &[
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sound_set_up_is_sound() {
-    let site = Site::new().await;
+    let mut site = Site::new().await;
     let (code, findings, text) = site.doctor(&[]).await;
     assert_eq!(code, Some(0), "{text}");
     assert!(findings.iter().all(|finding| finding["status"] == "ok"), "{text}");
@@ -205,6 +206,7 @@ async fn a_sound_set_up_is_sound() {
         keys.sort_unstable();
         assert_eq!(keys, ["category", "code", "hint", "message", "status"]);
     }
+    rules::a_removed_one_is_told_until_it_is_retired(&mut site).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

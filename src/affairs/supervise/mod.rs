@@ -10,6 +10,7 @@ mod gather;
 mod judge;
 pub mod list;
 mod pages;
+pub mod removed;
 pub mod rule;
 pub mod score;
 mod task;

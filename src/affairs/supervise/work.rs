@@ -20,7 +20,7 @@ pub use super::task::{Task, date, task};
 pub const OVER: Code = Code::new(7305);
 
 /// The chain of what officers do.
-const CHAIN: &str = "console";
+pub(super) const CHAIN: &str = "console";
 
 /// What somebody does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

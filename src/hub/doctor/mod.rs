@@ -23,6 +23,7 @@ mod processes;
 mod proxy;
 mod reach;
 mod roots;
+mod rules;
 mod shelf;
 mod sources;
 mod start;
@@ -180,6 +181,7 @@ fn checks(config: &Config, file: Option<&Path>, pre: bool) -> Vec<Check> {
     checks.extend((!pre).then(|| orders::check(config, &plans.adapters, &plans.partners)));
     checks.extend((!pre).then(|| left::check(config, &plans.adapters, &plans.partners)));
     checks.extend((!pre).then(|| uncovered::check(config)));
+    checks.extend((!pre).then(|| rules::check(config)));
     checks.extend((!pre).then(|| unanswered::check(config)));
     checks.extend((!pre).then(|| history::check(config)));
     checks.extend((!pre).then(|| history::archive(config)));

@@ -53,7 +53,7 @@ const OFFICES: [(&str, &str); 12] = [
 ];
 
 /// Findings of the watch over cases and matters, which are no rules of a file.
-const STEPS: [(&str, &str); 6] = [
+const STEPS: [(&str, &str); affairs::supervise::removed::OWN.len()] = [
     ("service-overdue", "服务事项超期未办结"),
     ("illegal-step", "办理环节不合规定"),
     ("step-skipped", "缺少办理环节"),

@@ -12,7 +12,10 @@ use tempfile::TempDir;
 use tokio::{process::Command, sync::OnceCell};
 
 use super::doors::http;
-use crate::support::{folders::copy, program::PROGRAM};
+use crate::support::{
+    folders::copy,
+    program::{Done, PROGRAM},
+};
 
 /// Data folder of a hub that has run once: keys, store, bus.
 static RUN_ONCE: OnceCell<TempDir> = OnceCell::const_new();
@@ -200,6 +203,10 @@ impl Site {
     pub async fn doctor_text(&self, arguments: &[&str]) -> String {
         let output = self.command("doctor", arguments).output().await.unwrap();
         String::from_utf8_lossy(&output.stdout).into_owned()
+    }
+
+    pub async fn supervise(&self, arguments: &[&str]) -> Done {
+        self.command("supervise", arguments).output().await.unwrap().into()
     }
 
     /// What a hub says that cannot start.

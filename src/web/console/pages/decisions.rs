@@ -27,6 +27,7 @@ pub(super) fn what(lang: Lang, kind: &str, body: &Value) -> String {
         "closed" => "办结预警",
         "suppressed" => "忽略预警",
         "opened" => "重新打开预警",
+        "rule-retired" => "解除已停用规则的预警",
         "reminded" => "催办核对",
         "disaster-check" => "审核灾情报告",
         "disaster-return" => "退回灾情报告",

@@ -82,6 +82,7 @@ fn done(lang: Lang, act: &str) -> &'static str {
         "closed" => lang.t("办结", "closed"),
         "suppressed" => lang.t("忽略", "set aside"),
         store::facts::alert::NEW_CAUSE => lang.t("出现新线索，自动重新打开", "opened again by a new cause"),
+        affairs::supervise::removed::RETIRED => lang.t("规则已停用，预警解除", "ended with its rule"),
         _ => lang.t("重新打开", "opened again"),
     }
 }

@@ -1,0 +1,107 @@
+//! Alerts whose rule has no file any more. Nothing looks at them again, and nothing ends them unasked: the file may be missing by
+//! mistake, or on this machine alone, and what its rule has found is no less true for that.
+
+use serde_json::json;
+
+use super::{rule::Rule, work::CHAIN};
+use base::{clock, config::keys::Keys, error::Code, telemetry::log::blank_numbers};
+use store::{
+    Arg, Error, Store,
+    facts::alert::NUMBER_NOT_USED,
+    ledger::{Entry, Kind, chain},
+};
+
+/// A rule has open alerts and no file; or one that was to be retired is not such a rule.
+pub const REMOVED: Code = Code::new(7307);
+
+/// What the hub finds by itself, without a file.
+pub const OWN: [&str; 6] =
+    ["illegal-step", "step-skipped", "publicity-short", "unknown-state", NUMBER_NOT_USED, "service-overdue"];
+
+/// The act in the history of an alert, and the decision in the ledger.
+pub const RETIRED: &str = "rule-retired";
+
+/// A thousand at a time, so that no router waits for all of them.
+const END: &str = "UPDATE alert SET state = 'gone', changed_at = $2 WHERE COALESCE(state = 'open', FALSE) \
+     AND id IN (SELECT a.id FROM alert a WHERE a.state = 'open' AND a.rule = $1 LIMIT 1000) RETURNING id";
+const ACT: &str = "INSERT INTO alert_act (alert_id, seq, at, officer, act, note) \
+     SELECT id, (SELECT COALESCE(MAX(seq), 0) + 1 FROM alert_act WHERE alert_id = alert.id), changed_at, $2, $3, $4 \
+     FROM alert WHERE id IN (SELECT value ->> 0 FROM {rows})";
+
+/// The rules that are none of these, each with the number of its open alerts.
+///
+/// # Errors
+/// The store failed.
+pub async fn open(store: &Store, rules: &[Rule]) -> Result<Vec<(String, i64)>, Error> {
+    let rows = store.read("SELECT rule, COUNT(*) FROM alert WHERE state = 'open' GROUP BY rule ORDER BY rule", &[]).await?;
+    let is_known = |id: &str| OWN.contains(&id) || rules.iter().any(|rule| rule.form.id == id);
+    Ok(rows.iter().filter(|row| !is_known(row.str(0))).map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// Ends the open alerts of a rule, and says how many. They are gone, not closed: should the rule come back, it opens them again.
+///
+/// # Errors
+/// The store failed; what was ended until then stays so.
+pub async fn retire(store: &Store, keys: &Keys, rule: &str, by: &str, reason: &str) -> Result<usize, Error> {
+    let mut all = 0;
+    loop {
+        let mut tx = store.begin().await?;
+        let ended = tx.read(END, &[rule.into(), clock::millis().into()]).await?;
+        if ended.is_empty() {
+            return Ok(all);
+        }
+        let ids = Arg::rows(ended.iter().map(|row| row.str(0)));
+        tx.execute(ACT, &[ids, by.into(), RETIRED.into(), keys.seal(reason.as_bytes()).into()]).await?;
+        let entry = Entry {
+            kind: Kind::Decided,
+            event_id: rule.to_owned(),
+            system: "supervise".to_owned(),
+            bookdate: clock::iso_date(clock::today()),
+            dataset: "alert".to_owned(),
+            body: json!({ "decision": RETIRED, "rule": rule, "alerts": ended.len(), "by": by, "reason": blank_numbers(reason) }),
+        };
+        Box::pin(chain::note(&keys.ledger, &mut tx, CHAIN, &[entry])).await?;
+        tx.commit().await?;
+        all += ended.len();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        super::{rule, work},
+        *,
+    };
+    use store::facts::alert::{self, Alert};
+
+    /// They stayed on the desks for ever, and no list had their rule.
+    #[tokio::test]
+    async fn alerts_of_a_removed_rule_are_told_and_end_with_a_reason() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
+        let rules = rule::load("no such folder".as_ref()).unwrap();
+        let alerts = [("a", "old"), ("b", "old"), ("c", "old"), ("d", "R1"), ("e", "illegal-step")].map(|(id, rule)| Alert {
+            id: id.to_owned(),
+            rule: rule.to_owned(),
+            ..Alert::default()
+        });
+        let file = async || {
+            let mut tx = store.begin().await.unwrap();
+            alert::file(&mut tx, &alerts).await.unwrap();
+            tx.commit().await.unwrap();
+        };
+        file().await;
+        assert!(work::suppress(&store, None, "c", "li", "known").await.unwrap());
+        assert_eq!(open(&store, &rules).await.unwrap(), [("old".to_owned(), 2)]);
+
+        assert_eq!(retire(&store, &keys, "old", "li", "repealed").await.unwrap(), 2);
+        let states = store.read("SELECT state FROM alert ORDER BY id", &[]).await.unwrap();
+        assert_eq!(states.iter().map(|row| row.str(0)).collect::<Vec<_>>(), ["gone", "gone", "suppressed", "open", "open"]);
+        let act = work::acts(&store, &keys, "a").await.unwrap().remove(0);
+        assert_eq!([act.officer, act.act, act.note], ["li", RETIRED, "repealed"]);
+        assert_eq!(store.read("SELECT body FROM ledger", &[]).await.unwrap().len(), 1);
+
+        file().await;
+        assert_eq!(open(&store, &rules).await.unwrap(), [("old".to_owned(), 2)], "a rule that is back opens them again");
+    }
+}

@@ -1,0 +1,24 @@
+//! Alerts of a rule that has no file any more: they stay on the desks, whatever becomes of their records.
+
+use super::{Category::Configuration, Check, Finding, history::ask};
+use affairs::supervise::{
+    removed::{self, REMOVED},
+    rule,
+};
+use base::config::Config;
+
+pub(super) fn check(config: &Config) -> Check {
+    let (url, folder) = (config.store_url(), config.paths.rules.clone());
+    Check::new(Configuration, "the rules of open alerts", 20, async move {
+        // A fault of the files is another check's.
+        let Ok(rules) = rule::load(&folder) else { return Vec::new() };
+        let left = ask(&url, move |store| async move { removed::open(&store, &rules).await }).await;
+        left.unwrap_or_default().into_iter().map(finding).collect::<Vec<_>>()
+    })
+}
+
+fn finding((rule, open): (String, i64)) -> Finding {
+    let message = format!("rule `{rule}` has {open} open alerts and no file: nothing ends them when their cause is gone");
+    let hint = format!("put its file back, or end them: `civilhub supervise retire {rule} --reason TEXT`");
+    Finding::warn(Configuration, REMOVED, message, hint)
+}
