@@ -13,6 +13,8 @@ use crate::identity::link::{
 const FOR_A_FAMILY: usize = 50;
 /// So many namesakes in one home may be fathers and sons, and show no slips.
 const NAMESAKES: usize = 3;
+/// Bits of the household's fields that show one home. A city shows none: there nothing outweighs what tells two apart.
+const A_HOME: f32 = 8.0;
 
 /// What a field says of two.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,7 +80,7 @@ fn may_be_one_day(place: usize, one: &impl Holds, other: &impl Holds) -> bool {
 impl Judge {
     /// Keeps apart who may be two of one family. A human is asked where that is in doubt.
     pub(super) fn guard_family(&self, score: &mut Score, one: &impl Holds, other: &impl Holds) {
-        if !self.has_families {
+        if !self.has_families || self.bits_of_home(score) < A_HOME {
             return;
         }
         let told = Told::of(&self.rules, score, one, other);
@@ -90,6 +92,11 @@ impl Judge {
             score.vetoed |= told.other > 0 || told.same == 0 || told.alike > 1;
             score.idle |= told.other > told.same.min(1);
         }
+    }
+
+    fn bits_of_home(&self, score: &Score) -> f32 {
+        let fields = self.rules.fields.iter().zip(score.by_field);
+        fields.filter(|(field, _)| field.speaks_of == Speaks::Household).map(|(_, bits)| bits.max(0.0)).sum()
     }
 
     /// Whether a file shows that its homes have one person each, and that it has slips which look like relatives. A clean file gains
@@ -147,6 +154,10 @@ mod tests {
     #[test]
     fn no_weight_of_a_home_makes_relatives_one() {
         let rules = Rules::in_letters().unwrap();
+        let records = |other: &str| {
+            batch::stated(&rules, &raws(&rules, &["paula,19800312,5304218,f,,,paula miller", other].map(str::to_owned)))
+        };
+        let engine = Engine::new(rules.clone(), Weights::new(&rules, &fit(&rules, &records("lucy")).unwrap()).unwrap());
         for (other, expected) in [
             ("peter,19781130,,m", Verdict::Apart),
             ("lucy", Verdict::Apart),
@@ -164,11 +175,12 @@ mod tests {
             ("paola,19800312,,,,,paola miller", Verdict::Link),
             ("lucy,19800312,5304218,,,,lucy miller", Verdict::Link),
         ] {
-            let raws = raws(&rules, &["paula,19800312,5304218,f,,,paula miller", other].map(str::to_owned));
-            let records = batch::stated(&rules, &raws);
-            let engine = Engine::new(rules.clone(), Weights::new(&rules, &fit(&rules, &records).unwrap()).unwrap());
+            let records = records(other);
             let mut score = engine.judge.score(&records[0], &records[1], true);
-            score.bits = 60.0;
+            assert!(!score.vetoed, "{other}: of no home");
+            let postcode = rules.fields.iter().position(|field| field.name == "postcode").unwrap();
+            (score.bits, score.by_field[postcode]) = (60.0, 11.0);
+            engine.judge.guard_family(&mut score, &records[0], &records[1]);
             assert_eq!(engine.verdict(&score), expected, "{other}");
         }
     }
