@@ -18,6 +18,7 @@ use adapter::{
 use base::{
     config::Config,
     error::{Fault, Faults},
+    govern::{kept::Kept, partner::Partner},
     schema::SchemaRegistry,
 };
 
@@ -79,13 +80,13 @@ impl Renewal {
             match tokio::task::spawn_blocking(move || renewed(&looked, untouched)).await {
                 Ok(Ok(renewed)) if is_second || is_beyond_doubt(&renewed, hub) => {
                     (self.adapters, self.is_partial) = (adapters, false);
-                    return told(renewed);
+                    return taken_up(renewed, hub);
                 }
                 Ok(Err(_)) if is_second => {
                     let looked = Arc::clone(hub);
                     if let Ok(Some(renewed)) = tokio::task::spawn_blocking(move || partners_alone(&looked)).await {
                         self.is_partial = true;
-                        return told(renewed);
+                        return taken_up(renewed, hub);
                     }
                 }
                 Ok(read) => {
@@ -105,12 +106,20 @@ impl Renewal {
 /// Whether one reading is enough. A file may have been away just then, as while an editor saves it, and whatever is routed without
 /// a partner passes it by.
 fn is_beyond_doubt((renewed, faults): &Renewed, hub: &Hub) -> bool {
-    faults.is_empty() && hub.agreements.partners().iter().all(|partner| renewed.agreements.partner(&partner.slug).is_some())
+    faults.is_empty() && ended(hub, renewed).is_empty()
 }
 
-/// The hub, when the log has what is wrong with its partners.
-fn told((hub, faults): Renewed) -> Arc<Hub> {
+fn ended<'a>(before: &'a Hub, now: &Hub) -> Vec<&'a Partner> {
+    before.agreements.partners().iter().filter(|partner| now.agreements.partner(&partner.slug).is_none()).collect()
+}
+
+/// The hub, when those who have ended are forgotten, and the log has them and what is wrong with its partners.
+fn taken_up((hub, faults): Renewed, before: &Hub) -> Arc<Hub> {
     plans::tell(&faults);
+    for partner in ended(before, &hub) {
+        Kept::in_data(&hub.config.hub.data).forget(partner);
+        tracing::warn!(partner = %partner.slug, "a partner has ended with its file: what arrives from now on passes it by");
+    }
     for fault in plans::missing(&hub.config, &hub.agreements) {
         tracing::error!(error = %fault, "the partner has ended; the hub does not start again while `hub.partners` names it");
     }
@@ -243,7 +252,7 @@ mod tests {
         assert!(dir.path().join(".partners/bank.toml").exists());
     }
 
-    /// What was routed until the next renewal passed the partner by.
+    /// What was routed until the next renewal passed the partner by; without its copy, all after the next start.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_file_that_one_reading_misses_ends_no_partner() {
         let dir = tempfile::tempdir().unwrap();
@@ -251,17 +260,22 @@ mod tests {
         let (file, copy) = (dir.path().join("b/bank.toml"), dir.path().join(".partners/bank.toml"));
         let mut renewal = Renewal::of(&config);
         let hub = Box::pin(Hub::open(config, None)).await.unwrap();
+        let stale = copy.with_file_name("stale.toml");
+        fs::write(&stale, "").unwrap();
         fs::remove_file(&file).unwrap();
         let put_back = async {
-            // The copy goes with the first reading.
-            while copy.exists() {
+            // It goes with the first reading.
+            while stale.exists() {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
-            fs::write(&file, partner("bank", "masked")).unwrap();
+            fs::write(&file, partner("bank", "masket")).unwrap();
         };
         let both = Box::pin(async { tokio::join!(put_back, renewal.next(&hub)).1 });
         let renewed = tokio::time::timeout(Duration::from_secs(60), both).await.unwrap();
         assert!(renewed.agreements.partner("bank").is_some() && copy.exists());
+        fs::remove_file(&file).unwrap();
+        let ended = tokio::time::timeout(Duration::from_secs(60), Box::pin(renewal.next(&renewed))).await.unwrap();
+        assert!(ended.agreements.partner("bank").is_none() && !copy.exists(), "a draft would bring it back");
         hub.bus.close().await;
     }
 

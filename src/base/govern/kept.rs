@@ -6,6 +6,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use super::partner::Partner;
+
 /// A folder with a copy of each partner file as it was last good. Partner files hold no secrets.
 pub struct Kept(PathBuf);
 
@@ -29,10 +31,20 @@ impl Kept {
         }
     }
 
-    /// A file that was taken away has ended its partner: a draft under the same name must not bring those agreements back.
-    pub(super) fn forget_all_but(&self, files: &[PathBuf]) {
+    /// A partner has ended: a draft under the same name must not bring its agreements back.
+    pub fn forget(&self, partner: &Partner) {
+        self.forget_if(|copy| copy.file_name() == partner.file.0.file_name());
+    }
+
+    /// The same for all whose files were taken away. One that is running has not ended yet: its file may be back in a moment.
+    pub(super) fn forget_all_but(&self, files: &[PathBuf], running: &[Partner]) {
+        let stays = || files.iter().chain(running.iter().map(|partner| &partner.file.0));
+        self.forget_if(|copy| stays().all(|file| file.file_name() != copy.file_name()));
+    }
+
+    fn forget_if(&self, is_over: impl Fn(&Path) -> bool) {
         for copy in crate::written::tomls(&self.0).unwrap_or_default() {
-            if files.iter().all(|file| file.file_name() != copy.file_name()) {
+            if is_over(&copy) {
                 // Another process may have been quicker.
                 let _ = fs::remove_file(copy);
             }

@@ -39,17 +39,17 @@ impl Agreements {
     /// The folder cannot be listed, which is not the end of every agreement.
     pub fn load_good(dir: &Path, keys: &GovernKeys, known: &Known<'_>, kept: Option<&Kept>) -> Result<(Self, Vec<Fault>), Fault> {
         let before = |path: &Path| file::read(path, &kept?.text_of(path)?, keys, known).ok();
-        Self::load_after(dir, keys, known, kept, &before)
+        Self::load_after(dir, keys, known, kept, &[], &before)
     }
 
     /// The same for who runs with these agreements: a partner whose file has a fault stays as it is here. Its kept copy may be
-    /// older, or missing, or need a secret that cannot be read any more.
+    /// older, or missing, or need a secret that cannot be read any more. The copy of one whose file is gone stays for [`Kept::forget`].
     ///
     /// # Errors
     /// The folder cannot be listed.
     pub fn reload(&self, dir: &Path, keys: &GovernKeys, known: &Known<'_>, kept: &Kept) -> Result<(Self, Vec<Fault>), Fault> {
         let before = |path: &Path| self.partner(path.file_stem()?.to_str()?).cloned();
-        Self::load_after(dir, keys, known, Some(kept), &before)
+        Self::load_after(dir, keys, known, Some(kept), self.partners(), &before)
     }
 
     fn load_after(
@@ -57,6 +57,7 @@ impl Agreements {
         keys: &GovernKeys,
         known: &Known<'_>,
         kept: Option<&Kept>,
+        running: &[Partner],
         before: Before<'_>,
     ) -> Result<(Self, Vec<Fault>), Fault> {
         let files = files(dir)?;
@@ -77,7 +78,7 @@ impl Agreements {
             }
         }
         if let Some(kept) = kept {
-            kept.forget_all_but(&files);
+            kept.forget_all_but(&files, running);
             for (partner, text) in &all {
                 text.iter().for_each(|text| kept.note(&partner.file.0, text));
             }
