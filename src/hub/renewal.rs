@@ -47,6 +47,23 @@ pub struct Renewal {
     pub is_partial: bool,
 }
 
+/// The looks at the files, one after the other.
+struct Looks {
+    last: Print,
+    /// Whether the last one led to a reading that was not believed.
+    is_doubted: bool,
+}
+
+impl Looks {
+    /// Nothing unless the files have changed and lie still; else whether they are read a second time. A doubt lasts for one look:
+    /// a file that is back in between and away again has not been away for long.
+    fn see(&mut self, now: &Print, judged: &Print) -> Option<bool> {
+        let is_still = *now == std::mem::replace(&mut self.last, now.clone());
+        let is_second = std::mem::take(&mut self.is_doubted);
+        (is_still && now != judged).then_some(is_second)
+    }
+}
+
 impl Renewal {
     /// Before the hub is opened: what changes while it starts would else pass for what it has read.
     pub fn of(config: &Config) -> Self {
@@ -64,16 +81,12 @@ impl Renewal {
     /// keep an agreement from ending. Nor must another file: if the faults stay, a partner with one stays as it is, adapters and
     /// schemas with one all do, and the rest is taken up.
     pub async fn next(&mut self, hub: &Arc<Hub>) -> Arc<Hub> {
-        let (mut before, mut doubted) = (self.judged.clone(), None);
+        let mut looks = Looks { last: self.judged.clone(), is_doubted: false };
         loop {
             tokio::time::sleep(EVERY).await;
             let looked = Arc::clone(hub);
             let Ok(now) = tokio::task::spawn_blocking(move || print(&looked.config)).await else { continue };
-            let still = now == std::mem::replace(&mut before, now.clone());
-            if !still || now == self.judged {
-                continue;
-            }
-            let is_second = doubted.take().is_some_and(|doubted: Print| doubted == now);
+            let Some(is_second) = looks.see(&now, &self.judged) else { continue };
             let adapters = Some(of_adapters(&now, &hub.config));
             let (looked, untouched) = (Arc::clone(hub), adapters == self.adapters);
             let judged = std::mem::replace(&mut self.judged, now);
@@ -90,7 +103,7 @@ impl Renewal {
                     }
                 }
                 Ok(read) => {
-                    doubted = Some(std::mem::replace(&mut self.judged, judged));
+                    (self.judged, looks.is_doubted) = (judged, true);
                     if let Err(faults) = read {
                         tracing::error!(error = %Faults(faults), "changed adapters or partners have faults; the hub goes on with those it has");
                     }
@@ -277,6 +290,19 @@ mod tests {
         let ended = tokio::time::timeout(Duration::from_secs(60), Box::pin(renewal.next(&renewed))).await.unwrap();
         assert!(ended.agreements.partner("bank").is_none() && !copy.exists(), "a draft would bring it back");
         hub.bus.close().await;
+    }
+
+    /// A file that was moved away for a moment and back ended its partner when that was done again, however much later.
+    #[test]
+    fn a_doubt_does_not_outlast_the_return_of_the_file() {
+        let (there, away): (Print, Print) = (vec![(PathBuf::from("bank.toml"), 1, 1, 1, 1)], Vec::new());
+        let mut looks = Looks { last: there.clone(), is_doubted: false };
+        let seen = [&away, &away, &there, &there, &away, &away, &away].map(|now| {
+            let reading = looks.see(now, &there);
+            looks.is_doubted |= reading == Some(false);
+            reading
+        });
+        assert_eq!(seen, [None, Some(false), None, None, None, Some(false), Some(true)]);
     }
 
     /// Such a link is a file with a fault: its partner stayed when the link was removed, since nothing seemed to have changed.
