@@ -256,7 +256,8 @@ pub fn hints_at_another(name: &[char], rest: &[char]) -> bool {
         [last] => {
             name.len() > 2 + usize::from(name.get(..2).is_some_and(is_compound)) && (*last == '宝' || TELLING.contains(*last))
         }
-        ['孤', '儿'] => false,
+        // A household goes by the name and number of its head.
+        ['孤', '儿'] | ['家', '庭'] | ['家', '庭', '户'] => false,
         ['家', '长', ..] | ['当', '家', ..] | ['老', '头'] | ['代' | '经', '办', ..] | ['新', '生', ..] => true,
         // 王丽家老二 is of her house; 欧阳家明 is a name.
         _ => rest != name && ((rest.starts_with(&['家']) && !is_compound(name)) || rest.iter().any(|c| TELLING.contains(*c))),
@@ -310,6 +311,16 @@ mod tests {
             assert!(hints_at_another(&['王', '丽'], &rest.chars().collect::<Vec<_>>()), "{rest}");
         }
         assert!(!hints_at_another(&['欧', '阳'], &['家', '明']));
+    }
+
+    #[test]
+    fn a_household_is_found_by_its_head_and_a_member_is_not() {
+        use crate::identity::link::tests::check;
+        let of = |name| [name, "220171198203150243", "1982-03-15", "女", "", ""];
+        for (name, person) in [("邝雨家庭", "0"), ("邝雨家庭户", "0"), ("邝雨家庭成员", "1")] {
+            println!("{name}");
+            check(&[of("邝雨"), of(name)], &["0", person]);
+        }
     }
 
     #[test]
