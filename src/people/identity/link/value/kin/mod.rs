@@ -12,7 +12,7 @@ use super::{
     title::{FREQUENT, is_compound},
 };
 use base::domain::text::is_ideograph;
-use relation::{CHILD, DAUGHTER, ENDS, SEX, SON, WOMAN, described, distant, ended, numbered, unheard_of};
+use relation::{CHILD, DAUGHTER, ENDS, SEX, SON, WIFE, WOMAN, described, distant, ended, numbered, unheard_of};
 
 /// Characters that are looked at, remarks among them: for each bracket all the rest is read.
 const LONGEST: usize = 200;
@@ -25,7 +25,7 @@ const TELLING: &str = "子女儿婴孩毛崽父母爸妈夫妻胎脐亲友属护
 /// What wards write before a name, which is the mother's.
 const NEWBORN: [&str; 5] = ["新生儿", "婴儿", "男婴", "女婴", "早产儿"];
 /// Labels before the name of a parent, under which a child stands. 母 alone is a surname.
-const PARENT: [&str; 6] = ["母·", "父·", "母亲姓名", "父亲姓名", "母亲", "父亲"];
+const PARENT: [&str; 10] = ["母·", "父·", "母亲姓名", "父亲姓名", "母亲", "父亲", "其母亲", "其父亲", "其母", "其父"];
 /// Those who are somebody's without being kin. What a name's bearer may be by herself, as 保姆 or 同学, is not among them.
 const CLOSE: &str = "邻居 朋友 同事 战友 工友 室友 老乡 男友 女友 男朋友 女朋友 未婚夫 未婚妻 亲家";
 /// With 小子, 丫头 or 姑娘 behind one of these, old people of the countryside stand in the register: 吴二小子.
@@ -220,6 +220,7 @@ fn in_letters(chars: Vec<char>) -> (Vec<char>, Kin) {
         ["BB", rest @ ..] if rest.len() > 1 || !text.is_ascii() => (join(rest), Kin(CHILD)),
         ["S", "O", rest @ ..] if rest.len() > 1 => (join(rest), Kin(SON)),
         ["D", "O", rest @ ..] if rest.len() > 1 => (join(rest), Kin(DAUGHTER)),
+        ["W", "O", rest @ ..] if rest.len() > 1 => (join(rest), Kin(WIFE)),
         ["BABY" | "INFANT" | "NEWBORN", rest @ ..] | ["B", "O", rest @ ..] if !rest.is_empty() => (join(rest), Kin(CHILD)),
         _ => (chars, Kin::OWN),
     }
@@ -294,6 +295,7 @@ mod tests {
         assert_eq!(of("王丽之子A").1, of("王丽之子1").1);
         assert_eq!(of("BABY OF WANG LI"), of("WANG LI BABY"));
         assert_eq!(of("B O WANG LI"), of("WANG LI BABY"));
+        assert_eq!(of("W O WANG LI"), of("WIFE OF WANG LI"));
         assert_eq!(of("B O王丽"), of("王丽BB"));
         assert_eq!([of("王丽B1"), of("王丽·B2")], [of("王丽大宝"), of("王丽二宝")]);
         assert_eq!(of("SON OF WANG LI"), ("WANG LI".to_owned(), son));
@@ -326,12 +328,14 @@ mod tests {
     #[test]
     fn a_label_before_the_name_and_a_neighbour_behind_it_mean_another() {
         let name = |text| crate::identity::link::value::Name::read(text).unwrap();
-        for text in ["母:王丽", "父：王丽", "母-王丽", "母亲:王丽", "母亲姓名：王丽", "BB王丽", "bb-王丽"]
+        for text in
+            ["母:王丽", "父：王丽", "母-王丽", "母亲:王丽", "母亲姓名：王丽", "其母王丽", "其父亲:王丽", "BB王丽", "bb-王丽"]
         {
             assert_eq!(name(text), name("王丽之婴"), "{text}");
         }
         assert_eq!([of("王丽(邻居)"), of("BB WANG LI")], [of("王丽之邻居"), of("WANG LI BABY")]);
-        for text in ["母秀丽", "母 秀丽", "BB KING", "王丽(邻居代办)", "王丽(护工)"] {
+        for text in ["母秀丽", "母 秀丽", "其木格玛", "BB KING", "W. O. MITCHELL", "王丽(邻居代办)", "王丽(护工)"]
+        {
             assert!(name(text).kin.is_own(), "{text}");
         }
     }

@@ -54,7 +54,7 @@ const ANY: &str = "家属 亲属 家人 亲戚 亲人 遗属 遗孤 被监护人
 pub(super) const SON: u16 = 1;
 pub(super) const DAUGHTER: u16 = 2;
 pub(super) const CHILD: u16 = 3;
-const WIFE: u16 = 4;
+pub(super) const WIFE: u16 = 4;
 const HUSBAND: u16 = 5;
 /// One of [`ANY`].
 const SOMEBODY: u16 = 0x7f;
