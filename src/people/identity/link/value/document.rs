@@ -116,12 +116,20 @@ fn unlabelled(text: &str) -> &str {
     let text = CARDS.iter().find_map(|card| text.strip_prefix(*card)).filter(|rest| rest.contains('字')).unwrap_or(text);
     let labels = || LABELS.split_ascii_whitespace();
     let text = labels().fold(text.trim(), |text, label| text.strip_prefix(label).map_or(text, str::trim_start));
-    let text = labels().rev().fold(text.trim_end_matches([')', '）']), |text, label| text.strip_suffix(label).unwrap_or(text));
+    let text = before_short_label(text).unwrap_or(text).trim_end_matches([')', '）']);
+    let text = labels().rev().fold(text, |text, label| text.strip_suffix(label).unwrap_or(text));
     let text = text.trim_end_matches(['(', '（', ' ']);
     match text.split_once([' ', '-', '/']) {
         Some((code, rest)) if code.len() == 3 && code.chars().all(|c| c.is_ascii_alphabetic()) && rest.len() == PASSPORT => rest,
         _ => text,
     }
+}
+
+/// What stands before brackets with no more than the beginning of a label: (韩), (俄籍).
+fn before_short_label(text: &str) -> Option<&str> {
+    let (number, remark) = text.strip_suffix([')', '）'])?.rsplit_once(['(', '（'])?;
+    let word = remark.trim_end_matches('籍');
+    (!word.is_ascii() && LABELS.split_ascii_whitespace().any(|label| label.starts_with(word))).then_some(number)
 }
 
 /// Whether ten digits may be a permit with its count. Of an office's own numbers neighbours differ in their last digits only.
@@ -154,6 +162,8 @@ mod tests {
             ("KOR M12345678", "M12345678"),
             ("韩国护照M12345678", "M12345678"),
             ("M12345678（韩国护照）", "M12345678"),
+            ("M12345678(韩)", "M12345678"),
+            ("751234568 （俄籍）", "751234568"),
             ("KOR M12345678 (护照)", "M12345678"),
             ("台湾居民来往内地通行证01234567", "01234567"),
             ("Passport No. M12345678", "M12345678"),
@@ -227,6 +237,9 @@ mod tests {
             "A1234",
             "母亲护照M12345678",
             "其子护照M12345678",
+            "M12345678(母)",
+            "M12345678(韩梅)",
+            "85800777(宅)",
             "联系人护照M12345678",
             "证件丢失电话85800777",
         ] {
