@@ -7,6 +7,7 @@ mod letters;
 mod old;
 mod order;
 mod outcome;
+mod paused;
 mod race;
 mod scope;
 mod twice;
@@ -179,27 +180,26 @@ impl Road {
         tasks.spawn(replay::run(bus, self.store.clone(), self.keys.clone(), cancel.clone()));
     }
 
+    fn worker(&self, name: &str) -> Worker {
+        let (subscription, target) = (SubscriptionId::from(name), Box::new(At(Arc::clone(self.receiver(name)))));
+        let pauses = Pauses { first: Duration::from_millis(50), most: Duration::from_millis(200) };
+        Worker {
+            lane: Lane::new(subscription.clone(), target, Settings { pauses, ..Settings::default() }),
+            subscription,
+            bus: Arc::<EmbeddedBus>::clone(&self.bus),
+            store: self.store.clone(),
+            keys: self.keys.clone(),
+            agreements: Arc::clone(&self.agreements),
+            child: None,
+            prefetch: 64,
+            linger: Linger::fixed(Duration::ZERO),
+            orders: Orders::default(),
+        }
+    }
+
     fn spawn_lanes(&self, tasks: &mut JoinSet<()>, cancel: &CancellationToken) {
-        for (name, script) in &self.receivers {
-            let subscription = SubscriptionId::from(*name);
-            let pauses = Pauses { first: Duration::from_millis(50), most: Duration::from_millis(200) };
-            let worker = Worker {
-                lane: Lane::new(
-                    subscription.clone(),
-                    Box::new(At(Arc::clone(script))),
-                    Settings { pauses, ..Settings::default() },
-                ),
-                subscription,
-                bus: Arc::<EmbeddedBus>::clone(&self.bus),
-                store: self.store.clone(),
-                keys: self.keys.clone(),
-                agreements: Arc::clone(&self.agreements),
-                child: None,
-                prefetch: 64,
-                linger: Linger::fixed(Duration::ZERO),
-                orders: Orders::default(),
-            };
-            tasks.spawn(worker.run(cancel.clone()));
+        for name in self.receivers.keys() {
+            tasks.spawn(self.worker(name).run(cancel.clone()));
         }
     }
 

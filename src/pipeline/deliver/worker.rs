@@ -180,7 +180,8 @@ impl Worker {
         let (held_since, mut waited) = (Instant::now(), false);
         loop {
             self.stop_ended(&mut items).await?;
-            let wait = self.attempt(&mut items).await;
+            // The batch may have gathered, or waited for its receiver, since before the pause. What is still due is handed back.
+            let wait = if self.is_paused() { None } else { self.attempt(&mut items).await };
             let lap = Lap::begin();
             self.commit(chain, &items).await?;
             self.trace_receipts(&items, lap.end());
