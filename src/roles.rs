@@ -126,7 +126,11 @@ impl Running {
         }
         let partners = if role.covers(Role::Deliver) { running.start_deliver().await? } else { Vec::new() };
         if role.covers(Role::Exchange) {
-            let providers = hub.providers()?;
+            // A provider keeps only itself away: else its fault would hold back every change of an agreement, its end too.
+            let (providers, faults) = hub.good_providers();
+            if !faults.is_empty() {
+                tracing::error!(error = %Faults(faults), "a provider is away: its address or keys cannot be used");
+            }
             running.keep(move |hub, cancel| exchange::run(hub, providers.clone(), cancel));
             running.keep(|hub, cancel| tell::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), cancel));
             running.serves = true;
@@ -332,5 +336,28 @@ mod tests {
         renewed.cancel();
         assert!(task.await.is_ok());
         running.stop().await;
+    }
+
+    /// The hub went back to the partners that it had: it went on calling the address that was no longer allowed, and delivering
+    /// under agreements of others that had been ended.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_provider_that_cannot_be_asked_holds_back_no_change() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = bare(dir.path());
+        let mut renewal = Renewal::of(&config);
+        let hub = Hub::open(config, None).await.unwrap();
+        let running = Running::start(&hub, Role::Exchange).await.unwrap();
+        let file = bank().replace("${BANK_ICBC_QUERY_URL}", "http://127.0.0.1:1/").replace("127.0.0.0/8", "127.0.0.2/32");
+        fs::write(hub.config.paths.partners.join("bank-icbc.toml"), file).unwrap();
+        let changed = tokio::time::timeout(Duration::from_secs(60), renewal.next(&hub)).await.unwrap();
+        let running = Box::pin(running.renew(&changed)).await.unwrap();
+        assert!(Arc::ptr_eq(&running.hub.agreements, &changed.agreements));
+        let (providers, faults) = running.hub.good_providers();
+        assert_eq!((providers.len(), faults.len()), (0, 1), "nor do its queries go into a mailbox");
+        running.stop().await;
+    }
+
+    fn bank() -> String {
+        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("config/partners/bank-icbc.toml")).unwrap()
     }
 }

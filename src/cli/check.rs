@@ -85,5 +85,12 @@ fn warnings(plans: &Plans) -> Vec<String> {
     let (today, partners) = (clock::today(), plans.agreements.partners());
     let keys = plans.adapters.iter().flat_map(|spec| lint::personal_keys(spec, &plans.registry)).map(|fault| fault.to_string());
     let unmet = partners.iter().flat_map(|partner| doctor::unmet(partner, &plans.registry));
-    partners.iter().flat_map(|partner| super::partner::warnings(partner, today)).chain(unmet).chain(keys).collect()
+    let of_partners = partners.iter().flat_map(|partner| super::partner::warnings(partner, today));
+    of_partners.chain(partners.iter().flat_map(unasked)).chain(unmet).chain(keys).collect()
+}
+
+/// Why the queries of a provider would not leave. As with a source, the hub starts.
+fn unasked(partner: &Partner) -> Vec<String> {
+    let faults = hub::exchange::at_address(&Keys::dry_run(), partner).err().unwrap_or_default();
+    faults.iter().map(|fault| format!("`{}` will not be asked: {fault}", partner.slug)).collect()
 }

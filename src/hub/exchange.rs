@@ -19,14 +19,14 @@ use affairs::exchange::{
     book::Books,
     drive::{self, Providers},
     report,
-    roll::{Roll, Source},
+    roll::Roll,
 };
 use base::{
     clock,
     config::keys::Keys,
     envelope::{Delivery, DeliveryId, Event, SubscriptionId},
     error::Fault,
-    govern::partner::{QueryEndpoint, Signing},
+    govern::partner::{Partner, QueryEndpoint, Signing},
     signature::algorithm,
     written,
 };
@@ -66,26 +66,40 @@ impl Hub {
         Books { store: self.store.clone(), keys: self.keys.clone(), roll: Roll::new(&self.agreements) }
     }
 
-    /// Who answers queries, each behind its own transport: called where its file names an address, else by its mailbox.
+    /// Who answers queries, if all of them can be asked.
     pub fn providers(&self) -> Result<Providers, Vec<Fault>> {
+        let (providers, faults) = self.good_providers();
+        if faults.is_empty() { Ok(providers) } else { Err(faults) }
+    }
+
+    /// Those that can be asked, each behind its own transport: called where its file names an address, else by its mailbox. And the
+    /// faults of the others.
+    pub fn good_providers(&self) -> (Providers, Vec<Fault>) {
         let (mut providers, mut faults) = (Providers::new(), Vec::new());
         for source in self.books().roll.iter() {
-            let slug = &source.partner;
-            let Some(partner) = self.agreements.partner(slug) else { continue };
-            let provider: Arc<dyn Provider> = match &partner.query {
-                Some(endpoint) => match open(self, source, endpoint) {
-                    Ok(provider) => provider,
-                    Err(more) => {
-                        faults.extend(more.into_iter().map(|fault| fault.in_file(format!("{slug}.toml"))));
-                        continue;
-                    }
-                },
-                None => Arc::new(Fetched { boxes: self.mailboxes(), partner: slug.clone() }),
+            let Some(partner) = self.agreements.partner(&source.partner) else { continue };
+            let provider: Arc<dyn Provider> = match at_address(&self.keys, partner) {
+                Ok(Some(provider)) => provider,
+                Ok(None) => Arc::new(Fetched { boxes: self.mailboxes(), partner: partner.slug.clone() }),
+                Err(more) => {
+                    faults.extend(more);
+                    continue;
+                }
             };
             providers.insert(source.code().to_owned(), provider);
         }
-        if faults.is_empty() { Ok(providers) } else { Err(faults) }
+        (providers, faults)
     }
+}
+
+/// The provider that a partner is, if its file names an address for queries. Nothing is sent.
+///
+/// # Errors
+/// The address, or a key or certificate for it, cannot be used.
+pub fn at_address(keys: &Keys, partner: &Partner) -> Result<Option<Arc<dyn Provider>>, Vec<Fault>> {
+    let (Some(answers), Some(endpoint)) = (&partner.answers, &partner.query) else { return Ok(None) };
+    let in_file = |fault: Fault| fault.in_file(format!("{}.toml", partner.slug));
+    open(keys, partner, answers.format.as_str(), endpoint).map(Some).map_err(|faults| faults.into_iter().map(in_file).collect())
 }
 
 /// Runs until cancelled: a lane for each provider, so that a slow one holds up its own queries only, and the house beside them.
@@ -126,25 +140,23 @@ async fn lane(hub: Arc<Hub>, code: String, provider: Option<Arc<dyn Provider>>, 
 }
 
 /// A provider behind an address of its own, spoken to as its file says.
-fn open(hub: &Hub, source: &Source, endpoint: &QueryEndpoint) -> Result<Arc<dyn Provider>, Vec<Fault>> {
-    let format = source.answers.format.as_str();
-    let seed = seed(&hub.keys, &source.partner);
+fn open(keys: &Keys, partner: &Partner, format: &str, endpoint: &QueryEndpoint) -> Result<Arc<dyn Provider>, Vec<Fault>> {
+    let seed = seed(keys, &partner.slug);
     if endpoint.url.starts_with("file:") || endpoint.url.starts_with("sftp:") {
-        return Ok(Arc::new(boxes::open(&source.partner, endpoint, boxes::form(format), seed)?));
+        return Ok(Arc::new(boxes::open(&partner.slug, endpoint, boxes::form(format), seed)?));
     }
     let ca = endpoint.ca_file.as_ref().map(written::bytes).transpose();
     let ca = ca.map_err(|_| vec![Fault::new(NO_CLIENT, "`ca_file` cannot be read")])?;
     let client = Client::new(&endpoint.url, &endpoint.allow, Limits::within(endpoint.timeout), ca.as_deref())
         .map_err(|fault| vec![fault])?;
     let secret = SecretString::from(format!("whsk_{}", STANDARD.encode(seed)));
-    let signer = Signer::new(Signing::Ed25519, &[secret]).map_err(|fault| vec![fault])?.at(&source.partner);
+    let signer = Signer::new(Signing::Ed25519, &[secret]).map_err(|fault| vec![fault])?.at(&partner.slug);
     let speech = match format {
         "xml" => Speech::Xml,
         "soap" => Speech::Soap,
         _ => Speech::Json,
     };
-    let names_charset = hub.agreements.partner(&source.partner).is_some_and(|partner| partner.names_charset);
-    Ok(Arc::new(Called::new(client, signer, speech, &source.partner, names_charset)))
+    Ok(Arc::new(Called::new(client, signer, speech, &partner.slug, partner.names_charset)))
 }
 
 /// A bank that comes and fetches: the query waits in its mailbox, and the answer comes to `/v1/answers`.
