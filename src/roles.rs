@@ -22,7 +22,7 @@ use base::{
     error::{Fault, Faults},
     telemetry::{label, record},
 };
-use hub::{Hub, agreed, bulk::Bulk, exchange, lasting, watch::Watch};
+use hub::{Hub, agreed, bulk::Bulk, exchange, lasting, renewal, watch::Watch};
 use store::control::Orders;
 
 /// So long after the order to stop the store is waited for. The chart allows for 30 s, of which the batches may take 25.
@@ -172,19 +172,28 @@ impl Running {
     }
 
     /// Goes on with other adapters and partners: all tasks finish their batch and begin anew, on the same addresses. If that
-    /// fails, with those from before.
+    /// fails, with the other partners alone, for a schema that the lake refuses must not keep an agreement from ending; else with
+    /// all as it was.
     ///
     /// # Errors
-    /// Neither could be started.
+    /// None of them could be started.
     pub async fn renew(mut self, hub: &Arc<Hub>) -> Result<Self, Vec<Fault>> {
         self.halt().await;
         let (before, role, bulk) = (Arc::clone(&self.hub), self.role, Arc::clone(&self.bulk));
         let places = (self.listen, self.secured);
         drop(self);
         hub.bus.declare(&hub.topology()).await.map_err(|error| vec![error.fault()])?;
-        match Self::start_on(&at(hub, places), role, Arc::clone(&bulk)).await {
+        let mut started = Box::pin(Self::start_on(&at(hub, places), role, Arc::clone(&bulk))).await;
+        if let Err(faults) = &started
+            && let Some(alone) = renewal::with_partners_alone(&before).await
+        {
+            tracing::error!(error = %Faults(faults.clone()), "the changes do not start; the partner files are tried alone");
+            alone.bus.declare(&alone.topology()).await.map_err(|error| vec![error.fault()])?;
+            started = Box::pin(Self::start_on(&at(&alone, places), role, Arc::clone(&bulk))).await;
+        }
+        match started {
             Ok(running) => {
-                label::forget(before.slugs().filter(|slug| hub.slugs().all(|now| now != *slug)));
+                label::forget(before.slugs().filter(|slug| running.hub.slugs().all(|now| now != *slug)));
                 Ok(running)
             }
             Err(faults) => {
@@ -354,6 +363,24 @@ mod tests {
         assert!(Arc::ptr_eq(&running.hub.agreements, &changed.agreements));
         let (providers, faults) = running.hub.good_providers();
         assert_eq!((providers.len(), faults.len()), (0, 1), "nor do its queries go into a mailbox");
+        running.stop().await;
+    }
+
+    /// A schema that the lake refused kept every agreement from ending. Here it is a certificate that is not there.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_partner_ends_though_the_other_changes_do_not_start() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut config = bare(dir.path());
+        let file = config.paths.partners.join("bank-icbc.toml");
+        fs::write(&file, bank()).unwrap();
+        let hub = Hub::open(config.clone(), None).await.unwrap();
+        let running = Running::start(&hub, Role::Api).await.unwrap();
+        assert!(running.hub.agreements.partner("bank-icbc").is_some());
+        fs::remove_file(file).unwrap();
+        (config.tls.listen, config.tls.certificate) = ("127.0.0.1:0".to_owned(), dir.path().join("none.pem"));
+        let changed = Arc::new(hub.with(config, Arc::clone(&hub.registry), Arc::default(), Vec::new()));
+        let running = Box::pin(running.renew(&changed)).await.unwrap();
+        assert!(running.secured.is_none() && running.hub.agreements.partners().is_empty());
         running.stop().await;
     }
 

@@ -1,6 +1,6 @@
 //! `civilhub serve [role]`
 
-use std::process::ExitCode;
+use std::{process::ExitCode, sync::Arc};
 
 use super::{Global, hangup::Hangup, output};
 use crate::roles::{Role, Running};
@@ -50,6 +50,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
                 changed = renewal.next(&running.hub) => changed,
             };
             running = running.renew(&changed).await.map_err(Faults)?;
+            if !Arc::ptr_eq(&running.hub.agreements, &changed.agreements) {
+                // They have not started, and the log says what has instead.
+                continue;
+            }
             if renewal.is_partial {
                 tracing::warn!("changed partner files are taken up; adapters and schemas stay as they were");
             } else {

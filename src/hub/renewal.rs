@@ -201,6 +201,14 @@ fn adapters(hub: &Hub, registry: &SchemaRegistry) -> Result<Vec<Arc<AdapterSpec>
     if faults.is_empty() { Ok(adapters) } else { Err(faults) }
 }
 
+/// For a hub whose changed adapters or schemas do not start: itself with the partner files of now, if they have changed.
+pub async fn with_partners_alone(hub: &Arc<Hub>) -> Option<Arc<Hub>> {
+    let looked = Arc::clone(hub);
+    let (renewed, faults) = tokio::task::spawn_blocking(move || partners_alone(&looked)).await.ok()??;
+    plans::tell(&faults);
+    Some(Arc::new(renewed))
+}
+
 /// Beside adapters or schemas with a fault: the partner files, if they have changed.
 fn partners_alone(hub: &Hub) -> Option<Renewed> {
     let digests = digests(hub).ok().filter(|now| now.get(PARTNERS) != hub.process.plans.get(PARTNERS))?;
