@@ -89,7 +89,9 @@ pub async fn lane(
     provider: Option<Arc<dyn Provider>>,
     now: i64,
 ) -> Result<Counts, Error> {
-    if let Some(folder) = provider.as_ref().and_then(|provider| provider.folder()) {
+    // The hub cannot ask it. Its queries stay as they are: with a fault on them the report would blame the provider.
+    let Some(provider) = provider else { return Ok(Counts::default()) };
+    if let Some(folder) = provider.folder() {
         let taken = files::take::take(books, code, folder, now).await?;
         let sent =
             if due::is_paused(books, code).await? { 0 } else { files::send::send(books, agreements, code, folder, now).await? };
@@ -109,11 +111,6 @@ pub async fn lane(
     let mut counts = Counts::default();
     let cannot = |query: Query| (query, Reply::Unavailable(Fault::new(NO_AGREEMENT, "no agreement lets the query leave")));
     counts = settle(books, code, bad.into_iter().map(cannot).collect(), now, counts).await?;
-    let Some(provider) = provider else {
-        let fault = || Fault::new(UNAVAILABLE, "the provider has no endpoint");
-        return settle(books, code, good.into_iter().map(|query| (query, Reply::Unavailable(fault()))).collect(), now, counts)
-            .await;
-    };
     counts.answered += refusal::tell(books, code, &provider, now).await?;
     let noted = note(books, &good, now).await?;
     counts.sent = noted.len();

@@ -57,7 +57,7 @@ pub const WRONG_SUBJECT: Code = Code::new(6710);
 pub const BAD_ANSWER: Code = Code::new(6711);
 /// An answer is older than the one that is there.
 pub const SECOND_ANSWER: Code = Code::new(6712);
-/// A provider cannot be reached or has no endpoint.
+/// A provider cannot be reached.
 pub const UNAVAILABLE: Code = Code::new(6713);
 /// There is no request or report of this number.
 pub const NO_REQUEST: Code = Code::new(6714);

@@ -269,6 +269,8 @@ async fn a_query_that_never_left_is_not_the_silence_of_its_bank() {
         } else if file == "put" {
             assert_eq!(sent(&desk).await, 1);
         }
+        // As while its address or keys cannot be used.
+        lane(&desk.books, &desk.agreements, "CITIC", None, clock::millis()).await.unwrap();
         house(&desk.books, clock::millis() + 60 * clock::DAY_MS).await.unwrap();
         let told = report::newest(&desk.books, "HD1").await.unwrap().unwrap();
         let why = &told["coverage"]["missing"][0]["queries"][0];
