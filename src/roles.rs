@@ -185,7 +185,7 @@ impl Running {
         hub.bus.declare(&hub.topology()).await.map_err(|error| vec![error.fault()])?;
         let mut started = Box::pin(Self::start_on(&at(hub, places), role, Arc::clone(&bulk))).await;
         if let Err(faults) = &started
-            && let Some(alone) = renewal::with_partners_alone(&before).await
+            && let Some(alone) = renewal::with_partners_alone(&before, hub).await
         {
             tracing::error!(error = %Faults(faults.clone()), "the changes do not start; the partner files are tried alone");
             alone.bus.declare(&alone.topology()).await.map_err(|error| vec![error.fault()])?;
@@ -198,7 +198,7 @@ impl Running {
             }
             Err(faults) => {
                 tracing::error!(error = %Faults(faults), "the changed adapters and partners do not start; the hub goes on with those it had");
-                Self::start_on(&at(&before, places), role, bulk).await
+                Box::pin(Self::start_on(&at(&before, places), role, bulk)).await
             }
         }
     }
@@ -373,13 +373,18 @@ mod tests {
         let mut config = bare(dir.path());
         let file = config.paths.partners.join("bank-icbc.toml");
         fs::write(&file, bank()).unwrap();
+        let mut renewal = Renewal::of(&config);
         let hub = Hub::open(config.clone(), None).await.unwrap();
         let running = Running::start(&hub, Role::Api).await.unwrap();
         assert!(running.hub.agreements.partner("bank-icbc").is_some());
         fs::remove_file(file).unwrap();
         (config.tls.listen, config.tls.certificate) = ("127.0.0.1:0".to_owned(), dir.path().join("none.pem"));
-        let changed = Arc::new(hub.with(config, Arc::clone(&hub.registry), Arc::default(), Vec::new()));
-        let running = Box::pin(running.renew(&changed)).await.unwrap();
+        let failing =
+            |hub: &Hub| Arc::new(hub.with(config.clone(), Arc::clone(&hub.registry), Arc::clone(&hub.agreements), Vec::new()));
+        let running = Box::pin(running.renew(&failing(&hub))).await.unwrap();
+        assert!(running.hub.agreements.partner("bank-icbc").is_some(), "its file may be away for a moment");
+        let changed = tokio::time::timeout(Duration::from_secs(60), renewal.next(&running.hub)).await.unwrap();
+        let running = Box::pin(running.renew(&failing(&changed))).await.unwrap();
         assert!(running.secured.is_none() && running.hub.agreements.partners().is_empty());
         running.stop().await;
     }

@@ -201,10 +201,15 @@ fn adapters(hub: &Hub, registry: &SchemaRegistry) -> Result<Vec<Arc<AdapterSpec>
     if faults.is_empty() { Ok(adapters) } else { Err(faults) }
 }
 
-/// For a hub whose changed adapters or schemas do not start: itself with the partner files of now, if they have changed.
-pub async fn with_partners_alone(hub: &Arc<Hub>) -> Option<Arc<Hub>> {
+/// For a hub whose `changed` self does not start: itself with the partner files alone, if they have changed. Only as they were
+/// judged for that one: by now a file may be half written or away for a moment, and one reading must not end a partner.
+pub async fn with_partners_alone(hub: &Arc<Hub>, changed: &Hub) -> Option<Arc<Hub>> {
     let looked = Arc::clone(hub);
     let (renewed, faults) = tokio::task::spawn_blocking(move || partners_alone(&looked)).await.ok()??;
+    let misses_one = ended(hub, &renewed).iter().any(|partner| changed.agreements.partner(&partner.slug).is_some());
+    if misses_one || renewed.process.plans.get(PARTNERS) != changed.process.plans.get(PARTNERS) {
+        return None;
+    }
     plans::tell(&faults);
     Some(Arc::new(renewed))
 }
