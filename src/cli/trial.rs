@@ -4,11 +4,13 @@ use std::path::{Path, PathBuf};
 
 use super::Global;
 use base::{
-    config::{BusKind, Config},
+    config::{BusKind, Config, keys::Keys},
     error::{Code, Fault},
 };
+use people::identity::IdentityKeys;
+use store::Store;
 
-/// A demo or a sandbox was about to use what belongs to a hub with records.
+/// A demo, a sandbox or a measurement was about to use what belongs to a real hub.
 const REAL_HUB: Code = Code::new(1045);
 
 /// Every demo leaves this file in its folder.
@@ -21,24 +23,147 @@ pub(super) async fn config(global: &Global, folder: &str) -> anyhow::Result<Conf
         config.hub.data = PathBuf::from(folder);
     }
     // In a folder of its own it may still share something with the hub of the settings.
-    let shares = config.bus.kind != BusKind::Embedded || !config.lake.url.is_empty() || config.paths.inbox != Path::new("");
-    let other =
-        Config::load(global.config.as_deref(), None).ok().filter(|other| shares && other.store_url() != config.store_url());
+    let shares = config.bus.kind != BusKind::Embedded
+        || !config.lake.url.is_empty()
+        || !config.retention.archive.is_empty()
+        || config.paths.inbox != Path::new("");
+    let other = hub_of_the_settings(global, &config).filter(|_| shares);
     for hub in std::iter::once(&config).chain(&other) {
-        if !is_trial(hub) && hub::doctor::has_records(&hub.store_url()).await {
-            let fault =
-                Fault::new(REAL_HUB, "the settings lead to a hub that has records, and invented ones would get among them");
-            return Err(fault
-                .hint("give an empty file with --config and an empty folder with --data, and no CIVILHUB__ variables")
-                .into());
+        if Box::pin(is_real(hub)).await {
+            return Err(refusal("the settings lead to a hub that has run, and invented records would get among its own").into());
         }
+    }
+    // The store of that hub need not be named here.
+    let data = &config.hub.data;
+    if !is_marked(data) && data.join("keys.toml").exists() && has_partners(&data.join("partners")) {
+        return Err(refusal("the data folder has the keys of a hub, and its partner files would be written over").into());
     }
     Ok(config)
 }
 
-/// Whether a demo or a sandbox has worked in its folder. The keys that lie there open no other hub's store.
-fn is_trial(config: &Config) -> bool {
-    let (data, partners) = (&config.hub.data, config.hub.data.join("partners"));
-    let is_marked = data.join(DEMO_LOCK).exists() || partners.is_dir() && partners != config.paths.partners;
-    is_marked && config.key_file().starts_with(data)
+/// For who reads and calls whatever its files and variables name. Those of a developer are meant to be; those of an installed hub
+/// that has run are real systems and partners.
+pub(super) async fn no_real_addresses(global: &Global, config: &Config) -> Result<(), Fault> {
+    let has_addresses = !config.env.is_empty() || has_partners(&config.paths.partners);
+    // What `serve` leaves in a clone of the sources is no installation.
+    let is_installed = |hub: &Config| hub.hub.data != Path::new("data") || Path::new("civilhub.toml").exists();
+    if let Some(hub) = hub_of_the_settings(global, config).filter(|hub| has_addresses && is_installed(hub))
+        && Box::pin(is_real(&hub)).await
+    {
+        return Err(refusal("the settings are those of a hub that has run, and its systems and partners would be called"));
+    }
+    Ok(())
+}
+
+/// For a measurement that writes to a store without asking whether its keys fit.
+pub(super) async fn no_hub_at(url: &str) -> Result<(), Fault> {
+    if hub::doctor::has_run(url).await {
+        let fault = Fault::new(REAL_HUB, "a hub has run on this store, and invented records would get among its own");
+        return Err(fault.hint("give an empty database with --store"));
+    }
+    Ok(())
+}
+
+fn refusal(what: &str) -> Fault {
+    Fault::new(REAL_HUB, what)
+        .hint("give an empty file with --config and an empty folder with --data, and no CIVILHUB__ variables")
+}
+
+/// The hub that `serve` would run, if its store is another one.
+fn hub_of_the_settings(global: &Global, own: &Config) -> Option<Config> {
+    Config::load(global.config.as_deref(), None).ok().filter(|other| other.store_url() != own.store_url())
+}
+
+fn has_partners(folder: &Path) -> bool {
+    base::written::tomls(folder).is_ok_and(|files| !files.is_empty())
+}
+
+/// Whether a hub has run on its store that was no demo and no sandbox. Theirs lies in their folder, or fits the keys that do.
+async fn is_real(config: &Config) -> bool {
+    let is_marked = is_marked(&config.hub.data);
+    if (is_marked && config.store.url.is_empty()) || !hub::doctor::has_run(&config.store_url()).await {
+        return false;
+    }
+    !(is_marked && config.key_file().starts_with(&config.hub.data) && keys_fit(config).await)
+}
+
+/// It only reads: opening a hub finds it out too, but has changed the tables and the queues by then.
+async fn keys_fit(config: &Config) -> bool {
+    let Ok(keys) = Keys::load(&config.key_file()) else { return false };
+    let Ok(store) = Store::open(&config.store_url()).await else { return false };
+    let fits = IdentityKeys::of(&keys).fit(&store).await.is_ok();
+    store.close().await;
+    fits
+}
+
+/// Whether a demo or a sandbox has worked in a folder. A sandbox has partners and no adapter; a hub may keep its partners there too.
+fn is_marked(data: &Path) -> bool {
+    let has_no_adapter = std::fs::read_dir(data.join("adapters")).is_ok_and(|mut entries| entries.next().is_none());
+    data.join(DEMO_LOCK).exists() || (data.join("partners").is_dir() && has_no_adapter)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    /// The store in a folder, of a hub that waits for its first record.
+    async fn has_run_in(folder: &Path) -> Store {
+        let store = Store::open(&base::config::sqlite::url(&folder.join("hub.db"))).await.unwrap();
+        store.migrate().await.unwrap();
+        store.write("INSERT INTO queue_depth (queue, messages, at) VALUES ('records.0', 0, 0)", &[]).await.unwrap();
+        store
+    }
+
+    fn global(folder: &Path, settings: &str) -> Global {
+        let file = folder.join("settings.toml");
+        fs::write(&file, settings).unwrap();
+        Global { config: Some(file), data: Some(folder.join("own")) }
+    }
+
+    async fn is_refused(global: &Global) -> bool {
+        Box::pin(config(global, "")).await.is_err_and(|error| error.downcast_ref::<Fault>().unwrap().code == REAL_HUB)
+    }
+
+    /// A second demo in its folder filled the drop folders of a real hub and migrated its store.
+    #[tokio::test]
+    async fn a_named_store_is_a_demos_if_the_keys_in_its_folder_fit() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, own) = (Box::pin(has_run_in(dir.path())).await, dir.path().join("own"));
+        let global = global(dir.path(), &format!("store.url = '{}'", base::config::sqlite::url(&dir.path().join("hub.db"))));
+        fs::create_dir(&own).unwrap();
+        fs::write(own.join(DEMO_LOCK), "").unwrap();
+        let keys = Keys::load_or_create(&own.join("keys.toml")).unwrap();
+        IdentityKeys::of(&keys).begin_change(&store).await.unwrap();
+        assert!(!is_refused(&global).await);
+        fs::remove_file(own.join("keys.toml")).unwrap();
+        Keys::load_or_create(&own.join("keys.toml")).unwrap();
+        assert!(is_refused(&global).await);
+    }
+
+    /// A hub that keeps its partners in its data folder was taken for a sandbox.
+    #[tokio::test]
+    async fn the_partner_files_in_the_folder_of_a_hub_are_not_written_over() {
+        let dir = tempfile::tempdir().unwrap();
+        let (global, own) = (global(dir.path(), ""), dir.path().join("own"));
+        fs::create_dir_all(own.join("partners")).unwrap();
+        fs::write(own.join("partners/finance.toml"), "").unwrap();
+        assert!(!is_refused(&global).await, "no hub has been here");
+        fs::write(own.join("keys.toml"), "").unwrap();
+        assert!(is_refused(&global).await);
+        fs::create_dir(own.join("adapters")).unwrap();
+        assert!(!is_refused(&global).await, "a sandbox");
+    }
+
+    /// With a department's settings a demo put invented payments into the folder of its finance office.
+    #[tokio::test]
+    async fn addresses_are_used_until_a_hub_has_run_with_them() {
+        let dir = tempfile::tempdir().unwrap();
+        let global = global(dir.path(), &format!("hub.data = '{}'\nenv.OWN_URL = 'own'", dir.path().display()));
+        let own = Box::pin(config(&global, "")).await.unwrap();
+        assert!(Box::pin(no_real_addresses(&global, &own)).await.is_ok());
+        Box::pin(has_run_in(dir.path())).await.close().await;
+        assert!(Box::pin(no_real_addresses(&global, &own)).await.is_err_and(|fault| fault.code == REAL_HUB));
+    }
 }

@@ -122,6 +122,7 @@ async fn no_demo_and_no_sandbox_works_where_a_real_hub_does() {
             assert!(String::from_utf8_lossy(&done.stderr).contains("CH-1045") && !done.status.success(), "{trial:?} {name}");
         }
     }
+    assert!(expect(1, &["bench", "settle", "--seconds", "1", "--store", &url]).stderr.contains("CH-1045"));
     assert!(!own.exists() && !real.join("keys.toml").exists());
 }
 

@@ -35,6 +35,9 @@ pub(in crate::cli) struct Args {
 }
 
 pub(in crate::cli) async fn run(global: &Global, args: &Args) -> anyhow::Result<ExitCode> {
+    if args.store != "sqlite" {
+        crate::cli::trial::no_hub_at(&args.store).await?;
+    }
     let folder = std::env::temp_dir().join(format!("civilhub-bench-settle-{}", std::process::id()));
     std::fs::create_dir_all(&folder)?;
     let url = match args.store.as_str() {

@@ -49,6 +49,7 @@ fn failed(error: &dyn std::fmt::Display) -> Fault {
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     let mut config = crate::cli::trial::config(global, "data/settle-sandbox").await?;
+    Box::pin(crate::cli::trial::no_real_addresses(global, &config)).await?;
     shipped::with_examples(&mut config)?;
     telemetry::log::init(&config.log)?;
     prepare(&mut config, &args)?;

@@ -121,9 +121,10 @@ fn too_often((dataset, commits): (String, i64)) -> Option<Finding> {
         .then(|| Finding::warn(Disk, COMMITS, message, "take `lake.linger` out of the settings, or make it a minute"))
 }
 
-/// Whether there is a store at this address that has had a record. It makes none.
-pub async fn has_records(url: &str) -> bool {
-    let rows = ask(url, |store| async move { store.read("SELECT system FROM handed_over LIMIT 1", &[]).await }).await;
+/// Whether there is a store at this address that has had a record, or on which a hub has waited for its first. It makes none.
+pub async fn has_run(url: &str) -> bool {
+    let sql = "SELECT 1 AS one WHERE EXISTS (SELECT 1 FROM handed_over) OR EXISTS (SELECT 1 FROM queue_depth)";
+    let rows = ask(url, |store| async move { store.read(sql, &[]).await }).await;
     rows.is_some_and(|rows| !rows.is_empty())
 }
 

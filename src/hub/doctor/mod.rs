@@ -40,7 +40,7 @@ use base::{clock, config::Config, domain::workday, error::Code};
 pub use advice::{title, what_to_do};
 pub use clocks::Reading;
 pub use finding::{Category, Finding, IN_ORDER, Status};
-pub use history::has_records;
+pub use history::has_run;
 pub use orders::impersonal;
 pub use pem::look as certificates;
 pub use start::{impairs, misspelt, stops};
