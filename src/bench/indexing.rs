@@ -49,8 +49,11 @@ pub struct Share {
 /// The store failed, or it holds the index of a hub.
 pub async fn run(url: &str, records: usize, seed: u64, batch: usize, tell: &(dyn Fn(usize) + Sync)) -> Result<Indexing, Fault> {
     let store = Store::open(url).await.map_err(|error| error.fault())?;
+    let keys = IdentityKeys::new(KEYS.0, KEYS.1);
+    // First: the tables of a hub stay as they are.
+    keys.fit(&store).await.map_err(|error| error.fault())?;
     store.migrate().await.map_err(|error| error.fault())?;
-    let index = StoreIndex::new(store.clone(), IdentityKeys::new(KEYS.0, KEYS.1))?;
+    let index = StoreIndex::new(store.clone(), keys)?;
     index.prepare(&|_, _| {}).await.map_err(|error| error.fault())?;
     let people = people::draw(records, seed);
     let queries: Vec<PersonQuery> = people.entries.iter().map(query).collect();

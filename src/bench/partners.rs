@@ -78,7 +78,8 @@ pub async fn prepare(config: &mut Config, folder: &Path) -> Result<(), Fault> {
         })?;
         let speech = Speech::of(&bank.transport);
         let url = queries::start(&folder.join("banks"), &bank.code, speech, Arc::default()).await;
-        config.env.insert(format!("BANK_{}_QUERY_URL", bank.code), url.map_err(|error| failed(&error))?);
+        // In lower case it lies over the bank's real address, wherever that is given.
+        config.env.insert(format!("BANK_{}_QUERY_URL", bank.code).to_lowercase(), url.map_err(|error| failed(&error))?);
     }
     let text = format!("slug = \"{PARTNER}\"\nname = \"bench\"\nrequests_per_second = 10000\n[transport]\nkind = \"mailbox\"\n");
     std::fs::write(partners.join(format!("{PARTNER}.toml")), text).map_err(|error| failed(&error))?;
@@ -173,4 +174,19 @@ pub async fn verified(hub: &Arc<Hub>, requests: usize) -> Result<Verified, Fault
         return Err(failed(&format!("{open} queries have no answer")));
     }
     Ok(Verified { requests: requests as u64, reports: u64::try_from(reports).unwrap_or_default(), measure })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// With the variables of a real hub the queries went to its banks.
+    #[tokio::test]
+    async fn a_bank_is_asked_at_its_simulator() {
+        let (dir, mut config) = (tempfile::tempdir().unwrap(), Config::load(None, None).unwrap());
+        config.paths.partners = Path::new(env!("CARGO_MANIFEST_DIR")).join("config/partners");
+        config.env.insert("bank_icbc_query_url".to_owned(), "real".to_owned());
+        prepare(&mut config, dir.path()).await.unwrap();
+        assert_ne!(config.variable("BANK_ICBC_QUERY_URL").unwrap(), "real");
+    }
 }

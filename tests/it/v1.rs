@@ -81,6 +81,9 @@ async fn a_large_store_is_told_how_long_its_steps_take() {
     ] {
         store.write(sql, &[]).await.unwrap();
     }
+    // A measurement took the steps before it refused the store.
+    let url = format!("sqlite://{}", data.join("hub.db").display());
+    assert!(expect(1, &["bench", "identity", "--records", "100", "--store", &url]).stderr.contains("CH-5002"));
     assert!(plan().contains("take some 180 s"), "{}", plan());
     assert!(expect(0, &["migrate", "--data", data.to_str().unwrap()]).stderr.contains("take some 180 s"));
     assert!(!plan().contains("take some"));
