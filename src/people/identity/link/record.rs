@@ -133,18 +133,20 @@ impl Record {
             Some(Value::Date(day)) => Some(*day),
             _ => None,
         };
+        let is_wanted = derives && self.values[place].is_none();
         let Some(Value::Number(number)) = &mut self.values[number] else { return };
         if let Some(stated) = stated {
             number.compare_birth(stated);
         }
         let derived = match kind {
+            _ if !is_wanted => None,
             Kind::Date => number.birth.map(|birth| Value::Date(Day::of(birth))),
             Kind::Category => {
                 number.sex().filter(|_| number.class != Class::Odd).and_then(|sex| Value::read(Kind::Category, sex))
             }
             _ => None,
         };
-        if derives && self.values[place].is_none() && derived.is_some() {
+        if derived.is_some() {
             self.values[place] = derived;
             self.derived |= 1 << place;
         }

@@ -28,6 +28,7 @@ enum List {
     LookAlikes = 1,
     SecondReadings = 2,
     Parts = 4,
+    Common = 8,
 }
 
 fn table() -> &'static Characters {
@@ -62,7 +63,14 @@ fn build() -> Characters {
     groups.keys().for_each(|c| put(*c, List::LookAlikes));
     SECOND_READINGS.iter().for_each(|(c, _)| put(*c, List::SecondReadings));
     PARTS.split_ascii_whitespace().filter_map(|parts| parts.chars().next()).for_each(|c| put(c, List::Parts));
+    common().chars().filter(|c| (FIRST..=LAST).contains(&u32::from(*c))).for_each(|c| put(c, List::Common));
     Characters { simplified, sounds, syllables, spelt, groups, lists }
+}
+
+/// The first level of GB 2312. To encode a character would search all of it.
+fn common() -> String {
+    let bytes: Vec<u8> = (0xb0..=0xd7_u8).flat_map(|row| (0xa1..=0xfe_u8).flat_map(move |cell| [row, cell])).collect();
+    encoding_rs::GBK.decode_without_bom_handling(&bytes).0.into_owned()
 }
 
 fn is_in(list: List, c: char) -> bool {
@@ -153,11 +161,9 @@ pub(super) fn look_alike(one: char, other: char) -> bool {
     is_in(List::LookAlikes, one) && is_in(List::LookAlikes, other) && share() == Some(true)
 }
 
-/// Whether the first level of GB 2312 lacks the character: its first byte there is B0 to D7, its second A1 to FE.
+/// Whether the first level of GB 2312 lacks the character.
 pub(super) fn is_rare(c: char) -> bool {
-    let mut buffer = [0; 4];
-    let (bytes, _, _) = encoding_rs::GBK.encode(c.encode_utf8(&mut buffer));
-    !matches!(*bytes, [0xb0..=0xd7, 0xa1..=0xfe])
+    !is_in(List::Common, c)
 }
 
 /// A run of letters as syllables, as few as possible; a run that is no pinyin is one syllable of its own.
@@ -198,6 +204,12 @@ fn fewest(folded: &str) -> Option<Vec<u16>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_first_level_is_common_from_end_to_end() {
+        assert_eq!(['啊', '座', '亍', '喆', '䶮', '?'].map(is_rare), [false, false, true, true, true, true]);
+        assert_eq!(('\u{3400}'..='\u{9fff}').filter(|c| !is_rare(*c)).count(), 3755);
+    }
 
     #[test]
     fn forms_and_sounds() {

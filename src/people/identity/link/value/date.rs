@@ -145,6 +145,9 @@ fn in_digits(text: &str) -> Option<(u32, u32, u32)> {
 
 /// Whether the digits that end `before` are an age, which must not fill the place of a missing day or month: 1953年8月(73岁), 1953(73).
 fn is_age(before: &str, behind: &str) -> bool {
+    if behind.starts_with(['-', '/', '.']) {
+        return false;
+    }
     let start = before.trim_end_matches(|c: char| half_width(c).is_ascii_digit());
     let is_in_brackets = start.ends_with(['(', '（']) && behind.starts_with([')', '）']);
     let has_unit = || AGES.iter().any(|unit| behind.trim_start().starts_with(*unit));
@@ -153,6 +156,9 @@ fn is_age(before: &str, behind: &str) -> bool {
 
 /// The same with the name of the month: `Wed Aug 05 00:00:00 CST 1953`, `05-AUG-1953`.
 fn in_words(text: &str) -> Option<(u32, u32, u32)> {
+    if !text.bytes().any(|c| c.is_ascii_alphabetic()) {
+        return None;
+    }
     let words = || text.split([' ', ',', '-', '/']);
     let is_month = |word: &str, month: &str| word.get(..3).is_some_and(|start| start.eq_ignore_ascii_case(month));
     let mut named = words().filter(|word| word.starts_with(|c: char| c.is_ascii_alphabetic()));

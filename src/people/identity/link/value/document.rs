@@ -108,6 +108,10 @@ fn form(shape: &str) -> u16 {
 
 /// Without the name of the document, or the code of a country that stands apart before a passport's number.
 fn unlabelled(text: &str) -> &str {
+    // Every masked or damaged number of a resident comes here.
+    if text.bytes().all(|c| matches!(c, b'0'..=b'9' | b'X' | b'*')) {
+        return text;
+    }
     let text = text.rsplit([':', '：']).next().filter(|rest| rest.len() > 5).unwrap_or(text);
     let (words, rest) = text.split_at(text.find(|c: char| half_width(c).is_ascii_alphanumeric()).unwrap_or(0));
     let says_more = || words.replace("电子", "").contains(|c: char| NO_LABEL.contains(c));

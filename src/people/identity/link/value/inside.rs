@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use smallvec::SmallVec;
+
 use super::{
     site::{is_group, is_house, is_of_street, is_ward, runs, short, value},
     spelling::{DIGITS, number},
@@ -44,12 +46,13 @@ impl Inside {
         }
         // The first number of a street is no building's: an estate may stand behind it.
         let outer = if is_ward(numbers) { 2 } else { usize::from(is_of_street(part, numbers)) };
-        let words = || numbers.split(|c: char| c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).chain([""]);
-        let inner = || runs(numbers).zip(words()).skip(outer.max(1));
+        let words = numbers.split(|c: char| c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).chain([""]);
+        let steps: SmallVec<[(&str, &str); 8]> = runs(numbers).zip(words).collect();
+        let inner = || steps.iter().copied().skip(outer.max(1));
         // Behind 501室 a postal code or a telephone may stand.
-        let last = inner().find(|(digits, word)| digits.len() >= 3 && word.starts_with('室')).or_else(|| inner().last());
+        let last = inner().find(|(digits, word)| digits.len() >= 3 && word.starts_with('室')).or_else(|| inner().next_back());
         let room = last.map(|(digits, _)| digits).filter(|digits| digits.len() >= 3);
-        let steps = runs(numbers).zip(words()).take(runs(numbers).count() - usize::from(room.is_some()));
+        let steps = steps.iter().copied().take(steps.len() - usize::from(room.is_some()));
         let (mut in_order, mut named, mut are_named) = ([0; 2], [0; 2], true);
         for (at, (digits, word)) in steps.skip(outer).take(2).enumerate() {
             // Floors and small rooms are counted in too many ways.

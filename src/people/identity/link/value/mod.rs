@@ -142,7 +142,7 @@ impl Value {
 /// Whether a text says that the sex is not known, as HL7, ISO 5218 and clerks do. Any other word may be a source's own for a sex.
 pub fn is_unknown_sex(text: &str) -> bool {
     let is_it = |word: &str| text.trim().chars().map(|c| half_width(c).to_ascii_lowercase()).eq(word.chars());
-    UNKNOWN_SEX.into_iter().any(is_it)
+    !matches!(text, "男" | "女" | "1" | "2" | "M" | "F") && UNKNOWN_SEX.into_iter().any(is_it)
 }
 
 /// Words for the sexes are one whatever the source; anything else is itself.

@@ -24,6 +24,10 @@ impl Phone {
     /// Reads the digits of the first two numbers, without the country's prefix and leading zeros, which spreadsheets drop.
     /// Too few, all alike, or what only fills a form, is none.
     pub fn read(text: &str) -> Option<Self> {
+        // Most are digits and no more.
+        if text.bytes().all(|c| c.is_ascii_digit()) {
+            return Self::dialled(text, 0).map(|(first, around)| Self { first, second: None, around: [around, [0; 2]] });
+        }
         let pieces = between_days(text).flat_map(|text| text.split(['/', ',', ';', '、', '，', '；', '／', '|']));
         let mut numbers = pieces.flat_map(apart).filter_map(Self::digits);
         let first = numbers.next()?;
@@ -57,6 +61,10 @@ impl Phone {
             return None;
         }
         let (text, extension) = extended(without_power(text)?);
+        Self::dialled(text, extension)
+    }
+
+    fn dialled(text: &str, extension: u16) -> Option<(u64, [u16; 2])> {
         let digits = text.chars().map(half_width).filter(char::is_ascii_digit).map(|c| c as u8 - b'0');
         let mut digits: Vec<u8> = digits.skip_while(|digit| *digit == 0).collect();
         if digits.len() > 11 && digits.starts_with(&[8, 6]) {

@@ -51,7 +51,8 @@ fn places() -> &'static Places {
     static PLACES: OnceLock<Places> = OnceLock::new();
     PLACES.get_or_init(|| {
         let mut places = Places::default();
-        let all: Vec<_> = division::all().into_iter().filter(|division| matches!(division.level, 2 | 3)).collect();
+        let mut by_level = division::all();
+        let all: Vec<_> = by_level.iter().copied().filter(|division| matches!(division.level, 2 | 3)).collect();
         for division in &all {
             let name = stem(division.name);
             if division.kind == "functional-zone" {
@@ -76,7 +77,6 @@ fn places() -> &'static Places {
                 _ => {}
             }
         }
-        let mut by_level = division::all();
         by_level.sort_by_key(|division| division.level);
         for division in by_level {
             let Some(start) = first_two(division.name) else { continue };
@@ -157,7 +157,8 @@ pub(super) fn bare(address: &str) -> Option<(&'static str, &str)> {
 
 /// Whether a part of an address is a zone, in full or as people say it: 净月区. Others name the district in which the house lies.
 pub(super) fn is_zone(part: &str) -> bool {
-    part.ends_with("开发区") || part.ends_with("开区") || places().zones.iter().any(|zone| zone.contains(stem(part)))
+    let name = stem(part);
+    part.ends_with("开发区") || part.ends_with("开区") || places().zones.iter().any(|zone| zone.contains(name))
 }
 
 /// The prefecture in which a county or zone lies, by its stem.

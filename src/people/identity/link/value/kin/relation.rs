@@ -171,6 +171,10 @@ pub(super) fn numbered(chars: &[char]) -> (&[char], u16) {
 }
 
 fn relation(chars: &[char]) -> Option<u16> {
+    // Most remarks end otherwise, and the lists are long.
+    if !chars.last().is_some_and(|last| ENDS.contains(*last)) {
+        return None;
+    }
     let is_in = |words: &str| words.split(' ').any(|word| word.chars().eq(chars.iter().copied()));
     let known = WORDS.iter().position(|words| is_in(words)).and_then(|place| u16::try_from(place + 1).ok());
     known.or_else(|| is_in(ANY).then_some(SOMEBODY))
