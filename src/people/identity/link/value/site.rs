@@ -160,7 +160,7 @@ fn half(hash: u64) -> u32 {
 /// Cuts after each ending; a name has two characters at least, so that `大街`, `街道` and `社区` end once.
 /// Behind a prefecture or county of Jilin, which may also stand before the `names`, all cities and counties are known by name.
 pub(super) fn parts(names: &str, mut is_in_jilin: bool) -> Vec<&str> {
-    let mut parts = Vec::with_capacity(8);
+    let mut parts: Vec<&str> = Vec::with_capacity(8);
     let (mut start, mut length, mut last) = (0, 0, ' ');
     for (at, c) in names.char_indices() {
         let end = at + c.len_utf8();
@@ -170,6 +170,8 @@ pub(super) fn parts(names: &str, mut is_in_jilin: bool) -> Vec<&str> {
         let is_known = DISTRICTS.contains(&c) && place::is_known(&names[start..end]);
         is_in_jilin |= is_known;
         let ends = match c {
+            // One that is misspelt, or that the table lacks.
+            '县' if length == 3 && parts.last().is_some_and(|part| place::is_prefecture(part)) => true,
             '省' | '市' | '州' | '盟' | '县' | '旗' if is_in_jilin => false,
             // 新市镇, 城区街道.
             '市' | '县' | '区' if length == 2 && (rest.starts_with('镇') || rest.starts_with("街道")) => false,
