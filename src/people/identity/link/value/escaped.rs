@@ -26,6 +26,13 @@ pub(super) fn unescaped(text: &str) -> Cow<'_, str> {
     Cow::Owned(String::from_utf16_lossy(&units))
 }
 
+/// `WANG_FANG`: programs write so for a space. Beside characters, a space or another one, or at an end, the sign is a mask.
+pub(super) fn spaced(text: &str) -> Cow<'_, str> {
+    let is_word = |word: &str| !word.is_empty() && word.bytes().all(|c| c.is_ascii_alphanumeric());
+    let is_parted = text.is_ascii() && text.contains('_') && text.trim().split('_').all(is_word);
+    if is_parted { Cow::Owned(text.replace('_', " ")) } else { Cow::Borrowed(text) }
+}
+
 /// The number that a text begins with, and what follows it.
 fn escape(text: &str) -> Option<(u32, &str)> {
     let (rest, base, most) = FORMS.iter().find_map(|(start, base, most)| Some((text.strip_prefix(start)?, *base, *most)))?;

@@ -1,7 +1,7 @@
 //! Texts with brackets that name nobody. The list of such texts looks at nothing behind a bracket, and what says nothing is the record
 //! of whoever has the number: for (新生儿)王丽 and (王丽)之子 the mother.
 
-use super::kin;
+use super::{escaped::spaced, kin};
 use base::domain::unnamed::{Unnamed, nameless};
 
 const OPENING: [char; 3] = ['(', '（', '['];
@@ -9,7 +9,8 @@ const CLOSING: [char; 3] = [')', '）', ']'];
 
 /// Whether a text names nobody, and why.
 pub fn names_nobody(text: &str) -> Option<Unnamed> {
-    let text = text.trim();
+    let text = spaced(text.trim());
+    let text = &*text;
     let why = match text.strip_prefix(OPENING).and_then(|rest| rest.split_once(CLOSING)) {
         // Who is named stands within.
         Some((name, rest)) if rest.starts_with(['之', '的']) => nameless(name).and(Some(Unnamed::Somebody)),

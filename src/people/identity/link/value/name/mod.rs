@@ -5,7 +5,7 @@ use unicode_normalization::{IsNormalized, UnicodeNormalization, is_nfkc_quick};
 
 use super::{
     Number, characters,
-    escaped::unescaped,
+    escaped::{spaced, unescaped},
     hash, join,
     kin::{self, Kin, Mark},
     remark::{former, without_remarks},
@@ -16,7 +16,7 @@ use base::domain::unnamed::{Unnamed, nameless};
 mod letters;
 mod standard;
 
-use standard::{dotted, fold, spelt};
+use standard::{TONES, dotted, fold, is_toned, spelt};
 
 /// Stands for a character that a source could not write.
 pub const WILD: char = '?';
@@ -52,7 +52,11 @@ pub struct Name {
 impl Name {
     /// Standardises. Nothing, when no character can be read.
     pub fn read(text: &str) -> Option<Self> {
-        let mut text = unescaped(text);
+        let parted = spaced(text);
+        let mut text = unescaped(&parted);
+        if is_toned(&text) {
+            text = text.replace(TONES, " ").into();
+        }
         // So the zone of a passport that machines read parts the words.
         if text.is_ascii() && text.contains("<<") && !text.contains('>') {
             text = text.replace('<', " ").into();
@@ -276,6 +280,20 @@ mod tests {
         assert_eq!((term("梁qí"), term("李&#19886;")), (term("梁qi"), term("李䶮")));
         assert_ne!(term("梁qi"), term("梁xu"));
         assert_eq!(Name::read("赵?xuan").unwrap().chars.len(), 3);
+    }
+
+    /// `WANG_FANG` was a masked 王小芳, and all who are called `NO_NAME` had one name.
+    #[test]
+    fn tones_and_lines_below_part_syllables() {
+        use crate::identity::link::value::names_nobody;
+        for text in ["WANG_FANG", "wang2 fang1", "Wang2Fang1", "wang2_fang1"] {
+            assert_eq!(Name::read(text), Name::read("WANG FANG"), "{text}");
+        }
+        for text in ["WANG FANG2", "WANG FANG_", "WANG_", "王_芳", "A1 B2"] {
+            assert!(!Name::read(text).unwrap().is_in_letters(), "{text}");
+        }
+        assert!(!Name::read("WANG_FANG_BABY").unwrap().kin.is_own());
+        assert!(["NO_NAME", "JOHN_DOE", "BABY_BOY"].iter().all(|text| names_nobody(text).is_some()));
     }
 
     #[test]

@@ -6,6 +6,20 @@ use super::{LONGEST, UNREAD, WILD, is_pinyin};
 use crate::identity::link::value::characters;
 use base::domain::{private_use, text::is_dot};
 
+/// The tones of pinyin where a keyboard has no accents; the last is the neutral one.
+pub(super) const TONES: [char; 5] = ['1', '2', '3', '4', '5'];
+
+/// Whether every syllable has its tone behind it: `wang2 fang1`. The digit of `WANG FANG2` counts namesakes.
+pub(super) fn is_toned(text: &str) -> bool {
+    let is_syllable = |part: &str| {
+        let sounds = characters::syllables(part.trim_start_matches([' ', ',']));
+        matches!(sounds.as_slice(), [sound] if is_pinyin(*sound))
+    };
+    text.is_ascii()
+        && text.matches(TONES).count() > 1
+        && text.trim().split_inclusive(TONES).all(|part| part.strip_suffix(TONES).is_some_and(is_syllable))
+}
+
 /// Characters, their sounds and the ends of parts. Of a character that was typed as a syllable the sound is known.
 pub(super) fn spelt(folded: &[char]) -> (Vec<char>, Vec<u16>, u32) {
     let (mut chars, mut sounds, mut ends) = (Vec::with_capacity(folded.len()), Vec::with_capacity(folded.len()), 0);
