@@ -121,9 +121,9 @@ impl Engine {
     }
 }
 
-/// What is left of a damaged one finds nobody.
+/// What is left of a damaged one finds nobody, nor does one that is labelled as another's.
 fn is_no_number(value: &Value) -> bool {
-    matches!(value, Value::Number(number) if number.class == Class::Bad)
+    matches!(value, Value::Number(number) if number.class == Class::Bad || number.is_disowned())
 }
 
 impl Trials {

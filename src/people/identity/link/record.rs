@@ -84,8 +84,11 @@ impl Record {
             Some(Some(Value::Date(day))) => Some(*day),
             _ => None,
         };
-        if matches!(&given, Some(Value::Number(it)) if !it.is_lent() && it.is_labelled_anothers(text, stated)) {
-            given = None;
+        if let Some(Value::Number(it)) = &given
+            && !it.is_lent()
+            && it.is_labelled_anothers(text, stated)
+        {
+            given = it.disowned(stated).map(Value::Number);
         }
         if let (Some(Value::Name(called)), Some(sex)) = (&called, rules.of_kind(Kind::Category)) {
             self.values[sex] = self.values[sex].take().or_else(|| Value::read(Kind::Category, called.sex?));

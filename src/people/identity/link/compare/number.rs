@@ -30,6 +30,10 @@ pub const GROUP: usize = 14;
 
 /// Nothing, when two kinds of documents are compared: many have both.
 pub(super) fn compare(one: &Number, other: &Number) -> Option<Level> {
+    if one.is_disowned() || other.is_disowned() {
+        let is_good = |number: &Number| number.is_disowned() || number.class.is_evidence();
+        return (is_good(one) && is_good(other) && one.birth == other.birth && one.chars() != other.chars()).then_some(CONFLICT);
+    }
     if one.form != other.form {
         return None;
     }

@@ -1,7 +1,10 @@
 //! Words beside a number that say that it is somebody else's: `220171198203150243(母亲)`, `监护人:M12345678`.
 
-use super::Number;
-use crate::identity::link::value::{Day, half_width, kin};
+use super::{LENT, Number};
+use crate::identity::{
+    link::value::{Day, half_width, kin},
+    number::Class,
+};
 
 /// Whatever stands around one of these, it speaks of another person: 其母身份证, 家属代办. Taken amiss, it costs the number that tells namesakes apart.
 const OTHERS: &str = "父 母 妈 媽 爸 爹 娘 妻 夫 兄 弟 姐 妹 哥 爷 奶 姥 婆 叔 伯 舅 姑 姨 婶 嫂 媳 婿 侄 甥 孩 代 借 陪 儿子 女儿 子女 其子 \
@@ -34,6 +37,18 @@ impl Number {
             .map(|word| word.trim_start_matches('X'))
             .filter(|word| is_far || !self.is_place_in_household(word))
             .any(|word| OTHERS.split_ascii_whitespace().any(|other| word.contains(other)) || is_relative(word))
+    }
+
+    /// What is left of a labelled number. Beside the birthday in it, it is the mother's own, or a program has copied the day from it:
+    /// so it speaks for nobody, but against a namesake with another number of that day.
+    pub fn disowned(&self, stated: Option<Day>) -> Option<Self> {
+        let born = stated?.date()?;
+        (self.birth == Some(born) && self.class.is_evidence()).then(|| Self { form: LENT, class: Class::Odd, ..self.clone() })
+    }
+
+    /// Whether it was [disowned](Self::disowned): no other lent number keeps its birthday.
+    pub fn is_disowned(&self) -> bool {
+        self.is_lent() && self.birth.is_some()
     }
 
     fn is_place_in_household(&self, word: &str) -> bool {
@@ -93,6 +108,18 @@ mod tests {
         check(&[head(hers.as_str()), head(other.as_str())], &["0", "1"]);
         let twin = |name| [name, hers.as_str(), "2019-05-06", "女", HOME, "14005802577"];
         check(&[twin("李小明"), twin("李小红")], &["0", "1"]);
+    }
+
+    /// The mother herself was left without a number, and joined a namesake of her birthday and village.
+    #[test]
+    fn beside_its_birthday_a_labelled_number_parts_namesakes_and_joins_nobody() {
+        let namesakes = "220171198203153866";
+        let [hers, other] = [HERS, namesakes].map(|number| format!("{number}(母亲)"));
+        let of = |name, number| [name, number, "1982-03-15", "女", HOME, ""];
+        check(&[of("邝雨", hers.as_str()), of("邝雨", namesakes)], &["0", "1"]);
+        check(&[of("邝雨", hers.as_str()), of("邝雨", other.as_str())], &["0", "1"]);
+        check(&[of("邝雨", hers.as_str()), of("邝雨", HERS)], &["0", "0"]);
+        check(&[of("李小明", hers.as_str()), of("李小红", hers.as_str()), of("李小梅", HERS)], &["0", "1", "2"]);
     }
 
     #[test]
