@@ -57,6 +57,9 @@ pub struct Poller {
 impl Poller {
     /// Polls until cancelled. A system that fails is tried again with growing pauses; the others go on.
     pub async fn run(mut self) {
+        for (_, source) in &mut self.objects {
+            source.stop_with(&self.shared.cancel);
+        }
         let (mut pause, mut turns) = (PAUSE.0, Turns::default());
         let mut heard = self.shared.orders.turn(self.spec.slug.as_str());
         while !self.shared.cancel.is_cancelled() {
@@ -210,6 +213,10 @@ async fn drain(
         };
         // To ask whether there is anything needs no turn: mostly there is not.
         let (read, turn) = if has_more { shared.hands.read(reading).await } else { (reading.await, None) };
+        // A read that was stopped does not say what follows a load.
+        if undecided && shared.cancel.is_cancelled() {
+            return Ok(());
+        }
         // Deletions may take long, and need no turn.
         let turn = turn.filter(|_| !undecided);
         // A file without rows is held, and would keep the deletions of the one before it from being made.

@@ -374,7 +374,7 @@ async fn a_file_with_another_header_is_read_when_the_adapter_follows() {
          sed -i 's/^# systems = .*/systems = [\"night-shelter\"]/' civilhub.toml\nsystemctl start civilhub",
         &[],
     );
-    fs::write(machine.home().join("data/inbox/night-shelter/rz20170704.csv"), SHELTER.join("\n").replace("SFZH", "ZJHM"))
+    fs::write(machine.home().join("data/inbox/night-shelter/rz20170704.csv"), SHELTER.join("\n").replace("SFZH", "ZJHM") + "\n")
         .unwrap();
     machine.follow("civilhub adapter read-now night-shelter", &[]);
     machine.arrives([1, 0, 1, 0]).await;

@@ -154,6 +154,10 @@ impl Format for NdJson {
         let (input, _) = mark::open(input, false).map_err(|error| vec![unreadable(&error)])?;
         Ok(Box::new(Documents { lines: Lines::new(input, self.limits.bytes), limits: self.limits, ended: false }))
     }
+
+    fn may_be_cut(&self) -> bool {
+        true
+    }
 }
 
 fn blank(line: &Line) -> bool {

@@ -142,6 +142,11 @@ pub trait Format: Send + Sync {
     /// Faults of the header; none when [`Format::verify`] has passed.
     fn rows(&self, input: Box<dyn Input>) -> Result<Box<dyn RowReader>, Vec<Fault>>;
 
+    /// Whether it has lines and no trailer, so that the first part of a file passes for the whole.
+    fn may_be_cut(&self) -> bool {
+        false
+    }
+
     /// The ending of a second file that belongs to each file, see [`Input::beside`].
     fn companion(&self) -> Option<&'static str> {
         None

@@ -6,6 +6,7 @@
 use std::{collections::BTreeMap, path::PathBuf};
 
 use async_trait::async_trait;
+use tokio_util::sync::CancellationToken;
 
 use crate::decode::options;
 use base::{
@@ -98,6 +99,11 @@ pub trait Source: Send {
     /// The object of its system that it has stopped for since this was last asked: that one goes first, and it has more after that.
     fn gave_way(&mut self) -> Option<String> {
         None
+    }
+
+    /// Once this is cancelled, a read that waits for the rest of a file ends without that file.
+    fn stop_with(&mut self, cancel: &CancellationToken) {
+        let _ = cancel;
     }
 }
 

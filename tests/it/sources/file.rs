@@ -1,6 +1,7 @@
 //! The drop folder.
 
 use adapter::source::file::FILE_CHANGED;
+use tokio_util::sync::CancellationToken;
 
 use super::*;
 
@@ -232,6 +233,32 @@ async fn a_file_that_still_grows_waits() {
     let mut source = place.open("kind = 'file'\nsettle = '300ms'", CSV).unwrap();
     let rows = read_while_it_grows(&mut *source, &path).await;
     assert_eq!(drain(&mut *source, &mut Position::default()).await.0.len(), rows);
+}
+
+/// An amount of 1200 went out as 12.
+#[tokio::test]
+async fn a_file_that_ends_within_a_line_lies_longer_and_keeps_its_turn() {
+    let place = Place::new().await;
+    let put = |name: &str, text: &str| fs::write(place.drop_folder().join(name), text).unwrap();
+    let (mut source, mut position) = (place.open("kind = 'file'\nsettle = '100ms'", CSV).unwrap(), Position::default());
+    put("a.csv", "A\n12");
+    let rest = async {
+        tokio::time::sleep(Duration::from_millis(250)).await;
+        put("a.csv", "A\n1200\n");
+    };
+    let ((), (mut rows, _)) = tokio::join!(biased; rest, drain(&mut *source, &mut position));
+    put("b.csv", "A\n2");
+    put("c.csv", "A\n3\n");
+    rows.extend(drain(&mut *source, &mut position).await.0);
+    assert_eq!(rows, ["1200", "2", "3"].map(|number| json!({ "A": number })));
+    // A hub that stops neither waits for it nor reads it, nor a later one.
+    let (mut source, stop) = (place.open("kind = 'file'\nsettle = '500ms'", CSV).unwrap(), CancellationToken::new());
+    source.stop_with(&stop);
+    stop.cancel();
+    put("d.csv", "A\n4");
+    put("e.csv", "A\n5\n");
+    assert_eq!(drain(&mut *source, &mut position).await.0.len(), 0);
+    assert_eq!(names(&place.drop_folder()), ["d.csv", "e.csv"]);
 }
 
 /// The writer pauses for longer than `settle`, and writes on when its file has been read and put away.

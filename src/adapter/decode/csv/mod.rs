@@ -184,4 +184,8 @@ impl Format for Csv {
         let (splitter, twins) = (Splitter::new(records, habit), Twins::new(self.twins.clone()));
         Ok(Box::new(Rows::new(splitter, header.into_iter().collect(), joined, twins)))
     }
+
+    fn may_be_cut(&self) -> bool {
+        !self.trailer && !self.counted
+    }
 }

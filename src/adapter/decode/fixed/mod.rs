@@ -18,7 +18,7 @@ mod rows;
 mod tests;
 mod totals;
 
-use layout::Layout;
+use layout::{Layout, Role};
 use rows::Rows;
 use totals::Totals;
 
@@ -74,6 +74,10 @@ impl Format for Fixed {
 
     fn rows(&self, input: Box<dyn Input>) -> Result<Box<dyn RowReader>, Vec<Fault>> {
         Ok(Box::new(Rows::new(input, self.layout.clone())))
+    }
+
+    fn may_be_cut(&self) -> bool {
+        !self.layout.has(Role::Trailer)
     }
 }
 

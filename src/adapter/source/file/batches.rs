@@ -1,8 +1,9 @@
 //! The next batch behind a position: rows of the file that is open, or of those that wait.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use tokio_util::sync::CancellationToken;
 
 use super::{
     FileSource, Open, Picked, STEP_LIMIT, VERIFY_LIMIT, blocking,
@@ -59,6 +60,10 @@ impl Source for FileSource {
     fn gave_way(&mut self) -> Option<String> {
         self.kin.gave_way.take()
     }
+
+    fn stop_with(&mut self, cancel: &CancellationToken) {
+        self.waits.stop.clone_from(cancel);
+    }
 }
 
 impl FileSource {
@@ -85,7 +90,10 @@ impl FileSource {
             }
         }
         match self.pick().await? {
-            Picked::Nothing => Ok(Batch { next: position.clone(), ..Batch::default() }),
+            Picked::Nothing => {
+                self.waits.spent = Duration::ZERO;
+                Ok(Batch { next: position.clone(), ..Batch::default() })
+            }
             Picked::Refused(state) => Ok(reader::refused(&self.seen.object, state)),
             Picked::Open(open) => self.batch(open, Batch::default(), max).await,
         }

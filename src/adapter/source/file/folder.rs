@@ -20,6 +20,7 @@ use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use crate::decode::beside::{InFolder, companion};
+use base::clock;
 pub use put_away::{Handled, Moved};
 pub use scan::{Scan, finished};
 
@@ -108,6 +109,19 @@ impl Folder {
 
     pub fn globs(&self) -> &[String] {
         &self.globs
+    }
+
+    /// How long a file must lie unchanged.
+    pub(super) fn settle(&self) -> Duration {
+        self.settle
+    }
+
+    /// How long a file of the last look has lain unchanged: by its own time, or as it was watched if the clock of its share is ahead.
+    pub(super) fn lain(&self, name: &str) -> Duration {
+        let Some(Look { stamp, since, .. }) = self.looked.get(name) else { return Duration::MAX };
+        let written = stamp.modified.0.saturating_mul(1_000).saturating_add(stamp.modified.1 / 1_000_000);
+        let age = u64::try_from(clock::millis_of(clock::machine()).saturating_sub(written)).unwrap_or_default();
+        since.elapsed().max(Duration::from_millis(age))
     }
 
     /// The globs, and those of the files that belong to them.

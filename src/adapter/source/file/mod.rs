@@ -22,6 +22,7 @@ pub mod archive;
 mod away;
 mod backlog;
 mod batches;
+mod cut;
 mod finish;
 pub mod folder;
 mod name;
@@ -44,6 +45,7 @@ pub use setup::{Files, files_of, open, open_again};
 
 use away::Away;
 use backlog::Kin;
+use cut::Waits;
 use folder::{Folder, Stamp};
 use remote::Remote;
 use state::{Seen, State};
@@ -87,6 +89,8 @@ struct FileSource {
     /// As last reported.
     strays: usize,
     away: Away,
+    /// For files that look cut.
+    waits: Waits,
 }
 
 /// A file being read.

@@ -6,6 +6,7 @@ use super::{
     FileSource, Tries, again, archive,
     away::Away,
     backlog::Kin,
+    cut::Waits,
     folder::Folder,
     remote::{Options, Remote},
     sheets,
@@ -123,6 +124,7 @@ fn folders(
             alone: false,
             strays: 0,
             away: Away::default(),
+            waits: Waits::default(),
         })
     })?;
     acquaint(&mut made, objects);

@@ -49,6 +49,10 @@ impl FileSource {
     pub(super) async fn next_waiting(&mut self, batch: &[State]) -> Result<Option<Picked>, Error> {
         while let Some(name) = self.waiting.pop_front() {
             self.tries.taken = batch.is_empty().then(|| name.clone());
+            if !self.wait_if_cut(&name).await? {
+                self.waiting.push_front(name);
+                return Ok(Some(Picked::Nothing));
+            }
             let (folder, file) = (self.folder.clone(), name.clone());
             let identify = move || match reader::identify(&folder, &file) {
                 Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => Ok(None),
