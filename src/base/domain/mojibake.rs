@@ -8,14 +8,14 @@ use std::borrow::Cow;
 
 use encoding_rs::{GB18030, GBK, WINDOWS_1252};
 
-use super::{Refusal, text::is_ideograph};
+use super::{Refusal, private_use::is_private, text::is_ideograph};
 use crate::error::Code;
 
 /// Text was decoded with the wrong character set and cannot be brought back.
 pub const MOJIBAKE: Code = Code::new(3107);
 
 /// Surnames whose bytes in GBK begin a Chinese character in UTF-8.
-const SURNAMES: [char; 5] = ['濮', '宓', '璩', '骞', '蹇'];
+const SURNAMES: [char; 6] = ['濮', '宓', '璩', '琚', '骞', '蹇'];
 
 /// The repaired text, or the text itself if it shows no sign of damage.
 pub fn repair(text: &str) -> Result<Cow<'_, str>, Refusal> {
@@ -43,15 +43,35 @@ fn looks_like_latin(text: &str) -> bool {
 
 fn from_latin(text: &str) -> Option<String> {
     let bytes = latin_bytes(text)?;
-    // The two bytes of a character in GBK may be a letter of some alphabet in UTF-8: those of 郑伟 are.
-    // Only common characters are believed: Иван would give four rare ones.
-    let is_common = |c: char| matches!(c.encode_utf8(&mut [0; 4]).as_bytes(), [0xc2..=0xd7, 0xa1..=0xfe] | [b' ']);
-    let may_be_gbk = |utf8: &str| bytes.len() >= 4 && utf8.chars().all(is_common);
-    if let Some(utf8) = std::str::from_utf8(&bytes).ok().filter(|utf8| !may_be_gbk(utf8)) {
-        return is_chinese(utf8).then(|| utf8.to_owned());
+    match std::str::from_utf8(&bytes) {
+        Ok(utf8) if !may_be_gbk(utf8) => {
+            // Old systems have the rare characters of given names in the private use area.
+            let is_meant = !utf8.starts_with(is_private) && is_chinese(&utf8.replace(is_private, ""));
+            return is_meant.then(|| utf8.to_owned());
+        }
+        Err(error) if error.error_len().is_none() && is_cut(&bytes[..error.valid_up_to()]) => return None,
+        _ => {}
     }
     let decoded = GB18030.decode_without_bom_handling_and_without_replacement(&bytes)?;
     is_chinese(&decoded).then(|| decoded.into_owned())
+}
+
+/// The two bytes of a character in GBK may be a letter of some alphabet in UTF-8, as those of 郑伟 are, and the four of 甬江 one rare
+/// ideograph. Only characters of GB 2312 are believed, and not its rarer ones alone: Иван would give four others, Arabic the rarer.
+fn may_be_gbk(utf8: &str) -> bool {
+    let fits = |c: char| {
+        matches!(
+            c.encode_utf8(&mut [0; 4]).as_bytes(),
+            [0xc2..=0xdf, 0xa1..=0xbf] | [_, 0xa1..=0xbf, 0xb0..=0xbf, 0xa1..=0xbf] | [b' ']
+        )
+    };
+    let is_arabic = |c: char| matches!(c, '\u{600}'..='\u{7ff}' | ' ');
+    utf8.len() >= 4 && utf8.chars().all(fits) && !utf8.chars().all(is_arabic)
+}
+
+/// Whether what stands before a torso is Chinese in UTF-8, which GBK would read as other characters. One ideograph may be chance.
+fn is_cut(whole: &[u8]) -> bool {
+    std::str::from_utf8(whole).is_ok_and(|utf8| is_chinese(utf8) && utf8.chars().filter(|c| is_ideograph(*c)).count() > 1)
 }
 
 /// Latin-1 and its superset windows-1252, which MySQL calls latin1, in one: U+0080 to U+00FF are their own byte.
@@ -84,7 +104,9 @@ fn from_gbk(text: &str) -> Option<String> {
         return None;
     }
     // Right text in GBK is almost never valid UTF-8, and where it is, it does not give Chinese characters (联通 gives Greek).
-    std::str::from_utf8(&bytes).ok().filter(|utf8| is_chinese(utf8)).map(str::to_owned)
+    // Or it gives nothing but the rarest, which nobody writes alone: 甬江, 黏胶.
+    let has_usual = |utf8: &str| utf8.chars().any(|c| is_ideograph(c) && c.len_utf8() < 4);
+    std::str::from_utf8(&bytes).ok().filter(|utf8| is_chinese(utf8) && has_usual(utf8)).map(str::to_owned)
 }
 
 /// Has ideographs, and nothing outside ASCII but ideographs and Chinese punctuation.
@@ -112,7 +134,8 @@ mod tests {
 
     #[test]
     fn every_accident_is_undone() {
-        for text in ["吉林省", "金哲洙", "长春市二道区东站街道", "王喆", "郑伟", "救灾棉被200床"] {
+        for text in ["吉林省", "金哲洙", "长春市二道区东站街道", "王喆", "郑伟", "卢芸", "窦开远", "甬江", "救灾棉被200床"]
+        {
             let gbk = GBK.encode(text).0.into_owned();
             let latin: String = gbk.iter().map(|byte| char::from(*byte)).collect();
             let cp1252 = WINDOWS_1252.decode_without_bom_handling(&gbk).0.into_owned();
@@ -130,7 +153,8 @@ mod tests {
 
     #[test]
     fn right_text_is_left_alone() {
-        for text in ["", "abc", "吉林省", "联通", "José", "Müller", "阿不都·热合曼", "5°", "𠮷田", "10m²", "½"]
+        for text in
+            ["", "abc", "吉林省", "联通", "甬江", "黏胶20kg", "José", "Müller", "阿不都·热合曼", "5°", "𠮷田", "10m²", "½"]
         {
             assert_eq!(repair(text).unwrap(), text);
         }
@@ -139,17 +163,30 @@ mod tests {
     /// Each became two other characters.
     #[test]
     fn a_name_that_is_utf8_by_chance_stays() {
-        for name in ["濮洪波", "宓翠华", "骞存福"] {
+        for name in ["濮洪波", "琚洪波", "宓翠华", "骞存福"] {
             assert_eq!(repair(name).unwrap(), name);
         }
     }
 
     #[test]
     fn other_scripts_do_not_become_chinese() {
-        for text in ["Иван", "××"] {
+        for text in ["Иван", "بشار", "××"] {
             let broken: String = text.bytes().map(char::from).collect();
             assert_eq!(repair(&broken).unwrap(), broken);
         }
+    }
+
+    #[test]
+    fn a_private_character_does_not_keep_a_name_broken() {
+        let broken: String = "李\u{e863}华".bytes().map(char::from).collect();
+        assert_eq!(repair(&broken).unwrap(), "李\u{e863}华");
+    }
+
+    /// It became 甯呭搷缇, and passed for repaired.
+    #[test]
+    fn utf8_that_was_cut_is_not_read_as_gbk() {
+        let broken: String = "帅响美".bytes().take(8).map(char::from).collect();
+        assert_eq!(repair(&broken).unwrap(), broken);
     }
 
     #[test]
