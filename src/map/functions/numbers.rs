@@ -9,11 +9,11 @@ mod spoken;
 /// No number in groups has more digits, so no more groups are looked at.
 const MOST_DIGITS: usize = 24;
 /// What stands between the groups of a number.
-const GAPS: &str = " \t\r\n\u{a0}-‐‑–—−()";
+const GAPS: &str = " \t\r\n\u{a0}\u{2002}\u{2003}\u{2009}\u{200b}\u{202f}-‐‑–—−()";
 /// Where people part the digits of a mobile number.
 const MOBILE_CUTS: [&[usize]; 8] = [&[], &[3], &[7], &[3, 6], &[3, 7], &[3, 8], &[4, 7], &[4, 8]];
 /// Behind these, seven or eight digits are a telephone without its area code. The last is a number that was just cleared.
-const CALLS: [&str; 6] = ["电话", "联系方式", "座机", "传真", "回电", "***"];
+const CALLS: [&str; 9] = ["电话", "联系方式", "座机", "传真", "回电", "致电", "拨打", "拨通", "***"];
 
 /// The text with `***` for every number of a person.
 pub(super) fn in_text(text: &str) -> String {
@@ -93,7 +93,8 @@ fn number_length(text: &str, before: &str, is_name: bool) -> Option<usize> {
         } else {
             let is_called = || is_local(&digits, &cuts) && (is_name || follows_call(before));
             let is_mistyped = is_long_telephone(&digits, &cuts);
-            !is_amount(after) && (is_mistyped || is_grouped(&digits, &cuts) || is_telephone(&digits, &cuts) || is_called())
+            let is_dialled = is_telephone(&digits, &cuts, before.ends_with(one_of("+")));
+            !is_amount(after) && (is_mistyped || is_grouped(&digits, &cuts) || is_dialled || is_called())
         };
         if is_personal || (is_name && digits.len() >= 10) {
             longest = Some(text.len() - after.len());
@@ -158,12 +159,20 @@ fn is_grouped(digits: &str, cuts: &[usize]) -> bool {
         20 => ResidentId::parse(&digits[..18]).is_ok(),
         _ => false,
     };
+    is_identity || is_card(digits, cuts)
+}
+
+/// Most cards begin with 62. Visa, Mastercard and the older cards of the banks (95599…) need their check digit and their usual groups.
+/// One row of amounts in ten has that digit too, so round figures stay.
+fn is_card(digits: &str, cuts: &[usize]) -> bool {
     let in_fours = matches!((cuts, digits.len()), ([4, 8, 12], 16..=19) | ([4, 8, 12, 16], 17..=19));
-    is_identity || (digits.starts_with('6') && in_fours) || (digits.starts_with("62") && bank::card(digits).is_ok())
+    let is_round = in_fours && digits.bytes().skip(3).step_by(4).all(|digit| digit == b'0');
+    let is_other = digits.starts_with(['3', '4', '5', '6', '8', '9']) && (in_fours || matches!(cuts, [6])) && !is_round;
+    (digits.starts_with('6') && in_fours) || ((digits.starts_with("62") || is_other) && bank::card(digits).is_ok())
 }
 
 /// A mobile number, or a landline with its area code; both may have the code of the country.
-fn is_telephone(digits: &str, cuts: &[usize]) -> bool {
+fn is_telephone(digits: &str, cuts: &[usize], has_plus: bool) -> bool {
     ["", "0", "86", "860", "0086", "00860"].iter().any(|prefix| {
         let Some(number) = digits.strip_prefix(*prefix).filter(|number| (10..=11).contains(&number.len())) else { return false };
         let behind = |at: usize| cuts.iter().filter(|cut| **cut > at).map(|cut| cut - at).collect::<Vec<usize>>();
@@ -178,7 +187,7 @@ fn is_telephone(digits: &str, cuts: &[usize]) -> bool {
             _ => return false,
         };
         // Amounts and codes of divisions may begin with 86 too.
-        let is_marked = prefix.starts_with('0') || (!prefix.is_empty() && !cuts.is_empty()) || *prefix == "860";
+        let is_marked = prefix.starts_with('0') || (!prefix.is_empty() && (has_plus || !cuts.is_empty())) || *prefix == "860";
         let is_area_whole = behind(prefix.len()).first().is_none_or(|cut| *cut >= area);
         is_marked && is_area_whole && is_subscriber(&number[area..], &behind(prefix.len() + area))
     })
@@ -214,7 +223,7 @@ fn is_local(digits: &str, cuts: &[usize]) -> bool {
 }
 
 fn follows_call(before: &str) -> bool {
-    let words = before.trim_end_matches(one_of(" \r\n:(/、或号码是为"));
+    let words = before.trim_end_matches(one_of(" \r\n:(/,、或号码是为"));
     CALLS.iter().any(|call| words.ends_with(*call))
 }
 
@@ -234,11 +243,12 @@ mod tests {
         let identity = "220171197001010053|22017119700101005x|２２０１７１１９７００１０１００５Ｘ|220171700101005|220171 700101 005|\
             220171 19700101 0053|220171-1970-0101-005X|2201 7119 7001 0100 53|２２０１７１　１９７００１０１　００５３|\
             2201711970010100531|22017119700101005312|220171 19700101 0053 12|22017120100101002812|22017119700101005313904310007";
-        let accounts =
-            "6228650220171234568|6228 6502 2017 1234 568|6228-6502-2017-1234|622202 0220171234564|0710123401109000012345";
+        let accounts = "6228650220171234568|6228 6502 2017 1234 568|6228-6502-2017-1234|622202 0220171234564|0710123401109000012345|\
+            4367 4222 0171 1236|9559 9822 0171 1234 569|436742 2201711236";
         let telephones = "13904310007|139 0431 0007|139－0431－0007|138 000 00000|1390 4310 007|１３９０４３１０００７|013904310007|\
             +8613904310007|+86 139 0431 0007|(+86)13904310007|0086-13904310007|1390431000713904310008|0431-88880003|043188880003|\
             （0431）8890 1234|0431 - 8888 0003|0433-2881234|010-88880003|+86 431 8888 0003|+86 (0431) 88880003|\
+            +8643188880003|139\u{2009}0431\u{202f}0007|\
             139043100071|13904310007123|139.0431.0007|138.1200.3400|１３９．０４３１．０００７|139/0431/0007|１３９／０４３１／０００７";
         let lines =
             "139\n0431 0007|139 0431\r\n0007|139\n0431\n0007|0431-\n88880003|220171\n19700101 0053|6228 6502\n2017 1234 568";
@@ -256,6 +266,7 @@ mod tests {
     fn numbers_side_by_side_and_without_an_area_code_go() {
         assert_eq!(in_text("220171197001010053 139 0431 0007 13904310008"), "*** *** ***");
         assert_eq!(in_text("联系方式88880003"), "联系方式***");
+        assert_eq!(in_text("拨打88880003，88880004，1200000元"), "拨打***，***，1200000元");
         assert_eq!(in_text("电话：8888 0003，座机0431-88880003/88880004（13904310007）"), "电话：***，座机***/***（***）");
     }
 
@@ -282,6 +293,7 @@ mod tests {
     #[test]
     fn what_is_no_number_of_a_person_stays() {
         let texts = "没有数字|损失13500000000元|13512345678.50元|8643188880003|52000000|１２３．５万|东经130.12345678|130.1234|120.0431.0007|1500 2000 3000 4000|\
+            4000 5000 3000 4650|\
             2017-07-03 2017-07-05 09:10|20060101-20171231|2014 2015 2016 2017年|1998-2017 100户|电话20170703未通|电话12345|\
             220171|220171002003|220171 220172 220173|吉民发〔2017〕15号|RX20170703000001|2017070300000123|\
             220171TK20170703000001|LS22017120170703000001|0102002017071322017101|0102002017071322017101-220171000000-1|044001700111|\
