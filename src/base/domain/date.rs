@@ -126,7 +126,7 @@ pub fn yyyymm(value: &str) -> Result<String, Refusal> {
     let month = match digits(&text) {
         Some(6) => number(&text[..4]).zip(number(&text[4..])),
         Some(_) => None,
-        None => month_parts(&text),
+        None => month_parts(&text).or_else(|| spelled::month(value)),
     };
     let day = || cn_date(value).ok().filter(|_| serial(&text).is_none());
     let whole = || day().map(|day| (day.year().unsigned_abs(), u32::from(u8::from(day.month()))));
@@ -207,6 +207,7 @@ mod tests {
             "2017-7-3",
             "2017-07-03",
             "2017年7月3日",
+            "二O一七年七月三日",
             "2017.7.3",
             "42919",
             "42919.0",
@@ -301,11 +302,22 @@ mod tests {
 
     #[test]
     fn months() {
-        for text in ["201707", "2017-07", "2017/7", "2017年7月", "2017-07-31", "20170703", "2017.7"] {
+        for text in [
+            "201707",
+            "2017-07",
+            "2017/7",
+            "2017年7月",
+            "2017-07-31",
+            "20170703",
+            "2017.7",
+            "2017年七月",
+            "二〇一七年七月",
+            "二O一七年七月",
+        ] {
             assert_eq!(yyyymm(text).unwrap(), "201707", "{text}");
         }
         assert_eq!(yyyymm("2017.1").unwrap(), "201701");
-        for text in ["", "201713", "2017", "07-2017", "201700", "2017年", "2017年1-3月", "2017.1-12"] {
+        for text in ["", "201713", "2017", "07-2017", "201700", "2017年", "2017年1-3月", "2017.1-12", "2017年一二月"] {
             assert!(yyyymm(text).is_err(), "{text}");
         }
     }

@@ -68,8 +68,20 @@ fn without_weekday(text: &str) -> String {
     around.map_or_else(|| text.to_owned(), |around| around.join(" "))
 }
 
+/// Year and month of `二〇一七年七月`. `一二月` is two months, and not the twelfth.
+pub(super) fn month(value: &str) -> Option<(u32, u32)> {
+    let (_, name) = value.trim().strip_suffix('月').filter(|_| value.len() <= LONGEST)?.split_once('年')?;
+    let (month, _) = (1..).zip("一 二 三 四 五 六 七 八 九 十 十一 十二".split(' ')).find(|(_, one)| *one == name)?;
+    Some((number(in_digits(value.trim()).split_once('年')?.0)?, month))
+}
+
 /// `二〇一七年十月二十三日`: the year goes digit by digit, the others count tens.
 fn in_digits(text: &str) -> String {
+    // Keyboards have no 〇, so people type an O.
+    let text = match text.split_once('年') {
+        Some((year, rest)) if year.starts_with(['一', '二']) => format!("{}年{rest}", year.replace(['o', 'O', 'Ｏ'], "〇")),
+        _ => text.to_owned(),
+    };
     let digit = |c: char| {
         "〇○零一二三四五六七八九".chars().zip("000123456789".chars()).find(|(sign, _)| *sign == c).map_or(c, |pair| pair.1)
     };
