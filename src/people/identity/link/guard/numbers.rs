@@ -26,7 +26,9 @@ impl Judge {
         let has_other_home = self.level(score, Kind::Address).is_some_and(|level| level > PLACE);
         let mut pairs = one.each(place).flat_map(|left| other.each(place).map(move |right| (left, right)));
         pairs.any(|pair| match pair {
-            (Value::Number(left), Value::Number(right)) if left.birth.is_some() && left.birth == right.birth => {
+            (Value::Number(left), Value::Number(right))
+                if left.shown_birth().is_some() && left.shown_birth() == right.shown_birth() =>
+            {
                 has_other_home || left.chars().get(..6) != right.chars().get(..6)
             }
             _ => false,
@@ -131,4 +133,22 @@ fn are_years_apart(place: usize, one: &impl Holds, other: &impl Holds, years: u1
         _ => false,
     };
     one.each(place).all(|left| other.each(place).all(|right| are_far(left, right)))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::identity::link::tests::{HOME, check};
+
+    /// Only a whole number showed its birthday, so the other county did not count.
+    #[test]
+    fn a_masked_or_cut_number_of_another_county_is_a_namesakes() {
+        let she = ["邝雨", "220171198203150243", "1982-03-15", "女", HOME, ""];
+        let of = |number| ["邝雨", number, "1982-03-15", "女", "", ""];
+        for number in ["22017219820315****", "220172198203151000"] {
+            check(&[she, of(number)], &["0", "1"]);
+        }
+        for number in ["22017119820315****", "220172198203150000"] {
+            check(&[she, of(number)], &["0", "0"]);
+        }
+    }
 }

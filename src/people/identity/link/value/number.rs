@@ -32,6 +32,8 @@ pub struct Number {
     pub form: u16,
     /// Its last digits are hidden as a spreadsheet's zeros, though it passes the check with them.
     may_be_uncut: bool,
+    /// It is filled up with zeros behind the birthday, and may have the office's county.
+    is_filled: bool,
 }
 
 impl Number {
@@ -55,6 +57,12 @@ impl Number {
     pub fn sex(&self) -> Option<&'static str> {
         let tells = self.class != Class::Bad && self.form == 0 && self.chars[0] != b'9';
         tells.then(|| if self.chars[16] % 2 == 1 { "1" } else { "2" })
+    }
+
+    /// The day inside it, also where the digits behind are masked or cut. Nothing of one that is filled up.
+    pub fn shown_birth(&self) -> Option<Date> {
+        let is_shown = || self.form == 0 && self.length == 18 && self.chars[..14].iter().all(u8::is_ascii_digit);
+        self.birth.or_else(|| if !self.is_filled && is_shown() { date(&self.chars) } else { None })
     }
 
     /// Whether names beside it need not be pinyin: passports, permits, cards of foreigners.
@@ -82,7 +90,8 @@ impl Number {
             _ => false,
         };
         let chars = is_it.then(|| self.chars.map(|c| if c == HIDDEN { b'0' } else { c }))?;
-        let uncut = Self { chars, length: 18, class: Class::Strong, birth: date(&chars), form: 0, may_be_uncut: false };
+        let uncut =
+            Self { chars, length: 18, class: Class::Strong, birth: date(&chars), form: 0, may_be_uncut: false, is_filled: false };
         (!uncut.is_dummy()).then_some(uncut)
     }
 

@@ -49,7 +49,7 @@ impl Number {
         let mut chars = [0; LONGEST];
         chars[..document.plain.len()].copy_from_slice(document.plain.as_bytes());
         let length = u8::try_from(document.plain.len()).unwrap_or_default();
-        Self { chars, length, class: Class::Document, birth: None, form: document.form, may_be_uncut: false }
+        Self { chars, length, class: Class::Document, birth: None, form: document.form, may_be_uncut: false, is_filled: false }
     }
 
     fn of_resident(text: &str) -> Option<Self> {
@@ -97,10 +97,10 @@ impl Number {
             let is_filled = chars[14] == b'0' && chars[..14].iter().all(u8::is_ascii_digit) && date(&chars).is_some();
             let known = if is_filled { 14 } else { 15 };
             chars[known..18].fill(HIDDEN);
-            return Self { chars, length: 18, class: Class::Bad, birth: None, form: 0, may_be_uncut: is_valid };
+            return Self { chars, length: 18, class: Class::Bad, birth: None, form: 0, may_be_uncut: is_valid, is_filled };
         }
         let class = if is_valid { Class::Strong } else { Class::Bad };
-        Self { chars, length: u8::try_from(length).unwrap_or(0), class, birth, form: 0, may_be_uncut: false }
+        Self { chars, length: u8::try_from(length).unwrap_or(0), class, birth, form: 0, may_be_uncut: false, is_filled: false }
     }
 
     fn of_15(old: [u8; LONGEST]) -> Self {
@@ -110,12 +110,20 @@ impl Number {
         chars[8..17].copy_from_slice(&old[6..15]);
         let birth = if chars[..17].iter().all(u8::is_ascii_digit) { date(&chars) } else { None };
         if birth.is_none() {
-            return Self { chars: old, length: 15, class: Class::Bad, birth: None, form: 0, may_be_uncut: false };
+            return Self {
+                chars: old,
+                length: 15,
+                class: Class::Bad,
+                birth: None,
+                form: 0,
+                may_be_uncut: false,
+                is_filled: false,
+            };
         }
         chars[17] = check(&chars);
         // Sequences 996 to 999 marked people born in the 19th century (GB 11643-1989): the century cannot be told.
         let class = if matches!(&chars[14..17], b"996" | b"997" | b"998" | b"999") { Class::Odd } else { Class::Old };
-        Self { chars, length: 18, class, birth, form: 0, may_be_uncut: false }
+        Self { chars, length: 18, class, birth, form: 0, may_be_uncut: false, is_filled: false }
     }
 }
 
