@@ -94,17 +94,23 @@ impl Judge {
     }
 
     /// Whether the names cannot contradict an equal number: one only describes its bearer, or a foreigner's is in letters here and in
-    /// characters there.
+    /// characters there. A birth certificate is the child's, never that of whom its description names.
     fn are_of_two_kinds(&self, place: usize, one: &impl Holds, other: &impl Holds) -> bool {
         let is_foreign = || {
             let is_it = |value: &Value| matches!(value, Value::Number(number) if number.is_foreign());
             self.number.is_some_and(|number| one.each(number).any(is_it) && other.each(number).any(is_it))
         };
+        let has_certificate = || {
+            let is_it = |value: &Value| matches!(value, Value::Number(number) if number.is_of_birth());
+            self.number.is_some_and(|number| one.each(number).any(is_it) || other.each(number).any(is_it))
+        };
         let mut pairs = one.each(place).flat_map(|left| other.each(place).map(move |right| (left, right))).peekable();
         pairs.peek().is_some()
             && pairs.all(|pair| match pair {
                 (Value::Name(left), Value::Name(right)) => {
-                    left.kin.is_own() != right.kin.is_own() || (left.is_in_letters() != right.is_in_letters() && is_foreign())
+                    let is_described = left.kin.is_own() != right.kin.is_own();
+                    let is_parent = is_described && left.chars == right.chars && has_certificate();
+                    (is_described && !is_parent) || (left.is_in_letters() != right.is_in_letters() && is_foreign())
                 }
                 _ => false,
             })
@@ -114,7 +120,19 @@ impl Judge {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::identity::link::{Record, tests::check};
+    use crate::identity::link::{
+        Record,
+        tests::{HOME, check},
+    };
+
+    /// The mother went for the name that her baby was given later.
+    #[test]
+    fn a_birth_certificate_does_not_make_a_baby_its_mother() {
+        let of = |name| [name, "Q220123456", "", "", HOME, ""];
+        check(&[of("邝雨"), of("邝雨之女")], &["0", "1"]);
+        check(&[["邝雨", "220171198203150243", "1982-03-15", "女", HOME, ""], of("邝雨"), of("邝雨之女")], &["0", "0", "2"]);
+        check(&[of("陆小禾"), of("邝雨之女")], &["0", "0"]);
+    }
 
     /// Who gave it first gathered all of a like name, and then all of a name like theirs.
     #[test]
