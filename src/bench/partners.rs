@@ -68,14 +68,11 @@ pub async fn prepare(config: &mut Config, folder: &Path) -> Result<(), Fault> {
     for made in [&partners, &config.paths.adapters] {
         std::fs::create_dir_all(made).map_err(|error| failed(&error))?;
     }
+    // The files of a department may have the address of a real bank written out.
+    let examples = shipped::examples()?;
     for bank in banks() {
         let name = format!("bank-{}.toml", bank.code.to_ascii_lowercase());
-        let from = config.paths.partners.join(&name);
-        base::govern::example::copy(&from, partners.join(&name)).map_err(|error| {
-            failed(&error)
-                .in_file(from.display().to_string())
-                .hint("the banks are those of `paths.partners`: call it where that folder is")
-        })?;
+        base::govern::example::copy(examples.join(&name), partners.join(&name)).map_err(|error| failed(&error))?;
         let speech = Speech::of(&bank.transport);
         let url = queries::start(&folder.join("banks"), &bank.code, speech, Arc::default()).await;
         // In lower case it lies over the bank's real address, wherever that is given.
@@ -180,13 +177,17 @@ pub async fn verified(hub: &Arc<Hub>, requests: usize) -> Result<Verified, Fault
 mod tests {
     use super::*;
 
-    /// With the variables of a real hub the queries went to its banks.
+    /// With the variables or the partner files of a real hub the queries went to its banks.
     #[tokio::test]
     async fn a_bank_is_asked_at_its_simulator() {
         let (dir, mut config) = (tempfile::tempdir().unwrap(), Config::load(None, None).unwrap());
-        config.paths.partners = Path::new(env!("CARGO_MANIFEST_DIR")).join("config/partners");
+        config.paths.partners = dir.path().join("department");
+        base::govern::example::copy_all(&shipped::examples().unwrap(), &config.paths.partners).unwrap();
+        std::fs::write(config.paths.partners.join("bank-icbc.toml"), "[query]\nurl = 'real'").unwrap();
         config.env.insert("bank_icbc_query_url".to_owned(), "real".to_owned());
         prepare(&mut config, dir.path()).await.unwrap();
         assert_ne!(config.variable("BANK_ICBC_QUERY_URL").unwrap(), "real");
+        let used = std::fs::read_to_string(config.paths.partners.join("bank-icbc.toml")).unwrap();
+        assert!(used.contains("url = \"${BANK_ICBC_QUERY_URL}\""), "{used}");
     }
 }
