@@ -35,9 +35,10 @@ pub(super) async fn config(global: &Global, folder: &str) -> anyhow::Result<Conf
         }
     }
     // The store of that hub need not be named here.
-    let data = &config.hub.data;
-    if !is_marked(data) && data.join("keys.toml").exists() && has_partners(&data.join("partners")) {
-        return Err(refusal("the data folder has the keys of a hub, and its partner files would be written over").into());
+    let (data, partners) = (&config.hub.data, config.hub.data.join("partners"));
+    let is_of_a_hub = data.join("keys.toml").exists() || is_same(&config.paths.partners, &partners);
+    if !is_marked(data) && is_of_a_hub && has_partners(&partners) {
+        return Err(refusal("the data folder has the partner files of a hub, and they would be written over").into());
     }
     Ok(config)
 }
@@ -53,13 +54,10 @@ pub(super) async fn config_with_partners(global: &Global, folder: &str) -> anyho
 /// The files of the program stand in for no partners, and for the partners and adapters of the machine: even empty settings find
 /// these, and do not tell that a hub has run with them.
 fn choose_files(config: &mut Config, machine: &Path) -> Result<(), Fault> {
-    let is_real = |own: &Path, name: &str| {
-        machine.join(name).canonicalize().is_ok_and(|real| own.canonicalize().is_ok_and(|own| own == real))
-    };
-    if is_real(&config.paths.partners, "partners") {
+    if is_same(&config.paths.partners, &machine.join("partners")) {
         config.paths.partners = shipped::examples()?;
     }
-    if is_real(&config.paths.adapters, "adapters") {
+    if is_same(&config.paths.adapters, &machine.join("adapters")) {
         config.paths.adapters = shipped::own_adapters()?;
     }
     shipped::with_examples(config)
@@ -96,6 +94,10 @@ fn refusal(what: &str) -> Fault {
 /// The hub that `serve` would run, if its store is another one.
 fn hub_of_the_settings(global: &Global, own: &Config) -> Option<Config> {
     Config::load(global.config.as_deref(), None).ok().filter(|other| other.store_url() != own.store_url())
+}
+
+fn is_same(one: &Path, other: &Path) -> bool {
+    one.canonicalize().is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
 }
 
 fn has_partners(folder: &Path) -> bool {
@@ -185,6 +187,9 @@ mod tests {
         fs::create_dir_all(own.join("partners")).unwrap();
         fs::write(own.join("partners/finance.toml"), "").unwrap();
         assert!(!is_refused(&global).await, "no hub has been here");
+        fs::write(dir.path().join("settings.toml"), format!("paths.partners = '{}'", own.join("partners").display())).unwrap();
+        assert!(is_refused(&global).await, "they are written for one that has yet to start");
+        fs::write(dir.path().join("settings.toml"), "").unwrap();
         fs::write(own.join("keys.toml"), "").unwrap();
         assert!(is_refused(&global).await);
         fs::create_dir(own.join("adapters")).unwrap();
