@@ -140,6 +140,7 @@ async fn two_hospitals_never_exceed_a_cap_together(db: Db) {
     let load = Load { rate: 400, seconds: 2, persons: 4, callers: 8, resumed: false };
     let measured = bench::run(&desk, load, "race").await.unwrap();
     assert_eq!((measured.not_once, measured.wrong, measured.unexpected), (0, 0, 0), "{measured:?}");
+    assert_eq!(measured.settlements, 800, "those for which the caller had little patience count too");
     assert!(measured.capped > 0 && measured.reversals == 40 && measured.planted > 8 && measured.planted == measured.found);
 }
 

@@ -66,7 +66,7 @@ pub(in crate::cli) async fn run(global: &Global, args: &Args) -> anyhow::Result<
     } else {
         output::say!("{}", table(&measured));
     }
-    Ok(output::findings(measured.wrong + measured.not_once > 0 || measured.unexpected > 0))
+    Ok(output::findings(measured.wrong > 0 || measured.not_once > 0 || measured.unexpected > 0))
 }
 
 fn table(measured: &Measured) -> comfy_table::Table {

@@ -83,6 +83,7 @@ pub async fn run(desk: &Desk, load: Load, run_no: &str) -> Result<Measured, Faul
         let times = done.map_err(|_| Fault::new(super::BAD_REQUEST, "a caller of the bench crashed"))?.map_err(Error::fault)?;
         all.quotes.extend(times.quotes);
         all.settles.extend(times.settles);
+        all.settlements += times.settlements;
         all.reversals += times.reversals;
         all.capped += times.capped;
         all.abandoned += times.abandoned;
@@ -95,9 +96,9 @@ pub async fn run(desk: &Desk, load: Load, run_no: &str) -> Result<Measured, Faul
     all.quotes.sort_unstable();
     all.settles.sort_unstable();
     #[allow(clippy::cast_precision_loss, reason = "counts of a bench are small")]
-    let rate = all.settles.len() as f64 / took;
+    let rate = all.settlements as f64 / took;
     Ok(Measured {
-        settlements: all.settles.len() as u64,
+        settlements: all.settlements,
         reversals: all.reversals,
         rate,
         quote_p50_ms: at(&all.quotes, 50),
@@ -124,7 +125,9 @@ struct Pace {
 #[derive(Default)]
 struct Times {
     quotes: Vec<Duration>,
+    /// Of the calls that were waited for without a limit.
     settles: Vec<Duration>,
+    settlements: u64,
     reversals: u64,
     capped: u64,
     abandoned: u64,
@@ -144,6 +147,7 @@ async fn caller(desk: Desk, load: Load, run_no: String, next: Arc<AtomicU64>, pa
         times.capped += u64::from(desk.quote(&request).await?.capped);
         times.quotes.push(began.elapsed());
         let known = if load.resumed { desk.query(&request.idem_key()).await? } else { None };
+        times.settlements += u64::from(known.is_none());
         let settlement = match known {
             Some(known) => known,
             None => settle(&desk, &request, number, &mut times).await?,
