@@ -1,6 +1,6 @@
 //! How fast records of people find their persons in the index of a store, and where the time goes.
 
-use std::{collections::HashMap, time::Instant};
+use std::collections::HashMap;
 
 use serde::Serialize;
 
@@ -57,25 +57,22 @@ pub async fn run(url: &str, records: usize, seed: u64, batch: usize, tell: &(dyn
     index.prepare(&|_, _| {}).await.map_err(|error| error.fault())?;
     let people = people::draw(records, seed);
     let queries: Vec<PersonQuery> = people.entries.iter().map(query).collect();
-    let (started, meter) = (Instant::now(), Meter::start());
+    let meter = Meter::start();
     let mut done = 0;
     for chunk in queries.chunks(batch.max(1)) {
         done += index.resolve(chunk).await.map_err(|error| error.fault())?.len();
         tell(done);
     }
-    let seconds = started.elapsed().as_secs_f64();
     let measure = meter.stop(queries.len() as u64);
     let clusters = clusters(&store, &people.entries).await.map_err(|error| error.fault())?;
-    let split = Part::ALL.map(|part| share(part, index.timings.of(part).as_secs_f64(), seconds));
-    #[allow(clippy::cast_precision_loss, reason = "counts of a benchmark are far below 2^53")]
-    let rate = queries.len() as f64 / seconds.max(f64::MIN_POSITIVE);
+    let split = Part::ALL.map(|part| share(part, index.timings.of(part).as_secs_f64(), measure.seconds));
     let count = async |sql: &str| store.read(sql, &[]).await.map(|rows| rows.first().map_or(0, |row| row.int(0)));
     let failed = |error: Error| error.fault();
     Ok(Indexing {
         records,
         persons: count("SELECT COUNT(*) FROM person WHERE state = 'active'").await.map_err(failed)?,
-        seconds,
-        records_per_second: rate,
+        seconds: measure.seconds,
+        records_per_second: measure.rate,
         records_per_cpu_second: 1e6 / measure.cpu_seconds_per_million,
         open_reviews: count("SELECT COUNT(*) FROM review_item WHERE state = 'open'").await.map_err(failed)?,
         merges: count("SELECT COUNT(*) FROM person_redirect").await.map_err(failed)?,

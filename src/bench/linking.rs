@@ -1,6 +1,6 @@
 //! How fast records of people are linked in memory, how well, and whether it stays so when there are many.
 
-use std::ops::Range;
+use std::{collections::BTreeSet, ops::Range};
 
 use serde::Serialize;
 
@@ -104,7 +104,7 @@ fn numbered(rules: &Rules, raw: &Raw, id: u64) -> Record {
     Record { id, ..Record::of(rules, &raw.texts) }
 }
 
-/// Lets an index grow through the sizes and takes the time at each.
+/// Lets an index grow through the sizes, the smallest first, and takes the time at each.
 ///
 /// # Errors
 /// Rules and model do not fit.
@@ -113,7 +113,7 @@ pub fn grow(rules: &Rules, model: &Model, sizes: &[usize], seed: u64, tell: &dyn
     let raws = raws(rules, &people);
     let mut engine = Engine::new(rules.clone(), Weights::new(rules, model)?);
     let (mut growth, mut next, mut all) = (Vec::new(), 0, 0.0);
-    for size in sizes.iter().copied().filter(|size| *size > 0) {
+    for size in sizes.iter().copied().filter(|size| *size > 0).collect::<BTreeSet<_>>() {
         let window = size.saturating_sub(WINDOW).max(next);
         all += feed(&mut engine, rules, &raws, next..window);
         let last = feed(&mut engine, rules, &raws, window..size);
@@ -166,5 +166,17 @@ fn part(engine: &Engine, (rate, order_f1): (f64, f64), scores: Scores, records: 
         questions_percent: engine.questions.len() as f64 * 100.0 / records as f64,
         scores,
         order_f1,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `--grow 200,100` ended in a panic.
+    #[test]
+    fn sizes_come_in_any_order() {
+        let growth = grow(&Rules::built_in().unwrap(), &Model::built_in().unwrap(), &[20, 0, 10, 20], 1, &|_| ()).unwrap();
+        assert_eq!(growth.iter().map(|growth| growth.records).collect::<Vec<_>>(), [10, 20]);
     }
 }

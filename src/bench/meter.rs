@@ -4,8 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
-/// Clock ticks a second of /proc/self/stat; 100 on every Linux that Rust supports.
-const TICKS: f64 = 100.0;
+use base::clock::cpu_time;
 
 /// What one measured part took.
 #[derive(Debug, Clone, Serialize)]
@@ -37,14 +36,14 @@ impl Measure {
 /// A running measurement.
 pub struct Meter {
     started: Instant,
-    cpu: f64,
+    cpu: Duration,
     /// When each part ended.
     parts: Vec<Duration>,
 }
 
 impl Meter {
     pub fn start() -> Self {
-        Self { started: Instant::now(), cpu: cpu_seconds(), parts: Vec::new() }
+        Self { started: Instant::now(), cpu: cpu_time(), parts: Vec::new() }
     }
 
     /// Notes how far it is.
@@ -55,7 +54,8 @@ impl Meter {
     }
 
     pub fn stop(&self, records: u64) -> Measure {
-        let (seconds, cpu) = (self.started.elapsed().max(Duration::from_micros(1)).as_secs_f64(), cpu_seconds() - self.cpu);
+        let seconds = self.started.elapsed().max(Duration::from_micros(1)).as_secs_f64();
+        let cpu = cpu_time().saturating_sub(self.cpu).as_secs_f64();
         #[allow(clippy::cast_precision_loss, reason = "counts of a benchmark are far below 2^53")]
         let count = records as f64;
         let began = std::iter::once(&Duration::ZERO).chain(&self.parts);
@@ -64,15 +64,6 @@ impl Meter {
         let cpu_seconds_per_million = cpu / count * 1e6;
         Measure { records, seconds, rate: count / seconds, cpu_seconds_per_million, peak_mib: peak_mib(), rates }
     }
-}
-
-/// User and system time of this process in seconds; 0 where /proc is missing.
-fn cpu_seconds() -> f64 {
-    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // The command name may hold spaces: count fields after its closing bracket. utime and stime are fields 14 and 15.
-    let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
-    let ticks = |field: usize| fields.get(field).and_then(|text| text.parse::<f64>().ok()).unwrap_or_default();
-    (ticks(11) + ticks(12)) / TICKS
 }
 
 /// Memory that is resident now, KiB, and open descriptors.
@@ -89,4 +80,18 @@ fn status_kib(label: &str) -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix(label));
     line.and_then(|line| line.trim().split(' ').next()?.parse::<u64>().ok()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// It went by hundredths of a second, and a short run had an infinite rate.
+    #[test]
+    fn a_millisecond_of_work_is_seen() {
+        let meter = Meter::start();
+        let until = cpu_time() + Duration::from_millis(1);
+        while cpu_time() < until {}
+        assert!(meter.stop(1).cpu_seconds_per_million > 999.0);
+    }
 }
