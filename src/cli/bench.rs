@@ -1,11 +1,6 @@
 //! `civilhub bench adapters|pipeline|crowd|year|lake|soak|identity|settle|partners`
 
-use std::{
-    path::{Path, PathBuf},
-    process::ExitCode,
-    sync::Arc,
-    time::Duration,
-};
+use std::{path::Path, process::ExitCode, sync::Arc, time::Duration};
 
 use serde::Serialize;
 
@@ -96,26 +91,24 @@ const SLOW_BUILD: &str = "this program was built for daily work: it is hardly op
      for figures that count, `cargo build --release`";
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
-    let result = Box::pin(bench(global, args)).await;
-    // However it has ended.
-    let _ = std::fs::remove_dir_all(temporary());
-    result
-}
-
-async fn bench(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     if cfg!(debug_assertions) {
         eprintln!("{SLOW_BUILD}");
     }
+    Box::pin(bench(global, args)).await
+}
+
+async fn bench(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     let (records, persons, amqp, store, format) = match args.command {
-        Command::Adapters(args) => return super::bench_adapters::run(global, args).await,
+        Command::Adapters(args) => return super::bench_adapters::run(global, args, temporary()?.path()).await,
         Command::Identity(args) => return super::identity::bench::run(&args).await,
-        Command::Crowd(args) => return super::bench_crowd::run(global, &args, &temporary()).await,
-        Command::Year(args) => return super::bench_years::year(global, &args, &temporary()).await,
-        Command::Lake(args) => return super::bench_years::lake(global, &args, &temporary()).await,
-        Command::Partners(args) => return super::bench_partners::run(global, &args).await,
-        Command::Settle(args) => return super::settle::bench::run(global, &args).await,
+        Command::Crowd(args) => return super::bench_crowd::run(global, &args, temporary()?.path()).await,
+        Command::Year(args) => return super::bench_years::year(global, &args, temporary()?.path()).await,
+        Command::Lake(args) => return super::bench_years::lake(global, &args, temporary()?.path()).await,
+        Command::Partners(args) => return super::bench_partners::run(global, &args, temporary()?.path()).await,
+        Command::Settle(args) => return super::settle::bench::run(global, &args, temporary()?.path()).await,
         Command::Soak { minutes, records, persons, amqp, store, most_growth, format } => {
-            let hub = open(&global.config()?, &temporary(), amqp.as_ref(), &store).await?;
+            let folder = temporary()?;
+            let hub = open(&global.config()?, folder.path(), amqp.as_ref(), &store).await?;
             let report = soak::run(&hub, minutes, records, persons).await?;
             hub.bus.close().await;
             return soaked(&report, most_growth, format);
@@ -123,14 +116,14 @@ async fn bench(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
         Command::Pipeline { records, persons, amqp, store, format } => (records, persons, amqp, store, format),
     };
     let config = global.config()?;
-    let folder = temporary();
+    let folder = temporary()?;
     let mut pairs = Vec::new();
     // A database takes one run: in a second one every record is a repeat.
     if amqp.is_none() || store == "sqlite" {
-        pairs.push(measure(&config, &folder.join("embedded"), None, &store, (records, persons)).await?);
+        pairs.push(measure(&config, &folder.path().join("embedded"), None, &store, (records, persons)).await?);
     }
     if let Some(url) = &amqp {
-        pairs.push(measure(&config, &folder.join("rabbitmq"), Some(url), &store, (records, persons)).await?);
+        pairs.push(measure(&config, &folder.path().join("rabbitmq"), Some(url), &store, (records, persons)).await?);
     }
     if format.is_json() {
         output::json(&pairs)?;
@@ -140,9 +133,9 @@ async fn bench(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The folder of this run.
-fn temporary() -> PathBuf {
-    std::env::temp_dir().join(format!("civilhub-bench-{}", std::process::id()))
+/// The folder of this run, removed however it ends. It is a new one: in a container a killed run has the same process id.
+fn temporary() -> std::io::Result<tempfile::TempDir> {
+    tempfile::Builder::new().prefix("civilhub-bench-").tempdir()
 }
 
 fn soaked(report: &soak::Report, most_growth: f64, format: output::Format) -> anyhow::Result<ExitCode> {

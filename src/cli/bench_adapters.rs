@@ -1,6 +1,6 @@
 //! `civilhub bench adapters`
 
-use std::process::ExitCode;
+use std::{path::Path, process::ExitCode};
 
 use super::{Global, output};
 use crate::bench::adapters::{self, Line, Speed, Wish};
@@ -20,10 +20,10 @@ pub(super) struct Args {
     format: output::Format,
 }
 
-pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
-    let folder = global.config()?.paths.adapters;
+pub(super) async fn run(global: &Global, args: Args, folder: &Path) -> anyhow::Result<ExitCode> {
+    let (systems, folder) = (global.config()?.paths.adapters, folder.to_owned());
     let wish = Wish { rows: args.rows, rounds: usize::from(args.rounds), formats: args.formats };
-    let lines = tokio::task::spawn_blocking(move || adapters::run(&folder, &wish)).await??;
+    let lines = tokio::task::spawn_blocking(move || adapters::run(&systems, &folder, &wish)).await??;
     if args.format.is_json() {
         output::json(&lines)?;
     } else {

@@ -1,6 +1,6 @@
 //! `civilhub bench partners`
 
-use std::process::ExitCode;
+use std::{path::Path, process::ExitCode};
 
 use serde::Serialize;
 
@@ -34,11 +34,8 @@ struct Report {
     verified: Vec<Verified>,
 }
 
-pub(super) async fn run(global: &Global, args: &Args) -> anyhow::Result<ExitCode> {
-    let folder = std::env::temp_dir().join(format!("civilhub-bench-partners-{}", std::process::id()));
-    let measured = measure(global, args, &folder).await;
-    let _ = std::fs::remove_dir_all(&folder);
-    let report = measured?;
+pub(super) async fn run(global: &Global, args: &Args, folder: &Path) -> anyhow::Result<ExitCode> {
+    let report = measure(global, args, folder).await?;
     if args.format.is_json() {
         output::json(&report)?;
     } else {
@@ -47,7 +44,7 @@ pub(super) async fn run(global: &Global, args: &Args) -> anyhow::Result<ExitCode
     Ok(ExitCode::SUCCESS)
 }
 
-async fn measure(global: &Global, args: &Args, folder: &std::path::Path) -> anyhow::Result<Report> {
+async fn measure(global: &Global, args: &Args, folder: &Path) -> anyhow::Result<Report> {
     let mut report = Report { signed: Vec::new(), verified: Vec::new() };
     if args.requests > 0 {
         let mut config = global.config()?;

@@ -137,6 +137,10 @@ async fn no_demo_and_no_sandbox_works_where_a_real_hub_does() {
             command(&["bench", bench, "--records", "12", "--store", &url]).env("TMPDIR", temporary.path()).output().unwrap();
         assert!(String::from_utf8_lossy(&done.stderr).contains("CH-1045") && !done.status.success(), "{bench}");
     }
+    let no_store = folder.path().join("no.db");
+    std::fs::write(&no_store, "no database").unwrap();
+    let mut settle = command(&["bench", "settle", "--store", &format!("sqlite://{}", no_store.display())]);
+    assert!(!settle.env("TMPDIR", temporary.path()).output().unwrap().status.success());
     let mut left = std::fs::read_dir(temporary.path()).unwrap();
     assert!(left.all(|entry| !entry.unwrap().file_name().to_string_lossy().starts_with("civilhub-bench")));
     assert!(!own.exists() && !real.join("keys.toml").exists());

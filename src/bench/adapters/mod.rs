@@ -92,17 +92,12 @@ pub fn formats() -> impl Iterator<Item = &'static str> {
     subjects::ALL.iter().map(|plan| plan.format)
 }
 
-/// Measures. Blocks for seconds; inside a runtime, because the databases are read by it.
+/// Measures, with its database in `folder`. Blocks for seconds; inside a runtime, because the databases are read by it.
 ///
 /// # Errors
 /// [`NOT_MEASURED`].
-pub fn run(adapters: &Path, wish: &Wish) -> Result<Vec<Line>, Fault> {
-    let folder = std::env::temp_dir().join(format!("civilhub-bench-formats-{}", std::process::id()));
-    std::fs::create_dir_all(&folder).map_err(|error| not_measured(&format!("no temporary folder: {error}")))?;
-    let lines = subjects::make(adapters, &folder, wish).and_then(|subjects| measure(&subjects, wish.rounds.max(1)));
-    // What is left of a measurement harms nobody.
-    let _ = std::fs::remove_dir_all(&folder);
-    lines
+pub fn run(adapters: &Path, folder: &Path, wish: &Wish) -> Result<Vec<Line>, Fault> {
+    measure(&subjects::make(adapters, folder, wish)?, wish.rounds.max(1))
 }
 
 fn measure(subjects: &[Subject], rounds: usize) -> Result<Vec<Line>, Fault> {

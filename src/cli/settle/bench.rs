@@ -1,6 +1,6 @@
 //! `civilhub bench settle`
 
-use std::{process::ExitCode, sync::Arc};
+use std::{path::Path, process::ExitCode, sync::Arc};
 
 use super::{super::Global, desk::policy};
 use crate::cli::output;
@@ -34,12 +34,10 @@ pub(in crate::cli) struct Args {
     format: output::Format,
 }
 
-pub(in crate::cli) async fn run(global: &Global, args: &Args) -> anyhow::Result<ExitCode> {
+pub(in crate::cli) async fn run(global: &Global, args: &Args, folder: &Path) -> anyhow::Result<ExitCode> {
     if args.store != "sqlite" {
         crate::cli::trial::no_hub_at(&args.store).await?;
     }
-    let folder = std::env::temp_dir().join(format!("civilhub-bench-settle-{}", std::process::id()));
-    std::fs::create_dir_all(&folder)?;
     let url = match args.store.as_str() {
         "sqlite" => base::config::sqlite::url(&folder.join("hub.db")),
         url => url.to_owned(),
@@ -59,7 +57,6 @@ pub(in crate::cli) async fn run(global: &Global, args: &Args) -> anyhow::Result<
     let run_no = args.run.clone().unwrap_or_else(|| format!("b{}", clock::millis()));
     let measured = bench::run(&desk, load, &run_no).await;
     store.close().await;
-    let _ = std::fs::remove_dir_all(&folder);
     let measured = measured?;
     if args.format.is_json() {
         output::json(&measured)?;
