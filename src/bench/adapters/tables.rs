@@ -16,8 +16,8 @@ use base::{clock, error::Fault};
 use map::Row;
 use simulate::write::sqlite::{Buffer, Database};
 
-/// Rows of one read, as the hub's adapters ask for.
-const BATCH: usize = 512;
+/// Rows of one read, as the hub's adapters ask for: `router.batch`.
+const BATCH: usize = 2048;
 
 /// Makes the table with the rows of a sample over and over; keys and times of change are their own.
 pub async fn create(path: &Path, table: &str, data: &[Value], [key, changed]: [&str; 2], rows: u64) -> Counted {
