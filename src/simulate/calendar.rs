@@ -56,6 +56,11 @@ pub fn moment(day: Date, second: i64) -> String {
     format!("{} {}", base::clock::iso_date(day), clock(second))
 }
 
+/// The same in China, as seconds since 1970.
+pub fn unix(day: Date, second: i64) -> i64 {
+    base::clock::midnight(day) / 1_000 + second
+}
+
 /// A working hour: a second of the day between eight and five.
 pub fn working_hour(random: &mut super::random::Random) -> i64 {
     random.between(8 * 3_600, 17 * 3_600)

@@ -64,6 +64,13 @@ impl Random {
         text.chars().nth(wanted).unwrap_or('一')
     }
 
+    /// Puts the items into any order.
+    pub fn shuffle<T>(&mut self, items: &mut [T]) {
+        for last in (1..items.len()).rev() {
+            items.swap(last, self.index(last + 1));
+        }
+    }
+
     /// A place drawn by weight.
     pub fn weighted_index(&mut self, weights: &[u64]) -> usize {
         let mut left = self.below(weights.iter().sum());

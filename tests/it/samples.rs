@@ -11,7 +11,7 @@ use std::{
 use simulate::write::{
     dbf::{CodePage, Field, Memos, Table},
     xlsx::{self, Cell, Sheet},
-    zip::{Archive, Names},
+    zip::Archive,
 };
 use time::{Date, macros::date};
 
@@ -322,7 +322,7 @@ fn county(rows: &[([&str; 11], bool)], code_page: CodePage) -> (Vec<u8>, Vec<u8>
 }
 
 fn pack(files: &[(&str, &[u8])]) -> Vec<u8> {
-    let mut archive = Archive::new(Names::Gbk);
+    let mut archive = Archive::default();
     files.iter().for_each(|(name, bytes)| archive.push(name, bytes).unwrap());
     archive.bytes()
 }

@@ -8,7 +8,7 @@ use base::{domain::division, error::Fault};
 use simulate::write::{
     soap,
     xlsx::{self, Cell, Sheet},
-    zip::{Archive, Names},
+    zip::Archive,
 };
 
 /// A file and how many rows it has.
@@ -80,7 +80,7 @@ pub fn zip(table: &[u8], memos: &[u8], rows: u64) -> Result<File, Fault> {
         .map(|county| format!("{:06}", county.code / 1_000_000))
         .collect();
     let most = rows.div_ceil(counties.len().max(1) as u64).max(1000);
-    let (mut archive, mut count) = (Archive::new(Names::Gbk), 0);
+    let (mut archive, mut count) = (Archive::default(), 0);
     for county in counties {
         if count >= rows {
             break;

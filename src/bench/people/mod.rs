@@ -76,7 +76,7 @@ pub fn draw(records: usize, seed: u64) -> People {
         }
     }
     people.entries.truncate(records);
-    shuffle(&mut people.entries, seed);
+    Random::new(seed, "order", 0).shuffle(&mut people.entries);
     people
 }
 
@@ -119,13 +119,6 @@ fn systems(random: &mut Random) -> Vec<&'static str> {
         systems.remove(random.index(systems.len()));
     }
     systems
-}
-
-fn shuffle(entries: &mut [Entry], seed: u64) {
-    let mut random = Random::new(seed, "order", 0);
-    for last in (1..entries.len()).rev() {
-        entries.swap(last, random.index(last + 1));
-    }
 }
 
 #[cfg(test)]

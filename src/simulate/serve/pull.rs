@@ -180,17 +180,10 @@ fn page(rows: &Rows, query: &HashMap<String, String>, request: u64) -> Option<Re
     let wanted = if start < total { start.saturating_sub(OVERLAP)..start + size } else { 0..0 };
     let Ok(lines) = rows.rows.read(since, wanted) else { return Some(StatusCode::INTERNAL_SERVER_ERROR.into_response()) };
     let mut data: Vec<&RawValue> = lines.iter().map(|line| serde_json::from_str(line).ok()).collect::<Option<_>>()?;
-    shuffle(&mut data, request);
+    // Another order at every request.
+    Random::new(request, "page", 0).shuffle(&mut data);
     let data = serde_json::value::to_raw_value(&data).ok()?;
     let total = serde_json::value::to_raw_value(&total).ok()?;
     let code = serde_json::value::to_raw_value(&0).ok()?;
     Some(Json(BTreeMap::from([(rows.endpoint.items, data), ("total", total), ("code", code)])).into_response())
-}
-
-/// Another order at every request.
-fn shuffle(data: &mut [&RawValue], request: u64) {
-    let mut random = Random::new(request, "page", 0);
-    for place in (1..data.len()).rev() {
-        data.swap(place, random.index(place + 1));
-    }
 }

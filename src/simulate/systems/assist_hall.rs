@@ -2,22 +2,19 @@
 //!
 //! One JSON object a line, in no order of time. Quirks are the server's: unstable pages, repeats, pauses.
 
-use std::fs::File;
-use std::io::{BufWriter, Write};
-use std::path::PathBuf;
-
 use async_trait::async_trait;
 use serde_json::json;
 
 use super::{Start, System};
 use crate::{
     Error,
-    calendar::{age, clock, compact, days_before},
+    calendar::{age, compact, days_before, moment, working_hour},
     faults::{self, Habits, Kind, Recorded},
     places::{Place, Places},
     population::{Family, Person},
     random::Random,
     truth::{Spot, Truth},
+    write::lines::Lines,
 };
 use base::clock::iso_date;
 
@@ -41,9 +38,7 @@ const STATES: [(&str, u64); 7] =
 
 /// The system under way.
 pub struct AssistHall {
-    path: PathBuf,
-    out: BufWriter<File>,
-    lines: u64,
+    out: Lines,
     seed: u64,
     today: time::Date,
 }
@@ -54,15 +49,13 @@ impl AssistHall {
     /// # Errors
     /// When it cannot be made.
     pub fn open(start: &Start) -> Result<Self, Error> {
-        let path = start.folder.join(FILE);
-        let out = BufWriter::new(File::create(&path).map_err(Error::file(&path))?);
-        Ok(Self { path, out, lines: 0, seed: start.seed, today: start.today })
+        Ok(Self { out: Lines::create(&start.folder, FILE)?, seed: start.seed, today: start.today })
     }
 
     fn accept(&mut self, person: &Person, place: Place, random: &mut Random, truth: &mut Truth) -> Result<(), Error> {
         let recorded = Recorded::draw(&person.who, HABITS, random);
         let day = days_before(self.today, random.between(1, 60));
-        let second = random.between(8 * 3_600, 17 * 3_600);
+        let second = working_hour(random);
         let mut item = random.weighted(&ITEMS);
         let mut window = format!("{}000", place.township());
         let mut kind = recorded.kind;
@@ -84,31 +77,14 @@ impl AssistHall {
             "windowCode": window,
             "applicant": { "name": recorded.name, "idCard": recorded.number, "mobile": person.mobile },
             "status": status,
-            "updateTime": format!("{} {}", iso_date(day), clock(second)),
+            "updateTime": moment(day, second),
         });
         let twice = kind.is_none() && random.chance(faults::REPEAT);
-        self.put(&record, person, &number, &recorded, kind, truth)?;
-        if twice {
-            self.put(&record, person, &number, &recorded, Some(Kind::Repeat), truth)?;
+        for kind in std::iter::once(kind).chain(twice.then_some(Some(Kind::Repeat))) {
+            let spot = Spot { system: SLUG, object: OBJECT, file: FILE, row: self.out.push(&record)?, key: &number, parent: "" };
+            truth.tell(&spot, Some((&person.who, &recorded.note())), kind)?;
         }
         Ok(())
-    }
-
-    fn put(
-        &mut self,
-        record: &serde_json::Value,
-        person: &Person,
-        key: &str,
-        recorded: &Recorded,
-        kind: Option<Kind>,
-        truth: &mut Truth,
-    ) -> Result<(), Error> {
-        writeln!(self.out, "{record}").map_err(Error::file(&self.path))?;
-        self.lines += 1;
-        let spot = Spot { system: SLUG, object: OBJECT, file: FILE, row: self.lines, key, parent: "" };
-        truth.row(&spot);
-        truth.appears(&person.who, &spot, &recorded.note())?;
-        kind.map_or(Ok(()), |kind| truth.fault(&spot, kind))
     }
 }
 
@@ -125,7 +101,7 @@ impl System for AssistHall {
         Ok(())
     }
 
-    async fn finish(mut self: Box<Self>, _places: &Places, _truth: &mut Truth) -> Result<(), Error> {
-        self.out.flush().map_err(Error::file(&self.path))
+    async fn finish(self: Box<Self>, _places: &Places, _truth: &mut Truth) -> Result<(), Error> {
+        self.out.finish()
     }
 }

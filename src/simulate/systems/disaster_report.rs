@@ -4,9 +4,6 @@
 //! up to three hours late and so out of order; some come twice; now and then an older draft of a report comes after it.
 //! Areas are hectares; a county's re-entry for a township gives thousand hectares. Key: `<eventNo>-<divisionCode>-<seq>`.
 
-use std::fs::File;
-use std::io::{BufWriter, Write};
-
 use async_trait::async_trait;
 use rustc_hash::FxHashSet;
 use serde_json::{Map, Number, Value, json};
@@ -23,6 +20,7 @@ use crate::{
     population::Family,
     random::Random,
     truth::{Spot, Truth},
+    write::lines::Lines,
 };
 use base::clock::iso_date;
 
@@ -175,15 +173,12 @@ impl System for DisasterReport {
             self.event(ordinal, places);
         }
         self.bodies.sort_by_key(|body| body.arrives);
-        let path = self.start.folder.join(FILE);
-        let mut out = BufWriter::new(File::create(&path).map_err(Error::file(&path))?);
-        for (place, body) in self.bodies.iter().enumerate() {
-            writeln!(out, "{}", body.text).map_err(Error::file(&path))?;
-            let spot = Spot { system: SLUG, object: OBJECT, file: FILE, row: place as u64 + 1, key: &body.key, parent: "" };
-            truth.row(&spot);
-            body.kind.map_or(Ok(()), |kind| truth.fault(&spot, kind))?;
+        let mut out = Lines::create(&self.start.folder, FILE)?;
+        for body in &self.bodies {
+            let spot = Spot { system: SLUG, object: OBJECT, file: FILE, row: out.push(&body.text)?, key: &body.key, parent: "" };
+            truth.tell(&spot, None, body.kind)?;
         }
-        out.flush().map_err(Error::file(&path))
+        out.finish()
     }
 }
 

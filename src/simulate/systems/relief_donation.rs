@@ -4,12 +4,11 @@
 //! `name*quantity unit`; the time of change is a Unix second. Firms give most, citizens often.
 
 use async_trait::async_trait;
-use time::Date;
 
 use super::{Start, System};
 use crate::{
     Error,
-    calendar::{age, compact, days_before},
+    calendar::{age, compact, days_before, unix},
     faults::{self, Kind},
     names,
     places::Places,
@@ -154,9 +153,4 @@ fn money(citizen: bool, random: &mut Random) -> String {
         1 => format!("{yuan}.1000001"),
         _ => yuan.to_string(),
     }
-}
-
-/// The second of a moment in China.
-fn unix(day: Date, second: i64) -> i64 {
-    (i64::from(day.to_julian_day()) - 2_440_588) * 86_400 + second - 8 * 3_600
 }

@@ -10,7 +10,7 @@ use time::Date;
 use super::{Start, System};
 use crate::{
     Error,
-    calendar::{age, clock, compact, days_before, moment},
+    calendar::{age, clock, compact, days_before, moment, unix},
     faults::{self, Habits, Kind, Recorded},
     names,
     places::{Place, Places},
@@ -134,7 +134,7 @@ fn dialect(family: &Family) -> Option<usize> {
 
 fn body(dialect: usize, event: &Event<'_>) -> String {
     let Event { id, grid, kind, name, number, mobile, status, day, second } = *event;
-    let unix = (i64::from(day.to_julian_day()) - 2_440_588) * 86_400 + second - 8 * 3_600;
+    let unix = unix(day, second);
     match dialect {
         0 => json!({ "eventId": id, "gridCode": grid, "type": kind, "status": status, "residentIdCard": number,
             "residentName": name, "residentMobile": mobile, "ts": unix * 1_000 })

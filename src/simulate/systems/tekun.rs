@@ -19,7 +19,7 @@ use crate::{
     truth::{Spot, Truth},
     write::{
         dbf::{CodePage, Field, Memos, Table},
-        zip::{Archive, Names},
+        zip::Archive,
     },
 };
 
@@ -105,7 +105,7 @@ impl System for Tekun {
             return Ok(());
         }
         let path = self.start.folder.join(archive(self.start.today));
-        let mut zip = Archive::new(Names::Gbk);
+        let mut zip = Archive::default();
         for (place, (county, (table, memos))) in self.counties.into_iter().enumerate() {
             let code_page = if place % 2 == 0 { CodePage::Gbk } else { CodePage::Unmarked };
             let table = table.bytes(self.start.today, code_page);

@@ -27,8 +27,6 @@ pub enum Trailer {
     WrongDigest,
     /// As after a transfer that lost a line.
     WrongCount,
-    /// The exporter of this system writes none.
-    None,
 }
 
 impl TrailerFile {
@@ -64,9 +62,6 @@ impl TrailerFile {
     /// # Errors
     /// When the file cannot be written.
     pub fn finish(mut self, trailer: Trailer) -> Result<(), Error> {
-        if trailer == Trailer::None {
-            return self.out.flush().map_err(Error::file(&self.path));
-        }
         let mut digest = hex::encode(self.digest.finalize());
         if trailer == Trailer::WrongDigest {
             digest = digest.chars().rev().collect();

@@ -7,19 +7,9 @@ use std::io::Write;
 use encoding_rs::GBK;
 use flate2::{Compression, Crc, write::DeflateEncoder};
 
-/// How names are written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Names {
-    /// In GBK, without a word about it.
-    Gbk,
-    /// In UTF-8, marked as such.
-    Utf8,
-}
-
 /// An archive in memory. The stamp of every member is 2017-07-03 09:00.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Archive {
-    names: Names,
     body: Vec<u8>,
     directory: Vec<u8>,
     members: u16,
@@ -27,10 +17,6 @@ pub struct Archive {
 
 impl Archive {
     const STAMP: [u8; 4] = [0x00, 0x48, 0xe3, 0x4a];
-
-    pub fn new(names: Names) -> Self {
-        Self { names, body: Vec::new(), directory: Vec::new(), members: 0 }
-    }
 
     /// Adds a member.
     ///
@@ -42,9 +28,9 @@ impl Archive {
         let packed = encoder.finish()?;
         let mut crc = Crc::new();
         crc.update(bytes);
-        let name = if self.names == Names::Gbk { GBK.encode(name).0.into_owned() } else { name.as_bytes().to_vec() };
+        let name = GBK.encode(name).0;
         let length = |length: usize| u32::try_from(length).map_err(std::io::Error::other);
-        let fields = self.fields(crc.sum(), [length(packed.len())?, length(bytes.len())?], &name);
+        let fields = Self::fields(crc.sum(), [length(packed.len())?, length(bytes.len())?], &name);
         let offset = length(self.body.len())?;
         self.body.extend_from_slice(b"PK\x03\x04");
         self.body.extend_from_slice(&fields);
@@ -61,10 +47,9 @@ impl Archive {
     }
 
     /// From the version needed to the length of the extra field: the same in both places.
-    fn fields(&self, crc: u32, sizes: [u32; 2], name: &[u8]) -> Vec<u8> {
-        let flags = if self.names == Names::Utf8 { 0x0800_u16 } else { 0 };
-        let mut fields = vec![20, 0];
-        fields.extend_from_slice(&flags.to_le_bytes());
+    fn fields(crc: u32, sizes: [u32; 2], name: &[u8]) -> Vec<u8> {
+        // No flags: the name does not say what it is written in.
+        let mut fields = vec![20, 0, 0, 0];
         fields.extend_from_slice(&8_u16.to_le_bytes());
         fields.extend_from_slice(&Self::STAMP);
         fields.extend_from_slice(&crc.to_le_bytes());

@@ -12,7 +12,7 @@ use adapter::{
 use base::domain::division::DIVISION;
 use simulate::write::{
     dbf::{CodePage, Field, Memos, Table},
-    zip::{Archive, Names},
+    zip::Archive,
 };
 use time::macros::date;
 use zip::{ZipWriter, write::SimpleFileOptions};
@@ -60,7 +60,7 @@ fn table(rows: &[(&str, &str, &str)]) -> (Vec<u8>, Vec<u8>) {
 }
 
 fn pack(files: &[(&str, &[u8])]) -> Vec<u8> {
-    let mut archive = Archive::new(Names::Gbk);
+    let mut archive = Archive::default();
     files.iter().for_each(|(name, bytes)| archive.push(name, bytes).unwrap());
     archive.bytes()
 }

@@ -7,7 +7,7 @@ use super::{names::decoded, *};
 use crate::decode::dbf::memo;
 use simulate::write::{
     dbf::{CodePage, Field, Memos, Table},
-    zip::{Archive as Writer, Names},
+    zip::Archive as Writer,
 };
 
 fn archive(options: &str) -> Arc<dyn Format> {
@@ -19,7 +19,7 @@ fn json() -> Arc<dyn Format> {
 }
 
 fn pack(files: &[(&str, &[u8])]) -> Vec<u8> {
-    let mut zip = Writer::new(Names::Gbk);
+    let mut zip = Writer::default();
     files.iter().for_each(|(name, bytes)| zip.push(name, bytes).unwrap());
     zip.bytes()
 }
