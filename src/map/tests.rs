@@ -131,6 +131,8 @@ fn functions_do_what_they_say() {
         (r"nameless(.x)", json!("流浪者"), json!(true)),
         (r"nameless(.x)", json!("王芳"), json!(false)),
         (r"blank(.x)", json!(0), json!(false)),
+        (r"placeholder(.x)", json!("停发"), json!(true)),
+        (r"placeholder(.x)", json!(0), json!(false)),
         (r"cnaps!(.x)", json!("102100099996"), json!("102100099996")),
         (r"bank_card!(.x)", json!("6222020220171234564"), json!("6222020220171234564")),
         (r"mobile!(.x)", json!("+86 13844012345"), json!("13844012345")),
@@ -142,7 +144,7 @@ fn functions_do_what_they_say() {
     for (expression, value, expected) in cases {
         assert_eq!(eval(expression, json!({"x": value})).unwrap(), expected, "{expression}");
     }
-    assert_eq!(functions::catalogue().len(), 30);
+    assert_eq!(functions::catalogue().len(), 31);
 }
 
 #[test]
@@ -191,7 +193,10 @@ fn every_hub_function_keeps_values_out_of_its_errors() {
             "township" => "township!(\"220171\", .x)".to_owned(),
             _ => format!("{name}!(.x)"),
         };
-        if matches!(name, "nfkc" | "figure" | "mask" | "hmac" | "blank" | "unnamed" | "nameless" | "clear_numbers") {
+        if matches!(
+            name,
+            "nfkc" | "figure" | "mask" | "hmac" | "blank" | "unnamed" | "nameless" | "placeholder" | "clear_numbers"
+        ) {
             continue;
         }
         for value in [json!(secret), json!([secret]), json!({"a": secret}), json!(null), json!(true)] {

@@ -12,6 +12,7 @@ mod calls;
 mod figure;
 mod lookups;
 mod numbers;
+mod placeholder;
 
 use base::{
     clock,
@@ -148,6 +149,11 @@ const PLAIN: &[(&str, &str, Plain)] = &[
     ("mask", "What may be shown of a number or name.", Plain::Text(text::mask)),
     ("hmac", "Keyed hash, 64 hex digits; empty for empty text.", Plain::Hmac),
     ("blank", "Whether it is null, empty, or nothing but spaces.", Plain::Is(text::is_blank)),
+    (
+        "placeholder",
+        "Whether it is blank or stands for no value: a stroke, 无, 停发, NULL, 0000-00-00.",
+        Plain::Is(placeholder::is_placeholder),
+    ),
     ("unnamed", "Whether it names nobody: 无名氏, 弃婴, 不详, nothing.", Plain::Is(|x| unnamed::unnamed(x).is_some())),
     (
         "nameless",

@@ -1,0 +1,41 @@
+//! What stands in a column that has no value, above all once a case has ended.
+
+use base::domain::text::{is_blank, nfkc};
+
+/// In lower case. 停发 and 停保 say that there is no amount any more, which is news in a row that does not end its case.
+const WORDS: &str = r"无 暂无 没有 空 不详 未知 停发 已停发 停保 已停保 null (null) <null> none nil nan n/a #n/a \n";
+/// So begin a day, a month and a number of zeros. Fewer zeros are an amount or a count.
+const ZEROS: [&str; 3] = ["0000-", "0000/", "000000"];
+
+/// Nothing, strokes, a word for nothing, or a day of zeros. A slip of the finger is none: somebody has to correct it.
+pub(super) fn is_placeholder(text: &str) -> bool {
+    let plain = nfkc(text).to_lowercase();
+    let consists_of = |signs: &str| plain.chars().all(|c| signs.contains(c));
+    is_blank(text)
+        || consists_of(r"-–—―/\_")
+        || WORDS.split(' ').any(|word| word == plain)
+        || (ZEROS.iter().any(|zeros| plain.starts_with(*zeros)) && consists_of("0-/:.t"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_says_that_there_is_no_value() {
+        let strokes = ["", " \0", "-", "--", "——", "／", "  /  /  "];
+        let words = ["无", "停 发", "NULL", "#N/A", r"\N"];
+        let zeros = ["0000-00-00", "0000-00-00 00:00:00", "00000000"];
+        for text in strokes.into_iter().chain(words).chain(zeros) {
+            assert!(is_placeholder(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn values_and_slips_are_no_placeholders() {
+        for text in ["0", "0.00", "0000.00", "-5", "00000480", "48O", "2017-00-00", "1900-01-01", "未停发", "7月停发", "***"]
+        {
+            assert!(!is_placeholder(text), "{text}");
+        }
+    }
+}
