@@ -43,11 +43,8 @@ impl Engine {
         }
         let has_one_birthday = judge.is_within(&score, Kind::Date, 0);
         let elsewhere = judge.level(&score, Kind::Address) == Some(ELSEWHERE);
-        let is_reversed = judge.have_reversed_names(&score, one, known);
-        // A slip is in one record.
-        let may_be_a_slip = || has_one_birthday && one.times(name) == 1 && known.times(name) > 1;
         let is_alike = !score.other_veto
-            && !is_reversed
+            && !judge.have_reversed_names(&score, one, known)
             && !judge.has_a_character_more(&score, one, known)
             && !judge.are_only_housed_together(&score, one, known)
             && !self.are_born_on_two_days(&score, one, known)
@@ -56,11 +53,14 @@ impl Engine {
             None if has_one_birthday && self.is_at_home(&score) && are_in_two_scripts(name, one, known) => Doubt::TwoScripts,
             Some(..DROPPED) if is_alike => Doubt::Namesake { elsewhere },
             Some(DROPPED) if is_alike => Doubt::Shortened { elsewhere },
-            Some(level) if (is_reversed || (ONE_CHARACTER..=SURNAME).contains(&level)) && may_be_a_slip() => Doubt::Twin {
-                level,
-                at_the_end: one.each(name).any(|one| known.each(name).all(|other| end_differently(one, other))),
-                own_phone: self.share_a_phone_alone(one, known, persons),
-            },
+            // A slip is in one record.
+            Some(level @ ONE_CHARACTER..=SURNAME) if has_one_birthday && one.times(name) == 1 && known.times(name) > 1 => {
+                Doubt::Twin {
+                    level,
+                    at_the_end: one.each(name).any(|one| known.each(name).all(|other| end_differently(one, other))),
+                    own_phone: self.share_a_phone_alone(one, known, persons),
+                }
+            }
             _ => return None,
         };
         Some((doubt, (score.bits - score.by_field[name]).round()))

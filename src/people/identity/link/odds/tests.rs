@@ -91,14 +91,6 @@ fn one_other_character_is_a_slip_where_the_numbers_show_no_twins() {
 }
 
 #[test]
-fn a_given_name_backwards_is_a_slip_where_the_numbers_show_that_very_slip() {
-    let backwards = |one: &Somebody| Somebody { name: [one.name[0], one.name[2], one.name[1]], ..one.clone() };
-    let swaps = |place: usize, one: &Somebody| Vec::from_iter(place.is_multiple_of(2).then(|| backwards(one)));
-    let doubtful = backwards(&Somebody::at(0));
-    assert_eq!([is_linked(200, swaps, &doubtful).0, is_linked(200, moves, &doubtful).0], [true, false]);
-}
-
-#[test]
 fn another_home_is_a_move_where_the_numbers_show_no_namesakes() {
     let doubtful = Somebody::at(0).living(AWAY);
     assert_eq!(is_linked(200, moves, &doubtful), LINKED);
