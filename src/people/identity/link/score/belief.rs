@@ -109,8 +109,8 @@ impl Judge {
             && pairs.all(|pair| match pair {
                 (Value::Name(left), Value::Name(right)) => {
                     let is_described = left.kin.is_own() != right.kin.is_own();
-                    let is_parent = is_described && left.chars == right.chars && has_certificate();
-                    (is_described && !is_parent) || (left.is_in_letters() != right.is_in_letters() && is_foreign())
+                    let is_parent = is_described && left.sounds == right.sounds && has_certificate();
+                    !is_parent && (is_described || (left.is_in_letters() != right.is_in_letters() && is_foreign()))
                 }
                 _ => false,
             })
@@ -129,7 +129,9 @@ mod tests {
     #[test]
     fn a_birth_certificate_does_not_make_a_baby_its_mother() {
         let of = |name| [name, "Q220123456", "", "", HOME, ""];
-        check(&[of("邝雨"), of("邝雨之女")], &["0", "1"]);
+        for mother in ["邝雨", "邝宇", "KUANG YU"] {
+            check(&[of(mother), of("邝雨之女")], &["0", "1"]);
+        }
         check(&[["邝雨", "220171198203150243", "1982-03-15", "女", HOME, ""], of("邝雨"), of("邝雨之女")], &["0", "0", "2"]);
         check(&[of("陆小禾"), of("邝雨之女")], &["0", "0"]);
     }
