@@ -297,6 +297,17 @@ mod tests {
         ]);
     }
 
+    /// Without a prefecture before it the county was lost, and namesakes of two counties lived at one door.
+    #[test]
+    fn a_zone_is_no_county_and_hides_none() {
+        assert_levels(&[
+            ("梨树县经济开发区民康路12号", "永吉县经济开发区民康路12号", "none"),
+            ("梨树县城东工业区民康路12号", "永吉县城东工业区民康路12号", "none"),
+            ("龙潭区金珠工业区民康路12号", "吉林市龙潭区民康路12号", "equal"),
+            ("金珠工业区民康路12号", "吉林市龙潭区金珠工业区民康路12号", "door"),
+        ]);
+    }
+
     #[test]
     fn a_county_or_city_without_its_kind() {
         assert_levels(&[

@@ -84,10 +84,11 @@ fn with_kind(address: &str) -> Cow<'_, str> {
 }
 
 /// The prefecture, and the last of the large parts that an address begins with. Many leave out one or the other, and zones are in no
-/// one's district or in several.
+/// one's district or in several: a county before one counts, since many a county has its 经济开发区.
 fn within<'a>(parts: &[&'a str]) -> (Option<&'a str>, Option<&'a str>) {
     let large = || parts.iter().take_while(|part| is_district(part));
-    let last = large().last().filter(|part| !place::is_prefecture(part));
+    let county = large().filter(|part| place::is_known(part) && !place::is_prefecture(part) && !place::is_zone(part)).last();
+    let last = county.or_else(|| large().last().filter(|part| !place::is_prefecture(part)));
     let elsewhere = large().take(large().count().saturating_sub(1)).find_map(|part| place::elsewhere(part));
     let around = || last.and_then(|part| place::around_part(part));
     let said = || large().find(|part| place::is_prefecture(part)).map(|part| place::stem(part));

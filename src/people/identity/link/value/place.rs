@@ -158,7 +158,7 @@ pub(super) fn bare(address: &str) -> Option<(&'static str, &str)> {
 /// Whether a part of an address is a zone, in full or as people say it: 净月区. Others name the district in which the house lies.
 pub(super) fn is_zone(part: &str) -> bool {
     let name = stem(part);
-    part.ends_with("开发区") || part.ends_with("开区") || places().zones.iter().any(|zone| zone.contains(name))
+    ["开发区", "开区", "工业区"].iter().any(|end| part.ends_with(*end)) || places().zones.iter().any(|zone| zone.contains(name))
 }
 
 /// The prefecture in which a county or zone lies, by its stem.
