@@ -1,11 +1,11 @@
 //! Names that differ or are known in part: a slip, a new name, or a relative's.
 
-use super::{DROPPED, HOMOPHONE, LETTERS, LOOK_ALIKE, ONE_CHARACTER, PLACE, SURNAME, SWAPPED, WILD};
+use super::{ANOTHER, DROPPED, HOMOPHONE, LETTERS, LOOK_ALIKE, ONE_CHARACTER, PLACE, SURNAME, SWAPPED, WILD};
 use crate::identity::link::{
     compare::Level,
     profile::Holds,
     score::{Judge, Score, is_part},
-    value::{Kind, Value, kin::Mark},
+    value::{Kind, Name, Value, kin::Mark},
 };
 
 impl Judge {
@@ -18,7 +18,29 @@ impl Judge {
         let is_same = is(Kind::Number, 1) && is_same_sex && (is(Kind::Phone, 0) || is(Kind::Address, PLACE));
         let (Some(name), Some(date)) = (self.rules.of_kind(Kind::Name), self.rules.of_kind(Kind::Date)) else { return false };
         let is_known = is(Kind::Name, ONE_CHARACTER) || (is(Kind::Name, SURNAME) && named(name, one).max(named(name, other)) > 1);
-        is_same && is_known && one.stated(date).any(|left| other.stated(date).any(|right| left == right))
+        is_same
+            && (is_known || (score.levels[name] == Some(ANOTHER) && self.is_a_baby_named_since(name, one, other)))
+            && one.stated(date).any(|left| other.stated(date).any(|right| left == right))
+    }
+
+    /// Whether both give one birth certificate, and one of them a name that a ward may have made of the mother's: 王丽婴, 王丽子. Own
+    /// names end so too, and so the surnames must differ: the mother has that one, and a twin of 金顺子 has hers.
+    fn is_a_baby_named_since(&self, name: usize, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(number) = self.number else { return false };
+        let is_certificate = |value: &&Value| matches!(value, Value::Number(it) if it.is_of_birth());
+        let is_wards = |it: &Name| matches!(it.chars.as_slice(), [_, _, .., '婴' | '子' | '女' | 'B']);
+        let is_whole = |it: &Name| it.kin.is_own() && !it.is_in_letters() && !it.is_partial() && !it.is_surname();
+        let are_so = |left: &Value, right: &Value| match (left, right) {
+            (Value::Name(left), Value::Name(right)) => {
+                is_whole(left)
+                    && is_whole(right)
+                    && is_wards(left) != is_wards(right)
+                    && left.sounds.first() != right.sounds.first()
+            }
+            _ => false,
+        };
+        one.each(number).filter(is_certificate).any(|left| other.each(number).any(|right| left.term() == right.term()))
+            && one.each(name).all(|left| other.each(name).all(|right| are_so(left, right)))
     }
 
     /// Whether names that are only alike may be those of relatives in one home: of the other sex, as a twin's is; or with no birthday
@@ -204,6 +226,22 @@ mod tests {
         check(&[of("邝雨"), of("（新生儿）邝雨")], &["0", "1"]);
         check(&[of("邝雨"), of("(户主)邝雨"), of("(女)")], &["0"; 3]);
         check(&[["(无名氏)火车站", "", "1982-03-15", "女", HOME, "14005802577"]; 2], &["0", "1"]);
+    }
+
+    #[test]
+    fn a_birth_certificate_joins_a_wards_name_and_the_later_one() {
+        let of = |name, born, home| [name, "Q220123456", born, "女", home, ""];
+        let born = "2023-03-14";
+        for wards in ["邝雨婴", "邝雨女", "邝雨B"] {
+            let baby = of(wards, born, HOME);
+            check(&[baby, of("陆小禾", born, HOME)], &["0", "0"]);
+            // Her mother, her father, the baby of the next bed.
+            for other in [of("邝雨", born, HOME), of("陆大江", "", HOME), of("陆小禾", born, ""), of("陆芳婴", born, HOME)]
+            {
+                check(&[baby, other], &["0", "1"]);
+            }
+        }
+        check(&[of("金顺子", born, HOME), of("金美兰", born, HOME)], &["0", "1"]);
     }
 
     #[test]
