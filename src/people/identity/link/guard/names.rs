@@ -2,7 +2,7 @@
 
 use super::{ANOTHER, DROPPED, HOMOPHONE, LETTERS, LOOK_ALIKE, ONE_CHARACTER, PLACE, SURNAME, SWAPPED, WILD};
 use crate::identity::link::{
-    compare::Level,
+    compare::{Level, TWO_EDITS},
     profile::Holds,
     score::{Judge, Score, is_part},
     value::{Kind, Name, Value, kin::Mark},
@@ -15,7 +15,8 @@ impl Judge {
     pub(super) fn is_vouched(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
         let is = |kind: Kind, worst: Level| self.is_within(score, kind, worst);
         let is_same_sex = self.level(score, Kind::Category).is_none_or(|level| level == 0);
-        let is_same = is(Kind::Number, 1) && is_same_sex && (is(Kind::Phone, 0) || is(Kind::Address, PLACE));
+        let has_number = is(Kind::Number, 1) || (is(Kind::Number, TWO_EDITS) && self.show_one_sequence(one, other));
+        let is_same = has_number && is_same_sex && (is(Kind::Phone, 0) || is(Kind::Address, PLACE));
         let (Some(name), Some(date)) = (self.rules.of_kind(Kind::Name), self.rules.of_kind(Kind::Date)) else { return false };
         let is_known = is(Kind::Name, ONE_CHARACTER) || (is(Kind::Name, SURNAME) && named(name, one).max(named(name, other)) > 1);
         is_same

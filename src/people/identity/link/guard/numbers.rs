@@ -2,9 +2,10 @@
 
 use super::{CONFLICT, DOOR, FAR, PLACE, YEAR};
 use crate::identity::link::{
+    compare::{GROUP, TWO_EDITS},
     profile::Holds,
     score::{Judge, Score, proven},
-    value::{Kind, Value},
+    value::{Kind, Value, number::HIDDEN},
 };
 
 /// Years between a mother and her child at least.
@@ -52,6 +53,21 @@ impl Judge {
         let Some(place) = self.number else { return false };
         let mut own = one.each(place).filter(|left| self.bears_out(one, left));
         own.any(|left| other.each(place).any(|right| left.term() == right.term() && self.bears_out(other, right)))
+    }
+
+    /// Whether a masked number agrees with a good one, and shows its last four digits: by them twins differ.
+    pub(super) fn show_one_sequence(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(place) = self.number else { return false };
+        let shows = |masked: &Value, good: &Value| match (masked, good) {
+            (Value::Number(masked), Value::Number(good)) => {
+                let is_good = good.form == 0 && good.class.is_evidence() && !good.may_be_made_up();
+                is_good && masked.chars().contains(&HIDDEN) && masked.chars().get(GROUP..) == good.chars().get(GROUP..)
+            }
+            _ => false,
+        };
+        let agree = |left: &Value, right: &Value| self.compare(Kind::Number, left, right).is_some_and(|level| level <= TWO_EDITS);
+        one.each(place)
+            .any(|left| other.each(place).any(|right| (shows(left, right) || shows(right, left)) && agree(left, right)))
     }
 
     /// Whether both give one number of a woman, believed or not, and the first not the birthday in it.
@@ -138,6 +154,17 @@ fn are_years_apart(place: usize, one: &impl Holds, other: &impl Holds, years: u1
 #[cfg(test)]
 mod tests {
     use crate::identity::link::tests::{HOME, check};
+
+    /// With the county's six digits it did, with the usual four it did not.
+    #[test]
+    fn a_mask_that_shows_the_sequence_tells_a_slip_from_a_twin() {
+        let of = |name, number| [name, number, "1982-03-15", "女", HOME, ""];
+        let she = of("邝雨婷", "220171198203150243");
+        check(&[she, of("邝雨兰", "2201**********0243")], &["0", "0"]);
+        for number in ["2201**********026X", "22017119820315****", "2202**********0243"] {
+            check(&[she, of("邝雨兰", number)], &["0", "1"]);
+        }
+    }
 
     /// Only a whole number showed its birthday, so the other county did not count.
     #[test]
