@@ -16,7 +16,7 @@ use base::domain::unnamed::{Unnamed, nameless};
 mod letters;
 mod standard;
 
-use standard::{TONES, dotted, fold, is_toned, spelt};
+use standard::{TONES, dotted, fold, is_toned, spelt, unbracketed};
 
 /// Stands for a character that a source could not write.
 pub const WILD: char = '?';
@@ -65,6 +65,7 @@ impl Name {
             IsNormalized::Yes => fold(text.chars()),
             _ => fold(text.chars().map(dotted).nfkc()),
         };
+        let folded = unbracketed(folded);
         let bare = without_remarks(&folded);
         let bare = match (bare.len() < folded.len()).then(|| nameless(&bare.iter().collect::<String>())).flatten() {
             Some(Unnamed::Unknown) => return None,
@@ -279,6 +280,7 @@ mod tests {
         assert_eq!((typed.sounds.clone(), typed.is_partial()), (Name::read("曾士祯").unwrap().sounds, false));
         assert_eq!((term("梁qí"), term("李&#19886;")), (term("梁qi"), term("李䶮")));
         assert_ne!(term("梁qi"), term("梁xu"));
+        assert_eq!(["梁（qi）", "梁(A)", "梁琦(qi)"].map(term), ["梁qi", "梁", "梁琦"].map(term));
         assert_eq!(Name::read("赵?xuan").unwrap().chars.len(), 3);
     }
 

@@ -4,20 +4,33 @@ use unicode_normalization::UnicodeNormalization;
 
 use super::{LONGEST, UNREAD, WILD, is_pinyin};
 use crate::identity::link::value::characters;
-use base::domain::{private_use, text::is_dot};
+use base::domain::{
+    private_use,
+    text::{is_dot, is_ideograph},
+};
 
 /// The tones of pinyin where a keyboard has no accents; the last is the neutral one.
 pub(super) const TONES: [char; 5] = ['1', '2', '3', '4', '5'];
 
 /// Whether every syllable has its tone behind it: `wang2 fang1`. The digit of `WANG FANG2` counts namesakes.
 pub(super) fn is_toned(text: &str) -> bool {
-    let is_syllable = |part: &str| {
-        let sounds = characters::syllables(part.trim_start_matches([' ', ',']));
-        matches!(sounds.as_slice(), [sound] if is_pinyin(*sound))
-    };
     text.is_ascii()
         && text.matches(TONES).count() > 1
         && text.trim().split_inclusive(TONES).all(|part| part.strip_suffix(TONES).is_some_and(is_syllable))
+}
+
+fn is_syllable(part: &str) -> bool {
+    let sounds = characters::syllables(part.trim_start_matches([' ', ',']));
+    matches!(sounds.as_slice(), [sound] if is_pinyin(*sound))
+}
+
+/// `杨(JUN)`: behind a surname alone a syllable in brackets is the given name, and no remark.
+pub(super) fn unbracketed(mut folded: Vec<char>) -> Vec<char> {
+    let is_given = |letters: &[char]| letters.len() > 1 && is_syllable(&letters.iter().collect::<String>());
+    if matches!(folded.as_slice(), [surname, '(', letters @ .., ')'] if is_ideograph(*surname) && is_given(letters)) {
+        folded.retain(|c| !matches!(c, '(' | ')'));
+    }
+    folded
 }
 
 /// Characters, their sounds and the ends of parts. Of a character that was typed as a syllable the sound is known.
