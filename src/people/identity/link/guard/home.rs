@@ -32,7 +32,6 @@ impl Judge {
     /// Strangers of one name live there, and give the telephone of the house.
     pub(in super::super) fn are_only_housed_together(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
         let Some(home) = self.rules.of_kind(Kind::Address) else { return false };
-        let is_collective = |value: &Value| matches!(value, Value::Address(it) if it.inside.is_collective());
         let is_own_home = |left: &Value, right: &Value| {
             !is_collective(left)
                 && !is_collective(right)
@@ -43,6 +42,15 @@ impl Judge {
             && self.is_within(score, Kind::Address, PLACE)
             && one.each(home).chain(other.each(home)).any(is_collective)
             && !one.each(home).any(|left| other.each(home).any(|right| is_own_home(left, right)))
+    }
+
+    /// Whether the birthdays differ, and one of the two lives in an institution: its children have one surname, one telephone, and
+    /// estimated birthdays that are a digit apart.
+    pub(super) fn is_another_resident(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(home) = self.rules.of_kind(Kind::Address) else { return false };
+        self.level(score, Kind::Date).is_some()
+            && !self.agree_in_birthday(score)
+            && one.each(home).chain(other.each(home)).any(is_collective)
     }
 
     /// Whether the household speaks for it; if not, whether name and birthday stand alone.
@@ -64,6 +72,10 @@ impl Judge {
         let has_name = self.rules.of_kind(Kind::Name).is_some();
         score.alone = !score.at_home && !self.has_number_for_it(score) && (against >= least || (has_name && !is_whole));
     }
+}
+
+fn is_collective(value: &Value) -> bool {
+    matches!(value, Value::Address(it) if it.inside.is_collective())
 }
 
 /// What a field of the household says against a link, of the `least` that makes a namesake. Rules may give any number for that.
@@ -112,6 +124,20 @@ mod tests {
         }
         check(&[of("", "", "南关区民康路18号幸福养老院3楼301室", ""); 2], &["0", "0"]);
         check(&[of("", "", "榆树市医院路18号", ""); 2], &["0", "0"]);
+    }
+
+    /// A model that was fitted to a file gave them bits enough for a question.
+    #[test]
+    fn nobody_is_asked_about_residents_of_another_name_and_birthday() {
+        let is_idle = |home, born| {
+            let of = |name, born| [name, "", born, "男", home, "14005802577"];
+            let clusters = check(&[of("党殿", "2018-06-02"), of("党想", born)], &["0", "1"]);
+            let [one, other] = [0, 1].map(|place| &*clusters.engine.person(clusters.persons[place]).profile);
+            clusters.engine.judge.score(one, other, true).idle
+        };
+        let institution = "长春市社会福利院";
+        assert!(is_idle(institution, "2015-06-02"));
+        assert!(!is_idle(institution, "2018-06-02") && !is_idle(HOME, "2015-06-02"));
     }
 
     /// A negative `against` of the rules ended the program at the first comparison.

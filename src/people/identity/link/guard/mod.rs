@@ -108,12 +108,13 @@ impl Judge {
         }
         // Of two relatives it is the mother's number.
         if self.has_number_for_it(score) && !(score.other_veto && self.are_relatives(one, other)) {
-            return false;
+            return score.other_veto && self.are_a_generation_apart(score, one, other);
         }
         // A slip is in one record.
         let are_known = self.rules.of_kind(Kind::Name).is_some_and(|name| one.times(name).min(other.times(name)) > 1);
         let is_other = |kind: Kind| self.level(score, kind).is_some_and(|level| level > 0);
-        let has_other_name = score.other_veto && (are_known || is_other(Kind::Category));
+        let has_other_name =
+            score.other_veto && (are_known || is_other(Kind::Category) || self.is_another_resident(score, one, other));
         has_other_name || (score.alone && (score.other_veto || is_other(Kind::Category) || is_other(Kind::Date)))
     }
 

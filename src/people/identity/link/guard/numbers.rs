@@ -125,6 +125,11 @@ impl Judge {
                 && are_years_apart(place, one, other, GENERATION))
     }
 
+    pub(super) fn are_a_generation_apart(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
+        let place = self.rules.of_kind(Kind::Date).filter(|place| score.levels[*place] == Some(FAR));
+        place.is_some_and(|place| are_years_apart(place, one, other, GENERATION))
+    }
+
     /// The field of birthdays, if one is wrong beside the very name and number, and says nothing then. The holder's child would be a
     /// generation younger.
     pub(in super::super) fn mistyped_birthday(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> Option<usize> {
@@ -154,6 +159,12 @@ fn are_years_apart(place: usize, one: &impl Holds, other: &impl Holds, years: u1
 #[cfg(test)]
 mod tests {
     use crate::identity::link::tests::{HOME, check};
+
+    #[test]
+    fn nobody_is_asked_whether_a_child_of_another_name_is_its_mother() {
+        let of = |name, born| [name, "220171198203150243", born, "女", HOME, "14005802577"];
+        assert!(check(&[of("邝雨", "1982-03-15"), of("邝雨女", "2023-03-14")], &["0", "1"]).engine.questions.is_empty());
+    }
 
     /// With the county's six digits it did, with the usual four it did not.
     #[test]
