@@ -11,7 +11,7 @@ use std::{
 use rustix::time::{ClockId, clock_gettime};
 use time::{
     Date, OffsetDateTime, UtcOffset,
-    format_description::well_known::Rfc3339,
+    format_description::well_known::{Rfc2822, Rfc3339},
     macros::{format_description, offset},
 };
 
@@ -138,9 +138,32 @@ pub fn duration(text: &str) -> Option<Duration> {
     Some(time.min(LONGEST))
 }
 
+/// The pause that a `Retry-After` asks for, by seconds or by an HTTP date (RFC 9110, section 10.2.3). It has no limit: who waits sets one.
+pub fn retry_after(text: &str, now: OffsetDateTime) -> Option<Duration> {
+    if let Ok(seconds) = text.trim().parse() {
+        return Some(Duration::from_secs(seconds));
+    }
+    let until = OffsetDateTime::parse(text.trim(), &Rfc2822).ok()?;
+    Some(Duration::try_from(until - now).unwrap_or_default())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_pause_is_asked_for_by_seconds_or_by_a_date() {
+        let nine_in_china = second_of(1_499_043_600_000);
+        for (text, seconds) in [
+            (" 7 ", Some(7)),
+            ("Mon, 03 Jul 2017 01:02:00 GMT", Some(120)),
+            ("Mon, 03 Jul 2017 00:00:00 GMT", Some(0)),
+            ("-1", None),
+            ("soon", None),
+        ] {
+            assert_eq!(retry_after(text, nine_in_china), seconds.map(Duration::from_secs), "{text}");
+        }
+    }
 
     #[test]
     fn a_day_begins_at_midnight_in_china() {

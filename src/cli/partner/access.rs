@@ -94,9 +94,10 @@ impl Partner {
         let sent = self.client.request(method, url.clone()).headers(headers).body(body).send().await;
         let answer = sent.map_err(|_| fault("the hub cannot be reached").hint("check the address and that the hub runs"))?;
         let status = answer.status().as_u16();
-        let wait = answer.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+        let wait =
+            answer.headers().get(header::RETRY_AFTER).and_then(|value| clock::retry_after(value.to_str().ok()?, clock::now()));
         let text = answer.text().await.map_err(|_| fault("the answer broke off"))?;
-        Ok((status, Duration::from_secs(wait.unwrap_or(1)), serde_json::from_str(&text).unwrap_or_default()))
+        Ok((status, wait.unwrap_or(Duration::from_secs(1)), serde_json::from_str(&text).unwrap_or_default()))
     }
 }
 

@@ -179,8 +179,9 @@ async fn attempt(target: &Target, body: &[u8], delivery: &str) -> Result<Reply, 
         .header(id, delivery)
         .body(body.to_owned());
     let response = request.send().await?;
-    let retry_after = response.headers().get("retry-after").and_then(|value| value.to_str().ok()?.parse().ok());
-    Ok(Reply { status: response.status(), retry_after: retry_after.map(Duration::from_secs) })
+    let retry_after =
+        response.headers().get("retry-after").and_then(|value| clock::retry_after(value.to_str().ok()?, clock::now()));
+    Ok(Reply { status: response.status(), retry_after })
 }
 
 /// HMAC-SHA256 in hex over `<timestamp>.<body>`.

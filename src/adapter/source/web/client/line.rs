@@ -8,7 +8,6 @@ use reqwest::{
     header::{HeaderMap, HeaderName, HeaderValue},
     redirect::Policy,
 };
-use time::{OffsetDateTime, format_description::well_known::Rfc2822};
 use url::Url;
 
 use super::{pause, silence};
@@ -161,7 +160,8 @@ impl Line {
             Err(Error::Refused(fault)) => return Err(Error::Unreachable(fault.in_file(ask.shown))),
         };
         let status = response.status();
-        let pause = response.headers().get("retry-after").and_then(|value| asked_pause(value.to_str().ok()?));
+        let pause =
+            response.headers().get("retry-after").and_then(|value| clock::retry_after(value.to_str().ok()?, clock::now()));
         if ask.reads.contains(&status.as_u16()) {
             let content_type = response.headers().get("content-type").and_then(|value| value.to_str().ok());
             let content_type = content_type.unwrap_or_default().to_owned();
@@ -207,13 +207,6 @@ impl Line {
         }
         request
     }
-}
-
-/// What `Retry-After` asks for: seconds, or the day and time from which on the server answers again.
-fn asked_pause(text: &str) -> Option<Duration> {
-    let seconds = text.trim().parse().ok();
-    let until = || OffsetDateTime::parse(text.trim(), &Rfc2822).ok().map(|until| (until - clock::now()).whole_seconds().max(0));
-    seconds.or_else(|| u64::try_from(until()?).ok()).map(Duration::from_secs)
 }
 
 fn closed(ask: &Ask<'_>, left: Duration) -> Error {
@@ -294,18 +287,5 @@ mod tests {
             let tries: Vec<String> = asked.try_iter().collect();
             assert!(tries.len() == 1 && tries[0].starts_with(method), "{tries:?}");
         }
-    }
-
-    #[test]
-    fn a_server_may_ask_for_a_pause_by_the_clock() {
-        assert_eq!(asked_pause(" 7 "), Some(Duration::from_secs(7)));
-        let until = (clock::now() + time::Duration::seconds(90))
-            .checked_to_offset(time::UtcOffset::UTC)
-            .unwrap()
-            .format(&Rfc2822)
-            .unwrap();
-        let pause = asked_pause(&until.replace("+0000", "GMT")).unwrap();
-        assert!((88..=90).contains(&pause.as_secs()), "{pause:?}");
-        assert_eq!((asked_pause("Wed, 21 Oct 2015 07:28:00 GMT"), asked_pause("soon")), (Some(Duration::ZERO), None));
     }
 }
