@@ -68,7 +68,13 @@ impl SqlSource {
     }
 
     fn overlap(&self, table: &Table) -> i64 {
-        if self.has_text_times(table) { self.overlap.max(TEXT_OVERLAP) } else { table.overlap(&self.watermark, self.overlap) }
+        self.overlap_of(table, &self.watermark)
+    }
+
+    /// How far a poll by this column looks back.
+    pub(super) fn overlap_of(&self, table: &Table, column: &str) -> i64 {
+        let has_text_times = self.kind == Kind::Timestamp && table.is_text(column);
+        if has_text_times { self.overlap.max(TEXT_OVERLAP) } else { table.overlap(column, self.overlap) }
     }
 
     /// Where this page must end: tomorrow, or sooner where the run has a bound.

@@ -321,3 +321,20 @@ async fn another_touch_has_the_table_read_again_and_is_followed() {
     let next = source.read(&position, 9).await.unwrap();
     assert_eq!((next.rows.len(), next.again), (1, None));
 }
+
+/// As a text it lay before the place of the poll, and its parent never came.
+#[tokio::test]
+async fn a_later_change_of_a_child_may_be_the_smaller_text() {
+    let folder = tempfile::tempdir().unwrap();
+    let make = "CREATE TABLE t (ID INTEGER, T TEXT); INSERT INTO t VALUES (1, '2017-01-01 09:00:00'), (2, '2017-07-01 09:00:00'); \
+                CREATE TABLE c (ID INTEGER, A TEXT); INSERT INTO c VALUES (2, '2017-07-03T09:00:00')";
+    let (mut source, mut database) = source_on(folder.path(), make, "timestamp").await;
+    let child: toml::Table = "name = 'M'\ntable = 'c'\non = 'ID'".parse().unwrap();
+    source.children = vec![super::Child::new(&child).unwrap()];
+    source.touch = Some(super::Touch::new("c.A", &source.children).unwrap());
+    let first = source.read(&Position::default(), 9).await.unwrap();
+    sqlx::raw_sql("INSERT INTO c VALUES (1, '2017-07-03 10:00:00')").execute(&mut database).await.unwrap();
+    let next = source.read(&first.next, 9).await.unwrap();
+    let after = source.read(&next.next, 9).await.unwrap();
+    assert_eq!([first.rows.len(), next.rows.len(), after.rows.len()], [2, 1, 0]);
+}

@@ -99,7 +99,7 @@ impl SqlSource {
                 parents.insert(key);
             }
         }
-        let overlap = marks.overlap(&touch.column, self.overlap);
+        let overlap = self.overlap_of(marks, &touch.column);
         if full {
             seen.trim(self.kind, overlap);
         } else {
