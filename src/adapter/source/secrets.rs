@@ -26,11 +26,11 @@ pub(super) fn filled(text: &str, env: &BTreeMap<String, String>) -> Option<Strin
     value.as_str().filter(|_| faults.is_empty()).map(str::to_owned)
 }
 
-/// What a text says beside its variables.
-pub(super) fn without_variables(text: &str) -> String {
+/// What a text says before, between and behind its variables.
+pub(super) fn around_variables(text: &str) -> Vec<String> {
     let mut parts = text.split("${");
     let first = parts.next();
-    first.into_iter().chain(parts.map(|part| part.split_once('}').map_or(part, |(_, after)| after))).collect()
+    first.into_iter().chain(parts.map(|part| part.split_once('}').map_or(part, |(_, after)| after))).map(str::to_owned).collect()
 }
 
 fn resolve_table(table: &Table, env: &BTreeMap<String, String>, faults: &mut Vec<Fault>) -> Table {

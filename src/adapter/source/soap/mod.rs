@@ -165,7 +165,7 @@ fn read_options(source: &toml::Table, written: &toml::Table) -> Result<Options, 
     let written = written.get("parameters").and_then(toml::Value::as_array).into_iter().flatten();
     for (parameter, written) in given.parameters.iter_mut().zip(written) {
         let value = written.get("value").and_then(toml::Value::as_str).unwrap_or_default();
-        parameter.written = Some(secrets::without_variables(value));
+        parameter.written = Some(secrets::around_variables(value));
     }
     Ok(given)
 }

@@ -14,15 +14,34 @@ pub struct Parameter {
     pub name: String,
     #[serde(default)]
     pub value: String,
-    /// What the adapter itself has of a value whose secrets are filled in.
+    /// What the adapter itself has of a value whose secrets are filled in: the parts around them.
     #[serde(skip)]
-    pub written: Option<String>,
+    pub written: Option<Vec<String>>,
 }
 
 impl Parameter {
+    /// Its value without secrets: their braces are their own.
+    fn own(&self) -> String {
+        self.written.as_ref().map_or_else(|| self.value.clone(), |parts| parts.concat())
+    }
+
+    /// Its value, of which all but the secrets has gone through `fill`.
+    fn filled(&self, fill: impl Fn(&str) -> String) -> String {
+        let Some(parts) = &self.written else { return fill(&self.value) };
+        let (mut text, mut rest) = (String::new(), self.value.as_str());
+        for (at, part) in parts.iter().map(String::as_str).enumerate() {
+            let found = if at + 1 == parts.len() { rest.rsplit_once(part) } else { rest.split_once(part) };
+            let Some((secret, after)) = found else { break };
+            text.push_str(secret);
+            text.push_str(&fill(part));
+            rest = after;
+        }
+        text + rest
+    }
+
     /// Whether it has a value, and the same in every request.
     pub(super) fn is_fixed(&self) -> bool {
-        !self.value.is_empty() && !places(&self.value).any(|place| PLACES.contains(&place))
+        !self.value.is_empty() && !places(&self.own()).any(|place| PLACES.contains(&place))
     }
 
     /// Whether it is fixed, and named like a password.
@@ -52,7 +71,7 @@ impl Template {
         qualified: bool,
         operation: &str,
         action: Option<&str>,
-        parameters: Vec<Parameter>,
+        mut parameters: Vec<Parameter>,
     ) -> Result<Self, Vec<Fault>> {
         let mut faults = Vec::new();
         if !is_name(operation) {
@@ -62,11 +81,16 @@ impl Template {
             if !parameter.name.split('/').all(is_name) {
                 faults.push(options::bad("parameters", format!("`{}` is no name of XML", parameter.name)));
             }
-            // Braces in a secret are its own.
-            if places(parameter.written.as_ref().unwrap_or(&parameter.value)).any(|place| !PLACES.contains(&place)) {
+            if places(&parameter.own()).any(|place| !PLACES.contains(&place)) {
                 // The value is not told: it may be a password.
                 let fault = options::bad("parameters", format!("nothing stands for what `{}` has in braces", parameter.name));
                 faults.push(fault.expected("`{page}`, `{size}` or `{since}`"));
+            }
+        }
+        if !parameters.iter().any(|parameter| parameter.own().contains("{page}")) {
+            // A whole query may lie in a secret, for the sake of the password in it.
+            for parameter in &mut parameters {
+                parameter.written = None;
             }
         }
         if !parameters.iter().any(|parameter| parameter.value.contains("{page}")) {
@@ -97,13 +121,14 @@ impl Template {
     pub fn fill(&self, page: u64, size: u64, since: &str) -> (HeaderMap, String) {
         let mut text = self.before.clone();
         let mut open = Vec::new();
-        for Parameter { name, value, .. } in &self.parameters {
-            let mut around: Vec<&str> = name.split('/').collect();
+        let (page, size) = (page.to_string(), size.to_string());
+        for parameter in &self.parameters {
+            let mut around: Vec<&str> = parameter.name.split('/').collect();
             let name = around.pop().unwrap_or_default();
             text.push_str(&between(&open, &around));
             open = around;
-            let value = value.replace("{page}", &page.to_string()).replace("{size}", &size.to_string());
-            text.push_str(&format!("<{name}>{}</{name}>", escape(value.replace("{since}", since))));
+            let value = parameter.filled(|part| part.replace("{page}", &page).replace("{size}", &size).replace("{since}", since));
+            text.push_str(&format!("<{name}>{}</{name}>", escape(value)));
         }
         (self.headers.clone(), text + &between(&open, &[]) + &self.after)
     }
@@ -167,6 +192,23 @@ mod tests {
                 parameters.map(|(name, value)| Parameter { name: name.to_owned(), value: value.to_owned(), written: None });
             let said = format!("{:?}", Template::new("urn:s", "1.1", false, "g", None, parameters.to_vec()).err().unwrap());
             assert!(said.contains("`login`") && !said.contains("hush"), "{said}");
+        }
+    }
+
+    /// The page was put into the password, and the login refused.
+    #[test]
+    fn a_secret_is_sent_as_it_is_unless_it_is_the_query() {
+        for (written, value, other, sent) in [
+            ("${PWD}", "a{page}{since}", "{page}", "a{page}{since}"),
+            ("u:${PWD}:{page}:${KEY}:{size}", "u:{page}:{page}:{size}:{size}", "", "u:{page}:7:{size}:2"),
+            ("{size}", "{size}", "{page}", "2"),
+            ("${QUERY}", "hush:{page}", "", "hush:7"),
+        ] {
+            let written = Some(crate::source::secrets::around_variables(written));
+            let login = Parameter { name: "login".to_owned(), value: value.to_owned(), written };
+            let other = Parameter { name: "no".to_owned(), value: other.to_owned(), written: None };
+            let body = Template::new("urn:s", "1.1", false, "g", None, vec![login, other]).unwrap().fill(7, 2, "then").1;
+            assert!(body.contains(&format!("<login>{sent}</login>")), "{body}");
         }
     }
 
