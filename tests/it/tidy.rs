@@ -207,7 +207,7 @@ const MAY: &[(&str, &str)] = &[
     ("store::copies", "pack process sealed"),
     ("store::dead", "ledger"),
     ("store::facts", "sealed"),
-    ("store::latest", "pack"),
+    ("store::latest", "pack process sealed"),
     ("store::ledger", "pack process"),
     ("store::lent", "pool"),
     ("store::open", "health pool primary rights setup steps transfer"),

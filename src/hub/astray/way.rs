@@ -51,7 +51,7 @@ impl Known {
         for line in line::stored(&hub.store, &events, line::counts).await?.iter().filter(|line| line.is(Kind::Received)) {
             went.extend(receivers(&line.said()).map(|to| (line.event_id.clone(), to.to_owned())));
         }
-        let records = latest::of(&hub.store, &hub.keys, &objects).await?;
+        let records = latest::readable(&hub.store, &hub.keys, &objects).await?;
         let withdraws = hub.agreements.withdraws() || missed.iter().any(|one| one.withdraws);
         let gone = if withdraws { holders::gone(&hub.store, &objects).await? } else { BTreeMap::new() };
         Ok(Self { last, went, gone, records: records.into_iter().map(|event| (event.object_id(), event)).collect() })

@@ -63,6 +63,11 @@ impl Order {
         clock::day_of(self.asked_at)
     }
 
+    /// The id of the row, without a partner, which says that it has passed a damaged pack: another process may bring it to its end.
+    fn gap(&self) -> String {
+        format!("{}/gap", self.id)
+    }
+
     /// Why it cannot bring all that was asked for any more. To wait would not help: what changes meanwhile reaches the partner
     /// neither by itself nor by this order.
     fn lapse(&self, agreements: &Agreements, today: Date) -> Option<&'static str> {
@@ -159,7 +164,7 @@ pub async fn pending(store: &Store) -> Result<bool, Error> {
 pub async fn preview(store: &Store, keys: &Keys, agreements: &Agreements, asked: &Asked) -> Result<(Counts, i64), Error> {
     let (mut counts, mut after, last) = (Counts::new(), 0, latest::last(store).await?);
     while let Some((pack, events)) = latest::next(store, keys, after, last).await? {
-        for event in events.into_iter().filter_map(|(_, event)| late(event, ("preview", ""), asked)) {
+        for event in events.into_iter().flatten().filter_map(|(_, event)| late(event, ("preview", ""), asked)) {
             for outgoing in copies(agreements, &event) {
                 *counts.entry((event.dataset().as_str().to_owned(), outgoing.agreement)).or_default() += 1;
             }

@@ -35,15 +35,18 @@ impl Open {
         Self { records: VecDeque::new(), last: order.pack - i64::from(order.slot > 0), slot: order.slot }
     }
 
-    /// Opens packs until there are so many records, or no more packs.
-    pub(super) async fn fill(&mut self, store: &Store, keys: &Keys, size: usize, end: i64) -> Result<(), Error> {
+    /// Opens packs until there are so many records, or no more packs. False if it has passed a damaged one.
+    pub(super) async fn fill(&mut self, store: &Store, keys: &Keys, size: usize, end: i64) -> Result<bool, Error> {
+        let mut is_whole = true;
         while self.records.len() < size {
             let Some((pack, events)) = latest::next(store, keys, self.last, end).await? else { break };
             let begin = std::mem::take(&mut self.slot);
-            self.records.extend(events.into_iter().filter(|(slot, _)| *slot >= begin).map(|(slot, event)| (pack, slot, event)));
+            is_whole &= events.is_some();
+            self.records
+                .extend(events.into_iter().flatten().filter(|(slot, _)| *slot >= begin).map(|(slot, event)| (pack, slot, event)));
             self.last = pack;
         }
-        Ok(())
+        Ok(is_whole)
     }
 
     pub(super) fn take(&mut self, size: usize) -> Vec<Event> {

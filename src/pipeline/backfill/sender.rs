@@ -148,9 +148,11 @@ impl Sender {
         let mut open = pace.open.take().unwrap_or_else(|| Open::at(&order));
         pace.beside_live = latest::quiet_for(&self.store).await? < LIVE;
         let size = if pace.beside_live { pace.portion } else { ALONE };
-        open.fill(&self.store, &self.keys, size, order.last).await?;
+        if !open.fill(&self.store, &self.keys, size, order.last).await? {
+            self.note_gap(&order).await?;
+        }
         if open.records.is_empty() {
-            return self.end(&order, "done").await;
+            return self.finish(&order).await;
         }
         let portion = open.take(size);
         let next = open.place();
@@ -215,6 +217,23 @@ impl Sender {
         let sql = "SELECT value ->> 0 FROM {rows} LEFT JOIN arrival ON occurrence = value ->> 0 \
                    WHERE occurrence IS NULL OR state = 'early' OR open > parked LIMIT 1";
         Ok(self.store.read(sql, &[(&rows).into()]).await?.is_empty())
+    }
+
+    async fn note_gap(&self, order: &Order) -> Result<(), Error> {
+        let sql = format!(
+            "INSERT INTO backfill ({COLUMNS}) VALUES ($1, '', '', '', 'stopped', 0, 0, 0, 0, 0, 0, 0) ON CONFLICT DO NOTHING"
+        );
+        self.store.write(&sql, &[order.gap().into()]).await.map(drop)
+    }
+
+    /// After one that is `done` the partner may drop what has not come.
+    async fn finish(&self, order: &Order) -> Result<Step, Error> {
+        let gaps = self.store.read("SELECT id FROM backfill WHERE id = $1", &[order.gap().into()]).await?;
+        if gaps.is_empty() {
+            return self.end(order, "done").await;
+        }
+        tracing::warn!(partner = %order.partner, code = %store::sealed::SEALED, "a back-fill has sent all but what is damaged");
+        self.end(order, "stopped").await
     }
 
     async fn end(&self, order: &Order, state: &str) -> Result<Step, Error> {
@@ -309,9 +328,9 @@ mod tests {
         sender.bus.close().await;
     }
 
-    /// No younger order had a turn until somebody stopped it.
+    /// It stood there for ever, and no younger order had a turn until somebody stopped it.
     #[tokio::test(flavor = "multi_thread")]
-    async fn an_order_at_a_damaged_pack_keeps_no_other_waiting() {
+    async fn a_damaged_pack_keeps_no_order_waiting() {
         let dir = tempfile::tempdir().unwrap();
         let sender = sender(dir.path()).await;
         sender.store.write("INSERT INTO latest (pack, records, body) VALUES (5, 1, 'damaged')", &[]).await.unwrap();
@@ -319,6 +338,14 @@ mod tests {
         begun(&sender, "behind", ["office", "", "2002-01-02"], 5).await;
         Box::pin(sender.turn(&mut BTreeMap::new())).await.unwrap();
         assert_eq!([state(&sender, "before").await, state(&sender, "behind").await], ["open", "done"]);
+        // Now it is known that no other keys are the cause.
+        let plans = [(process::KEYS.to_owned(), process::digest_of(&sender.keys))].into();
+        let mut tx = sender.store.begin().await.unwrap();
+        process::beat(&mut tx, &Process { plans, ..Process::default() }).await.unwrap();
+        tx.commit().await.unwrap();
+        Box::pin(sender.turn(&mut BTreeMap::new())).await.unwrap();
+        assert_eq!(state(&sender, "before").await, "stopped");
+        assert_eq!(crate::backfill::list(&sender.store, None).await.unwrap().len(), 2);
         sender.bus.close().await;
     }
 }

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::{Packer, Place, ROOM, STEP, micros, number, opened};
-use crate::{Error, Store, Tx};
+use super::{Packer, Place, ROOM, STEP, leave_out, micros, number, opened};
+use crate::{Error, Store, Tx, process};
 use base::{config::keys::Keys, envelope::event::attributes_of};
 
 /// Packs with fewer records are joined when there are so many of them.
@@ -74,7 +74,17 @@ async fn rewrite(tx: &mut Tx, keys: &Keys, chosen: &BTreeSet<i64>) -> Result<(),
     // By object: everybody takes the rows of the fence in this order.
     let mut records: BTreeMap<(String, Place), Vec<u8>> = BTreeMap::new();
     for row in tx.read(sql, &[(&rows).into()]).await? {
-        for (record, slot) in opened(keys, &row.text(1))?.into_iter().zip(0..) {
+        let inside = match opened(keys, &row.text(1)) {
+            Ok(inside) => inside,
+            Err(error) => {
+                leave_out(&process::list_in(tx).await?, keys, row.int(0), error)?;
+                // The fence may still name it. It counts as full, or it would be taken for a small one again and again.
+                let back = [row.int(0).into(), number(ROOM).into(), row.text(1).into()];
+                tx.put("INSERT INTO latest (pack, records, body) VALUES ($1, $2, $3)", back).await?;
+                continue;
+            }
+        };
+        for (record, slot) in inside.into_iter().zip(0..) {
             if let Some(event) = attributes_of(&record) {
                 records.insert((event.object_id(), Place { pack: row.int(0), slot }), record);
             }

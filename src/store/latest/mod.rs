@@ -7,6 +7,7 @@
 use crate::{
     Arg, Error, Tx,
     pack::{Pack, cut},
+    process::{self, Process},
 };
 use base::{
     clock,
@@ -18,7 +19,7 @@ mod compact;
 mod read;
 
 pub use compact::{hold, tidy};
-pub use read::{kept, last, next, of, quiet_for, unkept};
+pub use read::{Slots, kept, last, next, of, quiet_for, readable, unkept};
 
 /// Records of a pack: one is opened for the sake of a single record.
 const ROOM: usize = 256;
@@ -97,6 +98,15 @@ fn opened(keys: &Keys, body: &str) -> Result<Vec<Vec<u8>>, Error> {
     keys.open(body).and_then(records).ok_or_else(damaged)
 }
 
+/// Tells of a pack that failed to open, for who goes on without it. It fails as before while newer keys may be the cause.
+fn leave_out(processes: &[Process], keys: &Keys, pack: i64, error: Error) -> Result<(), Error> {
+    if !process::is_damaged(processes, &process::digest_of(keys), (pack >> 8) / 1_000) {
+        return Err(error);
+    }
+    tracing::error!(code = %crate::sealed::SEALED, "a damaged pack of records is left out");
+    Ok(())
+}
+
 /// Notes that the latest versions of these objects are about to be past; `rows` as JSON, each beginning with an object.
 ///
 /// # Errors
@@ -143,7 +153,7 @@ mod tests {
         let (mut found, mut after) = (Vec::new(), 0);
         let last = last(store).await.unwrap();
         while let Some((pack, events)) = next(store, keys, after, last).await.unwrap() {
-            found.extend(events.into_iter().map(|(_, event)| event.data.record["name"].as_str().unwrap().to_owned()));
+            found.extend(events.into_iter().flatten().map(|(_, event)| event.data.record["name"].as_str().unwrap().to_owned()));
             after = pack;
         }
         found.sort();
@@ -178,6 +188,28 @@ mod tests {
         assert_eq!(found, [event(3, 2), event(300, 1)].map(|event| Event { time: found_time(&found, &event), ..event }));
         let other = Keys { aes: [8; 32], ..keys };
         assert!(of(&store, &other, &asked).await.is_err(), "sealed");
+    }
+
+    /// No lost delivery was sent again, and no past version removed, once it was met.
+    #[tokio::test]
+    async fn a_damaged_pack_keeps_only_its_own_records() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (store(dir.path()).await, Keys::dry_run());
+        say(&store, &keys, &mut Packer::new(0), &[event(0, 1), event(1, 1)]).await;
+        store.write("UPDATE latest SET pack = 5, body = 'damaged'", &[]).await.unwrap();
+        store.write("UPDATE fence SET pack = 5", &[]).await.unwrap();
+        say(&store, &keys, &mut Packer::new(1), &[event(1, 2)]).await;
+        let asked = [event(0, 1).object_id(), event(1, 1).object_id()];
+        assert!(readable(&store, &keys, &asked).await.is_err() && tidy(&store, &keys).await.is_err(), "other keys may open it");
+
+        let plans = [(process::KEYS.to_owned(), process::digest_of(&keys))].into();
+        let mut tx = store.begin().await.unwrap();
+        process::beat(&mut tx, &Process { plans, ..Process::default() }).await.unwrap();
+        tx.commit().await.unwrap();
+        assert_eq!([tidy(&store, &keys).await.unwrap(), tidy(&store, &keys).await.unwrap()], [1, 0]);
+        assert_eq!(all(&store, &keys).await, ["1 in version 2"]);
+        assert_eq!(readable(&store, &keys, &asked).await.unwrap().len(), 1);
+        assert!(of(&store, &keys, &asked).await.is_err(), "it is no record that was never kept");
     }
 
     /// Events are made anew for the comparison, a moment later.

@@ -7,9 +7,12 @@ use std::{
 
 use serde_json::{Value, json};
 
-use super::{STEP, micros, opened};
-use crate::{Error, Store};
+use super::{STEP, leave_out, micros, opened};
+use crate::{Error, Store, process};
 use base::{config::keys::Keys, envelope::Event};
+
+/// Records of a pack, each with its slot.
+pub type Slots = Vec<(i64, Event)>;
 
 /// Which of these objects have a latest version, in the order of their ids.
 ///
@@ -28,6 +31,18 @@ pub async fn kept(store: &Store, objects: &BTreeSet<String>) -> Result<Vec<Strin
 /// # Errors
 /// The store failed.
 pub async fn of(store: &Store, keys: &Keys, objects: &[String]) -> Result<Vec<Event>, Error> {
+    find(store, keys, objects, true).await
+}
+
+/// The same without what lies in a damaged pack, for who tells of each record that is not there.
+///
+/// # Errors
+/// The store failed.
+pub async fn readable(store: &Store, keys: &Keys, objects: &[String]) -> Result<Vec<Event>, Error> {
+    find(store, keys, objects, false).await
+}
+
+async fn find(store: &Store, keys: &Keys, objects: &[String], needs_all: bool) -> Result<Vec<Event>, Error> {
     let rows: Value = objects.iter().map(|object| json!([object])).collect();
     // A pack may be written anew between the two questions: then the fence names another.
     for _ in 0..3 {
@@ -38,7 +53,7 @@ pub async fn of(store: &Store, keys: &Keys, objects: &[String]) -> Result<Vec<Ev
         for row in &found {
             places.entry(row.int(0)).or_default().push(usize::try_from(row.int(1)).unwrap_or_default());
         }
-        if let Some(events) = read(store, keys, &places).await? {
+        if let Some(events) = read(store, keys, &places, needs_all).await? {
             return Ok(events);
         }
     }
@@ -46,7 +61,12 @@ pub async fn of(store: &Store, keys: &Keys, objects: &[String]) -> Result<Vec<Ev
 }
 
 /// None if one of the packs is gone.
-async fn read(store: &Store, keys: &Keys, places: &BTreeMap<i64, Vec<usize>>) -> Result<Option<Vec<Event>>, Error> {
+async fn read(
+    store: &Store,
+    keys: &Keys,
+    places: &BTreeMap<i64, Vec<usize>>,
+    needs_all: bool,
+) -> Result<Option<Vec<Event>>, Error> {
     let (mut events, packs) = (Vec::new(), places.keys().copied().collect::<Vec<_>>());
     for part in packs.chunks(STEP) {
         let rows: Value = part.iter().map(|pack| json!([pack])).collect();
@@ -56,7 +76,13 @@ async fn read(store: &Store, keys: &Keys, places: &BTreeMap<i64, Vec<usize>>) ->
             return Ok(None);
         }
         for row in &found {
-            let records = opened(keys, &row.text(1))?;
+            let records = match opened(keys, &row.text(1)) {
+                Err(error) if !needs_all => {
+                    leave_out(&process::list(store).await?, keys, row.int(0), error)?;
+                    continue;
+                }
+                records => records?,
+            };
             let slots = places.get(&row.int(0)).into_iter().flatten();
             events.extend(slots.filter_map(|slot| serde_json::from_slice::<Event>(records.get(*slot)?).ok()));
         }
@@ -64,22 +90,30 @@ async fn read(store: &Store, keys: &Keys, places: &BTreeMap<i64, Vec<usize>>) ->
     Ok(Some(events))
 }
 
-/// What is still the latest version in the next pack after a place, up to a last pack; none if there is no such pack.
+/// What is still the latest version in the next pack after a place, up to a last pack; none if there is no such pack. A damaged
+/// one comes without a list.
 ///
 /// # Errors
 /// The store failed.
-pub async fn next(store: &Store, keys: &Keys, after: i64, last: i64) -> Result<Option<(i64, Vec<(i64, Event)>)>, Error> {
+pub async fn next(store: &Store, keys: &Keys, after: i64, last: i64) -> Result<Option<(i64, Option<Slots>)>, Error> {
     let sql = "SELECT pack, body FROM latest WHERE pack > $1 AND pack <= $2 ORDER BY pack LIMIT 1";
     let found = store.read(sql, &[after.into(), last.into()]).await?;
     let Some(row) = found.first() else { return Ok(None) };
-    let (pack, records) = (row.int(0), opened(keys, &row.text(1))?);
-    let events: Vec<(i64, Event)> =
+    let pack = row.int(0);
+    let records = match opened(keys, &row.text(1)) {
+        Ok(records) => records,
+        Err(error) => {
+            leave_out(&process::list(store).await?, keys, pack, error)?;
+            return Ok(Some((pack, None)));
+        }
+    };
+    let events: Slots =
         records.iter().zip(0..).filter_map(|(record, slot)| Some((slot, serde_json::from_slice(record).ok()?))).collect();
     let asked: Value = events.iter().map(|(slot, event)| json!([event.object_id(), slot])).collect();
     let sql =
         "SELECT slot FROM {rows} JOIN fence ON object_id = value ->> 0 AND slot = CAST(value ->> 1 AS BIGINT) WHERE pack = $2";
     let still: BTreeSet<i64> = store.read(sql, &[(&asked).into(), pack.into()]).await?.iter().map(|row| row.int(0)).collect();
-    Ok(Some((pack, events.into_iter().filter(|(slot, _)| still.contains(slot)).collect())))
+    Ok(Some((pack, Some(events.into_iter().filter(|(slot, _)| still.contains(slot)).collect()))))
 }
 
 /// The newest pack; 0 if there is none.
