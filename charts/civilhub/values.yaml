@@ -289,6 +289,17 @@ api:
     port: 80
     # -- Annotations of the Service.
     annotations: {}
+  tls:
+    # -- Secret of type kubernetes.io/tls for `tls.listen`: a Service of its own for hospitals and partners with client certificates, open to `partners[].network.ingress`. Empty: none.
+    existingSecret: ""
+    # -- Its key with the authorities of the partners' certificates; empty: none is asked for.
+    clientCaKey: ""
+    # -- Type of that Service: `LoadBalancer`, `NodePort` or `ClusterIP`. It must pass TLS on, and keep the caller's address.
+    serviceType: LoadBalancer
+    # -- Its port.
+    port: 443
+    # -- Its annotations.
+    annotations: {}
   # -- Annotations of the pods.
   podAnnotations: {}
   # -- Labels of nodes.

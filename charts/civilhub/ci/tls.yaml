@@ -1,5 +1,5 @@
-# TLS everywhere the hub speaks it: partners by the Ingress, the database with its own authority and a client certificate,
-# a partner with an authority of its own.
+# TLS everywhere the hub speaks it: partners by the Ingress and by `tls.listen`, the database with its own authority and a client
+# certificate, a partner with an authority of its own.
 store:
   existingSecret: {name: civilhub-store}
   tls: {existingSecret: civilhub-store-tls, caKey: ca.crt, certificateKey: tls.crt, privateKeyKey: tls.key}
@@ -40,6 +40,9 @@ partners:
     credentials: {existingSecret: partner-bank-jlbank, files: [signing, ca.pem]}
     network:
       egress: [{cidrs: [10.1.0.0/16], ports: [443]}]
+      ingress: [10.1.0.0/16]
+api:
+  tls: {existingSecret: hub-direct-tls, clientCaKey: partners.crt}
 ingress:
   enabled: true
   className: nginx

@@ -86,6 +86,11 @@ annotations:
 {{- default (.Files.Get "files/civilhub.toml") .Values.configuration.file -}}
 {{- end -}}
 
+{{/* The Secret of `tls.listen` if pods of this role have that address, else nothing. Arguments: root, role. */}}
+{{- define "civilhub.secured" -}}
+{{- if eq .role "api" }}{{ (.root.Values.api.tls | default dict).existingSecret | default "" }}{{ end -}}
+{{- end -}}
+
 {{/* Pods of a role that run at once at least: 1 means that it must not be counted on while it is replaced. */}}
 {{- define "civilhub.fewest" -}}
 {{- $values := index .root.Values .role -}}

@@ -83,6 +83,9 @@ spec:
             {{- include "civilhub.env" (dict "root" $root "role" $role) | nindent 12 }}
           ports:
             - {name: http, containerPort: 8080, protocol: TCP}
+            {{- if include "civilhub.secured" . }}
+            - {name: https, containerPort: 8443, protocol: TCP}
+            {{- end }}
           {{- include "civilhub.probes" $root | nindent 10 }}
           {{- if and (gt (int $root.Values.drain.preStopSeconds) 0) (semverCompare ">=1.30.0-0" $root.Capabilities.KubeVersion.Version) }}
           lifecycle:
@@ -195,6 +198,14 @@ readinessProbe:
 {{- $root := .root -}}
 - {name: CIVILHUB_CONFIG, value: /etc/civilhub/config/civilhub.toml}
 - {name: CIVILHUB__HTTP__LISTEN, value: {{ include "civilhub.listen" $root }}}
+{{- if include "civilhub.secured" . }}
+- {name: CIVILHUB__TLS__LISTEN, value: {{ include "civilhub.listen" $root | replace "8080" "8443" }}}
+- {name: CIVILHUB__TLS__CERTIFICATE, value: /run/secrets/civilhub/tls/tls.crt}
+- {name: CIVILHUB__TLS__KEY, value: /run/secrets/civilhub/tls/tls.key}
+{{- if $root.Values.api.tls.clientCaKey }}
+- {name: CIVILHUB__TLS__CLIENT_CA, value: /run/secrets/civilhub/tls/clients.crt}
+{{- end }}
+{{- end }}
 - {name: CIVILHUB__HUB__DATA, value: /var/lib/civilhub}
 - {name: CIVILHUB__HUB__SYSTEMS, value: {{ include "civilhub.slugs" $root | quote }}}
 - {name: CIVILHUB__HUB__ROLES, value: "adapters,router,deliver,{{ if $root.Values.exchange.enabled }}exchange,{{ end }}api"}
@@ -274,6 +285,9 @@ readinessProbe:
 - {name: config, mountPath: /etc/civilhub/config, readOnly: true}
 - {name: partners, mountPath: /etc/civilhub/partners, readOnly: true}
 - {name: keys, mountPath: /run/secrets/civilhub/keys, readOnly: true}
+{{- if include "civilhub.secured" . }}
+- {name: tls, mountPath: /run/secrets/civilhub/tls, readOnly: true}
+{{- end }}
 {{- if include "civilhub.secretFiles" (dict "list" $root.Values.partners) }}
 - {name: partner-secrets, mountPath: /run/secrets/civilhub/partners, readOnly: true}
 {{- end }}
@@ -322,6 +336,18 @@ readinessProbe:
     secretName: {{ $root.Values.keys.existingSecret.name | quote }}
     defaultMode: 0440
     items: [{key: {{ $root.Values.keys.existingSecret.key | quote }}, path: keys.toml}]
+{{- with include "civilhub.secured" . }}
+- name: tls
+  secret:
+    secretName: {{ . | quote }}
+    defaultMode: 0440
+    items:
+      - {key: tls.crt, path: tls.crt}
+      - {key: tls.key, path: tls.key}
+      {{- with $root.Values.api.tls.clientCaKey }}
+      - {key: {{ . | quote }}, path: clients.crt}
+      {{- end }}
+{{- end }}
 {{- with include "civilhub.secretFiles" (dict "list" $root.Values.partners) }}
 - name: partner-secrets
   projected:

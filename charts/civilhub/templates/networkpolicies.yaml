@@ -162,6 +162,10 @@ spec:
         {{- range . }}
         - ipBlock: {cidr: {{ . | quote }}}
         {{- end }}
-      ports: [{port: http, protocol: TCP}]
+      ports:
+        - {port: http, protocol: TCP}
+        {{- if include "civilhub.secured" (dict "root" $.root "role" $.in) }}
+        - {port: https, protocol: TCP}
+        {{- end }}
 {{- end }}
 {{- end }}

@@ -11,6 +11,26 @@ spec:
     app.kubernetes.io/component: {{ $api }}
   ports:
     - {name: http, port: {{ .Values.api.service.port }}, targetPort: http, protocol: TCP}
+{{- if include "civilhub.secured" (dict "root" . "role" $api) }}
+{{- $type := .Values.api.tls.serviceType | default "LoadBalancer" }}
+---
+# Apart from the one above, or plain HTTP would be reached from outside too.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "civilhub.metadata" (dict "root" . "name" (include "civilhub.service" (dict "root" . "suffix" "tls")) "component" "api" "annotations" .Values.api.tls.annotations) | nindent 2 }}
+spec:
+  type: {{ $type }}
+  {{- if ne $type "ClusterIP" }}
+  # The network policies, and the hub for hospitals, go by the caller's address: a node must not put its own there.
+  externalTrafficPolicy: Local
+  {{- end }}
+  selector:
+    {{- include "civilhub.selector" . | nindent 4 }}
+    app.kubernetes.io/component: api
+  ports:
+    - {name: https, port: {{ .Values.api.tls.port | default 443 }}, targetPort: https, protocol: TCP}
+{{- end }}
 ---
 # Pushed records go to the one adapters process.
 apiVersion: v1

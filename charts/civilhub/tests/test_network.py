@@ -2,7 +2,7 @@
 
 import unittest
 
-from render import SCENARIOS, of_kind, one, render
+from render import ROLES, SCENARIOS, container, of_kind, one, render
 
 
 def selects(policy, labels):
@@ -74,6 +74,17 @@ class Network(unittest.TestCase):
         self.assertEqual(holds("10.2.9.0/24"), ["adapters"])
         self.assertEqual(holds("ingress-nginx"), ["adapters", "api"])
         self.assertEqual(holds("monitoring"), ["adapters", "api", "deliver", "exchange", "router"])
+
+    def test_partners_reach_the_address_with_tls_and_are_known_by_their_own(self):
+        manifests = render("tls")
+        service, api = one(manifests, "Service", "hub-civilhub-tls")["spec"], container(manifests, "api")
+        self.assertEqual(([port["targetPort"] for port in service["ports"]], service["externalTrafficPolicy"]), (["https"], "Local"))
+        port = next(port["containerPort"] for port in api["ports"] if port["name"] == "https")
+        self.assertIn({"name": "CIVILHUB__TLS__LISTEN", "value": f"0.0.0.0:{port}"}, api["env"])
+        into = [(name, peer) for name, peers in reach(manifests, "ingress", "from").items() for peer, ports in peers if "https" in ports]
+        self.assertEqual(into, [("api", "{'ipBlock': {'cidr': '10.1.0.0/16'}}")])
+        self.assertEqual([role for role in ROLES if "civilhub/tls" in str(container(manifests, role))], ["api"], "who has the key")
+        self.assertNotIn("hub-civilhub-tls", of_kind(render("production"), "Service"))
 
     def test_a_migration_reaches_a_database_that_has_moved(self):
         policy = one(render("production"), "NetworkPolicy", "hub-civilhub-migrate")
