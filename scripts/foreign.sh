@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Official libraries which partners use, for the tests. They are kept in a folder outside the tree.
 #
-# foreign.sh               prints the path of a Python that has them, for foreign.py
+# foreign.sh               prints the path of a Python that has them, for foreign.py and read_lake.py
 # foreign.sh node FILE     makes types of the description in FILE, checks foreign.ts with them, and prints the path of the program
 #
 # CIVILHUB_FOREIGN_TOOLS   that folder
@@ -10,7 +10,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 tools=${CIVILHUB_FOREIGN_TOOLS:-${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/civilhub-foreign}
 language=${1:-python}
 if [ "$language" = python ]; then
-  packages="standardwebhooks==1.4.2 cloudevents==2.2.0 http-message-signatures==3.0.0 zeep==4.3.3 openapi-python-client==0.29.1 ruff cryptography requests duckdb==2.0.1 deltalake==1.6.2"
+  packages="standardwebhooks==1.4.2 cloudevents==2.2.0 http-message-signatures==3.0.0 zeep==4.3.3 openapi-python-client==0.29.1 ruff cryptography requests duckdb==2.0.1 deltalake==1.7.0 pyarrow"
 else
   # All of them run on Node 18, which Debian 12 has, and on 20.
   packages="standardwebhooks@1.4.2 cloudevents@9.0.0 openapi-typescript@7.13.0 openapi-fetch@0.17.0 typescript@5.9.3 @types/node@18.19.130"
@@ -21,12 +21,27 @@ mkdir -p "$tools"
 exec 9>"$tools/$language.lock"
 flock 9
 
+# pip needs half a minute to choose among the files of these packages, uv a few seconds. It is told pip's mirror.
+with_uv() {
+  local index
+  python3 -m venv --without-pip "$home" &&
+    python3 -m pip --python "$home/bin/python" install --quiet --disable-pip-version-check --no-compile uv==0.14.0 || return
+  index=${PIP_INDEX_URL:-$(python3 -m pip config get global.index-url 2>/dev/null || true)}
+  [ -z "$index" ] || local -x UV_DEFAULT_INDEX=$index
+  "$home/bin/uv" pip install --quiet --no-cache --python "$home/bin/python" "$@"
+}
+
+# Where the system has no pip of its own, or only pip knows the way to the packages.
+with_pip() {
+  python3 -m venv "$home"
+  "$home/bin/pip" install --quiet --disable-pip-version-check "$@"
+}
+
 if [ "$language" = python ]; then
   if [ ! -e "$home/ready" ]; then
     python3 -c 'import ensurepip, venv' 2>/dev/null || scripts/install.sh python3 python3-venv >&2
-    python3 -m venv "$home" >&2
     # shellcheck disable=SC2086
-    "$home/bin/pip" install --quiet --disable-pip-version-check $packages >&2
+    { with_uv $packages || with_pip $packages; } >&2
     touch "$home/ready"
   fi
   echo "$home/bin/python"
@@ -46,7 +61,8 @@ if [ ! -e "$program/foreign.js" ]; then
   rm -rf "$program"
   mkdir "$program"
   cp scripts/foreign.ts "$program"
-  "$home/node_modules/.bin/openapi-typescript" "$2" --output "$program/api.d.ts" >&2
-  "$home/node_modules/.bin/tsc" --strict --noEmitOnError --target es2022 --module nodenext "$program/foreign.ts" >&2
+  # Not `api.d.ts`: the types of the description are checked, only those of the libraries are not.
+  "$home/node_modules/.bin/openapi-typescript" "$2" --output "$program/api.ts" >&2
+  "$home/node_modules/.bin/tsc" --strict --skipLibCheck --noEmitOnError --target es2022 --module nodenext "$program/foreign.ts" >&2
 fi
 echo "$program/foreign.js"

@@ -1,4 +1,4 @@
-// What a partner's engineer does in TypeScript with official libraries, against a running hub. `api.d.ts` is what openapi-typescript
+// What a partner's engineer does in TypeScript with official libraries, against a running hub. `api.ts` is what openapi-typescript
 // makes of the description. Ends with an error when one of them disagrees.
 //
 // receive SECRET              prints a port, checks one webhook with standardwebhooks and cloudevents

@@ -1,11 +1,6 @@
 //! The lake as another program reads it, against what the books say was delivered.
 
-use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-    process::Command,
-    time::Duration,
-};
+use std::{collections::BTreeMap, path::Path, process::Command, time::Duration};
 
 use store::{
     Store,
@@ -21,13 +16,8 @@ pub async fn agrees(data: &Path) {
         .into_iter()
         .filter(|(_, rows)| *rows > 0)
         .collect();
-    let tables: BTreeMap<String, u64> = match python() {
-        Ok(python) => read(&python, &data.join("lake")),
-        Err(reason) => {
-            println!("the Python package is not to be had ({reason}): the tables are read by the hub itself");
-            hub.clone()
-        }
-    };
+    let python = crate::support::script("foreign.sh", &[]).await;
+    let tables = read(Path::new(&python), &data.join("lake"));
     println!("lake: {tables:?}");
     assert_eq!(tables, proven, "rows of the tables against the receipts in the ledger");
     assert_eq!(tables, hub);
@@ -48,27 +38,6 @@ async fn proven(data: &Path) -> BTreeMap<String, u64> {
         *proven.entry(line.dataset).or_default() += 1;
     }
     proven
-}
-
-/// A Python with `deltalake`, in an environment of its own beside the build.
-fn python() -> Result<PathBuf, String> {
-    let venv = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("lake-python");
-    let python = venv.join("bin/python");
-    let has = || Command::new(&python).args(["-c", "import deltalake"]).output().is_ok_and(|done| done.status.success());
-    if has() {
-        return Ok(python);
-    }
-    let step = |program: &Path, arguments: &[&str]| {
-        let done = Command::new(program).args(arguments).env("PIP_DISABLE_PIP_VERSION_CHECK", "1").output();
-        match done {
-            Ok(done) if done.status.success() => Ok(()),
-            Ok(done) => Err(String::from_utf8_lossy(&done.stderr).lines().last().unwrap_or("failed").to_owned()),
-            Err(error) => Err(error.to_string()),
-        }
-    };
-    step(Path::new("python3"), &["-m", "venv", venv.to_str().unwrap()])?;
-    step(&python, &["-m", "pip", "install", "--quiet", "--retries", "1", "--timeout", "20", "deltalake", "pyarrow"])?;
-    if has() { Ok(python) } else { Err("it does not start".to_owned()) }
 }
 
 fn read(python: &Path, lake: &Path) -> BTreeMap<String, u64> {

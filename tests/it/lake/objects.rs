@@ -1,6 +1,6 @@
 //! The same lake on real object stores: MinIO, and SeaweedFS by `make lake`.
 
-use super::{readers::python, *};
+use super::*;
 use crate::support::{certificates, script, script_with, signal, unique};
 
 /// A server of one test; `None` without micromamba, which fetches it.
@@ -120,10 +120,7 @@ async fn python_reads_what_lies_behind_the_department_s_own_certificate() {
     let bench = objects.bench();
     let target = bench.open(LakeOptions::default()).await;
     assert_eq!(delivered(&target.deliver(&people(0..7)).await), 7);
-    let Some(python) = python() else {
-        eprintln!("skipped: no python3 with the package deltalake");
-        return;
-    };
+    let python = script("foreign.sh", &[]).await;
     let (address, access) = bench.place();
     let program = "import sys; from deltalake import DeltaTable; rows = DeltaTable(sys.argv[1]).to_pyarrow_dataset().to_table(); \
                    print(rows.num_rows, len(set(rows.column('delivery_id').to_pylist())), flush=True); import os; os._exit(0)";

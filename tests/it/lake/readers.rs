@@ -1,31 +1,11 @@
 //! Other readers of the tables.
 
 use super::*;
-
-/// A Python with the package `deltalake`, in an environment of its own below the target folder; `None` without network.
-pub(super) fn python() -> Option<PathBuf> {
-    let venv = Path::new(env!("CARGO_TARGET_TMPDIR")).join("lake-venv");
-    let python = venv.join("bin/python");
-    let works = |python: &Path| {
-        let check = Command::new(python).args(["-c", "import deltalake, pyarrow"]).stderr(Stdio::null()).status();
-        check.is_ok_and(|status| status.success())
-    };
-    if works(&python) {
-        return Some(python);
-    }
-    let made = Command::new("python3").args(["-m", "venv"]).arg(&venv).stdout(Stdio::null()).stderr(Stdio::null()).status();
-    made.ok().filter(std::process::ExitStatus::success)?;
-    let pip = ["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "deltalake", "pyarrow"];
-    let _ = Command::new(&python).args(pip).stdout(Stdio::null()).stderr(Stdio::null()).status();
-    works(&python).then_some(python)
-}
+use crate::support::script;
 
 #[tokio::test]
 async fn python_reads_the_same() {
-    let Some(python) = python() else {
-        eprintln!("skipped: no python3 with the package deltalake");
-        return;
-    };
+    let python = script("foreign.sh", &[]).await;
     let bench = Bench::new();
     let target = bench.open(LakeOptions { small_files: 1, checkpoint_every: 2, ..LakeOptions::default() }).await;
     let paid =
@@ -35,8 +15,8 @@ async fn python_reads_the_same() {
     target.deliver(&people(0..4)).await;
     target.maintain().await.unwrap();
 
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/read_lake.py");
-    let output = Command::new(python).arg(script).arg(bench.root()).args(["--sample", "2"]).output().unwrap();
+    let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/read_lake.py");
+    let output = Command::new(python).arg(program).arg(bench.root()).args(["--sample", "2"]).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let tables: Vec<Value> = output
         .stdout
