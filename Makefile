@@ -69,7 +69,7 @@ lake:
 	CIVILHUB_OBJECTS=seaweedfs scripts/test.sh lake::objects
 
 browser:
-	CIVILHUB_MILLION=1 scripts/browser.sh --screenshots
+	CIVILHUB_MILLION=1 scripts/browser.sh --all --screenshots
 
 # Asked for together with the tests, the lints run in their build: apart, they would read every dependency once more. That build
 # is not one of many after small edits, and keeping what the next one could use makes it two fifths longer.

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # The console in a real browser: Debian's Chromium, driven by Playwright, looked at by axe; its exports in LibreOffice Calc. Works on
 # a bare Debian 12; tools are kept in a folder outside the tree.
+# With --all it takes no samples of rows, of pages on a phone and of lists on paper.
 #
 # CIVILHUB_BIN            the program; built by cargo where it is not given, with optimisation for CIVILHUB_MILLION
 # CIVILHUB_BROWSER_TOOLS  folder of the tools

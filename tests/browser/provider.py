@@ -4,6 +4,7 @@ import base64
 import hashlib
 import hmac
 import json
+import math
 import secrets
 import threading
 import time
@@ -13,6 +14,8 @@ from urllib.request import Request, urlopen
 
 CLIENT, SECRET = "civilhub-console", "a secret / with + signs"
 SHA256 = bytes.fromhex("3031300d060960864801650304020105000420")
+# Every small prime divides it: most candidates are turned away without a dear round of `witness`.
+SMALL = math.lcm(*range(1, 20_000))
 
 
 def text(data):
@@ -22,9 +25,7 @@ def text(data):
 def prime(bits):
     while True:
         number = secrets.randbits(bits) | 1 | 3 << (bits - 2)
-        if all(number % small for small in (3, 5, 7, 11, 13, 17, 19, 23, 29, 31, 37)) and all(
-            witness(number) for _ in range(12)
-        ):
+        if math.gcd(number, SMALL) == 1 and all(witness(number) for _ in range(12)):
             return number
 
 

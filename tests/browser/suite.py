@@ -1,6 +1,7 @@
 """The console in a browser. Each case prints a line; the first that fails ends the suite with exit code 1.
 
-Every page must ask nothing of any other host, break no rule of its own content policy, and show axe no serious fault."""
+Every page must ask nothing of any other host, break no rule of its own content policy, and show axe no serious fault.
+Of what only repeats itself a sample is taken, unless `--all` is given."""
 
 import argparse
 import csv
@@ -28,12 +29,30 @@ PHONE = {"width": 390, "height": 844}
 DESKTOP = {"width": 1440, "height": 900}
 PAGES = ["", "/monitor", "/checks", "/disputes", "/changes", "/accounts", "/password", "/topology", "/map", "/records", "/failures", "/reviews", "/books", "/alerts", "/disasters", "/citizens", "/ledger",
          "/adapters", "/adapters/funeral", "/partners", "/partners/bank-icbc", "/partners/bigdata-platform", "/catalogue", "/doctor"]
+# By their folders: `adapter list` would compile every program.
+SYSTEMS = [file.parent.name for file in Path("adapters").glob("*/adapter.toml")]
 TRICKS = ["alg none", "public key as a secret", "foreign key", "foreign key id", "another audience", "old nonce", "expired", "another issuer"]
 # A rule has one impact, so those whose findings would be passed over are not run; and only findings leave the browser.
-VIOLATIONS = """async () => {
+# Unless `all`, of the rows, tiles and options that differ in nothing but their words and figures axe is shown the first two.
+VIOLATIONS = """async all => {
+    const looks = /^(id|class|role|type|tabindex|style|fill|stroke|aria-hidden)$/;
+    const shape = node => node.nodeType !== Node.ELEMENT_NODE ? Boolean(node.textContent.trim())
+        : [node.tagName, [...node.attributes].map(one => [one.name, looks.test(one.name) ? one.value : Boolean(one.value.trim())]), [...node.childNodes].map(shape)];
+    const repeated = [];
+    for (const list of all ? [] : document.querySelectorAll('main :is(tbody, ul, ol, select, svg)')) {
+        const seen = new Map();
+        for (const item of list.querySelectorAll(':scope > :is(tr, li, option:not(:checked), g, a)')) {
+            const key = JSON.stringify(shape(item));
+            seen.set(key, (seen.get(key) ?? 0) + 1);
+            if (seen.get(key) > 2) repeated.push([item, new Comment()]);
+        }
+    }
     const slight = axe._audit.rules.filter(rule => ['minor', 'moderate'].includes(rule.impact));
     const rules = Object.fromEntries(slight.map(rule => [rule.id, {enabled: false}]));
-    return (await axe.run(document, {rules, resultTypes: ['violations']})).violations;
+    repeated.forEach(([item, place]) => item.replaceWith(place));
+    const found = await axe.run(document, {rules, resultTypes: ['violations']});
+    repeated.forEach(([item, place]) => place.replaceWith(item));
+    return found.violations;
 }"""
 
 
@@ -46,8 +65,8 @@ def figure(text):
 
 
 class Suite:
-    def __init__(self, hub, browser, axe, out, screenshots):
-        self.hub, self.browser, self.axe, self.out, self.screenshots = hub, browser, axe, out, screenshots
+    def __init__(self, hub, browser, axe, out, screenshots, whole):
+        self.hub, self.browser, self.axe, self.out, self.screenshots, self.whole = hub, browser, axe, out, screenshots, whole
         self.entered, self.states, self.foreign, self.broken, self.slugs = {}, {}, [], [], []
 
     def fresh(self, **options):
@@ -95,7 +114,7 @@ class Suite:
     def check(self, page, where):
         """No serious fault of accessibility."""
         page.evaluate(self.axe)
-        found = page.evaluate(VIOLATIONS)
+        found = page.evaluate(VIOLATIONS, self.whole)
         serious = [f"{one['id']}: {one['nodes'][0]['html'][:160]}" for one in found if one["impact"] in ("serious", "critical")]
         assert not serious, (where, serious)
 
@@ -107,7 +126,7 @@ class Suite:
         raw = re.search(r"[a-z][\w.-]*#\d+|\b(?:family|member):\w+", text)
         assert not raw, (where, raw[0])
         if not self.slugs:
-            self.slugs = [one["system"] for one in self.hub.json("adapter", "list")] + [one["partner"] for one in self.hub.json("partner", "list")]
+            self.slugs = SYSTEMS + [one["partner"] for one in self.hub.json("partner", "list")]
             self.slugs = [slug for slug in self.slugs if "-" in slug]
             assert len(self.slugs) > 30, "the names of the command line are not found any more"
         found = [slug for slug in self.slugs if re.search(rf"(?<![\w-]){re.escape(slug)}(?![\w-])", text)]
@@ -118,8 +137,9 @@ class Suite:
     def nobody_gets_in(self):
         page = self.fresh()
         for path in PAGES:
-            self.go(page, path)
-            assert "/console/login" in page.url, (path, page.url)
+            answer = page.request.get(self.hub.address + "/console" + path)
+            assert "/console/login" in answer.url, (path, answer.url)
+        self.go(page, PAGES[-1])
         self.check(page, "login")
         self.shot(page, "login")
         page.get_by_label("用户名").fill("ops")
@@ -161,13 +181,14 @@ class Suite:
 
     def what_no_provider_would_say(self):
         provider = self.hub.provider
+        page = self.fresh()
         for trick in TRICKS:
-            provider.trick, page = trick, self.fresh()
+            provider.trick = trick
+            page.context.clear_cookies()
             time.sleep(0.6)
             self.by_the_provider(page, "/failures")
             assert "CH-8314" in page.locator("main").inner_text(), (trick, page.locator("main").inner_text())
-            self.go(page, "")
-            assert page.url.endswith("/console/login"), trick
+            assert page.request.get(self.hub.address + "/console").url.endswith("/console/login"), trick
         provider.trick, page = None, self.fresh()
         answer = self.go(page, "/login/oidc/back?code=1&state=1")
         assert answer.status == 401 and "CH-8316" in page.locator("main").inner_text()
@@ -672,7 +693,7 @@ class Suite:
     def tables_are_printed(self):
         """On A4, as many sheets as the rows need, with the heads of their columns and nothing to press."""
         page, told = self.login("admin"), []
-        for path in ("/alerts", "/failures", "/books", "/partners", "/checks", "/disputes"):
+        for path in ("/alerts", "/failures", "/books", "/partners", "/checks", "/disputes") if self.whole else ("/alerts", "/failures"):
             self.go(page, path)
             rows = page.locator("tbody tr").count()
             pdf = page.pdf(format="A4")
@@ -812,7 +833,8 @@ class Suite:
 
     def on_a_phone(self):
         page = self.login("admin", viewport=PHONE, is_mobile=True, has_touch=True)
-        for path in PAGES:
+        # The sample: tiles, a form, a drawing and wide tables. The pages of the flows are narrowed by `both`.
+        for path in PAGES if self.whole else ["", "/monitor", "/accounts", "/topology", "/alerts", "/ledger"]:
             self.go(page, path)
             wide = page.evaluate("document.documentElement.scrollWidth")
             assert wide <= PHONE["width"] + 1, (path, wide)
@@ -830,8 +852,7 @@ class Suite:
     def what_flows_is_seen(self):
         page = self.login("ops")
         self.go(page, "/topology")
-        systems = len(self.hub.json("adapter", "list"))
-        assert page.locator("svg.flow a").count() >= systems + 36, page.locator("svg.flow a").count()
+        assert page.locator("svg.flow a").count() >= len(SYSTEMS) + 36, page.locator("svg.flow a").count()
         page.get_by_role("link", name="自动刷新").click()
         first = page.locator(".live time").inner_text()
         page.wait_for_function("before => document.querySelector('.live time').innerText !== before", arg=first, timeout=20_000)
@@ -974,6 +995,7 @@ def main():
     arguments.add_argument("--axe", required=True)
     arguments.add_argument("--out", required=True)
     arguments.add_argument("--screenshots", action="store_true", help="pictures of the pages, for people to look at")
+    arguments.add_argument("--all", action="store_true", help="no samples: axe over every row, every page on a phone, every list on paper")
     arguments.add_argument("case", nargs="*", help="only these")
     given = arguments.parse_args()
     cases = given.case or CASES + (["pages_over_many_rows", "pages_over_millions_of_events"] if os.environ.get("CIVILHUB_MILLION") else [])
@@ -987,7 +1009,7 @@ def main():
             hub.account(name, role)
         with sync_playwright() as play:
             browser = play.chromium.launch(executable_path=CHROMIUM, args=FLAGS)
-            suite = Suite(hub, browser, Path(given.axe).read_text(), Path(given.out), given.screenshots)
+            suite = Suite(hub, browser, Path(given.axe).read_text(), Path(given.out), given.screenshots, given.all)
             for case in cases:
                 began = time.time()
                 if case == "a_county_sees_its_county":
