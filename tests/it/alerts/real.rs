@@ -72,7 +72,7 @@ async fn a_healthy_hub_is_left_alone_and_each_fault_of_data_and_receivers_is_tol
     tokio::time::sleep(Duration::from_secs(3)).await;
     story.look(&address).await;
     // The calendar runs out in a healthy hub too.
-    assert_eq!(&story.fired_in_a_day() - &names(["WorkdaysEnd"]), BTreeSet::new());
+    assert_eq!(&story.fired_in_a_day(None) - &names(["WorkdaysEnd"]), BTreeSet::new());
     drop(_healthy);
 
     // A source that is away, records that nobody may have, records that no schema allows, a load that shrank, a receiver and a
@@ -115,8 +115,7 @@ async fn a_healthy_hub_is_left_alone_and_each_fault_of_data_and_receivers_is_tol
         "SourceNeverRead",
         "TracesDropped",
     ]);
-    let fired = story.fired_in_a_day();
-    assert!(fired.is_superset(&expected), "{fired:?}");
+    assert_eq!(story.fired_in_a_day(Some(&expected)), expected);
     drop(faulty);
     a_process_that_dies(&dir, &hub).await;
 }
@@ -146,8 +145,7 @@ async fn a_leak_and_an_upgrade_that_stopped_half_way_are_told() {
     for _ in 0..2 {
         story.look_at(&addresses.each_ref().map(String::as_str)).await;
     }
-    let fired = story.fired();
-    assert!(fired.is_superset(&names(["Memory", "VersionsDiffer"])), "{fired:?}");
+    story.must_fire(&names(["Memory", "VersionsDiffer"]));
 }
 
 /// An agreement and a certificate with ten days left, records that no router got; then the same hub twenty years later.
@@ -170,19 +168,17 @@ async fn what_runs_out_and_a_gap_in_the_books_are_told() {
     let lost = "INSERT INTO handed_over (system, bookdate, records, refused) VALUES ('funeral', '2017-07-03', 5, 0)";
     store.write(lost, &[]).await.unwrap();
     store.close().await;
-    let fired = fired_beside_a_gap(&hub).await;
-    assert!(fired.is_superset(&names(["AgreementEnds", "BooksGap", "CertificateEnds"])), "{fired:?}");
+    beside_a_gap(&hub).await.must_fire(&names(["AgreementEnds", "BooksGap", "CertificateEnds"]));
 
     // The notices that the program knows cannot be taken from it. The loader knows what `$LIB` is.
     hub.set("LD_PRELOAD", "/usr/$LIB/faketime/libfaketimeMT.so.1");
     hub.set("FAKETIME", "+7300d");
     hub.set("DONT_FAKE_MONOTONIC", "1");
-    let fired = fired_beside_a_gap(&hub).await;
-    assert!(fired.is_superset(&names(["CertificateExpires", "WorkdaysEnd"])), "{fired:?}");
+    beside_a_gap(&hub).await.must_fire(&names(["CertificateExpires", "WorkdaysEnd"]));
 }
 
-/// Starts a hub whose books have a gap, until it shows the gap and its certificate; what fires then.
-async fn fired_beside_a_gap(hub: &HubFolder) -> BTreeSet<String> {
+/// Starts a hub whose books have a gap, until it shows the gap and its certificate; what it shows then.
+async fn beside_a_gap(hub: &HubFolder) -> Story {
     let (mut process, address) = start_anew(hub).await;
     until(&address, "civilhub_books_gap_records", 1.0).await;
     until(&address, "civilhub_certificate_days_left", f64::MIN).await;
@@ -190,7 +186,7 @@ async fn fired_beside_a_gap(hub: &HubFolder) -> BTreeSet<String> {
     story.look(&address).await;
     story.look(&address).await;
     process.kill().await.unwrap();
-    story.fired()
+    story
 }
 
 /// Starts the hub again; the process, and where it listens. That may be where the one before did.
@@ -212,7 +208,9 @@ async fn a_process_that_dies(dir: &TempDir, hub: &HubFolder) {
         let (_, address) = process.insert(start_anew(hub).await);
         story.look(address).await;
     }
-    assert!(story.fired().contains("CivilhubRestarts"));
+    story.must_fire(&names(["Restarts"]));
+    // Its descriptors are counted when it has opened what it keeps open.
+    tokio::time::sleep(Duration::from_secs(3)).await;
     let (process, address) = process.unwrap();
     let id = process.id().unwrap().to_string();
     let open = fs::read_dir(Path::new("/proc").join(&id).join("fd")).unwrap().count() + 4;
@@ -222,7 +220,7 @@ async fn a_process_that_dies(dir: &TempDir, hub: &HubFolder) {
     let mut story = Story::default();
     story.look(&address).await;
     story.look(&address).await;
-    assert!(story.fired().contains("CivilhubDescriptors"));
+    story.must_fire(&names(["Descriptors"]));
     drop(process);
 
     // As after a restore of a store without its sources.
@@ -239,7 +237,7 @@ async fn a_process_that_dies(dir: &TempDir, hub: &HubFolder) {
     let mut story = Story::default();
     story.look(&address).await;
     story.look(&address).await;
-    assert!(story.fired().contains("CivilhubRecordsMissing"));
+    story.must_fire(&names(["RecordsMissing"]));
     assert!(dir.path().exists());
 }
 
@@ -276,8 +274,9 @@ async fn a_broker_and_a_database_that_fail_are_told() {
     until(&address, "civilhub_confirms_failed_total", 1.0).await;
     story.look(&address).await;
     broker.set(Fault::None);
-    let fired = story.fired();
-    assert!(fired.is_superset(&names(["ConfirmsFail", "Redeliveries"])), "{fired:?}");
+    story.must_fire(&names(["ConfirmsFail", "Redeliveries"]));
+    // Time to catch up with the broker before the next fault.
+    tokio::time::sleep(Duration::from_secs(2)).await;
 
     let mut story = Story::default();
     eventually(LIMIT, "the broker works again", async || {
@@ -290,8 +289,7 @@ async fn a_broker_and_a_database_that_fail_are_told() {
     tokio::time::sleep(Duration::from_secs(15)).await;
     story.look(&address).await;
     database.set(Fault::None);
-    let fired = story.fired();
-    assert!(fired.contains("CivilhubStoreSlow"), "{fired:?}");
+    story.must_fire(&names(["StoreSlow"]));
 
     // Enough to be on the way when the database dies.
     cards(&hub, &dir, "GL_full20170701.csv", 20_000);
@@ -300,8 +298,7 @@ async fn a_broker_and_a_database_that_fail_are_told() {
     postgres.kill().await;
     tokio::time::sleep(Duration::from_secs(5)).await;
     story.look(&address).await;
-    let fired = story.fired();
-    assert!(fired.is_superset(&names(["BatchesFail", "DependencyAway"])), "{fired:?}");
+    story.must_fire(&names(["BatchesFail", "DependencyAway"]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -328,10 +325,9 @@ async fn processes_that_are_gone_are_missed_by_the_others() {
     story.look(&address).await;
     tokio::time::sleep(Duration::from_secs(5)).await;
     story.look(&address).await;
-    let fired = story.fired();
-    assert!(fired.is_superset(&names(["RecordsWait", "RoleSilent", "SourceSilent"])), "{fired:?}");
+    story.must_fire(&names(["RecordsWait", "RoleSilent", "SourceSilent"]));
     signal("-KILL", &last.id().unwrap().to_string()).await;
     let mut story = story.begun_anew();
     story.look(&address).await;
-    assert!(story.fired().contains("CivilhubDown"));
+    story.must_fire(&names(["Down"]));
 }

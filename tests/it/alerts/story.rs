@@ -6,7 +6,6 @@ use std::{
     collections::BTreeSet,
     fmt::Write as _,
     fs,
-    path::Path,
     process::Command,
     time::{SystemTime, UNIX_EPOCH},
 };
@@ -43,21 +42,23 @@ impl Story {
         Self(self.0.last().cloned().into_iter().collect())
     }
 
-    /// The alerts that fire within two hours: all but one rule wait no longer.
-    pub fn fired(&self) -> BTreeSet<String> {
-        self.fired_at(&LOOKS, 1)
+    /// Fails unless these alerts fire within two hours: all but one rule wait no longer.
+    #[track_caller]
+    pub fn must_fire(&self, alerts: &BTreeSet<String>) {
+        assert_eq!(&self.fired_at(Some(alerts), &LOOKS, 1), alerts);
     }
 
-    /// All that ever fire.
-    pub fn fired_in_a_day(&self) -> BTreeSet<String> {
+    /// All that ever fire, of every rule or `only` of some.
+    pub fn fired_in_a_day(&self, only: Option<&BTreeSet<String>>) -> BTreeSet<String> {
         // After the first minutes the story goes on evenly, and each step costs promtool all rules.
-        &self.fired() | &self.fired_at(&[NEXT_DAY], 10)
+        &self.fired_at(only, &LOOKS, 1) | &self.fired_at(only, &[NEXT_DAY], 10)
     }
 
     /// The rules are evaluated every `step` minutes.
-    fn fired_at(&self, looks: &[usize], step: usize) -> BTreeSet<String> {
-        let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("config/alerts/civilhub.rules.yaml");
-        let text = fs::read_to_string(&rules).unwrap();
+    fn fired_at(&self, only: Option<&BTreeSet<String>>, looks: &[usize], step: usize) -> BTreeSet<String> {
+        let dir = tempfile::tempdir().unwrap();
+        let (rules, text) = (dir.path().join("rules.yaml"), rule_file(only));
+        fs::write(&rules, &text).unwrap();
         let names = text.lines().filter_map(|line| line.trim().strip_prefix("- alert: "));
         let mut cases = format!(
             "rule_files: [{}]\nevaluation_interval: {step}m\ntests:\n  - interval: 1m\n    input_series:\n",
@@ -81,7 +82,6 @@ impl Story {
         for (name, minute) in names.flat_map(|name| looks.iter().map(move |minute| (name, minute))) {
             let _ = writeln!(cases, "      - {{eval_time: {minute}m, alertname: {name}, exp_alerts: []}}");
         }
-        let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("cases.yaml");
         fs::write(&file, cases).unwrap();
         let done = Command::new("promtool").args(["test", "rules"]).arg(&file).output().unwrap();
@@ -120,6 +120,16 @@ impl Story {
         };
         format!("{} {}+{by_the_minute}x{left}", values.join(" "), told(self.0.len() - 1, *now, value) + by_the_minute)
     }
+}
+
+/// The shipped rules, or `only` some of them: none reads what another gives, and each costs promtool time at every step.
+fn rule_file(only: Option<&BTreeSet<String>>) -> String {
+    const BEGINS: &str = "- alert: ";
+    let text = super::read("config/alerts/civilhub.rules.yaml");
+    let mut parts = text.split(BEGINS);
+    let head = parts.next();
+    let wanted = parts.filter(|rule| only.is_none_or(|names| names.contains(rule.lines().next().unwrap())));
+    head.into_iter().chain(wanted).collect::<Vec<_>>().join(BEGINS)
 }
 
 /// The samples of a hub's metrics.
