@@ -60,7 +60,9 @@ impl Scene {
         let stub = Stub::start().await;
         let prefix = format!("{}.", unique("hub"));
         let backends = Backends::Servers { amqp: amqp.to_owned(), prefix, postgres };
-        let hub = hub(&province, &unique("hub"), backends, &stub, 0).with_program(program::optimised());
+        let mut hub = hub(&province, &unique("hub"), backends, &stub, 0).with_program(program::optimised());
+        // The other two get no file here, and every start would compile their programs.
+        hub.set("CIVILHUB__HUB__SYSTEMS", "fund-payment,urban-dibao");
         // The file whose header lies has no records.
         let files = province.files("fund-payment", "PAY").into_iter().filter(|file| !name(file).ends_with("99.txt"));
         let files: Files = Arc::new(Mutex::new(files.collect()));
