@@ -187,9 +187,9 @@ fn renewed(hub: &Hub, untouched: bool) -> Result<Renewed, Vec<Fault>> {
     Ok((renewed, faults))
 }
 
-/// The adapters of now, if all are good.
+/// The adapters of now, if all are good. As at the start, only those that the hub connects count.
 fn adapters(hub: &Hub, registry: &SchemaRegistry) -> Result<Vec<Arc<AdapterSpec>>, Vec<Fault>> {
-    let (adapters, faults) = plans::adapters(&hub.config, &[], Some(registry), Compiled::AtOnce);
+    let (adapters, faults) = plans::adapters(&hub.config, &hub.config.hub.systems, Some(registry), Compiled::AtOnce);
     if !faults.is_empty() {
         return Err(faults);
     }
@@ -278,6 +278,21 @@ mod tests {
         fs::create_dir_all(&config.paths.partners).unwrap();
         start(&config).unwrap();
         assert!(dir.path().join(".partners/bank.toml").exists());
+    }
+
+    /// Each change compiled the programs of all systems, and the draft of one that is not connected held it back.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn only_the_connected_adapters_are_read_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut config = with(dir.path(), &[]);
+        let funeral = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../adapters/funeral");
+        std::os::unix::fs::symlink(funeral, dir.path().join("a/funeral")).unwrap();
+        fs::create_dir(dir.path().join("a/draft")).unwrap();
+        fs::write(dir.path().join("a/draft/adapter.toml"), "unfinished").unwrap();
+        config.hub.systems = vec!["funeral".to_owned()];
+        let hub = Box::pin(Hub::open(config, None)).await.unwrap();
+        assert_eq!(adapters(&hub, &hub.registry).unwrap().len(), 1);
+        hub.bus.close().await;
     }
 
     /// What was routed until the next renewal passed the partner by; without its copy, all after the next start.
