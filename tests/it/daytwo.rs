@@ -18,6 +18,7 @@ use time::macros::date;
 
 use crate::support::{
     broker::Broker,
+    folders::copy,
     program::{self, Done, command, expect},
     unique,
 };
@@ -170,6 +171,8 @@ async fn province(dir: &Path) -> PathBuf {
     simulate::write(&options, &|_| ()).await.unwrap();
     let data = dir.join("data");
     for system in ["funeral", "senior-allowance", "fund-payment"] {
+        // The doctor of a bundle compiles every adapter that there is.
+        copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters").join(system), &dir.join("adapters").join(system));
         let inbox = data.join("inbox").join(system);
         fs::create_dir_all(&inbox).unwrap();
         for entry in fs::read_dir(out.join(system)).unwrap() {
@@ -188,6 +191,7 @@ fn hub(dir: &Path, arguments: &[&str]) -> Done {
     command.arg("--data").arg(dir.join("data")).env("CIVILHUB__HTTP__LISTEN", "127.0.0.1:0");
     command
         .env("CIVILHUB__HUB__SYSTEMS", "funeral,senior-allowance,fund-payment")
+        .env("CIVILHUB__PATHS__ADAPTERS", dir.join("adapters"))
         .env("BANK_JLBANK_SECRET", "whsec_c3RhbmQtaW4tZm9yLWEtbWlzc2luZy1zZWNyZXQ=");
     command.env("CIVILHUB__PATHS__PARTNERS", partners(dir)).output().unwrap().into()
 }

@@ -103,7 +103,7 @@ async fn a_demo_balances_finds_every_planted_fault_and_repeats_without_effect() 
     let store = store::Store::open(&base::config::sqlite::url(&data.join("hub.db"))).await.unwrap();
     store.write("INSERT INTO handed_over VALUES ('funeral', '2017-07-03', 100000, 0)", &[]).await.unwrap();
     store.close().await;
-    let short = program::Done::from(demo().output().unwrap());
+    let short = program::Done::from(demo().env("CIVILHUB__HUB__SYSTEMS", "funeral").output().unwrap());
     assert!(short.code == Some(1) && short.stderr.contains("the books have a gap"), "{}", short.stderr);
 }
 

@@ -258,7 +258,8 @@ async fn a_copy_of_the_store_is_restored_and_what_came_since_is_read_again() {
 /// The store of the first released version, in the place where the service has its own.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hub_of_the_first_version_is_upgraded_and_moves_to_postgresql() {
-    let machine = Machine::installed();
+    // That the positions of all its systems still hold is for the tests of `v1`.
+    let machine = Machine::with_adapters(&["funeral", "fund-payment"]);
     let fixture = root().join("tests/fixtures/v1/interrupted.tar.xz");
     let unpack = format!(
         "tar xJf '{}'\nmv interrupted data\nmv config/partners/examples/bigdata-platform.toml config/partners/",

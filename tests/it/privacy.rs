@@ -17,13 +17,18 @@ use sha2::Sha256;
 
 use crate::support::{
     broker::Broker,
+    folders::copy,
     http,
     program::{self, Running, command, run},
     unique,
 };
 
 const PERSONS: &str = "300";
-/// Files of each system that are mapped once more.
+/// One for each kind of source, and the payments for the bank: what each of the others logs does not depend on the bus.
+const ON_RABBITMQ: &str = "funeral,fund-payment,urban-dibao,assist-hall,med-aid,disaster-report";
+/// Systems whose files are mapped once more.
+const MAPPED: [&str; 3] = ["funeral", "senior-allowance", "fund-payment"];
+/// Files of each of them.
 const EXPORTS: usize = 10;
 /// Letters of each code that are looked at one by one.
 const SHOWN: usize = 3;
@@ -39,6 +44,7 @@ fn demo(data: &Path, format: &str, broker: Option<&Broker>) -> Running {
     if let Some(broker) = broker {
         command.envs([("CIVILHUB__BUS__KIND", "rabbitmq"), ("CIVILHUB__BUS__URL", broker.url())]);
         command.env("CIVILHUB__BUS__PREFIX", format!("{}.", unique("privacy")));
+        command.env("CIVILHUB__HUB__SYSTEMS", ON_RABBITMQ);
     }
     Running::start(command, &data.with_extension("log"))
 }
@@ -113,14 +119,20 @@ fn commands(data: &Path, number: &str) -> Vec<(String, String)> {
         lines.push(vec!["dead", "show", letter]);
         lines.push(vec!["trace", letter, "-o", "json"]);
     }
+    // `adapter list` and `check` compile every adapter that there is.
+    let adapters = data.with_file_name("adapters");
+    for system in MAPPED {
+        copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters").join(system), &adapters.join(system));
+    }
     let show = |line: &Vec<&str>| {
-        let done = run(&[line.as_slice(), &["--data", folder]].concat());
+        let mut asked = command(&[line.as_slice(), &["--data", folder]].concat());
+        let done = program::Done::from(asked.env("CIVILHUB__PATHS__ADAPTERS", &adapters).output().unwrap());
         (line.join(" ").replace(number, "<number>"), format!("{}\n{}", done.stdout, done.stderr))
     };
     let mut texts: Vec<(String, String)> = lines.iter().map(show).collect();
     // Mapping exported files: the events are the citizens' data, the faults must not be.
     let mut exports: Vec<PathBuf> = Vec::new();
-    for system in ["funeral", "senior-allowance", "fund-payment"] {
+    for system in MAPPED {
         let files = std::fs::read_dir(data.join("province").join(system)).unwrap().map(|entry| entry.unwrap().path());
         exports.extend(files.take(EXPORTS));
     }
