@@ -88,6 +88,13 @@ const LOCAL: &[Case] = &[
         spoil: |site| fs::write(site.path("adapters/funeral/adapter.toml"), "[system\n").unwrap(),
     },
     Case {
+        name: "broken program",
+        code: "CH-3001",
+        category: "adapters",
+        hint: "unexpected end",
+        spoil: |site| fs::write(site.path("adapters/funeral/hh.vrl"), ". = [\n").unwrap(),
+    },
+    Case {
         name: "adapter without its file",
         code: "CH-8283",
         category: "adapters",

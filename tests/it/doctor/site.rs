@@ -13,7 +13,7 @@ use tokio::{process::Command, sync::OnceCell};
 
 use super::doors::http;
 use crate::support::{
-    folders::copy,
+    folders::{copy, files_below},
     program::{Done, PROGRAM},
 };
 
@@ -44,6 +44,12 @@ impl Site {
         let dir = tempfile::tempdir().unwrap();
         for system in ["funeral", "urban-dibao"] {
             copy(&root().join("adapters").join(system), &dir.path().join("adapters").join(system));
+        }
+        // No row is mapped here, and to compile the real programs would be most of every visit of the doctor.
+        for file in files_below(&dir.path().join("adapters")) {
+            if file.extension().is_some_and(|ending| ending == "vrl") {
+                fs::write(file, ". = []\n").unwrap();
+            }
         }
         fs::create_dir_all(dir.path().join("partners")).unwrap();
         let source = format!("sqlite://{}", dir.path().join("dibao.db").display());
