@@ -11,6 +11,7 @@ use super::support::{
     program,
 };
 
+mod every;
 mod live;
 mod play;
 mod quirks;
@@ -19,31 +20,36 @@ mod saved;
 mod spelled;
 mod walk;
 
-fn json(arguments: &[&str]) -> Value {
-    let done = program::expect(0, arguments);
-    serde_json::from_str(&done.stdout).unwrap_or_else(|error| panic!("{arguments:?}: {error}"))
-}
+/// What is proven of an adapter beside its golden samples.
+const CHECKS: [&str; 5] = ["schema", "idempotence", "order", "bad-rows", "cases"];
 
+/// The commands for a whole folder, on a small one; `every` asks the same of every adapter.
 #[test]
-fn every_adapter_is_covered_clean_and_proven() {
-    let coverage = json(&["adapter", "coverage", "--all", "-o", "json"]);
-    for row in coverage["rows"].as_array().unwrap() {
-        assert!(row["percent"].as_u64().unwrap() >= 95, "{row}");
-    }
-    let lint = json(&["adapter", "lint", "--all", "-o", "json"]);
-    assert!(lint["findings"] == 0 && lint["warnings"].as_array().unwrap().is_empty(), "{lint:#}");
-    let test = json(&["adapter", "test", "--all", "-o", "json"]);
-    assert_eq!(test["failed"], 0);
+fn the_adapters_of_a_folder_are_covered_clean_and_proven() {
+    let dir = room_of(&["assist-hall", "fund-payment"]);
+    let json = |command: &str| -> Value {
+        let done = program::command(&["adapter", command, "--all", "-o", "json"]).current_dir(dir.path()).output().unwrap();
+        assert!(done.status.success(), "{command}: {done:?}");
+        serde_json::from_slice(&done.stdout).unwrap_or_else(|error| panic!("{command}: {error}"))
+    };
+    let coverage = json("coverage");
+    let rows = coverage["rows"].as_array().unwrap();
+    assert!(rows.len() == 2 && rows.iter().all(|row| row["percent"].as_u64().unwrap() >= 95), "{coverage}");
+    let lint = json("lint");
+    assert!(lint["adapters"] == 2 && lint["findings"] == 0 && lint["warnings"].as_array().unwrap().is_empty(), "{lint:#}");
+    let test = json("test");
+    assert!(test["adapters"] == 2 && test["failed"] == 0, "{test}");
     let checks = test["checks"].as_array().unwrap();
-    for check in ["schema", "idempotence", "order", "bad-rows", "cases"] {
+    for check in CHECKS {
         assert!(checks.iter().any(|row| row["check"] == check && row["passed"] == true), "{check}");
     }
 }
 
 #[test]
-fn docs_have_the_lineage_of_every_adapter() {
-    let dir = tempfile::tempdir().unwrap();
-    program::expect(0, &["adapter", "docs", "--out", dir.path().to_str().unwrap()]);
+fn docs_have_lineage_and_catalogue() {
+    let dir = room_of(&["funeral", "urban-dibao"]);
+    let (code, said) = run_in(dir.path(), &["adapter", "docs", "--out", "."]);
+    assert_eq!(code, Some(0), "{said}");
     let page = fs::read_to_string(dir.path().join("urban-dibao.md")).unwrap();
     assert!(page.contains("| `MEMBERS[].ID_CARD` | `household/members/*/id_number` |") && page.contains("3 sensitive"), "{page}");
     let catalogue = fs::read_to_string(dir.path().join("README.md")).unwrap();
@@ -63,6 +69,15 @@ fn room(adapter: &[(&str, &str)]) -> tempfile::TempDir {
         let path = dir.path().join("adapters/shelter").join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, text).unwrap();
+    }
+    dir
+}
+
+/// The same with these adapters of the repository.
+fn room_of(systems: &[&str]) -> tempfile::TempDir {
+    let dir = room(&[]);
+    for system in systems {
+        copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters").join(system), &dir.path().join("adapters").join(system));
     }
     dir
 }

@@ -1,7 +1,7 @@
 //! Rows of which an adapter once made the wrong record. `tests/fixtures/rows/<system>.ndjson` has a line for each: how it differs from
 //! the first good row of the samples of its object, and what must come of it.
 
-use std::{collections::BTreeMap, fs, path::Path};
+use std::{collections::BTreeMap, fs};
 
 use adapter::spec::AdapterSpec;
 use base::schema::SchemaRegistry;
@@ -9,7 +9,7 @@ use map::{Mapped, Row};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::spelled::{registry, said};
+use super::spelled::said;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -59,15 +59,15 @@ fn judge(spec: &AdapterSpec, registry: &SchemaRegistry, case: &Case) -> Vec<Stri
     }
 }
 
-#[test]
-fn rows_that_went_wrong_give_the_right_record() {
-    let (registry, mut wrong) = (registry(), Vec::new());
+/// The cases that do not give the right record.
+pub(super) fn wrong_again(specs: &[AdapterSpec], registry: &SchemaRegistry) -> Vec<String> {
+    let mut wrong = Vec::new();
     for file in fs::read_dir("tests/fixtures/rows").unwrap().map(|entry| entry.unwrap().path()) {
-        let spec = AdapterSpec::load(&Path::new("adapters").join(file.file_stem().unwrap())).unwrap();
+        let spec = specs.iter().find(|spec| spec.dir.file_name() == file.file_stem()).unwrap();
         for line in fs::read_to_string(&file).unwrap().lines() {
             let case: Case = serde_json::from_str(line).unwrap();
-            wrong.extend(judge(&spec, &registry, &case).into_iter().map(|why| format!("{}: {}: {why}", spec.slug, case.about)));
+            wrong.extend(judge(spec, registry, &case).into_iter().map(|why| format!("{}: {}: {why}", spec.slug, case.about)));
         }
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    wrong
 }

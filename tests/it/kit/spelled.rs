@@ -1,11 +1,8 @@
 //! Another driver, another export or another clerk writes the same value otherwise: the adapters make the same record of it.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    path::Path,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
-use adapter::spec::{ObjectSpec, load_all};
+use adapter::spec::{AdapterSpec, ObjectSpec};
 use base::{config::Config, schema::SchemaRegistry};
 use map::{Mapped, Row};
 use serde_json::{Value, json};
@@ -57,15 +54,12 @@ pub(super) fn registry() -> SchemaRegistry {
     hub::registry(&Config::load(None, None).unwrap()).unwrap()
 }
 
-#[test]
-fn every_adapter_reads_a_value_however_it_is_written() {
-    let (specs, faults) = load_all(Path::new("adapters"));
-    assert_eq!((specs.len(), faults), (28, vec![]));
-    let registry = registry();
+/// The ways of writing a value that give another record, or none.
+pub(super) fn misread(specs: &[AdapterSpec], registry: &SchemaRegistry) -> Vec<String> {
     let (mut wrong, mut tried) = (BTreeSet::new(), BTreeMap::<String, BTreeSet<String>>::new());
     for (spec, object) in specs.iter().flat_map(|spec| spec.objects.iter().map(move |object| (spec, object))) {
         for row in kit::fields::samples(spec, object).into_iter().flat_map(|sample| sample.rows) {
-            let Some((good, remarks)) = said(object, &registry, &row) else { continue };
+            let Some((good, remarks)) = said(object, registry, &row) else { continue };
             for pointer in leaves(&row.data, "") {
                 let value = row.data.pointer(&pointer).unwrap();
                 for (way, other) in spellings(value).into_iter().filter(|(_, other)| other != value) {
@@ -76,7 +70,7 @@ fn every_adapter_reads_a_value_however_it_is_written() {
                     }
                     let mut changed = row.clone();
                     *changed.data.pointer_mut(&pointer).unwrap() = other;
-                    wrong.extend(match said(object, &registry, &changed) {
+                    wrong.extend(match said(object, registry, &changed) {
                         Some((same, _)) if same == good => None,
                         told if way == TRUTH && told.as_ref().is_none_or(|(_, more)| *more > remarks) => None,
                         Some(_) => Some(format!("{case}: another record")),
@@ -86,6 +80,6 @@ fn every_adapter_reads_a_value_however_it_is_written() {
             }
         }
     }
-    assert!(tried.len() > 1_000, "{}", tried.len());
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert!(tried.len() > 1_000, "only {} spellings were tried", tried.len());
+    wrong.into_iter().collect()
 }

@@ -1,0 +1,70 @@
+//! All that is asked of every adapter of the repository. It is one test because compiling their programs costs more than the
+//! questions do.
+
+use std::{collections::BTreeSet, path::Path};
+
+use adapter::{
+    golden, sample,
+    spec::{AdapterSpec, load_all},
+};
+use base::{
+    config::{Config, keys::Keys},
+    schema::SchemaRegistry,
+};
+use hub::Plans;
+use kit::{coverage, docs, lint, proof};
+use store::Store;
+
+use super::{CHECKS, rows, spelled};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn adapter_is_covered_clean_proven_and_described() {
+    let store = Store::open("sqlite::memory:").await.unwrap();
+    let Plans { registry, agreements, .. } = Plans::of_partners(&Config::load(None, None).unwrap(), &Keys::dry_run()).unwrap();
+    let (specs, faults) = load_all(Path::new("adapters"));
+    assert_eq!((specs.len(), faults), (28, vec![]));
+    let pages = docs::pages(&specs, &registry, &agreements);
+    let has_page = |spec: &AdapterSpec| pages.iter().any(|(name, _)| *name == format!("{}.md", spec.slug));
+    let wrong: [(&str, Vec<String>); 6] = [
+        ("adapter coverage", specs.iter().filter_map(uncovered).collect()),
+        ("adapter lint", specs.iter().flat_map(|spec| unclean(spec, &registry, &store)).collect()),
+        ("adapter test", unproven(&specs, &registry)),
+        ("adapter docs", specs.iter().filter(|spec| !has_page(spec)).map(|spec| spec.slug.to_string()).collect()),
+        ("rows that went wrong once", rows::wrong_again(&specs, &registry)),
+        ("values that are written otherwise", spelled::misread(&specs, &registry)),
+    ];
+    assert!(wrong.iter().all(|(_, found)| found.is_empty()), "{wrong:#?}");
+}
+
+fn uncovered(spec: &AdapterSpec) -> Option<String> {
+    let found = coverage::of(spec);
+    (found.percent() < 95).then(|| format!("{}: {} %, without {:?}", spec.slug, found.percent(), found.unmapped()))
+}
+
+/// Findings and warnings.
+fn unclean(spec: &AdapterSpec, registry: &SchemaRegistry, store: &Store) -> Vec<String> {
+    let found = lint::lint(spec, registry, store).into_iter().map(|finding| finding.fault);
+    found.chain(lint::personal_keys(spec, registry)).map(|fault| format!("{}: {fault}", spec.slug)).collect()
+}
+
+/// Golden samples and checks that fail; `civilhub adapter test` shows how.
+fn unproven(specs: &[AdapterSpec], registry: &SchemaRegistry) -> Vec<String> {
+    let (mut wrong, mut made) = (Vec::new(), BTreeSet::new());
+    for spec in specs {
+        let cases =
+            golden::run_samples(spec, &sample::rows_of, false).unwrap_or_else(|faults| panic!("{}: {faults:?}", spec.slug));
+        wrong.extend(
+            cases.iter().filter(|case| !case.passed()).map(|case| format!("{} {} {}", spec.slug, case.object, case.case)),
+        );
+        for check in proof::prove(spec, registry).into_iter().chain([proof::enough(spec)]) {
+            if !check.passed {
+                wrong.push(format!("{}: {check:?}", spec.slug));
+            }
+            made.insert(check.check);
+        }
+    }
+    for name in CHECKS {
+        assert!(made.contains(name), "no check `{name}` was made");
+    }
+    wrong
+}
