@@ -8,10 +8,13 @@ const FORMATS: [&str; 10] = ["csv", "fixed", "dbf", "zip", "xlsx", "xml", "soap"
 
 #[test]
 fn every_format_is_measured_beside_its_library() {
-    let shown = expect(0, &["bench", "adapters", "--rows", "1200", "--rounds", "2", "-o", "json"]).stdout;
+    let shown = expect(0, &["bench", "adapters", "--rows", "1200", "--rounds", "1", "-o", "json"]).stdout;
     let lines: Vec<Value> = serde_json::from_str(&shown).unwrap();
     assert_eq!(lines.iter().map(|line| line["format"].as_str().unwrap()).collect::<Vec<_>>(), FORMATS);
-    for line in &lines {
+    // Only several rounds have a spread, and one format shows it.
+    let again = expect(0, &["bench", "adapters", "--rows", "1200", "--rounds", "2", "--formats", "json", "-o", "json"]).stdout;
+    let again: [Value; 1] = serde_json::from_str(&again).unwrap();
+    for line in lines.iter().chain(&again) {
         let positive = |pointer: &str| line.pointer(pointer).and_then(Value::as_f64).is_some_and(|number| number > 0.0);
         for reading in ["bare", "decoder", "road"] {
             for part in ["median", "slowest", "fastest"] {

@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use crate::support::{
     demo::demo,
+    folders::copy,
     program::{self, PROGRAM},
 };
 
@@ -362,7 +363,12 @@ async fn what_waits_for_ctrl_c_ends_when_nobody_reads_it() {
 
 #[test]
 fn adapters_list_run_and_test() {
-    let list = json(&["adapter", "list", "-o", "json"]);
+    // A list compiles every adapter of its folder.
+    let few = tempfile::tempdir().unwrap();
+    copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters/fund-payment"), &few.path().join("fund-payment"));
+    let list = civilhub_with(&["adapter", "list", "-o", "json"], &[("CIVILHUB__PATHS__ADAPTERS", few.path().to_str().unwrap())]);
+    assert_eq!(list.status.code(), Some(0), "{}", err(&list));
+    let list: Value = serde_json::from_slice(&list.stdout).unwrap();
     let list = list.as_array().unwrap();
     assert!(
         list.iter()

@@ -107,13 +107,16 @@ fn a_hub_begins_in_an_empty_folder() {
         said
     };
     assert!(run(&["adapter", "list"]).contains("funeral"));
+    // The list has compiled the adapters of the program; an empty folder stands in for them.
+    let adapters = dir.path().join("adapters");
+    fs::create_dir(&adapters).unwrap();
     assert!(run(&["check"]).contains("\"partners\":0"));
+    fs::remove_dir(&adapters).unwrap();
     run(&["init"]);
     assert!(run(&["check"]).contains("\"partners\":0"), "examples receive nothing");
     let partners = dir.path().join("config/partners");
     fs::rename(partners.join("examples/bigdata-platform.toml"), partners.join("bigdata-platform.toml")).unwrap();
-    // The adapters have been checked twice.
-    fs::create_dir_all(dir.path().join("adapters")).unwrap();
+    fs::create_dir(&adapters).unwrap();
     assert!(run(&["check"]).contains("\"partners\":1"));
     // Found by itself, and named where a value comes from.
     fs::write(dir.path().join("civilhub.toml"), "[bus]\npartitions = 3\n").unwrap();
