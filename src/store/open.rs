@@ -1,6 +1,14 @@
 //! Getting a store ready: its connections, then its tables.
 
-use std::{path::Path, str::FromStr, sync::Arc, time::Duration};
+use std::{
+    env, fs,
+    hash::{DefaultHasher, Hasher},
+    path::{Path, PathBuf},
+    str::FromStr,
+    sync::Arc,
+    thread,
+    time::Duration,
+};
 
 use sqlx::{
     AnyPool,
@@ -27,6 +35,25 @@ fn is_deadlock(error: &MigrateError) -> bool {
 /// Asked only when a file has not opened: a command that reads may do with fewer rights.
 fn barred(url: &str) -> Option<Error> {
     Some(Error::Unfit(Box::new(private::barred(&sqlite::file(url)?)?)))
+}
+
+/// Where the tests of a build keep a store without rows: beside their programs, under a name that changes with any step.
+fn blank() -> Option<PathBuf> {
+    let mut hasher = DefaultHasher::new();
+    for step in steps::of(None).iter() {
+        hasher.write_i64(step.version);
+        hasher.write(&step.checksum);
+    }
+    Some(env::current_exe().ok()?.with_file_name(format!("blank-store-{:x}.db", hasher.finish())))
+}
+
+/// Others find the copy whole or not at all. Where none can be kept, each test takes the steps itself.
+fn keep(closed: &Path, blank: &Path) {
+    let own = blank.with_extension(format!("{}-{:?}", std::process::id(), thread::current().id()));
+    // While a log lies beside the file, not all is in it.
+    if !closed.with_extension("db-wal").exists() && fs::copy(closed, &own).is_ok() {
+        let _ = fs::rename(&own, blank);
+    }
 }
 
 impl Store {
@@ -68,9 +95,23 @@ impl Store {
         Ok(Self::over(backend, pools, reserved))
     }
 
-    /// A store of SQLite with its tables in a folder, as tests of every crate need one.
+    /// A store of SQLite with its tables in a folder, as tests of every crate need one. The steps cost more than most tests do, so
+    /// a new store is a copy of the first that was made.
     pub async fn scratch(folder: &Path) -> Result<Self, Error> {
-        let store = Box::pin(Self::open(&sqlite::url(&folder.join("hub.db")))).await?;
+        let file = folder.join("hub.db");
+        if !file.exists()
+            && let Some(blank) = blank()
+            && fs::copy(&blank, &file).is_err()
+        {
+            let first = Self::migrated(&file).await?;
+            Box::pin(first.close()).await;
+            keep(&file, &blank);
+        }
+        Self::migrated(&file).await
+    }
+
+    async fn migrated(file: &Path) -> Result<Self, Error> {
+        let store = Box::pin(Self::open(&sqlite::url(file))).await?;
         Box::pin(store.migrate()).await?;
         Ok(store)
     }
