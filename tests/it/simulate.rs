@@ -32,6 +32,10 @@ async fn a_province_of_twenty_thousand_reads_back() {
     Box::pin(systems::couples_marry_on_working_days_and_are_old_enough(dir.path())).await;
     systems::notices_and_veterans_are_in_the_bytes_of_their_time(dir.path(), &summary);
     systems::archives_workbooks_and_answers_have_their_shape(dir.path(), &summary);
+    systems::four_vendors_speak_four_dialects(dir.path(), &summary);
+    tables::funeral_tables_read_back_with_deleted_rows_and_both_code_pages(dir.path(), &summary);
+    lines::senior_allowance_trailers_hold_except_the_planted_ones(dir.path(), &summary);
+    lines::fund_files_balance_except_the_planted_one(dir.path(), &summary);
     whole::a_demo_has_tens_of_thousands_of_records(&summary);
 }
 

@@ -1,20 +1,20 @@
 //! Files of lines: senior allowances, fund payments and disaster reports hold but for the planted faults.
 
 use std::collections::{BTreeSet, HashMap};
+use std::path::Path;
 
 use md5::{Digest, Md5};
 use serde_json::Value;
+use simulate::Summary;
 
 use super::{export, faults, files};
 
-#[tokio::test]
-async fn senior_allowance_trailers_hold_except_the_planted_ones() {
-    let (dir, summary) = export(41, 12_000).await;
-    let planted = faults(dir.path(), "senior-allowance");
+pub(super) fn senior_allowance_trailers_hold_except_the_planted_ones(dir: &Path, summary: &Summary) {
+    let planted = faults(dir, "senior-allowance");
     let wrong: BTreeSet<&str> =
         planted.iter().filter(|fault| fault["kind"] == "wrong_trailer").map(|fault| fault["file"].as_str()).collect();
     let (mut rows, mut rare, mut dressed) = (0, 0, 0);
-    for (path, bytes) in files(&dir.path().join("senior-allowance")) {
+    for (path, bytes) in files(&dir.join("senior-allowance")) {
         let name = path.to_str().unwrap();
         let cut = bytes.windows(6).rposition(|window| window == b"\r\nEOF,").unwrap() + 2;
         let trailer = String::from_utf8(bytes[cut..].to_vec()).unwrap();
@@ -43,13 +43,11 @@ async fn senior_allowance_trailers_hold_except_the_planted_ones() {
     assert!(rare > 0 && dressed > 0);
 }
 
-#[tokio::test]
-async fn fund_files_balance_except_the_planted_one() {
-    let (dir, summary) = export(51, 12_000).await;
-    let planted = faults(dir.path(), "fund-payment");
+pub(super) fn fund_files_balance_except_the_planted_one(dir: &Path, summary: &Summary) {
+    let planted = faults(dir, "fund-payment");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
     let (mut rows, mut returned, mut cut) = (0, 0, 0);
-    for (path, bytes) in files(&dir.path().join("fund-payment")) {
+    for (path, bytes) in files(&dir.join("fund-payment")) {
         let name = path.to_str().unwrap();
         assert_eq!(bytes.len() % 100, 0, "{name}");
         let records: Vec<&[u8]> = bytes.chunks(100).collect();

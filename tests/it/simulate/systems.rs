@@ -152,10 +152,8 @@ pub(super) fn archives_workbooks_and_answers_have_their_shape(dir: &Path, summar
     assert_eq!(rows, summary.systems["shelter"].rows);
 }
 
-#[tokio::test]
-async fn four_vendors_speak_four_dialects() {
-    let (dir, summary) = export(36, 60_000).await;
-    let folder = dir.path().join("smart-community");
+pub(super) fn four_vendors_speak_four_dialects(dir: &Path, summary: &Summary) {
+    let folder = dir.join("smart-community");
     let system = &summary.systems["smart-community"];
     for (file, key) in [("dongzhan.ndjson", "eventId"), ("jianguo.ndjson", "事件编号"), ("fengman.ndjson", "grid_code")] {
         let text = std::fs::read_to_string(folder.join(file)).unwrap();
@@ -164,7 +162,7 @@ async fn four_vendors_speak_four_dialects() {
     }
     let bytes = std::fs::read(folder.join("chuanying.gbk")).unwrap();
     let (text, _, lost) = GBK.decode(&bytes);
-    assert!(!lost && text.lines().all(|line| line.ends_with("</EVENT></EVENTS>")));
+    assert!(!lost && !text.is_empty() && text.lines().all(|line| line.ends_with("</EVENT></EVENTS>")));
 }
 
 /// What is planted as refused is one fault a row.

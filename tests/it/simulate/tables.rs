@@ -1,7 +1,9 @@
 //! Tables: the database of urban dibao and the dBase files of the funeral homes.
 
 use std::collections::{BTreeSet, HashMap};
+use std::path::Path;
 
+use simulate::Summary;
 use sqlx::{ConnectOptions, Row};
 
 use super::{PERSONS, export, faults, valid};
@@ -81,13 +83,11 @@ fn dbf(bytes: &[u8]) -> Dbf {
     Dbf { code_page: bytes[29], rows }
 }
 
-#[tokio::test]
-async fn funeral_tables_read_back_with_deleted_rows_and_both_code_pages() {
-    let (dir, summary) = export(31, 30_000).await;
-    let planted = faults(dir.path(), "funeral");
+pub(super) fn funeral_tables_read_back_with_deleted_rows_and_both_code_pages(dir: &Path, summary: &Summary) {
+    let planted = faults(dir, "funeral");
     let (mut rows, mut deleted, mut blank, mut unknown) = (0, 0, 0, 0);
     let mut pages = BTreeSet::new();
-    for entry in std::fs::read_dir(dir.path().join("funeral")).unwrap() {
+    for entry in std::fs::read_dir(dir.join("funeral")).unwrap() {
         let entry = entry.unwrap();
         let name = entry.file_name().into_string().unwrap();
         assert!(name.len() == 12 && name.starts_with("HH") && name.ends_with(".DBF"), "{name}");
