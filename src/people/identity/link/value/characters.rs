@@ -40,13 +40,15 @@ fn build() -> Characters {
     let mut syllables = FxHashMap::default();
     let (mut simplified, mut sounds) = (Vec::new(), Vec::new());
     let traditional = traditional();
+    // Some twenty thousand characters share four hundred sounds.
+    let mut heard: FxHashMap<&str, u16> = FxHashMap::default();
     for code in FIRST..=LAST {
         let plain = char::from_u32(code).unwrap_or('一');
         let simple = traditional.get(&plain).copied().unwrap_or(plain);
         simplified.push(u16::try_from(u32::from(simple)).unwrap_or(0));
         let given = GIVEN.iter().find(|(c, _)| *c == plain || *c == simple).map(|(_, sound)| *sound);
-        let sound = given.or_else(|| Some(simple.to_pinyin()?.plain())).map(fold);
-        sounds.push(sound.map_or(0, |sound| number(&mut syllables, sound)));
+        let sound = given.or_else(|| Some(simple.to_pinyin()?.plain()));
+        sounds.push(sound.map_or(0, |sound| *heard.entry(sound).or_insert_with(|| number(&mut syllables, fold(sound)))));
     }
     for (_, sound) in SURNAMES {
         number(&mut syllables, sound.to_owned());
