@@ -157,6 +157,9 @@ impl Client {
                 return Err(no_client("`ca_file` holds no PEM certificate"));
             }
             builder = builder.tls_certs_only(certificates);
+        } else if url.scheme() == "http" {
+            // It never leaves its URL, so the authorities of the system need not be read.
+            builder = builder.tls_certs_only([]);
         }
         let http = builder.build().map_err(|_| no_client("TLS cannot start"))?;
         Ok(Self { http, url, limits })
