@@ -108,7 +108,9 @@ impl Judge {
         }
         // Of two relatives it is the mother's number.
         if self.has_number_for_it(score) && !(score.other_veto && self.are_relatives(one, other)) {
-            return score.other_veto && self.are_a_generation_apart(score, one, other);
+            // One other character may be a slip, in a record that has the day of its entry for a birthday.
+            let has_other_name = score.other_veto && !self.is_within(score, Kind::Name, ONE_CHARACTER);
+            return has_other_name && self.are_a_generation_apart(score, one, other);
         }
         // A slip is in one record.
         let are_known = self.rules.of_kind(Kind::Name).is_some_and(|name| one.times(name).min(other.times(name)) > 1);

@@ -164,6 +164,7 @@ mod tests {
     fn nobody_is_asked_whether_a_child_of_another_name_is_its_mother() {
         let of = |name, born| [name, "220171198203150243", born, "女", HOME, "14005802577"];
         assert!(check(&[of("邝雨", "1982-03-15"), of("邝雨女", "2023-03-14")], &["0", "1"]).engine.questions.is_empty());
+        assert!(!check(&[of("邝雨婷", "1982-03-15"), of("邝雨兰", "2023-03-14")], &["0", "1"]).engine.questions.is_empty());
     }
 
     /// With the county's six digits it did, with the usual four it did not.
