@@ -87,7 +87,8 @@ fn with_kind(address: &str) -> Cow<'_, str> {
 /// one's district or in several: a county before one counts, since many a county has its 经济开发区.
 fn within<'a>(parts: &[&'a str]) -> (Option<&'a str>, Option<&'a str>) {
     let large = || parts.iter().take_while(|part| is_district(part));
-    let county = large().filter(|part| place::is_known(part) && !place::is_prefecture(part) && !place::is_zone(part)).last();
+    let is_county = |part: &str| part.ends_with('县') || (place::is_known(part) && !place::is_prefecture(part));
+    let county = large().filter(|part| is_county(part) && !place::is_zone(part)).last();
     let last = county.or_else(|| large().last().filter(|part| !place::is_prefecture(part)));
     let elsewhere = large().take(large().count().saturating_sub(1)).find_map(|part| place::elsewhere(part));
     let around = || last.and_then(|part| place::around_part(part));
