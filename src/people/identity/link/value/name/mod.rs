@@ -281,6 +281,7 @@ mod tests {
         assert_eq!((term("梁qí"), term("李&#19886;")), (term("梁qi"), term("李䶮")));
         assert_ne!(term("梁qi"), term("梁xu"));
         assert_eq!(["梁（qi）", "梁(A)", "梁琦(qi)"].map(term), ["梁qi", "梁", "梁琦"].map(term));
+        assert_eq!(term("单(shan)"), term("单"));
         assert_eq!(Name::read("赵?xuan").unwrap().chars.len(), 3);
     }
 

@@ -24,10 +24,14 @@ fn is_syllable(part: &str) -> bool {
     matches!(sounds.as_slice(), [sound] if is_pinyin(*sound))
 }
 
-/// `杨(JUN)`: behind a surname alone a syllable in brackets is the given name, and no remark.
+/// `杨(JUN)`: behind a surname alone a syllable in brackets is the given name, and no remark. That of `单(SHAN)` tells how the
+/// surname is read.
 pub(super) fn unbracketed(mut folded: Vec<char>) -> Vec<char> {
-    let is_given = |letters: &[char]| letters.len() > 1 && is_syllable(&letters.iter().collect::<String>());
-    if matches!(folded.as_slice(), [surname, '(', letters @ .., ')'] if is_ideograph(*surname) && is_given(letters)) {
+    let is_given = |surname: char, letters: &[char]| {
+        let text: String = letters.iter().collect();
+        letters.len() > 1 && is_syllable(&text) && characters::syllables(&text) != [characters::sound(surname, true)]
+    };
+    if matches!(folded.as_slice(), [surname, '(', letters @ .., ')'] if is_ideograph(*surname) && is_given(*surname, letters)) {
         folded.retain(|c| !matches!(c, '(' | ')'));
     }
     folded
