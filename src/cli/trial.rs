@@ -29,10 +29,12 @@ pub(super) async fn config(global: &Global, folder: &str) -> anyhow::Result<Conf
         || config.paths.inbox != Path::new("")
         || !config.key_file().starts_with(&config.hub.data);
     let other = hub_of_the_settings(global, &config).filter(|_| shares);
-    for hub in std::iter::once(&config).chain(&other) {
-        if Box::pin(is_real(hub)).await {
-            return Err(refusal("the settings lead to a hub that has run, and invented records would get among its own").into());
-        }
+    let mut has_run = Box::pin(is_real(&config)).await.map_err(|error| error.fault())?;
+    if !has_run && let Some(other) = &other {
+        has_run = Box::pin(is_real(other)).await.map_err(|error| doubt(&error))?;
+    }
+    if has_run {
+        return Err(refusal("the settings lead to a hub that has run, and invented records would get among its own").into());
     }
     // The store of that hub need not be named here.
     let (data, partners) = (&config.hub.data, config.hub.data.join("partners"));
@@ -69,7 +71,7 @@ async fn no_real_addresses(global: &Global, config: &Config) -> Result<(), Fault
     // What `serve` leaves in a clone of the sources is no installation.
     let is_installed = |hub: &Config| hub.hub.data != Path::new("data") || Path::new("civilhub.toml").exists();
     if let Some(hub) = hub_of_the_settings(global, config).filter(|hub| has_addresses && is_installed(hub))
-        && Box::pin(is_real(&hub)).await
+        && Box::pin(is_real(&hub)).await.map_err(|error| doubt(&error))?
     {
         return Err(refusal("the settings are those of a hub that has run, and its systems and partners would be called"));
     }
@@ -78,7 +80,7 @@ async fn no_real_addresses(global: &Global, config: &Config) -> Result<(), Fault
 
 /// For a measurement that writes to a store.
 pub(super) async fn no_hub_at(url: &str) -> Result<(), Fault> {
-    if hub::doctor::has_run(url).await {
+    if hub::doctor::has_run(url).await.map_err(|error| error.fault())? {
         let fault =
             Fault::new(REAL_HUB, "a hub or a measurement has run on this store, and invented records would get among its own");
         return Err(fault.hint("give an empty database with --store"));
@@ -89,6 +91,11 @@ pub(super) async fn no_hub_at(url: &str) -> Result<(), Fault> {
 fn refusal(what: &str) -> Fault {
     Fault::new(REAL_HUB, what)
         .hint("start it in an empty working folder, with an empty file as --config and without the variables of the hub")
+}
+
+/// The trial would never open that store, and so nothing else would stop it.
+fn doubt(error: &store::Error) -> Fault {
+    refusal(&format!("the settings are those of a hub whose store does not tell whether it has run ({error})"))
 }
 
 /// The hub that `serve` would run, if its store is another one.
@@ -105,12 +112,12 @@ fn has_partners(folder: &Path) -> bool {
 }
 
 /// Whether a hub has run on its store that was no demo and no sandbox. Theirs lies in their folder, or fits the keys that do.
-async fn is_real(config: &Config) -> bool {
+async fn is_real(config: &Config) -> Result<bool, store::Error> {
     let is_marked = is_marked(&config.hub.data);
-    if (is_marked && config.store.url.is_empty()) || !hub::doctor::has_run(&config.store_url()).await {
-        return false;
+    if (is_marked && config.store.url.is_empty()) || !hub::doctor::has_run(&config.store_url()).await? {
+        return Ok(false);
     }
-    !(is_marked && config.key_file().starts_with(&config.hub.data) && keys_fit(config).await)
+    Ok(!(is_marked && config.key_file().starts_with(&config.hub.data) && keys_fit(config).await))
 }
 
 /// It only reads: opening a hub finds it out too, but has changed the tables and the queues by then.
@@ -177,6 +184,22 @@ mod tests {
         assert!(!is_refused(&global(dir.path(), &data)).await, "it makes keys of its own");
         let named = format!("{data}\nkeys.file = '{}'", dir.path().join("keys.toml").display());
         assert!(is_refused(&global(dir.path(), &named)).await);
+    }
+
+    /// A store that gave no answer was taken for unused.
+    #[tokio::test]
+    async fn only_a_store_that_answers_or_is_not_there_is_unused() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("hub.db");
+        let url = base::config::sqlite::url(&file);
+        let global = global(dir.path(), &format!("hub.data = '{0}'\nkeys.file = '{0}/keys.toml'", dir.path().display()));
+        assert!(Box::pin(config(&global, "")).await.is_ok(), "a first installation");
+        fs::write(&file, [7_u8; 8_192]).unwrap();
+        assert!(is_refused(&global).await);
+        assert!(Box::pin(no_hub_at(&url)).await.is_err());
+        let empty = dir.path().join("empty.db");
+        fs::write(&empty, "").unwrap();
+        assert!(Box::pin(no_hub_at(&base::config::sqlite::url(&empty))).await.is_ok(), "it has no tables yet");
     }
 
     /// A hub that keeps its partners in its data folder was taken for a sandbox.

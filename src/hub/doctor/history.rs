@@ -122,10 +122,13 @@ fn too_often((dataset, commits): (String, i64)) -> Option<Finding> {
 }
 
 /// Whether there is a store at this address that has had a record, or on which a hub has waited for its first. It makes none.
-pub async fn has_run(url: &str) -> bool {
+///
+/// # Errors
+/// It is not known: the store is away, silent or not to be read.
+pub async fn has_run(url: &str) -> Result<bool, store::Error> {
     let sql = "SELECT 1 AS one WHERE EXISTS (SELECT 1 FROM handed_over) OR EXISTS (SELECT 1 FROM queue_depth)";
-    let rows = ask(url, |store| async move { store.read(sql, &[]).await }).await;
-    rows.is_some_and(|rows| !rows.is_empty())
+    let rows = answer(url, |store| async move { store.read_if_there("queue_depth", sql, &[]).await }).await?;
+    Ok(rows.is_some_and(|rows| !rows.is_empty()))
 }
 
 /// None where the store is away, not there or older than the program: that is a finding of its own check.
@@ -133,13 +136,22 @@ pub(super) async fn ask<T, F: Future<Output = Result<T, store::Error>>>(
     url: &str,
     question: impl FnOnce(Store) -> F,
 ) -> Option<T> {
+    answer(url, question).await.ok()?
+}
+
+/// None where there is no store.
+async fn answer<T, F: Future<Output = Result<T, store::Error>>>(
+    url: &str,
+    question: impl FnOnce(Store) -> F,
+) -> Result<Option<T>, store::Error> {
     let asked = async {
-        let store = opened(url).await.ok()??;
+        let Some(store) = opened(url).await? else { return Ok(None) };
         let answer = question(store.clone()).await;
         store.close().await;
-        answer.ok()
+        answer.map(Some)
     };
-    tokio::time::timeout(LIMIT, asked).await.ok()?
+    let late = |_| store::Error::Unreachable("it has not answered in time".to_owned());
+    tokio::time::timeout(LIMIT, asked).await.map_err(late)?
 }
 
 fn size(bytes: i64) -> String {
