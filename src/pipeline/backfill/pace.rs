@@ -41,7 +41,10 @@ impl Open {
         while self.records.len() < size {
             let Some((pack, events)) = latest::next(store, keys, self.last, end).await? else { break };
             let begin = std::mem::take(&mut self.slot);
-            is_whole &= events.is_some();
+            if events.is_none() {
+                latest::note_damaged(store, pack).await?;
+                is_whole = false;
+            }
             self.records
                 .extend(events.into_iter().flatten().filter(|(slot, _)| *slot >= begin).map(|(slot, event)| (pack, slot, event)));
             self.last = pack;

@@ -203,6 +203,10 @@ impl Sender {
         if !process::routers(process::list(&self.store).await?, self.bus_kind).iter().all(knows) {
             return Ok(Some("a router has other partner files; one that was killed counts for a minute"));
         }
+        // Where that fails the order meets them, and says so at its end.
+        if let Err(error) = Box::pin(latest::remove_replaced(&self.store)).await {
+            tracing::warn!(%error, "damaged packs of records could not be looked at");
+        }
         let mut tx = self.store.begin().await?;
         latest::hold(&mut tx).await?;
         let sql = "UPDATE backfill SET last = (SELECT COALESCE(MAX(pack), 1) FROM latest) WHERE id = $1 AND last = 0";
@@ -346,6 +350,13 @@ mod tests {
         Box::pin(sender.turn(&mut BTreeMap::new())).await.unwrap();
         assert_eq!(state(&sender, "before").await, "stopped");
         assert_eq!(crate::backfill::list(&sender.store, None).await.unwrap().len(), 2);
+        // No latest version lies in it, and so the next order does not meet it.
+        begun(&sender, "later", ["office", "", "2002-01-03"], 0).await;
+        sender.store.write("UPDATE backfill SET last = 0 WHERE id = 'later'", &[]).await.unwrap();
+        for _ in 0..2 {
+            Box::pin(sender.turn(&mut BTreeMap::new())).await.unwrap();
+        }
+        assert_eq!(state(&sender, "later").await, "done");
         sender.bus.close().await;
     }
 }

@@ -37,7 +37,7 @@ pub(crate) struct Known {
     newest: i64,
     /// The state of each object that has one.
     states: FxHashMap<String, cases::Known>,
-    /// Objects of whose last word the hub has a hash only.
+    /// Objects of whose last word the hub has a hash only, or a damaged pack.
     bare: FxHashSet<String>,
     seen: FxHashSet<Occurrence>,
     letters: Letters,
@@ -50,7 +50,8 @@ pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<Known, Erro
     let keys = Arg::rows(items.iter().map(|item| (&item.event.occurrence, &item.object, &item.event.partitionkey)));
     let sql = "SELECT 'o', occurrence, '', CAST(0 AS BIGINT), '', CAST(0 AS BIGINT), CAST(0 AS BIGINT) FROM {rows} CROSS JOIN arrival \
                WHERE occurrence = value ->> 0 AND state <> 'early' \
-               UNION ALL SELECT CASE WHEN pack = 0 AND said NOT LIKE 'delete:%' THEN 'b' ELSE 'f' END, object_id, said, sequence, state, county, turn \
+               UNION ALL SELECT CASE WHEN (pack = 0 OR pack IN (SELECT pack FROM latest WHERE records = 0)) \
+               AND said NOT LIKE 'delete:%' THEN 'b' ELSE 'f' END, object_id, said, sequence, state, county, turn \
                FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 1 \
                UNION ALL SELECT 'p', '', '', 0, '', 0, COALESCE(MAX(place), -1) FROM dead \
                WHERE partition_key IN (SELECT value ->> 2 FROM {rows}) AND stage = 'route'";

@@ -27,7 +27,7 @@ pub async fn tidy(store: &Store, keys: &Keys) -> Result<usize, Error> {
         return Ok(0);
     }
     let worn = worn(&mut tx).await?;
-    let small = "SELECT pack FROM latest WHERE records < $1 ORDER BY pack LIMIT $2";
+    let small = "SELECT pack FROM latest WHERE records > 0 AND records < $1 ORDER BY pack LIMIT $2";
     let small = tx.read(small, &[SMALL.into(), number(ROOM).into()]).await?;
     let small = small.iter().map(|row| row.int(0)).filter(|_| number(small.len()) >= SMALL);
     let chosen: BTreeSet<i64> = worn.into_iter().take(STEP).chain(small).collect();
@@ -78,9 +78,9 @@ async fn rewrite(tx: &mut Tx, keys: &Keys, chosen: &BTreeSet<i64>) -> Result<(),
             Ok(inside) => inside,
             Err(error) => {
                 leave_out(&process::list_in(tx).await?, keys, row.int(0), error)?;
-                // The fence may still name it. It counts as full, or it would be taken for a small one again and again.
-                let back = [row.int(0).into(), number(ROOM).into(), row.text(1).into()];
-                tx.put("INSERT INTO latest (pack, records, body) VALUES ($1, $2, $3)", back).await?;
+                // The fence may still name it. Without records it is known as damaged.
+                let back = [row.int(0).into(), row.text(1).into()];
+                tx.put("INSERT INTO latest (pack, records, body) VALUES ($1, 0, $2)", back).await?;
                 continue;
             }
         };

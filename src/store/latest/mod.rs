@@ -16,9 +16,11 @@ use base::{
 };
 
 mod compact;
+mod damaged;
 mod read;
 
 pub use compact::{hold, tidy};
+pub use damaged::{note_damaged, remove_replaced};
 pub use read::{Slots, kept, last, next, of, quiet_for, readable, unkept};
 
 /// Records of a pack: one is opened for the sake of a single record.
@@ -210,6 +212,19 @@ mod tests {
         assert_eq!(all(&store, &keys).await, ["1 in version 2"]);
         assert_eq!(readable(&store, &keys, &asked).await.unwrap().len(), 1);
         assert!(of(&store, &keys, &asked).await.is_err(), "it is no record that was never kept");
+
+        // It stayed for ever, and no back-fill was complete again.
+        let is_left = async || {
+            remove_replaced(&store).await.unwrap();
+            !store.read("SELECT pack FROM latest WHERE records = 0", &[]).await.unwrap().is_empty()
+        };
+        assert!(is_left().await, "one of its records has not come again");
+        say(&store, &keys, &mut Packer::new(2), &[event(0, 1)]).await;
+        store.write("INSERT INTO backfill VALUES ('b', 'p', '', '', 'open', 5, 0, 0, 0, 0, 0, 0)", &[]).await.unwrap();
+        assert!(is_left().await, "this one ends before the new pack");
+        store.write("UPDATE backfill SET last = 0", &[]).await.unwrap();
+        assert!(!is_left().await);
+        assert_eq!(all(&store, &keys).await, ["0 in version 1", "1 in version 2"]);
     }
 
     /// Events are made anew for the comparison, a moment later.

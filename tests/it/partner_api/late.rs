@@ -199,6 +199,12 @@ async fn a_record_that_is_known_by_its_hash_is_kept_when_it_comes_again() {
     assert_eq!((latest::unkept(&hub.store).await.unwrap(), letters(hub, "finance").await.len()), (0, 20));
     let objects: Vec<String> = (0..20).map(|number| payment(number, 1, None).object_id()).collect();
     assert_eq!(latest::of(&hub.store, &hub.keys, &objects).await.unwrap().len(), 20);
+    // So is what lies in a pack that was found damaged.
+    hub.store.write("UPDATE latest SET records = 0, body = 'damaged'", &[]).await.unwrap();
+    let third = |event: Event| Event { occurrence: Occurrence::derive(&event.id, "third"), ..event };
+    say(hub, (0..20).map(|number| third(payment(number, 1, Some("1.00"))))).await;
+    side.running.wait_until_drained().await;
+    assert_eq!((latest::of(&hub.store, &hub.keys, &objects).await.unwrap().len(), letters(hub, "finance").await.len()), (20, 20));
     side.running.stop().await;
 }
 
