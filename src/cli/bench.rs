@@ -38,7 +38,7 @@ enum Command {
         #[arg(long, default_value = "60", value_parser = minutes)]
         minutes: Duration,
         /// Records of the run that finds the top speed.
-        #[arg(long, default_value_t = 50_000)]
+        #[arg(long, default_value_t = 50_000, value_parser = clap::value_parser!(u64).range(1..))]
         records: u64,
         #[arg(long, default_value_t = 10_000)]
         persons: u64,
@@ -60,7 +60,7 @@ enum Command {
     Lake(super::bench_years::Lake),
     /// The two-hop pipeline of a record, beside a bare relay with the same hops and confirms.
     Pipeline {
-        #[arg(long, default_value_t = 50_000)]
+        #[arg(long, default_value_t = 50_000, value_parser = clap::value_parser!(u64).range(1..))]
         records: u64,
         /// Payees of the payments, who take turns: a new one costs an entry in the person index.
         #[arg(long, default_value_t = 10_000)]

@@ -13,7 +13,7 @@ use crate::bench::{
 #[derive(clap::Args)]
 pub(super) struct Args {
     /// Payments in all, and to the one account; a fifth as many to the one person, and of families.
-    #[arg(long, default_value_t = 50_000)]
+    #[arg(long, default_value_t = 50_000, value_parser = clap::value_parser!(u64).range(1..))]
     records: u64,
     /// How many times the time of an ordinary record one may take.
     #[arg(long, default_value_t = 2.0)]

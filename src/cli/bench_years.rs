@@ -13,7 +13,7 @@ const KEPT: Duration = Duration::from_secs(90 * 86_400);
 
 #[derive(clap::Args)]
 pub(super) struct Year {
-    #[arg(long, default_value_t = 240_000)]
+    #[arg(long, default_value_t = 240_000, value_parser = clap::value_parser!(u64).range(1..))]
     records: u64,
     #[arg(long, default_value_t = 10_000)]
     persons: u64,

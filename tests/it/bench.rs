@@ -39,6 +39,10 @@ fn one_format_may_be_measured_alone_and_the_last_line_names_the_slowest() {
     let last = shown.lines().last().unwrap();
     assert!(last.starts_with("slowest beside its library: ") && last.contains(" rows per CPU second)"), "{shown}");
     expect(2, &["bench", "adapters", "--formats", "tape"]);
+    // Of nothing they printed NaN, or found all well.
+    for (bench, option) in [("pipeline", "--records"), ("identity", "--records"), ("settle", "--rate")] {
+        expect(2, &["bench", bench, option, "0"]);
+    }
 }
 
 /// The aims of docs/linking.md, on a tenth of its records.

@@ -17,7 +17,7 @@ use ::people::identity::link::{Model, Rules};
 
 #[derive(clap::Args)]
 pub(in crate::cli) struct Args {
-    #[arg(long, default_value_t = 100_000)]
+    #[arg(long, default_value_t = 100_000, value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..))]
     records: usize,
     #[arg(long, default_value_t = 1)]
     seed: u64,

@@ -14,15 +14,15 @@ use store::Store;
 #[derive(clap::Args)]
 pub(in crate::cli) struct Args {
     /// Settlements a second that are offered.
-    #[arg(long, default_value_t = 200)]
+    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
     rate: u64,
-    #[arg(long, default_value_t = 10)]
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
     /// Patients, each seen by two hospitals at once.
     #[arg(long, default_value_t = 100)]
     persons: u64,
     /// Callers at once.
-    #[arg(long, default_value_t = 16)]
+    #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u64).range(1..))]
     callers: u64,
     /// Name of the run. One that was killed goes on under its name: what became of a key is asked first.
     #[arg(long)]

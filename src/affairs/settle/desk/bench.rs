@@ -89,7 +89,7 @@ pub async fn run(desk: &Desk, load: Load, run_no: &str) -> Result<Measured, Faul
         all.abandoned += times.abandoned;
     }
     let took = started.elapsed().as_secs_f64();
-    let wrong = wrong(desk).await.map_err(Error::fault)?;
+    let wrong = wrong(desk, cap(desk)?).await.map_err(Error::fault)?;
     let once = once(desk, run_no).await.map_err(Error::fault)?;
     let total = i64::try_from(load.rate * load.seconds).unwrap_or(i64::MAX);
     let (planted, found, unexpected) = reconciled(desk).await.map_err(Error::fault)?;
@@ -189,11 +189,16 @@ fn request(number: u64, persons: u64, run_no: &str) -> Result<Request, Fault> {
     Request::read(&object.as_object().cloned().unwrap_or_default())
 }
 
+/// The yearly cap that the policy gives every request of the load, in fen.
+fn cap(desk: &Desk) -> Result<i64, Fault> {
+    Ok(desk.rule(&request(0, 1, "cap")?)?.annual_cap.map_or(i64::MAX, super::fen))
+}
+
 /// Persons above the cap of chronic outpatients, and rows that do not equal the sum of their settlements.
-async fn wrong(desk: &Desk) -> Result<i64, Error> {
-    let sql = "SELECT COUNT(*) FROM aid_year y WHERE y.aid > 200000 AND y.service = 'outpatient_chronic' \
+async fn wrong(desk: &Desk, cap: i64) -> Result<i64, Error> {
+    let sql = "SELECT COUNT(*) FROM aid_year y WHERE y.aid > $1 AND y.service = 'outpatient_chronic' \
                OR y.aid <> (SELECT COALESCE(SUM(s.aid), 0) FROM settlement s WHERE s.person = y.person AND s.year = y.year AND s.service = y.service)";
-    Ok(desk.store.read(sql, &[]).await?.first().map_or(0, |row| row.int(0)))
+    Ok(desk.store.read(sql, &[cap.into()]).await?.first().map_or(0, |row| row.int(0)))
 }
 
 /// Visits of the run that have exactly one settlement.
@@ -246,4 +251,24 @@ async fn reconciled(desk: &Desk) -> Result<(usize, usize, usize), Error> {
 fn at(times: &[Duration], percent: usize) -> f64 {
     let place = (times.len() * percent / 100).min(times.len().saturating_sub(1));
     times.get(place).map_or(0.0, |time| time.as_secs_f64() * 1e3)
+}
+
+#[cfg(test)]
+mod tests {
+    use base::config::keys::Keys;
+    use store::Store;
+
+    use super::*;
+    use crate::settle::policy::{BUILT_IN, Policy};
+
+    /// It knew the built-in cap only: under a higher one all who passed that were wrong, under a lower one nobody was.
+    #[tokio::test]
+    async fn the_cap_is_that_of_the_policy() {
+        let dir = tempfile::tempdir().unwrap();
+        let policy = Policy::parse(&BUILT_IN.replace(r#""annual_cap": 2000,"#, r#""annual_cap": 20,"#)).unwrap();
+        let desk = Desk::new(Box::pin(Store::scratch(dir.path())).await.unwrap(), Keys::dry_run(), Arc::new(policy));
+        Box::pin(desk.settle(&request(0, 1, "run").unwrap())).await.unwrap();
+        let cap = cap(&desk).unwrap();
+        assert_eq!((cap, wrong(&desk, cap).await.unwrap(), wrong(&desk, cap - 1).await.unwrap()), (2_000, 0, 1));
+    }
 }
