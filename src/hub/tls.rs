@@ -240,7 +240,13 @@ mod tests {
         let builder = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
         let builder = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
         let config = RwLock::new(Arc::new(builder.with_cert_resolver(Arc::new(ResolvesServerCertUsingSni::new()))));
-        let files = Tls { listen: String::new(), certificate: PathBuf::new(), key: PathBuf::new(), client_ca: PathBuf::new() };
+        let files = Tls {
+            listen: String::new(),
+            certificate: PathBuf::new(),
+            key: PathBuf::new(),
+            client_ca: PathBuf::new(),
+            partners_only: false,
+        };
         let (tcp, (send, ready)) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), mpsc::channel(1));
         let accepting = tokio::spawn(accept(tcp, Arc::new(Current { files, config }), send, 0));
         drop(ready);

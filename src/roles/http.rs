@@ -37,8 +37,9 @@ impl Running {
         let mailboxes =
             mailbox::routes::routes(hub.mailboxes(), Tokens::new(hub.agreements.partners()), Arc::clone(&hub.agreements));
         let mailboxes = mailboxes.layer(axum::middleware::map_request(with_certificate));
-        let app = web::routes(Arc::clone(hub), mailboxes.merge(http_push::routes(sources, Arc::new(intake))));
-        self.secure(app.clone()).await.map_err(|fault| vec![fault])?;
+        let (app, partners) = web::routes(Arc::clone(hub), mailboxes.merge(http_push::routes(sources, Arc::new(intake))));
+        let secured = if hub.config.tls.partners_only { partners } else { app.clone() };
+        self.secure(secured).await.map_err(|fault| vec![fault])?;
         self.listen(app).await.map_err(|error| failed(format!("cannot listen on `{}`: {error}", self.hub.config.http.listen)))
     }
 
@@ -50,7 +51,7 @@ impl Running {
         }
     }
 
-    /// The same interface with TLS, if there is an address for it.
+    /// The interface with TLS, if there is an address for it.
     async fn secure(&mut self, app: axum::Router) -> Result<(), Fault> {
         let files = &self.hub.config.tls;
         if files.listen.is_empty() {

@@ -80,6 +80,8 @@ pub struct Tls {
     pub certificate: PathBuf,
     pub key: PathBuf,
     pub client_ca: PathBuf,
+    /// Status, probes, metrics and console stay on `http.listen`.
+    pub partners_only: bool,
 }
 
 #[derive(Debug, Clone, Deserialize)]

@@ -31,6 +31,7 @@ async fn a_partner_bound_to_its_certificate_is_heard_with_it_alone_and_new_files
         config.tls.certificate = dir.path().join("server.pem");
         config.tls.key = dir.path().join("server.key");
         config.tls.client_ca = dir.path().join("bank-ca.pem");
+        config.tls.partners_only = true;
         config.env.insert("TOKEN".to_owned(), TOKEN.to_owned());
     })
     .await;
@@ -50,6 +51,10 @@ async fn a_partner_bound_to_its_certificate_is_heard_with_it_alone_and_new_files
     for (shown, status) in [(Some("bank"), 200), (None, 401)] {
         let asked = client(dir.path(), "server", shown).get(base.join("/v1/mailbox/finance/events").unwrap());
         assert_eq!(asked.bearer_auth(TOKEN).send().await.unwrap().status(), status, "a token is heard with it alone, too");
+    }
+    for path in ["/", "/v1/status", "/metrics", "/readyz", "/console/login"] {
+        let asked = client(dir.path(), "server", Some("bank")).get(base.join(path).unwrap());
+        assert_eq!(asked.send().await.unwrap().status(), 404, "{path} is not for partners");
     }
     let metrics = reqwest::get(side.base.join("/metrics").unwrap()).await.unwrap().text().await.unwrap();
     // Ten whole days are left in the second in which it is made.
