@@ -296,6 +296,8 @@ api:
     clientCaKey: ""
     # -- Type of that Service: `LoadBalancer`, `NodePort` or `ClusterIP`. It must pass TLS on, and keep the caller's address.
     serviceType: LoadBalancer
+    # -- Networks that a `LoadBalancer` lets through, if it supports that. Empty: all; the network policies hold either way.
+    loadBalancerSourceRanges: []
     # -- Its port.
     port: 443
     # -- Its annotations.

@@ -25,6 +25,9 @@ spec:
   # The network policies, and the hub for hospitals, go by the caller's address: a node must not put its own there.
   externalTrafficPolicy: Local
   {{- end }}
+  {{- if and (eq $type "LoadBalancer") .Values.api.tls.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson .Values.api.tls.loadBalancerSourceRanges }}
+  {{- end }}
   selector:
     {{- include "civilhub.selector" . | nindent 4 }}
     app.kubernetes.io/component: api

@@ -86,6 +86,15 @@ class Network(unittest.TestCase):
         self.assertEqual([role for role in ROLES if "civilhub/tls" in str(container(manifests, role))], ["api"], "who has the key")
         self.assertNotIn("hub-civilhub-tls", of_kind(render("production"), "Service"))
 
+    def test_a_balancer_is_told_whom_to_let_through(self):
+        def ranges(*sets):
+            return one(render("tls", sets=sets), "Service", "hub-civilhub-tls")["spec"].get("loadBalancerSourceRanges")
+
+        named = "api.tls.loadBalancerSourceRanges={10.1.0.0/16,fd00::/8}"
+        self.assertEqual(ranges(named), ["10.1.0.0/16", "fd00::/8"])
+        self.assertIsNone(ranges())
+        self.assertIsNone(ranges(named, "api.tls.serviceType=NodePort"), "Kubernetes refuses it for other types")
+
     def test_a_migration_reaches_a_database_that_has_moved(self):
         policy = one(render("production"), "NetworkPolicy", "hub-civilhub-migrate")
         hooks = policy["metadata"]["annotations"]

@@ -134,7 +134,7 @@ class Earlier(unittest.TestCase):
         # `helm upgrade --reuse-values` takes the defaults of the chart that was installed, not those of the new one.
         newer = "{enabled: null, suspend: null, ipv6: null, httpRoute: null, ingress: {console: null, bodySize: null},"
         newer += " nodeSelector: null, tolerations: null, affinity: null, priorityClassName: null,"
-        newer += " api: {tls: {serviceType: null, port: null, annotations: null}}}"
+        newer += " api: {tls: {serviceType: null, loadBalancerSourceRanges: null, port: null, annotations: null}}}"
         for scenario in ("minimal", "tls", "sandbox"):
             self.assertEqual(render(scenario, values=newer), render(scenario), scenario)
         self.assertEqual(render("production", values="api: {tls: null}"), render("production"))
