@@ -78,7 +78,7 @@ impl Lifts {
             let fault = Fault::new(NO_PROGRAM, format!("the adapter has no object `{}`", row.object));
             return Err(vec![fault.hint("add it to adapter.toml")]);
         };
-        let mut outputs = mapper.run(runtime, row)?;
+        let mut outputs = spec.counted(row, mapper.run(runtime, row)?)?;
         let mut before = Before::default();
         for output in &mut outputs {
             if let Some(sequence) = self.0.get(&(number, output.index)) {

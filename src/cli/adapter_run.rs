@@ -89,7 +89,8 @@ impl Mapping {
     }
 
     fn row(&mut self, object: &ObjectSpec, row: &Row) {
-        match object.mapper.run(&mut self.runtime, row) {
+        let mapped = object.mapper.run(&mut self.runtime, row).and_then(|outputs| self.spec.counted(row, outputs));
+        match mapped {
             Ok(outputs) => {
                 for output in outputs {
                     // The router would refuse it: it is shown all the same.

@@ -1,7 +1,7 @@
 //! Adapter folders: `adapter.toml`, the mapping programs beside it, nothing to register.
 //!
 //! ```text
-//! adapters/<system>/adapter.toml   [system] [source] [schedule] [[object]] [codes.<name>] [ignore]
+//! adapters/<system>/adapter.toml   [system] [source] [schedule] [counter] [[object]] [codes.<name>] [ignore]
 //! adapters/<system>/<object>.vrl   one program per object
 //! ```
 //!
@@ -24,6 +24,7 @@ use base::{
 };
 use rustc_hash::FxHasher;
 
+mod counter;
 mod folders;
 mod objects;
 mod program;
@@ -117,6 +118,8 @@ pub struct AdapterSpec {
     pub every: Duration,
     /// Whether it is held against what arrived every night.
     pub audited: bool,
+    /// How the names of its files count, where its author says that they do.
+    counter: Option<counter::Counter>,
     pub objects: Vec<ObjectSpec>,
     /// The adapter's own code tables.
     pub codes: BTreeMap<String, Arc<CodeList>>,

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
 use super::{
-    AdapterSpec, SPEC_VALUE, SourceKind,
+    AdapterSpec, SPEC_VALUE, SourceKind, counter,
     objects::{objects, tell_ignored, tell_named},
     print,
     program::Compiled,
@@ -38,7 +38,7 @@ impl AdapterSpec {
 
 fn build(reader: &mut Reader<'_>, dir: &Path, when: Compiled) -> Option<AdapterSpec> {
     let root = reader.root()?;
-    reader.refuse_unknown(&root, &["system", "source", "schedule", "object", "codes", "ignore"]);
+    reader.refuse_unknown(&root, &["system", "source", "schedule", "counter", "object", "codes", "ignore"]);
     let system = reader.table(&root, "system")?;
     reader.refuse_unknown(&system, &["slug", "name", "owner"]);
     let slug = slug(reader, &system, dir);
@@ -48,6 +48,7 @@ fn build(reader: &mut Reader<'_>, dir: &Path, when: Compiled) -> Option<AdapterS
     let kind = source.as_ref().and_then(|source| kind(reader, source));
     let every = every(reader, &root);
     let audited = audited(reader, &root);
+    let counter = counter::read(reader, &root, kind);
     let codes = codes(reader, &root);
     let ignore = reader.texts_of(&root, "ignore");
     let context = MapContext { system: slug.clone(), codes, ..MapContext::default() };
@@ -63,6 +64,7 @@ fn build(reader: &mut Reader<'_>, dir: &Path, when: Compiled) -> Option<AdapterS
         source: reader::raw(&source?),
         every,
         audited,
+        counter,
         objects,
         codes: context.codes,
         ignore: ignore.into_iter().collect(),

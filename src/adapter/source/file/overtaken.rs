@@ -1,7 +1,7 @@
 //! A file that is read after a later one of its day. Where their rows have the same time, its older values have the last word.
 //!
 //! That is only told. Names cannot say whether `_1` is late, corrected, or of another township than `_2`: to hold it back, or to read
-//! the later file once more, would be wrong as often as right.
+//! the later file once more, would be wrong as often as right. Only the author of the adapter can, by `[counter]`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,0 +1,207 @@
+//! `[counter]`: the author's word that a number in the names of the files counts up within a day, so that a late file undoes no later one.
+//!
+//! A record is dated as many milliseconds after the beginning of its day as its file counts. To loads, readings and receivers that is
+//! a time like any other, and the name alone gives it.
+
+use super::{
+    AdapterSpec, SourceKind,
+    reader::{Reader, Table},
+};
+use base::{
+    clock,
+    error::{Code, Fault},
+};
+use map::{Mapped, Row};
+
+/// `[counter]` cannot work as it is written.
+const COUNTER_WRONG: Code = Code::new(3025);
+/// A row has no place in the order of `[counter]`.
+const NOT_COUNTED: Code = Code::new(3026);
+
+const DAY: &str = "{day}";
+const NUMBER: &str = "{number}";
+
+/// How the files of a system count.
+#[derive(Debug, Clone)]
+pub(super) struct Counter {
+    /// Records before this moment stay as they are. The store has them without their numbers: read again with one, any file of such
+    /// a day would undo the later ones.
+    from: i64,
+    names: Vec<Name>,
+}
+
+/// What stands around the day and the number of a name, in lower case.
+#[derive(Debug, Clone)]
+struct Name {
+    before: String,
+    behind_day: String,
+    /// None in a name without a number.
+    behind_number: Option<String>,
+}
+
+impl Name {
+    /// It has no wildcards: one could hide a second sender, whose numbers say nothing beside those of the first.
+    fn parse(text: &str) -> Option<Self> {
+        let text = text.to_ascii_lowercase();
+        let (before, rest) = text.split_once(DAY)?;
+        let (behind_day, behind_number) = rest.split_once(NUMBER).map_or((rest, None), |(day, number)| (day, Some(number)));
+        let is_plain = |part: &&str| !part.contains(['{', '}', '*', '?', '/', '\\']);
+        [before, behind_day, behind_number.unwrap_or_default()].iter().all(is_plain).then(|| Self {
+            before: before.to_owned(),
+            behind_day: behind_day.to_owned(),
+            behind_number: behind_number.map(str::to_owned),
+        })
+    }
+
+    /// When the day of a file begins, and its number, if it has this name.
+    fn place(&self, file: &str) -> Option<(i64, i64)> {
+        let (day, rest) = file.strip_prefix(self.before.as_str())?.split_at_checked(8)?;
+        let day = clock::beginning_of(&format!("{}-{}-{}", day.get(..4)?, day.get(4..6)?, day.get(6..)?))?;
+        let rest = rest.strip_prefix(self.behind_day.as_str())?;
+        let Some(end) = &self.behind_number else { return rest.is_empty().then_some((day, 0)) };
+        let number = i64::from(rest.strip_suffix(end.as_str())?.parse::<u32>().ok()?);
+        (number < clock::DAY_MS).then_some((day, number))
+    }
+}
+
+/// The table `[counter]`, if there is one.
+pub(super) fn read(reader: &mut Reader<'_>, root: &Table<'_>, kind: Option<SourceKind>) -> Option<Counter> {
+    let table = reader.optional_table(root, "counter")?;
+    reader.refuse_unknown(&table, &["names", "from"]);
+    let (texts, day) = (reader.list(&table, "names"), reader.text(&table, "from"));
+    let mut wrong = |key: &str, message: &str, expected: &str| {
+        reader.fault_at(&table, key, COUNTER_WRONG, message.to_owned(), expected);
+    };
+    if kind.is_some_and(|kind| kind != SourceKind::File) {
+        wrong("names", "only files have names that count", "no `[counter]`, or a source of the kind `file`");
+    }
+    let from = day.as_deref().and_then(clock::beginning_of);
+    if day.is_some() && from.is_none() {
+        wrong("from", "`from` is no day", "`yyyy-mm-dd`, a day of which no hub has read a file yet");
+    }
+    let names: Option<Vec<Name>> = texts?.iter().map(String::as_str).map(Name::parse).collect();
+    let names = names.filter(|names| names.iter().any(|name| name.behind_number.is_some()));
+    if names.is_none() {
+        let expected = "whole names without `*` and `?`, each with `{day}`, at least one with `{number}` behind it";
+        wrong("names", "`names` does not say where day and number stand", expected);
+    }
+    Some(Counter { from: from?, names: names? })
+}
+
+impl AdapterSpec {
+    /// The outputs of a row, with the times that `[counter]` gives them.
+    ///
+    /// # Errors
+    /// The name of its file is none of those that count, or an output is not of the day in it. Without a number it would pass for
+    /// older than every counted file of its day, and nobody would hear of it.
+    pub fn counted(&self, row: &Row, mut outputs: Vec<Mapped>) -> Result<Vec<Mapped>, Vec<Fault>> {
+        let Some(counter) = &self.counter else { return Ok(outputs) };
+        let refused = |message: &str, expected: &str, hint: &str| {
+            vec![Fault::new(NOT_COUNTED, message).in_file(row.file.as_str()).at_row(row.number).expected(expected).hint(hint)]
+        };
+        // A file in an archive counts as the archive does.
+        let file = row.file.split('/').next().unwrap_or_default().to_ascii_lowercase();
+        let place = counter.names.iter().find_map(|name| name.place(&file));
+        for output in outputs.iter_mut().filter(|output| output.sequence >= counter.from) {
+            let Some((day, number)) = place else {
+                let hint = "if the same sender has numbered it, add the name and read the file again";
+                return Err(refused("the name of the file does not count", "one of the `names` of `[counter]`", hint));
+            };
+            if output.sequence != day || !output.is_ordered_by_time() {
+                let expected = "the beginning of the day in the name as `occurred_at`, and no `sequence`";
+                let hint = "take the day from `%file` and read the file again";
+                return Err(refused("the record is not dated by the day of its file", expected, hint));
+            }
+            output.sequence = day + number;
+            output.occurred_at = clock::rfc3339(clock::second_of(day) + time::Duration::milliseconds(number));
+        }
+        Ok(outputs)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use base::envelope::Op;
+
+    const TOML: &str = r#"system = { slug = "sample", name = "样例", owner = "nobody" }
+source = { kind = "file" }
+object = [{ name = "D", files = "*", format = "csv", key = ["id"], datasets = ["person"] }]
+
+[counter]
+names = ["D_{day}_{number}.csv", "d_{day}{number}.zip", "full_{day}.csv"]
+from = "2017-07-03"
+"#;
+
+    fn load(toml: &str) -> Result<AdapterSpec, Code> {
+        let root = tempfile::tempdir().unwrap();
+        let dir = root.path().join("sample");
+        std::fs::create_dir(&dir).unwrap();
+        std::fs::write(dir.join("adapter.toml"), toml).unwrap();
+        std::fs::write(dir.join("d.vrl"), ". = []\n").unwrap();
+        AdapterSpec::load(&dir).map_err(|faults| faults[0].code)
+    }
+
+    /// By how much a record of a day becomes later in a file.
+    fn later(spec: &AdapterSpec, file: &str, day: &str) -> Result<i64, Code> {
+        let (data, meta) = (json!({}).into(), json!({}).into());
+        let row = Row { object: "D".to_owned(), origin: "a#1".to_owned(), file: file.to_owned(), number: 1, data, meta };
+        let sequence = clock::beginning_of(day).unwrap();
+        let output = Mapped {
+            dataset: "person".into(),
+            version: 1,
+            op: Op::Upsert,
+            key: "1".to_owned(),
+            division: "220171000000".to_owned(),
+            occurred_at: clock::rfc3339_of(sequence),
+            sequence,
+            partition: None,
+            purpose: None,
+            authorization: None,
+            record: json!({}),
+            quality: Vec::new(),
+            index: 0,
+        };
+        let outputs = spec.counted(&row, vec![output]).map_err(|faults| faults[0].code)?;
+        assert!(outputs[0].is_ordered_by_time() && outputs[0].occurred_at.starts_with(day), "{file}");
+        Ok(outputs[0].sequence - sequence)
+    }
+
+    /// `_1` and `_2` had one sequence, and the one that was read last held.
+    #[test]
+    fn a_record_is_as_new_as_its_file_counts() {
+        let spec = load(TOML).unwrap();
+        for (file, day, expected) in [
+            ("d_20170703_001.csv", "2017-07-03", Ok(1)),
+            ("D_20170703_10.CSV", "2017-07-03", Ok(10)),
+            ("d_2017070402.zip/a/d.csv", "2017-07-04", Ok(2)),
+            ("full_20170703.csv", "2017-07-03", Ok(0)),
+            // Before the switch.
+            ("d_20170702_2.csv", "2017-07-02", Ok(0)),
+            ("any.csv", "2017-07-02", Ok(0)),
+            // Another sender, a copy, a number that would reach the next day.
+            ("d_220102_20170703_1.csv", "2017-07-03", Err(NOT_COUNTED)),
+            ("d_20170703_1 (1).csv", "2017-07-03", Err(NOT_COUNTED)),
+            ("full_20170703.csv.csv", "2017-07-03", Err(NOT_COUNTED)),
+            ("d_20170703_86400000.csv", "2017-07-03", Err(NOT_COUNTED)),
+            ("d_二〇一七.csv", "2017-07-03", Err(NOT_COUNTED)),
+            // Its number would be held against those of another day.
+            ("d_20170704_1.csv", "2017-07-03", Err(NOT_COUNTED)),
+        ] {
+            assert_eq!(later(&spec, file, day), expected, "{file}");
+        }
+        let without = load(TOML.split("[counter]").next().unwrap()).unwrap();
+        assert_eq!(later(&without, "d_20170703_2.csv", "2017-07-03"), Ok(0));
+    }
+
+    #[test]
+    fn a_counter_that_cannot_work_is_refused() {
+        for (right, wrong) in
+            [("\"file\"", "\"sql\""), ("2017-07-03", "tomorrow"), ("D_", "D_*_"), ("full_{day}", "full"), (NUMBER, "")]
+        {
+            assert_eq!(load(&TOML.replace(right, wrong)).err(), Some(COUNTER_WRONG), "{right}");
+        }
+    }
+}
