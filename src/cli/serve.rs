@@ -13,7 +13,7 @@ pub(super) struct Args {
     /// What this process does.
     #[arg(value_enum, default_value = "all")]
     role: Role,
-    /// Stop, with exit code 0, when all sources are read and all queues are empty; with 1 if a source or partner is paused.
+    /// Stop, with exit code 0, when all sources are read and all queues are empty; with 1 if a source is paused, or a partner for which something waits.
     #[arg(long)]
     once: bool,
 }
@@ -78,7 +78,7 @@ async fn once(running: &Running) -> ExitCode {
         () = running.wait_until_drained() => {}
         code = signalled() => return ExitCode::from(code),
     }
-    let paused = running.paused();
+    let paused = running.paused().await;
     for (subject, name) in &paused {
         match subject {
             Subject::Adapter => tracing::warn!(system = %name, "the source is paused, and was not waited for"),

@@ -32,20 +32,36 @@ impl Running {
             if matches!(&queue, Queue::Deliver(partner) if self.orders.is_paused(Subject::Partner, partner.as_str())) {
                 continue;
             }
-            match self.hub.bus.depth(&queue).await {
-                Ok(depth) if depth.ready + depth.unsettled == 0 => {}
-                _ => return false,
+            if !self.is_empty(&queue).await {
+                return false;
             }
         }
         true
     }
 
-    /// What this process would wait for if nobody had paused it: partners, and systems where it reads them.
-    pub fn paused(&self) -> Vec<(Subject, String)> {
+    /// A queue that cannot be looked at is not.
+    async fn is_empty(&self, queue: &Queue) -> bool {
+        self.hub.bus.depth(queue).await.is_ok_and(|depth| depth.ready + depth.unsettled == 0)
+    }
+
+    /// What this process would wait for if nobody had paused it: systems where it reads them, since only a reading tells whether they
+    /// have news, and partners for which deliveries or a back-fill wait.
+    pub async fn paused(&self) -> Vec<(Subject, String)> {
         let read = self.hub.adapters.iter().filter(|_| self.role.covers(Role::Adapters));
-        let systems = read.map(|spec| (Subject::Adapter, spec.slug.as_str().to_owned()));
-        let partners = self.hub.agreements.subscriptions().into_iter().map(|name| (Subject::Partner, name.as_str().to_owned()));
-        systems.chain(partners).filter(|(subject, name)| self.orders.is_paused(*subject, name)).collect()
+        let mut paused: Vec<(Subject, String)> = read.map(|spec| (Subject::Adapter, spec.slug.as_str().to_owned())).collect();
+        paused.retain(|(subject, name)| self.orders.is_paused(*subject, name));
+        for partner in self.hub.agreements.subscriptions() {
+            let name = partner.as_str().to_owned();
+            if !self.orders.is_paused(Subject::Partner, &name) {
+                continue;
+            }
+            let orders = backfill::list(&self.hub.store, Some(name.as_str())).await;
+            let is_filled = orders.is_ok_and(|orders| orders.iter().all(|order| order.state != "open"));
+            if !is_filled || !self.is_empty(&Queue::Deliver(partner)).await {
+                paused.push((Subject::Partner, name));
+            }
+        }
+        paused
     }
 
     /// Returns when the hub has had nothing to do for a moment.
@@ -66,7 +82,7 @@ mod tests {
     use hub::Hub;
     use store::control;
 
-    /// `serve --once` waited until somebody resumed the partner.
+    /// `serve --once` waited until somebody resumed the partner; later it failed beside one for which nothing waited.
     #[tokio::test(flavor = "multi_thread")]
     async fn the_queue_of_a_paused_partner_is_not_waited_for() {
         let dir = tempfile::tempdir().unwrap();
@@ -74,15 +90,22 @@ mod tests {
         std::fs::write(config.paths.partners.join("bank-icbc.toml"), bank()).unwrap();
         let hub = Hub::open(config, None).await.unwrap();
         let partner = hub.agreements.subscriptions().remove(0);
-        let message = Message { route: Route::Deliver(partner.clone()), id: "a".to_owned(), body: b"{}".as_slice().into() };
-        assert_eq!(hub.bus.publish(vec![message]).await, [Confirm::Stored]);
+        let left = [(Subject::Partner, partner.as_str().to_owned())];
         // A role that takes nothing out of the queue.
         let mut running = Running::start(&hub, Role::Api).await.unwrap();
-        assert!(!running.drained().await && running.paused().is_empty());
         control::pause(&hub.store, &hub.keys.ledger, Subject::Partner, partner.as_str(), ("li", "")).await.unwrap();
         running.orders = control::Orders::of(&hub.store).await.unwrap().0;
+        assert!(running.paused().await.is_empty(), "nothing waits for it");
+        let asked = backfill::Asked { partner: partner.as_str().to_owned(), ..backfill::Asked::default() };
+        backfill::ask(&hub.store, &hub.keys, &asked, "li").await.unwrap();
+        assert_eq!(running.paused().await, left);
+        backfill::stop(&hub.store, partner.as_str()).await.unwrap();
+        let message = Message { route: Route::Deliver(partner.clone()), id: "a".to_owned(), body: b"{}".as_slice().into() };
+        assert_eq!(hub.bus.publish(vec![message]).await, [Confirm::Stored]);
         assert!(running.drained().await);
-        assert_eq!(running.paused(), [(Subject::Partner, partner.as_str().to_owned())]);
+        assert_eq!(running.paused().await, left);
+        running.orders = control::Orders::default();
+        assert!(!running.drained().await && running.paused().await.is_empty());
         running.stop().await;
     }
 }
