@@ -58,7 +58,11 @@ fn secrets() -> Vec<SecretString> {
 }
 
 fn verifier() -> Verifier {
-    let signer = Signer::new(Signing::Ed25519, &secrets()).unwrap();
+    verifier_of(&secrets())
+}
+
+fn verifier_of(secrets: &[SecretString]) -> Verifier {
+    let signer = Signer::new(Signing::Ed25519, secrets).unwrap();
     Verifier::new(&signer.public_keys().into_iter().map(SecretString::from).collect::<Vec<_>>()).unwrap()
 }
 
@@ -86,6 +90,11 @@ fn code(outcome: &Outcome) -> Option<Code> {
         Outcome::Delivered { .. } => None,
         Outcome::Refused(fault) | Outcome::Unavailable { fault, .. } => Some(fault.code),
     }
+}
+
+/// How many are to be sent again for this reason; a refusal with the same code would park them.
+fn unavailable(outcomes: &[Outcome], code: Code) -> usize {
+    outcomes.iter().filter(|outcome| matches!(outcome, Outcome::Unavailable { fault, .. } if fault.code == code)).count()
 }
 
 fn delivered(outcomes: &[Outcome]) -> usize {

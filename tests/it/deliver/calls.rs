@@ -16,12 +16,11 @@ use pipeline::deliver::{
 };
 use secrecy::SecretString;
 use serde_json::Value;
-use tokio::net::TcpListener;
 
 use super::{
     code, delivered, deliveries, partner,
     receiver::{Mood, Receiver},
-    settings, verifier,
+    settings, unavailable, verifier, verifier_of,
 };
 
 #[tokio::test]
@@ -62,16 +61,19 @@ async fn a_wrong_key_is_the_endpoints_trouble_and_parks_nothing() {
     let mut settings = settings(&receiver.url);
     settings.secrets = vec![SecretString::from("whsk_AgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgI=")];
     let outcomes = Webhook::new(&settings).unwrap().deliver(&deliveries(5, 1)).await;
-    assert!(outcomes.iter().all(|outcome| code(outcome) == Some(answer::ENDPOINT)));
+    assert_eq!(unavailable(&outcomes, answer::ENDPOINT), 5, "{outcomes:?}");
     assert_eq!((receiver.bad_signatures(), receiver.effects().len()), (1, 0));
 }
 
 #[tokio::test]
 async fn while_keys_change_both_old_and_new_receivers_are_content() {
-    let receiver = Receiver::start(Mood::Ok, verifier()).await;
-    let mut settings = settings(&receiver.url);
-    settings.secrets.insert(0, SecretString::from("whsk_AgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgI="));
-    assert_eq!(delivered(&Webhook::new(&settings).unwrap().deliver(&deliveries(3, 1)).await), 3);
+    let new = [SecretString::from("whsk_AgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgI=")];
+    for knows in [verifier(), verifier_of(&new)] {
+        let receiver = Receiver::start(Mood::Ok, knows).await;
+        let mut settings = settings(&receiver.url);
+        settings.secrets.insert(0, new[0].clone());
+        assert_eq!(delivered(&Webhook::new(&settings).unwrap().deliver(&deliveries(3, 1)).await), 3);
+    }
 }
 
 #[tokio::test]
@@ -92,13 +94,14 @@ async fn a_refused_delivery_holds_its_own_key_only() {
 
 #[tokio::test]
 async fn what_concerns_the_receiver_stops_the_batch_at_once() {
+    let elsewhere = Receiver::start(Mood::Ok, verifier()).await;
     for (mood, expected) in [
         (Mood::Busy(7), answer::BUSY),
         (Mood::Status(503), answer::BUSY),
         (Mood::Status(500), answer::SERVER_ERROR),
         (Mood::Status(408), answer::SERVER_ERROR),
         (Mood::Status(410), answer::GONE),
-        (Mood::Redirect("http://169.254.169.254/".to_owned()), answer::REDIRECTED),
+        (Mood::Redirect(elsewhere.url.clone()), answer::REDIRECTED),
         (Mood::Hang, guard::TIMED_OUT),
         (Mood::Trickle, guard::TIMED_OUT),
         (Mood::CloseMidAnswer, guard::BROKEN_ANSWER),
@@ -107,7 +110,7 @@ async fn what_concerns_the_receiver_stops_the_batch_at_once() {
         let start = Instant::now();
         let outcomes = target.deliver(&deliveries(100, 1)).await;
         assert!(start.elapsed() < Duration::from_secs(4), "{mood:?} took {:?}", start.elapsed());
-        assert!(outcomes.iter().all(|outcome| code(outcome) == Some(expected)), "{mood:?}: {:?}", outcomes[0]);
+        assert_eq!(unavailable(&outcomes, expected), 100, "{mood:?}: {:?}", outcomes[0]);
         assert_eq!(receiver.calls(), 1, "{mood:?}: nothing is sent after the first failure");
         let Outcome::Unavailable { retry_after, .. } = &outcomes[99] else { panic!("{mood:?}") };
         assert_eq!(*retry_after, matches!(mood, Mood::Busy(_)).then(|| Duration::from_secs(7)));
@@ -116,11 +119,10 @@ async fn what_concerns_the_receiver_stops_the_batch_at_once() {
 
 #[tokio::test]
 async fn nobody_listening_is_unavailable() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}/", listener.local_addr().unwrap());
-    drop(listener);
+    let reserved = crate::support::reserved_port();
+    let url = format!("http://{}/", reserved.local_addr().unwrap());
     let outcomes = Webhook::new(&settings(&url)).unwrap().deliver(&deliveries(3, 3)).await;
-    assert!(outcomes.iter().all(|outcome| code(outcome) == Some(guard::NO_CONNECTION)), "{outcomes:?}");
+    assert_eq!(unavailable(&outcomes, guard::NO_CONNECTION), 3, "{outcomes:?}");
 }
 
 #[tokio::test]

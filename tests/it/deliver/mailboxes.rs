@@ -15,7 +15,7 @@ use pipeline::deliver::mailbox::{self, Acknowledged, Mailbox, Mailboxes};
 use serde_json::json;
 use store::{Backend, Store, copies::Kept};
 
-use super::{code, delivered, deliveries};
+use super::{delivered, deliveries, unavailable};
 
 fn boxes(store: &Store) -> Mailboxes {
     Mailboxes::new(store.clone(), Keys::dry_run())
@@ -155,7 +155,7 @@ async fn a_full_mailbox_takes_nothing_and_loses_nothing() {
         let target = Mailbox::new(boxes(&store), partner.as_str(), 5);
         assert_eq!(delivered(&target.deliver(&batch[..5]).await), 5);
         let outcomes = target.deliver(&batch[4..]).await;
-        assert!(outcomes.iter().all(|outcome| code(outcome) == Some(mailbox::FULL)), "{outcomes:?}");
+        assert_eq!(unavailable(&outcomes, mailbox::FULL), 4, "{outcomes:?}");
         let boxes = boxes(&store);
         boxes.acknowledge(&partner, 5).await.unwrap();
         assert_eq!(delivered(&target.deliver(&batch[4..]).await), 4);
