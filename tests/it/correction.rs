@@ -207,18 +207,23 @@ impl World {
         self.hub.store.read(sql, &[event.into()]).await.unwrap().iter().map(|row| row.text(0)).collect()
     }
 
-    /// Chains hold, books balance, and no value stands in the ledger or beside the sealed texts.
+    /// No value stands in the ledger or beside the sealed texts.
+    async fn hides(&self, secrets: &[&str]) {
+        for sql in ["SELECT body FROM ledger", "SELECT said || body || reason || fix_said FROM dispute"] {
+            for row in self.hub.store.read(sql, &[]).await.unwrap() {
+                assert!(secrets.iter().all(|secret| !row.text(0).contains(secret)), "{}", row.text(0));
+            }
+        }
+    }
+
+    /// Chains hold, books balance, and the secrets are hidden.
     async fn end(self, secrets: &[&str]) {
         let store = &self.hub.store;
         let report = verify::verify(store, &self.hub.keys.ledger.verifying_key()).await.unwrap();
         assert!(report.faults.is_empty(), "{:?}", report.faults);
         let open = store.read("SELECT occurrence FROM arrival WHERE open <> 0 OR state = 'early'", &[]).await.unwrap();
         assert!(open.is_empty(), "something is open in the books");
-        for sql in ["SELECT body FROM ledger", "SELECT said || body || reason || fix_said FROM dispute"] {
-            for row in store.read(sql, &[]).await.unwrap() {
-                assert!(secrets.iter().all(|secret| !row.text(0).contains(secret)), "{}", row.text(0));
-            }
-        }
+        self.hides(secrets).await;
         self.router.cancel();
         self.running.stop().await;
     }
@@ -339,15 +344,18 @@ async fn only_what_was_received_can_be_disputed_and_a_rejection_has_a_reason() {
     let (_, list) = world.call(2, "GET", "/v1/disputes", "", "").await;
     assert_eq!(list["disputes"].as_array().unwrap().len(), 1, "{list}");
     let (_, out, _) = world.program(&["dispute", "show", id, "-o", "json"]).await;
-    assert!(!out.contains("姓名有误"), "what people say is not shown by itself: {out}");
+    assert!(out.contains(id) && !out.contains("姓名有误"), "what people say is not shown by itself: {out}");
     let (_, out, err) = world.program(&["dispute", "show", id, "--plain", "--reason", "desk", "-o", "json"]).await;
     assert!(out.contains("姓名有误"), "{out}{err}");
     assert_eq!(world.kinds(&event).await, ["disputed", "asked", "answered", "closed", "seen"]);
     world.hub.store.write("UPDATE dispute SET subject = '13800001111'", &[]).await.unwrap();
     for words in [&["list", "--state", "all"][..], &["show", id][..], &["show", id, "--plain", "--reason", "desk"][..]] {
-        let (_, out, _) = world.program(&[&["dispute"][..], words].concat()).await;
+        let (_, out, err) = world.program(&[&["dispute"][..], words].concat()).await;
+        assert!(out.contains(id), "{out}{err}");
         assert_eq!(out.contains("13800001111"), words.contains(&"--plain"), "{out}");
     }
+    // While the reason is still the one that the desk gave.
+    world.hides(&["户口"]).await;
     // Under newer keys it was a rejection without a reason.
     let newer = world.hub.keys.next().unwrap().seal(b"{}");
     world.hub.store.write("UPDATE dispute SET reason = $1", &[newer.into()]).await.unwrap();

@@ -50,7 +50,8 @@ fn every_value_tells_where_it_comes_from() {
     assert_eq!(of("bus.url")["from"], "CIVILHUB__BUS__URL");
     let table = run(&["--origin"]).stdout;
     assert!(table.contains("environment") && table.contains("hub.toml") && !table.contains("geheim"), "{table}");
-    assert!(!run(&[]).stdout.contains("geheim"));
+    let plain = run(&[]).stdout;
+    assert!(plain.contains("postgres://hub:(hidden)@db/hub") && !plain.contains("geheim"), "{plain}");
 }
 
 #[test]

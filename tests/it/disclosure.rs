@@ -19,7 +19,7 @@ fn notice(no: &str, kind: &str, days: (i64, Option<i64>), head: &str) -> Event {
     let day = |days: i64| clock::iso_date(clock::today() + Duration::days(days));
     let mut record = json!({
         "notice_no": no, "kind": kind, "division_code": "220171001001", "title": "王小明尿毒症救助公示", "from_date": day(days.0),
-        "places": ["web"], "hotline": "0431-88880001",
+        "places": ["web"], "hotline": "0431-88880001", "case_nos": ["220171UD20170105000001"],
         "items": [{ "head_name": head, "covered_count": 2, "per_capita_income": "310.50", "amount_month": "660.00" }]
     });
     if let Some(to) = days.1 {
@@ -61,7 +61,7 @@ async fn the_feed_shows_what_stands_today_and_nothing_else() {
     assert_eq!(answer.headers()["cache-control"], "public, no-cache");
     let etag = answer.headers()["etag"].to_str().unwrap().to_owned();
     let text = answer.text().await.unwrap();
-    for secret in ["王小明", "尿毒症", "李小红", "2201711970", "金哲洙", "孙玉兰", "case_nos"] {
+    for secret in ["王小明", "尿毒症", "李小红", "2201711970", "金哲洙", "孙玉兰", "case_nos", "UD20170105"] {
         assert!(!text.contains(secret), "{secret}: {text}");
     }
     let feed: Value = serde_json::from_str(&text).unwrap();

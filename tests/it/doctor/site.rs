@@ -201,6 +201,7 @@ impl Site {
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         let errors = String::from_utf8_lossy(&output.stderr).into_owned();
         let mut findings: Vec<Value> = serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text}{errors}"));
+        assert!(!errors.contains("geheim"), "a password is shown: {errors}");
         // Each November the next year's workdays are missed, whatever the site is like.
         findings.retain(|finding| finding["code"] != "CH-8296");
         (output.status.code(), findings, text)
