@@ -123,8 +123,8 @@ fn records(key: &str, numbers: std::ops::Range<u32>) -> Vec<Message> {
 }
 
 async fn publish_all(bus: &dyn Bus, batch: Vec<Message>) {
-    let confirms = bus.publish(batch).await;
-    assert!(confirms.iter().all(|confirm| *confirm == Confirm::Stored), "{confirms:?}");
+    let stored = vec![Confirm::Stored; batch.len()];
+    assert_eq!(bus.publish(batch).await, stored);
 }
 
 /// Receives until `count` messages are there or nothing more comes.

@@ -437,7 +437,8 @@ fn schemas_list_validate_and_compare() {
     assert!(err(&output).contains("CH-1010"));
     let value: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert!(value["changes"].as_array().unwrap().iter().any(|change| change["compatible"] == false));
-    assert!(value["adapters"].is_array() && value["partners"].is_array() && value["dataset"] == "person", "{value}");
+    let names = |list: &str, name: &str| value[list].as_array().unwrap().iter().any(|one| one == name);
+    assert!(names("adapters", "urban-dibao") && names("partners", "bigdata-platform") && value["dataset"] == "person", "{value}");
 }
 
 /// The shipped schemas say most of what they demand by references.

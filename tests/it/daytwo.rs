@@ -69,7 +69,7 @@ fn a_plan_of_migration_changes_nothing() {
     expect(0, &["migrate", "--data", data]);
     assert_eq!(states(&plan()), BTreeSet::from(["applied".to_owned()]));
     let text = expect(0, &["migrate", "plan", "--data", data]).stdout;
-    assert!(text.contains("0 of "), "{text}");
+    assert!(text.contains("\n0 of "), "{text}");
 }
 
 #[test]
@@ -166,7 +166,7 @@ async fn a_tap_on_the_broker_copies_and_takes_nothing() {
 }
 
 /// A hub that has read a province, and the province.
-async fn province(dir: &Path) -> PathBuf {
+async fn province(dir: &Path) {
     let out = dir.join("province");
     let options = simulate::Options { persons: 200, seed: 7, out: out.clone(), today: date!(2017 - 07 - 15) };
     simulate::write(&options, &|_| ()).await.unwrap();
@@ -184,7 +184,6 @@ async fn province(dir: &Path) -> PathBuf {
     let done = hub(dir, &["serve", "--once"]);
     assert_eq!(done.code, Some(0), "{}", done.stderr);
     fs::write(dir.join("hub.log"), done.stderr).unwrap();
-    data
 }
 
 fn hub(dir: &Path, arguments: &[&str]) -> Done {
@@ -221,7 +220,7 @@ fn secrets(province: &Path) -> BTreeSet<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_of_a_citizen_survives_in_a_bundle() {
     let dir = tempfile::tempdir().unwrap();
-    let data = province(dir.path()).await;
+    province(dir.path()).await;
     let screen = parse(&hub(dir.path(), &["top", "--once", "-o", "json"]));
     assert!(
         screen["systems"]
@@ -275,5 +274,4 @@ async fn nothing_of_a_citizen_survives_in_a_bundle() {
     ] {
         assert!(names.contains(name), "{name} in {names:?}");
     }
-    assert!(data.exists());
 }

@@ -45,7 +45,7 @@ fn two_in_one_folder(demo: impl Fn() -> Command, logs: &Path) {
     let codes = both.map(|running| (running.log(), running.stop()));
     let refused: Vec<&String> = codes.iter().filter(|(_, code)| *code == Some(1)).map(|(log, _)| log).collect();
     assert_eq!(codes.iter().filter(|(_, code)| *code == Some(0)).count(), 1, "{codes:?}");
-    assert!(refused.iter().all(|log| log.contains("CH-7003")), "{refused:?}");
+    assert!(refused.len() == 1 && refused[0].contains("CH-7003"), "{codes:?}");
 }
 
 /// Slugs of the adapters that the product brings.

@@ -135,6 +135,8 @@ async fn a_pharmacy_sells_without_a_line(db: Db) {
         "{first}"
     );
 
+    let is_second = |line: &Value| line["seq"] == 7 && line["error"].is_object();
+    assert!(first["results"].as_array().unwrap().iter().any(is_second), "the second sale under one number is told: {first}");
     refusals_and_sales_are_in_the_ledger(&side, &sales).await;
 
     // The same batch again: the same answers and no second effect. A number that means another sale is refused.
@@ -200,6 +202,7 @@ async fn whatever_a_till_sends_the_patient_loses_nothing(db: Db) {
             side.post(PHARMACY, "/v1/aid/till", body.clone(), &keys[1])
         );
         assert_eq!(one, two, "seed {seed}");
+        assert_eq!(one.1["results"].as_array().unwrap().len(), sales.len(), "seed {seed}: a sale has no answer");
         for (line, sale) in one.1["results"].as_array().unwrap().iter().zip(&sales) {
             let fen = |value: &Value| value.as_str().unwrap().replace('.', "").parse::<i64>().unwrap();
             let borne = fen(&line["aid_pay"]) + fen(&line["county_loss"]);

@@ -117,7 +117,7 @@ async fn a_healthy_hub_is_left_alone_and_each_fault_of_data_and_receivers_is_tol
     ]);
     assert_eq!(story.fired_in_a_day(Some(&expected)), expected);
     drop(faulty);
-    a_process_that_dies(&dir, &hub).await;
+    a_process_that_dies(&hub).await;
 }
 
 /// A hub that holds memory for nothing, beside one of another version.
@@ -200,7 +200,7 @@ async fn start_anew(hub: &HubFolder) -> (tokio::process::Child, String) {
 }
 
 /// Restarts, too few descriptors, and records that a source has and the hub does not.
-async fn a_process_that_dies(dir: &TempDir, hub: &HubFolder) {
+async fn a_process_that_dies(hub: &HubFolder) {
     let mut story = Story::default();
     let mut process: Option<(tokio::process::Child, String)> = None;
     for _ in 0..5 {
@@ -238,7 +238,6 @@ async fn a_process_that_dies(dir: &TempDir, hub: &HubFolder) {
     story.look(&address).await;
     story.look(&address).await;
     story.must_fire(&names(["RecordsMissing"]));
-    assert!(dir.path().exists());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -74,7 +74,9 @@ async fn a_killed_process_loses_nothing() {
     let mut consumer = bus.consume(&lake_queue(), u16::MAX).await.unwrap();
     let mut received = Vec::new();
     while received.len() < stored {
-        received.extend(consumer.next(1_000, Duration::from_secs(5)).await.unwrap());
+        let more = consumer.next(1_000, Duration::from_secs(30)).await.unwrap();
+        assert!(!more.is_empty(), "{stored} are counted, {} are there", received.len());
+        received.extend(more);
     }
     assert_eq!(received.len(), stored, "the count is exact after a crash");
     let present: std::collections::BTreeSet<usize> = received.iter().map(|message| message.id.parse().unwrap()).collect();

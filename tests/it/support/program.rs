@@ -153,7 +153,10 @@ impl Running {
 
     /// Asks it to stop and waits; its exit code.
     pub fn stop(mut self) -> Option<i32> {
-        let _ = Command::new("kill").args(["-TERM", &self.child.id().to_string()]).status();
+        // The number of one that has ended may be another process's by now.
+        if self.is_alive() {
+            let _ = Command::new("kill").args(["-TERM", &self.child.id().to_string()]).status();
+        }
         let started = Instant::now();
         while started.elapsed() < Duration::from_secs(40) {
             if let Some(status) = self.child.try_wait().unwrap() {
