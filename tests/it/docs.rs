@@ -113,6 +113,10 @@ fn what_is_pointed_to_is_there() {
         for pointer in pointers(&outside, "](") {
             check(&path, path.parent().unwrap(), pointer);
         }
+        for rest in outside.split("](#").skip(1) {
+            let (page, heading) = (path.file_name().unwrap().to_str().unwrap(), rest.split(')').next().unwrap());
+            check(&path, path.parent().unwrap(), &format!("{page}#{heading}"));
+        }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
@@ -281,6 +285,14 @@ fn examples_are_commands_of_the_program() {
         // Values are placeholders more often than not.
         if ["unrecognized subcommand", "unexpected argument '-"].iter().any(|fault| told.contains(fault)) {
             wrong.push(format!("{}: civilhub {}: {told}", page.display(), words.join(" ")));
+        } else if told.starts_with("error") {
+            // The program has read no further than to that value: the help must know the options.
+            let command = words.iter().take_while(|word| !word.starts_with('-'));
+            let help = program::command(&[]).args(command).arg("--help").output().unwrap();
+            let help = String::from_utf8_lossy(&help.stdout);
+            let known: BTreeSet<&str> = help.split(|c: char| !c.is_ascii_alphanumeric() && c != '-').collect();
+            let unknown = words.iter().filter(|word| word.starts_with('-') && !known.contains(word.as_str()));
+            wrong.extend(unknown.map(|option| format!("{}: civilhub {}: {option}", page.display(), words.join(" "))));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
