@@ -51,9 +51,15 @@ fn usage_is_2_and_help_is_0() {
         (&["serve", "no-such-role"], 2),
         (&["dead", "replay"], 2),
         (&["schema", "validate"], 2),
+        (&["demo", "--persons", "many"], 2),
+        (&["demo", "--person", "5"], 2),
+        (&["adapter", "run", "fund-payment"], 2),
+        (&["dead", "show"], 2),
     ] {
         let output = civilhub(arguments);
         assert_eq!(output.status.code(), Some(code), "{arguments:?}");
+        let says_how = ["Usage", "possible values", "invalid value"].iter().any(|words| err(&output).contains(words));
+        assert_eq!(says_how, code == 2, "{arguments:?}: {}", err(&output));
         let (told, silent) = if code == 0 { (output.stdout, output.stderr) } else { (output.stderr, output.stdout) };
         assert!(!told.is_empty() && silent.is_empty(), "{arguments:?}");
     }
@@ -466,7 +472,10 @@ fn no_statement_is_issued_for_a_month_to_come() {
 fn completions_for_every_shell() {
     for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {
         let output = civilhub(&["completions", shell]);
-        assert!(output.status.success() && out(&output).contains("civilhub"), "{shell}");
+        assert!(
+            output.status.success() && ["civilhub", "doctor", "bundle"].iter().all(|word| out(&output).contains(word)),
+            "{shell}"
+        );
     }
     assert_eq!(civilhub(&["completions", "cmd.exe"]).status.code(), Some(2));
 }

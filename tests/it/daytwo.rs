@@ -73,14 +73,6 @@ fn a_plan_of_migration_changes_nothing() {
 }
 
 #[test]
-fn shells_get_completions() {
-    for shell in ["bash", "zsh", "fish"] {
-        let text = expect(0, &["completions", shell]).stdout;
-        assert!(text.contains("doctor") && text.contains("bundle"), "{shell}");
-    }
-}
-
-#[test]
 fn each_command_has_a_page_for_man() {
     let dir = tempfile::tempdir().unwrap();
     let folder = dir.path().join("man1");

@@ -145,34 +145,3 @@ async fn no_demo_and_no_sandbox_works_where_a_real_hub_does() {
     assert!(left.all(|entry| !entry.unwrap().file_name().to_string_lossy().starts_with("civilhub-bench")));
     assert!(!own.exists() && !real.join("keys.toml").exists());
 }
-
-/// A wrong command line is exit code 2 and says how it is meant; nothing is written.
-#[test]
-fn wrong_usage_is_told_apart_from_findings() {
-    let wrong: [&[&str]; 7] = [
-        &[],
-        &["nonsense"],
-        &["demo", "--persons", "many"],
-        &["demo", "--person", "5"],
-        &["books", "-o", "xml"],
-        &["adapter", "run", "fund-payment"],
-        &["dead", "show"],
-    ];
-    for arguments in wrong {
-        let done = expect(2, arguments);
-        assert!(
-            done.stderr.contains("Usage") || done.stderr.contains("possible values") || done.stderr.contains("invalid value"),
-            "{}",
-            done.stderr
-        );
-        assert!(done.stdout.is_empty(), "{}", done.stdout);
-    }
-    let folder = tempfile::tempdir().unwrap();
-    let nowhere = folder.path().join("nowhere");
-    for command in ["books", "trace"] {
-        let arguments =
-            [&[command][..], if command == "trace" { &["x"] } else { &[] }, &["--data", nowhere.to_str().unwrap()]].concat();
-        assert!(expect(1, &arguments).stderr.contains("CH-1003"));
-    }
-    assert!(!nowhere.exists(), "a reading command makes nothing");
-}
