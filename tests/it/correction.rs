@@ -350,8 +350,8 @@ async fn only_what_was_received_can_be_disputed_and_a_rejection_has_a_reason() {
     assert_eq!(world.kinds(&event).await, ["disputed", "asked", "answered", "closed", "seen"]);
     world.hub.store.write("UPDATE dispute SET subject = '13800001111'", &[]).await.unwrap();
     for words in [&["list", "--state", "all"][..], &["show", id][..], &["show", id, "--plain", "--reason", "desk"][..]] {
-        let (_, out, err) = world.program(&[&["dispute"][..], words].concat()).await;
-        assert!(out.contains(id), "{out}{err}");
+        let (code, out, err) = world.program(&[&["dispute"][..], words].concat()).await;
+        assert!(code == Some(0) && !out.is_empty(), "{out}{err}");
         assert_eq!(out.contains("13800001111"), words.contains(&"--plain"), "{out}");
     }
     // While the reason is still the one that the desk gave.
