@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::{
     check,
-    shelf::{self, choose, forms, split},
+    shelf::{choose, forms, split},
     write,
 };
 use adapter::decode::{self, Decoded, Input, dbf::memo};
@@ -70,15 +70,18 @@ pub fn ndjson(bytes: &[u8]) {
 
 /// Archives of tables.
 pub fn archive(bytes: &[u8]) {
-    let (label, rest) = split(bytes);
-    let Some(form) = choose(forms("archive"), bytes, label, |form| &form.label) else { return };
     // A member may turn out bad when its rows are read: it is counted only if it was good.
-    check::format(&*form.format, false, &|| Box::new(Cursor::new(rest.to_vec())));
+    read("archive", bytes, false);
+}
+
+/// How many rows a target of files can read of an input: seeds that are only refused reach little.
+pub fn good_rows(target: &str, bytes: &[u8]) -> usize {
+    read(target, bytes, false).len()
 }
 
 fn read(target: &str, bytes: &[u8], exact: bool) -> Vec<Decoded> {
     let (label, rest) = split(bytes);
-    let Some(form) = choose(shelf::forms(target), bytes, label, |form| &form.label) else { return Vec::new() };
+    let Some(form) = choose(forms(target), bytes, label, |form| &form.label) else { return Vec::new() };
     let (file, second) = halves(rest);
     let open = || -> Box<dyn Input> { Box::new(Pair { file: Cursor::new(file.to_vec()), second: second.map(<[u8]>::to_vec) }) };
     check::good(check::format(&*form.format, exact, &open))
@@ -96,7 +99,7 @@ fn again(format: &str, options: &str, rows: &[Decoded], write: impl Fn(&[Decoded
     let rows = &rows[..rows.len().min(WRITTEN)];
     let Some(bytes) = write(rows).filter(|_| !rows.is_empty()) else { return };
     let table: toml::Table = options.parse().unwrap_or_default();
-    let Ok(format) = decode::open(format, &table) else { return };
+    let format = decode::open(format, &table).unwrap_or_else(|faults| panic!("nothing can be read again: {faults:?}"));
     let read = check::format(&*format, true, &|| Box::new(Cursor::new(bytes.clone())));
     let data = |row: &Decoded| Value::clone(&row.data);
     let read: Vec<Result<Value, Vec<Fault>>> =

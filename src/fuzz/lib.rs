@@ -17,7 +17,7 @@ mod texts;
 mod web;
 mod write;
 
-pub use formats::{archive, csv, dbf, fixed, json, ndjson, xlsx, xml};
+pub use formats::{archive, csv, dbf, fixed, good_rows, json, ndjson, xlsx, xml};
 pub use mapping::{compile, functions, programs};
 pub use rules::{people, rules};
 pub use shelf::labels;

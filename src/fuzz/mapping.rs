@@ -189,7 +189,7 @@ mod tests {
     fn every_function_of_programs_is_tried() {
         let tried: Vec<&str> = CALLS.iter().map(|(name, _)| name.as_str()).collect();
         for (name, _) in functions::catalogue() {
-            assert!(tried.iter().any(|tried| tried.starts_with(name)), "{name} is not among {tried:?}");
+            assert!(tried.contains(&name) || name == "code", "{name} is not among {tried:?}");
         }
         assert!(tried.contains(&"division_anywhere") && tried.contains(&"township_of") && tried.contains(&"code_ethnicity"));
     }

@@ -6,7 +6,7 @@
 
 #![allow(clippy::print_stdout, reason = "figures for whoever reads the output of the suite")]
 
-use std::{fs, panic, path::Path, path::PathBuf, sync::Once, time::Instant};
+use std::{collections::BTreeMap, fs, panic, path::Path, path::PathBuf, sync::Once, time::Instant};
 
 use ::fuzz::{self as bodies, TARGETS, Target};
 
@@ -146,9 +146,19 @@ fn seeds_are_written() {
 fn the_seeds_reach_what_they_are_for() {
     for (target, least) in [("csv", 6), ("fixed", 8), ("dbf", 5), ("xlsx", 10), ("archive", 4)] {
         let labels = bodies::labels(target);
-        let of_adapters = labels.iter().filter(|label| label.contains('/')).count();
         let seeds = seeds::of(target);
-        assert!(of_adapters > 0 && seeds.len() >= least, "{target}: {} seeds for {labels:?}", seeds.len());
+        assert!(seeds.len() >= least, "{target}: {} seeds for {labels:?}", seeds.len());
+        let mut read = BTreeMap::new();
+        for (_, bytes) in &seeds {
+            let label = String::from_utf8_lossy(bytes).lines().next().unwrap().to_owned();
+            // The seeds of a form whose options are refused would go to another.
+            assert!(labels.contains(&label), "{target}: {label} is not among {labels:?}");
+            if label.contains('/') {
+                let is_read = read.entry(label).or_insert(false);
+                *is_read = *is_read || bodies::good_rows(target, bytes) > 0;
+            }
+        }
+        assert!(!read.is_empty() && read.values().all(|is_read| *is_read), "{target}: {read:?}");
     }
 }
 
