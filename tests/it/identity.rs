@@ -464,8 +464,8 @@ mod checks {
         one(&index, query("shelter", "s:1", "褚四", "")).await;
         one(&index, query("shelter", "s:1", "褚四", &number(1))).await;
         let store = database.open().await;
-        let tables = ["person", "person_redirect", "source_record", "person_identifier", "review_item", "identity_event"];
-        for table in tables {
+        let tables = "person person_redirect source_record person_identifier review_item identity_event statement said";
+        for table in tables.split(' ') {
             let columns = columns(&store, table).await;
             let sql = format!(
                 "SELECT {} FROM {table}",

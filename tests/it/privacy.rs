@@ -82,6 +82,7 @@ async fn problems(url: &str, name: &str, number: &str) -> Vec<(String, String)> 
             .header("x-signature", hex::encode(mac.finalize().into_bytes()))
             .header("x-delivery-id", format!("{number}-{at}"));
         let answer = request.body(body).send().await.unwrap();
+        assert!(matches!(answer.status().as_u16(), 202 | 400), "the body was not read: {}", answer.status());
         texts.push((format!("POST {at}: {}", answer.status()), answer.text().await.unwrap()));
     }
     for path in [format!("/in/{number}/report"), format!("/in/disaster-report/{number}"), format!("/{name}")] {
@@ -127,6 +128,9 @@ fn commands(data: &Path, number: &str) -> Vec<(String, String)> {
     let show = |line: &Vec<&str>| {
         let mut asked = command(&[line.as_slice(), &["--data", folder]].concat());
         let done = program::Done::from(asked.env("CIVILHUB__PATHS__ADAPTERS", &adapters).output().unwrap());
+        // A command that is not understood, or prints nothing, would pass for one that names nobody.
+        let may_find_nothing = line[0] == "trace" || line.contains(&number) || line.contains(&"/no/such/file");
+        assert!(matches!(done.code, Some(0 | 1)) && (may_find_nothing || !done.stdout.is_empty()), "{line:?}: {}", done.stderr);
         (line.join(" ").replace(number, "<number>"), format!("{}\n{}", done.stdout, done.stderr))
     };
     let mut texts: Vec<(String, String)> = lines.iter().map(show).collect();

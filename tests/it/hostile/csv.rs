@@ -161,6 +161,8 @@ async fn files(hub: &mut Hub) {
     let name = "GL_full_count.csv";
     fs::rename(hub.inbox(SYSTEM).join(".quarantine").join(name), hub.inbox(SYSTEM).join(name)).unwrap();
     hub.takes(SYSTEM, "GL_full_good.csv", &file(&[row(40)], 1), &[], PER_ROW).await;
+    hub.quarantines(SYSTEM, name).await;
+    assert_eq!(hub.letters(SYSTEM).await.iter().filter(|letter| letter["faults"][0]["file"] == name).count(), 1);
     // A sender that names its file after a citizen.
     hub.hand_in(SYSTEM, "GL_full_220171197001010053.csv", b"x");
     let delivered = hub.delivered(SYSTEM).await;

@@ -13,8 +13,8 @@ use tokio::{
     net::TcpStream,
 };
 
-use super::hub::{Hub, PUSH_SECRET};
-use crate::support::http;
+use super::hub::{Hub, LIMIT, PUSH_SECRET};
+use crate::support::{eventually, http};
 
 const SYSTEM: &str = "disaster-report";
 const PATH: &str = "/in/disaster-report/report";
@@ -84,13 +84,11 @@ async fn answered(hub: &mut Hub) {
         let (status, answer) = push(hub, &format!("seq {seq}"), report(seq, more).into_bytes()).await;
         assert_eq!(status, 202, "{answer}");
     }
-    let letters = loop {
-        let letters = hub.letters(SYSTEM).await;
-        if !letters.is_empty() && hub.delivered(SYSTEM).await == 3 {
-            break letters;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    };
+    eventually(LIMIT, "three are delivered and one is refused", async || {
+        !hub.letters(SYSTEM).await.is_empty() && hub.delivered(SYSTEM).await == 3
+    })
+    .await;
+    let letters = hub.letters(SYSTEM).await;
     assert_eq!(letters.len(), 1, "{letters:?}");
     let fault = &letters[0]["faults"][0];
     assert_eq!(

@@ -57,7 +57,10 @@ fn wrong(cases: &[Case], found: &Found) -> String {
             let pair = |other: &Option<&String>| Some(((*one)?.clone(), (*other)?.clone()));
             persons.keys().filter_map(pair).any(|pair| pair.0 != pair.1 && found.asked.contains(&pair))
         });
-        if persons.values().cloned().collect::<BTreeSet<_>>() != case.persons {
+        // Records that never arrived would pass for one person.
+        if let Some(lost) = persons.get(&None) {
+            writeln!(wrong, "{}: nobody has {lost:?}", case.about).unwrap();
+        } else if persons.values().cloned().collect::<BTreeSet<_>>() != case.persons {
             writeln!(wrong, "{}: {:?}", case.about, persons.values()).unwrap();
         } else if case.asked.is_some_and(|asked| asked != is_asked) {
             writeln!(wrong, "{}: asked: {is_asked}", case.about).unwrap();

@@ -23,7 +23,10 @@ async fn merge_then_split(desk: &Desk, pairs: &[(usize, usize)]) {
     for (one, other) in pairs {
         let (one, other) = (&keys[one % keys.len()], &keys[other % keys.len()]);
         let (one, other) = (desk.index.current(one).await.unwrap(), desk.index.current(other).await.unwrap());
-        let Ok(merged) = desk.merge(&one, &other, "trial", true).await else { continue };
+        if one == other {
+            continue;
+        }
+        let merged = desk.merge(&one, &other, "trial", true).await.unwrap();
         let records = before.last().unwrap().iter().filter(|(_, key)| *key == merged.retired_key.as_str());
         undo.push((merged.person_key, records.map(|(record, _)| record.clone()).collect()));
         before.push(partition(&desk.store).await);

@@ -83,7 +83,7 @@ fn a_table_gives_the_clusters_of_its_records() {
         let records: Vec<String> = rows.lines().map(record).collect();
         let (of_table, of_records) = (linked(table.as_bytes()), linked(records.join("\n").as_bytes()));
         assert!(of_table.stderr.contains(model), "{}", of_table.stderr);
-        assert_eq!(of_table.stdout, of_records.stdout);
+        assert_eq!([of_table.stdout, of_records.stdout], [clusters; 2]);
     }
     let titled = format!("低保对象花名册\r\n{}", REGISTER.replace(',', "\t").replace('\n', "\r\n"));
     assert_eq!(linked(&encoding_rs::GBK.encode(&titled).0).stdout, clusters);

@@ -49,7 +49,9 @@ pub(super) async fn killed_while_linking(database: &Database, undisturbed: &Data
         tries += 1;
         let mut child = link(database, records);
         tokio::time::sleep(Duration::from_millis(random.random_range(50..1_200))).await;
-        if child.try_wait().unwrap().is_none() {
+        if let Some(ended) = child.try_wait().unwrap() {
+            assert!(ended.success(), "a start failed after {kills} kills: {ended}");
+        } else {
             child.kill().await.unwrap();
             kills += 1;
         }

@@ -124,7 +124,7 @@ async fn keys_overlap_and_of_two_signatures_the_good_one_counts() {
     let old = std::mem::replace(&mut side.key, algorithm::secret(&secret).unwrap());
     let old_id = std::mem::replace(&mut side.keyid, "finance/2".to_owned());
     let keys = side.get("/v1/keys").await;
-    assert!(keys["keys"].as_array().unwrap().iter().all(|key| key["valid"] == true), "both are good: {keys}");
+    assert_eq!(keys["keys"].as_array().unwrap().iter().filter(|key| key["valid"] == true).count(), 2, "both are good: {keys}");
     let (status, _, _) = side.signed("DELETE", "/v1/keys/1", "", &[]).send().await;
     assert_eq!(status, 204);
     let url = side.base.join("/v1/keys").unwrap();
