@@ -77,7 +77,8 @@ pub struct Running {
     /// For those of them that nobody waits for. It outlives a renewal, as store and bus do: connections that were opened on these
     /// threads would break with them, and a consumer's channel is closed in order by a task there.
     bulk: Arc<Bulk>,
-    idle: Vec<Arc<AtomicBool>>,
+    /// The systems that this process reads, and whether each has nothing more to give.
+    idle: Vec<(String, Arc<AtomicBool>)>,
     /// This process sends dead letters on their way again.
     replays: bool,
     /// This process takes matters of community services on.

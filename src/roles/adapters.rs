@@ -30,7 +30,7 @@ impl Running {
                 Ok(objects) => {
                     opened.push(spec.slug.to_string());
                     let idle = Arc::new(AtomicBool::new(false));
-                    self.idle.push(Arc::clone(&idle));
+                    self.idle.push((spec.slug.to_string(), Arc::clone(&idle)));
                     if !objects.is_empty() {
                         record::source_schedule(&spec.slug, spec.every);
                     }

@@ -7,13 +7,18 @@ use affairs::service;
 use bus::Queue;
 use people::desk::notify;
 use pipeline::{backfill, replay};
-use store::control::Subject;
+use store::control::{Orders, Subject};
 
 impl Running {
     /// Whether every source has been read to its end, every replay has been sent and every queue is empty. What is
     /// [paused](Self::paused) is not waited for.
     pub async fn drained(&self) -> bool {
-        if !self.idle.iter().all(|idle| idle.load(Ordering::Acquire)) {
+        if !self.idle.iter().all(|(_, idle)| idle.load(Ordering::Acquire)) {
+            return false;
+        }
+        // A source that has just asked to be read again is idle until it hears of that, which may take longer than the quiet.
+        let Ok((now, _)) = Orders::of(&self.hub.store).await else { return false };
+        if self.idle.iter().any(|(system, _)| now.again(system) && !self.orders.is_paused(Subject::Adapter, system)) {
             return false;
         }
         if self.replays && !matches!(replay::pending(&self.hub.store).await, Ok(false)) {
@@ -76,6 +81,8 @@ impl Running {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::{Arc, atomic::AtomicBool};
+
     use super::*;
     use crate::roles::tests::{bank, bare};
     use bus::{Confirm, Message, Route};
@@ -94,7 +101,7 @@ mod tests {
         // A role that takes nothing out of the queue.
         let mut running = Running::start(&hub, Role::Api).await.unwrap();
         control::pause(&hub.store, &hub.keys.ledger, Subject::Partner, partner.as_str(), ("li", "")).await.unwrap();
-        running.orders = control::Orders::of(&hub.store).await.unwrap().0;
+        running.orders = Orders::of(&hub.store).await.unwrap().0;
         assert!(running.paused().await.is_empty(), "nothing waits for it");
         let asked = backfill::Asked { partner: partner.as_str().to_owned(), ..backfill::Asked::default() };
         backfill::ask(&hub.store, &hub.keys, &asked, "li").await.unwrap();
@@ -104,8 +111,26 @@ mod tests {
         assert_eq!(hub.bus.publish(vec![message]).await, [Confirm::Stored]);
         assert!(running.drained().await);
         assert_eq!(running.paused().await, left);
-        running.orders = control::Orders::default();
+        running.orders = Orders::default();
         assert!(!running.drained().await && running.paused().await.is_empty());
+        running.stop().await;
+    }
+
+    /// After a change of its watermark `serve --once` could end with success before the rows of a table were read.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_reading_that_nobody_has_heard_of_yet_is_waited_for() {
+        let dir = tempfile::tempdir().unwrap();
+        let hub = Hub::open(bare(dir.path()), None).await.unwrap();
+        let mut running = Running::start(&hub, Role::Api).await.unwrap();
+        let sql = "INSERT INTO reread (id, system, object, turn, since, file, deliver, listing, state, position, seen, sent, mended, \
+                   refused, reason, asked_at, at) VALUES ('r', 'toy', 'PAY', 0, '', '', 0, 0, 'open', 'null', 0, 0, 0, 0, '', 0, 0)";
+        hub.store.write(sql, &[]).await.unwrap();
+        assert!(running.drained().await, "this process does not read the system");
+        running.idle.push(("toy".to_owned(), Arc::new(AtomicBool::new(true))));
+        assert!(!running.drained().await);
+        control::pause(&hub.store, &hub.keys.ledger, Subject::Adapter, "toy", ("li", "")).await.unwrap();
+        running.orders = Orders::of(&hub.store).await.unwrap().0;
+        assert!(running.drained().await);
         running.stop().await;
     }
 }
