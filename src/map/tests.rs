@@ -96,8 +96,8 @@ fn a_row_becomes_a_record() {
 #[test]
 fn functions_do_what_they_say() {
     let cases = [
-        (r"resident_id_upgrade!(.x)", json!("220105800315004"), json!("220105198003150042")),
-        (r"resident_id_sex!(.x)", json!("220105198003150042"), json!("2")),
+        (r"resident_id_upgrade!(.x)", json!("220171800315004"), json!("220171198003150046")),
+        (r"resident_id_sex!(.x)", json!("220171198003150046"), json!("2")),
         (r"uscc!(.x)", json!("51220000500187342l"), json!("51220000500187342L")),
         (r"division!(.x)", json!(220105004), json!("220105004000")),
         (r"division!(.x, foreign: true)", json!("110105"), json!("110105000000")),
@@ -118,7 +118,7 @@ fn functions_do_what_they_say() {
         (r"to_int(figure(.x)) ?? -1", json!(12.7), json!(-1)),
         (r"to_int(figure(.x)) ?? -1", json!(null), json!(-1)),
         (r"mojibake_repair!(.x)", json!("¼ªÁÖÊ¡"), json!("吉林省")),
-        (r"mask(.x)", json!("220105198003150042"), json!("220105********0042")),
+        (r"mask(.x)", json!("220171198003150046"), json!("220171********0046")),
         (r"clear_numbers(.x)", json!("王芳(13904310007)"), json!("王芳(***)")),
         (r"clear_numbers(.x, name: true)", json!("王芳(13904310007)"), json!("王芳")),
         (r"blank(.x)", json!("  "), json!(true)),

@@ -200,7 +200,7 @@ const MAY: &[(&str, &str)] = &[
     ("simulate::write", "error random"),
     ("store::arg", "nul rows"),
     ("store::error", "setup"),
-    ("store::rights", "pool setup steps"),
+    ("store::rights", "setup steps"),
     ("store::health", "reach rights setup steps"),
     ("store::indexes", "health steps"),
     ("store::reach", "error primary"),
@@ -405,14 +405,14 @@ fn identity_numbers(text: &str) -> Vec<&str> {
 #[test]
 fn no_identity_numbers_outside_samples_and_tests() {
     assert_eq!(identity_numbers("a 11010519491231002X, 220171197001010053"), ["11010519491231002X"]);
-    // The worked example of GB 11643, and numbers that are wrong on purpose, in the comments and tests of the rules themselves.
-    let exempt = ["src/base/domain", "src/people/identity", "src/base/schema", "src/adapter", "src/map"];
+    // The worked example of GB 11643, which linking must know, and numbers that are wrong on purpose in its tests.
+    let exempt = "src/people/identity/link";
     let mut found = Vec::new();
     for folder in ["src", "adapters", "config", "schemas", "docs", "migrations"] {
         for end in [".rs", ".md", ".toml", ".vrl", ".json", ".sql"] {
             for (path, text) in list(folder, end) {
                 let sample = path.iter().any(|part| part == "samples" || part == "examples");
-                if sample || exempt.iter().any(|exempt| path.starts_with(exempt)) {
+                if sample || path.starts_with(exempt) {
                     continue;
                 }
                 found
