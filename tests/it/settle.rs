@@ -20,7 +20,10 @@ use people::identity::{IdentityKeys, PersonIndex, PersonQuery, StoreIndex};
 use serde_json::{Value, json};
 use store::Store;
 
-use crate::store::{Db, on_both};
+use crate::{
+    store::{Db, on_both},
+    support::eventually,
+};
 
 on_both! {
     what_was_settled_is_answered_again
@@ -355,7 +358,7 @@ async fn the_window_is_told_who_is_entitled(db: Db) {
     assert_eq!(fresh.category.as_deref(), Some("TK"));
     assert_ne!(fresh.snapshot, told.snapshot);
     assert_eq!(code(desk(&store).eligibility("220171197001010054", day("2017-07-03")).await), BAD_REQUEST);
-    assert!(!desk(&store).eligibility("22017119700101007X", day("2017-07-03")).await.is_ok_and(|told| told.eligible));
+    assert!(!desk(&store).eligibility("22017119700101007X", day("2017-07-03")).await.unwrap().eligible);
 }
 
 /// It was taken for one that a spreadsheet has cut, and its bearer got no aid.
@@ -429,7 +432,7 @@ fn quotes_come_in_the_order_of_the_cases_and_a_bad_one_costs_only_itself() {
 /// `CIVILHUB_LONG=1` runs it for five minutes.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_desk_that_is_killed_settles_everything_once() {
-    let (seconds, kills) = if std::env::var_os("CIVILHUB_LONG").is_some() { (300, 20) } else { (6, 3) };
+    let (seconds, kills): (u64, i64) = if std::env::var_os("CIVILHUB_LONG").is_some() { (300, 20) } else { (6, 3) };
     let store = crate::support::postgres::Postgres::database().await;
     let bench = || {
         let mut command =
@@ -438,10 +441,14 @@ async fn a_desk_that_is_killed_settles_everything_once() {
         command.stdout(std::process::Stdio::piped()).stderr(std::process::Stdio::piped());
         command
     };
-    let lives = std::time::Duration::from_secs(seconds) / (kills + 1);
-    for _ in 0..kills {
+    // By what is settled: on a busy machine a life of fixed length ends before the first settlement.
+    let (look, share) = (Store::open(&store).await.unwrap(), i64::try_from(200 * seconds).unwrap() / (kills + 1));
+    for life in 1..=kills {
         let mut desk = bench().spawn().unwrap();
-        tokio::time::sleep(lives).await;
+        eventually(std::time::Duration::from_secs(120), "the desk has settled its share", async || {
+            look.read("SELECT COUNT(*) FROM settlement", &[]).await.is_ok_and(|rows| rows[0].int(0) >= life * share)
+        })
+        .await;
         desk.kill().unwrap();
         desk.wait().unwrap();
     }

@@ -172,7 +172,7 @@ async fn compare(alone: &mut Side, beside: &mut Side) -> bool {
     with <= without.mul_f64(MOST) + NOISE
 }
 
-/// When it becomes well it gets everything, each delivery once, in the order of each key.
+/// When it becomes well it gets everything, in the order of each key.
 async fn recovers(side: Side, slow: &Stub) {
     slow.set(Mood::Well);
     let (next, quick) = (side.next, &side.quick);
@@ -185,7 +185,7 @@ async fn recovers(side: Side, slow: &Stub) {
     side.running.wait_until_drained().await;
     let lines = books::books(&side.hub.store, None, 0).await.unwrap();
     assert!(
-        lines.iter().all(|line| line.gap == 0 && line.in_flight == 0 && line.delivered == i64::try_from(next).unwrap()),
+        matches!(&lines[..], [line] if line.gap == 0 && line.in_flight == 0 && line.delivered == i64::try_from(next).unwrap()),
         "{lines:?}"
     );
     side.running.stop().await;

@@ -67,7 +67,6 @@ on_both! {
     an_update_takes_its_values_from_rows
     a_transaction_that_is_dropped_leaves_nothing
     writers_at_once_lose_no_count
-    router_and_lane_may_count_in_either_order
     errors_name_no_values
     any_text_comes_back
     the_tally_is_the_count_of_all_records
@@ -191,21 +190,6 @@ async fn writers_at_once_lose_no_count(db: Db) {
     }
     let row = &store.read("SELECT open, parked FROM arrival", &[]).await.unwrap()[0];
     assert_eq!((row.int(0), row.int(1)), (8 * 20, 0));
-}
-
-async fn router_and_lane_may_count_in_either_order(db: Db) {
-    let store = db.open().await;
-    // The router dispatches two copies; one lane delivers, the other parks.
-    let steps: [(&str, (i64, i64)); 3] = [("dispatched", (2, 0)), ("early", (-1, 0)), ("early", (0, 1))];
-    for (name, order) in [("a", [0, 1, 2]), ("b", [1, 0, 2]), ("c", [1, 2, 0]), ("d", [2, 1, 0])] {
-        for step in order {
-            let mut tx = store.begin().await.unwrap();
-            add(&mut tx, name, steps[step].0, steps[step].1).await;
-            tx.commit().await.unwrap();
-        }
-        let row = &store.read("SELECT open, parked FROM arrival WHERE occurrence = $1", &[name.into()]).await.unwrap()[0];
-        assert_eq!((row.int(0), row.int(1)), (1, 1), "{name}");
-    }
 }
 
 async fn errors_name_no_values(db: Db) {

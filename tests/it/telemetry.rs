@@ -25,7 +25,7 @@ use tokio::net::TcpListener;
 use web::api;
 
 const TOKEN: &str = "a-token-of-the-telemetry-test-that-is-long-enough";
-/// Stands in a subject and a source by mistake: must not be seen anywhere.
+/// Stands in a source by mistake: must not be seen anywhere.
 const NUMBER: &str = "220171197001010053";
 
 /// A hub in a folder: no adapters, one partner with a mailbox.
@@ -108,6 +108,8 @@ async fn a_record_can_be_followed_by_its_trace_and_is_counted_at_each_step() {
     let hub = open(folder.path(), "telemetry-one").await;
     let running = Running::start(&hub, Role::All).await.unwrap();
     let mut events = vec![request(1, "unheard-of"), request(2, "unheard-of")];
+    // It is refused, and counted as that.
+    events.push(request(3, NUMBER));
     stamp(&mut events);
     let trace_id = Context::of(&events[0]).unwrap().trace_id().to_owned();
     publish(&hub, &events).await;
@@ -180,7 +182,7 @@ async fn the_oldest_message_grows_old_while_nobody_takes_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_role_answers_its_probes() {
-    for role in [Role::All, Role::Adapters, Role::Router, Role::Deliver, Role::Api] {
+    for role in [Role::All, Role::Adapters, Role::Router, Role::Deliver, Role::Exchange, Role::Api] {
         let folder = tempfile::tempdir().unwrap();
         let hub = open(folder.path(), "telemetry-role").await;
         let running = Running::start(&hub, role).await.unwrap();

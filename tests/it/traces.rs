@@ -57,12 +57,7 @@ async fn one_trace_spans_three_processes() {
     let file = dir.path().join("GL_full_20170701.csv");
     std::fs::copy(sample(), &file).unwrap();
     hub.hand_in("senior-allowance", &file);
-    // One after the other: the first makes the keys that all share.
-    let mut processes = Vec::new();
-    for role in ["router", "deliver", "adapters"] {
-        processes.push(hub.start(&["serve", role]));
-        tokio::time::sleep(Duration::from_secs(2)).await;
-    }
+    let processes = ["router", "deliver", "adapters"].map(|role| hub.start(&["serve", role]));
     let mut spans = Vec::new();
     eventually(Duration::from_secs(60), "receipts are told of, with their way from the row", async || {
         spans = collector.spans();

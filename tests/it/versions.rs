@@ -40,8 +40,8 @@ fn commands_judge_an_adapter_by_the_version_that_it_names() {
     let sample = adapter.join("samples/jz_donation.typical.ndjson");
     let (lint, map) =
         (["adapter", "lint", "relief-donation"], ["adapter", "run", "relief-donation", "--input", sample.to_str().unwrap()]);
-    run(1, &lint);
-    run(1, &map);
+    assert!(run(1, &lint).stdout.contains("CH-3550"));
+    assert!(run(1, &map).stderr.contains("CH-4103"));
 
     replace(&adapter.join("adapter.toml"), "[\"donation\"]", "[\"donation/v2\"]");
     assert!(run(1, &["check"]).stderr.contains("CH-4009"));

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -82,7 +82,8 @@ pub(super) fn adapter(dir: &Path) -> PathBuf {
 /// A receiver that does as it is told and notes what it has.
 #[derive(Default)]
 pub struct Script {
-    pub(super) away: AtomicBool,
+    /// For so many calls.
+    pub(super) away: AtomicUsize,
     refuse: Mutex<BTreeSet<String>>,
     /// `<payment>/<sequence>` of everything it has taken, in order; `-` before a deletion.
     pub log: Mutex<Vec<String>>,
@@ -97,7 +98,7 @@ pub(super) struct At(pub(super) Arc<Script>);
 impl Target for At {
     async fn deliver(&self, batch: &[Delivery]) -> Vec<Outcome> {
         let away = Fault::new(Code::new(9901), "away");
-        if self.0.away.load(Ordering::SeqCst) {
+        if self.0.away.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |calls| calls.checked_sub(1)).is_ok() {
             return vec![Outcome::Unavailable { fault: away, retry_after: Some(Duration::from_millis(50)) }; batch.len()];
         }
         let mut held = BTreeSet::new();

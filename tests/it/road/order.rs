@@ -2,8 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
+    sync::atomic::Ordering,
 };
 
 use bus::{Bus, Message, Route};
@@ -27,12 +26,7 @@ on_both! {
 
 async fn a_receiver_that_is_away_keeps_the_order(db: Db) {
     let road = Road::new(db, &["bank", "hall"]).await;
-    let bank = Arc::clone(road.receiver("bank"));
-    bank.away.store(true, Ordering::SeqCst);
-    let back = tokio::spawn(async move {
-        tokio::time::sleep(Duration::from_millis(1500)).await;
-        bank.away.store(false, Ordering::SeqCst);
-    });
+    road.receiver("bank").away.store(5, Ordering::SeqCst);
     let all: Vec<Said> =
         (1..=40).map(|sequence| said(if sequence % 2 == 0 { "P000001" } else { "P000002" }, sequence, "1.00")).collect();
     let all: Vec<Said> = all
@@ -41,7 +35,6 @@ async fn a_receiver_that_is_away_keeps_the_order(db: Db) {
         .map(|(n, said)| Said { amount: if n % 4 < 2 { "1.00" } else { "2.00" }, ..said.clone() })
         .collect();
     road.run(&all).await;
-    back.await.unwrap();
     for name in ["bank", "hall"] {
         in_order(&road.receiver(name).log(), 20);
     }

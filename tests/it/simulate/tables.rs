@@ -46,6 +46,7 @@ async fn urban_dibao_has_the_tables_and_habits_of_its_oracle() {
         .filter(|row| row["object"] == "DB_MEMBER" && row["kind"] == "wrong_check_digit")
         .map(|row| row["key"].clone())
         .collect();
+    assert!(!told.is_empty());
     assert_eq!(wrong, told, "every wrong number is in the truth, and no other");
 }
 

@@ -41,7 +41,7 @@ async fn many_copies_go_in_steps_and_young_ones_stay(db: Db) {
         store.write(sql, &[]).await.unwrap();
     }
     forget(&store, NOW, &CancellationToken::new()).await;
-    assert!(count(&store, "SELECT COUNT(*) FROM partner_sent").await < 1_500);
+    assert!((3..1_500).contains(&count(&store, "SELECT COUNT(*) FROM partner_sent").await));
     store.write("DELETE FROM holds", &[]).await.unwrap();
     forget(&store, NOW, &CancellationToken::new()).await;
     let left = store.read("SELECT partner, at FROM partner_sent ORDER BY partner", &[]).await.unwrap();
