@@ -37,11 +37,17 @@ pub(super) fn advice(lang: Lang, code: &str) -> String {
     let digits = code.strip_prefix("CH-").unwrap_or(code);
     let text = match (digits, digits.get(..2).unwrap_or_default()) {
         ("5303" | "5115", _) => "平台运维人员与对接单位续签或补充共享协议后，重新推送",
-        ("5304" | "6010" | "6502", _) => "处理同一对象的前一条异常数据后，本条会继续",
-        ("3510", _) => "平台运维人员核对数量骤减的原因后放行或退回",
+        ("5304" | "6010" | "6502", _) => "平台运维人员先处理同一对象的前一条异常数据，再重新推送本条",
+        ("3510", _) => "平台运维人员向来源系统负责单位核实后，放行或放弃全量数据的删除",
+        ("2068", _) => "平台运维人员核实该文件：是新数据的重新读取，是旧副本的予以放弃",
+        ("3511", _) => "来源系统负责单位更正日期，平台运维人员修改接入配置后放弃本条",
+        ("6311", _) => "平台运维人员修改接入配置或共享协议后放弃本条，再重新读取来源或补发",
+        ("3003", _) | (_, "31" | "41") => {
+            "来源系统负责单位更正数据，更正后会自动重新接收；数据无误的，由平台运维人员修改接入配置后重新读取来源"
+        }
         (_, "20" | "34" | "35") => "来源系统负责单位检查文件或接口后重新报送",
-        (_, "30") => "平台运维人员检查接入配置后，重新推送",
-        (_, "31" | "41") => "来源系统负责单位更正该字段，更正后的数据会自动重新接收",
+        // What was never mapped cannot be replayed.
+        (_, "30") => "平台运维人员修改接入配置后，重新读取来源",
         (_, "60" | "66" | "68" | "69") => "联系对接单位检查接收接口，恢复后重新推送",
         (_, "63") => "平台运维人员检查大数据平台存储后，重新推送",
         (_, "67") => "核对中心联系对应单位，或补充授权后重新查询",
@@ -98,6 +104,14 @@ mod tests {
     fn a_file_that_is_named_after_a_citizen_is_told_without_the_name() {
         let fault = Fault::new(Code::new(4102), "missing").in_file("王芳.zip/GL_20170703_王芳补发.csv").at_row(7);
         assert_eq!(told(Lang::En, None, &fault), "CH-4102 ***.zip/GL_20170703_***.csv:7: missing");
+    }
+
+    /// Officers were told to wait for what waits for them, and to replay what cannot be replayed.
+    #[test]
+    fn a_replay_is_advised_where_it_helps() {
+        let replays = |code: &str| advice(Lang::Zh, code).contains("重新推送");
+        assert_eq!(["CH-5304", "CH-6010", "CH-6502"].map(replays), [true; 3]);
+        assert_eq!(["CH-3002", "CH-3003", "CH-6311"].map(replays), [false; 3]);
     }
 
     #[test]
