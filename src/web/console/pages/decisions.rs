@@ -54,19 +54,25 @@ pub(super) fn what(lang: Lang, kind: &str, body: &Value) -> String {
         "dispute-reject" => "答复更正申请：原值无误",
         "waived" => "不再等待对接单位",
         "replayed" if body["backfill"].is_string() => "历史数据补发",
-        _ if body["review"].is_string() => return answered(lang, what, body["persons"][0] == body["persons"][1]),
+        _ if body["review"].is_string() => return answered_in(lang, what, body),
         _ => return word(lang, what),
     };
     lang.t(zh, what).to_owned()
 }
 
-/// How a question about two persons has ended, or one about a record of one person.
-pub(super) fn answered(lang: Lang, decision: &str, about_one: bool) -> String {
+/// How the question has ended that a row of the ledger is about.
+pub(super) fn answered_in(lang: Lang, decision: &str, body: &Value) -> String {
+    answered(lang, decision, body["about"].as_str().unwrap_or_default(), body["persons"][0] == body["persons"][1])
+}
+
+/// How a question of the kind `kind` about two persons has ended, or one about a record of one person.
+pub(super) fn answered(lang: Lang, decision: &str, kind: &str, about_one: bool) -> String {
     let zh = match (decision, about_one) {
         ("accepted", false) => "认定为同一人",
         ("accepted", true) => "认定记录正确",
         ("rejected", false) => "认定为非同一人",
         ("rejected", true) => "认定记录有误",
+        ("corrected", false) if kind == "number-held-by-other-name" => "认定为非同一人，证件号转移",
         ("corrected", _) => "认定原证件号有误",
         ("joined", _) => "两人已合并",
         ("parted", _) => "后续记录表明非同一人",
@@ -115,6 +121,9 @@ mod tests {
         let review = |other: &str| json!({ "decision": "rejected", "review": "1", "persons": ["a", other] });
         assert_eq!(what(Lang::Zh, "decided", &review("b")), "认定为非同一人");
         assert_eq!(what(Lang::Zh, "decided", &review("a")), "认定记录有误");
+        let corrected = |kind: &str| json!({ "decision": "corrected", "review": "1", "about": kind, "persons": ["a", "b"] });
+        assert_eq!(what(Lang::Zh, "decided", &corrected("number-held-by-other-name")), "认定为非同一人，证件号转移");
+        assert_eq!(what(Lang::Zh, "decided", &corrected("two-valid-numbers")), "认定原证件号有误");
         assert_eq!(what(Lang::Zh, "replayed", &json!({ "backfill": "1" })), "历史数据补发");
         assert_eq!(what(Lang::Zh, "replayed", &json!({})), "已重新推送");
         assert_eq!(reason(Lang::Zh, "信访核查; approved by li"), "信访核查；批准人：li");

@@ -157,7 +157,7 @@ async fn question(console: &Console, viewer: &Viewer, id: &str, reason: Option<&
 
 fn summary(lang: Lang, item: &Item, ended: Option<Cell>) -> Part {
     let state = if item.decision.is_empty() { &item.state } else { &item.decision };
-    let state = ended.unwrap_or_else(|| super::decisions::answered(lang, state, item.is_about_one()).into());
+    let state = ended.unwrap_or_else(|| super::decisions::answered(lang, state, &item.reason, item.is_about_one()).into());
     let rows = [
         (lang.t("问题", "About"), Cell::from(about(lang, &item.reason))),
         (lang.t("匹配程度", "Likeness"), likeness(lang, item.bits)),

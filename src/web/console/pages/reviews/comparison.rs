@@ -58,7 +58,9 @@ fn compared(lang: Lang, level: &str) -> String {
         "differs" | "none" => "不同",
         "homophone" => "同音",
         "look-alike" => "形近",
-        "wild" | "letters" | "dropped" => "部分文字不可辨认",
+        "wild" => "部分文字不可辨认",
+        "letters" => "拼音相符",
+        "dropped" => "多字或少字",
         "one-character" => "差一字",
         "given-name" => "仅名相同",
         "surname" => "仅姓相同",
@@ -93,6 +95,12 @@ pub(in super::super) fn field(lang: Lang, name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// 张强 beside 张国强 was said to be unreadable.
+    #[test]
+    fn names_that_can_be_read_are_not_called_unreadable() {
+        assert_eq!(["dropped", "letters"].map(|level| compared(Lang::Zh, level)), ["多字或少字", "拼音相符"]);
+    }
 
     #[test]
     fn a_card_has_words_and_marks_what_masks_hide() {

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::super::{
     super::{view::Cell, words::Lang},
     changes::address,
-    decisions::answered,
+    decisions::answered_in,
 };
 use store::{Error, Store};
 
@@ -15,7 +15,7 @@ pub(super) async fn of(store: &Store, lang: Lang, [id, event, decision]: [&str; 
     let rows = store.read(sql, &[event.into()]).await?;
     let mut bodies = rows.iter().filter_map(|row| serde_json::from_str::<Value>(row.str(0)).ok());
     let Some(body) = bodies.find(|body| body["review"] == id && body["decision"] == decision) else { return Ok(None) };
-    let said = answered(lang, decision, body["persons"][0] == body["persons"][1]);
+    let said = answered_in(lang, decision, &body);
     Ok(Some(match body["change"].as_str() {
         Some(change) if !change.is_empty() => Cell::link(said, address(change)),
         _ => Cell::from(said),
