@@ -248,7 +248,7 @@ class Suite:
         number, event = self.hub.case()
         page = self.login("ops")
         self.go(page, "/records")
-        page.get_by_label("案件号").fill(number)
+        page.get_by_label("案件编号、业务编号").fill(number)
         page.get_by_role("button", name="查找").click()
         page.get_by_role("region", name="结果").locator(f"a[href*='{event}']").first.click()
         page.wait_for_url("**/console/records/" + event + "**")

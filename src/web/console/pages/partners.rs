@@ -71,7 +71,7 @@ fn endpoint(lang: Lang, endpoint: Endpoint) -> &'static str {
     let zh = match endpoint {
         Endpoint::Lake => "大数据平台",
         Endpoint::Webhook => "推送",
-        Endpoint::Mailbox => "待领取数据",
+        Endpoint::Mailbox => "对方领取",
         Endpoint::Files => "文件",
         Endpoint::None => "未配置地址",
     };

@@ -117,7 +117,7 @@ async fn system(console: &Arc<Console>, lang: Lang, spec: &AdapterSpec) -> Resul
             (lang.t("累计收到", "Received"), thousands(line.received).into()),
             (lang.t("交换异常", "Set aside"), Cell::link(thousands(line.dead), "/console/failures")),
             (lang.t("最近读到新记录", "Last new record"), read.into()),
-            (lang.t("负责处室", "Owner"), names::office(lang, &spec.owner).into()),
+            (lang.t("主管处室", "Owner"), names::office(lang, &spec.owner).into()),
         ],
     );
     let drifts =

@@ -38,7 +38,7 @@ pub(in super::super) async fn search(State(console): State<Arc<Console>>, act: A
 
 pub(super) async fn look(console: &Console, viewer: &Viewer, key: &str) -> Response {
     let lang = viewer.lang;
-    let label = lang.t("案件号、业务编号或事件编号", "Number of a case, key of a system, or event id");
+    let label = lang.t("案件编号、业务编号或事件编号", "Number of a case, key of a system, or event id");
     let inputs = vec![Input::line("q", label, if is_personal(key) { "" } else { key })];
     let form = Form::post(lang.t("查找", "Find"), "/console/records".to_owned(), inputs, lang.t("查找", "Find"));
     let page = Page::new(lang.t("数据记录", "Records")).with(form);

@@ -137,7 +137,7 @@ async fn certificate_table(console: &Console, lang: Lang, page: Page, partner: &
     };
     let mut rows: Vec<Vec<Cell>> = findings.iter().map(row).collect();
     if partner.conformance.is_some() {
-        let text = lang.t("新密钥需要沙箱的符合性证书", "a new key needs a certificate of the sandbox");
+        let text = lang.t("新密钥需要沙箱的一致性证书", "a new key needs a certificate of the sandbox");
         rows.push(vec![Cell::health(lang, Health::Well), text.into(), "".into()]);
     }
     let heads = [lang.t("状态", "state"), lang.t("发现", "finding"), lang.t("怎么办", "what to do")];
