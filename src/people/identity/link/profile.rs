@@ -1,6 +1,8 @@
 //! What is known of a person: every value that its records gave.
 
-use super::{record::Record, value::Value};
+use std::ops::Range;
+
+use super::{record::Record, rules::MOST_FIELDS, value::Value};
 
 /// Values kept of one field; further ones say nothing new.
 const MOST_VALUES: usize = 8;
@@ -9,6 +11,8 @@ const MOST_VALUES: usize = 8;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Profile {
     values: Vec<Held>,
+    /// Where the values of each field begin, and where the last end: a comparison asks for them a hundred times.
+    starts: [u8; MOST_FIELDS + 1],
 }
 
 /// A value, how many records give it, and how many of them say it themselves: from the others' numbers it was taken.
@@ -48,9 +52,9 @@ impl Profile {
     }
 
     fn add(&mut self, field: u8, value: &Value, times: u8, stated: u8) {
-        let start = self.values.partition_point(|held| held.field < field);
-        let end = self.values.partition_point(|held| held.field <= field);
-        let known = self.values.get_mut(start..end).unwrap_or_default();
+        let Some(places) = self.places(field.into()) else { return };
+        let end = places.end;
+        let known = self.values.get_mut(places).unwrap_or_default();
         if let Some(held) = known.iter_mut().find(|held| held.value == *value) {
             held.times = held.times.saturating_add(times);
             held.stated = held.stated.saturating_add(stated);
@@ -61,6 +65,7 @@ impl Profile {
         }
         self.values.reserve_exact(1);
         self.values.insert(end, Held { field, times, stated, value: value.clone() });
+        self.starts[usize::from(field) + 1..].iter_mut().for_each(|start| *start += 1);
     }
 
     /// Takes back what only this record gave.
@@ -69,6 +74,9 @@ impl Profile {
             let given = record.values.get(usize::from(held.field)).and_then(Option::as_ref) == Some(&held.value);
             held.times = held.times.saturating_sub(u8::from(given));
             held.stated = held.stated.saturating_sub(u8::from(given && record.states(usize::from(held.field))));
+            if held.times == 0 {
+                self.starts[usize::from(held.field) + 1..].iter_mut().for_each(|start| *start -= 1);
+            }
             held.times > 0
         });
     }
@@ -89,13 +97,15 @@ impl Profile {
 
     /// The values of one field.
     pub fn of(&self, field: usize) -> impl Iterator<Item = &Value> + Clone {
-        let field = u8::try_from(field).unwrap_or(u8::MAX);
         self.held(field).map(|held| &held.value)
     }
 
-    fn held(&self, field: u8) -> impl Iterator<Item = &Held> + Clone {
-        let start = self.values.partition_point(|held| held.field < field);
-        self.values.get(start..).unwrap_or_default().iter().take_while(move |held| held.field == field)
+    fn held(&self, field: usize) -> std::slice::Iter<'_, Held> {
+        self.places(field).and_then(|places| self.values.get(places)).unwrap_or_default().iter()
+    }
+
+    fn places(&self, field: usize) -> Option<Range<usize>> {
+        Some(usize::from(*self.starts.get(field)?)..usize::from(*self.starts.get(field + 1)?))
     }
 
     /// Whether each value of the record is known.
@@ -141,16 +151,16 @@ impl Holds for Profile {
     }
 
     fn times(&self, field: usize) -> u32 {
-        self.held(u8::try_from(field).unwrap_or(u8::MAX)).map(|held| u32::from(held.times)).sum()
+        self.held(field).map(|held| u32::from(held.times)).sum()
     }
 
     fn givers(&self, field: usize, value: &Value) -> u32 {
-        let mut held = self.held(u8::try_from(field).unwrap_or(u8::MAX));
+        let mut held = self.held(field);
         held.find(|held| held.value == *value).map_or(0, |held| u32::from(held.times))
     }
 
     fn stated(&self, field: usize) -> impl Iterator<Item = &Value> + Clone {
-        self.held(u8::try_from(field).unwrap_or(u8::MAX)).filter(|held| held.stated > 0).map(|held| &held.value)
+        self.held(field).filter(|held| held.stated > 0).map(|held| &held.value)
     }
 }
 
@@ -163,7 +173,7 @@ pub struct Rest<'a> {
 impl Holds for Rest<'_> {
     fn each(&self, field: usize) -> impl Iterator<Item = &Value> + Clone {
         let given = self.without.values.get(field).and_then(Option::as_ref);
-        let held = self.profile.held(u8::try_from(field).unwrap_or(u8::MAX));
+        let held = self.profile.held(field);
         held.filter(move |held| held.times > 1 || given != Some(&held.value)).map(|held| &held.value)
     }
 
@@ -177,7 +187,7 @@ impl Holds for Rest<'_> {
 
     fn stated(&self, field: usize) -> impl Iterator<Item = &Value> + Clone {
         let given = self.without.stated(field).next();
-        let held = self.profile.held(u8::try_from(field).unwrap_or(u8::MAX));
+        let held = self.profile.held(field);
         held.filter(move |held| held.stated > u8::from(given == Some(&held.value))).map(|held| &held.value)
     }
 }
@@ -214,5 +224,28 @@ impl Holds for Record {
 
     fn stated(&self, field: usize) -> impl Iterator<Item = &Value> + Clone {
         self.each(field).filter(move |_| self.states(field))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_field_has_its_own_values_whatever_comes_and_goes() {
+        let record = |first: Option<u64>, last: u64| {
+            let mut values = vec![None; MOST_FIELDS];
+            (values[0], values[MOST_FIELDS - 1]) = (first.map(Value::Category), Some(Value::Category(last)));
+            Record { id: 0, derived: 0, values }
+        };
+        let terms =
+            |profile: &Profile| [0, 1, MOST_FIELDS - 1].map(|field| profile.of(field).map(Value::term).collect::<Vec<_>>());
+        let mut profile = Profile::of_one(&record(None, 1));
+        profile.absorb(&record(Some(2), 3));
+        profile.merge(&Profile::of_one(&record(Some(4), 1)));
+        assert_eq!(terms(&profile), [vec![2, 4], vec![], vec![1, 3]]);
+        profile.forget(&record(Some(2), 3));
+        assert_eq!(terms(&profile), [vec![4], vec![], vec![1]]);
+        assert_eq!((profile.times(MOST_FIELDS - 1), profile.times(MOST_FIELDS)), (2, 0));
     }
 }

@@ -34,6 +34,8 @@ pub struct Rules {
     pub correlated: Vec<(usize, usize, f32)>,
     /// Whose word is kept of a person, by field (`any` for all others): systems, the most trusted first.
     pub survivorship: BTreeMap<String, Vec<String>>,
+    /// The first field of each kind.
+    by_kind: [Option<usize>; Kind::COUNT],
 }
 
 /// Thresholds, in bits.
@@ -201,12 +203,13 @@ impl Rules {
         if let Some(unknown) = file.survivorship.keys().find(|name| *name != "any" && !names.contains(name)) {
             return Err(bad(&format!("survivorship of `{unknown}`, which is no field")).expected(names.join(", ")));
         }
-        Ok(Self { version: file.version, decide, keys, correlated, survivorship: file.survivorship, fields })
+        let by_kind = std::array::from_fn(|kind| fields.iter().position(|field| field.kind as usize == kind));
+        Ok(Self { version: file.version, decide, keys, correlated, survivorship: file.survivorship, fields, by_kind })
     }
 
     /// Place of the field of this kind, if there is one.
     pub fn of_kind(&self, kind: Kind) -> Option<usize> {
-        self.fields.iter().position(|field| field.kind == kind)
+        self.by_kind[kind as usize]
     }
 
     /// Names of the fields, in order.

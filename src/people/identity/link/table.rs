@@ -104,13 +104,19 @@ impl Part {
     }
 
     fn grow(&mut self) {
-        self.homes += STEP.max(self.homes / 4);
-        let mut slots = Vec::with_capacity(self.homes + STEP);
-        for slot in self.slots.iter().filter(|slot| slot.entry != NOBODY) {
-            slots.resize(slots.len().max(self.home(slot.low)), FREE);
-            slots.push(*slot);
+        let more = STEP.max(self.homes / 4);
+        self.homes += more;
+        // No key comes nearer to the end.
+        let mut slots = Vec::with_capacity(self.slots.len() + more + STEP);
+        slots.resize(self.slots.len() + more, FREE);
+        // Without a branch, which the processor could not foresee: the next key takes the place of a free slot.
+        let mut next = 0;
+        for slot in &self.slots {
+            let is_filled = usize::from(slot.entry != NOBODY);
+            next = next.max(self.home(slot.low) * is_filled);
+            slots[next] = *slot;
+            next += is_filled;
         }
-        slots.resize(slots.len().max(self.homes) + 1, FREE);
         self.slots = slots;
     }
 }

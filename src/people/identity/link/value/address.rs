@@ -39,7 +39,8 @@ impl Address {
         let chars = spelling::standard(text);
         // A postal code may stand first.
         let mut rest = chars
-            .trim_start_matches("邮编")
+            .strip_prefix("邮编")
+            .unwrap_or(&chars)
             .split_at_checked(6)
             .filter(|(code, _)| code.bytes().all(|c| c.is_ascii_digit()))
             .map_or(&*chars, |(_, rest)| rest);
@@ -229,7 +230,7 @@ mod tests {
     fn the_same_whole() {
         assert_eq!(read("榆树市五棵树镇双井村3组12号").full, read("吉林省榆树市五棵树镇双井村 3组12号").full);
         assert_ne!(read("南关区阳光家园13栋201").full, read("南关区阳光家园1栋3201").full);
-        assert_eq!(site::parts("榆树市五棵树镇双井村", false), ["榆树市", "五棵树镇", "双井村"]);
+        assert_eq!(site::parts("榆树市五棵树镇双井村", false)[..], ["榆树市", "五棵树镇", "双井村"]);
         assert!(Address::read("无").is_none());
     }
 }

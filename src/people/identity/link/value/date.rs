@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use smallvec::SmallVec;
 use time::{Date, Month, OffsetDateTime};
 
 use super::{half_width, lunar};
@@ -28,7 +29,8 @@ impl Day {
     pub fn read(text: &str) -> Option<Self> {
         let parts = |day: Date| (day.year().unsigned_abs(), u8::from(day.month()).into(), day.day().into());
         // Midnight in China is the day before in Greenwich.
-        let zoned = text.ends_with('Z') || ["+", "UTC", "GMT"].iter().any(|zone| text.contains(*zone));
+        let zoned =
+            text.ends_with('Z') || text.contains('+') || text.as_bytes().windows(3).any(|it| it == b"UTC" || it == b"GMT");
         let moment = || cn_date(text).ok().or_else(|| of_millis(text)).map(parts);
         let written = || in_words(text).or_else(|| in_digits(text));
         let (year, month, day) = if zoned { moment().or_else(written) } else { written().or_else(moment) }?;
@@ -93,7 +95,7 @@ impl Day {
 
 /// Year, month and day; 0 for what is not said.
 fn in_digits(text: &str) -> Option<(u32, u32, u32)> {
-    let mut groups: Vec<(u32, usize)> = Vec::with_capacity(3);
+    let mut groups: SmallVec<[(u32, usize); 4]> = SmallVec::new();
     let mut open = false;
     for (at, c) in text.char_indices().map(|(at, c)| (at, half_width(c))) {
         let (before, behind) = text.split_at(at);

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use smallvec::SmallVec;
 
 use super::{
+    sieve::Sieve,
     site::{is_group, is_house, is_of_street, is_ward, runs, short, value},
     spelling::{DIGITS, number},
 };
@@ -75,7 +76,11 @@ impl Inside {
     /// The same, with what the words of the whole `address` say of the house.
     pub(super) fn within(mut self, address: &str) -> Self {
         let is_office = || OFFICES.iter().any(|word| address.ends_with(*word));
-        if self.room == 0 && (COLLECTIVE.iter().any(|word| address.contains(*word)) || is_office()) {
+        let is_collective = || {
+            let signs = Sieve::of(address);
+            COLLECTIVE.iter().any(|word| word.starts_with(|c| signs.passes(c)) && address.contains(*word))
+        };
+        if self.room == 0 && (is_collective() || is_office()) {
             self.marks |= SHARED;
         }
         self

@@ -14,12 +14,16 @@ pub mod number;
 pub mod phone;
 mod place;
 mod remark;
+mod sieve;
 mod site;
 mod spelling;
 pub mod text;
 mod title;
 
-use std::hash::{Hash, Hasher};
+use std::{
+    borrow::Cow,
+    hash::{Hash, Hasher},
+};
 
 use rustc_hash::FxHasher;
 use serde::{Deserialize, Serialize};
@@ -88,6 +92,11 @@ pub enum Kind {
     Category,
 }
 
+impl Kind {
+    /// How many there are.
+    pub const COUNT: usize = Self::Category as usize + 1;
+}
+
 /// One value in standard form.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Value {
@@ -147,10 +156,11 @@ pub fn is_unknown_sex(text: &str) -> bool {
 
 /// Words for the sexes are one whatever the source; anything else is itself.
 fn category(text: &str) -> Option<Value> {
-    let plain: String = text.chars().map(half_width).flat_map(char::to_lowercase).collect();
-    let folded = match plain.as_str() {
-        "m" | "male" | "1" | "01" => "1",
-        "f" | "female" | "2" | "02" => "2",
+    let lowered = || Cow::Owned(text.chars().map(half_width).flat_map(char::to_lowercase).collect());
+    let plain = if matches!(text, "1" | "2" | "男" | "女") { Cow::Borrowed(text) } else { lowered() };
+    let folded = match &*plain {
+        "m" | "male" | "1" | "01" | "男" => "1",
+        "f" | "female" | "2" | "02" | "女" => "2",
         "0" | "9" => return None,
         word if word.contains("未知") || word.contains("未说明") => return None,
         // `男性`, `1-男`; a word with both tells of a change.

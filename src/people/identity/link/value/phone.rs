@@ -6,6 +6,8 @@ use super::{half_width, inside::differ};
 
 /// Typed where a form insists on a number. The first was the operator's own for topping up.
 const FILLERS: [&[u8]; 2] = [&[1, 3, 8, 0, 0, 1, 3, 8, 0, 0, 0], &[1, 3, 9, 0, 0, 1, 3, 9, 0, 0, 0]];
+/// Digits of a number with the prefix of the country.
+const LONGEST: usize = 15;
 /// What stands for digits that a source hides.
 const MASKS: [&str; 5] = ["**", "＊＊", "XX", "xx", "××"];
 /// What stands before an extension.
@@ -66,16 +68,21 @@ impl Phone {
 
     fn dialled(text: &str, extension: u16) -> Option<(u64, [u16; 2])> {
         let digits = text.chars().map(half_width).filter(char::is_ascii_digit).map(|c| c as u8 - b'0');
-        let mut digits: Vec<u8> = digits.skip_while(|digit| *digit == 0).collect();
-        if digits.len() > 11 && digits.starts_with(&[8, 6]) {
-            digits.drain(..if digits[2] == 0 { 3 } else { 2 });
+        let (mut all, mut length) = ([0; LONGEST], 0);
+        for digit in digits.skip_while(|digit| *digit == 0) {
+            *all.get_mut(length)? = digit;
+            length += 1;
         }
+        let digits = match &all[..length] {
+            [8, 6, 0, rest @ ..] | [8, 6, rest @ ..] if length > 11 => rest,
+            whole => whole,
+        };
         let alike = digits.iter().skip(1).all(|digit| digit == &digits[1.min(digits.len() - 1)]);
-        if !(7..=12).contains(&digits.len()) || alike || is_filler(&digits) || is_day(&digits) {
+        if !(7..=12).contains(&digits.len()) || alike || is_filler(digits) || is_day(digits) {
             return None;
         }
         // Within Jilin the code of the area is left out as often as not. Five digits behind it are a hotline's.
-        let (area, local) = match digits.as_slice() {
+        let (area, local) = match digits {
             [4, 3, area, local @ ..] if matches!(local.len(), 5 | 7 | 8) => (430 + u16::from(*area), local),
             whole => (0, whole),
         };

@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::spelling;
 use base::domain::division;
@@ -26,25 +26,29 @@ const KINDS: [&str; 15] = [
     "盟",
 ];
 /// So a street or town goes on whose name begins like a county: 长春朝阳街, 二道镇.
-const STREETS: &str =
-    "街 路 巷 胡同 镇 乡 村 屯 大街 大路 大道 东街 东路 东大 西街 西路 西大 南街 南路 南大 北街 北路 北大 中街 中路 桥 广场";
+const STREETS: [&str; 27] = [
+    "街", "路", "巷", "胡同", "镇", "乡", "村", "屯", "大街", "大路", "大道", "东街", "东路", "东大", "西街", "西路", "西大",
+    "南街", "南路", "南大", "北街", "北路", "北大", "中街", "中路", "桥", "广场",
+];
+
+/// Names by their first two characters.
+type Listed<T> = FxHashMap<[char; 2], Vec<T>>;
 
 /// Prefectures and counties of Jilin, now or once.
 #[derive(Default)]
 struct Places {
-    prefectures: Vec<&'static str>,
+    prefectures: Listed<&'static str>,
     /// Those of today: 德惠 was one for some weeks, and is a county.
     today: Vec<&'static str>,
-    /// By their first two characters.
-    counties: FxHashMap<&'static str, Vec<&'static str>>,
-    /// Zones for industry, which lie in one or several districts.
-    zones: Vec<&'static str>,
+    counties: Listed<&'static str>,
+    /// Every part of the name of a zone for industry, which lies in one or several districts.
+    zones: FxHashSet<&'static str>,
     /// The prefecture in which a county or zone lies today.
     around: FxHashMap<&'static str, &'static str>,
-    /// By their first two characters: the whole names of the province, its prefectures and counties, the larger first.
-    whole: FxHashMap<&'static str, Vec<&'static str>>,
-    /// By their first two characters: towns and villages that begin like one of these, such as 朝阳坡镇 and 二道白河镇.
-    alike: FxHashMap<&'static str, Vec<String>>,
+    /// The whole names of the province, its prefectures and counties, the larger first.
+    whole: Listed<&'static str>,
+    /// Towns and villages that begin like one of these, such as 朝阳坡镇 and 二道白河镇.
+    alike: Listed<String>,
 }
 
 fn places() -> &'static Places {
@@ -56,7 +60,8 @@ fn places() -> &'static Places {
         for division in &all {
             let name = stem(division.name);
             if division.kind == "functional-zone" {
-                places.zones.push(name);
+                let cuts = || name.char_indices().map(|(at, _)| at).chain([name.len()]);
+                places.zones.extend(cuts().flat_map(|start| cuts().filter_map(move |end| name.get(start..end))));
             }
             if division.until.is_none() && division.level == 2 {
                 places.today.push(name);
@@ -66,7 +71,7 @@ fn places() -> &'static Places {
                 places.around.insert(name, stem(prefecture.name));
             }
             match first_two(name) {
-                Some(_) if division.level == 2 && !places.prefectures.contains(&name) => places.prefectures.push(name),
+                Some(start) if division.level == 2 => places.prefectures.entry(start).or_default().push(name),
                 Some(start) if division.level == 3 => {
                     let known = places.counties.entry(start).or_default();
                     if !known.contains(&name) {
@@ -82,7 +87,7 @@ fn places() -> &'static Places {
             let Some(start) = first_two(division.name) else { continue };
             if division.level <= 3 {
                 places.whole.entry(start).or_default().push(division.name);
-            } else if places.whole.contains_key(start) {
+            } else if places.whole.contains_key(&start) {
                 places.alike.entry(start).or_default().push(spelling::standard(division.name));
             }
         }
@@ -91,13 +96,13 @@ fn places() -> &'static Places {
 }
 
 /// What is listed under the first two characters of a text.
-fn listed<'a, T>(lists: &'a FxHashMap<&'static str, Vec<T>>, text: &str) -> &'a [T] {
-    first_two(text).and_then(|start| lists.get(start)).map_or(&[], Vec::as_slice)
+fn listed<'a, T>(lists: &'a Listed<T>, text: &str) -> &'a [T] {
+    first_two(text).and_then(|start| lists.get(&start)).map_or(&[], Vec::as_slice)
 }
 
-fn first_two(text: &str) -> Option<&str> {
-    let (end, c) = text.char_indices().nth(1)?;
-    text.get(..end + c.len_utf8())
+fn first_two(text: &str) -> Option<[char; 2]> {
+    let mut chars = text.chars();
+    Some([chars.next()?, chars.next()?])
 }
 
 /// A division's name without the word for its kind, if two characters stay: what all spellings share.
@@ -124,9 +129,8 @@ pub(super) fn is_prefecture(part: &str) -> bool {
 
 /// Whether a part of an address is Jilin, or a prefecture or county of it, with the word for its kind: 西安区 and 前郭县, but not 西安市.
 pub(super) fn is_known(part: &str) -> bool {
-    listed(&places().whole, part)
-        .iter()
-        .any(|name| stem(name) == stem(part) && name.chars().next_back() == part.chars().next_back())
+    let is_it = |name: &&str| *name == part || (name.chars().next_back() == part.chars().next_back() && stem(name) == stem(part));
+    listed(&places().whole, part).iter().any(is_it)
 }
 
 /// The last two characters in the name of a city outside Jilin: the province may stand before them without its 省.
@@ -138,7 +142,7 @@ pub(super) fn elsewhere(part: &str) -> Option<&str> {
 
 /// Whether a text begins with the word for a street or town, so that what stands before it is its name.
 pub(super) fn is_street(rest: &str) -> bool {
-    STREETS.split(' ').any(|street| rest.starts_with(street))
+    STREETS.iter().any(|street| rest.starts_with(*street))
 }
 
 /// Whether a text begins with a town or village that is only called like a county.
@@ -158,7 +162,7 @@ pub(super) fn bare(address: &str) -> Option<(&'static str, &str)> {
 /// Whether a part of an address is a zone, in full or as people say it: 净月区. Others name the district in which the house lies.
 pub(super) fn is_zone(part: &str) -> bool {
     let name = stem(part);
-    ["开发区", "开区", "工业区"].iter().any(|end| part.ends_with(*end)) || places().zones.iter().any(|zone| zone.contains(name))
+    ["开发区", "开区", "工业区"].iter().any(|end| part.ends_with(*end)) || places().zones.contains(name)
 }
 
 /// The prefecture in which a county or zone lies, by its stem.
@@ -191,7 +195,7 @@ pub(super) fn behind_county(town: &str) -> &str {
 pub(super) fn spoken(address: &str) -> Option<(&'static str, &str)> {
     let places = places();
     let behind = |prefecture: &&'static str| address.strip_prefix(*prefecture);
-    let rest = places.prefectures.iter().find_map(behind)?;
+    let rest = listed(&places.prefectures, address).iter().find_map(behind)?;
     let within = KINDS.iter().find_map(|kind| rest.strip_prefix(kind)).unwrap_or(rest);
     let county = listed(&places.counties, within).iter().find(|county| within.starts_with(**county))?;
     let rest = within.get(county.len()..)?;

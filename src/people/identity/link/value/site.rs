@@ -1,5 +1,7 @@
 //! The named parts of an address, and which of them are a home's place and door.
 
+use smallvec::SmallVec;
+
 use super::{hash, join, place, spelling::DIGITS};
 
 /// Words for a house and its parts.
@@ -159,13 +161,17 @@ fn half(hash: u64) -> u32 {
 
 /// Cuts after each ending; a name has two characters at least, so that `大街`, `街道` and `社区` end once.
 /// Behind a prefecture or county of Jilin, which may also stand before the `names`, all cities and counties are known by name.
-pub(super) fn parts(names: &str, mut is_in_jilin: bool) -> Vec<&str> {
-    let mut parts: Vec<&str> = Vec::with_capacity(8);
+pub(super) fn parts(names: &str, mut is_in_jilin: bool) -> SmallVec<[&str; 8]> {
+    let mut parts: SmallVec<[&str; 8]> = SmallVec::new();
     let (mut start, mut length, mut last) = (0, 0, ' ');
     for (at, c) in names.char_indices() {
+        let before = std::mem::replace(&mut last, c);
+        length += 1;
+        if !ENDS.contains(&c) {
+            continue;
+        }
         let end = at + c.len_utf8();
         let rest = names.get(end..).unwrap_or_default();
-        length += 1;
         // `二道区` is no road, `红旗大街` no banner.
         let is_known = DISTRICTS.contains(&c) && place::is_known(&names[start..end]);
         is_in_jilin |= is_known;
@@ -175,13 +181,12 @@ pub(super) fn parts(names: &str, mut is_in_jilin: bool) -> Vec<&str> {
             '省' | '市' | '州' | '盟' | '县' | '旗' if is_in_jilin => false,
             // 新市镇, 城区街道.
             '市' | '县' | '区' if length == 2 && (rest.starts_with('镇') || rest.starts_with("街道")) => false,
-            '州' if last != '治' && place::is_street(rest) => false,
-            '道' => matches!(last, '街' | '大'),
+            '州' if before != '治' && place::is_street(rest) => false,
+            '道' => matches!(before, '街' | '大'),
             '旗' => length >= 3,
-            '区' => last != '小' || !is_side(rest),
-            _ => ENDS.contains(&c),
+            '区' => before != '小' || !is_side(rest),
+            _ => true,
         };
-        last = c;
         if is_known || (length >= 2 && ends && !goes_on(c, rest)) {
             parts.extend(names.get(start..end));
             (start, length) = (end, 0);
@@ -193,7 +198,7 @@ pub(super) fn parts(names: &str, mut is_in_jilin: bool) -> Vec<&str> {
 
 /// A lane that is called after its street, as that of many another is: 民康路东胡同, 民康路一巷.
 fn is_lane(rest: &str) -> bool {
-    let kind = rest.trim_start_matches(|c: char| DIGITS.contains(&c) || "东南西北".contains(c));
+    let kind = rest.trim_start_matches(|c: char| DIGITS.contains(&c) || matches!(c, '东' | '南' | '西' | '北'));
     matches!(kind, "胡同" | "巷" | "条" | "弄")
 }
 

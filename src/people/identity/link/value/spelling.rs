@@ -1,6 +1,6 @@
 //! One spelling of an address for the many that clerks have.
 
-use super::{characters, half_width};
+use super::{characters, half_width, sieve::Sieve};
 use base::domain::text::is_ideograph;
 
 /// Each at the place of its value; 十 has its own rule.
@@ -27,13 +27,22 @@ const PEOPLES: [&str; 5] = ["朝鲜族", "蒙古族", "锡伯族", "满族", "�
 
 /// Letters, digits and simplified characters, with counts in digits and each word in its short form.
 pub(super) fn standard(text: &str) -> String {
-    without_ordinals(numerals(without_peoples(shortened(plain(text)))))
+    // No step brings in a character that a later one looks for.
+    let (plain, signs) = plain(text);
+    let mut text = shortened(plain, &signs);
+    if signs.passes('族') {
+        text = without_peoples(text);
+    }
+    if DIGITS.into_iter().any(|digit| signs.passes(digit)) {
+        text = numerals(text);
+    }
+    if signs.passes('第') { without_ordinals(text) } else { text }
 }
 
 /// A dash behind a number keeps it apart from the next, as does any sign behind a short one; between names it says nothing.
 /// Behind a room a date or a postal code may stand, which by itself would be the room of all neighbours.
-fn plain(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
+fn plain(text: &str) -> (String, Sieve) {
+    let (mut out, mut signs) = (String::with_capacity(text.len()), Sieve::default());
     let is_digit = |c: char| c.is_ascii_alphanumeric() || DIGITS.contains(&c);
     let is_short = |out: &str| matches!(out.bytes().rev().take(3).take_while(u8::is_ascii_digit).count(), 1 | 2);
     let mut is_behind_sign = false;
@@ -48,12 +57,17 @@ fn plain(text: &str) -> String {
         }
         is_behind_sign = !c.is_ascii_digit();
         match c {
-            c if is_ideograph(c) || c.is_alphanumeric() => out.push(characters::simplify(c).to_ascii_uppercase()),
+            c if c.is_ascii_alphanumeric() => out.push(c.to_ascii_uppercase()),
+            c if is_ideograph(c) || c.is_alphanumeric() => {
+                let c = characters::simplify(c);
+                signs.add(c);
+                out.push(c);
+            }
             '-' | '－' | '—' | '#' if out.ends_with(is_digit) => out.push('号'),
             _ => {}
         }
     }
-    out
+    (out, signs)
 }
 
 /// Whether six digits or more follow a room that lacks its 室, and is known by the stairway before it: 2单元501, 3-2-501.
@@ -66,12 +80,9 @@ fn is_behind_room(before: &str, rest: &str) -> bool {
         && rest.chars().map(half_width).take_while(char::is_ascii_digit).nth(5).is_some()
 }
 
-fn shortened(mut text: String) -> String {
-    for (sign, words, short) in SHORTER {
-        if !text.contains(sign) {
-            continue;
-        }
-        for word in words {
+fn shortened(mut text: String, signs: &Sieve) -> String {
+    for (_, words, short) in SHORTER.iter().filter(|(sign, ..)| signs.passes(*sign)) {
+        for word in *words {
             if text.contains(*word) {
                 text = text.replace(*word, short);
             }
@@ -105,7 +116,9 @@ fn without_ordinals(mut text: String) -> String {
 
 /// Numbers in characters before the word for what they count: 十二号, 三组. 二道区 and 三道街 are names.
 fn numerals(text: String) -> String {
-    if !text.contains(DIGITS) {
+    // Most stand in names, as in 二道区.
+    let is_counted = |(at, digit): (usize, &str)| text[at + digit.len()..].starts_with(|c| c == '百' || COUNTED.contains(c));
+    if !text.match_indices(DIGITS).any(is_counted) {
         return text;
     }
     let mut out = String::with_capacity(text.len());

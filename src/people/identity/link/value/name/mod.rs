@@ -61,10 +61,8 @@ impl Name {
         if text.is_ascii() && text.contains("<<") && !text.contains('>') {
             text = text.replace('<', " ").into();
         }
-        let folded = match is_nfkc_quick(text.chars()) {
-            IsNormalized::Yes => fold(text.chars()),
-            _ => fold(text.chars().map(dotted).nfkc()),
-        };
+        let is_normal = text.chars().all(|c| matches!(c, '一'..='\u{9fff}')) || is_nfkc_quick(text.chars()) == IsNormalized::Yes;
+        let folded = if is_normal { fold(text.chars()) } else { fold(text.chars().map(dotted).nfkc()) };
         let folded = unbracketed(folded);
         let bare = without_remarks(&folded);
         let bare = match (bare.len() < folded.len()).then(|| nameless(&bare.iter().collect::<String>())).flatten() {
@@ -112,7 +110,6 @@ impl Name {
         let is_heard = chars.iter().zip(&sounds).any(|(c, sound)| *c == WILD && *sound != UNREAD);
         let term = if is_heard { hash(&(&chars, &sounds)) } else { hash(&chars) };
         let sorted = if sounds.contains(&UNREAD) { 0 } else { sorted(&sounds) };
-        let (chars, sounds) = (SmallVec::from_slice(&chars), SmallVec::from_slice(&sounds));
         Self { chars, sounds, term, sorted, former: 0, ends, kin: Kin::OWN, marks: Box::default(), sex: None, in_letters: false }
     }
 
@@ -216,7 +213,7 @@ impl Name {
 }
 
 fn sorted(sounds: &[u16]) -> u64 {
-    let mut sounds = sounds.to_vec();
+    let mut sounds = SmallVec::<[u16; 8]>::from_slice(sounds);
     sounds.sort_unstable();
     hash(&sounds)
 }

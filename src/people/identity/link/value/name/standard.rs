@@ -1,5 +1,6 @@
 //! Standardising the text of a name: one form for each sign, a syllable for each character.
 
+use smallvec::SmallVec;
 use unicode_normalization::UnicodeNormalization;
 
 use super::{LONGEST, UNREAD, WILD, is_pinyin};
@@ -38,8 +39,8 @@ pub(super) fn unbracketed(mut folded: Vec<char>) -> Vec<char> {
 }
 
 /// Characters, their sounds and the ends of parts. Of a character that was typed as a syllable the sound is known.
-pub(super) fn spelt(folded: &[char]) -> (Vec<char>, Vec<u16>, u32) {
-    let (mut chars, mut sounds, mut ends) = (Vec::with_capacity(folded.len()), Vec::with_capacity(folded.len()), 0);
+pub(super) fn spelt(folded: &[char]) -> (SmallVec<[char; 4]>, SmallVec<[u16; 8]>, u32) {
+    let (mut chars, mut sounds, mut ends) = (SmallVec::new(), SmallVec::new(), 0);
     let mut at = 0;
     while at < folded.len() && chars.len() < LONGEST {
         let run = folded[at..].iter().take_while(|c| c.is_ascii_alphabetic()).count();

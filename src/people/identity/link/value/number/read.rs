@@ -54,9 +54,12 @@ impl Number {
 
     fn of_resident(text: &str) -> Option<Self> {
         let mut chars = [0; LONGEST];
-        let (mut length, mut starts_with_letter) = (0, false);
+        // Most are digits and no more.
+        let mut length = text.bytes().take(LONGEST).take_while(u8::is_ascii_digit).count();
+        chars[..length].copy_from_slice(&text.as_bytes()[..length]);
+        let mut starts_with_letter = false;
         // Spreadsheets put an apostrophe before digits that are no quantity.
-        for c in text.chars().map(plain).filter(|c| !c.is_whitespace() && !"-'’‘`\".".contains(*c)) {
+        for c in text[length..].chars().map(plain).filter(|c| !c.is_whitespace() && !"-'’‘`\".".contains(*c)) {
             // A passport may begin with any of the letters that stand for digits.
             let is_letter = length == 0 && !c.is_ascii_digit() && !"*?".contains(c);
             *chars.get_mut(length)? = match c {
