@@ -3,16 +3,17 @@
 use std::cmp::Reverse;
 
 use rustc_hash::{FxHashMap, FxHashSet};
+use smallvec::SmallVec;
 
 use super::{
     common::forget_common_numbers,
     compare::GROUP,
-    engine::{Engine, Linked},
+    engine::{Engine, Linked, Way},
     model::{Model, Weights},
     people::PersonNo,
     record::{Raw, Record},
     rounded::doubt_rounded_numbers,
-    rules::Rules,
+    rules::{MOST_FIELDS, Rules},
     value::{Day, Kind, Value, hash},
     zeros,
 };
@@ -57,11 +58,10 @@ pub fn cluster_stated(rules: &Rules, model: &Model, raws: &[Raw], mut stated: Ve
         engine.judge.terms.count(&engine.judge.rules, record);
     }
     engine.judge.has_families = engine.judge.has_families && !engine.judge.shows_no_families(&records);
-    let mut linked: Vec<Option<Linked>> = vec![None; records.len()];
+    let mut linked = vec![Linked { person: 0, way: Way::New, score: None }; records.len()];
     for place in order(rules, raws, &records) {
-        linked[place] = Some(engine.link(&records[place]));
+        linked[place] = engine.link(&records[place]);
     }
-    let linked: Vec<Linked> = linked.into_iter().flatten().collect();
     let persons = |engine: &Engine| linked.iter().map(|linked| engine.root(linked.person)).collect::<Vec<_>>();
     let open = engine.refine();
     engine.link_by_odds(&records, &persons(&engine), &open);
@@ -77,18 +77,22 @@ fn forget_made_up_numbers(rules: &Rules, records: &mut [Record]) {
     };
     let bearer = |record: &Record| match (&record.values[name], &record.values[number]) {
         (Some(Value::Name(called)), Some(Value::Number(given))) if given.class.is_evidence() => {
-            Some((hash(&(called.term, given.chars().get(..GROUP)?)), given.birth?, given.may_be_made_up()))
+            Some((hash(&(called.term, given.chars().get(..GROUP)?)), given.birth?))
         }
         _ => None,
     };
-    let mut givers: FxHashMap<(u64, bool), u32> = FxHashMap::default();
-    for (who, _, is_made_up) in records.iter().filter_map(bearer) {
-        *givers.entry((who, is_made_up)).or_default() += 1;
+    let is_made_up = |record: &Record| matches!(&record.values[number], Some(Value::Number(given)) if given.may_be_made_up());
+    // How many give a real one, and how many such a one.
+    let mut givers: FxHashMap<u64, [u32; 2]> =
+        records.iter().filter(|record| is_made_up(record)).filter_map(bearer).map(|(who, _)| (who, [0; 2])).collect();
+    for record in &*records {
+        if let Some(counts) = bearer(record).and_then(|(who, _)| givers.get_mut(&who)) {
+            counts[usize::from(is_made_up(record))] += 1;
+        }
     }
-    for record in records {
-        if let Some((who, born, true)) = bearer(record)
-            && givers.get(&(who, true)) == Some(&1)
-            && givers.contains_key(&(who, false))
+    for record in records.iter_mut().filter(|record| is_made_up(record)) {
+        if let Some((who, born)) = bearer(record)
+            && matches!(givers[&who], [real, 1] if real > 0)
         {
             record.values[number] = None;
             record.values[date].get_or_insert(Value::Date(Day::of(born)));
@@ -128,7 +132,9 @@ fn order(rules: &Rules, raws: &[Raw], records: &[Record]) -> Vec<usize> {
     };
     // So does a record without a name whose number ends in 000: by then it shows whether twins give that.
     let is_nameless = |record: &Record| zeros::joining(rules, record).is_some() && !zeros::is_named(rules, record);
-    let terms = |record: &Record| record.values.iter().map(|value| value.as_ref().map(Value::term)).collect::<Vec<_>>();
+    let terms = |record: &Record| {
+        record.values.iter().map(|value| value.as_ref().map(Value::term)).collect::<SmallVec<[_; MOST_FIELDS]>>()
+    };
     // Without a home a namesake's record links by name and birthday, and its telephone would bring those that have another.
     let has_home = |record: &Record| {
         record.values.iter().flatten().any(|value| matches!(value, Value::Address(home) if home.site.place != 0))

@@ -1,6 +1,7 @@
 //! Numbers that many names give: what an office types for all who have none, or that of a guardian for all wards.
 
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashMap;
+use smallvec::{Array, SmallVec};
 
 use super::{
     profile::Holds,
@@ -16,9 +17,14 @@ pub const MANY: usize = 5;
 /// Who gives one number.
 #[derive(Default)]
 struct Givers {
-    surnames: FxHashSet<char>,
+    surnames: SmallVec<[char; 4]>,
     /// The names beside which its birthday is stated.
-    born: FxHashSet<u64>,
+    born: SmallVec<[u64; 2]>,
+}
+
+/// Notes each once, until there are many.
+fn note<A: Array<Item: PartialEq>>(seen: &mut SmallVec<A>, new: Option<A::Item>) {
+    seen.extend(new.filter(|new| seen.len() < MANY && !seen.contains(new)));
 }
 
 /// Takes such a number from the records [as stated](Record::as_stated). It stays with a name that alone has its birthday; where many
@@ -31,13 +37,16 @@ pub(super) fn forget_common_numbers(rules: &Rules, records: &mut [Record]) {
     for record in &*records {
         if let (Some(called), Some(given)) = (whole_name(record, name), whole_number(record, number)) {
             let all = givers.entry(given.term()).or_default();
-            all.surnames.extend(called.chars.first());
-            if given.birth.is_some_and(|born| record.values[date] == Some(Value::Date(Day::of(born)))) {
-                all.born.insert(called.term);
-            }
+            let is_born_so =
+                matches!(&record.values[date], Some(Value::Date(day)) if day.date().is_some_and(|day| given.birth == Some(day)));
+            note(&mut all.surnames, called.chars.first().copied());
+            note(&mut all.born, is_born_so.then_some(called.term));
         }
     }
     givers.retain(|_, all| all.surnames.len() >= MANY);
+    if givers.is_empty() {
+        return;
+    }
     for record in records {
         let Some(all) = whole_number(record, number).and_then(|given| givers.get(&given.term())) else { continue };
         if all.born.len() >= MANY {

@@ -10,7 +10,7 @@ use rustc_hash::FxHashMap;
 use super::{
     doubt::Doubt,
     engine::Engine,
-    people::PersonNo,
+    people::{PersonNo, WARM},
     profile::{Hidden, Rest},
     record::Record,
     refine::Known,
@@ -87,7 +87,10 @@ impl Engine {
             others.entry(other).or_default().push(one);
         }
         let mut trials = Trials::default();
-        for (record, &person) in records.iter().zip(persons) {
+        for (place, (record, &person)) in records.iter().zip(persons).enumerate() {
+            if place % WARM == 0 {
+                self.people.warm(persons[place..].iter().copied());
+            }
             let (known, hidden) = (self.person(person), Hidden { record, number });
             trials.others += usize::from(strong(number, &*known.profile).next().is_some());
             for &other in others.get(&person).into_iter().flatten() {

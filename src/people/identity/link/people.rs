@@ -13,7 +13,7 @@ use super::{
 pub type PersonNo = u32;
 
 /// Persons whose memory is read ahead.
-const WARM: usize = 8;
+pub(super) const WARM: usize = 8;
 
 /// A person.
 #[derive(Debug, Clone, Default)]

@@ -5,7 +5,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::{
     engine::{Engine, Question, Reason, Verdict},
     keys,
-    people::PersonNo,
+    people::{PersonNo, WARM},
     profile::Holds,
     record::Record,
     score::Score,
@@ -28,11 +28,15 @@ impl Engine {
         let mut known = Known::default();
         let mut touched: Option<FxHashSet<PersonNo>> = None;
         for _ in 0..PASSES {
-            let pairs = self.neighbours(touched.as_ref());
-            for (one, other) in pairs {
-                self.counts.comparisons += 1;
-                let score = self.judge.score(&*self.person(one).profile, &*self.person(other).profile, true);
-                known.insert((one, other), score);
+            for pairs in self.neighbours(touched.as_ref()).chunks(WARM / 2) {
+                self.people.warm(pairs.iter().flat_map(|&(one, other)| [one, other]));
+                for &(one, other) in pairs {
+                    self.counts.comparisons += 1;
+                    match self.open_score(one, other) {
+                        Some(score) => known.insert((one, other), score),
+                        None => known.remove(&(one, other)),
+                    };
+                }
             }
             known.retain(|(one, other), score| {
                 self.root(*one) == *one
@@ -46,6 +50,13 @@ impl Engine {
             touched = Some(merged);
         }
         known
+    }
+
+    /// The evidence for two persons, unless no later step can want it: most who share a key are plainly two.
+    fn open_score(&self, one: PersonNo, other: PersonNo) -> Option<Score> {
+        let score = self.judge.score(self.people.profile(one), self.people.profile(other), true);
+        let is_in_doubt = || score.uncut.is_some() || self.is_doubtful(&score) || self.may_be_in_doubt(&score);
+        (self.verdict(&score) != Verdict::Apart || (score.two_numbers && is_in_doubt())).then_some(score)
     }
 
     /// Pairs of persons that share a key; only those with somebody in `touched`, if given.

@@ -1,25 +1,27 @@
 //! Numbers that a program has rounded, and that pass the check by chance. Only a whole file shows that they are nobody's second.
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{
     record::Record,
     rules::Rules,
-    value::{Kind, Number, Value, hash},
+    value::{Kind, Number, Value, hash, join},
 };
 use crate::identity::number::Class;
 
 /// Takes a good number for a damaged one, where as many records of that name give one that is rounded to it.
 pub(super) fn doubt_rounded_numbers(rules: &Rules, records: &mut [Record]) {
     let (Some(name), Some(number)) = (rules.of_kind(Kind::Name), rules.of_kind(Kind::Number)) else { return };
+    let bearers = || records.iter().filter_map(|record| bearer(record, name, number));
+    let doubtful = of_one_double(bearers());
     let mut votes: FxHashMap<(u64, u64), i64> = FxHashMap::default();
-    for (called, given) in records.iter().filter_map(|record| bearer(record, name, number)) {
+    for (called, given) in bearers().filter(|(called, _)| doubtful.contains(called)) {
         *votes.entry((called, hash(given.text()))).or_default() -= 1;
         for rounded in given.roundings() {
             *votes.entry((called, hash(rounded.as_str()))).or_default() += 1;
         }
     }
-    let is_outvoted = |(called, given): (u64, &Number)| votes.get(&(called, hash(given.text()))).is_some_and(|sum| *sum >= 0);
+    let is_outvoted = |(called, given): (u64, &Number)| doubtful.contains(&called) && votes[&(called, hash(given.text()))] >= 0;
     for record in records {
         if bearer(record, name, number).is_some_and(is_outvoted)
             && let Some(Value::Number(given)) = &mut record.values[number]
@@ -28,6 +30,16 @@ pub(super) fn doubt_rounded_numbers(rules: &Rules, records: &mut [Record]) {
             given.class = Class::Bad;
         }
     }
+}
+
+/// The names that have two numbers which come to one double. To write every number as it would be rounded takes long.
+fn of_one_double<'a>(bearers: impl Iterator<Item = (u64, &'a Number)>) -> FxHashSet<u64> {
+    let mut first: FxHashMap<u64, &Number> = FxHashMap::default();
+    let mut is_second = |called: u64, given: &'a Number| {
+        let double = given.text().parse::<f64>();
+        double.is_ok_and(|double| first.entry(join(called, double.to_bits())).or_insert(given).chars() != given.chars())
+    };
+    bearers.filter_map(|(called, given)| is_second(called, given).then_some(called)).collect()
 }
 
 /// The term of a record's name, and its number.
