@@ -96,8 +96,7 @@ fn sealed(keys: &Keys, records: &[&[u8]]) -> Result<String, Error> {
 /// The records of a pack, in their order.
 fn opened(keys: &Keys, body: &str) -> Result<Vec<Vec<u8>>, Error> {
     let records = |pack: Vec<u8>| Some(Pack::open(&pack)?.texts()?.into_iter().map(Vec::from).collect());
-    let damaged = || Error::Failed("a pack of records is damaged, or was sealed with other keys".to_owned());
-    keys.open(body).and_then(records).ok_or_else(damaged)
+    keys.open(body).and_then(records).ok_or_else(crate::sealed::shut)
 }
 
 /// Tells of a pack that failed to open, for who goes on without it. It fails as before while newer keys may be the cause.
@@ -189,7 +188,8 @@ mod tests {
         found.sort_by_key(|event| event.subject.clone());
         assert_eq!(found, [event(3, 2), event(300, 1)].map(|event| Event { time: found_time(&found, &event), ..event }));
         let other = Keys { aes: [8; 32], ..keys };
-        assert!(of(&store, &other, &asked).await.is_err(), "sealed");
+        // As a failed statement it counted against the record in hand, which was parked while keys were changed.
+        assert_eq!(of(&store, &other, &asked).await.unwrap_err().fault().code, crate::sealed::SEALED);
     }
 
     /// No lost delivery was sent again, and no past version removed, once it was met.
