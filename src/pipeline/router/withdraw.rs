@@ -27,6 +27,8 @@ use store::{
 struct Holding {
     /// Its latest version as it came; none if it is deleted.
     last: Option<Event>,
+    /// That version lies in a damaged pack: only the ledger tells whom the object may leave.
+    is_damaged: bool,
     holders: Holders,
     /// Why they are not known.
     fault: Option<Fault>,
@@ -55,10 +57,7 @@ pub(crate) async fn look_up(router: &Router, items: &[Item], today: Date) -> Res
     if known.is_empty() {
         return Ok(holdings);
     }
-    for version in latest::of(&router.store, &router.keys, &known).await? {
-        let holding = holdings.objects.entry(version.object_id()).or_default();
-        holding.last = Some(version);
-    }
+    holdings.read_versions(router, &known).await?;
     let leaving = holdings.leaving(items, &router.agreements, today);
     if leaving.is_empty() {
         return Ok(holdings);
@@ -77,6 +76,23 @@ pub(crate) async fn look_up(router: &Router, items: &[Item], today: Date) -> Res
 }
 
 impl Holdings {
+    /// A damaged version must not keep the next one from coming: nothing else would ever take its place.
+    async fn read_versions(&mut self, router: &Router, objects: &[String]) -> Result<(), Error> {
+        let versions = latest::readable(&router.store, &router.keys, objects).await?;
+        let mut unread: BTreeSet<String> = objects.iter().cloned().collect();
+        for version in versions {
+            let object = version.object_id();
+            unread.remove(&object);
+            self.objects.entry(object).or_default().last = Some(version);
+        }
+        if !unread.is_empty() {
+            for object in latest::kept(&router.store, &unread).await? {
+                self.objects.entry(object).or_default().is_damaged = true;
+            }
+        }
+        Ok(())
+    }
+
     /// The objects whose holders are needed. Of one with several words they are asked for in any case: a batch that comes again is
     /// cut otherwise, and must make the same withdrawals.
     fn leaving(&self, items: &[Item], agreements: &Agreements, today: Date) -> Vec<String> {
@@ -139,7 +155,7 @@ impl Holdings {
 impl Holding {
     /// Whether a word may take the object from a partner that it leaves out.
     fn may_leave(&self, item: &Item, slug: &str, agreements: &Agreements, today: Date) -> bool {
-        is_deletion(item) || self.last.as_ref().is_some_and(|last| agreements.may_cover(slug, last, today))
+        is_deletion(item) || self.is_damaged || self.last.as_ref().is_some_and(|last| agreements.may_cover(slug, last, today))
     }
 
     /// What the store will say once a word is committed.
@@ -152,6 +168,7 @@ impl Holding {
         self.holders.retain(|slug, _| !item.withdrawn.contains_key(slug));
         if is_news(item) {
             self.last = serde_json::from_slice::<Event>(&item.body).ok().filter(latest::keeps);
+            self.is_damaged = false;
         }
     }
 }

@@ -20,6 +20,7 @@ on_both! {
     who_has_a_record_hears_once_that_it_is_gone_and_nobody_else
     a_withdrawal_tells_nothing_new_and_is_the_same_after_a_death
     a_deletion_with_null_reaches_only_who_has_the_record
+    a_record_whose_last_version_is_damaged_is_withdrawn_too
 }
 
 const HERE: &str = "220105000000";
@@ -124,6 +125,31 @@ async fn a_deletion_with_null_reaches_only_who_has_the_record(db: Db) {
     }
     assert_eq!(road.receiver("bank").log(), "P000001/1 -P000001/2");
     assert_eq!(road.books().await, "4 received, 4 delivered");
+}
+
+/// Its next version was parked as one that kills the process, at every replay, and the partner kept the record.
+async fn a_record_whose_last_version_is_damaged_is_withdrawn_too(db: Db) {
+    let mut road = Road::new(db, &["all"]).await;
+    road.agree_on(&["county"], "220105").await;
+    amend(&mut road, "county", "withdraw = true");
+    let all = [
+        said("P000001", 1, "1.00"),
+        said("P000002", 1, "1.00"),
+        Said { division: THERE, ..said("P000003", 1, "1.00") },
+        Said { division: THERE, ..said("P000001", 2, "2.00") },
+        Said { op: "delete", ..said("P000002", 2, "1.00") },
+        Said { division: THERE, ..said("P000003", 2, "2.00") },
+    ];
+    road.run(&all[..3]).await;
+    road.store.write("INSERT INTO latest (pack, records, body) VALUES (5, 3, 'damaged')", &[]).await.unwrap();
+    road.store.write("UPDATE fence SET pack = 5", &[]).await.unwrap();
+    crate::support::process::runs_with(&road.store, &road.keys).await;
+    road.run(&all).await;
+    let log = road.receiver("county").log();
+    let mut heard: Vec<&str> = log.split(' ').collect();
+    heard.sort_unstable();
+    assert_eq!(heard, ["-P000001/2", "-P000002/2", "P000001/1", "P000002/1"]);
+    assert_eq!(road.books().await, "7 received, 7 delivered");
 }
 
 /// A deletion has its key alone, and fits every `where`: the federation of the disabled heard of orphans' allowances that ended.
