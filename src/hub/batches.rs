@@ -30,7 +30,7 @@ const EVERY: Duration = Duration::from_secs(1);
 const VERSION: u32 = 1;
 
 /// Where datasets without a field of the usual names say their place, and in how many digits. Only what their schemas promise: the
-/// code of a hospital or a shelter may begin like a county by chance, whose receivers would get what is not theirs.
+/// code of a funeral home may look like that of a county by chance, whose receivers would get what is not theirs.
 const PLACES: [(&str, &str, usize); 7] = [
     ("person", "/hukou_division", 12),
     ("person", "/residence_division", 12),
@@ -48,9 +48,7 @@ pub fn division(dataset: &str, record: &Value) -> String {
         let mut places = PLACES.iter().filter(|(of, ..)| *of == dataset);
         places.find_map(|(_, pointer, digits)| normalise(record.pointer(pointer)?.as_str()?.get(..*digits)?).ok())
     };
-    // The code of a county and no more, as the adapter `funeral` writes it; not one that only begins so.
-    let home = record["home_code"].as_str().filter(|code| dataset == "funeral-record" && code.len() == 6);
-    named.map(str::to_owned).or_else(of_dataset).or_else(|| normalise(home?).ok()).unwrap_or_else(|| PROVINCE.to_owned())
+    named.map(str::to_owned).or_else(of_dataset).unwrap_or_else(|| PROVINCE.to_owned())
 }
 
 /// What judges the rows of a batch: the version that they travel as, and the highest if they are only kept.
@@ -194,10 +192,7 @@ mod tests {
             ("complaint", json!({ "target": { "division_code": there } }), there),
             ("oversight-filing", json!({ "filing_no": "220102-NR-000001", "official": { "division": there } }), here),
             ("division", json!({ "code": here }), here),
-            ("funeral-record", json!({ "home_code": "220102" }), here),
-            ("funeral-record", json!({ "home_code": "220102001" }), PROVINCE),
-            ("funeral-record", json!({ "home_code": "230102" }), PROVINCE),
-            ("of-the-operator", json!({ "home_code": "220102" }), PROVINCE),
+            ("funeral-record", json!({ "home_code": "220102" }), PROVINCE),
             ("of-the-operator", json!({ "batch_no": "220102001" }), PROVINCE),
         ] {
             assert_eq!(division(dataset, &record), expected, "{dataset} {record}");
