@@ -4,7 +4,7 @@
 //! a time like any other, and the name alone gives it.
 
 use super::{
-    AdapterSpec, SourceKind,
+    AdapterSpec, ObjectSpec, SourceKind,
     reader::{Reader, Table},
 };
 use base::{
@@ -64,6 +64,13 @@ impl Name {
     }
 }
 
+impl Counter {
+    /// From that day on its source need not warn of a file that is read after a later one.
+    pub(super) fn tell(&self, object: &mut ObjectSpec) {
+        object.options.insert("counted_from".to_owned(), clock::day_of(self.from).replace('-', "").into());
+    }
+}
+
 /// The table `[counter]`, if there is one.
 pub(super) fn read(reader: &mut Reader<'_>, root: &Table<'_>, kind: Option<SourceKind>) -> Option<Counter> {
     let table = reader.optional_table(root, "counter")?;
@@ -102,7 +109,9 @@ impl AdapterSpec {
         // A file in an archive counts as the archive does.
         let file = row.file.split('/').next().unwrap_or_default().to_ascii_lowercase();
         let place = counter.names.iter().find_map(|name| name.place(&file));
-        for output in outputs.iter_mut().filter(|output| output.sequence >= counter.from) {
+        // Also what has an earlier time or a small `sequence` of its own: nothing else warns of a late file of such a day.
+        let is_due = place.is_some_and(|(day, _)| day >= counter.from);
+        for output in outputs.iter_mut().filter(|output| is_due || output.sequence >= counter.from) {
             let Some((day, number)) = place else {
                 let hint = "if the same sender has numbered it, add the name and read the file again";
                 return Err(refused("the name of the file does not count", "one of the `names` of `[counter]`", hint));
@@ -189,9 +198,11 @@ from = "2017-07-03"
             ("d_二〇一七.csv", "2017-07-03", Err(NOT_COUNTED)),
             // Its number would be held against those of another day.
             ("d_20170704_1.csv", "2017-07-03", Err(NOT_COUNTED)),
+            ("d_20170703_1.csv", "2017-07-02", Err(NOT_COUNTED)),
         ] {
             assert_eq!(later(&spec, file, day), expected, "{file}");
         }
+        assert_eq!(spec.objects[0].options["counted_from"].as_str(), Some("20170703"));
         let without = load(TOML.split("[counter]").next().unwrap()).unwrap();
         assert_eq!(later(&without, "d_20170703_2.csv", "2017-07-03"), Ok(0));
     }

@@ -55,6 +55,9 @@ fn build(reader: &mut Reader<'_>, dir: &Path, when: Compiled) -> Option<AdapterS
     let mut objects = objects(reader, &root, dir, &context, when);
     objects.iter_mut().for_each(|object| tell_ignored(object, &ignore));
     objects.iter_mut().for_each(tell_named);
+    if let Some(counter) = &counter {
+        objects.iter_mut().for_each(|object| counter.tell(object));
+    }
     Some(AdapterSpec {
         slug: System::from(slug),
         name: name?,

@@ -27,7 +27,7 @@ impl Seen {
         Ok(())
     }
 
-    /// The days of those that a later file of their list has passed.
+    /// The days of those that a later file of their list has passed, but none that counts.
     async fn overtaken(&self, read: &[State]) -> Result<BTreeSet<String>, Error> {
         let recent = self.recent(&self.object, RECENT).await?;
         let list = |file: &str| Some((name::day(file)?, name::list(file)));
@@ -43,7 +43,8 @@ impl Seen {
             let list = list(&state.file)?;
             name::by_counter(&state.file, last.get(&list)?).is_lt().then_some(list.0)
         };
-        Ok(read.iter().filter_map(day).collect())
+        let is_at_risk = |day: &String| self.counted_from.as_ref().is_none_or(|from| day < from);
+        Ok(read.iter().filter_map(day).filter(is_at_risk).collect())
     }
 }
 
@@ -64,7 +65,9 @@ mod tests {
     async fn a_file_behind_a_later_one_of_its_day_is_noticed() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
-        let seen = Seen { store, system: "sample".into(), object: "D".into(), name_counts: false, loads: Vec::new() };
+        let counted_from = Some("20170704".to_owned());
+        let seen =
+            Seen { store, system: "sample".into(), object: "D".into(), name_counts: false, counted_from, loads: Vec::new() };
         for (names, is_overtaken) in [
             ("d_20170703_2,d_20170703_9", false),
             ("d_20170703_10", false),
@@ -77,6 +80,9 @@ mod tests {
             ("d_220102_20170703_1", false),
             ("d_2", false),
             ("d_1", false),
+            // From this day on it undoes nothing.
+            ("d_20170704_2", false),
+            ("d_20170704_1", false),
         ] {
             let (states, days) = (read(names), BTreeSet::from_iter(is_overtaken.then(|| "20170703".to_owned())));
             assert_eq!(seen.overtaken(&states).await.unwrap(), days, "{names}");

@@ -25,6 +25,8 @@ use base::{envelope::System, error::Fault};
 
 /// The option that an object gets whose program reads `%file`.
 const NAME_COUNTS: &str = "name_counts";
+/// The option that the objects of an adapter with `[counter]` get: its first day, as names have it.
+const COUNTED_FROM: &str = "counted_from";
 
 /// File sources of one system. Source options: `settle` (`2s`), and `sftp` with its own
 /// options for files that are fetched first. Object options: `files` (a glob or a list), `format`, and
@@ -100,12 +102,12 @@ fn folders(
             again: false,
             left: Arc::default(),
         });
-        let name_counts = table.contains_key(NAME_COUNTS);
         let seen = Seen {
             store: context.store.clone(),
             system: system.clone(),
             object: object.name.clone(),
-            name_counts,
+            name_counts: table.contains_key(NAME_COUNTS),
+            counted_from: table.get(COUNTED_FROM).and_then(toml::Value::as_str).map(str::to_owned),
             loads: Vec::new(),
         };
         Ok(FileSource {
@@ -187,6 +189,7 @@ pub fn files_of(table: &toml::Table) -> Result<Files, Vec<Fault>> {
         return Err(vec![options::bad("files", "is missing").expected("a file name with `*` and `?`")]);
     };
     table.remove(NAME_COUNTS);
+    table.remove(COUNTED_FROM);
     let key = table.remove("key");
     let name = table.remove("format").and_then(|format| format.as_str().map(str::to_owned)).unwrap_or_default();
     // Other formats leave it to the program whether a row has a key.

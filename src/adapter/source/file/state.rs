@@ -155,6 +155,8 @@ pub struct Seen {
     pub object: String,
     /// The object's program reads the names of files.
     pub name_counts: bool,
+    /// The day, as `20170703`, from which the numbers in names put its records in order.
+    pub counted_from: Option<String>,
     /// The objects that share its keys, itself among them; none without loads.
     pub loads: Vec<(String, Loads)>,
 }
