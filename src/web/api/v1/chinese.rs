@@ -2,16 +2,29 @@
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
-/// What each code means, from the page of the errors: `| CH-4102 | 缺少字段 | … |`.
-static TITLES: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| {
+/// What each code means and what to do, from the page of the errors: `| CH-4102 | 缺少字段 | … |`.
+static CODES: LazyLock<BTreeMap<&str, (&str, &str)>> = LazyLock::new(|| {
     let cells = |line: &'static str| line.strip_prefix("| CH-")?.split_once(" | ");
     let lines = include_str!("../../../../docs/errors.zh-CN.md").lines().filter_map(cells);
-    lines.filter_map(|(code, rest)| Some((code, rest.split_once(" | ")?.0))).collect()
+    lines.filter_map(|(code, rest)| Some((code, rest.split_once(" | ")?))).collect()
 });
 
 /// What a code means; without its `CH-`.
 pub fn title(digits: &str) -> Option<&'static str> {
-    TITLES.get(digits).copied()
+    CODES.get(digits).map(|(title, _)| *title)
+}
+
+/// What to do about a code, without the marks of the page; a link is its words.
+pub fn cure(digits: &str) -> Option<String> {
+    let mut parts = CODES.get(digits)?.1.trim_end_matches([' ', '|']).split("](");
+    let mut plain = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        if let Some(at) = plain.rfind('[') {
+            plain.remove(at);
+        }
+        plain.push_str(part.split_once(')').map_or(part, |(_, rest)| rest));
+    }
+    Some(plain.replace('`', ""))
 }
 
 /// Details as the API writes them; `{}` stands for what changes.
@@ -161,8 +174,8 @@ mod tests {
     #[test]
     fn every_title_is_of_a_code_that_the_docs_have() {
         let docs = include_str!("../../../../docs/errors.md");
-        assert!(TITLES.len() > 300);
-        for (digits, title) in TITLES.iter() {
+        assert!(CODES.len() > 300);
+        for (digits, (title, _)) in CODES.iter() {
             assert!(docs.contains(&format!("### CH-{digits} ")), "{digits} is no code");
             assert!(!title.is_ascii(), "{title}");
         }

@@ -16,9 +16,10 @@ use super::super::{
     view::{self, Cell, Form, Health, Page, moment, show},
     words::Lang,
 };
+use crate::api::v1::chinese;
 use base::clock;
 use hub::{
-    doctor::{self, Finding, Status},
+    doctor::{self, Category, Finding, Status},
     role::Right,
 };
 
@@ -49,27 +50,59 @@ fn findings(console: &Console, viewer: &Viewer, glance: &Glance) -> Page {
         return page.note("", lang.t("还没有检查过。", "Nothing has been looked at yet."));
     };
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.status));
-    let row = |finding: &Finding| {
-        let code = finding.code.to_string();
-        let (what, hint) = match lang {
-            // Names of the configuration are for those who change it.
-            Lang::Zh => (
-                faults::title(lang, &code),
-                if finding.status == Status::Ok { String::new() } else { faults::advice(lang, &code) },
-            ),
-            Lang::En => (finding.message.clone(), finding.hint.clone()),
-        };
-        vec![
-            Cell::health(lang, Health::found(finding.status)),
-            category(lang, finding).into(),
-            what.into(),
-            hint.into(),
-            Cell::code(code),
-        ]
-    };
-    let heads = lang.t("状态|类别|发现|由谁处理、怎样处理|代码", "status|category|message|what to do|code");
+    let mut names = Vec::new();
+    for spec in &console.hub.adapters {
+        names.push(Named { is_source: true, slug: spec.slug.as_str().to_owned(), name: spec.name.clone() });
+    }
+    for partner in console.hub.agreements.partners() {
+        names.push(Named { is_source: false, slug: partner.slug.clone(), name: partner.name.clone() });
+    }
+    let heads = lang.t("状态|类别|发现|处理办法|详细提示|代码", "status|category|message|what to do|code");
+    let rows = findings.iter().map(|finding| row(lang, finding, &names)).collect();
     page.counted = moment(at);
-    page.table(lang.t("发现", "Findings"), &heads.split('|').collect::<Vec<_>>(), findings.iter().map(row).collect())
+    page.table(lang.t("发现", "Findings"), &heads.split('|').collect::<Vec<_>>(), rows)
+}
+
+/// A source or a partner.
+struct Named {
+    is_source: bool,
+    slug: String,
+    name: String,
+}
+
+/// The doctor speaks English. In Chinese the manual speaks for it, and its own words are folded away for the engineer.
+fn row(lang: Lang, finding: &Finding, names: &[Named]) -> Vec<Cell> {
+    let code = finding.code.to_string();
+    let mut row = vec![Cell::health(lang, Health::found(finding.status)), category(lang, finding).into()];
+    match lang {
+        Lang::En => row.extend([Cell::from(finding.message.as_str()), Cell::from(finding.hint.as_str())]),
+        Lang::Zh => {
+            let title = faults::title(lang, &code);
+            let what = subject(finding, names).map_or_else(|| title.clone(), |name| format!("{name}：{title}"));
+            let cure = chinese::cure(code.trim_start_matches("CH-")).filter(|_| finding.status != Status::Ok);
+            let said = format!("{}; {}", finding.message, finding.hint);
+            let said = Cell::from(said.trim_end_matches("; ")).look("folded");
+            row.extend([Cell::from(what), Cell::from(cure.unwrap_or_default()), said]);
+        }
+    }
+    row.push(Cell::code(code));
+    row
+}
+
+/// The name of whom a finding speaks first, or of whose file. A bare word does not count: `marriage` is a source, too.
+fn subject<'a>(finding: &Finding, names: &'a [Named]) -> Option<&'a str> {
+    let is_source = match finding.category {
+        Category::Sources | Category::Adapters => true,
+        Category::Partners | Category::Agreements | Category::Certificate => false,
+        _ => return None,
+    };
+    let text = format!("/{}", finding.message);
+    let place = |slug: &str| {
+        let marks = [format!("`{slug}`"), format!("/{slug}/"), format!("/{slug}.toml"), format!("/{slug}:")];
+        marks.iter().filter_map(|mark| text.find(mark.as_str())).min()
+    };
+    let of_its_kind = names.iter().filter(|one| one.is_source == is_source);
+    of_its_kind.filter_map(|one| Some((place(&one.slug)?, one.name.as_str()))).min().map(|(_, name)| name)
 }
 
 fn category(lang: Lang, finding: &Finding) -> String {
@@ -99,4 +132,39 @@ pub(in super::super) async fn examine(State(console): State<Arc<Console>>, act: 
     let findings = doctor::examine_running(&console.hub.config, console.hub.file.as_deref()).await;
     *console.findings.lock().unwrap_or_else(PoisonError::into_inner) = Some(Examined { at: clock::millis(), findings });
     Redirect::to("/console/doctor").into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use base::error::Code;
+
+    fn told(category: Category, code: Code, message: &str) -> Vec<Cell> {
+        let named = |is_source, slug: &str, name: &str| Named { is_source, slug: slug.to_owned(), name: name.to_owned() };
+        let names = [named(true, "marriage", "婚姻登记"), named(true, "funeral", "殡葬"), named(false, "bank", "银行")];
+        let finding = Finding { code, category, status: Status::Warn, message: message.to_owned(), hint: "do so".to_owned() };
+        row(Lang::Zh, &finding, &names)
+    }
+
+    /// It had a title and "平台运维人员处理", whoever was meant and whatever would help.
+    #[test]
+    fn a_chinese_row_names_subject_and_cure_and_folds_the_english() {
+        let row = told(Category::Agreements, Code::new(8286), "agreement `a` of `bank` for `marriage`");
+        assert!(row[2].text.starts_with("银行："), "{row:?}");
+        assert!(row[3].text.starts_with("新增或续签协议后重新推送") && row[3].text.ends_with('。'), "{row:?}");
+        assert_eq!((row[4].text.as_str(), row[4].look), ("agreement `a` of `bank` for `marriage`; do so", "folded"));
+    }
+
+    #[test]
+    fn a_subject_is_found_by_its_name_or_its_file() {
+        for (category, message, expected) in [
+            (Category::Sources, "source `funeral`, object `marriage`", "殡葬：已暂停"),
+            (Category::Adapters, "adapters/funeral/adapter.toml:3: no marriage", "殡葬：已暂停"),
+            (Category::Partners, "bank.toml: no address", "银行：已暂停"),
+            (Category::Partners, "partner `bank-two`", "已暂停"),
+            (Category::Disk, "`/srv/funeral/data`", "已暂停"),
+        ] {
+            assert_eq!(told(category, Code::new(8274), message)[2].text, expected);
+        }
+    }
 }

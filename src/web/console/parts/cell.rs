@@ -9,7 +9,7 @@ pub(in super::super) struct Cell {
     pub text: String,
     /// Where it leads; empty for nowhere.
     pub href: String,
-    /// How it looks: `bad`, `good`, `number`, `code` or nothing.
+    /// How it looks: `bad`, `good`, `number`, `code` or nothing; in a table also `folded`, for English on a Chinese page.
     pub look: &'static str,
     /// Its place among others, where the text does not tell it.
     pub rank: Option<i64>,
