@@ -349,6 +349,8 @@ class Suite:
         self.check(page, "renumbered")
         page.locator("form", has=page.get_by_role("button", name="暂缓处理")).get_by_label("理由").fill("浏览器测试：核对过证件")
         page.get_by_role("button", name="原证件号有误").click()
+        page.get_by_role("button", name="确认更正证件号").wait_for()
+        assert page.locator("tbody td:first-child").all_inner_texts() == ["人员甲", "人员乙"]
         page.get_by_role("button", name="确认更正证件号").click()
         page.wait_for_url("**/console/changes/*")
         shown = self.hub.json("identity", "review", "show", item, "--plain")

@@ -69,13 +69,13 @@ fn confirm(lang: Lang, sides: &Sides, answer: Answer, reason: &str) -> Page {
     let item = &sides.item;
     let compared = sides.compare(false);
     let names = compared.iter().find(|one| one.field == "name");
-    let person = |key: &str, names: Option<&Vec<String>>| {
+    let person = |label: &str, key: &str, names: Option<&Vec<String>>| {
         let names = names.map(|names| names.join("; ")).unwrap_or_default();
-        vec![Cell::from(names), Cell::from(key).look("code")]
+        vec![Cell::from(label), Cell::from(names), Cell::from(key).look("code")]
     };
     let rows = vec![
-        person(item.person_key.as_str(), names.map(|one| &one.person)),
-        person(item.other_key.as_str(), names.map(|one| &one.other)),
+        person(lang.t("人员甲", "First person"), item.person_key.as_str(), names.map(|one| &one.person)),
+        person(lang.t("人员乙", "Second person"), item.other_key.as_str(), names.map(|one| &one.other)),
     ];
     let inputs = vec![Input::hidden("reason", reason), Input::hidden("confirmed", "yes")];
     let form = Form {
@@ -85,7 +85,7 @@ fn confirm(lang: Lang, sides: &Sides, answer: Answer, reason: &str) -> Page {
         inputs,
         buttons: vec![Button { name: "answer", value, label: button.to_owned() }],
     };
-    let heads = [lang.t("姓名", "name"), lang.t("人员编号", "person key")];
+    let heads = [lang.t("人员", "person"), lang.t("姓名", "name"), lang.t("人员编号", "person key")];
     Page::new(lang.t("疑似重复人员核实", "Identity review")).table(told, &heads, rows).with(Part::Form(form))
 }
 
