@@ -36,6 +36,17 @@ pub(super) async fn needless(table: &Table, least: u64, versions: Vec<u64>) -> R
     Ok(thinned(versions.into_iter().filter(|version| *version <= last.version).collect(), distance(last, least)))
 }
 
+/// Whether the commit after the newest checkpoint is there, or none is due. The library carries a state forward without missing
+/// it, while no reader gets past it.
+pub(super) async fn is_followed(table: &Table) -> Result<bool, Error> {
+    let next = pointer(table).await?.version + 1;
+    if table.version().is_none_or(|version| version < next) {
+        return Ok(true);
+    }
+    let (store, commit) = (table.delta.object_store(), entry::path(&entry::commit(next)));
+    Ok(table.limited(store.head(&commit)).await?.is_ok())
+}
+
 fn distance(last: Pointer, least: u64) -> u64 {
     least.max(last.actions / ACTIONS_A_COMMIT)
 }

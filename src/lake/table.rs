@@ -130,12 +130,12 @@ impl Table {
             }
         };
         let version = committed.version;
-        // From here on the rows are in the table: a failure to flush leaves the batch open, and it is found again.
+        // From here on the rows are in the table: a failure leaves the batch open, and it is found again.
         self.flush_commit(version).await?;
-        self.delta.state = match self.limited(committed.into_future()).await {
-            Ok(Ok(done)) => Some(done.snapshot),
-            _ => None,
-        };
+        // No receipt for a commit that cannot be read: only now does the library see a gap in the log.
+        self.delta.state = None;
+        let done = self.limited(committed.into_future()).await?.map_err(|error| self.error(error))?;
+        self.delta.state = Some(done.snapshot);
         Ok(Ok(version))
     }
 

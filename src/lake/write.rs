@@ -18,6 +18,7 @@ use tokio::sync::OwnedMutexGuard;
 use super::{
     LakeOptions,
     book::{Batch, Book},
+    checkpoint,
     columns::Columns,
     error::Error,
     file::{self, Stats},
@@ -168,6 +169,10 @@ impl Writer {
         let mut stats = Stats::default();
         stats.add(&encoded.rows);
         let add = Action::Add(stats.action(&path, bytes, &ingest_date, true));
+        if !checkpoint::is_followed(&self.table).await? {
+            // The table is read anew, as a reader would.
+            self.table.delta.state = None;
+        }
         let version = self.table.append(vec![add], Transaction::new(&self.app_id, number)).await?;
         self.transaction = number;
         self.reached(Step::Committed)?;

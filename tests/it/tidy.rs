@@ -171,7 +171,7 @@ const MAY: &[(&str, &str)] = &[
     ("lake::storage", "error table"),
     ("lake::sweep", "checkpoint entry error table"),
     ("lake::table", "columns disk durable error file"),
-    ("lake::write", "book columns error file rows step table"),
+    ("lake::write", "book checkpoint columns error file rows step table"),
     ("map::convert", "data"),
     ("map::data", "cells"),
     ("map::diagnose", "functions"),

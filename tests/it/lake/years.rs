@@ -162,21 +162,27 @@ async fn the_book_forgets_as_fast_as_it_is_written() {
     assert_eq!(store.read("SELECT COUNT(*) FROM lake_delivery", &[]).await.unwrap()[0].int(0), 2);
 }
 
+/// The next batch got its receipts though nobody could read the table; where the first commit was gone, all batches did.
 #[tokio::test]
-async fn a_log_that_lacks_a_commit_is_not_written_to() {
-    let bench = Bench::new();
-    let target = bench.open(LakeOptions::default()).await;
-    for number in 0..4 {
-        target.deliver(&people(number..number + 1)).await;
+async fn a_log_that_lacks_a_commit_gives_no_receipt_until_it_is_back() {
+    for version in [1, 2] {
+        let bench = Bench::new();
+        let target = bench.open(LakeOptions::default()).await;
+        for number in 0..3 {
+            assert_eq!(delivered(&target.deliver(&people(number..number + 1)).await), 1);
+        }
+        let lost = bench.root().join(format!("person/_delta_log/{version:020}.json"));
+        let kept = bench.folder.path().join("kept.json");
+        fs::rename(&lost, &kept).unwrap();
+        for number in [3, 3, 4] {
+            let outcomes = target.deliver(&people(number..number + 1)).await;
+            assert!(matches!(outcomes[..], [Outcome::Unavailable { .. }]), "without {version}: {outcomes:?}");
+        }
+        assert!(!lost.exists(), "another commit in its place would hide that rows are missing");
+        assert!(LakeTarget::open(&bench.place().0, bench.store().await, &schemas(), LakeOptions::default()).await.is_err());
+        fs::rename(&kept, &lost).unwrap();
+        assert_eq!((delivered(&target.deliver(&people(3..5)).await), bench.counts().await["person"]), (2, 5));
     }
-    let lost = bench.root().join("person/_delta_log/00000000000000000002.json");
-    fs::remove_file(&lost).unwrap();
-    for number in 4..8 {
-        target.deliver(&people(number..number + 1)).await;
-    }
-    assert_eq!(delivered(&target.deliver(&people(8..9)).await), 0);
-    assert!(!lost.exists(), "another commit in its place would hide that rows are missing");
-    assert!(LakeTarget::open(&bench.place().0, bench.store().await, &schemas(), LakeOptions::default()).await.is_err());
 }
 
 /// A table as version 0.1.0 made it, and one whose owner wanted something else.
