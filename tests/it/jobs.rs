@@ -269,7 +269,7 @@ async fn a_hub_of_the_first_version_is_upgraded_and_moves_to_postgresql() {
     assert!(machine.follow(&job("upgrade.md", "upgrade"), &[]).contains("latest"), "the steps that are to come");
     machine.follow(
         &job("upgrade.md", "upgraded"),
-        &[("civilhub doctor", "civilhub doctor || true"), ("civilhub books", "civilhub books || true")],
+        &[("civilhub doctor", "soon civilhub doctor"), ("civilhub books", "soon civilhub books")],
     );
     let before = machine.books();
     assert!(before[0] > 1_000, "{before:?}");
@@ -277,7 +277,7 @@ async fn a_hub_of_the_first_version_is_upgraded_and_moves_to_postgresql() {
     let moved = machine.follow(&job("upgrade.md", "postgres"), &[("postgres://hub:secret@db/hub", &new)]);
     assert!(moved.contains("the books are the same"), "{moved}");
     machine.follow(
-        &format!("sed -i 's|^\\[store\\]|&\\nurl = \"{new}\"|' civilhub.toml\nsystemctl start civilhub\ncivilhub books || true"),
+        &format!("sed -i 's|^\\[store\\]|&\\nurl = \"{new}\"|' civilhub.toml\nsystemctl start civilhub\nsoon civilhub books"),
         &[],
     );
     let store = Store::open(&new).await.unwrap();

@@ -12,6 +12,14 @@ sudo() {
   if [ "$1" = -u ]; then shift 2; fi
   "$@"
 }
+# Beside a hub that has just started the queues were counted a moment ago: the books may show a gap that is none.
+soon() {
+  for _ in $(seq 30); do
+    if "$@" >/dev/null; then return; fi
+    sleep 1
+  done
+  "$@"
+}
 systemctl() {
   local pid=$MACHINE/civilhub.pid
   if [[ $1 =~ ^(stop|restart)$ ]] && [ -e "$pid" ]; then
