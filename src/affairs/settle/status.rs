@@ -128,6 +128,9 @@ mod tests {
         assert_eq!(dibao("IN_BENEFIT", json!({})), Some("DB"));
         assert_eq!(dibao("IN_BENEFIT", json!({ "begin_month": "201708" })), None);
         assert_eq!(dibao("IN_BENEFIT", json!({ "apply_date": "2017-07-04" })), None);
+        assert_eq!(dibao("IN_BENEFIT", json!({ "apply_date": "2017-07-03" })), Some("DB"));
+        assert_eq!(dibao("IN_BENEFIT", json!({ "end_month": "201707" })), Some("DB"));
+        assert_eq!(dibao("IN_BENEFIT", json!({ "end_month": "201706" })), None);
         let entered = json!([{ "step": "IN_BENEFIT", "at": "2017-08-10T00:00:00+08:00" }]);
         for (known, expected) in [("2017-07-03", Some("DB")), ("2017-07-04", None)] {
             let more = json!({ "apply_date": "2017-08-10", "known_from": known, "history": entered });
@@ -183,8 +186,10 @@ mod tests {
         let benefit = |category: &str| json!({ "category": category, "status": "IN_BENEFIT", "apply_date": "2016-01-05" });
         let mut facts = vec![
             fact("welfare-entitlement", true, json!({ "kind": "VETERAN", "status": "active" })),
-            fact("assistance-case", false, benefit("UD")),
+            fact("assistance-case", false, benefit("LI")),
         ];
+        assert_eq!((foremost(&facts[..1], day), foremost(&facts, day)), (Some("YF"), Some("LI")));
+        facts.push(fact("assistance-case", false, benefit("UD")));
         assert_eq!(foremost(&facts, day), Some("DB"));
         // Tekun support is a person's, not the household's.
         facts.push(fact("assistance-case", false, benefit("TK")));
@@ -198,5 +203,6 @@ mod tests {
         assert_eq!(foremost(&[], day), None);
         let orphan = |to: &str| fact("welfare-entitlement", true, json!({ "kind": "ORPHAN", "status": "ended", "to_month": to }));
         assert_eq!((foremost(&[orphan("201707")], day), foremost(&[orphan("201706")], day)), (Some("TK"), None));
+        assert_eq!(foremost(&[orphan("")], day), None, "it has ended, and nobody knows when");
     }
 }

@@ -43,7 +43,15 @@ fn dibao(more: Value) -> Value {
 
 #[test]
 fn edges_of_bands_and_caps() {
-    for (scope, aid) in [("10000", "7000.00"), ("10000.01", "7000.01"), ("9999.99", "6999.99"), ("0", "0.00"), ("0.01", "0.01")] {
+    for (scope, aid) in [
+        ("10000", "7000.00"),
+        ("10000.01", "7000.01"),
+        ("9999.99", "6999.99"),
+        ("0", "0.00"),
+        ("0.01", "0.01"),
+        // 0.105: half a fen goes up, also from an even fen.
+        ("0.15", "0.11"),
+    ] {
         let case = json!({"category": "DB", "service": "inpatient", "input": {"total": "99999", "in_scope": scope}});
         assert_eq!(quote(case).unwrap().aid_pay, aid, "{scope}");
     }
@@ -51,6 +59,17 @@ fn edges_of_bands_and_caps() {
     {
         let quote = quote(dibao(json!({"input": {"aid_paid_ytd": used}}))).unwrap();
         assert_eq!((quote.aid_pay.as_str(), quote.capped), (aid, aid != "13000.00"), "{used}");
+    }
+    // Low income: 2,000 yuan a year are the person's own, and 60 % of the rest is paid.
+    for (scope, before, aid, used) in [
+        ("1500", "0", "0.00", "1500.00"),
+        ("2000", "0", "0.00", "2000.00"),
+        ("2000.01", "0", "0.01", "2000.00"),
+        ("1500", "1500", "600.00", "500.00"),
+    ] {
+        let input = json!({"total": "99999", "in_scope": scope, "deductible_used_ytd": before});
+        let quote = quote(json!({"category": "LI", "service": "inpatient", "input": input})).unwrap();
+        assert_eq!((quote.aid_pay.as_str(), quote.deductible_used.as_str()), (aid, used), "{scope} after {before}");
     }
 }
 
