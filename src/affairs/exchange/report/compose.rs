@@ -264,6 +264,15 @@ mod tests {
         assert_eq!(discrepancies(&found, &told), [json!({ "kind": "UNDECLARED_ASSET", "asset": "VEHICLE" })]);
     }
 
+    #[test]
+    fn a_fen_more_than_was_declared_is_understated() {
+        let things = [("HOUSE".to_owned(), (1, Some(Decimal::from(500))))];
+        let found = Found { by_kind: [("DEPOSIT", 500.into())].into(), things: things.into(), ..Found::default() };
+        let told = |said: &str| discrepancies(&found, &json!({ "declared": { "DEPOSIT": said, "HOUSE": said } }));
+        assert!(told("500.00").is_empty());
+        assert_eq!(told("499.99"), ["DEPOSIT", "HOUSE"].map(|asset| json!({ "kind": "UNDERSTATED", "asset": asset })));
+    }
+
     /// 23,040.01 yuan of two persons exceeded the limit of 11,520.00 with 11,520.00 a head.
     #[test]
     fn half_a_fen_goes_up() {

@@ -61,6 +61,22 @@ async fn a_guardian_signs_for_a_child() {
     assert!(matches!(begin(&desk.books, &ask(json!({})), "operator").await.unwrap(), Begun::Open { queries: 17, .. }));
 }
 
+#[test]
+fn an_authorisation_holds_on_its_first_and_on_its_last_day() {
+    let stored = authorisation::Stored { authorisation: paper(json!({ "valid_to": "2017-12-31" })), revoked: false };
+    let request = ask(json!({}));
+    for (today, expected) in [
+        (date!(2017 - 06 - 27), Err(EXPIRED)),
+        (date!(2017 - 06 - 28), Ok(())),
+        (date!(2017 - 12 - 31), Ok(())),
+        (date!(2018 - 01 - 01), Err(EXPIRED)),
+    ] {
+        let (kinds, subjects) = (request.kinds.as_slice(), request.members.as_slice());
+        let wanted = authorisation::Wanted { division: "220102000000", kinds, subjects, today };
+        assert_eq!(authorisation::judge(Some(&stored), &wanted).map_err(|refusal| refusal.0), expected, "{today}");
+    }
+}
+
 /// A guardian's signature held for the adult, and a child's own began to hold on its birthday.
 #[test]
 fn what_was_signed_for_a_child_ends_when_it_comes_of_age() {

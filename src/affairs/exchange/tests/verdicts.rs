@@ -60,6 +60,8 @@ async fn money_counts_once_however_it_is_told() {
     for (answer, result, total) in [
         (has(json!({ "kind": "WEALTH", "name": "稳利", "value": "1000000.00" })), "EXCEED", "1000000.00"),
         (has(json!({ "account_type": "4", "balance": "8000.00", "wealth_value": "8000.00" })), "WITHIN", "8000.00"),
+        (has(json!({ "balance": "11520.00" })), "WITHIN", "11520.00"),
+        (has(json!({ "balance": "11520.01" })), "EXCEED", "11520.01"),
         (json!({ "as_of": "20170630", "totals": { "deposit_total": "5" }, "answers": [{ "balance": "5" }] }), "WITHIN", "5.00"),
     ] {
         let report = trial.report("CMB", json!({ "declared": {} }), &[answer]).await.unwrap();
@@ -79,6 +81,9 @@ async fn nobody_is_within_the_limit_beside_foreign_money_that_may_exceed_it() {
         ("5", "1000000", "PARTIAL", million.clone()),
         ("20000", "1000000", "EXCEED", million),
         ("5", "100", "WITHIN", json!([{ "currency": "USD", "total": "100.00" }])),
+        // At 30 yuan each these dollars are 11,490 yuan.
+        ("30", "383", "WITHIN", json!([{ "currency": "USD", "total": "383.00" }])),
+        ("30.01", "383", "PARTIAL", json!([{ "currency": "USD", "total": "383.00" }])),
         ("5", "0", "WITHIN", json!([])),
         ("5", "-70", "WITHIN", json!([])),
     ] {
@@ -86,6 +91,8 @@ async fn nobody_is_within_the_limit_beside_foreign_money_that_may_exceed_it() {
         let report = trial.report("CMB", json!({}), &[answer]).await.unwrap();
         assert_eq!((&report["result"], &report["foreign_totals"]), (&json!(result), &totals), "{report}");
     }
+    let gold = [has(json!({ "currency": "XAU", "balance": "1" }))];
+    assert_eq!(trial.report("CMB", json!({}), &gold).await.unwrap()["result"], "PARTIAL", "metals have no bound");
 }
 
 #[tokio::test]
@@ -97,6 +104,8 @@ async fn what_would_hide_money_is_refused() {
         (vec![has(json!({ "kind": "WEALTH", "name": "稳利" }))], "/answers/0/value"),
         (vec![json!({ "outcome": "NONE", "totals": { "deposit_total": "1000000.00" } })], "/totals/deposit_total"),
         (vec![with("as_of", "2017-07-31", "1")], "/as_of"),
+        // A Thursday for a Friday.
+        (vec![with("as_of", "2017-06-29", "1")], "/as_of"),
         (stale, "/answered_at"),
     ] {
         assert_eq!(trial.report("CMB", json!({}), &answers).await.unwrap_err(), pointer);
