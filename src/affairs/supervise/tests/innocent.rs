@@ -127,6 +127,9 @@ async fn the_banks_line_of_a_quarter_is_due_as_the_quarter_is() {
         world.tell("bank", "assistance-payment", period, &["a1"], payment(period, "PAID", "622", "王丽")).await;
     }
     assert_eq!(world.open().await, ["R1 201709", "R1 grant-201709"]);
+    // Nothing of a quarter is due to who died on its eve.
+    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-03-31" })).await;
+    assert_eq!(world.open().await, ["R1 201706", "R1 201709", "R1 grant-201706", "R1 grant-201709"]);
 }
 
 /// The hit was on the case with the higher id, and on one whose last month lay before the application for the other.
@@ -140,12 +143,14 @@ async fn after_a_move_the_case_that_is_left_behind_is_hit() {
         ("d-old", "p2", "2015-01-05", None),
         ("e-over", "p3", "2015-01-05", Some("201512")),
         ("f-new", "p3", "2016-01-05", None),
+        ("g-one-month", "p4", "2015-01-05", Some("201601")),
+        ("h-new", "p4", "2016-01-05", None),
     ] {
         let mut dibao = case("RD", "IN_BENEFIT");
         (dibao["apply_date"], dibao["end_month"]) = (json!(applied), json!(end));
         world.tell("s", "assistance-case", subject, &[person], dibao).await;
     }
-    assert_eq!(world.open().await, ["R2 a-old", "R2 d-old"]);
+    assert_eq!(world.open().await, ["R2 a-old", "R2 d-old", "R2 g-one-month"]);
 }
 
 #[tokio::test]

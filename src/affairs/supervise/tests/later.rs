@@ -175,13 +175,13 @@ async fn an_orphans_allowance_excuses_a_stay_in_its_months_and_until_it_is_delet
     world.tell("s", "assistance-case", "tk", &["p1"], case("TK", "TERMINATED")).await;
     let orphan = json!({ "kind": "ORPHAN", "status": "ended", "from_month": "201703", "to_month": "201706" });
     world.tell("s", "welfare-entitlement", "orphan", &["p1"], orphan).await;
-    for (subject, day) in [("before", "2017-02-28"), ("within", "2017-06-30"), ("after", "2017-07-01")] {
+    for (subject, day) in [("before", "2017-02-28"), ("first", "2017-03-01"), ("within", "2017-06-30"), ("after", "2017-07-01")] {
         let stay = json!({ "category": "TK", "status": "SETTLED", "admit_date": day });
         world.tell("s", "medical-settlement", subject, &["p1"], stay).await;
     }
     assert_eq!(world.open().await, ["R5 after", "R5 before"]);
     world.tell("s", "welfare-entitlement", "orphan", &["p1"], json!({ "op": "delete" })).await;
-    assert_eq!(world.open().await, ["R5 after", "R5 before", "R5 within"]);
+    assert_eq!(world.open().await, ["R5 after", "R5 before", "R5 first", "R5 within"]);
 }
 
 #[tokio::test]
