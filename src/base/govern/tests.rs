@@ -186,6 +186,7 @@ fn agreements_apply_by_day_division_and_filter() {
     let check = |event: &Event, today: Date, expected: &[&str]| {
         let ids: Vec<String> = agreements.outgoing(event, today).into_iter().map(|copy| copy.agreement).collect();
         assert_eq!(ids, expected);
+        assert!(ids.is_empty() || agreements.partners()[0].agreements[0].is_valid(today), "what waits leaves on {today} too");
     };
     let good = event("upsert", record());
     check(&good, date!(2017 - 06 - 30), &[]);
@@ -199,6 +200,9 @@ fn agreements_apply_by_day_division_and_filter() {
     other_bank.data.record["bank_code"] = "ICBC".into();
     check(&other_bank, TODAY, &["jlb-pay-late"]);
     other_bank.division = "220202003001".to_owned();
+    check(&other_bank, TODAY, &[]);
+    // What is placed by the province is not the city's.
+    other_bank.division = "220000000000".to_owned();
     check(&other_bank, TODAY, &[]);
     let mut other = good.clone();
     other.kind = "person.upsert".to_owned();
