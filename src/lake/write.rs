@@ -146,6 +146,14 @@ impl Writer {
 
     /// Claims, writes and commits; the batch that carries the deliveries, or `None` when others have part of it.
     async fn commit(&mut self, encoded: &Encoded) -> Result<Option<Batch>, Error> {
+        if !checkpoint::is_followed(&self.table).await? {
+            // The table is read anew, as a reader would.
+            self.table.delta.state = None;
+        }
+        // Never after the claim: a fence stops only a commit that stands on a state from before it.
+        if self.table.version().is_none() {
+            self.table.refresh().await?;
+        }
         let number = self.transaction + 1;
         let Some(batch) =
             self.book.claim(&self.table.dataset, &self.app_id, number, &encoded.deliveries, encoded.taken_by).await?
@@ -169,10 +177,6 @@ impl Writer {
         let mut stats = Stats::default();
         stats.add(&encoded.rows);
         let add = Action::Add(stats.action(&path, bytes, &ingest_date, true));
-        if !checkpoint::is_followed(&self.table).await? {
-            // The table is read anew, as a reader would.
-            self.table.delta.state = None;
-        }
         let version = self.table.append(vec![add], Transaction::new(&self.app_id, number)).await?;
         self.transaction = number;
         self.reached(Step::Committed)?;

@@ -208,8 +208,16 @@ async fn a_writer_that_was_taken_over_while_alive_does_not_write_twice() {
         let bench = Bench::new();
         let (sender, mut asked) = tokio::sync::mpsc::unbounded_channel();
         let slow = LakeOptions { writer: "a".into(), watch: Arc::new(Interloper(step, sender)), ..LakeOptions::default() };
+        let fast = bench.open(LakeOptions { writer: "b".into(), checkpoint_every: 1, ..LakeOptions::default() }).await;
+        // A cleaned log without a pointer is read anew for each batch: that was done after the claim, and passed the fence.
+        for number in 5..7 {
+            fast.deliver(&people(number..number + 1)).await;
+        }
+        fast.maintain().await.unwrap();
+        for name in ["00000000000000000000.json", "00000000000000000001.json", "_last_checkpoint"] {
+            std::fs::remove_file(bench.root().join("person/_delta_log").join(name)).unwrap();
+        }
         let slow = Arc::new(bench.open(slow).await);
-        let fast = bench.open(LakeOptions { writer: "b".into(), ..LakeOptions::default() }).await;
         let first = tokio::spawn({
             let slow = Arc::clone(&slow);
             async move { slow.deliver(&people(0..5)).await }
@@ -220,7 +228,7 @@ async fn a_writer_that_was_taken_over_while_alive_does_not_write_twice() {
         done.send(()).unwrap();
         first.await.unwrap();
         assert_eq!(delivered(&slow.deliver(&people(0..5)).await), 5, "after {step:?}");
-        assert_eq!(bench.counts().await["person"], 5, "after {step:?}");
+        assert_eq!(bench.counts().await["person"], 7, "after {step:?}");
     }
 }
 
