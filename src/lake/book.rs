@@ -18,6 +18,8 @@ const BATCHES_AT_ONCE: i64 = 1_024;
 const DELIVERIES_AT_ONCE: i64 = 8_192;
 /// After so long [`Book::prune`] leaves the rest to its next call.
 const PRUNING: Duration = Duration::from_secs(5);
+/// The `version` of a batch that is done, and that its table has lost since.
+const NO_VERSION: i64 = -2;
 
 /// One batch of the book.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,6 +121,25 @@ impl Book {
         Ok(rows.first().map_or((0, 0), |row| (row.int(0), row.int(1))))
     }
 
+    /// The number of the last batch that is done, 0 for none, and whether it is noted as missing.
+    pub(super) async fn last_done(&self, app_id: &str) -> Result<(i64, bool), Error> {
+        let sql =
+            "SELECT txn_version, version FROM lake_batch WHERE app_id = $1 AND state = 'done' ORDER BY txn_version DESC LIMIT 1";
+        let rows = self.0.read(sql, &[app_id.into()]).await?;
+        Ok(rows.first().map_or((0, false), |row| (row.int(0), row.int(1) == NO_VERSION)))
+    }
+
+    /// Notes the batches after `found` up to `done` as missing; how many are new. Those that were missing and end with `found`
+    /// are back.
+    pub(super) async fn compare(&self, app_id: &str, found: i64, done: i64) -> Result<u64, Error> {
+        let sql = "UPDATE lake_batch SET version = -1 WHERE app_id = $1 AND txn_version <= $2 AND txn_version > \
+                   (SELECT COALESCE(MAX(txn_version), 0) FROM lake_batch WHERE app_id = $1 AND txn_version <= $2 AND version <> $3)";
+        self.0.write(sql, &[app_id.into(), found.into(), NO_VERSION.into()]).await?;
+        let sql = "UPDATE lake_batch SET version = $4 \
+                   WHERE app_id = $1 AND txn_version > $2 AND txn_version <= $3 AND state = 'done' AND version <> $4";
+        Ok(self.0.write(sql, &[app_id.into(), found.into(), done.into(), NO_VERSION.into()]).await?)
+    }
+
     /// Forgets batches that were done before `millis`; a delivery that comes again later would be written again.
     pub(super) async fn prune(&self, millis: i64) -> Result<u64, Error> {
         let (began, mut pruned) = (Instant::now(), 0);
@@ -158,4 +179,32 @@ impl Book {
 pub async fn busiest(store: &Store, millis: i64) -> Result<Option<(String, i64)>, store::Error> {
     let sql = "SELECT dataset, COUNT(*) FROM lake_batch WHERE batch_id >= $1 GROUP BY dataset ORDER BY 2 DESC LIMIT 1";
     Ok(store.read(sql, &[(millis << RANDOM_BITS).into()]).await?.first().map(|row| (row.text(0), row.int(1))))
+}
+
+/// Rows that have a receipt and are not in their table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Missing {
+    pub dataset: String,
+    pub rows: i64,
+    /// When the first of them was written, in milliseconds since 1970.
+    pub first: i64,
+    /// And the last.
+    pub last: i64,
+}
+
+/// What writers have found missing, by table.
+///
+/// # Errors
+/// The store failed.
+pub async fn missing(store: &Store) -> Result<Vec<Missing>, store::Error> {
+    let sql = "SELECT dataset, CAST(SUM(records) AS BIGINT), MIN(batch_id), MAX(batch_id) FROM lake_batch \
+               WHERE version = $1 GROUP BY dataset ORDER BY dataset";
+    let rows = store.read(sql, &[NO_VERSION.into()]).await?;
+    let of = |row: &Row| Missing {
+        dataset: row.text(0),
+        rows: row.int(1),
+        first: row.int(2) >> RANDOM_BITS,
+        last: row.int(3) >> RANDOM_BITS,
+    };
+    Ok(rows.iter().map(of).collect())
 }

@@ -27,6 +27,8 @@ pub const TIMED_OUT: Code = Code::new(6321);
 pub const CONFLICT: Code = Code::new(6322);
 /// The writer was stopped between two steps.
 pub const STOPPED: Code = Code::new(6323);
+/// A table lacks rows that have a receipt.
+pub const MISSING: Code = Code::new(6324);
 
 /// Why a call on the lake failed as a whole. None of them loses a delivery: send the same again.
 #[derive(Debug, thiserror::Error)]

@@ -56,12 +56,12 @@ mod table;
 mod tests;
 mod write;
 
-pub use book::busiest;
+pub use book::{Missing, busiest, missing};
 pub use bucket::files;
 pub use compact::Compacted;
 pub use counts::counts;
 pub use error::{
-    CONFLICT, Error, INCOMPATIBLE, LOCATION, MISFIT, NO_ACCESS, OVERWRITES, SCHEMA, STOPPED, TIMED_OUT, UNKNOWN_DATASET,
+    CONFLICT, Error, INCOMPATIBLE, LOCATION, MISFIT, MISSING, NO_ACCESS, OVERWRITES, SCHEMA, STOPPED, TIMED_OUT, UNKNOWN_DATASET,
     UNREACHABLE,
 };
 pub use maintain::Upkeep;

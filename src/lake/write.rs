@@ -3,8 +3,8 @@
 //! Look up, encode, claim, put the file, commit, mark. The batch is noted in the store before the table has it,
 //! and carries a transaction number of the writer's application id. Whoever finds an open batch (this process after
 //! a failure, the next one after a crash, another writer to which the bus gave the delivery) asks the table for that
-//! number: there means done, not there means forgotten, after a fence. The fence is a commit that repeats the number
-//! before: it takes the log entry that a late commit would have taken, and makes a writer that is still alive fail.
+//! number: there means done, not there means forgotten, after a fence. The fence is a commit that repeats the table's
+//! last number: it takes the log entry that a late commit would have taken, and makes a writer that is still alive fail.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -20,7 +20,7 @@ use super::{
     book::{Batch, Book},
     checkpoint,
     columns::Columns,
-    error::Error,
+    error::{Error, MISSING},
     file::{self, Stats},
     rows::Rows,
     step::Step,
@@ -66,22 +66,35 @@ impl Writer {
             self.resolve(&open).await?;
         }
         let (last, taken_by) = self.book.last_transaction(&self.app_id).await?;
-        self.transaction = self.table.transaction(&self.app_id).await?.max(last);
+        self.transaction = self.look(&self.app_id.clone()).await?.max(last);
         self.taken_by = self.taken_by.max(taken_by);
         Ok(())
+    }
+
+    /// The last transaction number that the table has now. Batches that are done and beyond it are noted as missing, and only
+    /// now can they be: the next commit carries a greater number than all of them.
+    async fn look(&mut self, app_id: &str) -> Result<i64, Error> {
+        // The book first: what another process commits meanwhile is not missing.
+        let (done, was_missing) = self.book.last_done(app_id).await?;
+        self.table.refresh().await?;
+        let found = self.table.transaction(app_id).await?;
+        if (found < done || was_missing) && self.book.compare(app_id, found, done).await? > 0 {
+            tracing::error!(dataset = %self.table.dataset, code = %MISSING, "the table lacks rows that have a receipt");
+        }
+        Ok(found)
     }
 
     /// Finishes or forgets an open batch, by asking the table.
     pub(super) async fn resolve(&mut self, open: &Batch) -> Result<(), Error> {
         for _ in 0..ATTEMPTS {
-            self.table.refresh().await?;
-            if self.table.transaction(&open.app_id).await? >= open.txn_version {
+            let found = self.look(&open.app_id).await?;
+            if found >= open.txn_version {
                 // The process may have died between the commit and its flush.
                 self.table.flush_commit(self.table.version().unwrap_or_default()).await?;
                 tracing::info!(dataset = %open.dataset, transaction = open.txn_version, "open batch found in the table");
                 return self.book.finish(open, -1).await;
             }
-            let fence = Transaction::new(&open.app_id, open.txn_version - 1);
+            let fence = Transaction::new(&open.app_id, found);
             match self.table.append(Vec::new(), fence).await {
                 Ok(_) => {
                     tracing::info!(dataset = %open.dataset, transaction = open.txn_version, "open batch forgotten: not in the table");
@@ -152,7 +165,7 @@ impl Writer {
         }
         // Never after the claim: a fence stops only a commit that stands on a state from before it.
         if self.table.version().is_none() {
-            self.table.refresh().await?;
+            self.look(&self.app_id.clone()).await?;
         }
         let number = self.transaction + 1;
         let Some(batch) =

@@ -15,6 +15,7 @@ mod history;
 mod http;
 mod keys;
 mod left;
+mod missing;
 mod orders;
 pub(crate) mod pem;
 mod plans;
@@ -188,6 +189,7 @@ fn checks(config: &Config, file: Option<&Path>, pre: bool) -> Vec<Check> {
     checks.extend((!pre).then(|| history::check(config)));
     checks.extend((!pre).then(|| history::archive(config)));
     checks.extend((!pre).then(|| history::lake(config)));
+    checks.extend((!pre).then(|| missing::check(config, &plans.partners)));
     checks.extend((!pre).then(|| history::gaps(config)));
     checks.extend((!pre).then(|| roots::check(config)));
     checks.push(pem::check(config, &plans.partners));

@@ -185,6 +185,26 @@ async fn a_log_that_lacks_a_commit_gives_no_receipt_until_it_is_back() {
     }
 }
 
+/// A lake from an older backup than the store went on as if it had all rows, and nothing said so.
+#[tokio::test]
+async fn the_lost_end_of_a_log_is_noted_until_it_is_back() {
+    let bench = Bench::new();
+    let target = bench.open(LakeOptions::default()).await;
+    for range in [0..1, 1..3] {
+        target.deliver(&people(range)).await;
+    }
+    let store = bench.store().await;
+    let last = bench.root().join("person/_delta_log/00000000000000000002.json");
+    let kept = bench.folder.path().join("kept.json");
+    fs::rename(&last, &kept).unwrap();
+    assert_eq!(delivered(&bench.open(LakeOptions::default()).await.deliver(&people(3..4)).await), 1);
+    bench.open(LakeOptions::default()).await;
+    assert_eq!(lake::missing(&store).await.unwrap()[0].rows, 2, "a later commit does not hide them");
+    fs::rename(&kept, &last).unwrap();
+    bench.open(LakeOptions::default()).await;
+    assert_eq!(lake::missing(&store).await.unwrap()[0].rows, 1, "only what was written in their place");
+}
+
 /// A table as version 0.1.0 made it, and one whose owner wanted something else.
 #[tokio::test]
 async fn tables_that_exist_remember_as_long_as_new_ones() {
