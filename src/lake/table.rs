@@ -11,7 +11,7 @@ use deltalake_core::{
     DeltaTable, DeltaTableError,
     kernel::{
         Action, Transaction,
-        transaction::{CommitBuilder, CommitConflictError, CommitProperties, TransactionError},
+        transaction::{CommitBuilder, CommitProperties, TransactionError},
     },
     logstore::{commit_uri_from_version, object_store::path::Path},
     protocol::{DeltaOperation, SaveMode},
@@ -19,8 +19,6 @@ use deltalake_core::{
 
 use super::{columns::INGEST_DATE, durable::Durable, error::Error};
 
-/// How often a commit is tried again after another writer's.
-const ATTEMPTS: usize = 5;
 /// What reads all of a table may take this many times the limit of one step.
 const PATIENCE: u32 = 20;
 
@@ -66,26 +64,19 @@ impl Table {
         Ok(found.map_err(|error| self.error(error))?.unwrap_or(0))
     }
 
-    /// Commits with an application transaction. Other writers' commits in between are no obstacle, but one under the same
-    /// application id is: then someone has taken over, and the answer is [`Error::Conflict`].
+    /// Commits with an application transaction. Other writers' rows in between are no obstacle. A commit under the same
+    /// application id is, and so are new columns, behind which the library looks for no fence: the answer is [`Error::Conflict`].
     pub(super) async fn append(&mut self, actions: Vec<Action>, transaction: Transaction) -> Result<u64, Error> {
-        for _ in 0..ATTEMPTS {
-            let write = DeltaOperation::Write {
-                mode: SaveMode::Append,
-                partition_by: Some(vec![INGEST_DATE.to_owned()]),
-                predicate: None,
-            };
-            let properties = properties().with_application_transaction(transaction.clone());
-            match self.commit(actions.clone(), write, properties).await? {
-                Ok(version) => return Ok(version),
-                // The table got new columns meanwhile: ours are still a subset.
-                Err(TransactionError::CommitConflict(CommitConflictError::MetadataChanged)) => self.refresh().await?,
-                Err(TransactionError::CommitConflict(_) | TransactionError::MaxCommitAttempts(_)) => break,
-                Err(error) => return Err(Error::table(&self.dataset, error)),
+        let write =
+            DeltaOperation::Write { mode: SaveMode::Append, partition_by: Some(vec![INGEST_DATE.to_owned()]), predicate: None };
+        match self.commit(actions, write, properties().with_application_transaction(transaction)).await? {
+            Ok(version) => Ok(version),
+            Err(TransactionError::CommitConflict(_) | TransactionError::MaxCommitAttempts(_)) => {
+                self.delta.state = None;
+                Err(Error::Conflict { dataset: self.dataset.clone() })
             }
+            Err(error) => Err(Error::table(&self.dataset, error)),
         }
-        self.delta.state = None;
-        Err(Error::Conflict { dataset: self.dataset.clone() })
     }
 
     /// Replaces files by others with the same rows. Only on exactly the state that was read: the library's own check does

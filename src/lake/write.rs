@@ -157,7 +157,7 @@ impl Writer {
         Ok(Encoded { rows, deliveries, taken_by })
     }
 
-    /// Claims, writes and commits; the batch that carries the deliveries, or `None` when others have part of it.
+    /// Claims, writes and commits; the batch that carries the deliveries, or `None` when others came between.
     async fn commit(&mut self, encoded: &Encoded) -> Result<Option<Batch>, Error> {
         if !checkpoint::is_followed(&self.table).await? {
             // The table is read anew, as a reader would.
@@ -190,7 +190,11 @@ impl Writer {
         let mut stats = Stats::default();
         stats.add(&encoded.rows);
         let add = Action::Add(stats.action(&path, bytes, &ingest_date, true));
-        let version = self.table.append(vec![add], Transaction::new(&self.app_id, number)).await?;
+        let version = match self.table.append(vec![add], Transaction::new(&self.app_id, number)).await {
+            // Only a new claim may stand on a newer state.
+            Err(Error::Conflict { .. }) => return self.recover().await.map(|()| None),
+            committed => committed?,
+        };
         self.transaction = number;
         self.reached(Step::Committed)?;
         self.book.finish(&batch, i64::try_from(version).unwrap_or(-1)).await?;

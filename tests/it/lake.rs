@@ -223,6 +223,11 @@ async fn a_writer_that_was_taken_over_while_alive_does_not_write_twice() {
             async move { slow.deliver(&people(0..5)).await }
         });
         let done = asked.recv().await.unwrap();
+        if step == Step::FileWritten {
+            // After new columns the commit was tried again on the newest state, and so passed the fence behind them.
+            let wider = [LakeSchema::new("person", json!({ "properties": { "remark": { "type": "string" } } }))];
+            LakeTarget::open(&bench.place().0, bench.store().await, &wider, LakeOptions::default()).await.unwrap();
+        }
         assert_eq!(delivered(&fast.deliver(&people(0..5)).await), 5);
         drop(asked);
         done.send(()).unwrap();

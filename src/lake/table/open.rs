@@ -8,7 +8,7 @@ use deltalake_core::{
 };
 use url::Url;
 
-use super::{ATTEMPTS, Table};
+use super::Table;
 use crate::{
     LakeOptions,
     columns::{Columns, INGEST_DATE},
@@ -19,6 +19,8 @@ use crate::{
 };
 use base::error::{Fault, Faults};
 
+/// How often new columns are tried again after another writer's commit.
+const ATTEMPTS: usize = 5;
 /// What tables of earlier versions have.
 const FORMER_LOG: Duration = Duration::from_secs(48 * 3_600);
 const FORMER_FILES: Duration = Duration::from_secs(7 * 24 * 3_600);
