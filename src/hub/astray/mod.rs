@@ -6,6 +6,7 @@ mod missed;
 mod noted;
 mod resend;
 mod search;
+mod uncounted;
 mod way;
 
 use std::{
@@ -62,7 +63,13 @@ async fn step(hub: &Hub, window: &mut Window, noted: &mut Noted, cancel: &Cancel
     if !missing.is_empty() && turn(&hub.store, "", TURN_MS).await? {
         return search::search(hub, missing, &heads, cancel).await;
     }
-    // A store from before deliveries were counted by receiver.
+    if missing.is_empty()
+        && let Some(quiet) = &quiet
+        && uncounted::look(hub, quiet, open, cancel).await?
+    {
+        return Ok(());
+    }
+    // A process of an earlier version may have sent more since.
     if quiet.is_some_and(|quiet| quiet.len() == receivers.len()) && open > 0 && turn(&hub.store, "*", BY_BOOKS_MS).await? {
         let all = receivers.iter().map(|receiver| (receiver.as_str().to_owned(), i64::MAX)).collect();
         return search::search(hub, all, &heads, cancel).await;
