@@ -1,5 +1,7 @@
 //! Deliveries that wait for a partner whose file is gone: no lane takes them, and the books count them as in flight.
 
+use std::collections::BTreeMap;
+
 use super::{Category::Partners, Finding};
 use base::error::Code;
 use store::{Error, Store};
@@ -8,11 +10,17 @@ use store::{Error, Store};
 pub const UNSERVED: Code = Code::new(8287);
 
 pub(super) async fn look(store: &Store, partners: &[String]) -> Result<Vec<Finding>, Error> {
+    let mut waiting = BTreeMap::new();
+    // The released version did not count by receiver. Its last note of a queue stays, and may be a moment older than its last receipts.
+    for row in store.read("SELECT queue, messages FROM queue_depth WHERE messages > 0", &[]).await? {
+        if let Some(partner) = row.str(0).strip_prefix("deliver.") {
+            waiting.insert(partner.to_owned(), format!("about {}", row.int(1)));
+        }
+    }
     let sql = "SELECT subscription, CAST(SUM(messages) AS BIGINT) FROM owed GROUP BY subscription HAVING SUM(messages) > 0";
-    let rows = store.read(sql, &[]).await?;
-    let unknown = rows.iter().filter(|row| !partners.iter().any(|partner| partner == row.str(0)));
-    let findings = unknown.map(|row| {
-        let message = format!("{} deliveries wait for partner `{}`, which has no file that can be read", row.int(1), row.str(0));
+    waiting.extend(store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.int(1).to_string())));
+    let findings = waiting.into_iter().filter(|(partner, _)| !partners.contains(partner)).map(|(partner, number)| {
+        let message = format!("{number} deliveries wait for partner `{partner}`, which has no file that can be read");
         Finding::warn(Partners, UNSERVED, message, "put its file back; to end a partner, put `valid_to` in the past first")
     });
     Ok(findings.collect())
@@ -33,8 +41,13 @@ mod tests {
             owed::add(&mut tx, &changes).await.unwrap();
             tx.commit().await.unwrap();
         }
+        // Of `old` only the released version knew, and nobody was told.
+        let sql = "INSERT INTO queue_depth (queue, messages, at) \
+                   VALUES ('deliver.old', 5, 0), ('deliver.gone', 3, 0), ('deliver.ended', 0, 0), ('deliver.bank', 3, 0), ('records.0', 1, 0)";
+        store.write(sql, &[]).await.unwrap();
         let findings = look(&store, &["bank".to_owned()]).await.unwrap();
-        assert_eq!(findings.len(), 1);
+        assert_eq!(findings.len(), 2);
+        assert!(findings[1].message.starts_with("about 5 deliveries wait for partner `old`"), "{}", findings[1].message);
         assert!(findings[0].message.starts_with("2 deliveries wait for partner `gone`"), "{}", findings[0].message);
     }
 }
