@@ -65,7 +65,7 @@ async fn step(hub: &Hub, window: &mut Window, noted: &mut Noted, cancel: &Cancel
     }
     if missing.is_empty()
         && let Some(quiet) = &quiet
-        && uncounted::look(hub, quiet, open, cancel).await?
+        && Box::pin(uncounted::look(hub, quiet, cancel)).await?
     {
         return Ok(());
     }

@@ -1,37 +1,64 @@
 //! Deliveries from before they were counted by receiver: no number says that one is missing. So those of each receiver are looked for
 //! once, when its own queue is empty, whatever waits for others and however late its file comes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use super::{TURN_MS, search::search, turn};
+use super::{search::search, turn};
 use crate::Hub;
 use base::clock;
-use store::{Error, Store};
+use store::{Error, Store, ledger::owed};
 
 /// Before the name of a receiver in `astray`: its search has come to an end.
 const DONE: &str = "*";
+/// The turn of the process that searches.
+const TURN: &str = "+";
+/// So long after a search that failed, or whose process died, no other begins: it may read much of the ledger.
+const AGAIN_MS: i64 = 3_600_000;
+const RENEW: Duration = Duration::from_secs(45);
 
-/// Looks for the `quiet` receivers that have not had their search, and says whether there are any. With no `open` record it is not needed.
-pub(super) async fn look(hub: &Hub, quiet: &BTreeSet<String>, open: i64, cancel: &CancellationToken) -> Result<bool, Error> {
-    let receivers = due(&hub.store, quiet).await?;
-    if receivers.is_empty() {
+/// Looks for the `quiet` receivers that have not had their search, and says whether there are any. None needs it while every open
+/// record is accounted for.
+pub(super) async fn look(hub: &Hub, quiet: &BTreeSet<String>, cancel: &CancellationToken) -> Result<bool, Error> {
+    let store = &hub.store;
+    if !owed::some_are_uncounted(store).await? || due(store, quiet).await?.is_empty() {
         return Ok(false);
     }
-    if open > 0 {
-        if !turn(&hub.store, "+", TURN_MS).await? {
-            return Ok(true);
-        }
-        let all = receivers.iter().map(|receiver| (receiver.clone(), i64::MAX)).collect();
-        search(hub, all, &BTreeMap::new(), cancel).await?;
+    if !turn(store, TURN, AGAIN_MS).await? {
+        return Ok(true);
     }
+    // Asked again: who had the turn before may just have ended.
+    let receivers = due(store, quiet).await?;
+    let (all, heads) = (receivers.iter().map(|receiver| (receiver.clone(), i64::MAX)).collect(), BTreeMap::new());
+    let ended = cancel.child_token();
+    let searching = async {
+        let searched = Box::pin(search(hub, all, &heads, cancel)).await;
+        ended.cancel();
+        searched
+    };
+    let (searched, ()) = tokio::join!(searching, keep_turn(store, &ended));
+    searched?;
     // A search that was broken off is made again.
     if !cancel.is_cancelled() {
-        done(&hub.store, &receivers).await?;
+        done(store, &receivers).await?;
     }
+    store.write("DELETE FROM astray WHERE subscription = $1", &[TURN.into()]).await?;
     Ok(true)
+}
+
+/// However long the search takes, no other process begins the same.
+async fn keep_turn(store: &Store, ended: &CancellationToken) {
+    while !ended.is_cancelled() {
+        if let Err(error) = turn(store, TURN, 0).await {
+            tracing::debug!(%error, "the turn to search is renewed later");
+        }
+        clock::pause(RENEW, ended).await;
+    }
 }
 
 async fn due(store: &Store, quiet: &BTreeSet<String>) -> Result<Vec<String>, Error> {
@@ -59,7 +86,7 @@ mod tests {
         let quiet = BTreeSet::from(["bank".to_owned(), "lake".to_owned()]);
         // Neither the turn of the day nor what was found for a receiver says so.
         for name in ["*", "bank"] {
-            assert!(turn(&store, name, TURN_MS).await.unwrap());
+            assert!(turn(&store, name, AGAIN_MS).await.unwrap());
         }
         assert_eq!(due(&store, &quiet).await.unwrap(), ["bank", "lake"]);
         for _ in 0..2 {

@@ -4,15 +4,17 @@ use std::collections::BTreeMap;
 
 use super::{Category::Partners, Finding};
 use base::error::Code;
-use store::{Error, Store};
+use store::{Error, Store, ledger::owed};
 
 /// Deliveries wait for a partner that the hub does not know.
 pub const UNSERVED: Code = Code::new(8287);
 
 pub(super) async fn look(store: &Store, partners: &[String]) -> Result<Vec<Finding>, Error> {
     let mut waiting = BTreeMap::new();
-    // The released version did not count by receiver. Its last note of a queue stays, and may be a moment older than its last receipts.
-    for row in store.read("SELECT queue, messages FROM queue_depth WHERE messages > 0", &[]).await? {
+    // The released version did not count by receiver. Its last note of a queue stays, and may be a moment older than its last receipts:
+    // so it counts only while the books have such deliveries.
+    let uncounted = owed::some_are_uncounted(store).await?;
+    for row in store.read("SELECT queue, messages FROM queue_depth WHERE messages > 0", &[]).await?.iter().filter(|_| uncounted) {
         if let Some(partner) = row.str(0).strip_prefix("deliver.") {
             waiting.insert(partner.to_owned(), format!("about {}", row.int(1)));
         }
@@ -28,8 +30,6 @@ pub(super) async fn look(store: &Store, partners: &[String]) -> Result<Vec<Findi
 
 #[cfg(test)]
 mod tests {
-    use store::ledger::owed;
-
     use super::*;
 
     #[tokio::test]
@@ -45,6 +45,11 @@ mod tests {
         let sql = "INSERT INTO queue_depth (queue, messages, at) \
                    VALUES ('deliver.old', 5, 0), ('deliver.gone', 3, 0), ('deliver.ended', 0, 0), ('deliver.bank', 3, 0), ('records.0', 1, 0)";
         store.write(sql, &[]).await.unwrap();
+        // While every open record is accounted for, the note is only out of date.
+        let open = "INSERT INTO tally (bookdate, system, what, records) VALUES ('2017-07-03', $1, 'open', 5)";
+        store.write(open, &["a".into()]).await.unwrap();
+        assert_eq!(look(&store, &["bank".to_owned()]).await.unwrap().len(), 1);
+        store.write(open, &["b".into()]).await.unwrap();
         let findings = look(&store, &["bank".to_owned()]).await.unwrap();
         assert_eq!(findings.len(), 2);
         assert!(findings[1].message.starts_with("about 5 deliveries wait for partner `old`"), "{}", findings[1].message);

@@ -39,3 +39,14 @@ pub async fn sum_up(store: &Store, quiet: &[&String]) -> Result<(), Error> {
     tx.execute("DELETE FROM owed WHERE messages < 0 AND subscription IN (SELECT value ->> 0 FROM {rows})", &[quiet]).await?;
     tx.commit().await
 }
+
+/// Whether more records are open than deliveries are owed: then some were sent by a version that did not count them.
+///
+/// # Errors
+/// The store failed.
+pub async fn some_are_uncounted(store: &Store) -> Result<bool, Error> {
+    let sql = "SELECT (SELECT COALESCE(CAST(SUM(records) AS BIGINT), 0) FROM tally WHERE what = 'open'), \
+               (SELECT COALESCE(CAST(SUM(total) AS BIGINT), 0) FROM (SELECT SUM(messages) AS total FROM owed GROUP BY subscription) AS sums \
+               WHERE total > 0)";
+    Ok(store.read(sql, &[]).await?.first().is_some_and(|row| row.int(0) > row.int(1)))
+}
