@@ -63,7 +63,7 @@ impl Book {
     }
 
     /// Notes a batch and its deliveries as pending. `None` when someone else has one of the deliveries, the transaction
-    /// number, or an open batch under the same application id: look again. Its rows were taken before `taken_by`.
+    /// number or a greater one, or an open batch under the same application id: look again. Its rows were taken before `taken_by`.
     pub(super) async fn claim(
         &self,
         dataset: &str,
@@ -76,8 +76,10 @@ impl Book {
         let id = (now << RANDOM_BITS) | i64::from(rand::rng().random_range(0..1_u32 << RANDOM_BITS));
         let count = i64::try_from(deliveries.len()).unwrap_or(i64::MAX);
         let mut tx = self.0.begin().await?;
+        // A number that is free below the last one would be found in the table before its rows are, and then hide those after it.
         let sql = "INSERT INTO lake_batch (batch_id, dataset, app_id, txn_version, state, version, records, at) \
-                   VALUES ($1, $2, $3, $4, 'pending', -1, $5, $6) ON CONFLICT DO NOTHING";
+                   SELECT $1, $2, $3, $4, 'pending', -1, $5, $6 \
+                   WHERE $4 > COALESCE((SELECT MAX(txn_version) FROM lake_batch WHERE app_id = $3), 0) ON CONFLICT DO NOTHING";
         let args = [id.into(), dataset.into(), app_id.into(), txn_version.into(), count.into(), taken_by.into()];
         if tx.execute(sql, &args).await? != 1 {
             return Ok(None);

@@ -205,6 +205,20 @@ async fn the_lost_end_of_a_log_is_noted_until_it_is_back() {
     assert_eq!(lake::missing(&store).await.unwrap()[0].rows, 1, "only what was written in their place");
 }
 
+/// Its number was free again and the table had passed it: the batch counted as written, and was not.
+#[tokio::test]
+async fn a_writer_that_has_rested_takes_no_number_below_the_last() {
+    let bench = Bench::new();
+    let (rested, busy) = (bench.open(LakeOptions::default()).await, bench.open(LakeOptions::default()).await);
+    for range in [0..1, 1..2] {
+        busy.deliver(&people(range)).await;
+    }
+    let store = bench.store().await;
+    store.write("DELETE FROM lake_batch WHERE txn_version = 1", &[]).await.unwrap();
+    assert_eq!((delivered(&rested.deliver(&people(2..3)).await), bench.counts().await["person"]), (1, 3));
+    assert!(lake::missing(&store).await.unwrap().is_empty());
+}
+
 /// A table as version 0.1.0 made it, and one whose owner wanted something else.
 #[tokio::test]
 async fn tables_that_exist_remember_as_long_as_new_ones() {
