@@ -75,6 +75,12 @@ fn server(error: source::Error) -> Fault {
     }
 }
 
+/// Writes a file for the partner, and says whether its folder had to be made.
+fn put_into(folder: &Path, name: &str, bytes: &[u8]) -> std::io::Result<bool> {
+    let is_new = !folder.exists();
+    durable::write(&folder.join("out"), name, bytes).map(|()| is_new)
+}
+
 impl Files {
     /// The finished files of a listing.
     fn listed(&self, listing: impl Iterator<Item = (String, Stamp)>) -> Vec<String> {
@@ -117,8 +123,12 @@ impl DropBox for Files {
     async fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Fault> {
         match &self.place {
             Where::Disk(folder) => {
-                let (out, name, bytes) = (folder.join("out"), name.to_owned(), bytes.to_vec());
-                on_disk(folder, move || durable::write(&out, &name, &bytes)).await
+                let (named, name, bytes) = (folder.clone(), name.to_owned(), bytes.to_vec());
+                // That of a new partner is made. But it may also be of a share that is not mounted, and nobody reads one in its place.
+                if on_disk(folder, move || put_into(&named, &name, &bytes)).await? {
+                    tracing::warn!(partner = %self.partner, code = %NO_BOX, "the folder of a partner was not there, and was made");
+                }
+                Ok(())
             }
             Where::Server { place, .. } => {
                 let link = Link::open(place).await.map_err(server)?;
@@ -251,6 +261,14 @@ mod tests {
             files.remove_if_left_empty("a.ACK").await.unwrap();
             assert_eq!(path.exists(), stays, "{now}");
         }
+    }
+
+    #[test]
+    fn a_folder_that_had_to_be_made_is_told_of_once() {
+        let mount = tempfile::tempdir().unwrap();
+        let dir = mount.path().join("bank");
+        assert_eq!(["a.REQ", "b.REQ"].map(|name| put_into(&dir, name, b"query").unwrap()), [true, false]);
+        assert!(dir.join("out/a.REQ").exists());
     }
 
     /// A correction that came while the first answer was taken was removed unread.
