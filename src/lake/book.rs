@@ -12,14 +12,14 @@ use base::clock;
 use store::{Arg, Row, Store, ledger::receipt};
 
 /// Bits of a batch id below its milliseconds.
-const RANDOM_BITS: u32 = 20;
+pub(super) const RANDOM_BITS: u32 = 20;
 /// Old batches that go in one transaction, and their deliveries: with the last batch there may be more of these.
 const BATCHES_AT_ONCE: i64 = 1_024;
 const DELIVERIES_AT_ONCE: i64 = 8_192;
 /// After so long [`Book::prune`] leaves the rest to its next call.
 const PRUNING: Duration = Duration::from_secs(5);
 /// The `version` of a batch that is done, and that its table has lost since.
-const NO_VERSION: i64 = -2;
+pub(super) const NO_VERSION: i64 = -2;
 
 /// One batch of the book.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -181,32 +181,4 @@ impl Book {
 pub async fn busiest(store: &Store, millis: i64) -> Result<Option<(String, i64)>, store::Error> {
     let sql = "SELECT dataset, COUNT(*) FROM lake_batch WHERE batch_id >= $1 GROUP BY dataset ORDER BY 2 DESC LIMIT 1";
     Ok(store.read(sql, &[(millis << RANDOM_BITS).into()]).await?.first().map(|row| (row.text(0), row.int(1))))
-}
-
-/// Rows that have a receipt and are not in their table.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Missing {
-    pub dataset: String,
-    pub rows: i64,
-    /// When the first of them was written, in milliseconds since 1970.
-    pub first: i64,
-    /// And the last.
-    pub last: i64,
-}
-
-/// What writers have found missing, by table.
-///
-/// # Errors
-/// The store failed.
-pub async fn missing(store: &Store) -> Result<Vec<Missing>, store::Error> {
-    let sql = "SELECT dataset, CAST(SUM(records) AS BIGINT), MIN(batch_id), MAX(batch_id) FROM lake_batch \
-               WHERE version = $1 GROUP BY dataset ORDER BY dataset";
-    let rows = store.read(sql, &[NO_VERSION.into()]).await?;
-    let of = |row: &Row| Missing {
-        dataset: row.text(0),
-        rows: row.int(1),
-        first: row.int(2) >> RANDOM_BITS,
-        last: row.int(3) >> RANDOM_BITS,
-    };
-    Ok(rows.iter().map(of).collect())
 }

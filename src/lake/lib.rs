@@ -44,6 +44,7 @@ mod file;
 mod location;
 mod maintain;
 mod merge;
+mod missing;
 mod options;
 mod rows;
 mod said;
@@ -56,7 +57,7 @@ mod table;
 mod tests;
 mod write;
 
-pub use book::{Missing, busiest, missing};
+pub use book::busiest;
 pub use bucket::files;
 pub use compact::Compacted;
 pub use counts::counts;
@@ -65,6 +66,7 @@ pub use error::{
     UNREACHABLE,
 };
 pub use maintain::Upkeep;
+pub use missing::{Missing, missing};
 pub use options::LakeOptions;
 pub use storage::{access, endpoint, misread};
 

@@ -165,6 +165,7 @@ const MAY: &[(&str, &str)] = &[
     ("lake::location", "error storage"),
     ("lake::maintain", "checkpoint compact error small sweep table write"),
     ("lake::merge", "error file table"),
+    ("lake::missing", "book"),
     ("lake::options", "step"),
     ("lake::rows", "cell columns error"),
     ("lake::small", "columns counts table"),

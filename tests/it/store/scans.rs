@@ -20,6 +20,7 @@ const WHOLE: &[(&str, &str)] = &[
     ("affairs/disaster/report.rs", "disaster_report"),
     ("affairs/service/list.rs", "service_matter"),
     ("cli/bundle.rs", "dead"),
+    ("lake/missing.rs", "lake_batch"),
     ("store/facts/alert.rs", "alert"),
     ("web/api/status.rs", "dead"),
     ("web/console/pages/checks.rs", "verification"),

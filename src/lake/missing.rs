@@ -1,0 +1,32 @@
+//! What writers have noted as lost by their tables. It reads the whole book, so only the doctor asks for it.
+
+use crate::book::{NO_VERSION, RANDOM_BITS};
+use store::{Row, Store};
+
+/// Rows that have a receipt and are not in their table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Missing {
+    pub dataset: String,
+    pub rows: i64,
+    /// When the first of them was written, in milliseconds since 1970.
+    pub first: i64,
+    /// And the last.
+    pub last: i64,
+}
+
+/// What writers have found missing, by table.
+///
+/// # Errors
+/// The store failed.
+pub async fn missing(store: &Store) -> Result<Vec<Missing>, store::Error> {
+    let sql = "SELECT dataset, CAST(SUM(records) AS BIGINT), MIN(batch_id), MAX(batch_id) FROM lake_batch \
+               WHERE version = $1 GROUP BY dataset ORDER BY dataset";
+    let rows = store.read(sql, &[NO_VERSION.into()]).await?;
+    let of = |row: &Row| Missing {
+        dataset: row.text(0),
+        rows: row.int(1),
+        first: row.int(2) >> RANDOM_BITS,
+        last: row.int(3) >> RANDOM_BITS,
+    };
+    Ok(rows.iter().map(of).collect())
+}
