@@ -82,6 +82,8 @@ pub(super) struct Pace {
     pub(super) stood: Option<Instant>,
     /// Why it has not begun, as the log was told last.
     pub(super) told: Option<&'static str>,
+    /// How far the search is that comes before its beginning.
+    pub(super) replaced: latest::Replaced,
 }
 
 impl Default for Pace {
@@ -95,6 +97,7 @@ impl Default for Pace {
             quickest: Duration::MAX,
             stood: None,
             told: None,
+            replaced: latest::Replaced::default(),
         }
     }
 }

@@ -127,7 +127,7 @@ impl Sender {
             return Ok(Step::Idle);
         }
         if order.last == 0 {
-            let waits = self.begin(&order).await?;
+            let waits = self.begin(&order, &mut pace.replaced).await?;
             if let Some(reason) = waits.filter(|_| waits != pace.told) {
                 tracing::info!(partner = %order.partner, reason, "a back-fill waits");
             }
@@ -191,7 +191,7 @@ impl Sender {
 
     /// An order begins when every router knows the agreement: from then on what is new reaches the partner by itself.
     /// Else why it waits.
-    async fn begin(&self, order: &Order) -> Result<Option<&'static str>, Error> {
+    async fn begin(&self, order: &Order, replaced: &mut latest::Replaced) -> Result<Option<&'static str>, Error> {
         let Some(partner) = self.agreements.partner(&order.partner) else {
             return Ok(Some("this process has no file of the partner"));
         };
@@ -203,9 +203,8 @@ impl Sender {
         if !process::routers(process::list(&self.store).await?, self.bus_kind).iter().all(knows) {
             return Ok(Some("a router has other partner files; one that was killed counts for a minute"));
         }
-        // Where that fails the order meets them, and says so at its end.
-        if let Err(error) = Box::pin(latest::remove_replaced(&self.store)).await {
-            tracing::warn!(%error, "damaged packs of records could not be looked at");
+        if !Box::pin(replaced.remove(&self.store)).await? {
+            return Ok(Some("it is not known yet whether the records of damaged packs have come again"));
         }
         let mut tx = self.store.begin().await?;
         latest::hold(&mut tx).await?;

@@ -1,10 +1,20 @@
 //! Packs that no longer open. One is noted as holding no records: what the fence still places in it is then kept anew when its
 //! source says it again, as what is known by a hash only. Until the last of them has come, no back-fill is complete.
 
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
+
 use serde_json::{Value, json};
 
 use super::hold;
 use crate::{Error, Store};
+
+/// Rows of the fence that one statement reads: all of them would pass its time limit.
+const PAGE: i64 = 10_000;
+/// So long one call goes on searching.
+const AT_ONCE: Duration = Duration::from_secs(3);
 
 /// Notes a pack as damaged. Its body stays.
 ///
@@ -14,26 +24,76 @@ pub async fn note_damaged(store: &Store, pack: i64) -> Result<(), Error> {
     store.write("UPDATE latest SET records = 0 WHERE pack = $1", &[pack.into()]).await.map(drop)
 }
 
-/// Removes the damaged packs in which no latest version lies any more. Not while a back-fill is under way: what was kept anew lies
-/// beyond its end, and only the pack tells it that something is missing.
-///
-/// # Errors
-/// The store failed; nothing was changed.
-pub async fn remove_replaced(store: &Store) -> Result<(), Error> {
-    let damaged = store.read("SELECT pack FROM latest WHERE records = 0", &[]).await?;
-    if damaged.is_empty() {
-        return Ok(());
+/// The search for damaged packs in which no latest version lies any more. It goes through the whole fence, and no writer waits for
+/// it: nothing is ever placed in an old pack.
+#[derive(Debug, Default)]
+pub struct Replaced {
+    /// Those that the fence has not named so far.
+    packs: BTreeSet<i64>,
+    /// The last object that was looked at; empty before the first.
+    after: String,
+}
+
+impl Replaced {
+    /// Searches some more, and says whether it has come to the end. There it removes them, but not while a back-fill is under way:
+    /// what was kept anew lies beyond its end, and only the pack tells it that something is missing.
+    ///
+    /// # Errors
+    /// The store failed; the next call goes on from the same place.
+    pub async fn remove(&mut self, store: &Store) -> Result<bool, Error> {
+        if self.after.is_empty() {
+            self.packs =
+                store.read("SELECT pack FROM latest WHERE records = 0", &[]).await?.iter().map(|row| row.int(0)).collect();
+        }
+        let began = Instant::now();
+        while !self.packs.is_empty() && self.look(store, PAGE).await? {
+            if began.elapsed() > AT_ONCE {
+                return Ok(false);
+            }
+        }
+        if !self.packs.is_empty() {
+            let rows: Value = self.packs.iter().map(|pack| json!([pack])).collect();
+            let mut tx = store.begin().await?;
+            hold(&mut tx).await?;
+            let sql = "DELETE FROM latest WHERE pack IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows}) \
+                       AND NOT EXISTS (SELECT 1 FROM backfill WHERE state = 'open' AND last > 0)";
+            tx.execute(sql, &[(&rows).into()]).await?;
+            tx.commit().await?;
+        }
+        *self = Self::default();
+        Ok(true)
     }
-    // It reads the whole fence, so no writer shall wait for it; nothing is ever placed in an old pack.
-    let rows: Value = damaged.iter().map(|row| json!([row.int(0)])).collect();
-    let sql = "SELECT DISTINCT pack FROM fence WHERE pack IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows})";
-    let needed: Vec<i64> = store.read(sql, &[(&rows).into()]).await?.iter().map(|row| row.int(0)).collect();
-    let rows: Value =
-        damaged.iter().map(|row| row.int(0)).filter(|pack| !needed.contains(pack)).map(|pack| json!([pack])).collect();
-    let mut tx = store.begin().await?;
-    hold(&mut tx).await?;
-    let sql = "DELETE FROM latest WHERE pack IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows}) \
-               AND NOT EXISTS (SELECT 1 FROM backfill WHERE state = 'open' AND last > 0)";
-    tx.execute(sql, &[(&rows).into()]).await?;
-    tx.commit().await
+
+    /// Looks at the next objects; whether there were any.
+    async fn look(&mut self, store: &Store, most: i64) -> Result<bool, Error> {
+        let sql = "SELECT object_id, pack FROM fence WHERE object_id > $1 ORDER BY object_id LIMIT $2";
+        let page = store.read(sql, &[self.after.as_str().into(), most.into()]).await?;
+        let Some(last) = page.last() else { return Ok(false) };
+        self.after = last.text(0);
+        for row in &page {
+            self.packs.remove(&row.int(1));
+        }
+        Ok(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// One statement for all of a large fence never ended in time, and so no back-fill was complete again.
+    #[tokio::test]
+    async fn a_search_goes_on_where_it_has_paused() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        store.write("INSERT INTO latest (pack, records, body) VALUES (5, 0, ''), (6, 0, ''), (7, 0, '')", &[]).await.unwrap();
+        let sql = "INSERT INTO fence (object_id, sequence, said, event_id, pack) VALUES ('b', 1, '', '', 7), ('a', 1, '', '', 5)";
+        store.write(sql, &[]).await.unwrap();
+        let mut search = Replaced { packs: [5, 6, 7].into(), after: String::new() };
+        assert!(search.look(&store, 1).await.unwrap());
+        assert_eq!(search.packs, BTreeSet::from([6, 7]));
+        assert!(search.remove(&store).await.unwrap());
+        let left = store.read("SELECT pack FROM latest ORDER BY pack", &[]).await.unwrap();
+        assert_eq!((left.len(), left[0].int(0), left[1].int(0)), (2, 5, 7));
+    }
 }

@@ -20,7 +20,7 @@ mod damaged;
 mod read;
 
 pub use compact::{hold, tidy};
-pub use damaged::{note_damaged, remove_replaced};
+pub use damaged::{Replaced, note_damaged};
 pub use read::{Slots, kept, last, next, of, quiet_for, readable, unkept};
 
 /// Records of a pack: one is opened for the sake of a single record.
@@ -215,7 +215,7 @@ mod tests {
 
         // It stayed for ever, and no back-fill was complete again.
         let is_left = async || {
-            remove_replaced(&store).await.unwrap();
+            assert!(Replaced::default().remove(&store).await.unwrap());
             !store.read("SELECT pack FROM latest WHERE records = 0", &[]).await.unwrap().is_empty()
         };
         assert!(is_left().await, "one of its records has not come again");

@@ -28,7 +28,6 @@ const WHOLE: &[(&str, &str)] = &[
     ("affairs/settle/desk/clearing.rs", "aid_sale settlement"),
     ("people/identity/prepare.rs", "source_record statement_moved"),
     ("store/latest/compact.rs", "latest"),
-    ("store/latest/damaged.rs", "fence"),
     ("store/latest/read.rs", "fence"),
     ("store/ledger/books.rs", "arrival"),
     ("store/ledger/verify.rs", "ledger_checkpoint receipt"),
