@@ -8,7 +8,7 @@ use base::{
     config::keys::Keys,
     envelope::{Event, EventId, Occurrence},
 };
-use store::{Arg, Error, Pages, Store, dead::json_ids, ledger::line};
+use store::{Arg, Error, Pages, Store, dead::json_ids, latest::BARE, ledger::line};
 
 /// Letters that are read at once.
 const LETTERS: i64 = 5_000;
@@ -78,8 +78,7 @@ impl Heard {
         let sql = format!(
             "SELECT 'arrived', occurrence, '', {zero}, {zero} FROM arrival \
              WHERE occurrence IN (SELECT value ->> 0 FROM {{rows}} UNION SELECT value ->> 1 FROM {{rows}}) \
-             UNION ALL SELECT CASE WHEN pack = 0 OR pack IN (SELECT pack FROM latest WHERE records = 0) THEN 'bare' ELSE 'word' END, \
-             object_id, said, sequence, county \
+             UNION ALL SELECT CASE WHEN {BARE} THEN 'bare' ELSE 'word' END, object_id, said, sequence, county \
              FROM fence WHERE object_id IN (SELECT value ->> 2 FROM {{rows}}) \
              UNION ALL SELECT CASE WHEN doubt = '' THEN 'own' ELSE 'doubted' END, object_id, said, sequence, read_at FROM reread_word \
              WHERE id = $2 AND object_id IN (SELECT value ->> 2 FROM {{rows}}) \

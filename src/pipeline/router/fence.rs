@@ -18,7 +18,7 @@ use store::{
         self,
         hold::{Held, Letters},
     },
-    latest,
+    latest::{self, BARE},
 };
 
 /// The last word of an object.
@@ -48,15 +48,16 @@ pub(crate) struct Known {
 /// One look-up for all of a batch, and a second one for the letters if any of its keys has some.
 pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<Known, Error> {
     let keys = Arg::rows(items.iter().map(|item| (&item.event.occurrence, &item.object, &item.event.partitionkey)));
-    let sql = "SELECT 'o', occurrence, '', CAST(0 AS BIGINT), '', CAST(0 AS BIGINT), CAST(0 AS BIGINT) FROM {rows} CROSS JOIN arrival \
-               WHERE occurrence = value ->> 0 AND state <> 'early' \
-               UNION ALL SELECT CASE WHEN (pack = 0 OR pack IN (SELECT pack FROM latest WHERE records = 0)) \
-               AND said NOT LIKE 'delete:%' THEN 'b' ELSE 'f' END, object_id, said, sequence, state, county, turn \
-               FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 1 \
-               UNION ALL SELECT 'p', '', '', 0, '', 0, COALESCE(MAX(place), -1) FROM dead \
-               WHERE partition_key IN (SELECT value ->> 2 FROM {rows}) AND stage = 'route'";
+    let sql = format!(
+        "SELECT 'o', occurrence, '', CAST(0 AS BIGINT), '', CAST(0 AS BIGINT), CAST(0 AS BIGINT) FROM {{rows}} CROSS JOIN arrival \
+         WHERE occurrence = value ->> 0 AND state <> 'early' \
+         UNION ALL SELECT CASE WHEN {BARE} AND said NOT LIKE 'delete:%' THEN 'b' ELSE 'f' END, \
+         object_id, said, sequence, state, county, turn FROM {{rows}} CROSS JOIN fence WHERE object_id = value ->> 1 \
+         UNION ALL SELECT 'p', '', '', 0, '', 0, COALESCE(MAX(place), -1) FROM dead \
+         WHERE partition_key IN (SELECT value ->> 2 FROM {{rows}}) AND stage = 'route'"
+    );
     let (mut known, mut letters) = (Known::default(), false);
-    for row in store.read(sql, &[keys]).await? {
+    for row in store.read(&sql, &[keys]).await? {
         match row.str(0) {
             "o" => drop(known.seen.insert(row.str(1).into())),
             "f" | "b" => {

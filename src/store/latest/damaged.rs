@@ -15,6 +15,8 @@ use crate::{Error, Store};
 const PAGE: i64 = 10_000;
 /// So long one call goes on searching.
 const AT_ONCE: Duration = Duration::from_secs(3);
+/// The condition, on a row of `fence`, that the hub has a hash only of its last word, or a damaged pack.
+pub const BARE: &str = "(pack = 0 OR pack IN (SELECT pack FROM latest WHERE records = 0))";
 
 /// Notes a pack as damaged. Its body stays.
 ///

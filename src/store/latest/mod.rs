@@ -20,7 +20,7 @@ mod damaged;
 mod read;
 
 pub use compact::{hold, tidy};
-pub use damaged::{Replaced, note_damaged};
+pub use damaged::{BARE, Replaced, note_damaged};
 pub use read::{Slots, kept, last, next, of, quiet_for, readable, unkept};
 
 /// Records of a pack: one is opened for the sake of a single record.
