@@ -105,9 +105,13 @@ fn run_case(spec: &AdapterSpec, file: &str, stem: &str, rows_of: &RowsOf<'_>, ac
     };
     let sample = spec.dir.join("samples").join(file);
     let outcome = match rows_of(spec, object, &sample) {
-        Ok((rows, bad)) => {
-            compare(spec, object, &spec.dir.join("samples").join(format!("{stem}{EXPECTED}")), &lines(object, rows, bad), accept)
-        }
+        Ok((rows, bad)) => compare(
+            spec,
+            object,
+            &spec.dir.join("samples").join(format!("{stem}{EXPECTED}")),
+            &lines(spec, object, rows, bad),
+            accept,
+        ),
         Err(faults) => Outcome::Failed(faults),
     };
     CaseResult { object: object.name.clone(), case: case.to_owned(), sample, outcome }
@@ -129,11 +133,11 @@ pub fn runtime() -> MapRuntime {
 }
 
 /// Maps the rows; outputs and faults in the order of the rows.
-fn lines(object: &ObjectSpec, rows: Vec<Row>, bad: Vec<BadRow>) -> Vec<Json> {
+fn lines(spec: &AdapterSpec, object: &ObjectSpec, rows: Vec<Row>, bad: Vec<BadRow>) -> Vec<Json> {
     let mut runtime = runtime();
     let mut numbered: Vec<((String, u64), Vec<Json>)> = Vec::new();
     for row in rows {
-        let lines = match object.mapper.run(&mut runtime, &row) {
+        let lines = match object.mapper.run(&mut runtime, &row).and_then(|outputs| spec.counted_sample(&row, outputs)) {
             Ok(outputs) => outputs.iter().map(output::Mapped::to_json).collect(),
             Err(faults) => faults.iter().map(fault_line).collect(),
         };
@@ -334,6 +338,31 @@ mod tests {
     fn samples_without_object_or_counterpart_fail() {
         for samples in [("xx.a.ndjson", ""), ("ry.a.expected.ndjson", "")] {
             assert!(matches!(outcome(&[samples], true), Outcome::Failed(_)), "{samples:?}");
+        }
+    }
+
+    /// It showed the beginning of the day, where the hub publishes the number of the file.
+    #[test]
+    fn a_sample_under_a_name_that_counts_is_dated_as_that_file() {
+        let (_root, dir) = adapter(&[]);
+        let counter = "[counter]\nnames = [\"ry_{day}_{number}.csv\"]\nfrom = \"2017-07-03\"\n";
+        fs::write(dir.join("adapter.toml"), format!("{TOML}{counter}")).unwrap();
+        fs::write(dir.join("ry.vrl"), PROGRAM.replace("%read_at", "\"2017-07-03T00:00:00+08:00\"")).unwrap();
+        let spec = AdapterSpec::load(&dir).unwrap();
+        for (file, expected) in
+            [("ry.ry_20170703_2.csv", "T00:00:00.002+"), ("ry.plain.csv", "T00:00:00+"), ("ry.ry_20170704_2.csv", "CH-3026")]
+        {
+            let data: Json = serde_json::from_str(SAMPLE.lines().next().unwrap()).unwrap();
+            let row = Row {
+                object: "RY".into(),
+                origin: "#1".into(),
+                file: file.into(),
+                number: 1,
+                data: data.into(),
+                meta: no_facts(),
+            };
+            let line = lines(&spec, &spec.objects[0], vec![row], Vec::new())[0].to_string();
+            assert!(line.contains(expected), "{line}");
         }
     }
 }

@@ -17,7 +17,7 @@ use super::{
     refused,
     seen::Columns,
     source::{BadRow, Batch, Position},
-    spec::{AdapterSpec, SourceKind},
+    spec::{AdapterSpec, LastName, SourceKind},
 };
 use base::{
     clock,
@@ -194,8 +194,9 @@ impl HandOver {
         let rounds = Rounds::on(self.shared.bus.as_ref(), batch.rows.len());
         let mut mapped = Mapped { bookdate: bookdate.clone(), rounds, ..Mapped::default() };
         self.runtime.set_clock(now);
+        let mut name = LastName::default();
         for (number, row) in batch.rows.iter().enumerate() {
-            let outputs = lifts.map(&self.spec, &self.maker, &mut self.runtime, number, row);
+            let outputs = lifts.map(&self.spec, &self.maker, &mut self.runtime, &mut name, number, row);
             if batch.load.is_some() {
                 let key = self.spec.object(&row.object).map_or(&[][..], |object| &object.key);
                 match &outputs {

@@ -22,3 +22,8 @@ pub mod sample;
 pub mod seen;
 pub mod source;
 pub mod spec;
+
+/// The option that an object gets whose program reads `%file`.
+const NAME_COUNTS: &str = "name_counts";
+/// The option that the objects of an adapter with `[counter]` get: its first day, as names have it.
+const COUNTED_FROM: &str = "counted_from";

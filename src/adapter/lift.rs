@@ -14,7 +14,7 @@ use crate::{
     event::EventMaker,
     load::{self, back},
     source::Batch,
-    spec::AdapterSpec,
+    spec::{AdapterSpec, LastName},
 };
 use base::{
     clock,
@@ -71,6 +71,7 @@ impl Lifts {
         spec: &AdapterSpec,
         maker: &EventMaker,
         runtime: &mut MapRuntime,
+        name: &mut LastName,
         number: usize,
         row: &Row,
     ) -> Result<(Vec<Mapped>, Before), Vec<Fault>> {
@@ -78,7 +79,7 @@ impl Lifts {
             let fault = Fault::new(NO_PROGRAM, format!("the adapter has no object `{}`", row.object));
             return Err(vec![fault.hint("add it to adapter.toml")]);
         };
-        let mut outputs = spec.counted(row, mapper.run(runtime, row)?)?;
+        let mut outputs = spec.counted(name, row, mapper.run(runtime, row)?)?;
         let mut before = Before::default();
         for output in &mut outputs {
             if let Some(sequence) = self.0.get(&(number, output.index)) {

@@ -17,7 +17,7 @@ use adapter::{
     event::EventMaker,
     sample,
     source::{self, Error, ObjectOptions, SourceContext},
-    spec::{AdapterSpec, ObjectSpec, SourceKind},
+    spec::{AdapterSpec, LastName, ObjectSpec, SourceKind},
 };
 use base::{
     clock,
@@ -72,6 +72,7 @@ struct Mapping {
     registry: SchemaRegistry,
     maker: EventMaker,
     runtime: MapRuntime,
+    name: LastName,
     bookdate: String,
     faulty: bool,
 }
@@ -80,7 +81,15 @@ impl Mapping {
     fn new(spec: AdapterSpec, keys: &Keys, registry: SchemaRegistry) -> Self {
         let hash = KeyedHash::new(&keys.hmac);
         let (maker, runtime) = (EventMaker::of(spec.slug.clone(), keys), MapRuntime::new(&hash, clock::now()));
-        Self { spec, registry, maker, runtime, bookdate: clock::iso_date(clock::today()), faulty: false }
+        Self {
+            spec,
+            registry,
+            maker,
+            runtime,
+            name: LastName::default(),
+            bookdate: clock::iso_date(clock::today()),
+            faulty: false,
+        }
     }
 
     fn faults(&mut self, faults: &[Fault]) {
@@ -89,7 +98,8 @@ impl Mapping {
     }
 
     fn row(&mut self, object: &ObjectSpec, row: &Row) {
-        let mapped = object.mapper.run(&mut self.runtime, row).and_then(|outputs| self.spec.counted(row, outputs));
+        let mapped =
+            object.mapper.run(&mut self.runtime, row).and_then(|outputs| self.spec.counted(&mut self.name, row, outputs));
         match mapped {
             Ok(outputs) => {
                 for output in outputs {

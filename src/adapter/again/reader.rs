@@ -26,7 +26,7 @@ use crate::{
     load::book,
     refused::{OF_LETTER, earlier, id_of, wholes_of},
     source::{Batch, FirstRead},
-    spec::{AdapterSpec, SourceKind},
+    spec::{AdapterSpec, LastName, SourceKind},
 };
 
 /// Orders of earlier readings whose words are known as those of their rows.
@@ -117,8 +117,9 @@ impl Reader {
         let today = clock::iso_date(clock::today());
         self.runtime.set_clock(now);
         let (mut parts, mut all) = (Parts::default(), Vec::new());
+        let mut name = LastName::default();
         for (number, row) in batch.rows.iter().enumerate() {
-            match lifts.map(&self.spec, &self.maker, &mut self.runtime, number, row) {
+            match lifts.map(&self.spec, &self.maker, &mut self.runtime, &mut name, number, row) {
                 Ok((outputs, before)) => {
                     all.push(if batch.load.is_some() { outputs.clone() } else { Vec::new() });
                     parts.items.extend(outputs.into_iter().map(|output| self.item(output, row, number, &today, &before)));

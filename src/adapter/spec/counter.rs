@@ -7,6 +7,7 @@ use super::{
     AdapterSpec, ObjectSpec, SourceKind,
     reader::{Reader, Table},
 };
+use crate::COUNTED_FROM;
 use base::{
     clock,
     error::{Code, Fault},
@@ -28,6 +29,13 @@ pub(super) struct Counter {
     /// a day would undo the later ones.
     from: i64,
     names: Vec<Name>,
+}
+
+/// What the name of the last row's file says to one adapter, so that it is read once for all rows of that file.
+#[derive(Debug, Default)]
+pub struct LastName {
+    file: String,
+    place: Option<(i64, i64)>,
 }
 
 /// What stands around the day and the number of a name, in lower case.
@@ -67,7 +75,36 @@ impl Name {
 impl Counter {
     /// From that day on its source need not warn of a file that is read after a later one.
     pub(super) fn tell(&self, object: &mut ObjectSpec) {
-        object.options.insert("counted_from".to_owned(), clock::day_of(self.from).replace('-', "").into());
+        object.options.insert(COUNTED_FROM.to_owned(), clock::day_of(self.from).replace('-', "").into());
+    }
+
+    /// When the day of a file begins, and its number, if its name counts.
+    fn place(&self, file: &str) -> Option<(i64, i64)> {
+        // A file in an archive counts as the archive does.
+        let file = file.split('/').next().unwrap_or_default().to_ascii_lowercase();
+        self.names.iter().find_map(|name| name.place(&file))
+    }
+
+    fn date(&self, place: Option<(i64, i64)>, row: &Row, mut outputs: Vec<Mapped>) -> Result<Vec<Mapped>, Vec<Fault>> {
+        let refused = |message: &str, expected: &str, hint: &str| {
+            vec![Fault::new(NOT_COUNTED, message).in_file(row.file.as_str()).at_row(row.number).expected(expected).hint(hint)]
+        };
+        // Also what has an earlier time or a small `sequence` of its own: nothing else warns of a late file of such a day.
+        let is_due = place.is_some_and(|(day, _)| day >= self.from);
+        for output in outputs.iter_mut().filter(|output| is_due || output.sequence >= self.from) {
+            let Some((day, number)) = place else {
+                let hint = "if the same sender has numbered it, add the name and read the file again";
+                return Err(refused("the name of the file does not count", "one of the `names` of `[counter]`", hint));
+            };
+            if output.sequence != day || !output.is_ordered_by_time() {
+                let expected = "the beginning of the day in the name as `occurred_at`, and no `sequence`";
+                let hint = "take the day from `%file` and read the file again";
+                return Err(refused("the record is not dated by the day of its file", expected, hint));
+            }
+            output.sequence = day + number;
+            output.occurred_at = clock::rfc3339(clock::second_of(day) + time::Duration::milliseconds(number));
+        }
+        Ok(outputs)
     }
 }
 
@@ -101,30 +138,19 @@ impl AdapterSpec {
     /// # Errors
     /// The name of its file is none of those that count, or an output is not of the day in it. Without a number it would pass for
     /// older than every counted file of its day, and nobody would hear of it.
-    pub fn counted(&self, row: &Row, mut outputs: Vec<Mapped>) -> Result<Vec<Mapped>, Vec<Fault>> {
+    pub fn counted(&self, last: &mut LastName, row: &Row, outputs: Vec<Mapped>) -> Result<Vec<Mapped>, Vec<Fault>> {
         let Some(counter) = &self.counter else { return Ok(outputs) };
-        let refused = |message: &str, expected: &str, hint: &str| {
-            vec![Fault::new(NOT_COUNTED, message).in_file(row.file.as_str()).at_row(row.number).expected(expected).hint(hint)]
-        };
-        // A file in an archive counts as the archive does.
-        let file = row.file.split('/').next().unwrap_or_default().to_ascii_lowercase();
-        let place = counter.names.iter().find_map(|name| name.place(&file));
-        // Also what has an earlier time or a small `sequence` of its own: nothing else warns of a late file of such a day.
-        let is_due = place.is_some_and(|(day, _)| day >= counter.from);
-        for output in outputs.iter_mut().filter(|output| is_due || output.sequence >= counter.from) {
-            let Some((day, number)) = place else {
-                let hint = "if the same sender has numbered it, add the name and read the file again";
-                return Err(refused("the name of the file does not count", "one of the `names` of `[counter]`", hint));
-            };
-            if output.sequence != day || !output.is_ordered_by_time() {
-                let expected = "the beginning of the day in the name as `occurred_at`, and no `sequence`";
-                let hint = "take the day from `%file` and read the file again";
-                return Err(refused("the record is not dated by the day of its file", expected, hint));
-            }
-            output.sequence = day + number;
-            output.occurred_at = clock::rfc3339(clock::second_of(day) + time::Duration::milliseconds(number));
+        if last.file != row.file {
+            *last = LastName { file: row.file.clone(), place: counter.place(&row.file) };
         }
-        Ok(outputs)
+        counter.date(last.place, row, outputs)
+    }
+
+    /// The same of a sample that has a name that counts behind that of its object. Any other stands for no file, and stays as it is.
+    pub(crate) fn counted_sample(&self, row: &Row, outputs: Vec<Mapped>) -> Result<Vec<Mapped>, Vec<Fault>> {
+        let Some(counter) = &self.counter else { return Ok(outputs) };
+        let Some(place) = row.file.split_once('.').and_then(|(_, name)| counter.place(name)) else { return Ok(outputs) };
+        counter.date(Some(place), row, outputs)
     }
 }
 
@@ -154,7 +180,7 @@ from = "2017-07-03"
     }
 
     /// By how much a record of a day becomes later in a file.
-    fn later(spec: &AdapterSpec, file: &str, day: &str) -> Result<i64, Code> {
+    fn later(spec: &AdapterSpec, last: &mut LastName, file: &str, day: &str) -> Result<i64, Code> {
         let (data, meta) = (json!({}).into(), json!({}).into());
         let row = Row { object: "D".to_owned(), origin: "a#1".to_owned(), file: file.to_owned(), number: 1, data, meta };
         let sequence = clock::beginning_of(day).unwrap();
@@ -173,7 +199,7 @@ from = "2017-07-03"
             quality: Vec::new(),
             index: 0,
         };
-        let outputs = spec.counted(&row, vec![output]).map_err(|faults| faults[0].code)?;
+        let outputs = spec.counted(last, &row, vec![output]).map_err(|faults| faults[0].code)?;
         assert!(outputs[0].is_ordered_by_time() && outputs[0].occurred_at.starts_with(day), "{file}");
         Ok(outputs[0].sequence - sequence)
     }
@@ -181,8 +207,9 @@ from = "2017-07-03"
     /// `_1` and `_2` had one sequence, and the one that was read last held.
     #[test]
     fn a_record_is_as_new_as_its_file_counts() {
-        let spec = load(TOML).unwrap();
+        let (spec, mut last) = (load(TOML).unwrap(), LastName::default());
         for (file, day, expected) in [
+            ("d_20170703_001.csv", "2017-07-03", Ok(1)),
             ("d_20170703_001.csv", "2017-07-03", Ok(1)),
             ("D_20170703_10.CSV", "2017-07-03", Ok(10)),
             ("d_2017070402.zip/a/d.csv", "2017-07-04", Ok(2)),
@@ -200,11 +227,11 @@ from = "2017-07-03"
             ("d_20170704_1.csv", "2017-07-03", Err(NOT_COUNTED)),
             ("d_20170703_1.csv", "2017-07-02", Err(NOT_COUNTED)),
         ] {
-            assert_eq!(later(&spec, file, day), expected, "{file}");
+            assert_eq!(later(&spec, &mut last, file, day), expected, "{file}");
         }
-        assert_eq!(spec.objects[0].options["counted_from"].as_str(), Some("20170703"));
+        assert_eq!(spec.objects[0].options[COUNTED_FROM].as_str(), Some("20170703"));
         let without = load(TOML.split("[counter]").next().unwrap()).unwrap();
-        assert_eq!(later(&without, "d_20170703_2.csv", "2017-07-03"), Ok(0));
+        assert_eq!(later(&without, &mut last, "d_20170703_2.csv", "2017-07-03"), Ok(0));
     }
 
     #[test]

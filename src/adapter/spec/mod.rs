@@ -32,6 +32,7 @@ mod reader;
 mod settings;
 mod versions;
 
+pub use counter::LastName;
 pub use folders::{is_adapter, list_all, load_all, load_named};
 pub use objects::ignored_of;
 pub use program::{Compiled, Program};

@@ -9,6 +9,7 @@ use super::{
     reader::{self, Reader},
     versions,
 };
+use crate::NAME_COUNTS;
 use map::MapContext;
 
 pub(super) fn objects(
@@ -103,7 +104,7 @@ pub(super) fn tell_ignored(object: &mut ObjectSpec, ignore: &[(String, String)])
 /// Where a program takes a day or a county from the name of a file, the same content says something else under another name.
 pub(super) fn tell_named(object: &mut ObjectSpec) {
     if object.options.contains_key("files") && object.mapper.reads_file_name() {
-        object.options.insert("name_counts".to_owned(), true.into());
+        object.options.insert(NAME_COUNTS.to_owned(), true.into());
     }
 }
 

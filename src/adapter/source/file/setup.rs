@@ -13,6 +13,7 @@ use super::{
     state::Seen,
 };
 use crate::{
+    COUNTED_FROM, NAME_COUNTS,
     decode::{
         self, Format,
         options::{self, OneOrMany},
@@ -22,11 +23,6 @@ use crate::{
     source::{Again, ObjectOptions, Position, Source, SourceContext, Sources, each, source_options},
 };
 use base::{envelope::System, error::Fault};
-
-/// The option that an object gets whose program reads `%file`.
-const NAME_COUNTS: &str = "name_counts";
-/// The option that the objects of an adapter with `[counter]` get: its first day, as names have it.
-const COUNTED_FROM: &str = "counted_from";
 
 /// File sources of one system. Source options: `settle` (`2s`), and `sftp` with its own
 /// options for files that are fetched first. Object options: `files` (a glob or a list), `format`, and
