@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Category::Broker, Check, Finding, Seen, Status, reach, wire};
+use super::{Category::Broker, Check, Finding, Seen, Status, not_made, reach, wire};
 use base::{
     config::{BusKind, Config, origin::without_secrets},
     error::Code,
@@ -45,7 +45,8 @@ pub(super) fn check(config: &Config, queues: &[Queue], pre: bool) -> Vec<Check> 
     let mut checks = vec![Check::new(Broker, "the broker", 40, async move {
         let (mut seen, refusing) =
             tokio::join!(Box::pin(look(&url, &prefix, &queues, pre)), Box::pin(refusing(store.as_deref())));
-        seen.findings.retain(|finding| refusing.is_empty() || finding.status != Status::Ok);
+        let is_held_up = refusing.iter().any(|finding| finding.status == Status::Fail);
+        seen.findings.retain(|finding| !is_held_up || finding.status != Status::Ok);
         seen.findings.extend(refusing);
         seen
     })];
@@ -88,9 +89,10 @@ async fn look(url: &str, prefix: &str, queues: &[Queue], pre: bool) -> Seen {
 /// Queues that hold up the hub, as its processes have told the store: trying one would put a message before its receiver.
 async fn refusing(store: Option<&str>) -> Vec<Finding> {
     let Some(url) = store else { return Vec::new() };
-    // That the store cannot be reached is another check's finding.
-    let told = store::process::refusals(url, LIMIT).await.unwrap_or_default();
-    told.into_iter().map(|queues| Finding::fault(Broker, &bus::Error::Queue(queues).fault())).collect()
+    match store::process::refusals(url, LIMIT).await {
+        Ok(told) => told.into_iter().map(|queues| Finding::fault(Broker, &bus::Error::Queue(queues).fault())).collect(),
+        Err(why) => vec![not_made(Broker, "queues that refuse messages", &why)],
+    }
 }
 
 /// What is said of a node that serves. Before the hub is installed its queues need not be there.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Category::Database, Check, Finding, Reading, Seen, Status, start::is_store};
+use super::{Category::Database, Check, Finding, Reading, Seen, Status, not_made, start::is_store};
 use base::{
     config::{Config, origin::without_secrets},
     error::{Code, Fault},
@@ -66,7 +66,10 @@ async fn look(url: &str, connections: u32, pre: bool) -> Seen {
             // Another version has other indexes.
             if look.steps.iter().all(|step| step.state == State::Applied) {
                 let lacking = tokio::time::timeout(SECOND_LOOK, Box::pin(indexes::lacking(url, LIMIT))).await;
-                findings.extend(lacking.ok().and_then(Result::ok).unwrap_or_default().iter().map(lost));
+                match lacking.unwrap_or(Err(Trouble::Unreachable)) {
+                    Ok(lacking) => findings.extend(lacking.iter().map(lost)),
+                    Err(why) => findings.push(not_made(Database, "the indexes", &why)),
+                }
             }
             if look.setup.is_none() {
                 findings.extend(Box::pin(pages(url, &shown)).await);

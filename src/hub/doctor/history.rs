@@ -5,7 +5,6 @@ use std::time::Duration;
 use super::{
     Category::{Database, Disk, Sources},
     Check, Finding,
-    orders::opened,
 };
 use base::{clock, config::Config, error::Code};
 use store::{
@@ -42,9 +41,9 @@ const GAP_MS: i64 = 7 * clock::DAY_MS;
 
 pub(super) fn check(config: &Config) -> Check {
     let (url, ledger, receipts) = (config.store_url(), config.retention.ledger.is_none(), config.retention.receipts.is_none());
-    Check::new(Database, "the age of the ledger", 20, async move {
+    Check::asking(Database, "the age of the ledger", async move {
         if !ledger && !receipts {
-            return Vec::new();
+            return Ok(Vec::new());
         }
         let before = clock::millis() - AGE_MS;
         let counts = ask(&url, |store| async move {
@@ -52,8 +51,7 @@ pub(super) fn check(config: &Config) -> Check {
             let records = if receipts { delivered_before(&store, before).await? } else { 0 };
             Ok((rows, records))
         });
-        let (rows, records) = counts.await.unwrap_or_default();
-        advice(rows).into_iter().chain(advice_on_receipts(records)).collect()
+        counts.await.map(|(rows, records)| advice(rows).into_iter().chain(advice_on_receipts(records)).collect())
     })
 }
 
@@ -65,33 +63,34 @@ async fn delivered_before(store: &Store, before: i64) -> Result<i64, store::Erro
 
 pub(super) fn archive(config: &Config) -> Check {
     let config = config.clone();
-    Check::new(Disk, "the archive of the ledger", 20, async move {
+    Check::asking(Disk, "the archive of the ledger", async move {
         // A wrong address is a finding of its own check.
-        let Ok(files) = crate::retention::archive(&config) else { return Vec::new() };
+        let Ok(files) = crate::retention::archive(&config) else { return Ok(Vec::new()) };
         let url = config.store_url();
-        let reached = ask(&url, |store| async move { Ok(reach(&store.with_archive(files)).await) }).await;
-        let fault = reached.and_then(Result::err).map(|error| error.fault()).filter(|fault| fault.code == AWAY);
-        fault.iter().map(|fault| Finding::fault(Disk, fault)).collect::<Vec<_>>()
+        match ask(&url, |store| async move { reach(&store.with_archive(files)).await }).await {
+            Err(error) if error.fault().code == AWAY => Ok(vec![Finding::fault(Disk, &error.fault())]),
+            reached => reached.map(|()| Vec::new()),
+        }
     })
 }
 
 pub(super) fn lake(config: &Config) -> Check {
     let (url, is_set) = (config.store_url(), config.lake.linger.is_some());
-    Check::new(Disk, "the commits of the lake", 20, async move {
+    Check::asking(Disk, "the commits of the lake", async move {
         if !is_set {
-            return Vec::new();
+            return Ok(Vec::new());
         }
         let busiest = ask(&url, |store| async move { lake::busiest(&store, clock::millis() - clock::DAY_MS).await }).await;
-        busiest.flatten().and_then(too_often).into_iter().collect()
+        busiest.map(|busiest| busiest.and_then(too_often).into_iter().collect())
     })
 }
 
 pub(super) fn gaps(config: &Config) -> Check {
     let url = config.store_url();
-    Check::new(Sources, "the books", 20, async move {
-        let lines = ask(&url, counted).await.unwrap_or_default();
+    Check::asking(Sources, "the books", async move {
+        let lines = ask(&url, counted).await;
         let since = clock::day_of(clock::millis() - GAP_MS);
-        lines.iter().filter(|line| line.gap > 0 && line.date >= since).map(lost).collect::<Vec<_>>()
+        lines.map(|lines| lines.iter().filter(|line| line.gap > 0 && line.date >= since).map(lost).collect())
     })
 }
 
@@ -127,28 +126,23 @@ fn too_often((dataset, commits): (String, i64)) -> Option<Finding> {
 /// It is not known: the store is away, silent or not to be read.
 pub async fn has_run(url: &str) -> Result<bool, store::Error> {
     let sql = "SELECT 1 AS one WHERE EXISTS (SELECT 1 FROM handed_over) OR EXISTS (SELECT 1 FROM queue_depth)";
-    let rows = answer(url, |store| async move { store.read_if_there("queue_depth", sql, &[]).await }).await?;
-    Ok(rows.is_some_and(|rows| !rows.is_empty()))
+    let rows = ask(url, |store| async move { store.read_if_there("queue_depth", sql, &[]).await }).await?;
+    Ok(!rows.is_empty())
 }
 
-/// None where the store is away, not there or older than the program: that is a finding of its own check.
-pub(super) async fn ask<T, F: Future<Output = Result<T, store::Error>>>(
+/// The default where there is no store: none is made.
+pub(super) async fn ask<T: Default, F: Future<Output = Result<T, store::Error>>>(
     url: &str,
     question: impl FnOnce(Store) -> F,
-) -> Option<T> {
-    answer(url, question).await.ok()?
-}
-
-/// None where there is no store.
-async fn answer<T, F: Future<Output = Result<T, store::Error>>>(
-    url: &str,
-    question: impl FnOnce(Store) -> F,
-) -> Result<Option<T>, store::Error> {
+) -> Result<T, store::Error> {
+    if base::config::sqlite::file(url).is_some_and(|file| !file.is_file()) {
+        return Ok(T::default());
+    }
     let asked = async {
-        let Some(store) = opened(url).await? else { return Ok(None) };
+        let store = Store::open(url).await?;
         let answer = question(store.clone()).await;
         store.close().await;
-        answer.map(Some)
+        answer
     };
     let late = |_| store::Error::Unreachable("it has not answered in time".to_owned());
     tokio::time::timeout(LIMIT, asked).await.map_err(late)?

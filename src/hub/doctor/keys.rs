@@ -2,7 +2,7 @@
 
 use std::{os::unix::fs::PermissionsExt, path::Path};
 
-use super::{Category::Keys, Check, Finding, orders};
+use super::{Category::Keys, Check, Finding, history::ask};
 use base::{
     config::{BusKind, Config, keys},
     error::Code,
@@ -21,19 +21,16 @@ pub(super) fn check(config: &Config, pre: bool) -> Check {
     Check::local(Keys, "the key file", move || look(&path, given, shared, pre))
 }
 
-/// A key file or a store that cannot be read is the finding of its own check.
+/// A key file that cannot be read is the finding of its own check.
 pub(super) fn fit(config: &Config) -> Check {
     let (path, url) = (config.key_file(), config.store_url());
-    let look = async move {
-        let keys = IdentityKeys::of(&keys::Keys::load(&path).ok()?);
-        let store = orders::opened(&url).await.ok()??;
-        let fits = keys.fit(&store).await;
-        store.close().await;
-        let Err(store::Error::Unfit(fault)) = fits else { return None };
-        Some(Finding::fault(Keys, &fault))
-    };
-    Check::new(Keys, "the keys of the store", 15, async {
-        Vec::from_iter(tokio::time::timeout(orders::LIMIT, look).await.ok().flatten())
+    Check::asking(Keys, "the keys of the store", async move {
+        let Ok(keys) = keys::Keys::load(&path) else { return Ok(Vec::new()) };
+        let keys = IdentityKeys::of(&keys);
+        match ask(&url, |store| async move { keys.fit(&store).await }).await {
+            Err(store::Error::Unfit(fault)) => Ok(vec![Finding::fault(Keys, &fault)]),
+            fits => fits.map(|()| Vec::new()),
+        }
     })
 }
 

@@ -31,9 +31,11 @@ const LYING: &str = "SELECT h.partner, h.cursor - h.acknowledged FROM mailbox_he
 pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]) -> Check {
     let served: Vec<String> = partners.iter().filter(|partner| !fetches(partner)).map(|partner| partner.slug.clone()).collect();
     let (url, adapters) = (config.store_url(), adapters.to_vec());
-    Check::new(Sources, "what changed files have left", 20, async move {
-        ask(&url, move |store| look(store, adapters, served)).await.unwrap_or_default()
-    })
+    Check::asking(
+        Sources,
+        "what changed files have left",
+        async move { ask(&url, move |store| look(store, adapters, served)).await },
+    )
 }
 
 async fn look(store: Store, adapters: Vec<Arc<AdapterSpec>>, served: Vec<String>) -> Result<Vec<Finding>, Error> {

@@ -13,9 +13,9 @@ use store::{Error, Store};
 pub(super) fn check(config: &Config, partners: &[Partner]) -> Check {
     let partner = partners.iter().find(|partner| matches!(partner.transport, Transport::Lake));
     let (url, slug) = (config.store_url(), partner.map(|partner| partner.slug.clone()));
-    Check::new(Disk, "the rows of the lake", 20, async move {
-        let Some(slug) = slug else { return Vec::new() };
-        ask(&url, move |store| look(store, slug)).await.unwrap_or_default()
+    Check::asking(Disk, "the rows of the lake", async move {
+        let Some(slug) = slug else { return Ok(Vec::new()) };
+        ask(&url, move |store| look(store, slug)).await
     })
 }
 

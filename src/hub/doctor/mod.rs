@@ -35,7 +35,7 @@ mod unserved;
 mod wire;
 mod withheld;
 
-use std::{future::Future, path::Path, pin::Pin, time::Duration};
+use std::{fmt::Display, future::Future, path::Path, pin::Pin, time::Duration};
 
 use base::{clock, config::Config, domain::workday, error::Code};
 
@@ -51,8 +51,8 @@ pub use withheld::withheld;
 
 /// The workdays of this or the next year are missing.
 pub const NO_WORKDAYS: Code = Code::new(8296);
-/// A check did not end within its time limit.
-pub const TOO_SLOW: Code = Code::new(8299);
+/// A check did not end within its time limit, or the store did not answer its question.
+pub const NOT_MADE: Code = Code::new(8299);
 
 /// What checks bring home.
 #[derive(Debug, Default)]
@@ -93,6 +93,15 @@ impl Check {
         Self { category, what: what.into(), limit: Duration::from_secs(seconds), work }
     }
 
+    /// Work that asks the store. Without an answer it says so: silence would pass for "nothing found".
+    fn asking<E: Display>(
+        category: Category,
+        what: &'static str,
+        work: impl Future<Output = Result<Vec<Finding>, E>> + Send + 'static,
+    ) -> Self {
+        Self::new(category, what, 20, async move { work.await.unwrap_or_else(|why| vec![not_made(category, what, &why)]) })
+    }
+
     /// Work that waits for nothing but the disk.
     fn local<S: Into<Seen> + Send + 'static>(
         category: Category,
@@ -112,11 +121,17 @@ impl Check {
             Ok(seen) => seen,
             Err(_) => {
                 let message = format!("{}: no answer within {} s", self.what, self.limit.as_secs());
-                Finding::fail(self.category, TOO_SLOW, message, "see whether it hangs: disk, network, or the service behind it")
+                Finding::fail(self.category, NOT_MADE, message, "see whether it hangs: disk, network, or the service behind it")
                     .into()
             }
         }
     }
+}
+
+/// A question to the store that got no answer.
+fn not_made(category: Category, what: &str, why: &impl Display) -> Finding {
+    let hint = "run `civilhub doctor` again when the store has less to do; if this stays, look at its locks, connections and log";
+    Finding::warn(category, NOT_MADE, format!("{what} could not be checked: {why}"), hint)
 }
 
 /// Looks at everything. `pre` is the look before the hub is installed: tables, keys and queues need not be there yet.
@@ -208,5 +223,33 @@ async fn run(checks: Vec<Check>) -> Seen {
         all.findings.extend(seen.findings);
         all.clocks.extend(seen.clocks);
     }
+    // A store that is away, or older than the program, is one finding and not a dozen.
+    if all.findings.iter().any(|finding| finding.category == Category::Database && finding.status == Status::Fail) {
+        all.findings.retain(|finding| finding.code != NOT_MADE || finding.status == Status::Fail);
+    }
     all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A question that had failed or run out of time looked like one that had found nothing.
+    #[tokio::test]
+    async fn a_question_without_an_answer_is_told_unless_the_store_itself_is_at_fault() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = store::Store::scratch(folder.path()).await.unwrap();
+        store.write("DROP TABLE tally", &[]).await.unwrap();
+        let asking = |file: &str| {
+            let url = base::config::sqlite::url(&folder.path().join(file));
+            Check::asking(Category::Disk, "the rows", async move {
+                history::ask(&url, |store| async move { store.read("SELECT 1 FROM tally", &[]).await.map(|_| Vec::new()) }).await
+            })
+        };
+        let found = run(vec![asking("hub.db"), asking("none.db")]).await.findings;
+        assert!(found.len() == 1 && found[0].message.starts_with("the rows could not be checked: CH-8002"), "{found:?}");
+        let away = Finding::fail(Category::Database, database::UNREACHABLE, "away", "");
+        let database = Check::new(Category::Database, "the database", 1, std::future::ready(away.clone()));
+        assert_eq!(run(vec![asking("hub.db"), database]).await.findings, [away]);
+    }
 }

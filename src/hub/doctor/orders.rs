@@ -1,10 +1,12 @@
 //! What operators have paused, which source fails, and what of one never arrived: from the store, if there is one.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use super::{
     Category::{Partners, Sources},
-    Check, Finding, unserved,
+    Check, Finding,
+    history::ask,
+    unserved,
 };
 use adapter::{
     again::{audit, order},
@@ -25,24 +27,10 @@ pub const MISSING: Code = Code::new(8275);
 /// The last turn of a source was in vain.
 pub const FAILS: Code = Code::new(8276);
 
-pub(super) const LIMIT: Duration = Duration::from_secs(5);
-
 pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]) -> Check {
     let partners: Vec<String> = partners.iter().map(|partner| partner.slug.as_str().to_owned()).collect();
     let (url, adapters) = (config.store_url(), adapters.to_vec());
-    Check::new(Sources, "pauses and audits", 15, async move {
-        // A store that is away, not there or older than the program is a finding of its own check.
-        let looked = tokio::time::timeout(LIMIT, look(&url, &adapters, &partners)).await;
-        looked.ok().and_then(Result::ok).unwrap_or_default()
-    })
-}
-
-/// The store, if there is one: none is made.
-pub(super) async fn opened(url: &str) -> Result<Option<Store>, store::Error> {
-    if base::config::sqlite::file(url).is_some_and(|file| !file.is_file()) {
-        return Ok(None);
-    }
-    Store::open(url).await.map(Some)
+    Check::asking(Sources, "pauses and audits", async move { ask(&url, move |store| look(store, adapters, partners)).await })
 }
 
 /// A finding without what an operator typed or a source said, which may name a citizen.
@@ -53,14 +41,11 @@ pub fn impersonal(mut finding: Finding) -> Finding {
     finding
 }
 
-async fn look(url: &str, adapters: &[Arc<AdapterSpec>], partners: &[String]) -> Result<Vec<Finding>, store::Error> {
-    let Some(store) = opened(url).await? else { return Ok(Vec::new()) };
+async fn look(store: Store, adapters: Vec<Arc<AdapterSpec>>, partners: Vec<String>) -> Result<Vec<Finding>, store::Error> {
     let (paused, found) = (control::look(&store).await, audit::found(&store).await);
     let failed = store.read("SELECT system, reason FROM source_turn WHERE reason <> ''", &[]).await;
-    let unserved = unserved::look(&store, partners).await;
     let incomplete = order::incomplete(&store).await;
-    store.close().await;
-    let mut findings = unserved?;
+    let mut findings = unserved::look(&store, &partners).await?;
     let is_read = |system: &str| adapters.iter().any(|spec| spec.slug.as_str() == system);
     // One that is left out had no turn and is not tried again: the check of the sources says why.
     for row in failed?.iter().filter(|row| is_read(row.str(0)) && row.str(1) != LEFT_OUT) {

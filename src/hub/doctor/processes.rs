@@ -19,10 +19,8 @@ const LIMIT: Duration = Duration::from_secs(8);
 
 pub(super) fn check(config: &Config) -> Check {
     let (url, plans) = (config.store_url(), Keys::load(&config.key_file()).ok().map(|keys| digest::plans(config, &keys)));
-    Check::new(Processes, "the processes of the hub", 20, async move {
-        // That the store cannot be reached is another check's finding.
-        let processes = process::look(&url, LIMIT).await.unwrap_or_default();
-        judge(&processes, plans.as_ref())
+    Check::asking(Processes, "the processes of the hub", async move {
+        process::look(&url, LIMIT).await.map(|processes| judge(&processes, plans.as_ref()))
     })
 }
 

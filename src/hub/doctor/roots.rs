@@ -23,15 +23,17 @@ const TRIED_MS: i64 = 10 * 60_000;
 
 pub(super) fn check(config: &Config) -> Check {
     let (path, url) = (config.key_file(), config.store_url());
-    Check::new(Database, "the roots of the ledger", 20, async move {
+    Check::asking(Database, "the roots of the ledger", async move {
         // Keys that are not there, or are those of another store, are findings of their own checks.
-        let Ok(keys) = Keys::load(&path) else { return Vec::new() };
+        let Ok(keys) = Keys::load(&path) else { return Ok(Vec::new()) };
         let found = ask(&url, |store| async move {
-            IdentityKeys::of(&keys).fit(&store).await?;
+            if IdentityKeys::of(&keys).fit(&store).await.is_err() {
+                return Ok(Vec::new());
+            }
             let processes = process::list(&store).await?;
             Box::pin(look(&store, &keys, &processes, clock::millis())).await
         });
-        found.await.unwrap_or_default()
+        found.await
     })
 }
 

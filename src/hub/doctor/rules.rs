@@ -9,11 +9,11 @@ use base::config::Config;
 
 pub(super) fn check(config: &Config) -> Check {
     let (url, folder) = (config.store_url(), config.paths.rules.clone());
-    Check::new(Configuration, "the rules of open alerts", 20, async move {
+    Check::asking(Configuration, "the rules of open alerts", async move {
         // A fault of the files is another check's.
-        let Ok(rules) = rule::load(&folder) else { return Vec::new() };
+        let Ok(rules) = rule::load(&folder) else { return Ok(Vec::new()) };
         let left = ask(&url, move |store| async move { removed::open(&store, &rules).await }).await;
-        left.unwrap_or_default().into_iter().map(finding).collect::<Vec<_>>()
+        left.map(|left| left.into_iter().map(finding).collect())
     })
 }
 

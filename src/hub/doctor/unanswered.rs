@@ -21,7 +21,7 @@ const OPEN: &str = "SELECT partner, COUNT(*), MIN(name), COUNT(CASE WHEN state =
 
 pub(super) fn check(config: &Config) -> Check {
     let url = config.store_url();
-    Check::new(Partners, "files of deliveries", 20, async move { ask(&url, open).await.unwrap_or_default() })
+    Check::asking(Partners, "files of deliveries", async move { ask(&url, open).await })
 }
 
 async fn open(store: Store) -> Result<Vec<Finding>, Error> {

@@ -16,7 +16,7 @@ const PARKED: &str = "SELECT dataset, COUNT(*) FROM dead WHERE state = 'parked' 
 /// With a time of its own: it goes through all that is parked, which must not cost another finding.
 pub(super) fn check(config: &Config) -> Check {
     let url = config.store_url();
-    Check::new(Agreements, "records without an agreement", 20, async move { ask(&url, parked).await.unwrap_or_default() })
+    Check::asking(Agreements, "records without an agreement", async move { ask(&url, parked).await })
 }
 
 async fn parked(store: Store) -> Result<Vec<Finding>, Error> {
