@@ -16,6 +16,8 @@ pub(super) const RANDOM_BITS: u32 = 20;
 /// Old batches that go in one transaction, and their deliveries: with the last batch there may be more of these.
 const BATCHES_AT_ONCE: i64 = 1_024;
 const DELIVERIES_AT_ONCE: i64 = 8_192;
+/// Batches that one statement notes as missing, or as back.
+const MARKS_AT_ONCE: i64 = 10_000;
 /// After so long [`Book::prune`] leaves the rest to its next call.
 const PRUNING: Duration = Duration::from_secs(5);
 /// The `version` of a batch that is done, and that its table has lost since.
@@ -132,14 +134,30 @@ impl Book {
     }
 
     /// Notes the batches after `found` up to `done` as missing; how many are new. Those that were missing and end with `found`
-    /// are back.
+    /// are back. The last batch is the first to be missing and the last to be back: so after an interruption [`Book::last_done`]
+    /// calls for the rest, whichever table is there by then.
     pub(super) async fn compare(&self, app_id: &str, found: i64, done: i64) -> Result<u64, Error> {
-        let sql = "UPDATE lake_batch SET version = -1 WHERE app_id = $1 AND txn_version <= $2 AND txn_version > \
-                   (SELECT COALESCE(MAX(txn_version), 0) FROM lake_batch WHERE app_id = $1 AND txn_version <= $2 AND version <> $3)";
-        self.0.write(sql, &[app_id.into(), found.into(), NO_VERSION.into()]).await?;
+        let sql =
+            "SELECT COALESCE(MAX(txn_version), 0) FROM lake_batch WHERE app_id = $1 AND txn_version <= $2 AND version <> $3";
+        let rows = self.0.read(sql, &[app_id.into(), found.into(), NO_VERSION.into()]).await?;
+        let mut there = rows.first().map_or(0, |row| row.int(0));
+        while there < found.min(done) {
+            self.mark(app_id, there, found.min(there + MARKS_AT_ONCE), -1).await?;
+            there += MARKS_AT_ONCE;
+        }
+        let (mut last, mut new) = (done, 0);
+        while last > found {
+            new += self.mark(app_id, found.max(last - MARKS_AT_ONCE), last, NO_VERSION).await?;
+            last -= MARKS_AT_ONCE;
+        }
+        Ok(new)
+    }
+
+    /// Gives a version to the batches `after` one number up to the `last`; how many had another.
+    async fn mark(&self, app_id: &str, after: i64, last: i64, version: i64) -> Result<u64, Error> {
         let sql = "UPDATE lake_batch SET version = $4 \
                    WHERE app_id = $1 AND txn_version > $2 AND txn_version <= $3 AND state = 'done' AND version <> $4";
-        Ok(self.0.write(sql, &[app_id.into(), found.into(), done.into(), NO_VERSION.into()]).await?)
+        Ok(self.0.write(sql, &[app_id.into(), after.into(), last.into(), version.into()]).await?)
     }
 
     /// Forgets batches that were done before `millis`; a delivery that comes again later would be written again.
@@ -181,4 +199,33 @@ impl Book {
 pub async fn busiest(store: &Store, millis: i64) -> Result<Option<(String, i64)>, store::Error> {
     let sql = "SELECT dataset, COUNT(*) FROM lake_batch WHERE batch_id >= $1 GROUP BY dataset ORDER BY 2 DESC LIMIT 1";
     Ok(store.read(sql, &[(millis << RANDOM_BITS).into()]).await?.first().map(|row| (row.text(0), row.int(1))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// One statement for the batches of 90 days passed the time limit of the store, at every try.
+    #[tokio::test]
+    async fn batches_are_noted_in_steps_that_stay_after_a_failure() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let (book, done) = (Book(store.clone()), 2 * MARKS_AT_ONCE + 5);
+        let sql = "WITH RECURSIVE n (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n WHERE n < $1) \
+                   INSERT INTO lake_batch SELECT n, 'person', 'a', n, 'done', n, 1, 0 FROM n";
+        store.write(sql, &[done.into()]).await.unwrap();
+        // What the table has, the batch at which the store fails, and how many are missing then.
+        for (found, fails, missing) in
+            [(0, MARKS_AT_ONCE, MARKS_AT_ONCE), (done, 0, 0), (2, 0, done - 2), (done, done, 3), (done - 1, 0, 1)]
+        {
+            let sql = format!(
+                "CREATE TRIGGER held BEFORE UPDATE ON lake_batch WHEN OLD.txn_version = {fails} BEGIN SELECT RAISE(ABORT, 'held'); END"
+            );
+            store.write(&sql, &[]).await.unwrap();
+            assert_eq!(book.compare("a", found, done).await.is_err(), fails > 0);
+            store.write("DROP TRIGGER held", &[]).await.unwrap();
+            let noted = store.read("SELECT COUNT(*) FROM lake_batch WHERE version = $1", &[NO_VERSION.into()]).await.unwrap();
+            assert_eq!((noted[0].int(0), book.last_done("a").await.unwrap()), (missing, (done, missing > 0)), "{found}");
+        }
+    }
 }

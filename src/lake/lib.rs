@@ -135,6 +135,7 @@ impl LakeTarget {
             transaction: 0,
             taken_by: 0,
             history: 0,
+            must_look: false,
         };
         writer.recover().await?;
         Ok(writer)

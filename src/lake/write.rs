@@ -50,6 +50,8 @@ pub(super) struct Writer {
     pub taken_by: i64,
     /// Bytes of the log and of replaced files, when they were last counted.
     pub history: i64,
+    /// The table was read anew, and the book is not yet held against it to the end.
+    pub must_look: bool,
 }
 
 /// What a batch looks like once its columns are made.
@@ -164,8 +166,10 @@ impl Writer {
             self.table.delta.state = None;
         }
         // Never after the claim: a fence stops only a commit that stands on a state from before it.
-        if self.table.version().is_none() {
+        self.must_look |= self.table.version().is_none();
+        if self.must_look {
             self.look(&self.app_id.clone()).await?;
+            self.must_look = false;
         }
         let number = self.transaction + 1;
         let Some(batch) =
