@@ -25,8 +25,21 @@ const RENEW: Duration = Duration::from_secs(45);
 /// Looks for the `quiet` receivers that have not had their search, and says whether there are any. None needs it while every open
 /// record is accounted for.
 pub(super) async fn look(hub: &Hub, quiet: &BTreeSet<String>, cancel: &CancellationToken) -> Result<bool, Error> {
-    let store = &hub.store;
-    if !owed::some_are_uncounted(store).await? || due(store, quiet).await?.is_empty() {
+    if !owed::some_are_uncounted(&hub.store).await? {
+        return Ok(false);
+    }
+    let heads = BTreeMap::new();
+    Box::pin(in_turn(&hub.store, quiet, cancel, |all| Box::pin(search(hub, all, &heads, cancel)))).await
+}
+
+/// Lets `search` look for all deliveries of those who are due, unless another process has the turn; whether any are due.
+async fn in_turn<F: Future<Output = Result<(), Error>>>(
+    store: &Store,
+    quiet: &BTreeSet<String>,
+    cancel: &CancellationToken,
+    search: impl FnOnce(BTreeMap<String, i64>) -> F,
+) -> Result<bool, Error> {
+    if due(store, quiet).await?.is_empty() {
         return Ok(false);
     }
     if !turn(store, TURN, AGAIN_MS).await? {
@@ -34,10 +47,10 @@ pub(super) async fn look(hub: &Hub, quiet: &BTreeSet<String>, cancel: &Cancellat
     }
     // Asked again: who had the turn before may just have ended.
     let receivers = due(store, quiet).await?;
-    let (all, heads) = (receivers.iter().map(|receiver| (receiver.clone(), i64::MAX)).collect(), BTreeMap::new());
+    let all = receivers.iter().map(|receiver| (receiver.clone(), i64::MAX)).collect();
     let ended = cancel.child_token();
     let searching = async {
-        let searched = Box::pin(search(hub, all, &heads, cancel)).await;
+        let searched = search(all).await;
         ended.cancel();
         searched
     };
@@ -76,6 +89,8 @@ async fn done(store: &Store, receivers: &[String]) -> Result<(), Error> {
 
 #[cfg(test)]
 mod tests {
+    use std::future::ready;
+
     use super::*;
 
     /// One search a day was for all, and only when every queue was empty: a partner that was away put it off without end.
@@ -93,5 +108,42 @@ mod tests {
             done(&store, &["lake".to_owned()]).await.unwrap();
         }
         assert_eq!(due(&store, &quiet).await.unwrap(), ["bank"]);
+    }
+
+    /// Whether a process that comes now searches. Its search ends as it is told.
+    async fn searches(store: &Store, cancel: &CancellationToken, end: Result<(), Error>) -> bool {
+        let (quiet, fails, mut has_searched) = (BTreeSet::from(["bank".to_owned()]), end.is_err(), false);
+        let search = |_| {
+            has_searched = true;
+            ready(end)
+        };
+        assert_eq!(Box::pin(in_turn(store, &quiet, cancel, search)).await.is_err(), fails);
+        has_searched
+    }
+
+    /// A search may read much of the ledger: no two run at once, and none soon after a failure.
+    #[tokio::test]
+    async fn one_process_searches_and_only_a_whole_search_counts() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let (running, stopped) = (CancellationToken::new(), CancellationToken::new());
+        stopped.cancel();
+        let hour_passes = async || store.write("UPDATE astray SET at = at - $1", &[AGAIN_MS.into()]).await.unwrap();
+
+        assert!(searches(&store, &running, Err(Error::Unreachable("away".to_owned()))).await);
+        assert!(!searches(&store, &running, Ok(())).await, "a search that failed keeps the turn");
+
+        hour_passes().await;
+        let ended = CancellationToken::new();
+        tokio::join!(keep_turn(&store, &ended), async {
+            tokio::task::yield_now().await;
+            ended.cancel();
+        });
+        assert!(!searches(&store, &running, Ok(())).await, "a long search renews it");
+
+        hour_passes().await;
+        assert!(searches(&store, &stopped, Ok(())).await, "the turn of a process that died runs out");
+        assert!(searches(&store, &running, Ok(())).await, "a search that was broken off gives it back, and is made again");
+        assert!(!searches(&store, &running, Ok(())).await, "a whole one is not");
     }
 }
