@@ -133,9 +133,9 @@ impl LakeTarget {
             options: Arc::clone(options),
             app_id,
             transaction: 0,
+            known_at: None,
             taken_by: 0,
             history: 0,
-            must_look: false,
         };
         writer.recover().await?;
         Ok(writer)

@@ -46,12 +46,12 @@ pub(super) struct Writer {
     pub app_id: String,
     /// The last transaction number used.
     pub transaction: i64,
+    /// The version of the table at which that number was known to be the last. Upkeep reads on without asking.
+    pub known_at: Option<u64>,
     /// Milliseconds since 1970 before which its rows were taken; another machine's clock may have said so.
     pub taken_by: i64,
     /// Bytes of the log and of replaced files, when they were last counted.
     pub history: i64,
-    /// The table was read anew, and the book is not yet held against it to the end.
-    pub must_look: bool,
 }
 
 /// What a batch looks like once its columns are made.
@@ -69,6 +69,7 @@ impl Writer {
         }
         let (last, taken_by) = self.book.last_transaction(&self.app_id).await?;
         self.transaction = self.look(&self.app_id.clone()).await?.max(last);
+        self.known_at = self.table.version();
         self.taken_by = self.taken_by.max(taken_by);
         Ok(())
     }
@@ -165,11 +166,12 @@ impl Writer {
             // The table is read anew, as a reader would.
             self.table.delta.state = None;
         }
+        // Forgotten first, so that a look that breaks off is made again.
+        self.known_at = self.known_at.filter(|&version| self.table.version() == Some(version));
         // Never after the claim: a fence stops only a commit that stands on a state from before it.
-        self.must_look |= self.table.version().is_none();
-        if self.must_look {
-            self.look(&self.app_id.clone()).await?;
-            self.must_look = false;
+        if self.known_at.is_none() && self.look(&self.app_id.clone()).await? > self.transaction {
+            // The book would not refuse the number once it has forgotten all batches.
+            return self.recover().await.map(|()| None);
         }
         let number = self.transaction + 1;
         let Some(batch) =
@@ -200,6 +202,7 @@ impl Writer {
             committed => committed?,
         };
         self.transaction = number;
+        self.known_at = Some(version);
         self.reached(Step::Committed)?;
         self.book.finish(&batch, i64::try_from(version).unwrap_or(-1)).await?;
         self.reached(Step::Marked)?;

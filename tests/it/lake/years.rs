@@ -217,6 +217,27 @@ async fn a_writer_that_has_rested_takes_no_number_below_the_last() {
     store.write("DELETE FROM lake_batch WHERE txn_version = 1", &[]).await.unwrap();
     assert_eq!((delivered(&rested.deliver(&people(2..3)).await), bench.counts().await["person"]), (1, 3));
     assert!(lake::missing(&store).await.unwrap().is_empty());
+    // After ninety quiet days the book has no number left to compare with.
+    store.write("DELETE FROM lake_batch", &[]).await.unwrap();
+    busy.maintain().await.unwrap();
+    assert_eq!(busy.deliver(&people(3..4)).await, [Outcome::Delivered { receipt: "delta:civilhub-hub/person@4".into() }]);
+}
+
+/// Where upkeep was the first to read the table again, the next commit hid the loss for good.
+#[tokio::test]
+async fn a_log_that_is_cut_off_at_its_gap_is_noted_as_lost() {
+    let bench = Bench::new();
+    let target = bench.open(LakeOptions::default()).await;
+    for range in [0..1, 1..3] {
+        target.deliver(&people(range)).await;
+    }
+    let remove = |version: u64| fs::remove_file(bench.root().join(format!("person/_delta_log/{version:020}.json"))).unwrap();
+    remove(1);
+    assert_eq!(delivered(&target.deliver(&people(3..4)).await), 0);
+    remove(2);
+    target.maintain().await.unwrap();
+    assert_eq!(delivered(&target.deliver(&people(3..4)).await), 1);
+    assert_eq!(lake::missing(&bench.store().await).await.unwrap()[0].rows, 3);
 }
 
 /// A table as version 0.1.0 made it, and one whose owner wanted something else.
