@@ -21,8 +21,11 @@ pub const TOO_LARGE: Code = Code::new(7006);
 /// A queue of the broker refuses messages.
 pub const QUEUE_REFUSES: Code = Code::new(7007);
 
+/// The folder of the embedded bus, or its journal, was removed, moved or replaced while it was open.
+pub const GONE: Code = Code::new(7008);
+
 /// Why a call on the bus failed as a whole.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
     /// No connection, no answer in our own time limit, or the channel closed. Try again.
     #[error("{UNREACHABLE}: the bus is not reachable: {0}")]
@@ -36,6 +39,9 @@ pub enum Error {
     /// Something in its folder is not as it was written.
     #[error("{DAMAGED}: the embedded bus is damaged: {0}")]
     Damaged(String),
+    /// The folder of this path is not the one that was opened: what is written would be lost at the next start.
+    #[error("{GONE}: the folder `{0}` of the embedded bus, or its journal, was removed, moved or replaced while the hub ran")]
+    Gone(String),
     /// It answers, and what is published to it waits.
     #[error("{BLOCKED}: the bus takes no messages for now: {0}")]
     Blocked(String),
@@ -62,6 +68,9 @@ impl Error {
                 "take `max-length` and `max-length-bytes` out of the broker's policies, or start its nodes; do not purge the queue",
             ),
             Self::Damaged(_) => (DAMAGED, "look at the disk; `civilhub serve` goes on with what is whole"),
+            Self::Gone(_) => {
+                (GONE, "stop the hub, put the folder back if it was moved, start the hub, then see `civilhub books`")
+            }
             Self::Storage(text) if is_out_of_files(text) => (STORAGE, "raise `LimitNOFILE` of the service, or `ulimit -n`"),
             Self::Storage(_) => (STORAGE, "check space and permissions of the data folder; one process may use it at a time"),
         };

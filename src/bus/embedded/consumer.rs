@@ -44,8 +44,8 @@ impl EmbeddedConsumer {
         }
         let messages = self.read(wanted).await.inspect_err(|error| {
             // It would find the same whenever it reads on.
-            if let Error::Damaged(reason) = error {
-                self.core.registry.fail_for(reason, true);
+            if matches!(error, Error::Damaged(_)) {
+                self.core.registry.fail_for(error.clone());
             }
         })?;
         let upto = messages.last().map_or(0, |found| found.sequence + 1);

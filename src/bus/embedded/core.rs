@@ -51,7 +51,9 @@ impl Core {
         let (reply, answer) = oneshot::channel();
         self.requests.send(request(reply)).map_err(|_| Error::Storage("the writer has ended".to_owned()))?;
         match timeout(TIME_LIMIT, answer).await {
-            Ok(Ok(done)) => done.map_err(Error::Storage),
+            Ok(Ok(Ok(()))) => Ok(()),
+            // The registry knows the kind of the failure.
+            Ok(Ok(Err(reason))) => self.registry.check().and(Err(Error::Storage(reason))),
             Ok(Err(_)) => Err(Error::Storage("the writer has ended".to_owned())),
             Err(_) => Err(Error::Storage(format!("the disk did not answer within {} s", TIME_LIMIT.as_secs()))),
         }

@@ -56,7 +56,7 @@ impl Journal {
 
     /// None where fjall has not named it.
     pub(super) fn number(&self) -> Option<u64> {
-        self.path.file_stem()?.to_str()?.parse().ok()
+        number(&self.path)
     }
 
     /// Copies what was written.
@@ -84,6 +84,11 @@ impl Journal {
 /// Whether fjall takes it for one.
 pub(super) fn is_journal(path: &Path) -> bool {
     path.extension().is_some_and(|end| end == "jnl")
+}
+
+/// The number in its name; a later journal has a higher one.
+pub(super) fn number(path: &Path) -> Option<u64> {
+    path.file_stem()?.to_str()?.parse().ok()
 }
 
 /// Up to `most` bytes that end at `end`.

@@ -1,5 +1,5 @@
 //! [`Lasting`]: an embedded bus that is opened again after a failed write, as soon as the disk is well, and goes on with what is whole
-//! when something in its folder is damaged.
+//! when something in its folder is damaged. One whose folder was taken away stays closed.
 
 use std::{
     path::{Path, PathBuf},
@@ -50,6 +50,13 @@ async fn watch_over(dir: PathBuf, current: Weak<Current>, stop: CancellationToke
         let Err(failure) = bus.core.registry.check() else { continue };
         // Only one may have the folder open.
         bus.close().await;
+        // Asked again, for closing looks at the folder too. A new bus in its place would hide the loss, and be in the way of who
+        // is putting the folder back.
+        if let Err(gone @ Error::Gone(_)) = bus.core.registry.check() {
+            let fault = gone.fault();
+            tracing::error!(code = %fault.code, error = %fault, "the embedded bus takes nothing until the hub is started again");
+            return;
+        }
         let folder = dir.clone();
         let open = move || match failure {
             Error::Damaged(reason) => salvage::mend(&folder, &reason).and_then(|()| EmbeddedBus::open(&folder)),
@@ -132,6 +139,21 @@ mod tests {
         }
         assert_eq!(bus.depth(&Queue::Deliver("bank".into())).await.unwrap().ready, 2);
         bus.close().await;
+    }
+
+    /// A full disk that was cleared by removing the folder: an empty bus took its place without a word.
+    #[tokio::test]
+    async fn a_folder_that_is_gone_is_not_made_again() {
+        let data = tempfile::tempdir().unwrap();
+        let folder = data.path().join("bus");
+        let bus = EmbeddedBus::open(&folder).unwrap();
+        bus.core.registry.fail("the disk is full");
+        std::fs::remove_dir_all(&folder).unwrap();
+        let current = Arc::new(Mutex::new(Arc::clone(&bus)));
+        let watch = watch_over(folder.clone(), Arc::downgrade(&current), CancellationToken::new());
+        timeout(Duration::from_secs(30), watch).await.unwrap();
+        assert_eq!(bus.takes_messages().await.unwrap_err().fault().code, crate::GONE);
+        assert!(!folder.exists());
     }
 
     /// The largest file of the folder, where the messages are.

@@ -15,6 +15,7 @@ use bytes::Bytes;
 
 use super::{Bus, Confirm, Consumer, Depth, Error, Message, Queue, Topology};
 
+mod anchor;
 mod consumer;
 pub mod copy;
 mod core;
@@ -35,6 +36,7 @@ mod within;
 mod writer;
 
 use self::{
+    anchor::Anchor,
     consumer::EmbeddedConsumer,
     core::{Core, TIME_LIMIT},
     journal::Journal,
@@ -84,7 +86,8 @@ impl EmbeddedBus {
             records.insert(record.id, record);
         }
         let (requests, inbox) = mpsc::channel();
-        let writer = Writer::new(storage.clone(), Arc::clone(&registry), records);
+        let anchor = Anchor::of(dir).map_err(|error| storage::at(dir, &error))?;
+        let writer = Writer::new(storage.clone(), anchor, Arc::clone(&registry), records);
         std::thread::Builder::new()
             .name("bus-writer".into())
             .spawn(move || writer.run(&inbox))

@@ -2,6 +2,7 @@
 
 use std::{
     collections::HashMap,
+    path::Path,
     sync::{Arc, PoisonError, RwLock},
 };
 
@@ -18,8 +19,8 @@ pub(super) struct Registry {
 struct Inner {
     queues: HashMap<String, Arc<Queue>>,
     partitions: u16,
-    /// Why nothing works any more, and whether the folder is damaged.
-    failure: Option<(String, bool)>,
+    /// Why nothing works any more.
+    failure: Option<Error>,
 }
 
 impl Registry {
@@ -57,20 +58,25 @@ impl Registry {
 
     /// The bus stops working; everybody who waits is told. The first reason stays.
     pub(super) fn fail(&self, reason: &str) {
-        self.fail_for(reason, false);
+        self.fail_for(Error::Storage(reason.to_owned()));
     }
 
-    pub(super) fn fail_for(&self, reason: &str, damaged: bool) {
-        self.write(|inner| inner.failure.get_or_insert_with(|| (reason.to_owned(), damaged)).1);
+    /// The same for a folder that has left its place. This reason replaces any other, after which the folder would be opened again.
+    pub(super) fn lose(&self, dir: &Path) {
+        self.fail_for(Error::Gone(dir.display().to_string()));
+    }
+
+    pub(super) fn fail_for(&self, error: Error) {
+        self.write(|inner| {
+            if inner.failure.is_none() || matches!(error, Error::Gone(_)) {
+                inner.failure = Some(error);
+            }
+        });
         self.all().iter().for_each(|queue| queue.bell.notify_waiters());
     }
 
     pub(super) fn check(&self) -> Result<(), Error> {
-        match self.read(|inner| inner.failure.clone()) {
-            None => Ok(()),
-            Some((reason, true)) => Err(Error::Damaged(reason)),
-            Some((reason, false)) => Err(Error::Storage(reason)),
-        }
+        self.read(|inner| inner.failure.clone()).map_or(Ok(()), Err)
     }
 
     fn read<T>(&self, look: impl FnOnce(&Inner) -> T) -> T {

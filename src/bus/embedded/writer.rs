@@ -13,6 +13,7 @@ use std::{
 use fjall::{OwnedWriteBatch as WriteBatch, PersistMode};
 
 use super::{
+    anchor::Anchor,
     layout::{self, PARTITIONS_KEY, QueueRecord},
     queue::Queue,
     registry::Registry,
@@ -20,6 +21,7 @@ use super::{
     run::{self, Run, Stored},
     storage::{self, Storage},
 };
+use crate::Error;
 
 /// A commit takes no more requests after this many bytes of runs.
 const COMMIT_BYTES: usize = 8 << 20;
@@ -29,6 +31,7 @@ pub(super) const DEAD: &str = "dead";
 /// The state of the writer thread.
 pub(super) struct Writer {
     storage: Storage,
+    anchor: Anchor,
     registry: Arc<Registry>,
     records: HashMap<u32, QueueRecord>,
     /// Queue records to write with the commit that is being collected.
@@ -36,8 +39,8 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    pub(super) fn new(storage: Storage, registry: Arc<Registry>, records: HashMap<u32, QueueRecord>) -> Self {
-        Self { storage, registry, records, touched: HashMap::new() }
+    pub(super) fn new(storage: Storage, anchor: Anchor, registry: Arc<Registry>, records: HashMap<u32, QueueRecord>) -> Self {
+        Self { storage, anchor, registry, records, touched: HashMap::new() }
     }
 
     /// Serves until asked to close, or until nobody is left to ask.
@@ -199,7 +202,10 @@ impl Writer {
             batch.insert(&self.storage.messages, layout::queue_key(&queue.name), record.encode());
         }
         let mode = if durable { PersistMode::SyncData } else { PersistMode::Buffer };
-        batch.durability(Some(mode)).commit().map_err(|error| storage::explain(&error))?;
+        let written = batch.durability(Some(mode)).commit();
+        // After the write, which so is known to have gone to the right place; also after one that failed, whose cause this may be.
+        self.check_place()?;
+        written.map_err(|error| storage::explain(&error))?;
         for (id, queue) in self.touched.drain() {
             let Some(record) = self.records.get(&id) else { continue };
             let mut state = queue.state();
@@ -209,6 +215,17 @@ impl Writer {
             queue.bell.notify_waiters();
         }
         Ok(())
+    }
+
+    /// Fails for good once the journal was seen to have left its place.
+    fn check_place(&mut self) -> Result<(), String> {
+        if !self.anchor.holds().map_err(|error| error.to_string())? {
+            self.registry.lose(&self.anchor.dir);
+        }
+        match self.registry.check() {
+            Err(gone @ Error::Gone(_)) => Err(gone.to_string()),
+            _ => Ok(()),
+        }
     }
 
     /// On a clean end only what was really handed out is marked so.
@@ -252,7 +269,8 @@ mod tests {
     fn a_writer_that_is_gone_leaves_the_bus_as_failed() {
         let (dir, registry) = (tempfile::tempdir().unwrap(), Arc::new(Registry::default()));
         drop(crate::embedded::EmbeddedBus::open(dir.path()).unwrap().core.shut().blocking_recv());
-        let writer = Writer::new(Storage::open(dir.path()).unwrap(), Arc::clone(&registry), HashMap::new());
+        let (storage, anchor) = (Storage::open(dir.path()).unwrap(), Anchor::of(dir.path()).unwrap());
+        let writer = Writer::new(storage, anchor, Arc::clone(&registry), HashMap::new());
         assert!(registry.check().is_ok());
         drop(writer);
         assert!(registry.check().is_err());

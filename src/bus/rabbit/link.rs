@@ -155,6 +155,7 @@ async fn supervise(dial: Dial, restore: Option<Restore>, stop: CancellationToken
                     Error::Unreachable(reason)
                     | Error::Storage(reason)
                     | Error::Damaged(reason)
+                    | Error::Gone(reason)
                     | Error::Blocked(reason)
                     | Error::Queue(reason) => State::Down(reason),
                 });

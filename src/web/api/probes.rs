@@ -47,6 +47,7 @@ async fn ready(State(hub): State<Arc<Hub>>) -> (StatusCode, String) {
     let bus = async {
         hub.bus.takes_messages().await.map_err(|error| match error {
             bus::Error::Blocked(_) => NO_ROOM.to_owned(),
+            bus::Error::Gone(_) => format!("{}: its folder was removed, moved or replaced; start the hub again", bus::GONE),
             // Names of queues, as `/metrics` has them.
             bus::Error::Queue(_) => error.to_string(),
             _ => AWAY.to_owned(),

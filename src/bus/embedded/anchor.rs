@@ -1,0 +1,127 @@
+//! Whether the journal that is written to is still the one that the next start will read. An open file takes writes and syncs without
+//! an error after it was removed, moved or replaced.
+
+use std::{
+    fs::{self, Metadata},
+    io::{self, ErrorKind},
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+};
+
+use super::{journal, storage::entries};
+
+/// The files of an open bus, as they were last seen under their names.
+pub(super) struct Anchor {
+    pub(super) dir: PathBuf,
+    /// Open for as long as the bus is, so no other file gets its inode.
+    lock: Metadata,
+    path: PathBuf,
+    journal: Metadata,
+}
+
+impl Anchor {
+    /// Of a folder that has just been opened.
+    pub(super) fn of(dir: &Path) -> io::Result<Self> {
+        let lock = fs::metadata(dir.join("lock"))?;
+        let journals = entries(dir)?.into_iter().filter(|path| journal::is_journal(path));
+        let path = journals.max_by_key(|path| journal::number(path)).ok_or(ErrorKind::NotFound)?;
+        Ok(Self { dir: dir.to_owned(), lock, journal: fs::metadata(&path)?, path })
+    }
+
+    /// Whether the journal is in its place. That costs one `stat`, and a look into the folder once for each journal.
+    pub(super) fn holds(&mut self) -> io::Result<bool> {
+        let Some(now) = found(fs::metadata(&self.path))? else { return self.follow() };
+        // An open journal only grows: a shorter one was emptied, or written over.
+        let holds = is_same(&now, &self.journal) && now.len() >= self.journal.len();
+        self.journal = now;
+        Ok(holds)
+    }
+
+    /// Fjall itself removes a journal, after it has begun the next one in the same folder.
+    fn follow(&mut self) -> io::Result<bool> {
+        let Some(next) = found(Self::of(&self.dir))? else { return Ok(false) };
+        let follows = is_same(&next.lock, &self.lock) && journal::number(&next.path) > journal::number(&self.path);
+        if follows {
+            *self = next;
+        }
+        Ok(follows)
+    }
+}
+
+fn is_same(one: &Metadata, other: &Metadata) -> bool {
+    (one.dev(), one.ino()) == (other.dev(), other.ino())
+}
+
+/// What cannot be looked at is not missing.
+fn found<T>(looked: io::Result<T>) -> io::Result<Option<T>> {
+    match looked {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(None),
+        looked => looked.map(Some),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        Bus, Confirm, Error, Message, Queue, Route, Topology,
+        embedded::{EmbeddedBus, copy},
+    };
+
+    async fn publish(bus: &EmbeddedBus) -> Confirm {
+        let message = Message { route: Route::Deliver("bank".into()), id: "a".to_owned(), body: b"{}".as_slice().into() };
+        bus.publish(vec![message]).await.remove(0)
+    }
+
+    /// Messages were confirmed into a journal that no start would read.
+    #[tokio::test]
+    async fn nothing_is_confirmed_once_the_journal_has_left_its_place() {
+        for case in ["removed", "moved", "replaced", "journal removed", "journal emptied"] {
+            let data = tempfile::tempdir().unwrap();
+            let (dir, aside) = (data.path().join("bus"), data.path().join("aside"));
+            let bus = EmbeddedBus::open(&dir).unwrap();
+            bus.declare(&Topology { partitions: 1, subscriptions: vec!["bank".into()] }).await.unwrap();
+            assert_eq!(publish(&bus).await, Confirm::Stored);
+            match case {
+                "removed" => fs::remove_dir_all(&dir).unwrap(),
+                "journal removed" => fs::remove_file(dir.join("0.jnl")).unwrap(),
+                "journal emptied" => fs::write(dir.join("0.jnl"), "").unwrap(),
+                _ => fs::rename(&dir, &aside).unwrap(),
+            }
+            if case == "replaced" {
+                let (copied, _held) = copy::make(&aside, &data.path().join("copy")).unwrap();
+                fs::rename(copied, &dir).unwrap();
+            }
+            assert_eq!(publish(&bus).await, Confirm::Nacked, "{case}");
+            assert!(matches!(bus.takes_messages().await, Err(Error::Gone(_))), "{case}");
+            bus.close().await;
+            if case == "moved" {
+                fs::rename(&aside, &dir).unwrap();
+                let bus = EmbeddedBus::open(&dir).unwrap();
+                assert!(bus.depth(&Queue::Deliver("bank".into())).await.unwrap().ready > 0, "put back, it has what waited");
+                bus.close().await;
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_later_journal_of_the_same_folder_is_followed() {
+        for (other, is_same_folder, holds) in [("10.jnl", true, true), ("8.jnl", true, false), ("10.jnl", false, false)] {
+            let data = tempfile::tempdir().unwrap();
+            let at = |name: &str| data.path().join(name);
+            fs::write(at("lock"), "").unwrap();
+            fs::write(at("9.jnl"), "").unwrap();
+            let mut anchor = Anchor::of(data.path()).unwrap();
+            fs::write(at(other), "").unwrap();
+            assert!(anchor.holds().unwrap());
+            fs::remove_file(at("9.jnl")).unwrap();
+            if !is_same_folder {
+                fs::rename(at("lock"), at("old")).unwrap();
+                fs::write(at("lock"), "").unwrap();
+            }
+            assert_eq!(anchor.holds().unwrap(), holds, "{other}");
+            fs::remove_file(at(other)).unwrap();
+            assert!(!anchor.holds().unwrap());
+        }
+    }
+}
