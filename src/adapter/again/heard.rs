@@ -106,10 +106,7 @@ impl Heard {
             heard.rejections(store, keys, &rejected, &objects).await?;
         }
         // Only these have no other order than that in which they were heard.
-        let is_tie = |one: &&Question<'_>| {
-            heard.last(one.object).is_some_and(|last| last.sequence == one.event.sequence && !last.is_repeated_by(one.event))
-        };
-        let ties: Vec<&Question<'_>> = questions.iter().filter(is_tie).collect();
+        let ties: Vec<&Question<'_>> = questions.iter().filter(|one| heard.is_tie(one.object, one.event)).collect();
         // One whose arrival is forgotten would be taken for the later word.
         let unheard =
             ties.iter().filter(|one| !heard.has_arrived(one.first)).map(|one| one.event.id.as_str().to_owned()).collect();
@@ -119,6 +116,28 @@ impl Heard {
             heard.moments(store, out_of_turn).await?;
         }
         Ok(heard)
+    }
+
+    /// Whether a record says something else than the last word of its object, and of the same moment.
+    pub fn is_tie(&self, object: &str, event: &Event) -> bool {
+        self.last(object).is_some_and(|last| last.sequence == event.sequence && !last.is_repeated_by(event))
+    }
+
+    /// What an earlier reading sent on was heard too. A pair is the first occurrence of a record, and one that a reading would give it.
+    pub async fn sent_before(&mut self, store: &Store, pairs: &[(&str, Occurrence)]) -> Result<(), Error> {
+        if pairs.is_empty() {
+            return Ok(());
+        }
+        let sql = "SELECT occurrence FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows})";
+        let asked = json_ids(pairs.iter().map(|pair| pair.1.as_str()));
+        let rows = store.read(sql, &[asked.into()]).await?;
+        self.arrived.extend(rows.iter().map(|row| row.text(0)));
+        for (first, again) in pairs {
+            if self.has_arrived(again.as_str()) {
+                self.arrived.insert((*first).to_owned());
+            }
+        }
+        Ok(())
     }
 
     /// When the last word of each object was heard.

@@ -66,7 +66,7 @@ impl Reader {
     pub async fn read(&mut self, batch: &Batch) -> Result<Parts, Error> {
         let (mut parts, outputs) = self.lifted(batch).await?;
         let is_overtaken = batch.first_read.is_some_and(|first| first.is_overtaken);
-        if is_overtaken && self.readings.is_empty() {
+        if batch.first_read.is_some() && self.readings.is_empty() {
             let orders = order::list(&self.store, Some(self.spec.slug.as_str()), READINGS).await?;
             self.readings = orders.into_iter().map(|order| order.id).collect();
         }
@@ -83,6 +83,8 @@ impl Reader {
             .collect();
         let ids = letters.iter().flatten().map(String::as_str);
         let mut heard = Heard::look_up(&self.store, &self.keys, &self.id, &questions, ids).await?;
+        let pairs = self.of_earlier_readings(&parts.items, batch, &heard);
+        heard.sent_before(&self.store, &pairs).await?;
         let mut own = None;
         if let Some(load) = batch.load.as_ref().filter(|load| load.listed) {
             let ids = self.overtaken(&parts.items, &outputs, &heard);
@@ -149,6 +151,19 @@ impl Reader {
             row: number,
             output: index,
         }
+    }
+
+    /// The occurrences under which records in a tie may have come before. Taken for unheard, the row of a file that a later one
+    /// has corrected would be delivered at every reading.
+    fn of_earlier_readings<'i>(&self, items: &'i [Item], batch: &Batch, heard: &Heard) -> Vec<(&'i str, Occurrence)> {
+        let mut pairs = Vec::new();
+        for item in items.iter().filter(|item| heard.is_tie(&item.object, &item.event) && !heard.has_arrived(item.first.as_str()))
+        {
+            for reading in &self.readings {
+                pairs.push((item.first.as_str(), again(&item.event.id, reading, &batch.rows[item.row])));
+            }
+        }
+        pairs
     }
 
     /// The keys of records that are older than the last word of their object.

@@ -53,6 +53,11 @@ async fn an_older_word_stays_behind_a_later_one_of_the_same_moment(db: Db) {
     place.ask(Asked::default()).await.unwrap();
     place.run().await;
     assert_eq!(place.amounts(), "2.00");
+    // What the first file says by now was delivered at every further reading, and taken back behind it.
+    place.delivered();
+    place.ask(Asked::default()).await.unwrap();
+    place.run().await;
+    assert_eq!((place.amounts().as_str(), place.delivered().as_str()), ("2.00", ""));
     // A program that is taken back says again what was said before.
     place.program("record = { \"payment_no\": .NO, \"amount\": \"9.00\", \"payee_name\": \"张伟\" }\n");
     place.ask(Asked::default()).await.unwrap();
