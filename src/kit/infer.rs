@@ -20,11 +20,19 @@ use super::{
     study,
 };
 use adapter::{
-    decode::{charset::Charset, xlsx::look},
+    decode::{
+        charset::Charset,
+        xlsx::{self, look},
+    },
     sample,
+    source::BadRow,
     spec::{AdapterSpec, ObjectSpec, SourceKind},
 };
-use base::error::{Code, Fault};
+use base::{
+    domain::text::nfkc,
+    error::{Code, Fault},
+};
+use map::Row;
 
 pub use sources::{Known, known, of_sources};
 
@@ -53,6 +61,10 @@ impl Drift {
         Self { what: what.into(), declared: declared.map(str::to_owned), found: found.map(str::to_owned) }
     }
 
+    fn gone(column: &Path) -> Self {
+        Self::new(format!("column {column}"), Some("is there"), None)
+    }
+
     fn sheet(number: &str) -> Self {
         Self::new(format!("sheet {number}"), None, Some(UNREAD))
     }
@@ -76,7 +88,7 @@ pub fn infer(spec: &AdapterSpec, object: &ObjectSpec, input: &FilePath) -> Resul
     let rows = if !guessed || has_no_header || object.options.contains_key("archive") {
         // Widths, and which sheet or which elements are meant, cannot be guessed, and a sample of a database or a web
         // system is JSON: the declared form is taken.
-        let (rows, bad) = sample::rows_of(spec, object, input)?;
+        let (rows, bad) = declared_rows(spec, object, input, &mut drifts)?;
         if rows.is_empty() && !bad.is_empty() {
             drifts.push(Drift::new("rows", Some("can be read"), Some("none can be read")));
         }
@@ -93,6 +105,30 @@ pub fn infer(spec: &AdapterSpec, object: &ObjectSpec, input: &FilePath) -> Resul
         compare_columns(spec, one, &rows, &mut drifts);
     }
     Ok(drifts)
+}
+
+/// The rows in the declared form. A sheet that lacks some of `columns` is read by the others: what it has instead is the question.
+fn declared_rows(
+    spec: &AdapterSpec,
+    object: &ObjectSpec,
+    input: &FilePath,
+    drifts: &mut Vec<Drift>,
+) -> Result<(Vec<Row>, Vec<BadRow>), Vec<Fault>> {
+    let faults = match sample::rows_of(spec, object, input) {
+        Ok(read) => return Ok(read),
+        Err(faults) => faults,
+    };
+    let of_header = faults.iter().filter(|fault| fault.code == xlsx::HEADER);
+    let gone: Vec<String> = of_header.filter_map(|fault| fault.place.column.clone()).collect();
+    let mut lenient = object.clone();
+    let Some(columns) = lenient.options.get_mut("columns").and_then(toml::Value::as_array_mut) else { return Err(faults) };
+    columns.retain(|column| !gone.contains(&nfkc(column.as_str().unwrap_or_default()).into_owned()));
+    // By a few names a row of a form could pass for the header, and its values would be shown as names.
+    if gone.is_empty() || columns.len() <= gone.len() {
+        return Err(faults);
+    }
+    drifts.extend(gone.into_iter().map(|name| Drift::gone(&Path::row(vec![name]))));
+    sample::rows_of(spec, &lenient, input).map_err(|_| faults)
 }
 
 /// Sheets of a workbook that none of the objects reads whose files it may be.
@@ -144,7 +180,10 @@ fn compare_columns(spec: &AdapterSpec, one: &Studied<'_>, rows: &[Value], drifts
     let each: Vec<_> = each.filter(|columns| !columns.is_empty()).collect();
     for path in known.keys().filter(of_row).filter(|path| lacks(&found, path) && !each.iter().any(|columns| lacks(columns, path)))
     {
-        drifts.push(Drift::new(format!("column {path}"), Some("is there"), None));
+        let drift = Drift::gone(path);
+        if !drifts.contains(&drift) {
+            drifts.push(drift);
+        }
     }
     let is_known =
         |path: &Path| known.keys().any(|known| near(known, path)) || ignore_key(&spec.ignore, &one.object.name, path).is_some();

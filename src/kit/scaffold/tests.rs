@@ -114,6 +114,20 @@ fn a_sheet_that_no_object_reads_is_told() {
     assert_eq!(told(&spec), [(false, "sheet 2".to_owned())], "it may be a list of codes");
 }
 
+/// Only the refusal of the whole workbook was repeated, and no new column was named.
+#[test]
+fn a_renamed_column_of_a_workbook_is_told_beside_its_new_name() {
+    let (dir, made) = made();
+    let spec = adapter::spec::AdapterSpec::load(&made.dir).unwrap();
+    let (mut book, mut rows, file) = (Workbook::new(), GRANTS, dir.path().join("next.xlsx"));
+    rows[0][4] = "居住地";
+    fill(&mut book, "申请", &rows);
+    book.save(&file).unwrap();
+    let drifts = crate::infer::infer(&spec, &spec.objects[0], &file).unwrap();
+    let told = |what: &str| Vec::from_iter(drifts.iter().filter(|drift| drift.what == what).map(|drift| drift.found.is_some()));
+    assert_eq!((told("column 户籍地"), told("column 居住地")), (vec![false], vec![true]), "{drifts:?}");
+}
+
 const NUMBERS: [&str; 2] = [GRANTS[1][3], GRANTS[2][3]];
 
 #[test]
