@@ -9,7 +9,7 @@ pub const BANK_NUMBER: Code = Code::new(3103);
 /// The twelve digits of a bank line number, the last verified by ISO 7064 MOD 11,10 over the first eleven.
 pub fn cnaps(value: &str) -> Result<String, Refusal> {
     const EXPECTED: &str = "a bank line number of 12 digits (CNAPS, ISO 7064 MOD 11,10)";
-    let digits = text::compact_upper(value, 12);
+    let digits = text::compact_upper(text::without_apostrophe(value), 12);
     if digits.len() != 12 || !digits.bytes().all(|c| c.is_ascii_digit()) {
         return Err(Refusal::new(BANK_NUMBER, "the bank line number has a wrong form", EXPECTED));
     }
@@ -32,7 +32,7 @@ pub fn cnaps(value: &str) -> Result<String, Refusal> {
 /// The 16 to 19 digits of a bank card (Luhn, ISO/IEC 7812-1). Passbook accounts have no common check: not for them.
 pub fn card(value: &str) -> Result<String, Refusal> {
     const EXPECTED: &str = "a bank card number of 16 to 19 digits (Luhn)";
-    let digits = text::compact_upper(value, 19);
+    let digits = text::compact_upper(text::without_apostrophe(value), 19);
     if !(16..=19).contains(&digits.len()) || !digits.bytes().all(|c| c.is_ascii_digit()) {
         return Err(Refusal::new(BANK_NUMBER, "the bank card number has a wrong form", EXPECTED));
     }

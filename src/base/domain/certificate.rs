@@ -25,7 +25,7 @@ pub fn disability(value: &str) -> Result<Disability, Refusal> {
     let refuse = |message| {
         Refusal::new(CERTIFICATE, message, "an identity number, category 1-7, grade 1-4, and `B` with a digit when issued again")
     };
-    let number = text::compact_upper(value, 22);
+    let number = text::compact_upper(text::without_apostrophe(value), 22);
     if !number.is_ascii() || !matches!(number.len(), 20 | 22) {
         return Err(refuse("the number of the disability certificate has a wrong length"));
     }
@@ -45,7 +45,7 @@ pub fn disability(value: &str) -> Result<Disability, Refusal> {
 pub fn marriage(value: &str) -> Result<String, Refusal> {
     let refuse =
         |message| Refusal::new(CERTIFICATE, message, "`J`, `L`, `BJ` or `BL`, six digits division, `-`, year, `-`, six digits");
-    let number = text::compact_upper(value, 21);
+    let number = text::compact_upper(text::without_apostrophe(value), 21);
     let rest = ["BJ", "BL", "J", "L"].iter().find_map(|prefix| number.strip_prefix(prefix)).unwrap_or_default();
     let parts: Vec<&str> = rest.split('-').collect();
     let &[place, year, serial] = parts.as_slice() else {

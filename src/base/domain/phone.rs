@@ -8,7 +8,7 @@ pub const MOBILE: Code = Code::new(3105);
 
 /// Eleven digits, the first 1, the second 3 to 9; a country code `+86` and separators are dropped.
 pub fn mobile(value: &str) -> Result<String, Refusal> {
-    let mut digits = text::compact_upper(value, 24);
+    let mut digits = text::compact_upper(text::without_apostrophe(value), 24);
     digits.retain(|c| !matches!(c, '-' | '(' | ')'));
     let number = digits.strip_prefix("+86").or_else(|| digits.strip_prefix("0086")).unwrap_or(&digits);
     let good = number.len() == 11

@@ -42,10 +42,10 @@ pub struct ResidentId {
 }
 
 impl ResidentId {
-    /// Validates a number of 18 characters or upgrades one of 15 digits. Full-width characters, spaces and a
-    /// lower-case `x` are put right first.
+    /// Validates a number of 18 characters or upgrades one of 15 digits. Full-width characters, spaces, a
+    /// lower-case `x` and a spreadsheet's apostrophe are put right first.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
-        let (chars, length) = compact(text)?;
+        let (chars, length) = compact(text::without_apostrophe(text))?;
         match length {
             18 => Self::of_18(chars),
             15 => Self::of_15(&chars),

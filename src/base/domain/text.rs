@@ -87,6 +87,12 @@ pub fn compact_upper(text: &str, limit: usize) -> String {
     text.chars().map(half_width).filter(|c| !c.is_whitespace()).map(|c| c.to_ascii_uppercase()).take(limit + 1).collect()
 }
 
+/// Without the apostrophe that keeps a spreadsheet from computing with a number. Pasted, or typed with a Chinese keyboard, it
+/// stays in the cell.
+pub fn without_apostrophe(number: &str) -> &str {
+    number.trim_start().trim_start_matches(['\'', '‘', '’', '＇'])
+}
+
 /// Surnames of nearly everybody.
 pub const SURNAMES: &str = "王李张刘陈杨赵黄周吴徐孙胡朱高林何郭马罗梁宋郑谢韩唐冯于董萧程曹袁邓许傅沈曾彭吕苏卢蒋蔡贾丁魏薛叶阎余潘杜戴夏钟汪田任姜范方石姚谭廖邹熊金陆郝孔白崔康毛邱秦江史顾侯邵孟龙万段雷钱汤尹黎易常武乔贺赖龚文朴";
 

@@ -15,7 +15,7 @@ const ORG_WEIGHTS: [u32; 8] = [3, 7, 9, 10, 5, 8, 4, 2];
 /// The code in upper case, its characters and check character verified.
 pub fn uscc(value: &str) -> Result<String, Refusal> {
     const EXPECTED: &str = "a unified social credit code of 18 characters (GB 32100)";
-    let code = text::compact_upper(value, 18);
+    let code = text::compact_upper(text::without_apostrophe(value), 18);
     if code.len() != 18 {
         return Err(Refusal::new(USCC, "the social credit code has a wrong length", EXPECTED));
     }
@@ -36,7 +36,7 @@ pub fn uscc(value: &str) -> Result<String, Refusal> {
 /// The organisation code of nine characters, a hyphen before the check character dropped.
 pub fn organisation_code(value: &str) -> Result<String, Refusal> {
     const EXPECTED: &str = "an organisation code of 9 characters (GB 11714)";
-    let mut code = text::compact_upper(value, 10);
+    let mut code = text::compact_upper(text::without_apostrophe(value), 10);
     code.retain(|c| c != '-');
     if code.len() != 9 || !code.bytes().all(|c| c.is_ascii_alphanumeric()) {
         return Err(Refusal::new(USCC, "the organisation code has a wrong form", EXPECTED));
