@@ -7,7 +7,7 @@ use base::{
     config::{BusKind, Config, keys},
     error::Code,
 };
-use people::identity::IdentityKeys;
+use people::identity::{IdentityKeys, keys::WRONG_KEY};
 use store::reseal::NOT_ROTATED;
 
 /// The key file is not there.
@@ -28,7 +28,7 @@ pub(super) fn fit(config: &Config) -> Check {
         let Ok(keys) = keys::Keys::load(&path) else { return Ok(Vec::new()) };
         let keys = IdentityKeys::of(&keys);
         match ask(&url, |store| async move { keys.fit(&store).await }).await {
-            Err(store::Error::Unfit(fault)) => Ok(vec![Finding::fault(Keys, &fault)]),
+            Err(store::Error::Unfit(fault)) if fault.code == WRONG_KEY => Ok(vec![Finding::fault(Keys, &fault)]),
             fits => fits.map(|()| Vec::new()),
         }
     })
@@ -84,5 +84,18 @@ mod tests {
         assert_ne!(look(&path, false, false, false).code, NOT_ROTATED);
         old.next().unwrap().replace(&path).unwrap();
         assert_eq!(look(&path, false, false, false).code, NOT_ROTATED);
+    }
+
+    /// A store that had moved, was damaged or could not be written to was told a second time, as a fault of the keys.
+    #[tokio::test]
+    async fn a_store_that_does_not_open_is_no_fault_of_the_keys() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = Config::load(None, Some(dir.path())).unwrap();
+        keys::Keys::load_or_create(&config.key_file()).unwrap();
+        for file in ["hub.db", "hub.db.moved"] {
+            std::fs::write(dir.path().join(file), "").unwrap();
+        }
+        let found = fit(&config).run().await.findings;
+        assert!(found.len() == 1 && found[0].code == crate::doctor::NOT_MADE, "{found:?}");
     }
 }
