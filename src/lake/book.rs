@@ -139,18 +139,27 @@ impl Book {
     pub(super) async fn compare(&self, app_id: &str, found: i64, done: i64) -> Result<u64, Error> {
         let sql =
             "SELECT COALESCE(MAX(txn_version), 0) FROM lake_batch WHERE app_id = $1 AND txn_version <= $2 AND version <> $3";
-        let rows = self.0.read(sql, &[app_id.into(), found.into(), NO_VERSION.into()]).await?;
-        let mut there = rows.first().map_or(0, |row| row.int(0));
-        while there < found.min(done) {
-            self.mark(app_id, there, found.min(there + MARKS_AT_ONCE), -1).await?;
-            there += MARKS_AT_ONCE;
+        let mut there = self.number(sql, app_id, found, NO_VERSION).await?.unwrap_or(0);
+        // Each step begins at a batch: numbers that were forgotten, or that a table has passed without this book, cost nothing.
+        let sql = "SELECT txn_version FROM lake_batch WHERE app_id = $1 AND txn_version > $2 AND txn_version <= $3 \
+                   ORDER BY txn_version LIMIT 1";
+        while let Some(first) = self.number(sql, app_id, there, found.min(done)).await? {
+            there = found.min(first.saturating_add(MARKS_AT_ONCE - 1));
+            self.mark(app_id, first - 1, there, -1).await?;
         }
-        let (mut last, mut new) = (done, 0);
-        while last > found {
-            new += self.mark(app_id, found.max(last - MARKS_AT_ONCE), last, NO_VERSION).await?;
-            last -= MARKS_AT_ONCE;
+        let sql = "SELECT txn_version FROM lake_batch WHERE app_id = $1 AND txn_version > $2 AND txn_version <= $3 \
+                   ORDER BY txn_version DESC LIMIT 1";
+        let (mut left, mut new) = (done, 0);
+        while let Some(last) = self.number(sql, app_id, found, left).await? {
+            left = found.max(last - MARKS_AT_ONCE);
+            new += self.mark(app_id, left, last, NO_VERSION).await?;
         }
         Ok(new)
+    }
+
+    /// The number that a question about the batches of an application id finds, if any.
+    async fn number(&self, sql: &str, app_id: &str, second: i64, third: i64) -> Result<Option<i64>, Error> {
+        Ok(self.0.read(sql, &[app_id.into(), second.into(), third.into()]).await?.first().map(|row| row.int(0)))
     }
 
     /// Gives a version to the batches `after` one number up to the `last`; how many had another.
@@ -226,6 +235,13 @@ mod tests {
             store.write("DROP TRIGGER held", &[]).await.unwrap();
             let noted = store.read("SELECT COUNT(*) FROM lake_batch WHERE version = $1", &[NO_VERSION.into()]).await.unwrap();
             assert_eq!((noted[0].int(0), book.last_done("a").await.unwrap()), (missing, (done, missing > 0)), "{found}");
+        }
+        // A table may name any number, and the next batch follows it: a step for each 10,000 up to there never ended.
+        let far: i64 = 1 << 50;
+        store.write("INSERT INTO lake_batch VALUES ($1, 'person', 'a', $1, 'done', 1, 1, 0)", &[far.into()]).await.unwrap();
+        for (found, new, is_missing) in [(done - 1, 1, true), (far, 0, false)] {
+            let compared = tokio::time::timeout(Duration::from_secs(60), book.compare("a", found, far)).await;
+            assert_eq!((compared.unwrap().unwrap(), book.last_done("a").await.unwrap()), (new, (far, is_missing)));
         }
     }
 }
