@@ -21,6 +21,9 @@ pub const NO_ROOM: Code = Code::new(8004);
 /// Something between hub and database gives each transaction another connection, or refuses how the hub logs in.
 pub const POOLED: Code = Code::new(8006);
 
+/// Why a store of SQLite is [not reachable](Error::Unreachable) until the next start.
+pub const GONE: &str = "its file or the `-wal` beside it was removed, moved or replaced while the hub ran";
+
 const READ_ONLY: &str = "it only reads, as a standby or a recovery that has paused does (code 25006)";
 const TIME_IS_UP: &str = "the server has cancelled the work, as it does at a time limit of its own";
 const NO_URL: &str = "the URL cannot be read";
@@ -80,6 +83,7 @@ impl Error {
 fn cure_of(why: &str) -> &'static str {
     let cures = [
         (servers::UNREADABLE, servers::READ_THE_LOG),
+        (GONE, "make room, put back a moved store but no `-wal`, then stop the hub (do not kill it) and start it"),
         (READ_ONLY, "promote it, or name the primary in `store.url`"),
         (TIME_IS_UP, "see who holds locks; raise `lock_timeout` and `statement_timeout` for the user of the hub"),
         (NO_URL, "correct `store.url`, where a `%` of the password is written `%25`"),

@@ -21,6 +21,7 @@ use std::{
 
 use sqlx::AnyPool;
 
+mod anchor;
 mod answer;
 mod arg;
 pub mod asked;
@@ -57,13 +58,14 @@ mod tx;
 
 pub use answer::Row;
 pub use arg::Arg;
-pub use error::{Error, FAILED, Hindrance, NO_ROOM, POOLED, TAKEN, UNREACHABLE};
+pub use error::{Error, FAILED, GONE, Hindrance, NO_ROOM, POOLED, TAKEN, UNREACHABLE};
 pub use pages::Pages;
 pub use pool::briskly;
 pub use register::Register;
 pub use rows::{Cells, Rows};
 pub use tx::Tx;
 
+use anchor::Anchor;
 use arg::bind;
 use ledger::archive::Files;
 use lent::Lent;
@@ -94,6 +96,8 @@ pub struct Store {
     reserved: Option<AnyPool>,
     backend: Backend,
     writer: Arc<Turns>,
+    /// Of SQLite.
+    anchor: Arc<Anchor>,
     hurried: bool,
     /// How writing goes.
     writes: Arc<Lately>,
@@ -126,6 +130,7 @@ impl Store {
 
     /// Reads outside a transaction.
     pub async fn read(&self, sql: &str, args: &[Arg]) -> Result<Vec<Row>, Error> {
+        self.anchor.holds()?;
         let query = bind(self, sql, args);
         let rows = match self.backend {
             Backend::Sqlite => limited(query.fetch_all(&self.pool)).await?,
@@ -159,6 +164,7 @@ impl Store {
     /// does a primary that waits in vain for its standby at every commit. What was written lately tells; only where nothing was, a
     /// few bytes are.
     pub async fn takes_writes(&self) -> Result<(), Error> {
+        self.anchor.holds()?;
         if self.writers.is_closed() {
             return Err(Error::Unreachable("it is closed".to_owned()));
         }
@@ -217,6 +223,7 @@ impl Store {
     pub async fn close(&self) {
         self.pool.close().await;
         self.writers.close().await;
+        Box::pin(self.anchor.close()).await;
         if let Some(reserved) = &self.reserved {
             reserved.close().await;
         }

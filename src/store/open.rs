@@ -117,7 +117,17 @@ impl Store {
     }
 
     fn over(backend: Backend, [pool, writers]: [AnyPool; 2], reserved: Option<AnyPool>) -> Self {
-        Self { pool, writers, reserved, backend, writer: Arc::default(), hurried: false, writes: Arc::default(), archive: None }
+        Self {
+            pool,
+            writers,
+            reserved,
+            backend,
+            writer: Arc::default(),
+            anchor: Arc::default(),
+            hurried: false,
+            writes: Arc::default(),
+            archive: None,
+        }
     }
 
     /// Brings the tables to the state this program needs; safe to repeat, and from several processes at once.

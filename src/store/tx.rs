@@ -52,7 +52,11 @@ impl Tx {
             Backend::Postgres => None,
         };
         let inner = match self.store.backend {
-            Backend::Sqlite => limited(self.store.writers.begin_with("BEGIN IMMEDIATE")).await.map(Begun::Sqlite),
+            Backend::Sqlite => {
+                let anchored = Box::pin(self.store.anchor.before(&self.store.pool)).await;
+                self.store.noted(anchored)?;
+                limited(self.store.writers.begin_with("BEGIN IMMEDIATE")).await.map(Begun::Sqlite)
+            }
             Backend::Postgres => limited(Lent::begin(&self.store.writers)).await.map(Begun::Postgres),
         };
         self.running = Some(Running { inner: self.store.noted(inner)?, began, _writer: writer });
@@ -137,7 +141,10 @@ impl Tx {
         self.begin().await?;
         let Some(Running { inner, began, _writer }) = self.running else { return Ok(()) };
         let committed = match inner {
-            Begun::Sqlite(transaction) => limited(transaction.commit()).await,
+            Begun::Sqlite(transaction) => match limited(transaction.commit()).await {
+                Ok(()) => Box::pin(self.store.anchor.after()).await,
+                failed => failed,
+            },
             Begun::Postgres(lent) => limited(lent.commit()).await,
         };
         let committed = self.store.noted(committed);

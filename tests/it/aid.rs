@@ -439,7 +439,8 @@ fn an_engineer_follows_the_page() {
 /// The contract of an institution decides from the next minute on; what is refused names the reason.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_institution_whose_contract_ended_admits_nobody() {
-    let side = Side::start(&Db::new(store::Backend::Sqlite).await, 1).await;
+    let db = Db::new(store::Backend::Sqlite).await;
+    let side = Side::start(&db, 1).await;
     let record = json!({ "institution_code": "med-aid:220171H00002", "name": "示范机构", "type": "HOSPITAL", "division_code": "220171001000",
         "designated": true, "contract_from": "2017-01-01", "contract_to": "2017-06-30", "status": "open" });
     publish(&side.running.hub, "institution", SECOND, record).await;

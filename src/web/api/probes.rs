@@ -41,6 +41,7 @@ async fn ready(State(hub): State<Arc<Hub>>) -> (StatusCode, String) {
     let store = async {
         hub.store.takes_writes().await.map_err(|error| match error {
             store::Error::NoRoom(_) => NO_ROOM.to_owned(),
+            store::Error::Unreachable(why) if why == store::GONE => format!("{}: {why}", store::UNREACHABLE),
             _ => AWAY.to_owned(),
         })
     };

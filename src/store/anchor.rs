@@ -1,0 +1,205 @@
+//! Whether the files that SQLite writes to are still those that the next start will read. It commits without an error into a file or
+//! a log (`-wal`) that was removed, moved or replaced.
+//!
+//! The files are only looked at, never opened: closing one would drop the locks that SQLite has on it for this process.
+
+use std::{
+    fs,
+    io::ErrorKind,
+    mem,
+    os::unix::fs::MetadataExt,
+    sync::atomic::{AtomicBool, Ordering},
+};
+
+use sqlx::{AnyConnection, AnyPool, Connection, Row as _};
+use tokio::sync::Mutex;
+
+use super::{Error, GONE, limited};
+
+/// The file as SQLite has found it, behind all links; empty for a store in memory. To read a table opens the log and takes the lock.
+const FILE: &str = "SELECT file, (SELECT COUNT(*) FROM sqlite_master) FROM pragma_database_list WHERE name = 'main'";
+
+/// Holds the files of a store from its first transaction on. Only who has the turn to write looks at them.
+#[derive(Default)]
+pub(super) struct Anchor {
+    held: Mutex<Option<Held>>,
+    is_lost: AtomicBool,
+}
+
+struct Held {
+    /// Those of the pools come and go. While this one is open, no SQLite of any process removes the log, and both files keep their
+    /// inodes: so every change is somebody else's doing.
+    connection: AnyConnection,
+    /// The file and its log; none in memory.
+    files: Option<(Seen, Seen)>,
+    /// The last transaction has ended with a look.
+    is_seen: bool,
+}
+
+struct Seen {
+    path: String,
+    inode: (u64, u64),
+}
+
+impl Anchor {
+    /// Fails for good once a file was missed. Nothing is read then either: a new connection would make an empty file or log in its
+    /// place, and spoil what can still be saved.
+    pub(super) fn holds(&self) -> Result<(), Error> {
+        if self.is_lost.load(Ordering::Acquire) { Err(Error::Unreachable(GONE.to_owned())) } else { Ok(()) }
+    }
+
+    /// Before a transaction. After one that has failed, as on a full disk, the pool may open a new connection: so the look that it
+    /// has missed is taken now.
+    pub(super) async fn before(&self, readers: &AnyPool) -> Result<(), Error> {
+        self.holds()?;
+        let mut held = self.held.lock().await;
+        let Some(known) = held.as_mut() else {
+            *held = Some(limited(Held::of(readers)).await?);
+            return Ok(());
+        };
+        if mem::take(&mut known.is_seen) { Ok(()) } else { self.look(known).await }
+    }
+
+    /// After a commit, which so is known to have gone to the right place.
+    pub(super) async fn after(&self) -> Result<(), Error> {
+        let mut held = self.held.lock().await;
+        let Some(known) = held.as_mut() else { return Ok(()) };
+        known.is_seen = true;
+        self.look(known).await
+    }
+
+    async fn look(&self, held: &mut Held) -> Result<(), Error> {
+        let Some((file, log)) = &held.files else { return Ok(()) };
+        let is_log_gone = log.is_gone();
+        if !is_log_gone && !file.is_gone() {
+            return Ok(());
+        }
+        self.is_lost.store(true, Ordering::Release);
+        let fault = Error::Unreachable(GONE.to_owned()).fault();
+        tracing::error!(code = %fault.code, error = %fault, "the store takes nothing until the hub is started again");
+        // What is only in the log would end with this process. A log that is in its place stays: the file may be the one that ends.
+        if is_log_gone {
+            // Without room this fails, and closing tries again.
+            let _ = limited(sqlx::query("PRAGMA wal_checkpoint(TRUNCATE)").execute(&mut held.connection)).await;
+        }
+        self.holds()
+    }
+
+    /// After all other connections: the last one writes the log into the file, and this one has the right log.
+    pub(super) async fn close(&self) {
+        let held = self.held.lock().await.take();
+        if let Some(held) = held {
+            let _ = held.connection.close().await;
+        }
+    }
+}
+
+impl Held {
+    async fn of(readers: &AnyPool) -> Result<Self, sqlx::Error> {
+        let mut connection = readers.acquire().await?.detach();
+        let rows = sqlx::query(FILE).fetch_all(&mut connection).await?;
+        let file = rows.first().and_then(|row| row.try_get::<String, _>(0).ok()).unwrap_or_default();
+        let log = Seen::at(format!("{file}-wal"));
+        Ok(Self { connection, files: Seen::at(file).zip(log), is_seen: false })
+    }
+}
+
+impl Seen {
+    fn at(path: String) -> Option<Self> {
+        let found = fs::metadata(&path).ok()?;
+        Some(Self { path, inode: (found.dev(), found.ino()) })
+    }
+
+    /// What cannot be looked at is not missing.
+    fn is_gone(&self) -> bool {
+        match fs::metadata(&self.path) {
+            Ok(found) => (found.dev(), found.ino()) != self.inode,
+            Err(error) => matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::Store;
+
+    const ROW: &str = "INSERT INTO one VALUES (1)";
+
+    async fn open(file: &Path) -> Store {
+        Store::open(&base::config::sqlite::url(file)).await.unwrap()
+    }
+
+    async fn with_a_row(file: &Path) -> Store {
+        let store = open(file).await;
+        store.write("CREATE TABLE one (n BIGINT)", &[]).await.unwrap();
+        store.write(ROW, &[]).await.unwrap();
+        store
+    }
+
+    async fn rows(file: &Path) -> i64 {
+        open(file).await.read("SELECT COUNT(*) FROM one", &[]).await.unwrap()[0].int(0)
+    }
+
+    fn is_told<T>(done: Result<T, Error>) -> bool {
+        done.is_err_and(|error| error.is_of_no_record() && error.fault().to_string().contains("do not kill"))
+    }
+
+    /// Commits into files that no start would read counted as done, and the hub stayed ready.
+    #[tokio::test]
+    async fn no_commit_counts_once_a_file_has_left_its_place() {
+        for (name, is_replaced) in [("hub.db", false), ("hub.db", true), ("hub.db-wal", false), ("hub.db-wal", true)] {
+            let dir = tempfile::tempdir().unwrap();
+            let (file, taken, aside) = (dir.path().join("hub.db"), dir.path().join(name), dir.path().join("aside"));
+            let store = with_a_row(&file).await;
+            fs::rename(&taken, &aside).unwrap();
+            if is_replaced {
+                fs::write(&taken, "").unwrap();
+            }
+            assert!(is_told(store.write(ROW, &[]).await), "{name}");
+            assert!(is_told(store.takes_writes().await) && is_told(store.read("SELECT 1", &[]).await), "{name}");
+            if taken == file {
+                fs::rename(&aside, &file).unwrap();
+            }
+            store.close().await;
+            assert!(rows(&file).await > 0, "{name}: the cure keeps what had counted");
+        }
+    }
+
+    /// As on a full disk, where transactions fail before somebody removes the log.
+    #[tokio::test]
+    async fn what_was_in_a_removed_log_outlives_a_kill() {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, left) = (dir.path().join("hub.db"), dir.path().join("left.db"));
+        let store = with_a_row(&file).await;
+        drop(store.begin().await.unwrap());
+        fs::remove_file(dir.path().join("hub.db-wal")).unwrap();
+        assert!(is_told(store.begin().await));
+        fs::copy(&file, &left).unwrap();
+        assert_eq!(rows(&left).await, 1);
+    }
+
+    #[tokio::test]
+    async fn what_sqlite_does_itself_is_no_loss() {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, link) = (dir.path().join("hub.db"), dir.path().join("link.db"));
+        fs::write(&file, "").unwrap();
+        std::os::unix::fs::symlink(&file, &link).unwrap();
+        let store = with_a_row(&link).await;
+        // As when they have been idle for long.
+        for pool in [&store.pool, &store.writers] {
+            while pool.size() > 0 {
+                pool.acquire().await.unwrap().close().await.unwrap();
+            }
+        }
+        let other = open(&file).await;
+        other.read("VACUUM", &[]).await.unwrap();
+        other.read("PRAGMA wal_checkpoint(TRUNCATE)", &[]).await.unwrap();
+        other.close().await;
+        store.write(ROW, &[]).await.unwrap();
+        fs::remove_file(dir.path().join("hub.db-wal")).unwrap();
+        assert!(is_told(store.write(ROW, &[]).await), "the log lies beside the file, not beside the link");
+    }
+}
