@@ -59,7 +59,7 @@ mod tx;
 pub use answer::Row;
 pub use arg::Arg;
 pub use error::{Error, FAILED, GONE, Hindrance, NO_ROOM, POOLED, TAKEN, UNREACHABLE};
-pub use pages::Pages;
+pub use pages::{Pages, Slices};
 pub use pool::briskly;
 pub use register::Register;
 pub use rows::{Cells, Rows};

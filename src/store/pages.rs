@@ -96,9 +96,75 @@ impl<'a> Pages<'a> {
     }
 }
 
+/// A way through all rows of a table by its key, for sums of more than one statement reads in its time. They are of no one moment:
+/// a row that stays is counted once, as it was when its slice was read.
+pub struct Slices<'a> {
+    store: &'a Store,
+    sql: &'a str,
+    args: &'a [Arg],
+    after: String,
+}
+
+impl<'a> Slices<'a> {
+    /// Rows of a slice.
+    const SIZE: i64 = 5_000;
+
+    /// The parameters of `sql` are `args`, the key behind which a slice begins, and its size. It answers with one row, which begins
+    /// with the greatest key of the slice.
+    pub fn new(store: &'a Store, sql: &'a str, args: &'a [Arg]) -> Self {
+        Self { store, sql, args, after: String::new() }
+    }
+
+    /// Without the rows up to this key.
+    #[must_use]
+    pub fn behind(self, key: &str) -> Self {
+        Self { after: key.to_owned(), ..self }
+    }
+
+    /// The answer about the next slice; none when all is read.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn read(&mut self) -> Result<Option<Row>, Error> {
+        let mut args = self.args.to_vec();
+        args.extend([Arg::from(self.after.as_str()), Arg::Int(Self::SIZE)]);
+        let row = self.store.read(self.sql, &args).await?.pop().filter(|row| row.optional_str(0).is_some());
+        if let Some(row) = &row {
+            self.after = row.text(0);
+        }
+        Ok(row)
+    }
+
+    /// The sum of the second column of all answers.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn sum(mut self) -> Result<i64, Error> {
+        let mut sum = 0;
+        while let Some(row) = self.read().await? {
+            sum += row.int(1);
+        }
+        Ok(sum)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn slices_have_every_row_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        assert_eq!(crate::latest::unkept(&store).await.unwrap(), 0);
+        // Only the last slice has one that is counted, then all have.
+        let fill = "WITH RECURSIVE n(n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM n WHERE n < $1) \
+                    INSERT INTO fence (object_id, sequence, said, event_id, pack) SELECT printf('%09d', n), 0, '', '', n < $1 FROM n";
+        store.write(fill, &[Slices::SIZE.into()]).await.unwrap();
+        assert_eq!(crate::latest::unkept(&store).await.unwrap(), 1);
+        store.write("UPDATE fence SET pack = 0", &[]).await.unwrap();
+        assert_eq!(crate::latest::unkept(&store).await.unwrap(), Slices::SIZE + 1);
+    }
 
     #[tokio::test]
     async fn bad_rows_are_stepped_over_until_a_page_is_full() {

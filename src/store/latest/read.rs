@@ -8,7 +8,7 @@ use std::{
 use serde_json::{Value, json};
 
 use super::{STEP, leave_out, micros, opened};
-use crate::{Error, Store, process};
+use crate::{Error, Slices, Store, process};
 use base::{config::keys::Keys, envelope::Event};
 
 /// Records of a pack, each with its slot.
@@ -138,6 +138,7 @@ pub async fn quiet_for(store: &Store) -> Result<Duration, Error> {
 /// # Errors
 /// The store failed.
 pub async fn unkept(store: &Store) -> Result<i64, Error> {
-    let sql = "SELECT COUNT(*) FROM fence WHERE pack = 0 AND slot = 0 AND said NOT LIKE 'delete:%'";
-    Ok(store.read(sql, &[]).await?.first().map_or(0, |row| row.int(0)))
+    let sql = "SELECT MAX(object_id), COUNT(CASE WHEN pack = 0 AND slot = 0 AND said NOT LIKE 'delete:%' THEN 1 END) \
+               FROM (SELECT object_id, pack, slot, said FROM fence WHERE object_id > $1 ORDER BY object_id LIMIT $2) AS slice";
+    Slices::new(store, sql, &[]).sum().await
 }

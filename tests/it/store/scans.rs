@@ -24,11 +24,10 @@ const WHOLE: &[(&str, &str)] = &[
     ("store/facts/alert.rs", "alert"),
     ("web/api/status.rs", "dead"),
     ("web/console/pages/checks.rs", "verification"),
-    // Once a month, at a start, before a backfill, in a verification.
+    // Once a month, at a start, in a verification.
     ("affairs/settle/desk/clearing.rs", "aid_sale settlement"),
     ("people/identity/prepare.rs", "source_record statement_moved"),
     ("store/latest/compact.rs", "latest"),
-    ("store/latest/read.rs", "fence"),
     ("store/ledger/books.rs", "arrival"),
     ("store/ledger/verify.rs", "ledger_checkpoint receipt"),
     // The store of a trial.
