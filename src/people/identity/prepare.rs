@@ -13,13 +13,14 @@ use super::{
     standard::Standard,
     turn,
 };
-use store::{Arg, Error, Row, Store, Tx};
+use store::{Arg, Error, Row, Slices, Store, Tx};
 
 /// Rows that are read at once.
 const PAGE: i64 = 5_000;
 
-const TURN: &str = "SELECT turn, (SELECT COUNT(*) FROM source_record), (SELECT COALESCE(MAX(seq), 0) FROM person) FROM identity_turn \
-     WHERE name = 'index'";
+const TURN: &str = "SELECT turn, (SELECT COALESCE(MAX(seq), 0) FROM person) FROM identity_turn WHERE name = 'index'";
+const RECORDS: &str = "SELECT MAX(reference_id), COUNT(*) \
+     FROM (SELECT reference_id FROM source_record WHERE reference_id > $1 ORDER BY reference_id LIMIT $2) AS slice";
 const STATEMENTS: &str = "SELECT s.reference_id, t.sealed, p.seq FROM source_record s \
      JOIN statement t ON t.said_id = s.said_id JOIN person p ON p.person_key = s.person_key \
      WHERE s.reference_id > $1 ORDER BY s.reference_id LIMIT $2";
@@ -117,8 +118,9 @@ impl StoreIndex {
 /// Reads everything. Nobody waits: what others change meanwhile is found by its turn.
 async fn build(store: &Store, lore: &Lore, tell: &(dyn Fn(u64, u64) + Send + Sync)) -> Result<Hot, Error> {
     let mut hot = Hot::new(&lore.rules);
+    let all = Slices::new(store, RECORDS, &[]).sum().await?.unsigned_abs();
     let rows = store.read(TURN, &[]).await?;
-    let (turn, all, last) = rows.first().map_or((0, 0, 0), |row| (row.int(0), row.int(1).unsigned_abs(), row.int(2)));
+    let (turn, last) = rows.first().map_or((0, 0), |row| (row.int(0), row.int(1)));
     hot.last = last;
     let mut done = 0;
     pages(store, STATEMENTS, "", |rows| {

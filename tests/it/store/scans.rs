@@ -26,7 +26,7 @@ const WHOLE: &[(&str, &str)] = &[
     ("web/console/pages/checks.rs", "verification"),
     // Once a month, at a start, in a verification.
     ("affairs/settle/desk/clearing.rs", "aid_sale settlement"),
-    ("people/identity/prepare.rs", "source_record statement_moved"),
+    ("people/identity/prepare.rs", "statement_moved"),
     ("store/latest/compact.rs", "latest"),
     ("store/ledger/books.rs", "arrival"),
     ("store/ledger/verify.rs", "ledger_checkpoint receipt"),
