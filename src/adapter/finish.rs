@@ -9,7 +9,7 @@ use crate::{
     source::{BadRow, Batch},
 };
 use base::{clock, error::Fault, telemetry::record};
-use store::{Arg, Error};
+use store::{Arg, Error, Slices};
 
 mod ahead;
 mod delete;
@@ -137,17 +137,24 @@ fn time_without_rows(day: &str, newest: i64, now: i64) -> i64 {
 }
 
 async fn newest_key(hand_over: &HandOver, load: &Ended) -> Result<i64, Error> {
-    let sql = "SELECT COALESCE(MAX(sequence), 0) FROM load_key WHERE system = $1 AND keys = $2";
-    let rows = hand_over.shared.store.read(sql, &[hand_over.spec.slug.as_str().into(), load.keys.as_str().into()]).await?;
-    Ok(rows.first().map_or(0, |row| row.int(0)))
+    let sql = "SELECT MAX(id), MAX(sequence) \
+               FROM (SELECT id, sequence FROM load_key WHERE system = $1 AND keys = $2 AND id > $3 ORDER BY id LIMIT $4) AS slice";
+    let args: [Arg; 2] = [hand_over.spec.slug.as_str().into(), load.keys.as_str().into()];
+    let (mut slices, mut newest) = (Slices::new(&hand_over.shared.store, sql, &args), None);
+    while let Some(row) = slices.read().await? {
+        newest = newest.max(Some(row.int(1)));
+    }
+    Ok(newest.unwrap_or_default())
 }
 
 /// Keys before the load, and those of them that neither it nor another part had and that are older than it.
 async fn count(hand_over: &HandOver, load: &Ended) -> Result<(i64, i64), Error> {
     let sql = format!(
-        "SELECT CAST(COUNT(*) AS BIGINT), CAST(COALESCE(SUM(CASE WHEN load_id <> $3 AND sequence < $4 AND load_id NOT IN ({OTHERS}) \
-         AND ($5 = '' OR (first_load = $5 AND load_id = '')) THEN 1 ELSE 0 END), 0) AS BIGINT) \
-         FROM load_key WHERE system = $1 AND keys = $2 AND (first_load <> $3 OR first_load = $5)"
+        "SELECT MAX(id), COUNT(CASE WHEN first_load <> $3 OR first_load = $5 THEN 1 END), \
+         COUNT(CASE WHEN (first_load <> $3 OR first_load = $5) AND load_id <> $3 AND sequence < $4 AND load_id NOT IN ({OTHERS}) \
+         AND ($5 = '' OR (first_load = $5 AND load_id = '')) THEN 1 END) \
+         FROM (SELECT id, first_load, load_id, sequence FROM load_key WHERE system = $1 AND keys = $2 AND id > $6 \
+         ORDER BY id LIMIT $7) AS slice"
     );
     let args = [
         hand_over.spec.slug.as_str().into(),
@@ -156,8 +163,12 @@ async fn count(hand_over: &HandOver, load: &Ended) -> Result<(i64, i64), Error> 
         load.sequence.into(),
         load.only_of(),
     ];
-    let rows = hand_over.shared.store.read(&sql, &args).await?;
-    Ok(rows.first().map_or((0, 0), |row| (row.int(0), row.int(1))))
+    let (mut slices, mut known, mut vanished) = (Slices::new(&hand_over.shared.store, &sql, &args), 0, 0);
+    while let Some(row) = slices.read().await? {
+        known += row.int(1);
+        vanished += row.int(2);
+    }
+    Ok((known, vanished))
 }
 
 /// Stores the decision; older loads of the same keys that are still held have lost their meaning.

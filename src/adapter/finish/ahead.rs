@@ -10,7 +10,7 @@ use crate::{
     source::{BadRow, Batch},
 };
 use base::error::{Code, Fault};
-use store::{Arg, Error};
+use store::{Arg, Error, Slices};
 
 /// Keys are dated more than a year ahead.
 const KEYS_AHEAD: Code = Code::new(3511);
@@ -22,12 +22,15 @@ pub(super) async fn tell(hand_over: &mut HandOver, object: &str, load: &Ended) -
     if load.is_late || load.sequence > horizon {
         return Ok(true);
     }
-    let sql = "SELECT CAST(COUNT(*) AS BIGINT), COALESCE(MIN(sealed), '') FROM load_key WHERE system = $1 AND keys = $2 AND sequence > $3";
+    let sql = "SELECT MAX(id), COUNT(CASE WHEN sequence > $3 THEN 1 END), MIN(CASE WHEN sequence > $3 THEN sealed END) \
+               FROM (SELECT id, sequence, sealed FROM load_key WHERE system = $1 AND keys = $2 AND id > $4 ORDER BY id LIMIT $5) AS slice";
     let args: [Arg; 3] = [hand_over.spec.slug.as_str().into(), load.keys.as_str().into(), horizon.into()];
-    let rows = hand_over.shared.store.read(sql, &args).await?;
-    let Some((keys, one)) = rows.first().map(|row| (row.int(0), row.text(1))).filter(|(keys, _)| *keys > 0) else {
-        return Ok(true);
-    };
+    let (mut slices, mut keys, mut one) = (Slices::new(&hand_over.shared.store, sql, &args), 0_i64, None);
+    while let Some(row) = slices.read().await? {
+        keys += row.int(1);
+        one = one.or(row.optional_text(2));
+    }
+    let Some(one) = one else { return Ok(true) };
     // A file without rows has a time also where the keys have a counter.
     let one = hand_over.shared.keys.open(&one).and_then(|plain| serde_json::from_slice::<Gone>(&plain).ok());
     if one.is_some_and(|gone| gone.is_counted) {

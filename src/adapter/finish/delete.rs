@@ -13,7 +13,7 @@ use base::{
     envelope::{Event, Op},
 };
 use map::{Mapped, Row, data::no_facts};
-use store::{Arg, Error};
+use store::{Arg, Error, Slices};
 
 /// Deletions of one transaction.
 const BATCH: i64 = 512;
@@ -52,10 +52,27 @@ struct Key {
     sequence: i64,
 }
 
+/// The next keys to delete. They are looked for slice by slice: millions that stay may lie before them.
 async fn vanished(hand_over: &HandOver, load: &Ended, after: &str) -> Result<Vec<Key>, Error> {
+    let sql =
+        "SELECT MAX(id) FROM (SELECT id FROM load_key WHERE system = $1 AND keys = $2 AND id > $3 ORDER BY id LIMIT $4) AS slice";
+    let args: [Arg; 2] = [hand_over.spec.slug.as_str().into(), load.keys.as_str().into()];
+    let (mut slices, mut after) = (Slices::new(&hand_over.shared.store, sql, &args).behind(after), after.to_owned());
+    while let Some(last) = slices.read().await?.map(|row| row.text(0)) {
+        let gone = vanished_between(hand_over, load, &after, &last).await?;
+        if !gone.is_empty() {
+            return Ok(gone);
+        }
+        after = last;
+    }
+    Ok(Vec::new())
+}
+
+async fn vanished_between(hand_over: &HandOver, load: &Ended, after: &str, last: &str) -> Result<Vec<Key>, Error> {
     let sql = format!(
         "SELECT id, sealed, sequence FROM load_key WHERE system = $1 AND keys = $2 AND load_id <> $3 AND sequence < $4 \
-         AND load_id NOT IN ({OTHERS}) AND ($7 = '' OR (first_load = $7 AND load_id = '')) AND id > $6 ORDER BY id LIMIT $5"
+         AND load_id NOT IN ({OTHERS}) AND ($7 = '' OR (first_load = $7 AND load_id = '')) AND id > $6 AND id <= $8 \
+         ORDER BY id LIMIT $5"
     );
     let args = [
         hand_over.spec.slug.as_str().into(),
@@ -65,6 +82,7 @@ async fn vanished(hand_over: &HandOver, load: &Ended, after: &str) -> Result<Vec
         BATCH.into(),
         after.into(),
         load.only_of(),
+        last.into(),
     ];
     let rows = hand_over.shared.store.read(&sql, &args).await?;
     let open = |row: &store::Row| {

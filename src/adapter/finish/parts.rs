@@ -3,7 +3,7 @@
 
 use super::Ended;
 use crate::{hand_over::HandOver, load::Load, source::file::may_be_parts};
-use store::{Arg, Error};
+use store::{Arg, Error, Slices};
 
 /// The other loads of the same time or day, none of whose records is older than this one; no lists, which all have the greatest
 /// sequence. Its arguments are the system, and keys, id and sequence of the load.
@@ -20,9 +20,8 @@ pub(super) fn goes_on(load: &Ended, next: &Load) -> bool {
 /// yet. A file of which no key is left was no part: its correction has taken its place.
 pub(super) async fn unread(hand_over: &HandOver, load: &Ended) -> Result<i64, Error> {
     let sql = format!(
-        "SELECT CAST(COALESCE(SUM(p.unread + p.refused * $5), 0) AS BIGINT) FROM full_load p \
-         WHERE p.system = $1 AND p.keys = $2 AND p.id IN ({OTHERS}) AND p.unread + p.refused * $5 > 0 \
-         AND EXISTS (SELECT 1 FROM load_key k WHERE k.system = $1 AND k.keys = $2 AND k.load_id = p.id)"
+        "SELECT p.id, p.unread + p.refused * $5 FROM full_load p \
+         WHERE p.system = $1 AND p.keys = $2 AND p.id IN ({OTHERS}) AND p.unread + p.refused * $5 > 0"
     );
     let args: [Arg; 5] = [
         hand_over.spec.slug.as_str().into(),
@@ -31,5 +30,24 @@ pub(super) async fn unread(hand_over: &HandOver, load: &Ended) -> Result<i64, Er
         load.sequence.into(),
         i64::from(load.is_late).into(),
     ];
-    Ok(hand_over.shared.store.read(&sql, &args).await?.first().map_or(0, |row| row.int(0)))
+    let mut unread = 0;
+    for part in hand_over.shared.store.read(&sql, &args).await? {
+        if has_keys(hand_over, load, &part.text(0)).await? {
+            unread += part.int(1);
+        }
+    }
+    Ok(unread)
+}
+
+async fn has_keys(hand_over: &HandOver, load: &Ended, part: &str) -> Result<bool, Error> {
+    let sql = "SELECT MAX(id), COUNT(CASE WHEN load_id = $3 THEN 1 END) \
+               FROM (SELECT id, load_id FROM load_key WHERE system = $1 AND keys = $2 AND id > $4 ORDER BY id LIMIT $5) AS slice";
+    let args: [Arg; 3] = [hand_over.spec.slug.as_str().into(), load.keys.as_str().into(), part.into()];
+    let mut slices = Slices::new(&hand_over.shared.store, sql, &args);
+    while let Some(row) = slices.read().await? {
+        if row.int(1) > 0 {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
