@@ -91,21 +91,24 @@ pub async fn stop(store: &Store, system: &str) -> Result<u64, Error> {
     store.write(sql, &[system.into(), clock::millis().into()]).await
 }
 
-/// Removes what readings have kept for an end that they never came to: they were stopped, or given up. In portions and apart from
+/// Removes a portion of what a reading has kept, unless an object of it is still open.
+pub(super) const SOME_WORDS: &str = "DELETE FROM reread_word WHERE id = $1 \
+     AND NOT EXISTS (SELECT 1 FROM reread WHERE id = $1 AND state = 'open') \
+     AND object_id IN (SELECT object_id FROM reread_word WHERE id = $1 ORDER BY object_id LIMIT 1000)";
+
+/// Removes what is left of readings that have ended, were stopped, or given up. In portions and apart from their end and from
 /// [`stop`], for there is a row for each record that was sent on.
 ///
 /// # Errors
 /// The store failed.
 pub async fn forget_words(store: &Store, cancel: &CancellationToken) -> Result<(), Error> {
     let next = "SELECT id FROM reread_word WHERE id > $1 ORDER BY id LIMIT 1";
-    let gone = "DELETE FROM reread_word WHERE id = $1 AND NOT EXISTS (SELECT 1 FROM reread WHERE id = $1 AND state = 'open') \
-                AND object_id IN (SELECT object_id FROM reread_word WHERE id = $1 ORDER BY object_id LIMIT 1000)";
     let mut id = String::new();
     loop {
         let rows = store.read(next, &[id.as_str().into()]).await?;
         let Some(row) = rows.first() else { return Ok(()) };
         id = row.text(0);
-        while !cancel.is_cancelled() && store.write(gone, &[id.as_str().into()]).await? > 0 {}
+        while !cancel.is_cancelled() && store.write(SOME_WORDS, &[id.as_str().into()]).await? > 0 {}
     }
 }
 

@@ -218,7 +218,8 @@ impl Reading {
             tracing::warn!(system, object, code = %fault.code, "not all could be read again");
         }
         if last {
-            tx.execute("DELETE FROM reread_word WHERE id = $1", &[self.order.id.as_str().into()]).await?;
+            // Millions would not go within the time of a statement: the rest is left to `forget_words`.
+            tx.execute(super::order::SOME_WORDS, &[self.order.id.as_str().into()]).await?;
         }
         if self.pushed {
             // What else there was only the sender has: it may send it again, under the same ids.
