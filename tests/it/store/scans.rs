@@ -24,8 +24,7 @@ const WHOLE: &[(&str, &str)] = &[
     ("store/facts/alert.rs", "alert"),
     ("web/api/status.rs", "dead"),
     ("web/console/pages/checks.rs", "verification"),
-    // Once a month, at a start, in a verification.
-    ("affairs/settle/desk/clearing.rs", "aid_sale settlement"),
+    // At a start, in a verification.
     ("people/identity/prepare.rs", "statement_moved"),
     ("store/latest/compact.rs", "latest"),
     ("store/ledger/books.rs", "arrival"),

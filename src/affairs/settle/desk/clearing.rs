@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::{Desk, Error, NO_STATEMENT, request::bad, yuan};
 use base::{clock, error::Fault};
-use store::{Row, Tx};
+use store::{Arg, Row, Store, Tx};
 
 /// One line of a month.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -75,6 +75,18 @@ const ADJUSTED: &str = "CASE WHEN adjusts = 1 THEN aid - COALESCE((SELECT MAX(a.
      WHERE a.person = settlement.person AND a.institution = settlement.institution AND a.settle_no = settlement.reverses \
      AND a.clearing_no NOT IN ('', 'VOID')), 0) ELSE 0 END";
 const ISSUED: &str = "SELECT clearing_no, state, institution, county, lines, aid, adjusted, loss FROM aid_statement";
+const NEXT_DAY: &str = "SELECT MIN(settled_on) FROM settlement WHERE settled_on > $1";
+
+/// The days that have lines. No index leads to those that are in no statement, and the lines of years are too many for one question.
+async fn days(store: &Store) -> Result<Vec<String>, store::Error> {
+    let mut days: Vec<String> = Vec::new();
+    loop {
+        let after = days.last().cloned().unwrap_or_default();
+        let next = store.read(NEXT_DAY, &[after.into()]).await?.first().and_then(|row| row.optional_text(0));
+        let Some(day) = next else { return Ok(days) };
+        days.push(day);
+    }
+}
 
 /// What the statement of a row of `table` is called; the month is the second parameter.
 fn number(table: &str) -> String {
@@ -87,7 +99,7 @@ impl Desk {
     /// # Errors
     /// When the store fails.
     pub async fn clearing(&self, month: &str) -> Result<Vec<Statement>, Error> {
-        let args = [month.into(), month.replace('-', "").into()];
+        let args: [Arg; 2] = [month.into(), month.replace('-', "").into()];
         let sql = format!("{ISSUED} WHERE month = $1 AND institution <> ''");
         let mut found: BTreeMap<String, (Statement, Sums)> =
             self.store.read(&sql, &args[..1]).await?.iter().map(issued).map(|one| (one.0.clearing_no.clone(), one)).collect();
@@ -95,7 +107,7 @@ impl Desk {
             "SELECT {}, institution, county, CAST(SUM(CASE WHEN {READY} AND adjusts = 0 THEN 1 ELSE 0 END) AS BIGINT), \
              CAST(SUM(CASE WHEN {READY} AND adjusts = 0 THEN aid ELSE 0 END) AS BIGINT), CAST(SUM({ADJUSTED}) AS BIGINT), \
              CAST(0 AS BIGINT), CAST(SUM(CASE WHEN {READY} THEN 0 ELSE 1 END) AS BIGINT), CAST(SUM(CASE WHEN {READY} THEN 0 ELSE aid END) AS BIGINT) \
-             FROM settlement WHERE clearing_no = '' AND substr(settled_on, 1, 7) <= $1 \
+             FROM settlement WHERE settled_on = $3 AND clearing_no = '' AND substr($3, 1, 7) <= $1 \
              AND (adjusts = 1 OR (reverses = '' AND status IN ('SETTLED', 'RECONCILED'))) GROUP BY institution, county",
             number("settlement")
         );
@@ -107,10 +119,13 @@ impl Desk {
              AND NOT EXISTS ({OPEN_LINE} AND l.status = 'REVERSED') GROUP BY institution, county",
             number("aid_sale")
         );
-        for sql in [open, lost] {
-            for row in self.store.read(&sql, &args).await? {
+        for day in days(&self.store).await? {
+            for row in self.store.read(&open, &[args[0].clone(), args[1].clone(), day.into()]).await? {
                 add_open(&mut found, &row);
             }
+        }
+        for row in self.store.read(&lost, &args).await? {
+            add_open(&mut found, &row);
         }
         Ok(found.into_values().map(|(statement, sums)| statement.with(sums)).collect())
     }
@@ -120,28 +135,35 @@ impl Desk {
     /// # Errors
     /// When the store fails.
     pub async fn issue(&self, month: &str) -> Result<Vec<Statement>, Error> {
-        let number = month.replace('-', "");
+        let (number, days) = (month.replace('-', ""), days(&self.store).await?);
         let mut tx = self.store.begin().await?;
         // The month itself is a row: who else issues waits for it.
         let sql = "INSERT INTO aid_statement (clearing_no, month, institution, county, state, lines, aid, adjusted, loss, issued_at, changed_at) \
                    VALUES ('QS' || $2, $1, '', '', 'MONTH', 0, 0, 0, 0, $3, $3) ON CONFLICT (clearing_no) DO UPDATE SET changed_at = excluded.changed_at";
         tx.execute(sql, &[month.into(), number.as_str().into(), clock::millis().into()]).await?;
-        let args = [month.into(), number.as_str().into()];
-        for (table, ready) in [
-            ("settlement", format!("{READY} AND (reverses = '' OR adjusts = 1) AND substr(settled_on, 1, 7) <= $1")),
-            ("aid_sale", format!("loss > 0 AND substr(sold_on, 1, 7) <= $1 AND NOT EXISTS ({OPEN_LINE})")),
-        ] {
+        let enter = |table: &str, ready: &str| {
             let name = self::number(table);
             let fresh = format!("NOT EXISTS (SELECT 1 FROM aid_statement s WHERE s.clearing_no = {name})");
-            let sql = format!("UPDATE {table} SET clearing_no = {name} WHERE clearing_no = '' AND {ready} AND {fresh}");
-            tx.execute(&sql, &args).await?;
+            format!("UPDATE {table} SET clearing_no = {name} WHERE clearing_no = '' AND {ready} AND {fresh}")
+        };
+        let sql = enter(
+            "settlement",
+            &format!("settled_on = $3 AND {READY} AND (reverses = '' OR adjusts = 1) AND substr($3, 1, 7) <= $1"),
+        );
+        for day in days {
+            tx.execute(&sql, &[month.into(), number.as_str().into(), day.into()]).await?;
         }
+        let sql = enter("aid_sale", &format!("loss > 0 AND substr(sold_on, 1, 7) <= $1 AND NOT EXISTS ({OPEN_LINE})"));
+        tx.execute(&sql, &[month.into(), number.as_str().into()]).await?;
+        // `substr` decides; the conditions before it are those of the indexes.
         let sql = format!(
             "INSERT INTO aid_statement (clearing_no, month, institution, county, state, lines, aid, adjusted, loss, issued_at, changed_at) \
              SELECT no, $1, institution, county, 'ISSUED', CAST(SUM(lines) AS BIGINT), CAST(SUM(aid) AS BIGINT), CAST(SUM(adjusted) AS BIGINT), \
              CAST(SUM(loss) AS BIGINT), $3, $3 FROM (SELECT clearing_no AS no, institution, county, 1 - adjusts AS lines, \
-             aid * (1 - adjusts) AS aid, {ADJUSTED} AS adjusted, 0 AS loss FROM settlement WHERE substr(clearing_no, 1, 9) = 'QS' || $2 || '-' \
-             UNION ALL SELECT clearing_no, institution, county, 0, 0, 0, loss FROM aid_sale WHERE substr(clearing_no, 1, 9) = 'QS' || $2 || '-') AS part \
+             aid * (1 - adjusts) AS aid, {ADJUSTED} AS adjusted, 0 AS loss FROM settlement \
+             WHERE clearing_no <> '' AND clearing_no >= 'QS' || $2 AND substr(clearing_no, 1, 9) = 'QS' || $2 || '-' \
+             UNION ALL SELECT clearing_no, institution, county, 0, 0, 0, loss FROM aid_sale \
+             WHERE loss > 0 AND clearing_no >= 'QS' || $2 AND substr(clearing_no, 1, 9) = 'QS' || $2 || '-') AS part \
              WHERE true GROUP BY no, institution, county ON CONFLICT (clearing_no) DO NOTHING"
         );
         tx.execute(&sql, &[month.into(), number.as_str().into(), clock::millis().into()]).await?;
