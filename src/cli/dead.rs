@@ -1,6 +1,6 @@
 //! `civilhub dead list|show|replay|discard|stop`
 
-use std::process::ExitCode;
+use std::{path::Path, process::ExitCode};
 
 use clap::builder::NonEmptyStringValueParser;
 use serde_json::{Value, json};
@@ -112,7 +112,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     match args.command {
         Command::List { which, limit, format } => list(&store, which.filter(limit), format).await,
         Command::Groups { division, limit, format } => groups(&store, &division, limit, format).await,
-        Command::Show { id, format } => show(&store, &keys, id, format).await,
+        Command::Show { id, format } => show(&store, &keys, &config.paths.adapters, id, format).await,
         Command::Replay(Decision { which, count, reason }) => {
             let letters = replay::replayable(&store, &which.filter(i64::MAX)).await.map_err(|error| error.fault())?;
             let asked = confirmed(&letters, count)?;
@@ -223,14 +223,17 @@ fn faults(faults: &Value) -> String {
     faults.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
 }
 
-async fn show(store: &Store, keys: &Keys, id: String, format: output::Format) -> anyhow::Result<ExitCode> {
+async fn show(store: &Store, keys: &Keys, adapters: &Path, id: String, format: output::Format) -> anyhow::Result<ExitCode> {
     let letters = dead::list(store, &Filter { id: Some(id.clone()), limit: 1, ..Filter::default() })
         .await
         .map_err(|error| error.fault())?;
     let Some(letter) = letters.first() else {
         return Err(Fault::new(output::NOT_FOUND, "there is no such dead letter").hint("`civilhub dead list` shows ids").into());
     };
-    let body = dead::masked_body(store, keys, &id).await.map_err(|error| error.fault())?;
+    // A refused row has its object in the place of a dataset. Without its adapter the names stay hidden.
+    let spec = adapter::spec::list_all(adapters).0.into_iter().find(|spec| spec.slug.as_str() == letter.system);
+    let stated = spec.map(|spec| spec.stated_names(&letter.dataset)).unwrap_or_default();
+    let body = dead::masked_body(store, keys, &id, &stated).await.map_err(|error| error.fault())?;
     if format.is_json() {
         output::json(&json!({ "letter": letter, "body": body }))?;
     } else {

@@ -82,7 +82,7 @@ async fn note(global: &Global, queue: &str) -> anyhow::Result<()> {
 
 fn show(id: &str, body: &[u8], masked: bool) {
     let message = match (masked, serde_json::from_slice::<Value>(body)) {
-        (true, Ok(event)) => dead::masked(body, event.get("specversion").is_some()),
+        (true, Ok(event)) => dead::masked(body, event.get("specversion").is_some(), &[]),
         (false, Ok(event)) => event,
         (_, Err(_)) => json!(format!("{} bytes that are not JSON", body.len())),
     };

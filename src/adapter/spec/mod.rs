@@ -151,6 +151,22 @@ impl AdapterSpec {
     pub fn mapper(&self, object: &str) -> Option<&Program> {
         self.object(object).map(|object| &object.mapper)
     }
+
+    /// Names of fields that the adapter itself gives for an object, whole and in their parts. They are no personal data, whereas
+    /// any other name in a row may be a value from a file without a header.
+    pub fn stated_names(&self, object: &str) -> Vec<String> {
+        let Some(object) = self.object(object) else { return Vec::new() };
+        let mut names: Vec<&str> = object.mapper.quoted_fields().collect();
+        names.extend(object.key.iter().chain(&object.sequence).map(String::as_str));
+        names.extend(self.ignore.keys().filter_map(|key| ignored_of(key, &object.name)));
+        for list in ["columns", "text", "dates"] {
+            match object.options.get(list) {
+                Some(toml::Value::Array(many)) => names.extend(many.iter().filter_map(toml::Value::as_str)),
+                one => names.extend(one.and_then(toml::Value::as_str)),
+            }
+        }
+        names.into_iter().flat_map(|name| name.split(['.', '/', '[']).chain([name])).map(str::to_owned).collect()
+    }
 }
 
 fn read_bounded(path: &Path) -> Result<String, Vec<Fault>> {

@@ -50,6 +50,11 @@ impl Program {
         self.mapper()?.run(runtime, row)
     }
 
+    /// The fields that it names in quotes, as it must name Chinese ones.
+    pub(super) fn quoted_fields(&self) -> impl Iterator<Item = &str> {
+        self.0.text.split(".\"").skip(1).filter_map(|rest| rest.split_once('"')).map(|(name, _)| name)
+    }
+
     /// Whether the name of a file may count for what its rows become.
     pub(super) fn reads_file_name(&self) -> bool {
         self.0.text.contains("%file")

@@ -45,6 +45,18 @@ fn folder(name: &str, toml: &str, programs: &[(&str, &str)]) -> (TempDir, PathBu
 }
 
 #[test]
+fn names_of_fields_are_stated_and_values_of_codes_are_not() {
+    let toml = TOML.replace("limit = 5", "columns = ['配偶/姓名']\ntext = '证号'\ndates = ['日期']");
+    let toml = format!("{toml}'HH: 成员[].年龄' = 'x'\n'GH: 备注' = 'x'\n");
+    let (_root, dir) = folder("funeral", &toml, &[("hh.vrl", &PROGRAM.replace(".XB", ".\"性别\""))]);
+    let spec = AdapterSpec::load(&dir).unwrap_or_else(|faults| panic!("{faults:?}"));
+    let names = spec.stated_names("HH");
+    let is_stated = |name: &str| names.iter().any(|stated| stated == name);
+    assert!(["配偶/姓名", "配偶", "证号", "日期", "成员", "年龄", "性别"].into_iter().all(is_stated), "{names:?}");
+    assert!(!["男", "备注"].into_iter().any(is_stated) && spec.stated_names("GH").is_empty(), "{names:?}");
+}
+
+#[test]
 fn a_good_folder() {
     let (_root, dir) = folder("funeral", TOML, &[("hh.vrl", PROGRAM)]);
     let spec = AdapterSpec::load(&dir).unwrap_or_else(|faults| panic!("{faults:?}"));

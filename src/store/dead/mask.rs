@@ -31,11 +31,12 @@ const ATTRIBUTES: [&str; 22] = [
     "data",
 ];
 
-/// The body of a letter for human eyes: the structure is shown, every text and number of the record is masked.
-pub async fn masked_body(store: &Store, keys: &Keys, id: &str) -> Result<Value, Error> {
+/// The body of a letter for human eyes: the structure is shown, every text and number of the record is masked. So is a name that
+/// no programmer chose, unless it is among `stated`: those that the adapter gives for a refused row.
+pub async fn masked_body(store: &Store, keys: &Keys, id: &str, stated: &[String]) -> Result<Value, Error> {
     let rows = store.read("SELECT body, code, stage FROM dead WHERE id = $1", &[id.into()]).await?;
     let Some(bytes) = rows.first().and_then(|row| keys.open(&row.text(0))) else { return Ok(Value::Null) };
-    Ok(masked(&bytes, rows.first().is_some_and(|row| is_event(row.str(1), row.str(2)))))
+    Ok(masked(&bytes, rows.first().is_some_and(|row| is_event(row.str(1), row.str(2))), stated))
 }
 
 /// Whether the body of a letter with this code and stage has attributes that can be trusted. A row that an adapter refused may
@@ -45,7 +46,7 @@ pub fn is_event(code: &str, stage: &str) -> bool {
 }
 
 /// A message for human eyes, as in [`masked_body`].
-pub fn masked(bytes: &[u8], is_event: bool) -> Value {
+pub fn masked(bytes: &[u8], is_event: bool, stated: &[String]) -> Value {
     let Ok(mut body) = serde_json::from_slice::<Value>(bytes) else {
         return json!(format!("{} bytes that are not JSON", bytes.len()));
     };
@@ -53,7 +54,7 @@ pub fn masked(bytes: &[u8], is_event: bool) -> Value {
         mask_but(&mut body, &ATTRIBUTES);
         mask_but(&mut body["data"], &["quality"]);
     } else {
-        mask(&mut body);
+        mask(&mut body, stated);
     }
     // It has no key: who guesses the few values that are hidden could tell by it when the guess is right.
     if let Some(hash) = body.get_mut("contenthash") {
@@ -71,26 +72,27 @@ pub fn masked(bytes: &[u8], is_event: bool) -> Value {
 /// Masks all of an object but these members.
 fn mask_but(value: &mut Value, shown: &[&str]) {
     let kept: Vec<(String, Value)> = shown.iter().filter_map(|name| value.as_object_mut()?.remove_entry(*name)).collect();
-    mask(value);
+    mask(value, &[]);
     if let Value::Object(fields) = value {
         fields.extend(kept);
     }
 }
 
 /// Keeps the shape and the length of texts, nothing of their content.
-fn mask(value: &mut Value) {
+fn mask(value: &mut Value, stated: &[String]) {
     match value {
         Value::String(text) => *text = format!("*** ({} characters)", text.chars().count()),
         Value::Number(_) => *value = json!("*** (number)"),
-        Value::Array(items) => items.iter_mut().for_each(mask),
+        Value::Array(items) => items.iter_mut().for_each(|item| mask(item, stated)),
         Value::Object(fields) => {
             for (at, (name, mut field)) in std::mem::take(fields).into_iter().enumerate() {
-                mask(&mut field);
+                mask(&mut field, stated);
                 let plain =
                     name.len() <= 64 && name.bytes().all(|c| c.is_ascii_alphanumeric() || matches!(c, b'_' | b'-' | b'.'));
                 let digits = name.bytes().filter(u8::is_ascii_digit).count();
                 // A name that no programmer chose may be content.
-                fields.insert(if plain && digits < 8 { name } else { format!("*** (name {})", at + 1) }, field);
+                let is_shown = plain && digits < 8 || stated.contains(&name);
+                fields.insert(if is_shown { name } else { format!("*** (name {})", at + 1) }, field);
             }
         }
         Value::Null | Value::Bool(_) => {}
@@ -115,7 +117,15 @@ mod tests {
                 "record": { "name": "*** (3 characters)" }, "raw": { "id": "*** (18 characters)" }, "quality": [{ "rule": "trimmed" }]
             }
         });
-        assert_eq!(masked(event.to_string().as_bytes(), true), expected);
+        assert_eq!(masked(event.to_string().as_bytes(), true, &[]), expected);
+    }
+
+    /// Every Chinese name was hidden, so the body told nothing of a row of a workbook.
+    #[test]
+    fn of_a_row_the_names_that_its_adapter_states_are_shown() {
+        let row = json!({ "姓名": "姓名", "成员": [{ "王建国": 1 }] });
+        let expected = json!({ "姓名": "*** (2 characters)", "成员": [{ "*** (name 1)": "*** (number)" }] });
+        assert_eq!(masked(row.to_string().as_bytes(), false, &["姓名", "成员"].map(str::to_owned)), expected);
     }
 
     #[test]

@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn a_key_that_is_personal_is_shown_by_no_page() {
         assert_eq!(["王芳", "13800001111", "R1"].map(shown_key), ["***", "***", "R1"]);
-        let body = store::dead::masked(json!({ "subject": "王芳", "data": { "record": {} } }).to_string().as_bytes(), true);
+        let body = store::dead::masked(json!({ "subject": "王芳", "data": { "record": {} } }).to_string().as_bytes(), true, &[]);
         assert_eq!(body["subject"], "***");
     }
 
@@ -160,6 +160,6 @@ mod tests {
     #[test]
     fn a_masked_event_has_no_hash_of_its_record() {
         let event = json!({ "contenthash": "ab".repeat(32), "data": { "record": { "name": "王芳" } } });
-        assert_eq!(store::dead::masked(event.to_string().as_bytes(), true)["contenthash"], "***");
+        assert_eq!(store::dead::masked(event.to_string().as_bytes(), true, &[])["contenthash"], "***");
     }
 }

@@ -67,14 +67,16 @@ pub(super) fn named(lang: Lang, kind: &Kind, text: String) -> String {
     entry.filter(|_| lang == Lang::Zh).map_or_else(|| text.clone(), |entry| entry.zh.clone())
 }
 
-/// Whether the name of a place may be shown: one that no schema has and no programmer chose may itself be content.
-pub(super) fn is_name(schema: Option<&DatasetSchema>, pointer: &str) -> bool {
+/// Whether the name of a place may be shown: one that no schema has, no adapter has `stated` and no programmer chose may
+/// itself be content.
+pub(super) fn is_name(schema: Option<&DatasetSchema>, stated: &[String], pointer: &str) -> bool {
     let plain = |part: &str| {
         part.len() <= 64
             && part.bytes().all(|c| c.is_ascii_alphanumeric() || matches!(c, b'_' | b'-' | b'.' | b'*'))
             && part.bytes().filter(u8::is_ascii_digit).count() < 8
     };
-    schema.is_some_and(|schema| schema.fields.iter().any(|field| field.pointer == pointer)) || pointer.split('/').all(plain)
+    schema.is_some_and(|schema| schema.fields.iter().any(|field| field.pointer == pointer))
+        || pointer.split('/').all(|part| plain(part) || stated.iter().any(|name| name == part))
 }
 
 fn is_closed(kind: &Kind, text: &str) -> bool {
@@ -119,10 +121,16 @@ mod tests {
 
     #[test]
     fn names_that_may_be_content_are_not_shown() {
-        for (pointer, shown) in
-            [("/ID_CARD", true), ("/members/*/name", true), ("", true), ("/220171197001010053", false), ("/a/王建国", false)]
-        {
-            assert_eq!(is_name(None, pointer), shown, "{pointer}");
+        for (pointer, shown) in [
+            ("/ID_CARD", true),
+            ("/members/*/name", true),
+            ("", true),
+            ("/220171197001010053", false),
+            ("/a/王建国", false),
+            ("/姓名", true),
+            ("/姓名/王建国", false),
+        ] {
+            assert_eq!(is_name(None, &["姓名".to_owned()], pointer), shown, "{pointer}");
         }
     }
 

@@ -188,6 +188,12 @@ impl Console {
         names.join("、")
     }
 
+    /// The names that an adapter gives for the fields of a source's own table or file; none of a dataset.
+    pub(super) fn stated_names(&self, system: &str, name: &str) -> Vec<String> {
+        let spec = self.hub.adapters.iter().find(|spec| spec.slug.as_str() == system);
+        spec.map(|spec| spec.stated_names(name)).unwrap_or_default()
+    }
+
     /// What a rule of supervision finds.
     pub(super) fn rule(&self, lang: Lang, id: &str) -> String {
         let rules = self.rules.get_or_init(|| {

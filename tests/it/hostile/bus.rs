@@ -131,7 +131,7 @@ async fn suffers(kind: BusKind, url: &str) {
         assert_eq!(letter.code, NOT_AN_EVENT.to_string(), "{shown}");
         assert_eq!((letter.state.as_str(), letter.stage.as_str()), ("rejected", "route"), "{shown}");
         assert!(!shown.contains("王建国") && !shown.contains("220171197001010053"), "{shown}");
-        let body = dead::masked_body(&hub.store, &hub.keys, &letter.id).await.unwrap().to_string();
+        let body = dead::masked_body(&hub.store, &hub.keys, &letter.id, &[]).await.unwrap().to_string();
         assert!(!body.contains("王建国") && !body.contains("220171197001010053"), "{body}");
     }
     let lines = books::books(&hub.store, None, 0).await.unwrap();

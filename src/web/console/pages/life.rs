@@ -83,7 +83,8 @@ async fn life(console: &Console, viewer: &Viewer, event: &str, object: &str, rea
     let shown = steps.iter().map(|step| step_of(console, lang, step, &payloads, (reason.is_some(), lies(step)))).collect();
     page = page.with(Part::Steps { caption: lang.t("流转记录", "Its life").to_owned(), steps: shown });
     page = page.with_some(left_out(lang, &steps).map(|text| Part::Note { look: "", text }));
-    page = compare(console, lang, page, schema, &payloads, reason.is_some());
+    let stated = console.stated_names(&first.system, &first.dataset);
+    page = compare(console, lang, page, schema, &stated, &payloads, reason.is_some());
     if reason.is_none() && viewer.may(Right::Unmask) {
         let inputs = vec![Input::hidden("object", object), Input::reason(lang)];
         let caption = lang.t("查看完整信息", "See it in plain");
@@ -140,7 +141,8 @@ fn step_of(console: &Console, lang: Lang, step: &Step, payloads: &[Payload], (pl
         _ => Health::Well,
     };
     let own = payloads.iter().filter(|payload| payload.step == step.proof);
-    let bodies = own.map(|payload| (payload.title(console, lang), payload.text(plain))).collect();
+    let stated = console.stated_names(&step.system, &step.dataset);
+    let bodies = own.map(|payload| (payload.title(console, lang), payload.text(plain, &stated))).collect();
     view::Step {
         at: moment(step.at),
         what,

@@ -49,9 +49,10 @@ impl Payload {
         }
     }
 
-    /// As JSON; every value masked unless it may be seen in plain.
-    pub fn text(&self, plain: bool) -> String {
-        let value = if plain { serde_json::from_slice(&self.bytes).ok() } else { Some(dead::masked(&self.bytes, self.is_event)) };
+    /// As JSON; every value masked unless it may be seen in plain. `stated` are the names that its adapter gives.
+    pub fn text(&self, plain: bool, stated: &[String]) -> String {
+        let value =
+            if plain { serde_json::from_slice(&self.bytes).ok() } else { Some(dead::masked(&self.bytes, self.is_event, stated)) };
         match value {
             Some(value) => serde_json::to_string_pretty::<Value>(&value).unwrap_or_default(),
             None => String::from_utf8_lossy(&self.bytes).into_owned(),

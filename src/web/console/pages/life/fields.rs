@@ -21,6 +21,7 @@ pub(super) fn compare(
     lang: Lang,
     page: Page,
     schema: Option<&DatasetSchema>,
+    stated: &[String],
     payloads: &[Payload],
     plain: bool,
 ) -> Page {
@@ -59,7 +60,8 @@ pub(super) fn compare(
             });
             shown.collect::<Vec<_>>().join("; ").into()
         };
-        let label = if plain || masked::is_name(schema, pointer) { name(lang, schema, pointer) } else { "***".to_owned() };
+        let label =
+            if plain || masked::is_name(schema, stated, pointer) { name(lang, schema, pointer) } else { "***".to_owned() };
         std::iter::once(Cell::from(label)).chain(columns.iter().enumerate().map(cell)).collect()
     };
     let rows = all.iter().map(row).collect();
