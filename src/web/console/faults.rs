@@ -73,6 +73,9 @@ pub(super) fn told(lang: Lang, schema: Option<&DatasetSchema>, fault: &Fault) ->
     if let Some(row) = fault.place.row {
         text.push_str(&format!("（第 {row} 行）"));
     }
+    if let Some(column) = &fault.place.column {
+        text.push_str(&format!("（列：{column}）"));
+    }
     format!("{text}（{code}）")
 }
 
@@ -98,6 +101,8 @@ mod tests {
         let fault = Fault::new(Code::new(4102), "missing").at_pointer("/amount").at_row(7);
         assert_eq!(told(Lang::Zh, None, &fault), "缺少字段：amount（第 7 行）（CH-4102）");
         assert!(told(Lang::En, None, &fault).contains("missing"));
+        let of_row = Fault::new(Code::new(3101), "wrong").at_row(5).at_column("身份证号");
+        assert!(told(Lang::Zh, None, &of_row).ends_with("（第 5 行）（列：身份证号）（CH-3101）"));
     }
 
     #[test]
