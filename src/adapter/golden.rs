@@ -63,6 +63,8 @@ pub struct CaseResult {
     pub case: String,
     pub sample: PathBuf,
     pub outcome: Outcome,
+    /// Faults came out, and no record.
+    pub only_faults: bool,
 }
 
 impl CaseResult {
@@ -104,17 +106,13 @@ fn run_case(spec: &AdapterSpec, file: &str, stem: &str, rows_of: &RowsOf<'_>, ac
         return failed(spec, stem, file, vec![fault.expected(format!("a name beginning with one of {}", known.join(", ")))]);
     };
     let sample = spec.dir.join("samples").join(file);
-    let outcome = match rows_of(spec, object, &sample) {
-        Ok((rows, bad)) => compare(
-            spec,
-            object,
-            &spec.dir.join("samples").join(format!("{stem}{EXPECTED}")),
-            &lines(spec, object, rows, bad),
-            accept,
-        ),
+    let actual = rows_of(spec, object, &sample).map(|(rows, bad)| lines(spec, object, rows, bad));
+    let only_faults = actual.as_ref().is_ok_and(|all| !all.is_empty() && all.iter().all(|line| line.get("fault").is_some()));
+    let outcome = match actual {
+        Ok(actual) => compare(spec, object, &spec.dir.join("samples").join(format!("{stem}{EXPECTED}")), &actual, accept),
         Err(faults) => Outcome::Failed(faults),
     };
-    CaseResult { object: object.name.clone(), case: case.to_owned(), sample, outcome }
+    CaseResult { object: object.name.clone(), case: case.to_owned(), sample, outcome, only_faults }
 }
 
 fn failed(spec: &AdapterSpec, stem: &str, file: &str, faults: Vec<Fault>) -> CaseResult {
@@ -124,6 +122,7 @@ fn failed(spec: &AdapterSpec, stem: &str, file: &str, faults: Vec<Fault>) -> Cas
         case: case.to_owned(),
         sample: spec.dir.join("samples").join(file),
         outcome: Outcome::Failed(faults),
+        only_faults: false,
     }
 }
 
@@ -332,6 +331,14 @@ mod tests {
         let results = run_golden(&dir, &ndjson, true).unwrap();
         assert!(results.iter().all(|result| result.outcome == Outcome::Same && result.passed()));
         assert_eq!((results[0].object.as_str(), results[0].case.as_str()), ("RY", "a"));
+    }
+
+    #[test]
+    fn a_sample_that_gives_only_faults_is_told_from_a_mixed_and_an_empty_one() {
+        let refused = SAMPLE.replace("220105", "999999");
+        let (_root, dir) = adapter(&[("ry.a.ndjson", SAMPLE), ("ry.b.ndjson", ""), ("ry.c.ndjson", &refused)]);
+        let results = run_golden(&dir, &ndjson, true).unwrap();
+        assert_eq!(results.iter().map(|result| result.only_faults).collect::<Vec<_>>(), [false, false, true]);
     }
 
     #[test]

@@ -18,6 +18,10 @@ use adapter::{
 use base::schema::SchemaRegistry;
 use kit::proof::{self, Check};
 
+/// Such a case passes like any other, and would be taken for proof that the adapter works.
+const ONLY_FAULTS: &str =
+    "the sample gives faults and no record; read its expected file, or, if that is meant, put `faults` into the name of the case";
+
 #[derive(clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]
@@ -50,6 +54,10 @@ pub(super) fn run(global: &Global, dir: &Path, args: &Args) -> anyhow::Result<Ex
         output::json(&counts)?;
     } else {
         rows.iter().chain(&checks).filter(|row| row["passed"] == false).for_each(show);
+        for row in rows.iter().filter(|row| row["note"].is_string()) {
+            let text = |name: &str| row[name].as_str().unwrap_or_default();
+            output::say!("note: {} {} {}: {}", text("system"), text("object"), text("case"), text("note"));
+        }
         output::say!("{} adapters, {} cases, {} checks, {failed} failed", folders.len(), rows.len(), checks.len());
     }
     Ok(output::findings(failed > 0 || rows.is_empty()))
@@ -104,6 +112,9 @@ fn check_row(system: &str, check: &Check) -> Value {
 
 fn case_row(system: &str, case: &CaseResult) -> serde_json::Value {
     let mut row = json!({ "system": system, "object": case.object, "case": case.case, "passed": case.passed() });
+    if case.passed() && case.only_faults && !case.case.contains("fault") {
+        row["note"] = ONLY_FAULTS.into();
+    }
     match &case.outcome {
         Outcome::Same | Outcome::Accepted => {}
         Outcome::Differs(differences) => {
@@ -120,6 +131,17 @@ fn case_row(system: &str, case: &CaseResult) -> serde_json::Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// `--accept` said "0 failed" and nothing else of an adapter that refused every row.
+    #[test]
+    fn a_sample_without_a_record_passes_with_a_note_unless_its_name_says_so() {
+        for (case, only_faults, is_noted) in [("first", true, true), ("201709-faults", true, false), ("first", false, false)] {
+            let (object, case) = ("RZ".to_owned(), case.to_owned());
+            let result = CaseResult { object, case, sample: "rz".into(), outcome: Outcome::Accepted, only_faults };
+            let row = case_row("shelter", &result);
+            assert!(row["passed"] == true && row["note"].is_string() == is_noted, "{row}");
+        }
+    }
 
     #[test]
     fn only_what_differs_is_shown() {
