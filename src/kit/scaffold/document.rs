@@ -37,18 +37,17 @@ pub(super) fn toml(wish: &Wish<'_>, parts: &[(&Part<'_>, &Draft<'_>)]) -> String
     for (part, draft) in parts {
         object(&mut text, wish, part, draft);
     }
-    let left: Vec<String> = parts
-        .iter()
-        .flat_map(|(part, draft)| {
-            let field = |path: String| if parts.len() > 1 { format!("{}: {path}", part.object) } else { path };
-            draft.left().into_iter().map(move |path| field(path.to_string())).collect::<Vec<_>>()
-        })
-        .collect();
-    if !left.is_empty() {
-        text.push_str("\n# Columns that are not mapped yet. Map them, or say here why nobody needs them.\n[ignore]\n");
-        for path in left {
-            let _ = writeln!(text, "# {} = \"\"", serde_json::Value::from(path));
+    let mut entries = String::new();
+    for (part, draft) in parts {
+        let of = if parts.len() > 1 { format!("{}: ", part.object) } else { String::new() };
+        for column in draft.unused() {
+            let (mark, reason) = if column.surely_counts_lines() { ("", "counts the rows of one file") } else { ("# ", "") };
+            let _ = writeln!(entries, "{mark}{} = \"{reason}\"", serde_json::Value::from(format!("{of}{}", column.path)));
         }
+    }
+    if !entries.is_empty() {
+        text.push_str("\n# Columns that are not mapped yet. Map them, or say here why nobody needs them.\n[ignore]\n");
+        text.push_str(&entries);
     }
     text
 }

@@ -38,11 +38,15 @@ impl<'a> Draft<'a> {
         Self { slug, schema, columns, pairs: propose::pairs(schema, columns), key: part.key.clone(), has_marks }
     }
 
-    /// Places of columns that no field and no key takes.
-    pub(super) fn left(&self) -> Vec<&Path> {
+    /// Columns that no field and no key takes.
+    pub(super) fn unused(&self) -> Vec<&Column> {
         let text = self.text();
-        let used = |column: &Column| mentions(&text, &path(column));
-        self.columns.iter().filter(|column| !used(column)).map(|column| &column.path).collect()
+        self.columns.iter().filter(|column| !mentions(&text, &path(column))).collect()
+    }
+
+    /// Places of those of them about which somebody must decide.
+    pub(super) fn left(&self) -> Vec<&Path> {
+        self.unused().into_iter().filter(|column| !column.surely_counts_lines()).map(|column| &column.path).collect()
     }
 
     /// Demanded fields that nothing fills.

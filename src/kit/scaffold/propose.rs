@@ -181,7 +181,7 @@ fn score(schema: &DatasetSchema, field: &Field, column: &Column) -> i32 {
         (Kind::Date, Sort::Date | Sort::Time) | (Kind::DateTime, Sort::Time | Sort::Date) => 2,
         (Kind::String, Sort::Division) if name.ends_with("division") || name.ends_with("division_code") => 6,
         (Kind::String, Sort::Mobile) if name.contains("mobile") || name.contains("phone") => 7,
-        (Kind::String, Sort::Key) if name.ends_with("_no") && field.required => 5,
+        (Kind::String, Sort::Key) if name.ends_with("_no") && field.required && !column.is_line_number() => 5,
         (Kind::String, Sort::Text) if column.hints(ADDRESS) && name.contains("address") => 8,
         (Kind::String, Sort::Text | Sort::Key | Sort::Integer | Sort::Name | Sort::BankCard | Sort::Month | Sort::Uscc) => 0,
         _ => return 0,

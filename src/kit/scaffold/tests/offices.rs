@@ -112,7 +112,18 @@ fn a_caption_tells_whose_column_it_is() {
     fill(&mut book, "名册", &rows);
     book.save(dir.path().join("a.xlsx")).unwrap();
     let made = made_from(&dir.path().join("a.xlsx"), "person").unwrap();
-    assert_eq!(made.objects[0].left, ["序号", "配偶/姓名", "配偶/身份证号", "民族"]);
+    assert_eq!(made.objects[0].left, ["配偶/姓名", "配偶/身份证号", "民族"]);
+    assert!(fs::read_to_string(made.dir.join("adapter.toml")).unwrap().contains("\n\"序号\" = \"counts the rows"));
+}
+
+/// It became the number of the batch, or of whatever else the dataset demands one.
+#[test]
+fn a_count_of_lines_fills_no_field_unless_it_has_its_name() {
+    for (heading, is_mapped) in [("序号", false), ("batch_no", true)] {
+        let list = format!("{heading},姓名,金额\n1,郭建军,500.00\n2,何秀兰,600.00\n");
+        let (program, _) = draft(list, "assistance-payment").unwrap();
+        assert_eq!(program.contains("_no = "), is_mapped, "{program}");
+    }
 }
 
 /// Deleted persons were delivered as current ones, and 523 yuan as 52,300.

@@ -87,6 +87,11 @@ impl Column {
         self.hints(LINE) || self.hints(PERHAPS_LINE) && self.counts()
     }
 
+    /// Whether both its name and its values say so: `BED_NO` may be 1, 2, 3 too, and 开户行号 is the number of a bank.
+    pub fn surely_counts_lines(&self) -> bool {
+        self.hints(LINE) && !self.values.is_empty() && self.counts()
+    }
+
     /// Whether it may do so: 编号 of an office does, `id` of a program does not.
     pub fn may_count_lines(&self) -> bool {
         self.counts() && !self.hints(ID)
