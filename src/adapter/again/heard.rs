@@ -20,8 +20,8 @@ pub struct Question<'a> {
     pub first: &'a str,
     pub event: &'a Event,
     pub object: &'a str,
-    /// What came after its row may not follow it now: it comes out of its letter, or its file was overtaken.
-    pub is_out_of_turn: bool,
+    /// It is known when its row came, and that can be held against the last word: it is of a file, or comes out of its letter.
+    pub is_dated: bool,
 }
 
 /// A record that the router rejected.
@@ -44,10 +44,10 @@ pub struct Filed {
 pub struct Heard {
     arrived: FxHashSet<String>,
     words: FxHashMap<String, Word>,
-    /// Objects of which a word waits for the end of this reading.
-    doubted: FxHashSet<String>,
+    /// Objects of which a word waits for the end of this reading, and when its file was first read.
+    doubted: FxHashMap<String, i64>,
     rejected: FxHashMap<String, Vec<Rejected>>,
-    /// Event and occurrences of the last word, where another one of the same moment is out of its turn.
+    /// Event and occurrences of the last word, where another one of the same moment is dated.
     came: FxHashMap<String, (EventId, Vec<String>)>,
     /// The turn of that word: when it was handed over last or, if that is not known, heard.
     turns: FxHashMap<String, i64>,
@@ -93,7 +93,7 @@ impl Heard {
                 "rejected" => drop(rejected.insert(name)),
                 kind => {
                     if kind == "doubted" {
-                        heard.doubted.insert(name.clone());
+                        heard.doubted.insert(name.clone(), row.int(4));
                     }
                     let (own, bare) = (!matches!(kind, "word" | "bare"), kind == "bare");
                     let (at, area) = if own { (row.int(4), 0) } else { (0, row.int(4)) };
@@ -106,38 +106,29 @@ impl Heard {
             heard.rejections(store, keys, &rejected, &objects).await?;
         }
         // Only these have no other order than that in which they were heard.
-        let ties: Vec<&Question<'_>> = questions.iter().filter(|one| heard.is_tie(one.object, one.event)).collect();
+        let is_tie = |one: &&Question<'_>| {
+            heard.last(one.object).is_some_and(|last| last.sequence == one.event.sequence && !last.is_repeated_by(one.event))
+        };
+        let ties: Vec<&Question<'_>> = questions.iter().filter(is_tie).collect();
         // One whose arrival is forgotten would be taken for the later word.
         let unheard =
             ties.iter().filter(|one| !heard.has_arrived(one.first)).map(|one| one.event.id.as_str().to_owned()).collect();
         heard.arrived.extend(line::arrived_long_ago(store, unheard).await?);
-        let out_of_turn: Vec<&str> = ties.iter().filter(|one| one.is_out_of_turn).map(|one| one.object).collect();
-        if !out_of_turn.is_empty() {
-            heard.moments(store, out_of_turn).await?;
+        let dated: Vec<&str> = ties.iter().filter(|one| one.is_dated).map(|one| one.object).collect();
+        if !dated.is_empty() {
+            heard.moments(store, dated).await?;
         }
         Ok(heard)
     }
 
-    /// Whether a record says something else than the last word of its object, and of the same moment.
-    pub fn is_tie(&self, object: &str, event: &Event) -> bool {
-        self.last(object).is_some_and(|last| last.sequence == event.sequence && !last.is_repeated_by(event))
-    }
-
-    /// What an earlier reading sent on was heard too. A pair is the first occurrence of a record, and one that a reading would give it.
-    pub async fn sent_before(&mut self, store: &Store, pairs: &[(&str, Occurrence)]) -> Result<(), Error> {
-        if pairs.is_empty() {
-            return Ok(());
-        }
-        let sql = "SELECT occurrence FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows})";
-        let asked = json_ids(pairs.iter().map(|pair| pair.1.as_str()));
-        let rows = store.read(sql, &[asked.into()]).await?;
-        self.arrived.extend(rows.iter().map(|row| row.text(0)));
-        for (first, again) in pairs {
-            if self.has_arrived(again.as_str()) {
-                self.arrived.insert((*first).to_owned());
+    /// To a file that was first read at `read_at`, what waits of a later one has been said: objects are read one after the other,
+    /// and its rows must not take that back.
+    pub fn yield_to_later(&mut self, read_at: i64) {
+        for (object, at) in self.doubted.iter().filter(|(_, at)| **at > read_at) {
+            if let Some(word) = self.words.get_mut(object) {
+                *word = Word { sequence: word.sequence, at: *at, own: true, ..Word::default() };
             }
         }
-        Ok(())
     }
 
     /// When the last word of each object was heard.
@@ -227,14 +218,14 @@ impl Heard {
                 let word = Word { sequence: event.sequence, said: event.said(), own: true, at, bare: false, area: event.area() };
                 self.words.insert(object.to_owned(), word);
             }
-            Fate::Doubt => drop(self.doubted.insert(object.to_owned())),
+            Fate::Doubt => drop(self.doubted.insert(object.to_owned(), at)),
             Fate::Quiet | Fate::Late | Fate::Counted => {}
         }
     }
 
     /// Whether a word of an object waits for the end of this reading.
     pub fn is_doubted(&self, object: &str) -> bool {
-        self.doubted.contains(object)
+        self.doubted.contains_key(object)
     }
 
     pub fn has_arrived(&self, occurrence: &str) -> bool {
@@ -275,7 +266,7 @@ mod tests {
         }
         june.occurrence = Occurrence::derive(&june.id, "again");
         let object = june.object_id();
-        let asked = [Question { first: "", event: &june, object: &object, is_out_of_turn: false }];
+        let asked = [Question { first: "", event: &june, object: &object, is_dated: false }];
         let heard = Heard::look_up(&store, &keys, "reading", &asked, std::iter::empty()).await.unwrap();
         let found: Vec<&str> = heard.rejected(&object, &june).into_iter().map(|one| one.id.as_str()).collect();
         assert_eq!(found, [format!("d{LETTERS}")]);

@@ -38,7 +38,7 @@ pub enum Fate {
     Late,
     /// It went on before, and the process died before it was counted.
     Counted,
-    /// Another word of the same moment, which was heard before: news if no later one follows until the end of the reading.
+    /// Another word of the same moment, which may be the earlier one: news if no later one follows until the end of the reading.
     Doubt,
 }
 
@@ -51,6 +51,8 @@ pub struct Beside {
     pub mended: bool,
     /// When its file was first read; 0 where it is known to have come before the last word.
     pub filed: Option<i64>,
+    /// All files that came after its own are read behind it.
+    pub followed: bool,
     /// What has not changed is delivered again too.
     pub deliver: bool,
     /// It lies in another area than the last word.
@@ -75,8 +77,15 @@ pub fn judge(last: Option<&Word>, (sequence, said): (i64, &str), beside: Beside)
             _ => old,
         },
         Ordering::Less => fresh,
-        // Read, or set aside, before the last word came.
-        Ordering::Equal if beside.filed.is_some_and(|filed| last.at > filed) => old,
+        // Read, or set aside, before the last word came. That may be of an earlier file all the same, heard late or sent again:
+        // where the later ones follow, they will tell.
+        Ordering::Equal if beside.filed.is_some_and(|filed| last.at > filed) => {
+            if beside.followed && !last.own {
+                Fate::Doubt
+            } else {
+                old
+            }
+        }
         Ordering::Equal if beside.heard => Fate::Doubt,
         Ordering::Equal => Fate::News,
     }
@@ -118,6 +127,9 @@ mod tests {
             (Some(word(6, "a")), Beside { bare: true, ..heard }, Fate::Quiet),
             (Some(word(5, "b")), Beside { filed: Some(99), ..mended }, Fate::Late),
             (Some(word(5, "b")), Beside { filed: Some(101), ..mended }, Fate::News),
+            (Some(word(5, "b")), Beside { filed: Some(99), followed: true, ..mended }, Fate::Doubt),
+            (Some(word(5, "b")), Beside { filed: Some(101), followed: true, ..mended }, Fate::News),
+            (Some(Word { own: true, ..word(5, "b") }), Beside { filed: Some(99), followed: true, ..none }, Fate::Quiet),
         ] {
             assert_eq!(judge(last.as_ref(), (5, "a"), beside), expected, "{last:?} {beside:?}");
         }

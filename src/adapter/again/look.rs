@@ -114,7 +114,10 @@ async fn through(
         sight.suspects.extend(parts.missing.into_iter().take(room));
         for item in &parts.items {
             match item.fate {
-                Fate::News => sight.changed += 1,
+                Fate::News => {
+                    sight.changed += 1;
+                    doubts.remove(&print(&item.object));
+                }
                 Fate::Doubt => drop(doubts.insert(print(&item.object))),
                 _ if item.repeats => drop(doubts.remove(&print(&item.object))),
                 _ => {}

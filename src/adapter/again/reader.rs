@@ -65,7 +65,6 @@ impl Reader {
 
     pub async fn read(&mut self, batch: &Batch) -> Result<Parts, Error> {
         let (mut parts, outputs) = self.lifted(batch).await?;
-        let is_overtaken = batch.first_read.is_some_and(|first| first.is_overtaken);
         if batch.first_read.is_some() && self.readings.is_empty() {
             let orders = order::list(&self.store, Some(self.spec.slug.as_str()), READINGS).await?;
             self.readings = orders.into_iter().map(|order| order.id).collect();
@@ -78,13 +77,14 @@ impl Reader {
                 first: item.first.as_str(),
                 event: &item.event,
                 object: &item.object,
-                is_out_of_turn: is_overtaken || batch.rows[item.row].origin.starts_with(OF_LETTER),
+                is_dated: batch.first_read.is_some() || batch.rows[item.row].origin.starts_with(OF_LETTER),
             })
             .collect();
         let ids = letters.iter().flatten().map(String::as_str);
         let mut heard = Heard::look_up(&self.store, &self.keys, &self.id, &questions, ids).await?;
-        let pairs = self.of_earlier_readings(&parts.items, batch, &heard);
-        heard.sent_before(&self.store, &pairs).await?;
+        if let Some(first) = batch.first_read.filter(|first| first.is_overtaken) {
+            heard.yield_to_later(first.at);
+        }
         let mut own = None;
         if let Some(load) = batch.load.as_ref().filter(|load| load.listed) {
             let ids = self.overtaken(&parts.items, &outputs, &heard);
@@ -153,19 +153,6 @@ impl Reader {
         }
     }
 
-    /// The occurrences under which records in a tie may have come before. Taken for unheard, the row of a file that a later one
-    /// has corrected would be delivered at every reading.
-    fn of_earlier_readings<'i>(&self, items: &'i [Item], batch: &Batch, heard: &Heard) -> Vec<(&'i str, Occurrence)> {
-        let mut pairs = Vec::new();
-        for item in items.iter().filter(|item| heard.is_tie(&item.object, &item.event) && !heard.has_arrived(item.first.as_str()))
-        {
-            for reading in &self.readings {
-                pairs.push((item.first.as_str(), again(&item.event.id, reading, &batch.rows[item.row])));
-            }
-        }
-        pairs
-    }
-
     /// The keys of records that are older than the last word of their object.
     fn overtaken(&self, items: &[Item], outputs: &[Vec<map::Mapped>], heard: &Heard) -> Vec<String> {
         let older = items.iter().filter(|item| heard.last(&item.object).is_some_and(|last| last.sequence > item.event.sequence));
@@ -223,6 +210,7 @@ impl Reader {
             heard: has_arrived,
             mended: letter.is_some() || !rejected.is_empty(),
             filed,
+            followed: batch.first_read.is_some_and(|first| !first.is_overtaken),
             deliver: self.deliver,
             moved: last.is_some_and(|last| event.moves_from(last.area)),
             bare: last.is_some_and(|last| last.bare) && latest::keeps(event),

@@ -49,12 +49,9 @@ async fn an_older_word_stays_behind_a_later_one_of_the_same_moment(db: Db) {
     place.run().await;
     assert_eq!((place.amounts().as_str(), place.delivered().as_str()), ("2.00", ""));
     // Only the first file changes by the new program; what the second says is the last word all the same.
+    // The outdated amount was delivered at every reading, and taken back at its end.
     place.program(MENDED);
-    place.ask(Asked::default()).await.unwrap();
-    place.run().await;
-    assert_eq!(place.amounts(), "2.00");
-    // What the first file says by now was delivered at every further reading, and taken back behind it.
-    place.delivered();
+    assert_eq!(place.look().await.changed, 0);
     place.ask(Asked::default()).await.unwrap();
     place.run().await;
     assert_eq!((place.amounts().as_str(), place.delivered().as_str()), ("2.00", ""));
@@ -62,7 +59,7 @@ async fn an_older_word_stays_behind_a_later_one_of_the_same_moment(db: Db) {
     place.program("record = { \"payment_no\": .NO, \"amount\": \"9.00\", \"payee_name\": \"张伟\" }\n");
     place.ask(Asked::default()).await.unwrap();
     place.run().await;
-    assert_eq!(place.amounts(), "9.00");
+    assert_eq!((place.amounts().as_str(), place.delivered().as_str()), ("9.00", "P000001"));
     place.program(MENDED);
     place.ask(Asked::default()).await.unwrap();
     place.run().await;
@@ -120,6 +117,19 @@ async fn a_later_file_that_is_not_read_behind_it_holds(db: Db) {
         place.ask(asked.clone()).await.unwrap();
         place.run().await;
         assert_eq!(place.amounts(), expected, "{asked:?} {program}");
+    }
+    // A correction is refused, and a reading sends the word before it anew: that is heard later, and read behind it.
+    let refusing = |program: &str| format!("{program}if .KIND == \"late\" {{ abort }}\n");
+    place.program(&refusing(FAULTY));
+    for (name, amount, kind) in [("B3.csv", "1.00", "name"), ("A5.csv", "2.00", "late")] {
+        fs::write(place.inbox().join(name), csv(&[Said("P000004", "2017-07-03 09:00:00", amount, kind)])).unwrap();
+        place.run().await;
+    }
+    for (program, expected) in [(refusing(MENDED), "2.00 2.00 2.00 1.00"), (MENDED.to_owned(), "2.00 2.00 2.00 2.00")] {
+        place.program(&program);
+        place.ask(Asked::default()).await.unwrap();
+        place.run().await;
+        assert_eq!(place.amounts(), expected);
     }
     assert!(place.letters().await == 0 && !place.road.books().await.contains("gap"), "{}", place.road.books().await);
 }

@@ -50,7 +50,7 @@ impl Work {
                    SELECT $2, value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2, $3 + CAST(value ->> 3 AS BIGINT), value ->> 4, CAST($4 AS BIGINT) FROM {rows} WHERE true \
                    ON CONFLICT (id, object_id) DO UPDATE SET place = excluded.place, doubt = excluded.doubt, \
                    sequence = CASE WHEN excluded.said = '' THEN reread_word.sequence ELSE excluded.sequence END, \
-                   read_at = CASE WHEN excluded.said = '' THEN reread_word.read_at ELSE excluded.read_at END, \
+                   read_at = CASE WHEN excluded.said = '' AND reread_word.said <> '' THEN reread_word.read_at ELSE excluded.read_at END, \
                    said = CASE WHEN excluded.said = '' THEN reread_word.said ELSE excluded.said END";
         tx.execute(sql, &[rows.into(), order.id.as_str().into(), clock::millis().into(), read_at.into()]).await.map(drop)
     }
