@@ -113,9 +113,13 @@ fn number(id_number: &str) -> String {
     text::compact_upper(id_number, id_number.len())
 }
 
-/// An identity number with its 18 characters; any other as it is.
+/// An identity number with its 18 characters; any other as it is. So is one behind an apostrophe: providers are asked for it as it
+/// is written, and would find nobody.
 fn upgraded(id_number: &str) -> String {
-    ResidentId::parse(id_number).map_or_else(|_| number(id_number), |id| id.as_str().to_owned())
+    match ResidentId::parse(id_number) {
+        Ok(id) if text::without_apostrophe(id_number) == id_number.trim_start() => id.as_str().to_owned(),
+        _ => number(id_number),
+    }
 }
 
 fn resident() -> String {

@@ -141,3 +141,10 @@ async fn rows(books: &Books, kind: &str) -> usize {
     let rows = books.store.read("SELECT event_id FROM ledger WHERE chain = 'exchange' AND kind = $1", &[kind.into()]).await;
     rows.unwrap().len()
 }
+
+/// The signature would have covered a number under which no bank finds anything.
+#[test]
+fn a_number_behind_an_apostrophe_is_not_the_one_that_was_signed_for() {
+    let is_signed = |number: String| Subject::resident("王芳", &number).is("王芳", "01", WIFE);
+    assert!(is_signed(format!(" {WIFE}")) && !is_signed(format!("'{WIFE}")));
+}
