@@ -119,6 +119,12 @@ mod tests {
         for (name, expected) in expected {
             assert_eq!(sort(name), expected, "{name}");
         }
+        // As workbooks have them; the identity number has a slip.
+        for (row, expected) in
+            [(json!({"SFZH": "'220171197001010054"}), Sort::Identity), (json!({"DM": "'51220000500187342L"}), Sort::Uscc)]
+        {
+            assert_eq!(of(&[row])[0].sort, expected);
+        }
     }
 
     #[test]

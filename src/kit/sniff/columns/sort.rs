@@ -75,7 +75,7 @@ pub(super) fn sort(column: &Column) -> (Sort, usize) {
     let day = |value: &str| (6..=23).contains(&digits(value)) && date::cn_date(value).is_ok() && !other(value);
     let sorts: [(Sort, Fits<'_>); 9] = [
         (Sort::Identity, &|value| ResidentId::parse(value).is_ok()),
-        (Sort::Uscc, &|value| value.len() == 18 && uscc::uscc(value).is_ok()),
+        (Sort::Uscc, &|value| text::without_apostrophe(value).len() == 18 && uscc::uscc(value).is_ok()),
         (Sort::Mobile, &|value| phone::mobile(value).is_ok()),
         (Sort::BankCard, &|value| digits(value) >= 16 && bank::card(value).is_ok()),
         (Sort::Division, &|value| division_like(value)),
@@ -144,7 +144,7 @@ fn division_like(value: &str) -> bool {
 
 /// As long as an identity number, whatever its check character says.
 fn identity_like(value: &str) -> bool {
-    let value = text::compact_upper(value, 18);
+    let value = text::compact_upper(text::without_apostrophe(value), 18);
     matches!(value.len(), 15 | 18) && value.strip_suffix('X').unwrap_or(&value).bytes().all(|byte| byte.is_ascii_digit())
 }
 
