@@ -28,7 +28,7 @@ pub(super) async fn tell(hand_over: &mut HandOver, object: &str, load: &Ended) -
     let (mut slices, mut keys, mut one) = (Slices::new(&hand_over.shared.store, sql, &args), 0_i64, None);
     while let Some(row) = slices.read().await? {
         keys += row.int(1);
-        one = one.or(row.optional_text(2));
+        one = one.or_else(|| row.optional_text(2));
     }
     let Some(one) = one else { return Ok(true) };
     // A file without rows has a time also where the keys have a counter.
