@@ -1,4 +1,4 @@
-//! Values as those see them who have given no reason: what cannot be anything of a person is shown, all else by its length.
+//! Values as those see them who have given no reason: what cannot be anything of a person is shown, all else by its length at most.
 //!
 //! A field may hold what does not belong there: a name where a place should stand. So it is not enough that the schema calls a
 //! field harmless. Its value must also be one of a closed set: a code, an amount, a date, a small number.
@@ -26,6 +26,14 @@ pub(super) fn value(lang: Lang, schema: Option<&DatasetSchema>, pointer: &str, v
     }
     if let Some(field) = field.filter(|field| is_shown(field, &text)) {
         return named(lang, &field.kind, without_birth_date(&text));
+    }
+    hidden(lang, field.map(|field| &field.kind), &text)
+}
+
+/// The length helps to find a fault, but gives away one of a few values: a code, `true`, or a word of a schema such as `abandoned`.
+fn hidden(lang: Lang, kind: Option<&Kind>, text: &str) -> String {
+    if matches!(kind, Some(Kind::Code(_))) || text.chars().all(|c| c.is_ascii_lowercase() || matches!(c, '-' | '_')) {
+        return "***".to_owned();
     }
     match lang {
         Lang::Zh => format!("***（{} 字）", text.chars().count()),
@@ -155,6 +163,16 @@ mod tests {
     #[test]
     fn without_a_schema_nothing_is_shown() {
         assert_eq!(value(Lang::En, None, "/amount", &Value::from("1.00")), "*** (4 characters)");
+    }
+
+    /// Nine characters were a stay in hospital, or an abandoned child; four were a yes.
+    #[test]
+    fn the_length_of_one_of_a_few_values_is_not_told() {
+        for said in [Value::from("abandoned"), Value::from("welfare-home"), Value::from(true), Value::from(false)] {
+            assert_eq!(value(Lang::Zh, None, "/source", &said), "***");
+        }
+        assert_eq!(hidden(Lang::En, Some(&Kind::Code("sex".into())), "1"), "***");
+        assert_eq!(hidden(Lang::En, Some(&Kind::String), "22017119700101005"), "*** (17 characters)");
     }
 
     #[test]
