@@ -68,6 +68,16 @@ fn explained(lang: Lang, kind: &Kind, text: &str) -> String {
     if name == text { name } else { format!("{name}（{text}）") }
 }
 
+/// Any value in the words of the page, for those who have given a reason.
+pub(super) fn open(lang: Lang, kind: &Kind, value: &Value) -> String {
+    match value {
+        Value::String(text) => named(lang, kind, text.clone()),
+        Value::Bool(true) => lang.t("是", "true").to_owned(),
+        Value::Bool(false) => lang.t("否", "false").to_owned(),
+        other => other.to_string(),
+    }
+}
+
 /// A code by what it stands for.
 pub(super) fn named(lang: Lang, kind: &Kind, text: String) -> String {
     let Kind::Code(list) = kind else { return text };
@@ -173,6 +183,13 @@ mod tests {
         }
         assert_eq!(hidden(Lang::En, Some(&Kind::Code("sex".into())), "1"), "***");
         assert_eq!(hidden(Lang::En, Some(&Kind::String), "22017119700101005"), "*** (17 characters)");
+    }
+
+    /// The file in plain hid whether a divorce was cancelled.
+    #[test]
+    fn a_reason_opens_what_is_no_text_too() {
+        assert_eq!(open(Lang::Zh, &Kind::Boolean, &Value::from(true)), "是");
+        assert_eq!(open(Lang::En, &Kind::Integer, &Value::from(3)), "3");
     }
 
     #[test]

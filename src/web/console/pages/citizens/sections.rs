@@ -83,10 +83,7 @@ pub(super) async fn benefits(
         leaves(&body, "", &mut |pointer, value| {
             let known = schema.and_then(|schema| schema.fields.iter().find(|field| field.pointer == pointer && field.leaf));
             let Some(known) = known.filter(|_| !pointer.contains('*')) else { return };
-            let shown = match (plain, value.as_str()) {
-                (true, Some(text)) => masked::named(lang, &known.kind, text.to_owned()),
-                _ => masked::value(lang, schema, pointer, value),
-            };
+            let shown = if plain { masked::open(lang, &known.kind, value) } else { masked::value(lang, schema, pointer, value) };
             said.push(format!("{} {shown}", name(lang, schema, pointer)));
         });
         vec![console.dataset(lang, &dataset).into(), said.join("；").into(), console.system(lang, &fact.text(2)).into(), record]
