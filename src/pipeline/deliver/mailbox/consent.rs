@@ -1,29 +1,48 @@
-//! A query of a verification that lies in a mailbox has not left yet: it is shown only while its authorisation holds.
+//! A query of a verification that lies in a mailbox has not left yet: it is shown only while its authorisation holds, and an
+//! agreement covers the division that asked.
 
 use serde_json::Value;
 
 use super::Letter;
-use base::clock;
+use base::{
+    clock,
+    govern::{Agreements, agreement::Agreement},
+};
 use store::{Arg, Error, Store};
 
 /// The type of such events.
 const QUERY: &str = "asset-query.event";
 
-/// Marks the queries whose authorisation is revoked or has run out.
+impl Letter {
+    /// Whether it is a query of a division that no agreement of its partner covers today. Its event does not tell: a bank is shown
+    /// the province alone.
+    pub fn is_left_out(&self, agreements: &Agreements, partner: &str) -> bool {
+        let Some((division, partner)) = self.division.as_deref().zip(agreements.partner(partner)) else { return false };
+        let covers = |one: &Agreement| {
+            one.dataset == "asset-query"
+                && one.is_valid(clock::today())
+                && one.divisions.iter().any(|digits| division.starts_with(digits.as_str()))
+        };
+        !partner.agreements.iter().any(covers)
+    }
+}
+
+/// Gives queries their divisions, and marks those whose authorisation is revoked or has run out.
 pub(super) async fn mark(store: &Store, letters: &mut [Letter]) -> Result<(), Error> {
     let numbers: Vec<Option<String>> = letters.iter().map(|letter| query_no(&letter.body)).collect();
     if numbers.iter().all(Option::is_none) {
         return Ok(());
     }
-    let sql = "SELECT q.query_no, a.revoked_at, a.valid_to FROM verification_query q \
+    let sql = "SELECT q.query_no, a.revoked_at, a.valid_to, v.division FROM verification_query q \
                JOIN verification v ON v.request_no = q.request_no JOIN authorisation a ON a.no = v.authorisation \
                WHERE q.query_no IN (SELECT value ->> 0 FROM {rows})";
     let batch = Arg::rows(numbers.iter().flatten().map(String::as_str));
-    let mut ended = store.read(sql, &[batch]).await?;
+    let rows = store.read(sql, &[batch]).await?;
     let today = clock::iso_date(clock::today());
-    ended.retain(|row| row.int(1) != 0 || row.str(2) < today.as_str());
     for (letter, number) in letters.iter_mut().zip(&numbers) {
-        letter.unauthorised = ended.iter().any(|row| number.as_deref() == Some(row.str(0)));
+        let Some(row) = rows.iter().find(|row| number.as_deref() == Some(row.str(0))) else { continue };
+        letter.unauthorised = row.int(1) != 0 || row.str(2) < today.as_str();
+        letter.division = Some(row.text(3));
     }
     Ok(())
 }
@@ -35,4 +54,24 @@ fn query_no(body: &str) -> Option<String> {
     }
     let event: Value = serde_json::from_str(body).ok()?;
     event["subject"].as_str().filter(|_| event["type"] == QUERY).map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use base::govern::{example, keys::GovernKeys};
+
+    use super::*;
+
+    /// A bank that was left with one city could still fetch names and numbers from the others.
+    #[test]
+    fn a_query_of_a_division_that_was_taken_out_is_not_shown() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = example::renewed(include_str!("../../../../config/partners/bank-icbc.toml"));
+        std::fs::write(dir.path().join("bank-icbc.toml"), file.replace(r#"["22"]"#, r#"["2202"]"#)).unwrap();
+        let agreements = Agreements::load(dir.path(), &GovernKeys::new([7; 32]).with_lookup(|_| None)).unwrap();
+        for (division, expected) in [(Some("220102000000"), true), (Some("220202000000"), false), (None, false)] {
+            let letter = Letter { cursor: 1, body: String::new(), unauthorised: false, division: division.map(str::to_owned) };
+            assert_eq!(letter.is_left_out(&agreements, "bank-icbc"), expected, "{division:?}");
+        }
+    }
 }

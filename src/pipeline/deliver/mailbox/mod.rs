@@ -52,6 +52,8 @@ pub struct Letter {
     pub body: String,
     /// A query whose authorisation holds no more: it is not to be shown.
     pub unauthorised: bool,
+    /// Of a query, the whole division that asked: it is not to be shown either.
+    pub division: Option<String>,
 }
 
 /// How an acknowledgement ended.

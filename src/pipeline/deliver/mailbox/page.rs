@@ -58,7 +58,7 @@ impl Mailboxes {
                 tracing::error!(code = %DAMAGED, subscription = partner, object = id, "a delivery in a mailbox is damaged");
                 record::dead_letter(Stage::Deliver, DAMAGED);
             }
-            Letter { cursor: row.int(0), body, unauthorised: false }
+            Letter { cursor: row.int(0), body, unauthorised: false, division: None }
         };
         Ok(rows.iter().filter(|row| row.int(0) > acknowledged).map(letter).collect())
     }

@@ -79,7 +79,7 @@ async fn events(
     let (mut events, attributes) = (Vec::with_capacity(page.letters.len()), api.agreements.attributes(&partner));
     let (mut withheld, mut damaged) = (Vec::new(), Vec::new());
     for letter in page.letters {
-        if letter.body.is_empty() || letter.unauthorised {
+        if letter.body.is_empty() || letter.unauthorised || letter.is_left_out(&api.agreements, &partner) {
             withheld.push(letter.cursor);
             damaged.extend(letter.body.is_empty().then_some(letter.cursor));
             continue;

@@ -49,7 +49,7 @@ fn shown(api: &Api, caller: &Caller, letter: &Letter) -> Value {
     let event = serde_json::from_str::<Event>(&letter.body).ok();
     let attributes = api.hub.agreements.attributes(&caller.partner);
     let permitted = event.as_ref().map_or(Ok(None), |event| api.hub.agreements.permit(&subscription, event, clock::today()));
-    let Ok(less) = permitted else {
+    let Some(less) = permitted.ok().filter(|_| !letter.is_left_out(&api.hub.agreements, &caller.partner)) else {
         return json!({ "cursor": letter.cursor, "event": null, "withheld": { "code": ENDED.code, "en": ENDED.en, "zh": ENDED.zh } });
     };
     json!({ "cursor": letter.cursor, "event": less.or(event).map(|event| attributes.value(&event)) })
