@@ -143,8 +143,8 @@ async fn note(books: &Books, queries: &[Query], now: i64) -> Result<BTreeSet<Str
     let delivery = |query: &Query| query.event.as_ref().and_then(|event| event.deliveryid.as_ref().map(ToString::to_string));
     let numbers: Vec<Value> = queries.iter().map(|query| json!([query.number, delivery(query).unwrap_or_default()])).collect();
     // `|| ''` here and below: by number, not by the index of all that is under way.
-    let sql = "UPDATE verification_query SET state = 'SENT', attempts = attempts + 1, sent_at = $2, delivery_id = r.delivery \
-               FROM (SELECT value ->> 0 AS number, value ->> 1 AS delivery FROM {rows}) AS r \
+    let sql = "UPDATE verification_query SET state = 'SENT', attempts = attempts + 1, sent_at = $2, next_at = $2, \
+               delivery_id = r.delivery FROM (SELECT value ->> 0 AS number, value ->> 1 AS delivery FROM {rows}) AS r \
                WHERE query_no = r.number AND (verification_query.state || '') IN ('CREATED', 'SENT') RETURNING query_no";
     let mut tx = books.store.begin().await?;
     let rows = tx.read(sql, &[Value::Array(numbers).to_string().into(), now.into()]).await?;

@@ -87,7 +87,7 @@ pub async fn again(books: &Books, agreements: &Agreements, provider: &str, id: &
         Way::Mailbox if due::is_paused(books, provider).await? => return Ok(Again::Paused),
         Way::Mailbox => "",
         Way::Called => {
-            "UPDATE verification_query SET state = 'SENT', next_at = 0 WHERE query_no = $1 AND (state || '') IN ('SENT', 'ACKED')"
+            "UPDATE verification_query SET state = 'SENT', next_at = 1 WHERE query_no = $1 AND (state || '') IN ('SENT', 'ACKED')"
         }
         Way::Files => {
             "UPDATE verification_query SET state = 'CREATED', file = '', next_at = 0 WHERE query_no = $1 AND (state || '') IN ('SENT', 'ACKED')"
@@ -125,6 +125,7 @@ pub async fn remind(tx: &mut Tx, request: &str, now: i64) -> Result<u64, Error> 
                acked = CASE state WHEN 'ACKED' THEN 1 ELSE acked END \
                WHERE request_no = $1 AND (state || '') IN ('SENT', 'ACKED') AND sent_at < $2 AND due_at > $3";
     tx.execute(sql, &[request.into(), (now - JUST_ASKED).into(), now.into()]).await?;
-    let sql = "UPDATE verification_query SET next_at = 0 WHERE request_no = $1 AND (state || '') IN ('CREATED', 'SENT', 'ACKED')";
+    // At once, but not 0: by that they are found if their bank has changed to files.
+    let sql = "UPDATE verification_query SET next_at = 1 WHERE request_no = $1 AND (state || '') IN ('CREATED', 'SENT', 'ACKED')";
     tx.execute(sql, &[request.into()]).await
 }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{DropBox, FILE_FORM, Name, line, pack, query_fields};
 use crate::exchange::{
-    NO_AGREEMENT,
+    BAD_ANSWER, NO_AGREEMENT, WRONG_SUBJECT,
     book::Books,
     drive,
     due::{self, Query},
@@ -23,6 +23,7 @@ const REMINDER_WORKDAYS: u32 = 3;
 /// Makes a file of what is due and puts every file that is not put yet; the number of queries that left.
 pub async fn send(books: &Books, agreements: &Agreements, bank: &str, folder: &dyn DropBox, now: i64) -> Result<usize, Error> {
     remind(books, bank, now).await?;
+    take_over(books, bank).await?;
     make(books, agreements, bank, folder.form(), now).await?;
     let sql = "SELECT name, tries, day, seq FROM verification_file WHERE provider = $1 AND state = 'MADE' AND next_at <= $2 ORDER BY day, seq LIMIT 16";
     let mut sent = 0;
@@ -38,7 +39,10 @@ pub async fn send(books: &Books, agreements: &Agreements, bank: &str, folder: &d
         sent += left.as_ref().unwrap_or(&0);
         let (state, next) = match left {
             Ok(0) => ("VOID", now),
-            Ok(_) => ("PUT", now),
+            Ok(_) => {
+                left_in(books, row.str(0)).await?;
+                ("PUT", now)
+            }
             Err(fault) => {
                 tracing::warn!(code = %fault.code, "a request file is put again later");
                 ("MADE", now + drive::pause(row.int(1)))
@@ -48,6 +52,29 @@ pub async fn send(books: &Books, agreements: &Agreements, bank: &str, folder: &d
         books.store.write(sql, &[row.text(0).into(), state.into(), next.into()]).await?;
     }
     Ok(sent)
+}
+
+/// Queries that waited for a call when their bank changed to files go into one. All of them have a `next_at`, and few of the many
+/// that are in files: so these are not read.
+async fn take_over(books: &Books, bank: &str) -> Result<(), Error> {
+    let sql = "SELECT query_no FROM verification_query WHERE state = 'SENT' AND provider = $1 AND next_at > 0 \
+               AND (file || '') = '' LIMIT $2";
+    let rows = books.store.read(sql, &[bank.into(), MOST_QUERIES.into()]).await?;
+    let numbers: Vec<String> = rows.iter().map(|row| row.text(0)).collect();
+    if !numbers.is_empty() {
+        let sql = "UPDATE verification_query SET state = 'CREATED', next_at = 0 \
+                   WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND (state || '/' || file) = 'SENT/'";
+        books.store.write(sql, &[Arg::rows(&numbers)]).await?;
+    }
+    Ok(())
+}
+
+/// What kept the queries of a file from leaving is over: a report would name it as the reason of the bank's silence.
+async fn left_in(books: &Books, file: &str) -> Result<(), Error> {
+    let sql = "UPDATE verification_query SET fault = '' WHERE file = $1 AND (state || '') = 'SENT' AND fault NOT IN ('', $2, $3)";
+    let args: [Arg; 3] = [file.into(), BAD_ANSWER.to_string().into(), WRONG_SUBJECT.to_string().into()];
+    books.store.write(sql, &args).await?;
+    Ok(())
 }
 
 /// Puts what is due into a file of its own: from then on it travels under this name, whatever happens.

@@ -23,11 +23,11 @@ use super::{
             send::{make, send},
             take::take,
         },
-        report,
+        owed, report,
         request::{begin, query_no},
         roll::Roll,
     },
-    Desk, Street, WIFE, ask, desk, paper,
+    Behaviour, Desk, Street, WIFE, ask, away, desk, paper,
 };
 
 thread_local! {
@@ -320,6 +320,26 @@ async fn a_query_whose_agreement_ends_before_its_file_is_put_waits_again() {
     assert_eq!((rows[0].str(0), rows[0].int(1), rows[0].str(2)), ("CREATED", 0, "VOID"));
     desk.agreements = renewed;
     assert_eq!(sent(&desk).await, 1);
+}
+
+/// They never came into a file, reminded or not, and ran out with the code of a call that had failed.
+#[tokio::test]
+async fn what_waits_for_a_call_follows_its_bank_to_files() {
+    let cases: [(Behaviour, bool); 2] = [(away, false), (|_| Reply::Acknowledged, true)];
+    for (behaviour, is_reminded) in cases {
+        let (desk, street) = (desk().await, Street::new(&[("CITIC", behaviour)]));
+        authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
+        begin(&desk.books, &ask(json!({ "providers": ["CITIC"] })), "operator").await.unwrap();
+        pass(&desk.books, &desk.agreements, &street.providers(), clock::millis()).await.unwrap();
+        if is_reminded {
+            let mut tx = desk.books.store.begin().await.unwrap();
+            owed::remind(&mut tx, "HD1", clock::millis() + 3_600_000).await.unwrap();
+            tx.commit().await.unwrap();
+        }
+        assert_eq!([sent(&desk).await, sent(&desk).await], [1, 0], "{is_reminded}");
+        let rows = desk.books.store.read("SELECT fault FROM verification_query", &[]).await.unwrap();
+        assert_eq!(rows[0].str(0), "", "{is_reminded}");
+    }
 }
 
 #[async_trait]
