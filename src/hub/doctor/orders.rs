@@ -28,9 +28,12 @@ pub const MISSING: Code = Code::new(8275);
 pub const FAILS: Code = Code::new(8276);
 
 pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]) -> Check {
+    let providers: Vec<String> = partners.iter().filter_map(|partner| Some(partner.answers.as_ref()?.code.clone())).collect();
     let partners: Vec<String> = partners.iter().map(|partner| partner.slug.as_str().to_owned()).collect();
     let (url, adapters) = (config.store_url(), adapters.to_vec());
-    Check::asking(Sources, "pauses and audits", async move { ask(&url, move |store| look(store, adapters, partners)).await })
+    Check::asking(Sources, "pauses and audits", async move {
+        ask(&url, move |store| look(store, adapters, partners, providers)).await
+    })
 }
 
 /// A finding without what an operator typed or a source said, which may name a citizen.
@@ -41,11 +44,17 @@ pub fn impersonal(mut finding: Finding) -> Finding {
     finding
 }
 
-async fn look(store: Store, adapters: Vec<Arc<AdapterSpec>>, partners: Vec<String>) -> Result<Vec<Finding>, store::Error> {
+async fn look(
+    store: Store,
+    adapters: Vec<Arc<AdapterSpec>>,
+    partners: Vec<String>,
+    providers: Vec<String>,
+) -> Result<Vec<Finding>, store::Error> {
     let (paused, found) = (control::look(&store).await, audit::found(&store).await);
     let failed = store.read("SELECT system, reason FROM source_turn WHERE reason <> ''", &[]).await;
     let incomplete = order::incomplete(&store).await;
     let mut findings = unserved::look(&store, &partners).await?;
+    findings.extend(unserved::queries(&store, &providers).await?);
     let is_read = |system: &str| adapters.iter().any(|spec| spec.slug.as_str() == system);
     // One that is left out had no turn and is not tried again: the check of the sources says why.
     for row in failed?.iter().filter(|row| is_read(row.str(0)) && row.str(1) != LEFT_OUT) {

@@ -1,4 +1,5 @@
-//! Deliveries that wait for a partner whose file is gone: no lane takes them, and the books count them as in flight.
+//! Deliveries that wait for a partner whose file is gone: no lane takes them, and the books count them as in flight. And its
+//! queries, for which reports wait.
 
 use std::collections::BTreeMap;
 
@@ -24,6 +25,18 @@ pub(super) async fn look(store: &Store, partners: &[String]) -> Result<Vec<Findi
     let findings = waiting.into_iter().filter(|(partner, _)| !partners.contains(partner)).map(|(partner, number)| {
         let message = format!("{number} deliveries wait for partner `{partner}`, which has no file that can be read");
         Finding::warn(Partners, UNSERVED, message, "put its file back; to end a partner, put `valid_to` in the past first")
+    });
+    Ok(findings.collect())
+}
+
+/// Open queries to others than these providers: nobody sends them, and no answer is taken.
+pub(super) async fn queries(store: &Store, providers: &[String]) -> Result<Vec<Finding>, Error> {
+    let sql = "SELECT provider, COUNT(*) FROM verification_query WHERE state IN ('CREATED', 'SENT', 'ACKED') \
+               GROUP BY provider ORDER BY provider";
+    let rows = store.read(sql, &[]).await?;
+    let findings = rows.iter().filter(|row| !providers.contains(&row.text(0))).map(|row| {
+        let message = format!("{} queries wait for provider `{}`, which no partner file names", row.int(1), row.str(0));
+        Finding::warn(Partners, UNSERVED, message, "put its file or its `code` back, or their reports wait for the deadline")
     });
     Ok(findings.collect())
 }
@@ -54,5 +67,20 @@ mod tests {
         assert_eq!(findings.len(), 2);
         assert!(findings[1].message.starts_with("about 5 deliveries wait for partner `old`"), "{}", findings[1].message);
         assert!(findings[0].message.starts_with("2 deliveries wait for partner `gone`"), "{}", findings[0].message);
+    }
+
+    /// The file of a bank was taken away, and reports waited for days without a word.
+    #[tokio::test]
+    async fn open_queries_to_a_provider_without_a_file_are_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let sql = "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, \
+                   next_at, attempts, sent_at, answered_at) VALUES ($1, 'HD1', 0, $2, $3, '', '', '', 0, 0, 1, 0, 0)";
+        for (number, provider, state) in [("1", "ICBC", "SENT"), ("2", "GONE", "ACKED"), ("3", "GONE", "EXPIRED")] {
+            store.write(sql, &[number.into(), provider.into(), state.into()]).await.unwrap();
+        }
+        let findings = queries(&store, &["ICBC".to_owned()]).await.unwrap();
+        let told: Vec<String> = findings.into_iter().map(|finding| finding.message).collect();
+        assert_eq!(told, ["1 queries wait for provider `GONE`, which no partner file names"]);
     }
 }
