@@ -8,7 +8,12 @@ use time::Date;
 use super::output;
 use base::{
     clock,
-    govern::{agreement::Agreement, form::Form, halves, partner::Partner},
+    govern::{
+        agreement::{Agreement, When},
+        form::Form,
+        halves,
+        partner::Partner,
+    },
 };
 use hub::Plans;
 
@@ -29,8 +34,8 @@ pub(super) fn run(plans: &Plans, format: output::Format) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// One sentence for each agreement that ran out or runs out within thirty days, for each number that is hidden in vain, and for each
-/// field that cannot be opened.
+/// One sentence for each agreement that ran out or runs out within thirty days, for each number that is hidden in vain, for each
+/// field that cannot be opened, and for queries that name nobody.
 pub(in crate::cli) fn warnings(partner: &Partner, today: Date) -> Vec<String> {
     let sentence = |agreement: &Agreement| {
         let (left, last) = (agreement.days_left(today), clock::iso_date(agreement.valid_to));
@@ -45,7 +50,14 @@ pub(in crate::cli) fn warnings(partner: &Partner, today: Date) -> Vec<String> {
             _ => format!("{name} runs out in {left} days ({last})"),
         })
     };
-    partner.agreements.iter().filter_map(sentence).chain(halves::warnings(partner)).chain(shut(partner)).collect()
+    partner
+        .agreements
+        .iter()
+        .filter_map(sentence)
+        .chain(halves::warnings(partner))
+        .chain(shut(partner))
+        .chain(nameless(partner))
+        .collect()
 }
 
 /// A line in a file of queries has no delivery id, and an answer must repeat name and number.
@@ -59,6 +71,19 @@ fn shut(partner: &Partner) -> Vec<String> {
         }
     }
     found
+}
+
+/// A provider finds a person by the number, and its answer must repeat it.
+fn nameless(partner: &Partner) -> Vec<String> {
+    let is_nameless = |agreement: &&Agreement| {
+        let is_shown = matches!(agreement.fields.get("subject.id_number"), Some(Form::Plain | Form::Encrypted));
+        partner.answers.is_some() && agreement.dataset == "asset-query" && agreement.when == When::Requested && !is_shown
+    };
+    let sentence = |agreement: &Agreement| {
+        let name = format!("{}: agreement `{}`", partner.slug, agreement.id);
+        format!("{name} does not show `subject.id_number`, without which no query can be answered: make it `plain`")
+    };
+    partner.agreements.iter().filter(is_nameless).map(sentence).collect()
 }
 
 /// The next end of an agreement that is in force or yet to come.
@@ -115,9 +140,13 @@ mod tests {
     #[test]
     fn what_is_encrypted_in_a_file_of_queries_is_warned_of() {
         let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("config/partners");
-        for (bank, form, expected) in
-            [("bank-ceb", "encrypted", 1), ("bank-psbc", "encrypted", 1), ("bank-ceb", "plain", 0), ("bank-icbc", "encrypted", 0)]
-        {
+        for (bank, form, expected) in [
+            ("bank-ceb", "encrypted", 1),
+            ("bank-psbc", "encrypted", 1),
+            ("bank-ceb", "plain", 0),
+            ("bank-icbc", "encrypted", 0),
+            ("bank-icbc", "masked", 0),
+        ] {
             let (dir, name) = (tempfile::tempdir().unwrap(), format!("{bank}.toml"));
             let text = fs::read_to_string(shipped.join(&name)).unwrap();
             let text = text.replace("\"subject.id_number\" = \"plain\"", &format!("\"subject.id_number\" = \"{form}\""));
@@ -125,6 +154,7 @@ mod tests {
             let agreements = Agreements::load(dir.path(), &GovernKeys::new([7; 32]).with_lookup(|_| None)).unwrap();
             let found = warnings(&agreements.partners()[0], time::macros::date!(2018 - 01 - 02));
             assert_eq!(found.iter().filter(|one| one.contains("cannot be opened")).count(), expected, "{bank} {form}");
+            assert_eq!(found.iter().any(|one| one.contains("no query can be answered")), form == "masked", "{bank} {form}");
         }
     }
 }
