@@ -10,7 +10,7 @@ use serde_json::json;
 use super::super::{Global, audit, citizen, output, trace::moment};
 use people::{
     desk::{Desk, citizen::record},
-    identity::review::{Answer, Item, Sides},
+    identity::review::{Answer, Item, Lapse, Sides},
 };
 
 #[derive(clap::Args)]
@@ -86,7 +86,7 @@ struct Decision {
 struct Joining {
     #[command(flatten)]
     decision: Decision,
-    /// Also where a human told the two apart before.
+    /// Also where a human told the two apart before, or the source has withdrawn the record.
     #[arg(long)]
     despite: bool,
 }
@@ -145,12 +145,14 @@ async fn show(desk: &Desk, id: &str, plain: bool, format: output::Format) -> any
     if plain {
         saw(desk, &sides.item).await?;
     }
+    let lapse = desk.lapse(id).await;
     if format.is_json() {
         let records =
             |side: &[people::identity::person::Filed]| side.iter().map(|filed| record(filed, plain)).collect::<Vec<_>>();
-        output::json(&json!({"review": sides.item, "person": records(&sides.person), "other": records(&sides.other)}))?;
+        let (person, other) = (records(&sides.person), records(&sides.other));
+        output::json(&json!({"review": sides.item, "person": person, "other": other, "lapse": lapse}))?;
     } else {
-        print(&sides, plain);
+        print(&sides, lapse, plain);
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -170,7 +172,7 @@ fn tenths(tenths: i64) -> String {
 }
 
 /// Field by field: what the one says, what the other says, how they compare and what that weighs.
-fn print(sides: &Sides, plain: bool) {
+fn print(sides: &Sides, lapse: Option<Lapse>, plain: bool) {
     let item = &sides.item;
     output::say!("Review {}: {}, {:.1} bits ({})", item.id, item.reason, item.bits, item.model);
     output::say!("{} Benefits, payments and cases at stake: {}.", item.why, item.stake);
@@ -189,6 +191,9 @@ fn print(sides: &Sides, plain: bool) {
     }
     if let Some(word) = sides.renumbered.as_ref().filter(|_| !item.is_about_one()) {
         output::say!("a record of {} says now\n{}", names[1], citizen::records(&[record(word, plain)]));
+    }
+    if let Some(lapse) = lapse {
+        output::say!("{}", lapse.fault());
     }
 }
 
@@ -211,7 +216,7 @@ async fn ask(desk: &Desk, about: Option<&str>, plain: bool) -> anyhow::Result<Ex
         if plain {
             saw(desk, &sides.item).await?;
         }
-        print(&sides, plain);
+        print(&sides, desk.lapse(&item.id).await, plain);
         let correct = match sides.renumbered {
             Some(_) => " (c)orrect: the earlier number was a mistake,",
             None if sides.item.is_claim() => " (c)orrect: two, and the number is the first one's,",

@@ -1,12 +1,14 @@
 //! Decisions of humans. What changes and the proof of it are one transaction.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use super::SYSTEM;
 use crate::identity::{
     StoreIndex,
     hand::{Change, Merged, Parted, Undone, Why},
-    review::{Answer, Item},
+    review::{Answer, Item, Lapse},
 };
 use base::{
     clock,
@@ -99,14 +101,14 @@ impl Desk {
         Box::pin(self.answer_despite(id, answer, reason, false)).await
     }
 
-    /// The same; `despite` also where it joins two whom a human told apart.
+    /// The same; `despite` also where it joins two whom a human told apart, or believes a record that is withdrawn.
     ///
     /// # Errors
     /// As [`Self::answer`].
     pub async fn answer_despite(&self, id: &str, answer: Answer, reason: &str, despite: bool) -> Result<Item, Fault> {
         let stale = match answer {
-            Answer::Accept | Answer::Correct => Box::pin(self.changed_back(id)).await.map_err(|error| error.fault())?,
-            Answer::Reject | Answer::Later => Vec::new(),
+            Answer::Accept | Answer::Correct => Box::pin(self.lapsed(id)).await.map_err(|error| error.fault())?,
+            Answer::Reject | Answer::Later => BTreeMap::new(),
         };
         let mut tx = self.begin(reason).await?;
         let item = self.index.answer(&mut tx, id, answer, reason, &stale, despite).await?;
@@ -117,23 +119,37 @@ impl Desk {
         Ok(item)
     }
 
-    /// Of the questions that an answer may settle, those whose records have their earlier numbers again. The very record is asked:
+    /// How an open question has lost its ground, for who is shown it. What cannot be read is told of at the answer: a question can be
+    /// seen and rejected without it.
+    pub async fn lapse(&self, id: &str) -> Option<Lapse> {
+        Box::pin(self.lapsed(id)).await.ok()?.remove(id)
+    }
+
+    /// Of the questions that an answer may settle, those that have lost their ground. The very record is asked:
     /// another one with that reference, such as an old payment, may have given the earlier number all along.
-    async fn changed_back(&self, id: &str) -> Result<Vec<String>, store::Error> {
-        let waiting = self.index.waiting(id).await?;
+    async fn lapsed(&self, id: &str) -> Result<BTreeMap<String, Lapse>, store::Error> {
+        let (waiting, mut stale) = (self.index.waiting(id).await?, BTreeMap::new());
         if waiting.is_empty() {
-            return Ok(Vec::new());
+            return Ok(stale);
         }
         let events: Vec<String> = waiting.iter().map(|one| one.event_id.clone()).collect();
         let raised = line::received(&self.store, events).await?;
         let named = objects::of(&self.store, &raised).await?;
-        let objects: Vec<String> = named.values().cloned().collect();
-        let mut stale = Vec::new();
-        for version in latest::of(&self.store, &self.keys, &objects).await? {
-            let object = version.object_id();
-            for row in raised.iter().filter(|row| named.get(&row.event_id) == Some(&object)) {
-                let back = waiting.iter().filter(|one| one.event_id == row.event_id && one.is_changed_back(&version.data.record));
-                stale.extend(back.map(|one| one.id.clone()));
+        for one in &waiting {
+            let Some(object) = named.get(&one.event_id) else { continue };
+            let last =
+                self.store.read("SELECT said, event_id FROM fence WHERE object_id = $1", &[object.as_str().into()]).await?;
+            let Some(last) = last.first() else { continue };
+            let lapse = if last.str(0).starts_with("delete:") {
+                Some(Lapse::Withdrawn)
+            } else if one.is_about_a_value() && last.str(1) != one.event_id {
+                let version = latest::of(&self.store, &self.keys, std::slice::from_ref(object)).await?.pop();
+                version.and_then(|version| one.lapse(&version.data.record))
+            } else {
+                None
+            };
+            if let Some(lapse) = lapse {
+                stale.insert(one.id.clone(), lapse);
             }
         }
         Ok(stale)

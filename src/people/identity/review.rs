@@ -19,9 +19,9 @@ use base::{
 };
 use store::{Error, Row};
 
-pub use answer::{Answer, CHANGED_BACK, DECIDED};
+pub use answer::{Answer, DECIDED};
 pub use sides::{Compared, Sides};
-pub use waiting::Waiting;
+pub use waiting::{CHANGED_BACK, Lapse, WITHDRAWN, Waiting};
 
 /// There is no such review.
 pub const NO_REVIEW: Code = Code::new(5008);

@@ -1,6 +1,8 @@
 //! The answers to a question, and what follows from them.
 
-use super::{COLUMNS, Item, STAKE, no_review};
+use std::collections::BTreeMap;
+
+use super::{COLUMNS, Item, Lapse, STAKE, no_review};
 use crate::identity::{StoreIndex, hand::Why, turn};
 use base::{
     clock,
@@ -12,8 +14,6 @@ use store::{Error, Tx};
 
 /// The review has been decided.
 pub const DECIDED: Code = Code::new(5009);
-/// The record has its earlier number again.
-pub const CHANGED_BACK: Code = Code::new(5028);
 
 const CLOSE: &str = "UPDATE review_item SET state = 'closed', decision = $2, note = $3, closed_at = $4 WHERE id = $1";
 const POSTPONE: &str = "UPDATE review_item SET postponed_at = $2, note = $3 WHERE id = $1";
@@ -44,8 +44,8 @@ impl Answer {
 }
 
 impl StoreIndex {
-    /// Decides a question. Accepting merges the two, rejecting tells them apart for ever. `stale` names the questions whose records
-    /// have [changed back](super::Waiting::is_changed_back); `despite` joins also two whom a human told apart.
+    /// Decides a question. Accepting merges the two, rejecting tells them apart for ever. `stale` names the questions that have lost
+    /// their ground; `despite` joins also two whom a human told apart, and believes a record that is [withdrawn](Lapse::Withdrawn).
     ///
     /// # Errors
     /// There is none, it is decided or stale, the two were told apart, or the store failed.
@@ -55,7 +55,7 @@ impl StoreIndex {
         id: &str,
         answer: Answer,
         reason: &str,
-        stale: &[String],
+        stale: &BTreeMap<String, Lapse>,
         despite: bool,
     ) -> Result<Item, Fault> {
         turn::hold_to_change(tx).await.map_err(|error| error.fault())?;
@@ -66,14 +66,15 @@ impl StoreIndex {
             let fault = Fault::new(DECIDED, format!("the review was decided before: {}", item.decision));
             return Err(fault.hint("`civilhub identity undo` takes a merge back, and the question is open again"));
         }
+        if let (Answer::Accept | Answer::Correct, Some(&lapse)) = (answer, stale.get(id))
+            && (lapse == Lapse::ChangedBack || !despite)
+        {
+            return Err(lapse.fault());
+        }
         match answer {
             Answer::Later => {
                 let done = tx.execute(POSTPONE, &[id.into(), clock::millis().into(), blank_numbers(reason).into()]).await;
                 return done.map(|_| item).map_err(|error| error.fault());
-            }
-            Answer::Accept | Answer::Correct if stale.contains(&item.id) => {
-                let fault = Fault::new(CHANGED_BACK, "the source has changed the record back to its earlier identity number");
-                return Err(fault.hint("reject the review, or put it off if the source may change it again"));
             }
             Answer::Accept => {
                 // Whoever took a merge back opened its question again: that is no word against another answer.
@@ -118,7 +119,7 @@ impl StoreIndex {
         item: &Item,
         key: &PersonKey,
         reason: &str,
-        stale: &[String],
+        stale: &BTreeMap<String, Lapse>,
     ) -> Result<Vec<Item>, Fault> {
         let sql = format!(
             "SELECT {COLUMNS}, CAST(0 AS BIGINT), (SELECT t.sealed FROM statement t WHERE t.said_id = review_item.said_id) \
@@ -132,7 +133,7 @@ impl StoreIndex {
         }
         let Some(place) = waiting.iter().position(|(_, one)| one.id == item.id) else { return Ok(Vec::new()) };
         let (accepted, _) = waiting.swap_remove(place);
-        waiting.retain(|(number, one)| *number == accepted && !stale.contains(&one.id));
+        waiting.retain(|(number, one)| *number == accepted && !stale.contains_key(&one.id));
         for (_, one) in &mut waiting {
             self.accept(tx, one, false).await?;
             close(tx, &one.id, Answer::Accept, reason).await?;

@@ -1,37 +1,103 @@
-//! Records that wait with another number. Their source may have gone back to the earlier one: to the index that is nothing new.
+//! What an open question rests on. Its source may have deleted the record, or gone back to an earlier word: to the index neither is news.
 
+use serde::Serialize;
 use serde_json::Value;
 
-use crate::identity::{StoreIndex, number::classify, remark::TWO_NUMBERS};
+use crate::identity::{
+    StoreIndex,
+    number::classify,
+    remark::{OTHER_REFERENCE_NAME, TWO_NUMBERS},
+};
+use base::{
+    domain::resident_id::ResidentId,
+    error::{Code, Fault},
+};
 use store::Error;
 
-const WAITING: &str = "SELECT r.id, r.event_id, f.sealed, w.sealed FROM review_item a CROSS JOIN review_item r \
-     CROSS JOIN statement w CROSS JOIN source_record s CROSS JOIN statement f \
-     WHERE a.id = $1 AND r.person_key IN (a.person_key, a.other_key) AND r.closed_at = 0 AND r.reason = $2 AND r.fields = '[]' \
-     AND w.said_id = r.said_id AND s.reference_id = r.reference_id AND f.said_id = s.said_id";
+/// The record has its earlier number again.
+pub const CHANGED_BACK: Code = Code::new(5028);
+/// The record is deleted, or no longer says what was asked about.
+pub const WITHDRAWN: Code = Code::new(5029);
 
-/// An open question that a known record has raised by another number.
+/// A question that was weighed is about two persons: it rests on its record only while that is all there is of the first.
+const WAITING: &str = "SELECT r.id, r.event_id, f.sealed, w.sealed, r.reason, r.fields FROM review_item a CROSS JOIN review_item r \
+     CROSS JOIN statement w CROSS JOIN source_record s CROSS JOIN statement f \
+     WHERE a.id = $1 AND r.person_key IN (a.person_key, a.other_key) AND r.closed_at = 0 \
+     AND w.said_id = r.said_id AND s.reference_id = r.reference_id AND f.said_id = s.said_id \
+     AND CASE WHEN r.fields = '[]' THEN r.id = a.id OR r.reason = $2 ELSE r.id = a.id AND s.person_key = r.person_key \
+     AND NOT EXISTS (SELECT 1 FROM source_record o WHERE o.person_key = s.person_key AND o.reference_id <> s.reference_id) END";
+
+/// How a question has lost its ground.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Lapse {
+    /// The record has its earlier number again.
+    ChangedBack,
+    /// It is deleted, or gives the name or number no more. What it said may yet have been true, and a human may know that.
+    Withdrawn,
+}
+
+impl Lapse {
+    /// What is said to a reviewer, before an answer and instead of one.
+    pub fn fault(self) -> Fault {
+        match self {
+            Self::ChangedBack => {
+                Fault::new(CHANGED_BACK, "the source has changed the record back to its earlier identity number")
+                    .hint("reject the review, or put it off if the source may change it again")
+            }
+            Self::Withdrawn => Fault::new(WITHDRAWN, "the source has deleted the record, or what the review asks about in it")
+                .hint("reject the review or put it off; if the record was right, answer with `--despite`"),
+        }
+    }
+}
+
+/// An open question that rests on one record.
 pub struct Waiting {
     pub id: String,
     /// The version of the record that raised it.
     pub event_id: String,
-    /// The number on file and the new one, in standard form.
-    numbers: [String; 2],
+    ground: Ground,
+}
+
+/// What of its record a question is about; numbers in standard form.
+enum Ground {
+    /// All of it: the index hears its news, and weighs again.
+    Record,
+    Name(String),
+    Number {
+        new: String,
+        earlier: Option<String>,
+    },
 }
 
 impl Waiting {
-    /// Whether a later version of the record has the earlier number again. One that has neither says nothing against the new one.
-    pub fn is_changed_back(&self, record: &Value) -> bool {
-        let [earlier, new] = &self.numbers;
-        gives(record, earlier) && !gives(record, new)
+    /// Whether a later version of the record has to be read, or only its deletion counts.
+    pub fn is_about_a_value(&self) -> bool {
+        !matches!(self.ground, Ground::Record)
+    }
+
+    /// What a later version of the record does to the question. One without any number says nothing against the new one.
+    pub fn lapse(&self, record: &Value) -> Option<Lapse> {
+        let gives = |number: &str| has(record, &|text| standard(text) == number);
+        match &self.ground {
+            Ground::Record => None,
+            Ground::Name(name) => (!has(record, &|text| text.trim() == name.as_str())).then_some(Lapse::Withdrawn),
+            Ground::Number { new, .. } if gives(new) => None,
+            Ground::Number { earlier: Some(earlier), .. } if gives(earlier) => Some(Lapse::ChangedBack),
+            Ground::Number { .. } => has(record, &|text| ResidentId::parse(text).is_ok()).then_some(Lapse::Withdrawn),
+        }
     }
 }
 
-fn gives(value: &Value, number: &str) -> bool {
+fn standard(number: &str) -> String {
+    classify(number, None, None).0
+}
+
+fn has(value: &Value, fits: &dyn Fn(&str) -> bool) -> bool {
     match value {
-        Value::String(text) => classify(text, None, None).0 == number,
-        Value::Array(items) => items.iter().any(|item| gives(item, number)),
-        Value::Object(fields) => fields.values().any(|field| gives(field, number)),
+        Value::String(text) => fits(text),
+        Value::Array(items) => items.iter().any(|item| has(item, fits)),
+        Value::Object(fields) => fields.values().any(|field| has(field, fits)),
         _ => false,
     }
 }
@@ -44,11 +110,38 @@ impl StoreIndex {
     pub async fn waiting(&self, id: &str) -> Result<Vec<Waiting>, Error> {
         let mut all = Vec::new();
         for row in self.store.read(WAITING, &[id.into(), TWO_NUMBERS.into()]).await? {
-            if let (Some(earlier), Some(new)) = (self.lore.unseal(row.str(2))?.number, self.lore.unseal(row.str(3))?.number) {
-                let numbers = [earlier, new].map(|text| classify(&text, None, None).0);
-                all.push(Waiting { id: row.text(0), event_id: row.text(1), numbers });
-            }
+            let (filed, word) = (self.lore.unseal(row.str(2))?, self.lore.unseal(row.str(3))?);
+            let earlier = filed.number.as_deref().filter(|_| row.str(4) == TWO_NUMBERS).map(standard);
+            let ground = match row.str(4) {
+                _ if row.str(5) != "[]" => None,
+                OTHER_REFERENCE_NAME => word.name.map(Ground::Name),
+                _ => word.number.map(|new| Ground::Number { new: standard(&new), earlier }),
+            };
+            all.push(Waiting { id: row.text(0), event_id: row.text(1), ground: ground.unwrap_or(Ground::Record) });
         }
         Ok(all)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// A name that was changed back, and a number that was corrected once more, could be accepted.
+    #[test]
+    fn a_question_lapses_with_the_value_that_it_is_about() {
+        let [earlier, new, third] = ["220171201001010108", "220171201001010124", "220171201001010140"];
+        let lapse = |ground, says: [&str; 2]| {
+            let record = json!({"members": [{"name": says[0], "id_number": says[1]}]});
+            Waiting { id: String::new(), event_id: String::new(), ground }.lapse(&record)
+        };
+        let number = || Ground::Number { new: new.to_owned(), earlier: Some(earlier.to_owned()) };
+        let found = [new, "", earlier, third].map(|given| lapse(number(), ["王芳", given]));
+        assert_eq!(found, [None, None, Some(Lapse::ChangedBack), Some(Lapse::Withdrawn)]);
+        let found = ["赵丽 ", "王芳"].map(|given| lapse(Ground::Name("赵丽".to_owned()), [given, new]));
+        assert_eq!(found, [None, Some(Lapse::Withdrawn)]);
+        assert_eq!(lapse(Ground::Record, ["王芳", third]), None);
     }
 }

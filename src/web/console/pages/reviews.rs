@@ -128,7 +128,14 @@ async fn question(console: &Console, viewer: &Viewer, id: &str, reason: Option<&
     }
     let compared = sides.compare(reason.is_some());
     let ended = outcome::of(&console.hub.store, lang, [item.id.as_str(), item.event_id.as_str(), item.decision.as_str()]).await;
-    let page = Page::new(lang.t("疑似重复人员核实", "Identity review"))
+    let has_lapsed = console.desk()?.lapse(id).await.is_some();
+    let page = Page::new(lang.t("疑似重复人员核实", "Identity review"));
+    let lapsed = lang.t(
+        "来源系统已删除这条记录，或已撤回所问的姓名、证件号：本事项只能否定或暂缓处理。",
+        "The source has deleted the record, or taken back the name or number: the question can only be rejected or put off.",
+    );
+    let page = if has_lapsed { page.note("bad", lapsed) } else { page };
+    let page = page
         .with(summary(lang, item, ended.map_err(|error| error.fault())?))
         .with(Part::Sides(cards(lang, item.is_about_one(), &compared)))
         .table(
@@ -143,7 +150,7 @@ async fn question(console: &Console, viewer: &Viewer, id: &str, reason: Option<&
         Some(word) if !item.is_about_one() => page.with(renumbered(lang, &shown(&word.said, reason.is_some()))),
         _ => page,
     };
-    let page = page.with(decision(lang, item));
+    let page = page.with(decision(lang, item, has_lapsed));
     let caption = lang.t("查看完整信息", "See it in plain");
     Ok(match reason {
         Some(_) => page
@@ -168,12 +175,12 @@ fn summary(lang: Lang, item: &Item, ended: Option<Cell>) -> Part {
     Part::Pairs { caption: lang.t("概要", "In short").to_owned(), rows }
 }
 
-fn decision(lang: Lang, item: &Item) -> Part {
+fn decision(lang: Lang, item: &Item, has_lapsed: bool) -> Part {
     let button = |value, label: &str| Button { name: "answer", value, label: label.to_owned() };
     let later = button("later", lang.t("暂缓处理", "Later"));
     let award = button("correct", lang.t("非同一人，证件号属于人员甲", "Two persons, and the number is the first one's"));
     // Enter presses the first, which changes nobody or asks once more.
-    let buttons = match item.is_about_one() {
+    let mut buttons = match item.is_about_one() {
         _ if item.other_answer() == Some(Answer::Correct) => vec![award],
         _ if item.other_answer().is_some() => vec![button("reject", lang.t("退回证件号", "Give the number back"))],
         _ if item.is_renumbering() => vec![
@@ -192,6 +199,10 @@ fn decision(lang: Lang, item: &Item) -> Part {
             both.into_iter().chain(item.is_claim().then_some(award)).chain([later]).collect()
         }
     };
+    if has_lapsed {
+        buttons.retain(|button| matches!(button.value, "later" | "reject"));
+        buttons.sort_by_key(|button| button.value != "later");
+    }
     let (caption, action) = (lang.t("决定", "Decide").to_owned(), format!("/console/reviews/{}", item.id));
     Part::Form(Form { caption, action, method: "post", inputs: vec![Input::reason(lang)], buttons })
 }
