@@ -163,6 +163,8 @@ async fn a_deleted_record_joins_nobody_unasked(db: Db) {
     town.say(last()).await;
     let (open, renumbering) = (town.desk.index.reviews(Some("open"), None, 9).await.unwrap(), asked(&town).await.remove(0));
     assert!(open.iter().any(Item::is_claim));
+    let word = town.desk.index.review(&renumbering.id).await.unwrap().renumbered.unwrap();
+    assert_eq!((word.evidence.as_str(), word.linked_at), ("\"number\"", renumbering.opened_at), "they were null and 1970");
     for item in &open {
         assert_eq!(town.desk.lapse(&item.id).await, None);
     }

@@ -85,15 +85,16 @@ impl StoreIndex {
         Ok(Sides { item, person, other, renumbered })
     }
 
-    /// The word of the record that contradicts its own person.
+    /// The word of the record that contradicts its own person, since the question was asked.
     async fn word(&self, item: &Item) -> Result<Vec<Filed>, Error> {
-        let sql = "SELECT t.sealed, s.system, s.reference FROM statement t, source_record s \
+        let sql = "SELECT t.sealed, s.system, s.reference, s.evidence FROM statement t, source_record s \
              WHERE t.said_id = $1 AND s.reference_id = $2";
         let rows = self.store.read(sql, &[item.said_id.as_str().into(), item.reference_id.as_str().into()]).await?;
         let mut words = Vec::new();
         for row in rows {
             let said = self.lore.unseal(&row.text(0))?;
-            words.push(Filed::word(item.reference_id.clone(), row.text(1), row.text(2), said));
+            let word = Filed::word(item.reference_id.clone(), row.text(1), row.text(2), said);
+            words.push(Filed { evidence: row.text(3), linked_at: item.opened_at, ..word });
         }
         Ok(words)
     }
