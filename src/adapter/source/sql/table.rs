@@ -5,7 +5,7 @@ use crate::{decode::options, source::Error};
 use map::data::{Cells, Data, Names, Texts};
 
 /// What every statement calls the table that it reads from.
-const SOURCE: &str = "source";
+pub const SOURCE: &str = "source";
 
 /// One column to read.
 #[derive(Debug, Clone)]
@@ -52,8 +52,10 @@ impl Table {
         if !self.folded || matches!(self.dialect, Dialect::MySql | Dialect::OldMySql) {
             return format!("{table} {SOURCE}");
         }
-        let column = |column: &Column| format!("{} AS {}", quote(&column.name.to_lowercase()), quote(&column.name));
+        let selected = |column: &Column| self.dialect.selected(&column.name.to_lowercase());
+        let column = |column: &Column| format!("{} AS {}", selected(column), quote(&column.name));
         let columns: Vec<String> = self.columns.iter().map(column).collect();
+        let table = if self.dialect == Dialect::Sqlite { format!("{table} {SOURCE}") } else { table };
         format!("(SELECT {} FROM {table}) {SOURCE}", columns.join(", "))
     }
 

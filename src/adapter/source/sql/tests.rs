@@ -338,3 +338,23 @@ async fn a_later_change_of_a_child_may_be_the_smaller_text() {
     let after = source.read(&next.next, 9).await.unwrap();
     assert_eq!([first.rows.len(), next.rows.len(), after.rows.len()], [2, 1, 0]);
 }
+
+/// SQLite gave the former name as the value of every row: a mark of deletion was none any more.
+#[tokio::test]
+async fn a_column_that_is_renamed_gives_no_row() {
+    for make in [
+        "CREATE TABLE t (ID INTEGER, T INTEGER, GONE TEXT); INSERT INTO t VALUES (1, 1, 'Y')",
+        "CREATE TABLE t (id INTEGER, t INTEGER, gone TEXT); INSERT INTO t VALUES (1, 1, 'Y')",
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let (mut source, mut database) = source_on(folder.path(), make, "integer").await;
+        source.columns = vec!["GONE".to_owned()];
+        let first = source.read(&Position::default(), 9).await.unwrap();
+        assert_eq!(first.rows[0].data.text("GONE"), Some("Y"));
+
+        sqlx::raw_sql("ALTER TABLE t RENAME COLUMN GONE TO ended").execute(&mut database).await.unwrap();
+        assert!(source.read(&first.next, 9).await.is_err(), "{make}");
+        let Err(Error::Refused(fault)) = source.read(&first.next, 9).await else { panic!("it is not refused") };
+        assert_eq!(fault.code, super::TABLE);
+    }
+}

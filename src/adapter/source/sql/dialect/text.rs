@@ -4,11 +4,19 @@
 //! No number passes through a binary float here, but those that are one at the source ([`Dialect::finish`]).
 
 use super::{Dialect, is_number};
+use crate::source::sql::table::SOURCE;
 
 impl Dialect {
+    /// A column as a statement selects it. SQLite takes a quoted name without its table for a text when the column is gone, and would
+    /// give that name as the value of every row.
+    pub fn selected(self, column: &str) -> String {
+        let name = self.quote(column);
+        if self == Self::Sqlite { format!("{SOURCE}.{name}") } else { name }
+    }
+
     /// A column as text.
     pub fn as_text(self, column: &str, kind: &str) -> String {
-        let name = self.quote(column);
+        let name = self.selected(column);
         let kind = kind.to_ascii_lowercase();
         match self {
             // Its values are asked for as text one by one, whatever their column is said to hold.
@@ -28,7 +36,7 @@ impl Dialect {
     /// as they are; elsewhere the column is declared Latin-1 and each byte is one character.
     pub fn as_gbk(self, column: &str, kind: &str) -> String {
         match self {
-            Self::Sqlite => format!("lower(hex(CAST({} AS BLOB)))", self.quote(column)),
+            Self::Sqlite => format!("lower(hex(CAST({} AS BLOB)))", self.selected(column)),
             _ => self.as_text(column, kind),
         }
     }
