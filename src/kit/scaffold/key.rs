@@ -10,6 +10,19 @@ const SHARED: &str =
 pub(super) const UNSURE: &str =
     "the key is a guess: it must differ from row to row in all files, and stay the same when a row is changed";
 const BORROWED: &str = "the key is the number of a spouse, guardian or head of household: is each row about that person?";
+pub(super) const TWICE: &str = "another table has the same dataset, and rows of both with one key are one record and one person: unless that is meant, put a text before `key` in the program";
+
+/// Each table counts its own ids. Only the number of a person means the same in all.
+pub(super) fn tell_rivals(parts: &mut [Part<'_>]) {
+    let datasets: Vec<String> = parts.iter().map(|part| part.schema.dataset.to_string()).collect();
+    for part in parts {
+        let is_shared = datasets.iter().filter(|dataset| dataset.as_str() == part.schema.dataset.as_str()).count() > 1;
+        let is_number = matches!(part.key[..], [place] if part.columns[place].sort == Sort::Identity);
+        if is_shared && !is_number {
+            part.to_do.push(TWICE);
+        }
+    }
+}
 
 /// Proposes the key of a part whose source tells none.
 pub(super) fn settle(part: &mut Part<'_>) {

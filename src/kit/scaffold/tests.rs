@@ -280,6 +280,28 @@ fn the_parts_of_a_key_stay_apart() {
     assert!(program([["A", "1"], ["A", "2"]]).contains("(.hh)) + \"-\" + "));
 }
 
+/// Row 1 of two tables had one key and one reference: two persons took each other's place.
+#[test]
+fn tables_that_share_their_keys_are_told() {
+    for (column, is_told) in [("ID", true), ("SFZH", false)] {
+        let table = |(name, number): (&str, &str)| {
+            let rows = Rows::Table(Vec::new(), vec![serde_json::json!({ "ID": "1", "XM": "郭建军", "SFZH": number })]);
+            Shown {
+                name: name.to_owned(),
+                options: "table = 'a'".parse().unwrap(),
+                key: vec![column.to_owned()],
+                version: None,
+                rows,
+            }
+        };
+        let objects = ["a", "b"].into_iter().zip(NUMBERS).map(table).collect();
+        let sight = Sight { source: SQL.parse().unwrap(), variables: Vec::new(), objects };
+        let dir = tempfile::tempdir().unwrap();
+        let made = made_in(dir.path(), From::Live(&sight), "person").unwrap();
+        assert!(made.objects.iter().all(|object| object.to_do.contains(&super::key::TWICE) == is_told), "{column}");
+    }
+}
+
 /// It was copied into `person_ref` for its name, and the schema refused every row.
 #[test]
 fn a_column_person_id_is_no_reference() {
