@@ -104,7 +104,13 @@ impl Config {
             (brief(self.retention.ledger), "retention.ledger", "1d or longer, or nothing"),
             // The folder of one process may be that of a pod, and gone with it.
             (
-                (is_spread && archive.is_empty()) || (archive.contains("://") && !archive.starts_with("s3://")),
+                is_spread && archive.is_empty(),
+                "retention.archive",
+                "a place, as `retention.ledger` is set and the bus is RabbitMQ: s3://bucket/folder, or a lasting folder that all \
+                 processes share; a hub that had the embedded bus has its archive in the folder `archive` under `hub.data`",
+            ),
+            (
+                archive.contains("://") && !archive.starts_with("s3://"),
                 "retention.archive",
                 "s3://bucket/folder, or a lasting folder that all processes share",
             ),

@@ -101,6 +101,9 @@ fn every_unknown_key_and_every_senseless_value_is_named() {
     let faults =
         load("[bus]\npartitions = 0\nprefetch = 0\nkind = \"rabbitmq\"\n[router]\nbatch = 0\n[lake]\nbatch = 0").unwrap_err();
     assert_eq!(faults.len(), 5, "{faults:?}");
+    // Who changed the bus was told that a setting made no sense which they had never written.
+    let faults = load("[bus]\nkind = \"rabbitmq\"\nurl = \"amqp://broker\"\n[retention]\nledger = \"400d\"").unwrap_err();
+    assert!(Faults(faults).to_string().contains("`retention.ledger` is set and the bus is RabbitMQ"));
     assert!(load("[store]\nconnections = 3").is_err() && load("[store]\nconnections = 4").is_ok());
 }
 
