@@ -76,7 +76,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     // The file that a move has left behind would be sealed anew, and the key of the store in use thrown away.
     if !running.iter().any(has_these) {
         let fault = Fault::new(NOT_ROTATED, "no process has run on this store with the new keys");
-        return Err(fault.hint("start the hub again first; is `store.url` that of the service?").into());
+        let hint = "start the hub again, or wait if it is starting: until `civilhub top` misses no role; is `store.url` that of the service?";
+        return Err(fault.hint(hint).into());
     }
     let tell = |table: &str, texts: u64| {
         if texts > 0 {

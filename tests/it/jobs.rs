@@ -344,7 +344,7 @@ async fn keys_are_changed_beside_a_hub_that_goes_on() {
     assert!(refused.contains("not as expected") && !refused.contains("keys.until-"), "{refused}");
     let refused =
         machine.follow("systemctl stop civilhub\ncivilhub keys rotate\ncivilhub keys rotate --finish 2>&1 || true", &[]);
-    assert!(refused.contains("no process has run on this store"), "{refused}");
+    assert!(refused.contains("no process has run on this store") && refused.contains("wait if it is starting"), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
