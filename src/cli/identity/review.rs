@@ -86,7 +86,7 @@ struct Decision {
 struct Joining {
     #[command(flatten)]
     decision: Decision,
-    /// Also where a human told the two apart before, or the source has withdrawn the record.
+    /// Also where a human told the two apart before.
     #[arg(long)]
     despite: bool,
 }
@@ -193,12 +193,16 @@ fn print(sides: &Sides, lapse: Option<Lapse>, plain: bool) {
         output::say!("a record of {} says now\n{}", names[1], citizen::records(&[record(word, plain)]));
     }
     if let Some(lapse) = lapse {
-        output::say!("{}", lapse.fault());
+        output::say!("warning {}", lapse.fault());
     }
 }
 
 async fn decide(desk: &Desk, decision: Decision, answer: Answer, despite: bool) -> anyhow::Result<ExitCode> {
+    let lapse = if matches!(answer, Answer::Accept | Answer::Correct) { desk.lapse(&decision.id).await } else { None };
     Box::pin(desk.answer_despite(&decision.id, answer, &audit::with_user(&decision.reason), despite)).await?;
+    if let Some(lapse) = lapse {
+        output::remark(format_args!("warning {}", lapse.fault()));
+    }
     output::say!("the review is {}", answer.as_str());
     Ok(ExitCode::SUCCESS)
 }

@@ -101,7 +101,7 @@ impl Desk {
         Box::pin(self.answer_despite(id, answer, reason, false)).await
     }
 
-    /// The same; `despite` also where it joins two whom a human told apart, or believes a record that is withdrawn.
+    /// The same; `despite` also where it joins two whom a human told apart.
     ///
     /// # Errors
     /// As [`Self::answer`].

@@ -6,7 +6,7 @@ use base::{clock, config::keys::Keys};
 use people::identity::{
     IdentityKeys,
     hand::{NO_CORRECTION, TOLD_APART},
-    review::{Answer, CHANGED_BACK, Item, Lapse, WITHDRAWN},
+    review::{Answer, CHANGED_BACK, Item, Lapse},
 };
 use rand::{
     Rng,
@@ -30,7 +30,7 @@ on_both! {
     a_record_without_a_number_goes_with_whom_it_fits
     one_answer_takes_a_second_number_for_all_records
     a_record_that_changed_back_keeps_its_number
-    a_deleted_record_joins_nobody_unasked
+    a_question_tells_of_its_deleted_record_and_takes_an_answer
 }
 
 async fn asked(town: &Town) -> Vec<Item> {
@@ -154,8 +154,8 @@ async fn a_record_that_changed_back_keeps_its_number(db: Db) {
     town.desk.answer(&open[1].id, Answer::Accept, "and forth again").await.unwrap();
 }
 
-/// The question of a deleted record could be accepted, and a living woman had her namesake's number.
-async fn a_deleted_record_joins_nobody_unasked(db: Db) {
+/// Nothing told of the deletion, and a living woman got her namesake's number by a slip. But benefits end by deletions too.
+async fn a_question_tells_of_its_deleted_record_and_takes_an_answer(db: Db) {
     let town = Town::new(db).await;
     let says = |system, number, name: &str| but(person(system, "m:1", [number, "", ""]), &json!({"_of": "her", "name": name}));
     let last = || vec![says("b", NUMBERS[1], "王芳"), says("c", NUMBERS[0], "马春花")];
@@ -171,11 +171,8 @@ async fn a_deleted_record_joins_nobody_unasked(db: Db) {
     town.say(last().into_iter().map(|word| but(word, &json!({"_gone": true}))).collect()).await;
     for item in &open {
         assert_eq!(town.desk.lapse(&item.id).await, Some(Lapse::Withdrawn), "{}", item.reason);
-        for answer in [Answer::Accept, Answer::Correct] {
-            assert_eq!(town.desk.answer(&item.id, answer, "too late").await.unwrap_err().code, WITHDRAWN);
-        }
     }
-    Box::pin(town.desk.answer_despite(&renumbering.id, Answer::Correct, "saw the card", true)).await.unwrap();
+    town.desk.answer(&renumbering.id, Answer::Correct, "saw the card").await.unwrap();
     assert_eq!(town.desk.index.by_number(NUMBERS[1]).await.unwrap(), Some(town.owner("b/m:1").await));
 }
 

@@ -45,10 +45,10 @@ impl Answer {
 
 impl StoreIndex {
     /// Decides a question. Accepting merges the two, rejecting tells them apart for ever. `stale` names the questions that have lost
-    /// their ground; `despite` joins also two whom a human told apart, and believes a record that is [withdrawn](Lapse::Withdrawn).
+    /// their ground: none of them is accepted along with another. `despite` joins also two whom a human told apart.
     ///
     /// # Errors
-    /// There is none, it is decided or stale, the two were told apart, or the store failed.
+    /// There is none, it is decided, its record has changed back, the two were told apart, or the store failed.
     pub async fn answer(
         &self,
         tx: &mut Tx,
@@ -66,10 +66,8 @@ impl StoreIndex {
             let fault = Fault::new(DECIDED, format!("the review was decided before: {}", item.decision));
             return Err(fault.hint("`civilhub identity undo` takes a merge back, and the question is open again"));
         }
-        if let (Answer::Accept | Answer::Correct, Some(&lapse)) = (answer, stale.get(id))
-            && (lapse == Lapse::ChangedBack || !despite)
-        {
-            return Err(lapse.fault());
+        if matches!(answer, Answer::Accept | Answer::Correct) && stale.get(id) == Some(&Lapse::ChangedBack) {
+            return Err(Lapse::ChangedBack.fault());
         }
         match answer {
             Answer::Later => {

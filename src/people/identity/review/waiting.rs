@@ -16,7 +16,7 @@ use store::Error;
 
 /// The record has its earlier number again.
 pub const CHANGED_BACK: Code = Code::new(5028);
-/// The record is deleted, or no longer says what was asked about.
+/// A warning: the record is deleted, or no longer says what was asked about.
 pub const WITHDRAWN: Code = Code::new(5029);
 
 /// A question that was weighed is about two persons: it rests on its record only while that is all there is of the first.
@@ -33,12 +33,12 @@ const WAITING: &str = "SELECT r.id, r.event_id, f.sealed, w.sealed, r.reason, r.
 pub enum Lapse {
     /// The record has its earlier number again.
     ChangedBack,
-    /// It is deleted, or gives the name or number no more. What it said may yet have been true, and a human may know that.
+    /// It is deleted, or gives the name or number no more. So ends a slip, but also a benefit or a member's stay: a human judges.
     Withdrawn,
 }
 
 impl Lapse {
-    /// What is said to a reviewer, before an answer and instead of one.
+    /// What is said to a reviewer.
     pub fn fault(self) -> Fault {
         match self {
             Self::ChangedBack => {
@@ -46,7 +46,7 @@ impl Lapse {
                     .hint("reject the review, or put it off if the source may change it again")
             }
             Self::Withdrawn => Fault::new(WITHDRAWN, "the source has deleted the record, or what the review asks about in it")
-                .hint("reject the review or put it off; if the record was right, answer with `--despite`"),
+                .hint("a record that has only ended is as good as before; if it was a mistake, join nobody by it"),
         }
     }
 }

@@ -27,7 +27,7 @@ use comparison::{cards, compared_in_words, renumbered};
 use hub::role::Right;
 use people::identity::{
     person::shown,
-    review::{Answer, Item, Sides},
+    review::{Answer, Item, Lapse, Sides},
 };
 
 const MOST: i64 = 1_000;
@@ -128,14 +128,8 @@ async fn question(console: &Console, viewer: &Viewer, id: &str, reason: Option<&
     }
     let compared = sides.compare(reason.is_some());
     let ended = outcome::of(&console.hub.store, lang, [item.id.as_str(), item.event_id.as_str(), item.decision.as_str()]).await;
-    let has_lapsed = console.desk()?.lapse(id).await.is_some();
-    let page = Page::new(lang.t("疑似重复人员核实", "Identity review"));
-    let lapsed = lang.t(
-        "来源系统已删除这条记录，或已撤回所问的姓名、证件号：本事项只能否定或暂缓处理。",
-        "The source has deleted the record, or taken back the name or number: the question can only be rejected or put off.",
-    );
-    let page = if has_lapsed { page.note("bad", lapsed) } else { page };
-    let page = page
+    let lapse = console.desk()?.lapse(id).await;
+    let page = headed(lang, lapse)
         .with(summary(lang, item, ended.map_err(|error| error.fault())?))
         .with(Part::Sides(cards(lang, item.is_about_one(), &compared)))
         .table(
@@ -150,7 +144,7 @@ async fn question(console: &Console, viewer: &Viewer, id: &str, reason: Option<&
         Some(word) if !item.is_about_one() => page.with(renumbered(lang, &shown(&word.said, reason.is_some()))),
         _ => page,
     };
-    let page = page.with(decision(lang, item, has_lapsed));
+    let page = page.with(decision(lang, item, lapse));
     let caption = lang.t("查看完整信息", "See it in plain");
     Ok(match reason {
         Some(_) => page
@@ -160,6 +154,23 @@ async fn question(console: &Console, viewer: &Viewer, id: &str, reason: Option<&
         }
         None => page,
     })
+}
+
+/// The top of a page about one question, with what its source has done to the record since.
+fn headed(lang: Lang, lapse: Option<Lapse>) -> Page {
+    let page = Page::new(lang.t("疑似重复人员核实", "Identity review"));
+    let (zh, en) = match lapse {
+        None => return page,
+        Some(Lapse::ChangedBack) => (
+            "来源系统已把这条记录改回原证件号：本事项只能否定或暂缓处理。",
+            "The source has changed the record back to its earlier number: the question can only be rejected or put off.",
+        ),
+        Some(Lapse::Withdrawn) => (
+            "来源系统已删除这条记录，或记录中已没有所问的姓名、证件号。属正常终止（如停保、迁出）的，照常核实；属录入错误的，请勿据此认定或更正。",
+            "The source has deleted the record, or the name or number in it. If it has only ended, answer as ever; if it was a mistake, join nobody by it.",
+        ),
+    };
+    page.note("bad", lang.t(zh, en))
 }
 
 fn summary(lang: Lang, item: &Item, ended: Option<Cell>) -> Part {
@@ -175,7 +186,7 @@ fn summary(lang: Lang, item: &Item, ended: Option<Cell>) -> Part {
     Part::Pairs { caption: lang.t("概要", "In short").to_owned(), rows }
 }
 
-fn decision(lang: Lang, item: &Item, has_lapsed: bool) -> Part {
+fn decision(lang: Lang, item: &Item, lapse: Option<Lapse>) -> Part {
     let button = |value, label: &str| Button { name: "answer", value, label: label.to_owned() };
     let later = button("later", lang.t("暂缓处理", "Later"));
     let award = button("correct", lang.t("非同一人，证件号属于人员甲", "Two persons, and the number is the first one's"));
@@ -199,9 +210,8 @@ fn decision(lang: Lang, item: &Item, has_lapsed: bool) -> Part {
             both.into_iter().chain(item.is_claim().then_some(award)).chain([later]).collect()
         }
     };
-    if has_lapsed {
+    if lapse == Some(Lapse::ChangedBack) {
         buttons.retain(|button| matches!(button.value, "later" | "reject"));
-        buttons.sort_by_key(|button| button.value != "later");
     }
     let (caption, action) = (lang.t("决定", "Decide").to_owned(), format!("/console/reviews/{}", item.id));
     Part::Form(Form { caption, action, method: "post", inputs: vec![Input::reason(lang)], buttons })

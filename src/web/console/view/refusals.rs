@@ -43,7 +43,6 @@ pub(in super::super) fn zh(lang: Lang, fault: &Fault) -> Option<&'static str> {
         identity::review::NO_REVIEW => "没有这项核实任务",
         identity::review::DECIDED => "这项核实任务已经处理（重复提交，或已由他人处理），本次未作任何操作，请重新打开页面查看",
         identity::review::CHANGED_BACK => "来源系统已把这条记录改回原证件号，请选择“新证件号有误”或“暂缓处理”",
-        identity::review::WITHDRAWN => "来源系统已删除这条记录，或已撤回所问的姓名、证件号，不能再认定或更正，请否定或暂缓处理",
         store::FAILED => "系统未能完成这次读写，请稍后再试；如仍出现，请把代码告诉系统管理员",
         store::UNREACHABLE | store::NO_ROOM => "系统暂时无法读写数据，请稍后再试；如仍出现，请告知系统管理员",
         store::TAKEN => "他人刚刚修改了同一数据，请重新打开页面再试",
@@ -86,7 +85,6 @@ pub(super) fn status(fault: &Fault) -> StatusCode {
         COUNT_CHANGED
         | identity::review::DECIDED
         | identity::review::CHANGED_BACK
-        | identity::review::WITHDRAWN
         | hand::TAKEN_BACK
         | hand::RESTS_ON_IT
         | store::TAKEN

@@ -1,4 +1,4 @@
-//! The answer to a question about persons; one that merges them or moves a number is confirmed first.
+//! The answer to a question about persons; one that merges them, moves a number or believes a withdrawn record is confirmed first.
 
 use std::sync::Arc;
 
@@ -14,10 +14,10 @@ use super::{
         view::{self, Button, Cell, Form, Input, Page, Part, show},
         words::Lang,
     },
-    sides,
+    headed, sides,
 };
 use base::error::Fault;
-use people::identity::review::{Answer, Sides};
+use people::identity::review::{Answer, Lapse, Sides};
 
 /// What came of an answer.
 enum Decided {
@@ -40,7 +40,7 @@ pub(in super::super::super) async fn answer(State(console): State<Arc<Console>>,
 
 /// Asks once more before two citizens become one: receivers are told within seconds, and Enter in the field of the reason presses
 /// the first button of a form.
-fn confirm(lang: Lang, sides: &Sides, answer: Answer, reason: &str) -> Page {
+fn confirm(lang: Lang, sides: &Sides, answer: Answer, reason: &str, lapse: Option<Lapse>) -> Page {
     let (value, told, button) = match answer {
         Answer::Correct if sides.item.is_claim() => (
             "correct",
@@ -60,6 +60,9 @@ fn confirm(lang: Lang, sides: &Sides, answer: Answer, reason: &str) -> Page {
             ),
             lang.t("确认更正证件号", "Correct the number"),
         ),
+        _ if sides.item.is_about_one() => {
+            ("accept", lang.t("将采信这条记录", "What the record said will count"), lang.t("确认采信", "Believe the record"))
+        }
         _ => (
             "accept",
             lang.t("这两人将合并为一人，并通知所有接收方", "These two become one, and all receivers are told"),
@@ -73,10 +76,11 @@ fn confirm(lang: Lang, sides: &Sides, answer: Answer, reason: &str) -> Page {
         let names = names.map(|names| names.join("; ")).unwrap_or_default();
         vec![Cell::from(label), Cell::from(names), Cell::from(key).look("code")]
     };
-    let rows = vec![
+    let mut rows = vec![
         person(lang.t("人员甲", "First person"), item.person_key.as_str(), names.map(|one| &one.person)),
         person(lang.t("人员乙", "Second person"), item.other_key.as_str(), names.map(|one| &one.other)),
     ];
+    rows.truncate(if item.is_about_one() { 1 } else { 2 });
     let inputs = vec![Input::hidden("reason", reason), Input::hidden("confirmed", "yes")];
     let form = Form {
         caption: lang.t("确认", "Confirm").to_owned(),
@@ -86,7 +90,7 @@ fn confirm(lang: Lang, sides: &Sides, answer: Answer, reason: &str) -> Page {
         buttons: vec![Button { name: "answer", value, label: button.to_owned() }],
     };
     let heads = [lang.t("人员", "person"), lang.t("姓名", "name"), lang.t("人员编号", "person key")];
-    Page::new(lang.t("疑似重复人员核实", "Identity review")).table(told, &heads, rows).with(Part::Form(form))
+    headed(lang, lapse).table(told, &heads, rows).with(Part::Form(form))
 }
 
 async fn decide(console: &Console, act: &Act, id: &str) -> Result<Decided, Fault> {
@@ -99,10 +103,13 @@ async fn decide(console: &Console, act: &Act, id: &str) -> Result<Decided, Fault
     };
     let reason = format!("{}: {}", act.viewer.name, act.fields.reason()?);
     let sides = sides(console, &act.viewer, id).await?;
-    let merges = matches!(answer, Answer::Accept | Answer::Correct) && !sides.item.is_about_one();
-    let is_revised = sides.item.other_answer() == Some(answer);
-    if (merges || is_revised) && act.fields.get("confirmed").is_empty() {
-        return Ok(Decided::Asked(confirm(act.viewer.lang, &sides, answer, act.fields.reason()?)));
+    let believes = matches!(answer, Answer::Accept | Answer::Correct);
+    if act.fields.get("confirmed").is_empty() {
+        let lapse = if believes { console.desk()?.lapse(id).await } else { None };
+        let (merges, is_revised) = (believes && !sides.item.is_about_one(), sides.item.other_answer() == Some(answer));
+        if merges || is_revised || lapse == Some(Lapse::Withdrawn) {
+            return Ok(Decided::Asked(confirm(act.viewer.lang, &sides, answer, act.fields.reason()?, lapse)));
+        }
     }
     let _turn = console.writing.lock().await;
     console.desk()?.answer(id, answer, &reason).await.map(|item| Decided::Done(item.change))
