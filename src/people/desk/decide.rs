@@ -8,7 +8,7 @@ use super::SYSTEM;
 use crate::identity::{
     StoreIndex,
     hand::{Change, Merged, Parted, Undone, Why},
-    review::{Answer, Item, Lapse},
+    review::{Answer, Item, Lapse, Waiting},
 };
 use base::{
     clock,
@@ -107,7 +107,7 @@ impl Desk {
     /// As [`Self::answer`].
     pub async fn answer_despite(&self, id: &str, answer: Answer, reason: &str, despite: bool) -> Result<Item, Fault> {
         let stale = match answer {
-            Answer::Accept | Answer::Correct => Box::pin(self.lapsed(id)).await.map_err(|error| error.fault())?,
+            Answer::Accept | Answer::Correct => Box::pin(self.stale(id)).await.map_err(|error| error.fault())?,
             Answer::Reject | Answer::Later => BTreeMap::new(),
         };
         let mut tx = self.begin(reason).await?;
@@ -119,23 +119,31 @@ impl Desk {
         Ok(item)
     }
 
-    /// How an open question has lost its ground, for who is shown it. What cannot be read is told of at the answer: a question can be
-    /// seen and rejected without it.
+    /// How an open question has lost its ground, for who is shown it. Nothing where that cannot be read: a warning holds nobody up.
     pub async fn lapse(&self, id: &str) -> Option<Lapse> {
-        Box::pin(self.lapsed(id)).await.ok()?.remove(id)
+        let mut waiting = self.index.waiting(id).await.ok()?;
+        waiting.retain(|one| one.id == id);
+        Box::pin(self.lapsed(&waiting)).await.ok()?.remove(id)
     }
 
-    /// Of the questions that an answer may settle, those that have lost their ground. The very record is asked:
+    /// Only the answer about a new number depends on what records say now, and settles other questions: no other waits for the archive.
+    async fn stale(&self, id: &str) -> Result<BTreeMap<String, Lapse>, store::Error> {
+        let waiting = self.index.waiting(id).await?;
+        let is_renumbering = waiting.iter().any(|one| one.id == id && one.is_renumbering);
+        if is_renumbering { self.lapsed(&waiting).await } else { Ok(BTreeMap::new()) }
+    }
+
+    /// Those of these questions that have lost their ground. The very record is asked:
     /// another one with that reference, such as an old payment, may have given the earlier number all along.
-    async fn lapsed(&self, id: &str) -> Result<BTreeMap<String, Lapse>, store::Error> {
-        let (waiting, mut stale) = (self.index.waiting(id).await?, BTreeMap::new());
+    async fn lapsed(&self, waiting: &[Waiting]) -> Result<BTreeMap<String, Lapse>, store::Error> {
+        let mut stale = BTreeMap::new();
         if waiting.is_empty() {
             return Ok(stale);
         }
         let events: Vec<String> = waiting.iter().map(|one| one.event_id.clone()).collect();
         let raised = line::received(&self.store, events).await?;
         let named = objects::of(&self.store, &raised).await?;
-        for one in &waiting {
+        for one in waiting {
             let Some(object) = named.get(&one.event_id) else { continue };
             let last =
                 self.store.read("SELECT said, event_id FROM fence WHERE object_id = $1", &[object.as_str().into()]).await?;

@@ -172,6 +172,14 @@ async fn a_question_tells_of_its_deleted_record_and_takes_an_answer(db: Db) {
     for item in &open {
         assert_eq!(town.desk.lapse(&item.id).await, Some(Lapse::Withdrawn), "{}", item.reason);
     }
+    // An archive that could not be read held up every answer to an old question.
+    let store = &town.desk.store;
+    store.write("DELETE FROM tally WHERE what = 'open'", &[]).await.unwrap();
+    assert!(close(store, &town.desk.keys, clock::millis() + 40 * 86_400_000, &CancellationToken::new()).await.unwrap() > 0);
+    store.write("UPDATE ledger_part SET digest = 'of another file'", &[]).await.unwrap();
+    let claim = open.iter().find(|item| item.is_claim()).unwrap();
+    town.desk.answer(&claim.id, Answer::Accept, "she changed her name").await.unwrap();
+    store.write("UPDATE ledger_part SET digest = ''", &[]).await.unwrap();
     town.desk.answer(&renumbering.id, Answer::Correct, "saw the card").await.unwrap();
     assert_eq!(town.desk.index.by_number(NUMBERS[1]).await.unwrap(), Some(town.owner("b/m:1").await));
 }

@@ -56,6 +56,8 @@ pub struct Waiting {
     pub id: String,
     /// The version of the record that raised it.
     pub event_id: String,
+    /// Whether a known record has raised it by another number.
+    pub is_renumbering: bool,
     ground: Ground,
 }
 
@@ -111,13 +113,19 @@ impl StoreIndex {
         let mut all = Vec::new();
         for row in self.store.read(WAITING, &[id.into(), TWO_NUMBERS.into()]).await? {
             let (filed, word) = (self.lore.unseal(row.str(2))?, self.lore.unseal(row.str(3))?);
-            let earlier = filed.number.as_deref().filter(|_| row.str(4) == TWO_NUMBERS).map(standard);
+            let is_renumbering = row.str(4) == TWO_NUMBERS && row.str(5) == "[]";
+            let earlier = filed.number.as_deref().filter(|_| is_renumbering).map(standard);
             let ground = match row.str(4) {
                 _ if row.str(5) != "[]" => None,
                 OTHER_REFERENCE_NAME => word.name.map(Ground::Name),
                 _ => word.number.map(|new| Ground::Number { new: standard(&new), earlier }),
             };
-            all.push(Waiting { id: row.text(0), event_id: row.text(1), ground: ground.unwrap_or(Ground::Record) });
+            all.push(Waiting {
+                id: row.text(0),
+                event_id: row.text(1),
+                is_renumbering,
+                ground: ground.unwrap_or(Ground::Record),
+            });
         }
         Ok(all)
     }
@@ -135,7 +143,7 @@ mod tests {
         let [earlier, new, third] = ["220171201001010108", "220171201001010124", "220171201001010140"];
         let lapse = |ground, says: [&str; 2]| {
             let record = json!({"members": [{"name": says[0], "id_number": says[1]}]});
-            Waiting { id: String::new(), event_id: String::new(), ground }.lapse(&record)
+            Waiting { id: String::new(), event_id: String::new(), is_renumbering: false, ground }.lapse(&record)
         };
         let number = || Ground::Number { new: new.to_owned(), earlier: Some(earlier.to_owned()) };
         let found = [new, "", earlier, third].map(|given| lapse(number(), ["王芳", given]));
