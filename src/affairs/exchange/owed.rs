@@ -86,6 +86,7 @@ pub async fn again(books: &Books, agreements: &Agreements, provider: &str, id: &
     let moved = match way {
         Way::Mailbox if due::is_paused(books, provider).await? => return Ok(Again::Paused),
         Way::Mailbox => "",
+        // 1 is at once, as for a reminder.
         Way::Called => {
             "UPDATE verification_query SET state = 'SENT', next_at = 1 WHERE query_no = $1 AND (state || '') IN ('SENT', 'ACKED')"
         }

@@ -54,16 +54,16 @@ pub async fn send(books: &Books, agreements: &Agreements, bank: &str, folder: &d
     Ok(sent)
 }
 
-/// Queries that waited for a call when their bank changed to files go into one. All of them have a `next_at`, and few of the many
-/// that are in files: so these are not read.
+/// Queries that waited for a call when their bank changed to files go into one. They are found by their `next_at`, which a call
+/// always leaves. One that is in a file and has it from a wait or a reminder loses it here, so that no pass reads it again.
 async fn take_over(books: &Books, bank: &str) -> Result<(), Error> {
     let sql = "SELECT query_no FROM verification_query WHERE state = 'SENT' AND provider = $1 AND next_at > 0 \
-               AND (file || '') = '' LIMIT $2";
+               ORDER BY next_at LIMIT $2";
     let rows = books.store.read(sql, &[bank.into(), MOST_QUERIES.into()]).await?;
     let numbers: Vec<String> = rows.iter().map(|row| row.text(0)).collect();
     if !numbers.is_empty() {
-        let sql = "UPDATE verification_query SET state = 'CREATED', next_at = 0 \
-                   WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND (state || '/' || file) = 'SENT/'";
+        let sql = "UPDATE verification_query SET state = CASE file WHEN '' THEN 'CREATED' ELSE state END, next_at = 0 \
+                   WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND (state || '') = 'SENT'";
         books.store.write(sql, &[Arg::rows(&numbers)]).await?;
     }
     Ok(())

@@ -342,6 +342,21 @@ async fn what_waits_for_a_call_follows_its_bank_to_files() {
     }
 }
 
+/// All that had waited for an agreement, or of which an officer had reminded too soon, were read again by every pass.
+#[tokio::test]
+async fn what_is_in_a_file_is_not_taken_over_and_is_looked_at_once() {
+    let desk = desk().await;
+    authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
+    begin(&desk.books, &ask(json!({ "providers": ["CITIC"] })), "operator").await.unwrap();
+    assert_eq!(sent(&desk).await, 1);
+    let mut tx = desk.books.store.begin().await.unwrap();
+    owed::remind(&mut tx, "HD1", clock::millis()).await.unwrap();
+    tx.commit().await.unwrap();
+    assert_eq!(sent(&desk).await, 0);
+    let rows = desk.books.store.read("SELECT state, next_at FROM verification_query", &[]).await.unwrap();
+    assert_eq!((rows[0].str(0), rows[0].int(1)), ("SENT", 0));
+}
+
 #[async_trait]
 impl Provider for Lone {
     async fn ask(&self, _: &Event) -> Reply {
