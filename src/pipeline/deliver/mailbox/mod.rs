@@ -52,7 +52,7 @@ pub struct Letter {
     pub body: String,
     /// A query whose authorisation holds no more: it is not to be shown.
     pub unauthorised: bool,
-    /// Of a query, the whole division that asked: it is not to be shown either.
+    /// Of a query, the whole division that asked, for [`Letter::is_left_out`]. The partner is not told it.
     pub division: Option<String>,
 }
 
