@@ -78,11 +78,18 @@ fn mask_but(value: &mut Value, shown: &[&str]) {
     }
 }
 
+/// Whether a text may be one of a few words, such as `abandoned` or `true`, which its length would give away.
+pub fn is_choice(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(|c| c.is_ascii_lowercase() || matches!(c, '-' | '_'))
+}
+
 /// Keeps the shape and the length of texts, nothing of their content.
 fn mask(value: &mut Value, stated: &[String]) {
     match value {
+        Value::String(text) if is_choice(text) => *text = "***".to_owned(),
         Value::String(text) => *text = format!("*** ({} characters)", text.chars().count()),
         Value::Number(_) => *value = json!("*** (number)"),
+        Value::Bool(_) => *value = json!("***"),
         Value::Array(items) => items.iter_mut().for_each(|item| mask(item, stated)),
         Value::Object(fields) => {
             for (at, (name, mut field)) in std::mem::take(fields).into_iter().enumerate() {
@@ -95,7 +102,7 @@ fn mask(value: &mut Value, stated: &[String]) {
                 fields.insert(if is_shown { name } else { format!("*** (name {})", at + 1) }, field);
             }
         }
-        Value::Null | Value::Bool(_) => {}
+        Value::Null => {}
     }
 }
 
@@ -126,6 +133,14 @@ mod tests {
         let row = json!({ "姓名": "姓名", "成员": [{ "王建国": 1 }] });
         let expected = json!({ "姓名": "*** (2 characters)", "成员": [{ "*** (name 1)": "*** (number)" }] });
         assert_eq!(masked(row.to_string().as_bytes(), false, &["姓名", "成员"].map(str::to_owned)), expected);
+    }
+
+    /// The body on the page of a record told what the table below it hid.
+    #[test]
+    fn a_choice_is_not_given_away() {
+        let row = json!({ "source": "abandoned", "cancelled": true, "note": "" });
+        let expected = json!({ "source": "***", "cancelled": "***", "note": "*** (0 characters)" });
+        assert_eq!(masked(row.to_string().as_bytes(), false, &[]), expected);
     }
 
     #[test]

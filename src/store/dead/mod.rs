@@ -20,7 +20,7 @@ use base::{
 };
 
 pub use lists::{Filter, Group, Summary, count, groups, list};
-pub use mask::{is_event, masked, masked_body};
+pub use mask::{is_choice, is_event, masked, masked_body};
 
 /// Where a letter stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

@@ -32,7 +32,7 @@ pub(super) fn value(lang: Lang, schema: Option<&DatasetSchema>, pointer: &str, v
 
 /// The length helps to find a fault, but gives away one of a few values: a code, `true`, or a word of a schema such as `abandoned`.
 fn hidden(lang: Lang, kind: Option<&Kind>, text: &str) -> String {
-    if matches!(kind, Some(Kind::Code(_))) || text.chars().all(|c| c.is_ascii_lowercase() || matches!(c, '-' | '_')) {
+    if matches!(kind, Some(Kind::Code(_))) || store::dead::is_choice(text) {
         return "***".to_owned();
     }
     match lang {
