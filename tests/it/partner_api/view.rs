@@ -9,6 +9,7 @@ use crate::deliver::receiver::{Mood, Receiver};
 use crate::support::http;
 
 const SEED: &str = "whsk_AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
+const TOKEN: &str = "the-token-of-the-mailbox-of-finance";
 
 /// Answers about vehicles, by its file alone.
 const PROVIDER: &str = "\
@@ -59,7 +60,8 @@ async fn what_was_refused_is_listed_billed_and_sent_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_provider_of_vehicles_sees_what_it_owes_and_has_a_query_again() {
-    let side = side(Algorithm::Ed25519, &format!("{PARTNER}{PROVIDER}")).await;
+    let text = PARTNER.replace("[transport]", "[transport]\ntoken = \"${TOKEN}\"") + PROVIDER;
+    let side = side_with(Algorithm::Ed25519, &text, |config| drop(config.env.insert("TOKEN".to_owned(), TOKEN.to_owned()))).await;
     let person = json!({ "name": "王建国", "id_type": "01", "id_number": "220171197001010053" });
     let mut signed = person.clone();
     signed["signed"] = json!(true);
@@ -75,6 +77,7 @@ async fn a_provider_of_vehicles_sees_what_it_owes_and_has_a_query_again() {
     let event = events().await[0].clone();
     let number = event["event"]["data"]["record"]["query_no"].as_str().unwrap().to_owned();
     assert_eq!(side.get("/v1/deliveries?state=waiting").await["deliveries"][0]["id"], event["event"]["deliveryid"]);
+    is_shown_for_a_covered_division_only(&side).await;
     assert_eq!(side.post("/v1/events/ack", json!({ "cursor": event["cursor"] }), "e").await.0, 200);
     assert!(events().await.is_empty(), "acknowledged, and perhaps lost");
     let owed = side.get("/v1/queries/open").await["queries"][0].clone();
@@ -106,6 +109,19 @@ async fn a_provider_of_vehicles_sees_what_it_owes_and_has_a_query_again() {
     let side = Side { base: format!("http://{}", running.listen.unwrap()).parse().unwrap(), running, ..side };
     assert_eq!(side.signed("GET", "/v1/requests/HD-1", "", &[]).send().await.1["code"], "CH-6640");
     side.running.stop().await;
+}
+
+/// The event names the province alone, so both routes showed a query whatever division had asked. The request is moved out of the
+/// agreement and back, which needs no second start.
+async fn is_shown_for_a_covered_division_only(side: &Side) {
+    for (division, is_shown) in [("230102000000", false), ("220102000000", true)] {
+        side.running.hub.store.write("UPDATE verification SET division = $1", &[division.into()]).await.unwrap();
+        let signed = side.get("/v1/events").await;
+        assert_eq!(signed["events"][0]["withheld"]["code"].as_str(), (!is_shown).then_some("CH-6646"), "{signed}");
+        let asked = http::client().get(side.base.join("/v1/mailbox/finance/events").unwrap()).bearer_auth(TOKEN);
+        let page: Value = asked.send().await.unwrap().json().await.unwrap();
+        assert_eq!((page["events"][0].is_object(), page["withheld"].is_array()), (is_shown, !is_shown), "{page}");
+    }
 }
 
 fn person_of(event: &Value) -> Value {
