@@ -16,7 +16,7 @@ pub enum Differs {
     Newer,
     /// And the last word is no deletion.
     Older,
-    /// It is there, and the last word is a deletion of a later time.
+    /// It is there, and the last word is a deletion of a later time that no list will take back.
     Back,
 }
 

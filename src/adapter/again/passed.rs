@@ -11,10 +11,7 @@ use super::{
     judge::Fate,
     parts::{Differs, Item, Missing},
 };
-use crate::{
-    load,
-    spec::{AdapterSpec, SourceKind},
-};
+use crate::spec::{AdapterSpec, SourceKind};
 use map::Row;
 
 /// What a look through one object has found so far.
@@ -32,10 +29,7 @@ impl Passed {
         let is_in_order = place.div_euclid(1000) == item.event.sequence.div_euclid(1000);
         // Where polls still look, the next one may notice that the row went back.
         let went_back = item.fate == Fate::Doubt && place < reached;
-        // What a list has deleted, the next one brings back.
-        let is_listed = || spec.object(&row.object).is_some_and(|object| load::has_options(&object.options));
-        let stays_deleted = item.differs == Differs::Back && !is_listed();
-        if (item.differs == Differs::Older || stays_deleted || went_back) && is_in_order && speaks_alone(spec, item, row) {
+        if (matches!(item.differs, Differs::Older | Differs::Back) || went_back) && is_in_order && speaks_alone(spec, item, row) {
             self.behind.insert(object);
         } else {
             self.behind.remove(&object);

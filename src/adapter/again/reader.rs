@@ -16,7 +16,7 @@ use store::{Error, Store, latest};
 
 use super::{
     heard::{Heard, Question},
-    judge::{Beside, Fate, judge},
+    judge::{Beside, Fate, Word, judge},
     order,
     parts::{Differs, Item, Missing, Parts},
 };
@@ -39,6 +39,11 @@ fn again(event: &EventId, reading: &str, row: &Row) -> Occurrence {
 
 fn records((parts, _): &(Parts, Vec<Vec<map::Mapped>>)) -> Vec<(Place, &Event)> {
     parts.items.iter().map(|item| ((item.row, item.output), &item.event)).collect()
+}
+
+/// Whether the last word is the deletion that a list makes of this record, and a list can take that back.
+fn is_missed(last: &Word, output: &map::Mapped) -> bool {
+    output.is_ordered_by_time() && last.said == format!("delete:{}", ContentHash::of(&book::gone(output).record).as_str())
 }
 
 /// Maps rows and judges what comes out, without any effect.
@@ -96,6 +101,11 @@ impl Reader {
             }
             let replaced = self.judge(item, batch, &letters[item.row][0], &mut heard, &mut parts.missing);
             parts.replaced.extend(replaced);
+            // What a list has deleted, the next one brings back.
+            let last = heard.last(&item.object).filter(|_| item.differs == Differs::Back && batch.load.is_some());
+            if last.is_some_and(|last| is_missed(last, &outputs[item.row][item.output])) {
+                item.differs = Differs::No;
+            }
         }
         let refused: FxHashSet<usize> = parts.refused.iter().map(|(row, _)| *row).collect();
         let good = letters.iter().enumerate().filter(|(row, _)| !refused.contains(row)).flat_map(|(_, ids)| ids);
@@ -165,10 +175,9 @@ impl Reader {
     fn bring_back(&self, item: &mut Item, output: &map::Mapped, row: &Row, heard: &Heard, own: &BTreeMap<String, i64>) {
         let Some(last) = heard.last(&item.object).filter(|last| last.sequence > output.sequence) else { return };
         let is_alone = || self.spec.objects.iter().filter(|object| object.datasets.contains(&output.dataset)).count() == 1;
-        let is_missed = || last.said == format!("delete:{}", ContentHash::of(&book::gone(output).record).as_str());
         let is_newest = || own.get(&book::key_id(&self.hash, output)).is_some_and(|newest| *newest <= output.sequence);
         let has_changed = last.said.starts_with("upsert:") && !last.is_repeated_by(&item.event) && is_newest();
-        if output.op == Op::Upsert && output.is_ordered_by_time() && (has_changed || is_missed()) && is_alone() {
+        if output.op == Op::Upsert && output.is_ordered_by_time() && (has_changed || is_missed(last, output)) && is_alone() {
             let back = map::Mapped { sequence: last.sequence.saturating_add(1), ..output.clone() };
             // Under the occurrence by which this reading knows it again after a crash.
             let occurrence = item.event.occurrence.clone();

@@ -158,14 +158,18 @@ async fn what_was_passed_over_is_found(db: Db) {
 /// A deletion that a restore had taken back stayed, and the audit called the table complete.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_row_that_is_older_than_its_own_deletion_is_told() {
-    let (_dir, pool, place) = over_a_table(&ROWS[..1]).await;
-    place.program_with_deletions();
-    for (day, kind, delivered, missing) in
-        [(3, "", "P000001", 0), (5, "gone", "-P000001", 0), (3, "", "", 1), (6, "", "P000001", 0)]
-    {
-        run(&pool, &format!("UPDATE pay SET \"T\" = '2017-07-0{day} 09:00:00', \"KIND\" = '{kind}'")).await;
-        place.run().await;
-        assert_eq!((place.delivered().as_str(), place.look().await.missing), (delivered, missing), "day {day}");
+    for load in ["", "\nload = 'full'"] {
+        let (_dir, pool, mut place) = over_a_table(&ROWS[..1]).await;
+        place.source.push_str(load);
+        place.program(MENDED);
+        place.program_with_deletions();
+        for (day, kind, delivered, missing) in
+            [(3, "", "P000001", 0), (5, "gone", "-P000001", 0), (3, "", "", 1), (6, "", "P000001", 0)]
+        {
+            run(&pool, &format!("UPDATE pay SET \"T\" = '2017-07-0{day} 09:00:00', \"KIND\" = '{kind}'")).await;
+            place.run().await;
+            assert_eq!((place.delivered().as_str(), place.look().await.missing), (delivered, missing), "day {day}{load}");
+        }
     }
 }
 
@@ -317,6 +321,7 @@ async fn what_comes_back_to_a_table(db: Db) {
         assert_eq!(list().await, "-P000002 -P000003", "night {night}");
         run(&pool, "INSERT INTO pay VALUES ('P000002', '2017-07-03 09:00:02', '2.00', '')").await;
         run(&pool, &format!("INSERT INTO pay VALUES ('P000003', '2017-07-03 09:00:03', '{counter}', '')")).await;
+        assert_eq!(place.look().await.missing, 0, "the next list brings it back");
         assert_eq!(list().await, "P000002 P000003", "night {night}");
         assert_eq!(list().await, "", "night {night}");
     }
