@@ -1,5 +1,7 @@
 //! What the hub has heard of records already, asked once for a batch.
 
+pub(super) mod rivals;
+
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::{Value, json};
 
@@ -20,8 +22,8 @@ pub struct Question<'a> {
     pub first: &'a str,
     pub event: &'a Event,
     pub object: &'a str,
-    /// It is known when its row came, and that can be held against the last word: it is of a file, or comes out of its letter.
-    pub is_dated: bool,
+    /// What came after its row may not follow it now: it comes out of its letter, or its file was overtaken.
+    pub is_out_of_turn: bool,
 }
 
 /// A record that the router rejected.
@@ -47,7 +49,7 @@ pub struct Heard {
     /// Objects of which a word waits for the end of this reading, and when its file was first read.
     doubted: FxHashMap<String, i64>,
     rejected: FxHashMap<String, Vec<Rejected>>,
-    /// Event and occurrences of the last word, where another one of the same moment is dated.
+    /// Event and occurrences of the last word, where another one of the same moment has to be held against it.
     came: FxHashMap<String, (EventId, Vec<String>)>,
     /// The turn of that word: when it was handed over last or, if that is not known, heard.
     turns: FxHashMap<String, i64>,
@@ -57,6 +59,16 @@ pub struct Heard {
 
 fn occurrence_of(line: &line::Line) -> Option<String> {
     line.said()["occurrence"].as_str().map(str::to_owned)
+}
+
+/// The event of the last word of each object.
+async fn last_events(store: &Store, objects: Vec<&str>) -> Result<FxHashMap<String, String>, Error> {
+    if objects.is_empty() {
+        return Ok(FxHashMap::default());
+    }
+    let sql = "SELECT object_id, event_id FROM fence WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
+    let rows = store.read(sql, &[json_ids(objects.into_iter()).into()]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
 }
 
 impl Heard {
@@ -106,19 +118,22 @@ impl Heard {
             heard.rejections(store, keys, &rejected, &objects).await?;
         }
         // Only these have no other order than that in which they were heard.
-        let is_tie = |one: &&Question<'_>| {
-            heard.last(one.object).is_some_and(|last| last.sequence == one.event.sequence && !last.is_repeated_by(one.event))
-        };
-        let ties: Vec<&Question<'_>> = questions.iter().filter(is_tie).collect();
+        let ties: Vec<&Question<'_>> = questions.iter().filter(|one| heard.tie(one).is_some()).collect();
         // One whose arrival is forgotten would be taken for the later word.
         let unheard =
             ties.iter().filter(|one| !heard.has_arrived(one.first)).map(|one| one.event.id.as_str().to_owned()).collect();
         heard.arrived.extend(line::arrived_long_ago(store, unheard).await?);
-        let dated: Vec<&str> = ties.iter().filter(|one| one.is_dated).map(|one| one.object).collect();
-        if !dated.is_empty() {
-            heard.moments(store, dated).await?;
-        }
+        let out_of_turn: Vec<&str> = ties.iter().filter(|one| one.is_out_of_turn).map(|one| one.object).collect();
+        let events = last_events(store, out_of_turn).await?;
+        let objects: FxHashMap<String, String> = events.into_iter().map(|(object, event)| (event, object)).collect();
+        let lines = line::received(store, objects.keys()).await?;
+        heard.moments(store, &objects, lines).await?;
         Ok(heard)
+    }
+
+    /// The last word, if a record says something else of the same moment.
+    fn tie(&self, one: &Question<'_>) -> Option<&Word> {
+        self.last(one.object).filter(|last| last.sequence == one.event.sequence && !last.is_repeated_by(one.event))
     }
 
     /// To a file that was first read at `read_at`, what waits of a later one has been said: objects are read one after the other,
@@ -131,12 +146,11 @@ impl Heard {
         }
     }
 
-    /// When the last word of each object was heard.
-    async fn moments(&mut self, store: &Store, objects: Vec<&str>) -> Result<(), Error> {
-        let sql = "SELECT event_id, object_id FROM fence WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
-        let rows = store.read(sql, &[json_ids(objects.into_iter()).into()]).await?;
-        let objects: FxHashMap<String, String> = rows.iter().map(|row| (row.text(0), row.text(1))).collect();
-        let lines = line::received(store, objects.keys()).await?;
+    /// When the last word of each object was heard, by what the routers counted of its event. `objects` are by their events.
+    async fn moments(&mut self, store: &Store, objects: &FxHashMap<String, String>, lines: Vec<line::Line>) -> Result<(), Error> {
+        if lines.is_empty() {
+            return Ok(());
+        }
         let occurrences: Vec<String> = lines.iter().filter_map(occurrence_of).collect();
         let sql = "SELECT occurrence, at FROM push_counted WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND at >= $2";
         let counted = store.read(sql, &[Arg::rows(occurrences), FIRST_TURN.into()]).await?;
@@ -266,7 +280,7 @@ mod tests {
         }
         june.occurrence = Occurrence::derive(&june.id, "again");
         let object = june.object_id();
-        let asked = [Question { first: "", event: &june, object: &object, is_dated: false }];
+        let asked = [Question { first: "", event: &june, object: &object, is_out_of_turn: false }];
         let heard = Heard::look_up(&store, &keys, "reading", &asked, std::iter::empty()).await.unwrap();
         let found: Vec<&str> = heard.rejected(&object, &june).into_iter().map(|one| one.id.as_str()).collect();
         assert_eq!(found, [format!("d{LETTERS}")]);

@@ -15,7 +15,7 @@ use map::{MapRuntime, Row};
 use store::{Error, Store, latest};
 
 use super::{
-    heard::{Heard, Question},
+    heard::{Heard, Question, rivals::Rival},
     judge::{Beside, Fate, Word, judge},
     order,
     parts::{Differs, Item, Missing, Parts},
@@ -73,7 +73,9 @@ impl Reader {
         if batch.first_read.is_some() && self.readings.is_empty() {
             let orders = order::list(&self.store, Some(self.spec.slug.as_str()), READINGS).await?;
             self.readings = orders.into_iter().map(|order| order.id).collect();
+            self.readings.dedup();
         }
+        let is_overtaken = batch.first_read.is_some_and(|first| first.is_overtaken);
         let letters: Vec<Vec<String>> = batch.rows.iter().map(|row| self.letters_of(row)).collect();
         let questions: Vec<Question<'_>> = parts
             .items
@@ -82,13 +84,19 @@ impl Reader {
                 first: item.first.as_str(),
                 event: &item.event,
                 object: &item.object,
-                is_dated: batch.first_read.is_some() || batch.rows[item.row].origin.starts_with(OF_LETTER),
+                is_out_of_turn: is_overtaken || batch.rows[item.row].origin.starts_with(OF_LETTER),
             })
             .collect();
         let ids = letters.iter().flatten().map(String::as_str);
         let mut heard = Heard::look_up(&self.store, &self.keys, &self.id, &questions, ids).await?;
-        if let Some(first) = batch.first_read.filter(|first| first.is_overtaken) {
-            heard.yield_to_later(first.at);
+        match batch.first_read {
+            Some(first) if is_overtaken => heard.yield_to_later(first.at),
+            Some(_) => {
+                let ties = heard.unheard_ties(&self.store, &questions).await?;
+                let rivals = self.rivals(ties, &parts.items, batch);
+                heard.date(&self.store, rivals).await?;
+            }
+            None => {}
         }
         let mut own = None;
         if let Some(load) = batch.load.as_ref().filter(|load| load.listed) {
@@ -163,6 +171,24 @@ impl Reader {
         }
     }
 
+    /// The occurrences that the row of a record would have given an event, at its first reading and at the later ones.
+    fn occurrences(&self, event: &EventId, row: &Row, output: usize) -> Vec<Occurrence> {
+        self.readings
+            .iter()
+            .map(|reading| again(event, reading, row))
+            .chain([self.maker.occurrence(event, row, output)])
+            .collect()
+    }
+
+    fn rivals(&self, ties: Vec<(usize, EventId)>, items: &[Item], batch: &Batch) -> Vec<Rival> {
+        let rival = |(place, event): (usize, EventId)| {
+            let item = &items[place];
+            let of_row = self.occurrences(&event, &batch.rows[item.row], item.output);
+            Rival { object: item.object.clone(), event, of_row }
+        };
+        ties.into_iter().map(rival).collect()
+    }
+
     /// The keys of records that are older than the last word of their object.
     fn overtaken(&self, items: &[Item], outputs: &[Vec<map::Mapped>], heard: &Heard) -> Vec<String> {
         let older = items.iter().filter(|item| heard.last(&item.object).is_some_and(|last| last.sequence > item.event.sequence));
@@ -204,13 +230,7 @@ impl Reader {
         item.turn = letter.filter(|_| row.origin.starts_with(OF_LETTER)).map(|letter| letter.place);
         let filed = item.turn.filter(|turn| heard.came_after(&item.object, *turn)).map(|_| 0);
         // A row may take back what it said itself, whenever the router heard that.
-        let of_row = |id: &EventId| {
-            self.readings
-                .iter()
-                .map(|reading| again(id, reading, row))
-                .chain([self.maker.occurrence(id, row, item.output)])
-                .collect()
-        };
+        let of_row = |id: &EventId| self.occurrences(id, row, item.output);
         let (last, has_arrived) = (heard.last(&item.object), heard.has_arrived(item.first.as_str()));
         // What was heard and is not the last word came before that, though its file may have been noted later.
         let read = read_at.map(|at| if has_arrived && last.is_some_and(|last| !last.own) { 0 } else { at });

@@ -83,6 +83,10 @@ async fn an_older_word_whose_arrival_is_forgotten_is_no_news(db: Db) {
     place.ask(Asked::default()).await.unwrap();
     place.run().await;
     assert_eq!((place.amounts().as_str(), place.delivered().as_str()), ("2.00", ""));
+    // A corrected program does without the archive: it was unpacked for each batch, and nothing was read while it was away.
+    fs::rename(place.road.dir.path().join("archive"), place.road.dir.path().join("away")).unwrap();
+    place.program(&format!("{MENDED}record.amount = \"9.00\"\n"));
+    assert_ne!(place.look().await.changed, 0);
 }
 
 /// The list of a day said "alive", the changes of that day "dead", and the list was read again.
