@@ -57,7 +57,8 @@ pub struct Heard {
     pub letters: FxHashMap<String, Filed>,
 }
 
-fn occurrence_of(line: &line::Line) -> Option<String> {
+/// Under which occurrence the event of a row of the ledger came.
+pub fn occurrence_of(line: &line::Line) -> Option<String> {
     line.said()["occurrence"].as_str().map(str::to_owned)
 }
 

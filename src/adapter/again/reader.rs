@@ -9,14 +9,14 @@ use base::{
     clock,
     config::keys::Keys,
     domain::keyed_hash::KeyedHash,
-    envelope::{ContentHash, Event, EventId, Occurrence, Op},
+    envelope::{Event, EventId, Occurrence, Op},
 };
 use map::{MapRuntime, Row};
 use store::{Error, Store, latest};
 
 use super::{
     heard::{Heard, Question, rivals::Rival},
-    judge::{Beside, Fate, Word, judge},
+    judge::{Beside, Fate, judge},
     order,
     parts::{Differs, Item, Missing, Parts},
 };
@@ -29,6 +29,10 @@ use crate::{
     spec::{AdapterSpec, LastName, SourceKind},
 };
 
+mod missed;
+
+use missed::Missed;
+
 /// Orders of earlier readings whose words are known as those of their rows.
 const READINGS: i64 = 64;
 
@@ -39,11 +43,6 @@ fn again(event: &EventId, reading: &str, row: &Row) -> Occurrence {
 
 fn records((parts, _): &(Parts, Vec<Vec<map::Mapped>>)) -> Vec<(Place, &Event)> {
     parts.items.iter().map(|item| ((item.row, item.output), &item.event)).collect()
-}
-
-/// Whether the last word is the deletion that a list makes of this record, and a list can take that back.
-fn is_missed(last: &Word, output: &map::Mapped) -> bool {
-    output.is_ordered_by_time() && last.said == format!("delete:{}", ContentHash::of(&book::gone(output).record).as_str())
 }
 
 /// Maps rows and judges what comes out, without any effect.
@@ -103,15 +102,21 @@ impl Reader {
             let ids = self.overtaken(&parts.items, &outputs, &heard);
             own = Some(book::sequences(&self.store, &self.spec.slug, load, &ids).await?);
         }
+        let mut deletions = Vec::new();
+        if batch.load.is_some() {
+            for item in &parts.items {
+                deletions.extend(self.deletion(item, &outputs[item.row][item.output], &batch.rows[item.row], &heard));
+            }
+        }
+        let missed = Missed::among(&self.store, &self.maker, &self.spec.slug, deletions).await?;
         for item in &mut parts.items {
             if let Some(own) = &own {
-                self.bring_back(item, &outputs[item.row][item.output], &batch.rows[item.row], &heard, own);
+                self.bring_back(item, &outputs[item.row][item.output], &batch.rows[item.row], &heard, (own, &missed));
             }
             let replaced = self.judge(item, batch, &letters[item.row][0], &mut heard, &mut parts.missing);
             parts.replaced.extend(replaced);
             // What a list has deleted, the next one brings back.
-            let last = heard.last(&item.object).filter(|_| item.differs == Differs::Back && batch.load.is_some());
-            if last.is_some_and(|last| is_missed(last, &outputs[item.row][item.output])) {
+            if item.differs == Differs::Back && heard.last(&item.object).is_some_and(|last| missed.has(&item.object, last)) {
                 item.differs = Differs::No;
             }
         }
@@ -198,12 +203,20 @@ impl Reader {
     /// A row that an earlier list did not have was deleted as of that night. Here it is again, with its old time: it is said right
     /// behind that deletion. Not where another object speaks of the dataset too, whose own deletion that may be.
     /// Its last word has a time of the hub from then on, and so its changes are said in the same way: `own` has the source's times.
-    fn bring_back(&self, item: &mut Item, output: &map::Mapped, row: &Row, heard: &Heard, own: &BTreeMap<String, i64>) {
+    fn bring_back(
+        &self,
+        item: &mut Item,
+        output: &map::Mapped,
+        row: &Row,
+        heard: &Heard,
+        (own, missed): (&BTreeMap<String, i64>, &Missed),
+    ) {
         let Some(last) = heard.last(&item.object).filter(|last| last.sequence > output.sequence) else { return };
         let is_alone = || self.spec.objects.iter().filter(|object| object.datasets.contains(&output.dataset)).count() == 1;
         let is_newest = || own.get(&book::key_id(&self.hash, output)).is_some_and(|newest| *newest <= output.sequence);
         let has_changed = last.said.starts_with("upsert:") && !last.is_repeated_by(&item.event) && is_newest();
-        if output.op == Op::Upsert && output.is_ordered_by_time() && (has_changed || is_missed(last, output)) && is_alone() {
+        if output.op == Op::Upsert && output.is_ordered_by_time() && (has_changed || missed.has(&item.object, last)) && is_alone()
+        {
             let back = map::Mapped { sequence: last.sequence.saturating_add(1), ..output.clone() };
             // Under the occurrence by which this reading knows it again after a crash.
             let occurrence = item.event.occurrence.clone();

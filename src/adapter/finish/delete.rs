@@ -1,6 +1,6 @@
 //! The deletions of a full load: published batch by batch, and only then are their keys forgotten.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::{Ended, parts::OTHERS};
 use crate::{
@@ -12,7 +12,7 @@ use base::{
     clock,
     envelope::{Event, Op},
 };
-use map::{Mapped, Row, data::no_facts};
+use map::Mapped;
 use store::{Arg, Error, Slices};
 
 /// Deletions of one transaction.
@@ -34,7 +34,7 @@ pub(super) async fn delete(hand_over: &mut HandOver, object: &str, load: &Ended)
         let bookdate = clock::iso_date(clock::today());
         let events = gone.iter().map(|key| {
             let version = hand_over.spec.object(object).map_or(1, |object| object.version(&key.gone.dataset.as_str().into()));
-            hand_over.maker.make(mapped(load, key, version), &row(object, load, &key.id), &bookdate)
+            hand_over.maker.make(mapped(load, key, version), &gone::row(object, &load.id, &load.file, &key.id), &bookdate)
         });
         let events: Vec<Event> = events.collect();
         if !hand_over.publish(events.clone()).await? {
@@ -94,7 +94,7 @@ async fn vanished_between(hand_over: &HandOver, load: &Ended, after: &str, last:
 }
 
 fn mapped(load: &Ended, Key { gone, sequence, .. }: &Key, version: u32) -> Mapped {
-    // What a list does not have is gone, however new its last news was.
+    // What a list does not have is gone, however new its last news was. By this sequence a later list knows who deleted it.
     let sequence = match load.sequence {
         i64::MAX if gone.is_counted => sequence.saturating_add(1),
         i64::MAX => moment(&load.occurred_at).unwrap_or_default().max(sequence.saturating_add(1)),
@@ -114,17 +114,6 @@ fn mapped(load: &Ended, Key { gone, sequence, .. }: &Key, version: u32) -> Mappe
         record: gone.record.clone(),
         quality: Vec::new(),
         index: 0,
-    }
-}
-
-fn row(object: &str, load: &Ended, id: &str) -> Row {
-    Row {
-        object: object.to_owned(),
-        origin: format!("{}#gone/{id}", load.id),
-        file: load.file.clone(),
-        number: 0,
-        data: Value::Object(Map::new()).into(),
-        meta: no_facts(),
     }
 }
 

@@ -3,11 +3,26 @@
 //! No source has them, and their keys are forgotten. So the store keeps the events themselves: after a restore or a purge they go
 //! once more under the same occurrences, which is no news to a router that has had them.
 
+use serde_json::{Map, Value};
+
 use base::{config::keys::Keys, envelope::Event};
+use map::{Row, data::no_facts};
 use store::{Arg, Error, Rows, Store, Tx};
 
 /// Deletions of one statement.
 const BATCH: i64 = 512;
+
+/// What stands for the row in the deletion that a load makes of the key with this id.
+pub(crate) fn row(object: &str, load: &str, file: &str, id: &str) -> Row {
+    Row {
+        object: object.to_owned(),
+        origin: format!("{load}#gone/{id}"),
+        file: file.to_owned(),
+        number: 0,
+        data: Value::Object(Map::new()).into(),
+        meta: no_facts(),
+    }
+}
 
 /// Keeps deletions, each with the id of its key among `keys`, in the transaction in which that is forgotten.
 pub(crate) async fn keep(

@@ -307,7 +307,14 @@ async fn what_comes_back_to_a_table(db: Db) {
     );
     let place = Place::new(db, &source).await;
     let counted = "if .NO == \"P000003\" { output.sequence = to_int!(to_float!(.JE)) }";
-    let program = format!("{MENDED}{}{counted}\n. = [output]", END.replace(". = [", "output = ").replace("}]", "}"));
+    let soon = base::clock::rfc3339_of(base::clock::millis() + 3_600_000);
+    let others = format!(
+        r#"
+if .KIND == "gone" {{ output.op = "delete"; output.record = {{ "payment_no": .NO }} }}
+if .KIND == "gone" && .NO == "P000006" {{ output.occurred_at = "2017-07-03T09:00:06.001+08:00" }}
+if .NO == "P000007" {{ output.occurred_at = "{soon}" }}"#
+    );
+    let program = format!("{MENDED}{}{counted}{others}\n. = [output]", END.replace(". = [", "output = ").replace("}]", "}"));
     std::fs::write(place.folder().join("pay.vrl"), program).unwrap();
     place.run().await;
     let list = async || {
@@ -336,4 +343,17 @@ async fn what_comes_back_to_a_table(db: Db) {
     place.lose().await;
     run(&pool, "INSERT INTO pay VALUES ('P000001', '2017-07-03 09:00:01', '1.00', '')").await;
     assert_eq!(list().await, "-P000004");
+    // A record that is dated ahead of the list is deleted one millisecond behind its own time.
+    let ahead = "INSERT INTO pay VALUES ('P000007', '2017-07-04 09:00:00', '7.00', '')";
+    for (sql, delivered) in [(ahead, "P000007"), ("DELETE FROM pay WHERE \"NO\" = 'P000007'", "-P000007"), (ahead, "P000007")] {
+        run(&pool, sql).await;
+        assert_eq!(list().await, delivered);
+    }
+    // The source's own deletion with nothing but the key was taken for a list's, and the older version beside it came back.
+    for (no, day) in [("P000005", 5), ("P000006", 6)] {
+        run(&pool, &format!("INSERT INTO pay VALUES ('{no}', '2017-07-0{day} 09:00:00', '1.00', 'gone')")).await;
+        place.run().await;
+        assert_eq!(place.delivered(), format!("-{no}"));
+    }
+    assert_eq!(list().await, "");
 }
