@@ -1,6 +1,6 @@
 //! Maps a batch that is read again and gives each of its records a fate, by what the hub has heard.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use rustc_hash::FxHashSet;
 use time::OffsetDateTime;
@@ -23,15 +23,13 @@ use super::{
 use crate::{
     event::EventMaker,
     lift::{Before, Lifts, Place, Read},
-    load::book,
     refused::{OF_LETTER, earlier, id_of, wholes_of},
     source::{Batch, FirstRead},
     spec::{AdapterSpec, LastName, SourceKind},
 };
 
+mod back;
 mod missed;
-
-use missed::Missed;
 
 /// Orders of earlier readings whose words are known as those of their rows.
 const READINGS: i64 = 64;
@@ -97,26 +95,14 @@ impl Reader {
             }
             None => {}
         }
-        let mut own = None;
-        if let Some(load) = batch.load.as_ref().filter(|load| load.listed) {
-            let ids = self.overtaken(&parts.items, &outputs, &heard);
-            own = Some(book::sequences(&self.store, &self.spec.slug, load, &ids).await?);
-        }
-        let mut deletions = Vec::new();
-        if batch.load.is_some() {
-            for item in &parts.items {
-                deletions.extend(self.deletion(item, &outputs[item.row][item.output], &batch.rows[item.row], &heard));
-            }
-        }
-        let missed = Missed::among(&self.store, &self.maker, &self.spec.slug, deletions).await?;
+        let lists = self.lists(batch, &parts.items, &outputs, &heard).await?;
         for item in &mut parts.items {
-            if let Some(own) = &own {
-                self.bring_back(item, &outputs[item.row][item.output], &batch.rows[item.row], &heard, (own, &missed));
-            }
+            self.bring_back(item, &outputs, &batch.rows[item.row], &heard, &lists);
             let replaced = self.judge(item, batch, &letters[item.row][0], &mut heard, &mut parts.missing);
             parts.replaced.extend(replaced);
             // What a list has deleted, the next one brings back.
-            if item.differs == Differs::Back && heard.last(&item.object).is_some_and(|last| missed.has(&item.object, last)) {
+            if item.differs == Differs::Back && heard.last(&item.object).is_some_and(|last| lists.missed.has(&item.object, last))
+            {
                 item.differs = Differs::No;
             }
         }
@@ -192,37 +178,6 @@ impl Reader {
             Rival { object: item.object.clone(), event, of_row }
         };
         ties.into_iter().map(rival).collect()
-    }
-
-    /// The keys of records that are older than the last word of their object.
-    fn overtaken(&self, items: &[Item], outputs: &[Vec<map::Mapped>], heard: &Heard) -> Vec<String> {
-        let older = items.iter().filter(|item| heard.last(&item.object).is_some_and(|last| last.sequence > item.event.sequence));
-        older.map(|item| book::key_id(&self.hash, &outputs[item.row][item.output])).collect()
-    }
-
-    /// A row that an earlier list did not have was deleted as of that night. Here it is again, with its old time: it is said right
-    /// behind that deletion. Not where another object speaks of the dataset too, whose own deletion that may be.
-    /// Its last word has a time of the hub from then on, and so its changes are said in the same way: `own` has the source's times.
-    fn bring_back(
-        &self,
-        item: &mut Item,
-        output: &map::Mapped,
-        row: &Row,
-        heard: &Heard,
-        (own, missed): (&BTreeMap<String, i64>, &Missed),
-    ) {
-        let Some(last) = heard.last(&item.object).filter(|last| last.sequence > output.sequence) else { return };
-        let is_alone = || self.spec.objects.iter().filter(|object| object.datasets.contains(&output.dataset)).count() == 1;
-        let is_newest = || own.get(&book::key_id(&self.hash, output)).is_some_and(|newest| *newest <= output.sequence);
-        let has_changed = last.said.starts_with("upsert:") && !last.is_repeated_by(&item.event) && is_newest();
-        if output.op == Op::Upsert && output.is_ordered_by_time() && (has_changed || missed.has(&item.object, last)) && is_alone()
-        {
-            let back = map::Mapped { sequence: last.sequence.saturating_add(1), ..output.clone() };
-            // Under the occurrence by which this reading knows it again after a crash.
-            let occurrence = item.event.occurrence.clone();
-            item.event = Event { occurrence, ..self.maker.make(back, row, &item.event.bookdate) };
-            item.first = item.event.occurrence.clone();
-        }
     }
 
     /// The letters that a row may have: its own first, then those of its file.
