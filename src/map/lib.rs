@@ -137,9 +137,17 @@ impl Mapper {
 /// once at its start, before the first row is read.
 pub fn hide_panic_payloads() {
     std::panic::set_hook(Box::new(|panic| {
-        let place = panic.location().map(ToString::to_string).unwrap_or_default();
-        tracing::error!(place = %place, "a panic was caught");
+        tell_panic(&panic.location().map(ToString::to_string).unwrap_or_default(), &mut std::io::stderr());
     }));
+}
+
+/// Most commands have no log, and would end without a word.
+fn tell_panic(place: &str, terminal: &mut impl std::io::Write) {
+    if tracing::enabled!(tracing::Level::ERROR) {
+        tracing::error!(place = %place, "a panic was caught");
+    } else {
+        let _ = writeln!(terminal, "civilhub: a fault of the program at {place}; please report it");
+    }
 }
 
 fn place(fault: Fault, row: &Row) -> Fault {

@@ -441,3 +441,11 @@ fn a_link_with_fields_and_another_item_of_a_list_refuse_nothing() {
     assert_eq!(eval(r#"[.home."$id", .kin[0].no]"#, data.clone()).unwrap(), json!(["7", 1]));
     assert_eq!(only(eval(".kin[-1].no", data).unwrap_err()).code, REFERENCE);
 }
+
+/// A command that panicked ended with 101 and printed nothing.
+#[test]
+fn a_panic_names_its_place_where_there_is_no_log() {
+    let mut terminal = Vec::new();
+    super::tell_panic("src/a.rs:1:2", &mut terminal);
+    assert!(String::from_utf8(terminal).unwrap().contains("at src/a.rs:1:2;"));
+}
