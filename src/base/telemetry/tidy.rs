@@ -33,7 +33,10 @@ fn calls(source: &str) -> Vec<Vec<String>> {
         let after = &source[start + "tracing::".len()..];
         let name: String = after.chars().take_while(|c| c.is_ascii_alphanumeric() || *c == '_').collect();
         let Some(arguments) = after[name.len()..].strip_prefix("!(") else { continue };
-        calls.push(split(arguments));
+        // It only asks whether there is a log.
+        if name != "enabled" {
+            calls.push(split(arguments));
+        }
     }
     calls
 }
