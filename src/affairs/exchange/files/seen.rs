@@ -6,8 +6,12 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::{Name, told::answers};
+use super::{
+    Name,
+    told::{Told, answers, torn},
+};
 use crate::exchange::{
+    BAD_ANSWER,
     answer::{self, Taken},
     book::Books,
 };
@@ -74,9 +78,9 @@ impl Seen<'_> {
         let sql = "SELECT waiting FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest = $3";
         let noted = self.books.store.read(sql, &self.args()).await?;
         let waiting: BTreeSet<String> = noted.iter().flat_map(|row| row.str(0).split_whitespace()).map(str::to_owned).collect();
-        let number = |value: &Value| value["query_no"].as_str().unwrap_or_default().to_owned();
         let (mut all, mut answered) = (answers(rows), Answered::default());
-        all.retain(|told| waiting.is_empty() || waiting.contains(&number(&told.value)));
+        all.retain(|told| waiting.is_empty() || waiting.contains(told.number()));
+        answered.refused = self.refuse_torn(rows, &mut all).await?;
         let (not_yet, mut again) = (Fault::new(SEALED, "not taken yet, send it again").at_pointer("/query_no"), Vec::new());
         for chunk in all.chunks(CHUNK) {
             let values: Vec<Value> = chunk.iter().map(|told| told.value.clone()).collect();
@@ -87,7 +91,7 @@ impl Seen<'_> {
                     Some(Taken::Known) => {}
                     Some(Taken::Refused(fault)) => answered.refused.push((fault.code.to_string(), told.error(&fault))),
                     None => {
-                        answered.waiting.push(number(&told.value));
+                        answered.waiting.push(told.number().to_owned());
                         again.push((SEALED.to_string(), told.error(&not_yet)));
                     }
                 }
@@ -98,6 +102,32 @@ impl Seen<'_> {
             answered.refused.extend(again);
         }
         Ok(answered)
+    }
+
+    /// Takes the answers out of `all` that may lack an account: the rest of one would count as all that its person has.
+    /// Code and text of each.
+    async fn refuse_torn(&self, rows: &[Vec<String>], all: &mut Vec<Told>) -> Result<Vec<(String, String)>, Error> {
+        let sql = "SELECT query_no FROM verification_query WHERE (provider || '') = $2 \
+                   AND query_no IN (SELECT value ->> 0 FROM {rows})";
+        // PostgreSQL takes no text with a zero byte.
+        let numbers = Arg::rows(rows.iter().map(|fields| fields[1].as_str()).filter(|number| !number.contains('\0')));
+        let found = self.books.store.read(sql, &[numbers, self.bank.into()]).await?;
+        let known: BTreeSet<String> = found.iter().map(|row| row.text(0)).collect();
+        let lacking = torn(rows, &known);
+        let (mut stray, mut refused) = (Vec::new(), Vec::new());
+        for told in all.as_slice() {
+            if let Some(line) = lacking.get(told.number()) {
+                let fault = Fault::new(BAD_ANSWER, "an account of the answer may stand under another number");
+                let fault = fault.at_pointer("/query_no").expected(format!("not taken, line {line} may belong to it"));
+                refused.push((BAD_ANSWER.to_string(), told.error(&fault)));
+                stray.push((told.number(), &told.value));
+            }
+        }
+        if !stray.is_empty() {
+            answer::stray(self.books, self.bank, &stray).await?;
+        }
+        all.retain(|told| !lacking.contains_key(told.number()));
+        Ok(refused)
     }
 
     /// Earlier versions left a name in another case unread, so the first file of such a name may have lain here while later

@@ -1,6 +1,6 @@
 //! Answers from the lines of a file, and where in the file a fault of one stands.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
@@ -37,7 +37,7 @@ pub fn answers(lines: &[Vec<String>]) -> Vec<Told> {
                 told.value[field] = json!([told.value[field], head[field]]);
             }
         }
-        if fields[6..].iter().any(|field| !field.is_empty())
+        if has_account(fields)
             && let Some(list) = told.value["answers"].as_array_mut()
         {
             list.push(account(&fields[6..]));
@@ -45,6 +45,27 @@ pub fn answers(lines: &[Vec<String>]) -> Vec<Told> {
         }
     }
     answers
+}
+
+/// The queries whose answers may lack an account, each with the line of that account. Its number is none of `known`, and it names
+/// their person, or names nobody and stands below.
+pub fn torn(lines: &[Vec<String>], known: &BTreeSet<String>) -> BTreeMap<String, u64> {
+    let mut lost: BTreeMap<&str, u64> = BTreeMap::new();
+    let mut person = "";
+    for (row, fields) in (FIRST..).zip(lines) {
+        if !fields[4].is_empty() {
+            person = fields[4].as_str();
+        }
+        if !known.contains(&fields[1]) && fields[5] != "NONE" && has_account(fields) {
+            lost.entry(person).or_insert(row);
+        }
+    }
+    let ours = lines.iter().filter(|fields| known.contains(&fields[1]));
+    ours.filter_map(|fields| lost.get(fields[4].as_str()).map(|row| (fields[1].clone(), *row))).collect()
+}
+
+fn has_account(fields: &[String]) -> bool {
+    fields[6..].iter().any(|field| !field.is_empty())
 }
 
 fn account(fields: &[String]) -> Value {
@@ -56,6 +77,11 @@ fn account(fields: &[String]) -> Value {
 }
 
 impl Told {
+    /// The number of the query, as the bank wrote it.
+    pub fn number(&self) -> &str {
+        self.value["query_no"].as_str().unwrap_or_default()
+    }
+
     /// What the bank reads of a refusal: line, field, expectation.
     pub fn error(&self, fault: &Fault) -> String {
         let pointer = fault.place.pointer.as_deref().unwrap_or_default();

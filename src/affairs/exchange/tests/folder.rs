@@ -110,6 +110,22 @@ async fn taken(desk: &Desk, folder: &Lone) -> (usize, usize) {
     (counts.answered, counts.refused)
 }
 
+/// The first line counted as all that the person has, and the household was within the limit.
+#[tokio::test]
+async fn an_answer_is_not_taken_without_an_account_that_has_lost_its_number() {
+    let desk = before_the_reminder().await;
+    let number = query_no("HD1", &ask(json!({})).members[0], "CITIC");
+    let detail = |query: &str, person: &str, amount: &str| {
+        let fields = ["D", query, "王建国", "01", person, "FOUND", "62280001", "", "", "CNY", amount, "0.00", "", ""];
+        line::write(Form::Csv, line::ANSWER, &fields).unwrap()
+    };
+    for (query, person, expected) in [("", "", (0, 2)), ("Q-0", WIFE, (0, 2)), ("Q-0", "X2", (1, 1))] {
+        let details = [detail(&number, WIFE, "1.00"), detail(query, person, "90000.00")];
+        let folder = word(&desk, "HD1", "RSP", &details).await;
+        assert_eq!(taken(&desk, &folder).await, expected, "{query} {person}");
+    }
+}
+
 /// The bank's new key was entered after its first file had come. That file was never looked at again, however often it was sent.
 #[tokio::test]
 async fn a_file_that_was_refused_for_its_signature_is_taken_when_the_key_is_known() {
