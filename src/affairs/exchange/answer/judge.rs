@@ -83,6 +83,8 @@ fn judged(query: &Query, value: &Value, own: &[String], may_correct: bool) -> Re
     if answer.answered_at.zip(newest).is_some_and(|(this, newest)| this < newest) {
         return Err(Fault::new(SECOND_ANSWER, "a later answer to this query is there").at_pointer("/answered_at"));
     }
+    // One without a time must not open the way for what is older than the answer that it replaces.
+    answer.answered_at = answer.answered_at.or(newest);
     if !may_correct && query.state == "ANSWERED" && query.answer.as_ref().is_some_and(|before| !before.agrees(&answer)) {
         let fault = Fault::new(SECOND_ANSWER, "another answer to this query is there, which may be the later one");
         return Err(fault.at_pointer("/query_no").expected("to correct, a new .RSP named as the .REQ"));

@@ -60,7 +60,7 @@ pub struct Answer {
     /// What is no account.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub items: Vec<item::Item>,
-    /// When the provider gave it, in milliseconds, if it says so.
+    /// When the provider gave it, in milliseconds, if it says so; else the time of the answer before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answered_at: Option<i64>,
 }

@@ -72,6 +72,10 @@ async fn a_corrected_answer_makes_the_next_report() {
     let old = answer::take(&desk.books, "JLBANK", &said("1.00", "2017-07-03T09:00:00+08:00")).await.unwrap();
     assert!(matches!(old, Taken::Refused(fault) if fault.code == SECOND_ANSWER));
     assert_eq!(next().await, 0);
+    // Nor after a correction without a time, which made the hub forget the time that it had.
+    assert_eq!(answer::take(&desk.books, "JLBANK", &said("98000.00", "")).await.unwrap(), taken);
+    let retried = answer::take(&desk.books, "JLBANK", &said("1.00", "2017-07-03T09:00:00+08:00")).await.unwrap();
+    assert!(matches!(retried, Taken::Refused(fault) if fault.code == SECOND_ANSWER));
 }
 
 fn misspelt(query: &Value) -> Reply {
