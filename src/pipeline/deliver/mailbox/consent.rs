@@ -1,5 +1,5 @@
-//! A query of a verification that lies in a mailbox has not left yet: it is shown only while its authorisation holds, and an
-//! agreement covers the division that asked.
+//! A query of a verification that lies in a mailbox has not left yet: it is shown only while its authorisation holds, its
+//! request is not closed, and an agreement covers the division that asked.
 
 use serde_json::Value;
 
@@ -27,13 +27,13 @@ impl Letter {
     }
 }
 
-/// Gives queries their divisions, and marks those whose authorisation is revoked or has run out.
+/// Gives queries their divisions, and marks those whose authorisation is revoked or has run out, or whose request is closed.
 pub(super) async fn mark(store: &Store, letters: &mut [Letter]) -> Result<(), Error> {
     let numbers: Vec<Option<String>> = letters.iter().map(|letter| query_no(&letter.body)).collect();
     if numbers.iter().all(Option::is_none) {
         return Ok(());
     }
-    let sql = "SELECT q.query_no, a.revoked_at, a.valid_to, v.division FROM verification_query q \
+    let sql = "SELECT q.query_no, a.revoked_at, a.valid_to, v.division, v.state FROM verification_query q \
                JOIN verification v ON v.request_no = q.request_no JOIN authorisation a ON a.no = v.authorisation \
                WHERE q.query_no IN (SELECT value ->> 0 FROM {rows})";
     let batch = Arg::rows(numbers.iter().flatten().map(String::as_str));
@@ -41,7 +41,7 @@ pub(super) async fn mark(store: &Store, letters: &mut [Letter]) -> Result<(), Er
     let today = clock::iso_date(clock::today());
     for (letter, number) in letters.iter_mut().zip(&numbers) {
         let Some(row) = rows.iter().find(|row| number.as_deref() == Some(row.str(0))) else { continue };
-        letter.unauthorised = row.int(1) != 0 || row.str(2) < today.as_str();
+        letter.unauthorised = row.int(1) != 0 || row.str(2) < today.as_str() || row.str(4) == "CLOSED";
         letter.division = Some(row.text(3));
     }
     Ok(())
@@ -61,6 +61,30 @@ mod tests {
     use base::govern::{example, keys::GovernKeys};
 
     use super::*;
+
+    /// The bank fetched name and number of a person whom the request had destroyed, and its answer was refused.
+    #[tokio::test]
+    async fn a_query_of_a_closed_request_is_not_shown() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        for sql in [
+            "INSERT INTO authorisation (no, division, signed_at, valid_to, scope, image_sha256, members, revoked_at, reason, at) \
+             VALUES ('SQ1', '', '', '2999-12-31', '', '', '', 0, '', 0)",
+            "INSERT INTO verification (request_no, authorisation, purpose, division, operator, asked_by, as_of, kinds, members, \
+             declared, state, version, at) VALUES ('HD1', 'SQ1', '', '', '', '', '', '', '', '', 'OPEN', 1, 0)",
+            "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, \
+             next_at, attempts, sent_at, answered_at) VALUES ('Q', 'HD1', 0, 'ICBC', 'EXPIRED', '', '', '', 0, 0, 1, 0, 0)",
+        ] {
+            store.write(sql, &[]).await.unwrap();
+        }
+        for (state, expected) in [("REPORTED", false), ("CLOSED", true)] {
+            store.write("UPDATE verification SET state = $1", &[state.into()]).await.unwrap();
+            let body = serde_json::json!({ "type": QUERY, "subject": "Q" }).to_string();
+            let mut letters = [Letter { cursor: 1, body, unauthorised: false, division: None }];
+            mark(&store, &mut letters).await.unwrap();
+            assert_eq!(letters[0].unauthorised, expected, "{state}");
+        }
+    }
 
     /// A bank that was left with one city could still fetch names and numbers from the others.
     #[test]

@@ -50,7 +50,7 @@ pub struct Letter {
     pub cursor: i64,
     /// The CloudEvent as structured-mode JSON; empty if it is [`DAMAGED`].
     pub body: String,
-    /// A query whose authorisation holds no more: it is not to be shown.
+    /// A query whose authorisation holds no more, or whose request is closed: it is not to be shown.
     pub unauthorised: bool,
     /// Of a query, the whole division that asked, for [`Letter::is_left_out`]. The partner is not told it.
     pub division: Option<String>,

@@ -42,7 +42,8 @@ fn shown(api: &Api, caller: &Caller, letter: &Letter) -> Value {
         return json!({ "cursor": letter.cursor, "event": null, "withheld": why });
     }
     if letter.unauthorised {
-        let why = json!({ "code": REVOKED, "en": "the authorisation is revoked or has run out", "zh": "授权已撤销或到期" });
+        let en = "the authorisation is revoked or has run out, or the request is closed";
+        let why = json!({ "code": REVOKED, "en": en, "zh": "授权已撤销或到期，或请求已关闭" });
         return json!({ "cursor": letter.cursor, "event": null, "withheld": why });
     }
     let subscription = SubscriptionId::from(caller.partner.as_str());
