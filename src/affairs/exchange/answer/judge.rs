@@ -68,7 +68,8 @@ pub(super) async fn known(
 /// The answer, if it may be taken for this query.
 fn judged(query: &Query, value: &Value, own: &[String], may_correct: bool) -> Result<Answer, Fault> {
     if query.state == "CANCELLED" {
-        return Err(Fault::new(BAD_ANSWER, "the query was taken back, or its request is closed").at_pointer("/query_no"));
+        // Short enough for a line of an `.ERR`.
+        return Err(Fault::new(BAD_ANSWER, "the query is taken back or closed").at_pointer("/query_no"));
     }
     // First of all whom it is about: whatever else is wrong, that is the alarm.
     let told = read::subject(&value["subject"])?;

@@ -20,6 +20,7 @@ use super::{
             DropBox, FILE_DIGEST, Name, QUERIES,
             line::{self, Form},
             pack::pack,
+            seen::Seen,
             send::{make, send},
             take::take,
         },
@@ -124,6 +125,19 @@ async fn an_answer_is_not_taken_without_an_account_that_has_lost_its_number() {
         let folder = word(&desk, "HD1", "RSP", &details).await;
         assert_eq!(taken(&desk, &folder).await, expected, "{query} {person}");
     }
+}
+
+/// The bank read "the query was taken back, or its request is".
+#[tokio::test]
+async fn why_a_closed_request_takes_no_answer_fits_a_line() {
+    let desk = before_the_reminder().await;
+    desk.books.store.write("UPDATE verification SET state = 'CLOSED'", &[]).await.unwrap();
+    let number = query_no("HD1", &ask(json!({})).members[0], "CITIC");
+    let fields: Vec<String> = format!("D,{number},王建国,01,{WIFE},NONE,,,,,,,,").split(',').map(str::to_owned).collect();
+    let name = Name { bank: "CITIC".to_owned(), day: "20170703".to_owned(), seq: 1 };
+    let seen = Seen { books: &desk.books, bank: "CITIC", name: &name, file: "", digest: String::new() };
+    let answered = seen.take(&[fields]).await.unwrap();
+    assert!(answered.refused[0].1.ends_with("closed"), "{answered:?}");
 }
 
 /// The bank's new key was entered after its first file had come. That file was never looked at again, however often it was sent.
