@@ -98,10 +98,11 @@ pub(super) async fn answered(store: &Store, report: &Report) -> Result<(), Fault
 pub(super) async fn above_threshold(store: &Store, report: &Report, office: &str) -> Result<(), Fault> {
     let event = report::counts_for(store, &report.event_no).await.map_err(|error| error.fault())?;
     let reports = report::load(store, &event, stem(office)).await.map_err(|error| error.fault())?;
-    // The newest figures of all its townships: each has a time of its own.
+    // The newest figures of all its townships: each has a time of its own. And those that the view has now: a mistyped year in one
+    // report must not take the dead of others away.
     let newest = reports.iter().map(|report| report.as_of).max().unwrap_or(report.as_of);
-    let view = roll_up(&event, &reports, office, newest);
-    if view.direct.iter().any(|county| county.county == office) {
+    let is_above = |at: i64| roll_up(&event, &reports, office, at).direct.iter().any(|county| county.county == office);
+    if is_above(clock::millis()) || is_above(newest) {
         return Ok(());
     }
     let fault = Fault::new(BELOW_THRESHOLD, "the county has fewer dead and missing than a direct report takes");

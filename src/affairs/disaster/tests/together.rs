@@ -106,3 +106,18 @@ fn what_a_prefecture_typed_goes_by_its_own_clock() {
     assert!(at(&typed, "220000000000", "14T09:59:59").places.stale.is_empty());
     assert_eq!(at(&typed, "220000000000", "14T10:00:00").places.stale, [prefecture]);
 }
+
+/// The console said that twelve dead must be reported at once, and the report was refused for too few of them.
+#[tokio::test]
+async fn a_mistyped_year_does_not_stop_a_direct_report() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::scratch(folder.path()).await.unwrap();
+    let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
+               revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
+               VALUES ($1, 'e', $2, $3, 'CONTINUING', '010200', 0, $4, 0, 1, 'COUNTY_CHECKED', $5, '', 0, 0, 0, 0, 0, '')";
+    let mistyped = millis("2107-07-13T19:00:00+08:00");
+    for (key, seq, as_of, stated) in [("a", 1_i64, mistyped, r#"{"A03": 1}"#), ("b", 2, 1, r#"{"A03": 12}"#)] {
+        store.write(sql, &[key.into(), TOWN.into(), seq.into(), as_of.into(), stated.into()]).await.unwrap();
+    }
+    assert_eq!(act::act(&store, "b", Act::Report, COUNTY, "", 3).await.unwrap().status, "REPORTED");
+}
