@@ -1,9 +1,9 @@
 //! What a batch leaves for supervision: the facts that rules ask for, and the findings of the watch over cases.
 
 use super::{Fate, Item};
-use base::{config::keys::Keys, domain::keyed_hash::KeyedHash, envelope::Op};
+use base::{cases, config::keys::Keys, domain::keyed_hash::KeyedHash, envelope::Op};
 use store::{
-    Error, Tx,
+    Error, Rows, Tx,
     facts::{self, Fact, alert},
 };
 
@@ -21,7 +21,21 @@ pub(super) async fn note(tx: &mut Tx, keys: &Keys, decided: &[&Item]) -> Result<
     let kept: Vec<&Fact> = passed().filter_map(|item| item.fact.as_ref()).collect();
     facts::store(tx, keys, &kept).await?;
     let alerts: Vec<alert::Alert> = passed().flat_map(|item| found(item)).collect();
+    let anew: Rows = passed().flat_map(|item| taken_now(item)).collect();
+    alert::outdate(tx, anew).await?;
     alert::file(tx, &alerts).await
+}
+
+/// The alerts about an illegal step that this very record takes: who closed one has answered an earlier step. One that a history
+/// tells is no news, for every later record of the case tells it again.
+fn taken_now(item: &Item) -> Vec<String> {
+    let is_upsert = item.event.op() != Some(Op::Delete);
+    let steps = item.flags.iter().filter(|flag| is_upsert && flag.code == cases::ILLEGAL_STEP && flag.field == "status");
+    steps.map(|flag| id_of(flag, &item.object)).collect()
+}
+
+fn id_of(flag: &cases::Flag, object: &str) -> String {
+    alert::id_of(&format!("{}/{}", flag.rule, flag.evidence), object)
 }
 
 fn found(item: &Item) -> Vec<alert::Alert> {
@@ -29,8 +43,8 @@ fn found(item: &Item) -> Vec<alert::Alert> {
     if event.op() == Some(Op::Delete) {
         return Vec::new();
     }
-    let made = |flag: &base::cases::Flag| alert::Alert {
-        id: alert::id_of(&format!("{}/{}", flag.rule, flag.evidence), object),
+    let made = |flag: &cases::Flag| alert::Alert {
+        id: id_of(flag, object),
         rule: flag.rule.to_owned(),
         severity: flag.severity.to_owned(),
         owner: event.division.clone(),
@@ -61,4 +75,37 @@ fn found(item: &Item) -> Vec<alert::Alert> {
         }
     }
     alerts
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use base::envelope::Event;
+    use store::Store;
+
+    /// An ended case gave benefit again months after the first time was answered, and nobody was told.
+    #[tokio::test]
+    async fn an_illegal_step_that_is_taken_again_opens_its_closed_alert() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
+        for (before, field, after) in [
+            ("open", "status", "open"),
+            ("closed", "history", "closed"),
+            ("suppressed", "status", "suppressed"),
+            ("closed", "status", "open"),
+        ] {
+            store.write("UPDATE alert SET state = $1", &[before.into()]).await.unwrap();
+            let event = Event::new("toy", "e".into(), "assistance-case", json!({}));
+            let mut item = Item::new(event, &bytes::Bytes::new(), Fate::Dispatched(Vec::new()));
+            let evidence = json!({ "from": "TERMINATED", "to": "IN_BENEFIT" });
+            item.flags.push(cases::Flag { code: cases::ILLEGAL_STEP, rule: "illegal-step", severity: "high", field, evidence });
+            let mut tx = store.draft();
+            note(&mut tx, &keys, &[&item]).await.unwrap();
+            tx.commit().await.unwrap();
+            let rows = store.read("SELECT state FROM alert", &[]).await.unwrap();
+            assert_eq!(rows.iter().map(|row| row.str(0)).collect::<Vec<_>>(), [after], "{before} {field}");
+        }
+    }
 }
