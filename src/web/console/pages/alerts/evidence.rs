@@ -28,8 +28,7 @@ pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Re
         let names = console.hub.objects(text("system"), text("dataset"), text("subject"));
         objects.extend(names.iter().map(|object| json!([object])));
     }
-    let sql =
-        "SELECT object_id, dataset, system, event_id, body, at FROM fact WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
+    let sql = "SELECT object_id, dataset, system, event_id, body, at, deleted FROM fact WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
     let facts = store.read(sql, &[Value::Array(objects).to_string().into()]).await.map_err(|error| error.fault())?;
     let events: Vec<&str> = facts.iter().map(|fact| fact.str(3)).chain([row.str(4)]).collect();
     let places = divisions(store, &events).await.map_err(|error| error.fault())?;
@@ -45,7 +44,7 @@ pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Re
             at: at.clone(),
             what: format!("{} · {}", console.system(lang, &fact.text(2)), console.dataset(lang, &dataset)),
             health: if hit { Health::Bad } else { Health::Well },
-            lines: said(console, lang, &dataset, &body),
+            lines: standing(lang, said(console, lang, &dataset, &body), fact.int(6) != 0),
             proof: String::new(),
             bodies: Vec::new(),
             href: format!("/console/records/{event}?object={}", fact.text(0)),
@@ -69,6 +68,14 @@ pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Re
     Ok(Part::Steps {
         caption: lang.t("为什么预警", "Why there is an alert").to_owned(), steps: steps.into_values().collect()
     })
+}
+
+/// Rules keep the last word of a deleted record, and an alert that is over goes on naming it: it must not read as if it held.
+fn standing(lang: Lang, mut lines: Vec<String>, is_deleted: bool) -> Vec<String> {
+    if is_deleted {
+        lines.insert(0, lang.t("来源系统已删除该记录。", "The source has deleted this record.").to_owned());
+    }
+    lines
 }
 
 /// An alert may be handed down, or rest on a record of another county: what shows it is told, but the record stays with its division.
@@ -120,6 +127,14 @@ fn said(console: &Console, lang: Lang, dataset: &str, body: &Value) -> Vec<Strin
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// A cremation that was taken back stood there as the proof of a death.
+    #[test]
+    fn a_deleted_record_says_so_first() {
+        let lines = |is_deleted| standing(Lang::En, vec!["died".to_owned()], is_deleted);
+        assert_eq!(lines(true), ["The source has deleted this record.", "died"]);
+        assert_eq!(lines(false), ["died"]);
+    }
 
     /// As `201703` a month stood behind every day of its year.
     #[test]
