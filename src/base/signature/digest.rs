@@ -49,6 +49,28 @@ pub fn sha256_hex(body: &[u8]) -> String {
     hex::encode(Sha256::digest(body))
 }
 
+/// SHA-256 and SM3 of what comes in pieces.
+#[derive(Default)]
+pub struct Running(Sha256, Sm3);
+
+impl Running {
+    /// The next piece.
+    pub fn add(&mut self, piece: &[u8]) {
+        self.0.update(piece);
+        self.1.update(piece);
+    }
+
+    /// SHA-256 in hex, of all pieces so far.
+    pub fn sha256_hex(&self) -> String {
+        hex::encode(self.0.clone().finalize())
+    }
+
+    /// SM3 in hex, of all pieces so far.
+    pub fn sm3_hex(&self) -> String {
+        hex::encode(self.1.clone().finalize())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

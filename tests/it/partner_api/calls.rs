@@ -60,6 +60,14 @@ async fn a_delivery_is_fetched_acknowledged_disputed_billed_and_sent_again() {
         (digest::sha256_hex(&file), digest::sm3_hex(&file)),
         (bill["sha256"].as_str().unwrap().to_owned(), bill["sm3"].as_str().unwrap().to_owned())
     );
+    // The file of a busy day was held whole.
+    let fill = "WITH RECURSIVE n(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n WHERE n < 17) \
+                INSERT INTO receipt (delivery_id, subscription, at, receipt) SELECT 'd' || n, 'finance', n, $1 FROM n";
+    side.running.hub.store.write(fill, &["x".repeat(1_000_000).into()]).await.unwrap();
+    let bill = side.get("/v1/bills/1970-01-01").await;
+    let answer = http::get(side.base.join(bill["link"].as_str().unwrap()).unwrap()).await.unwrap();
+    assert_eq!((answer.content_length(), &bill["deliveries"]), (bill["bytes"].as_u64(), &json!(17)));
+    assert_eq!(digest::sha256_hex(&answer.bytes().await.unwrap()), bill["sha256"]);
     side.running.stop().await;
 }
 

@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use base::clock;
 use store::{
+    Store,
     dead::Filter,
     ledger::{
         archive::{close::close, forget::forget},
-        receipt, trace,
+        receipt::{Receipt, Receipts},
+        trace,
     },
 };
 use tokio_util::sync::CancellationToken;
@@ -39,6 +41,14 @@ async fn rows(road: &Road) -> [i64; 3] {
     [0, 1, 2].map(|column| row.int(column))
 }
 
+async fn billed_before(store: &Store, to: i64) -> Vec<Receipt> {
+    let (mut receipts, mut all) = (Receipts::between(store, "bank", 0, to).await.unwrap(), Vec::new());
+    while let Some(slice) = receipts.read().await.unwrap() {
+        all.extend(slice);
+    }
+    all
+}
+
 async fn what_is_forgotten_is_still_counted_billed_and_traced(db: Db) {
     let road = Road::new(db, &["bank", "hall"]).await;
     road.receiver("hall").refuse(&["P000002/1"]);
@@ -46,14 +56,14 @@ async fn what_is_forgotten_is_still_counted_billed_and_traced(db: Db) {
     road.run(&[one(), said("P000002", 1, "1.00"), said("P000003", 1, "1.00"), one(), older]).await;
     road.store.write("INSERT INTO push_counted (occurrence, at) SELECT occurrence, 1 FROM arrival", &[]).await.unwrap();
     let store = road.store.clone();
-    let bill = async || receipt::between(&store, "bank", 0, i64::MAX).await.unwrap();
+    let bill = async || billed_before(&store, i64::MAX).await;
     let (books, billed) = (road.books().await, bill().await);
     assert_eq!((billed.len(), rows(&road).await), (3, [5, 5, 5]));
     assert_eq!(after(&road, 399).await, 0);
     assert_eq!((after(&road, 51).await, after(&road, 1).await), (4, 0));
     assert_eq!(rows(&road).await, [1, 1, 1], "what is set aside for one receiver stays");
     assert_eq!((road.books().await, bill().await), (books, billed.clone()));
-    assert_eq!(receipt::between(&store, "bank", 0, billed[0].at).await.unwrap(), []);
+    assert_eq!(billed_before(&store, billed[0].at).await, []);
     for receipt in billed {
         let steps = trace::trace(&store, &receipt.delivery).await.unwrap();
         assert!(steps.iter().any(|step| step.detail["delivery"] == receipt.delivery.as_str()), "{steps:?}");

@@ -100,21 +100,38 @@ pub(super) async fn replay(api: &Api, caller: &Caller, id: &str) -> Result<bool,
     }
 }
 
-/// Lines of the bill of a day: delivery, since when, state, code.
-pub(super) async fn section(api: &Api, partner: &str, from: i64, to: i64) -> Result<String, Problem> {
-    let caller = Caller { partner: partner.to_owned(), serial: 0 };
-    let mut text = "\ndelivery_id,since,state,code\n".to_owned();
-    for state in ["refused", "parked", "waiting"] {
-        let mut page = page::Page { limit: page::MOST, after: None, from: Some(from), to: Some(to) };
-        loop {
-            let found = list(api, &caller, state, &page).await?;
-            for one in found["deliveries"].as_array().into_iter().flatten() {
-                let field = |name: &str| one[name].as_str().unwrap_or_default().to_owned();
-                text.push_str(&format!("{},{},{state},{}\n", field("id"), field("since"), field("code")));
-            }
-            let Some(next) = found["next"].as_str() else { break };
-            page.after = Some(page::place(next)?);
+/// The second table of the bill of a day: delivery, since when, state, code.
+pub(super) struct Section {
+    caller: Caller,
+    /// Those that are not read to their end.
+    states: &'static [&'static str],
+    page: page::Page,
+    head: &'static str,
+}
+
+impl Section {
+    pub(super) fn new(partner: &str, from: i64, to: i64) -> Self {
+        Self {
+            caller: Caller { partner: partner.to_owned(), serial: 0 },
+            states: &["refused", "parked", "waiting"],
+            page: page::Page { limit: page::MOST, after: None, from: Some(from), to: Some(to) },
+            head: "\ndelivery_id,since,state,code\n",
         }
     }
-    Ok(text)
+
+    /// The lines of the next page; none when all is read.
+    pub(super) async fn read(&mut self, api: &Api) -> Result<Option<String>, Problem> {
+        let Some((state, later)) = self.states.split_first() else { return Ok(None) };
+        let found = list(api, &self.caller, state, &self.page).await?;
+        let mut text = std::mem::take(&mut self.head).to_owned();
+        for one in found["deliveries"].as_array().into_iter().flatten() {
+            let field = |name: &str| one[name].as_str().unwrap_or_default().to_owned();
+            text.push_str(&format!("{},{},{state},{}\n", field("id"), field("since"), field("code")));
+        }
+        self.page.after = found["next"].as_str().map(page::place).transpose()?;
+        if self.page.after.is_none() {
+            self.states = later;
+        }
+        Ok(Some(text))
+    }
 }

@@ -1,22 +1,28 @@
 //! `/v1/bills`: what was delivered on a day, as a file with SHA-256 and SM3, behind a link that is good for five minutes.
 
+use std::io;
+
 use axum::{
     Extension, Json,
+    body::Body,
     extract::{Path, RawQuery, State},
     http::header,
     response::{IntoResponse, Response},
 };
+use futures_util::stream::try_unfold;
 use hmac::{Hmac, KeyInit, Mac};
 use serde_json::json;
 use sha2::Sha256;
 use time::Date;
 
 use super::{
-    Api, Caller, aside, moment, page,
+    Api, Caller, aside,
+    guard::LONGEST_ANSWER,
+    moment, page,
     problem::{NOT_FOUND, PARAMETER, Problem},
 };
-use base::{clock, signature::digest};
-use store::ledger::receipt;
+use base::{clock, signature::digest::Running};
+use store::ledger::receipt::Receipts;
 
 /// Milliseconds that a link is good.
 const GOOD: i64 = 300_000;
@@ -35,23 +41,70 @@ struct Bill<'a> {
     deliveries: usize,
 }
 
-/// The lines of a day in China: delivery, moment, receipt.
-async fn lines(api: &Api, &Bill { partner, day, open, made_at, deliveries }: &Bill<'_>) -> Result<(usize, String), Problem> {
-    let (start, end) = (clock::midnight(day), day.next_day().map_or(i64::MAX, clock::midnight));
-    let mut rows = receipt::between(&api.hub.store, partner, start, end).await?;
-    rows.truncate(deliveries);
-    let mut text = "delivery_id,delivered_at,receipt\n".to_owned();
-    for row in &rows {
-        // Receipts are words of the hub or of the partner's server: a comma or quote in one must not move the columns.
-        let receipt = row.word.replace(|one: char| one == '"' || one.is_control(), " ");
-        // Nor may one be computed by a program for tables that opens the bill.
-        let receipt = receipt.trim_start_matches(['=', '+', '-', '@', ' ']);
-        text.push_str(&format!("{},{},\"{receipt}\"\n", row.delivery, moment(row.at).unwrap_or_default()));
+/// The lines of a day in China: delivery, moment, receipt. In pieces, for those of a first day are a gigabyte.
+struct Lines {
+    api: Api,
+    head: &'static str,
+    receipts: Receipts,
+    most: usize,
+    open: Option<aside::Section>,
+    /// These three are of what was read so far.
+    deliveries: usize,
+    bytes: usize,
+    digests: Running,
+}
+
+impl Lines {
+    async fn of(api: &Api, &Bill { partner, day, open, made_at, deliveries }: &Bill<'_>) -> Result<Self, Problem> {
+        let (start, end) = (clock::midnight(day), day.next_day().map_or(i64::MAX, clock::midnight));
+        let receipts = Receipts::between(&api.hub.store, partner, start, end).await?;
+        Ok(Self {
+            api: api.clone(),
+            head: "delivery_id,delivered_at,receipt\n",
+            receipts,
+            most: deliveries,
+            open: open.then(|| aside::Section::new(partner, start, end.min(made_at + 1))),
+            deliveries: 0,
+            bytes: 0,
+            digests: Running::default(),
+        })
     }
-    if open {
-        text.push_str(&aside::section(api, partner, start, end.min(made_at + 1)).await?);
+
+    /// The next piece, which may be empty; none when all is read.
+    async fn read(&mut self) -> Result<Option<String>, Problem> {
+        let piece = if !self.head.is_empty() {
+            Some(std::mem::take(&mut self.head).to_owned())
+        } else if let Some(text) = Box::pin(self.delivered()).await? {
+            Some(text)
+        } else if let Some(section) = &mut self.open {
+            Box::pin(section.read(&self.api)).await?
+        } else {
+            None
+        };
+        if let Some(piece) = &piece {
+            self.bytes += piece.len();
+            self.digests.add(piece.as_bytes());
+        }
+        Ok(piece)
     }
-    Ok((rows.len(), text))
+
+    async fn delivered(&mut self) -> Result<Option<String>, Problem> {
+        if self.deliveries == self.most {
+            return Ok(None);
+        }
+        let Some(mut rows) = self.receipts.read().await? else { return Ok(None) };
+        rows.truncate(self.most - self.deliveries);
+        self.deliveries += rows.len();
+        let mut text = String::new();
+        for row in &rows {
+            // Receipts are words of the hub or of the partner's server: a comma or quote in one must not move the columns.
+            let receipt = row.word.replace(|one: char| one == '"' || one.is_control(), " ");
+            // Nor may one be computed by a program for tables that opens the bill.
+            let receipt = receipt.trim_start_matches(['=', '+', '-', '@', ' ']);
+            text.push_str(&format!("{},{},\"{receipt}\"\n", row.delivery, moment(row.at).unwrap_or_default()));
+        }
+        Ok(Some(text))
+    }
 }
 
 /// `GET /v1/bills/{date}`
@@ -66,17 +119,18 @@ pub async fn show(
         return Err(Problem::from(PARAMETER).at("/path/date").detail("a day like 2017-07-03"));
     };
     let bill = Bill { partner: &caller.partner, day: date, open, made_at: clock::millis(), deliveries: usize::MAX };
-    let (rows, text) = lines(&api, &bill).await?;
-    let (sha256, expires) = (digest::sha256_hex(text.as_bytes()), bill.made_at + GOOD);
-    let token = token(&api, &Bill { deliveries: rows, ..bill }, &sha256[..DIGITS]);
+    let mut lines = Lines::of(&api, &bill).await?;
+    while lines.read().await?.is_some() {}
+    let (sha256, expires) = (lines.digests.sha256_hex(), bill.made_at + GOOD);
+    let token = token(&api, &Bill { deliveries: lines.deliveries, ..bill }, &sha256[..DIGITS]);
     Ok(Json(json!({
         "date": clock::iso_date(date),
         // The bill of today still grows.
         "complete": date < clock::today(),
-        "deliveries": rows,
-        "bytes": text.len(),
+        "deliveries": lines.deliveries,
+        "bytes": lines.bytes,
         "sha256": sha256,
-        "sm3": digest::sm3_hex(text.as_bytes()),
+        "sm3": lines.digests.sm3_hex(),
         "link": format!("/v1/files/{token}"),
         "expires_at": moment(expires),
     }))
@@ -109,9 +163,31 @@ pub async fn file(State(api): State<Api>, Path(token): Path<String>) -> Result<R
     let not_found = |why: &str| Problem::from(NOT_FOUND).detail(format!("{why}: ask for the bill again"));
     let good = read(&api, &token).filter(|(bill, _)| clock::millis() <= bill.made_at + GOOD);
     let (bill, sha256) = good.ok_or_else(|| not_found("the link is not good or no longer good"))?;
-    let (_, text) = lines(&api, &bill).await?;
-    if !digest::sha256_hex(text.as_bytes()).starts_with(sha256) {
+    let (mut lines, mut text) = (Lines::of(&api, &bill).await?, String::new());
+    while let Some(piece) = lines.read().await? {
+        if lines.bytes <= LONGEST_ANSWER {
+            text.push_str(&piece);
+        }
+    }
+    let whole = lines.digests.sha256_hex();
+    if !whole.starts_with(sha256) {
         return Err(not_found("what the bill names has changed since"));
     }
-    Ok(([(header::CONTENT_TYPE, "text/csv; charset=utf-8")], text).into_response())
+    let kind = [(header::CONTENT_TYPE, "text/csv; charset=utf-8")];
+    if lines.bytes <= LONGEST_ANSWER {
+        return Ok((kind, text).into_response());
+    }
+    let body = flowing(Lines::of(&api, &bill).await?, lines.bytes, whole);
+    Ok((kind, [(header::CONTENT_LENGTH, lines.bytes.to_string())], body).into_response())
+}
+
+/// A long file is made once more while it goes out. If it turns out another, it breaks off before its length: nobody takes it for whole.
+fn flowing(lines: Lines, bytes: usize, sha256: String) -> Body {
+    Body::from_stream(try_unfold((lines, sha256), move |(mut lines, sha256)| async move {
+        let piece = lines.read().await.map_err(|_| io::Error::other("the store failed"))?;
+        if (piece.is_none() || lines.bytes >= bytes) && lines.digests.sha256_hex() != sha256 {
+            return Err(io::Error::other("the bill has changed"));
+        }
+        Ok::<_, io::Error>(piece.map(|piece| (piece, (lines, sha256))))
+    }))
 }

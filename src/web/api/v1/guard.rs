@@ -26,6 +26,7 @@ use super::{
         TOO_LARGE, Told, UNFINISHED,
     },
 };
+pub(super) use answer::LONGEST_ANSWER;
 use answer::{finish, trace_id};
 use base::clock;
 use hub::tls::Peer;

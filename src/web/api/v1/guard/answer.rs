@@ -15,7 +15,7 @@ use super::super::problem::{BROKEN, Problem, Told};
 use base::telemetry::trace;
 
 /// Longest answer that gets an ETag and may be compressed.
-const LONGEST_ANSWER: usize = 16 << 20;
+pub const LONGEST_ANSWER: usize = 16 << 20;
 /// Shorter answers gain nothing from compression.
 const COMPRESSED_FROM: usize = 1024;
 
@@ -43,8 +43,9 @@ pub(super) async fn finish(response: Response, trace: &str, method: &Method, ask
         parts.headers.insert("trace-id", value);
     }
     parts.headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    // The bill of a busy day is longer: it goes out as it is.
-    if body.size_hint().lower() > LONGEST_ANSWER as u64 {
+    // The bill of a busy day is longer: it goes out as it is, while it is made.
+    let told = parts.headers.get(header::CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
+    if told.unwrap_or_else(|| body.size_hint().lower()) > LONGEST_ANSWER as u64 {
         return Response::from_parts(parts, body);
     }
     parts.headers.insert(header::VARY, HeaderValue::from_static("accept-encoding"));
