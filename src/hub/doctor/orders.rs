@@ -110,8 +110,23 @@ fn audited(one: &audit::Found) -> Vec<Finding> {
     }
     if one.missing > 0 {
         let message = format!("{} of {} rows of source `{name}`, object `{object}`, never arrived", one.missing, one.seen);
-        let hint = format!("`civilhub adapter reread {name}` brings them in; a row whose time went back needs a new time");
+        let hint = format!(
+            "`civilhub adapter reread {name}` brings them in; a row whose time went back needs a new time; \
+             this stands until the next audit, which `civilhub adapter audit {name}` makes now"
+        );
         findings.push(Finding::fail(Sources, MISSING, message, hint));
     }
     findings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// It stayed after its cure, and nothing said why.
+    #[test]
+    fn what_never_arrived_says_how_the_finding_ends() {
+        let one = audit::Found { system: "toy".into(), object: "T".into(), at: 0, seen: 2, missing: 1, reason: String::new() };
+        assert!(format!("{:?}", audited(&one)).contains("`civilhub adapter audit toy`"));
+    }
 }
