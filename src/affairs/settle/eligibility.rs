@@ -23,7 +23,7 @@ use base::{
     error::Fault,
 };
 use people::identity::{IdentityKeys, number::is_dummy, zeros};
-use store::{Row, Store};
+use store::{Arg, Row, Store};
 
 pub use super::snapshot::Answer;
 
@@ -31,6 +31,8 @@ pub use super::snapshot::Answer;
 pub const BOUND: Duration = Duration::from_secs(60);
 /// Answers in memory; about 200 bytes each.
 const MOST: u64 = 200_000;
+/// Cases whose persons are looked for at once: those of a large county take as long as a statement may.
+const CASES_AT_ONCE: usize = 1_000;
 /// What is said of 18 digits from 9.
 const FOREIGNER: &str = "a permanent residence card of a foreigner is not settled at the window, but by the county";
 
@@ -64,16 +66,18 @@ const RECORDS: &str = "WITH asked AS (SELECT DISTINCT value ->> 0 AS p FROM {row
      FROM wanted e CROSS JOIN fact f WHERE f.object_id = e.o AND f.deleted = 0 AND (e.home = 1 AND f.dataset = 'household' \
      OR e.home = 0 AND f.dataset IN ('assistance-case', 'welfare-entitlement', 'funeral-record')) ORDER BY e.p, f.object_id";
 
-/// Numbers of all who are named by a record of assistance of a county, or live with somebody who is. One that ends in 000 is in the
-/// person's profile.
-const RESIDENTS: &str = "WITH cases AS (SELECT object_id AS o FROM fact WHERE deleted = 0 \
-     AND dataset IN ('assistance-case', 'welfare-entitlement') AND substr(division, 1, 6) = $1), \
+/// The records of assistance of a county.
+const CASES: &str = "SELECT object_id FROM fact WHERE deleted = 0 \
+     AND dataset IN ('assistance-case', 'welfare-entitlement') AND substr(division, 1, 6) = $1";
+
+/// Numbers of all who are named by these records, or live with somebody who is. One that ends in 000 is in the person's profile.
+const RESIDENTS: &str = "WITH cases AS (SELECT DISTINCT value ->> 0 AS o FROM {rows}), \
      near AS (SELECT o FROM cases UNION SELECT b.object_id FROM cases CROSS JOIN fact_link a CROSS JOIN fact_link b \
      WHERE a.object_id = cases.o AND a.kind = 'household' AND a.gone = 0 AND b.kind = 'household' AND b.value = a.value AND b.gone = 0), \
      people AS (SELECT DISTINCT l.value AS k FROM near CROSS JOIN fact_link l \
      WHERE l.object_id = near.o AND l.kind = 'person' AND l.gone = 0) \
      SELECT i.number, '' FROM people LEFT JOIN person_redirect r ON r.old_key = people.k \
-     JOIN person_identifier i ON i.person_key = COALESCE(r.new_key, people.k) WHERE i.active = 1 \
+     CROSS JOIN person_identifier i WHERE i.person_key = COALESCE(r.new_key, people.k) AND COALESCE(i.active = 1, FALSE) \
      UNION SELECT '', p.profile FROM people LEFT JOIN person_redirect r ON r.old_key = people.k \
      CROSS JOIN person_uncut u CROSS JOIN person p \
      WHERE u.person_key = COALESCE(r.new_key, people.k) AND u.number_hash <> '' AND p.person_key = u.person_key";
@@ -119,9 +123,14 @@ impl Register {
 
     /// Numbers of those whom the records of a county may entitle.
     pub(super) async fn residents(&self, county: &str) -> Result<Vec<String>, store::Error> {
-        let rows = self.store.read(RESIDENTS, &[county.into()]).await?;
+        let cases: Vec<String> = self.store.read(CASES, &[county.into()]).await?.iter().map(|row| row.text(0)).collect();
         let number = |row: &Row| self.identity.number(row.str(0)).or_else(|| zeros::of_profile(&self.identity, row.str(1)));
-        Ok(rows.iter().filter_map(number).collect::<BTreeSet<_>>().into_iter().collect())
+        let mut numbers = BTreeSet::new();
+        for some in cases.chunks(CASES_AT_ONCE) {
+            let rows = self.store.read(RESIDENTS, &[Arg::rows(some)]).await?;
+            numbers.extend(rows.iter().filter_map(number));
+        }
+        Ok(numbers.into_iter().collect())
     }
 
     async fn read(&self, hashes: &str, numbers: &[&str]) -> Result<FxHashMap<String, Known>, store::Error> {
