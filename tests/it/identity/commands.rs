@@ -1,7 +1,7 @@
 //! What commands leave in the ledger: who saw persons in plain, and who decided.
 
-use base::config::keys::Keys;
-use people::identity::{IdentityKeys, StoreIndex};
+use base::{config::keys::Keys, envelope::object_of};
+use people::identity::{IdentityKeys, StoreIndex, review::Item};
 use store::Store;
 
 use super::{
@@ -17,6 +17,9 @@ const LIST: &str = "INSERT INTO disaster_ledger (report_key, kind, entries, body
 const DEAD: &str = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
      code, faults, body, at, note, place, division) \
      VALUES ('d', 'rejected', 'route', '', 'k', 'e', 'o', 'toy', '2017-07-03', 'person', 'CH-4103', '[]', '', 0, '', 0, '')";
+const RECEIVED: &str = r#"INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash)
+     VALUES ('by hand', 1, 0, 'received', $1, 'b', '', 'person', '{"subject":"1"}', '')"#;
+const DELETED: &str = "INSERT INTO fence (object_id, sequence, said, event_id) VALUES ($1, 2, 'delete:', '')";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_ledger_names_the_user_and_no_root_covers_a_forged_end() {
@@ -26,7 +29,7 @@ async fn the_ledger_names_the_user_and_no_root_covers_a_forged_end() {
     let index = StoreIndex::new(store.clone(), IdentityKeys::of(&keys)).unwrap();
     let person = one(&index, said("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, "14005802577"])).await.key;
     one(&index, said("b", "1", ["王芳", "", "1970-01-01", "2", AWAY, "14009299299"])).await;
-    let review = index.reviews(Some("open"), None, 10).await.unwrap().remove(0).id;
+    let Item { id: review, event_id, .. } = index.reviews(Some("open"), None, 10).await.unwrap().remove(0);
     store.write(LIST, &[keys.seal(b"[{}]").into()]).await.unwrap();
     store.write(DEAD, &[]).await.unwrap();
     let run = |code: i32, words: &[&str]| {
@@ -49,10 +52,15 @@ async fn the_ledger_names_the_user_and_no_root_covers_a_forged_end() {
     assert_eq!(seen, ["li citizen", "li review", "li review", "li lists"]);
 
     assert!(run(1, &["identity", "review", "reject", review.as_str(), "--reason", " "]).stderr.contains("CH-5010"));
-    run(0, &["identity", "review", "reject", review.as_str(), "--reason", "cousins"]);
+    // Its source has deleted the record that raised the question: the answer is taken, and the warning stays out of what scripts read.
+    store.write(RECEIVED, &[event_id.as_str().into()]).await.unwrap();
+    store.write(DELETED, &[object_of(&event_id, "/systems/b", "person/v1", "1").into()]).await.unwrap();
+    let done = run(0, &["identity", "review", "accept", review.as_str(), "--reason", "she moved"]);
+    assert!(done.stderr.contains("warning CH-5029") && !done.stdout.contains("CH-5029"), "{}", done.stderr);
+    store.write("DELETE FROM ledger WHERE chain = 'by hand'", &[]).await.unwrap();
     run(0, &["dead", "discard", "--id", "d", "--count", "1", "--reason", "of no use"]);
     let reasons = texts("SELECT body ->> 'reason' FROM ledger WHERE chain = 'operator' ORDER BY seq").await;
-    assert_eq!(reasons, ["li: cousins", "li: of no use"]);
+    assert_eq!(reasons, ["li: she moved", "li: of no use"]);
 
     assert!(run(0, &["ledger", "root"]).stdout.contains("console"));
     store.write("UPDATE ledger_head SET signature = '00' WHERE chain = 'console'", &[]).await.unwrap();

@@ -216,3 +216,23 @@ fn decision(lang: Lang, item: &Item, lapse: Option<Lapse>) -> Part {
     let (caption, action) = (lang.t("决定", "Decide").to_owned(), format!("/console/reviews/{}", item.id));
     Part::Form(Form { caption, action, method: "post", inputs: vec![Input::reason(lang)], buttons })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// An officer joined two by a record that its source had withdrawn.
+    #[test]
+    fn a_question_that_has_lost_its_ground_says_how() {
+        for (lang, lapse, expected) in [
+            (Lang::Zh, Lapse::Withdrawn, "已删除这条记录"),
+            (Lang::En, Lapse::Withdrawn, "has deleted the record"),
+            (Lang::Zh, Lapse::ChangedBack, "改回原证件号"),
+            (Lang::En, Lapse::ChangedBack, "back to its earlier number"),
+        ] {
+            let page = headed(lang, Some(lapse));
+            assert!(matches!(&page.parts[..], [Part::Note { text, .. }] if text.contains(expected)), "{expected}");
+        }
+        assert!(headed(Lang::Zh, None).parts.is_empty());
+    }
+}
