@@ -262,6 +262,11 @@ pub(super) async fn routers_hear_what_humans_decide(database: &Database) {
     assert_eq!(one(&router, seen("3")).await.key, first);
     let number = one(&router, said("d", "1", ["王芳", NUMBERS[0], "", "", "", ""])).await;
     assert_eq!(number.key, part.split_key, "the number went with its record");
+    // A settlement gives the number alone. It stayed behind, and kept the number with the other person.
+    let both = desk.merge(&first, &part.split_key, "one after all", true).await.unwrap().person_key;
+    one(&router, said("settlement", "1", ["", NUMBERS[0], "", "", "", ""])).await;
+    let part = desk.split(&both, &["a/1", "d/1"].map(str::to_owned), "two after all").await.unwrap();
+    assert_eq!((desk.index.by_number(NUMBERS[0]).await.unwrap(), part.records), (Some(part.split_key), 3));
     invariants(&desk.store).await;
 }
 

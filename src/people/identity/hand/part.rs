@@ -140,7 +140,7 @@ pub(super) async fn redirects(tx: &mut Tx, key: &PersonKey) -> Result<Vec<String
 }
 
 /// The named records and the others.
-fn parts(filed: Vec<Filed>, records: &[String]) -> Result<(Vec<Filed>, Vec<Filed>), Fault> {
+pub(super) fn parts(filed: Vec<Filed>, records: &[String]) -> Result<(Vec<Filed>, Vec<Filed>), Fault> {
     let hint = "`civilhub citizen KEY` shows the ids of its records";
     let mut wanted = BTreeSet::new();
     for text in records.iter().map(|text| text.trim()).filter(|text| !text.is_empty()) {

@@ -1,11 +1,14 @@
-//! Which records go with the retired key when a merge is taken back, and which stay.
+//! Which records go with the retired key when a merge is taken back, or with those that a human splits off, and which stay.
 
 use std::collections::BTreeSet;
 
-use super::{change::Change, part::Filed};
+use super::{
+    change::Change,
+    part::{Filed, parts},
+};
 use crate::identity::{StoreIndex, standard::Said};
-use base::envelope::PersonKey;
-use store::{Error, Tx};
+use base::{envelope::PersonKey, error::Fault};
+use store::{Error, Row, Tx};
 
 /// The last column says whether the merge ($2) moved the record.
 const RECORDS: &str = "SELECT s.reference_id, s.system || '/' || s.reference, s.first_key, s.linked_at, t.sealed, \
@@ -26,11 +29,7 @@ impl StoreIndex {
         let joined: BTreeSet<String> = joined.iter().map(|row| row.text(0)).collect();
         let (mut moved, mut stay, mut since) = (Vec::new(), Vec::new(), Vec::new());
         for row in &found {
-            let filed = Filed { id: row.text(0), name: row.text(1), first_key: row.text(2) };
-            let said = match row.optional_text(4) {
-                Some(sealed) => self.lore.unseal(&sealed)?,
-                None => Said::default(),
-            };
+            let (filed, said) = self.record_and_word(row)?;
             let went = row.int(5) > 0 || below.contains(&filed.first_key);
             let came_since = row.int(3) > change.at || joined.contains(&filed.first_key);
             match (went, came_since) {
@@ -42,6 +41,36 @@ impl StoreIndex {
         let (with_moved, with_stay): (Vec<_>, Vec<_>) = since.into_iter().partition(|(_, said)| speaks_of(said, &moved, &stay));
         let filed = |part: Vec<(Filed, Said)>| part.into_iter().map(|(filed, _)| filed);
         Ok((filed(moved).chain(filed(with_moved)).collect(), filed(stay).chain(filed(with_stay)).collect()))
+    }
+
+    /// The ids of the records that a human has named for a split, and of those that have no name and came by a number of theirs,
+    /// as settlements do. Left behind they would keep the number, and with it claims and caps, with the other person.
+    ///
+    /// # Errors
+    /// As [`Self::split`].
+    pub async fn with_nameless(&self, tx: &mut Tx, key: &PersonKey, records: &[String]) -> Result<Vec<String>, Fault> {
+        let (key, _) = self.held(tx, key).await?;
+        let failed = |error: Error| error.fault();
+        let found = tx.read(RECORDS, &[key.as_str().into(), "".into()]).await.map_err(failed)?;
+        let all: Vec<(Filed, Said)> =
+            found.iter().map(|row| self.record_and_word(row)).collect::<Result<_, _>>().map_err(failed)?;
+        let (chosen, _) = parts(all.iter().map(|(filed, _)| filed.clone()).collect(), records)?;
+        let mut ids: BTreeSet<String> = chosen.into_iter().map(|filed| filed.id).collect();
+        let (nameless, with_name): (Vec<_>, Vec<_>) = all.into_iter().partition(|(_, said)| said.name.is_none());
+        let (going, staying): (Vec<_>, Vec<_>) = with_name.into_iter().partition(|(filed, _)| ids.contains(&filed.id));
+        // Where no name stays, those without one are what the human has told apart.
+        if !staying.is_empty() {
+            ids.extend(nameless.into_iter().filter(|(_, said)| speaks_of(said, &going, &staying)).map(|(filed, _)| filed.id));
+        }
+        Ok(ids.into_iter().collect())
+    }
+
+    fn record_and_word(&self, row: &Row) -> Result<(Filed, Said), Error> {
+        let said = match row.optional_text(4) {
+            Some(sealed) => self.lore.unseal(&sealed)?,
+            None => Said::default(),
+        };
+        Ok((Filed { id: row.text(0), name: row.text(1), first_key: row.text(2) }, said))
     }
 }
 
