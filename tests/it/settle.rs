@@ -114,6 +114,7 @@ async fn a_reversal_gives_the_cap_back(db: Db) {
     assert_eq!((twin.aid_pay.as_str(), twin.total.as_str(), twin.repeated), ("-2000.00", "-9000.00", false));
     let again = desk.reverse(&settled.settle_no, "sent twice", false).await.unwrap();
     assert!(again.repeated && again.settle_no == twin.settle_no);
+    assert_eq!(code(desk.reverse(&twin.settle_no, "by mistake", true).await), NOT_REVERSIBLE, "it was told to send again");
     assert_eq!(desk.query(&whole.idem_key()).await.unwrap().unwrap().status, "REVERSED");
     // The visit is settled again under the next sequence number, and the whole cap is there.
     let next = request("v1", json!({ "seq": 2, "total": "9000", "in_scope": "8000" }));

@@ -40,6 +40,10 @@ impl Desk {
 
     async fn take_back(&self, settle_no: &str, reason: &str, right: Right) -> Result<Settlement, Error> {
         let found = self.find(settle_no).await?.ok_or_else(|| not_found("/settle_no"))?;
+        if !found.reverses.is_empty() {
+            let fault = Fault::new(NOT_REVERSIBLE, "a reversal is not taken back").at_pointer("/settle_no");
+            return Err(fault.hint("settle the visit again with the next seq").into());
+        }
         let mut tx = self.turn(&found.institution).await?;
         let twin = self.take_back_in(&mut tx, settle_no, reason, right).await?;
         tx.commit().await?;

@@ -123,6 +123,7 @@ const OF_AID: &[(&str, &str)] = &[
     ("the stay was not pre-settled{}", "住院须先预结算"),
     ("the amounts differ from the last pre-settlement{}", "金额与最近一次预结算不同：请重新预结算"),
     ("the cap was used elsewhere since the pre-settlement{}", "预结算后封顶线额度已在别处使用，或政策已修改：请重新预结算"),
+    ("a reversal is not taken back{}", "冲正不能撤回：请以下一个 seq 重新结算"),
     ("the settlement is reconciled{}", "该结算已对账：冲正须经县级民政部门批准"),
     ("the settlement stands in a statement{}", "该结算已列入清算单：由县级民政部门在下期清算单中调整"),
     ("quantity and price do not make the amount{}", "数量乘单价与金额不符"),
