@@ -1,8 +1,9 @@
 //! Files that outlast a power cut: a name is on the disk only when its folder is flushed.
 
 use std::{
-    fs::{self, File},
+    fs::{self, File, Metadata},
     io::{self, ErrorKind, Write},
+    os::unix::fs::MetadataExt,
     path::Path,
 };
 
@@ -71,6 +72,19 @@ pub fn is_taken(path: &Path) -> io::Result<bool> {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
         looked => looked.map(|_| true),
     }
+}
+
+/// What a look has found; none where its file is missing. What cannot be looked at is not missing.
+pub fn found<T>(looked: io::Result<T>) -> io::Result<Option<T>> {
+    match looked {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(None),
+        looked => looked.map(Some),
+    }
+}
+
+/// Whether two looks have seen one file. A removed file that nobody has open may pass for a new one, which gets its inode.
+pub fn is_same_file(one: &Metadata, other: &Metadata) -> bool {
+    (one.dev(), one.ino()) == (other.dev(), other.ino())
 }
 
 /// A name with a short ending behind it. One that would get too long loses its middle: patterns go by its beginning and its end.

@@ -4,10 +4,8 @@
 //! The files are only looked at, never opened: closing one would drop the locks that SQLite has on it for this process.
 
 use std::{
-    fs,
-    io::ErrorKind,
+    fs::{self, Metadata},
     mem,
-    os::unix::fs::MetadataExt,
     sync::atomic::{AtomicBool, Ordering},
 };
 
@@ -15,6 +13,7 @@ use sqlx::{AnyConnection, AnyPool, Connection, Row as _};
 use tokio::sync::Mutex;
 
 use super::{Error, GONE, limited};
+use base::durable::{found, is_same_file};
 
 /// The file as SQLite has found it, behind all links; empty for a store in memory. To read a table opens the log and takes the lock.
 const FILE: &str = "SELECT file, (SELECT COUNT(*) FROM sqlite_master) FROM pragma_database_list WHERE name = 'main'";
@@ -38,7 +37,7 @@ struct Held {
 
 struct Seen {
     path: String,
-    inode: (u64, u64),
+    first: Metadata,
 }
 
 impl Anchor {
@@ -106,16 +105,11 @@ impl Held {
 
 impl Seen {
     fn at(path: String) -> Option<Self> {
-        let found = fs::metadata(&path).ok()?;
-        Some(Self { path, inode: (found.dev(), found.ino()) })
+        Some(Self { first: fs::metadata(&path).ok()?, path })
     }
 
-    /// What cannot be looked at is not missing.
     fn is_gone(&self) -> bool {
-        match fs::metadata(&self.path) {
-            Ok(found) => (found.dev(), found.ino()) != self.inode,
-            Err(error) => matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
-        }
+        found(fs::metadata(&self.path)).is_ok_and(|now| now.is_none_or(|now| !is_same_file(&now, &self.first)))
     }
 }
 

@@ -4,12 +4,12 @@ use std::{
     collections::{HashMap, HashSet},
     fs::{self, File},
     io::{self, Read, Seek, SeekFrom},
-    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     sync::{Arc, OnceLock},
 };
 
 use super::Input;
+use base::durable::is_same_file;
 
 /// Endings of files that belong to another file and are never read by themselves.
 pub const COMPANIONS: [&str; 1] = ["fpt"];
@@ -74,7 +74,7 @@ impl InFolder {
         let file = File::open(&path)?;
         let opened = file.metadata()?;
         // A link put there by whoever may write into the folder is not followed.
-        if !looked.is_file() || (looked.dev(), looked.ino()) != (opened.dev(), opened.ino()) {
+        if !looked.is_file() || !is_same_file(&looked, &opened) {
             return Err(io::Error::from(io::ErrorKind::InvalidInput));
         }
         Ok(Some(Box::new(Self { file, path, disk: self.disk() })))

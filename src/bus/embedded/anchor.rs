@@ -4,11 +4,11 @@
 use std::{
     fs::{self, Metadata},
     io::{self, ErrorKind},
-    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
 
 use super::{journal, storage::entries};
+use base::durable::{found, is_same_file};
 
 /// The files of an open bus, as they were last seen under their names.
 pub(super) struct Anchor {
@@ -32,7 +32,7 @@ impl Anchor {
     pub(super) fn holds(&mut self) -> io::Result<bool> {
         let Some(now) = found(fs::metadata(&self.path))? else { return self.follow() };
         // An open journal only grows: a shorter one was emptied, or written over.
-        let holds = is_same(&now, &self.journal) && now.len() >= self.journal.len();
+        let holds = is_same_file(&now, &self.journal) && now.len() >= self.journal.len();
         self.journal = now;
         Ok(holds)
     }
@@ -40,23 +40,11 @@ impl Anchor {
     /// Fjall itself removes a journal, after it has begun the next one in the same folder.
     fn follow(&mut self) -> io::Result<bool> {
         let Some(next) = found(Self::of(&self.dir))? else { return Ok(false) };
-        let follows = is_same(&next.lock, &self.lock) && journal::number(&next.path) > journal::number(&self.path);
+        let follows = is_same_file(&next.lock, &self.lock) && journal::number(&next.path) > journal::number(&self.path);
         if follows {
             *self = next;
         }
         Ok(follows)
-    }
-}
-
-fn is_same(one: &Metadata, other: &Metadata) -> bool {
-    (one.dev(), one.ino()) == (other.dev(), other.ino())
-}
-
-/// What cannot be looked at is not missing.
-fn found<T>(looked: io::Result<T>) -> io::Result<Option<T>> {
-    match looked {
-        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(None),
-        looked => looked.map(Some),
     }
 }
 

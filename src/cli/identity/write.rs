@@ -4,14 +4,13 @@ use std::{
     borrow::Cow,
     fs::File,
     io::{self, BufWriter, ErrorKind, StdoutLock, Write},
-    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
 
 use serde_json::{Value, json};
 
 use super::fault;
-use base::domain::text::is_formula;
+use base::{domain::text::is_formula, durable::is_same_file};
 use people::identity::{
     link::{Raw, Way, batch::Clusters, score::Score},
     why::why,
@@ -66,11 +65,8 @@ fn open(path: &Path) -> anyhow::Result<Box<dyn Write>> {
 
 /// Whether two paths lead to one regular file; `-` is none.
 pub(super) fn is_same(one: &Path, other: &Path) -> bool {
-    let file = |path: &Path| {
-        let file = path.metadata().ok().filter(|file| file.is_file() && path != Path::new("-"))?;
-        Some((file.dev(), file.ino()))
-    };
-    file(one).is_some_and(|one| file(other) == Some(one))
+    let file = |path: &Path| path.metadata().ok().filter(|file| file.is_file() && path != Path::new("-"));
+    file(one).zip(file(other)).is_some_and(|(one, other)| is_same_file(&one, &other))
 }
 
 /// The same for files that may be still to be made.
