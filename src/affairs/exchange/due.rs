@@ -17,6 +17,12 @@ use base::{
 };
 use store::{Arg, Error, Row, control, ledger::Kind, sealed};
 
+/// `next_at` of a query that nothing has timed: it is new, goes into the next file, or is in one. One that was sent and waits for a call
+/// never has it, and so is found when its bank has changed to files.
+pub(super) const UNTIMED: i64 = 0;
+/// `next_at` of a query that is wanted again: due before any that has a time, and not [`UNTIMED`].
+pub(super) const AT_ONCE: i64 = 1;
+
 /// A query that may leave now, cut by the agreement of its provider; without one there is none.
 pub struct Query {
     pub number: String,

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{
     book::{Books, entry},
-    due,
+    due::{self, AT_ONCE, UNTIMED},
 };
 use base::{clock, envelope::Event, govern::Agreements};
 use store::{Error, Row, Tx, ledger::Kind};
@@ -85,19 +85,15 @@ pub async fn again(books: &Books, agreements: &Agreements, provider: &str, id: &
     let Some(event) = query.event else { return Ok(Again::None) };
     let moved = match way {
         Way::Mailbox if due::is_paused(books, provider).await? => return Ok(Again::Paused),
-        Way::Mailbox => "",
-        // 1 is at once, as for a reminder.
-        Way::Called => {
-            "UPDATE verification_query SET state = 'SENT', next_at = 1 WHERE query_no = $1 AND (state || '') IN ('SENT', 'ACKED')"
-        }
-        Way::Files => {
-            "UPDATE verification_query SET state = 'CREATED', file = '', next_at = 0 WHERE query_no = $1 AND (state || '') IN ('SENT', 'ACKED')"
-        }
+        Way::Mailbox => None,
+        Way::Called => Some(format!("state = 'SENT', next_at = {AT_ONCE}")),
+        Way::Files => Some(format!("state = 'CREATED', file = '', next_at = {UNTIMED}")),
     };
     let mut tx = books.store.begin().await?;
     books.turn(&mut tx).await?;
-    if !moved.is_empty() {
-        tx.execute(moved, &[number.as_str().into()]).await?;
+    if let Some(moved) = moved {
+        let sql = format!("UPDATE verification_query SET {moved} WHERE query_no = $1 AND (state || '') IN ('SENT', 'ACKED')");
+        tx.execute(&sql, &[number.as_str().into()]).await?;
     }
     books
         .note(
@@ -126,7 +122,7 @@ pub async fn remind(tx: &mut Tx, request: &str, now: i64) -> Result<u64, Error> 
                acked = CASE state WHEN 'ACKED' THEN 1 ELSE acked END \
                WHERE request_no = $1 AND (state || '') IN ('SENT', 'ACKED') AND sent_at < $2 AND due_at > $3";
     tx.execute(sql, &[request.into(), (now - JUST_ASKED).into(), now.into()]).await?;
-    // At once, but not 0: by that they are found if their bank has changed to files.
-    let sql = "UPDATE verification_query SET next_at = 1 WHERE request_no = $1 AND (state || '') IN ('CREATED', 'SENT', 'ACKED')";
-    tx.execute(sql, &[request.into()]).await
+    let sql =
+        "UPDATE verification_query SET next_at = $2 WHERE request_no = $1 AND (state || '') IN ('CREATED', 'SENT', 'ACKED')";
+    tx.execute(sql, &[request.into(), AT_ONCE.into()]).await
 }

@@ -9,6 +9,7 @@ use super::{
     BAD_PURPOSE, INCOMPLETE, NOT_ANSWERED, OTHER_REQUEST, Subject,
     authorisation::{self, Refusal, Wanted},
     book::{Books, TRIES, entry},
+    due::UNTIMED,
     roll::{Source, means},
 };
 use base::{clock, domain::workday::add_workdays, error::Fault, govern::partner::Within};
@@ -165,10 +166,14 @@ async fn fan_out(tx: &mut store::Tx, sources: &[&Source], request_no: &str, subj
 /// Queries as `[number, place of the member, provider, due]`; `turn` is 0 unless an appeal has them asked again, about today.
 pub(super) async fn insert_queries(tx: &mut store::Tx, request_no: &str, turn: i64, rows: &[Value]) -> Result<(), Error> {
     let sql = "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, next_at, attempts, sent_at, answered_at, turn, as_of) \
-               SELECT value ->> 0, $2, CAST(value ->> 1 AS BIGINT), value ->> 2, 'CREATED', '', '', '', CAST(value ->> 3 AS BIGINT), 0, 0, 0, 0, CAST($3 AS BIGINT), $4 \
+               SELECT value ->> 0, $2, CAST(value ->> 1 AS BIGINT), value ->> 2, 'CREATED', '', '', '', CAST(value ->> 3 AS BIGINT), CAST($5 AS BIGINT), 0, 0, 0, CAST($3 AS BIGINT), $4 \
                FROM {rows} WHERE true ON CONFLICT DO NOTHING";
     let as_of = if turn == 0 { String::new() } else { clock::iso_date(clock::today()) };
-    tx.execute(sql, &[Value::Array(rows.to_vec()).to_string().into(), request_no.into(), turn.into(), as_of.into()]).await?;
+    tx.execute(
+        sql,
+        &[Value::Array(rows.to_vec()).to_string().into(), request_no.into(), turn.into(), as_of.into(), UNTIMED.into()],
+    )
+    .await?;
     Ok(())
 }
 

@@ -7,7 +7,7 @@ use crate::exchange::{
     BAD_ANSWER, NO_AGREEMENT, WRONG_SUBJECT,
     book::Books,
     drive,
-    due::{self, Query},
+    due::{self, Query, UNTIMED},
     request,
 };
 use base::{clock, error::Fault, govern::Agreements};
@@ -57,14 +57,14 @@ pub async fn send(books: &Books, agreements: &Agreements, bank: &str, folder: &d
 /// Queries that waited for a call when their bank changed to files go into one. They are found by their `next_at`, which a call
 /// always leaves. One that is in a file and has it from a wait or a reminder loses it here, so that no pass reads it again.
 async fn take_over(books: &Books, bank: &str) -> Result<(), Error> {
-    let sql = "SELECT query_no FROM verification_query WHERE state = 'SENT' AND provider = $1 AND next_at > 0 \
+    let sql = "SELECT query_no FROM verification_query WHERE state = 'SENT' AND provider = $1 AND next_at > $3 \
                ORDER BY next_at LIMIT $2";
-    let rows = books.store.read(sql, &[bank.into(), MOST_QUERIES.into()]).await?;
+    let rows = books.store.read(sql, &[bank.into(), MOST_QUERIES.into(), UNTIMED.into()]).await?;
     let numbers: Vec<String> = rows.iter().map(|row| row.text(0)).collect();
     if !numbers.is_empty() {
-        let sql = "UPDATE verification_query SET state = CASE file WHEN '' THEN 'CREATED' ELSE state END, next_at = 0 \
+        let sql = "UPDATE verification_query SET state = CASE file WHEN '' THEN 'CREATED' ELSE state END, next_at = $2 \
                    WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND (state || '') = 'SENT'";
-        books.store.write(sql, &[Arg::rows(&numbers)]).await?;
+        books.store.write(sql, &[Arg::rows(&numbers), UNTIMED.into()]).await?;
     }
     Ok(())
 }
@@ -166,10 +166,10 @@ async fn remind(books: &Books, bank: &str, now: i64) -> Result<(), Error> {
     }
     let names = Value::Array(files.iter().map(|row| json!([row.text(0)])).collect()).to_string();
     let mut tx = books.store.begin().await?;
-    let sql = "UPDATE verification_query SET state = 'CREATED', file = '', next_at = 0, \
+    let sql = "UPDATE verification_query SET state = 'CREATED', file = '', next_at = $4, \
                acked = CASE state WHEN 'ACKED' THEN 1 ELSE acked END WHERE provider = $2 AND state IN ('SENT', 'ACKED') \
                AND attempts = 1 AND due_at > $3 AND file IN (SELECT value ->> 0 FROM {rows})";
-    let open = tx.execute(sql, &[names.as_str().into(), bank.into(), now.into()]).await?;
+    let open = tx.execute(sql, &[names.as_str().into(), bank.into(), now.into(), UNTIMED.into()]).await?;
     let sql = "UPDATE verification_file SET remind_at = 0 WHERE name IN (SELECT value ->> 0 FROM {rows})";
     tx.execute(sql, &[names.into()]).await?;
     tx.commit().await?;
@@ -183,10 +183,10 @@ async fn remind(books: &Books, bank: &str, now: i64) -> Result<(), Error> {
 async fn agreed(books: &Books, file: &str, queries: Vec<Query>) -> Result<Vec<Value>, Error> {
     let ended: Vec<String> = queries.iter().filter(|query| query.event.is_none()).map(|query| query.number.clone()).collect();
     if !ended.is_empty() {
-        let sql = "UPDATE verification_query SET state = 'CREATED', file = '', next_at = 0, attempts = attempts - 1, \
+        let sql = "UPDATE verification_query SET state = 'CREATED', file = '', next_at = $3, attempts = attempts - 1, \
                    sent_at = CASE attempts WHEN 1 THEN 0 ELSE sent_at END \
                    WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND (state || '/' || file) = $2";
-        books.store.write(sql, &[Arg::rows(&ended), format!("SENT/{file}").into()]).await?;
+        books.store.write(sql, &[Arg::rows(&ended), format!("SENT/{file}").into(), UNTIMED.into()]).await?;
     }
     Ok(queries.into_iter().filter_map(|query| query.event).map(|event| event.data.record).collect())
 }
