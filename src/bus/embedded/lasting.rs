@@ -50,8 +50,11 @@ async fn watch_over(dir: PathBuf, current: Weak<Current>, stop: CancellationToke
         let Err(failure) = bus.core.registry.check() else { continue };
         // Only one may have the folder open.
         bus.close().await;
-        // Asked again, for closing looks at the folder too. A new bus in its place would hide the loss, and be in the way of who
-        // is putting the folder back.
+        // Closing looks at the folder, but only the first time, and a disk may stay full for hours.
+        if salvage::finds_none(&dir) {
+            bus.core.registry.lose(&dir);
+        }
+        // A new bus in its place would hide the loss, and be in the way of who is putting the folder back.
         if let Err(gone @ Error::Gone(_)) = bus.core.registry.check() {
             let fault = gone.fault();
             tracing::error!(code = %fault.code, error = %fault, "the embedded bus takes nothing until the hub is started again");
@@ -144,16 +147,22 @@ mod tests {
     /// A full disk that was cleared by removing the folder: an empty bus took its place without a word.
     #[tokio::test]
     async fn a_folder_that_is_gone_is_not_made_again() {
-        let data = tempfile::tempdir().unwrap();
-        let folder = data.path().join("bus");
-        let bus = EmbeddedBus::open(&folder).unwrap();
-        bus.core.registry.fail("the disk is full");
-        std::fs::remove_dir_all(&folder).unwrap();
-        let current = Arc::new(Mutex::new(Arc::clone(&bus)));
-        let watch = watch_over(folder.clone(), Arc::downgrade(&current), CancellationToken::new());
-        timeout(Duration::from_secs(30), watch).await.unwrap();
-        assert_eq!(bus.takes_messages().await.unwrap_err().fault().code, crate::GONE);
-        assert!(!folder.exists());
+        let case = async |was_closed: bool| {
+            let data = tempfile::tempdir().unwrap();
+            let folder = data.path().join("bus");
+            let bus = EmbeddedBus::open(&folder).unwrap();
+            bus.core.registry.fail("the disk is full");
+            if was_closed {
+                bus.close().await;
+            }
+            std::fs::remove_dir_all(&folder).unwrap();
+            let current = Arc::new(Mutex::new(Arc::clone(&bus)));
+            let watch = watch_over(folder.clone(), Arc::downgrade(&current), CancellationToken::new());
+            timeout(Duration::from_secs(30), watch).await.unwrap();
+            assert_eq!(bus.takes_messages().await.unwrap_err().fault().code, crate::GONE);
+            assert!(!folder.exists());
+        };
+        tokio::join!(case(false), case(true));
     }
 
     /// The largest file of the folder, where the messages are.

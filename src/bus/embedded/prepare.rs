@@ -57,7 +57,8 @@ pub(super) fn lacks_its_journal(dir: &Path) -> io::Result<bool> {
     Ok(has_tables(dir)? && !dir.join(NEW).exists() && !Journal::all(dir)?.iter().any(Journal::is_used))
 }
 
-fn is_empty(dir: &Path) -> io::Result<bool> {
+/// No bus is there: opening makes a new one.
+pub(super) fn is_empty(dir: &Path) -> io::Result<bool> {
     Ok(!has_tables(dir)? && Journal::all(dir)?.is_empty())
 }
 

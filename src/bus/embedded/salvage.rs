@@ -15,6 +15,7 @@ use super::{
     EmbeddedBus,
     layout::{self, PARTITIONS_KEY, QueueRecord},
     left::Left,
+    prepare,
     remains::Remains,
     storage::{Storage, at, failed, locked},
     within,
@@ -36,6 +37,11 @@ pub(super) fn open(dir: &Path) -> Result<Arc<EmbeddedBus>, Error> {
         Err(Error::Damaged(reason)) => mend(dir, &reason).and_then(|()| EmbeddedBus::open(dir)),
         opened => opened.inspect(|_| forget_attempts(dir)),
     }
+}
+
+/// Whether [`open`] would find no bus, nor one that a repair was putting in its place.
+pub(super) fn finds_none(dir: &Path) -> bool {
+    prepare::is_empty(dir).unwrap_or(false) && !beside(dir, "mending").exists() && !within::is_begun(dir)
 }
 
 /// What a mending that died has left holds personal data, and would be taken for the bus once the folder is removed.

@@ -24,12 +24,16 @@ pub(super) fn replace(dir: &Path, fresh: &Path, aside: &Path) -> Result<(), Erro
 
 /// Ends a replacement that broke off, if there is one. The caller has the lock of `dir`.
 pub(super) fn finish(dir: &Path) -> Result<(), Error> {
-    if !dir.join(WHOLE).exists() && !dir.join(COMING).exists() {
+    if !is_begun(dir) {
         return Ok(());
     }
     go_on(dir, &dir.join(damaged())).map_err(|error| at(dir, &error))?;
     tell_finished(dir);
     Ok(())
+}
+
+pub(super) fn is_begun(dir: &Path) -> bool {
+    dir.join(WHOLE).exists() || dir.join(COMING).exists()
 }
 
 /// Who died while mending has told nothing: neither of the loss nor of the personal data that is kept.
