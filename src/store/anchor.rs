@@ -12,11 +12,32 @@ use std::{
 use sqlx::{AnyConnection, AnyPool, Connection, Row as _};
 use tokio::sync::Mutex;
 
-use super::{Error, GONE, limited};
-use base::durable::{found, is_same_file};
+use super::{Error, GONE, UNREACHABLE, limited};
+use base::{
+    config::sqlite,
+    durable::{found, is_same_file},
+    error::Fault,
+};
 
 /// The file as SQLite has found it, behind all links; empty for a store in memory. To read a table opens the log and takes the lock.
 const FILE: &str = "SELECT file, (SELECT COUNT(*) FROM sqlite_master) FROM pragma_database_list WHERE name = 'main'";
+
+/// Refuses a store whose log lies there without its file. SQLite would make an empty file and delete the log, so that the latest
+/// changes are lost even if the file comes back.
+///
+/// # Errors
+/// The file is missing.
+pub fn not_parted(url: &str) -> Result<(), Error> {
+    let Some(file) = sqlite::file(url) else { return Ok(()) };
+    // In this order: another process may be making both.
+    let has_log = fs::metadata(format!("{}-wal", file.display())).is_ok_and(|log| log.len() > 0);
+    if has_log && matches!(found(fs::metadata(&file)), Ok(None)) {
+        let text = format!("the store `{}` is missing, but its `-wal` with the latest changes is there", file.display());
+        let hint = "put the store back; if it is lost, restore a copy; to begin with an empty one, remove the `-wal`";
+        return Err(Error::Unfit(Box::new(Fault::new(UNREACHABLE, text).hint(hint))));
+    }
+    Ok(())
+}
 
 /// Holds the files of a store from its first transaction on. Only who has the turn to write looks at them.
 #[derive(Default)]
@@ -123,7 +144,7 @@ mod tests {
     const ROW: &str = "INSERT INTO one VALUES (1)";
 
     async fn open(file: &Path) -> Store {
-        Store::open(&base::config::sqlite::url(file)).await.unwrap()
+        Store::open(&sqlite::url(file)).await.unwrap()
     }
 
     async fn with_a_row(file: &Path) -> Store {
@@ -160,6 +181,20 @@ mod tests {
             store.close().await;
             assert!(rows(&file).await > 0, "{name}: the cure keeps what had counted");
         }
+    }
+
+    /// A start, or `civilhub migrate`, made an empty store and deleted the log.
+    #[tokio::test]
+    async fn no_store_is_made_beside_the_log_of_another() {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, aside) = (dir.path().join("hub.db"), dir.path().join("aside"));
+        let store = with_a_row(&file).await;
+        fs::rename(&file, &aside).unwrap();
+        store.close().await;
+        let said = Store::open(&sqlite::url(&file)).await.err().unwrap().to_string();
+        assert!(said.contains("put the store back") && !file.exists(), "{said}");
+        fs::rename(&aside, &file).unwrap();
+        assert_eq!(rows(&file).await, 1);
     }
 
     /// As on a full disk, where transactions fail before somebody removes the log.

@@ -56,6 +56,7 @@ pub mod transfer;
 mod turns;
 mod tx;
 
+pub use anchor::not_parted;
 pub use answer::Row;
 pub use arg::Arg;
 pub use error::{Error, FAILED, GONE, Hindrance, NO_ROOM, POOLED, TAKEN, UNREACHABLE};

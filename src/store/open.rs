@@ -17,7 +17,7 @@ use sqlx::{
     migrate::{MigrateError, Migrator},
 };
 
-use super::{Backend, Error, Store, health, limited, pool, primary, rights, setup, steps, transfer};
+use super::{Backend, Error, Store, anchor, health, limited, pool, primary, rights, setup, steps, transfer};
 use base::{config::sqlite, private, servers};
 
 /// How often, and after which pause, a migration that another process disturbed is tried.
@@ -73,6 +73,7 @@ impl Store {
             _ => return Err(Error::Unreachable("the URL begins with neither `sqlite:` nor `postgres:`".to_owned())),
         };
         transfer::not_left(url)?;
+        anchor::not_parted(url)?;
         if servers::has_bare_password(url) {
             return Err(Error::Unreachable(format!("the URL cannot be read; {}", servers::ENCODE_PASSWORD)));
         }

@@ -211,7 +211,7 @@ const MAY: &[(&str, &str)] = &[
     ("store::latest", "pack process sealed"),
     ("store::ledger", "pack process"),
     ("store::lent", "pool"),
-    ("store::open", "health pool primary rights setup steps transfer"),
+    ("store::open", "anchor health pool primary rights setup steps transfer"),
     ("store::pool", "setup"),
     ("store::primary", "error pool setup"),
     ("store::process", "health"),

@@ -48,7 +48,7 @@ pub(super) fn check(config: &Config, pre: bool) -> Check {
 }
 
 async fn look(url: &str, connections: u32, pre: bool) -> Seen {
-    if let Err(error) = store::transfer::not_left(url) {
+    if let Err(error) = store::transfer::not_left(url).and_then(|()| store::not_parted(url)) {
         return Finding::fault(Database, &error.fault()).into();
     }
     let shown = without_secrets(url);
