@@ -189,8 +189,22 @@ async fn every_role_answers_its_probes() {
         assert_eq!(get(&running, "/livez").await, (200, "alive\n".to_owned()), "{role:?}");
         assert_eq!(get(&running, "/readyz").await, (200, "store: ready\nbus: ready\n".to_owned()), "{role:?}");
         assert_eq!(get(&running, "/metrics").await.0, 200, "{role:?}");
+        if matches!(role, Role::Api) {
+            misses_its_files(&running, &folder.path().join("data")).await;
+        }
         running.stop().await;
     }
+}
+
+/// It stayed ready, and confirmed into files that no start would read.
+async fn misses_its_files(running: &Running, data: &Path) {
+    std::fs::rename(data.join("bus"), data.join("aside")).unwrap();
+    std::fs::remove_file(data.join("hub.db-wal")).unwrap();
+    // The probe goes by what was written lately.
+    assert!(running.hub.bus.declare(&running.hub.topology()).await.is_err());
+    assert!(running.hub.store.write("DELETE FROM astray", &[]).await.is_err());
+    let (status, said) = get(running, "/readyz").await;
+    assert!(status == 503 && said.contains("store: CH-8001") && said.contains("bus: CH-7008"), "{said}");
 }
 
 /// Every process once read the whole index before it answered anything. A statement that cannot be read stands for millions.
