@@ -4,13 +4,14 @@
 use std::{collections::BTreeMap, fs, path::Path};
 
 use base::{
-    config::{Config, keys::Keys},
+    config::{BusKind, Config, keys::Keys},
     domain::keyed_hash::KeyedHash,
+    servers,
 };
 pub use store::process::KEYS;
 use store::process::{digest, digest_of, hash_of_plans};
 
-/// Parts of the configuration with their digests. Left out is what may differ from process to process: addresses, secrets,
+/// Parts of the configuration with their digests. Left out is what may differ from process to process: servers, secrets,
 /// folders, logs.
 pub fn plans(config: &Config, keys: &Keys) -> BTreeMap<String, String> {
     let hash = hash_of_plans(keys);
@@ -28,12 +29,23 @@ pub fn plans(config: &Config, keys: &Keys) -> BTreeMap<String, String> {
         ("workdays", &paths.workdays),
     ];
     let mut plans = BTreeMap::from([("settings".to_owned(), digest(&hash, &settings)), (KEYS.to_owned(), digest_of(keys))]);
+    // A part of its own: a process of an earlier version has none, and is not told for that.
+    if bus.kind == BusKind::Rabbitmq {
+        plans.insert("vhosts".to_owned(), digest(&hash, &vhost(&bus.url)));
+    }
     for (name, folder) in folders {
         let mut text = String::new();
         files(folder, "", &hash, &mut text);
         plans.insert(name.to_owned(), digest(&hash, &text));
     }
     plans
+}
+
+/// The vhost of a broker's address; empty for `/`, however that is written.
+fn vhost(address: &str) -> String {
+    let node = servers::each(address).first().and_then(|node| url::Url::parse(node).ok());
+    let path = node.map(|node| node.path().replace("%2f", "/").replace("%2F", "/")).unwrap_or_default();
+    path.trim_start_matches('/').to_owned()
 }
 
 /// Adds a line for each file that a hub reads: samples and examples are for developers, names with a dot for volumes.
@@ -69,5 +81,20 @@ mod tests {
         let after = look();
         let changed: Vec<&str> = before.keys().filter(|part| before[*part] != after[*part]).map(String::as_str).collect();
         assert_eq!(changed, ["partners"]);
+    }
+
+    /// A role that was not restarted stayed on the former vhost: nothing was delivered, and the doctor found all well.
+    #[test]
+    fn of_the_address_of_the_broker_only_the_vhost_counts() {
+        let mut config = Config::load(None, None).unwrap();
+        config.bus.kind = BusKind::Rabbitmq;
+        let mut look = |address: &str| {
+            config.bus.url = address.to_owned();
+            plans(&config, &Keys::dry_run())
+        };
+        let first = look("amqp://hub:secret@a:5672,b:5672/%2f");
+        assert_eq!(first, look("amqps://router:other@b:5671,a:5671/%2F?cacertfile=/etc/ca.pem"));
+        assert_eq!(first, look("amqp://hub:secret@a"));
+        assert_ne!(first, look("amqp://hub:secret@a:5672,b:5672/civilhub"));
     }
 }
