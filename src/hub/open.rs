@@ -83,6 +83,8 @@ impl Hub {
         let store = Store::open_with(&config.store_url(), config.store.connections).await;
         let store = store.map_err(|error| vec![error.fault()])?.with_archive(archive);
         store.migrate().await.map_err(|error| vec![error.fault()])?;
+        // With the settings as they are written: the doctor holds them against the file.
+        let process = alive::this(&config, &keys);
         let there = partitions(&store).await.map_err(|error| vec![error.fault()])?;
         if there > config.bus.partitions {
             tracing::warn!(partition = there, "`bus.partitions` is less than the bus has: all of them are served");
@@ -96,7 +98,7 @@ impl Hub {
         let policies = Arc::new(Policies::load(&config).map_err(|fault| vec![fault])?);
         let index = policies.index(&store, &keys).map_err(|fault| vec![fault])?;
         index.check_keys().await.map_err(|error| vec![error.fault()])?;
-        let (child, process) = (child(&config, file), alive::this(&config, &keys));
+        let child = child(&config, file);
         Ok(Arc::new(Self {
             registry: Arc::new(plans.registry),
             agreements: Arc::new(plans.agreements),

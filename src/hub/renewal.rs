@@ -295,6 +295,20 @@ mod tests {
         hub.bus.close().await;
     }
 
+    /// The doctor told of other settings and asked for a restart, after every restart.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_hub_that_serves_more_partitions_than_its_settings_name_runs_with_those_settings() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = with(dir.path(), &[]);
+        let store = store::Store::open(&config.store_url()).await.unwrap();
+        store.migrate().await.unwrap();
+        store.write("INSERT INTO queue_depth (queue, messages, at) VALUES ('records.3', 0, 0)", &[]).await.unwrap();
+        store.close().await;
+        let hub = Box::pin(Hub::open(config.clone(), None)).await.unwrap();
+        assert_eq!((hub.config.bus.partitions, &hub.process.plans), (4, &digest::plans(&config, &hub.keys)));
+        hub.bus.close().await;
+    }
+
     /// What was routed until the next renewal passed the partner by; without its copy, all after the next start.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_file_that_one_reading_misses_ends_no_partner() {
