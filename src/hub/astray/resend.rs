@@ -115,7 +115,27 @@ fn letter(one: &Missed, state: State) -> Letter {
             Fault::new(LOST, "the delivery was lost with its queue; its receiver gets a later version of the record")
         }
         _ => Fault::new(LOST, "the delivery was lost with its queue, and the hub has no copy of the record")
-            .hint("read the source again and deliver what it has: `civilhub adapter reread <system> --deliver`"),
+            .hint(cure(one.stands.system_name())),
     };
     Letter::of_event(&one.stands, "deliver", &one.to, state, vec![fault], &[])
+}
+
+fn cure(system: &str) -> &'static str {
+    if [people::desk::SYSTEM, affairs::service::SYSTEM].contains(&system) {
+        "the hub itself made it, and no source has it: tell the receiver by other means, then discard the dead letter"
+    } else {
+        "read the source again and deliver what it has: `civilhub adapter reread <system> --deliver`"
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The command ended with "there is no adapter `person-index`".
+    #[test]
+    fn only_a_source_is_read_again() {
+        let rereads = ["funeral", "person-index", "community-services"].map(|system| cure(system).contains("reread"));
+        assert_eq!(rereads, [true, false, false]);
+    }
 }
